@@ -7,6 +7,7 @@ endif()
 # In another project Penstock is its libraries alone, each built when something links to it; the rest is for those who ask.
 option(PENSTOCK_BUILD_TESTS "Build the tests, and what they run" ${PROJECT_IS_TOP_LEVEL})
 option(PENSTOCK_BUILD_PROGRAMS "Build penstock-broker, penstock-worker and penstock" ${PROJECT_IS_TOP_LEVEL})
+set(PENSTOCK_BUILD_RELAY AUTO CACHE STRING "Build penstock-relay with the programs: ON, OFF, or AUTO if its libraries are installed")
 option(PENSTOCK_BUILD_DASHBOARD "Build the broker with its dashboard, if Node.js is there" ${PROJECT_IS_TOP_LEVEL})
 option(PENSTOCK_BUILD_EXAMPLES "Build the examples of client/ and worker/" ${PROJECT_IS_TOP_LEVEL})
 option(PENSTOCK_INSTALL "Install what is built" ${PROJECT_IS_TOP_LEVEL})

@@ -39,6 +39,10 @@ absl::Status WorkflowsUnsupported() {
   return absl::UnimplementedError("this client does not support workflows; use a TestBroker in tests");
 }
 
+absl::Status CursorsUnsupported() {
+  return absl::UnimplementedError("this client has no source cursors; use a TestBroker in tests");
+}
+
 absl::Status CacheUnsupported() {
   return absl::UnimplementedError("this client has no result cache; use a TestBroker in tests");
 }
@@ -108,6 +112,14 @@ absl::StatusOr<bool> Client::InvalidateCache(const std::string&, const std::stri
 absl::StatusOr<bool> Client::InvalidateCacheFor(const NewTask&) { return CacheUnsupported(); }
 
 absl::Status Client::ClearCache(const std::string&) { return CacheUnsupported(); }
+
+absl::StatusOr<SourceCursor> Client::GetCursor(const std::string&, const std::string&) { return CursorsUnsupported(); }
+
+absl::StatusOr<std::vector<SourceCursor>> Client::ListCursors(const std::string&) { return CursorsUnsupported(); }
+
+absl::StatusOr<AdvancedCursor> Client::AdvanceCursor(const SourceCursor&, std::vector<NewTask>) {
+  return CursorsUnsupported();
+}
 
 absl::StatusOr<TaskInfo> Client::WaitTask(TaskId id, absl::Duration timeout) {
   RETURN_IF_ERROR(CallbackScope::CheckMayBlock());

@@ -16,6 +16,7 @@
 #include "absl/time/time.h"
 #include "client/bulk.h"
 #include "client/client_options.h"
+#include "client/cursors.h"
 #include "client/explanation.h"
 #include "client/queues.h"
 #include "client/schedules.h"
@@ -212,6 +213,17 @@ class Client {
   virtual absl::StatusOr<bool> InvalidateCacheFor(const NewTask& task);
   // Invalidates all keys of the queue.
   virtual absl::Status ClearCache(const std::string& queue);
+
+  // Source cursors; see client/cursors.h. Unimplemented: the broker is too old, or this client has none, as FakeClient.
+  //
+  // Returns version 0 and an empty value if the cursor does not exist.
+  virtual absl::StatusOr<SourceCursor> GetCursor(const std::string& queue, const std::string& name);
+  // The cursors of all queues with this name (empty: any name), without their values.
+  virtual absl::StatusOr<std::vector<SourceCursor>> ListCursors(const std::string& name);
+  // Atomically enqueues 0 to 10,000 tasks and stores the cursor's value and description, if the stored cursor still has
+  // `cursor.version`; otherwise returns Aborted. Other errors are those of EnqueueMany, and FieldOf names an invalid
+  // task as in "tasks[3].type". A call that failed may have taken effect, even with Aborted, so read the cursor again.
+  virtual absl::StatusOr<AdvancedCursor> AdvanceCursor(const SourceCursor& cursor, std::vector<NewTask> tasks);
 
   // Converts the outcome of WaitTask or WaitAsync to that of Wait.
   static absl::StatusOr<std::string> ResultOf(absl::StatusOr<TaskInfo> task);

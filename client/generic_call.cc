@@ -17,6 +17,7 @@
 #include "penstock/v1/cluster_service.pb.h"
 #include "penstock/v1/dev_service.pb.h"
 #include "penstock/v1/schedule_service.pb.h"
+#include "penstock/v1/source_service.pb.h"
 #include "penstock/v1/stats_service.pb.h"
 #include "penstock/v1/task_service.pb.h"
 #include "penstock/v1/throttle_service.pb.h"
@@ -35,7 +36,8 @@ absl::StatusOr<const google::protobuf::MethodDescriptor*> FindUnaryMethod(const 
        {v1::GetCallerRequest::descriptor(), v1::GetStatusRequest::descriptor(), v1::GetBulkJobRequest::descriptor(),
         v1::GetClusterRequest::descriptor(), v1::AdvanceClockRequest::descriptor(),
         v1::GetScheduleRequest::descriptor(), v1::GetStatsRequest::descriptor(), v1::GetTaskRequest::descriptor(),
-        v1::GetThrottleRequest::descriptor(), v1::WorkRequest::descriptor(), v1::GetWorkflowRequest::descriptor()}) {
+        v1::GetThrottleRequest::descriptor(), v1::WorkRequest::descriptor(), v1::GetWorkflowRequest::descriptor(),
+        v1::GetCursorRequest::descriptor()}) {
     const google::protobuf::ServiceDescriptor& service = *anchor->file()->service(0);
     for (int i = 0; i < service.method_count(); ++i) {
       const google::protobuf::MethodDescriptor* method = service.method(i);

@@ -9,6 +9,7 @@
 #include "client/enqueue_stream.h"
 #include "client/generic_call.h"
 #include "client/grpc_calls.h"
+#include "client/grpc_cursors.h"
 #include "client/grpc_workflows.h"
 #include "client/proto_time.h"
 #include "client/spool/spool.h"
@@ -260,6 +261,18 @@ class GrpcClient : public Client {
     request.set_queue(queue);
     request.set_all(true);
     return cache_.Invalidate(request).status();
+  }
+
+  absl::StatusOr<SourceCursor> GetCursor(const std::string& queue, const std::string& name) override {
+    return grpc_cursors::Get(calls_, queue, name);
+  }
+
+  absl::StatusOr<std::vector<SourceCursor>> ListCursors(const std::string& name) override {
+    return grpc_cursors::List(calls_, name);
+  }
+
+  absl::StatusOr<AdvancedCursor> AdvanceCursor(const SourceCursor& cursor, std::vector<NewTask> tasks) override {
+    return grpc_cursors::Advance(calls_, cursor, std::move(tasks));
   }
 
  private:

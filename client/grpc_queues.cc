@@ -39,6 +39,12 @@ absl::StatusOr<v1::UpdateQueueRequest> ToRequest(const std::string& name, const 
   fill("max_crashes", settings.max_crashes, [&](auto to) { out->set_max_crashes(to); });
   fill("late_threshold", settings.late_threshold, [&](auto to) { SetProto(to, out->mutable_late_threshold()); });
   fill("dead_letter_queue", settings.dead_letter_queue, [&](const auto& to) { out->set_dead_letter_queue(to); });
+  fill("events", settings.events, [&](const EventSettings& to) {
+    v1::EventSettings* events = out->mutable_events();
+    events->set_queue(to.queue);
+    for (const TaskState state : to.states) events->add_states(static_cast<v1::TaskState>(state));
+    events->set_include_result(to.include_result);
+  });
   fill("keep_input", settings.keep_input, [&](auto to) { out->set_keep_input(to); });
   return request;
 }
@@ -58,6 +64,12 @@ QueueSettings ToSettings(const v1::QueueSettings& settings) {
   if (settings.max_crashes() != 0) out.max_crashes = settings.max_crashes();
   if (settings.has_late_threshold()) out.late_threshold = FromProto(settings.late_threshold());
   if (!settings.dead_letter_queue().empty()) out.dead_letter_queue = settings.dead_letter_queue();
+  if (!settings.events().queue().empty()) {
+    EventSettings& events = out.events.emplace();
+    events.queue = settings.events().queue();
+    for (const int state : settings.events().states()) events.states.push_back(static_cast<TaskState>(state));
+    events.include_result = settings.events().include_result();
+  }
   out.keep_input = settings.keep_input();
   out.group_weights.emplace(settings.group_weights().begin(), settings.group_weights().end());
   return out;
@@ -143,6 +155,11 @@ class GrpcQueues final : public QueueClient {
       return absl::FailedPreconditionError(
           "the queue was created without dead_letter_queue, which this broker does not support; upgrade the broker, "
           "then update the queue");
+    }
+    if (request.queue().settings().events().queue() != response.queue().settings().events().queue()) {
+      return absl::FailedPreconditionError(
+          "the queue was created without events, which this broker does not support; upgrade the broker, then update "
+          "the queue");
     }
     if (request.queue().settings().has_late_threshold() && !response.queue().settings().has_late_threshold()) {
       return absl::FailedPreconditionError(

@@ -30,6 +30,13 @@ enum class DeadKeyPolicy { kRelease = 1, kBlock = 2 };
 // For QueueSettings::cancelled_retention in an Update: as long as completed ones, again.
 inline constexpr absl::Duration kAsCompleted = -absl::InfiniteDuration();
 
+// Enqueues an event task whenever a task finishes; see docs/guides/events.md. FakeClient emits no events.
+struct EventSettings {
+  std::string queue = {};              // receives the events; must exist
+  std::vector<TaskState> states = {};  // of kCompleted, kCancelled and kDead; empty: all three
+  bool include_result = false;
+};
+
 // What a queue does where its tasks say nothing else, and when it is full. What is not set has its default (Create) or
 // stays as it is (Update).
 struct QueueSettings {
@@ -50,6 +57,7 @@ struct QueueSettings {
   std::optional<absl::Duration> late_threshold = {};
   // Tasks that run out of attempts move to this queue instead of becoming dead; empty: none.
   std::optional<std::string> dead_letter_queue = {};
+  std::optional<EventSettings> events = {};  // replaced as a whole; EventSettings() turns events off
 };
 
 // All of a queue, or those of its tasks that are of one type, group or FIFO key: set one at most, and not to nothing.

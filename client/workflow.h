@@ -75,7 +75,7 @@ struct Workflow {
   }
 };
 
-enum class StepKind { kUnknown, kRun, kSleep, kSignal, kCall, kMap };
+enum class StepKind { kUnknown, kRun, kSleep, kSignal, kCall, kMap, kCallback };
 enum class StepState { kUnknown, kPending, kRunning, kCompleted, kFailed, kSkipped, kCancelled };
 
 struct StepInfo {

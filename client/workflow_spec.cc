@@ -14,7 +14,7 @@
 namespace penstock {
 namespace {
 
-static_assert(static_cast<int>(StepKind::kMap) == v1::StepKind_MAX);
+static_assert(static_cast<int>(StepKind::kCallback) == v1::StepKind_MAX);
 static_assert(static_cast<int>(StepState::kCancelled) == v1::StepState_MAX);
 static_assert(static_cast<int>(StepCondition::kAlways) == v1::WorkflowStep::When_MAX);
 

@@ -1,11 +1,11 @@
 # What `cmake --install` puts where, and the package for find_package(Penstock). Included last: it looks at all targets.
 # `cmake --install --component` installs one of these, each of which is a Debian package, too:
 #
-#   broker, worker             the program with its unit, its user, commented configuration and plug-ins
+#   broker, worker, relay      the program with its unit, its user, commented configuration and plug-ins
 #   cli                        penstock, and the manual
 #   dev                        what programs are built with: libraries, headers, CMake package, the API's .proto files, examples
 #
-#   bin/                       penstock-broker, penstock-worker, penstock
+#   bin/                       penstock-broker, penstock-worker, penstock-relay, penstock
 #   include/penstock/          client/ worker/ broker/ common/: written #include <penstock/client/client.h>
 #   lib/                       penstock/ (libraries, plugins/), cmake/Penstock, systemd/system, sysusers.d
 #   share/penstock/            commented configuration, the API's .proto files
@@ -106,7 +106,13 @@ install(TARGETS penstock RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT c
 
 # Their configuration to start from, users and units.
 install(FILES deploy/broker.yaml DESTINATION ${CMAKE_INSTALL_DATADIR}/penstock COMPONENT broker)
-foreach(component broker worker)
+set(penstock_daemons broker worker)
+if(penstock_build_relay)
+  list(APPEND penstock_daemons relay)
+  install(TARGETS penstock-relay RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT relay)
+  install(FILES deploy/relay.yaml DESTINATION ${CMAKE_INSTALL_DATADIR}/penstock COMPONENT relay)
+endif()
+foreach(component IN LISTS penstock_daemons)
   install(FILES deploy/systemd/penstock-${component}.sysusers.conf DESTINATION lib/sysusers.d
     RENAME penstock-${component}.conf COMPONENT ${component})
   # What names other installed files by their full path.
@@ -122,7 +128,7 @@ endforeach()
 # The manual, each file where it is in the sources, so that the links lead somewhere.
 penstock_install_doc(cli FILES README.md CHANGELOG.md CONTRIBUTING.md LICENSE DESTINATION ${PENSTOCK_DOC_DIR})
 penstock_install_doc(cli DIRECTORY docs DESTINATION ${PENSTOCK_DOC_DIR})
-penstock_install_doc(cli FILES deploy/README.md deploy/broker.yaml deploy/worker.yaml DESTINATION ${PENSTOCK_DOC_DIR}/deploy)
+penstock_install_doc(cli FILES deploy/README.md deploy/broker.yaml deploy/worker.yaml deploy/relay.yaml DESTINATION ${PENSTOCK_DOC_DIR}/deploy)
 penstock_install_doc(cli DIRECTORY deploy/helm deploy/load-balancers DESTINATION ${PENSTOCK_DOC_DIR}/deploy)
 penstock_install_doc(cli DIRECTORY deploy/compose deploy/monitoring DESTINATION ${PENSTOCK_DOC_DIR}/deploy)
 foreach(folder broker/api broker/cluster broker/core broker/core/cache broker/core/flows broker/core/pull broker/core/result_cache broker/storage client/python client/typescript client/go tests tests/checker tests/languages tests/mutations tests/sqs)

@@ -14,6 +14,9 @@ endfunction()
 penstock_manual(penstock 1 cli)
 penstock_manual(penstock-broker 8 broker)
 penstock_manual(penstock-worker 8 worker)
+if(penstock_build_relay)
+  penstock_manual(penstock-relay 8 relay)
+endif()
 
 # penstock_completion(SHELL FOLDER FILE): FOLDER is where the shell looks by itself.
 function(penstock_completion shell folder file)

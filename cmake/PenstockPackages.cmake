@@ -4,7 +4,7 @@ set(CPACK_GENERATOR DEB)
 set(CPACK_PACKAGE_NAME penstock)
 set(CPACK_PACKAGE_VERSION ${PROJECT_VERSION})  # deploy/package gives one that grows from commit to commit.
 set(CPACK_PACKAGE_CONTACT "Penstock maintainers <maintainers@penstock.invalid>")
-set(CPACK_COMPONENTS_ALL broker worker cli dev)
+set(CPACK_COMPONENTS_ALL ${penstock_daemons} cli dev)
 set(CPACK_DEB_COMPONENT_INSTALL ON)
 set(CPACK_COMPONENTS_GROUPING IGNORE)
 # With DESTDIR, so that units and configuration name files by where they will be.
@@ -31,9 +31,15 @@ set(CPACK_COMPONENT_BROKER_DESCRIPTION "task queue: the broker\n${about}This pac
 
 set(CPACK_DEBIAN_WORKER_PACKAGE_NAME penstock-worker)
 set(CPACK_DEBIAN_WORKER_PACKAGE_SECTION net)
-set(CPACK_DEBIAN_WORKER_PACKAGE_DEPENDS adduser)
+set(CPACK_DEBIAN_WORKER_PACKAGE_DEPENDS "adduser, ca-certificates")
 set(CPACK_DEBIAN_WORKER_PACKAGE_SUGGESTS "penstock, penstock-broker")
 set(CPACK_COMPONENT_WORKER_DESCRIPTION "task queue: the worker that runs programs and plug-ins\n${about}This package has the worker, a service for each of its configuration files,\nand the plug-in that makes HTML reports of JUnit XML.")
+
+set(CPACK_DEBIAN_RELAY_PACKAGE_NAME penstock-relay)
+set(CPACK_DEBIAN_RELAY_PACKAGE_SECTION net)
+set(CPACK_DEBIAN_RELAY_PACKAGE_DEPENDS "adduser, ca-certificates")
+set(CPACK_DEBIAN_RELAY_PACKAGE_SUGGESTS "penstock, penstock-broker")
+set(CPACK_COMPONENT_RELAY_DESCRIPTION "task queue: the relay for databases, Kafka, Redis and RabbitMQ\n${about}This package has the service that turns outbox rows and messages into tasks,\nand publishes tasks to Kafka and RabbitMQ.")
 
 set(CPACK_DEBIAN_CLI_PACKAGE_NAME penstock)
 set(CPACK_DEBIAN_CLI_PACKAGE_SECTION net)
@@ -60,7 +66,7 @@ set(CPACK_DEBIAN_DEV_PACKAGE_DEPENDS "${for_client}")
 set(CPACK_DEBIAN_DEV_PACKAGE_RECOMMENDS "${for_broker}, pkg-config, protobuf-compiler, nlohmann-json3-dev")
 set(CPACK_COMPONENT_DEV_DESCRIPTION "task queue: the C++ library for services and workers\n${about}This package has static libraries, headers, the package for CMake's\nfind_package(Penstock), the API's .proto files and an example project.")
 
-foreach(daemon broker worker)
+foreach(daemon IN LISTS penstock_daemons)
   string(TOUPPER ${daemon} name)
   set(scripts ${PROJECT_SOURCE_DIR}/deploy/packaging/${daemon})
   set(CPACK_DEBIAN_${name}_PACKAGE_CONTROL_EXTRA ${scripts}/conffiles ${scripts}/postinst ${scripts}/prerm ${scripts}/postrm)

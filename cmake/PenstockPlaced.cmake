@@ -4,7 +4,7 @@
 #   CMAKE_INSTALL_PREFIX, and $ENV{DESTDIR} as always
 #   PLACED_SOURCE_DIR                                this project
 #   PLACED_BINDIR PLACED_LIBDIR PLACED_DATADIR       below the prefix
-#   PLACED_COMPONENT                                 broker or worker
+#   PLACED_COMPONENT                                 broker, worker or relay
 
 # `cmake --install --prefix` takes a path from where it is called.
 get_filename_component(prefix "${CMAKE_INSTALL_PREFIX}" ABSOLUTE)

@@ -336,6 +336,10 @@ limits:
   # Valid: 1 to 100000.
   throttles: 1000
 
+  # Maximum number of source cursors. Each stores up to 64 KiB on disk until it is deleted.
+  # Valid: 1 to 100000.
+  cursors: 10000
+
   # Maximum number of workers, including disconnected ones within their grace period. Raise it for
   # larger fleets, along with the service's open file limit (LimitNOFILE).
   # Valid: 1 to 100000.

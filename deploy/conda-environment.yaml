@@ -14,6 +14,7 @@ dependencies:
   - gnutls
   - gtest
   - jemalloc
+  - libcurl
   - libmicrohttpd
   - nlohmann_json
   - prometheus-cpp

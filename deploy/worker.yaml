@@ -68,3 +68,31 @@ handlers:
   #  cpu_seconds_max: 60       # enforced with SIGXCPU, then SIGKILL one second later; 0 means no limit
   #  open_files_max: 1024
   #  max_concurrency: 4
+
+  # An HTTP handler posts each task to an endpoint, and stores the response as the result. See docs/guides/http-push.md.
+  #- type: image.resize
+  #  max_concurrency: 4
+  #  http:
+  #    url: https://fn.example.com/resize
+  #    #allow: ["https://*.example.com/hooks/"]  # instead of url: the prefixes that the task header penstock-url may have
+  #    #allow_networks: [10.1.0.0/16]            # non-public networks that those URLs may lead to
+  #    proxy: ""                    # such as http://egress:3128; proxy variables in the environment do not apply
+  #    timeout: 30s                 # for the request and its response
+  #    connect_timeout: 10s
+  #    callback: 0                  # how long to wait for a callback after status 202; with 0, status 202 completes the task
+  #    reject_statuses: [410, 422]  # mark the task as dead
+  #    cool: type                   # which other tasks wait for a Retry-After: none (the default with allow), queue, type, group or key
+  #    headers: {X-Team: images}    # added to every request
+  #    forward_headers: [x-tenant]  # task headers to send
+  #    secret_file: /etc/penstock/push.secret  # Standard Webhooks secrets, one per line
+  #    #secret_dir: /etc/penstock/secrets      # instead of secret_file: one such file per group
+  #    token_file: /etc/penstock/push.token
+  #    #token_command: [gcloud, auth, print-identity-token]  # instead of token_file
+  #    #token_ttl: 5m               # how long the command's output is reused
+  #    token_header: Authorization
+  #    token_prefix: "Bearer "
+  #    #aws: {region: eu-west-1, service: lambda}  # SigV4; the token is then a JSON document with AWS credentials
+  #    tls:
+  #      ca: ""                     # if empty, SSL_CERT_FILE or the system's root CAs
+  #      cert: ""                   # client certificate and key for mutual TLS
+  #      key: ""

@@ -8,6 +8,9 @@ add_custom_target(tsan_tests)   # what ThreadSanitizer runs: no gRPC, no RocksDB
 # What tests name after BUILDS.
 add_custom_target(programs)
 add_dependencies(programs penstock penstock-broker penstock-worker penstock_report_plugin)
+if(penstock_build_relay)
+  add_dependencies(programs penstock-relay)
+endif()
 add_custom_target(installable)
 add_dependencies(installable programs penstock_test_broker penstock_manuals)
 add_custom_target(examples)
@@ -26,7 +29,10 @@ if(PENSTOCK_FUZZ)
   return()
 endif()
 foreach(area unit/common unit/broker unit/cli unit/client unit/worker conformance golden docs scenario checker simulation cluster integration faults fuzz mutations chaos hostile overload install bench languages web
-             workflows dead_letter result_cache
-             breaker pull sqs artifacts portability monitoring profiling kubernetes libraries compat lint runner)
+             workflows dead_letter result_cache cursors events
+             breaker pull push sqs artifacts portability monitoring profiling kubernetes libraries compat lint runner)
   add_subdirectory(${area})
 endforeach()
+if(penstock_build_relay)
+  add_subdirectory(relay)
+endif()

@@ -1,7 +1,7 @@
 # What the runtime decides and the threads that run handlers; no gRPC here, so that their ThreadSanitizer build stays free of it.
 penstock_library(penstock_worker_core
   SOURCES crew.cc executor.cc fencing.cc handler_run.cc monitoring/metrics.cc outcome.cc report_text.cc run_queue.cc worker_core.cc
-          steps/context.cc steps/journal.cc steps/status.cc
+          steps/callback.cc steps/context.cc steps/journal.cc steps/status.cc
   DEPENDS penstock_task_spec absl::flat_hash_map
   PRIVATE_DEPENDS ZLIB::ZLIB)
 penstock_library(penstock_worker
@@ -21,6 +21,9 @@ endif()
 if(PENSTOCK_BUILD_PROGRAMS)
   add_subdirectory(examples/report)
   add_subdirectory(daemon)
+endif()
+if(penstock_build_relay)
+  add_subdirectory(relay)
 endif()
 if(PENSTOCK_BUILD_EXAMPLES)
   add_subdirectory(examples)

@@ -207,6 +207,7 @@ void BrokerSession::TakeWelcome(const v1::Welcome& welcome, std::vector<WorkerCo
   session_id_ = welcome.session_id();
   core_.SetLimits(ToLimits(welcome, core_.limits()));
   step_transport_->set_message_bytes_max(core_.limits().message);
+  result_bytes_max_ = core_.limits().result;
   const std::vector<TaskId> lost = ToIds(welcome.lost_task_ids());
   // Others of them are finished: only their acknowledgement has not come.
   const auto lost_count = std::count_if(

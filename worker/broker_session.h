@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_WORKER_BROKER_SESSION_H_
 #define PENSTOCK_WORKER_BROKER_SESSION_H_
 
+#include <atomic>
 #include <functional>
 #include <map>
 #include <memory>
@@ -50,6 +51,8 @@ class BrokerSession : public Executor::Observer, public std::enable_shared_from_
   void OnLog(TaskId task, uint64_t token, std::string line) override;
   absl::Status OnCheckpoint(TaskId task, uint64_t token, std::string checkpoint) override;
   steps::Transport* step_transport() override { return options_.durable_steps ? step_transport_.get() : nullptr; }
+  steps::Transport* callback_transport() override { return step_transport_.get(); }
+  size_t result_bytes_max() const override { return result_bytes_max_; }
   void OnLeaseLost(TaskId task, uint64_t token) override;
 
  private:
@@ -84,6 +87,7 @@ class BrokerSession : public Executor::Observer, public std::enable_shared_from_
   Executor* executor_ = nullptr;
   std::shared_ptr<Route> route_;
   std::unique_ptr<steps::GrpcTransport> step_transport_;
+  std::atomic<size_t> result_bytes_max_ = ReportLimits().result;
 
   mutable Mutex mu_;
   CondVar changed_;       // for Stop and Wait

@@ -36,8 +36,9 @@ inline constexpr absl::Duration kCoolMax = absl::Hours(1);
 
 struct FollowUps;  // with the runtime
 namespace steps {
+class Callback;
 class Journal;
-}
+}  // namespace steps
 
 // What a handler decided about its task.
 class Outcome {
@@ -107,6 +108,7 @@ class Outcome {
  private:
   friend class Executor;
   friend class WorkerCore;
+  friend class steps::Callback;
   friend class steps::Journal;
   explicit Outcome(Kind kind) : kind_(kind) {}
   // The broker reads texts of limited size, in UTF-8.

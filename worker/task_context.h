@@ -36,8 +36,9 @@ namespace v1 {
 class TaskSpec;
 }
 namespace steps {
+class Callback;
 class Transport;
-}
+}  // namespace steps
 
 // A task as it was delivered.
 struct TaskDelivery {
@@ -80,6 +81,8 @@ class TaskContext {
     virtual absl::Status OnCheckpoint(TaskId task, uint64_t token, std::string checkpoint) = 0;
     // Null: durable steps are not supported.
     virtual steps::Transport* step_transport() { return nullptr; }
+    virtual steps::Transport* callback_transport() { return nullptr; }
+    virtual size_t result_bytes_max() const { return SIZE_MAX; }
     virtual void OnLeaseLost(TaskId /*task*/, uint64_t /*token*/) {}
   };
   struct Shared;  // with the runtime
@@ -107,6 +110,8 @@ class TaskContext {
   // When the attempt fails by timeout: so far from what the clock shows at the moment. Time counts on while somebody
   // sets the clock.
   absl::Time deadline() const;
+  // The broker's limits.result. A larger result rejects the task.
+  size_t result_bytes_max() const { return sink_.result_bytes_max(); }
 
   // The handler should end soon; what it returns then counts only if it is Done and nobody else has the task.
   // Otherwise, exceptions included, a task that the worker's end stopped goes back without using up an attempt, one
@@ -176,6 +181,8 @@ class TaskContext {
   [[nodiscard]] absl::Status Parallel(const std::vector<std::function<absl::Status()>>& branches);
 
  private:
+  friend class steps::Callback;
+
   absl::StatusOr<steps::Journal*> OpenJournal();
   absl::StatusOr<StepValue> RunStep(const std::string& name, const std::function<absl::StatusOr<StepValue>()>& body);
   absl::StatusOr<std::optional<StepValue>> ReceiveSignal(const std::string& name, const SignalOptions& options);

@@ -77,9 +77,12 @@ penstock_library(penstock_api
     stats/stats_calls.cc
     stats/type_totals.cc
   UNIT
+    cursors/convert.cc
+    cursors/source_calls.cc
     pull/poll_call.cc
     pull/pull_calls.cc
     result_cache/convert.cc
+    workflows/callback_urls.cc
     workflows/commands.cc
     workflows/permissions.cc
     workflows/validate.cc

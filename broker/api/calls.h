@@ -36,6 +36,7 @@ std::vector<Method> ClusterMethods();
 std::vector<Method> StatsMethods();
 std::vector<Method> WorkflowMethods();
 std::vector<Method> PullMethods();
+std::vector<Method> SourceMethods();
 
 // Calls that have a file of their own.
 void RerunTask(Api& api, const v1::RerunTaskRequest& request, v1::RerunTaskResponse* response, Call& call);

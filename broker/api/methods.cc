@@ -38,7 +38,8 @@ absl::Span<const Method> Methods() {
         BothWays<v1::WorkRequest, v1::WorkResponse>(kChanges, Right::kWork, scope::Of<ClaimWork>(), route::ByQueue()))};
     for (const std::vector<Method>& part :
          {TaskMethods(), StatusMethods(), QueueMethods(), BackupMethods(), ScheduleMethods(), ThrottleMethods(),
-          BulkMethods(), AccessMethods(), ClusterMethods(), StatsMethods(), WorkflowMethods(), PullMethods()}) {
+          BulkMethods(), AccessMethods(), ClusterMethods(), StatsMethods(), WorkflowMethods(), PullMethods(),
+          SourceMethods()}) {
       all.insert(all.end(), part.begin(), part.end());
     }
     return all;

@@ -16,14 +16,14 @@ namespace {
 
 // Calls `check` with the name in the key and the record, for all of the kind that `first` is of.
 template <class Record, class Check>
-absl::Status CheckAll(const StoreReader& store, const Keys& keys, const std::string& first, Check check) {
+absl::Status CheckAll(const StoreReader& store, const Keys& keys, const std::string& first, Check check,
+                      Family family = Family::kMeta) {
   absl::Status status;
-  RETURN_IF_ERROR(
-      store.Scan(Family::kMeta, first, keys.Past(first[1]), [&](std::string_view key, std::string_view value) {
-        const absl::StatusOr<Record> record = OpenRecord<Record>(key, value);
-        status = record.ok() ? check(key.substr(2), *record) : record.status();
-        return status.ok();
-      }));
+  RETURN_IF_ERROR(store.Scan(family, first, keys.Past(first[1]), [&](std::string_view key, std::string_view value) {
+    const absl::StatusOr<Record> record = OpenRecord<Record>(key, value);
+    status = record.ok() ? check(key.substr(2), *record) : record.status();
+    return status.ok();
+  }));
   return status;
 }
 
@@ -33,11 +33,13 @@ absl::StatusOr<bool> IsUsed(const StoreReader& store) {
   ASSIGN_OR_RETURN(const std::optional<uint8_t> partition, PartitionOf(store));
   const Keys keys(partition.value_or(0));
   bool used = false;
+  const auto note = [&](std::string_view, std::string_view) {
+    used = true;
+    return false;
+  };
+  RETURN_IF_ERROR(store.Scan(Family::kIndex, keys.First('K'), keys.Past('K'), note));
   for (const std::string& first : {keys.Queue(QueueId()), keys.Schedule(""), keys.Throttle("")}) {
-    RETURN_IF_ERROR(store.Scan(Family::kMeta, first, keys.Past(first[1]), [&](std::string_view, std::string_view) {
-      used = true;
-      return false;
-    }));
+    RETURN_IF_ERROR(store.Scan(Family::kMeta, first, keys.Past(first[1]), note));
   }
   return used;
 }
@@ -56,8 +58,15 @@ absl::Status CheckPlacement(const StoreReader& store, const Placement& placement
     return refuse(fmt::format("{} {} is in partition {}, and would belong to partition {}", what, queue, partition,
                               placement.Of(queue)));
   };
-  RETURN_IF_ERROR(CheckAll<records::QueueRecord>(
-      store, keys, keys.Queue(QueueId()), [&](auto, const auto& queue) { return stays("queue", queue.name()); }));
+  RETURN_IF_ERROR(CheckAll<records::QueueRecord>(store, keys, keys.Queue(QueueId()), [&](auto, const auto& queue) {
+    absl::Status status = stays("queue", queue.name());
+    if (!queue.event_queue().empty()) status.Update(stays(queue.name() + "'s event queue", queue.event_queue()));
+    return status;
+  }));
+  const auto cursor_stays = [&](std::string_view, const records::CursorRecord& cursor) {
+    return stays(fmt::format("source cursor {} of queue", cursor.name()), cursor.queue());
+  };
+  RETURN_IF_ERROR(CheckAll<records::CursorRecord>(store, keys, keys.Cursor(""), cursor_stays, Family::kIndex));
   RETURN_IF_ERROR(
       CheckAll<records::ScheduleRecord>(store, keys, keys.Schedule(""), [&](auto name, const auto& schedule) {
         return stays(fmt::format("schedule {} of queue", name), schedule.task().queue());

@@ -12,12 +12,12 @@
 
 namespace penstock::broker {
 
-// Whether a store has a queue, a schedule or a throttle. One that has none may be replaced by a cluster's: the package
-// starts every broker standalone once.
+// Whether a store has a queue, cursor, schedule or throttle. One that has none may be replaced by a cluster's: the
+// package starts every broker standalone once.
 absl::StatusOr<bool> IsUsed(const StoreReader& store);
 
-// FailedPrecondition names the first queue, schedule or throttle of the store that `placement` would not leave in
-// `partition`.
+// FailedPrecondition names the first queue, cursor, schedule or throttle of the store that `placement` would not leave
+// in `partition`.
 absl::Status CheckPlacement(const StoreReader& store, const Placement& placement, uint8_t partition);
 
 // FailedPrecondition unless each partition that `after` removes from `before` (Placement::text) is known to be empty.

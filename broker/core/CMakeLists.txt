@@ -78,7 +78,12 @@ penstock_library(penstock_core
     tasks/lifecycle_pull.cc
     result_cache/enqueue.cc
     result_cache/entries.cc
+    cursors/cursor_table.cc
+    events/cloud_event.cc
+    events/emitter.cc
+    events/event_queue.cc
   UNIT
+    flows/callbacks.cc
     flows/child_task.cc
     flows/children.cc
     flows/cleanup.cc

@@ -13,6 +13,7 @@
 #include "broker/core/answers/estimator.h"
 #include "broker/core/answers/explainer.h"
 #include "broker/core/answers/queries.h"
+#include "broker/core/cursors/cursor_table.h"
 #include "broker/core/dead_letter/mover.h"
 #include "broker/core/demand/count.h"
 #include "broker/core/dispatch/dispatcher.h"
@@ -92,6 +93,8 @@ struct BrokerCore::Parts {
   }
 
   void Apply(Command& command);
+  // Enqueues the tasks of a command that has a cursor or cache lookups.
+  absl::StatusOr<EnqueueReply> Submit(const EnqueueCommand& command);
   void Cancel(const CancelTaskCommand& command);
   // Running: asked to end; waiting: cancelled.
   absl::StatusOr<State> CancelTask(TaskId task, const std::string& reason);
@@ -104,6 +107,8 @@ struct BrokerCore::Parts {
   // Before the dispatcher runs, so that the end of a step and the delivery of the next share a commit.
   void AdvanceWorkflows();
   void AdvanceTimers();
+  // Returns whether there were any.
+  bool EnqueueEvents();
   void Put(const PutRecordsCommand& command);
   // Who asks for a task reads its record in the store.
   void ShowRecord(TaskId task);
@@ -138,6 +143,7 @@ struct BrokerCore::Parts {
   pull::Leases pull_leases{context, lifecycle, sessions};
   pull::Polls polls{context, sessions, dispatcher, pull_leases};
   result_cache::Entries cache_entries{context, lifecycle};
+  cursors::CursorTable cursor_table{context};
 
   Applied applied;
   std::vector<ExplainTaskCommand> explains;  // of this step
@@ -183,6 +189,7 @@ absl::StatusOr<std::unique_ptr<BrokerCore>> BrokerCore::Recover(const CoreOption
   parts->dispatcher.Restore();
   parts->polls.Restore();
   RETURN_IF_ERROR(parts->schedules.Restore(store));
+  RETURN_IF_ERROR(parts->cursor_table.Restore(store));
   if (options.paused) {
     parts->started = true;
     return std::unique_ptr<BrokerCore>(new BrokerCore(std::move(parts)));
@@ -195,6 +202,7 @@ absl::StatusOr<std::unique_ptr<BrokerCore>> BrokerCore::Recover(const CoreOption
         fmt::format("epoch {} is not greater than the store's, {}", epoch, parts->applied.epoch));
   }
   parts->applied.epoch = epoch;
+  context.epoch = epoch;
   parts->dispatcher.set_epoch(parts->applied.epoch);
   uint64_t& block = context.state.next().block;
   block = std::max(block + kBlocksSkipped, BlockOfClock(now.wall, options.numbers_begin, parts->applied.epoch));
@@ -240,10 +248,13 @@ CoreBatch BrokerCore::Step(absl::Span<Command> commands, CoreNow now) {
   parts_->AdvanceTimers();
   if (!parts_->janitor.Tick()) parts_->more_work = true;
   parts_->AdvanceWorkflows();
+  parts_->EnqueueEvents();
   parts_->Explain();
   const bool dispatch_done = parts_->dispatcher.Run();
   if (!dispatch_done) parts_->more_work = true;
   parts_->polls.Tick(dispatch_done);
+  // The dispatcher ends the expired tasks that it finds. Their events are dispatched in the next step.
+  if (parts_->EnqueueEvents()) parts_->more_work = true;
   parts_->workflows.Flush();
   parts_->timers.Flush();
   context.heads.Rest();
@@ -266,9 +277,11 @@ void BrokerCore::Parts::Apply(Command& command) {
   }
   std::visit(Overloaded{
                  [&](EnqueueCommand& enqueue) {
-                   if (enqueue.cache_lookups.empty()) return enqueuer.Enqueue(enqueue);
-                   result_cache::EnqueueWithLookups(context, lifecycle, enqueuer, enqueue);
+                   if (enqueue.cache_lookups.empty() && enqueue.cursor == nullptr) return enqueuer.Enqueue(enqueue);
+                   context.ReplyTo(enqueue.ticket, Submit(enqueue));
                  },
+                 [&](cursors::CursorCommand& cursor) { context.ReplyTo(cursor.ticket, cursor_table.Apply(cursor)); },
+                 [&](cursors::ListCommand& list) { context.ReplyTo(list.ticket, cursor_table.List(list)); },
                  [&](result_cache::GetCommand& get) { cache_entries.Apply(get); },
                  [&](result_cache::InvalidateCommand& invalidate) { cache_entries.Apply(invalidate); },
                  [&](SessionInput& input) { sessions.Input(input); },
@@ -320,6 +333,8 @@ void BrokerCore::Parts::Apply(Command& command) {
                  [&](ApplyStepCommand& step) { workflows.Apply(step); },
                  [&](SignalCommand& signal) { workflows.Apply(signal); },
                  [&](RetryWorkflowCommand& retry) { workflows.Apply(retry); },
+                 [&](OpenCallbackCommand& callback) { workflows.Apply(callback); },
+                 [&](FinishCallbackCommand& callback) { workflows.Apply(callback); },
                  [&](pull::PollCommand& poll) { polls.Apply(poll); },
                  [&](pull::AbandonCommand& abandon) {
                    abandon.tasks.empty() ? polls.Withdraw(abandon.poll) : pull_leases.Apply(abandon);
@@ -332,6 +347,15 @@ void BrokerCore::Parts::Apply(Command& command) {
                  },
              },
              command);
+}
+
+absl::StatusOr<EnqueueReply> BrokerCore::Parts::Submit(const EnqueueCommand& command) {
+  const auto enqueue = [&]() -> absl::StatusOr<EnqueueReply> {
+    if (command.tasks.empty()) return EnqueueReply();
+    if (command.cache_lookups.empty()) return enqueuer.Submit(command);
+    return result_cache::EnqueueWithLookups(context, lifecycle, enqueuer, command);
+  };
+  return command.cursor == nullptr ? enqueue() : cursor_table.Advance(*command.cursor, enqueue);
 }
 
 absl::StatusOr<State> BrokerCore::Parts::CancelTask(TaskId task, const std::string& reason) {
@@ -426,6 +450,13 @@ void BrokerCore::Parts::AdvanceTimers() {
   std::vector<TaskId> unblocked;
   if (!timers.Advance(&unblocked)) more_work = true;
   for (const TaskId task : unblocked) workflows.env().work.Add(task);
+}
+
+bool BrokerCore::Parts::EnqueueEvents() {
+  if (!lifecycle.emitter().has_pending()) return false;
+  lifecycle.emitter().Flush(enqueuer);
+  dispatcher.Prepare();  // before Seal forgets which lanes have changed
+  return true;
 }
 
 void BrokerCore::Parts::Explain() {

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "broker/core/cursors/commands.h"
 #include "broker/core/pull/commands.h"
 #include "broker/core/result_cache/commands.h"
 #include "broker/model/cooling.h"
@@ -53,6 +54,8 @@ struct EnqueueCommand {
   // For tasks of one queue: it must exist (NotFound) and have this QueueMetadata::version (Aborted).
   std::optional<uint64_t> queue_version = std::nullopt;
   std::vector<result_cache::Lookup> cache_lookups = {};  // one for each task with TaskTerms::cached
+  // Stored with the tasks, which may be none, if the cursor still has this version (Aborted).
+  std::shared_ptr<const cursors::Cursor> cursor = nullptr;
   static bool read_only() { return false; }
 };
 
@@ -483,6 +486,28 @@ struct SignalCommand {
   static bool read_only() { return false; }
 };
 
+struct OpenCallbackCommand {
+  Ticket ticket;
+  TaskId task;
+  FencingToken token;
+  Span timeout = 0;
+  uint64_t new_id = 0;  // random, so that a URL never matches another attempt, even after a restore
+  static bool read_only() { return false; }
+};
+
+struct FinishCallbackCommand {
+  enum class Kind { kComplete, kRetry, kReject };
+
+  Ticket ticket;
+  TaskId task;
+  uint64_t callback_id = 0;
+  Kind kind = Kind::kComplete;
+  std::string data;  // the result or the error message
+  std::string content_type;
+  RequestId request_id;  // derived from the task, the callback and the kind
+  static bool read_only() { return false; }
+};
+
 struct RetryWorkflowCommand {
   Ticket ticket;
   TaskId task;
@@ -499,8 +524,9 @@ using Command =
                  ListKeysCommand, ReleaseKeyCommand, StatusCommand, ScheduleCommand, ListSchedulesCommand,
                  ThrottleCommand, ListThrottlesCommand, FollowCoolingsCommand, CoolCommand, TakeStatsCommand,
                  DemandCommand, GetStepsCommand, ListChildrenCommand, ApplyStepCommand, SignalCommand,
-                 RetryWorkflowCommand, pull::PollCommand, pull::AbandonCommand, pull::ReportCommand,
-                 pull::ReceiptsCommand, result_cache::GetCommand, result_cache::InvalidateCommand>;
+                 RetryWorkflowCommand, OpenCallbackCommand, FinishCallbackCommand, pull::PollCommand,
+                 pull::AbandonCommand, pull::ReportCommand, pull::ReceiptsCommand, result_cache::GetCommand,
+                 result_cache::InvalidateCommand, cursors::CursorCommand, cursors::ListCommand>;
 
 }  // namespace penstock::broker
 

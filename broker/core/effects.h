@@ -331,7 +331,8 @@ struct CoolingsReply {
 struct EnqueueReply {
   std::vector<EnqueueResult> results;
   std::vector<result_cache::LookupReply> cache_lookups = {};
-  bool repeated = false;  // the results are those of an earlier command with the same request ID
+  bool repeated = false;        // the results are those of an earlier command with the same request ID
+  uint64_t cursor_version = 0;  // the new version of EnqueueCommand::cursor
 };
 
 struct WorkflowReply {
@@ -404,7 +405,7 @@ struct Reply {
                LanesReply, RunningReply, RecentBlocksReply, QueueReply, DeadTasksReply, KeysReply, StatusReply,
                ScheduleReply, SchedulesReply, ThrottleReply, ThrottlesReply, CoolingsReply, stats::Sample,
                demand::Count, WorkflowReply, pull::PollReply, pull::ReportReply, pull::ReceiptsReply,
-               result_cache::CachedResult, result_cache::InvalidateReply>
+               result_cache::CachedResult, result_cache::InvalidateReply, cursors::Page>
       value;
 };
 

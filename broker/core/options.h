@@ -31,6 +31,7 @@ struct CoreOptions {
   uint32_t max_schedules = 10'000;
   size_t max_schedule_bytes = 64 << 20;  // of the tasks that they hold, in memory
   uint32_t max_throttles = 1'000;
+  uint32_t max_cursors = 10'000;
   uint32_t max_sessions = 4'096;
   uint32_t max_tasks_per_worker = 1'000;
   uint32_t max_watchers = 100'000;

@@ -45,6 +45,7 @@ class Shifter {
   void operator()(WorkflowReply&) const {}
   void operator()(result_cache::CachedResult&) const {}
   void operator()(result_cache::InvalidateReply&) const {}
+  void operator()(cursors::Page&) const {}
   void operator()(pull::ReceiptsReply&) const {}
   void operator()(pull::PollReply& reply) const {
     for (pull::LeasedTask& task : reply.tasks) {

@@ -12,6 +12,19 @@
 
 namespace penstock::broker {
 
+// Which ends of a queue's tasks become event tasks; see core/events/emitter.h.
+struct EventSettings {
+  uint32_t states = 0;  // a set of Bit(state); 0 exactly if `queue` is empty
+  bool include_result = false;
+  std::string queue;
+
+  static uint32_t Bit(State state) { return 1u << static_cast<int>(state); }
+  bool enabled() const { return states != 0; }
+  bool Selects(State state) const { return (states & Bit(state)) != 0; }
+
+  friend bool operator==(const EventSettings&, const EventSettings&) = default;
+};
+
 struct QueueSettings {
   bool relaxed = false;  // durability
   RetryPolicy retry_policy;
@@ -29,6 +42,7 @@ struct QueueSettings {
   uint32_t max_crashes = 3;                 // of workers, before a suspect is quarantined
   Span late_threshold = kMinute;            // for display only; 0: never late
   std::string dead_letter_queue;            // receives tasks that run out of attempts; empty: none
+  EventSettings events = {};
 
   friend bool operator==(const QueueSettings&, const QueueSettings&) = default;
 };
@@ -50,6 +64,7 @@ struct QueueSettingsChange {
   std::optional<uint32_t> max_crashes;
   std::optional<Span> late_threshold;
   std::optional<std::string> dead_letter_queue;
+  std::optional<EventSettings> events = {};
 };
 
 // What is left alone for a while; the numbers equal penstock.v1.CoolScope.

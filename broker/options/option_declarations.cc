@@ -281,6 +281,8 @@ void DeclareLimits(BrokerOptions* o, OptionSet* set) {
        "They are kept in memory, so store large payloads elsewhere and put a reference in the task.");
   count("throttles", &o->core.max_throttles, 1, 100'000, "Maximum number of throttles.",
         "Each is evaluated for every task that it applies to.");
+  count("cursors", &o->core.max_cursors, 1, 100'000, "Maximum number of source cursors.",
+        "Each stores up to 64 KiB on disk until it is deleted.");
   count("sessions", &o->core.max_sessions, 1, 100'000,
         "Maximum number of workers, including disconnected ones within their grace period.",
         "Raise it for larger fleets, along with the service's open file limit (LimitNOFILE).");

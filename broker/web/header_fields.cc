@@ -8,6 +8,7 @@
 #include "common/protobuf_compat.h"
 #include "common/status_details.h"
 #include "common/utf8.h"
+#include "penstock/v1/source_service.pb.h"
 #include "penstock/v1/task_service.pb.h"
 
 namespace penstock::broker::web {
@@ -21,6 +22,8 @@ std::vector<v1::TaskSpec*> TasksWithoutTrace(google::protobuf::Message* request)
     if (one->has_task()) tasks.push_back(one->mutable_task());
   } else if (auto* many = MessageAs<v1::EnqueueManyRequest>(request)) {
     for (v1::TaskSpec& task : *many->mutable_tasks()) tasks.push_back(&task);
+  } else if (auto* advance = MessageAs<v1::AdvanceCursorRequest>(request)) {
+    for (v1::TaskSpec& task : *advance->mutable_tasks()) tasks.push_back(&task);
   }
   std::erase_if(tasks, [](const v1::TaskSpec* task) { return task->headers().contains("traceparent"); });
   return tasks;

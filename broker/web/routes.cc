@@ -2,6 +2,7 @@
 
 #include "absl/strings/strip.h"
 #include "broker/api/tasks/result_links.h"
+#include "broker/api/workflows/callback_urls.h"
 #include "broker/web/dashboard.h"
 #include "common/text.h"
 
@@ -16,6 +17,9 @@ RouteMatch MatchUnprefixed(std::string_view path) {
   if (path == "openapi.json") return {Endpoint::kOpenApi, "openapi"};
   if (path == "readyz" || path == "servingz") return {Endpoint::kProbe, "probe", path};
   if (path.starts_with(kLinksPath)) return {Endpoint::kLink, "link", path.substr(kLinksPath.size())};
+  if (path.starts_with(workflows::kCallbacksPath)) {
+    return {Endpoint::kCallback, "callback", path.substr(workflows::kCallbacksPath.size())};
+  }
   if (absl::string_view id = ToAbsl(path); absl::ConsumePrefix(&id, "tasks/") && absl::ConsumeSuffix(&id, "/result")) {
     return {Endpoint::kResult, "result", ToStd(id)};
   }

@@ -5,7 +5,7 @@
 
 namespace penstock::broker::web {
 
-enum class Endpoint { kOther, kApi, kOpenApi, kResult, kLink, kSession, kProbe, kDashboard };
+enum class Endpoint { kOther, kApi, kOpenApi, kResult, kLink, kCallback, kSession, kProbe, kDashboard };
 
 struct RouteMatch {
   Endpoint endpoint = Endpoint::kOther;

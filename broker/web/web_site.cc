@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "broker/web/callbacks.h"
 #include "broker/web/connect_api.h"
 #include "broker/web/openapi.h"
 #include "broker/web/resources.h"
@@ -111,6 +112,9 @@ void WebSite::Serve(const web::RouteMatch& match, const std::shared_ptr<Exchange
   if (match.endpoint == Endpoint::kSession) return sign_in_.Handle(exchange);
   if (match.endpoint == Endpoint::kResult) {
     return ServeResult(api_, match.argument, callers_.Identify(exchange->request), exchange);
+  }
+  if (match.endpoint == Endpoint::kCallback) {
+    return web::ServeCallback(api_, match.argument, callers_.Identify(exchange->request), exchange);
   }
   if (match.endpoint == Endpoint::kOpenApi) {
     if (!IsRead(*exchange)) return;

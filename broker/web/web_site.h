@@ -22,6 +22,7 @@ namespace penstock::broker {
 //   /penstock.v1.SERVICE/METHOD   the API, by the Connect protocol
 //   /openapi.json                 its description
 //   /tasks/ID/result, /links/...  results
+//   /callbacks/...                outcomes of pushed tasks
 //   /session                      sign-in and sign-out of browsers
 //   /readyz, /servingz            health checks for load balancers
 //   / and its files               the dashboard

@@ -80,6 +80,7 @@ void AddCommands(const CommandGroup& root) {
   AddThrottleCommands(root);
   AddKeyCommands(root);
   AddCacheCommands(root);
+  AddSourceCommands(root);
   AddWorkerCommands(root);
   AddSpoolCommands(root);
   AddBackupCommands(root);

@@ -23,6 +23,7 @@ void AddWorkflowCommands(const CommandGroup& root);
 void AddWorkflowListCommand(const CommandGroup& group);
 void AddKeyCommands(const CommandGroup& root);
 void AddCacheCommands(const CommandGroup& root);
+void AddSourceCommands(const CommandGroup& root);
 void AddWorkerCommands(const CommandGroup& root);
 void AddDeadCommands(const CommandGroup& root);
 // list, into the group `dead`.

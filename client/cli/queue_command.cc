@@ -10,6 +10,7 @@
 #include "client/cli/selection.h"
 #include "client/cli/status_screen.h"
 #include "client/cli/task_fields.h"
+#include "client/cli/task_view.h"
 #include "client/proto_time.h"
 #include "common/units.h"
 #include "fmt/format.h"
@@ -41,6 +42,16 @@ void AddSettingFields(CLI::App& command, v1::UpdateQueueRequest* out) {
            "Quarantine a suspect task after it has crashed this many workers", 1, 100, given);
   add("--dead-letter-queue QUEUE", "dead_letter_queue",
       "Move tasks that run out of attempts to this existing queue instead of marking them as dead; '' turns this off");
+  add("--events-queue QUEUE", "events.queue",
+      "Enqueue a CloudEvent in this existing queue whenever a task finishes; '' turns this off");
+  const auto add_state = [settings, given](int word) {
+    settings->mutable_events()->add_states(static_cast<v1::TaskState>(v1::TASK_STATE_COMPLETED + word));
+    given->add_paths("events.states");
+  };
+  AddWords(command, "--events-states", "completed|cancelled|dead", add_state,
+           "Emit events only for these states, separated by commas [all three]")
+      ->delimiter(',');
+  add("--events-result yes|no", "events.include_result", "Include the results of completed tasks in their events");
   add("--result-retention DURATION", "result_retention", "Keep completed tasks for this long");
   add("--dead-retention DURATION", "dead_retention", "Keep dead tasks for this long");
   add("--cancelled-retention DURATION", "cancelled_retention",
@@ -89,6 +100,13 @@ std::string LimitText(const v1::QueueSettings& settings, const v1::QueueStats& s
                      settings.overflow_policy() == v1::OVERFLOW_POLICY_DROP_OLDEST
                          ? "when full, the oldest tasks are dropped"
                          : "when full, enqueues are rejected");
+}
+
+std::string EventSettingsText(const v1::EventSettings& events) {
+  std::vector<std::string> states;
+  for (int i = 0; i < events.states_size(); ++i) states.push_back(StateWord(events.states(i)));
+  return fmt::format("{} to queue {}{}", absl::StrJoin(states, ", "), Printable(events.queue()),
+                     events.include_result() ? ", with results" : "");
 }
 
 std::string WaitsOf(const v1::RetryPolicy& policy) {
@@ -149,6 +167,7 @@ std::string RenderQueue(CommandContext& context, const v1::Queue& queue) {
                         penstock::FormatDuration(FromProto(policy.max_backoff())), policy.jitter()));
   if (!settings.dead_letter_queue().empty())
     facts.Add("dead letter", "to queue " + Printable(settings.dead_letter_queue()));
+  if (settings.has_events()) facts.Add("events", EventSettingsText(settings.events()));
   if (settings.max_crashes() != 0) {
     facts.Add("max crashes", fmt::format("{}; {} now", settings.max_crashes(), CountOf(stats.suspects(), "suspect")));
   }
@@ -219,6 +238,11 @@ absl::Status CreateQueue(CommandContext& context, const v1::UpdateQueueRequest& 
         "the queue was created without --dead-letter-queue, which this broker does not support; upgrade the broker, "
         "then update the queue");
   }
+  if (request.queue().settings().events().queue() != response.queue().settings().events().queue()) {
+    return absl::FailedPreconditionError(
+        "the queue was created without events, which this broker does not support; upgrade the broker, then update the "
+        "queue");
+  }
   if (request.queue().settings().has_late_threshold() && !response.queue().settings().has_late_threshold()) {
     return absl::FailedPreconditionError(
         "the queue was created without --late-threshold, which this broker does not support; upgrade the broker, then "
@@ -230,11 +254,16 @@ absl::Status CreateQueue(CommandContext& context, const v1::UpdateQueueRequest& 
 absl::Status UpdateQueue(CommandContext& context, const v1::UpdateQueueRequest& given) {
   v1::UpdateQueueRequest request = given;
   v1::QueueSettings* const settings = request.mutable_queue()->mutable_settings();
-  if (settings->has_retry_policy()) {
-    // A retry policy is replaced as a whole, so what was not given comes from the queue.
+  if (settings->has_retry_policy() || settings->has_events()) {
+    // Each of these is replaced as a whole, so what was not given comes from the queue.
     ASSIGN_OR_RETURN(v1::Queue queue, GetQueue(context, given.queue().name()));
+    const bool turns_events_off =
+        settings->events().queue().empty() &&
+        google::protobuf::util::FieldMaskUtil::IsPathInFieldMask("events.queue", given.update_mask());
+    if (turns_events_off) queue.mutable_settings()->clear_events();
     Overlay(*settings, given.update_mask(), queue.mutable_settings());
-    settings->mutable_retry_policy()->Swap(queue.mutable_settings()->mutable_retry_policy());
+    if (settings->has_retry_policy()) *settings->mutable_retry_policy() = queue.settings().retry_policy();
+    if (settings->has_events()) *settings->mutable_events() = queue.settings().events();
   }
   *request.mutable_update_mask() = WholeFields(given.update_mask(), "settings.");
   if (request.update_mask().paths().empty()) {

@@ -31,6 +31,9 @@ penstock_program(bulk_example
 penstock_program(cache_example
   SOURCES cache.cc
   DEPENDS penstock_client)
+penstock_program(outbox_example
+  SOURCES outbox.cc
+  DEPENDS penstock_client PkgConfig::PENSTOCK_SQLITE)
 penstock_program(spool_example
   SOURCES spool.cc
   DEPENDS penstock_client)

@@ -61,6 +61,11 @@ func (d Definition[In, Out]) Result(ctx context.Context, client *Client, id stri
 	return Result[Out](ctx, client, id)
 }
 
+// EnqueueIn enqueues a task if a database transaction commits; see Client.EnqueueIn.
+func (d Definition[In, Out]) EnqueueIn(ctx context.Context, client *Client, tx Tx, in In, options ...TaskOption) (string, error) {
+	return client.EnqueueIn(ctx, tx, d.With(in, options...))
+}
+
 // EnqueueOrSpool stores a task in the broker or on the local disk; see Client.EnqueueOrSpool.
 func (d Definition[In, Out]) EnqueueOrSpool(ctx context.Context, client *Client, in In, options ...TaskOption) (Enqueued, error) {
 	return client.EnqueueOrSpool(ctx, d.With(in, options...))

@@ -58,6 +58,15 @@ type QueueSettings struct {
 	LateThreshold *time.Duration
 	// DeadLetterQueue receives the tasks that run out of attempts, which otherwise become dead. "" removes it.
 	DeadLetterQueue *string
+	// Events is replaced as a whole. A pointer to the zero value turns events off.
+	Events *EventSettings
+}
+
+// EventSettings make a queue enqueue a CloudEvent whenever one of its tasks finishes.
+type EventSettings struct {
+	Queue         string  // receives the events; must exist
+	States        []State // any of completed, cancelled and dead; default: all three
+	IncludeResult bool
 }
 
 // A QueuePart is the tasks of a queue that are of one type, group or FIFO key. The zero value is the whole queue.
@@ -147,6 +156,10 @@ func (q Queues) Create(ctx context.Context, name string, settings QueueSettings)
 	response, err := ask[pb.CreateQueueResponse](ctx, q.client, "AdminService/CreateQueue", &pb.CreateQueueRequest{Queue: queue})
 	if err == nil && response.GetQueue().GetSettings().GetDeadLetterQueue() != queue.Settings.DeadLetterQueue {
 		const message = "the queue was created without DeadLetterQueue, which this broker does not support; upgrade the broker, then update the queue"
+		return nil, &Error{Message: message, code: codes.FailedPrecondition, kind: ErrState}
+	}
+	if err == nil && response.GetQueue().GetSettings().GetEvents().GetQueue() != queue.Settings.GetEvents().GetQueue() {
+		const message = "the queue was created without Events, which this broker does not support; upgrade the broker, then update the queue"
 		return nil, &Error{Message: message, code: codes.FailedPrecondition, kind: ErrState}
 	}
 	return queueOf(response.GetQueue(), err)

@@ -50,6 +50,7 @@ func TestTheStructsHaveAllFieldsOfTheAPI(t *testing.T) {
 		{FinishedTask{}, &pb.TaskEvent{}, ""},
 		{Update{}, &pb.SubscribeTasksResponse{}, ""},
 		{QueueSettings{}, &pb.QueueSettings{}, ""},
+		{EventSettings{}, &pb.EventSettings{}, ""},
 		{QueuePause{}, &pb.QueuePause{}, ""},
 		{QueueStats{}, &pb.QueueStats{}, ""},
 		{Queue{}, &pb.Queue{}, ""},

@@ -39,7 +39,7 @@ type WorkflowInfo struct {
 // StepInfo is the progress of one step.
 type StepInfo struct {
 	Name      string
-	Kind      string // run, sleep, signal, call or map
+	Kind      string // run, sleep, signal, call, map or callback
 	State     string // pending, running, completed, failed, skipped or cancelled
 	StartTime time.Time
 	EndTime   time.Time

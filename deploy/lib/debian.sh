@@ -35,7 +35,7 @@ make_packages() {
     return 1
   fi
   mkdir -p -- "$folder"
-  rm -f -- "$folder"/penstock{,-broker,-worker}_*.deb "$folder"/libpenstock-dev_*.deb
+  rm -f -- "$folder"/penstock{,-broker,-worker,-relay}_*.deb "$folder"/libpenstock-dev_*.deb
   mv -- "$work"/*.deb "$folder"
   rm -rf -- "$work"
   (cd -- "$folder" && du -h -- *.deb) | indent

@@ -10,6 +10,7 @@ build_packages=(
   libabsl-dev libspdlog-dev libfmt-dev                            # status, time, logs, text
   libcli11-dev libyaml-cpp-dev nlohmann-json3-dev                 # flags, YAML, JSON
   libmicrohttpd-dev libssl-dev libgnutls28-dev zlib1g-dev         # HTTP, TLS, gzip
+  libcurl4-openssl-dev                                            # HTTP push
   prometheus-cpp-dev                                              # metrics
   libjemalloc-dev                                                 # the programs' memory
   libexpat1-dev                                                   # JUnit XML
@@ -20,6 +21,10 @@ build_packages=(
 )
 # The dashboard. Any Node.js from 18 on builds it, so one that did not come from Debian will do.
 command -v npm >/dev/null || build_packages+=(nodejs npm)
+
+# To build penstock-relay.
+# shellcheck disable=SC2034  # deploy/demo does not need them.
+relay_packages=(libpq-dev libmariadb-dev librdkafka-dev librabbitmq-dev)
 
 # For the default tier of deploy/test.
 # shellcheck disable=SC2034  # deploy/demo does not need them.
@@ -33,13 +38,21 @@ test_packages=(
   etcd-server etcd-client iproute2                                # a cluster, and its network
   chromium                                                        # the dashboard
   strace                                                          # faults of the producer spool
+  python3-psycopg2 sqlite3                                        # the outbox
   fish zsh                                                        # shell completion
   systemd procps                                                  # systemd-analyze checks the units; pgrep
   clang-format clang-tidy shellcheck                              # linters
 )
 
 # Caches, load balancers and the example applications' database; install them with ensure_proxies.
-proxy_packages=(haproxy nginx libnginx-mod-stream varnish postgresql)
+proxy_packages=(haproxy nginx libnginx-mod-stream varnish postgresql pgbouncer)
+
+# The full tier's servers and clients for the relay and HTTP push. The servers join proxy_packages.
+# shellcheck disable=SC2034
+{
+  connector_server_packages=(mariadb-server redis-server rabbitmq-server)
+  connector_client_packages=(python3-pymysql python3-redis python3-pika python3-confluent-kafka wrk)
+}
 
 # The PHP and Java clients of tests/sqs.
 sqs_client_packages=(php-cli php-symfony-amazon-sqs-messenger php-symfony-event-dispatcher)
@@ -141,8 +154,16 @@ ensure_packages() {
 ensure_proxies() {
   local package units=()
   for package in $(missing_packages "${proxy_packages[@]}"); do
-    if [[ $package != lib* ]]; then units+=("$package.service"); fi
-    if [[ $package == varnish ]]; then units+=(varnishncsa.service); fi
+    case $package in
+      lib*) ;;
+      varnish) units+=(varnish.service varnishncsa.service) ;;
+      mariadb-server) units+=(mariadb.service) ;;
+      rabbitmq-server)
+        units+=(rabbitmq-server.service)
+        command -v epmd >/dev/null || units+=(epmd.service epmd.socket)
+        ;;
+      *) units+=("$package.service") ;;
+    esac
   done
   if ((${#units[@]} > 0)) && [[ -d /run/systemd/system ]]; then
     as_root systemctl mask --quiet "${units[@]}" || fail "cannot mask ${units[*]}."

@@ -59,9 +59,11 @@ class Contents(unittest.TestCase):
     def test_every_library_has_a_license_and_an_sbom_entry(self) -> None:
         tarball = self.unpack_tarball()
         image = unpack(artifact("*.oci.tar"), self.directory / "image") / "rootfs"
+        relay = unpack(artifact("*.relay-oci.tar"), self.directory / "relay") / "rootfs"
         for root, prefix, sbom in (
             (tarball, tarball, "*64.cdx.json"),
             (image, image / "opt/penstock", "*.oci.cdx.json"),
+            (relay, relay / "opt/penstock", "*.relay-oci.cdx.json"),
         ):
             share = prefix / "share/penstock"
             run("cmp", share / "sbom.cdx.json", artifact(sbom))
@@ -69,7 +71,11 @@ class Contents(unittest.TestCase):
             components = {entry["name"]: entry for entry in json.loads(artifact(sbom).read_bytes())["components"]}
             owners = run("dpkg", "--search", *(f"*-linux-gnu/{file.name}" for file in root.rglob("*.so.*")))
             dashboard = json.loads((SOURCE / "broker/dashboard/package.json").read_bytes())["dependencies"]
-            expected = {*re.findall(r"^([^:]+):", owners, re.MULTILINE), *dashboard} - {"esbuild"}
+            expected = set(re.findall(r"^([^:]+):", owners, re.MULTILINE))
+            if root != relay:
+                expected |= dashboard.keys() - {"esbuild"}
+            for library in ("libpq5", "libmariadb3", "librdkafka1", "librabbitmq4"):
+                self.assertEqual(library in expected, root == relay, library)
             self.assertEqual(expected - components.keys(), set())
             for name, entry in components.items():
                 self.assertIn("expression", entry["licenses"][0], f"add {name} to deploy/packaging/artifacts/sbom.py")
@@ -82,7 +88,7 @@ class Contents(unittest.TestCase):
         if not (tools / "pip").exists():
             run(sys.executable, "-m", "venv", tools.parent)
         run(tools / "pip", "install", "cyclonedx-python-lib[json-validation]~=11.0", "auditwheel~=6.4")
-        for pattern in ("*64.cdx.json", "*.oci.cdx.json"):
+        for pattern in ("*64.cdx.json", "*.oci.cdx.json", "*.relay-oci.cdx.json"):
             run(tools / "python", "-c", VALIDATE_SBOM, artifact(pattern))
         wheel = artifact("*_bin-*.whl")
         verdict = " ".join(run(tools / "auditwheel", "show", wheel).split())

@@ -2,8 +2,10 @@
 
 import gzip
 import os
+import sqlite3
 import time
 import unittest
+from contextlib import closing
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -53,6 +55,22 @@ class Image(InstallationTest):
         task = broker.run("penstock", "enqueue", "mail", "mail.send").strip()
         broker.close()
         self.assertIn("mail.send", self.start_broker("penstock-broker").run("penstock", "task", "get", task))
+
+    def test_relay_image_enqueues_an_outbox_row(self) -> None:
+        broker = self.start_broker()
+        self.bundle = unpack(artifact("*.relay-oci.tar"), self.directory / "relay")
+        self.assertTrue((self.bundle / "rootfs/opt/penstock/lib/mariadb/caching_sha2_password.so").is_file())
+        schema = self.start("penstock-relay", "schema", "sqlite")
+        self.assertEqual(schema.wait(), 0, schema.log())
+        with closing(sqlite3.connect(self.work / "shop.db")) as database:
+            database.executescript(schema.log() + "INSERT INTO penstock_outbox (queue, type) VALUES ('orders', 't');")
+        config = self.mounts["/etc/penstock/relay.yaml"] = self.work / "relay.yaml"
+        config.write_text("sources: [{name: shop, sqlite: {path: /work/shop.db}}]\n")
+        give_to_user(self.work)
+        relay = self.start(netns=broker.netns, PENSTOCK_ENDPOINT="localhost:7420")
+        relay.wait_until(lambda: "orders" in broker.run("penstock", "queue", "list"))
+        self.assertEqual(len(broker.run("penstock", "task", "list", "--queue", "orders", "-o", "name").split()), 1)
+        self.assertEqual(relay.stop(), 0, relay.log())
 
     def test_plaintext_is_off_by_default(self) -> None:
         broker = self.start()

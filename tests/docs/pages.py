@@ -48,7 +48,7 @@ NOT_TYPED = {
     "cpp.md": {("cp -r client/examples/greetings", "cmake ", "greetings/build/", "kill $!"): "a build; install_consumer_test does it"},
 }
 # A command with one of these programs is left out where that is missing, and the test says so: a fresh Debian has none of them.
-OPTIONAL_PROGRAMS = ("grpcurl", "jq", "curl")
+OPTIONAL_PROGRAMS = ("grpcurl", "jq", "curl", "sqlite3")
 
 DURATION = r"\b[\d.]+(?:[nuµm]?s|m|h|d)(?: [\d.]+(?:m?s|m|h))*\b"
 VARYING = {
@@ -153,6 +153,9 @@ def run(page: pathlib.Path, source: pathlib.Path, bin_folder: pathlib.Path) -> l
     blocks = steps_of(page.read_text(encoding="utf-8"))
     steps = without_left_out(page, [step for block in blocks if block != start for step in block])
     if not steps:
+        return []
+    if any("penstock-relay " in step.typed for step in steps) and not (bin_folder / "penstock-relay").exists():
+        print(f"SKIPPED: {page.name}: needs penstock-relay\n", end="")
         return []
     return run_steps(page.name, [*start, Step(AFTER_START), *steps], source, bin_folder)
 

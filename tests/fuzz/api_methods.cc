@@ -32,7 +32,11 @@ struct RecordingApi final : CommandDoor, BrokerFacts {
   void WhenRoom(std::function<void()> room) override { room(); }
   int EnqueueWindow() const override { return 1; }
   std::unique_ptr<StoreReader> Snapshot() const override { return nullptr; }
-  v1::BrokerStatus Read() const override { return {}; }
+  v1::BrokerStatus Read() const override {
+    v1::BrokerStatus status;
+    status.set_web_url("http://broker.invalid/");
+    return status;
+  }
 
   std::optional<Command> posted;
   ManualClock clock;

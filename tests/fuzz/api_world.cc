@@ -57,6 +57,7 @@ void ApiWorld::Post(Command command) {
     step_call->token = lent_[token->value()].token;
   };
   use_lease(std::get_if<ApplyStepCommand>(&command));
+  use_lease(std::get_if<OpenCallbackCommand>(&command));
   use_lease(std::get_if<GetStepsCommand>(&command));
   use_lease(std::get_if<ListChildrenCommand>(&command));
   if (auto* report = std::get_if<pull::ReportCommand>(&command)) {

@@ -66,9 +66,12 @@ def listed_to(what):
     return set(re.search(rf"^\| {what}.*? \| (.*) \|", manual, re.M)[1].replace("`", " ").replace(",", " ").split())
 
 
-for program, more in {"penstock-broker": [], "penstock-worker": ["lib/penstock/plugins/penstock-report.so"], "penstock": []}.items():
+programs = {"penstock-broker": [], "penstock-worker": ["lib/penstock/plugins/penstock-report.so"], "penstock": []}
+if (build / "bin/penstock-relay").exists():
+    programs["penstock-relay"] = []
+for program, more in programs.items():
     owners = {owner_of(library) for file in (f"bin/{program}", *more) for library in libraries_of(prefix / file)}
-    listed = listed_to(f"run `{program}`") - {"tzdata"}
+    listed = listed_to(f"run `{program}`") - {"tzdata", "ca-certificates"}
     if listed - owners or owners - brought_by(listed):
         sys.exit(f"{program} needs {' '.join(sorted(owners))}, and deploy/README.md lists {' '.join(sorted(listed))}")
 

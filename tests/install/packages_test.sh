@@ -71,7 +71,7 @@ make_clean_debian "$archive" bash-completion,fish,zsh || fail 'mmdebstrap made n
 unpack_clean_debian "$archive" "$folder"
 mkdir -p "$folder/root/first" "$folder/root/later"
 cp -- "$packages"/*.deb "$folder/root/first"
-for name in penstock-broker penstock-worker penstock; do
+for name in penstock-broker penstock-worker penstock-relay penstock; do
   newer "$packages/${name}"_*.deb "$folder/root/later/$name.deb"
 done
 say 'a clean Debian is there'
@@ -164,6 +164,23 @@ in_debian sh -c 'sed -i s,/srv/backups,/backup/penstock, /etc/penstock/broker.ya
 in_debian penstock backup create >/dev/null || fail 'no backup to /backup/penstock.'
 say 'reports, programs and backups work'
 
+# The relay starts only when it is enabled, and reaches a SQLite outbox with the manual's settings.
+expect 'disabled' in_debian systemctl is-enabled penstock-relay
+for program in penstock-broker penstock-worker penstock; do
+  libraries=$(in_debian ldd "/usr/bin/$program")
+  if [[ "$libraries" =~ lib(pq|mariadb|sqlite|rdkafka|rabbitmq) ]]; then fail "$program needs ${BASH_REMATCH[0]}."; fi
+done
+apt install sqlite3 >/dev/null
+in_debian sh -ec 'mkdir /srv/shop /etc/systemd/system/penstock-relay.service.d
+  penstock-relay schema sqlite | sqlite3 /srv/shop/shop.db
+  printf "[Service]\nUser=www-data\nReadWritePaths=/srv/shop\n" >/etc/systemd/system/penstock-relay.service.d/override.conf
+  echo "sources: [{name: shop, sqlite: {path: /srv/shop/shop.db}}]" >>/etc/penstock/relay.yaml'
+in_debian sqlite3 /srv/shop/shop.db "INSERT INTO penstock_outbox (queue, type) VALUES ('orders', 'order.pack')"
+in_debian chown -R www-data /srv/shop
+in_debian systemctl enable --quiet --now penstock-relay
+until_true in_debian sh -c 'penstock task list --queue orders | grep order.pack'
+say 'the relay enqueued an outbox row'
+
 # An upgrade: each service restarts once, what runs is drained, edited files stay.
 mail_runs() { in_debian penstock task list --queue mail --state running -o name | grep -q .; }
 mail_is_done() { ! mail_runs; }
@@ -173,7 +190,7 @@ starts() {
 }
 in_debian penstock enqueue mail mail.send --request-id during >/dev/null 2>&1
 until_true mail_runs
-units=(penstock-broker penstock-worker@reports penstock-worker@mail)
+units=(penstock-broker penstock-worker@reports penstock-worker@mail penstock-relay)
 before=()
 for unit in "${units[@]}"; do before+=("$(starts "$unit")"); done
 in_debian sh -c 'apt-get install --quiet=2 --yes -o Dpkg::Use-Pty=0 /root/later/*.deb' >"$folder/upgrade.log" 2>&1 ||
@@ -206,7 +223,7 @@ expect '/var/lib/penstock' apt remove penstock-broker
 if in_debian systemctl is-active --quiet penstock-broker; then fail 'the broker outlives its package.'; fi
 in_debian sh -c 'apt-get install --quiet=2 --yes -o Dpkg::Use-Pty=0 /root/later/penstock-broker.deb' >/dev/null 2>&1
 expect 'nobody.handles' in_debian penstock task list --queue later
-expect '/var/lib/penstock' apt purge penstock-broker penstock-worker
-left=$(in_debian find /var/lib/penstock /var/lib/penstock-worker /etc/penstock/broker.yaml /usr/bin/penstock-broker 2>/dev/null) || true
+expect '/var/lib/penstock' apt purge penstock-broker penstock-worker penstock-relay
+left=$(in_debian find /var/lib/penstock /var/lib/penstock-worker /etc/penstock/{broker,relay}.yaml /usr/bin/penstock-broker 2>/dev/null) || true
 [[ -z "$left" ]] || fail "a purge leaves $left"
 say 'removed, found again and purged'

@@ -10,6 +10,10 @@ import tempfile
 
 root, programs, cmake = pathlib.Path(sys.argv[1]), pathlib.Path(sys.argv[2]), sys.argv[3]
 units = {"penstock-broker.service": "penstock-broker.service", "penstock-worker@.service": "penstock-worker@reports.service"}
+components = ["broker", "worker"]
+if (programs / "penstock-relay").exists():
+    components.append("relay")
+    units["penstock-relay.service"] = "penstock-relay.service"
 expected = {
     # A signal (a crash, an abort) and every other exit code than 0.
     ("Service", "Restart"): "on-failure",
@@ -58,7 +62,7 @@ def verify(prefix, folder):
     (prefix / "bin").symlink_to(programs)
     # With another libdir than the units have in the sources: worker.yaml follows it.
     places = {"CMAKE_INSTALL_PREFIX": prefix.name, "PLACED_SOURCE_DIR": root, "PLACED_BINDIR": "bin", "PLACED_LIBDIR": "lib/here", "PLACED_DATADIR": "share"}
-    for component in "broker", "worker":
+    for component in components:
         subprocess.run([cmake, *(f"-D{name}={value}" for name, value in places.items()), f"-DPLACED_COMPONENT={component}",
                         "-P", root / "cmake/PenstockPlaced.cmake"], check=True, capture_output=True, cwd=prefix.parent)
     plugin = str(prefix / "lib/here/penstock/plugins/penstock-report.so").replace("'", "''")

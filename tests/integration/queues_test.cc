@@ -82,6 +82,7 @@ TEST_F(QueuesTest, EverySettingOfTheApiCanBeGivenChangedAndRead) {
   settings.max_crashes = 5;
   settings.late_threshold = absl::ZeroDuration();
   settings.dead_letter_queue = "failed";
+  settings.events = EventSettings{"failed", {TaskState::kDead}, true};
   ASSERT_TRUE(queues().Create("failed").ok());
   const auto created = queues().Create("created", settings);
   ASSERT_TRUE(created.ok()) << created.status();
@@ -328,6 +329,26 @@ TEST_F(QueuesTest, ATaskTellsWhatItWasMadeOfWhenItEndedAndWhatItsHandlersLogged)
   const TaskId cancelled = Enqueue("y", {.delay = absl::Hours(1)});
   ASSERT_TRUE(client_->CancelTask(cancelled, "not needed").ok());
   EXPECT_EQ(client_->GetTask(cancelled)->cancel_reason, "not needed");
+}
+
+TEST_F(QueuesTest, ASourceCursorAdvancesWithItsTasks) {
+  SourceCursor cursor = client_->GetCursor("mail", "log").value();
+  EXPECT_EQ(cursor.version, 0u);
+  cursor.value = "\xff";
+  cursor.description = "line 1";
+  const NewTask valid{"mail", "t", "payload", {}};
+  const NewTask invalid{"mail", "no spaces", "payload", {}};
+  EXPECT_EQ(FieldOf(client_->AdvanceCursor(cursor, {valid, invalid}).status()), "tasks[1].type");
+  const AdvancedCursor advanced = client_->AdvanceCursor(cursor, {valid}).value();
+  EXPECT_EQ(client_->GetTask(advanced.results.at(0).id).value().state, TaskState::kAvailable);
+  EXPECT_TRUE(absl::IsAborted(client_->AdvanceCursor(cursor, {valid}).status()));
+
+  const SourceCursor stored = client_->GetCursor("mail", "log").value();
+  EXPECT_EQ(stored.version, advanced.version);
+  EXPECT_EQ(stored.value, cursor.value);
+  EXPECT_EQ(stored.task_count, 1u);
+  EXPECT_EQ(client_->ListCursors("log").value().at(0).description, "line 1");
+  EXPECT_TRUE(client_->ListCursors("other").value().empty());
 }
 
 }  // namespace

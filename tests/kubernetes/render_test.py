@@ -161,8 +161,12 @@ class Values(unittest.TestCase):
     def test_the_option_table_matches_the_programs(self) -> None:
         file = CHART / "options.yaml"
         table: dict[str, Any] = yaml.safe_load(file.read_text())
-        objects = render("workers", "workers.mail.config.labels.zone=eu")
-        for program, workload in (("broker", "StatefulSet/penstock"), ("worker", "Deployment/penstock-worker-mail")):
+        objects = render("workers", "relay", "workers.mail.config.labels.zone=eu")
+        for program, workload in (
+            ("broker", "StatefulSet/penstock"),
+            ("worker", "Deployment/penstock-worker-mail"),
+            ("relay", "Deployment/penstock-relay"),
+        ):
             options = set(leaves(yaml.safe_load(check_config(objects, workload, "--print-config"))))
             options = {option.removesuffix(".zone") for option in options}
             self.assertLessEqual(table[program]["managed"].keys(), options)
@@ -254,6 +258,33 @@ class Values(unittest.TestCase):
         self.assertTrue(blocks)
         for block in blocks:
             check_config(render(values=yaml.safe_load(block)), "StatefulSet/penstock")
+
+
+class Relay(unittest.TestCase):
+    def test_it_is_off_by_default(self) -> None:
+        self.assertNotIn("relay", str(render("metrics.podMonitor.enabled=true")))
+
+    def test_it_has_its_own_image_secret_and_monitor(self) -> None:
+        objects = render("relay", "image.tag=next", "metrics.podMonitor.enabled=true")
+        pod = pod_templates(objects)["Deployment/penstock-relay"]
+        self.assertEqual(pod["spec"]["containers"][0]["image"], "localhost/penstock-relay:next")
+        self.assertEqual(pod["spec"]["volumes"][1]["secret"], {"secretName": "sources", "defaultMode": 0o440})
+        selector = objects["PodMonitor/penstock-relay"]["spec"]["selector"]
+        self.assertEqual(selector["matchLabels"], pod["metadata"]["labels"])
+
+    def test_invalid_values_are_rejected(self) -> None:
+        for message, items in {
+            "nothing to run": ["relay.enabled=true"],
+            "typo is not an option": ["relay", "relay.config.typo=1"],
+            "set by the chart": ["relay", "relay.config.broker=other"],
+            "requires relay.tokenSecretName": ["relay", "access.secretName=access", "relay.tokenSecretName="],
+        }.items():
+            with self.subTest(message), self.assertRaisesRegex(CommandError, message):
+                render(*items)
+
+    def test_the_program_accepts_its_configuration_with_mutual_tls(self) -> None:
+        objects = render("relay", "tls.secretName=tls", "tls.clientAuth=true", "relay.certSecretName=relay")
+        self.assertIn("is valid", check_config(objects, "Deployment/penstock-relay"))
 
 
 if __name__ == "__main__":

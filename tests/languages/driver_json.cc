@@ -296,6 +296,12 @@ Json Show(const QueueSettings& settings) {
   Put("cancelled_retention", settings.cancelled_retention, &json);
   Put("dead_retention", settings.dead_retention, &json);
   Put("dead_letter_queue", settings.dead_letter_queue, &json);
+  if (settings.events) {
+    Json& events = json["events"] = Json::object();
+    Put("queue", settings.events->queue, &events);
+    Put("states", settings.events->states, &events);
+    Put("include_result", settings.events->include_result, &events);
+  }
   Put("late_threshold", settings.late_threshold, &json);
   Put("max_waiting", settings.max_waiting, &json);
   Put("max_waiting_bytes", settings.max_waiting_bytes, &json);
@@ -478,6 +484,12 @@ QueueSettings ToQueueSettings(const Json& settings) {
   Take(settings, "cancelled_retention", &out.cancelled_retention);
   Take(settings, "dead_retention", &out.dead_retention);
   Take(settings, "dead_letter_queue", &out.dead_letter_queue);
+  if (settings.contains("events")) {
+    EventSettings& events = out.events.emplace();
+    Take(settings.at("events"), "queue", &events.queue);
+    Take(settings.at("events"), "states", &events.states);
+    Take(settings.at("events"), "include_result", &events.include_result);
+  }
   Take(settings, "late_threshold", &out.late_threshold);
   Take(settings, "max_waiting", &out.max_waiting);
   Take(settings, "max_waiting_bytes", &out.max_waiting_bytes);

@@ -99,7 +99,10 @@ class Scraping(InstallationCase):
         self.await_no_alerts()
 
         used = {name for rule in alert_rules() for name in re.findall(r"penstock_\w+", rule["expr"])}
-        for name in used - CONDITIONAL_METRICS:
+        of_relay = {name for name in used if name.startswith("penstock_relay_")}
+        for name in of_relay:
+            self.assertIn(f"`{name}`", (ROOT / "docs/reference/relay.md").read_text())
+        for name in used - of_relay - CONDITIONAL_METRICS:
             self.prometheus.await_data(name)
         for name in CONDITIONAL_METRICS:
             self.assertIn(f"`{name}`", (ROOT / "docs/reference/metrics.md").read_text())

@@ -93,6 +93,10 @@ key list mail => {dead}
 key release mail k
 cache get mail-cache k => {cached}
 cache invalidate mail-cache k => invalidated
+source list => unrelated
+source get ledger => unrelated
+source reset shop --yes => reset
+source delete shop --yes => deleted
 dead redrive {dead}
 dead redrive --queue mail --all
 dead redrive --queue mail --all --error full
@@ -214,6 +218,8 @@ class LeastPermission(CliCase):
         self.process("mail", {"failed": {"reject": True, "error": {"message": "mailbox full"}}})
         ids["cached"] = self.b.enqueue("mail-cache", ROOT, cache={"key": "k", "ttl": "24h"})
         self.process("mail-cache", {"completed": {"result": b64(SECRET)}})
+        for queue, name in (("unrelated", "ledger"), ("mail", "shop")):
+            self.b.web("AdvanceCursor", {"queue": queue, "name": name}, ROOT)
         ids["waiting"] = self.b.enqueue("mail", ROOT, payloadText=SECRET, delay="3600s")
         self.enterContext(self.b.worker("mail", token=ROOT, name="mailer"))
         self.cli("enqueue", "mail-slow", "t", "--delay", "1d", "--stdin-lines", stdin=b"x\n" * 60, token=ROOT)

@@ -66,17 +66,27 @@ void ReadVariables(const YamlNode& node, const std::string& name, CommandOptions
   }
 }
 
+void ReadHttp(const YamlNode& node, const YamlNode& http, HandlerEntry* entry, ConfigErrors* errors) {
+  entry->http = push::ReadOptions(http, entry->name + ".http", errors);
+  if (entry->type.empty()) errors->Add({node.Where(), entry->name, "http requires a type: set the task type to send"});
+  for (const YamlEntry& option : node.entries) {
+    if (option.key == "type" || option.key == "http" || option.key == "max_concurrency") continue;
+    errors->Add({option.value.Where(), entry->name, option.key + " cannot be combined with http"});
+  }
+}
+
 HandlerEntry ReadEntry(const YamlNode& node, const std::string& name, ConfigErrors* errors) {
   HandlerEntry entry;
   entry.where = node.Where();
   entry.name = name;
   CommandOptions& command = entry.command;
-  YamlNode plugin_options, environment;
+  YamlNode plugin_options, environment, http;
   std::vector<std::string> reject_exit_codes = {"65"};
   OptionSet set;
   set.Text({.path = "plugin", .what = "Path to a plug-in."}, &entry.plugin);
   set.Subtree({.path = "options", .what = "Options to pass to the plug-in."}, &plugin_options);
   set.Text({.path = "type", .what = "The task type that the command handles."}, &entry.type);
+  set.Subtree({.path = "http", .what = "The HTTP endpoint that handles the type."}, &http);
   set.List({.path = "command", .what = "The program and its arguments, run without a shell."}, &command.command);
   set.Choice({.path = "payload", .what = "How the program receives the payload."}, &command.payload_in_file,
              {{false, "stdin"}, {true, "file"}});
@@ -107,7 +117,11 @@ HandlerEntry ReadEntry(const YamlNode& node, const std::string& name, ConfigErro
   set.ReadYaml(node, name, errors);
   if (const YamlNode* line = node.Find("command"); line != nullptr) entry.command_line = line->text;
   auto wrong = [&](const std::string& what) { errors->Add({node.Where(), name, what}); };
-  if (entry.plugin.empty() == command.command.empty()) wrong("set either plugin or command");
+  if (node.Find("http") != nullptr) {
+    ReadHttp(node, http, &entry, errors);
+  } else if (entry.plugin.empty() == command.command.empty()) {
+    wrong("set one of plugin, command and http");
+  }
   if (!command.command.empty() && entry.type.empty())
     wrong("a command requires a type: set the task type that it handles");
   if (const std::string problem = ProblemOfName(entry.type); !entry.type.empty() && !problem.empty()) {
@@ -184,7 +198,7 @@ ConfigErrors DaemonOptions::Validate() {
   for (size_t i = 0; i < handlers_node.items.size(); ++i) {
     const std::string name = fmt::format("handlers[{}]", i);
     if (handlers_node.items[i].kind != YamlNode::Kind::kMap) {
-      errors.Add({handlers_node.items[i].Where(), name, "must have plugin, or type and command"});
+      errors.Add({handlers_node.items[i].Where(), name, "must have plugin, or type and command or http"});
       continue;
     }
     handlers.push_back(ReadEntry(handlers_node.items[i], name, &errors));
@@ -286,8 +300,8 @@ void DeclareOptions(DaemonOptions* options, OptionSet* set) {
              .why = "Set it when no service manager captures the output."},
             &options->log.file);
   set->Subtree({.path = "handlers",
-                .what = "The plug-ins and commands that handle tasks. Required.",
-                .why = "Add one entry for each plug-in or command."},
+                .what = "The plug-ins, commands and HTTP endpoints that handle tasks. Required.",
+                .why = "Add one entry for each plug-in, command or endpoint."},
                &options->handlers_node);
 }
 

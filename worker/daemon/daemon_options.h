@@ -1,23 +1,26 @@
 #ifndef PENSTOCK_WORKER_DAEMON_DAEMON_OPTIONS_H_
 #define PENSTOCK_WORKER_DAEMON_DAEMON_OPTIONS_H_
 
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "common/config/option_set.h"
 #include "common/logging.h"
 #include "worker/daemon/command_handler.h"
+#include "worker/daemon/push/options.h"
 #include "worker/options.h"
 
 namespace penstock {
 
-// One entry of `handlers`: a plug-in, or a command for a type.
+// One entry of `handlers`: a plug-in, or a command or HTTP endpoint for a type.
 struct HandlerEntry {
-  std::string plugin;        // path of a shared library; empty: a command
+  std::string plugin;        // path of a shared library
   std::string options_json;  // for the plug-in
-  std::string type;          // of the command
+  std::string type;          // of the command or endpoint
   CommandOptions command;
   std::string command_line;  // as it was written, if that is no list
+  std::optional<push::Options> http;
   HandlerOptions options;
   std::string where;  // in the file, for messages
   std::string name;   // "handlers[2]"

@@ -105,7 +105,15 @@ std::string ListOf(const std::string& line) {
   return fmt::format("[{}]", fmt::join(words, ", "));
 }
 
+std::string ProblemOfHttp(const push::Options& options) {
+  if (const absl::Status status = push::CheckFiles(options); !status.ok()) return std::string(status.message());
+  CommandOptions token;
+  token.command = options.token_command;
+  return token.command.empty() ? "" : ProblemOfCommand(token);
+}
+
 std::string ProblemOfHandler(const HandlerEntry& entry) {
+  if (entry.http) return ProblemOfHttp(*entry.http);
   if (!entry.plugin.empty()) return ProblemOfPlugin(entry.plugin);
   const std::string problem = ProblemOfCommand(entry.command);
   const std::string& program = entry.command.command.front();

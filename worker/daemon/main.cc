@@ -1,4 +1,4 @@
-// penstock-worker: runs plug-ins and commands for tasks.
+// penstock-worker: handles tasks with plug-ins, commands and HTTP endpoints.
 
 #include <signal.h>
 #include <sys/wait.h>
@@ -14,11 +14,13 @@
 #include "common/lock_checks.h"
 #include "common/logging.h"
 #include "common/profiling/routes.h"
+#include "common/status.h"
 #include "common/version.h"
 #include "worker/daemon/daemon_options.h"
 #include "worker/daemon/launcher.h"
 #include "worker/daemon/plugin_host.h"
 #include "worker/daemon/program.h"
+#include "worker/daemon/push/handler.h"
 #include "worker/daemon/run_files.h"
 #include "worker/monitoring/routes.h"
 #include "worker/worker.h"
@@ -80,6 +82,33 @@ void CheckResources(const penstock::DaemonOptions& options) {
   }
 }
 
+bool RunsPrograms(const penstock::HandlerEntry& entry) {
+  return entry.http ? !entry.http->token_command.empty() : entry.plugin.empty();
+}
+
+bool RaiseFileLimit(const penstock::DaemonOptions& options, bool has_commands) {
+  int programs = has_commands ? options.worker.concurrency : 0;
+  for (const penstock::HandlerEntry& entry : options.handlers) {
+    // With its idle connections, an HTTP client needs up to twice the descriptors of a program.
+    if (entry.http) programs += 2 * options.worker.concurrency;
+  }
+  return programs == 0 || penstock::AllowPrograms(programs);
+}
+
+absl::Status Register(const penstock::HandlerEntry& entry, penstock::Worker* worker) {
+  if (!entry.plugin.empty()) return penstock::LoadPlugin(entry.plugin, entry.options_json, entry.options, worker);
+  penstock::RawHandler handler;
+  if (entry.http) {
+    ASSIGN_OR_RETURN(handler, penstock::push::MakeHandler(*entry.http));
+  } else {
+    handler = [command = entry.command](penstock::TaskContext& context, std::string_view payload) {
+      return penstock::RunCommand(command, context, payload);
+    };
+  }
+  worker->RegisterRaw(entry.type, std::move(handler), entry.options);
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -92,7 +121,7 @@ int main(int argc, char** argv) {
   penstock::OptionSet set;
   penstock::DeclareOptions(&options, &set);
   const penstock::ProgramText program = {"penstock-worker", penstock::kVersion,
-                                         "Process tasks from a Penstock broker with plug-ins and commands.",
+                                         "Process tasks from a Penstock broker with plug-ins, commands and HTTP push.",
                                          "  penstock-worker --config worker.yaml\n"
                                          "  penstock-worker --config worker.yaml --check-config"};
   if (auto code = penstock::LoadOptions(
@@ -108,13 +137,12 @@ int main(int argc, char** argv) {
     std::cerr << "penstock-worker: " << status.message() << "\n";
     return penstock::kExitConfig;
   };
-  const auto is_command = [](const penstock::HandlerEntry& entry) { return entry.plugin.empty(); };
-  const bool has_commands = std::any_of(options.handlers.begin(), options.handlers.end(), is_command);
+  const bool has_commands = std::any_of(options.handlers.begin(), options.handlers.end(), RunsPrograms);
   if (has_commands) penstock::StartLauncher().IgnoreError();  // the first program tries again
   if (absl::Status status = penstock::SetUpLogging(options.log); !status.ok()) return fail(status);
   CheckResources(options);
   // After the launcher, whose programs keep the limit that this process was started with.
-  if (has_commands && !penstock::AllowPrograms(options.worker.concurrency)) {
+  if (!RaiseFileLimit(options, has_commands)) {
     penstock::LogFor("worker").warn(
         "the open file limit is too low for this concurrency; lower concurrency, or raise ulimit -n or LimitNOFILE "
         "concurrency={}",
@@ -131,17 +159,7 @@ int main(int argc, char** argv) {
   worker_options.durable_steps = false;  // programs and plug-ins cannot resume from stored steps
   penstock::Worker worker(std::move(worker_options));
   for (const penstock::HandlerEntry& entry : options.handlers) {
-    if (is_command(entry)) {
-      worker.RegisterRaw(
-          entry.type,
-          [command = entry.command](penstock::TaskContext& context, std::string_view payload) {
-            return penstock::RunCommand(command, context, payload);
-          },
-          entry.options);
-    } else if (absl::Status status = penstock::LoadPlugin(entry.plugin, entry.options_json, entry.options, &worker);
-               !status.ok()) {
-      return fail(status);
-    }
+    if (absl::Status status = Register(entry, &worker); !status.ok()) return fail(status);
   }
   std::unique_ptr<penstock::MetricsServer> http;
   if (!options.health_address.empty()) {

@@ -77,4 +77,9 @@ absl::StatusOr<v1::ReadStepResultsResponse> GrpcTransport::Send(const v1::ReadSt
   return CallWithRetries(route_.lock(), &Stub::ReadStepResults, request, stop);
 }
 
+absl::StatusOr<v1::OpenCallbackResponse> GrpcTransport::Send(const v1::OpenCallbackRequest& request,
+                                                             std::stop_token stop) {
+  return CallWithRetries(route_.lock(), &Stub::OpenCallback, request, stop);
+}
+
 }  // namespace penstock::steps

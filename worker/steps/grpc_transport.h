@@ -20,6 +20,7 @@ class GrpcTransport final : public Transport {
   absl::StatusOr<v1::ApplyStepResponse> Send(const v1::ApplyStepRequest& request, std::stop_token stop) override;
   absl::StatusOr<v1::ReadStepResultsResponse> Send(const v1::ReadStepResultsRequest& request,
                                                    std::stop_token stop) override;
+  absl::StatusOr<v1::OpenCallbackResponse> Send(const v1::OpenCallbackRequest& request, std::stop_token stop) override;
 
   size_t message_bytes_max() const override { return message_bytes_max_; }
   void set_message_bytes_max(size_t bytes) { message_bytes_max_ = bytes; }

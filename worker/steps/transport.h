@@ -19,6 +19,8 @@ class Transport {
   virtual absl::StatusOr<v1::ApplyStepResponse> Send(const v1::ApplyStepRequest& request, std::stop_token stop) = 0;
   virtual absl::StatusOr<v1::ReadStepResultsResponse> Send(const v1::ReadStepResultsRequest& request,
                                                            std::stop_token stop) = 0;
+  virtual absl::StatusOr<v1::OpenCallbackResponse> Send(const v1::OpenCallbackRequest& request,
+                                                        std::stop_token stop) = 0;
 
   // The broker's limits.message.
   virtual size_t message_bytes_max() const = 0;

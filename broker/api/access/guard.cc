@@ -170,6 +170,7 @@ class GuardedCall final : public Call {
   // The token of a list of named things is the last name of its page, which may be one that is withheld. So it becomes
   // the last name that is shown. True: none is, and the request is for the next page now.
   bool TurnPage() {
+    if (admission_.method.scope.visibility == ScopeRule::Visibility::kFilteredByHandler) return false;
     const google::protobuf::Descriptor& page = *response_.GetDescriptor();
     const auto* token = page.FindFieldByName("next_page_token");
     if (token == nullptr) return false;

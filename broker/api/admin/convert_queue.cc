@@ -105,6 +105,40 @@ struct DeadLetterTarget {
   }
 };
 
+struct EventSelection {
+  static constexpr State kStates[] = {State::kCompleted, State::kCancelled, State::kDead};
+
+  absl::Status Read(const GivenSetting& given, EventSettings* out) const {
+    const v1::EventSettings& requested = given.all.events();
+    if (requested.ByteSizeLong() == 0) return absl::OkStatus();
+    const FieldPath queue(given.at, "queue");
+    RETURN_IF_ERROR(CheckName(queue, requested.queue(), given.limits.name));
+    RETURN_IF_ERROR(CheckPartition(queue, requested.queue(), given.limits));
+    out->queue = requested.queue();
+    out->include_result = requested.include_result();
+    for (int i = 0; i < requested.states_size(); ++i) {
+      const v1::TaskState state = requested.states(i);
+      if (state < v1::TASK_STATE_COMPLETED || state > v1::TASK_STATE_DEAD) {
+        return BadField(FieldPath(given.at, "states", i), "must be completed, cancelled or dead");
+      }
+      out->states |= EventSettings::Bit(static_cast<State>(state));
+    }
+    if (requested.states().empty()) {
+      for (const State state : kStates) out->states |= EventSettings::Bit(state);
+    }
+    return absl::OkStatus();
+  }
+  void Show(const EventSettings& value, const FieldDescriptor*, v1::QueueSettings* out) const {
+    if (!value.enabled()) return;
+    v1::EventSettings* shown = out->mutable_events();
+    shown->set_queue(value.queue);
+    shown->set_include_result(value.include_result);
+    for (const State state : kStates) {
+      if (value.Selects(state)) shown->add_states(ToProto(state));
+    }
+  }
+};
+
 struct Retries {
   absl::Status Read(const GivenSetting& given, RetryPolicy* out) const {
     ASSIGN_OR_RETURN(const auto policy, ToRetryPolicyChange(given.at, given.all.retry_policy(), given.limits));
@@ -164,6 +198,7 @@ void VisitSettings(Visit visit) {
   visit("max_crashes", &S::max_crashes, &C::max_crashes, CountUpTo{100});
   visit("late_threshold", &S::late_threshold, &C::late_threshold, SpanWithin{0, &ApiLimits::postpone_max});
   visit("dead_letter_queue", &S::dead_letter_queue, &C::dead_letter_queue, DeadLetterTarget());
+  visit("events", &S::events, &C::events, EventSelection());
 }
 
 const FieldDescriptor* SettingField(const char* name) { return v1::QueueSettings::descriptor()->FindFieldByName(name); }

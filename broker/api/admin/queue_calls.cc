@@ -83,10 +83,17 @@ void ListKeys(Api& api, const v1::ListKeysRequest& request, v1::ListKeysResponse
 
 // --- scopes and routes ---
 
+void ClaimEventQueue(const v1::Queue& queue, Claim* claim) {
+  const v1::EventSettings& settings = queue.settings().events();
+  if (!settings.queue().empty()) claim->extra.emplace(Right::kEnqueue, settings.queue());
+  if (settings.include_result()) claim->extra.emplace(Right::kReadPayloads, queue.name());
+}
+
 constexpr auto kClaimQueueName = [](const auto& request, Claim* claim) { claim->queues = {request.name()}; };
 constexpr auto kClaimQueueMessage = [](const auto& request, Claim* claim) {
   claim->queues = {request.queue().name()};
   ClaimDeadLetterQueue(request.queue().name(), request.queue().settings().dead_letter_queue(), claim);
+  ClaimEventQueue(request.queue(), claim);
 };
 
 void FilterQueues(const Grant& grant, v1::ListQueuesResponse* response) {

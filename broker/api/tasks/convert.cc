@@ -283,6 +283,8 @@ absl::StatusOr<Sized<EnqueueCommand>> ConvertTasks(const FieldPath& field, bool 
   return sized;
 }
 
+}  // namespace
+
 absl::StatusOr<Sized<EnqueueCommand>> ConvertMany(const RepeatedPtrField<v1::TaskSpec>& tasks, const ApiLimits& limits,
                                                   Time now) {
   if (tasks.empty()) return BadField(FieldPath("tasks"), "is required");
@@ -292,8 +294,6 @@ absl::StatusOr<Sized<EnqueueCommand>> ConvertMany(const RepeatedPtrField<v1::Tas
   }
   return ToTasks(FieldPath("tasks"), tasks, limits, now);
 }
-
-}  // namespace
 
 RequestId HashId(std::string_view bytes) {
   const XXH128_hash_t hash = XXH3_128bits(bytes.data(), bytes.size());

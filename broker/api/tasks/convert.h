@@ -42,6 +42,10 @@ absl::StatusOr<Sized<EnqueueCommand>> ToCommand(const v1::EnqueueManyRequest& re
 absl::StatusOr<Sized<EnqueueCommand>> ToCommand(const v1::EnqueueStreamRequest& request, std::string_view producer_id,
                                                 const ApiLimits& limits, Time now);
 
+// The field `tasks` of a batch, which must not be empty.
+absl::StatusOr<Sized<EnqueueCommand>> ConvertMany(const google::protobuf::RepeatedPtrField<v1::TaskSpec>& tasks,
+                                                  const ApiLimits& limits, Time now);
+
 inline constexpr size_t kProducerIdBytes = 16;
 
 // Tasks of a message that is none of the above, checked as for an enqueue: one, or the elements of a list.

@@ -1,9 +1,12 @@
 #include "broker/api/workflows/commands.h"
 
+#include <algorithm>
 #include <memory>
 
 #include "broker/api/tasks/convert.h"
 #include "broker/api/workflows/validate.h"
+#include "common/coding.h"
+#include "common/random.h"
 #include "common/status.h"
 #include "fmt/format.h"
 
@@ -131,6 +134,38 @@ absl::StatusOr<SignalCommand> ToCommand(const v1::SignalTaskRequest& request, co
     // The request has no map, so equal requests have equal bytes.
     command.content_hash = HashId(request.SerializeAsString()).low;
   }
+  return command;
+}
+
+absl::StatusOr<OpenCallbackCommand> ToCommand(const v1::OpenCallbackRequest& request, const ApiLimits& limits) {
+  ASSIGN_OR_RETURN(OpenCallbackCommand command, ToTaskCommand<OpenCallbackCommand>(request));
+  ASSIGN_OR_RETURN(command.timeout, CheckSpan(FieldPath("timeout"), request.timeout(), kSecond, limits.postpone_max));
+  command.token = FencingToken(request.fencing_token());
+  command.new_id = Decoder(RandomBytes(sizeof(uint64_t))).Big64();
+  return command;
+}
+
+absl::StatusOr<FinishCallbackCommand> ToCommand(const v1::FinishCallbackRequest& request, const ApiLimits& limits) {
+  using Kind = FinishCallbackCommand::Kind;
+  ASSIGN_OR_RETURN(FinishCallbackCommand command, ToTaskCommand<FinishCallbackCommand>(request));
+  const FieldPath at("outcome");
+  const v1::CallbackOutcome& outcome = request.outcome();
+  if (outcome.has_complete()) {
+    const size_t max_bytes = std::min<size_t>(flows::kMaxSignalBytes, limits.result);
+    RETURN_IF_ERROR(CheckValue(FieldPath(at, "complete"), outcome.complete(), max_bytes, limits));
+    command.data = outcome.complete().data();
+    command.content_type = outcome.complete().content_type();
+  } else if (outcome.has_retry() || outcome.has_reject()) {
+    const bool retry = outcome.has_retry();
+    command.kind = retry ? Kind::kRetry : Kind::kReject;
+    command.data = retry ? outcome.retry() : outcome.reject();
+    RETURN_IF_ERROR(CheckSize(FieldPath(at, retry ? "retry" : "reject"), command.data, 0, flows::kMaxSignalBytes));
+  } else {
+    return BadField(at, "is required; set one of complete, retry and reject");
+  }
+  command.callback_id = request.callback_id();
+  command.request_id = HashId(
+      fmt::format("callback {} {} {}", command.task.value(), command.callback_id, static_cast<int>(command.kind)));
   return command;
 }
 

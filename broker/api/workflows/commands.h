@@ -19,6 +19,8 @@ absl::StatusOr<ListChildrenCommand> ToCommand(const v1::ReadStepResultsRequest& 
 absl::StatusOr<RetryWorkflowCommand> ToCommand(const v1::RetryWorkflowRequest& request, const ApiLimits& limits);
 absl::StatusOr<SignalCommand> ToCommand(const v1::SignalTaskRequest& request, const ApiLimits& limits,
                                         const std::string& sender);
+absl::StatusOr<OpenCallbackCommand> ToCommand(const v1::OpenCallbackRequest& request, const ApiLimits& limits);
+absl::StatusOr<FinishCallbackCommand> ToCommand(const v1::FinishCallbackRequest& request, const ApiLimits& limits);
 // `now` is wall time.
 absl::StatusOr<ApplyStepCommand> ToCommand(const v1::ApplyStepRequest& request, const ApiLimits& limits, Time now);
 

@@ -5,6 +5,8 @@
 #include <utility>
 
 #include "broker/api/calls.h"
+#include "broker/api/own_call.h"
+#include "broker/api/workflows/callback_urls.h"
 #include "broker/api/workflows/commands.h"
 #include "broker/api/workflows/permissions.h"
 
@@ -56,6 +58,27 @@ void ApplyStep(Api& api, const v1::ApplyStepRequest& request, v1::ApplyStepRespo
   Submit(api, workflows::ToCommand(request, api.context.limits, api.context.WallNow()), bytes, response, call);
 }
 
+void OpenCallback(Api& api, const v1::OpenCallbackRequest& request, v1::OpenCallbackResponse* response, Call& call) {
+  absl::StatusOr<OpenCallbackCommand> command = workflows::ToCommand(request, api.context.limits);
+  if (!command.ok()) return call.End(command.status());
+  const std::string web_url = api.facts.Read().web_url();
+  if (web_url.empty()) {
+    return call.End(absl::FailedPreconditionError("callbacks need the broker's web port; set web.address"));
+  }
+  const auto add_url = [&api, task = command->task, web_url, response, &call](const absl::Status& status) {
+    if (!status.ok()) return call.End(status);
+    response->set_url(web_url + std::string(workflows::kCallbacksPath) +
+                      workflows::CallbackToken(api.signing_key, task, response->callback_id()));
+    api.signing_key.Keep([&call](const absl::Status& kept) { call.End(kept); });
+  };
+  Submit(api, std::move(command), 0, response, *new OwnCall({}, call.Patience(), add_url));
+}
+
+void FinishCallback(Api& api, const v1::FinishCallbackRequest& request, v1::FinishCallbackResponse* response,
+                    Call& call) {
+  Submit(api, workflows::ToCommand(request, api.context.limits), request.ByteSizeLong(), response, call);
+}
+
 // --- scopes ---
 
 // For a worker, a task that no longer exists is a lost lease.
@@ -104,6 +127,8 @@ std::vector<Method> WorkflowMethods() {
       WorkflowRow<v1::RetryWorkflowRequest, v1::RetryWorkflowResponse>(kChanges, Right::kOperate, scope::Task()),
       WorkflowRow<v1::ReadStepsRequest, v1::ReadStepsResponse>(kAsks, Right::kWork, scope::Of<kClaimLeasedTask>()),
       Unaudited(Unary(kChanges, Right::kWork, scope::Of<ClaimApplyStep>(), route::ByTask(), ApplyStep)),
+      Unaudited(Unary(kChanges, Right::kWork, scope::Of<kClaimLeasedTask>(), route::ByTask(), OpenCallback)),
+      Unaudited(Unary(kChanges, Right::kWork, scope::Of<kClaimLeasedTask>(), route::ByTask(), FinishCallback)),
       WorkflowRow<v1::ReadStepResultsRequest, v1::ReadStepResultsResponse>(kAsks, Right::kWork,
                                                                            scope::Of<kClaimLeasedTask>()),
   };

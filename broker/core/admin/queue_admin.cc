@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "broker/core/dead_letter/targets.h"
+#include "broker/core/events/event_queue.h"
 #include "broker/core/state/queue_metadata.h"
 #include "broker/core/tasks/waiting_bytes.h"
 #include "common/name_hash.h"
@@ -33,6 +34,7 @@ void ApplySettings(const QueueSettingsChange& change, QueueSettings* settings) {
   if (change.max_crashes) settings->max_crashes = *change.max_crashes;
   if (change.late_threshold) settings->late_threshold = *change.late_threshold;
   if (change.dead_letter_queue) settings->dead_letter_queue = *change.dead_letter_queue;
+  if (change.events) settings->events = *change.events;
   if (change.keep_input) settings->keep_input = *change.keep_input;
 }
 
@@ -91,6 +93,7 @@ absl::Status QueueAdmin::Change(const QueueCommand& command, QueueReply* reply) 
     if (queue != nullptr) return absl::AlreadyExistsError(fmt::format("queue {} already exists", command.queue));
     RETURN_IF_ERROR(CheckSettings(command.settings, context_.options.queue_defaults));
     RETURN_IF_ERROR(dead_letter::CheckTarget(context_.state, command));
+    RETURN_IF_ERROR(events::CheckTarget(context_.state, command));
     ASSIGN_OR_RETURN(auto metadata, ChangeMetadata(QueueMetadata::Empty(), command, context_.WallNow()));
     ASSIGN_OR_RETURN(queue, enqueuer_.QueueFor(command.queue));
     queue->metadata = std::move(metadata);
@@ -113,6 +116,7 @@ absl::Status QueueAdmin::Change(const QueueCommand& command, QueueReply* reply) 
     case QueueVerb::kUpdate: {
       RETURN_IF_ERROR(CheckSettings(command.settings, queue->settings));
       RETURN_IF_ERROR(dead_letter::CheckTarget(context_.state, command));
+      RETURN_IF_ERROR(events::CheckTarget(context_.state, command));
       ASSIGN_OR_RETURN(queue->metadata, ChangeMetadata(queue->metadata, command, context_.WallNow()));
       const uint64_t bytes_before = queue->settings.max_waiting_bytes;
       const bool dropped_before = queue->settings.drop_oldest;

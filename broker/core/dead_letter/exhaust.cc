@@ -31,6 +31,14 @@ bool Lifecycle::DeadLetter(Lease* lease, const StoredTask& stored, QueueState* t
   place.lane.type = WithoutIsolation(place.lane.type);
   if (!admit_dead_letter_(place, relocated.spec.size()).ok()) return false;
 
+  emitter_.Add(*source,
+               {.task = task,
+                .state = State::kDead,
+                .reason = DeadReason::kAttemptsUsedUp,
+                .type = context_.state.TypeName(place.type),
+                .attempts = record->attempt(),
+                .dead_letter_queue = target->name},
+               record);
   ReleaseUniqueKeyOf(stored);
   ReleaseKey(lease->lane(), task);
   context_.state.Count(source, Counter::kRunning, -1);

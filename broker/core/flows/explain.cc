@@ -33,6 +33,10 @@ WaitReason ReasonOfStep(Env& env, const StepRecord& step, TaskId child) {
     return MakeReason(ReasonCode::kSleep, fmt::format("step {} is sleeping for another {}", step.name(), left),
                       step.wake_time());
   }
+  if (step.kind() == v1::STEP_KIND_CALLBACK) {
+    return MakeReason(ReasonCode::kSignal, "the task is waiting for a callback, and times out in " + left,
+                      step.wake_time());
+  }
   if (step.kind() == v1::STEP_KIND_SIGNAL) {
     return MakeReason(ReasonCode::kSignal,
                       fmt::format("step {} is waiting for signal {}, {}", step.name(), step.type(),

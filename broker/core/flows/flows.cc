@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "broker/core/flows/callbacks.h"
 #include "broker/core/flows/children.h"
 #include "broker/core/flows/cleanup.h"
 #include "broker/core/flows/graph_inputs.h"
@@ -60,6 +61,12 @@ void Flows::Apply(const SignalCommand& command) { Respond(env_, command.ticket, 
 
 void Flows::Apply(const RetryWorkflowCommand& command) { Respond(env_, command.ticket, RetryWorkflow(env_, command)); }
 
+void Flows::Apply(const OpenCallbackCommand& command) { Respond(env_, command.ticket, OpenCallback(env_, command)); }
+
+void Flows::Apply(const FinishCallbackCommand& command) {
+  Respond(env_, command.ticket, FinishCallback(env_, command));
+}
+
 bool Flows::Check(TaskId task, const absl::Status& status) {
   if (status.ok()) return true;
   env_.context.Unreadable(status, "the journal of task " + task.ToString());
@@ -102,6 +109,11 @@ bool Flows::DeferEnd(TaskId task, State state, DeadReason reason, std::string_vi
   record->clear_has_journal();
   DiscardJournal(env_, flow);
   return false;
+}
+
+void Flows::AttemptEnded(TaskId task, records::TaskRecord* record) {
+  const auto flow = env_.journals.Load(task);
+  if (Check(task, flow.status())) DropCallback(env_, *flow, record);
 }
 
 void Flows::Deleted(TaskId task) {

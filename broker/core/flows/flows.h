@@ -30,10 +30,13 @@ class Flows final : public Lifecycle::Workflows {
   void Apply(const ApplyStepCommand& command);
   void Apply(const SignalCommand& command);
   void Apply(const RetryWorkflowCommand& command);
+  void Apply(const OpenCallbackCommand& command);
+  void Apply(const FinishCallbackCommand& command);
 
   void ChildEnded(TaskId child, const ParentLink& parent, const ChildEnd& end) override;
   bool DeferEnd(TaskId task, State state, DeadReason reason, std::string_view result, std::string_view content_type,
                 records::TaskRecord* record) override;
+  void AttemptEnded(TaskId task, records::TaskRecord* record) override;
   void Deleted(TaskId task) override;
   absl::Status Revive(const StoredTask& task) override;
   absl::Status CheckRevive(const StoredTask& task) override;

@@ -121,6 +121,7 @@ absl::StatusOr<v1::ApplyStepResponse> ApplyStep(Env& env, const ApplyStepCommand
                                                              WithStepsLabel(state.TypeLabels(lease->type)),
                                                              flow->definition->spec.queue()));
     env.lifecycle.NoteStep(lease, type);
+    flow->journal.clear_discarded();  // by DropCallback
     if (flow->journal.steps().empty()) flow->journal.set_start_time(lease->start_time);
     step = flow->journal.add_steps();
     step->set_id(flow->NewId());

@@ -24,7 +24,7 @@ void ResolveWait(Env& env, Flow* flow, StepRecord* step) {
     return env.EndStep(flow, step, v1::STEP_STATE_COMPLETED);
   }
   if (step->wake_time() == 0 || step->wake_time() > env.now()) return;
-  step->set_timed_out(is_signal);
+  step->set_timed_out(is_signal || step->kind() == v1::STEP_KIND_CALLBACK);
   if (!is_signal || !flow->definition->graph) return env.EndStep(flow, step, v1::STEP_STATE_COMPLETED);
   env.FailStep(flow, step, "timed out",
                fmt::format("signal {} did not arrive within {}", step->type(),
@@ -83,6 +83,7 @@ absl::StatusOr<TaskId> StoreSignal(Env& env, const SignalCommand& command) {
         fmt::format("the task already has {} unread signals; retry when it has read some", kMaxUnreadSignals));
   }
   RETURN_IF_ERROR(env.lifecycle.NoteJournal(task));
+  flow->journal.clear_discarded();  // by DropCallback
   records::JournalRecord::Signal* signal = flow->journal.add_signals();
   signal->set_name(command.name);
   signal->set_sender(command.sender);
@@ -94,27 +95,28 @@ absl::StatusOr<TaskId> StoreSignal(Env& env, const SignalCommand& command) {
   return id;
 }
 
-absl::StatusOr<TaskId> StoreSignalOnce(Env& env, const SignalCommand& command) {
-  const std::string key = env.context.keys.Request(command.request_id.high, command.request_id.low);
+}  // namespace
+
+absl::StatusOr<TaskId> StoreOnce(Env& env, const RequestId& request_id, uint64_t content_hash,
+                                 absl::FunctionRef<absl::StatusOr<TaskId>()> store) {
+  const std::string key = env.context.keys.Request(request_id.high, request_id.low);
   const auto earlier = GetRecord<records::RequestRecord>(env.context.commit, Family::kIndex, key);
   if (earlier.ok() && env.context.Remembers(*earlier)) {
-    if (earlier->content_hash() == command.content_hash && earlier->runs_size() == 1)
+    if (earlier->content_hash() == content_hash && earlier->runs_size() == 1)
       return TaskId(earlier->runs(0).first_task_id());
     return InvalidField("request_id", "was used for a different signal within the last 10 minutes; use a new id");
   }
   if (!absl::IsNotFound(earlier.status())) RETURN_IF_ERROR(earlier.status());
-  ASSIGN_OR_RETURN(const TaskId id, StoreSignal(env, command));
+  ASSIGN_OR_RETURN(const TaskId id, store());
   records::RequestRecord record;
   record.set_until(env.now() + env.context.options.request_window);
-  record.set_content_hash(command.content_hash);
+  record.set_content_hash(content_hash);
   record.add_runs()->set_first_task_id(id.value());
   record.mutable_runs(0)->set_count(1);
   env.context.Put(Family::kIndex, key, record);
   env.context.forgotten[BucketOf(record.until())].push_back(key);
   return id;
 }
-
-}  // namespace
 
 void ResolveWaits(Env& env, Flow* flow) {
   for (StepRecord& step : *flow->journal.mutable_steps()) ResolveWait(env, flow, &step);
@@ -127,8 +129,10 @@ void StartWait(Env& env, Flow* flow, StepRecord* step, const google::protobuf::D
 }
 
 absl::StatusOr<v1::SignalTaskResponse> SendSignal(Env& env, const SignalCommand& command) {
-  ASSIGN_OR_RETURN(const TaskId id,
-                   command.request_id.empty() ? StoreSignal(env, command) : StoreSignalOnce(env, command));
+  const auto store = [&] { return StoreSignal(env, command); };
+  ASSIGN_OR_RETURN(const TaskId id, command.request_id.empty()
+                                        ? store()
+                                        : StoreOnce(env, command.request_id, command.content_hash, store));
   env.context.effects.needs_sync = true;
   v1::SignalTaskResponse response;
   response.set_task_id(id.ToString());

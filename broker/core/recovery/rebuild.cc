@@ -95,6 +95,7 @@ class Rebuilder {
     RETURN_IF_ERROR(SaveKeys());
     RETURN_IF_ERROR(SaveProducers());
     RETURN_IF_ERROR(SaveSchedules());
+    RETURN_IF_ERROR(SaveCursors());
     // These hold as they are. Throttles: their buckets are full again, for what started before is not known. Bulk jobs
     // that ran go on: what they look at next is found by its place, which is still where it was. How the clocks stood.
     // Statistics, the audit, sign-outs, and the key that signs links.
@@ -253,6 +254,15 @@ class Rebuilder {
       RETURN_IF_ERROR(visit(block, compacted));
     }
     return absl::OkStatus();
+  }
+
+  absl::Status SaveCursors() {
+    return EachOf(Family::kIndex, 'K', [this](std::string_view key, std::string_view value) -> absl::Status {
+      ASSIGN_OR_RETURN(const auto record, OpenRecord<records::CursorRecord>(key, value));
+      See(record.version(), 0);  // it starts with the epoch, like a token
+      new_.commit.Put(Family::kIndex, key, value);
+      return absl::OkStatus();
+    });
   }
 
   // --- tasks ---

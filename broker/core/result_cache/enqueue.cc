@@ -181,10 +181,9 @@ class CachedEnqueue {
 
 }  // namespace
 
-void EnqueueWithLookups(CoreContext& context, Lifecycle& lifecycle, Enqueuer& enqueuer, const EnqueueCommand& command) {
-  auto reply = CachedEnqueue(context, lifecycle, enqueuer, command).Run();
-  if (!reply.ok()) return context.ReplyTo(command.ticket, reply.status());
-  context.ReplyTo(command.ticket, *std::move(reply));
+absl::StatusOr<EnqueueReply> EnqueueWithLookups(CoreContext& context, Lifecycle& lifecycle, Enqueuer& enqueuer,
+                                                const EnqueueCommand& command) {
+  return CachedEnqueue(context, lifecycle, enqueuer, command).Run();
 }
 
 }  // namespace penstock::broker::result_cache

@@ -7,8 +7,9 @@
 
 namespace penstock::broker::result_cache {
 
-// Answers a command that has cache lookups. Its uncached tasks and its misses are enqueued atomically.
-void EnqueueWithLookups(CoreContext& context, Lifecycle& lifecycle, Enqueuer& enqueuer, const EnqueueCommand& command);
+// Handles a command that has cache lookups. Its uncached tasks and its misses are enqueued atomically.
+absl::StatusOr<EnqueueReply> EnqueueWithLookups(CoreContext& context, Lifecycle& lifecycle, Enqueuer& enqueuer,
+                                                const EnqueueCommand& command);
 
 }  // namespace penstock::broker::result_cache
 

@@ -43,6 +43,9 @@ records::QueueRecord MakeQueueRecord(const QueueState& queue) {
     cooldown->set_name(part.name);
   }
   record.set_dead_letter_queue(queue.settings.dead_letter_queue);
+  record.set_event_queue(queue.settings.events.queue);
+  record.set_event_states(queue.settings.events.states);
+  record.set_event_results(queue.settings.events.include_result);
   WriteMetadata(*queue.metadata, &record);
   record.set_draining(queue.draining);
   record.set_cache_generation(queue.cache_generation);
@@ -88,6 +91,7 @@ void ReadQueueRecord(const records::QueueRecord& record, QueueState* queue) {
     queue->cooldowns.push_back({static_cast<CoolScope>(cooldown.scope()), cooldown.name()});
   }
   queue->settings.dead_letter_queue = record.dead_letter_queue();
+  queue->settings.events = {record.event_states(), record.event_results(), record.event_queue()};
   queue->metadata = ReadMetadata(record);
   queue->draining = record.draining();
   queue->cache_generation = record.cache_generation();

@@ -47,6 +47,8 @@ struct CoreContext {
   // What clocks on the wall show, for what people name by it.
   Time WallNow() const { return now.wall + clock.offset; }
 
+  uint64_t epoch = 0;  // see epochs.h
+
   // No request id expires before this time, so that producers can retry after an outage of any length.
   Time request_grace_end = 0;
   bool Remembers(const records::RequestRecord& record) const {
@@ -105,6 +107,11 @@ struct CoreContext {
   template <class Value>
   void ReplyTo(Ticket ticket, Value value) {
     effects.replies.push_back({ticket, absl::OkStatus(), std::move(value)});
+  }
+  template <class Value>
+  void ReplyTo(Ticket ticket, absl::StatusOr<Value> value) {
+    if (!value.ok()) return ReplyTo(ticket, value.status());
+    ReplyTo(ticket, *std::move(value));
   }
   void Fact(LogFact::Kind kind, LogMessage message) {
     effects.facts.push_back({kind, std::move(message.text), std::move(message.fields)});

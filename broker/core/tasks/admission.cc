@@ -6,6 +6,7 @@
 
 #include "absl/container/flat_hash_set.h"
 #include "broker/core/dispatch/dispatcher.h"
+#include "broker/core/events/event_queue.h"
 #include "broker/model/labels.h"
 #include "common/name_hash.h"
 #include "common/status.h"
@@ -49,6 +50,10 @@ absl::StatusOr<QueueState*> Admission::QueueFor(std::string_view name) {
                         fmt::format("the limit of {} queues has been reached; delete some, or raise limits.queues",
                                     context_.options.max_queues));
   }
+  return CreateQueue(name);
+}
+
+QueueState* Admission::CreateQueue(std::string_view name) {
   QueueState* queue = context_.state.AddQueue(QueueId(context_.state.next().queue++), std::string(name));
   queue->settings = context_.options.queue_defaults;
   queue->create_time = context_.now.wall;
@@ -71,7 +76,11 @@ absl::StatusOr<TypeId> Admission::TypeFor(std::string_view name, std::string_vie
                     "limits.types, or move variable data from the type to the payload",
                     context_.options.max_types));
   }
-  type = TypeId(context_.state.next().type++);
+  return CreateType(name, labels, queue);
+}
+
+TypeId Admission::CreateType(std::string_view name, std::string_view labels, std::string_view queue) {
+  const TypeId type(context_.state.next().type++);
   context_.state.AddType(type, std::string(name), std::string(labels));
   records::TypeRecord record;
   record.set_name(std::string(name));
@@ -99,6 +108,12 @@ absl::StatusOr<Place> Admission::FindPlace(const NewTask& task) {
   return place;
 }
 
+Place Admission::ForcePlace(const NewTask& task) {
+  if (context_.state.FindQueue(task.queue) == nullptr) CreateQueue(task.queue);
+  if (context_.state.FindType(task.type, task.labels).empty()) CreateType(task.type, task.labels, task.queue);
+  return FindPlace(task).value();
+}
+
 // --- one look at each task ---
 
 // Queues and types that were made for a command that is refused later stay, empty: names cost little, a half-made
@@ -118,6 +133,10 @@ absl::Status Admission::Admit(const std::vector<NewTask>& tasks, TaskId ending) 
     candidate.bytes = task.spec.size();
     if (!task.unique_key.empty()) RETURN_IF_ERROR(LookAtKey(task, ending, &candidate));
     if (task.labels == flows::kGraphLabel && !candidate.holder) RETURN_IF_ERROR(CheckStepQueues(task));
+    // Follow-up tasks are exempt, because rejecting them would fail a completion.
+    if (place.queue->settings.events.enabled() && ending.empty() && !candidate.holder) {
+      RETURN_IF_ERROR(events::CheckRoom(context_.state, place.queue));
+    }
     if (!place.queue->limited()) continue;
     Need* need = NeedOf(place.queue);
     if (need == nullptr) need = &needs_.emplace_back(place.queue);
@@ -139,6 +158,7 @@ absl::Status Admission::CheckStepQueues(const NewTask& graph) {
     QueueState* queue = task.queue() == graph.queue ? nullptr : context_.state.FindQueue(task.queue());
     if (queue == nullptr) continue;
     RETURN_IF_ERROR(CheckTakesTasks(*queue));
+    if (ending_.empty()) RETURN_IF_ERROR(events::CheckRoom(context_.state, queue));
     Need need(queue);
     need.tasks = need.bytes = 1;
     RETURN_IF_ERROR(Judge(&need, /*may_drop=*/false));

@@ -54,6 +54,8 @@ class Admission {
   // The same for a type.
   absl::StatusOr<TypeId> TypeFor(std::string_view name, std::string_view labels, std::string_view queue);
   absl::StatusOr<Place> FindPlace(const NewTask& task);
+  // Like FindPlace, but may exceed limits.queues and limits.types.
+  Place ForcePlace(const NewTask& task);
   // The queue is going away.
   void Forget(std::string_view queue) {
     if (queue == last_queue_) last_.queue = nullptr;
@@ -76,6 +78,8 @@ class Admission {
     bool full() const;
   };
 
+  QueueState* CreateQueue(std::string_view name);
+  TypeId CreateType(std::string_view name, std::string_view labels, std::string_view queue);
   // Every queue that a graph's steps name accepts a task now.
   absl::Status CheckStepQueues(const NewTask& graph);
   absl::Status LookAtKey(const NewTask& task, TaskId ending, Candidate* candidate);

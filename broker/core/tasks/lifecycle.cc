@@ -292,6 +292,18 @@ void Lifecycle::NotifySubscribers(const QueueState& queue, TypeId type, TaskId t
   watchers_.Tell(queue.id, event);
 }
 
+void Lifecycle::EmitEvent(TaskId task, const QueueState& queue, State state, const End& end) {
+  emitter_.Add(queue,
+               {.task = task,
+                .state = state,
+                .reason = end.reason,
+                .type = context_.state.TypeName(end.type),
+                .attempts = end.attempt,
+                .result = end.result,
+                .content_type = end.content_type},
+               end.record);
+}
+
 void Lifecycle::EndSubscriptions(const QueueState& queue) {
   watchers_.EndSubscriptions(queue.id, absl::NotFoundError(fmt::format("queue {} was deleted", queue.name)));
 }
@@ -324,6 +336,7 @@ void Lifecycle::Finish(TaskId task, QueueState* queue, const End& end) {
     ++(dead ? tally.dead : end.state == State::kCancelled ? tally.cancelled : tally.completed);
     if (watchers_.anybody()) NotifyWatchers(task, *end.state, end.attempt, end.result, end.content_type);
     if (watchers_.subscribed()) NotifySubscribers(*queue, end.type, task, *end.state, end.attempt, end.reason);
+    if (queue->settings.events.enabled()) EmitEvent(task, *queue, *end.state, end);
   }
   BlockState* block = ran ? context_.state.FindBlock(BlockId(task.block())) : TouchBlockOf(task);
   // A dead task keeps its payload, to be redriven.

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "broker/core/events/emitter.h"
 #include "broker/core/state/core_context.h"
 #include "broker/core/tasks/place.h"
 #include "broker/core/tasks/timers.h"
@@ -66,6 +67,8 @@ class Lifecycle {
     // The task is about to end. True: it must be blocked until its children have ended.
     virtual bool DeferEnd(TaskId task, State state, DeadReason reason, std::string_view result,
                           std::string_view content_type, records::TaskRecord* record) = 0;
+    // An attempt of a task with steps has completed or failed.
+    virtual void AttemptEnded(TaskId task, records::TaskRecord* record) = 0;
     virtual void Deleted(TaskId task) = 0;
     // The dead task is about to be redriven. An error prevents that.
     virtual absl::Status Revive(const StoredTask& task) = 0;
@@ -76,6 +79,7 @@ class Lifecycle {
     virtual absl::StatusOr<Time> Await(TaskId task, const std::vector<std::string>& steps) = 0;
   };
   void set_workflows(Workflows* workflows) { workflows_ = workflows; }
+  events::Emitter& emitter() { return emitter_; }
   using AdmitDeadLetter = std::function<absl::Status(const Place& place, uint64_t bytes)>;
   void set_admit_dead_letter(AdmitDeadLetter admit) { admit_dead_letter_ = std::move(admit); }
 
@@ -190,6 +194,8 @@ class Lifecycle {
   // --- of a workflow ---
   // The running handler has stored a new step. From now on the task has `type`, which only capable workers take.
   void NoteStep(Lease* lease, TypeId type);
+  // The running handler has opened a callback.
+  void NoteCallback(Lease* lease);
   // A signal has created the journal of an unfinished task.
   absl::Status NoteJournal(const StoredTask& task);
   // Blocks a running task without using an attempt.
@@ -299,7 +305,8 @@ class Lifecycle {
     Lease* lease = nullptr;  // null: it waited
     std::string_view result = {};
     std::string_view content_type = {};
-    uint32_t bucket = 0;  // of its history; 0: it has none
+    uint32_t bucket = 0;                          // of its history; 0: it has none
+    const records::TaskRecord* record = nullptr;  // required if it is dead or cancelled
   };
   // The one door out of a task's life: what is kept of it has been written, and its unique key is free. Gives up its
   // FIFO key, its share and its throttles, counts it, tells those who wait for it, and frees its slot.
@@ -332,6 +339,7 @@ class Lifecycle {
   // A task finished; for those who subscribed to its queue.
   void NotifySubscribers(const QueueState& queue, TypeId type, TaskId task, State state, uint32_t attempt,
                          DeadReason reason);
+  void EmitEvent(TaskId task, const QueueState& queue, State state, const End& end);
   static RetryPolicy PolicyOf(const QueueState& queue, const StoredTask& task);
   // Excludes the last attempt from max_attempts. False: the task must run at most once, or has too many attempts.
   static bool RefundAttempt(const RetryPolicy& policy, records::TaskRecord* record);
@@ -361,6 +369,7 @@ class Lifecycle {
   Workflows* workflows_ = nullptr;
   records::AttemptRecord attempt_;  // AddAttempt keeps its strings from call to call
   AdmitDeadLetter admit_dead_letter_;
+  events::Emitter emitter_{context_};
 };
 
 }  // namespace penstock::broker

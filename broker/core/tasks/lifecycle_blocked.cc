@@ -16,12 +16,21 @@ namespace penstock::broker {
 
 void Lifecycle::NoteStep(Lease* lease, TypeId type) {
   records::TaskRecord record = RecordOf(*lease);
-  if (record.has_steps() && record.attempt_base() == lease->attempt - 1u) return;
+  const auto type_id = WithIsolation(type, IsolationOf(lease->type)).value();
+  if (record.has_steps() && record.attempt_base() == lease->attempt - 1u && record.type_id() == type_id) return;
   MakeExceptional(lease, &record);
   record.set_has_journal(true);
   record.set_has_steps(true);
   record.set_attempt_base(lease->attempt - 1u);
-  record.set_type_id(WithIsolation(type, IsolationOf(lease->type)).value());
+  record.set_type_id(type_id);
+  PutRecord(lease->task, record);
+}
+
+void Lifecycle::NoteCallback(Lease* lease) {
+  records::TaskRecord record = RecordOf(*lease);
+  MakeExceptional(lease, &record);
+  record.set_has_journal(true);
+  record.set_has_steps(true);
   PutRecord(lease->task, record);
 }
 

@@ -24,6 +24,7 @@ void Lifecycle::ExpireLease(Lease* lease, std::string_view worker, const ErrorTe
   record.set_attempt(lease->attempt);
   if (sqs && record.first_receive_time() == 0) record.set_first_receive_time(lease->start_time);
   AddAttempt(*lease, worker, v1::ATTEMPT_OUTCOME_FAILED, error, &record);
+  if (record.has_steps()) workflows_->AttemptEnded(lease->task, &record);
   context_.state.Count(queue, Counter::kFailedTotal, 1);
   ++context_.stats.Of(queue, lease->type).failed;
   const auto loaded = LoadRunning(*lease, record);

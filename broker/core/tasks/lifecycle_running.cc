@@ -36,6 +36,7 @@ void Lifecycle::Complete(Lease* lease, std::string_view worker, std::string_view
   record.set_attempt(lease->attempt);
   record.set_last_token(lease->token.value());
   AddAttempt(*lease, worker, v1::ATTEMPT_OUTCOME_COMPLETED, {}, &record);
+  if (record.has_steps()) workflows_->AttemptEnded(lease->task, &record);
   StoreCompletion(lease, worker, result, content_type, std::move(record));
 }
 
@@ -122,6 +123,7 @@ void Lifecycle::Fail(Lease* lease, std::string_view worker, const ErrorText& err
   record.set_attempt(attempt);
   record.set_last_token(lease->token.value());
   AddAttempt(*lease, worker, v1::ATTEMPT_OUTCOME_FAILED, error, &record);
+  if (record.has_steps()) workflows_->AttemptEnded(lease->task, &record);
   context_.state.Count(queue, Counter::kFailedTotal, 1);
   ++context_.stats.Of(queue, lease->type).failed;
   if (lease->cancel_requested) {
@@ -192,7 +194,7 @@ void Lifecycle::Lose(Lease* lease, std::string_view worker, bool suspicious) {
   context_.state.Count(queue, Counter::kFailedTotal, 1);
   ++queue->times.attempts_lost;
   ++context_.stats.Of(queue, lease->type).failed;
-  const auto stored = LoadRunning(*lease, record);
+  auto stored = LoadRunning(*lease, record);
   const RetryPolicy policy = stored.ok() ? PolicyOf(*queue, *stored) : queue->settings.retry_policy;
   if (lease->cancel_requested) {
     EndWithRecord(lease, std::move(record), State::kCancelled, DeadReason::kNone);
@@ -200,6 +202,11 @@ void Lifecycle::Lose(Lease* lease, std::string_view worker, bool suspicious) {
     ++queue->times.quarantined;
     EndWithRecord(lease, std::move(record), State::kDead, DeadReason::kQuarantined);
   } else if (policy.max_attempts == 1) {
+    if (record.has_steps()) {
+      // An open callback would keep the task out of its dead-letter queue.
+      workflows_->AttemptEnded(lease->task, &record);
+      stored = LoadRunning(*lease, record);
+    }
     Exhaust(lease, stored.ok() ? &*stored : nullptr, std::move(record));
   } else {
     record.set_attempt_base(record.attempt_base() + 1);
@@ -389,7 +396,8 @@ void Lifecycle::EndWithRecord(Lease* lease, records::TaskRecord record, State st
           .attempt = record.attempt(),
           .lease = lease,
           .result = result,
-          .content_type = content_type});
+          .content_type = content_type,
+          .record = &record});
 }
 
 }  // namespace penstock::broker

@@ -76,7 +76,11 @@ absl::Status Lifecycle::CancelWaiting(TaskId task, std::string_view reason) {
                  stored.block != nullptr ? stored.extras().result_retention.value_or(-1) : -1, &record);
   if (stored.block != nullptr) ReportFailure(task, stored.extras().parent, record);
   Finish(task, queue,
-         {.state = State::kCancelled, .type = stored.type, .lane = stored.lane, .attempt = record.attempt()});
+         {.state = State::kCancelled,
+          .type = stored.type,
+          .lane = stored.lane,
+          .attempt = record.attempt(),
+          .record = &record});
   return absl::OkStatus();
 }
 
@@ -133,7 +137,12 @@ void Lifecycle::Die(const StoredTask& task, DeadReason reason) {
   PutFinalRecord(task.id, queue, State::kDead, reason, -1, &record);
   if (task.block != nullptr) ReportFailure(task.id, task.extras().parent, record);
   Finish(task.id, queue,
-         {.state = State::kDead, .reason = reason, .type = task.type, .lane = task.lane, .attempt = record.attempt()});
+         {.state = State::kDead,
+          .reason = reason,
+          .type = task.type,
+          .lane = task.lane,
+          .attempt = record.attempt(),
+          .record = &record});
 }
 
 void Lifecycle::MoveHold(Lane* lane, TaskId task, Time due) {

@@ -28,6 +28,8 @@ type queue interface {
 	enqueueMany(ctx context.Context, count int) error
 	// work runs all tasks, and calls `started` in each handler, until `stop` is called.
 	work(started func(at time.Time)) (stop func(), err error)
+	// completed counts the completions that the server has stored.
+	completed(ctx context.Context) (int, error)
 	// server is the process that stores the tasks.
 	server() int
 }
@@ -45,14 +47,14 @@ func main() {
 	broker := flag.String("broker", "penstock-broker", "run this broker executable")
 	postgres := flag.String("postgres", "", "find PostgreSQL's executables in this directory (default: measure only Penstock)")
 	folder := flag.String("folder", "", "store data in this directory, which must be on disk (default: the temporary directory)")
-	only := flag.String("only", "enqueue,many,work,start", "run these comma-separated benchmarks")
+	only := flag.String("only", "enqueue,many,work,start", "run these comma-separated benchmarks; also: outbox-single, outbox-bulk, outbox-start")
 	var with settings
 	flag.DurationVar(&with.time, "time", 2500*time.Millisecond, "run each benchmark for this long (start runs twice as long)")
 	flag.IntVar(&with.inFlight, "in-flight", 1000, "keep `N` calls in flight in the enqueue benchmark")
 	flag.IntVar(&with.batch, "batch", 5000, "send `N` tasks per call in the many benchmark")
 	flag.IntVar(&with.callers, "callers", 4, "keep `N` calls in flight in the many benchmark")
 	flag.IntVar(&with.rounds, "rounds", 3, "run each benchmark `N` times and print the median")
-	flag.IntVar(&with.tasks, "tasks", 100000, "start the work benchmark with a backlog of `N` tasks")
+	flag.IntVar(&with.tasks, "tasks", 100000, "use `N` tasks in the work and outbox benchmarks")
 	profile := flag.String("profile", "", "write a CPU profile of this process to this file")
 	flag.Parse()
 	if *profile != "" {
@@ -86,9 +88,21 @@ func run(broker, postgres, folder string, only []string, with settings) error {
 		{"many", fmt.Sprintf("%d tasks per call, %d calls in flight", with.batch, with.callers), measureMany, []tuning{{30, 0, 0}}},
 		{"work", "no-op handlers (CPU time includes the enqueues)", measureWork, []tuning{{30, 2000, 0}, {30, 10000, 0}}},
 		{"start", "from enqueue to handler, 100 tasks/s", measureStart, []tuning{{30, 2000, time.Millisecond}}},
+		{"outbox-single", "from INSERT to completion, one row per transaction", measureSingleInserts, []tuning{{40, 2000, 0}, {40, 10000, 0}}},
+		{"outbox-bulk", fmt.Sprintf("from COPY to completion, %d rows per transaction", with.batch), measureBulkInserts, []tuning{{40, 2000, 0}, {40, 10000, 0}}},
+		{"outbox-start", "from INSERT to handler, 100 tasks/s", measureStart, []tuning{{40, 2000, time.Millisecond}}},
 	} {
 		if !slices.Contains(only, row.name) {
 			continue
+		}
+		start := func(data string) (queue, func(), error) { return startPenstock(broker, data) }
+		if strings.HasPrefix(row.name, "outbox") {
+			if postgres == "" {
+				return fmt.Errorf("%s needs -postgres", row.name)
+			}
+			start = func(data string) (queue, func(), error) {
+				return startOutbox(ctx, broker, postgres, data, row.tunings[0].connections)
+			}
 		}
 		if postgres == "" {
 			row.tunings = nil
@@ -96,7 +110,7 @@ func run(broker, postgres, folder string, only []string, with settings) error {
 		fmt.Printf("%s: %s\n", row.name, row.what)
 		var ours, theirs []figure
 		for range max(with.rounds, 1) {
-			got, err := once(ctx, func(data string) (queue, func(), error) { return startPenstock(broker, data) }, row.measure, folder, with)
+			got, err := once(ctx, start, row.measure, folder, with)
 			if err != nil {
 				return fmt.Errorf("%s, penstock: %w", row.name, err)
 			}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net"
 	"os"
@@ -25,7 +26,7 @@ type payload struct {
 	At int64 `json:"at"` // Unix nanoseconds
 }
 
-func startPenstock(program, folder string) (queue, func(), error) {
+func startPenstock(program, folder string) (*ours, func(), error) {
 	endpoint, err := freeAddress()
 	if err != nil {
 		return nil, nil, err
@@ -88,4 +89,20 @@ func (o *ours) work(started func(at time.Time)) (func(), error) {
 		return penstock.None{}, nil
 	})
 	return worker.Stop, worker.Start(context.Background())
+}
+
+func (o *ours) completed(ctx context.Context) (int, error) {
+	data, err := o.client.Call(ctx, "AdminService.GetQueue", map[string]string{"name": "bench"})
+	if err != nil {
+		return 0, err
+	}
+	var response struct {
+		Queue struct {
+			Stats struct {
+				Completed int `json:"completedTotal,string"`
+			}
+		}
+	}
+	err = json.Unmarshal(data, &response)
+	return response.Queue.Stats.Completed, err
 }

@@ -45,7 +45,7 @@ func (t tuning) String() string {
 // nobody is who PostgreSQL runs as if we are root, which it refuses.
 const nobody = 65534
 
-func startRiver(ctx context.Context, programs, folder string, with tuning) (queue, func(), error) {
+func startPostgres(ctx context.Context, programs, folder string, connections int) (*pgxpool.Pool, *exec.Cmd, error) {
 	data := filepath.Join(folder, "postgres")
 	if err := os.Mkdir(data, 0o700); err != nil {
 		return nil, nil, err
@@ -80,7 +80,7 @@ func startRiver(ctx context.Context, programs, folder string, with tuning) (queu
 	if err := server.Start(); err != nil {
 		return nil, nil, err
 	}
-	config, err := pgxpool.ParseConfig(fmt.Sprintf("postgres://bench@%s/postgres?pool_max_conns=%d", address, with.connections))
+	config, err := pgxpool.ParseConfig(fmt.Sprintf("postgres://bench@%s/postgres?pool_max_conns=%d", address, connections))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -92,6 +92,14 @@ func startRiver(ctx context.Context, programs, folder string, with tuning) (queu
 		if time.Since(begin) > time.Minute {
 			return nil, nil, fmt.Errorf("PostgreSQL does not answer")
 		}
+	}
+	return pool, server, nil
+}
+
+func startRiver(ctx context.Context, programs, folder string, with tuning) (queue, func(), error) {
+	pool, server, err := startPostgres(ctx, programs, folder, with.connections)
+	if err != nil {
+		return nil, nil, err
 	}
 	migrator, err := rivermigrate.New(riverpgxv5.New(pool), &rivermigrate.Config{Logger: quiet})
 	if err != nil {
@@ -147,4 +155,9 @@ func (t *theirs) work(started func(at time.Time)) (func(), error) {
 			fmt.Fprintln(os.Stderr, "river:", err)
 		}
 	}, client.Start(ctx)
+}
+
+func (t *theirs) completed(ctx context.Context) (count int, err error) {
+	err = t.pool.QueryRow(ctx, "SELECT count(*) FROM river_job WHERE state = 'completed'").Scan(&count)
+	return count, err
 }

@@ -1,4 +1,4 @@
-"""examples/django_shop with gunicorn, PostgreSQL, a broker that writes to disk, and an SMTP server."""
+"""examples/django_shop with gunicorn, PostgreSQL, the relay, a broker that writes to disk, and an SMTP server."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import email
 import os
 import queue
 import socket
+import subprocess
 import sys
 import threading
 import uuid
@@ -66,7 +67,6 @@ def mail(monkeypatch: pytest.MonkeyPatch) -> Iterator[MailServer]:
 def python(start_program: Start, postgres: Postgres, monkeypatch: pytest.MonkeyPatch) -> Start:
     monkeypatch.setenv("DATABASE_URL", postgres.url)
     monkeypatch.setenv("SECRET_KEY", "test")
-    monkeypatch.setenv("RECEIPT_SWEEP_SECONDS", "1")
     return lambda *arguments: start_program(sys.executable, *arguments, cwd=EXAMPLE)
 
 
@@ -83,7 +83,24 @@ def endpoint(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
 def start_broker(start_program: Start, directory: Path, endpoint: str) -> Program:
     program = os.environ["PENSTOCK_BROKER_PROGRAM"]
     flags = ("--http.address", "", "--sessions.grace=1s", "--disk.ballast=0", "--disk.watermark=0")
-    return start_program(program, f"--data-dir={directory}", f"--grpc.address={endpoint}", *flags)
+    return start_program(program, f"--data-dir={directory}/data", f"--grpc.address={endpoint}", *flags)
+
+
+def relay_program() -> str:
+    return str(Path(os.environ["PENSTOCK_BROKER_PROGRAM"]).with_name("penstock-relay"))
+
+
+def start_relay(start_program: Start, directory: Path, postgres: Postgres) -> Program:
+    (directory / "url").write_text(postgres.url)
+    before, after = (EXAMPLE / "relay.yaml").read_text().split('url: "postgresql:///shop"')
+    (directory / "relay.yaml").write_text(f'{before}url_file: "{directory}/url"{after}')
+    environment = {"PENSTOCK_ENDPOINT": os.environ["PENSTOCK_ENDPOINT"]}
+    return start_program(relay_program(), f"--config={directory}/relay.yaml", env=environment)
+
+
+def test_its_migration_has_the_relays_schema() -> None:
+    schema = subprocess.check_output([relay_program(), "schema", "postgres"], text=True)
+    assert (EXAMPLE / "orders/migrations/0002_outbox.sql").read_text() == schema
 
 
 def test_its_unit_tests_pass(python: Start) -> None:
@@ -96,6 +113,7 @@ def test_every_order_gets_its_receipt_despite_restarts(
     broker = start_broker(start_program, tmp_path, endpoint)
     assert python("manage.py", "migrate").finish() == 0
     worker = python("manage.py", "penstock_worker")
+    relay = start_relay(start_program, tmp_path, postgres)
     web = python(
         "-m",
         "gunicorn",
@@ -117,16 +135,17 @@ def test_every_order_gets_its_receipt_despite_restarts(
         mail.release()
         until(lambda: http.get(f"/orders/{order}").json() == {"receipt": "sent"})
 
-    # The broker crashes during a task. The periodic sweep recovers an order that is placed in the outage.
+    # The broker and the relay crash during a task. An order that is placed in the outage waits in the outbox.
     mail.expect(order := place_order())
-    broker.kill()
-    broker.finish()
-    lost = place_order()
-    web.expect("enqueue failed after the commit")
+    for program in (broker, relay):
+        program.kill()
+        program.finish()
+    waiting = place_order()
     complete(order)
     start_broker(start_program, tmp_path, endpoint)
-    mail.expect(lost)
-    complete(lost)
+    start_relay(start_program, tmp_path, postgres)
+    mail.expect(waiting)
+    complete(waiting)
 
     # The database restarts between sending and committing: the message is repeated with the same id.
     mail.expect(order := place_order())
@@ -183,7 +202,8 @@ def test_workflows_continue_after_everything_has_restarted(
             program.finish()
         start_broker(start_program, tmp_path, endpoint)
         worker = python("manage.py", "penstock_worker", *flags)
-        client.enqueue("mail", "orders.sweep_receipts").wait(TIMEOUT)  # opens a connection that the restart breaks
+        # This task opens a connection that the restart breaks.
+        client.enqueue("mail", "orders.send_receipt", {"order_id": str(uuid.uuid4())}).wait(TIMEOUT)
         postgres.control("restart")
         client.signal(correction.id, "approved")
         mail.expect(order)

@@ -90,6 +90,12 @@ export class Queues {
   async create(name: string, settings: QueueSettings = {}, options?: CallSettings): Promise<Queue> {
     checkOptions(settings, shapes.queueSettings);
     const { queue } = await this.#ask(api.adminServiceCreateQueue, { queue: { name, settings } }, options);
+    if (settings.events?.queue && !queue?.settings?.events) {
+      throw new PenstockError(
+        'FAILED_PRECONDITION',
+        'the queue was created without events, which this broker does not support; upgrade the broker, then update the queue',
+      );
+    }
     if (settings.deadLetterQueue && !queue?.settings?.deadLetterQueue) {
       throw new PenstockError(
         'FAILED_PRECONDITION',

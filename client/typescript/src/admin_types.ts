@@ -31,6 +31,17 @@ export interface QueueSettings {
   maxCrashes?: number | undefined;
   /** Receives the tasks that run out of attempts, which otherwise become dead. An empty string removes it. */
   deadLetterQueue?: string | undefined;
+  /** Replaced as a whole. `{}` turns events off. */
+  events?: EventSettings | undefined;
+}
+
+/** Enqueues a CloudEvent whenever a task of the queue finishes. */
+export interface EventSettings {
+  /** Receives the events. It must exist. */
+  queue?: string | undefined;
+  /** Any of `completed`, `cancelled` and `dead`. Default: all three. */
+  states?: readonly TaskState[] | undefined;
+  includeResult?: boolean | undefined;
 }
 
 /** A part of a queue: tasks of a type, a group or a FIFO key. */

@@ -34,6 +34,9 @@ import { findUnaryMethod } from './generic/method';
 import type { JsonObject, JsonRequest } from './generic/types';
 import type { Links } from './links';
 import { checkOptions, isRecord, type AnyShape } from './options';
+import { inserterFor } from './outbox/drivers';
+import { toRow } from './outbox/row';
+import type { OutboxOptions, Transaction } from './outbox/types';
 import { Pages, type PageOptions } from './pages';
 import { checkCodecs, decodeValue, encodeValue, Raw, type Codecs } from './payload';
 import { Calls, type CallOptions } from './rpc/calls';
@@ -250,6 +253,22 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
       });
       return this.enqueueSpecs(specs, options);
     });
+  }
+
+  /**
+   * Inserts the task into the outbox table. If the transaction commits, penstock-relay enqueues it exactly once. Resolves
+   * with the row's uid, which becomes a tag of the task. It needs no broker. Await it before you commit.
+   */
+  enqueueIn<Result>(tx: Transaction, task: PreparedTask<Result>, options?: OutboxOptions): Promise<string>;
+  enqueueIn(tx: Transaction, task: NewTask<Types>, options?: OutboxOptions): Promise<string>;
+  async enqueueIn(tx: Transaction, task: unknown, options: OutboxOptions = {}): Promise<string> {
+    const insert = inserterFor(tx, options);
+    const uid = randomUUID();
+    await this.enqueueAlone(task as NewTask, (spec) => {
+      const row = toRow(uid, spec);
+      return this.sendToOutbox(spec, () => insert(row));
+    });
+    return uid;
   }
 
   /**
@@ -573,6 +592,15 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     return this.requireSpool().enqueue(spec, this.settings(options));
   }
 
+  /**
+   * A test queue takes the spec instead of inserting.
+   * @internal
+   */
+  protected async sendToOutbox(_spec: TaskSpecInit, insert: () => unknown): Promise<EnqueueResult | undefined> {
+    await insert();
+    return undefined;
+  }
+
   /** @internal */
   protected async invalidate(request: InvalidateCacheRequestInit, options?: CallSettings): Promise<boolean> {
     return (await this.calls.ask(taskServiceInvalidateCache, request, this.settings(options))).found;
@@ -733,7 +761,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   }
 }
 
-/** What middleware sees of a task that was spooled or invalidated. */
+/** What middleware sees of a task that was spooled, inserted into an outbox or invalidated. */
 const notEnqueued: EnqueueResult = { taskId: '', duplicate: false, replaced: false };
 
 /** Waits have no timeout by default. */

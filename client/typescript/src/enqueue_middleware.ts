@@ -4,7 +4,7 @@ import type { NewTask } from './task_types';
 
 /**
  * Wraps every call that takes a task. It passes the tasks, or changed copies, to `next` and returns that result. A task
- * that was spooled, or passed to `invalidateCache`, has an empty `id` there.
+ * that was spooled, or passed to `enqueueIn` or `invalidateCache`, has an empty `id` there.
  */
 export type EnqueueMiddleware = (
   tasks: readonly Readonly<NewTask>[],

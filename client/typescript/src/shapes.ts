@@ -102,6 +102,8 @@ export const filter: Shape<tasks.TaskFilter> = {
   workflows: true,
 };
 
+const events: Shape<admin.EventSettings> = { queue: true, states: true, includeResult: true };
+
 export const queueSettings: Shape<admin.QueueSettings> = {
   durability: true,
   retryPolicy,
@@ -118,6 +120,7 @@ export const queueSettings: Shape<admin.QueueSettings> = {
   keepInput: true,
   maxCrashes: true,
   deadLetterQueue: true,
+  events,
 };
 
 export const queuePart: Shape<admin.QueuePart> = { type: true, group: true, key: true };

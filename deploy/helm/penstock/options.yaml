@@ -44,6 +44,7 @@ broker:
   - limits.checkpoint
   - limits.connections
   - limits.connections_per_address
+  - limits.cursors
   - limits.error_text
   - limits.headers
   - limits.key
@@ -131,3 +132,22 @@ worker:
   - name
   - prefetch
   - profiling
+relay:
+  managed:
+    broker: fullnameOverride
+    token_file: relay.tokenSecretName
+    drain_grace: relay.drainSeconds
+    health_address: listenHost
+    tls.enabled: tls.secretName
+    tls.server_name: relay.env
+    tls.ca: tls.secretName
+    tls.cert: relay.certSecretName
+    tls.key: relay.certSecretName
+  free:
+  - concurrency
+  - handlers
+  - log.file
+  - log.format
+  - log.level
+  - queues
+  - sources

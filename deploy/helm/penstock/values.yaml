@@ -169,7 +169,30 @@ workerDefaults:
     pollingSeconds: 10
     cooldownSeconds: 300
 
-# Budgets for the brokers, etcd and each worker pool.
+# penstock-relay, for outbox tables, Kafka, Redis and RabbitMQ.
+relay:
+  enabled: false
+  replicas: 1
+  image:
+    repository: localhost/penstock-relay
+    tag: ""  # empty: the broker's tag
+  # Options from deploy/relay.yaml, such as sources.
+  config: {}
+  # Existing Secret with the sources' URLs, passwords and certificates. Its keys become files in /etc/relay.
+  secretName: ""
+  # Credentials for the broker.
+  tokenSecretName: ""
+  certSecretName: ""
+  # How long handlers may continue after SIGTERM. The pod's grace period is 15 s longer.
+  drainSeconds: 25
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
+  env: []
+  volumes: []
+  volumeMounts: []
+  pod: {}
+
+# Budgets for the brokers, etcd, the relays and each worker pool.
 podDisruptionBudget:
   enabled: true
   # 0 blocks node drains until you delete the broker's pod yourself.
@@ -185,7 +208,7 @@ networkPolicy:
     - namespaceSelector: {}
 
 metrics:
-  # Add prometheus.io/* annotations to brokers and workers.
+  # Add prometheus.io/* annotations to brokers, workers and relays.
   annotations: false
   # Requires the Prometheus Operator.
   podMonitor:

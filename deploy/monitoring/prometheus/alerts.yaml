@@ -314,3 +314,50 @@ groups:
         annotations:
           summary: "Worker {{ $labels.instance }} has handlers that ignore their run timeout."
           runbook_url: docs/operations/troubleshooting.md#a-task-hangs-or-is-stuck
+
+  - name: penstock-relays
+    rules:
+      - alert: PenstockRelayDown
+        expr: up{job=~".*penstock-relay"} == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Relay {{ $labels.instance }} cannot be scraped."
+          runbook_url: docs/operations/troubleshooting.md#a-relay-or-its-source-is-down
+
+      - alert: PenstockSourceDown
+        expr: max by (cluster, namespace, job, source) (penstock_relay_up) == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "No relay can process source {{ $labels.source }}."
+          runbook_url: docs/operations/troubleshooting.md#a-relay-or-its-source-is-down
+
+      - alert: PenstockSourceLagging
+        expr: |
+          max by (cluster, namespace, job, source) (penstock_relay_oldest_age_seconds) > 300
+          or max by (cluster, namespace, job, source) (penstock_relay_paused) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Source {{ $labels.source }} is paused or over 5 minutes behind."
+          runbook_url: docs/operations/troubleshooting.md#a-source-is-lagging
+
+      - alert: PenstockSourceRejects
+        expr: |
+          max by (cluster, namespace, job, source) (penstock_relay_failed_rows) > 0
+          or sum by (cluster, namespace, job, source) (increase(penstock_relay_rejected_total[10m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Source {{ $labels.source }} has messages that cannot become tasks."
+          runbook_url: docs/operations/troubleshooting.md#a-source-rejects-or-skips-messages
+
+      # A relay usually finds a gap as it starts, so its first sample can already be above zero.
+      - alert: PenstockSourceGap
+        expr: |
+          sum by (cluster, namespace, job, source) (increase(penstock_relay_gaps_total[1h])) > 0
+          or sum by (cluster, namespace, job, source) (penstock_relay_gaps_total unless last_over_time(penstock_relay_gaps_total[1h] offset 1h)) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Source {{ $labels.source }} deleted messages before they were relayed."
+          runbook_url: docs/operations/troubleshooting.md#a-source-rejects-or-skips-messages

@@ -381,3 +381,31 @@ tests:
         exp_samples:
           - {labels: '{alertname="PenstockWorkerDisconnected", instance="lost"}', value: 1}
           - {labels: '{alertname="PenstockHandlerStuck", instance="stuck"}', value: 1}
+
+  - name: relays
+    interval: 1m
+    input_series:
+      - {series: 'up{job="penstock-relay", instance="c"}', values: 0x10}
+      - {series: 'penstock_relay_up{instance="a", source="down"}', values: 0x10}
+      - {series: 'penstock_relay_up{instance="a", source="healthy"}', values: 0x10}
+      - {series: 'penstock_relay_up{instance="b", source="healthy"}', values: 1x10}
+      - {series: 'penstock_relay_oldest_age_seconds{source="healthy"}', values: 300x10}
+      - {series: 'penstock_relay_oldest_age_seconds{source="slow"}', values: 301x10}
+      - {series: 'penstock_relay_paused{source="full"}', values: 1x10}
+      - {series: 'penstock_relay_failed_rows{source="outbox"}', values: 0x5 1x4}
+      - {series: 'penstock_relay_rejected_total{source="topic"}', values: 2x5 3x4}
+      - {series: 'penstock_relay_gaps_total{source="healthy"}', values: 0x80}
+      - {series: 'penstock_relay_gaps_total{source="started"}', values: _x6 1x74}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 4m, exp_samples: []}
+      - expr: count by (alertname, source) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="PenstockRelayDown"}', value: 1}
+          - {labels: '{alertname="PenstockSourceDown", source="down"}', value: 1}
+          - {labels: '{alertname="PenstockSourceLagging", source="slow"}', value: 1}
+          - {labels: '{alertname="PenstockSourceLagging", source="full"}', value: 1}
+          - {labels: '{alertname="PenstockSourceRejects", source="outbox"}', value: 1}
+          - {labels: '{alertname="PenstockSourceRejects", source="topic"}', value: 1}
+          - {labels: '{alertname="PenstockSourceGap", source="started"}', value: 1}
+      - {expr: *firing, eval_time: 80m, exp_samples: []}

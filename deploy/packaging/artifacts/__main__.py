@@ -7,37 +7,51 @@ SHA256SUMS is rewritten to cover all artifacts there.
 import os
 import shutil
 import sys
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from .bundle import assemble, make_tarball
-from .image import make_image, make_rootfs
+from .bundle import Bundle, assemble, assemble_relay, make_tarball
+from .image import RELAY, make_image, make_rootfs
 from .language_packages import make_npm_packages, make_wheels
 from .sbom import SBOM
 from .tools import PackagingError, copy, sha256, write
 
-BUILDERS = {
+Builders = dict[str, Callable[[Bundle, Path, Path], None]]
+BUILDERS: Builders = {
     "tarball": make_tarball,
     "wheel": make_wheels,
     "npm": make_npm_packages,
     "rootfs": make_rootfs,
     "image": make_image,
 }
+RELAY_BUILDERS: Builders = {
+    "relay-rootfs": partial(make_rootfs, image=RELAY),
+    "relay-image": partial(make_image, image=RELAY),
+}
 SUFFIXES = (".deb", ".tar.gz", ".whl", ".tgz", ".tar", ".cdx.json")
 
 
 def make_artifacts(build: Path, sysroot: Path, out: Path, kinds: list[str]) -> None:
     with TemporaryDirectory(prefix="penstock-") as temporary:
-        bundle = assemble(build, sysroot, Path(temporary))
-        copy(bundle.directory / SBOM, out / f"{bundle.name}.cdx.json")
-        for kind in kinds:
-            work = Path(temporary, kind)
-            finished = work / "finished"
-            finished.mkdir(parents=True)
-            BUILDERS[kind](bundle, work, finished)
-            for file in sorted(finished.iterdir()):
-                print(f"{file.stat().st_size / 1e6:5.2f} MB  {file.name}", flush=True)
-                shutil.move(file, out / file.name)
+        if BUILDERS.keys() & kinds:
+            bundle = assemble(build, sysroot, Path(temporary))
+            copy(bundle.directory / SBOM, out / f"{bundle.name}.cdx.json")
+            run_builders(BUILDERS, kinds, bundle, out)
+        if RELAY_BUILDERS.keys() & kinds:
+            run_builders(RELAY_BUILDERS, kinds, assemble_relay(build, sysroot, Path(temporary, "relay")), out)
+
+
+def run_builders(builders: Builders, kinds: list[str], bundle: Bundle, out: Path) -> None:
+    for kind in (kind for kind in builders if kind in kinds):
+        work = bundle.directory.with_name(kind)
+        finished = work / "finished"
+        finished.mkdir(parents=True)
+        builders[kind](bundle, work, finished)
+        for file in sorted(finished.iterdir()):
+            print(f"{file.stat().st_size / 1e6:5.2f} MB  {file.name}", flush=True)
+            shutil.move(file, out / file.name)
 
 
 def write_checksums(out: Path) -> None:
@@ -49,8 +63,7 @@ def main() -> None:
     build, sysroot, out = (Path(argument).resolve() for argument in sys.argv[1:4])
     os.umask(0o022)
     try:
-        if kinds := [kind for kind in BUILDERS if kind in sys.argv[4:]]:
-            make_artifacts(build, sysroot, out, kinds)
+        make_artifacts(build, sysroot, out, sys.argv[4:])
     finally:
         write_checksums(out)
 

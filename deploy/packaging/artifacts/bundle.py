@@ -2,6 +2,7 @@
 
 import json
 import re
+from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -36,13 +37,35 @@ def assemble(build: Path, root: Path, work: Path) -> Bundle:
     # The plug-in directory is in the search path so that a configuration can name a plug-in without its location.
     search_paths = {f"bin/{program}": f"$ORIGIN/../lib:$ORIGIN/../{PLUGINS}" for program in PROGRAMS}
     search_paths[f"{PLUGINS}/penstock-report.so"] = "$ORIGIN/../.."
-    for name in search_paths:
+    _require_built(build, search_paths)
+    bundle = _collect(build, root, work, search_paths, [_dashboard_library(build / "broker/dashboard")])
+    _copy_documents(bundle.directory)
+    return bundle
+
+
+def assemble_relay(build: Path, root: Path, work: Path) -> Bundle:
+    """A separate bundle, so that no other artifact has the relay's libraries."""
+    search_paths = {"bin/penstock-relay": "$ORIGIN/../lib"}
+    _require_built(build, search_paths)
+    bundle = _collect(build, root, work, search_paths, [])
+    copy(SOURCE / "deploy/relay.yaml", bundle.directory / "share/penstock/relay.yaml")
+    # libmariadb loads authentication methods, including MySQL's default, from the image's MARIADB_PLUGIN_DIR.
+    for plugin in bundle.sysroot.library("libmariadb3/plugin").iterdir():
+        run("patchelf", "--set-rpath", "$ORIGIN/..", copy(plugin, bundle.directory / "lib/mariadb" / plugin.name))
+    return bundle
+
+
+def _require_built(build: Path, names: Iterable[str]) -> None:
+    for name in names:
         if not (build / name).is_file():
             raise PackagingError(f"{build / name} is missing. Finish the build and try again.")
-    preact = _dashboard_library(build / "broker/dashboard")
+
+
+def _collect(build: Path, root: Path, work: Path, search_paths: dict[str, str], embedded: list[Component]) -> Bundle:
+    """Copies binaries with their libraries and licenses."""
     cache = (build / "CMakeCache.txt").read_text(encoding="utf-8")
     (version,) = re.findall(r"^CMAKE_PROJECT_VERSION:STATIC=(.+)", cache, re.MULTILINE)
-    sysroot = Sysroot(root, architecture_of(build / "bin/penstock-broker"))
+    sysroot = Sysroot(root, architecture_of(build / next(iter(search_paths))))
     directory = work / f"penstock-{version}-linux-{sysroot.architecture.name}"
 
     binaries = []
@@ -57,10 +80,10 @@ def assemble(build: Path, root: Path, work: Path) -> Bundle:
         binaries.append(copy(libraries[name], directory / "lib" / name))
         run("patchelf", "--set-rpath", "$ORIGIN", binaries[-1])
 
-    components = [*sysroot.components([*sysroot.packages_of(bundled), *HEADER_ONLY_PACKAGES]), preact]
+    components = [*sysroot.components([*sysroot.packages_of(bundled), *HEADER_ONLY_PACKAGES]), *embedded]
     write_notices(directory, components)
     write_sbom(directory, "application", version, components)
-    _copy_documents(directory)
+    copy(SOURCE / "LICENSE", directory / "LICENSE")
     return Bundle(directory, version, sysroot, binaries, sorted(libraries.keys() - bundled), components)
 
 
@@ -82,7 +105,6 @@ def _dashboard_library(dashboard: Path) -> Component:
 
 def _copy_documents(directory: Path) -> None:
     share = directory / "share/penstock"
-    copy(SOURCE / "LICENSE", directory / "LICENSE")
     copy(SOURCE / "deploy/packaging/bundle-readme.md", directory / "README.md")
     copy(SOURCE / "deploy/broker.yaml", share / "broker.yaml")
     worker = (SOURCE / "deploy/worker.yaml").read_text(encoding="utf-8")

@@ -2,6 +2,7 @@
 
 import json
 import shutil
+from dataclasses import dataclass
 from pathlib import Path
 
 from .bundle import Bundle
@@ -12,19 +13,31 @@ UID = 65532
 WRITABLE_DIRECTORIES = ("./var/lib/penstock", "./var/backups/penstock")
 
 
-def make_rootfs(bundle: Bundle, work: Path, out: Path) -> None:
-    _archive_rootfs(bundle, work / "rootfs", out / f"{bundle.name}.rootfs.tar")
+@dataclass(frozen=True)
+class Image:
+    repository: str
+    dockerfile: str
+    configs: tuple[str, ...]
+    prefix: str  # of the file extensions, so that *.oci.tar matches only the main image
 
 
-def make_image(bundle: Bundle, work: Path, out: Path) -> None:
+MAIN = Image("penstock", "Dockerfile", ("broker.yaml", "worker.yaml"), "")
+RELAY = Image("penstock-relay", "deploy/docker/relay.Dockerfile", (), "relay-")
+
+
+def make_rootfs(bundle: Bundle, work: Path, out: Path, image: Image = MAIN) -> None:
+    _archive_rootfs(bundle, image, work / "rootfs", out / f"{bundle.name}.{image.prefix}rootfs.tar")
+
+
+def make_image(bundle: Bundle, work: Path, out: Path, image: Image = MAIN) -> None:
     context, layout = work / "context", work / "layout"
     context.mkdir()
-    _archive_rootfs(bundle, work / "rootfs", context / "rootfs.tar")
-    name = f"localhost/penstock:{bundle.version}"
+    _archive_rootfs(bundle, image, work / "rootfs", context / "rootfs.tar")
+    name = f"localhost/{image.repository}:{bundle.version}"
     # Temporary storage leaves the user's own images unchanged.
     buildah = ["buildah", f"--root={work}/storage", f"--runroot={work}/run", "--storage-driver=vfs"]
     options = [
-        f"--file={SOURCE / 'Dockerfile'}",
+        f"--file={SOURCE / image.dockerfile}",
         "--build-arg=ROOTFS=prebuilt",
         f"--platform=linux/{bundle.sysroot.architecture.name}",
         f"--label=org.opencontainers.image.version={bundle.version}",
@@ -39,11 +52,12 @@ def make_image(bundle: Bundle, work: Path, out: Path) -> None:
         hint = "Building the image needs root or user namespaces. To omit it, select the other artifacts with --only."
         raise PackagingError(f"{error}\n{hint}") from error
     _add_docker_manifest(layout, name)
-    tar("-cf", out / f"{bundle.name}.oci.tar", "-C", layout, *sorted(path.name for path in layout.iterdir()))
-    copy(work / "rootfs/opt/penstock" / SBOM, out / f"{bundle.name}.oci.cdx.json")
+    stem = f"{bundle.name}.{image.prefix}oci"
+    tar("-cf", out / f"{stem}.tar", "-C", layout, *sorted(path.name for path in layout.iterdir()))
+    copy(work / "rootfs/opt/penstock" / SBOM, out / f"{stem}.cdx.json")
 
 
-def _archive_rootfs(bundle: Bundle, root: Path, archive: Path) -> None:
+def _archive_rootfs(bundle: Bundle, image: Image, root: Path, archive: Path) -> None:
     sysroot, architecture, prefix = bundle.sysroot, bundle.sysroot.architecture, root / "opt/penstock"
     shutil.copytree(bundle.directory, prefix)
     loader = root / architecture.loader
@@ -60,12 +74,15 @@ def _archive_rootfs(bundle: Bundle, root: Path, archive: Path) -> None:
     # The build machine's /etc/ssl may also trust private CAs.
     roots = sorted((sysroot.root / "usr/share/ca-certificates/mozilla").iterdir())
     write(root / "etc/ssl/certs/ca-certificates.crt", "".join(file.read_text(encoding="ascii") for file in roots))
+    # OpenSSL's default CA file.
+    (root / "usr/lib/ssl").mkdir(parents=True)
+    (root / "usr/lib/ssl/cert.pem").symlink_to("../../../etc/ssl/certs/ca-certificates.crt")
     write(
         root / "etc/passwd", f"root:x:0:0::/:/sbin/nologin\npenstock:x:{UID}:{UID}::/var/lib/penstock:/sbin/nologin\n"
     )
     write(root / "etc/group", f"root:x:0:\npenstock:x:{UID}:\n")
     write(root / "etc/nsswitch.conf", "hosts: files dns\n")
-    for name in ("broker.yaml", "worker.yaml"):
+    for name in image.configs:
         copy(SOURCE / "deploy/docker" / name, root / "etc/penstock" / name)
     for name in ("tmp", *WRITABLE_DIRECTORIES):
         (root / name).mkdir(parents=True)

@@ -31,6 +31,14 @@
   then:
     - {do: queue.get, queue: $queue, ok: {settings: {dead_letter_queue: $queue.failed}}}
 
+- rule: a queue has event settings
+  given:
+    - {do: queue.create, queue: $queue.events}
+  when:
+    - {do: queue.create, queue: $queue, settings: {events: &events {queue: $queue.events, states: [completed, dead], include_result: true}}}
+  then:
+    - {do: queue.get, queue: $queue, ok: {settings: {events: *events}}}
+
 - rule: a change of a queue leaves the other settings as they are
   given:
     - {do: queue.create, queue: $queue, settings: {max_waiting: 10, run_timeout: 60}}

@@ -107,6 +107,11 @@ TEST_F(UsageTest, EveryCommandPrintsJsonAndYaml) {
       // These need a real broker; result_cache_features tests their output.
       "cache get",
       "cache invalidate",
+      // These need a real broker; cursors_api tests their output.
+      "source list",
+      "source get",
+      "source reset",
+      "source delete",
       // These need an access file or write keys; web_commands tests their output.
       "access token",
       "access token create",

@@ -1,16 +1,41 @@
 import { call } from '../api/connect';
-import { enumWords, seconds, toDuration } from '../api/values';
+import { enumWords, seconds, stateOf, toDuration, toTaskState, type State } from '../api/values';
 import type { Queue, QueueSettings } from '../gen/api';
 import { mayChange } from '../state/session';
 import { command, keepingEmpty } from '../text/command';
 import { exactSpan } from '../text/format';
 import { parseCount, parseSpan } from '../text/parse';
-import { changed, requireChange, type Action, type Field } from './action';
+import { changed, requireChange, type Action, type Field, type Values } from './action';
 
 interface Setting extends Field {
   /** For the update mask, below `settings`. */
   path: string;
   write: (text: string) => QueueSettings;
+}
+
+function eventSettings({ events = {} }: QueueSettings): Setting[] {
+  const shown = (values: Values) => !!values['events-queue'];
+  const all = 'completed,cancelled,dead';
+  return [
+    {
+      ...{ name: 'events-queue', label: 'Event queue', path: 'events' },
+      initial: events.queue ?? '',
+      required: false,
+      write: (queue) => ({ events: { queue } }),
+    },
+    {
+      ...{ name: 'events-states', label: 'Event states', path: 'events', shown },
+      choices: [all, 'completed,dead', 'cancelled,dead', 'completed,cancelled', 'completed', 'cancelled', 'dead'],
+      initial: events.states?.map(stateOf).join(',') ?? all,
+      write: (text) => ({ events: { states: (text.split(',') as State[]).map(toTaskState) } }),
+    },
+    {
+      ...{ name: 'events-result', label: 'Results in events', path: 'events', shown },
+      choices: ['no', 'yes'],
+      initial: events.includeResult ? 'yes' : 'no',
+      write: (text) => ({ events: { includeResult: text === 'yes' } }),
+    },
+  ];
 }
 
 function settingsOf(now: QueueSettings): Setting[] {
@@ -78,6 +103,7 @@ function settingsOf(now: QueueSettings): Setting[] {
       initial: now.keepInput ? 'yes' : 'no',
       write: (text) => ({ keepInput: text === 'yes' }),
     },
+    ...eventSettings(now),
   ];
 }
 
@@ -99,8 +125,10 @@ export function changeSettings({ name = '', settings: now = {} }: Queue): Action
       let settings: QueueSettings = { retryPolicy: exponential ? { ...policy, multiplier } : policy };
       for (const field of touched) {
         const part = field.write(changes[field.name] ?? '');
+        if (part.events) part.events = { ...now.events, ...settings.events, ...part.events };
         settings = { ...settings, ...part, retryPolicy: { ...settings.retryPolicy, ...part.retryPolicy } };
       }
+      if (!settings.events?.queue) delete settings.events;
       const updateMask = [...new Set(touched.map(({ path }) => `settings.${path}`))].join(',');
       await call('AdminService/UpdateQueue', { queue: { name, settings }, updateMask });
       return { text: `Updated the settings of ${name}.` };

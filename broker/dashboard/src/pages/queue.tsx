@@ -1,6 +1,6 @@
 import { deleteQueue, drainQueue, enqueue, pauseQueue, purgeQueue, resumeQueue } from '../actions/queue';
 import { changeSettings } from '../actions/queue_settings';
-import { enumWords, num, waitingOf } from '../api/values';
+import { enumWords, num, stateOf, waitingOf } from '../api/values';
 import type { Queue } from '../gen/api';
 import { Actions, Card, Empty, Facts, Heading } from '../parts/bits';
 import { QueueCache } from '../parts/cache';
@@ -42,7 +42,7 @@ function Troubles({ queue }: { queue: Queue }) {
 
 function Settings({ queue }: { queue: Queue }) {
   const { settings = {} } = queue;
-  const { retryPolicy: retry = {}, groupWeights = {} } = settings;
+  const { retryPolicy: retry = {}, groupWeights = {}, events } = settings;
   const limits = [
     settings.maxWaiting && `${count(settings.maxWaiting)} tasks`,
     settings.maxWaitingBytes && size(settings.maxWaitingBytes),
@@ -58,6 +58,9 @@ function Settings({ queue }: { queue: Queue }) {
           ['Max attempts', retry.maxAttempts],
           ['Max crashes', settings.maxCrashes],
           ['Dead-letter queue', target && <a href={queueHref(target)}>{target}</a>],
+          ['Event queue', events?.queue && <a href={queueHref(events.queue)}>{events.queue}</a>],
+          ['Event states', events?.states?.map(stateOf).join(', ')],
+          ['Results in events', events && (events.includeResult ? 'yes' : 'no')],
           ['Backoff', `${backoff}, from ${duration(retry.initialBackoff)} to ${duration(retry.maxBackoff)}`],
           ['Run timeout', duration(settings.runTimeout)],
           ['Max waiting', limits.length > 0 ? `${limits.join(', ')}; then ${overflow}` : 'no limit'],

@@ -9,6 +9,7 @@ import { Overview } from '../pages/overview';
 import { OneQueue } from '../pages/queue';
 import { Queues } from '../pages/queues';
 import { OneSchedule, Schedules } from '../pages/schedules';
+import { Sources } from '../pages/sources';
 import { OneTask } from '../pages/task';
 import { Tasks } from '../pages/tasks';
 import { OneThrottle, Throttles } from '../pages/throttles';
@@ -74,6 +75,10 @@ export const pages: Page[] = [
   {
     ...{ path: 'throttles', title: 'Throttles', key: 'h', icon: 'M3 4h18l-7 8v7l-4 2v-9z' },
     draw: (_, name) => (name ? <OneThrottle name={name} /> : <Throttles />),
+  },
+  {
+    ...{ path: 'sources', title: 'Sources', key: 'c', icon: 'M3 12h12M11 8l4 4-4 4M15 4h6v16h-6' },
+    draw: () => <Sources />,
   },
   {
     ...{ path: 'bulk', title: 'Bulk jobs', key: 'b', icon: 'M8 8h13v13H8zM16 8V3H3v13h5' },

@@ -26,13 +26,14 @@ const kindLabels: Record<StepKind, string> = {
   STEP_KIND_SIGNAL: 'signal',
   STEP_KIND_CALL: 'task',
   STEP_KIND_MAP: 'fan-out',
+  STEP_KIND_CALLBACK: 'callback',
 };
 
 export const describeKind = ({ kind = 'STEP_KIND_UNSPECIFIED', type }: Step): string =>
   type ? `${kindLabels[kind]}: ${type}` : kindLabels[kind];
 
 export function statusOf({ state = 'STEP_STATE_PENDING', kind }: Step): StepStatus {
-  const passive = kind === 'STEP_KIND_SLEEP' || kind === 'STEP_KIND_SIGNAL';
+  const passive = kind === 'STEP_KIND_SLEEP' || kind === 'STEP_KIND_SIGNAL' || kind === 'STEP_KIND_CALLBACK';
   return state === 'STEP_STATE_RUNNING' && passive ? 'waiting' : (enumWords(state, 'STEP_STATE') as StepStatus);
 }
 

@@ -121,7 +121,7 @@ export class Broker {
 
   /** Gives a line to bash, as a person would who pastes it and answers its question. Returns what it prints. */
   async paste(line: string): Promise<string> {
-    const asks = /^penstock (queue (delete|purge)|bulk (cancel|delete|rerun)|backup delete) /.test(line);
+    const asks = /^penstock (queue|bulk|backup|source) (delete|purge|cancel|rerun|reset) /.test(line);
     const words = asks ? '"$1" "$2" --yes "${@:3}"' : '"$@"';
     const script = `penstock() { "$PROGRAM" ${words}; }\n${line}`;
     const env = { ...this.clientEnvironment, PROGRAM: join(bin, 'penstock'), PENSTOCK_TIMEOUT: `${hangMs}ms` };

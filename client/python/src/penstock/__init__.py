@@ -17,6 +17,7 @@ from penstock._admin_models import (
     CacheStats,
     CatchUp,
     CircuitBreaker,
+    EventSettings,
     HeldKey,
     Overlap,
     Queue,
@@ -77,6 +78,8 @@ from penstock._task import Task
 from penstock._task_id import AsyncTaskId, TaskId
 from penstock._times import Seconds
 from penstock._tls import Tls
+from penstock._transactional.enqueue import aenqueue_in, enqueue_in
+from penstock._transactional.row import OutboxRow, outbox_row
 from penstock._version import __version__
 from penstock._worker import Worker
 from penstock._worker_core import CancelReason
@@ -120,6 +123,7 @@ __all__ = [
     "Endpoint",
     "EnqueueOptions",
     "Error",
+    "EventSettings",
     "Explanation",
     "Failure",
     "Fetched",
@@ -131,6 +135,7 @@ __all__ = [
     "LogLine",
     "MapResults",
     "NewTask",
+    "OutboxRow",
     "Overlap",
     "Page",
     "Part",
@@ -188,9 +193,12 @@ __all__ = [
     "Workflow",
     "WorkflowInfo",
     "__version__",
+    "aenqueue_in",
     "current_task",
     "default_client",
+    "enqueue_in",
     "errors",
     "on_enqueue",
+    "outbox_row",
     "register_codec",
 ]

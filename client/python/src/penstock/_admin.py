@@ -93,6 +93,11 @@ def create_queue(name: str, settings: Mapping[str, Any]) -> Operation[models.Que
                 "the queue was created without dead_letter_queue, which this broker does not support; "
                 "upgrade the broker, then update the queue"
             )
+        if response.queue.settings.events.queue != request.queue.settings.events.queue:
+            raise FailedPrecondition(
+                "the queue was created without events, which this broker does not support; "
+                "upgrade the broker, then update the queue"
+            )
         return _queue(response)
 
     return Operation(_CREATE_QUEUE, request, created)

@@ -29,6 +29,15 @@ class RetryPolicy(TypedDict, total=False):
     backoff: Backoff
 
 
+class EventSettings(TypedDict, total=False):
+    """Enqueues a CloudEvent in `queue` whenever a task finishes: docs/guides/events.md."""
+
+    queue: str
+    states: list[Literal["completed", "cancelled", "dead"]]
+    """Default: all three."""
+    include_result: bool
+
+
 class QueueSettings(TypedDict, total=False):
     """What a queue does where its tasks say nothing else, and when it is full: docs/guides/queues.md."""
 
@@ -47,6 +56,8 @@ class QueueSettings(TypedDict, total=False):
     keep_input: bool
     max_crashes: int
     dead_letter_queue: str
+    events: EventSettings | None
+    """Replaced as a whole. None turns events off."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

@@ -18,6 +18,7 @@ from penstock._periodic import Declaration
 from penstock._proto import task_pb2 as task_pb
 from penstock._signature import Signature
 from penstock._task_id import AsyncTaskId, TaskId
+from penstock._transactional.enqueue import aenqueue_in, enqueue_in
 from penstock._workflows.graph import STEP_OPTIONS, StepOptions
 from penstock.errors import InvalidArgument
 
@@ -141,6 +142,14 @@ class Task(Generic[P, R]):
     async def aenqueue_or_spool(self, /, *args: P.args, **kwargs: P.kwargs) -> AsyncTaskId[R] | None:
         """Like `enqueue_or_spool`, for asyncio."""
         return await (self._client or default_client()).as_async().enqueue_or_spool(self.with_args(*args, **kwargs))
+
+    def enqueue_in(self, tx: object, /, *args: P.args, **kwargs: P.kwargs) -> str:
+        """Enqueues a call if the database transaction of `tx` commits; see `penstock.enqueue_in`."""
+        return enqueue_in(tx, self.with_args(*args, **kwargs))
+
+    async def aenqueue_in(self, tx: object, /, *args: P.args, **kwargs: P.kwargs) -> str:
+        """Like `enqueue_in`, for asyncio."""
+        return await aenqueue_in(tx, self.with_args(*args, **kwargs))
 
     def invalidate(self, /, *args: P.args, **kwargs: P.kwargs) -> bool:
         """Removes the cached result of this call. Returns whether there was a result or an unfinished task."""

@@ -157,6 +157,7 @@ export class TestQueue<Types extends TaskMap<Types> = AnyTasks> {
     };
     const sendUnary: Client['sendUnary'] = (spec, options) =>
       new Promise((resolve, reject) => add([spec], options, reject, (results) => resolve(results[0])));
+    const sendToOutbox: Client['sendToOutbox'] = (spec) => sendUnary(spec);
     const invalidate: Client['invalidate'] = () => Promise.resolve(false);
     const finished: Client['finished'] = async (id) => {
       const task = await this.#task(id);
@@ -172,7 +173,7 @@ export class TestQueue<Types extends TaskMap<Types> = AnyTasks> {
       throw notModeled('calls other than enqueue, enqueueMany, get, wait and result');
     };
     const unmodeled = { settings: other, watch: other, subscribe: other };
-    return { add, sendUnary, sendOrSpool: sendUnary, invalidate, finished, get, ...unmodeled };
+    return { add, sendUnary, sendOrSpool: sendUnary, sendToOutbox, invalidate, finished, get, ...unmodeled };
   }
 }
 

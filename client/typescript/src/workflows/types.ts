@@ -17,7 +17,7 @@ export type SignalTarget = string | { id: string } | { queue: string; uniqueKey:
 
 export interface StepStatus {
   name: string;
-  kind: 'run' | 'sleep' | 'signal' | 'call' | 'map';
+  kind: 'run' | 'sleep' | 'signal' | 'call' | 'map' | 'callback';
   state: 'pending' | 'running' | 'completed' | 'failed' | 'skipped' | 'cancelled';
   startTime?: Date | undefined;
   endTime?: Date | undefined;

@@ -1,6 +1,10 @@
 {{- $monitor := .Values.metrics.podMonitor }}
 {{- if $monitor.enabled }}
-{{- range list "broker" "worker" }}
+{{- $components := list "broker" "worker" }}
+{{- if (.Values.relay).enabled }}
+{{- $components = append $components "relay" }}
+{{- end }}
+{{- range $components }}
 {{- $metadata := include "penstock.metadata" (list $ . (print "-" .)) | fromYaml }}
 ---
 apiVersion: monitoring.coreos.com/v1

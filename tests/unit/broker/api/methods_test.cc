@@ -13,6 +13,7 @@
 #include "penstock/v1/admin_service.pb.h"
 #include "penstock/v1/bulk_service.pb.h"
 #include "penstock/v1/schedule_service.pb.h"
+#include "penstock/v1/source_service.pb.h"
 #include "penstock/v1/stats_service.pb.h"
 #include "penstock/v1/task_service.pb.h"
 #include "penstock/v1/throttle_service.pb.h"
@@ -29,7 +30,8 @@ TEST(MethodsTest, TheTableIsTheContract) {
                            v1::GetStatusRequest::descriptor()->file(), v1::GetScheduleRequest::descriptor()->file(),
                            v1::GetThrottleRequest::descriptor()->file(), v1::GetStatsRequest::descriptor()->file(),
                            v1::GetBulkJobRequest::descriptor()->file(), v1::GetCallerRequest::descriptor()->file(),
-                           v1::GetClusterRequest::descriptor()->file(), v1::GetWorkflowRequest::descriptor()->file()}) {
+                           v1::GetClusterRequest::descriptor()->file(), v1::GetWorkflowRequest::descriptor()->file(),
+                           v1::GetCursorRequest::descriptor()->file()}) {
     ASSERT_EQ(file->service_count(), 1) << file->name();
     for (int i = 0; i < file->service(0)->method_count(); ++i, ++count) {
       const google::protobuf::MethodDescriptor& contract = *file->service(0)->method(i);

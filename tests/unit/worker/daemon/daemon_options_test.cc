@@ -198,7 +198,7 @@ TEST(DaemonOptionsTest, MistakesNameTheirLine) {
   const Case cases[] = {
       {"queues: [q]\n", "handlers: configure at least one"},
       {"queues: [q]\nhandlers: x\n", "worker.yaml:2"},
-      {"queues: [q]\nhandlers:\n  - type: t\n", "worker.yaml:3: handlers[0]: set either plugin or command"},
+      {"queues: [q]\nhandlers:\n  - type: t\n", "worker.yaml:3: handlers[0]: set one of plugin, command and http"},
       {"queues: [q]\nhandlers:\n  - command: [x]\n", "requires a type"},
       {"queues: [q]\nhandlers:\n  - type: t\n    command: [x]\n  - type: t\n    command: [y]\n",
        "worker.yaml:5: handlers[1]: type t already has a handler"},

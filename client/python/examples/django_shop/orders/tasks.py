@@ -1,9 +1,7 @@
 import smtplib
 from datetime import timedelta
-from itertools import islice
 from uuid import UUID
 
-from django.conf import settings
 from django.core.mail import EmailMessage
 from django.db import transaction
 
@@ -42,22 +40,6 @@ def _send(order: Order) -> Receipt:
             raise  # a temporary failure, such as greylisting
         return Receipt.UNDELIVERABLE
     return Receipt.SENT
-
-
-def receipt_task(order_id: UUID) -> penstock.NewTask[None]:
-    """The unique key makes an enqueue a no-op while the order has an unfinished task."""
-    return send_receipt.options(unique_key=f"receipt:{order_id}").with_args(order_id)
-
-
-@tasks.task("orders.sweep_receipts", max_attempts=3)
-def sweep_receipts() -> None:
-    """Recovers receipts whose enqueue was lost after the commit, in a crash or a broker outage."""
-    pending = Order.objects.filter(receipt=Receipt.PENDING).values_list("pk", flat=True).iterator()
-    while batch := list(islice(pending, 1_000)):
-        penstock.default_client().enqueue_many(map(receipt_task, batch))
-
-
-sweep_receipts.periodic(interval=settings.RECEIPT_SWEEP_SECONDS)
 
 
 @tasks.task("orders.correct_address")

@@ -1,4 +1,4 @@
-"""These tests need PostgreSQL, but no broker, worker or mail server."""
+"""These tests need PostgreSQL, but no broker, relay, worker or mail server."""
 
 from smtplib import SMTPRecipientsRefused
 from unittest import mock
@@ -6,10 +6,11 @@ from uuid import uuid4
 
 import pytest
 from django.core import mail
+from django.db import DatabaseError, connection
 from django.test import Client
 
 from orders.models import Order, Receipt
-from orders.tasks import send_receipt, sweep_receipts
+from orders.tasks import send_receipt
 from penstock.errors import TaskDead
 from penstock.testing import TestQueue
 
@@ -44,10 +45,12 @@ def test_the_handler_is_idempotent(order: Order) -> None:
     assert len(mail.outbox) == 1
 
 
-def test_the_sweep_recovers_a_lost_enqueue(order: Order) -> None:
-    with TestQueue(inline=True):
-        sweep_receipts.enqueue()
-    assert [message.to for message in mail.outbox] == [[order.email]]
+def test_an_order_is_not_stored_without_its_task(client: Client) -> None:
+    with connection.cursor() as cursor:
+        cursor.execute("DROP TABLE penstock_outbox")
+    with pytest.raises(DatabaseError, match="penstock_outbox"):
+        client.post(f"/orders/{uuid4()}", FORM)
+    assert not Order.objects.exists()
 
 
 def test_only_temporary_failures_are_retried(order: Order, penstock_queue: TestQueue) -> None:

@@ -1,14 +1,13 @@
 from uuid import UUID
 
 from django import forms
-from django.db import transaction
+from django.db import connection, transaction
 from django.http import HttpRequest, JsonResponse
 from django.shortcuts import get_object_or_404
 from django.views import View
 
 from orders.models import Order
-from orders.tasks import receipt_task
-from penstock.django import enqueue_on_commit
+from orders.tasks import send_receipt
 
 
 class OrderForm(forms.Form):
@@ -25,8 +24,7 @@ class OrderView(View):
         with transaction.atomic():
             order, created = Order.objects.get_or_create(pk=order_id, defaults=form.cleaned_data)
             if created:
-                # Robust: if the broker is down, the request succeeds and sweep_receipts enqueues the task later.
-                enqueue_on_commit(receipt_task(order.pk), robust=True)
+                send_receipt.enqueue_in(connection, order.pk)
         if form.cleaned_data != {"email": order.email, "cents": order.cents}:
             return JsonResponse({"errors": {"id": ["A different order has this id."]}}, status=409)
         return JsonResponse({"receipt": order.receipt}, status=201 if created else 200)

@@ -18,8 +18,4 @@ EMAIL_TIMEOUT = int(os.environ.get("EMAIL_TIMEOUT", "20"))
 DEFAULT_FROM_EMAIL = "shop@example.org"
 
 # The broker's address, token and TLS settings come from the PENSTOCK_* environment variables.
-PENSTOCK = {
-    "TIMEOUT": 2,  # a request waits at most 2 s for the broker
-    "WORKER": {"concurrency": 4, "lease": 30},
-}
-RECEIPT_SWEEP_SECONDS = float(os.environ.get("RECEIPT_SWEEP_SECONDS", "60"))
+PENSTOCK = {"WORKER": {"concurrency": 4, "lease": 30}}

@@ -27,7 +27,7 @@ class StepInfo:
     """The progress of one step."""
 
     name: str
-    kind: Literal["run", "sleep", "signal", "call", "map"]
+    kind: Literal["run", "sleep", "signal", "call", "map", "callback"]
     state: Literal["pending", "running", "completed", "failed", "skipped", "cancelled"]
     start_time: datetime | None
     end_time: datetime | None

@@ -6,7 +6,7 @@ import contextvars
 import copy
 import functools
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from django.db import connections
@@ -36,6 +36,10 @@ def enqueue_on_commit(task: NewTask[Any], *, using: str | None = None, robust: b
     task.write()  # an invalid task fails while the transaction can still roll back
     enqueue = functools.partial(_enqueue, task._client, copy.deepcopy(task), robust)
     databases = [connections[using]] if using is not None else connections.all(initialized_only=True)
+    after_commit(databases, enqueue)
+
+
+def after_commit(databases: Iterable[BaseDatabaseWrapper], enqueue: Callable[[], object]) -> None:
     pending = {database.alias for database in databases if in_transaction(database)}
     if not pending:
         enqueue()
@@ -56,7 +60,7 @@ def in_transaction(database: BaseDatabaseWrapper) -> bool:
 class OnCommit:
     """The callback for one database. The last of a task's callbacks enqueues it; repeated calls do nothing."""
 
-    def __init__(self, alias: str, pending: set[str], enqueue: Callable[[], None]) -> None:
+    def __init__(self, alias: str, pending: set[str], enqueue: Callable[[], object]) -> None:
         self._alias = alias
         self._pending = pending
         self._enqueue = enqueue

@@ -1,0 +1,75 @@
+#include "broker/core/events/cloud_event.h"
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
+#include "absl/strings/strip.h"
+#include "broker/core/flows/json_values.h"
+#include "common/text.h"
+#include "fmt/format.h"
+#include "penstock/v1/task.pb.h"
+
+namespace penstock::broker::events {
+namespace {
+
+constexpr std::string_view kTypePrefix = "penstock.task.";
+constexpr size_t kResultBytesMax = 64 << 10;
+
+// Omits an empty string.
+void AppendString(std::string_view name, std::string_view value, std::string* json) {
+  if (!value.empty()) *json += fmt::format(R"(,"{}":{})", name, flows::QuoteJson(value));
+}
+
+void AppendResult(const TaskEnd& end, std::string* json) {
+  AppendString("result_content_type", end.content_type, json);
+  const std::string type = absl::AsciiStrToLower(ToAbsl(end.content_type));
+  const bool textual = type.empty() || type.starts_with("text/") || type.find("json") != std::string::npos;
+  std::string value;
+  if (end.result.size() > kResultBytesMax) {
+    *json += R"(,"result_omitted":true)";
+  } else if (textual && flows::AppendAsJson(end.result, end.content_type, &value).ok()) {
+    *json += fmt::format(R"(,"result":{})", value);
+  } else {
+    *json += fmt::format(R"(,"result_base64":"{}")", absl::Base64Escape(ToAbsl(end.result)));
+  }
+}
+
+}  // namespace
+
+std::string_view EventType(State state) {
+  if (state == State::kCompleted) return "penstock.task.completed";
+  if (state == State::kCancelled) return "penstock.task.cancelled";
+  return "penstock.task.dead";
+}
+
+bool IsEventType(std::string_view type) {
+  return type == EventType(State::kCompleted) || type == EventType(State::kCancelled) ||
+         type == EventType(State::kDead);
+}
+
+std::string ToJson(const CloudEvent& event) {
+  const TaskEnd& end = event.end;
+  const std::string_view type = EventType(end.state);
+  // The names of queues and types contain nothing that JSON or a URI path would have to escape.
+  std::string json = fmt::format(
+      R"({{"specversion":"1.0","id":"{0}","source":"/penstock/queues/{1}","type":"{2}","subject":"{3}","time":"{4}",)"
+      R"("datacontenttype":"application/json",)"
+      R"("data":{{"task_id":"{3}","queue":"{1}","type":"{5}","state":"{6}","attempts":{7})",
+      event.id, event.queue, type, end.task.ToString(),
+      absl::FormatTime("%Y-%m-%dT%H:%M:%E6SZ", ToTime(event.wall_time), absl::UTCTimeZone()), end.type,
+      type.substr(kTypePrefix.size()), end.attempts);
+  if (end.state == State::kDead) {
+    const std::string& reason = v1::DeadReason_Name(static_cast<v1::DeadReason>(end.reason));
+    AppendString("dead_reason", absl::AsciiStrToLower(absl::StripPrefix(reason, "DEAD_REASON_")), &json);
+  }
+  AppendString("dead_letter_queue", end.dead_letter_queue, &json);
+  AppendString("cancel_reason", event.cancel_reason, &json);
+  if (!event.error_type.empty() || !event.error_message.empty()) {
+    json += fmt::format(R"(,"error":{{"type":{},"message":{}}})", flows::QuoteJson(event.error_type),
+                        flows::QuoteJson(event.error_message));
+  }
+  if (event.include_result && end.state == State::kCompleted) AppendResult(end, &json);
+  json += "}}";
+  return json;
+}
+
+}  // namespace penstock::broker::events

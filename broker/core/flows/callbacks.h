@@ -1,0 +1,21 @@
+#ifndef PENSTOCK_BROKER_CORE_FLOWS_CALLBACKS_H_
+#define PENSTOCK_BROKER_CORE_FLOWS_CALLBACKS_H_
+
+// Callbacks: another service reports the outcome of an attempt while the task is blocked.
+//
+// A callback is the only step of its journal. Unlike other steps, it neither resets the count of attempts nor restricts
+// the task to durable workers. It ends with the attempt, so the task can then be updated and moved like any other.
+
+#include "broker/core/flows/env.h"
+
+namespace penstock::broker::flows {
+
+// Leaves the response's URL to the API.
+absl::StatusOr<v1::OpenCallbackResponse> OpenCallback(Env& env, const OpenCallbackCommand& command);
+absl::StatusOr<v1::FinishCallbackResponse> FinishCallback(Env& env, const FinishCallbackCommand& command);
+// Removes the task's callback, if it has one.
+void DropCallback(Env& env, Flow* flow, records::TaskRecord* record);
+
+}  // namespace penstock::broker::flows
+
+#endif  // PENSTOCK_BROKER_CORE_FLOWS_CALLBACKS_H_

@@ -1,0 +1,27 @@
+import assert from 'node:assert/strict';
+import { bothWays } from '../support/both_ways';
+
+bothWays('a source cursor is shown, reset and deleted', async (broker, tab, act) => {
+  const id = { queue: 'q', name: 'orders' };
+  await broker.call('SourceService/AdvanceCursor', { ...id, value: btoa('7'), description: 'offset 7' });
+  await tab.open('sources');
+  await tab.see('offset 7');
+  await tab.isUsable();
+  await act('Reset', { typed: 'orders' });
+  assert.equal((await broker.call('SourceService/GetCursor', id)).cursor!.value, undefined);
+  await act('Delete', { typed: 'orders' });
+  await tab.see('No source cursors');
+});
+
+bothWays('events are turned on, changed and turned off', async (broker, tab, act) => {
+  for (const name of ['q', 'sink']) await broker.call('AdminService/CreateQueue', { queue: { name } });
+  const events = async () => (await broker.call('AdminService/GetQueue', { name: 'q' })).queue!.settings!.events;
+  await tab.open('queues/q');
+  await act('Edit', { fill: { 'Event queue': 'sink', 'Results in events': 'yes' } });
+  await tab.see('completed, cancelled, dead', tab.region('Settings'));
+  await act('Edit', { fill: { 'Event states': 'completed,dead' } });
+  const states = ['TASK_STATE_COMPLETED', 'TASK_STATE_DEAD'];
+  assert.deepEqual(await events(), { queue: 'sink', states, includeResult: true });
+  await act('Edit', { fill: { 'Event queue': '' } });
+  assert.equal(await events(), undefined);
+});

@@ -1,0 +1,35 @@
+#ifndef PENSTOCK_CLIENT_CURSORS_H_
+#define PENSTOCK_CLIENT_CURSORS_H_
+
+// Source cursors, for exactly-once enqueueing from an external source. See docs/guides/source-cursors.md.
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "absl/time/time.h"
+#include "client/task.h"
+
+namespace penstock {
+
+// Identified by queue and name. The queue determines permissions and the partition, and need not exist.
+struct SourceCursor {
+  std::string queue = {};
+  std::string name = {};
+  uint64_t version = 0;          // 0: the cursor does not exist
+  std::string value = {};        // at most 64 KiB; empty after a reset
+  std::string description = {};  // the position for operators; at most 256 bytes of UTF-8
+
+  // Output only.
+  absl::Time update_time = absl::InfinitePast();
+  uint64_t task_count = 0;
+};
+
+struct AdvancedCursor {
+  uint64_t version = 0;
+  std::vector<EnqueueResult> results = {};  // one for each task, in order
+};
+
+}  // namespace penstock
+
+#endif  // PENSTOCK_CLIENT_CURSORS_H_

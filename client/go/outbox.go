@@ -1,0 +1,99 @@
+package penstock
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	"penstock.internal/penstock/internal/pb"
+)
+
+// EnqueueIn inserts the task into the outbox table. If the transaction commits, penstock-relay enqueues it exactly once.
+// The result is the row's uid, which becomes a tag of the task. The call needs no broker, and returns the driver's errors
+// unchanged. Middleware sees an empty Enqueued.
+func (c *Client) EnqueueIn(ctx context.Context, tx Tx, task NewTask) (string, error) {
+	statement, err := tx.statement()
+	if err != nil {
+		return "", err
+	}
+	var first string // middleware may add tasks
+	_, err = c.enqueueOne(ctx, task, func(c *Client, ctx context.Context, specs []*pb.TaskSpec) ([]Enqueued, error) {
+		for i, spec := range specs {
+			options, err := outboxOptions(spec)
+			if err != nil {
+				return nil, ofTask(err, i)
+			}
+			uid := rand.Text()
+			if i == 0 {
+				first = uid
+			}
+			if c.backend != nil {
+				_, err = c.enqueueOffline(ctx, specs[i:i+1])
+			} else {
+				payload := spec.Payload
+				if payload == nil {
+					payload = []byte{} // drivers store nil as NULL
+				}
+				// The options are a string, because without prepared statements pgx sends []byte as bytea.
+				err = tx.Exec(ctx, statement, uid, spec.Queue, spec.Type, payload, options)
+			}
+			if err != nil {
+				return nil, err
+			}
+		}
+		return make([]Enqueued, len(specs)), nil
+	})
+	if err != nil {
+		return "", err
+	}
+	return first, nil
+}
+
+// outboxOptions also validates the task, while its transaction can still roll back.
+func outboxOptions(spec *pb.TaskSpec) (string, error) {
+	switch {
+	case spec.Cache != nil:
+		return "", invalid("cache", "is not allowed in an outbox row; add the option NoCache")
+	case len(spec.Tags) > 15:
+		return "", invalid("tags", "must be at most 15, because the row's uid becomes a tag")
+	case len(spec.Payload) > 16<<20:
+		return "", invalid("payload", "must be at most 16 MiB, got %d bytes", len(spec.Payload))
+	}
+	if err := checkSpec(spec); err != nil {
+		return "", err
+	}
+	rest := proto.Clone(spec).(*pb.TaskSpec)
+	rest.Queue, rest.Type, rest.Payload = "", "", nil
+	encoded, err := protojson.Marshal(rest)
+	if err != nil {
+		return "", invalidBecause("options", err)
+	}
+	options := asciiJSON(string(encoded))
+	if spec.ContentType != "" {
+		return options, nil
+	}
+	// Without contentType, the relay assumes JSON.
+	if proto.Size(rest) == 0 {
+		return `{"contentType":""}`, nil
+	}
+	return `{"contentType":"",` + options[1:], nil
+}
+
+// asciiJSON escapes all other characters, because every connection encoding preserves ASCII.
+func asciiJSON(text string) string {
+	var out strings.Builder
+	for _, unit := range utf16.Encode([]rune(text)) {
+		if unit < utf8.RuneSelf {
+			out.WriteByte(byte(unit))
+		} else {
+			fmt.Fprintf(&out, `\u%04x`, unit)
+		}
+	}
+	return out.String()
+}

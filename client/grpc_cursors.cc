@@ -1,0 +1,94 @@
+#include "client/grpc_cursors.h"
+
+#include <utility>
+
+#include "absl/strings/strip.h"
+#include "client/proto_time.h"
+#include "client/task_spec.h"
+#include "client/trace_context.h"
+#include "client/workflow_spec.h"
+#include "common/status_details.h"
+#include "fmt/format.h"
+#include "penstock/v1/source_service.grpc.pb.h"
+
+namespace penstock::grpc_cursors {
+namespace {
+
+using Stub = v1::SourceService::Stub;
+
+// gRPC's own UNIMPLEMENTED has no message.
+template <class Response>
+absl::StatusOr<Response> ExplainUnimplemented(absl::StatusOr<Response> response) {
+  if (!absl::IsUnimplemented(response.status())) return response;
+  return absl::UnimplementedError("the broker does not support source cursors; upgrade it");
+}
+
+template <class Request>
+absl::Status SetId(const std::string& queue, const std::string& name, Request* request) {
+  request->set_queue(queue);
+  request->set_name(name);
+  RETURN_IF_ERROR(RequireUtf8("queue", queue));
+  return RequireUtf8("name", name);
+}
+
+// Names an invalid field as the broker would.
+absl::Status AtTask(size_t index, const absl::Status& status) {
+  if (status.ok()) return status;
+  const std::string field = FieldOf(status);
+  return InvalidField(fmt::format("tasks[{}].{}", index, field),
+                      ToStd(absl::StripPrefix(status.message(), field + ": ")));
+}
+
+SourceCursor ToSourceCursor(const v1::SourceCursor& cursor) {
+  return {cursor.queue(),     cursor.name(),        cursor.version(),
+          cursor.value(),     cursor.description(), FromProto(cursor.update_time()),
+          cursor.task_count()};
+}
+
+}  // namespace
+
+absl::StatusOr<SourceCursor> Get(GrpcCalls& calls, const std::string& queue, const std::string& name) {
+  v1::GetCursorRequest request;
+  RETURN_IF_ERROR(SetId(queue, name, &request));
+  const auto response = ExplainUnimplemented(calls.Ask(&Stub::GetCursor, request));
+  if (absl::IsNotFound(response.status())) return SourceCursor{queue, name};
+  RETURN_IF_ERROR(response.status());
+  return ToSourceCursor(response->cursor());
+}
+
+absl::StatusOr<std::vector<SourceCursor>> List(GrpcCalls& calls, const std::string& name) {
+  RETURN_IF_ERROR(RequireUtf8("name", name));
+  v1::ListCursorsRequest request;
+  request.set_name(name);
+  request.set_page_size(1'000);
+  std::vector<SourceCursor> all;
+  do {
+    ASSIGN_OR_RETURN(const auto page, ExplainUnimplemented(calls.Ask(&Stub::ListCursors, request)));
+    for (const v1::SourceCursor& cursor : page.cursors()) all.push_back(ToSourceCursor(cursor));
+    request.set_page_token(page.next_page_token());
+  } while (!request.page_token().empty());
+  return all;
+}
+
+absl::StatusOr<AdvancedCursor> Advance(GrpcCalls& calls, const SourceCursor& cursor, std::vector<NewTask> tasks) {
+  v1::AdvanceCursorRequest request;
+  RETURN_IF_ERROR(SetId(cursor.queue, cursor.name, &request));
+  RETURN_IF_ERROR(RequireUtf8("description", cursor.description));
+  request.set_expected_version(cursor.version);
+  request.set_value(cursor.value);
+  request.set_description(cursor.description);
+  const absl::Duration timeout = tasks.empty() ? absl::ZeroDuration() : tasks.front().options.timeout;
+  const TraceContext trace = CurrentTrace();
+  for (size_t i = 0; i < tasks.size(); ++i) {
+    v1::TaskSpec* spec = request.add_tasks();
+    RETURN_IF_ERROR(AtTask(i, FillTaskSpec(std::move(tasks[i]), spec)));
+    AddTrace(trace, spec->mutable_headers());
+  }
+  ASSIGN_OR_RETURN(const auto response,
+                   ExplainUnimplemented(calls.Ask(&Stub::AdvanceCursor, request, GrpcCalls::IfAway::kRepeat, timeout)));
+  AdvancedCursor advanced{response.version()};
+  for (const v1::EnqueueResult& result : response.results()) advanced.results.push_back(ToEnqueueResult(result));
+  return advanced;
+}
+
+}  // namespace penstock::grpc_cursors

@@ -1,0 +1,94 @@
+#include "client/outbox/enqueue.h"
+
+#include <algorithm>
+#include <bit>
+#include <cstdint>
+#include <string_view>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "client/task_spec.h"
+#include "client/trace_context.h"
+#include "common/random.h"
+#include "common/status.h"
+#include "common/status_details.h"
+#include "fmt/format.h"
+#include "google/protobuf/util/json_util.h"
+
+namespace penstock::outbox {
+namespace {
+
+absl::StatusOr<std::string> QuoteIdentifier(std::string_view name, size_t size_max, Dialect dialect) {
+  const auto allowed = [](char c) { return c == '_' || absl::ascii_isalnum(static_cast<unsigned char>(c)); };
+  if (name.empty() || name.size() > size_max || (name[0] >= '0' && name[0] <= '9') ||
+      !std::all_of(name.begin(), name.end(), allowed)) {
+    return InvalidField("table", "must be [SCHEMA.]NAME, of letters, digits and underscores, with at most 56 in NAME");
+  }
+  return fmt::format("{0}{1}{0}", dialect == Dialect::kMysql ? '`' : '"', name);
+}
+
+absl::StatusOr<std::string> Statement(Dialect dialect, std::string_view table) {
+  std::string prefix;
+  if (const size_t dot = table.find('.'); dot != std::string_view::npos) {
+    ASSIGN_OR_RETURN(const std::string schema, QuoteIdentifier(table.substr(0, dot), 63, dialect));
+    prefix = schema + '.';
+    table.remove_prefix(dot + 1);
+  }
+  ASSIGN_OR_RETURN(const std::string name, QuoteIdentifier(table, 56, dialect));
+  return fmt::format("INSERT INTO {}{} (uid, queue, type, payload, options) VALUES ({})", prefix, name,
+                     dialect == Dialect::kPostgres ? "$1, $2, $3, $4, $5" : "?, ?, ?, ?, ?");
+}
+
+// Every connection encoding preserves ASCII. REQUIRES: `json` is UTF-8.
+std::string EscapeNonAscii(std::string_view json) {
+  std::string out;
+  for (size_t i = 0; i < json.size();) {
+    const auto lead = static_cast<uint8_t>(json[i++]);
+    const int length = std::countl_one(lead);
+    uint32_t code = lead & (0x7FU >> length);
+    for (int n = 1; n < length && i < json.size(); ++n) code = (code << 6) | (static_cast<uint8_t>(json[i++]) & 0x3FU);
+    if (length == 0) {
+      out += static_cast<char>(code);
+    } else if (code < 0x10000) {
+      out += fmt::format("\\u{:04x}", code);
+    } else {
+      out += fmt::format("\\u{:04x}\\u{:04x}", 0xD800 + ((code - 0x10000) >> 10), 0xDC00 + (code & 0x3FF));
+    }
+  }
+  return out;
+}
+
+absl::StatusOr<std::string> OptionsJson(const v1::TaskSpec& rest) {
+  std::string json;
+  if (const auto status = google::protobuf::util::MessageToJsonString(rest, &json); !status.ok()) {
+    return InvalidField("options", std::string(status.message()));
+  }
+  // Without contentType, the relay assumes JSON.
+  if (rest.content_type().empty()) {
+    json = fmt::format(R"({{"contentType":""{}{})", json == "{}" ? "" : ",", json.substr(1));
+  }
+  return EscapeNonAscii(json);
+}
+
+}  // namespace
+
+absl::StatusOr<std::string> EnqueueIn(const Transaction& tx, NewTask task) {
+  if (!tx.execute) return InvalidField("execute", "is required");
+  Insert insert;
+  ASSIGN_OR_RETURN(insert.statement, Statement(tx.dialect, tx.table));
+  v1::TaskSpec spec;
+  RETURN_IF_ERROR(FillTaskSpec(std::move(task), &spec));
+  if (spec.has_cache()) return InvalidField("cache", "is not allowed in an outbox row; omit it");
+  if (spec.tags_size() > 15) return InvalidField("tags", "must be at most 15, because the row's uid becomes a tag");
+  AddTrace(CurrentTrace(), spec.mutable_headers());
+
+  insert.uid = RandomHexId();
+  insert.queue.swap(*spec.mutable_queue());
+  insert.type.swap(*spec.mutable_type());
+  insert.payload.swap(*spec.mutable_payload());
+  ASSIGN_OR_RETURN(insert.options, OptionsJson(spec));
+  RETURN_IF_ERROR(tx.execute(insert));
+  return insert.uid;
+}
+
+}  // namespace penstock::outbox

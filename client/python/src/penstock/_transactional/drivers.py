@@ -1,0 +1,70 @@
+"""Inserts outbox rows through the application's database driver, without depending on any."""
+
+from __future__ import annotations
+
+import importlib
+import re
+from contextlib import closing
+from typing import Any
+
+from penstock._transactional.row import OutboxRow
+from penstock.errors import InvalidArgument
+
+_TABLE = re.compile(r"([A-Za-z_][A-Za-z0-9_]{0,62}\.)?[A-Za-z_][A-Za-z0-9_]{0,55}")
+# Drivers are identified by their top-level package.
+_MYSQL = {"MySQLdb", "pymysql"}
+_DRIVERS = {"django", "sqlalchemy", "psycopg", "psycopg2", "asyncpg", "sqlite3", *_MYSQL}
+_PLACEHOLDERS = {"sqlite3": "?, ?, ?, ?, ?", "asyncpg": "$1, $2, $3, $4, $5"}
+
+
+class Writer:
+    """The outbox table, as one connection, cursor or session sees it."""
+
+    def __init__(self, tx: Any, table: str) -> None:
+        if not isinstance(table, str) or not _TABLE.fullmatch(table):
+            rule = "must be [SCHEMA.]NAME, of letters, digits and underscores, with at most 56 in NAME"
+            raise InvalidArgument(f"table: {rule}, got {table!r:.80}", field="table")
+        base = _driver_class(tx)
+        self._tx, self._table = tx, table
+        self._driver = base.__module__.partition(".")[0]
+        self.is_async = self._driver == "asyncpg" or base.__name__.lower().startswith("async")
+        self.django_connection: Any = getattr(tx, "db", tx) if self._driver == "django" else None
+
+    def insert(self, row: OutboxRow) -> Any:
+        """Returns an awaitable if `is_async`."""
+        if self._driver == "sqlalchemy":
+            return self._tx.execute(self._sqlalchemy_table().insert(), row._asdict())
+        if self._driver == "asyncpg":
+            return self._tx.execute(self._statement(), *row)
+        if hasattr(self._tx, "execute"):
+            return self._tx.execute(self._statement(), tuple(row))
+        with closing(self._tx.cursor()) as cursor:
+            return cursor.execute(self._statement(), tuple(row))
+
+    def _statement(self) -> str:
+        quote = "`" if self._driver in _MYSQL or getattr(self.django_connection, "vendor", "") == "mysql" else '"'
+        table = ".".join(f"{quote}{part}{quote}" for part in self._table.split("."))
+        placeholders = _PLACEHOLDERS.get(self._driver, "%s, %s, %s, %s, %s")
+        return f"INSERT INTO {table} (uid, queue, type, payload, options) VALUES ({placeholders})"
+
+    def _sqlalchemy_table(self) -> Any:
+        sql = importlib.import_module("sqlalchemy")
+        schema, _, name = self._table.rpartition(".")
+        columns = [
+            sql.column(field, sql.LargeBinary if field == "payload" else sql.Text) for field in OutboxRow._fields
+        ]
+        return sql.table(name, *columns, schema=schema or None)
+
+
+def _driver_class(tx: object) -> type:
+    # Errors name only the class, because the repr of a connection may contain its password.
+    name = type(tx).__name__
+    for base in tx.__class__.__mro__:
+        if base.__name__.endswith(("Pool", "Engine")):
+            raise TypeError(f"{name} would insert outside your transaction; pass its connection or session")
+        if base.__module__.partition(".")[0] in _DRIVERS and (hasattr(tx, "execute") or hasattr(tx, "cursor")):
+            return base
+    raise TypeError(
+        f"expected a connection, cursor or session of {', '.join(sorted(_DRIVERS))}, got {name}; "
+        "with another driver, insert penstock.outbox_row(task)"
+    )

@@ -1,0 +1,131 @@
+"""The rows that `enqueue_in` writes. tests/relay/libraries_test.py has the other drivers and the relay."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import json
+import sqlite3
+from collections.abc import Iterator
+from contextlib import closing
+from datetime import UTC, datetime
+from typing import Any
+
+import psycopg
+import pytest
+from opentelemetry import trace
+from psycopg_pool import ConnectionPool
+
+import penstock
+from penstock import NewTask, aenqueue_in, enqueue_in
+from penstock.errors import InvalidArgument
+from penstock.testing import TestBroker, TestQueue
+from services import TIMEOUT, Postgres
+
+COLUMNS = "(uid text, queue text, type text, payload bytea, options text)"
+tasks = penstock.Handlers("math")
+
+
+@tasks.task("double")
+def double(tx: int) -> int:
+    return 2 * tx
+
+
+@pytest.fixture
+def database() -> Iterator[sqlite3.Connection]:
+    with closing(sqlite3.connect(":memory:")) as connection:
+        connection.execute(f"CREATE TABLE penstock_outbox {COLUMNS}")
+        yield connection
+
+
+def rows(database: sqlite3.Connection) -> list[penstock.OutboxRow]:
+    return [penstock.OutboxRow(*row) for row in database.execute("SELECT * FROM penstock_outbox")]
+
+
+def test_only_a_commit_leaves_a_row(database: sqlite3.Connection) -> None:
+    double.enqueue_in(database, 1)
+    database.rollback()
+    uid = double.options(delay=60, priority=0).enqueue_in(database.cursor(), tx=2)
+    database.commit()
+    (row,) = rows(database)
+    assert row[:4] == (uid, "math", "double", b'{"tx":2}')
+    assert json.loads(row.options).items() >= {"delay": "60s", "priority": 0, "contentType": "application/json"}.items()
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        {"cache": {"ttl": 1}},
+        {"tags": ["t"] * 16},
+        {"tags": [""]},
+        {"key": "é" * 129},
+        {"priority": 10},
+        {"content_type": "a" * 129},
+        {"headers": {"": "a"}},
+        {"run_timeout": 31 * 86_400},
+        {"start_within": 1, "expire_time": datetime(2100, 1, 1, tzinfo=UTC)},
+    ],
+)
+def test_an_invalid_task_fails_before_the_insert(database: sqlite3.Connection, options: dict[str, Any]) -> None:
+    with pytest.raises(InvalidArgument) as caught:
+        enqueue_in(database, NewTask("q", "t", **options))
+    assert ([caught.value.field], rows(database)) == (list(options)[:1], [])
+
+
+@pytest.mark.parametrize("table", ["", 'a"b', "a`b", "a.b.c", "a\n", "a%s", "a" * 57])
+def test_a_table_name_is_an_identifier(database: sqlite3.Connection, table: str) -> None:
+    with pytest.raises(InvalidArgument, match="table: "):
+        enqueue_in(database, double.with_args(1), table=table)
+
+
+def test_misuse_and_driver_errors_are_raised(database: sqlite3.Connection) -> None:
+    with pytest.raises(TypeError, match="outside your transaction"):
+        double.enqueue_in(ConnectionPool(open=False), 1)
+    with pytest.raises(TypeError, match="got NoneType"):
+        double.enqueue_in(None, 1)
+    with pytest.raises(TypeError, match="is synchronous"):
+        asyncio.run(double.aenqueue_in(database, 1))
+    with pytest.raises(sqlite3.OperationalError, match="no such table"):
+        enqueue_in(database, double.with_args(1), table="order")
+
+
+def test_middleware_and_trace_apply(database: sqlite3.Connection, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("penstock._outgoing._middleware", [lambda task: NewTask("other", task.type)])
+    with trace.use_span(trace.NonRecordingSpan(trace.SpanContext(0xABC, 1, is_remote=True))):
+        double.enqueue_in(database, 1)
+    (row,) = rows(database)
+    assert row.queue == "other"
+    assert json.loads(row.options)["headers"]["traceparent"].startswith(f"00-{0xABC:032x}-")
+
+
+def test_nul_and_emoji_survive_a_latin1_connection(postgres: Postgres) -> None:
+    """kestra #10326 and jobrunr #436."""
+    task = NewTask("q", "t", bytes(range(256)), headers={"note": "\0😀"})
+
+    async def write() -> Any:
+        async with await psycopg.AsyncConnection.connect(postgres.url, client_encoding="latin1") as connection:
+            await connection.execute(f'CREATE TEMPORARY TABLE "Order" {COLUMNS}')
+            with pytest.raises(TypeError, match="is asynchronous"):
+                enqueue_in(connection, task)
+            await aenqueue_in(connection, task, table="pg_temp.Order")
+            return await (await connection.execute('SELECT payload, options FROM "Order"')).fetchone()
+
+    payload, options = asyncio.run(write())
+    assert (payload, json.loads(options)["headers"]["note"]) == (task.payload, "\0😀")
+
+
+def test_a_row_holds_a_whole_workflow(penstock_broker: TestBroker) -> None:
+    flow = penstock.Workflow("twice")
+    flow.add(double, flow.add(double, 3).result)
+    row = penstock.outbox_row(flow.build())
+    columns = {"queue": row.queue, "type": row.type, "payload": base64.b64encode(row.payload).decode()}
+    client = penstock_broker.client()
+    response = client.call("TaskService/Enqueue", {"task": json.loads(row.options) | columns})
+    with penstock.Worker(tasks):
+        assert client.wait(response["result"]["taskId"], TIMEOUT) == 12
+
+
+def test_a_test_queue_replaces_the_table(database: sqlite3.Connection, penstock_queue: TestQueue) -> None:
+    double.enqueue_in(database, 1)
+    penstock_queue.assert_enqueued(double.with_args(1))
+    assert rows(database) == []

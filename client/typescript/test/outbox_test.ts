@@ -1,0 +1,73 @@
+// The rows that enqueueIn writes. tests/relay/libraries_test.py has the real drivers and the relay.
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+import pg from 'pg';
+import { Client, defineTask, type OutboxRow, type TaskOptions, type Transaction } from '../src/index';
+import { TestBroker, TestQueue } from '../src/testing';
+
+const receipt = defineTask<{ order: number }, string>('mail', 'mail.receipt');
+const task = receipt.with({ order: 42 });
+const noInsert = (): never => assert.fail('a row was inserted');
+let broker: TestBroker;
+let client: Client;
+
+before(async () => {
+  broker = await TestBroker.start();
+  client = new Client({ endpoint: broker.endpoint });
+  client.use((tasks, next) => next(tasks.map((one) => ({ ...one, group: 'tenant' }))));
+});
+after(async () => {
+  await client.close();
+  await broker.close();
+});
+
+test('a row has the task after middleware, with its options in ASCII', async () => {
+  const rows: OutboxRow[] = [];
+  const common = { priority: 0, headers: { note: '\0é😀' } };
+  const uid = await client.enqueueIn((row) => rows.push(row), receipt.with({ order: 42 }, { ...common, delay: '1m' }));
+  const { options, ...columns } = rows[0]!;
+  assert.deepEqual(columns, { uid, queue: 'mail', type: 'mail.receipt', payload: Buffer.from('{"order":42}') });
+  assert.deepEqual(JSON.parse(options), { ...common, contentType: 'application/json', delay: '60s', group: 'tenant' });
+  assert.match(options, /^[ -~]+$/);
+});
+
+test('an invalid task or table fails before the insert', async () => {
+  const tags = Array.from({ length: 16 }, () => 'tag');
+  const invalid: TaskOptions[] = [
+    { cache: { ttl: '1m' } },
+    { tags },
+    { key: 'é'.repeat(129) },
+    { priority: 10 },
+    { headers: { '': 'a' } },
+    { runTimeout: '31d' },
+    { startWithin: '1s', expireTime: new Date() },
+  ];
+  for (const options of invalid) {
+    const field = Object.keys(options)[0];
+    await assert.rejects(client.enqueueIn(noInsert, receipt.with({ order: 1 }, options)), { field });
+  }
+  for (const table of ['', 'a"b', 'a`b', 'a.b.c', 'a\n', 'a'.repeat(57)]) {
+    await assert.rejects(client.enqueueIn({ query: noInsert }, task, { table }), { field: 'table' });
+  }
+  await assert.rejects(client.enqueueIn(noInsert, task, { table: 'a' }), { field: 'table' });
+});
+
+test('what cannot insert within the transaction is rejected', async () => {
+  const pool = Object.assign(new pg.Pool(), { query: noInsert });
+  const callbacks = { beginTransaction: noInsert, execute: noInsert, promise: noInsert };
+  const knex = Object.assign(() => undefined, { raw: noInsert });
+  const others: unknown[] = [pool, callbacks, knex, {}, undefined];
+  for (const tx of others) await assert.rejects(client.enqueueIn(tx as Transaction, task), { field: 'tx' });
+});
+
+test("the table is quoted, and the driver's error is passed on", async () => {
+  const query = (sql: string): Promise<never> => Promise.reject(new RangeError(sql));
+  await assert.rejects(client.enqueueIn({ query }, task, { table: 'Shop.order' }), /^RangeError: .* "Shop"\."order" /);
+});
+
+test('a test queue replaces the table', async (t) => {
+  const queue = new TestQueue();
+  t.after(() => queue.close());
+  await queue.client.enqueueIn(noInsert, task);
+  queue.assertEnqueued(receipt, { order: 42 });
+});

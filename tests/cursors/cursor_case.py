@@ -1,0 +1,26 @@
+"""Calls for the cursor s of the queue q."""
+
+from typing import Any
+
+from workflow_case import Json, WorkflowCase, child
+
+CURSOR = {"queue": "q", "name": "s"}
+
+
+class CursorCase(WorkflowCase):
+    def advance(self, version: str = "0", queue: str = "q", **fields: Any) -> str:
+        request = {"queue": queue, "name": "s", "expectedVersion": version, "tasks": [child(queue=queue)], **fields}
+        return str(self.call("AdvanceCursor", **request)["version"])
+
+    def cursor(self, queue: str = "q") -> Json:
+        return dict(self.call("GetCursor", queue=queue, name="s")["cursor"])
+
+    def listed(self, **fields: Any) -> list[str]:
+        """Returns NAME,QUEUE for each cursor, from pages of one."""
+        found: list[str] = []
+        page: Json = {"nextPageToken": ""}
+        while "nextPageToken" in page:
+            self.assertIn(page["nextPageToken"], ["", *found], "a page token names a hidden cursor")
+            page = self.call("ListCursors", pageSize=1, pageToken=page["nextPageToken"], **fields)
+            found += [f"{one['name']},{one['queue']}" for one in page.get("cursors", [])]
+        return found

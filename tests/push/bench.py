@@ -1,0 +1,67 @@
+"""Compares the rate of signed pushes with wrk's on the same endpoint. Usage: tests/push/run bench.py [-k NAME]"""
+
+import re
+import subprocess
+import time
+from datetime import UTC, datetime
+
+from broker import b64, main, until
+from standardwebhooks import Webhook
+
+from push_case import SECRET, PushCase, running
+
+CONNECTIONS = 32
+SECONDS = 5
+BATCH = 1000
+PAYLOAD = '{"name": "%s"}' % ("x" * 100)
+TARGET = 0.5
+NODE_SERVER = """
+const http = require('http');
+const server = http.createServer((request, response) => request.resume().on('end', () => response.end('ok')));
+server.listen(0, '127.0.0.1', () => console.log(server.address().port));
+"""
+
+
+class Bench(PushCase):
+    def wrk_rate(self, url: str) -> float:
+        now = datetime.now(UTC)
+        headers = {
+            "webhook-id": "id",
+            "webhook-timestamp": int(now.timestamp()),
+            "webhook-signature": Webhook(SECRET).sign("id", now, PAYLOAD),
+        }
+        script = self.write("post.lua", f"wrk.method = 'POST'\nwrk.body = '{PAYLOAD}'\n")
+        options = [f"--header={name}: {value}" for name, value in headers.items()]
+        report = subprocess.check_output(
+            ["wrk", "-t1", f"-c{CONNECTIONS}", f"-d{SECONDS}s", "-s", script, *options, url], text=True
+        )
+        self.assertNotIn("Non-2xx", report)
+        return float(re.findall(r"Requests/sec:\s*(\S+)", report)[0])
+
+    def compare(self, url: str) -> None:
+        baseline = self.wrk_rate(url)
+        self.on_disk()
+        batches = 1 + int(baseline * SECONDS / BATCH)
+        for _ in range(batches):
+            self.call("EnqueueMany", tasks=[{"queue": "q", "type": "t", "payload": b64(PAYLOAD)}] * BATCH)
+        start = time.monotonic()
+        self.start_worker(
+            {"t": {"url": url, "secret_file": self.write("secret", SECRET)}},
+            concurrency=CONNECTIONS,
+            log={"level": "warn"},
+        )
+        until(lambda: self.count("completedTotal") == batches * BATCH)
+        rate = batches * BATCH / (time.monotonic() - start)
+        self.assertEqual(self.count("failedTotal"), 0)
+        print(f"\nwrk {baseline:,.0f}/s, push {rate:,.0f}/s, ratio {rate / baseline:.2f} (target {TARGET})")
+
+    def test_functions_framework(self) -> None:
+        self.compare(self.start_function())
+
+    def test_node(self) -> None:
+        server = self.enterContext(running("node", "-e", NODE_SERVER, stdout=subprocess.PIPE))
+        self.compare(f"http://127.0.0.1:{int(server.stdout.readline())}/")
+
+
+if __name__ == "__main__":
+    main()

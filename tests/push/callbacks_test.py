@@ -1,0 +1,151 @@
+"""Status 202 and a later callback."""
+
+from broker import b64, main, until
+from workflow_case import graph, lease_of, step
+
+from push_case import PushCase, retries
+
+
+class Callbacks(PushCase):
+    def setUp(self) -> None:
+        super().setUp()
+        self.with_clock()
+        self.start_worker({"t": {"url": self.endpoint.url, "callback": "1h"}}, lease="12h")
+
+    def test_a_waiting_task_holds_no_slot_and_completes_once(self) -> None:
+        task = self.send(retryPolicy=retries(1))
+        request = self.accept(task)
+        self.assertRegex(request.headers["penstock-callback"], rf"^http://[\w.]+:{self.b.web_port}/callbacks/")
+        self.assertIn("waiting for a callback", str(self.call("ExplainTask", taskId=task)))
+        other = self.send()
+        direct = self.endpoint.next().respond(200, b"direct")
+        self.assertEqual(self.output(other), b"direct")
+        self.assertEqual(self.call_back(direct), 409)
+
+        body = bytes(range(256)) * 256
+        self.assertEqual(self.call_back(request, method="GET"), 405)
+        self.assertEqual(self.call_back(request, body + b"x"), 413)
+        for suffix, status in (("AAAA", 404), ("?outcome=failed", 400), ("?outcom=retry", 400)):
+            self.assertEqual(self.call_back(request, suffix=suffix), status)
+        self.assertEqual(self.call_back(request, body), 200)
+        self.assertEqual(self.output(task), body)
+        self.assertEqual(self.get(task)["resultContentType"], "text/plain")
+        self.assertEqual(self.call_back(request, b"again"), 200)
+        self.assertEqual(self.call_back(request, suffix="?outcome=reject"), 409)
+
+    def test_a_callback_may_arrive_before_the_response(self) -> None:  # awa #17
+        for status in (202, 200, 500):
+            task = self.send()
+            request = self.endpoint.next()
+            self.assertEqual(self.call_back(request, b"early"), 200)
+            request.respond(status)
+            self.assertEqual(self.output(task), b"early")
+
+    def test_failures_use_attempts_and_end_their_urls(self) -> None:
+        task = self.send(retryPolicy=retries(3))
+        first = self.endpoint.next().respond(500)
+        second = self.accept(task)
+        self.assertEqual(self.call_back(first), 409)
+        self.assertEqual(self.call_back(second, b"busy", "?outcome=retry"), 200)
+        third = self.accept(task)
+        self.assertEqual(self.call_back(second, b"busy", "?outcome=retry"), 200)
+        self.b.advance(3601)
+        errors = self.errors(task)
+        self.assertEqual([error["type"] for error in errors], ["http 500", "callback", "callback timeout"])
+        self.assertEqual(errors[1]["message"], "busy")
+
+        self.call("RetryTask", taskId=task)
+        fourth = self.accept(task)
+        self.assertEqual(self.call_back(third), 409)
+        self.assertEqual(self.call_back(fourth, b"bad \xff", "?outcome=reject"), 200)
+        self.assertEqual(self.errors(task)[-1]["message"], "bad ?")
+
+
+class WithOtherFeatures(PushCase):
+    def setUp(self) -> None:
+        super().setUp()
+        self.token = "root"
+        self.on_disk(access=[{"who": ["root"], "queues": ["*"], "rights": ["all"]}])
+        self.worker = self.push(callback="1h")
+
+    def test_the_url_and_the_outcome_survive_crashes(self) -> None:
+        task = self.send()
+        request = self.accept(task)
+        self.worker.kill()
+        self.crash()
+        self.assertEqual(self.call_back(request, b"x" * 2000), 200)
+        self.crash()
+        self.push(callback="1h")
+        self.assertEqual(self.output(task), b"x" * 2000)
+        self.accept(self.send())  # for --verify
+
+    def test_a_request_that_lost_its_worker_is_repeated_with_the_same_url(self) -> None:
+        task = self.send()
+        first = self.endpoint.next()
+        self.worker.kill()
+        self.push(callback="1h")
+        self.assertEqual(self.accept(task).headers["penstock-callback"], first.headers["penstock-callback"])
+        self.assertEqual(self.call_back(first, b"done"), 200)
+        self.assertEqual(self.output(task), b"done")
+
+    def test_a_removed_task_rejects_its_callback(self) -> None:
+        for method in ("CancelTask", "DeleteTask", "PurgeQueue"):
+            task = self.send()
+            request = self.accept(task)
+            self.call(method, **({"name": "q"} if method == "PurgeQueue" else {"taskId": task}))
+            self.assertEqual(self.call_back(request), 409, method)
+
+    def test_a_signal_cannot_stand_in_for_the_callback(self) -> None:
+        task = self.send()
+        request = self.accept(task)
+        self.signal(task, "callback", "forged")
+        self.assertEqual(self.call_back(request, suffix="?outcome=retry"), 200)
+        self.assertEqual(self.call_back(self.accept(task), b"x" * 2000), 200)
+        self.assertEqual(self.output(task), b"x" * 2000)
+
+    def test_the_task_keeps_its_fifo_key_and_is_routed_to_the_dead_letter_queue(self) -> None:
+        self.configure("failed")
+        self.start({"type": "unhandled"})  # creates the queue
+        self.call("UpdateQueue", queue={"name": "q", "settings": {"deadLetterQueue": "failed"}})
+        first, second = self.send(key="k", retryPolicy=retries(1)), self.send(key="k")
+        request = self.accept(first)
+        unordered = self.send()
+        self.assertEqual(self.endpoint.next().respond().headers["penstock-task-id"], unordered)
+        self.assertEqual(self.call_back(request, suffix="?outcome=retry"), 200)
+        self.accept(second)
+        self.assertEqual(self.take("t", "failed", durableSteps=False).complete(), first)
+
+    def test_the_result_reaches_a_workflow_and_the_cache(self) -> None:
+        root = self.start(graph(step("t")))
+        self.assertEqual(self.call_back(self.accept(self.child_of(root, "t")), b"child"), 200)
+        self.assertEqual(self.output(root), b"child")
+        task = self.send(cache={"key": "k", "ttl": "3600s"})
+        self.assertEqual(self.call_back(self.accept(task), b"cached"), 200)
+        self.output(task)
+        self.assertIn(b64("cached"), str(self.call("GetCachedResult", queue="q", key="k")))
+
+    def test_a_failure_opens_a_circuit(self) -> None:
+        breaker = {"window": 1, "openFor": "3600s"}
+        self.call("CreateThrottle", throttle={"name": "fn", "queues": ["q"], "circuitBreaker": breaker})
+        task = self.send()
+        self.assertEqual(self.call_back(self.accept(task), suffix="?outcome=retry"), 200)
+        until(lambda: "CIRCUIT" in str(self.call("ExplainTask", taskId=task)))
+
+    def test_a_pull_worker_can_use_callbacks(self) -> None:
+        task = self.send(queue="pulled")
+
+        def lease() -> dict[str, str]:
+            return lease_of(self.call("Lease", queues=["pulled"], wait="200s")["deliveries"][0])
+
+        held = lease()
+        opened = self.call("OpenCallback", **held, timeout="3600s")
+        self.assertEqual(
+            self.call("Finish", queue="pulled", outcomes=[held | {"snoozed": {"steps": ["callback"]}}]), {}
+        )
+        self.refused("aborted", self.call, "OpenCallback", **held, timeout="3600s")
+        self.call("FinishCallback", taskId=task, callbackId=opened["callbackId"], outcome={"reject": "no"})
+        self.assertEqual(self.call("OpenCallback", **lease(), timeout="3600s")["outcome"], {"reject": "no"})
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,49 @@
+"""Callbacks with partitions, a failover and brokers of the last release."""
+
+import os
+from pathlib import Path
+
+from broker import main, until
+from upgrade import RELEASE, build
+from workflow_cluster import TWO_PARTITIONS, WorkflowCluster
+
+from push_case import PushCase
+
+
+class Cluster(PushCase, WorkflowCluster):
+    def connect_worker(self) -> None:
+        handlers = {"t": {"url": self.endpoint.url, "callback": "1h"}, "plain": {"url": self.endpoint.url}}
+        self.start_worker(handlers, broker=",".join(map(self.cluster.address, "abc")), queues=["apart"])
+
+    def test_a_follower_accepts_the_callback_after_a_failover(self) -> None:
+        self.begin(*TWO_PARTITIONS)
+        self.lead("a", "b")
+        self.use("c")
+        self.connect_worker()
+        task = self.send(queue="apart")
+        request = self.accept(task)
+        self.cluster.end("b")
+        self.cluster.await_well("a", "c")
+        self.cluster.start("b")
+        self.lead("a", "c")
+        self.use("b")
+        until(lambda: self.call_back(request, b"done") != 503)
+        self.assertEqual(self.call_back(request, b"again"), 200)
+        self.assertEqual(self.output(task), b"done")
+        self.verify()
+
+    def test_an_old_broker_delays_only_tasks_that_need_a_callback(self) -> None:
+        cluster = self.make()
+        cluster.setup["programs"] = str(Path(os.environ.get("PENSTOCK_OLD_BIN") or build(RELEASE)).resolve())
+        cluster.start()
+        cluster.begin()
+        self.use(cluster.await_well())
+        self.connect_worker()
+        task, plain = self.send(queue="apart"), self.send(queue="apart", type="plain")
+        self.endpoint.next().respond(200, b"done")
+        self.assertEqual(self.output(plain), b"done")
+        until(lambda: "does not support callbacks" in self.task_log(task))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,52 @@
+// producer DRIVER URL rolls one task back, commits another, and prints its uid.
+package main
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"os"
+
+	_ "github.com/go-sql-driver/mysql"
+	"github.com/jackc/pgx/v5"
+	_ "github.com/jackc/pgx/v5/stdlib"
+
+	"penstock.internal/penstock"
+)
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+func main() {
+	ctx, driver, url := context.Background(), os.Args[1], os.Args[2]
+	client := must(penstock.NewClient(penstock.ClientOptions{}))
+	payload := penstock.Payload{ContentType: "application/octet-stream"}
+	for i := range 256 {
+		payload.Bytes = append(payload.Bytes, byte(i))
+	}
+	options := []penstock.TaskOption{penstock.Group("é😀'\\"), penstock.Header("note", "\x00"), penstock.Priority(0)}
+	task := penstock.NewTask{Queue: "q", Type: "t", Payload: payload, Options: options}
+
+	var uid string
+	if driver == "pgx-native" {
+		connection := must(pgx.Connect(ctx, url))
+		for _, end := range []func(pgx.Tx, context.Context) error{pgx.Tx.Rollback, pgx.Tx.Commit} {
+			tx := must(connection.Begin(ctx))
+			uid = must(client.EnqueueIn(ctx, penstock.PgxTx(tx), task))
+			must(0, end(tx, ctx))
+		}
+	} else {
+		db := must(sql.Open(driver, url))
+		dialect := map[string]penstock.Dialect{"pgx": penstock.Postgres, "mysql": penstock.MySQL}[driver]
+		for _, end := range []func(*sql.Tx) error{(*sql.Tx).Rollback, (*sql.Tx).Commit} {
+			tx := must(db.Begin())
+			uid = must(client.EnqueueIn(ctx, penstock.SQLTx(tx, dialect), task))
+			must(0, end(tx))
+		}
+	}
+	fmt.Println(uid)
+}

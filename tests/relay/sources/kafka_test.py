@@ -1,0 +1,217 @@
+#!/usr/bin/python3
+"""The Kafka source and handler."""
+
+import hashlib
+import json
+import signal
+from contextlib import ExitStack
+
+import source_case
+from broker import LIMIT, b64, main, until
+from kafka_server import Kafka, kafka
+from server import PASSWORD
+from source_case import numbers
+from workflow_case import Json
+
+from relay_case import payload_of
+
+SHORT_SESSION = {"session.timeout.ms": 3000, "heartbeat.interval.ms": 300}
+
+
+class Topic(source_case.CursorSourceCase):
+    server: Kafka
+    kind = "kafka"
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.server = Kafka(cls.enterClassContext(ExitStack()))
+
+    def setUp(self) -> None:
+        super().setUp()
+        self.server.create(self.name)
+
+    def location(self) -> Json:
+        return {
+            "brokers": self.server.brokers,
+            "topic": self.name,
+            "consumer_group": self.name,
+            "properties": SHORT_SESSION,
+        }
+
+    def send(self, *bodies: bytes) -> None:
+        self.server.produce(self.name, bodies, partition=0)
+
+    def secure(self, mechanism: str, password: str, **more: str) -> Json:
+        tls = self.server.client_tls
+        properties = {"security.protocol": "sasl_ssl", "sasl.mechanism": mechanism, "sasl.username": "relay"}
+        properties |= {
+            "ssl.ca.location": tls["ca"],
+            "ssl.certificate.location": tls["cert"],
+            "ssl.key.location": tls["key"],
+        }
+        options = {"properties": properties | more, "property_files": {"sasl.password": self.file(password)}}
+        return self.source({"brokers": f"localhost:{self.server.tls_port}", **options})
+
+    def test_guide(self) -> None:
+        self.on_disk()
+        self.server.create("orders")
+        self.server.produce("orders", [b"{}"], key="42")
+        relay = self.run_example("Kafka topics", {"kafka.example:9092": self.server.brokers})
+        self.assertEqual(self.expect(b"{}", queue="orders")[0]["key"], "42")
+        until(lambda: self.server.committed("penstock.orders.orders", "orders") == 1)
+        relay.stop()
+
+        self.server.produce("orders", [b"secure"])
+        self.server.write("tls/kafka.password", PASSWORD)
+        replacements = {
+            "kafka.example:9093": f"localhost:{self.server.tls_port}",
+            "/etc/penstock": str(self.server.tls),
+        }
+        self.run_example("TLS and authentication", replacements)
+        self.expect(b"secure", queue="orders")
+
+    def test_authentication_errors_name_their_cause(self) -> None:
+        self.on_disk()
+        self.assert_down(self.secure("PLAIN", "hunter2"), "Invalid username or password")
+        wrong_ca = {"ssl.ca.location": self.server.client_tls["cert"]}
+        self.assert_down(self.secure("PLAIN", PASSWORD, **wrong_ca), "certificate verify failed")
+        if kafka.libversion()[1] < 0x020601FF:
+            self.assert_down(self.secure("SCRAM-SHA-256", PASSWORD), "cannot use SCRAM with Kafka 4.*2.6.1")
+        else:
+            self.relay(self.secure("SCRAM-SHA-256", PASSWORD)).await_ready()
+
+    def test_tombstones_and_binary_metadata(self) -> None:
+        """spring-cloud-function #1060: a tombstone lost its key and headers."""
+        self.on_disk()
+        headers = [("a", b"1"), ("a", b"2"), ("null", None), ("raw", b"\xfe"), ("penstock-origin", b"forged")]
+        self.server.produce(self.name, [None], key=b"\xff", headers=headers)
+        self.server.produce(self.name, [b""], key=b"\xff")
+        self.relay(self.source(fifo=True))
+        tombstone, empty = self.expect(b"", b"")
+        self.assertEqual(tombstone["key"], "sha256:" + hashlib.sha256(b"\xff").hexdigest())
+        added = {"penstock-key-bin": "/w==", "penstock-origin": f"kafka:{self.name}/0/0", "penstock-tombstone": "true"}
+        self.assertEqual(tombstone["headers"], {"a": "1,2", "null": "", "raw-bin": "/g=="} | added)
+        self.assertNotIn("penstock-tombstone", empty["headers"])
+
+    def test_transaction_markers_are_neither_lag_nor_gaps(self) -> None:
+        """pinot #19161, druid #16689: markers were reported as lost or unread records."""
+        self.on_disk()
+        producer = kafka.Producer(self.server.settings | {"transactional.id": self.name})
+        producer.init_transactions()
+        for body, end in ((b"committed", producer.commit_transaction), (b"aborted", producer.abort_transaction)):
+            producer.begin_transaction()
+            producer.produce(self.name, body)
+            producer.flush(LIMIT)
+            end()
+        relay = self.relay(self.source())
+        self.expect(b"committed")
+        until(lambda: self.server.committed(self.name, self.name) == 4)
+        relay.await_metric("lag_messages", 0)
+        relay.stop()
+        self.server.expire(self.name, 4)
+        relay.start()
+        self.expect_nothing_else()
+        self.assertEqual(relay.metric("gaps_total"), 0)
+
+    def test_relays_share_partitions_and_read_new_ones_from_the_beginning(self) -> None:
+        self.on_disk()
+        self.send(b"before the start")
+        relays = [self.relay(self.source({"start": "latest"}, fifo=True)) for _ in range(2)]
+        relays[0].await_ready()
+        self.server.grow(self.name, 4)
+        codecs = ("gzip", "snappy", "lz4", "zstd")
+        for _ in range(2):
+            for partition, codec in enumerate(codecs):
+                self.server.produce(self.name, numbers(200), codec, partition=partition, key=codec)
+            specs = self.consume(800)
+            for codec in codecs:
+                self.assertEqual([payload_of(spec) for spec in specs if spec["key"] == codec], numbers(200))
+            for relay in relays:
+                relay.await_log("partitions assigned source=s partitions=2")
+        self.expect_nothing_else()
+
+    def test_a_recreated_topic_stops_the_source(self) -> None:
+        """MongoDb-Sink-Connector #39."""
+        self.on_disk()
+        relay = self.relay(self.source())
+        self.expect_nothing_else()
+        for count in (5, 2):  # refilled past the cursor, and not
+            relay.stop()
+            self.server.delete(self.name)
+            self.server.create(self.name)
+            self.send(*numbers(count))
+            relay.start()
+            relay.await_log("source is down .*was recreated")
+            self.assert_empty()
+            self.reset()
+            self.expect(*numbers(count))
+
+    def test_a_topic_is_recreated_while_the_relay_is_stalled(self) -> None:
+        self.on_disk()
+        relay = self.relay(self.source())
+        self.expect_nothing_else()
+        relay.process.send_signal(signal.SIGSTOP)
+        output = self.server.directory / "output"
+        until(lambda: f"in group {self.name} has failed" in output.read_text())
+        self.server.delete(self.name)
+        self.server.create(self.name)
+        self.send(*numbers(5))
+        relay.process.send_signal(signal.SIGCONT)
+        relay.await_log("source is down .*was recreated")
+        self.assert_empty()
+
+    def test_retention_passes_the_cursor(self) -> None:
+        """clickhouse-kafka-connect #511."""
+        self.on_disk()
+        relay = self.relay(self.source())
+        self.expect_nothing_else()
+        relay.stop()
+        self.send(*numbers(1, 10))
+        self.server.expire(self.name, 6)
+        relay.start()
+        self.expect(*numbers(6, 10))
+        relay.await_log("deleted before they were relayed source=s partition=0 first=1 last=5")
+        self.assertEqual(relay.metric("gaps_total"), 1)
+        self.reset()
+        self.expect(*numbers(6, 10))
+
+    def test_blocked_beyond_the_poll_interval(self) -> None:
+        """confluent-kafka-go #344."""
+        self.on_disk()
+        self.configure("q", maxWaiting=10)
+        self.send(*numbers(50))
+        relay = self.relay(self.source({"properties": SHORT_SESSION | {"max.poll.interval.ms": 3000}}))
+        relay.await_log("maximum poll interval")
+        self.expect(*numbers(50))
+        self.expect_nothing_else()
+
+    def test_handler_publishes_events(self) -> None:
+        self.on_disk()
+        self.server.create("task-events")
+        self.run_example("Publish to Kafka", {"kafka.example:9092": self.server.brokers})
+        task = self.emit_event()
+        (record,) = self.server.read("task-events", 1)
+        self.assertEqual(json.loads(record.value())["subject"], task)
+        self.assertEqual(dict(record.headers())["content-type"], b"application/cloudevents+json")
+
+    def test_handler_completes_only_what_is_stored(self) -> None:
+        self.on_disk()
+        topic = self.name + ".later"
+        options = {"brokers": self.server.brokers, "topic": topic, "headers": ["public"]}
+        properties = {"topic.metadata.propagation.max.ms": 0, "message.timeout.ms": 5000}
+        self.relay(queues=["q"], handlers=[{"type": "t", "kafka": options | {"properties": properties}}])
+        first = self.start({"type": "t", "key": "foobar", "headers": {"public": "a", "private": "b"}})
+        second = self.start({"type": "t", "key": "foobar", "payload": b64(b"x" * (1 << 20))})
+        self.await_failure(first, f"cannot publish to Kafka topic {topic}")
+        self.server.create(topic, 8)
+        self.ends(second, "completed")
+        # The Java client's murmur2 hash of the key.
+        empty, large = self.server.read(topic, 2, partition=(-790332482 & 0x7FFFFFFF) % 8)
+        self.assertEqual((empty.key(), empty.value(), len(large.value())), (b"foobar", b"", 1 << 20))
+        headers = dict(empty.headers())
+        self.assertEqual((headers["public"], headers.get("private")), (b"a", None))
+        self.assertRegex(headers["penstock-message-id"].decode(), rf"^{first}-\d+$")
+
+
+if __name__ == "__main__":
+    main()

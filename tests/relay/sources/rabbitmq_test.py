@@ -1,0 +1,175 @@
+#!/usr/bin/python3
+"""The RabbitMQ source and handler."""
+
+import json
+from contextlib import ExitStack
+
+import source_case
+from broker import b64, main
+from rabbitmq_server import RabbitMq
+from source_case import numbers
+from workflow_case import Json
+
+from relay_case import Relay
+
+
+class Queue(source_case.SourceCase):
+    server: RabbitMq
+    kind = "amqp"
+    exactly_once = False
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.server = RabbitMq(cls.enterClassContext(ExitStack()))
+
+    def setUp(self) -> None:
+        super().setUp()
+        self.server.declare(self.name)
+
+    def location(self) -> Json:
+        return {"url": self.server.url, "queue": self.name}
+
+    def send(self, *bodies: bytes) -> None:
+        self.server.publish(self.name, *bodies)
+
+    def publisher(self) -> Relay:
+        return self.relay(
+            queues=["q"], handlers=[{"type": "t", "amqp": {"url": self.server.url, "routing_key": self.name}}]
+        )
+
+    def test_tls_and_authentication(self) -> None:
+        self.check_url_security("ACCESS_REFUSED")
+
+    def test_a_client_certificate_replaces_the_password(self) -> None:
+        self.on_disk()
+        self.relay(self.source({"url": f"amqps://localhost:{self.server.tls_port}/%2f", "tls": self.server.client_tls}))
+        self.expect_nothing_else()
+
+    def test_guide(self) -> None:
+        self.on_disk()
+        self.server.declare("invoices", {"x-queue-type": "quorum"})
+        self.run_example("RabbitMQ queues", {"/etc/penstock/rabbitmq.url": self.file(self.server.url)})
+        self.server.publish("invoices", b"first", message_id="1")
+        self.expect(b"first", queue="billing")
+        self.server.publish("invoices", b"duplicate", message_id="1")
+        self.server.publish("invoices", b"no id", b"no id")
+        self.expect(b"no id", b"no id", queue="billing")
+
+    def test_headers_and_properties_are_kept(self) -> None:
+        self.on_disk()
+        headers = {"n": -5, "table": {"a": [True, None]}, "raw": b"\xfe"}
+        self.server.publish(self.name, b"x", headers=headers, type="mail", content_type="text/plain")
+        self.relay(self.source(type_header="amqp-type", fifo=True))
+        (spec,) = self.expect(b"x")
+        self.assertEqual((spec["type"], spec["contentType"], spec["key"]), ("mail", "text/plain", self.name))
+        self.assertEqual(
+            [spec["headers"][name] for name in ("n", "table", "raw-bin")], ["-5", '{"a":[true,null]}', "/g=="]
+        )
+
+    def test_rejected_messages_are_moved_whole(self) -> None:
+        self.on_disk()
+        large = bytes(range(256)) * (110 << 12)
+        self.server.publish(self.name, large, expiration="3600000", headers={"CC": [self.name]})
+        self.server.publish(self.name, b"small", headers={"long": "x" * 10_000})
+        relay = self.relay(self.source())
+        self.expect_nothing_else()
+        self.reports(2)
+        properties, body = self.server.take(f"{self.name}.rejects")
+        self.assertEqual((body == large, properties.expiration), (True, None))
+        properties, body = self.server.take(f"{self.name}.rejects")
+        self.assertEqual((body, len(properties.headers["long"])), (b"small", 10_000))
+        self.assertLess(relay.peak_mib(), 100)
+
+    def test_a_deeply_nested_header_is_rejected(self) -> None:
+        self.on_disk()
+        self.server.publish(self.name, b"deep", headers=json.loads('{"a": [' * 20 + "]}" * 20))
+        self.relay(self.source())
+        self.expect_nothing_else()
+        self.assertIn("nested too deeply", self.reports(1)[0]["reason"])
+        self.assertEqual(self.server.take(f"{self.name}.rejects")[1], b"deep")
+
+    def test_a_deleted_rejects_queue_loses_nothing(self) -> None:
+        self.on_disk()
+        self.relay(self.source(max_message_size="4B")).await_ready()
+        self.server.delete(f"{self.name}.rejects")
+        self.send(b"too large")
+        self.reports(1)
+        self.assertEqual(self.server.take(f"{self.name}.rejects")[1], b"too large")
+
+    def test_a_recreated_queue_is_consumed_again(self) -> None:
+        """rabbitmq-c #870: the consumer stayed connected and received nothing."""
+        self.on_disk()
+        relay = self.relay(self.source())
+        relay.await_ready()
+        self.server.delete(self.name)
+        self.server.declare(self.name)
+        self.expect_nothing_else()
+        self.assertIn("source is down", relay.log)
+
+    def test_a_paused_source_sends_heartbeats(self) -> None:
+        self.on_disk()
+        self.configure("q", maxWaiting=10)
+        self.send(*numbers(50))
+        relay = self.relay(self.source())
+        relay.await_metric("paused", 1)
+        self.server.await_heartbeat_timeout()
+        self.expect(*numbers(50))
+        self.assertNotIn("RabbitMQ", relay.log)
+
+    def test_fifo_has_one_active_relay(self) -> None:
+        self.on_disk()
+        active = self.relay(self.source(fifo=True))
+        active.await_ready()
+        standby = self.relay(self.source(fifo=True))
+        standby.await_ready()
+        self.send(*numbers(50))
+        self.expect(*numbers(50))
+        self.assertEqual(standby.metric("enqueued_total"), 0)
+        active.stop()
+        self.expect_nothing_else()
+
+    def test_fifo_does_not_stand_by_for_a_queue_without_consumers(self) -> None:
+        self.on_disk()
+        self.server.delete(self.name)
+        self.server.declare(self.name, {"x-single-active-consumer": True})
+        self.assert_down(self.source(fifo=True), "x-single-active-consumer")
+
+    def test_handler_publishes_events(self) -> None:
+        self.on_disk()
+        with self.server.channel() as channel:
+            channel.queue_bind(self.name, "amq.topic", "penstock.task.*")
+        self.run_example("Publish to RabbitMQ", {"/etc/penstock/rabbitmq.url": self.file(self.server.url)})
+        task = self.emit_event()
+        properties, body = self.server.take(self.name)
+        self.assertEqual(json.loads(body)["subject"], task)
+        self.assertEqual((properties.content_type, properties.delivery_mode), ("application/cloudevents+json", 2))
+
+    def test_handler_retries_returned_and_nacked_messages(self) -> None:
+        """op-rabbit #83, vector #18923: such messages counted as delivered."""
+        self.on_disk()
+        self.server.delete(self.name)
+        self.publisher()
+        first = self.start({"type": "t", "payload": b64(b"x" * 300_000)})
+        self.await_failure(first, "no queue for the routing key")
+        self.server.declare(self.name, {"x-max-length": 1, "x-overflow": "reject-publish"})
+        self.ends(first, "completed")
+        second = self.start({"type": "t"})
+        self.await_failure(second, "its queue is full")
+        for task, size in ((first, 300_000), (second, 0)):
+            properties, body = self.server.take(self.name)
+            self.assertEqual((properties.message_id.split("-")[0], len(body)), (task, size))
+
+    def test_handler_waits_during_a_memory_alarm(self) -> None:
+        self.on_disk()
+        self.addCleanup(self.server.kill)
+        self.server.control("set_vm_memory_high_watermark", "0")
+        task = self.start({"type": "t"})
+        self.publisher().await_log("RabbitMQ blocks publishing")
+        self.assertEqual(self.state(task), "running")
+        self.server.control("set_vm_memory_high_watermark", "0.4")
+        self.ends(task, "completed")
+        self.assertEqual(self.server.take(self.name)[0].headers["penstock-task-id"], task)
+
+
+if __name__ == "__main__":
+    main()

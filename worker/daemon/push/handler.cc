@@ -1,0 +1,91 @@
+#include "worker/daemon/push/handler.h"
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_replace.h"
+#include "common/mutex.h"
+#include "common/status.h"
+#include "worker/daemon/push/credentials.h"
+#include "worker/daemon/push/headers.h"
+#include "worker/daemon/push/http_client.h"
+#include "worker/daemon/push/request.h"
+#include "worker/daemon/push/response.h"
+#include "worker/steps/callback.h"
+
+namespace penstock::push {
+namespace {
+
+// Thread-safe.
+class Pusher {
+ public:
+  explicit Pusher(Options options) : options_(std::move(options)) {}
+
+  Outcome Handle(TaskContext& context, std::string_view payload) {
+    absl::StatusOr<Request> request = BuildRequest(options_, context, payload);
+    if (!request.ok()) return Outcome::Reject({"http request", std::string(request.status().message()), ""});
+    if (options_.callback == absl::ZeroDuration()) return Send(context, *request, "").value();
+    return steps::Callback::Run(context, options_.callback,
+                                [&](const std::string& url) { return Send(context, *request, url); });
+  }
+
+ private:
+  // Returns std::nullopt if the endpoint will call back.
+  std::optional<Outcome> Send(TaskContext& context, Request& request, const std::string& callback_url) {
+    if (!callback_url.empty()) request.headers.push_back(HeaderLine("Penstock-Callback", callback_url));
+    if (const absl::Status status = Authenticate(options_, context, credentials_, &request); !status.ok()) {
+      return Outcome::Retry({"http credentials", std::string(status.message()), ""});
+    }
+    absl::StatusOr<Response> response = Post(request, context.stop_token());
+    if (!response.ok()) return FailureOf(request.url, response.status());
+    if (response->status == 202 && !callback_url.empty()) return std::nullopt;
+    if (response->status < 300) return CompletionOf(*std::move(response), context);
+    if (response->status == 401 || response->status == 403) credentials_.OnRejected(request.credentials);
+    // Error pages may echo the request.
+    constexpr char kRedacted[] = "(redacted)";
+    absl::StrReplaceAll({{request.credentials.token, kRedacted},
+                         {callback_url, kRedacted},
+                         {request.url.query.empty() ? "" : "?" + request.url.query, kRedacted}},
+                        &response->body);
+    return FailureOf(options_, request.url, *response);
+  }
+
+  absl::StatusOr<Response> Post(const Request& request, const std::stop_token& stop) {
+    std::unique_ptr<HttpClient> client = TakeIdleClient();
+    if (client == nullptr) {
+      ASSIGN_OR_RETURN(client, HttpClient::Create(options_));
+    }
+    absl::StatusOr<Response> response = client->Post(request, stop);
+    MutexLock lock(mu_);
+    idle_.push_back(std::move(client));
+    return response;
+  }
+
+  std::unique_ptr<HttpClient> TakeIdleClient() {
+    MutexLock lock(mu_);
+    if (idle_.empty()) return nullptr;
+    std::unique_ptr<HttpClient> client = std::move(idle_.back());
+    idle_.pop_back();
+    return client;
+  }
+
+  const Options options_;
+  CredentialSource credentials_{options_};
+  Mutex mu_;
+  std::vector<std::unique_ptr<HttpClient>> idle_ ABSL_GUARDED_BY(mu_);  // at most one per slot
+};
+
+}  // namespace
+
+absl::StatusOr<RawHandler> MakeHandler(Options options) {
+  RETURN_IF_ERROR(HttpClient::InitializeLibrary());
+  // Reports at startup if libcurl lacks a feature.
+  RETURN_IF_ERROR(HttpClient::Create(options).status());
+  return RawHandler([pusher = std::make_shared<Pusher>(std::move(options))](
+                        TaskContext& context, std::string_view payload) { return pusher->Handle(context, payload); });
+}
+
+}  // namespace penstock::push

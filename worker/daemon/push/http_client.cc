@@ -1,0 +1,202 @@
+#include "worker/daemon/push/http_client.h"
+
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstdlib>
+#include <cstring>
+#include <utility>
+
+#include "absl/cleanup/cleanup.h"
+#include "absl/memory/memory.h"
+#include "common/peer.h"
+#include "common/status.h"
+#include "common/version.h"
+#include "fmt/format.h"
+
+namespace penstock::push {
+namespace {
+
+constexpr size_t kHeaderBytesMax = 256 << 10;
+constexpr long kIdleConnectionsMax = 4;
+constexpr int kPollMillisecondsMax = 1'000;
+
+// A bundled libcurl knows only the path of the distribution that built it.
+std::string FindSystemCaFile() {
+  if (const char* path = std::getenv("SSL_CERT_FILE")) return path;
+  for (const char* path : {"/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt",
+                           "/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem"}) {
+    if (access(path, R_OK) == 0) return path;
+  }
+  return "";
+}
+
+absl::Status CheckMulti(CURLMcode code) {
+  return code == CURLM_OK ? absl::OkStatus() : absl::UnavailableError(curl_multi_strerror(code));
+}
+
+}  // namespace
+
+absl::Status HttpClient::InitializeLibrary() {
+  const CURLcode code = curl_global_init(CURL_GLOBAL_DEFAULT);
+  if (code == CURLE_OK) return absl::OkStatus();
+  return absl::InternalError(fmt::format("cannot initialize libcurl: {}", curl_easy_strerror(code)));
+}
+
+absl::StatusOr<std::unique_ptr<HttpClient>> HttpClient::Create(const Options& options) {
+  std::unique_ptr<HttpClient> client = absl::WrapUnique(new HttpClient(options));
+  if (client->multi_ == nullptr || client->easy_ == nullptr)
+    return absl::UnavailableError("cannot create a libcurl handle");
+  RETURN_IF_ERROR(client->Configure());
+  RETURN_IF_ERROR(client->ConfigureTls());
+  return client;
+}
+
+template <class Value>
+absl::Status HttpClient::Set(CURLoption option, Value value) {
+  const CURLcode code = curl_easy_setopt(easy_.get(), option, value);
+  if (code == CURLE_OK) return absl::OkStatus();
+  return absl::UnavailableError(
+      fmt::format("cannot set libcurl option {}: {}", static_cast<int>(option), curl_easy_strerror(code)));
+}
+
+absl::Status HttpClient::Configure() {
+  RETURN_IF_ERROR(CheckMulti(curl_multi_setopt(multi_.get(), CURLMOPT_MAXCONNECTS, kIdleConnectionsMax)));
+  RETURN_IF_ERROR(Set(CURLOPT_NOSIGNAL, 1L));
+  RETURN_IF_ERROR(Set(CURLOPT_QUICK_EXIT, 1L));  // otherwise a timeout waits for a hanging DNS lookup
+  RETURN_IF_ERROR(Set(CURLOPT_TCP_KEEPALIVE, 1L));
+  RETURN_IF_ERROR(Set(CURLOPT_PROTOCOLS_STR, "http,https"));
+  // Setting these two overrides the proxy variables of the environment.
+  RETURN_IF_ERROR(Set(CURLOPT_PROXY, options_.proxy.c_str()));
+  RETURN_IF_ERROR(Set(CURLOPT_NOPROXY, ""));
+  RETURN_IF_ERROR(Set(CURLOPT_TIMEOUT_MS, static_cast<long>(absl::ToInt64Milliseconds(options_.timeout))));
+  RETURN_IF_ERROR(
+      Set(CURLOPT_CONNECTTIMEOUT_MS, static_cast<long>(absl::ToInt64Milliseconds(options_.connect_timeout))));
+  RETURN_IF_ERROR(Set(CURLOPT_USERAGENT, fmt::format("penstock-worker/{}", kVersion).c_str()));
+  RETURN_IF_ERROR(Set(CURLOPT_ERRORBUFFER, error_));
+  RETURN_IF_ERROR(Set(CURLOPT_HEADERFUNCTION, &CountHeader));
+  RETURN_IF_ERROR(Set(CURLOPT_HEADERDATA, this));
+  RETURN_IF_ERROR(Set(CURLOPT_WRITEFUNCTION, &Receive));
+  RETURN_IF_ERROR(Set(CURLOPT_WRITEDATA, this));
+  RETURN_IF_ERROR(Set(CURLOPT_OPENSOCKETFUNCTION, &OpenSocket));
+  RETURN_IF_ERROR(Set(CURLOPT_OPENSOCKETDATA, this));
+  if (options_.aws_region.empty()) return absl::OkStatus();
+  return Set(CURLOPT_AWS_SIGV4, fmt::format("aws:amz:{}:{}", options_.aws_region, options_.aws_service).c_str());
+}
+
+absl::Status HttpClient::ConfigureTls() {
+  if (const std::string ca_file = options_.ca_file.empty() ? FindSystemCaFile() : options_.ca_file; !ca_file.empty()) {
+    RETURN_IF_ERROR(Set(CURLOPT_CAINFO, ca_file.c_str()));
+    // With its default directory, libcurl would trust those CAs too, and parse the file for every connection.
+    RETURN_IF_ERROR(Set<const char*>(CURLOPT_CAPATH, nullptr));
+  }
+  if (options_.cert_file.empty()) return absl::OkStatus();
+  RETURN_IF_ERROR(Set(CURLOPT_SSLCERT, options_.cert_file.c_str()));
+  return Set(CURLOPT_SSLKEY, options_.key_file.c_str());
+}
+
+absl::Status HttpClient::Prepare(const Request& request) {
+  transfer_ = Transfer();
+  transfer_.body_bytes_max = request.response_bytes_max;
+  error_[0] = '\0';
+  headers_.reset();
+  for (const std::string& line : request.headers) {
+    curl_slist* const list = curl_slist_append(headers_.get(), line.c_str());
+    if (list == nullptr) return absl::UnavailableError("out of memory");
+    if (headers_ == nullptr) headers_.reset(list);
+  }
+  RETURN_IF_ERROR(Set(CURLOPT_HTTPHEADER, headers_.get()));
+  RETURN_IF_ERROR(Set(CURLOPT_URL, request.url.text.c_str()));
+  RETURN_IF_ERROR(Set(CURLOPT_FRESH_CONNECT, request.at_most_once ? 1L : 0L));
+  RETURN_IF_ERROR(Set(CURLOPT_POSTFIELDSIZE_LARGE, static_cast<curl_off_t>(request.body.size())));
+  RETURN_IF_ERROR(Set(CURLOPT_POSTFIELDS, request.body.empty() ? "" : request.body.data()));
+  if (options_.aws_region.empty()) return absl::OkStatus();
+  RETURN_IF_ERROR(Set(CURLOPT_USERNAME, request.credentials.aws_key_id.c_str()));
+  return Set(CURLOPT_PASSWORD, request.credentials.aws_secret.c_str());
+}
+
+curl_socket_t HttpClient::OpenSocket(void* client, curlsocktype, curl_sockaddr* address) {
+  HttpClient& self = *static_cast<HttpClient*>(client);
+  if (!self.options_.url && self.options_.proxy.empty()) {
+    // An IPv6 address extends beyond the declared type of the member.
+    const char* const bytes = reinterpret_cast<const char*>(address) + offsetof(curl_sockaddr, addr);
+    sockaddr_storage storage = {};
+    std::memcpy(&storage, bytes, std::min<size_t>(address->addrlen, sizeof(storage)));
+    if (const Peer peer = Peer::From(storage); !MayDial(peer.host, self.options_.allow_networks)) {
+      self.transfer_.denied_address = peer.HostText();
+      return CURL_SOCKET_BAD;
+    }
+  }
+  self.transfer_.dialed = true;
+  return socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
+}
+
+size_t HttpClient::CountHeader(char*, size_t size, size_t count, void* client) {
+  Transfer& transfer = static_cast<HttpClient*>(client)->transfer_;
+  transfer.header_bytes += size * count;
+  return transfer.header_bytes <= kHeaderBytesMax ? size * count : 0;
+}
+
+size_t HttpClient::Receive(char* data, size_t size, size_t count, void* client) {
+  Transfer& transfer = static_cast<HttpClient*>(client)->transfer_;
+  const size_t taken = std::min(size * count, transfer.body_bytes_max - transfer.body.size());
+  transfer.body.append(data, taken);
+  transfer.too_large |= taken < size * count;
+  return taken;  // a short count aborts the transfer
+}
+
+absl::Status HttpClient::Perform(const std::stop_token& stop) {
+  // If the wakeup fails, the poll still ends after kPollMillisecondsMax.
+  const std::stop_callback wake(stop, [this] { curl_multi_wakeup(multi_.get()); });
+  while (true) {
+    int count = 0;
+    RETURN_IF_ERROR(CheckMulti(curl_multi_perform(multi_.get(), &count)));
+    if (const CURLMsg* done = curl_multi_info_read(multi_.get(), &count)) return ToStatus(done->data.result);
+    if (stop.stop_requested()) return absl::CancelledError("the run was cancelled");
+    RETURN_IF_ERROR(CheckMulti(curl_multi_poll(multi_.get(), nullptr, 0, kPollMillisecondsMax, nullptr)));
+  }
+}
+
+absl::Status HttpClient::ToStatus(CURLcode code) const {
+  if (transfer_.too_large) {
+    return absl::OutOfRangeError(
+        fmt::format("it exceeds the broker's limits.result of {} bytes", transfer_.body_bytes_max));
+  }
+  if (code == CURLE_OK) return absl::OkStatus();
+  if (!transfer_.dialed && !transfer_.denied_address.empty()) {
+    return absl::PermissionDeniedError(
+        fmt::format("the address {} is neither public nor in allow_networks", transfer_.denied_address));
+  }
+  // The detailed message about an invalid proxy would include its password.
+  const bool detailed = error_[0] != '\0' && (options_.proxy.empty() || std::strchr(error_, '\'') == nullptr);
+  const char* const message = detailed ? error_ : curl_easy_strerror(code);
+  return code == CURLE_OPERATION_TIMEDOUT ? absl::DeadlineExceededError(message) : absl::UnavailableError(message);
+}
+
+std::string HttpClient::ResponseHeader(const char* name) const {
+  curl_header* header = nullptr;
+  return curl_easy_header(easy_.get(), name, 0, CURLH_HEADER, -1, &header) == CURLHE_OK ? header->value : "";
+}
+
+absl::StatusOr<Response> HttpClient::Post(const Request& request, const std::stop_token& stop) {
+  if (stop.stop_requested()) return absl::CancelledError("the run was cancelled");
+  RETURN_IF_ERROR(Prepare(request));
+  RETURN_IF_ERROR(CheckMulti(curl_multi_add_handle(multi_.get(), easy_.get())));
+  const absl::Cleanup detach = [this] { curl_multi_remove_handle(multi_.get(), easy_.get()); };
+  const absl::Status transferred = Perform(stop);
+  long status = 0;
+  // Without headers, the status could be that of the previous request.
+  if (transfer_.header_bytes == 0 || curl_easy_getinfo(easy_.get(), CURLINFO_RESPONSE_CODE, &status) != CURLE_OK ||
+      status < 200) {
+    return transferred.ok() ? absl::UnavailableError("the response has no final status") : transferred;
+  }
+  return Response{.status = static_cast<int>(status),
+                  .body = std::move(transfer_.body),
+                  .body_error = std::string(transferred.message()),
+                  .content_type = ResponseHeader("Content-Type"),
+                  .location = ResponseHeader("Location"),
+                  .retry_after = ResponseHeader("Retry-After")};
+}
+
+}  // namespace penstock::push

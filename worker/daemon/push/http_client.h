@@ -1,0 +1,89 @@
+#ifndef PENSTOCK_WORKER_DAEMON_PUSH_HTTP_CLIENT_H_
+#define PENSTOCK_WORKER_DAEMON_PUSH_HTTP_CLIENT_H_
+
+#include <curl/curl.h>
+
+#include <cstddef>
+#include <memory>
+#include <stop_token>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "worker/daemon/push/credentials.h"
+#include "worker/daemon/push/options.h"
+
+namespace penstock::push {
+
+struct Request {
+  Url url;
+  std::vector<std::string> headers;  // from HeaderLine
+  std::string_view body;
+  Credentials credentials;
+  size_t response_bytes_max = 0;
+  // libcurl repeats a request if a reused connection closes without a response. A new connection prevents that.
+  bool at_most_once = false;
+};
+
+struct Response {
+  int status = 0;
+  std::string body;
+  std::string body_error;  // why the body is incomplete
+  std::string content_type;
+  std::string location;
+  std::string retry_after;
+};
+
+// Sends one request at a time, and keeps its connections open. Addresses are checked only when connecting, so a client
+// serves a single handler, whose options outlive it.
+class HttpClient {
+ public:
+  // Call it before Create. It may be called repeatedly.
+  static absl::Status InitializeLibrary();
+  static absl::StatusOr<std::unique_ptr<HttpClient>> Create(const Options& options);
+
+  HttpClient(const HttpClient&) = delete;
+  HttpClient& operator=(const HttpClient&) = delete;
+
+  // Fails only if no status was received: with PermissionDenied if the host has no allowed address, or with
+  // DeadlineExceeded, Cancelled or Unavailable.
+  absl::StatusOr<Response> Post(const Request& request, const std::stop_token& stop);
+
+ private:
+  // What libcurl's callbacks record about the current request.
+  struct Transfer {
+    size_t header_bytes = 0;
+    std::string body;
+    size_t body_bytes_max = 0;
+    bool too_large = false;
+    bool dialed = false;
+    std::string denied_address;
+  };
+
+  explicit HttpClient(const Options& options) : options_(options) {}
+
+  template <class Value>
+  absl::Status Set(CURLoption option, Value value);
+  absl::Status Configure();
+  absl::Status ConfigureTls();
+  absl::Status Prepare(const Request& request);
+  absl::Status Perform(const std::stop_token& stop);
+  absl::Status ToStatus(CURLcode code) const;
+  std::string ResponseHeader(const char* name) const;
+  static curl_socket_t OpenSocket(void* client, curlsocktype purpose, curl_sockaddr* address);
+  static size_t CountHeader(char* data, size_t size, size_t count, void* client);
+  static size_t Receive(char* data, size_t size, size_t count, void* client);
+
+  const Options& options_;
+  Transfer transfer_;
+  char error_[CURL_ERROR_SIZE] = {};
+  std::unique_ptr<curl_slist, void (*)(curl_slist*)> headers_{nullptr, curl_slist_free_all};
+  // Unlike curl_easy_perform, a multi handle can be woken when the task is cancelled.
+  const std::unique_ptr<CURLM, CURLMcode (*)(CURLM*)> multi_{curl_multi_init(), curl_multi_cleanup};
+  const std::unique_ptr<CURL, void (*)(CURL*)> easy_{curl_easy_init(), curl_easy_cleanup};
+};
+
+}  // namespace penstock::push
+
+#endif  // PENSTOCK_WORKER_DAEMON_PUSH_HTTP_CLIENT_H_

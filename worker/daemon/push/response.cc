@@ -1,0 +1,71 @@
+#include "worker/daemon/push/response.h"
+
+#include <algorithm>
+#include <cmath>
+#include <utility>
+
+#include "absl/strings/numbers.h"
+#include "common/clock.h"
+#include "common/text.h"
+#include "common/utf8.h"
+#include "fmt/format.h"
+
+namespace penstock::push {
+namespace {
+
+constexpr absl::Duration kRetryAfterMax = absl::Hours(24);
+constexpr size_t kContentTypeBytesMax = 128;  // the broker's limit
+constexpr size_t kExcerptBytes = 1 << 10;
+
+}  // namespace
+
+std::optional<absl::Duration> ParseRetryAfter(const std::string& text, absl::Time now) {
+  absl::Duration delay;
+  if (double seconds = 0; absl::SimpleAtod(text, &seconds) && std::isfinite(seconds)) {
+    delay = absl::Seconds(seconds);
+  } else if (const time_t date = curl_getdate(text.c_str(), nullptr); date > 0) {
+    delay = absl::FromTimeT(date) - now;
+  }
+  if (delay <= absl::ZeroDuration()) return std::nullopt;
+  return std::min(delay, kRetryAfterMax);
+}
+
+Outcome CompletionOf(Response response, TaskContext& context) {
+  if (!response.body_error.empty()) {
+    context.Log(fmt::format("the status was {}, but the body is not stored: {}", response.status, response.body_error));
+    return Outcome::Done();
+  }
+  if (response.content_type.size() > kContentTypeBytesMax || !IsUtf8(response.content_type)) {
+    context.Log("the response's Content-Type is not stored: it is too long or not UTF-8");
+    response.content_type.clear();
+  }
+  return Outcome::Done(std::move(response.body), std::move(response.content_type));
+}
+
+Outcome FailureOf(const Options& options, const Url& url, const Response& response) {
+  HandlerError error = {fmt::format("http {}", response.status),
+                        fmt::format("{} responded with status {}", url.Origin(), response.status),
+                        response.body.substr(0, kExcerptBytes)};
+  if (response.status / 100 == 3 && !response.location.empty()) {
+    // The query may be secret, and the body usually repeats it.
+    const size_t length = std::min(response.location.find_first_of("?#"), kExcerptBytes);
+    error.detail.clear();
+    error.message += fmt::format(" and Location {}; redirects are not followed", response.location.substr(0, length));
+  }
+  const std::vector<int>& rejected = options.reject_statuses;
+  if (std::find(rejected.begin(), rejected.end(), response.status) != rejected.end())
+    return Outcome::Reject(std::move(error));
+  if (response.status == 429 || response.status == 503) {
+    const std::optional<absl::Duration> delay = ParseRetryAfter(response.retry_after, WallNow());
+    if (delay) return Outcome::RetryAfter(*delay, std::move(error), options.cool);
+  }
+  return Outcome::Retry(std::move(error));
+}
+
+Outcome FailureOf(const Url& url, const absl::Status& status) {
+  const std::string message = fmt::format("{}: {}", url.Origin(), ToStd(status.message()));
+  if (absl::IsPermissionDenied(status)) return Outcome::Reject({"http request", message, ""});
+  return Outcome::Retry({absl::IsDeadlineExceeded(status) ? "http timeout" : "http connection", message, ""});
+}
+
+}  // namespace penstock::push

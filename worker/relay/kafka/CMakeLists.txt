@@ -1,0 +1,4 @@
+penstock_library(penstock_relay_kafka
+  SOURCES config.cc consumer.cc handle.cc handler.cc positions.cc source.cc topic.cc
+  DEPENDS penstock_relay_messages
+  PRIVATE_DEPENDS PkgConfig::PENSTOCK_RDKAFKA)

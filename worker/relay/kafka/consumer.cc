@@ -1,0 +1,145 @@
+#include "worker/relay/kafka/consumer.h"
+
+#include <utility>
+
+#include "common/logging.h"
+#include "common/status.h"
+#include "fmt/format.h"
+
+namespace penstock::relay::kafka {
+namespace {
+
+constexpr size_t kRecordsMax = 4'096;
+
+bool HasFetchQueueBackoff() { return rd_kafka_version() >= 0x020200ff; }
+
+}  // namespace
+
+Consumer::~Consumer() {
+  if (handle_.get() == nullptr) return;
+  if (const rd_kafka_resp_err_t code = rd_kafka_consumer_close(handle_.get()); code != RD_KAFKA_RESP_ERR_NO_ERROR) {
+    LogFor("relay").warn("cannot leave the consumer group topic={} error={}", options_.kafka.topic,
+                         std::string_view(rd_kafka_err2str(code)));
+  }
+}
+
+absl::Status Consumer::Join(const std::string& group) {
+  // Small fetches limit memory, also for compressed topics. Kafka still returns a record batch that is larger.
+  Properties defaults = {
+      {"check.crcs", "true"},          {"fetch.max.bytes", "262144"},          {"fetch.wait.max.ms", "100"},
+      {"message.max.bytes", "262144"}, {"queued.max.messages.kbytes", "8192"}, {"queued.min.messages", "30000"},
+      {"session.timeout.ms", "10000"}};
+  if (HasFetchQueueBackoff()) defaults["fetch.queue.backoff.ms"] = "10";
+  // librdkafka requires fetch.max.bytes >= message.max.bytes.
+  if (options_.kafka.properties.contains("message.max.bytes")) defaults.erase("fetch.max.bytes");
+  const Properties overrides = {{"auto.offset.reset", "error"},
+                                {"enable.auto.commit", "false"},
+                                {"enable.auto.offset.store", "false"},
+                                {"enable.partition.eof", "true"},
+                                {"group.id", group},
+                                {"partition.assignment.strategy", "range"}};
+  ASSIGN_OR_RETURN(Owned<rd_kafka_conf_t> conf, MakeConf(options_.kafka, defaults, overrides));
+  RETURN_IF_ERROR(handle_.Open(RD_KAFKA_CONSUMER, std::move(conf), std::bind_front(&Consumer::Rebalance, this)));
+  RETURN_IF_ERROR(Check(rd_kafka_poll_set_consumer(handle_.get())));
+  const Owned<rd_kafka_topic_partition_list_t> topics = ToList({});
+  rd_kafka_topic_partition_list_add(topics.get(), options_.kafka.topic.c_str(), RD_KAFKA_PARTITION_UA);
+  return Check(rd_kafka_subscribe(handle_.get(), topics.get()));
+}
+
+void Consumer::Rebalance(rd_kafka_t* client, rd_kafka_resp_err_t event,
+                         const rd_kafka_topic_partition_list_t& partitions) {
+  const bool assigned = event == RD_KAFKA_RESP_ERR__ASSIGN_PARTITIONS;
+  assignment_.clear();
+  for (int i = 0; assigned && i < partitions.cnt; ++i) assignment_.push_back(partitions.elems[i].partition);
+  rebalanced_ = true;
+  const Owned<rd_kafka_topic_partition_list_t> none = ToList({});
+  const rd_kafka_resp_err_t code = rd_kafka_assign(client, assigned ? none.get() : nullptr);
+  if (code != RD_KAFKA_RESP_ERR_NO_ERROR) rebalance_error_ = code;
+}
+
+absl::StatusOr<Batch> Consumer::Poll() {
+  Batch batch;
+  const int32_t backlogged = std::exchange(backlogged_partition_, -1);
+  size_t bytes = 0;
+  for (int wait_ms = backlogged < 0 ? 100 : 0; backlogged_partition_ < 0; wait_ms = 0) {
+    const Owned<rd_kafka_message_t> record(rd_kafka_consumer_poll(handle_.get(), wait_ms));
+    if (record == nullptr) {
+      if (backlogged >= 0) WakeFetcher(backlogged);
+      break;
+    }
+    if (record->err == RD_KAFKA_RESP_ERR__PARTITION_EOF) {
+      batch.ends[record->partition] = record->offset;
+    } else if (record->err == RD_KAFKA_RESP_ERR__AUTO_OFFSET_RESET) {
+      batch.needs_seek = true;
+    } else if (record->err != RD_KAFKA_RESP_ERR_NO_ERROR) {
+      return Check(record->err);
+    } else {
+      batch.records.push_back(ToMessage(*record));
+      batch.infos.push_back({.partition = record->partition,
+                             .position = {record->offset + 1, record->offset, ChecksumOf(*record)},
+                             .timestamp_ms = rd_kafka_message_timestamp(record.get(), nullptr)});
+      bytes += batch.records.back().Weight();
+      if (bytes >= messages::kBatchBytes || batch.records.size() == kRecordsMax)
+        backlogged_partition_ = record->partition;
+    }
+  }
+  RETURN_IF_ERROR(Check(rebalance_error_));
+  if (std::exchange(rebalanced_, false)) batch.needs_seek = true;
+  return batch;
+}
+
+// Before version 2.2, a fetcher that found the local queue full sleeps for up to 1 s, unless it gets another request.
+void Consumer::WakeFetcher(int32_t partition) {
+  if (HasFetchQueueBackoff()) return;
+  int64_t low = 0, high = 0;
+  // Only the request matters. If it fails, the fetcher wakes up by itself.
+  rd_kafka_query_watermark_offsets(handle_.get(), options_.kafka.topic.c_str(), partition, &low, &high, 1'000);
+}
+
+absl::Status Consumer::Seek(const Positions& positions) {
+  // Without partitions, the call could be mistaken for the response to a rebalance that Poll has not seen yet.
+  if (positions.empty()) return absl::OkStatus();
+  return Check(rd_kafka_assign(handle_.get(), ToList(positions).get()));
+}
+
+absl::Status Consumer::CommitOffsets(const Positions& positions) {
+  if (positions.empty()) return absl::OkStatus();
+  return Check(rd_kafka_commit(handle_.get(), ToList(positions).get(), /*async=*/1));
+}
+
+Owned<rd_kafka_topic_partition_list_t> Consumer::ToList(const Positions& positions) const {
+  Owned<rd_kafka_topic_partition_list_t> list(rd_kafka_topic_partition_list_new(static_cast<int>(positions.size())));
+  for (const auto& [partition, position] : positions) {
+    rd_kafka_topic_partition_list_add(list.get(), options_.kafka.topic.c_str(), partition)->offset = position.next;
+  }
+  return list;
+}
+
+messages::Message Consumer::ToMessage(const rd_kafka_message_t& record) const {
+  messages::Message message{
+      .origin = fmt::format("kafka:{}/{}/{}", options_.kafka.topic, record.partition, record.offset),
+      .size = record.len,
+      .key = std::string(ViewOf(record.key, record.key_len))};
+  if (record.len <= options_.mapping.max_message_size) message.body = ViewOf(record.payload, record.len);
+  if (record.payload == nullptr) message.headers.emplace_back("penstock-tombstone", "true");
+
+  rd_kafka_headers_t* headers = nullptr;
+  const rd_kafka_resp_err_t code = rd_kafka_message_headers(&record, &headers);
+  if (code == RD_KAFKA_RESP_ERR_NO_ERROR) {
+    const char* name = nullptr;
+    const void* value = nullptr;
+    size_t size = 0;
+    for (size_t i = 0; rd_kafka_header_get_all(headers, i, &name, &value, &size) == RD_KAFKA_RESP_ERR_NO_ERROR; ++i) {
+      message.headers.emplace_back(name, std::string(ViewOf(value, size)));
+    }
+  } else if (code != RD_KAFKA_RESP_ERR__NOENT) {
+    message.problem = fmt::format("cannot read the headers: {}", rd_kafka_err2str(code));
+  }
+  return message;
+}
+
+absl::Status Consumer::Check(rd_kafka_resp_err_t code) const {
+  return handle_.Check(code, "consume Kafka topic " + options_.kafka.topic);
+}
+
+}  // namespace penstock::relay::kafka

@@ -1,0 +1,62 @@
+#ifndef PENSTOCK_WORKER_RELAY_KAFKA_CONSUMER_H_
+#define PENSTOCK_WORKER_RELAY_KAFKA_CONSUMER_H_
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "worker/relay/kafka/handle.h"
+#include "worker/relay/kafka/positions.h"
+#include "worker/relay/messages/message.h"
+
+namespace penstock::relay::kafka {
+
+struct RecordInfo {
+  int32_t partition = 0;
+  Position position = {};  // after this record
+  int64_t timestamp_ms = -1;
+};
+
+struct Batch {
+  std::vector<messages::Message> records;
+  std::vector<RecordInfo> infos;  // one per record
+  // The offsets at which partitions were exhausted. They include trailing transaction markers and aborted records.
+  std::map<int32_t, int64_t> ends;
+  // The assignment has changed, or an offset is out of range. Call Consumer::Seek after this batch.
+  bool needs_seek = false;
+};
+
+// A member of a consumer group. The group only assigns partitions: nothing is fetched until Seek supplies the offsets.
+class Consumer {
+ public:
+  explicit Consumer(const SourceOptions& options) : options_(options) {}
+  ~Consumer();
+
+  absl::Status Join(const std::string& group);
+  // Waits briefly for the first record. After an error, the consumer must be replaced.
+  absl::StatusOr<Batch> Poll();
+  const std::vector<int32_t>& assignment() const { return assignment_; }
+  absl::Status Seek(const Positions& positions);
+  // For lag monitors only. Asynchronous; librdkafka logs a failure.
+  absl::Status CommitOffsets(const Positions& positions);
+
+ private:
+  void Rebalance(rd_kafka_t* client, rd_kafka_resp_err_t event, const rd_kafka_topic_partition_list_t& partitions);
+  Owned<rd_kafka_topic_partition_list_t> ToList(const Positions& positions) const;
+  messages::Message ToMessage(const rd_kafka_message_t& record) const;
+  void WakeFetcher(int32_t partition);
+  absl::Status Check(rd_kafka_resp_err_t code) const;
+
+  const SourceOptions& options_;
+  std::vector<int32_t> assignment_;
+  bool rebalanced_ = false;
+  rd_kafka_resp_err_t rebalance_error_ = RD_KAFKA_RESP_ERR_NO_ERROR;
+  int32_t backlogged_partition_ = -1;  // ended the previous batch, if that was full
+  Handle handle_;
+};
+
+}  // namespace penstock::relay::kafka
+
+#endif  // PENSTOCK_WORKER_RELAY_KAFKA_CONSUMER_H_

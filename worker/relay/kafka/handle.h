@@ -1,0 +1,58 @@
+#ifndef PENSTOCK_WORKER_RELAY_KAFKA_HANDLE_H_
+#define PENSTOCK_WORKER_RELAY_KAFKA_HANDLE_H_
+
+#include <librdkafka/rdkafka.h>
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+
+#include "absl/status/statusor.h"
+#include "common/mutex.h"
+#include "worker/relay/kafka/config.h"
+
+namespace penstock::relay::kafka {
+
+struct Destroy {
+  void operator()(rd_kafka_t* client) const { rd_kafka_destroy(client); }
+  void operator()(rd_kafka_conf_t* conf) const { rd_kafka_conf_destroy(conf); }
+  void operator()(rd_kafka_message_t* message) const { rd_kafka_message_destroy(message); }
+  void operator()(rd_kafka_topic_t* topic) const { rd_kafka_topic_destroy(topic); }
+  void operator()(rd_kafka_topic_partition_list_t* list) const { rd_kafka_topic_partition_list_destroy(list); }
+  void operator()(const rd_kafka_metadata_t* metadata) const { rd_kafka_metadata_destroy(metadata); }
+};
+template <class T>
+using Owned = std::unique_ptr<T, Destroy>;
+
+// Applies `defaults`, then the user's properties, then `overrides`. Reads the secret files again.
+absl::StatusOr<Owned<rd_kafka_conf_t>> MakeConf(const TopicOptions& options, const Properties& defaults,
+                                                const Properties& overrides = {});
+
+// A librdkafka client. Its calls report only that they timed out, so this class adds the cause. Thread-safe after Open.
+class Handle {
+ public:
+  using RebalanceCallback =
+      std::function<void(rd_kafka_t*, rd_kafka_resp_err_t, const rd_kafka_topic_partition_list_t&)>;
+
+  absl::Status Open(rd_kafka_type_t type, Owned<rd_kafka_conf_t> conf, RebalanceCallback on_rebalance = nullptr);
+  rd_kafka_t* get() const { return client_.get(); }
+
+  // Converts a result. The cause is known only if the client has been polled since it occurred.
+  absl::Status Check(rd_kafka_resp_err_t code, std::string_view action) const;
+
+ private:
+  static void OnError(rd_kafka_t* client, int code, const char* reason, void* opaque);
+  static void OnRebalance(rd_kafka_t* client, rd_kafka_resp_err_t event, rd_kafka_topic_partition_list_t* partitions,
+                          void* opaque);
+
+  bool uses_scram_ = false;
+  RebalanceCallback on_rebalance_;
+  mutable Mutex mu_;
+  std::string cause_ ABSL_GUARDED_BY(mu_);
+  Owned<rd_kafka_t> client_;  // last, because its destruction runs callbacks
+};
+
+}  // namespace penstock::relay::kafka
+
+#endif  // PENSTOCK_WORKER_RELAY_KAFKA_HANDLE_H_

@@ -1,0 +1,40 @@
+#ifndef PENSTOCK_WORKER_RELAY_OUTBOX_DATABASE_H_
+#define PENSTOCK_WORKER_RELAY_OUTBOX_DATABASE_H_
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "worker/relay/outbox/mysql_url.h"
+
+namespace penstock::relay::outbox {
+
+// NULL is an empty string.
+using SqlRow = std::vector<std::string>;
+using SqlRows = std::vector<SqlRow>;
+
+// A connection to a primary, used by one thread. No transaction outlasts a call. Discard it after an error.
+class Database {
+ public:
+  virtual ~Database() = default;
+  // Runs a SELECT, which sees all earlier commits and no uncommitted rows.
+  virtual absl::StatusOr<SqlRows> Query(const std::string& sql) = 0;
+  // Runs statements, each ending with a semicolon, in one durable transaction.
+  virtual absl::Status Commit(const std::string& statements) = 0;
+};
+
+// Validates a libpq URL or connection string. Errors do not quote it.
+absl::StatusOr<bool> PostgresUrlHasPassword(const std::string& url);
+
+// A nonempty `password` overrides the URL's. Calls return Cancelled soon after `cancelled` returns true.
+absl::StatusOr<std::unique_ptr<Database>> ConnectPostgres(const std::string& url, const std::string& password,
+                                                          std::function<bool()> cancelled);
+absl::StatusOr<std::unique_ptr<Database>> ConnectMysql(const MysqlUrl& url);
+// Does not create the file.
+absl::StatusOr<std::unique_ptr<Database>> OpenSqlite(const std::string& path);
+
+}  // namespace penstock::relay::outbox
+
+#endif  // PENSTOCK_WORKER_RELAY_OUTBOX_DATABASE_H_

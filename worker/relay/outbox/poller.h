@@ -1,0 +1,73 @@
+#ifndef PENSTOCK_WORKER_RELAY_OUTBOX_POLLER_H_
+#define PENSTOCK_WORKER_RELAY_OUTBOX_POLLER_H_
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "worker/relay/outbox/backpressure.h"
+#include "worker/relay/outbox/table.h"
+#include "worker/relay/source.h"
+
+namespace penstock::relay::outbox {
+
+// Moves an outbox's rows to the broker exactly once. One thread uses it, for the lifetime of one database connection.
+//
+// Each queue has a cursor that lists the rows of its last batch. The invariant is this order:
+//   1. Learn the cursor's version.
+//   2. Durably delete the rows that this version lists.
+//   3. Read rows.
+//   4. Enqueue them and store their keys, if the cursor still has this version.
+// A row that was enqueued before step 1 is gone by step 3, and any later enqueue makes step 4 fail. Relays therefore
+// need no lock, and may crash or stall anywhere.
+class Poller {
+ public:
+  Poller(Table& table, SourceContext& context) : table_(table), context_(context) {}
+
+  // Returns when the relay stops, the database fails, or a cursor belongs to another source.
+  absl::Status Run(absl::Duration poll_interval);
+
+ private:
+  enum class Progress { kIdle, kCaughtUp, kMore };
+  struct KnownCursor {
+    uint64_t version = 0;
+    std::optional<RowKey> first_row = {};  // detects deletes that have no effect
+  };
+  struct Batch {
+    std::vector<RowKey> keys;
+    std::vector<NewTask> tasks;
+  };
+
+  absl::Status Monitor();
+  absl::StatusOr<Progress> Poll();
+  // Steps 1 and 2. Returns the ids to read.
+  absl::StatusOr<std::vector<int64_t>> Prepare(const std::vector<RowSummary>& pending);
+  absl::Status LoadCursor(const std::string& queue);
+  // Step 3.
+  absl::StatusOr<std::map<std::string, Batch>> ReadBatches(const std::vector<int64_t>& ids);
+  // Step 4, for as many of the batch's first rows as the broker accepts.
+  void Send(const std::string& queue, Batch batch);
+  absl::Status Advance(const std::string& queue, const Batch& batch, size_t count);
+  void Reject(const RowKey& key, const absl::Status& error);
+  void Pause(const std::string& queue, const absl::Status& cause);
+
+  Table& table_;
+  SourceContext& context_;
+  std::string identity_;
+  std::map<std::string, KnownCursor> cursors_;  // by queue; between polls, step 2 is done for each
+  Backpressure backpressure_;
+  size_t list_limit_ = kBatchRowsMax;
+
+  // Written to the table at the end of each poll.
+  std::vector<RowKey> enqueued_;
+  std::vector<RowError> rejected_;
+
+  absl::Duration monitor_at_ = -absl::InfiniteDuration();
+  bool broker_up_ = false;
+};
+
+}  // namespace penstock::relay::outbox
+
+#endif  // PENSTOCK_WORKER_RELAY_OUTBOX_POLLER_H_

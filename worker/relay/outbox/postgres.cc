@@ -1,0 +1,126 @@
+#include <libpq-fe.h>
+#include <poll.h>
+
+#include <cerrno>
+#include <string_view>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_replace.h"
+#include "common/clock.h"
+#include "common/logging.h"
+#include "common/status.h"
+#include "worker/relay/outbox/database.h"
+
+namespace penstock::relay::outbox {
+namespace {
+
+// One query string is one transaction, so these settings do not leak through a pooler. The statistics of an outbox
+// usually say that it is empty, which would make the planner scan the whole backlog for every batch.
+constexpr char kLocalSettings[] =
+    "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SET LOCAL statement_timeout = '20s';"
+    "SET LOCAL synchronous_commit = on; SET LOCAL enable_seqscan = off; SET LOCAL jit = off;";
+
+using PgConnection = std::unique_ptr<PGconn, decltype(&PQfinish)>;
+using PgResult = std::unique_ptr<PGresult, decltype(&PQclear)>;
+
+absl::Status PostgresError(const char* message) {
+  return absl::UnavailableError("PostgreSQL: " +
+                                absl::StrReplaceAll(absl::StripAsciiWhitespace(message), {{"\n", " "}, {"\t", ""}}));
+}
+
+class PostgresDatabase final : public Database {
+ public:
+  PostgresDatabase(PgConnection connection, std::function<bool()> cancelled)
+      : connection_(std::move(connection)), cancelled_(std::move(cancelled)) {}
+
+  absl::StatusOr<SqlRows> Query(const std::string& sql) override {
+    if (PQsendQuery(connection_.get(), (kLocalSettings + sql).c_str()) == 0) return LastError();
+    const absl::Duration deadline = ElapsedNow() + absl::Seconds(30);
+    SqlRows rows;
+    while (true) {
+      RETURN_IF_ERROR(AwaitResult(deadline));
+      const PgResult result(PQgetResult(connection_.get()), PQclear);
+      if (result == nullptr) return rows;
+      RETURN_IF_ERROR(AppendRows(result.get(), &rows));
+    }
+  }
+
+  absl::Status Commit(const std::string& statements) override { return Query(statements).status(); }
+
+ private:
+  absl::Status LastError() const { return PostgresError(PQerrorMessage(connection_.get())); }
+
+  absl::Status AwaitResult(absl::Duration deadline) {
+    while (true) {
+      const int unsent = PQflush(connection_.get());
+      if (unsent < 0) return LastError();
+      if (unsent == 0 && PQisBusy(connection_.get()) == 0) return absl::OkStatus();
+      if (ElapsedNow() > deadline) return PostgresError("the server does not respond");
+      pollfd descriptor = {PQsocket(connection_.get()), POLLIN, 0};
+      if (unsent > 0) descriptor.events |= POLLOUT;
+      const int ready = poll(&descriptor, 1, 1'000);
+      if (ready < 0 && errno != EINTR) return absl::ErrnoToStatus(errno, "cannot wait for PostgreSQL");
+      if (ready == 0 && cancelled_()) return absl::CancelledError("the relay is stopping");
+      if (PQconsumeInput(connection_.get()) == 0) return LastError();
+    }
+  }
+
+  absl::Status AppendRows(const PGresult* result, SqlRows* rows) const {
+    if (PQresultStatus(result) != PGRES_COMMAND_OK && PQresultStatus(result) != PGRES_TUPLES_OK) {
+      // The other fields may quote a row.
+      const char* message = PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY);
+      return message == nullptr ? LastError() : PostgresError(message);
+    }
+    const int columns = PQnfields(result);
+    for (int i = 0; i < PQntuples(result); ++i) {
+      SqlRow& row = rows->emplace_back();
+      row.reserve(static_cast<size_t>(columns));
+      for (int column = 0; column < columns; ++column) row.emplace_back(PQgetvalue(result, i, column));
+    }
+    return absl::OkStatus();
+  }
+
+  const PgConnection connection_;
+  const std::function<bool()> cancelled_;
+};
+
+// libpq takes part of a password with an unescaped @ or / for the host or port, and quotes it in errors.
+bool HasAmbiguousPassword(std::string_view url) {
+  if (!url.starts_with("postgres")) return false;
+  const size_t at = url.rfind('@');
+  return at != std::string_view::npos && url.find_first_of("@/", url.find("://") + 3) != at;
+}
+
+}  // namespace
+
+absl::StatusOr<bool> PostgresUrlHasPassword(const std::string& url) {
+  const std::unique_ptr<PQconninfoOption, decltype(&PQconninfoFree)> options(PQconninfoParse(url.c_str(), nullptr),
+                                                                             PQconninfoFree);
+  if (options == nullptr || HasAmbiguousPassword(url)) {
+    return absl::InvalidArgumentError(
+        "invalid URL; expected postgresql://USER:PASSWORD@HOST:PORT/DATABASE, with special characters percent-encoded "
+        "and only libpq's parameters");
+  }
+  for (const PQconninfoOption* option = options.get(); option->keyword != nullptr; ++option) {
+    if (option->val != nullptr && std::string_view(option->keyword).ends_with("password")) return true;
+  }
+  return false;
+}
+
+absl::StatusOr<std::unique_ptr<Database>> ConnectPostgres(const std::string& url, const std::string& password,
+                                                          std::function<bool()> cancelled) {
+  // Later values override earlier ones unless they are empty. `dbname` expands to the URL's parameters.
+  const char* const keys[] = {"connect_timeout", "application_name",     "dbname", "password",
+                              "client_encoding", "target_session_attrs", nullptr};
+  const char* const values[] = {"10", "penstock-relay", url.c_str(), password.c_str(), "UTF8", "read-write", nullptr};
+  PgConnection connection(PQconnectdbParams(keys, values, /*expand_dbname=*/1), PQfinish);
+  if (PQstatus(connection.get()) != CONNECTION_OK || PQsetnonblocking(connection.get(), 1) != 0) {
+    return PostgresError(PQerrorMessage(connection.get()));
+  }
+  const auto log_notice = [](void*, const char* text) { LogFor("relay").debug("PostgreSQL notice text={}", text); };
+  PQsetNoticeProcessor(connection.get(), log_notice, nullptr);
+  return std::make_unique<PostgresDatabase>(std::move(connection), std::move(cancelled));
+}
+
+}  // namespace penstock::relay::outbox

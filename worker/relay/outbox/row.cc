@@ -1,0 +1,59 @@
+#include "worker/relay/outbox/row.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "client/task_spec.h"
+#include "common/json/reader.h"
+#include "common/json/syntax.h"
+#include "common/names.h"
+#include "common/status.h"
+#include "common/status_details.h"
+
+namespace penstock::relay::outbox {
+namespace {
+
+absl::StatusOr<NewTask> TaskFromOptions(const std::string& options) {
+  if (options.empty()) return NewTask();
+  v1::TaskSpec spec;
+  RETURN_IF_ERROR(Annotate(api_json::ReadMessage(options, &spec), "options"));
+  if (!spec.queue().empty() || !spec.type().empty() || !spec.payload().empty()) {
+    return InvalidField("options", "must not contain queue, type or payload; use the columns");
+  }
+  if (spec.has_parent()) return InvalidField("options.parent", "is set by the broker; omit it");
+  if (spec.has_cache()) return InvalidField("options.cache", "is not supported in an outbox; use unique_key");
+  if (spec.tags_size() > 15) return InvalidField("options.tags", "must be at most 15, because the uid is added");
+  return ToNewTask(std::move(spec));
+}
+
+// Protobuf cannot tell an empty content type from an absent one.
+bool NamesContentType(std::string_view options) {
+  options = api_json::Trim(options);
+  if (!options.starts_with('{') || !api_json::CheckSyntax(options).ok()) return false;
+  for (std::string_view rest = api_json::Contents(options); !rest.empty(); api_json::TakeValue(&rest)) {
+    const std::string name = api_json::Unquote(api_json::TakeValue(&rest));
+    if (name == "contentType" || name == "content_type") return true;
+  }
+  return false;
+}
+
+}  // namespace
+
+absl::StatusOr<NewTask> TaskFromRow(const Row& row) {
+  if (row.too_large) return InvalidField("payload", "the row is larger than the source's max_row_size");
+  if (const std::string problem = ProblemOfName(row.queue); !problem.empty()) return InvalidField("queue", problem);
+  if (row.key.uid.empty() || row.key.uid.size() > 64) return InvalidField("uid", "must have 1 to 64 bytes");
+  ASSIGN_OR_RETURN(NewTask task, TaskFromOptions(row.options));
+  task.queue = row.queue;
+  task.type = row.type;
+  task.payload = row.payload;
+  EnqueueOptions& options = task.options;
+  if (options.content_type.empty() && !task.payload.empty() && !NamesContentType(row.options)) {
+    options.content_type = "application/json";
+  }
+  options.delay = std::max(options.delay - row.age, absl::ZeroDuration());
+  options.tags.push_back(row.key.uid);
+  return task;
+}
+
+}  // namespace penstock::relay::outbox

@@ -1,0 +1,36 @@
+#ifndef PENSTOCK_WORKER_RELAY_OUTBOX_ROW_H_
+#define PENSTOCK_WORKER_RELAY_OUTBOX_ROW_H_
+
+#include <cstdint>
+#include <string>
+
+#include "absl/status/statusor.h"
+#include "absl/time/time.h"
+#include "client/task.h"
+
+namespace penstock::relay::outbox {
+
+// An id alone is ambiguous, because ids restart when a table is truncated or restored.
+struct RowKey {
+  int64_t id = 0;
+  std::string uid = {};
+
+  friend bool operator==(const RowKey&, const RowKey&) = default;
+};
+
+struct Row {
+  RowKey key;
+  std::string queue;
+  std::string type;
+  std::string payload;
+  std::string options;
+  bool too_large = false;  // payload and options were not read
+  absl::Duration age;      // by the database's clock
+};
+
+// The client and the broker validate the task further.
+absl::StatusOr<NewTask> TaskFromRow(const Row& row);
+
+}  // namespace penstock::relay::outbox
+
+#endif  // PENSTOCK_WORKER_RELAY_OUTBOX_ROW_H_

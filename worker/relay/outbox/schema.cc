@@ -1,0 +1,68 @@
+#include "worker/relay/outbox/schema.h"
+
+#include "fmt/format.h"
+
+namespace penstock::relay::outbox {
+namespace {
+
+// Every row is soon deleted, so vacuum runs by row count. Truncating the file would lock out writers.
+constexpr char kPostgresSchema[] = R"(CREATE TABLE IF NOT EXISTS {0} (
+  id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
+  uid varchar(64) NOT NULL DEFAULT gen_random_uuid()::text,
+  queue varchar(256) NOT NULL,
+  type varchar(256) NOT NULL,
+  payload bytea,
+  options text,
+  created_at timestamptz NOT NULL DEFAULT clock_timestamp(),
+  error text
+) WITH (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 10000, vacuum_truncate = false);
+CREATE TABLE IF NOT EXISTS {1} (
+  id integer PRIMARY KEY CHECK (id = 1),
+  name varchar(256) NOT NULL,
+  uid varchar(64) NOT NULL
+);
+)";
+
+constexpr char kMysqlSchema[] = R"(CREATE TABLE IF NOT EXISTS {0} (
+  id bigint NOT NULL AUTO_INCREMENT PRIMARY KEY,
+  uid varchar(64) NOT NULL DEFAULT (uuid()),
+  queue varchar(256) NOT NULL,
+  type varchar(256) NOT NULL,
+  payload longblob,
+  options longtext,
+  created_at datetime(6) NOT NULL DEFAULT (utc_timestamp(6)),
+  error text
+) ENGINE = InnoDB CHARACTER SET utf8mb4 COLLATE utf8mb4_bin;
+CREATE TABLE IF NOT EXISTS {1} (
+  id integer PRIMARY KEY CHECK (id = 1),
+  name varchar(256) NOT NULL,
+  uid varchar(64) NOT NULL
+) ENGINE = InnoDB CHARACTER SET utf8mb4 COLLATE utf8mb4_bin;
+)";
+
+constexpr char kSqliteSchema[] = R"(CREATE TABLE IF NOT EXISTS {0} (
+  id integer PRIMARY KEY AUTOINCREMENT,
+  uid text NOT NULL DEFAULT (lower(hex(randomblob(16)))) CHECK (length(CAST(uid AS blob)) <= 64),
+  queue text NOT NULL CHECK (length(CAST(queue AS blob)) <= 256),
+  type text NOT NULL CHECK (length(CAST(type AS blob)) <= 256),
+  payload blob,
+  options text,
+  created_at text NOT NULL DEFAULT (strftime('%Y-%m-%d %H:%M:%f', 'now')),
+  error text
+);
+CREATE TABLE IF NOT EXISTS {1} (
+  id integer PRIMARY KEY CHECK (id = 1),
+  name text NOT NULL,
+  uid text NOT NULL
+);
+)";
+
+}  // namespace
+
+std::string Schema(Dialect dialect, const TableNames& names) {
+  if (dialect == Dialect::kPostgres) return fmt::format(kPostgresSchema, names.rows, names.source);
+  if (dialect == Dialect::kMysql) return fmt::format(kMysqlSchema, names.rows, names.source);
+  return fmt::format(kSqliteSchema, names.rows, names.source);
+}
+
+}  // namespace penstock::relay::outbox

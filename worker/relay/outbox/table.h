@@ -1,0 +1,65 @@
+#ifndef PENSTOCK_WORKER_RELAY_OUTBOX_TABLE_H_
+#define PENSTOCK_WORKER_RELAY_OUTBOX_TABLE_H_
+
+#include <cstdint>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "worker/relay/outbox/database.h"
+#include "worker/relay/outbox/row.h"
+#include "worker/relay/outbox/sql.h"
+
+namespace penstock::relay::outbox {
+
+struct RowSummary {
+  int64_t id = 0;
+  std::string queue;
+  uint64_t bytes = 0;
+};
+
+struct RowError {
+  RowKey key;
+  std::string message;
+};
+
+struct Backlog {
+  uint64_t pending = 0;
+  uint64_t failed = 0;
+  absl::Duration oldest_age;
+};
+
+// The statements on an outbox table. A row is pending if it has no error. Reads are ordered by id.
+class Table {
+ public:
+  Table(Database& database, Dialect dialect, TableNames names, uint64_t max_row_size)
+      : database_(database), dialect_(dialect), names_(std::move(names)), max_row_size_(max_row_size) {}
+
+  // Binds the outbox to a source name on first use, and returns its random identity. Fails for any other name, whose
+  // separate cursors would enqueue rows twice.
+  absl::StatusOr<std::string> Register(const std::string& source);
+
+  absl::StatusOr<std::vector<RowSummary>> ListPending(const std::vector<std::string>& excluded_queues, size_t limit);
+  // Omits rows that are no longer pending.
+  absl::StatusOr<std::vector<Row>> Read(const std::vector<int64_t>& ids);
+  absl::Status Delete(std::vector<RowKey> keys);
+  absl::Status SetErrors(std::vector<RowError> errors);
+  // Counts the first rows, and estimates the rest from their ids.
+  absl::StatusOr<Backlog> Measure();
+
+ private:
+  // SQL expressions.
+  std::string TextColumn(const char* name) const;
+  std::string Matches(const RowKey& key) const;
+  const char* RowBytes() const;
+  const char* AgeSeconds() const;
+
+  Database& database_;
+  const Dialect dialect_;
+  const TableNames names_;
+  const uint64_t max_row_size_;
+};
+
+}  // namespace penstock::relay::outbox
+
+#endif  // PENSTOCK_WORKER_RELAY_OUTBOX_TABLE_H_

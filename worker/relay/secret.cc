@@ -1,0 +1,19 @@
+#include "worker/relay/secret.h"
+
+#include "common/input.h"
+#include "common/status.h"
+
+namespace penstock::relay {
+
+absl::StatusOr<std::string> ReadSecret(const std::string& path) {
+  if (path.find("://") != std::string::npos) {  // the messages below would reveal its password
+    return absl::InvalidArgumentError("expected the path of a file, but got a URL; store the URL in a file");
+  }
+  absl::StatusOr<std::string> secret = ReadFile(path, 64 << 10);
+  if (!secret.ok()) return Annotate(secret.status(), "cannot read " + path);
+  secret->erase(secret->find_last_not_of("\r\n") + 1);
+  if (secret->empty()) return absl::InvalidArgumentError(path + " is empty");
+  return secret;
+}
+
+}  // namespace penstock::relay

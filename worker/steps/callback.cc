@@ -1,0 +1,59 @@
+#include "worker/steps/callback.h"
+
+#include <utility>
+
+#include "client/proto_time.h"
+#include "common/logging.h"
+
+namespace penstock::steps {
+namespace {
+
+Outcome OutcomeWithoutCallback(TaskContext& context, const absl::Status& status) {
+  if (!absl::IsUnimplemented(status)) return Outcome::Retry({"callback", std::string(status.message()), ""});
+  const std::string reason = "the broker does not support callbacks; snoozing for 30s until it is upgraded";
+  LogFor("worker").warn("{} task={}", reason, context.id().ToString());
+  context.Log(reason);
+  return Outcome::Snooze(absl::Seconds(30));
+}
+
+Outcome ReportedOutcome(const v1::CallbackOutcome& outcome) {
+  if (outcome.has_complete()) return Outcome::Done(outcome.complete().data(), outcome.complete().content_type());
+  const std::string& message = outcome.has_reject() ? outcome.reject() : outcome.retry();
+  HandlerError error = {"callback", message.empty() ? "the callback reported a failure" : message, ""};
+  if (outcome.has_reject()) return Outcome::Reject(std::move(error));
+  return Outcome::Retry(std::move(error));
+}
+
+}  // namespace
+
+absl::StatusOr<v1::OpenCallbackResponse> Callback::Open(TaskContext& context, absl::Duration timeout) {
+  Transport* const transport = context.sink_.callback_transport();
+  if (transport == nullptr) return absl::FailedPreconditionError("callbacks need a connection to a broker");
+  v1::OpenCallbackRequest request;
+  request.set_task_id(context.id().ToString());
+  request.set_fencing_token(context.fencing_token());
+  SetProto(timeout, request.mutable_timeout());
+  return transport->Send(request, context.stop_token());
+}
+
+Outcome Callback::Run(TaskContext& context, absl::Duration timeout, const Start& start) {
+  const absl::StatusOr<v1::OpenCallbackResponse> opened = Open(context, timeout);
+  if (!opened.ok()) return OutcomeWithoutCallback(context, opened.status());
+  if (opened->has_outcome()) return ReportedOutcome(opened->outcome());
+  if (opened->timed_out()) {
+    return Outcome::Retry({"callback timeout", "no callback arrived within " + absl::FormatDuration(timeout), ""});
+  }
+  std::optional<Outcome> direct = start(opened->url());
+  if (!direct) {
+    Outcome suspension(Outcome::Kind::kSnooze);
+    suspension.awaited_steps_.emplace_back("callback");
+    return suspension;
+  }
+  // A callback that the broker has acknowledged takes precedence over the response.
+  const absl::StatusOr<v1::OpenCallbackResponse> latest = Open(context, timeout);
+  if (latest.ok() && latest->has_outcome()) return ReportedOutcome(latest->outcome());
+  if (!latest.ok()) context.Log("cannot check for an early callback: " + std::string(latest.status().message()));
+  return *std::move(direct);
+}
+
+}  // namespace penstock::steps
