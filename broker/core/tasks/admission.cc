@@ -66,6 +66,8 @@ QueueState* Admission::CreateQueue(std::string_view name) {
 absl::StatusOr<TypeId> Admission::TypeFor(std::string_view name, std::string_view labels, std::string_view queue) {
   TypeId type = context_.state.FindType(name, labels);
   if (!type.empty()) return type;
+  // A source must be able to report the message whose type exceeds the limit.
+  if (name == "penstock.source.rejected" && labels.empty()) return CreateType(name, labels, queue);
   const auto usage = [this](tenancy::SharedLimit::Count count) {
     for (const auto& [first_queue, types] : context_.state.types_by_queue()) count(first_queue, types);
   };
