@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_BROKER_CORE_DISPATCH_SESSIONS_H_
 #define PENSTOCK_BROKER_CORE_DISPATCH_SESSIONS_H_
 
+#include <functional>
 #include <map>
 #include <memory>
 #include <string>
@@ -86,6 +87,10 @@ class Sessions {
            SessionObserver& observer)
       : context_(context), enqueuer_(enqueuer), lifecycle_(lifecycle), watchers_(watchers), observer_(observer) {}
 
+  // Returns the outcome that a callback has reported for the running attempt, or null. It replaces the worker's.
+  using FindCallbackOutcome = std::function<std::shared_ptr<TaskOutcome>(const Lease&)>;
+  void set_find_callback_outcome(FindCallbackOutcome find) { find_callback_outcome_ = std::move(find); }
+
   void Open(const OpenSessionCommand& command);
   void Input(const SessionInput& input);
   void Broken(Ticket stream);
@@ -118,7 +123,9 @@ class Sessions {
   // Starts the attempt and notifies watchers.
   void StartNow(const Session& session, Lease* lease);
   void Record(const Session& session);
-  void ApplyOutcome(Session* session, const TaskOutcome& outcome, SessionMessage& message);
+  void ApplyOutcome(Session* session, const TaskOutcome& reported, SessionMessage& message);
+  // For a worker that will not report: ends the attempt if its callback has arrived, and returns whether it has.
+  bool ApplyCallbackOutcome(Session* session, const Lease& lease);
   // Reports a failed attempt to the task's circuit breakers.
   breaker::RetryTerms CountFailure(const Lease& lease, const ErrorText& error) {
     return lease.metered ? observer_.CountOutcome(lease, &error) : breaker::RetryTerms();
@@ -164,6 +171,7 @@ class Sessions {
   Lifecycle& lifecycle_;
   Watchers& watchers_;
   SessionObserver& observer_;
+  FindCallbackOutcome find_callback_outcome_;
   absl::btree_map<SessionNumber, std::unique_ptr<Session>> sessions_;
   absl::flat_hash_map<std::string, Session*> by_id_;
   absl::flat_hash_map<Ticket, Session*> by_stream_;
