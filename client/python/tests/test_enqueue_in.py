@@ -64,12 +64,37 @@ def test_only_a_commit_leaves_a_row(database: sqlite3.Connection) -> None:
         {"headers": {"": "a"}},
         {"run_timeout": 31 * 86_400},
         {"start_within": 1, "expire_time": datetime(2100, 1, 1, tzinfo=UTC)},
+        {"expire_time": datetime(2100, 1, 1, tzinfo=UTC), "run_time": datetime(2100, 1, 1, tzinfo=UTC)},
+        {"headers": {"a": "b" * (1 << 20)}},
+        {"worker_labels": {"gpu": "a b"}},
+        {"worker_labels": {"": "a"}},
+        {"worker_labels": dict.fromkeys("abcdefghi", "a")},
+        {"initial_backoff": 31 * 86_400},
+        {"max_backoff": 0},
+        {"max_backoff": 1, "initial_backoff": 2},
+        {"backoff_multiplier": 2, "backoff": "fixed"},
+        {"unique_window": 366 * 86_400, "unique_key": "k"},
+        {"unique_while_waiting": True, "unique_window": 1, "unique_key": "k"},
     ],
 )
 def test_an_invalid_task_fails_before_the_insert(database: sqlite3.Connection, options: dict[str, Any]) -> None:
     with pytest.raises(InvalidArgument) as caught:
         enqueue_in(database, NewTask("q", "t", **options))
     assert ([caught.value.field], rows(database)) == (list(options)[:1], [])
+
+
+def test_options_at_their_limits_are_valid() -> None:
+    retries: dict[str, Any] = {"initial_backoff": 0.001, "max_backoff": 0.001, "backoff": "exponential"}
+    labels = dict.fromkeys("abcdefgh", "a" * 64)
+    row = penstock.outbox_row(NewTask("q", "t", worker_labels=labels, backoff_multiplier=100, **retries))
+    assert json.loads(row.options)["workerLabels"] == labels
+
+
+def test_the_steps_of_a_workflow_are_validated() -> None:
+    flow = penstock.Workflow("invalid")
+    flow.add(double.options(worker_labels={"gpu": ""}), 3)
+    with pytest.raises(InvalidArgument, match="worker_labels: "):
+        penstock.outbox_row(flow.build())
 
 
 @pytest.mark.parametrize("table", ["", 'a"b', "a`b", "a.b.c", "a\n", "a%s", "a" * 57])
