@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import pg from 'pg';
-import { Client, defineTask, type OutboxRow, type TaskOptions, type Transaction } from '../src/index';
+import { Client, defineTask, Workflow, type OutboxRow, type TaskOptions, type Transaction } from '../src/index';
 import { TestBroker, TestQueue } from '../src/testing';
 
 const receipt = defineTask<{ order: number }, string>('mail', 'mail.receipt');
@@ -41,6 +41,11 @@ test('an invalid task or table fails before the insert', async () => {
     { headers: { '': 'a' } },
     { runTimeout: '31d' },
     { startWithin: '1s', expireTime: new Date() },
+    { expireTime: new Date(1e12), runTime: new Date(1e12) },
+    { headers: { a: 'b'.repeat(1 << 20) } },
+    { workerLabels: { gpu: 'a b' } },
+    { workerLabels: { '': 'a' } },
+    { workerLabels: Object.fromEntries(Array.from('abcdefghi', (key) => [key, 'a'])) },
   ];
   for (const options of invalid) {
     const field = Object.keys(options)[0];
@@ -50,6 +55,36 @@ test('an invalid task or table fails before the insert', async () => {
     await assert.rejects(client.enqueueIn({ query: noInsert }, task, { table }), { field: 'table' });
   }
   await assert.rejects(client.enqueueIn(noInsert, task, { table: 'a' }), { field: 'table' });
+});
+
+test('retry policies, unique keys and the steps of a workflow are validated', async () => {
+  const invalid: [string, TaskOptions][] = [
+    ['retryPolicy.maxAttempts', { maxAttempts: 1001 }],
+    ['retryPolicy.initialBackoff', { retryPolicy: { initialBackoff: '31d' } }],
+    ['retryPolicy.maxBackoff', { retryPolicy: { initialBackoff: '2s', maxBackoff: '1s' } }],
+    ['retryPolicy.multiplier', { retryPolicy: { multiplier: 0.5 } }],
+    ['retryPolicy.multiplier', { retryPolicy: { multiplier: 2, backoff: 'fixed' } }],
+    ['retryPolicy.jitter', { retryPolicy: { jitter: 2 } }],
+    ['uniqueKey.window', { uniqueKey: { key: 'k', window: '366d' } }],
+    ['uniqueKey.scope', { uniqueKey: { key: 'k', window: '1s', scope: 'waiting' } }],
+  ];
+  for (const [field, options] of invalid) {
+    await assert.rejects(client.enqueueIn(noInsert, receipt.with({ order: 1 }, options)), { field });
+  }
+  const flow = new Workflow('invalid', { queue: 'mail' });
+  flow.add('receipt', receipt, { order: 1 }, { workerLabels: { gpu: '' } });
+  await assert.rejects(client.enqueueIn(noInsert, flow.define().with(undefined)), { field: 'workerLabels' });
+});
+
+test('options at their limits are valid', async () => {
+  const rows: OutboxRow[] = [];
+  const options: TaskOptions = {
+    workerLabels: Object.fromEntries(Array.from('abcdefgh', (key) => [key, 'a'.repeat(64)])),
+    retryPolicy: { maxAttempts: 0, initialBackoff: '1ms', maxBackoff: '1ms', multiplier: 100, backoff: 'exponential' },
+    uniqueKey: { key: 'k', window: '365d' },
+  };
+  await client.enqueueIn((row) => rows.push(row), receipt.with({ order: 1 }, options));
+  assert.equal(rows.length, 1);
 });
 
 test('what cannot insert within the transaction is rejected', async () => {
