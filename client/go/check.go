@@ -40,6 +40,9 @@ func checkSpec(spec *pb.TaskSpec) error {
 	if spec.ExpireTime != nil && spec.StartWithin != nil {
 		checks = append(checks, invalid("start_within", "set StartWithin or ExpireAt, not both"))
 	}
+	if spec.ExpireTime != nil && spec.GetRunTime() != nil && !spec.ExpireTime.AsTime().After(spec.GetRunTime().AsTime()) {
+		checks = append(checks, invalid("expire_time", "must be after the time of RunAt"))
+	}
 	if unique := spec.UniqueKey; unique != nil {
 		checks = append(checks, checkSize("unique_key", unique.Key, 1, 256), checkSpan("unique_key.window", unique.Window, 0, year))
 		if unique.Window != nil && unique.Scope != 0 {
@@ -58,8 +61,13 @@ func checkSpec(spec *pb.TaskSpec) error {
 	for key, value := range spec.WorkerLabels {
 		checks = append(checks, checkName("worker_labels", key, 64), checkName("worker_labels", value, 64))
 	}
-	for name := range spec.Headers {
+	headerBytes := 0
+	for name, value := range spec.Headers {
 		checks = append(checks, checkSize("headers", name, 1, 256))
+		headerBytes += len(name) + len(value)
+	}
+	if headerBytes > 1<<20 {
+		checks = append(checks, invalid("headers", "must be at most 1 MiB in total, got %d bytes", headerBytes))
 	}
 	for _, err := range checks {
 		if err != nil {
@@ -79,13 +87,16 @@ func checkPolicy(policy *pb.RetryPolicy) error {
 	if policy.Multiplier != 0 && !(policy.Multiplier >= 1 && policy.Multiplier <= 100) {
 		return invalid("retry_policy.multiplier", "must be 1 to 100, got %v", policy.Multiplier)
 	}
+	if policy.Multiplier != 0 && policy.Backoff != pb.Backoff_BACKOFF_UNSPECIFIED && policy.Backoff != pb.Backoff_BACKOFF_EXPONENTIAL {
+		return invalid("retry_policy.multiplier", "applies only to exponential backoff; omit it")
+	}
 	if policy.Jitter != nil && !(*policy.Jitter >= 0 && *policy.Jitter <= 1) {
 		return invalid("retry_policy.jitter", "must be 0 to 1, got %v", *policy.Jitter)
 	}
 	if err := checkSpan("retry_policy.initial_backoff", policy.InitialBackoff, time.Millisecond, month); err != nil {
 		return err
 	}
-	return checkSpan("retry_policy.max_backoff", policy.MaxBackoff, time.Millisecond, year)
+	return checkSpan("retry_policy.max_backoff", policy.MaxBackoff, max(time.Millisecond, policy.InitialBackoff.AsDuration()), year)
 }
 
 func checkCache(spec *pb.TaskSpec) error {

@@ -29,7 +29,7 @@ func (c *Client) EnqueueIn(ctx context.Context, tx Tx, task NewTask) (string, er
 			if err != nil {
 				return nil, ofTask(err, i)
 			}
-			uid := rand.Text()
+			uid := newUUID()
 			if i == 0 {
 				first = uid
 			}
@@ -55,6 +55,14 @@ func (c *Client) EnqueueIn(ctx context.Context, tx Tx, task NewTask) (string, er
 	return first, nil
 }
 
+// newUUID returns a version 4 UUID.
+func newUUID() string {
+	var id [16]byte
+	_, _ = rand.Read(id[:]) // never fails
+	id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80
+	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
+}
+
 // outboxOptions also validates the task, while its transaction can still roll back.
 func outboxOptions(spec *pb.TaskSpec) (string, error) {
 	switch {
@@ -65,7 +73,7 @@ func outboxOptions(spec *pb.TaskSpec) (string, error) {
 	case len(spec.Payload) > 16<<20:
 		return "", invalid("payload", "must be at most 16 MiB, got %d bytes", len(spec.Payload))
 	}
-	if err := checkSpec(spec); err != nil {
+	if err := checkWithSteps(spec); err != nil {
 		return "", err
 	}
 	rest := proto.Clone(spec).(*pb.TaskSpec)
@@ -83,6 +91,21 @@ func outboxOptions(spec *pb.TaskSpec) (string, error) {
 		return `{"contentType":""}`, nil
 	}
 	return `{"contentType":"",` + options[1:], nil
+}
+
+// checkWithSteps also checks the tasks of a workflow graph, which inherit its queue.
+func checkWithSteps(spec *pb.TaskSpec) error {
+	for _, step := range spec.Workflow.GetSteps() {
+		if step.GetTask() == nil {
+			continue
+		}
+		child := proto.Clone(step.GetTask()).(*pb.TaskSpec)
+		child.Queue = orDefault(child.Queue, spec.Queue)
+		if err := checkWithSteps(child); err != nil {
+			return err
+		}
+	}
+	return checkSpec(spec)
 }
 
 // asciiJSON escapes all other characters, because every connection encoding preserves ASCII.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -49,6 +50,9 @@ func TestOutboxRowHasTheTaskAfterMiddleware(t *testing.T) {
 	if !strings.Contains(recorded.statement, " `Shop`.`order` ") || !slices.Equal(recorded.args[:3], []any{uid, "q", "t"}) {
 		t.Errorf("got %+v", recorded)
 	}
+	if !regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$`).MatchString(uid) {
+		t.Errorf("%s is not a UUID", uid)
+	}
 	options := strings.ReplaceAll(recorded.args[4].(string), " ", "")
 	if options != `{"contentType":"","group":"\u0000\u00e9\ud83d\ude00"}` {
 		t.Errorf("got %s", options)
@@ -80,7 +84,17 @@ func TestOutboxRejectsInvalidTasksAndTables(t *testing.T) {
 	rejects("cache", tx, penstock.Cache(penstock.CachePolicy{TTL: time.Minute}))
 	rejects("tags", tx, penstock.Tags(strings.Split("abcdefghijklmnop", "")...))
 	rejects("priority", tx, penstock.Priority(10))
+	rejects("expire_time", tx, penstock.RunAt(time.Unix(1e9, 0)), penstock.ExpireAt(time.Unix(1e9, 0)))
+	rejects("headers", tx, penstock.Header("a", strings.Repeat("b", 1<<20)))
+	rejects("retry_policy.max_backoff", tx, penstock.Retry(penstock.RetryPolicy{InitialBackoff: time.Hour, MaxBackoff: time.Minute}))
+	rejects("retry_policy.multiplier", tx, penstock.Retry(penstock.RetryPolicy{Multiplier: 2, Backoff: penstock.Fixed}))
 	rejects("options", tx, penstock.Group("\xff"))
+	flow := penstock.Workflow{Name: "invalid"}
+	flow.Add("welcome", SendWelcome.With(Welcome{}, penstock.WorkerLabels(map[string]string{"gpu": ""})))
+	_, err := penstock.DefineWorkflow[int, int]("q", &flow).EnqueueIn(t.Context(), client, tx, 1)
+	if !errors.Is(err, penstock.ErrInvalid) || !strings.Contains(err.Error(), "worker_labels") {
+		t.Errorf("a step: got %v", err)
+	}
 	rejects("Exec", penstock.Tx{})
 	rejects("Dialect", penstock.Tx{Exec: tx.Exec})
 	for _, table := range []string{`a"b`, "a`b", "a.b.c", "a\n", strings.Repeat("a", 57)} {
