@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "client/proto_time.h"
 #include "client/task_spec.h"
 #include "client/trace_context.h"
 #include "common/random.h"
@@ -70,6 +71,27 @@ absl::StatusOr<std::string> OptionsJson(const v1::TaskSpec& rest) {
   return EscapeNonAscii(json);
 }
 
+// Version 4.
+std::string RandomUuid() {
+  const std::string hex = RandomHexId();
+  const char variant = "89ab"[static_cast<uint8_t>(RandomBytes(1).front()) % 4];
+  return fmt::format("{}-{}-4{}-{}{}-{}", hex.substr(0, 8), hex.substr(8, 4), hex.substr(13, 3), variant,
+                     hex.substr(17, 3), hex.substr(20));
+}
+
+// What FillTaskSpec leaves to the broker, whose response would come after the commit.
+absl::Status CheckOptionPairs(const v1::TaskSpec& spec) {
+  const v1::RetryPolicy& policy = spec.retry_policy();
+  if (policy.has_max_backoff() && FromProto(policy.max_backoff()) < FromProto(policy.initial_backoff())) {
+    return InvalidField("max_backoff", "must be at least initial_backoff");
+  }
+  if (spec.has_expire_time() && spec.has_run_time() && FromProto(spec.expire_time()) <= FromProto(spec.run_time())) {
+    return InvalidField("expire_time", "must be after run_time");
+  }
+  for (const v1::WorkflowStep& step : spec.workflow().steps()) RETURN_IF_ERROR(CheckOptionPairs(step.task()));
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 absl::StatusOr<std::string> EnqueueIn(const Transaction& tx, NewTask task) {
@@ -80,9 +102,10 @@ absl::StatusOr<std::string> EnqueueIn(const Transaction& tx, NewTask task) {
   RETURN_IF_ERROR(FillTaskSpec(std::move(task), &spec));
   if (spec.has_cache()) return InvalidField("cache", "is not allowed in an outbox row; omit it");
   if (spec.tags_size() > 15) return InvalidField("tags", "must be at most 15, because the row's uid becomes a tag");
+  RETURN_IF_ERROR(CheckOptionPairs(spec));
   AddTrace(CurrentTrace(), spec.mutable_headers());
 
-  insert.uid = RandomHexId();
+  insert.uid = RandomUuid();
   insert.queue.swap(*spec.mutable_queue());
   insert.type.swap(*spec.mutable_type());
   insert.payload.swap(*spec.mutable_payload());

@@ -57,6 +57,11 @@ TEST_F(EnqueueInTest, RowContinuesTheTrace) {
 }
 
 TEST_F(EnqueueInTest, InvalidTaskOrTableFailsBeforeTheInsert) {
+  task_.options.run_time = task_.options.expire_time = absl::FromUnixSeconds(1'000'000'000);
+  EXPECT_EQ(RejectedField(), "expire_time");
+  task_.options.initial_backoff = absl::Hours(1);
+  task_.options.max_backoff = absl::Minutes(1);
+  EXPECT_EQ(RejectedField(), "max_backoff");
   task_.options.tags.assign(16, "tag");
   EXPECT_EQ(RejectedField(), "tags");
   task_.options.cache.emplace().ttl = absl::Minutes(1);
