@@ -5,6 +5,8 @@ set(options FILTER unittest BUILDS programs REQUIRES python-grpc)
 penstock_check(relay_config COMMAND ${run} ${here}/config_test.py LABELS quick ${options})
 penstock_check(outbox_features COMMAND ${run} ${here}/outbox_features_test.py FULL_ONLY COST 20 ${options})
 penstock_check(outbox_cluster COMMAND ${run} ${here}/outbox_cluster_test.py FULL_ONLY REQUIRES etcd COST 30 ${options})
+penstock_check(outbox_operations COMMAND ${run} ${here}/outbox_operations_test.py FULL_ONLY COST 70 ${options}
+  REQUIRES postgresql mariadbd openssl /usr/lib/python3/dist-packages/psycopg2 /usr/lib/python3/dist-packages/pymysql)
 
 set(on_sqlite OnSqlite)
 set(on_postgres OnPostgres REQUIRES postgresql pgbouncer /usr/lib/python3/dist-packages/psycopg2)

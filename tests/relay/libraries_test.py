@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 
 from broker import BIN
 
-from databases import Database, MariaDb, Postgres, Sqlite
+from databases import UUID, Database, MariaDb, Postgres, Sqlite
 from relay_case import RelayCase, payload_of
 
 PRODUCERS = Path(__file__).resolve().with_name("producers")
@@ -44,6 +44,7 @@ class Libraries(RelayCase):
         environment = os.environ | {"PYTHONPATH": str(self.built / "python"), "PENSTOCK_ENDPOINT": self.endpoint}
         with self.subTest(language=language, driver=driver, url=url):
             uid = subprocess.check_output([*commands[language], driver, url], env=environment, text=True).strip()
+            self.assertRegex(uid, UUID)
             database.await_pending()
             self.assertEqual(database.errors(), [])
             [spec] = self.consume(1)
@@ -83,6 +84,7 @@ class Libraries(RelayCase):
         for driver in ("dbapi", "session"):
             self.produce(db, "python", driver, f"sqlite:///{db.path}?timeout=300")
         uid = subprocess.check_output([BIN / "outbox_example", db.path], text=True).strip()
+        self.assertRegex(uid, UUID)
         [spec] = self.consume(1, "mail")
         self.assertEqual((payload_of(spec), spec["tags"], spec.get("contentType", "")), (b'{"order":42}', [uid], ""))
         self.assertEqual(db.run("SELECT id FROM orders"), [(42,)])

@@ -52,7 +52,7 @@ class Features(OutboxCase):
 
     def test_workflows_fifo_keys_and_unique_keys(self) -> None:
         self.on_disk()
-        self.db.commit(b"7", type="", options=json.dumps(graph(step("s"))))
+        self.db.commit(b"7", type="", options=json.dumps(graph(step("s", input="$input"))))
         self.db.commit(b"kept", b"duplicate", queue="unique", options='{"unique_key": {"key": "k"}}')
         self.db.commit(*numbers(20), queue="fifo", options='{"key": "k"}')
         self.relay(self.db.source())

@@ -50,8 +50,10 @@ class OnSqlite(OutboxCase):
             elif fault == "stall" and self.db.dialect != "sqlite":  # it could keep SQLite's only write lock
                 random.choice(relays).process.send_signal(signal.SIGSTOP)
             else:
+                fault = "relays"
                 for relay in relays:
                     relay.crash()
+            self.faults[fault] += 1
             list(writers)
         for relay in relays:
             relay.process.send_signal(signal.SIGCONT)
@@ -60,7 +62,7 @@ class OnSqlite(OutboxCase):
         self.on_disk()
         self.configure("q")
         self.db.run("CREATE TABLE orders (id integer PRIMARY KEY, writer integer)")
-        self.orders = itertools.count()
+        self.orders, self.faults = itertools.count(), Counter()
         relays = [self.relay(self.db.source()) for _ in range(3)]
         for fault in itertools.islice(itertools.cycle(["relays", "broker", "stall", "database"]), ROUNDS):
             self.run_round(fault, relays)
@@ -72,19 +74,20 @@ class OnSqlite(OutboxCase):
         expected = Counter((writer, order, row) for order, writer in orders for row in range(ROWS))
         tasks = [tuple(map(int, payload.split())) for payload in self.payloads(self.count("enqueuedTotal"))]
         lost, extra = (expected - Counter(tasks)).total(), (Counter(tasks) - expected).total()
-        print(f"{len(expected)} rows: {lost} lost, {extra} duplicated or rolled back")
+        print(f"{len(expected)} rows, faults {dict(self.faults)}: {lost} lost, {extra} duplicated or rolled back")
         self.assertGreaterEqual(len(expected), 100_000)
         self.assertEqual((lost, extra, self.db.errors()), (0, 0, []))
         self.assert_empty()
         self.assertTrue(sorted(tasks, key=lambda task: task[0]) == sorted(tasks), "a writer's rows were reordered")
 
     def test_memory_does_not_grow_with_the_backlog(self) -> None:
-        self.on_disk()
-        for _ in range(200):
-            self.db.commit(b"x" * 1_000_000, *[b"{}"] * 500)
+        self.on_disk("--limits.payload", "4MiB", "--limits.message", "8MiB")
+        for batch in range(200):
+            self.db.commit(b"x" * (4_000_000 if batch % 10 == 0 else 600_000), *[b"{}"] * 500, queue=f"q{batch % 21}")
         relay = self.relay(self.db.source())
         self.db.await_pending()
-        self.assertEqual(self.count("enqueuedTotal"), 200 * 501)
+        self.assertEqual(relay.metric("enqueued_total"), 200 * 501)
+        print(f"peak memory: {relay.peak_mib():.0f} MiB")
         self.assertLess(relay.peak_mib(), 100)
 
 

@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 
 from broker import main
 
-from databases import MariaDb, Mysql, Postgres
+from databases import UUID, MariaDb, Mysql, Postgres
 from outbox_case import OutboxCase, numbers
 from relay_case import payload_of
 
@@ -40,6 +40,7 @@ class AnyDatabase:
         self.assertNotEqual(binary.get("contentType"), "application/json")
         self.assertEqual((payload_of(plain), plain["contentType"]), (b'{"b": 1.10, "a": 2}', "application/json"))
         self.assertNotEqual(null["tags"], empty["tags"])
+        self.assertRegex(plain["tags"][0], UUID)
         self.db.await_pending()
 
     def test_invalid_rows_keep_their_errors_and_the_rest_continue(self) -> None:

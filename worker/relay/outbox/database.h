@@ -19,10 +19,14 @@ using SqlRows = std::vector<SqlRow>;
 class Database {
  public:
   virtual ~Database() = default;
-  // Runs a SELECT, which sees all earlier commits and no uncommitted rows.
+  // Runs a SELECT, which sees all earlier commits and no uncommitted rows. Text is in the database's encoding.
   virtual absl::StatusOr<SqlRows> Query(const std::string& sql) = 0;
   // Runs statements, each ending with a semicolon, in one durable transaction.
   virtual absl::Status Commit(const std::string& statements) = 0;
+  // Converts text that Query returned. Text without an equivalent is returned unchanged.
+  virtual absl::StatusOr<std::string> ToUtf8(std::string text) { return text; }
+  // Fails if a failover has made the server a replica without closing the connection.
+  virtual absl::Status CheckPrimary() { return absl::OkStatus(); }
 };
 
 // Validates a libpq URL or connection string. Errors do not quote it.

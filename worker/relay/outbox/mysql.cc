@@ -26,10 +26,14 @@ class MysqlDatabase final : public Database {
       return absl::FailedPreconditionError("MySQL: the server does not support TLS");
     }
     // REPEATABLE READ would lock gaps, and so block the application's inserts.
-    RETURN_IF_ERROR(Query("SET autocommit = 1; SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED").status());
-    ASSIGN_OR_RETURN(const SqlRows read_only, Query("SELECT @@read_only"));
-    const std::string& setting = read_only.at(0).at(0);
-    if (setting == "0" || setting == "OFF") return absl::OkStatus();
+    return Query("SET autocommit = 1; SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED").status();
+  }
+
+  absl::Status CheckPrimary() override {
+    // Aurora's replicas set only innodb_read_only.
+    ASSIGN_OR_RETURN(const SqlRows rows, Query("SELECT @@read_only, @@innodb_read_only"));
+    const auto is_off = [](const std::string& setting) { return setting == "0" || setting == "OFF"; };
+    if (is_off(rows.at(0).at(0)) && is_off(rows.at(0).at(1))) return absl::OkStatus();
     return absl::FailedPreconditionError("MySQL: the server is read-only; connect to the primary");
   }
 

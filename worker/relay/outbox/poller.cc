@@ -1,10 +1,8 @@
 #include "worker/relay/outbox/poller.h"
 
 #include <algorithm>
-#include <cstdio>
 #include <utility>
 
-#include "client/call_status.h"
 #include "common/clock.h"
 #include "common/logging.h"
 #include "common/names.h"
@@ -20,24 +18,6 @@ namespace {
 constexpr uint64_t kPollBytesMax = 2 << 20;
 constexpr size_t kKnownCursorsMax = 10'000;
 
-// Whether the broker's response to a single task is that task's fault, so that waiting would block its queue.
-bool IsTaskError(const absl::Status& status, const NewTask& task) {
-  if (task.workflow != nullptr && absl::IsPermissionDenied(status)) return true;  // for the queue of a step
-  return absl::IsInvalidArgument(status) || CanNeverFit(status) || LimitOf(status) == "limits.types";
-}
-
-// The task, among the first `count`, that caused the error.
-std::optional<size_t> FindInvalidTask(const absl::Status& status, const std::vector<NewTask>& tasks, size_t count) {
-  size_t index = 0;
-  if (std::sscanf(FieldOf(status).c_str(), "tasks[%zu]", &index) == 1 && index < count) return index;
-  if (count == 1 && IsTaskError(status, tasks.front())) return 0;
-  return std::nullopt;
-}
-
-bool SmallerBatchMayPass(const absl::Status& status) {
-  return absl::IsResourceExhausted(status) || absl::IsInvalidArgument(status) || absl::IsPermissionDenied(status);
-}
-
 }  // namespace
 
 absl::Status Poller::Run(absl::Duration poll_interval) {
@@ -51,6 +31,8 @@ absl::Status Poller::Run(absl::Duration poll_interval) {
     if (broker_up_) context_.ReportUp();
     if (progress == Progress::kIdle) {
       wait = std::clamp(wait * 2, linger, poll_interval);
+    } else if (progress == Progress::kOvertaken) {
+      wait = poll_interval;  // competing for every batch would only double the load
     } else {
       wait = progress == Progress::kMore ? absl::ZeroDuration() : linger;
     }
@@ -60,6 +42,7 @@ absl::Status Poller::Run(absl::Duration poll_interval) {
 
 absl::Status Poller::Monitor() {
   const absl::Duration start = ElapsedNow();
+  RETURN_IF_ERROR(table_.CheckPrimary());
   ASSIGN_OR_RETURN(const std::string identity, table_.Register(context_.name()));
   if (std::exchange(identity_, identity) != identity) cursors_.clear();
   ASSIGN_OR_RETURN(const Backlog backlog, table_.Measure());
@@ -79,16 +62,9 @@ absl::StatusOr<Poller::Progress> Poller::Poll() {
   if (pending.empty()) return Progress::kIdle;
   ASSIGN_OR_RETURN(const std::vector<int64_t> ids, Prepare(pending));
   ASSIGN_OR_RETURN(auto batches, ReadBatches(ids));
-  for (auto& [queue, batch] : batches) Send(queue, std::move(batch));
-  RETURN_IF_ERROR(table_.Delete(std::exchange(enqueued_, {})));
-  if (const size_t count = rejected_.size(); count > 0) {
-    const int64_t id = rejected_.front().key.id;
-    RETURN_IF_ERROR(table_.SetErrors(std::exchange(rejected_, {})));
-    context_.CountRejected(count);
-    // The errors may quote a row's headers.
-    LogFor("relay").warn("rejected outbox rows; see their error column source={} rows={} id={}", context_.name(), count,
-                         id);
-  }
+  const bool overtaken = Send(std::move(batches));
+  RETURN_IF_ERROR(UpdateTable());
+  if (overtaken) return Progress::kOvertaken;
   return pending.size() == limit || ids.size() < pending.size() ? Progress::kMore : Progress::kCaughtUp;
 }
 
@@ -136,13 +112,14 @@ absl::Status Poller::LoadCursor(const std::string& queue) {
   return absl::OkStatus();
 }
 
-absl::StatusOr<std::map<std::string, Poller::Batch>> Poller::ReadBatches(const std::vector<int64_t>& ids) {
+absl::StatusOr<std::vector<Batch>> Poller::ReadBatches(const std::vector<int64_t>& ids) {
   ASSIGN_OR_RETURN(std::vector<Row> rows, table_.Read(ids));
-  std::map<std::string, Batch> batches;
+  std::vector<Batch> batches;
+  std::map<std::string, size_t> batch_of_queue;
   for (Row& row : rows) {
     absl::StatusOr<NewTask> task = TaskFromRow(row);
     if (!task.ok()) {
-      Reject(row.key, task.status());
+      rejected_.push_back({row.key, std::string(task.status().message())});
       continue;
     }
     const auto cursor = cursors_.find(row.queue);
@@ -152,55 +129,42 @@ absl::StatusOr<std::map<std::string, Poller::Batch>> Poller::ReadBatches(const s
           "row {} is still visible after its deletion; check for triggers, row-level security and reads from a replica",
           row.key.id));
     }
-    Batch& batch = batches[row.queue];
+    const auto [entry, is_new] = batch_of_queue.try_emplace(row.queue, batches.size());
+    if (is_new) batches.push_back({row.queue, cursor->second.version, {}, {}});
+    Batch& batch = batches[entry->second];
     batch.keys.push_back(std::move(row.key));
     batch.tasks.push_back(*std::move(task));
   }
   return batches;
 }
 
-void Poller::Send(const std::string& queue, Batch batch) {
-  absl::Status pressure;
-  size_t count = batch.keys.size();
-  while (count > 0 && !context_.stopping()) {
-    const absl::Status status = Advance(queue, batch, count);
-    if (status.ok()) break;
-    if (const std::optional<size_t> index = FindInvalidTask(status, batch.tasks, count)) {
-      Reject(batch.keys[*index], status);
-      batch.keys.erase(batch.keys.begin() + static_cast<ptrdiff_t>(*index));
-      batch.tasks.erase(batch.tasks.begin() + static_cast<ptrdiff_t>(*index));
-      --count;
-    } else if (count > 1 && SmallerBatchMayPass(status)) {
-      if (absl::IsResourceExhausted(status) && !MessageMaxIn(status)) pressure = status;
-      count /= 2;
-    } else {
-      cursors_.erase(queue);
-      if (!absl::IsAborted(status)) pressure = status;  // Aborted: another relay was faster
-      break;
+bool Poller::Send(std::vector<Batch> batches) {
+  bool overtaken = !batches.empty();
+  for (const SendResult& result : SendBatches(context_, identity_, std::move(batches))) {
+    if (!result.enqueued.empty()) {
+      cursors_[result.queue] = {result.cursor_version, result.enqueued.front()};
+      backpressure_.OnAccepted(result.queue, result.enqueued.size());
     }
+    if (!result.failure.ok()) cursors_.erase(result.queue);
+    if (!result.pressure.ok()) Pause(result.queue, result.pressure);
+    enqueued_.insert(enqueued_.end(), result.enqueued.begin(), result.enqueued.end());
+    rejected_.insert(rejected_.end(), result.rejected.begin(), result.rejected.end());
+    overtaken = overtaken && absl::IsAborted(result.failure);
   }
-  if (!pressure.ok()) Pause(queue, pressure);
+  return overtaken;
 }
 
-absl::Status Poller::Advance(const std::string& queue, const Batch& batch, size_t count) {
-  KnownCursor& known = cursors_.at(queue);
-  std::vector<RowKey> keys(batch.keys.data(), batch.keys.data() + count);
-  SourceCursor cursor = {.queue = queue, .name = context_.name(), .version = known.version};
-  cursor.value = EncodeCursorValue(identity_, &keys);
-  cursor.description = fmt::format("outbox row {}", keys.back().id);
-  std::vector<NewTask> tasks(batch.tasks.data(), batch.tasks.data() + keys.size());
-  ASSIGN_OR_RETURN(const AdvancedCursor advanced, context_.client().AdvanceCursor(cursor, std::move(tasks)));
-  known = {advanced.version, keys.front()};
-  enqueued_.insert(enqueued_.end(), keys.begin(), keys.end());
-  context_.CountEnqueued(keys.size());
-  backpressure_.OnAccepted(queue, keys.size());
+absl::Status Poller::UpdateTable() {
+  RETURN_IF_ERROR(table_.Delete(std::exchange(enqueued_, {})));
+  if (rejected_.empty()) return absl::OkStatus();
+  const size_t count = rejected_.size();
+  const int64_t id = rejected_.front().key.id;
+  RETURN_IF_ERROR(table_.SetErrors(std::exchange(rejected_, {})));
+  context_.CountRejected(count);
+  // The errors may quote a row's headers.
+  LogFor("relay").warn("rejected outbox rows; see their error column source={} rows={} id={}", context_.name(), count,
+                       id);
   return absl::OkStatus();
-}
-
-void Poller::Reject(const RowKey& key, const absl::Status& error) {
-  std::string message(error.message());
-  if (message.starts_with("tasks[")) message.replace(0, message.find(']') + 1, "task");
-  rejected_.push_back({key, std::move(message)});
 }
 
 void Poller::Pause(const std::string& queue, const absl::Status& cause) {

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "worker/relay/outbox/backpressure.h"
+#include "worker/relay/outbox/sender.h"
 #include "worker/relay/outbox/table.h"
 #include "worker/relay/source.h"
 
@@ -30,14 +31,10 @@ class Poller {
   absl::Status Run(absl::Duration poll_interval);
 
  private:
-  enum class Progress { kIdle, kCaughtUp, kMore };
+  enum class Progress { kIdle, kOvertaken, kCaughtUp, kMore };
   struct KnownCursor {
     uint64_t version = 0;
     std::optional<RowKey> first_row = {};  // detects deletes that have no effect
-  };
-  struct Batch {
-    std::vector<RowKey> keys;
-    std::vector<NewTask> tasks;
   };
 
   absl::Status Monitor();
@@ -46,11 +43,10 @@ class Poller {
   absl::StatusOr<std::vector<int64_t>> Prepare(const std::vector<RowSummary>& pending);
   absl::Status LoadCursor(const std::string& queue);
   // Step 3.
-  absl::StatusOr<std::map<std::string, Batch>> ReadBatches(const std::vector<int64_t>& ids);
-  // Step 4, for as many of the batch's first rows as the broker accepts.
-  void Send(const std::string& queue, Batch batch);
-  absl::Status Advance(const std::string& queue, const Batch& batch, size_t count);
-  void Reject(const RowKey& key, const absl::Status& error);
+  absl::StatusOr<std::vector<Batch>> ReadBatches(const std::vector<int64_t>& ids);
+  // Step 4. Returns whether other relays were faster in all queues.
+  bool Send(std::vector<Batch> batches);
+  absl::Status UpdateTable();
   void Pause(const std::string& queue, const absl::Status& cause);
 
   Table& table_;

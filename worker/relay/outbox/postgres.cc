@@ -1,16 +1,19 @@
 #include <libpq-fe.h>
 #include <poll.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <string_view>
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_replace.h"
 #include "common/clock.h"
 #include "common/logging.h"
 #include "common/status.h"
 #include "worker/relay/outbox/database.h"
+#include "worker/relay/outbox/sql.h"
 
 namespace penstock::relay::outbox {
 namespace {
@@ -20,6 +23,9 @@ namespace {
 constexpr char kLocalSettings[] =
     "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SET LOCAL statement_timeout = '20s';"
     "SET LOCAL synchronous_commit = on; SET LOCAL enable_seqscan = off; SET LOCAL jit = off;";
+// Otherwise one row that the server cannot convert to UTF-8 would fail every read.
+constexpr char kNoConversion[] = "SET LOCAL client_encoding = 'SQL_ASCII';";
+constexpr std::string_view kUntranslatableCharacter = "22P05";
 
 using PgConnection = std::unique_ptr<PGconn, decltype(&PQfinish)>;
 using PgResult = std::unique_ptr<PGresult, decltype(&PQclear)>;
@@ -32,21 +38,37 @@ absl::Status PostgresError(const char* message) {
 class PostgresDatabase final : public Database {
  public:
   PostgresDatabase(PgConnection connection, std::function<bool()> cancelled)
-      : connection_(std::move(connection)), cancelled_(std::move(cancelled)) {}
+      : connection_(std::move(connection)), cancelled_(std::move(cancelled)) {
+    if (const char* encoding = PQparameterStatus(connection_.get(), "server_encoding")) encoding_ = encoding;
+  }
 
   absl::StatusOr<SqlRows> Query(const std::string& sql) override {
-    if (PQsendQuery(connection_.get(), (kLocalSettings + sql).c_str()) == 0) return LastError();
+    const std::string text = std::string(kLocalSettings) + (encoding_ == "UTF8" ? "" : kNoConversion) + sql;
+    if (PQsendQuery(connection_.get(), text.c_str()) == 0) return LastError();
     const absl::Duration deadline = ElapsedNow() + absl::Seconds(30);
     SqlRows rows;
+    absl::Status status;  // the first error; reading continues, so that the connection stays usable
     while (true) {
-      RETURN_IF_ERROR(AwaitResult(deadline));
+      if (const absl::Status waited = AwaitResult(deadline); !waited.ok()) return status.ok() ? waited : status;
       const PgResult result(PQgetResult(connection_.get()), PQclear);
-      if (result == nullptr) return rows;
-      RETURN_IF_ERROR(AppendRows(result.get(), &rows));
+      if (result == nullptr) break;
+      status.Update(AppendRows(result.get(), &rows));
+      if (PQstatus(connection_.get()) != CONNECTION_OK) return status.ok() ? LastError() : status;
     }
+    RETURN_IF_ERROR(status);
+    return rows;
   }
 
   absl::Status Commit(const std::string& statements) override { return Query(statements).status(); }
+
+  absl::StatusOr<std::string> ToUtf8(std::string text) override {
+    if (encoding_ == "UTF8" || encoding_ == "SQL_ASCII") return text;
+    if (std::all_of(text.begin(), text.end(), absl::ascii_isascii)) return text;
+    const auto rows = Query("SELECT encode(convert_to(" + QuoteText(Dialect::kPostgres, text) + ", 'UTF8'), 'hex')");
+    if (absl::IsInvalidArgument(rows.status())) return text;
+    RETURN_IF_ERROR(rows.status());
+    return absl::HexStringToBytes(rows->at(0).at(0));
+  }
 
  private:
   absl::Status LastError() const { return PostgresError(PQerrorMessage(connection_.get())); }
@@ -68,6 +90,10 @@ class PostgresDatabase final : public Database {
 
   absl::Status AppendRows(const PGresult* result, SqlRows* rows) const {
     if (PQresultStatus(result) != PGRES_COMMAND_OK && PQresultStatus(result) != PGRES_TUPLES_OK) {
+      const char* code = PQresultErrorField(result, PG_DIAG_SQLSTATE);
+      if (code != nullptr && code == kUntranslatableCharacter) {
+        return absl::InvalidArgumentError("PostgreSQL: a character has no equivalent in UTF-8");
+      }
       // The other fields may quote a row.
       const char* message = PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY);
       return message == nullptr ? LastError() : PostgresError(message);
@@ -83,6 +109,7 @@ class PostgresDatabase final : public Database {
 
   const PgConnection connection_;
   const std::function<bool()> cancelled_;
+  std::string encoding_ = "UTF8";  // of the database
 };
 
 // libpq takes part of a password with an unescaped @ or / for the host or port, and quotes it in errors.

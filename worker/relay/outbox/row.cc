@@ -9,6 +9,7 @@
 #include "common/names.h"
 #include "common/status.h"
 #include "common/status_details.h"
+#include "common/utf8.h"
 
 namespace penstock::relay::outbox {
 namespace {
@@ -43,6 +44,8 @@ absl::StatusOr<NewTask> TaskFromRow(const Row& row) {
   if (row.too_large) return InvalidField("payload", "the row is larger than the source's max_row_size");
   if (const std::string problem = ProblemOfName(row.queue); !problem.empty()) return InvalidField("queue", problem);
   if (row.key.uid.empty() || row.key.uid.size() > 64) return InvalidField("uid", "must have 1 to 64 bytes");
+  if (!IsUtf8(row.tag)) return InvalidField("uid", "must be UTF-8");
+  if (!IsUtf8(row.options)) return InvalidField("options", "must be UTF-8");
   ASSIGN_OR_RETURN(NewTask task, TaskFromOptions(row.options));
   task.queue = row.queue;
   task.type = row.type;
@@ -52,7 +55,7 @@ absl::StatusOr<NewTask> TaskFromRow(const Row& row) {
     options.content_type = "application/json";
   }
   options.delay = std::max(options.delay - row.age, absl::ZeroDuration());
-  options.tags.push_back(row.key.uid);
+  options.tags.push_back(row.tag);
   return task;
 }
 

@@ -18,8 +18,14 @@ struct RowKey {
   friend bool operator==(const RowKey&, const RowKey&) = default;
 };
 
+struct RowError {
+  RowKey key;
+  std::string message;
+};
+
 struct Row {
   RowKey key;
+  std::string tag;  // the uid, converted from the database's encoding
   std::string queue;
   std::string type;
   std::string payload;

@@ -42,7 +42,9 @@ CREATE TABLE IF NOT EXISTS {1} (
 
 constexpr char kSqliteSchema[] = R"(CREATE TABLE IF NOT EXISTS {0} (
   id integer PRIMARY KEY AUTOINCREMENT,
-  uid text NOT NULL DEFAULT (lower(hex(randomblob(16)))) CHECK (length(CAST(uid AS blob)) <= 64),
+  uid text NOT NULL CHECK (length(CAST(uid AS blob)) <= 64)
+    DEFAULT (printf('%08x-%04x-4%03x-8%03x-%012x',
+      random() & 0xffffffff, random() & 0xffff, random() & 0xfff, random() & 0xfff, random() & 0xffffffffffff)),
   queue text NOT NULL CHECK (length(CAST(queue AS blob)) <= 256),
   type text NOT NULL CHECK (length(CAST(type AS blob)) <= 256),
   payload blob,

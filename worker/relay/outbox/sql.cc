@@ -50,7 +50,11 @@ std::string QuoteText(Dialect dialect, std::string_view text) {
   const auto is_plain = [](char c) { return IsWordCharacter(c) || c == '-' || c == '.' || c == ':' || c == '/'; };
   if (std::all_of(text.begin(), text.end(), is_plain)) return fmt::format("'{}'", text);
   const std::string hex = absl::BytesToHexString(ToAbsl(text));
-  if (dialect == Dialect::kPostgres) return fmt::format("convert_from(decode('{}', 'hex'), 'UTF8')", hex);
+  if (dialect == Dialect::kPostgres) {
+    std::string escaped;
+    for (size_t i = 0; i < hex.size(); i += 2) escaped += {'\\', 'x', hex[i], hex[i + 1]};
+    return fmt::format("E'{}'", escaped);
+  }
   if (dialect == Dialect::kMysql) return fmt::format("_utf8mb4 X'{}'", hex);
   return fmt::format("CAST(X'{}' AS text)", hex);
 }

@@ -27,7 +27,7 @@ struct TableNames {
 // `table` is NAME or SCHEMA.NAME.
 absl::StatusOr<TableNames> QuoteTableNames(Dialect dialect, std::string_view table);
 
-// An expression for the string, regardless of the server's quoting mode.
+// An expression for a string in the database's encoding, regardless of the server's quoting mode.
 std::string QuoteText(Dialect dialect, std::string_view text);
 
 }  // namespace penstock::relay::outbox

@@ -84,7 +84,8 @@ absl::StatusOr<std::vector<Row>> Table::Read(const std::vector<int64_t>& ids) {
     row.queue = std::move(columns[2]);
     row.type = std::move(columns[3]);
     row.payload = hex ? absl::HexStringToBytes(columns[4]) : std::move(columns[4]);
-    row.options = std::move(columns[5]);
+    ASSIGN_OR_RETURN(row.tag, database_.ToUtf8(row.key.uid));
+    ASSIGN_OR_RETURN(row.options, database_.ToUtf8(std::move(columns[5])));
     row.too_large = columns[6].empty();
     row.age = ParseAge(columns[7]);
   }

@@ -18,11 +18,6 @@ struct RowSummary {
   uint64_t bytes = 0;
 };
 
-struct RowError {
-  RowKey key;
-  std::string message;
-};
-
 struct Backlog {
   uint64_t pending = 0;
   uint64_t failed = 0;
@@ -35,6 +30,7 @@ class Table {
   Table(Database& database, Dialect dialect, TableNames names, uint64_t max_row_size)
       : database_(database), dialect_(dialect), names_(std::move(names)), max_row_size_(max_row_size) {}
 
+  absl::Status CheckPrimary() { return database_.CheckPrimary(); }
   // Binds the outbox to a source name on first use, and returns its random identity. Fails for any other name, whose
   // separate cursors would enqueue rows twice.
   absl::StatusOr<std::string> Register(const std::string& source);

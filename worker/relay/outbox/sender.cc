@@ -1,0 +1,100 @@
+#include "worker/relay/outbox/sender.h"
+
+#include <algorithm>
+#include <atomic>
+#include <cstdio>
+#include <optional>
+#include <thread>
+#include <utility>
+
+#include "client/call_status.h"
+#include "common/status.h"
+#include "common/status_details.h"
+#include "fmt/format.h"
+#include "worker/relay/outbox/cursor_value.h"
+
+namespace penstock::relay::outbox {
+namespace {
+
+constexpr size_t kRequestsInFlightMax = 16;
+
+// Whether the broker's response to a single task is that task's fault, so that waiting would block its queue.
+bool IsTaskError(const absl::Status& status, const NewTask& task) {
+  if (task.workflow != nullptr && absl::IsPermissionDenied(status)) return true;  // for the queue of a step
+  return absl::IsInvalidArgument(status) || CanNeverFit(status) || LimitOf(status) == "limits.types";
+}
+
+// The task, among the first `count`, that caused the error.
+std::optional<size_t> FindInvalidTask(const absl::Status& status, const std::vector<NewTask>& tasks, size_t count) {
+  size_t index = 0;
+  if (std::sscanf(FieldOf(status).c_str(), "tasks[%zu]", &index) == 1 && index < count) return index;
+  if (count == 1 && IsTaskError(status, tasks.front())) return 0;
+  return std::nullopt;
+}
+
+bool SmallerBatchMayPass(const absl::Status& status) {
+  return absl::IsResourceExhausted(status) || absl::IsInvalidArgument(status) || absl::IsPermissionDenied(status);
+}
+
+RowError TakeInvalidRow(size_t index, const absl::Status& error, Batch* batch) {
+  RowError row = {batch->keys[index], std::string(error.message())};
+  if (row.message.starts_with("tasks[")) row.message.replace(0, row.message.find(']') + 1, "task");
+  batch->keys.erase(batch->keys.begin() + static_cast<ptrdiff_t>(index));
+  batch->tasks.erase(batch->tasks.begin() + static_cast<ptrdiff_t>(index));
+  return row;
+}
+
+absl::Status EnqueueFirstRows(SourceContext& context, const std::string& identity, const Batch& batch, size_t count,
+                              SendResult* result) {
+  std::vector<RowKey> keys(batch.keys.data(), batch.keys.data() + count);
+  SourceCursor cursor = {.queue = batch.queue, .name = context.name(), .version = batch.cursor_version};
+  cursor.value = EncodeCursorValue(identity, &keys);
+  cursor.description = fmt::format("outbox row {}", keys.back().id);
+  std::vector<NewTask> tasks(batch.tasks.data(), batch.tasks.data() + keys.size());
+  ASSIGN_OR_RETURN(const AdvancedCursor advanced, context.client().AdvanceCursor(cursor, std::move(tasks)));
+  context.CountEnqueued(keys.size());
+  result->cursor_version = advanced.version;
+  result->enqueued = std::move(keys);
+  return absl::OkStatus();
+}
+
+SendResult SendBatch(SourceContext& context, const std::string& identity, Batch batch) {
+  SendResult result;
+  result.queue = batch.queue;
+  size_t count = batch.keys.size();
+  while (count > 0 && !context.stopping()) {
+    const absl::Status status = EnqueueFirstRows(context, identity, batch, count, &result);
+    if (status.ok()) break;
+    if (const std::optional<size_t> index = FindInvalidTask(status, batch.tasks, count)) {
+      result.rejected.push_back(TakeInvalidRow(*index, status, &batch));
+      --count;
+    } else if (count > 1 && SmallerBatchMayPass(status)) {
+      if (absl::IsResourceExhausted(status) && !MessageMaxIn(status)) result.pressure = status;
+      count /= 2;
+    } else {
+      result.failure = status;
+      if (!absl::IsAborted(status)) result.pressure = status;  // Aborted: another relay was faster
+      break;
+    }
+  }
+  return result;
+}
+
+}  // namespace
+
+std::vector<SendResult> SendBatches(SourceContext& context, const std::string& identity, std::vector<Batch> batches) {
+  std::vector<SendResult> results(batches.size());
+  std::atomic<size_t> next = 0;
+  const auto send = [&] {
+    for (size_t i = next++; i < batches.size(); i = next++) {
+      results[i] = SendBatch(context, identity, std::move(batches[i]));
+    }
+  };
+  std::vector<std::thread> threads;
+  while (threads.size() + 1 < std::min(batches.size(), kRequestsInFlightMax)) threads.emplace_back(send);
+  send();
+  for (std::thread& thread : threads) thread.join();
+  return results;
+}
+
+}  // namespace penstock::relay::outbox

@@ -1,0 +1,37 @@
+#ifndef PENSTOCK_WORKER_RELAY_OUTBOX_SENDER_H_
+#define PENSTOCK_WORKER_RELAY_OUTBOX_SENDER_H_
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "worker/relay/outbox/row.h"
+#include "worker/relay/source.h"
+
+namespace penstock::relay::outbox {
+
+// Rows of one queue, in order.
+struct Batch {
+  std::string queue;
+  uint64_t cursor_version = 0;
+  std::vector<RowKey> keys;
+  std::vector<NewTask> tasks;
+};
+
+// Rows that are neither enqueued nor rejected stay pending.
+struct SendResult {
+  std::string queue;
+  std::vector<RowKey> enqueued;
+  uint64_t cursor_version = 0;  // the new version, if rows were enqueued
+  std::vector<RowError> rejected;
+  absl::Status pressure;  // why the broker did not accept the whole batch
+  absl::Status failure;   // of the last request, after which the cursor's version is unknown
+};
+
+// Enqueues as many of each batch's first rows as the broker accepts, and advances its queue's cursor once. Batches are
+// sent concurrently, so that they share the broker's disk syncs. Returns one result per batch.
+std::vector<SendResult> SendBatches(SourceContext& context, const std::string& identity, std::vector<Batch> batches);
+
+}  // namespace penstock::relay::outbox
+
+#endif  // PENSTOCK_WORKER_RELAY_OUTBOX_SENDER_H_
