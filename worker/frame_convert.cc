@@ -73,6 +73,8 @@ void SetOutcome(const WorkerCore::OutcomeReport& report, size_t result_max, v1::
       if (outcome.delay() != -absl::InfiniteDuration()) {
         SetProto(DelayOf(outcome), out->mutable_failed()->mutable_retry_after());
         out->mutable_failed()->set_cool(CoolOf(outcome));
+      } else {
+        out->mutable_failed()->set_cool(static_cast<v1::CoolScope>(outcome.cool()));  // for the task's backoff
       }
       return;
     case Outcome::Kind::kSnooze:

@@ -18,6 +18,7 @@
 #include "broker/core/demand/count.h"
 #include "broker/core/dispatch/dispatcher.h"
 #include "broker/core/dispatch/sessions.h"
+#include "broker/core/flows/callbacks.h"
 #include "broker/core/flows/explain.h"
 #include "broker/core/flows/flows.h"
 #include "broker/core/pull/leases.h"
@@ -81,6 +82,8 @@ struct BrokerCore::Parts {
                   [this](TaskId task, const std::string& reason) { return CancelTask(task, reason).status(); }),
         checkpointer(context) {
     lifecycle.set_workflows(&workflows);
+    sessions.set_find_callback_outcome(
+        [this](const Lease& lease) { return flows::FindCallbackOutcome(workflows.env(), lease); });
     explainer.set_explain_blocked(
         [this](const Lifecycle::StoredTask& task) { return flows::ExplainBlocked(workflows.env(), explainer, task); });
     dispatcher.set_sessions(&sessions);

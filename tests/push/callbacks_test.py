@@ -1,7 +1,11 @@
 """Status 202 and a later callback."""
 
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+from urllib.parse import urlsplit
+
 from broker import b64, main, until
-from workflow_case import graph, lease_of, step
+from workflow_case import REJECTED, Json, completed, graph, lease_of, step, word
 
 from push_case import PushCase, retries
 
@@ -61,6 +65,56 @@ class Callbacks(PushCase):
         self.assertEqual(self.errors(task)[-1]["message"], "bad ?")
 
 
+class Races(PushCase):
+    """A callback arrives after the worker's last look, but before the attempt ends."""
+
+    def setUp(self) -> None:
+        super().setUp()
+        self.with_clock()
+
+    def open(self, **fields: Any) -> tuple[str, Json, str]:
+        """Enqueues and leases a task. Returns it with its lease and the path of its callback."""
+        task = self.send(**fields)
+        held = lease_of(self.call("Lease", queues=["q"], wait="200s", duration="1000s")["deliveries"][0])
+        return task, held, urlsplit(self.call("OpenCallback", **held, timeout="3600s")["url"]).path
+
+    def post(self, path: str) -> int:
+        return int(self.b.http("POST", path, b"x" * 2000, {"Content-Type": "text/plain"}).status)
+
+    def test_an_accepted_callback_replaces_the_workers_outcome(self) -> None:
+        for outcome in (completed("direct"), REJECTED, {"failed": {"error": {"type": "timeout"}}}):
+            task, held, path = self.open(retryPolicy=retries(1))
+            self.assertEqual(self.post(path), 200)
+            self.assertEqual(self.call("Finish", queue="q", outcomes=[held | outcome]), {})
+            self.assertEqual(self.output(task), b"x" * 2000)
+            self.assertEqual(self.get(task)["resultContentType"], "text/plain")
+        for kind, reason in (("retry", "attempts_used_up"), ("reject", "rejected")):
+            task, held, path = self.open(retryPolicy=retries(1))
+            self.assertEqual(self.post(f"{path}?outcome={kind}"), 200)
+            self.call("Finish", queue="q", outcomes=[held | completed("direct")])
+            self.assertEqual(word(self.ends(task, "dead")["deadReason"]), reason)
+            self.assertEqual(self.error_types(task), ["callback"])
+
+    def test_an_accepted_callback_outlasts_the_lease(self) -> None:
+        task, _, path = self.open(retryPolicy=retries(1))
+        self.assertEqual(self.post(path), 200)
+        self.b.advance(1001)
+        self.assertEqual(self.output(task), b"x" * 2000)
+
+    def test_an_accepted_callback_outlasts_the_worker(self) -> None:
+        worker = self.push(callback="1h")
+        task = self.send(retryPolicy=retries(1))
+        self.assertEqual(self.call_back(self.endpoint.next(), b"early"), 200)
+        worker.kill()
+        until(lambda: self.b.advance(60) or self.state(task) != "running")
+        self.assertEqual(self.output(task), b"early")
+
+    def test_a_callback_after_a_request_to_cancel_is_rejected(self) -> None:
+        task, _, path = self.open()
+        self.call("CancelTask", taskId=task)
+        self.assertEqual(self.post(path), 409)
+
+
 class WithOtherFeatures(PushCase):
     def setUp(self) -> None:
         super().setUp()
@@ -94,6 +148,29 @@ class WithOtherFeatures(PushCase):
             request = self.accept(task)
             self.call(method, **({"name": "q"} if method == "PurgeQueue" else {"taskId": task}))
             self.assertEqual(self.call_back(request), 409, method)
+
+    def test_a_callback_that_races_the_response_counts_if_it_gets_200(self) -> None:  # trigger.dev #2034
+        with ThreadPoolExecutor(1) as pool:
+            for status in (202, 200, 422) * 50:
+                task = self.send()
+                request = self.endpoint.next()
+                responded = pool.submit(request.respond, status, b"direct")
+                accepted = self.call_back(request, b"callback")
+                responded.result()
+                if accepted == 200:
+                    self.assertEqual(self.output(task), b"callback")
+                elif status == 200:
+                    self.assertEqual((accepted, self.output(task)), (409, b"direct"))
+                else:
+                    self.assertEqual((accepted, self.error_types(task)), (409, ["http 422"]))
+
+    def test_a_waiting_task_does_not_hold_a_concurrency_limit(self) -> None:  # trigger.dev #1296
+        self.call("CreateThrottle", throttle={"name": "one", "queues": ["q"], "maxRunning": 1})
+        requests = {(task := self.send()): self.accept(task) for _ in range(3)}
+        for task, request in requests.items():
+            self.assertEqual(self.call_back(request, task.encode()), 200)
+        for task in requests:
+            self.assertEqual(self.output(task), task.encode())
 
     def test_a_signal_cannot_stand_in_for_the_callback(self) -> None:
         task = self.send()

@@ -31,7 +31,10 @@ class Request:
     def respond(self, status: int = 200, body: bytes = b"", **headers: object) -> "Request":
         fields = {"content_length": len(body), **headers}
         head = "".join(f"{name.replace('_', '-')}: {value}\r\n" for name, value in fields.items())
-        self.connection.sendall(f"HTTP/1.1 {status} Status\r\n{head}\r\n".encode() + body)
+        return self.write(f"HTTP/1.1 {status} Status\r\n{head}\r\n".encode() + body)
+
+    def write(self, data: bytes) -> "Request":
+        self.connection.sendall(data)
         return self
 
     def disconnect(self) -> None:
@@ -68,9 +71,13 @@ class Endpoint:
         with contextlib.suppress(ConnectionError, ssl.SSLError), connection, connection.makefile("rb") as stream:
             while line := stream.readline():
                 method, target, _ = line.decode().split()
-                assert method == "POST"
+                assert method in ("POST", "CONNECT")
                 headers = {name.lower(): value for name, value in parse_headers(stream).items()}
-                request = Request(connection, target, headers, stream.read(int(headers["content-length"])))
+                request = Request(connection, target, headers, stream.read(int(headers.get("content-length", 0))))
+                if method == "CONNECT":
+                    self.requests.put(request)
+                    stream.read()  # the tunnel's data
+                    break
                 # A TLS connection cannot be used by two threads at once.
                 self.requests.put(request.respond() if isinstance(connection, ssl.SSLSocket) else request)
         self.disconnected.set()
@@ -162,6 +169,17 @@ class PushCase(WorkflowCase):
 
     def task_log(self, task: str) -> str:
         return "\n".join(line["text"] for line in self.call("ListTaskLogLines", taskId=task).get("lines", []))
+
+    def error_types(self, task: str) -> list[str]:
+        return [error["type"] for error in self.errors(task)]
+
+    def deliver(self, payload: bytes = b"{}", **fields: Any) -> Request:
+        """Enqueues a task, and completes it with status 200."""
+        task = self.send(payload, **fields)
+        request = self.endpoint.next().respond()
+        self.assertEqual(request.headers["penstock-task-id"], task)
+        self.output(task)
+        return request
 
     def accept(self, task: str) -> Request:
         """Answers the next request with 202, and waits until the task is blocked."""

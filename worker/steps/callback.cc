@@ -43,17 +43,11 @@ Outcome Callback::Run(TaskContext& context, absl::Duration timeout, const Start&
   if (opened->timed_out()) {
     return Outcome::Retry({"callback timeout", "no callback arrived within " + absl::FormatDuration(timeout), ""});
   }
-  std::optional<Outcome> direct = start(opened->url());
-  if (!direct) {
-    Outcome suspension(Outcome::Kind::kSnooze);
-    suspension.awaited_steps_.emplace_back("callback");
-    return suspension;
-  }
-  // A callback that the broker has acknowledged takes precedence over the response.
-  const absl::StatusOr<v1::OpenCallbackResponse> latest = Open(context, timeout);
-  if (latest.ok() && latest->has_outcome()) return ReportedOutcome(latest->outcome());
-  if (!latest.ok()) context.Log("cannot check for an early callback: " + std::string(latest.status().message()));
-  return *std::move(direct);
+  // If a callback arrives before the attempt ends, the broker prefers it to either outcome.
+  if (std::optional<Outcome> direct = start(opened->url())) return *std::move(direct);
+  Outcome suspension(Outcome::Kind::kSnooze);
+  suspension.awaited_steps_.emplace_back("callback");
+  return suspension;
 }
 
 }  // namespace penstock::steps

@@ -92,8 +92,7 @@ absl::Status ConvertCool(const FieldPath& at, v1::CoolScope scope, std::optional
   const FieldPath field(at, "cool");
   RETURN_IF_ERROR(
       CheckEnum(field, v1::CoolScope_IsValid, scope, "not a valid cooldown scope; expected queue, type, group or key"));
-  if (!after) return BadField(field, fmt::format("requires {}, the duration of the cooldown", after_name));
-  if (*after > limits.cool_max) {
+  if (after && *after > limits.cool_max) {
     return BadField(FieldPath(at, after_name), fmt::format("must be at most {} when cool is set, got {}",
                                                            absl::FormatDuration(ToDuration(limits.cool_max)),
                                                            absl::FormatDuration(ToDuration(*after))));
@@ -153,6 +152,8 @@ absl::Status ConvertOutcome(v1::TaskOutcome* from, const ApiLimits& limits, Time
       RETURN_IF_ERROR(ReadSpan(FieldPath(at, "retry_after"), failed->has_retry_after(), failed->retry_after(), 0,
                                limits.postpone_max, &outcome->delay));
       RETURN_IF_ERROR(ConvertCool(at, failed->cool(), outcome->delay, "retry_after", limits, outcome));
+      if (failed->reject() && outcome->cool != CoolScope::kNone && !outcome->delay)
+        return BadField(FieldPath(at, "cool"), "requires retry_after, because a rejected task has no backoff");
       if (failed->child_failed() && !failed->reject())
         return BadField(FieldPath(at, "child_failed"), "requires reject");
       outcome->child_failed = failed->child_failed();

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "absl/container/flat_hash_set.h"
+#include "broker/core/tasks/backoff.h"
 #include "common/status_details.h"
 #include "common/units.h"
 #include "fmt/format.h"
@@ -12,6 +13,16 @@ namespace {
 
 // What is estimated to take longer takes at least so long.
 constexpr Span kRemainingMax = 3'650 * 24 * 60 * kMinute;
+
+// The backoff that follows the running attempt if it fails, within the limit for cooldowns.
+Span CooldownByBackoff(CoreContext& context, Lifecycle& lifecycle, const Lease& lease) {
+  const auto task = lifecycle.Load(lease.task);
+  if (!task.ok()) context.Unreadable(task.status(), "task " + lease.task.ToString());
+  RetryPolicy policy = context.state.FindQueue(lease.queue)->settings.retry_policy;
+  if (task.ok() && task->block != nullptr) policy = task->extras().retry.On(policy);
+  const uint32_t uncounted = task.ok() && task->record ? task->record->attempt_base() : 0;
+  return std::min(BackoffAfter(policy, lease.task, lease.attempt - uncounted), kHour);
+}
 
 }  // namespace
 
@@ -268,9 +279,23 @@ void Sessions::NoteWait(const Lease& lease, QueueTimes* times, stats::Tally* tal
   tally->wait.Add(wait);
 }
 
-void Sessions::ApplyOutcome(Session* session, const TaskOutcome& outcome, SessionMessage& message) {
-  Lease* lease = CurrentLease(*session, outcome.task, outcome.token, message);
+bool Sessions::ApplyCallbackOutcome(Session* session, const Lease& lease) {
+  const std::shared_ptr<TaskOutcome> outcome = lease.exceptional ? find_callback_outcome_(lease) : nullptr;
+  if (outcome == nullptr) return false;
+  SessionMessage unused;  // such an outcome is never refused
+  ApplyOutcome(session, *outcome, unused);
+  return true;
+}
+
+void Sessions::ApplyOutcome(Session* session, const TaskOutcome& reported, SessionMessage& message) {
+  Lease* lease = CurrentLease(*session, reported.task, reported.token, message);
   if (lease == nullptr) return;
+  const std::shared_ptr<TaskOutcome> callback = lease->exceptional ? find_callback_outcome_(*lease) : nullptr;
+  if (callback != nullptr) {
+    callback->run_duration = reported.run_duration;
+    callback->enqueue = reported.enqueue;
+  }
+  const TaskOutcome& outcome = callback != nullptr ? *callback : reported;
   QueueState* queue = context_.state.FindQueue(lease->queue);
   QueueTimes& times = queue->times;
   stats::Tally& tally = context_.stats.Of(queue, lease->type);
@@ -288,7 +313,8 @@ void Sessions::ApplyOutcome(Session* session, const TaskOutcome& outcome, Sessio
   }
   if (!progress_.empty()) ForgetProgress(outcome.task);
   if (outcome.cool != CoolScope::kNone) {
-    observer_.HandlerCools(*lease, outcome.cool, context_.now.wall + outcome.delay.value_or(0), &message);
+    const Span duration = outcome.delay ? *outcome.delay : CooldownByBackoff(context_, lifecycle_, *lease);
+    observer_.HandlerCools(*lease, outcome.cool, context_.now.wall + duration, &message);
   }
   switch (outcome.kind) {
     case OutcomeKind::kCompleted:
@@ -460,7 +486,7 @@ void Sessions::End(Session* session, bool goodbye) {
     ForgetProgress(lease->task);
     if (goodbye) {
       lifecycle_.Release(lease, session->worker_name, false);
-    } else {
+    } else if (!ApplyCallbackOutcome(session, *lease)) {
       if (!lease->started && lease->exceptional) {
         const Span delivered = context_.now.elapsed - (context_.now.wall - lease->start_time);
         unanswered_redelivery_ = std::max(unanswered_redelivery_, delivered);

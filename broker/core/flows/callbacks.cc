@@ -1,6 +1,7 @@
 #include "broker/core/flows/callbacks.h"
 
 #include <string_view>
+#include <utility>
 
 #include "broker/core/flows/cleanup.h"
 #include "broker/core/flows/signals.h"
@@ -50,7 +51,9 @@ absl::StatusOr<TaskId> StoreCallbackOutcome(Env& env, const FinishCallbackComman
   using Kind = FinishCallbackCommand::Kind;
   ASSIGN_OR_RETURN(Flow * flow, env.journals.Load(command.task));
   StepRecord* step = FindCallback(flow);
-  if (step == nullptr || step->callback_id() != command.callback_id || !IsRunning(*step) ||
+  const Lease* lease = env.context.state.FindLease(command.task);
+  const bool cancelling = lease != nullptr && lease->cancel_requested;
+  if (step == nullptr || step->callback_id() != command.callback_id || !IsRunning(*step) || cancelling ||
       step->wake_time() <= env.now() || env.lifecycle.WasPurged(command.task) ||
       env.context.state.FindQueue(QueueId(flow->journal.queue_id())) == nullptr) {
     return absl::AbortedError("the attempt of this callback has ended");
@@ -63,6 +66,23 @@ absl::StatusOr<TaskId> StoreCallbackOutcome(Env& env, const FinishCallbackComman
   }
   env.work.Add(command.task);
   return command.task;
+}
+
+// Does not load the journal of a task that has none. Null if there is no outcome.
+absl::StatusOr<std::unique_ptr<v1::CallbackOutcome>> LoadCallbackOutcome(Env& env, TaskId task) {
+  records::TaskRecord stored;
+  const records::TaskRecord* record = env.context.state.FindRecord(task);
+  if (record == nullptr) {
+    ASSIGN_OR_RETURN(
+        stored, GetRecord<records::TaskRecord>(env.context.commit, Family::kTasks, env.context.keys.TaskRecord(task)));
+    record = &stored;
+  }
+  if (!record->has_steps()) return nullptr;
+  ASSIGN_OR_RETURN(Flow * flow, env.journals.Load(task));
+  const StepRecord* step = FindCallback(flow);
+  if (step == nullptr || !HasEnded(*step)) return nullptr;
+  ASSIGN_OR_RETURN(v1::OpenCallbackResponse shown, ShowCallback(env, *flow, *step));
+  return std::unique_ptr<v1::CallbackOutcome>(shown.release_outcome());
 }
 
 }  // namespace
@@ -89,6 +109,31 @@ absl::StatusOr<v1::FinishCallbackResponse> FinishCallback(Env& env, const Finish
   RETURN_IF_ERROR(StoreOnce(env, command.request_id, /*content_hash=*/0, store).status());
   env.context.effects.needs_sync = true;
   return v1::FinishCallbackResponse();
+}
+
+std::shared_ptr<TaskOutcome> FindCallbackOutcome(Env& env, const Lease& lease) {
+  auto loaded = LoadCallbackOutcome(env, lease.task);
+  if (!loaded.ok()) env.context.Unreadable(loaded.status(), "the callback of task " + lease.task.ToString());
+  if (!loaded.ok() || *loaded == nullptr) return nullptr;
+  struct Owner {
+    std::unique_ptr<v1::CallbackOutcome> texts;
+    TaskOutcome outcome;
+  };
+  const auto owner = std::make_shared<Owner>();
+  owner->texts = *std::move(loaded);
+  const v1::CallbackOutcome& reported = *owner->texts;
+  TaskOutcome& outcome = owner->outcome;
+  outcome.task = lease.task;
+  outcome.token = lease.token;
+  if (reported.has_complete()) {
+    outcome.result = reported.complete().data();
+    outcome.content_type = reported.complete().content_type();
+  } else {
+    const std::string_view message = reported.has_reject() ? reported.reject() : reported.retry();
+    outcome.kind = reported.has_reject() ? OutcomeKind::kRejected : OutcomeKind::kFailed;
+    outcome.error = {"callback", message.empty() ? "the callback reported a failure" : message, ""};
+  }
+  return {owner, &outcome};
 }
 
 void DropCallback(Env& env, Flow* flow, records::TaskRecord* record) {

@@ -200,7 +200,8 @@ absl::StatusOr<ReceiptResult> Leases::ApplyToWaiting(QueueId queue, bool fenced,
 }
 
 void Leases::Expire(Lease* lease) {
-  const Session* poller = sessions_.Find(lease->session);
+  Session* poller = sessions_.Find(lease->session);
+  if (poller != nullptr && sessions_.ApplyCallbackOutcome(poller, *lease)) return;
   const LeaseTerms& terms = *table().Find(lease->task);
   const bool sqs = poller != nullptr && poller->sqs;
   ErrorText error{"lease expired", "the worker neither finished the task nor extended its lease in time", ""};

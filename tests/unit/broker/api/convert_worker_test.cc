@@ -300,9 +300,11 @@ TEST_F(ConvertWorkTest, CoolingSaysWhatAndForHowLong) {
   EXPECT_EQ(work.input.outcomes[2].cool, CoolScope::kNone);
 }
 
-TEST_F(ConvertWorkTest, CoolingWithoutATimeIsAFailure) {
-  AddOutcome()->mutable_failed()->set_cool(v1::COOL_SCOPE_QUEUE);
-  ExpectTakenAsFailure("failed.cool: requires retry_after, the duration of the cooldown");
+TEST_F(ConvertWorkTest, RejectionThatCoolsWithoutATimeIsAFailure) {
+  auto* failed = AddOutcome()->mutable_failed();
+  failed->set_reject(true);
+  failed->set_cool(v1::COOL_SCOPE_QUEUE);
+  ExpectTakenAsFailure("failed.cool: requires retry_after, because a rejected task has no backoff");
 }
 
 TEST_F(ConvertWorkTest, CoolingForTooLongIsAFailure) {
