@@ -1,36 +1,38 @@
 """Secrets per group, tokens, SigV4 and TLS."""
 
+import html
 import json
 import ssl
 import subprocess
+from urllib.parse import parse_qsl, quote, unquote
 
 from botocore.auth import SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
-from broker import BIN, main
+from broker import BIN, b64, main
 from standardwebhooks import Webhook
 
-from push_case import OTHER_SECRET, SECRET, PushCase, Request
+from push_case import OTHER_SECRET, SECRET, PushCase, Request, retries
 
 
-def aws_signature(request: Request, url: str) -> str:
+def aws_authorization(request: Request) -> str:
+    """What botocore would send for the headers that the request has signed."""
     names = request.headers["authorization"].split("SignedHeaders=")[1].split(",")[0].split(";")
-    signed = AWSRequest("POST", url, {name: request.headers[name] for name in names}, request.body)
+    path, _, query = request.target.partition("?")
+    headers = {name: request.headers[name] for name in names}
+    parameters = parse_qsl(query, keep_blank_values=True)
+    signed = AWSRequest("POST", f"http://{request.headers['host']}{path}", headers, request.body, parameters)
     signed.context["timestamp"] = request.headers["x-amz-date"]
     signer = SigV4Auth(Credentials("id", "key"), "lambda", "eu-west-1")
-    return str(signer.signature(signer.string_to_sign(signed, signer.canonical_request(signed)), signed))
+    signature = signer.signature(signer.string_to_sign(signed, signer.canonical_request(signed)), signed)
+    fields = f"Credential={signer.scope(signed)}, SignedHeaders={';'.join(sorted(names))}, Signature={signature}"
+    return f"AWS4-HMAC-SHA256 {fields}"
 
 
 class Authentication(PushCase):
     def setUp(self) -> None:
         super().setUp()
         self.with_clock()
-
-    def deliver(self, payload: bytes = b"{}", **fields: object) -> Request:
-        task = self.send(payload, **fields)
-        request = self.endpoint.next().respond()
-        self.output(task)
-        return request
 
     def test_each_group_has_its_own_secret(self) -> None:
         self.push(secret_dir=str(self.files))
@@ -39,8 +41,8 @@ class Authentication(PushCase):
             request = self.deliver(group=group)
             Webhook(secret).verify(request.body, request.headers)
         for group in ("", f"../{self.files.name}/a"):
-            self.assertEqual([error["type"] for error in self.errors(self.send(group=group))], ["http request"])
-        self.assertEqual([error["type"] for error in self.errors(self.send(group="new"))], ["http credentials"] * 2)
+            self.assertEqual(self.error_types(self.send(group=group)), ["http request"])
+        self.assertEqual(self.error_types(self.send(group="new")), ["http credentials"] * 2)
 
     def test_a_token_file_is_reread_and_never_shown(self) -> None:
         worker = self.push(url=self.endpoint.url + "fn?code=hush", token_file=self.write("token", "hush-1\n"))
@@ -51,12 +53,50 @@ class Authentication(PushCase):
         request.respond(422, f"{request.target} {request.headers['authorization']}".encode())
         self.assertEqual(request.headers["authorization"], "Bearer hush-2")
         errors = self.errors(task)
-        self.assertEqual(errors[0]["detail"], "/hooks/fn(redacted) Bearer (redacted)")
+        self.assertEqual(errors[0]["detail"], "(redacted) Bearer (redacted)")
         worker.terminate()
         worker.wait()
         logs = (self.files / "worker.log").read_text() + "".join(self.b.log)
         self.assertNotIn("hush", json.dumps(errors) + logs)
         self.assertNotIn("/hooks/fn", errors[0]["message"])
+
+    def test_an_error_shows_no_part_of_the_url_or_a_configured_header(self) -> None:
+        path, query = "/hooks/hushhush1/x", "?a=1&key=hushhush2%2Bhushhush3"
+        origin = self.endpoint.url.removesuffix("/hooks/")
+        self.push(url=origin + path + query, headers={"X-Key": "hushhush4"}, callback="1h")
+        for body in [
+            f"Cannot POST {path}",
+            html.escape(path + query),
+            quote(origin + path + query, safe=""),
+            unquote(query),
+            path.replace("/", "\\/"),
+            "invalid key hushhush4",
+            "." * 1000 + path + "." * 100,
+            path * 20 + "." * 653 + path,  # crosses the end of the excerpt
+        ]:
+            task = self.send()
+            self.endpoint.next().respond(410, body.encode())
+            detail = self.errors(task)[0]["detail"]
+            self.assertIn("(redacted)", detail)
+            self.assertNotIn("hush", detail)
+        task = self.send()
+        request = self.endpoint.next()
+        token = request.headers["penstock-callback"].rpartition(".")[2]
+        request.respond(410, f"unknown {token}".encode())
+        self.assertEqual(self.errors(task)[0]["detail"], "unknown (redacted)")
+
+        for location, shown in [
+            (f"https://a.test{path}{query}", "https://a.test:443 with the same path"),
+            (f"{path}/", f"{origin} with the same path plus a trailing slash"),
+            ("hushhush5#hush", f"{origin} with another path"),
+            ("//hush:hush@a.test/hush", "http://a.test:80 with another path"),
+            ("hush://[hush", "that is not an HTTP URL"),
+        ]:
+            task = self.send(retryPolicy=retries(1))
+            self.endpoint.next().respond(308, location.encode(), location=location)
+            (error,) = self.errors(task)
+            self.assertIn(f"Location {shown};", error["message"])
+            self.assertNotIn("hush", str(error))
 
     def test_a_token_command_runs_again_only_after_a_rejection(self) -> None:
         self.push(
@@ -77,16 +117,28 @@ class Authentication(PushCase):
 
     def test_sigv4_agrees_with_botocore(self) -> None:
         credentials = json.dumps({"AccessKeyId": "id", "SecretAccessKey": "key", "SessionToken": "session"})
-        self.push(
-            aws={"region": "eu-west-1"},
-            token_file=self.write("aws", credentials),
-            secret_file=self.write("secret", SECRET),
-            forward_headers=["x-tenant"],
-        )
-        for payload, tenant in ((b"a\0b", "a"), (b"", "")):
-            request = self.deliver(payload, headers={"x-tenant": tenant})
-            self.assertEqual(request.headers["x-amz-security-token"], "session")
-            self.assertIn(f"Signature={aws_signature(request, self.endpoint.url)}", request.headers["authorization"])
+        http = {
+            "allow": [self.endpoint.url],
+            "allow_networks": ["127.0.0.1"],
+            "aws": {"region": "eu-west-1"},
+            "token_file": self.write("aws", credentials),
+            "secret_file": self.write("secret", SECRET),
+            "forward_headers": ["X-Amz-Meta", "x-amz-meta-id"],
+        }
+        self.start_worker({"t": http})
+        for payload, suffix, headers in [
+            (b"a\0b", "", {}),
+            (b"", "", {"x-amz-meta": "a", "x-amz-meta-id": "b"}),  # curl #14370: one name is a prefix of another
+            (b"", "", {"x-amz-meta": "", "x-amz-meta-id": " a  \t b "}),
+            (b"", "?sort=b&size=1&size-max=2&sort=a&flag&e=", {}),  # curl #9717: unsorted parameters
+            (b"", "a%20b//c:d~/?q=a+b%2fc:%7E=", {}),
+        ]:
+            with self.subTest(suffix=suffix, headers=headers):
+                request = self.deliver(payload, headers={"penstock-url": self.endpoint.url + suffix, **headers})
+                self.assertEqual(request.headers["x-amz-security-token"], "session")
+                self.assertEqual(request.headers["authorization"], aws_authorization(request))
+                for name in ("host", "x-amz-date", "x-amz-security-token", *headers):
+                    self.assertRegex(request.headers["authorization"], f"[=;]{name}[;,]")
 
     def test_both_sides_verify_certificates(self) -> None:
         cert, key = str(self.files / "cert"), str(self.files / "key")
@@ -107,6 +159,8 @@ class Authentication(PushCase):
     def test_check_config_names_problems_without_quoting_secrets(self) -> None:
         for http, others, problem in [
             ({"secret_file": self.write("secret", "hush")}, {}, "secret:1: expected whsec_"),
+            ({"secret_file": self.write("short", "whsec_" + b64("a" * 23))}, {}, "24 to 64"),
+            ({"secret_file": self.write("long", "whsec_" + b64("a" * 65))}, {}, "24 to 64"),
             ({"token_file": self.write("token", "hush\nhush")}, {}, "one nonempty line"),
             ({"token_command": [str(self.files / "missing")]}, {}, "cannot run"),
             ({}, {"result_max": "1KiB"}, "result_max cannot be combined with http"),

@@ -1,5 +1,9 @@
-"""Compares the rate of signed pushes with wrk's on the same endpoint. Usage: tests/push/run bench.py [-k NAME]"""
+"""Compares the rate of signed pushes with wrk's on the same endpoint.
 
+Usage: [BENCH_SECONDS=5] tests/push/run bench.py [-k NAME]
+"""
+
+import os
 import re
 import subprocess
 import time
@@ -11,7 +15,7 @@ from standardwebhooks import Webhook
 from push_case import SECRET, PushCase, running
 
 CONNECTIONS = 32
-SECONDS = 5
+SECONDS = int(os.environ.get("BENCH_SECONDS", "5"))
 BATCH = 1000
 PAYLOAD = '{"name": "%s"}' % ("x" * 100)
 TARGET = 0.5

@@ -52,7 +52,7 @@ class Delivery(PushCase):
         # libcurl would repeat this request if it reused the connection.
         task = self.send(retryPolicy=retries(1))
         self.endpoint.next().disconnect()
-        self.assertEqual([error["type"] for error in self.errors(task)], ["http connection"])
+        self.assertEqual(self.error_types(task), ["http connection"])
 
     def test_every_2xx_completes_whatever_its_body(self) -> None:
         self.push()
@@ -74,14 +74,14 @@ class Delivery(PushCase):
     def test_other_statuses_retry_or_reject(self) -> None:
         self.push()
         task = self.send(retryPolicy=retries(9))
-        location = self.endpoint.url + "moved?key=hidden"
+        location = self.endpoint.url + "hidden?key=hidden"
         self.endpoint.next().respond(307, f"Redirecting to {location}".encode(), location=location)  # polar #7760
         self.endpoint.next().respond(404, b"\0\xff oops")  # goflow #1074: such bytes could not be recorded
         self.endpoint.next().respond(429, retry_after="soon")
         self.endpoint.next().respond(422)
         errors = self.errors(task)
         self.assertEqual([error["type"] for error in errors], ["http 307", "http 404", "http 429", "http 422"])
-        self.assertIn(f"Location {self.endpoint.url}moved;", errors[0]["message"])
+        self.assertIn(f"Location http://127.0.0.1:{self.endpoint.port} with another path;", errors[0]["message"])
         self.assertNotIn("hidden", str(errors))
         self.assertIn("oops", errors[1]["detail"])
 
@@ -102,11 +102,26 @@ class Delivery(PushCase):
             self.endpoint.next().respond()
         self.output(paused)
 
+    def test_without_retry_after_the_cooldown_is_the_backoff(self) -> None:
+        self.start_worker({"t": {"url": self.endpoint.url}, "other": {"url": self.endpoint.url}}, lease="12h")
+        task = self.send(retryPolicy=retries(3, "1000s") | {"maxBackoff": "9000s", "multiplier": 9})
+        self.endpoint.next().respond(503)
+        until(lambda: self.state(task) == "retryable")
+        paused = self.send()
+        self.deliver(type="other")
+        self.assertEqual(self.state(paused), "available")
+        self.b.advance(1001)
+        for _ in range(2):
+            request = self.endpoint.next()
+            request.respond(200 if request.headers["penstock-task-id"] == paused else 500)
+        self.output(paused)
+        self.assertEqual(self.get(task)["attempts"][0]["error"]["type"], "http 503")
+
     def test_a_timeout_or_a_cancellation_aborts_the_request(self) -> None:
         silent = self.enterContext(socket.create_server(("127.0.0.1", 0)))
         impatient = {"url": f"http://127.0.0.1:{silent.getsockname()[1]}/", "timeout": "20ms"}
         self.start_worker({"t": {"url": self.endpoint.url, "timeout": "1h"}, "impatient": impatient})
-        self.assertEqual([error["type"] for error in self.errors(self.send(type="impatient"))], ["http timeout"] * 2)
+        self.assertEqual(self.error_types(self.send(type="impatient")), ["http timeout"] * 2)
         task = self.send()
         self.endpoint.next()
         self.call("CancelTask", taskId=task)

@@ -10,7 +10,7 @@ class Function(PushCase):
         self.with_clock()
         self.push(url=self.start_function(), secret_file=self.write("secret", OTHER_SECRET))
         task = self.send('{"name":  "Zoë"}\n'.encode(), contentType="application/json")
-        self.assertEqual([error["type"] for error in self.errors(task)], ["http 401"] * 2)
+        self.assertEqual(self.error_types(task), ["http 401"] * 2)
         self.write("secret", f"{OTHER_SECRET}\r\n{SECRET}\r\n")
         self.call("RetryTask", taskId=task)
         self.assertEqual(self.result(task), {"greeting": "Hello, Zoë"})

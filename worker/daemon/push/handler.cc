@@ -6,7 +6,6 @@
 #include <utility>
 #include <vector>
 
-#include "absl/strings/str_replace.h"
 #include "common/mutex.h"
 #include "common/status.h"
 #include "worker/daemon/push/credentials.h"
@@ -35,6 +34,7 @@ class Pusher {
  private:
   // Returns std::nullopt if the endpoint will call back.
   std::optional<Outcome> Send(TaskContext& context, Request& request, const std::string& callback_url) {
+    request.callback_url = callback_url;
     if (!callback_url.empty()) request.headers.push_back(HeaderLine("Penstock-Callback", callback_url));
     if (const absl::Status status = Authenticate(options_, context, credentials_, &request); !status.ok()) {
       return Outcome::Retry({"http credentials", std::string(status.message()), ""});
@@ -44,13 +44,7 @@ class Pusher {
     if (response->status == 202 && !callback_url.empty()) return std::nullopt;
     if (response->status < 300) return CompletionOf(*std::move(response), context);
     if (response->status == 401 || response->status == 403) credentials_.OnRejected(request.credentials);
-    // Error pages may echo the request.
-    constexpr char kRedacted[] = "(redacted)";
-    absl::StrReplaceAll({{request.credentials.token, kRedacted},
-                         {callback_url, kRedacted},
-                         {request.url.query.empty() ? "" : "?" + request.url.query, kRedacted}},
-                        &response->body);
-    return FailureOf(options_, request.url, *response);
+    return FailureOf(options_, request, *response);
   }
 
   absl::StatusOr<Response> Post(const Request& request, const std::stop_token& stop) {

@@ -7,13 +7,16 @@
 
 namespace penstock::push {
 
+bool IsTraceHeader(std::string_view lowercase_name) {
+  return std::find(std::begin(kTraceHeaders), std::end(kTraceHeaders), lowercase_name) != std::end(kTraceHeaders);
+}
+
 bool IsHeaderValue(std::string_view text) {
   return std::none_of(text.begin(), text.end(), [](unsigned char c) { return c != '\t' && absl::ascii_iscntrl(c); });
 }
 
 bool IsCustomHeaderName(const std::string& name) {
-  constexpr std::string_view kReserved[] = {"baggage",
-                                            "connection",
+  constexpr std::string_view kReserved[] = {"connection",
                                             "content-length",
                                             "content-type",
                                             "expect",
@@ -26,8 +29,6 @@ bool IsCustomHeaderName(const std::string& name) {
                                             "penstock-type",
                                             "proxy-authorization",
                                             "te",
-                                            "traceparent",
-                                            "tracestate",
                                             "transfer-encoding",
                                             "upgrade",
                                             "webhook-id",
@@ -35,7 +36,7 @@ bool IsCustomHeaderName(const std::string& name) {
                                             "webhook-timestamp"};
   const std::string lower = absl::AsciiStrToLower(name);
   return !lower.empty() && lower.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789-_.") == std::string::npos &&
-         std::find(std::begin(kReserved), std::end(kReserved), lower) == std::end(kReserved);
+         !IsTraceHeader(lower) && std::find(std::begin(kReserved), std::end(kReserved), lower) == std::end(kReserved);
 }
 
 std::string HeaderLine(std::string_view name, std::string_view value) {

@@ -6,6 +6,8 @@
 
 namespace penstock::push {
 
+inline constexpr const char* kTraceHeaders[] = {"traceparent", "tracestate", "baggage"};
+bool IsTraceHeader(std::string_view lowercase_name);
 // Whether the text can be a header's value without changing the structure of the request.
 bool IsHeaderValue(std::string_view text);
 // Whether the configuration may name this header: it is valid, and neither libcurl nor the handler sets it.

@@ -74,15 +74,14 @@ absl::Status HttpClient::Configure() {
   RETURN_IF_ERROR(
       Set(CURLOPT_CONNECTTIMEOUT_MS, static_cast<long>(absl::ToInt64Milliseconds(options_.connect_timeout))));
   RETURN_IF_ERROR(Set(CURLOPT_USERAGENT, fmt::format("penstock-worker/{}", kVersion).c_str()));
+  RETURN_IF_ERROR(Set(CURLOPT_ACCEPT_ENCODING, "identity"));  // also decodes a body that is compressed anyway
   RETURN_IF_ERROR(Set(CURLOPT_ERRORBUFFER, error_));
   RETURN_IF_ERROR(Set(CURLOPT_HEADERFUNCTION, &CountHeader));
   RETURN_IF_ERROR(Set(CURLOPT_HEADERDATA, this));
   RETURN_IF_ERROR(Set(CURLOPT_WRITEFUNCTION, &Receive));
   RETURN_IF_ERROR(Set(CURLOPT_WRITEDATA, this));
   RETURN_IF_ERROR(Set(CURLOPT_OPENSOCKETFUNCTION, &OpenSocket));
-  RETURN_IF_ERROR(Set(CURLOPT_OPENSOCKETDATA, this));
-  if (options_.aws_region.empty()) return absl::OkStatus();
-  return Set(CURLOPT_AWS_SIGV4, fmt::format("aws:amz:{}:{}", options_.aws_region, options_.aws_service).c_str());
+  return Set(CURLOPT_OPENSOCKETDATA, this);
 }
 
 absl::Status HttpClient::ConfigureTls() {
@@ -100,20 +99,18 @@ absl::Status HttpClient::Prepare(const Request& request) {
   transfer_ = Transfer();
   transfer_.body_bytes_max = request.response_bytes_max;
   error_[0] = '\0';
-  headers_.reset();
-  for (const std::string& line : request.headers) {
-    curl_slist* const list = curl_slist_append(headers_.get(), line.c_str());
-    if (list == nullptr) return absl::UnavailableError("out of memory");
-    if (headers_ == nullptr) headers_.reset(list);
+  headers_.reset(curl_slist_append(nullptr, "Expect:"));  // keeps libcurl from waiting for "100 Continue"
+  const auto append = [this](const std::string& line) {
+    return curl_slist_append(headers_.get(), line.c_str()) != nullptr;
+  };
+  if (headers_ == nullptr || !std::all_of(request.headers.begin(), request.headers.end(), append)) {
+    return absl::UnavailableError("out of memory");
   }
   RETURN_IF_ERROR(Set(CURLOPT_HTTPHEADER, headers_.get()));
   RETURN_IF_ERROR(Set(CURLOPT_URL, request.url.text.c_str()));
   RETURN_IF_ERROR(Set(CURLOPT_FRESH_CONNECT, request.at_most_once ? 1L : 0L));
   RETURN_IF_ERROR(Set(CURLOPT_POSTFIELDSIZE_LARGE, static_cast<curl_off_t>(request.body.size())));
-  RETURN_IF_ERROR(Set(CURLOPT_POSTFIELDS, request.body.empty() ? "" : request.body.data()));
-  if (options_.aws_region.empty()) return absl::OkStatus();
-  RETURN_IF_ERROR(Set(CURLOPT_USERNAME, request.credentials.aws_key_id.c_str()));
-  return Set(CURLOPT_PASSWORD, request.credentials.aws_secret.c_str());
+  return Set(CURLOPT_POSTFIELDS, request.body.empty() ? "" : request.body.data());
 }
 
 curl_socket_t HttpClient::OpenSocket(void* client, curlsocktype, curl_sockaddr* address) {

@@ -21,6 +21,7 @@ struct Request {
   std::vector<std::string> headers;  // from HeaderLine
   std::string_view body;
   Credentials credentials;
+  std::string callback_url;  // empty: status 202 completes the task
   size_t response_bytes_max = 0;
   // libcurl repeats a request if a reused connection closes without a response. A new connection prevents that.
   bool at_most_once = false;

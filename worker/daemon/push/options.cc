@@ -48,7 +48,7 @@ class OptionsReader {
     set_.Duration({.path = "callback", .what = "How long to wait for a callback after status 202."}, &options_.callback,
                   absl::ZeroDuration(), absl::Hours(365 * 24));
     set_.List({.path = "reject_statuses", .what = "Statuses that mark the task as dead."}, &statuses_);
-    set_.Choice({.path = "cool", .what = "Which other tasks wait for a Retry-After."}, &options_.cool,
+    set_.Choice({.path = "cool", .what = "Which other tasks wait after status 429 or 503."}, &options_.cool,
                 {{CoolScope::kTask, "none"},
                  {CoolScope::kQueue, "queue"},
                  {CoolScope::kType, "type"},
@@ -121,6 +121,7 @@ class OptionsReader {
             "headers: expected a mapping of name: value");
     std::vector<std::string> names = options_.forward_headers;
     if (options_.has_token()) names.push_back(options_.token_header);
+    if (!options_.aws_region.empty()) names.insert(names.end(), {"X-Amz-Date", "X-Amz-Security-Token"});
     for (const YamlEntry& header : headers_.entries) {
       Require(header.value.kind == YamlNode::Kind::kScalar && IsHeaderValue(header.value.text),
               fmt::format("headers: {} must have a value of one line", header.key));

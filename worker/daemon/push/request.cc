@@ -8,6 +8,7 @@
 #include "common/clock.h"
 #include "common/status.h"
 #include "fmt/format.h"
+#include "worker/daemon/push/aws_signature.h"
 #include "worker/daemon/push/headers.h"
 #include "worker/daemon/push/signature.h"
 
@@ -53,7 +54,7 @@ absl::Status AddTaskHeaders(const Options& options, TaskContext& context, std::v
   for (const std::string& name : options.forward_headers) {
     if (const std::string* value = FindTaskHeader(context, name)) RETURN_IF_ERROR(add(name, *value));
   }
-  for (const char* name : {"traceparent", "tracestate", "baggage"}) {
+  for (const char* name : kTraceHeaders) {
     const std::string* value = FindTaskHeader(context, name);
     if (value == nullptr) continue;
     // Tracing never fails a task.
@@ -92,12 +93,6 @@ absl::StatusOr<Request> BuildRequest(const Options& options, TaskContext& contex
   }
   RETURN_IF_ERROR(AddTaskHeaders(options, context, &request.headers));
   for (const auto& [name, value] : options.headers) request.headers.push_back(HeaderLine(name, value));
-  if (options.aws_region.empty()) {
-    request.headers.emplace_back("Expect:");  // keeps libcurl from waiting for "100 Continue"
-  } else {
-    // libcurl 7.88 signs headers without a value incorrectly.
-    std::erase_if(request.headers, [](const std::string& line) { return line.find(':') == std::string::npos; });
-  }
   request.body = payload;
   request.response_bytes_max = context.result_bytes_max();
   request.at_most_once = context.max_attempts() == 1;
@@ -107,12 +102,12 @@ absl::StatusOr<Request> BuildRequest(const Options& options, TaskContext& contex
 absl::Status Authenticate(const Options& options, const TaskContext& context, CredentialSource& credentials,
                           Request* request) {
   ASSIGN_OR_RETURN(request->credentials, credentials.Get(context.stop_token()));
-  if (const std::string& token = request->credentials.token; !token.empty()) {
-    request->headers.push_back(options.aws_region.empty()
-                                   ? HeaderLine(options.token_header, options.token_prefix + token)
-                                   : HeaderLine("X-Amz-Security-Token", token));
+  RETURN_IF_ERROR(AddWebhookHeaders(options, context, request));
+  if (!options.aws_region.empty()) return SignForAws(options, WallNow(), request);
+  if (options.has_token()) {
+    request->headers.push_back(HeaderLine(options.token_header, options.token_prefix + request->credentials.token));
   }
-  return AddWebhookHeaders(options, context, request);
+  return absl::OkStatus();
 }
 
 }  // namespace penstock::push

@@ -9,13 +9,23 @@
 #include "common/text.h"
 #include "common/utf8.h"
 #include "fmt/format.h"
+#include "worker/daemon/push/excerpt.h"
 
 namespace penstock::push {
 namespace {
 
 constexpr absl::Duration kRetryAfterMax = absl::Hours(24);
 constexpr size_t kContentTypeBytesMax = 128;  // the broker's limit
-constexpr size_t kExcerptBytes = 1 << 10;
+
+// Like those of the request, its path and query may be secret.
+std::string DescribeLocation(const Url& url, const std::string& location) {
+  const absl::StatusOr<Url> target = url.Resolve(location);
+  if (!target.ok()) return "that is not an HTTP URL";
+  if (target->path == url.path) return target->Origin() + " with the same path";
+  if (target->path == url.path + "/") return target->Origin() + " with the same path plus a trailing slash";
+  if (target->path + "/" == url.path) return target->Origin() + " with the same path minus its trailing slash";
+  return target->Origin() + " with another path";
+}
 
 }  // namespace
 
@@ -42,24 +52,23 @@ Outcome CompletionOf(Response response, TaskContext& context) {
   return Outcome::Done(std::move(response.body), std::move(response.content_type));
 }
 
-Outcome FailureOf(const Options& options, const Url& url, const Response& response) {
+Outcome FailureOf(const Options& options, const Request& request, const Response& response) {
   HandlerError error = {fmt::format("http {}", response.status),
-                        fmt::format("{} responded with status {}", url.Origin(), response.status),
-                        response.body.substr(0, kExcerptBytes)};
+                        fmt::format("{} responded with status {}", request.url.Origin(), response.status), ""};
   if (response.status / 100 == 3 && !response.location.empty()) {
-    // The query may be secret, and the body usually repeats it.
-    const size_t length = std::min(response.location.find_first_of("?#"), kExcerptBytes);
-    error.detail.clear();
-    error.message += fmt::format(" and Location {}; redirects are not followed", response.location.substr(0, length));
+    // No excerpt, because the body usually repeats the location.
+    error.message +=
+        fmt::format(" and Location {}; redirects are not followed", DescribeLocation(request.url, response.location));
+  } else {
+    error.detail = RedactedExcerpt(options, request, response.body);
   }
   const std::vector<int>& rejected = options.reject_statuses;
   if (std::find(rejected.begin(), rejected.end(), response.status) != rejected.end())
     return Outcome::Reject(std::move(error));
-  if (response.status == 429 || response.status == 503) {
-    const std::optional<absl::Duration> delay = ParseRetryAfter(response.retry_after, WallNow());
-    if (delay) return Outcome::RetryAfter(*delay, std::move(error), options.cool);
-  }
-  return Outcome::Retry(std::move(error));
+  const bool overloaded = response.status == 429 || response.status == 503;
+  // Without a delay, the broker uses the task's backoff, also for the cooldown.
+  const absl::Duration delay = ParseRetryAfter(response.retry_after, WallNow()).value_or(-absl::InfiniteDuration());
+  return Outcome::RetryAfter(delay, std::move(error), overloaded ? options.cool : CoolScope::kTask);
 }
 
 Outcome FailureOf(const Url& url, const absl::Status& status) {

@@ -1,8 +1,5 @@
 #include "worker/daemon/push/signature.h"
 
-#include <openssl/hmac.h>
-#include <openssl/sha.h>
-
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_split.h"
@@ -10,12 +7,15 @@
 #include "common/input.h"
 #include "common/status.h"
 #include "fmt/format.h"
+#include "worker/daemon/push/hmac.h"
 
 namespace penstock::push {
 namespace {
 
 constexpr size_t kSecretFileBytesMax = 4 << 10;
-constexpr size_t kKeyBytesMin = 16;
+// As the specification requires.
+constexpr size_t kKeyBytesMin = 24;
+constexpr size_t kKeyBytesMax = 64;
 
 }  // namespace
 
@@ -29,9 +29,11 @@ absl::StatusOr<std::vector<std::string>> ReadSigningKeys(const std::string& path
     line = absl::StripAsciiWhitespace(line);
     if (line.empty() || line.front() == '#') continue;
     std::string& key = keys.emplace_back();
-    if (!absl::ConsumePrefix(&line, "whsec_") || !absl::Base64Unescape(line, &key) || key.size() < kKeyBytesMin) {
-      return absl::InvalidArgumentError(fmt::format(
-          "{}:{}: expected whsec_ followed by at least {} random bytes in Base64", path, number, kKeyBytesMin));
+    if (!absl::ConsumePrefix(&line, "whsec_") || !absl::Base64Unescape(line, &key) || key.size() < kKeyBytesMin ||
+        key.size() > kKeyBytesMax) {
+      return absl::InvalidArgumentError(
+          fmt::format("{}:{}: expected whsec_ followed by {} to {} random bytes in Base64", path, number, kKeyBytesMin,
+                      kKeyBytesMax));
     }
   }
   if (keys.empty()) return absl::InvalidArgumentError(path + " contains no secret");
@@ -40,16 +42,10 @@ absl::StatusOr<std::vector<std::string>> ReadSigningKeys(const std::string& path
 
 absl::StatusOr<std::string> SignWebhook(const std::vector<std::string>& keys, std::string_view id, int64_t timestamp,
                                         std::string_view body) {
-  std::string content = fmt::format("{}.{}.", id, timestamp);
-  content += body;
+  const std::string prefix = fmt::format("{}.{}.", id, timestamp);
   std::string signatures;
   for (const std::string& key : keys) {
-    std::string digest(SHA256_DIGEST_LENGTH, '\0');
-    if (HMAC(EVP_sha256(), key.data(), static_cast<int>(key.size()),
-             reinterpret_cast<const unsigned char*>(content.data()), content.size(),
-             reinterpret_cast<unsigned char*>(digest.data()), nullptr) == nullptr) {
-      return absl::InternalError("OpenSSL cannot compute HMAC-SHA256");
-    }
+    ASSIGN_OR_RETURN(const std::string digest, HmacSha256(key, {prefix, body}));
     signatures.append(signatures.empty() ? "v1," : " v1,").append(absl::Base64Escape(digest));
   }
   return signatures;

@@ -3,7 +3,9 @@
 #include <curl/curl.h>
 
 #include <algorithm>
+#include <charconv>
 #include <memory>
+#include <utility>
 
 #include "absl/strings/ascii.h"
 #include "common/status.h"
@@ -24,19 +26,26 @@ std::string UrlPart(CURLU* url, CURLUPart part, unsigned flags = 0) {
 // Servers differ in how often they decode a path, and in what ends a segment, before they resolve "..".
 bool MayLeaveDirectory(std::string path) {
   for (int round = 0; round < kDecodingRoundsMax; ++round) {
-    int size = 0;
-    const std::unique_ptr<char, void (*)(void*)> decoded(
-        curl_easy_unescape(nullptr, path.data(), static_cast<int>(path.size()), &size), curl_free);
-    if (decoded == nullptr) break;
-    if (static_cast<size_t>(size) == path.size()) {
-      return path.find("/..") != std::string::npos || path.find("\\..") != std::string::npos;
-    }
-    path.assign(decoded.get(), static_cast<size_t>(size));
+    std::string decoded = PercentDecode(path);
+    if (decoded == path) return path.find("/..") != std::string::npos || path.find("\\..") != std::string::npos;
+    path = std::move(decoded);
   }
   return true;
 }
 
 }  // namespace
+
+std::string PercentDecode(std::string_view text) {
+  std::string decoded;
+  while (!text.empty()) {
+    unsigned char byte = 0;
+    const bool escape = text.size() >= 3 && text[0] == '%' &&
+                        std::from_chars(text.data() + 1, text.data() + 3, byte, 16).ptr == text.data() + 3;
+    decoded += escape ? static_cast<char>(byte) : text[0];
+    text.remove_prefix(escape ? 3 : 1);
+  }
+  return decoded;
+}
 
 absl::StatusOr<Url> Url::Parse(std::string_view input) {
   if (!std::all_of(input.begin(), input.end(), absl::ascii_isgraph) || input.find('\\') != std::string_view::npos) {
@@ -61,6 +70,18 @@ absl::StatusOr<Url> Url::Parse(std::string_view input) {
     return absl::InvalidArgumentError("has an invalid host");
   }
   return url;
+}
+
+absl::StatusOr<Url> Url::Resolve(const std::string& reference) const {
+  const std::unique_ptr<CURLU, void (*)(CURLU*)> target(curl_url(), curl_url_cleanup);
+  const auto set = [&target](CURLUPart part, const char* value) {
+    return curl_url_set(target.get(), part, value, 0) == CURLUE_OK;
+  };
+  if (set(CURLUPART_URL, text.c_str()) && set(CURLUPART_URL, reference.c_str()) && set(CURLUPART_USER, nullptr) &&
+      set(CURLUPART_PASSWORD, nullptr)) {
+    return Parse(UrlPart(target.get(), CURLUPART_URL));
+  }
+  return absl::InvalidArgumentError("is not a valid URL");
 }
 
 absl::StatusOr<UrlPattern> UrlPattern::Parse(std::string_view input) {

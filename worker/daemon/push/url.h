@@ -19,9 +19,16 @@ struct Url {
 
   // The error does not repeat the URL.
   static absl::StatusOr<Url> Parse(std::string_view input);
+  // Resolves a Location header, and drops its user name and password.
+  absl::StatusOr<Url> Resolve(const std::string& reference) const;
+  // For the Host header.
+  std::string Authority() const { return port == (scheme == "https" ? "443" : "80") ? host : host + ":" + port; }
   // For messages.
   std::string Origin() const { return scheme + "://" + host + ":" + port; }
 };
+
+// Leaves invalid escapes unchanged.
+std::string PercentDecode(std::string_view text);
 
 // An entry of an allow-list: a URL prefix whose host may be `*` or start with `*.`.
 class UrlPattern {

@@ -97,6 +97,14 @@ TEST(PushUrlTest, PatternsCompareParsedParts) {
   EXPECT_FALSE(Allows("https://example.com", "https://a.example.com/"));
 }
 
+TEST(PushUrlTest, TheAuthorityOmitsOnlyTheDefaultPort) {
+  EXPECT_EQ(Url::Parse("https://A.test:443/").value().Authority(), "a.test");
+  EXPECT_EQ(Url::Parse("http://a.test:443/").value().Authority(), "a.test:443");
+  EXPECT_EQ(Url::Parse("http://[fd00::1]:81/").value().Authority(), "[fd00::1]:81");
+}
+
+TEST(PushUrlTest, InvalidEscapesAreNotDecoded) { EXPECT_EQ(PercentDecode("%41%fF%-1%4g%%4"), "A\xff%-1%4g%%4"); }
+
 TEST(PushResponseTest, RetryAfterIsSecondsOrADate) {
   const absl::Time now = absl::FromUnixSeconds(1'800'000'000);
   EXPECT_EQ(ParseRetryAfter("120", now), absl::Minutes(2));
@@ -122,6 +130,8 @@ TEST(PushOptionsTest, InvalidAndIneffectiveOptionsAreErrors) {
       {R"(url: 'http://a.test', headers: {a: "b\nc: d"})", "one line"},
       {"url: 'http://a.test', token_ttl: 1m", "requires token_command"},
       {"url: 'http://a.test', aws: {region: eu-west-1}", "requires credentials"},
+      {"url: 'http://a.test', aws: {region: r}, token_file: t, forward_headers: [x-amz-date]", "set twice"},
+      {"url: 'http://a.test', forward_headers: [Baggage]", "reserved"},
       {"url: 'http://a.test', callback: 10ms", "at least 1s"},
   };
   for (const auto& [yaml, problem] : cases) {
