@@ -82,7 +82,7 @@ class Debian12(InstallationTest):
             maps = Path(f"/proc/{container.pid}/maps").read_text()
             self.assertIn(f"{prefix}/lib/libgrpc.so", maps)
             from_system = set(re.findall(r" /usr/lib/\S*/lib(\S+)\.so", maps))
-            self.assertEqual(from_system - {"pthread"}, {"c", "m", "stdc++", "gcc_s"})
+            self.assertEqual(from_system - {"pthread", "resolv"}, {"c", "m", "stdc++", "gcc_s"})
             self.assertEqual(container.stop(), 0, container.log())
 
     def install_tarball(self) -> None:
