@@ -81,7 +81,7 @@ handlers:
   #    connect_timeout: 10s
   #    callback: 0                  # how long to wait for a callback after status 202; with 0, status 202 completes the task
   #    reject_statuses: [410, 422]  # mark the task as dead
-  #    cool: type                   # which other tasks wait for a Retry-After: none (the default with allow), queue, type, group or key
+  #    cool: type                   # which other tasks wait after status 429 or 503: none (the default with allow), queue, type, group or key
   #    headers: {X-Team: images}    # added to every request
   #    forward_headers: [x-tenant]  # task headers to send
   #    secret_file: /etc/penstock/push.secret  # Standard Webhooks secrets, one per line
