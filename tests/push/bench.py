@@ -8,6 +8,7 @@ import re
 import subprocess
 import time
 from datetime import UTC, datetime
+from pathlib import Path
 
 from broker import b64, main, until
 from standardwebhooks import Webhook
@@ -24,6 +25,11 @@ const http = require('http');
 const server = http.createServer((request, response) => request.resume().on('end', () => response.end('ok')));
 server.listen(0, '127.0.0.1', () => console.log(server.address().port));
 """
+
+
+def cpu_seconds(pid: int) -> float:
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 class Bench(PushCase):
@@ -48,16 +54,19 @@ class Bench(PushCase):
         batches = 1 + int(baseline * SECONDS / BATCH)
         for _ in range(batches):
             self.call("EnqueueMany", tasks=[{"queue": "q", "type": "t", "payload": b64(PAYLOAD)}] * BATCH)
-        start = time.monotonic()
-        self.start_worker(
+        start, broker_start = time.monotonic(), cpu_seconds(self.b.process.pid)
+        worker = self.start_worker(
             {"t": {"url": url, "secret_file": self.write("secret", SECRET)}},
             concurrency=CONNECTIONS,
             log={"level": "warn"},
         )
-        until(lambda: self.count("completedTotal") == batches * BATCH)
+        until(lambda: worker.poll() is not None or self.count("completedTotal") == batches * BATCH)
+        self.assertIsNone(worker.poll(), "the worker has exited")
         rate = batches * BATCH / (time.monotonic() - start)
         self.assertEqual(self.count("failedTotal"), 0)
         print(f"\nwrk {baseline:,.0f}/s, push {rate:,.0f}/s, ratio {rate / baseline:.2f} (target {TARGET})")
+        used = {"worker": cpu_seconds(worker.pid), "broker": cpu_seconds(self.b.process.pid) - broker_start}
+        print("CPU per task:", ", ".join(f"{name} {cpu / batches / BATCH * 1e6:.0f} µs" for name, cpu in used.items()))
 
     def test_functions_framework(self) -> None:
         self.compare(self.start_function())
