@@ -3,6 +3,7 @@
 
 import json
 from contextlib import ExitStack
+from itertools import islice
 
 import source_case
 from broker import b64, main
@@ -88,6 +89,32 @@ class Queue(source_case.SourceCase):
         self.assertIn("nested too deeply", self.reports(1)[0]["reason"])
         self.assertEqual(self.server.take(f"{self.name}.rejects")[1], b"deep")
 
+    def test_headers_that_exceed_a_frame_block_nothing(self) -> None:
+        """amqplib #135 and #462, Rebus.RabbitMq #82: dead-lettering adds to headers that only just fit."""
+        self.on_disk()
+        expiring = {"x-message-ttl": 0, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": self.name}
+        self.server.declare(f"{self.name}.expiring", expiring)
+        self.server.publish(f"{self.name}.expiring", b"body", headers={"trace": "x" * 131_000, "small": "kept"})
+        relay = self.relay(self.source())
+        self.assertEqual(self.reports(1)[0]["body_base64"], b64(b"body"))
+        self.expect_nothing_else()
+        properties, body = self.server.take(f"{self.name}.rejects")
+        self.assertEqual((body, properties.headers["small"], properties.headers.get("trace")), (b"body", "kept", None))
+        relay.await_log("lacks headers that exceed RabbitMQ's frame_max .* headers=1")
+
+    def test_a_closed_connection_is_replaced(self) -> None:
+        """graylog2-server #4474, ditto #228: nothing was acknowledged or published after a reconnect."""
+        self.on_disk()
+        self.configure("out", retryPolicy={"maxAttempts": 1})
+        handler = {"type": "t", "amqp": {"url": self.server.url, "routing_key": self.name}}
+        relay = self.relay(self.source(), queues=["out"], handlers=[handler])
+        for body in (b"before", b"after"):
+            self.ends(self.start({"type": "t", "payload": b64(body)}, queue="out"), "completed")
+            self.expect(body)
+            self.server.control("close_all_connections", "test")
+        relay.await_log("CONNECTION_FORCED")
+        self.expect_nothing_else()
+
     def test_a_deleted_rejects_queue_loses_nothing(self) -> None:
         self.on_disk()
         self.relay(self.source(max_message_size="4B")).await_ready()
@@ -144,6 +171,13 @@ class Queue(source_case.SourceCase):
         self.assertEqual(json.loads(body)["subject"], task)
         self.assertEqual((properties.content_type, properties.delivery_mode), ("application/cloudevents+json", 2))
 
+    def test_events_survive_crashes(self) -> None:
+        tasks = self.publish_events_through_crashes({"url": self.server.url, "routing_key": self.name})
+        with self.server.channel() as channel:
+            count = channel.queue_declare(self.name, passive=True).method.message_count
+            events = [json.loads(body) for _, _, body in islice(channel.consume(self.name), count)]
+        self.assertEqual({event["subject"] for event in events}, tasks)
+
     def test_handler_retries_returned_and_nacked_messages(self) -> None:
         """op-rabbit #83, vector #18923: such messages counted as delivered."""
         self.on_disk()
@@ -163,7 +197,7 @@ class Queue(source_case.SourceCase):
         self.on_disk()
         self.addCleanup(self.server.kill)
         self.server.control("set_vm_memory_high_watermark", "0")
-        task = self.start({"type": "t"})
+        task = self.start({"type": "t", "payload": b64(b"x" * 300_000)})  # a message in one read is still accepted
         self.publisher().await_log("RabbitMQ blocks publishing")
         self.assertEqual(self.state(task), "running")
         self.server.control("set_vm_memory_high_watermark", "0.4")

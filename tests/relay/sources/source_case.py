@@ -82,6 +82,21 @@ class SourceCase(RelayCase, ABC):
         self.configure("mail", events={"queue": "mail.events"})
         return self.handler(queue="mail").reject()
 
+    def publish_events_through_crashes(self, options: Json) -> set[str]:
+        """Kills the server, the relay and the broker while events are published. Returns the ids of their tasks."""
+        self.on_disk()
+        self.configure("mail.events", retryPolicy={"maxAttempts": 1000, "maxBackoff": "2s"})
+        self.configure("mail", events={"queue": "mail.events", "states": ["TASK_STATE_COMPLETED"]})
+        relay = self.relay(queues=["mail.events"], handlers=[{"type": "penstock.task.completed", self.kind: options}])
+        tasks: set[str] = set()
+        for fault in (self.crash, relay.crash, self.server.kill, self.server.start):
+            results = self.call("EnqueueMany", tasks=[{"queue": "mail", "type": "t"}] * 500)["results"]
+            tasks |= {result["taskId"] for result in results}
+            self.consume(500, "mail")
+            fault()
+        until(lambda: self.count("completedTotal", "mail.events") == len(tasks))
+        return tasks
+
     def check_url_security(self, denied: str) -> None:
         self.on_disk()
         url = f"{self.kind}s://relay@127.0.0.1:{self.server.tls_port}"

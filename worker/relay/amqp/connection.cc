@@ -11,6 +11,12 @@
 #include "fmt/format.h"
 
 namespace penstock::relay::amqp {
+namespace {
+
+constexpr int kFrameMax = 16 << 20;
+constexpr int kFrameOverhead = 8;
+
+}  // namespace
 
 Connection::~Connection() {
   if (state_ == nullptr) return;
@@ -51,12 +57,16 @@ absl::Status Connection::Open(const messages::EndpointOptions& options, int hear
   const bool anonymous = endpoint.user.empty() && endpoint.password.empty();
   const bool by_certificate = anonymous && !options.cert_file.empty();
   RETURN_IF_ERROR(CheckReply(amqp_login_with_properties(
-      state_, endpoint.path.empty() ? "/" : endpoint.path.c_str(), AMQP_DEFAULT_MAX_CHANNELS, AMQP_DEFAULT_FRAME_SIZE,
+      state_, endpoint.path.empty() ? "/" : endpoint.path.c_str(), AMQP_DEFAULT_MAX_CHANNELS, kFrameMax,
       heartbeat_seconds, &properties, by_certificate ? AMQP_SASL_METHOD_EXTERNAL : AMQP_SASL_METHOD_PLAIN,
       anonymous ? "guest" : endpoint.user.c_str(), anonymous ? "guest" : endpoint.password.c_str())));
   open_ = true;
   amqp_channel_open(state_, kChannel);
-  return CheckReply();
+  RETURN_IF_ERROR(CheckReply());
+  payload_max_ = amqp_get_frame_max(state_) - kFrameOverhead;
+  // Headers cannot span frames. RabbitMQ delivers them in one, even if that exceeds the negotiated size. The limit is
+  // raised last, because it is also the size of a new channel's buffers.
+  return Check(amqp_tune_connection(state_, amqp_get_channel_max(state_), kFrameMax, amqp_get_heartbeat(state_)));
 }
 
 absl::Status Connection::Dial(const messages::EndpointOptions& options, const messages::Endpoint& endpoint) {

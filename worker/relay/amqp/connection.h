@@ -31,6 +31,8 @@ class Connection {
   // `heartbeat_seconds` 0 disables heartbeats.
   absl::Status Open(const messages::EndpointOptions& options, int heartbeat_seconds);
   amqp_connection_state_t get() const { return state_; }
+  // The largest payload of a frame that the server accepts.
+  size_t payload_max() const { return payload_max_; }
 
   // Returns nullopt after the timeout. A frame is valid until the next one is read. The server's closing of the
   // connection or channel is an error, and so is its cancellation of the consumer.
@@ -51,6 +53,7 @@ class Connection {
   absl::Status CheckMethod(const amqp_method_t& method);
 
   amqp_connection_state_t state_ = nullptr;
+  size_t payload_max_ = 0;
   bool open_ = false;  // the server can respond to connection.close
 };
 

@@ -1,6 +1,8 @@
 #include "worker/relay/amqp/properties.h"
 
 #include <cmath>
+#include <map>
+#include <memory>
 #include <span>
 
 #include "nlohmann/json.hpp"
@@ -103,8 +105,39 @@ absl::StatusOr<messages::Headers> ToHeaders(const amqp_basic_properties_t& prope
   return headers;
 }
 
+bool FitsFrame(const amqp_basic_properties_t& properties, size_t payload_max) {
+  constexpr size_t kContentHeaderBytes = 12;
+  const size_t size = payload_max - kContentHeaderBytes;
+  const auto buffer = std::make_unique_for_overwrite<char[]>(size);
+  auto* decoded = const_cast<amqp_basic_properties_t*>(&properties);
+  return amqp_encode_properties(AMQP_BASIC_CLASS, decoded, {size, buffer.get()}) >= 0;
+}
+
+int ShrinkToFrame(amqp_basic_properties_t* properties, size_t payload_max) {
+  if (FitsFrame(*properties, payload_max)) return 0;
+  const std::span<amqp_table_entry_t> entries = HeaderEntries(*properties);
+  std::string buffer(payload_max, '\0');
+  std::multimap<size_t, amqp_table_entry_t> by_size;
+  for (amqp_table_entry_t& entry : entries) {
+    amqp_table_t table = {1, &entry};
+    size_t size = 0;
+    if (amqp_encode_table(ToBytes(buffer), &table, &size) == AMQP_STATUS_OK) by_size.emplace(size, entry);
+  }
+  constexpr size_t kOtherPropertiesMax = 3'000;  // ten short strings, and some numbers
+  size_t used = kOtherPropertiesMax;
+  int kept = 0;
+  for (const auto& [size, entry] : by_size) {
+    used += size;
+    if (used <= payload_max) entries[kept++] = entry;
+  }
+  properties->headers.num_entries = kept;
+  return static_cast<int>(entries.size()) - kept;
+}
+
 void PrepareForRejectsQueue(amqp_basic_properties_t* properties) {
   properties->_flags &= ~static_cast<amqp_flags_t>(AMQP_BASIC_EXPIRATION_FLAG | AMQP_BASIC_USER_ID_FLAG);
+  properties->_flags |= AMQP_BASIC_DELIVERY_MODE_FLAG;
+  properties->delivery_mode = AMQP_DELIVERY_PERSISTENT;
   for (amqp_table_entry_t& entry : HeaderEntries(*properties)) {
     if (ToView(entry.key) == "CC") entry.key = ToBytes("cc");  // RabbitMQ routes only by the uppercase name
   }

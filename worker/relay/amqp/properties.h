@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_WORKER_RELAY_AMQP_PROPERTIES_H_
 #define PENSTOCK_WORKER_RELAY_AMQP_PROPERTIES_H_
 
+#include <cstddef>
 #include <string>
 
 #include "absl/status/statusor.h"
@@ -16,7 +17,12 @@ std::string MessageId(const amqp_basic_properties_t& properties);
 // The error is the reason to reject the message.
 absl::StatusOr<messages::Headers> ToHeaders(const amqp_basic_properties_t& properties);
 
-// Disables what would make a republished copy expire, fail validation, or reach other queues.
+// Whether the properties fit in a frame with this much payload.
+bool FitsFrame(const amqp_basic_properties_t& properties, size_t payload_max);
+// Removes the largest headers until the properties fit, and returns their number.
+int ShrinkToFrame(amqp_basic_properties_t* properties, size_t payload_max);
+
+// Disables what would make a republished copy expire, vanish in a restart, fail validation, or reach other queues.
 void PrepareForRejectsQueue(amqp_basic_properties_t* properties);
 
 }  // namespace penstock::relay::amqp

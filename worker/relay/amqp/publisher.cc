@@ -22,6 +22,11 @@ bool Publisher::IsConnected() {
 
 absl::Status Publisher::Begin(const std::string& exchange, const std::string& routing_key,
                               amqp_basic_properties_t properties, uint64_t size) {
+  properties._flags |= AMQP_BASIC_DELIVERY_MODE_FLAG;
+  properties.delivery_mode = AMQP_DELIVERY_PERSISTENT;
+  if (!FitsFrame(properties, connection_.payload_max())) {
+    return absl::FailedPreconditionError("the headers exceed RabbitMQ's frame_max");
+  }
   pending_.push_back({.message_id = MessageId(properties)});
   amqp_basic_publish_t method{};
   method.exchange = ToBytes(exchange);
@@ -29,8 +34,6 @@ absl::Status Publisher::Begin(const std::string& exchange, const std::string& ro
   method.mandatory = 1;
   RETURN_IF_ERROR(connection_.Check(amqp_send_method(connection_.get(), kChannel, AMQP_BASIC_PUBLISH_METHOD, &method)));
 
-  properties._flags |= AMQP_BASIC_DELIVERY_MODE_FLAG;
-  properties.delivery_mode = AMQP_DELIVERY_PERSISTENT;
   amqp_frame_t frame{};
   frame.frame_type = AMQP_FRAME_HEADER;
   frame.channel = kChannel;
@@ -41,8 +44,8 @@ absl::Status Publisher::Begin(const std::string& exchange, const std::string& ro
 }
 
 absl::Status Publisher::Append(std::string_view bytes) {
-  constexpr int kFrameOverhead = 8;
-  const size_t fragment_max = amqp_get_frame_max(connection_.get()) - kFrameOverhead;
+  constexpr size_t kFragmentMax = 128 << 10;
+  const size_t fragment_max = std::min(connection_.payload_max(), kFragmentMax);
   for (size_t sent = 0; sent < bytes.size(); sent += fragment_max) {
     amqp_frame_t frame{};
     frame.frame_type = AMQP_FRAME_BODY;

@@ -21,7 +21,7 @@ class Publisher {
   // False if the server has closed the connection since the last batch.
   bool IsConnected();
 
-  // Starts a message. Append must then supply exactly `size` bytes.
+  // Starts a message. Append must then supply exactly `size` bytes. FailedPrecondition: the headers are too large.
   absl::Status Begin(const std::string& exchange, const std::string& routing_key, amqp_basic_properties_t properties,
                      uint64_t size);
   absl::Status Append(std::string_view bytes);

@@ -163,6 +163,12 @@ class QueueSource {
         amqp_decode_properties(AMQP_BASIC_CLASS, &pool, ToBytes(deliveries_[index].encoded_properties), &decoded)));
     auto* properties = static_cast<amqp_basic_properties_t*>(decoded);
     PrepareForRejectsQueue(properties);
+    if (const int removed = ShrinkToFrame(properties, control_->connection().payload_max()); removed > 0) {
+      LogFor("relay").error(
+          "the copy of a rejected message lacks headers that exceed RabbitMQ's frame_max source={} origin={} "
+          "headers={}",
+          context_.name(), batch_[index].origin, removed);
+    }
     RETURN_IF_ERROR(control_->Begin("", options_.rejects_queue, *properties, batch_[index].size));
     RETURN_IF_ERROR(write_body());
     const auto stopping = [this] { return context_.stopping(); };
