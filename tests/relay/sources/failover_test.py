@@ -12,6 +12,10 @@ from relay_case import RelayCase, payload_of
 
 
 class Cluster(RelayCase, WorkflowCluster):
+    @property
+    def endpoint(self) -> str:
+        return str(self.cluster.endpoints)
+
     def test_the_new_leader_continues_in_the_middle_of_a_batch(self) -> None:
         server = Redis(self.enterContext(ExitStack()))
         self.begin(*TWO_PARTITIONS)
@@ -20,7 +24,7 @@ class Cluster(RelayCase, WorkflowCluster):
         self.configure("q", maxWaiting=100)
         server.client.rpush("jobs", *numbers(300), b"x" * 2_000_000, *numbers(300, 600))
         source = {"name": "s", "redis": {"url": server.url, "list": "jobs"}, "queue": "q", "type": "t"}
-        relay = self.relay(source | {"rejects_queue": "apart"}, broker=self.cluster.endpoints)
+        relay = self.relay(source | {"rejects_queue": "apart"})
         relay.await_metric("enqueued_total", 100)
         self.cluster.end("a")
         self.cluster.start("a")

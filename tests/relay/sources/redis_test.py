@@ -2,7 +2,9 @@
 """Redis streams and lists as sources."""
 
 import json
+import shutil
 from contextlib import ExitStack
+from typing import Any
 
 import source_case
 from broker import main, until
@@ -51,6 +53,46 @@ class Stream(source_case.CursorSourceCase):
         reports = str(self.reports(4))
         for reason in ("no header kind", "allowed_types", "tasks[0].type", "no field body"):
             self.assertIn(reason, reports)
+
+    def test_the_limit_on_types_blocks_nothing(self) -> None:
+        self.on_disk("--limits.types", "2")
+        for kind in ("a", "b", "c", "a"):
+            self.server.client.xadd(self.name, {"body": kind, "kind": kind})
+        self.relay(self.source(type_header="kind"))
+        self.expect(b"a", b"b", b"a")
+        self.assertIn("limits.types", self.reports(1)[0]["reason"])
+
+    def test_invalid_metadata_blocks_nothing(self) -> None:
+        self.on_disk()
+        many = {f"h{number}": "" for number in range(2000)}
+        cases: list[dict[Any, Any]] = [
+            {"": "v"},
+            {b"\xff\0": b"\0"},
+            {"content-type": b"\xff"},
+            {"content-type": "x" * 300},
+            many,
+        ]
+        cases += [{name: value} for name in ("kind", "tenant", "user") for value in (b"\xff", b"\0\n", "x" * 300)]
+        for fields in cases:
+            self.server.client.xadd(self.name, {"body": "b", **fields})
+        relay = self.relay(self.source(type_header="kind", group_header="tenant", fifo=True, key_header="user"))
+        relay.await_metric("lag_messages", 0)
+        rejected = int(relay.metric("rejected_total") or 0)
+        self.reports(rejected)
+        self.consume(len(cases) - rejected)
+        self.expect_nothing_else()
+
+    def test_a_stream_that_a_restart_lost_is_read_again(self) -> None:
+        """dapr components-contrib #3219, redpanda-connect #2116."""
+        self.on_disk()
+        relay = self.relay(self.source())
+        self.send(*numbers(3))
+        self.expect(*numbers(3))
+        self.server.kill()
+        shutil.rmtree(self.server.directory / "appendonlydir")
+        self.server.start()
+        self.expect_nothing_else()
+        relay.await_log("recreated or restored, so entries may be missing")
 
     def test_start_latest_applies_once(self) -> None:
         self.on_disk()
