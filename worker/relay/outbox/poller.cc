@@ -31,8 +31,6 @@ absl::Status Poller::Run(absl::Duration poll_interval) {
     if (broker_up_) context_.ReportUp();
     if (progress == Progress::kIdle) {
       wait = std::clamp(wait * 2, linger, poll_interval);
-    } else if (progress == Progress::kOvertaken) {
-      wait = poll_interval;  // competing for every batch would only double the load
     } else {
       wait = progress == Progress::kMore ? absl::ZeroDuration() : linger;
     }
@@ -62,9 +60,8 @@ absl::StatusOr<Poller::Progress> Poller::Poll() {
   if (pending.empty()) return Progress::kIdle;
   ASSIGN_OR_RETURN(const std::vector<int64_t> ids, Prepare(pending));
   ASSIGN_OR_RETURN(auto batches, ReadBatches(ids));
-  const bool overtaken = Send(std::move(batches));
+  Send(std::move(batches));
   RETURN_IF_ERROR(UpdateTable());
-  if (overtaken) return Progress::kOvertaken;
   return pending.size() == limit || ids.size() < pending.size() ? Progress::kMore : Progress::kCaughtUp;
 }
 
@@ -116,8 +113,9 @@ absl::StatusOr<std::vector<Batch>> Poller::ReadBatches(const std::vector<int64_t
   ASSIGN_OR_RETURN(std::vector<Row> rows, table_.Read(ids));
   std::vector<Batch> batches;
   std::map<std::string, size_t> batch_of_queue;
+  RowConverter converter;
   for (Row& row : rows) {
-    absl::StatusOr<NewTask> task = TaskFromRow(row);
+    absl::StatusOr<NewTask> task = converter.ToTask(row);
     if (!task.ok()) {
       rejected_.push_back({row.key, std::string(task.status().message())});
       continue;
@@ -138,20 +136,17 @@ absl::StatusOr<std::vector<Batch>> Poller::ReadBatches(const std::vector<int64_t
   return batches;
 }
 
-bool Poller::Send(std::vector<Batch> batches) {
-  bool overtaken = !batches.empty();
+void Poller::Send(std::vector<Batch> batches) {
   for (const SendResult& result : SendBatches(context_, identity_, std::move(batches))) {
     if (!result.enqueued.empty()) {
       cursors_[result.queue] = {result.cursor_version, result.enqueued.front()};
       backpressure_.OnAccepted(result.queue, result.enqueued.size());
     }
-    if (!result.failure.ok()) cursors_.erase(result.queue);
+    if (result.cursor_unknown) cursors_.erase(result.queue);
     if (!result.pressure.ok()) Pause(result.queue, result.pressure);
     enqueued_.insert(enqueued_.end(), result.enqueued.begin(), result.enqueued.end());
     rejected_.insert(rejected_.end(), result.rejected.begin(), result.rejected.end());
-    overtaken = overtaken && absl::IsAborted(result.failure);
   }
-  return overtaken;
 }
 
 absl::Status Poller::UpdateTable() {

@@ -31,7 +31,7 @@ class Poller {
   absl::Status Run(absl::Duration poll_interval);
 
  private:
-  enum class Progress { kIdle, kOvertaken, kCaughtUp, kMore };
+  enum class Progress { kIdle, kCaughtUp, kMore };
   struct KnownCursor {
     uint64_t version = 0;
     std::optional<RowKey> first_row = {};  // detects deletes that have no effect
@@ -44,8 +44,8 @@ class Poller {
   absl::Status LoadCursor(const std::string& queue);
   // Step 3.
   absl::StatusOr<std::vector<Batch>> ReadBatches(const std::vector<int64_t>& ids);
-  // Step 4. Returns whether other relays were faster in all queues.
-  bool Send(std::vector<Batch> batches);
+  // Step 4.
+  void Send(std::vector<Batch> batches);
   absl::Status UpdateTable();
   void Pause(const std::string& queue, const absl::Status& cause);
 

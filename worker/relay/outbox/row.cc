@@ -16,6 +16,7 @@ namespace {
 
 absl::StatusOr<NewTask> TaskFromOptions(const std::string& options) {
   if (options.empty()) return NewTask();
+  if (!IsUtf8(options)) return InvalidField("options", "must be UTF-8");
   v1::TaskSpec spec;
   RETURN_IF_ERROR(Annotate(api_json::ReadMessage(options, &spec), "options"));
   if (!spec.queue().empty() || !spec.type().empty() || !spec.payload().empty()) {
@@ -40,13 +41,17 @@ bool NamesContentType(std::string_view options) {
 
 }  // namespace
 
-absl::StatusOr<NewTask> TaskFromRow(const Row& row) {
+absl::StatusOr<NewTask> RowConverter::ToTask(const Row& row) {
   if (row.too_large) return InvalidField("payload", "the row is larger than the source's max_row_size");
   if (const std::string problem = ProblemOfName(row.queue); !problem.empty()) return InvalidField("queue", problem);
   if (row.key.uid.empty() || row.key.uid.size() > 64) return InvalidField("uid", "must have 1 to 64 bytes");
   if (!IsUtf8(row.tag)) return InvalidField("uid", "must be UTF-8");
-  if (!IsUtf8(row.options)) return InvalidField("options", "must be UTF-8");
-  ASSIGN_OR_RETURN(NewTask task, TaskFromOptions(row.options));
+  if (row.options != options_) {
+    options_ = row.options;
+    parsed_ = TaskFromOptions(options_);
+  }
+  RETURN_IF_ERROR(parsed_.status());
+  NewTask task = *parsed_;
   task.queue = row.queue;
   task.type = row.type;
   task.payload = row.payload;

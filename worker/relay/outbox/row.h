@@ -34,8 +34,16 @@ struct Row {
   absl::Duration age;      // by the database's clock
 };
 
-// The client and the broker validate the task further.
-absl::StatusOr<NewTask> TaskFromRow(const Row& row);
+// Parses options only once for consecutive rows with equal options.
+class RowConverter {
+ public:
+  // The client and the broker validate the task further.
+  absl::StatusOr<NewTask> ToTask(const Row& row);
+
+ private:
+  std::string options_;
+  absl::StatusOr<NewTask> parsed_ = NewTask();  // from options_
+};
 
 }  // namespace penstock::relay::outbox
 

@@ -72,7 +72,7 @@ SendResult SendBatch(SourceContext& context, const std::string& identity, Batch 
       if (absl::IsResourceExhausted(status) && !MessageMaxIn(status)) result.pressure = status;
       count /= 2;
     } else {
-      result.failure = status;
+      result.cursor_unknown = true;
       if (!absl::IsAborted(status)) result.pressure = status;  // Aborted: another relay was faster
       break;
     }

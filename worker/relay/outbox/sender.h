@@ -24,8 +24,8 @@ struct SendResult {
   std::vector<RowKey> enqueued;
   uint64_t cursor_version = 0;  // the new version, if rows were enqueued
   std::vector<RowError> rejected;
-  absl::Status pressure;  // why the broker did not accept the whole batch
-  absl::Status failure;   // of the last request, after which the cursor's version is unknown
+  absl::Status pressure;        // why the broker did not accept the whole batch
+  bool cursor_unknown = false;  // another relay or a lost request may have advanced it
 };
 
 // Enqueues as many of each batch's first rows as the broker accepts, and advances its queue's cursor once. Batches are

@@ -73,8 +73,8 @@ absl::StatusOr<std::vector<Row>> Table::Read(const std::vector<int64_t>& ids) {
   const std::string fits = fmt::format("{} <= {}", RowBytes(), max_row_size_);
   const std::string query = fmt::format(
       "SELECT id, uid, queue, type, CASE WHEN {0} THEN {1} END, CASE WHEN {0} THEN options END, "
-      "CASE WHEN {0} THEN 1 END, {2} FROM {3} WHERE error IS NULL AND id IN ({4}) ORDER BY id",
-      fits, hex ? "encode(payload, 'hex')" : "payload", AgeSeconds(), names_.rows, fmt::join(ids, ","));
+      "CASE WHEN {0} THEN 1 END, {2} FROM {3} WHERE error IS NULL AND {4} ORDER BY id",
+      fits, hex ? "encode(payload, 'hex')" : "payload", AgeSeconds(), names_.rows, HasId(ids));
   ASSIGN_OR_RETURN(SqlRows result, database_.Query(query));
   rows.reserve(result.size());
   for (SqlRow& columns : result) {
@@ -107,8 +107,8 @@ absl::Status Table::Delete(std::vector<RowKey> keys) {
     ids.push_back(key.id);
     pairs.push_back(QuoteText(dialect_, fmt::format("{}:{}", key.id, key.uid)));
   }
-  return database_.Commit(fmt::format("DELETE FROM {} WHERE id IN ({}) AND (id || ':' || uid) IN ({});", names_.rows,
-                                      fmt::join(ids, ","), fmt::join(pairs, ",")));
+  return database_.Commit(fmt::format("DELETE FROM {} WHERE {} AND (id || ':' || uid) IN ({});", names_.rows,
+                                      HasId(ids), fmt::join(pairs, ",")));
 }
 
 absl::Status Table::SetErrors(std::vector<RowError> errors) {
@@ -145,6 +145,12 @@ absl::StatusOr<Backlog> Table::Measure() {
 // SQLite allows blobs in text columns, and they never equal a string.
 std::string Table::TextColumn(const char* name) const {
   return dialect_ == Dialect::kSqlite ? fmt::format("CAST({} AS text)", name) : name;
+}
+
+// PostgreSQL parses an array faster than a list.
+std::string Table::HasId(const std::vector<int64_t>& ids) const {
+  if (dialect_ == Dialect::kPostgres) return fmt::format("id = ANY('{{{}}}')", fmt::join(ids, ","));
+  return fmt::format("id IN ({})", fmt::join(ids, ","));
 }
 
 std::string Table::Matches(const RowKey& key) const {

@@ -46,6 +46,7 @@ class Table {
  private:
   // SQL expressions.
   std::string TextColumn(const char* name) const;
+  std::string HasId(const std::vector<int64_t>& ids) const;
   std::string Matches(const RowKey& key) const;
   const char* RowBytes() const;
   const char* AgeSeconds() const;
