@@ -16,7 +16,7 @@ class Cluster(PushCase, WorkflowCluster):
             "t": {"url": self.endpoint.url, "callback": "1h"},
             "plain": {"url": self.endpoint.url, "timeout": "1h"},
         }
-        self.start_worker(handlers, broker=",".join(map(self.cluster.address, "abc")), queues=["apart"])
+        self.worker = self.start_worker(handlers, broker=",".join(map(self.cluster.address, "abc")), queues=["apart"])
 
     def test_a_follower_accepts_the_callback_after_a_failover(self) -> None:
         self.begin(*TWO_PARTITIONS)
@@ -38,6 +38,9 @@ class Cluster(PushCase, WorkflowCluster):
         until(lambda: self.call_back(request, b"done") != 503)
         self.assertEqual(self.call_back(request, b"again"), 200)
         self.assertEqual(self.output(task), b"done")
+        # If the worker reconnected to the last broker, its commit would wait for a replica and delay the shutdown.
+        self.worker.terminate()
+        self.assertEqual(self.worker.wait(), 0)
         self.verify()
 
     def test_an_old_broker_delays_only_tasks_that_need_a_callback(self) -> None:
