@@ -5,7 +5,7 @@ import json
 from contextlib import ExitStack, closing
 from urllib.parse import urlsplit
 
-from broker import main
+from broker import main, until
 
 from databases import UUID, MariaDb, Mysql, Postgres
 from outbox_case import OutboxCase, numbers
@@ -159,6 +159,15 @@ class OnPostgres(AnyServer, OutboxCase):
 
 class OnMariaDb(AnyServer, OutboxCase):
     DATABASE = MariaDb
+
+    def test_rows_are_not_enqueued_before_a_commit_has_synced_the_log(self) -> None:
+        self.db.run(self.db.block_deletes.replace("DELETE ON penstock_outbox", "UPDATE ON penstock_outbox_source"))
+        self.db.commit(b"visible")
+        relay = self.relay(self.db.source())
+        until(lambda: "blocked" in relay.log or relay.metric("enqueued_total"))
+        self.assert_empty()
+        self.db.run(self.db.allow_deletes)
+        self.assert_relayed(b"visible")
 
     def test_tls_verifies_the_server(self) -> None:
         self.db.commit(b"private")

@@ -60,6 +60,7 @@ absl::StatusOr<Poller::Progress> Poller::Poll() {
   if (pending.empty()) return Progress::kIdle;
   ASSIGN_OR_RETURN(const std::vector<int64_t> ids, Prepare(pending));
   ASSIGN_OR_RETURN(auto batches, ReadBatches(ids));
+  if (!batches.empty()) RETURN_IF_ERROR(table_.SyncLog());
   Send(std::move(batches));
   RETURN_IF_ERROR(UpdateTable());
   return pending.size() == limit || ids.size() < pending.size() ? Progress::kMore : Progress::kCaughtUp;

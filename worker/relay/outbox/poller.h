@@ -19,7 +19,7 @@ namespace penstock::relay::outbox {
 // Each queue has a cursor that lists the rows of its last batch. The invariant is this order:
 //   1. Learn the cursor's version.
 //   2. Durably delete the rows that this version lists.
-//   3. Read rows.
+//   3. Read rows, and wait until what was read is durable.
 //   4. Enqueue them and store their keys, if the cursor still has this version.
 // A row that was enqueued before step 1 is gone by step 3, and any later enqueue makes step 4 fail. Relays therefore
 // need no lock, and may crash or stall anywhere.

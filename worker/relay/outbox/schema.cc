@@ -36,7 +36,8 @@ constexpr char kMysqlSchema[] = R"(CREATE TABLE IF NOT EXISTS {0} (
 CREATE TABLE IF NOT EXISTS {1} (
   id integer PRIMARY KEY CHECK (id = 1),
   name varchar(256) NOT NULL,
-  uid varchar(64) NOT NULL
+  uid varchar(64) NOT NULL,
+  syncs bigint NOT NULL DEFAULT 0
 ) ENGINE = InnoDB CHARACTER SET utf8mb4 COLLATE utf8mb4_bin;
 )";
 

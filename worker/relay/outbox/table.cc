@@ -92,6 +92,12 @@ absl::StatusOr<std::vector<Row>> Table::Read(const std::vector<int64_t>& ids) {
   return rows;
 }
 
+absl::Status Table::SyncLog() {
+  if (dialect_ != Dialect::kMysql) return absl::OkStatus();
+  // Without a synced binary log, InnoDB shows a commit before it is durable. A later commit syncs all earlier ones.
+  return database_.Commit(fmt::format("UPDATE {} SET syncs = syncs + 1 WHERE id = 1;", names_.source));
+}
+
 absl::Status Table::Delete(std::vector<RowKey> keys) {
   if (keys.empty()) return absl::OkStatus();
   if (dialect_ == Dialect::kMysql) {

@@ -38,6 +38,8 @@ class Table {
   absl::StatusOr<std::vector<RowSummary>> ListPending(const std::vector<std::string>& excluded_queues, size_t limit);
   // Omits rows that are no longer pending.
   absl::StatusOr<std::vector<Row>> Read(const std::vector<int64_t>& ids);
+  // Returns once the commits that earlier reads saw would survive a crash of the database.
+  absl::Status SyncLog();
   absl::Status Delete(std::vector<RowKey> keys);
   absl::Status SetErrors(std::vector<RowError> errors);
   // Counts the first rows, and estimates the rest from their ids.
