@@ -3,6 +3,8 @@
 
 PENSTOCK_BUILD=build/dev PYTHONPATH=tests/relay:tests/web:tests/cluster:tests/workflows \\
     tests/relay/sources/kafka_bench.py
+
+RECORDS sets the length of the topic (default: 1,000,000).
 """
 
 import json
@@ -16,7 +18,8 @@ from kafka_server import Kafka
 
 from relay_case import RelayCase
 
-RECORDS, PARTITIONS, SIZE = 1_000_000, 4, 256
+PARTITIONS, SIZE = 4, 256
+RECORDS = int(os.environ.get("RECORDS", 1_000_000)) // PARTITIONS * PARTITIONS
 
 
 class Benchmark(RelayCase):

@@ -49,6 +49,7 @@ class Kafka(Server):
             message.max.bytes=8000000
             group.initial.rebalance.delay.ms=0
             group.min.session.timeout.ms=1000
+            log.cleaner.backoff.ms=500
             log.cleaner.dedupe.buffer.size=4000000
             offsets.topic.num.partitions=1
             offsets.topic.replication.factor=1
@@ -74,8 +75,9 @@ class Kafka(Server):
         getattr(admin, method)([request], operation_timeout=50)[topic].result()
         until(lambda: len(admin.list_topics(topic, timeout=LIMIT).topics[topic].partitions) == partitions)
 
-    def create(self, topic: str, partitions: int = 1) -> None:
-        self.administer("create_topics", kafka_admin.NewTopic(topic, partitions, 1), topic, partitions)
+    def create(self, topic: str, partitions: int = 1, config: Json | None = None) -> None:
+        request = kafka_admin.NewTopic(topic, partitions, 1, config=config or {})
+        self.administer("create_topics", request, topic, partitions)
 
     def grow(self, topic: str, partitions: int) -> None:
         self.administer("create_partitions", kafka_admin.NewPartitions(topic, partitions), topic, partitions)
@@ -86,9 +88,17 @@ class Kafka(Server):
     def expire(self, topic: str, before: int) -> None:
         self.run(str(JAVA_FILES / "DeleteRecords.java"), self.brokers, topic, str(before))
 
-    def produce(self, topic: str, values: Iterable[bytes | None], codec: str = "none", **fields: Any) -> None:
+    def produce(
+        self, topic: str, values: Iterable[bytes | None], codec: str = "none", batch: int = 10_000, **fields: Any
+    ) -> None:
+        """`batch` is the maximum number of records in a record batch."""
         errors: list[Any] = []
-        settings = {"max.in.flight": 1, "message.max.bytes": 8_000_000, "compression.type": codec}
+        settings = {
+            "max.in.flight": 1,
+            "message.max.bytes": 8_000_000,
+            "compression.type": codec,
+            "batch.num.messages": batch,
+        }
         producer = kafka.Producer(self.settings | settings | {"queue.buffering.max.messages": 5_000_000})
         producer.list_topics(topic, timeout=LIMIT)
         for value in values:
@@ -99,6 +109,16 @@ class Kafka(Server):
         with closing(kafka.Consumer(self.settings | {"group.id": "test", "enable.auto.commit": False})) as consumer:
             consumer.assign([kafka.TopicPartition(topic, partition, 0)])
             return list(consumer.consume(count, LIMIT))
+
+    def read_all(self, topic: str) -> list[Any]:
+        settings = {"group.id": "test", "enable.auto.commit": False, "enable.partition.eof": True}
+        records = []
+        with closing(kafka.Consumer(self.settings | settings)) as consumer:
+            consumer.assign([kafka.TopicPartition(topic, 0, 0)])
+            while not (record := consumer.poll(LIMIT)).error():
+                records.append(record)
+        assert record.error().code() == kafka.KafkaError._PARTITION_EOF, record.error()
+        return records
 
     def committed(self, group: str, topic: str) -> int:
         with closing(kafka.Consumer(self.settings | {"group.id": group})) as consumer:

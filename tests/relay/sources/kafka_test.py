@@ -3,7 +3,9 @@
 
 import hashlib
 import json
+import os
 import signal
+from collections import defaultdict
 from contextlib import ExitStack
 
 import source_case
@@ -184,6 +186,89 @@ class Topic(source_case.CursorSourceCase):
         relay.await_log("maximum poll interval")
         self.expect(*numbers(50))
         self.expect_nothing_else()
+
+    def test_compressed_backlogs_need_bounded_memory(self) -> None:
+        """librdkafka #2076: a small response expands to hundreds of MiB."""
+        self.on_disk()
+        for codec, count, body, fields in (
+            ("zstd", 3000, b"x" * 100_000, {}),
+            ("gzip", 3000, b"x" * 100_000, {}),
+            ("zstd", 500_000, b"", {}),
+            ("lz4", 40_000, b"", {"key": b"k" * 5000}),
+        ):
+            with self.subTest(codec=codec, count=count):
+                self.setUp()
+                self.server.produce(self.name, [body] * count, codec, **fields)
+                self.configure(self.name, maxWaiting=100)
+                relay = self.relay(self.source(queue=self.name))
+                self.consume(300, self.name)
+                relay.await_metric("paused", 1)
+                until(lambda: self.server.committed(self.name, self.name) == 400)
+                self.assertLess(relay.peak_mib(), 100)
+                relay.stop()
+
+    def test_fetches_grow_for_a_backlog_of_small_batches(self) -> None:
+        self.on_disk()
+        self.server.produce(self.name, (os.urandom(1000) for _ in range(10_000)), batch=5)
+        relay = self.relay(self.source({"properties": {"debug": "protocol"}}), log={"level": "debug"})
+        relay.await_metric("enqueued_total", 10_000)
+        self.assertRegex(relay.log, r"Received FetchResponse \(v\d+, \d{6} bytes")
+
+    def test_no_partition_starves_under_back_pressure(self) -> None:
+        """librdkafka #1854."""
+        self.on_disk()
+        self.configure("q", maxWaiting=50)
+        self.server.grow(self.name, 12)
+        for partition in range(12):
+            bodies = (number.ljust(50_000) for number in numbers(2500 if partition < 3 else 20))
+            self.server.produce(self.name, bodies, "zstd", partition=partition, key=str(partition))
+        self.relay(self.source())
+        received = defaultdict(list)
+        while len(received) < 12 or min(map(len, received.values())) < 20:
+            for spec in self.consume(10):
+                received[spec["headers"]["penstock-key"]].append(payload_of(spec).strip())
+            self.assertLess(max(map(len, received.values())), 2000)
+        for bodies in received.values():
+            self.assertEqual(bodies, numbers(len(bodies)))
+
+    def test_compaction_removes_the_record_at_the_cursor(self) -> None:
+        """kafkajs #562, kafka-connect-hdfs #154: the consumer waited for an offset that no longer existed."""
+        self.on_disk()
+        self.name += ".compacted"
+        config = {"cleanup.policy": "compact", "segment.ms": "1", "min.cleanable.dirty.ratio": "0"}
+        self.server.create(self.name, config=config)
+        self.server.produce(self.name, [b"first"], key="a")
+        relay = self.relay(self.source())
+        self.expect(b"first")
+        relay.stop()
+        self.server.produce(self.name, numbers(10), key="a")
+        self.server.produce(self.name, [b"other"], key="b")
+        until(lambda: len(self.server.read_all(self.name)) == 2)
+        relay.start()
+        self.expect(b"9", b"other")
+        relay.await_metric("lag_messages", 0)
+
+    def test_handler_fails_only_the_records_that_kafka_rejects(self) -> None:
+        """librdkafka #488: the other records of the batch failed too."""
+        self.on_disk()
+        self.configure("q", retryPolicy={"maxAttempts": 1})
+        topic = self.name + ".strict"
+        self.server.create(topic, config={"cleanup.policy": "compact", "max.message.bytes": "2000"})
+        options = {"brokers": self.server.brokers, "topic": topic, "properties": {"linger.ms": 200}}
+        for invalid, problem in (({"key": "k", "payload": b64(b"x" * 3000)}, "too large"), ({}, "validate record")):
+            tasks = [self.start({"type": "t"} | spec) for spec in ({"key": "a"}, invalid, {"key": "b"})]
+            relay = self.relay(queues=["q"], handlers=[{"type": "t", "kafka": options}])
+            for task, state in zip(tasks, ("completed", "dead", "completed"), strict=True):
+                self.ends(task, state)
+            self.await_failure(tasks[1], problem)
+            relay.stop()
+
+    def test_events_survive_crashes(self) -> None:
+        """vector #13714, #21031 and #24193: events were dropped while Kafka was down."""
+        tasks = self.publish_events_through_crashes({"brokers": self.server.brokers, "topic": self.name})
+        records = self.server.read_all(self.name)
+        self.assertEqual({json.loads(record.value())["subject"] for record in records}, tasks)
+        self.assertEqual(len({dict(record.headers())["penstock-message-id"] for record in records}), len(tasks))
 
     def test_handler_publishes_events(self) -> None:
         self.on_disk()

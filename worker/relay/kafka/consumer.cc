@@ -24,14 +24,13 @@ Consumer::~Consumer() {
 }
 
 absl::Status Consumer::Join(const std::string& group) {
-  // Small fetches limit memory, also for compressed topics. Kafka still returns a record batch that is larger.
-  Properties defaults = {
-      {"check.crcs", "true"},          {"fetch.max.bytes", "262144"},          {"fetch.wait.max.ms", "100"},
-      {"message.max.bytes", "262144"}, {"queued.max.messages.kbytes", "8192"}, {"queued.min.messages", "30000"},
-      {"session.timeout.ms", "10000"}};
+  Properties defaults = {{"check.crcs", "true"},
+                         {"fetch.wait.max.ms", "100"},
+                         {"queued.max.messages.kbytes", std::to_string(Prefetch::kQueueBytes >> 10)},
+                         {"session.timeout.ms", "10000"}};
   if (HasFetchQueueBackoff()) defaults["fetch.queue.backoff.ms"] = "10";
-  // librdkafka requires fetch.max.bytes >= message.max.bytes.
-  if (options_.kafka.properties.contains("message.max.bytes")) defaults.erase("fetch.max.bytes");
+  // librdkafka requires fetch.max.bytes >= message.max.bytes, which a consumer does not otherwise need.
+  if (options_.kafka.properties.contains("fetch.max.bytes")) defaults["message.max.bytes"] = "1000";
   const Properties overrides = {{"auto.offset.reset", "error"},
                                 {"enable.auto.commit", "false"},
                                 {"enable.auto.offset.store", "false"},
@@ -39,6 +38,7 @@ absl::Status Consumer::Join(const std::string& group) {
                                 {"group.id", group},
                                 {"partition.assignment.strategy", "range"}};
   ASSIGN_OR_RETURN(Owned<rd_kafka_conf_t> conf, MakeConf(options_.kafka, defaults, overrides));
+  RETURN_IF_ERROR(Check(prefetch_.Install(conf.get())));
   RETURN_IF_ERROR(handle_.Open(RD_KAFKA_CONSUMER, std::move(conf), std::bind_front(&Consumer::Rebalance, this)));
   RETURN_IF_ERROR(Check(rd_kafka_poll_set_consumer(handle_.get())));
   const Owned<rd_kafka_topic_partition_list_t> topics = ToList({});
@@ -59,30 +59,35 @@ void Consumer::Rebalance(rd_kafka_t* client, rd_kafka_resp_err_t event,
 
 absl::StatusOr<Batch> Consumer::Poll() {
   Batch batch;
-  const int32_t backlogged = std::exchange(backlogged_partition_, -1);
+  int32_t backlogged = std::exchange(backlogged_partition_, -1);
   size_t bytes = 0;
-  for (int wait_ms = backlogged < 0 ? 100 : 0; backlogged_partition_ < 0; wait_ms = 0) {
-    const Owned<rd_kafka_message_t> record(rd_kafka_consumer_poll(handle_.get(), wait_ms));
-    if (record == nullptr) {
-      if (backlogged >= 0) WakeFetcher(backlogged);
-      break;
+  for (int wait_ms = backlogged < 0 ? 100 : 0; !batch.full; wait_ms = 0) {
+    Owned<rd_kafka_message_t> record(rd_kafka_consumer_poll(handle_.get(), wait_ms));
+    if (record == nullptr && backlogged >= 0) {
+      WakeFetcher(std::exchange(backlogged, -1));
+      record.reset(rd_kafka_consumer_poll(handle_.get(), 10));
     }
+    if (record == nullptr) break;
     if (record->err == RD_KAFKA_RESP_ERR__PARTITION_EOF) {
       batch.ends[record->partition] = record->offset;
     } else if (record->err == RD_KAFKA_RESP_ERR__AUTO_OFFSET_RESET) {
       batch.needs_seek = true;
     } else if (record->err != RD_KAFKA_RESP_ERR_NO_ERROR) {
-      return Check(record->err);
+      return absl::UnavailableError(fmt::format("cannot consume Kafka topic {} at partition {}, offset {}: {}",
+                                                options_.kafka.topic, record->partition, record->offset,
+                                                rd_kafka_message_errstr(record.get())));
     } else {
       batch.records.push_back(ToMessage(*record));
       batch.infos.push_back({.partition = record->partition,
                              .position = {record->offset + 1, record->offset, ChecksumOf(*record)},
                              .timestamp_ms = rd_kafka_message_timestamp(record.get(), nullptr)});
-      bytes += batch.records.back().Weight();
-      if (bytes >= messages::kBatchBytes || batch.records.size() == kRecordsMax)
-        backlogged_partition_ = record->partition;
+      const messages::Message& message = batch.records.back();
+      bytes += message.Weight() + message.size - message.body.size();
+      batch.full = bytes >= messages::kBatchBytes || batch.records.size() == kRecordsMax;
+      if (batch.full) backlogged_partition_ = record->partition;
     }
   }
+  prefetch_.CountConsumed(handle_.get(), batch.records.size(), bytes);
   RETURN_IF_ERROR(Check(rebalance_error_));
   if (std::exchange(rebalanced_, false)) batch.needs_seek = true;
   return batch;
@@ -99,6 +104,8 @@ void Consumer::WakeFetcher(int32_t partition) {
 absl::Status Consumer::Seek(const Positions& positions) {
   // Without partitions, the call could be mistaken for the response to a rebalance that Poll has not seen yet.
   if (positions.empty()) return absl::OkStatus();
+  // With a single call, librdkafka aborts if the next one removes a partition that it is still stopping.
+  RETURN_IF_ERROR(Check(rd_kafka_assign(handle_.get(), ToList({}).get())));
   return Check(rd_kafka_assign(handle_.get(), ToList(positions).get()));
 }
 

@@ -9,6 +9,7 @@
 #include "absl/status/statusor.h"
 #include "worker/relay/kafka/handle.h"
 #include "worker/relay/kafka/positions.h"
+#include "worker/relay/kafka/prefetch.h"
 #include "worker/relay/messages/message.h"
 
 namespace penstock::relay::kafka {
@@ -26,16 +27,18 @@ struct Batch {
   std::map<int32_t, int64_t> ends;
   // The assignment has changed, or an offset is out of range. Call Consumer::Seek after this batch.
   bool needs_seek = false;
+  bool full = false;  // more records are probably waiting
 };
 
 // A member of a consumer group. The group only assigns partitions: nothing is fetched until Seek supplies the offsets.
 class Consumer {
  public:
-  explicit Consumer(const SourceOptions& options) : options_(options) {}
+  explicit Consumer(const SourceOptions& options) : options_(options), prefetch_(options.kafka.properties) {}
   ~Consumer();
 
   absl::Status Join(const std::string& group);
   // Waits briefly for the first record. After an error, the consumer must be replaced.
+  // Only CommitOffsets may be called while it runs.
   absl::StatusOr<Batch> Poll();
   const std::vector<int32_t>& assignment() const { return assignment_; }
   absl::Status Seek(const Positions& positions);
@@ -54,6 +57,7 @@ class Consumer {
   bool rebalanced_ = false;
   rd_kafka_resp_err_t rebalance_error_ = RD_KAFKA_RESP_ERR_NO_ERROR;
   int32_t backlogged_partition_ = -1;  // ended the previous batch, if that was full
+  Prefetch prefetch_;
   Handle handle_;
 };
 

@@ -23,6 +23,12 @@ void OnDelivery(rd_kafka_t* /*client*/, const rd_kafka_message_t* record, void* 
   report->done = true;
 }
 
+// Kafka applies its size limit to a record batch, and rejects a batch that has one invalid record.
+bool RejectsEntireBatch(rd_kafka_resp_err_t code) {
+  return code == RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE || code == RD_KAFKA_RESP_ERR_RECORD_LIST_TOO_LARGE ||
+         code == RD_KAFKA_RESP_ERR_INVALID_RECORD;
+}
+
 Outcome FailAttempt(const absl::Status& status) { return Outcome::Retry({"kafka", std::string(status.message()), ""}); }
 
 class Producer {
@@ -34,20 +40,13 @@ class Producer {
     const absl::StatusOr<std::shared_ptr<Handle>> connected = Connect();
     if (!connected.ok()) return std::vector<Outcome>(tasks.size(), FailAttempt(connected.status()));
     const Handle& handle = **connected;
-    std::vector<DeliveryReport> reports(tasks.size());
-    for (size_t i = 0; i < tasks.size(); ++i) Send(handle, tasks[i], &reports[i]);
-
+    std::vector<rd_kafka_resp_err_t> codes = Deliver(handle, tasks);
     std::vector<Outcome> outcomes;
     bool any_stored = false;
     for (size_t i = 0; i < tasks.size(); ++i) {
-      // librdkafka points to the report until it is done, at the latest after message.timeout.ms.
-      while (!reports[i].done) {
-        if (tasks[i].context.cancel_reason() == CancelReason::kShutdown) {
-          rd_kafka_purge(handle.get(), RD_KAFKA_PURGE_F_QUEUE | RD_KAFKA_PURGE_F_INFLIGHT);
-        }
-        rd_kafka_poll(handle.get(), 10);
-      }
-      const absl::Status status = handle.Check(reports[i].code, "publish to Kafka topic " + options_.topic);
+      // One record must not use up the attempts of the others.
+      if (tasks.size() > 1 && RejectsEntireBatch(codes[i])) codes[i] = Deliver(handle, tasks.subspan(i, 1)).front();
+      const absl::Status status = handle.Check(codes[i], "publish to Kafka topic " + options_.topic);
       any_stored = any_stored || status.ok();
       outcomes.push_back(status.ok() ? Outcome::Done() : FailAttempt(status));
     }
@@ -73,6 +72,23 @@ class Producer {
     RETURN_IF_ERROR(handle->Open(RD_KAFKA_PRODUCER, std::move(conf)));
     handle_ = handle;
     return handle;
+  }
+
+  std::vector<rd_kafka_resp_err_t> Deliver(const Handle& handle, std::span<const RawBatchTask> tasks) const {
+    std::vector<DeliveryReport> reports(tasks.size());
+    for (size_t i = 0; i < tasks.size(); ++i) Send(handle, tasks[i], &reports[i]);
+    std::vector<rd_kafka_resp_err_t> codes;
+    for (size_t i = 0; i < tasks.size(); ++i) {
+      // librdkafka points to the report until it is done, at the latest after message.timeout.ms.
+      while (!reports[i].done) {
+        if (tasks[i].context.cancel_reason() == CancelReason::kShutdown) {
+          rd_kafka_purge(handle.get(), RD_KAFKA_PURGE_F_QUEUE | RD_KAFKA_PURGE_F_INFLIGHT);
+        }
+        rd_kafka_poll(handle.get(), 10);
+      }
+      codes.push_back(reports[i].code);
+    }
+    return codes;
   }
 
   void Send(const Handle& handle, const RawBatchTask& task, DeliveryReport* report) const {

@@ -11,7 +11,9 @@
 #include "common/status.h"
 #include "fmt/format.h"
 #include "worker/relay/kafka/consumer.h"
+#include "worker/relay/kafka/read_ahead.h"
 #include "worker/relay/kafka/topic.h"
+#include "worker/relay/kafka/turns.h"
 #include "worker/relay/messages/cursor.h"
 #include "worker/relay/messages/forwarder.h"
 
@@ -20,6 +22,8 @@ namespace {
 
 // A consumer that has not fetched for this long may have missed that its topic was deleted and recreated.
 constexpr absl::Duration kStall = absl::Seconds(1);
+
+absl::Status NeedsSeek() { return absl::AbortedError("the consumer has no position"); }
 
 class TopicSource {
  public:
@@ -118,7 +122,21 @@ class TopicSource {
     return absl::OkStatus();
   }
 
+  absl::StatusOr<Batch> NextBatch() {
+    std::optional<absl::StatusOr<Batch>> batch = ahead_.Take();
+    return batch ? *std::move(batch) : consumer_.Poll();
+  }
+
+  // Returns whether the discarded batch needs a seek.
+  absl::StatusOr<bool> DiscardReadAhead() {
+    const std::optional<absl::StatusOr<Batch>> batch = ahead_.Take();
+    if (!batch) return false;
+    RETURN_IF_ERROR(batch->status());
+    return (*batch)->needs_seek;
+  }
+
   absl::Status Seek() {
+    RETURN_IF_ERROR(DiscardReadAhead().status());
     RETURN_IF_ERROR(Load());
     owned_.clear();
     for (const int32_t partition : consumer_.assignment()) owned_[partition] = stored_[partition];
@@ -135,22 +153,34 @@ class TopicSource {
     }
     LogFor("relay").info("partitions assigned source={} partitions={}", context_.name(), owned_.size());
     joined_ = true;
+    turns_ = Turns();
     return consumer_.Seek(owned_);
   }
 
   // Aborted: the consumer must seek to the cursor.
   absl::Status RelayBatch() {
-    ASSIGN_OR_RETURN(Batch batch, consumer_.Poll());
+    ASSIGN_OR_RETURN(Batch batch, NextBatch());
     if (ElapsedNow() - poll_time_ > kStall) RETURN_IF_ERROR(Verify(owned_));
     poll_time_ = ElapsedNow();
     if (ElapsedNow() >= next_report_) {
       RETURN_IF_ERROR(Reload());  // notices a reset while the topic is idle
       RETURN_IF_ERROR(ReportProgress(batch.infos));
     }
+    if (batch.full) ahead_.Start();
     if (joined_) RETURN_IF_ERROR(Forward(batch));
     if (context_.stopping()) return absl::OkStatus();  // records before batch.ends may be left
     RETURN_IF_ERROR(SkipTo(batch.ends));
-    return batch.needs_seek ? absl::AbortedError("the consumer has no position") : absl::OkStatus();
+    return batch.needs_seek ? NeedsSeek() : TakeTurns(batch);
+  }
+
+  absl::Status TakeTurns(const Batch& batch) {
+    for (size_t i = 0; i < batch.records.size(); ++i) {
+      turns_.CountRecord(batch.infos[i].partition, batch.records[i].Weight());
+    }
+    const std::optional<Positions> turn = turns_.Next(owned_);
+    if (!turn) return absl::OkStatus();
+    ASSIGN_OR_RETURN(const bool needs_seek, DiscardReadAhead());
+    return needs_seek ? NeedsSeek() : consumer_.Seek(*turn);
   }
 
   absl::Status Forward(Batch& batch) {
@@ -176,10 +206,14 @@ class TopicSource {
     const absl::Duration start = ElapsedNow();
     RETURN_IF_ERROR(topic_.CountPartitions().status());
     uint64_t lag = 0;
+    Turns::Ends backlog;
     for (const auto& [partition, position] : owned_) {
       ASSIGN_OR_RETURN(const Topic::Range range, topic_.RangeOf(partition));
-      lag += std::max<int64_t>(range.end - position.next, 0);
+      if (range.end <= position.next) continue;
+      lag += range.end - position.next;
+      backlog[partition] = range.end;
     }
+    turns_.SetBacklog(std::move(backlog));
     const absl::Time now = WallNow();
     absl::Time oldest = now;
     for (const RecordInfo& info : waiting) {
@@ -197,6 +231,8 @@ class TopicSource {
   messages::Cursor cursor_;
   messages::Forwarder forwarder_;
   Consumer consumer_;
+  ReadAhead ahead_{consumer_};
+  Turns turns_;
   bool joined_ = false;
   Positions stored_;  // the cursor's value; a partition that it lacks starts at offset 0
   Positions owned_;   // the partitions of the last Seek, as far as this relay has committed them

@@ -13,9 +13,10 @@ constexpr int kInspectTimeoutMs = 5'000;
 
 absl::Status Topic::Open(const TopicOptions& options) {
   name_ = options.topic;
+  // Kafka returns the first record batch whatever its size.
   const Properties overrides = {{"auto.offset.reset", "error"},        {"enable.auto.commit", "false"},
                                 {"enable.auto.offset.store", "false"}, {"enable.partition.eof", "true"},
-                                {"fetch.wait.max.ms", "10"},           {"max.partition.fetch.bytes", "16384"},
+                                {"fetch.wait.max.ms", "10"},           {"max.partition.fetch.bytes", "1"},
                                 {"queued.min.messages", "1"}};
   ASSIGN_OR_RETURN(Owned<rd_kafka_conf_t> conf, MakeConf(options, {}, overrides));
   RETURN_IF_ERROR(handle_.Open(RD_KAFKA_CONSUMER, std::move(conf)));
