@@ -4,6 +4,7 @@ import html
 import json
 import ssl
 import subprocess
+import time
 from urllib.parse import parse_qsl, quote, unquote
 
 from botocore.auth import SigV4Auth
@@ -11,6 +12,7 @@ from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 from broker import BIN, b64, main
 from standardwebhooks import Webhook
+from workflow_case import Json
 
 from push_case import OTHER_SECRET, SECRET, PushCase, Request, retries
 
@@ -115,6 +117,37 @@ class Authentication(PushCase):
         self.assertIn("exit code 3", errors)
         self.assertNotIn("hush", errors)
 
+    def test_configuration_failures_are_logged_once_per_minute_and_handler(self) -> None:
+        self.with_clock("--web.address", "")
+        self.b.web = self.b.grpc
+        started = time.monotonic()
+        handlers: dict[str, Json] = {
+            "secret": {"secret_file": self.write("secret", SECRET)},
+            "token": {"token_file": self.write("token", "hush")},
+            "command": {"token_command": ["sh", "-c", "echo hush; echo hush >&2; exit 3"]},
+            "callback": {"callback": "1h"},
+            "t": {},
+        }
+        worker = self.start_worker({name: {"url": self.endpoint.url + "?hush", **h} for name, h in handlers.items()})
+        task = self.send(retryPolicy=retries(1))
+        self.endpoint.next().respond(500)
+        self.errors(task)
+        self.write("secret", "hush")
+        (self.files / "token").unlink()
+        causes = {"secret": "whsec_", "token": "token_file", "command": "exit code 3", "callback": "web.address"}
+        for name in causes:
+            self.assertEqual(len(self.errors(self.send(type=name))), 2)
+        worker.terminate()
+        worker.wait()
+        log = (self.files / "worker.log").read_text()
+        self.assertNotIn("hush", log)
+        warnings = [line for line in log.splitlines() if "cannot push tasks" in line]
+        self.assertNotIn("type=t ", str(warnings))
+        for name, cause in causes.items():
+            lines = [line for line in warnings if f"type={name} " in line]
+            self.assertRegex(lines[0], f"(?i)warn.*{cause}")
+            self.assertLessEqual(len(lines), 1 + (time.monotonic() - started) // 60)
+
     def test_sigv4_agrees_with_botocore(self) -> None:
         credentials = json.dumps({"AccessKeyId": "id", "SecretAccessKey": "key", "SessionToken": "session"})
         http = {
@@ -162,6 +195,10 @@ class Authentication(PushCase):
             ({"secret_file": self.write("short", "whsec_" + b64("a" * 23))}, {}, "24 to 64"),
             ({"secret_file": self.write("long", "whsec_" + b64("a" * 65))}, {}, "24 to 64"),
             ({"token_file": self.write("token", "hush\nhush")}, {}, "one nonempty line"),
+            ({"secret_file": "whsec_hush"}, {}, "secret_file must be a path"),
+            ({"secret_dir": "whsec_hush"}, {}, "secret_dir must be a path"),
+            ({"tls": {"cert": "c", "key": "-----BEGIN PRIVATE KEY-----\nhush"}}, {}, "tls.key must be a path"),
+            ({"token_file": "hush"}, {}, "cannot read token_file"),
             ({"token_command": [str(self.files / "missing")]}, {}, "cannot run"),
             ({}, {"result_max": "1KiB"}, "result_max cannot be combined with http"),
         ]:

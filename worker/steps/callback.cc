@@ -36,8 +36,10 @@ absl::StatusOr<v1::OpenCallbackResponse> Callback::Open(TaskContext& context, ab
   return transport->Send(request, context.stop_token());
 }
 
-Outcome Callback::Run(TaskContext& context, absl::Duration timeout, const Start& start) {
+Outcome Callback::Run(TaskContext& context, absl::Duration timeout, const Start& start,
+                      const OnMisconfigured& on_misconfigured) {
   const absl::StatusOr<v1::OpenCallbackResponse> opened = Open(context, timeout);
+  if (on_misconfigured && absl::IsFailedPrecondition(opened.status())) on_misconfigured(opened.status());
   if (!opened.ok()) return OutcomeWithoutCallback(context, opened.status());
   if (opened->has_outcome()) return ReportedOutcome(opened->outcome());
   if (opened->timed_out()) {

@@ -79,7 +79,8 @@ absl::StatusOr<Credentials> CredentialSource::Get(const std::stop_token& stop) {
   if (!options_.has_token()) return Credentials();
   if (!options_.token_file.empty()) {
     const absl::StatusOr<std::string> text = ReadFile(options_.token_file, kTokenBytesMax);
-    if (!text.ok()) return Annotate(text.status(), "cannot read " + options_.token_file);
+    // Omits the path, which could be a pasted token.
+    if (!text.ok()) return Annotate(text.status(), "cannot read token_file");
     return ParseCredentials(options_, *text);
   }
   {

@@ -6,6 +6,8 @@
 #include <utility>
 #include <vector>
 
+#include "common/clock.h"
+#include "common/logging.h"
 #include "common/mutex.h"
 #include "common/status.h"
 #include "worker/daemon/push/credentials.h"
@@ -18,6 +20,8 @@
 namespace penstock::push {
 namespace {
 
+constexpr absl::Duration kWarningInterval = absl::Minutes(1);
+
 // Thread-safe.
 class Pusher {
  public:
@@ -27,8 +31,9 @@ class Pusher {
     absl::StatusOr<Request> request = BuildRequest(options_, context, payload);
     if (!request.ok()) return Outcome::Reject({"http request", std::string(request.status().message()), ""});
     if (options_.callback == absl::ZeroDuration()) return Send(context, *request, "").value();
-    return steps::Callback::Run(context, options_.callback,
-                                [&](const std::string& url) { return Send(context, *request, url); });
+    return steps::Callback::Run(
+        context, options_.callback, [&](const std::string& url) { return Send(context, *request, url); },
+        [&](const absl::Status& status) { WarnOfConfiguration(context, status); });
   }
 
  private:
@@ -37,6 +42,7 @@ class Pusher {
     request.callback_url = callback_url;
     if (!callback_url.empty()) request.headers.push_back(HeaderLine("Penstock-Callback", callback_url));
     if (const absl::Status status = Authenticate(options_, context, credentials_, &request); !status.ok()) {
+      if (!absl::IsCancelled(status)) WarnOfConfiguration(context, status);
       return Outcome::Retry({"http credentials", std::string(status.message()), ""});
     }
     absl::StatusOr<Response> response = Post(request, context.stop_token());
@@ -45,6 +51,17 @@ class Pusher {
     if (response->status < 300) return CompletionOf(*std::move(response), context);
     if (response->status == 401 || response->status == 403) credentials_.OnRejected(request.credentials);
     return FailureOf(options_, request, *response);
+  }
+
+  // `status` must not quote a secret.
+  void WarnOfConfiguration(const TaskContext& context, const absl::Status& status) {
+    {
+      MutexLock lock(mu_);
+      if (ElapsedNow() < next_warning_) return;
+      next_warning_ = ElapsedNow() + kWarningInterval;
+    }
+    LogFor("worker").warn("cannot push tasks; check the configuration type={} task={} error={}", context.type(),
+                          context.id().ToString(), std::string(status.message()));
   }
 
   absl::StatusOr<Response> Post(const Request& request, const std::stop_token& stop) {
@@ -69,6 +86,7 @@ class Pusher {
   const Options options_;
   CredentialSource credentials_{options_};
   Mutex mu_;
+  absl::Duration next_warning_ ABSL_GUARDED_BY(mu_);                    // by ElapsedNow
   std::vector<std::unique_ptr<HttpClient>> idle_ ABSL_GUARDED_BY(mu_);  // at most one per slot
 };
 

@@ -32,6 +32,10 @@ class OptionsReader {
     ReadOutcomes();
     ReadHeaders();
     CheckAuthentication();
+    RejectPastedSecret("secret_file", &options_.secret_file);
+    RejectPastedSecret("secret_dir", &options_.secret_dir);
+    RejectPastedSecret("token_file", &options_.token_file);
+    RejectPastedSecret("tls.key", &options_.key_file);
     return options_;
   }
 
@@ -152,6 +156,12 @@ class OptionsReader {
     const bool any_host = std::any_of(options_.allow.begin(), options_.allow.end(),
                                       [](const UrlPattern& pattern) { return pattern.matches_any_host(); });
     Require(!any_host || !options_.has_token(), "allow would send the token to any host; list your own domains");
+  }
+
+  void RejectPastedSecret(std::string_view option, std::string* path) {
+    if (!path->starts_with("whsec_") && path->find("-----BEGIN") == std::string::npos) return;
+    Require(false, fmt::format("{} must be a path, but looks like a secret; store the secret in a file", option));
+    path->clear();  // CheckFiles would quote it
   }
 
   const YamlNode& node_;
