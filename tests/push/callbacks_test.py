@@ -37,6 +37,14 @@ class Callbacks(PushCase):
         self.assertEqual(self.call_back(request, b"again"), 200)
         self.assertEqual(self.call_back(request, suffix="?outcome=reject"), 409)
 
+    def test_without_an_access_file_the_host_must_be_allowed(self) -> None:
+        task = self.send()
+        request = self.accept(task)
+        path = urlsplit(request.headers["penstock-callback"]).path
+        self.assertEqual(self.b.http("POST", path, b"", {"Host": "other.test"}).status, 403)
+        self.assertEqual(self.call_back(request, b"allowed"), 200)
+        self.assertEqual(self.output(task), b"allowed")
+
     def test_a_callback_may_arrive_before_the_response(self) -> None:  # awa #17
         for status in (202, 200, 500):
             task = self.send()
