@@ -29,6 +29,7 @@ class Config(RelayCase):
     def test_all_errors_are_reported_without_secrets(self) -> None:
         cases = [
             ({}, "set exactly one of postgres, mysql, sqlite"),
+            ({"postgresql": {"url": "x"}}, "set exactly one of .*, not 'postgresql'"),
             (SQLITE | {"name": "s0"}, "used twice"),
             (SQLITE | {"name": ""}, "name: is required"),
             (SQLITE | {"queue": "q"}, "unknown option"),

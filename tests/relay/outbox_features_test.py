@@ -43,7 +43,7 @@ class Features(OutboxCase):
         self.db.commit(b"allowed")
         relay = self.relay(self.db.source(), token_file=self.file("relay"))
         self.assertEqual(self.payloads(1), [b"allowed"])
-        relay.await_log("waiting for the broker source=shop queue=other")
+        relay.await_log("waiting for the broker source=shop queue=other .*lacks the enqueue permission")
         relay.await_ready()
         self.assert_empty("other")
         self.b.write_access([root, producer | {"queues": ["*"]}])

@@ -45,7 +45,8 @@ HttpReply ProbeRelay(const Relay& relay, std::string_view path) {
   if (path != "/readyz") return {404, "404: use /healthz, /readyz or /metrics\n"};
   std::string problems;
   for (const SourceContext& source : relay.sources()) {
-    if (!source.stats().up || source.stopping()) problems += fmt::format("source {} is down\n", source.name());
+    if (source.stats().up && !source.stopping()) continue;
+    problems += fmt::format("source {} is down or cannot use the broker; see the relay's log\n", source.name());
   }
   if (relay.worker() != nullptr) {
     const WorkerHealth health = relay.worker()->health();

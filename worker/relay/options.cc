@@ -23,7 +23,11 @@ Function ReadConnector(const YamlNode& entry, const std::string& path,
     if (entry.Find(connector.key) != nullptr) selected.push_back(&connector);
   }
   if (selected.size() == 1) return selected.front()->read(entry, path, errors);
-  errors->Add({entry.Where(), path, fmt::format("set exactly one of {}", fmt::join(keys, ", "))});
+  std::string problem = fmt::format("set exactly one of {}", fmt::join(keys, ", "));
+  for (const YamlEntry& field : entry.entries) {
+    if (selected.empty() && field.value.kind == YamlNode::Kind::kMap) problem += fmt::format(", not '{}'", field.key);
+  }
+  errors->Add({entry.Where(), path, problem});
   return nullptr;
 }
 

@@ -4,8 +4,16 @@
 #include "common/clock.h"
 #include "common/logging.h"
 #include "common/status_details.h"
+#include "fmt/format.h"
 
 namespace penstock::relay {
+
+absl::StatusOr<SourceCursor> SourceContext::ReadCursor(const std::string& queue) const {
+  absl::StatusOr<SourceCursor> cursor = client_.GetCursor(queue, name_);
+  if (!absl::IsPermissionDenied(cursor.status())) return cursor;
+  // Any permission allows this call, so the broker's message names one that would not be enough.
+  return absl::PermissionDeniedError(fmt::format("the relay lacks the enqueue permission for queue '{}'", queue));
+}
 
 void SourceContext::RequestStop() {
   MutexLock lock(mu_);

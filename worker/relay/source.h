@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "client/client.h"
 #include "common/mutex.h"
@@ -36,6 +37,7 @@ class SourceContext {
   const std::string& name() const { return name_; }
   // Fails fast: a call does not wait for an unavailable broker or a full queue.
   Client& client() const { return client_; }
+  absl::StatusOr<SourceCursor> ReadCursor(const std::string& queue) const;
 
   void RequestStop();
   bool stopping() const;

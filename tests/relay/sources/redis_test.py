@@ -42,6 +42,23 @@ class Stream(source_case.CursorSourceCase):
         self.assertEqual((json.loads(payload_of(spec)), spec["key"]), ({"user": "7", "plan": 'a"b'}, "7"))
         self.assertIn(b"not UTF-8", payload_of(self.consume(1, "mail.rejects")[0]))
 
+    def test_a_missing_stream_is_logged(self) -> None:
+        self.on_disk()
+        self.relay(self.source()).await_log(f"waiting for the stream to be created source=s stream={self.name}")
+        self.expect_nothing_else()
+
+    def test_the_lag_is_not_zero_while_the_broker_is_down(self) -> None:
+        self.on_disk()
+        relay = self.relay(self.source())
+        relay.await_metric("lag_messages", 0)
+        self.b.stop()
+        self.send(b"late")
+        until(lambda: relay.metric("paused") == 1 and relay.metric("lag_messages") != 0)
+        self.b.start()
+        self.expect(b"late")
+        relay.await_metric("paused", 0)
+        relay.await_metric("lag_messages", 0)
+
     def test_type_and_group_come_from_fields(self) -> None:
         self.on_disk()
         for fields in ({}, {"kind": "admin.wipe"}, {"kind": "mail.a b"}, {"Kind": "mail.send", "tenant": "acme"}):
@@ -171,7 +188,7 @@ class List(source_case.CursorSourceCase):
     def test_a_key_of_another_type_is_left_alone(self) -> None:
         self.on_disk()
         self.server.client.set(self.name, "text")
-        self.relay(self.source()).await_log("source is down .*WRONGTYPE")
+        self.relay(self.source()).await_log("source is down .*WRONGTYPE.*check redis.stream or redis.list")
         self.assertEqual(self.server.client.getdel(self.name), b"text")
         self.expect_nothing_else()
 

@@ -1,5 +1,6 @@
 #include "worker/relay/messages/cursor.h"
 
+#include <optional>
 #include <utility>
 
 #include "common/status.h"
@@ -11,7 +12,13 @@ Cursor::Cursor(SourceContext& context, std::string queue, std::string identity)
     : context_(context), queue_(std::move(queue)), identity_(std::move(identity)) {}
 
 absl::Status Cursor::Load() {
-  ASSIGN_OR_RETURN(const SourceCursor stored, context_.client().GetCursor(queue_, context_.name()));
+  const absl::StatusOr<SourceCursor> read = context_.ReadCursor(queue_);
+  if (!read.ok()) {
+    context_.SetPaused(true);
+    context_.SetLag(std::nullopt, std::nullopt);  // it is measured from the cursor
+    return read.status();
+  }
+  const SourceCursor& stored = *read;
   if (!stored.value.empty() && !stored.value.starts_with(identity_ + "\n")) {
     return Unusable(
         fmt::format("the cursor belongs to another source than {}; give each source its own name", identity_));

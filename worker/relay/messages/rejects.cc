@@ -39,8 +39,8 @@ absl::Status ReportRejected(SourceContext& context, const std::string& queue, co
   if (!result->duplicate) {
     context.CountRejected(1);
     // The reason may quote the message, so it is not logged.
-    LogFor("relay").warn("message rejected source={} origin={} report={}", context.name(), message.origin,
-                         result->id.ToString());
+    LogFor("relay").warn("message rejected source={} origin={} report={} queue={}", context.name(), message.origin,
+                         result->id.ToString(), queue);
   }
   return absl::OkStatus();
 }

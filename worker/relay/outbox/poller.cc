@@ -91,7 +91,7 @@ absl::StatusOr<std::vector<int64_t>> Poller::Prepare(const std::vector<RowSummar
 }
 
 absl::Status Poller::LoadCursor(const std::string& queue) {
-  const absl::StatusOr<SourceCursor> cursor = context_.client().GetCursor(queue, context_.name());
+  const absl::StatusOr<SourceCursor> cursor = context_.ReadCursor(queue);
   if (!cursor.ok()) {
     Pause(queue, cursor.status());
     return absl::OkStatus();

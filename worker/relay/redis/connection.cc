@@ -90,8 +90,8 @@ absl::Status Connection::StartTls(const messages::EndpointOptions& options, cons
   RETURN_IF_ERROR(Push(BIO_new_ssl(context.get(), /*client=*/1)));
   SSL* ssl = nullptr;
   BIO_get_ssl(bio_.get(), &ssl);
-  if (SSL_set_tlsext_host_name(ssl, host.c_str()) != 1 || BIO_do_handshake(bio_.get()) != 1) return ConnectionFailed();
-  return absl::OkStatus();
+  if (SSL_set_tlsext_host_name(ssl, host.c_str()) == 1 && BIO_do_handshake(bio_.get()) == 1) return absl::OkStatus();
+  return Annotate(ConnectionFailed(), "TLS handshake");
 }
 
 absl::Status Connection::Push(BIO* filter) {
@@ -123,6 +123,10 @@ absl::StatusOr<Reply> Connection::ReadReply(int depth) {
   if (length < 3 || buffer[length - 1] != '\n') return Malformed();
   const char type = buffer[0];
   const std::string_view line(buffer + 1, length - 3);
+  if (type == '-' && line.starts_with("WRONGTYPE")) {
+    return absl::FailedPreconditionError(
+        "Redis: WRONGTYPE: the key has another type; check redis.stream or redis.list");
+  }
   if (type == '-') return absl::UnavailableError(fmt::format("Redis: {}", line));
 
   Reply reply;

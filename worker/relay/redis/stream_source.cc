@@ -123,6 +123,10 @@ class StreamSource {
     RETURN_IF_ERROR(LoadPosition());
     ASSIGN_OR_RETURN(const StreamPage page, Read(messages::kBatchBytes));
     if (page.exists) RETURN_IF_ERROR(CheckContinuity(page));
+    if (std::exchange(existed_, page.exists) && !page.exists) {
+      LogFor("relay").warn("waiting for the stream to be created source={} stream={}", context_.name(),
+                           options_.stream);
+    }
     ReportLag(page);
 
     std::vector<messages::Message> batch;
@@ -234,6 +238,7 @@ class StreamSource {
   messages::Forwarder forwarder_;
   StreamPosition position_;
   absl::Duration lag_time_;
+  bool existed_ = true;
 };
 
 }  // namespace
