@@ -76,7 +76,7 @@ class Stream(source_case.CursorSourceCase):
         for kind in ("a", "b", "c", "a"):
             self.server.client.xadd(self.name, {"body": kind, "kind": kind})
         self.relay(self.source(type_header="kind"))
-        self.expect(b"a", b"b", b"a")
+        self.assertCountEqual(map(payload_of, self.consume(3)), [b"a", b"b", b"a"])  # types have no order
         self.assertIn("limits.types", self.reports(1)[0]["reason"])
 
     def test_invalid_metadata_blocks_nothing(self) -> None:
