@@ -214,6 +214,23 @@ class Topic(source_case.CursorSourceCase):
         relay.await_metric("enqueued_total", 10_000)
         self.assertRegex(relay.log, r"Received FetchResponse \(v\d+, \d{6} bytes")
 
+    def test_a_configured_fetch_size_applies(self) -> None:
+        self.on_disk()
+        self.server.produce(self.name, (os.urandom(1000) for _ in range(500)), batch=5)
+        properties = {"debug": "protocol", "fetch.max.bytes": 50_000}
+        relay = self.relay(self.source({"properties": properties}), log={"level": "debug"})
+        self.assertEqual(relay.await_log("source is (up|down)")[1], "up", relay.log)
+        relay.await_metric("enqueued_total", 500)
+        self.assertRegex(relay.log, r"Received FetchResponse \(v\d+, 50\d{3} bytes")
+
+    def test_handler_names_the_cause_of_a_failed_login(self) -> None:
+        self.on_disk()
+        options = self.secure("PLAIN", "hunter2", **{"message.timeout.ms": "3000"})["kafka"]
+        del options["consumer_group"]
+        relay = self.relay(queues=["q"], handlers=[{"type": "t", "kafka": options}])
+        self.await_failure(self.start({"type": "t"}), "Invalid username or password")
+        self.assertNotIn("hunter2", relay.log)
+
     def test_no_partition_starves_under_back_pressure(self) -> None:
         """librdkafka #1854."""
         self.on_disk()

@@ -13,11 +13,11 @@ constexpr int kInspectTimeoutMs = 5'000;
 
 absl::Status Topic::Open(const TopicOptions& options) {
   name_ = options.topic;
-  // Kafka returns the first record batch whatever its size.
+  // Kafka returns the first record batch whatever its size. message.max.bytes must not exceed a user's fetch.max.bytes.
   const Properties overrides = {{"auto.offset.reset", "error"},        {"enable.auto.commit", "false"},
                                 {"enable.auto.offset.store", "false"}, {"enable.partition.eof", "true"},
                                 {"fetch.wait.max.ms", "10"},           {"max.partition.fetch.bytes", "1"},
-                                {"queued.min.messages", "1"}};
+                                {"message.max.bytes", "1000"},         {"queued.min.messages", "1"}};
   ASSIGN_OR_RETURN(Owned<rd_kafka_conf_t> conf, MakeConf(options, {}, overrides));
   RETURN_IF_ERROR(handle_.Open(RD_KAFKA_CONSUMER, std::move(conf)));
   topic_.reset(rd_kafka_topic_new(handle_.get(), name_.c_str(), nullptr));
