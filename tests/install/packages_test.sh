@@ -83,6 +83,7 @@ in_debian sh -c 'dpkg-statoverride --add root games 0750 /var/lib/penstock-worke
   apt-get install --quiet=2 --yes --no-install-recommends -o Dpkg::Use-Pty=0 /root/first/penstock*.deb' >"$folder/install.log" 2>&1 ||
   fail "apt install failed: $(<"$folder/install.log")"
 say 'installed while no systemd runs'
+apt install sqlite3 >/dev/null # for the relay's test, which has no network
 
 expect 'penstock penstock 700' in_debian stat --format='%U %G %a' /var/lib/penstock
 expect 'root games 750' in_debian stat --format='%U %G %a' /var/lib/penstock-worker
@@ -170,7 +171,6 @@ for program in penstock-broker penstock-worker penstock; do
   libraries=$(in_debian ldd "/usr/bin/$program")
   if [[ "$libraries" =~ lib(pq|mariadb|sqlite|rdkafka|rabbitmq) ]]; then fail "$program needs ${BASH_REMATCH[0]}."; fi
 done
-apt install sqlite3 >/dev/null
 in_debian sh -ec 'mkdir /srv/shop /etc/systemd/system/penstock-relay.service.d
   penstock-relay schema sqlite | sqlite3 /srv/shop/shop.db
   printf "[Service]\nUser=www-data\nReadWritePaths=/srv/shop\n" >/etc/systemd/system/penstock-relay.service.d/override.conf
