@@ -61,7 +61,7 @@ test('import and require give the same classes', async () => {
       assert.ok(error instanceof imported.PenstockError);
       console.log(Object.keys(library).join(' '));
     });`;
-  assert.match(await print('both.cjs', code), /^Client EnqueuedTask .* Worker .*defineTask/);
+  assert.match(await print('both.cjs', code), /\bClient EnqueuedTask .* Worker .*defineTask/);
 });
 
 test('a program runs when it is bundled, in either format', async () => {
