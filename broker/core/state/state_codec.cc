@@ -262,7 +262,7 @@ class LeaseWriter {
     if (count > 0) PutSection(out, kLeases, count);
   }
   // The lease stays in its place until the next one was put.
-  void Put(const Lease& lease) {
+  [[gnu::flatten]] void Put(const Lease& lease) {
     const Lease& last = *last_;
     const bool as_before = last_ != &none_ && lease.session == last.session && lease.queue == last.queue &&
                            lease.type == last.type && lease.start_time == last.start_time;
