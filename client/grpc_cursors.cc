@@ -7,8 +7,10 @@
 #include "client/task_spec.h"
 #include "client/trace_context.h"
 #include "client/workflow_spec.h"
+#include "common/protobuf_compat.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
+#include "google/protobuf/arena.h"
 #include "penstock/v1/source_service.grpc.pb.h"
 
 namespace penstock::grpc_cursors {
@@ -71,7 +73,8 @@ absl::StatusOr<std::vector<SourceCursor>> List(GrpcCalls& calls, const std::stri
 }
 
 absl::StatusOr<AdvancedCursor> Advance(GrpcCalls& calls, const SourceCursor& cursor, std::vector<NewTask> tasks) {
-  v1::AdvanceCursorRequest request;
+  google::protobuf::Arena arena;
+  auto& request = *NewOnArena<v1::AdvanceCursorRequest>(&arena);
   RETURN_IF_ERROR(SetId(cursor.queue, cursor.name, &request));
   RETURN_IF_ERROR(RequireUtf8("description", cursor.description));
   request.set_expected_version(cursor.version);
