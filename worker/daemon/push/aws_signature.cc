@@ -13,6 +13,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
+#include "common/percent_encoding.h"
 #include "common/status.h"
 #include "fmt/format.h"
 #include "worker/daemon/push/headers.h"

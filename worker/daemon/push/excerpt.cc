@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <vector>
 
+#include "common/percent_encoding.h"
+
 namespace penstock::push {
 namespace {
 

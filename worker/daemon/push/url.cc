@@ -3,11 +3,11 @@
 #include <curl/curl.h>
 
 #include <algorithm>
-#include <charconv>
 #include <memory>
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "common/percent_encoding.h"
 #include "common/status.h"
 
 namespace penstock::push {
@@ -34,18 +34,6 @@ bool MayLeaveDirectory(std::string path) {
 }
 
 }  // namespace
-
-std::string PercentDecode(std::string_view text) {
-  std::string decoded;
-  while (!text.empty()) {
-    unsigned char byte = 0;
-    const bool escape = text.size() >= 3 && text[0] == '%' &&
-                        std::from_chars(text.data() + 1, text.data() + 3, byte, 16).ptr == text.data() + 3;
-    decoded += escape ? static_cast<char>(byte) : text[0];
-    text.remove_prefix(escape ? 3 : 1);
-  }
-  return decoded;
-}
 
 absl::StatusOr<Url> Url::Parse(std::string_view input) {
   if (!std::all_of(input.begin(), input.end(), absl::ascii_isgraph) || input.find('\\') != std::string_view::npos) {

@@ -27,9 +27,6 @@ struct Url {
   std::string Origin() const { return scheme + "://" + host + ":" + port; }
 };
 
-// Leaves invalid escapes unchanged.
-std::string PercentDecode(std::string_view text);
-
 // An entry of an allow-list: a URL prefix whose host may be `*` or start with `*.`.
 class UrlPattern {
  public:

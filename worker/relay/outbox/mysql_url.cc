@@ -3,22 +3,14 @@
 #include <map>
 #include <utility>
 
-#include "absl/strings/escaping.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_split.h"
+#include "common/percent_encoding.h"
 #include "common/status.h"
 #include "re2/re2.h"
 
 namespace penstock::relay::outbox {
 namespace {
-
-// REQUIRES: two hexadecimal digits follow each percent sign.
-std::string PercentDecode(std::string text) {
-  for (size_t at = text.find('%'); at != std::string::npos; at = text.find('%', at + 1)) {
-    text.replace(at, 3, absl::HexStringToBytes(text.substr(at + 1, 2)));
-  }
-  return text;
-}
 
 absl::Status ReadParameters(const std::string& query, MysqlUrl* url) {
   const std::map<std::string, std::string*> paths = {
@@ -44,7 +36,7 @@ absl::StatusOr<MysqlUrl> ParseMysqlUrl(const std::string& text) {
                     R"re(([\w.-]+|\[[[:xdigit:]:.]+\])(?::(\d+))?/([^@/?]+)(?:\?([^@]*))?)re");
   MysqlUrl url;
   std::string port, query;
-  if (!RE2::FullMatch(text, "(?:[^%]|%[[:xdigit:]]{2})*") ||
+  if (!HasValidPercentEscapes(text) ||
       !RE2::FullMatch(text, pattern, &url.user, &url.password, &url.host, &port, &url.database, &query)) {
     return absl::InvalidArgumentError(
         "invalid URL; expected mysql://USER:PASSWORD@HOST:PORT/DATABASE, with special characters percent-encoded");

@@ -103,8 +103,6 @@ TEST(PushUrlTest, TheAuthorityOmitsOnlyTheDefaultPort) {
   EXPECT_EQ(Url::Parse("http://[fd00::1]:81/").value().Authority(), "[fd00::1]:81");
 }
 
-TEST(PushUrlTest, InvalidEscapesAreNotDecoded) { EXPECT_EQ(PercentDecode("%41%fF%-1%4g%%4"), "A\xff%-1%4g%%4"); }
-
 TEST(PushResponseTest, RetryAfterIsSecondsOrADate) {
   const absl::Time now = absl::FromUnixSeconds(1'800'000'000);
   EXPECT_EQ(ParseRetryAfter("120", now), absl::Minutes(2));

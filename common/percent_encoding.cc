@@ -1,0 +1,35 @@
+#include "common/percent_encoding.h"
+
+#include <charconv>
+#include <optional>
+
+namespace penstock {
+namespace {
+
+std::optional<char> LeadingEscape(std::string_view text) {
+  if (text.size() < 3 || text[0] != '%') return std::nullopt;
+  unsigned char byte = 0;
+  if (std::from_chars(text.data() + 1, text.data() + 3, byte, 16).ptr != text.data() + 3) return std::nullopt;
+  return static_cast<char>(byte);
+}
+
+}  // namespace
+
+bool HasValidPercentEscapes(std::string_view text) {
+  for (size_t at = text.find('%'); at != std::string_view::npos; at = text.find('%', at + 1)) {
+    if (!LeadingEscape(text.substr(at))) return false;
+  }
+  return true;
+}
+
+std::string PercentDecode(std::string_view text) {
+  std::string decoded;
+  while (!text.empty()) {
+    const std::optional<char> escaped = LeadingEscape(text);
+    decoded += escaped.value_or(text[0]);
+    text.remove_prefix(escaped ? 3 : 1);
+  }
+  return decoded;
+}
+
+}  // namespace penstock

@@ -1,0 +1,21 @@
+#include "common/percent_encoding.h"
+
+#include "gtest/gtest.h"
+
+namespace penstock {
+namespace {
+
+TEST(PercentEncodingTest, DecodesOnce) {
+  EXPECT_TRUE(HasValidPercentEscapes("%41%fF+%2541"));
+  EXPECT_EQ(PercentDecode("%41%fF+%2541"), "A\xff+%41");
+}
+
+TEST(PercentEncodingTest, InvalidEscapesAreNotDecoded) {
+  for (const char* text : {"%", "a%4", "%-1", "%4g", "%%4"}) {
+    EXPECT_FALSE(HasValidPercentEscapes(text)) << text;
+    EXPECT_EQ(PercentDecode(text), text);
+  }
+}
+
+}  // namespace
+}  // namespace penstock
