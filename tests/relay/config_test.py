@@ -36,7 +36,8 @@ class Config(RelayCase):
             ({"sqlite": {}}, "path: is required"),
             ({"sqlite": {"path": "x", "table": 'x"; DROP TABLE y'}}, "expected NAME"),
             ({"postgres": {}}, "set either url or url_file"),
-            ({"postgres": {"url_file": "/nonexistent"}}, "cannot read"),
+            ({"postgres": {"url_file": "host=127.0.0.1 password=hunter2"}}, "cannot read the file in url_file"),
+            ({"mysql": {"url": "mysql://u@127.0.0.1/shop", "password_file": "hunter2"}}, "file in password_file"),
         ]
         for kind in ("postgres", "mysql"):
             url = f"{kind}://u:hunter2@127.0.0.1/shop"
@@ -50,9 +51,10 @@ class Config(RelayCase):
         self.assertNotIn("hunter2", checked.stdout + checked.stderr)
 
     def test_program_options_are_checked(self) -> None:
-        checked = self.check_config(queues=["q"], health_address="x", token_file="/nonexistent")
-        for option in ("sources", "queues", "health_address", "token_file"):
+        checked = self.check_config(queues=["q"], health_address="x", token_file="hunter2", tls={"key": "hunter2"})
+        for option in ("sources", "queues", "health_address", "token_file", "tls.key"):
             self.assertIn(f" {option}: ", checked.stderr)
+        self.assertNotIn("hunter2", checked.stderr)
 
     def test_schema_rejects_invalid_arguments(self) -> None:
         for arguments in ([], ["oracle"], ["mysql", "--table"], ["mysql", "--table=a`b"]):

@@ -53,8 +53,9 @@ std::map<std::string, Function> ReadEntries(const YamlNode& list, const std::str
   return functions;
 }
 
+// The error omits the path, which could be a pasted secret.
 absl::Status CheckReadable(const std::string& path) {
-  return path.empty() ? absl::OkStatus() : Annotate(ReadFile(path, 16 << 20).status(), "cannot read " + path);
+  return path.empty() ? absl::OkStatus() : Annotate(ReadFile(path, 16 << 20).status(), "cannot read the file");
 }
 
 void CopyConnection(const ClientOptions& client, WorkerOptions* worker) {

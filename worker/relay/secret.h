@@ -8,7 +8,8 @@
 namespace penstock::relay {
 
 // Returns a file's contents without trailing line breaks. Call it for each connection, so that secrets can be rotated.
-absl::StatusOr<std::string> ReadSecret(const std::string& path);
+// If the file is unreadable, the error names `option` instead of the path, which could be a pasted secret.
+absl::StatusOr<std::string> ReadSecret(const std::string& option, const std::string& path);
 
 }  // namespace penstock::relay
 

@@ -33,6 +33,8 @@ class Options(RelayCase):
             ({"kafka": KAFKA | {"properties": {"sasl.password": "hunter2"}}}, "is a secret"),
             ({"kafka": KAFKA | {"properties": {"ssl.ca.location": "ca.pem"}}}, "has no effect"),
             ({"kafka": KAFKA | {"property_files": {"security.protocol": self.file("hunter2")}}}, "is invalid"),
+            ({"kafka": KAFKA | {"property_files": {"sasl.password": "hunter2"}}}, "in property_files.sasl.password"),
+            ({"redis": LIST | {"password_file": "hunter2"}}, "cannot read the file in password_file"),
             ({"redis": LIST | {"stream": "s"}}, "either stream or list"),
             ({"redis": LIST, "type_header": "h"}, "does not apply to lists"),
             ({"redis": LIST | {"url": "redis://:hunter2@127.0.0.1:1"}}, "password must be"),

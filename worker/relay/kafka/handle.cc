@@ -63,7 +63,7 @@ absl::StatusOr<Owned<rd_kafka_conf_t>> MakeConf(const TopicOptions& options, con
   RETURN_IF_ERROR(SetProperties(defaults, conf.get()));
   RETURN_IF_ERROR(SetProperties(options.properties, conf.get()));
   for (const auto& [name, file] : options.property_files) {
-    ASSIGN_OR_RETURN(const std::string secret, ReadSecret(file));
+    ASSIGN_OR_RETURN(const std::string secret, ReadSecret("property_files." + name, file));
     if (!SetProperties({{name, secret}}, conf.get()).ok()) {  // that error may quote the secret
       return absl::InvalidArgumentError(fmt::format("{} is unknown, or its value in {} is invalid", name, file));
     }

@@ -9,28 +9,14 @@
 #include <optional>
 #include <string_view>
 
-#include "absl/strings/ascii.h"
-#include "absl/strings/escaping.h"
 #include "absl/strings/numbers.h"
+#include "common/percent_encoding.h"
 #include "common/status.h"
 #include "fmt/format.h"
 #include "worker/relay/secret.h"
 
 namespace penstock::relay::messages {
 namespace {
-
-bool PercentDecode(std::string_view text, std::string* decoded) {
-  for (size_t i = 0; i < text.size(); ++i) {
-    if (text[i] != '%') {
-      decoded->push_back(text[i]);
-      continue;
-    }
-    if (i + 2 >= text.size() || !absl::ascii_isxdigit(text[i + 1]) || !absl::ascii_isxdigit(text[i + 2])) return false;
-    *decoded += absl::HexStringToBytes(ToAbsl(text.substr(i + 1, 2)));
-    i += 2;
-  }
-  return true;
-}
 
 // Shortens `text` to what precedes the separator at `at`, and returns what follows it.
 std::string_view CutAt(std::string_view* text, size_t at) {
@@ -49,11 +35,15 @@ std::optional<Endpoint> ParseUrl(std::string_view url, const std::string& scheme
   if (const size_t at = url.rfind('@'); at != std::string_view::npos) {
     std::string_view user = url.substr(0, at);
     const std::string_view password = CutAt(&user, user.find(':'));
-    if (!PercentDecode(user, &endpoint.user) || !PercentDecode(password, &endpoint.password)) return std::nullopt;
+    if (!HasValidPercentEscapes(user) || !HasValidPercentEscapes(password)) return std::nullopt;
+    endpoint.user = PercentDecode(user);
+    endpoint.password = PercentDecode(password);
     url.remove_prefix(at + 1);
   }
   if (url.find_first_of("?# \n") != std::string_view::npos) return std::nullopt;
-  if (!PercentDecode(CutAt(&url, url.find('/')), &endpoint.path)) return std::nullopt;
+  const std::string_view path = CutAt(&url, url.find('/'));
+  if (!HasValidPercentEscapes(path)) return std::nullopt;
+  endpoint.path = PercentDecode(path);
   const std::string_view port = url.ends_with(']') ? std::string_view() : CutAt(&url, url.rfind(':'));
   if (!port.empty() &&
       (!absl::SimpleAtoi(ToAbsl(port), &endpoint.port) || endpoint.port < 1 || endpoint.port > 65'535)) {
@@ -93,7 +83,7 @@ absl::StatusOr<Endpoint> EndpointOptions::Resolve() const {
   if (url.empty() == url_file.empty()) return absl::InvalidArgumentError("set either url or url_file");
   std::string text = url;
   if (!url_file.empty()) {
-    ASSIGN_OR_RETURN(text, ReadSecret(url_file));
+    ASSIGN_OR_RETURN(text, ReadSecret("url_file", url_file));
   }
   std::optional<Endpoint> endpoint = ParseUrl(text, scheme);
   if (!endpoint) {
@@ -107,7 +97,7 @@ absl::StatusOr<Endpoint> EndpointOptions::Resolve() const {
     return absl::InvalidArgumentError(fmt::format("the tls options require a URL with {}s://", scheme));
   }
   if (!password_file.empty()) {
-    ASSIGN_OR_RETURN(endpoint->password, ReadSecret(password_file));
+    ASSIGN_OR_RETURN(endpoint->password, ReadSecret("password_file", password_file));
   }
   return *std::move(endpoint);
 }

@@ -35,10 +35,10 @@ absl::StatusOr<DatabaseLogin> ReadLogin(const OutboxConfig& config) {
   if (config.url.empty() == config.url_file.empty()) return absl::InvalidArgumentError("set either url or url_file");
   DatabaseLogin login = {config.url, ""};
   if (!config.url_file.empty()) {
-    ASSIGN_OR_RETURN(login.url, ReadSecret(config.url_file));
+    ASSIGN_OR_RETURN(login.url, ReadSecret("url_file", config.url_file));
   }
   if (!config.password_file.empty()) {
-    ASSIGN_OR_RETURN(login.password, ReadSecret(config.password_file));
+    ASSIGN_OR_RETURN(login.password, ReadSecret("password_file", config.password_file));
   }
   ASSIGN_OR_RETURN(const bool has_password, UrlHasPassword(config.dialect, login.url));
   if (has_password && !config.url.empty()) {  // --print-config would show it
