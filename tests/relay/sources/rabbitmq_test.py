@@ -56,6 +56,11 @@ class Queue(source_case.SourceCase):
         self.server.publish("invoices", b"no id", b"no id")
         self.expect(b"no id", b"no id", queue="billing")
 
+    def test_a_stream_is_an_error(self) -> None:
+        self.on_disk()
+        self.server.declare("log", {"x-queue-type": "stream"})
+        self.relay(self.source({"queue": "log"})).await_log("source is down .*amqp.queue is a stream")
+
     def test_headers_and_properties_are_kept(self) -> None:
         self.on_disk()
         headers = {"n": -5, "table": {"a": [True, None]}, "raw": b"\xfe"}

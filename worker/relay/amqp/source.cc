@@ -63,9 +63,16 @@ class QueueSource {
     amqp_basic_qos(consumer_.get(), kChannel, /*prefetch_size=*/0, options_.prefetch, /*global=*/0);
     RETURN_IF_ERROR(consumer_.CheckReply());
     const bool exclusive = options_.mapping.fifo;  // two consumers would reorder the messages of a key
+    // 0 is the default priority. Only a stream rejects the argument, and it would skip what arrives during an outage.
+    amqp_table_entry_t priority{};
+    priority.key = ToBytes("x-priority");
+    priority.value.kind = AMQP_FIELD_KIND_I32;
     amqp_basic_consume(consumer_.get(), kChannel, ToBytes(options_.queue), amqp_empty_bytes, /*no_local=*/0,
-                       /*no_ack=*/0, exclusive ? 1 : 0, amqp_empty_table);
+                       /*no_ack=*/0, exclusive ? 1 : 0, {1, &priority});
     absl::Status status = consumer_.CheckReply();
+    if (absl::StrContains(status.message(), "queue type rabbit_stream_queue")) {
+      return absl::FailedPreconditionError("amqp.queue is a stream; use a classic or quorum queue");
+    }
     if (!exclusive || !absl::StrContains(status.message(), "in exclusive use")) return status;
     ASSIGN_OR_RETURN(const QueueCounts counts, control_->connection().Inspect(options_.queue));
     if (counts.consumers > 0) return absl::AlreadyExistsError(status.message());
