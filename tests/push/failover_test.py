@@ -50,10 +50,14 @@ class Cluster(PushCase, WorkflowCluster):
         cluster.begin()
         self.use(cluster.await_well())
         self.connect_worker()
-        task, plain = self.send(queue="apart"), self.send(queue="apart", type="plain")
+        tasks = [self.send(queue="apart") for _ in range(2)]
+        plain = self.send(queue="apart", type="plain")
         self.endpoint.next().respond(200, b"done")
         self.assertEqual(self.output(plain), b"done")
-        until(lambda: "does not support callbacks" in self.task_log(task))
+        until(lambda: all("does not support callbacks" in self.task_log(task) for task in tasks))
+        self.worker.terminate()
+        self.assertEqual(self.worker.wait(), 0)
+        self.assertEqual((self.files / "worker.log").read_text().count("does not support callbacks"), 1)
 
 
 if __name__ == "__main__":

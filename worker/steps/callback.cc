@@ -3,15 +3,16 @@
 #include <utility>
 
 #include "client/proto_time.h"
-#include "common/logging.h"
 
 namespace penstock::steps {
 namespace {
 
-Outcome OutcomeWithoutCallback(TaskContext& context, const absl::Status& status) {
+Outcome OutcomeWithoutCallback(TaskContext& context, const absl::Status& status,
+                               const Callback::OnMisconfigured& on_misconfigured) {
+  if (absl::IsFailedPrecondition(status)) on_misconfigured(status);
   if (!absl::IsUnimplemented(status)) return Outcome::Retry({"callback", std::string(status.message()), ""});
   const std::string reason = "the broker does not support callbacks; snoozing for 30s until it is upgraded";
-  LogFor("worker").warn("{} task={}", reason, context.id().ToString());
+  on_misconfigured(absl::UnimplementedError(reason));
   context.Log(reason);
   return Outcome::Snooze(absl::Seconds(30));
 }
@@ -39,8 +40,7 @@ absl::StatusOr<v1::OpenCallbackResponse> Callback::Open(TaskContext& context, ab
 Outcome Callback::Run(TaskContext& context, absl::Duration timeout, const Start& start,
                       const OnMisconfigured& on_misconfigured) {
   const absl::StatusOr<v1::OpenCallbackResponse> opened = Open(context, timeout);
-  if (on_misconfigured && absl::IsFailedPrecondition(opened.status())) on_misconfigured(opened.status());
-  if (!opened.ok()) return OutcomeWithoutCallback(context, opened.status());
+  if (!opened.ok()) return OutcomeWithoutCallback(context, opened.status(), on_misconfigured);
   if (opened->has_outcome()) return ReportedOutcome(opened->outcome());
   if (opened->timed_out()) {
     return Outcome::Retry({"callback timeout", "no callback arrived within " + absl::FormatDuration(timeout), ""});
