@@ -129,14 +129,16 @@ class PushCase(WorkflowCase):
         )
         environment = {"WEBHOOK_SECRET": SECRET, "HOME": str(self.files), "PYTHONDONTWRITEBYTECODE": "1"}
         server = self.enterContext(running(sys.executable, "-m", "functions_framework", *options, env=environment))
+        self.await_listening(server, reserved)
+        return f"http://{host}:{port}/"
 
+    def await_listening(self, server: subprocess.Popen[Any], reserved: socket.socket) -> None:
         def is_listening() -> bool:
             self.assertIsNone(server.poll())
-            with socket.socket() as probe:
-                return probe.connect_ex((host, port)) == 0
+            with socket.socket(reserved.family) as probe:
+                return probe.connect_ex(reserved.getsockname()) == 0
 
         until(is_listening)
-        return f"http://{host}:{port}/"
 
     def start_worker(
         self, handlers: dict[str, Json], environment: Json | None = None, **options: Any

@@ -22,6 +22,11 @@ namespace {
 
 constexpr absl::Duration kWarningInterval = absl::Minutes(1);
 
+bool WasInterrupted(const absl::StatusOr<Response>& response) {
+  if (response.ok()) return !response->body_error.empty();
+  return absl::IsDeadlineExceeded(response.status()) || absl::IsCancelled(response.status());
+}
+
 // Thread-safe.
 class Pusher {
  public:
@@ -70,6 +75,9 @@ class Pusher {
       ASSIGN_OR_RETURN(client, HttpClient::Create(options_));
     }
     absl::StatusOr<Response> response = client->Post(request, stop);
+    // Discarding the client closes its connections. With HTTP/2, libcurl would keep one that may be dead, and would
+    // not reset the stream until the next request.
+    if (WasInterrupted(response)) return response;
     MutexLock lock(mu_);
     idle_.push_back(std::move(client));
     return response;
