@@ -23,14 +23,15 @@ def payload_of(spec: Json) -> bytes:
 
 
 class Relay:
-    def __init__(self, config: Path) -> None:
-        self.config = config
+    def __init__(self, config: Path, environment: dict[str, str] | None) -> None:
+        self.config, self.environment = config, environment
         self.start()
 
     def start(self) -> None:
         """Starts the process with an empty log."""
         with self.config.with_suffix(".log").open("w") as log:
-            self.process = subprocess.Popen([RELAY, "--config", self.config], stdout=log, stderr=log)
+            command = [RELAY, "--config", self.config]
+            self.process = subprocess.Popen(command, env=self.environment, stdout=log, stderr=log)
         self.address = self.await_log(r"health probe listening url=http://(\S+)\n")[1]
 
     def stop(self, how: signal.Signals = signal.SIGTERM) -> None:
@@ -80,6 +81,8 @@ class Relay:
 class RelayCase(WorkflowCase):
     """Start the broker with on_disk() or with_clock()."""
 
+    relay_environment: dict[str, str] | None = None
+
     def on_disk(self, *options: str, access: list[Json] | None = None) -> None:
         super().on_disk(*options, access=access)
         self.b.options[self.b.options.index("--grpc.address") + 1] = self.endpoint
@@ -98,7 +101,7 @@ class RelayCase(WorkflowCase):
 
     def relay(self, *sources: Json, **options: Any) -> Relay:
         config = {"broker": self.endpoint, "health_address": "127.0.0.1:0", "sources": sources} | options
-        relay = Relay(Path(self.file(json.dumps(config, indent=1), "relay.yaml")))
+        relay = Relay(Path(self.file(json.dumps(config, indent=1), "relay.yaml")), self.relay_environment)
         self.addCleanup(relay.close)
         return relay
 

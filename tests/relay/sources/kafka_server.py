@@ -24,7 +24,7 @@ class Kafka(Server):
         self.java = ["java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", classpath.read_text()]
         self.brokers = f"127.0.0.1:{self.port}"
         self.settings: Json = {"bootstrap.servers": self.brokers, "log_level": 0}
-        controller = f"127.0.0.1:{reserve_port(stack)}"
+        self.controller = controller = f"127.0.0.1:{reserve_port(stack)}"
         keystore = self.write(
             "keystore.pem", (self.tls / "broker.key").read_text() + (self.tls / "broker.pem").read_text()
         )
@@ -57,10 +57,14 @@ class Kafka(Server):
             transaction.state.log.replication.factor=1
             transaction.state.log.min.isr=1
         """
-        config = self.write("server.properties", text)
+        config = self.write("server.properties", text + self.overrides())
         user = f"SCRAM-SHA-256=[name=relay,password={PASSWORD}]"
         self.run("kafka.tools.StorageTool", "format", "-t", "cGVuc3RvY2sta2Fma2EtMQ", "-c", config, "--add-scram", user)
         return [*self.java, "kafka.Kafka", config]
+
+    def overrides(self) -> str:
+        """Lines that replace those of a single server's configuration."""
+        return ""
 
     def is_up(self) -> bool:
         return "Kafka Server started" in (self.directory / "output").read_text()
@@ -75,8 +79,8 @@ class Kafka(Server):
         getattr(admin, method)([request], operation_timeout=50)[topic].result()
         until(lambda: len(admin.list_topics(topic, timeout=LIMIT).topics[topic].partitions) == partitions)
 
-    def create(self, topic: str, partitions: int = 1, config: Json | None = None) -> None:
-        request = kafka_admin.NewTopic(topic, partitions, 1, config=config or {})
+    def create(self, topic: str, partitions: int = 1, config: Json | None = None, replicas: int = 1) -> None:
+        request = kafka_admin.NewTopic(topic, partitions, replicas, config=config or {})
         self.administer("create_topics", request, topic, partitions)
 
     def grow(self, topic: str, partitions: int) -> None:

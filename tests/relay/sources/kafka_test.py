@@ -5,8 +5,10 @@ import hashlib
 import json
 import os
 import signal
+import subprocess
 from collections import defaultdict
 from contextlib import ExitStack
+from pathlib import Path
 
 import source_case
 from broker import LIMIT, b64, main, until
@@ -15,6 +17,7 @@ from server import PASSWORD
 from source_case import numbers
 from workflow_case import Json
 
+from databases import SUPPORT
 from relay_case import payload_of
 
 SHORT_SESSION = {"session.timeout.ms": 3000, "heartbeat.interval.ms": 300}
@@ -23,6 +26,7 @@ SHORT_SESSION = {"session.timeout.ms": 3000, "heartbeat.interval.ms": 300}
 class Topic(source_case.CursorSourceCase):
     server: Kafka
     kind = "kafka"
+    supports_scram = kafka.libversion()[1] >= 0x020601FF
 
     @classmethod
     def setUpClass(cls) -> None:
@@ -77,10 +81,15 @@ class Topic(source_case.CursorSourceCase):
         self.assert_down(self.secure("PLAIN", "hunter2"), "Invalid username or password")
         wrong_ca = {"ssl.ca.location": self.server.client_tls["cert"]}
         self.assert_down(self.secure("PLAIN", PASSWORD, **wrong_ca), "certificate verify failed")
-        if kafka.libversion()[1] < 0x020601FF:
+
+    def test_scram(self) -> None:
+        self.on_disk()
+        if not self.supports_scram:
             self.assert_down(self.secure("SCRAM-SHA-256", PASSWORD), "cannot use SCRAM with Kafka 4.*2.6.1")
         else:
-            self.relay(self.secure("SCRAM-SHA-256", PASSWORD)).await_ready()
+            self.relay(self.secure("SCRAM-SHA-256", PASSWORD))
+            self.expect_nothing_else()
+            self.assert_down(self.secure("SCRAM-SHA-256", "hunter2"), "invalid credentials")
 
     def test_tombstones_and_binary_metadata(self) -> None:
         """spring-cloud-function #1060: a tombstone lost its key and headers."""
@@ -313,6 +322,18 @@ class Topic(source_case.CursorSourceCase):
         headers = dict(empty.headers())
         self.assertEqual((headers["public"], headers.get("private")), (b"a", None))
         self.assertRegex(headers["penstock-message-id"].decode(), rf"^{first}-\d+$")
+
+
+class CurrentLibrary(Topic):
+    """The relay loads a newer librdkafka than it was built with, as the guide recommends for SCRAM."""
+
+    supports_scram = True
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        programs = subprocess.check_output([SUPPORT / "conda_env", "librdkafka", "librdkafka=2.14"], text=True)
+        cls.relay_environment = os.environ | {"LD_LIBRARY_PATH": str(Path(programs.strip()).with_name("lib"))}
+        super().setUpClass()
 
 
 if __name__ == "__main__":

@@ -5,7 +5,8 @@ import signal
 import subprocess
 import tempfile
 from abc import ABC, abstractmethod
-from contextlib import ExitStack
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from broker import BIN, until
@@ -59,6 +60,16 @@ class Server(ABC):
         self.process = process
         until(lambda: process.poll() is not None or self.is_up())
         assert process.returncode is None, path.read_text()
+
+    @contextmanager
+    def frozen(self) -> Iterator[None]:
+        """The server keeps its connections open, but does not respond."""
+        assert self.process
+        os.killpg(self.process.pid, signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            os.killpg(self.process.pid, signal.SIGCONT)
 
     def kill(self) -> None:
         if self.process and self.process.returncode is None:

@@ -216,6 +216,16 @@ class SourceCase(RelayCase, ABC):
         self.server.start()
         self.expect_nothing_else()
 
+    def test_a_frozen_server_is_noticed_and_does_not_prevent_a_shutdown(self) -> None:
+        self.on_disk()
+        relays = [self.relay(self.source()) for _ in range(2)]
+        for relay in relays:
+            relay.await_ready()
+        with self.server.frozen():
+            relays[0].stop()
+            relays[1].await_ready(False)
+        self.expect_nothing_else()
+
 
 class CursorSourceCase(SourceCase, ABC):
     def reset(self) -> None:

@@ -96,9 +96,9 @@ absl::StatusOr<Batch> Consumer::Poll() {
 // Before version 2.2, a fetcher that found the local queue full sleeps for up to 1 s, unless it gets another request.
 void Consumer::WakeFetcher(int32_t partition) {
   if (HasFetchQueueBackoff()) return;
-  int64_t low = 0, high = 0;
+  int64_t offset = RD_KAFKA_OFFSET_END;
   // Only the request matters. If it fails, the fetcher wakes up by itself.
-  rd_kafka_query_watermark_offsets(handle_.get(), options_.kafka.topic.c_str(), partition, &low, &high, 1'000);
+  handle_.ResolveOffset(options_.kafka.topic, partition, /*timeout_ms=*/1'000, &offset);
 }
 
 absl::Status Consumer::Seek(const Positions& positions) {

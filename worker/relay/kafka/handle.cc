@@ -90,6 +90,19 @@ absl::Status Handle::Open(rd_kafka_type_t type, Owned<rd_kafka_conf_t> conf, Reb
   return Annotate(absl::InvalidArgumentError(error), "cannot create a Kafka client");
 }
 
+// rd_kafka_query_watermark_offsets would ignore its timeout in many versions, and wait until a dead leader returns.
+rd_kafka_resp_err_t Handle::ResolveOffset(const std::string& topic, int32_t partition, int timeout_ms,
+                                          int64_t* offset) const {
+  const Owned<rd_kafka_topic_partition_list_t> list(rd_kafka_topic_partition_list_new(1));
+  rd_kafka_topic_partition_t& entry = *rd_kafka_topic_partition_list_add(list.get(), topic.c_str(), partition);
+  entry.offset = *offset;
+  const rd_kafka_resp_err_t code = rd_kafka_offsets_for_times(get(), list.get(), timeout_ms);
+  if (code != RD_KAFKA_RESP_ERR_NO_ERROR) return code;
+  if (entry.err != RD_KAFKA_RESP_ERR_NO_ERROR) return entry.err;
+  *offset = entry.offset;
+  return entry.offset < 0 ? RD_KAFKA_RESP_ERR_OFFSET_NOT_AVAILABLE : RD_KAFKA_RESP_ERR_NO_ERROR;
+}
+
 absl::Status Handle::Check(rd_kafka_resp_err_t code, std::string_view action) const {
   if (code == RD_KAFKA_RESP_ERR_NO_ERROR) return absl::OkStatus();
   std::string message = fmt::format("cannot {}: {}", action, rd_kafka_err2str(code));

@@ -3,6 +3,7 @@
 
 #include <librdkafka/rdkafka.h>
 
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <string>
@@ -37,6 +38,9 @@ class Handle {
 
   absl::Status Open(rd_kafka_type_t type, Owned<rd_kafka_conf_t> conf, RebalanceCallback on_rebalance = nullptr);
   rd_kafka_t* get() const { return client_.get(); }
+
+  // Replaces `offset`, which is RD_KAFKA_OFFSET_BEGINNING or RD_KAFKA_OFFSET_END, with its value at the leader.
+  rd_kafka_resp_err_t ResolveOffset(const std::string& topic, int32_t partition, int timeout_ms, int64_t* offset) const;
 
   // Converts a result. The cause is known only if the client has been polled since it occurred.
   absl::Status Check(rd_kafka_resp_err_t code, std::string_view action) const;

@@ -59,8 +59,8 @@ class TopicSource {
       ASSIGN_OR_RETURN(const int32_t count, topic_.CountPartitions());
       Positions initial;
       for (int32_t partition = 0; partition < std::max(count, 1); ++partition) {
-        ASSIGN_OR_RETURN(const Topic::Range range, topic_.RangeOf(partition));
-        initial[partition].next = options_.start == "latest" ? range.end : range.begin;
+        ASSIGN_OR_RETURN(initial[partition].next,
+                         options_.start == "latest" ? topic_.EndOf(partition) : topic_.BeginOf(partition));
       }
       const absl::Status status = cursor_.Advance(EncodePositions(initial), DescribePositions(initial), {});
       RETURN_IF_ERROR(absl::IsAborted(status) ? cursor_.Load() : status);
@@ -142,14 +142,14 @@ class TopicSource {
     for (const int32_t partition : consumer_.assignment()) owned_[partition] = stored_[partition];
     RETURN_IF_ERROR(Verify(owned_));
     for (const int32_t partition : consumer_.assignment()) {
-      ASSIGN_OR_RETURN(const Topic::Range range, topic_.RangeOf(partition));
+      ASSIGN_OR_RETURN(const int64_t begin, topic_.BeginOf(partition));
       const int64_t next = owned_[partition].next;
-      if (next >= range.begin) continue;
+      if (next >= begin) continue;
       // Reported first, so that a crash cannot hide the gap.
       context_.CountGap();
       LogFor("relay").error("records were deleted before they were relayed source={} partition={} first={} last={}",
-                            context_.name(), partition, next, range.begin - 1);
-      RETURN_IF_ERROR(SkipTo({{partition, range.begin}}));
+                            context_.name(), partition, next, begin - 1);
+      RETURN_IF_ERROR(SkipTo({{partition, begin}}));
     }
     LogFor("relay").info("partitions assigned source={} partitions={}", context_.name(), owned_.size());
     joined_ = true;
@@ -208,10 +208,10 @@ class TopicSource {
     uint64_t lag = 0;
     Turns::Ends backlog;
     for (const auto& [partition, position] : owned_) {
-      ASSIGN_OR_RETURN(const Topic::Range range, topic_.RangeOf(partition));
-      if (range.end <= position.next) continue;
-      lag += range.end - position.next;
-      backlog[partition] = range.end;
+      ASSIGN_OR_RETURN(const int64_t end, topic_.EndOf(partition));
+      if (end <= position.next) continue;
+      lag += end - position.next;
+      backlog[partition] = end;
     }
     turns_.SetBacklog(std::move(backlog));
     const absl::Time now = WallNow();

@@ -43,17 +43,16 @@ absl::StatusOr<int32_t> Topic::CountPartitions() {
   return metadata->topics[0].partition_cnt;
 }
 
-absl::StatusOr<Topic::Range> Topic::RangeOf(int32_t partition) {
-  Range range;
-  RETURN_IF_ERROR(Check(rd_kafka_query_watermark_offsets(handle_.get(), name_.c_str(), partition, &range.begin,
-                                                         &range.end, kInspectTimeoutMs)));
-  return range;
+absl::StatusOr<int64_t> Topic::Resolve(int32_t partition, int64_t offset) {
+  RETURN_IF_ERROR(Check(handle_.ResolveOffset(name_, partition, kInspectTimeoutMs, &offset)));
+  return offset;
 }
 
 absl::StatusOr<bool> Topic::Matches(int32_t partition, const Position& position) {
-  ASSIGN_OR_RETURN(const Range range, RangeOf(partition));
-  if (position.next > range.end) return false;
-  if (position.last < range.begin) return true;
+  ASSIGN_OR_RETURN(const int64_t end, EndOf(partition));
+  if (position.next > end) return false;
+  ASSIGN_OR_RETURN(const int64_t begin, BeginOf(partition));
+  if (position.last < begin) return true;
 
   if (rd_kafka_consume_start(topic_.get(), partition, position.last) != 0) return Check(rd_kafka_last_error());
   const Owned<rd_kafka_message_t> record(rd_kafka_consume(topic_.get(), partition, kInspectTimeoutMs));
