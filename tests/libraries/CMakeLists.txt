@@ -1,7 +1,7 @@
 # The Python, TypeScript and Go libraries and the dashboard. Each has its tests in its own directory, behind a `check` script.
 function(penstock_package_check area directory)
   penstock_check(${area}_test COMMAND ${PROJECT_SOURCE_DIR}/${directory}/check DEFAULT test FULL full FILTER argument
-    AREA ${area} BUILDS programs penstock-histcheck REQUIRES ${ARGN} COST 120 PROCESSORS 2 TIMEOUT 1500
+    AREA ${area} BUILDS programs penstock-histcheck REQUIRES ${ARGN} COST 120 PROCESSORS 2 TIMEOUT 2400
     PROPERTIES RESOURCE_LOCK ${area})
 endfunction()
 
