@@ -131,6 +131,8 @@ class Judge:
         self.target = tests.split()[0] if tests else "penstock-sim"
         self.name = tests or f"{arguments.seeds} worlds of the simulation"
         self.command = tests.split() if tests else ["penstock-sim", "--seeds", str(arguments.seeds), "--jobs", str(arguments.jobs)]
+        # A mutation can make the simulation allocate in an endless loop, and exhaust the memory before the timeout.
+        self.launcher = [] if tests else ["prlimit", "--core=0", f"--data={arguments.jobs << 30}"]
         self.limit = arguments.timeout  # seconds
         self.seconds = 0  # for the tree as it is
 
@@ -138,7 +140,8 @@ class Judge:
         """What is red, and the seed of a world that is; None: nothing is."""
         program = copy.build_dir / ("tests" if self.tests else "bin") / self.command[0]
         try:
-            result = run([str(program), *self.command[1:]], timeout=self.limit, env={**os.environ, "GTEST_FAIL_FAST": "1"})
+            result = run([*self.launcher, str(program), *self.command[1:]], timeout=self.limit,
+                         env={**os.environ, "GTEST_FAIL_FAST": "1"})
         except subprocess.TimeoutExpired:
             return ["hangs"], ""
         return (self.red_tests(result), "") if self.tests else self.broken_rules(result)
