@@ -18,6 +18,7 @@ penstock_program(steady_load SOURCES steady_load.cc DEPENDS penstock_client pens
 penstock_unoptimised(steady_load)
 set(here ${CMAKE_CURRENT_SOURCE_DIR})
 set(options AREA failover BUILDS programs steady_load REQUIRES etcd python-grpc LABELS reliability COST 60)
+penstock_check(cluster_ports COMMAND ${here}/ports_test.py FILTER unittest)
 penstock_check(cluster_run_book COMMAND ${here}/run_book_test.py FILTER unittest TIMEOUT 900 ${options})
 penstock_check(cluster_recovery COMMAND ${here}/recovery_test.py DEFAULT Corruption Rollback Leaving
   FULL CorruptionInDepth RollbackInDepth FILTER unittest TIMEOUT 900 ${options})

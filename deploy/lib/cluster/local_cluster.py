@@ -1,6 +1,7 @@
 """Brokers and members of etcd on this machine, with all their state in one folder."""
 
 import contextlib
+import errno
 import json
 import os
 import random
@@ -44,11 +45,28 @@ def is_free(port: int) -> bool:
     return True
 
 
+_reservation = contextlib.ExitStack()
+
+
+def reserve_range(first: int) -> bool:
+    """Keeps other processes from choosing these ports, until this one exits or reserves another range."""
+    _reservation.close()
+    with socket.socket(socket.AF_UNIX) as lock:
+        try:
+            lock.bind(f"\0penstock-ports-{first}")
+        except OSError as error:
+            if error.errno != errno.EADDRINUSE:
+                raise
+            return False
+        _reservation.callback(os.close, lock.detach())
+    return True
+
+
 def free_ports(count: int) -> int:
     """The first of so many, below those that the system gives to connections."""
     while True:
         first = random.randrange(20_000, 32_000, 100)
-        if all(is_free(port) for port in range(first, first + count)):
+        if reserve_range(first) and all(is_free(port) for port in range(first, first + count)):
             return first
 
 
