@@ -1,5 +1,5 @@
 # Installs what names other installed files by their full path, which is known only now: the units, and worker.yaml with its
-# plug-in. Run by `cmake --install`, and by tests/install/units_test.py with cmake -P; needs
+# plug-in. Run by `cmake --install`, and by tests/release/install/units_test.py with cmake -P; needs
 #
 #   CMAKE_INSTALL_PREFIX, and $ENV{DESTDIR} as always
 #   PLACED_SOURCE_DIR                                this project

@@ -24,8 +24,8 @@ class Clock {
 
 // The machine's clocks (CLOCK_REALTIME, CLOCK_BOOTTIME). Lives for ever.
 Clock& SystemClock();
-// The two to choose from; nothing else in Penstock asks a library what time it is (tests/docs/clocks.py sees to it).
-// For timeouts, pauses, deadlines, ages and all other spans: nobody can set this one.
+// The two to choose from; nothing else in Penstock asks a library what time it is (tests/release/docs/clocks.py sees to
+// it). For timeouts, pauses, deadlines, ages and all other spans: nobody can set this one.
 absl::Duration ElapsedNow();
 // For moments that people read or name. It may be wrong, leap, and go back.
 absl::Time WallNow();

@@ -25,14 +25,27 @@ target_compile_definitions(penstock_project_paths PRIVATE PENSTOCK_SOURCE_DIR="$
 add_subdirectory(support)
 
 if(PENSTOCK_FUZZ)
-  add_subdirectory(fuzz)
+  add_subdirectory(reliability/fuzz)
   return()
 endif()
-foreach(area unit/common unit/broker unit/cli unit/client unit/worker conformance golden docs scenario checker simulation cluster integration faults fuzz mutations chaos hostile overload install bench languages web
-             workflows dead_letter result_cache cursors events
-             breaker pull push sqs artifacts portability monitoring profiling kubernetes libraries compat lint runner)
-  add_subdirectory(${area})
+
+# add_suites(GROUP NAME...): adds the directories GROUP/NAME.
+function(add_suites group)
+  foreach(name ${ARGN})
+    add_subdirectory(${group}/${name})
+  endforeach()
+endfunction()
+
+foreach(directory bench cluster compat languages lint runner simulation)
+  add_subdirectory(${directory})
 endforeach()
+add_suites(unit common broker cli client worker conformance)
+add_suites(simulation scenario breaker cursors dead_letter events result_cache)
+add_suites(features breaker cursors dead_letter events integration pull push result_cache sqs web workflows)
+add_suites(reliability chaos checker faults fuzz hostile mutations overload)
+add_suites(release artifacts docs install kubernetes monitoring portability profiling)
+add_suites(compat golden)
+add_suites(languages libraries)
 if(penstock_build_relay)
-  add_subdirectory(relay)
+  add_suites(features relay)
 endif()

@@ -51,7 +51,7 @@ jobs:
         env:
           PENSTOCK_BUILD: build/release
           PENSTOCK_ARTIFACTS: build/packages
-        run: python3 -m unittest discover --verbose --start-directory tests/artifacts --pattern '*_test.py'
+        run: python3 -m unittest discover --verbose --start-directory tests/release/artifacts --pattern '*_test.py'
       - uses: actions/upload-artifact@v4
         with:
           name: penstock-linux-amd64

@@ -17,7 +17,7 @@
 #include "broker/cluster/cluster_options.h"
 #include "broker/core/options.h"
 #include "broker/engine/mailbox.h"
-#include "broker/http/http_server.h"
+#include "broker/monitoring/http_server.h"
 #include "broker/rpc/grpc_server.h"
 #include "broker/sqs/options.h"
 #include "broker/web/web_options.h"

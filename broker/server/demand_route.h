@@ -2,7 +2,7 @@
 #define PENSTOCK_BROKER_SERVER_DEMAND_ROUTE_H_
 
 #include "broker/api/api.h"
-#include "broker/http/http_server.h"
+#include "broker/monitoring/http_server.h"
 
 namespace penstock::broker::demand {
 

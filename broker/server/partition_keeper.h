@@ -10,7 +10,7 @@
 #include "broker/api/api.h"
 #include "broker/backup/backup_keeper.h"
 #include "broker/backup/cluster_backups.h"
-#include "broker/http/http_server.h"
+#include "broker/monitoring/http_server.h"
 #include "broker/server/broker_metrics.h"
 #include "broker/server/cluster_keeper.h"
 #include "broker/server/disk_guard.h"

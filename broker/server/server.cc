@@ -11,7 +11,7 @@
 #include "broker/backup/peer_service.h"
 #include "broker/cluster/addresses.h"
 #include "broker/cluster/store_contents.h"
-#include "broker/http/http_server.h"
+#include "broker/monitoring/http_server.h"
 #include "broker/routing/balance.h"
 #include "broker/routing/partition_router.h"
 #include "broker/rpc/services.h"

@@ -9,7 +9,7 @@
 #include "broker/api/api.h"
 #include "broker/options/options.h"
 #include "broker/sqs/http/endpoint.h"
-#include "broker/web/web_server.h"
+#include "broker/web/server/web_server.h"
 
 namespace penstock::broker {
 

@@ -8,7 +8,7 @@
 #include "absl/status/statusor.h"
 #include "broker/api/api.h"
 #include "broker/options/options.h"
-#include "broker/web/web_server.h"
+#include "broker/web/server/web_server.h"
 #include "broker/web/web_site.h"
 
 namespace penstock::broker {

@@ -5,7 +5,7 @@
 #include <string_view>
 
 #include "broker/api/api.h"
-#include "broker/web/exchange.h"
+#include "broker/web/server/exchange.h"
 
 namespace penstock::broker::web {
 

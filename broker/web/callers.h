@@ -4,8 +4,8 @@
 #include <string>
 
 #include "broker/api/api.h"
-#include "broker/web/exchange.h"
 #include "broker/web/origin_guard.h"
+#include "broker/web/server/exchange.h"
 #include "broker/web/trusted_proxies.h"
 #include "broker/web/web_options.h"
 

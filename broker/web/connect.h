@@ -15,8 +15,8 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "broker/web/connect_error.h"
-#include "broker/web/exchange.h"
 #include "broker/web/query_fields.h"
+#include "broker/web/server/exchange.h"
 #include "google/protobuf/descriptor.h"
 #include "google/protobuf/message.h"
 

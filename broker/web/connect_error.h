@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "broker/web/exchange.h"
+#include "broker/web/server/exchange.h"
 
 namespace penstock::broker {
 

@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "broker/web/built_in_files.h"
-#include "broker/web/exchange.h"
+#include "broker/web/server/exchange.h"
 #include "broker/web/web_options.h"
 
 namespace penstock::broker {

@@ -6,7 +6,7 @@
 #include <cstddef>
 
 #include "absl/status/status.h"
-#include "broker/web/exchange.h"
+#include "broker/web/server/exchange.h"
 #include "google/protobuf/message.h"
 
 namespace penstock::broker::web {

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "broker/web/exchange.h"
+#include "broker/web/server/exchange.h"
 #include "google/protobuf/message.h"
 
 namespace penstock::broker::web {

@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-#include "broker/web/exchange.h"
+#include "broker/web/server/exchange.h"
 
 namespace penstock::broker {
 

@@ -9,7 +9,7 @@
 
 #include "absl/time/time.h"
 #include "broker/api/api.h"
-#include "broker/web/exchange.h"
+#include "broker/web/server/exchange.h"
 
 namespace penstock::broker {
 

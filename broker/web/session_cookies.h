@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "broker/api/api.h"
-#include "broker/web/exchange.h"
+#include "broker/web/server/exchange.h"
 
 namespace penstock::broker::web {
 

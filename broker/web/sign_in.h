@@ -5,8 +5,8 @@
 
 #include "broker/api/api.h"
 #include "broker/web/callers.h"
-#include "broker/web/exchange.h"
 #include "broker/web/origin_guard.h"
+#include "broker/web/server/exchange.h"
 
 namespace penstock::broker {
 

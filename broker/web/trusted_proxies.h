@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "broker/web/exchange.h"
+#include "broker/web/server/exchange.h"
 #include "broker/web/web_options.h"
 #include "common/peer.h"
 

@@ -7,7 +7,7 @@
 #include <string>
 
 #include "broker/api/api.h"
-#include "broker/http/http_server.h"
+#include "broker/monitoring/http_server.h"
 #include "broker/web/callers.h"
 #include "broker/web/connect.h"
 #include "broker/web/dashboard.h"

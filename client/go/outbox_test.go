@@ -14,7 +14,7 @@ import (
 	"penstock.internal/penstock/penstocktest"
 )
 
-// The rows that EnqueueIn writes. tests/relay/libraries_test.py has the real drivers and the relay.
+// The rows that EnqueueIn writes. tests/features/relay/libraries_test.py has the real drivers and the relay.
 
 // recordingTx keeps its last statement.
 type recordingTx struct {

@@ -54,7 +54,7 @@ proxy_packages=(haproxy nginx libnginx-mod-stream varnish postgresql pgbouncer)
   connector_client_packages=(python3-pymysql python3-redis python3-pika python3-confluent-kafka wrk)
 }
 
-# The PHP and Java clients of tests/sqs.
+# The PHP and Java clients of tests/features/sqs.
 sqs_client_packages=(php-cli php-symfony-amazon-sqs-messenger php-symfony-event-dispatcher)
 command -v javac >/dev/null || sqs_client_packages+=(default-jdk-headless)
 command -v mvn >/dev/null || sqs_client_packages+=(maven)

@@ -9,4 +9,4 @@ BIN = Path(os.environ.setdefault("PENSTOCK_BUILD", str(ROOT / "build/dev"))).res
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(ROOT / "deploy/lib/cluster"))
-sys.path += [str(ROOT / "tests/web"), str(ROOT / "tests/bench")]
+sys.path += [str(ROOT / "tests/features/web"), str(ROOT / "tests/bench")]

@@ -13,8 +13,8 @@
 
 namespace penstock::broker {
 
-// What reached a core, as a scenario script (tests/scenario): so that what a seed found becomes a test that reads well.
-// Times are rounded to milliseconds. What a script cannot say becomes a comment.
+// What reached a core, as a scenario script (tests/simulation/scenario): so that what a seed found becomes a test that
+// reads well. Times are rounded to milliseconds. What a script cannot say becomes a comment.
 class DoorScript {
  public:
   void Step(const std::vector<Command>& commands, Time wall);

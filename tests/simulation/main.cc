@@ -74,7 +74,7 @@ void PrintShrunk(const SimConfig& config) {
   world.Run();
   fmt::print("shrunk to: penstock-sim {}  ({} events)\n", CommandLine(small), world.events());
   PrintProblems(world);
-  fmt::print("what reached the core, as a scenario (tests/scenario):\n{}", world.Script(40));
+  fmt::print("what reached the core, as a scenario (tests/simulation/scenario):\n{}", world.Script(40));
 }
 
 int RunOneSeed(const Arguments& arguments) {

@@ -10,7 +10,7 @@
 
 #include "broker/api/bulk/bulk_core.h"
 #include "broker/api/tasks/task_walk.h"
-#include "tests/checker/history.h"
+#include "tests/reliability/checker/history.h"
 #include "tests/simulation/sim_loop.h"
 
 namespace penstock::broker {

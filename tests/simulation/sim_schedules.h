@@ -7,7 +7,7 @@
 
 #include "broker/core/effects.h"
 #include "broker/model/schedule.h"
-#include "tests/checker/history.h"
+#include "tests/reliability/checker/history.h"
 #include "tests/simulation/sim_loop.h"
 #include "tests/simulation/sim_tasks.h"
 

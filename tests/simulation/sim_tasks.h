@@ -10,7 +10,7 @@
 
 #include "broker/core/command.h"
 #include "broker/model/schedule.h"
-#include "tests/checker/history.h"
+#include "tests/reliability/checker/history.h"
 #include "tests/simulation/sim_loop.h"
 
 namespace penstock::broker {

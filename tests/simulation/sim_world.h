@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "broker/api/bulk/bulk_job.h"
-#include "tests/checker/checker.h"
+#include "tests/reliability/checker/checker.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/sim_broker.h"
 #include "tests/simulation/sim_config.h"
@@ -37,7 +37,7 @@ struct SimProblem {
 
 // A broker, its clients and workers, the network between them, and what goes wrong with them: one seed, one thread. In
 // the safety phase everything may fail; in the liveness phase nothing does, and everything must come to its end. What
-// clients and workers saw is judged by tests/checker.
+// clients and workers saw is judged by tests/reliability/checker.
 class SimWorld : private SimBroker::Edge {
  public:
   explicit SimWorld(const SimConfig& config, bool record_script = false);

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "absl/status/status.h"
-#include "broker/web/exchange.h"
+#include "broker/web/server/exchange.h"
 #include "google/protobuf/message.h"
 
 namespace penstock::broker::sqs {

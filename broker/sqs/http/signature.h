@@ -9,7 +9,7 @@
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "broker/sqs/http/form.h"
-#include "broker/web/exchange.h"
+#include "broker/web/server/exchange.h"
 
 namespace penstock::broker::sqs {
 

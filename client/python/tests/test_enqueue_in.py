@@ -1,4 +1,4 @@
-"""The rows that `enqueue_in` writes. tests/relay/libraries_test.py has the other drivers and the relay."""
+"""The rows that `enqueue_in` writes. tests/features/relay/libraries_test.py has the other drivers and the relay."""
 
 from __future__ import annotations
 

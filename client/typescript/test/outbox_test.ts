@@ -1,4 +1,4 @@
-// The rows that enqueueIn writes. tests/relay/libraries_test.py has the real drivers and the relay.
+// The rows that enqueueIn writes. tests/features/relay/libraries_test.py has the real drivers and the relay.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import pg from 'pg';

@@ -1,5 +1,5 @@
 # The programs' options, so that Helm rejects a typo before a pod restarts. `managed` maps each option that the chart
-# sets to the value that controls it. Update `free` with: PENSTOCK_REWRITE_GOLDEN=1 tests/kubernetes/run render
+# sets to the value that controls it. Update `free` with: PENSTOCK_REWRITE_GOLDEN=1 tests/release/kubernetes/run render
 broker:
   managed:
     data_dir: persistence.directory

@@ -12,7 +12,7 @@ SBOM = "share/penstock/sbom.cdx.json"
 NOTICES = "share/penstock/licenses"
 
 # The main license of what we ship from each source package. Debian's copyright files also cover tools and tests, and
-# many are not machine-readable. tests/artifacts/contents_test.py fails if a new dependency has no entry.
+# many are not machine-readable. tests/release/artifacts/contents_test.py fails if a new dependency has no entry.
 LICENSES = {
     "abseil": "Apache-2.0",
     "brotli": "MIT",

@@ -1,4 +1,4 @@
-"""Records events in the format of tests/checker/README.md, and runs the checker."""
+"""Records events in the format of tests/reliability/checker/README.md, and runs the checker."""
 
 import itertools
 import json

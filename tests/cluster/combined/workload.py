@@ -1,4 +1,4 @@
-"""Everything that uses the cluster during a round: the actors of tests/chaos, a schedule, and backlogs."""
+"""Everything that uses the cluster during a round: the actors of tests/reliability/chaos, a schedule, and backlogs."""
 
 import http.client
 import subprocess
@@ -13,7 +13,7 @@ from combined.producer import Request, to_spec
 from combined.worker import decode, work
 from local_cluster import WEB
 
-ACTOR_QUEUES = ("plain", "relaxed", "ordered", "narrow")  # tests/chaos/producer_actor.h
+ACTOR_QUEUES = ("plain", "relaxed", "ordered", "narrow")  # tests/reliability/chaos/producer_actor.h
 PROBES = "probes"
 SCHEDULE = "every-second"
 THROTTLE = {"name": "three-at-once", "queues": ["narrow"], "max_running": 3}

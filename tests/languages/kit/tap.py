@@ -1,6 +1,7 @@
 """Writes down what a worker and the broker say to each other, as it passes through a relay, for the history checker.
 
-tests/checker/README.md says what the lines mean. Whatever the worker's library is, it tells nothing by itself here.
+tests/reliability/checker/README.md says what the lines mean. Whatever the worker's library is, it tells
+nothing by itself here.
 """
 
 import json

@@ -1,4 +1,4 @@
-foreach(part storage core engine options api rpc http web server)
+foreach(part storage core engine options api rpc monitoring web server)
   add_subdirectory(${part})
 endforeach()
 set(PENSTOCK_AREA server)

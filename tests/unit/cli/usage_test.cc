@@ -122,7 +122,7 @@ TEST_F(UsageTest, EveryCommandPrintsJsonAndYaml) {
       "audit",
       "task link",
       "tls init",
-      "debug profile",  // needs a metrics port; see tests/profiling
+      "debug profile",  // needs a metrics port; see tests/release/profiling
       // These need a spool directory; see spool_test.py.
       "spool status",
       "spool flush",

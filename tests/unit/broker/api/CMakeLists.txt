@@ -17,7 +17,7 @@ penstock_test(api_schedule_test
 
 penstock_test(api_tasks_test
   SOURCES audit_log_test.cc bulk_core_test.cc bulk_jobs_test.cc methods_test.cc task_filter_test.cc where_test.cc
-          ${PROJECT_SOURCE_DIR}/tests/fuzz/where_fuzz.cc
+          ${PROJECT_SOURCE_DIR}/tests/reliability/fuzz/where_fuzz.cc
   DEPENDS penstock_api penstock_fake_door penstock_storage penstock_records
   LABELS quick)
 

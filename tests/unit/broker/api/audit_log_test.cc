@@ -1,4 +1,4 @@
-// When the audit looks for what has expired. What it records: tests/web/access_test.py.
+// When the audit looks for what has expired. What it records: tests/features/web/access_test.py.
 
 #include "broker/api/access/audit_log.h"
 

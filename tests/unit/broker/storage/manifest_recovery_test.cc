@@ -1,5 +1,5 @@
 // What damage to RocksDB's MANIFEST does: an unsynced tail is cut, rot is refused. Power cuts that tear it:
-// tests/faults/power_loss_test.cc.
+// tests/reliability/faults/power_loss_test.cc.
 
 #include "broker/storage/disk/manifest_recovery.h"
 

@@ -1,5 +1,5 @@
 // What only the store on disk does: faults of the disk. What it shares with others:
-// tests/conformance/store_conformance_test.cc.
+// tests/unit/conformance/store_conformance_test.cc.
 
 #include "broker/storage/disk/rocksdb_store.h"
 

@@ -1,6 +1,6 @@
 // The limits of the web server, with times and sizes that a test can reach.
 
-#include "broker/web/web_server.h"
+#include "broker/web/server/web_server.h"
 
 #include <arpa/inet.h>
 #include <sys/socket.h>

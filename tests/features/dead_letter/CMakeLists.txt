@@ -1,0 +1,6 @@
+set(here ${CMAKE_CURRENT_SOURCE_DIR})
+set(run ${CMAKE_COMMAND} -E env PYTHONPATH=${here}/../web:${here}/../../cluster:${here}/../workflows)
+set(options FILTER unittest BUILDS programs REQUIRES python-grpc)
+penstock_check(dead_letter_routing COMMAND ${run} ${here}/routing_test.py LABELS quick ${options})
+penstock_check(dead_letter_move COMMAND ${run} ${here}/move_test.py FULL_ONLY LABELS quick ${options})
+penstock_check(dead_letter_cluster COMMAND ${run} ${here}/cluster_test.py FULL_ONLY REQUIRES etcd COST 30 ${options})

@@ -1,0 +1,6 @@
+set(here ${CMAKE_CURRENT_SOURCE_DIR})
+set(run ${CMAKE_COMMAND} -E env PYTHONPATH=${here}/../web:${here}/../../cluster:${here}/../workflows)
+set(options FILTER unittest BUILDS programs REQUIRES python-grpc)
+penstock_check(events_api COMMAND ${run} ${here}/api_test.py LABELS quick ${options})
+penstock_check(events_features COMMAND ${run} ${here}/features_test.py FULL_ONLY COST 10 ${options})
+penstock_check(events_cluster COMMAND ${run} ${here}/cluster_test.py FULL_ONLY REQUIRES etcd COST 30 ${options})

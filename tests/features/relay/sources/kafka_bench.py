@@ -1,0 +1,57 @@
+#!/usr/bin/python3
+"""Compares the Kafka source with a direct batch enqueue. The targets are half of its rate, and less than 100 MiB.
+
+PENSTOCK_BUILD=build/dev PYTHONPATH=tests/features/relay:tests/features/web:tests/cluster:tests/features/workflows \\
+    tests/features/relay/sources/kafka_bench.py
+
+RECORDS sets the length of the topic (default: 1,000,000).
+"""
+
+import json
+import os
+import statistics
+import time
+from contextlib import ExitStack
+
+from broker import main, until
+from kafka_server import Kafka
+
+from relay_case import RelayCase
+
+PARTITIONS, SIZE = 4, 256
+RECORDS = int(os.environ.get("RECORDS", 1_000_000)) // PARTITIONS * PARTITIONS
+
+
+class Benchmark(RelayCase):
+    def direct_rate(self) -> float:
+        self.on_disk()
+        output = self.cli("bench", "fill", f"--tasks={RECORDS}", "--batch=1000", f"--payload={SIZE}B", "-o", "json")
+        return float(json.loads(output)["tasks_per_second"])
+
+    def relay_rate_and_mib(self, server: Kafka) -> tuple[float, float]:
+        self.on_disk()
+        relay = self.relay({"name": "s", "queue": "q", "type": "t", "kafka": {"brokers": server.brokers, "topic": "t"}})
+        before = until(lambda: relay.metric("enqueued_total"))  # excludes joining the group
+        start = time.monotonic()
+        relay.await_metric("enqueued_total", RECORDS)
+        return (RECORDS - before) / (time.monotonic() - start), relay.peak_mib()
+
+    def test_drain_a_topic(self) -> None:
+        server = Kafka(self.enterClassContext(ExitStack()))
+        server.create("t", PARTITIONS)
+        for partition in range(PARTITIONS):
+            server.produce("t", (os.urandom(SIZE) for _ in range(RECORDS // PARTITIONS)), partition=partition)
+        ratios = []
+        for _ in range(3):
+            direct = self.direct_rate()
+            self.doCleanups()
+            relayed, mib = self.relay_rate_and_mib(server)
+            self.doCleanups()
+            print(f"direct {direct:,.0f} tasks/s, Kafka {relayed:,.0f} tasks/s, relay {mib:.0f} MiB")
+            self.assertLess(mib, 100)
+            ratios.append(relayed / direct)
+        print(f"median ratio {statistics.median(ratios):.2f} (target 0.5)")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,17 @@
+# The artifacts of deploy/package, except for the Debian packages (tests/release/install).
+set(here ${CMAKE_CURRENT_SOURCE_DIR})
+set(needs FULL_ONLY BUILDS programs REQUIRES root buildah patchelf runc umoci)
+
+# For other suites that run the image: see image_bundle in containers.py.
+penstock_check(image_build COMMAND ${here}/make_image ${PROJECT_BINARY_DIR} ${PROJECT_BINARY_DIR}/tests/image
+  ${needs} COST 100 PROPERTIES FIXTURES_SETUP image)
+
+list(APPEND needs node>=20 npm python-venv)
+penstock_check(artifacts_build COMMAND ${PROJECT_SOURCE_DIR}/deploy/package --build-dir ${PROJECT_BINARY_DIR}
+  --only tarball,wheel,npm,image,relay-image --out ${PROJECT_BINARY_DIR}/tests/release ${needs} COST 100 PROPERTIES FIXTURES_SETUP artifacts)
+foreach(suite contents clean_debian image)
+  penstock_check(artifacts_${suite} COMMAND Python3::Interpreter ${here}/${suite}_test.py ${needs} curl go>=1.25 mmdebstrap
+    FILTER unittest COST 100 PROPERTIES FIXTURES_REQUIRED artifacts RESOURCE_LOCK minimal_debian)
+endforeach()
+
+penstock_check(release_workflow COMMAND ${here}/lint_workflows FULL_ONLY REQUIRES micromamba shellcheck)

@@ -1,0 +1,58 @@
+"""Runs Helm and other programs."""
+
+import json
+import os
+import subprocess
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, TypeVar
+
+import yaml
+
+Json = dict[str, Any]
+T = TypeVar("T")
+
+ROOT = Path(__file__).resolve().parents[3]
+CHART = ROOT / "deploy/helm/penstock"
+BIN = Path(os.environ["PENSTOCK_BIN"])
+# Only ends a test that hangs.
+TIMEOUT_SECONDS = 600
+
+
+class CommandError(Exception):
+    """A program has failed. The message contains its output."""
+
+
+def run(*command: str | Path, stdin: str = "") -> str:
+    result = subprocess.run(command, input=stdin, capture_output=True, text=True)
+    if result.returncode != 0:
+        raise CommandError(f"{command} exited with {result.returncode}:\n{result.stdout}{result.stderr}")
+    return result.stdout
+
+
+def eventually(what: str, probe: Callable[[], T | None]) -> T:
+    """Retries until the probe returns a true value without a failing command."""
+    deadline = time.monotonic() + TIMEOUT_SECONDS
+    failure = None
+    while time.monotonic() < deadline:
+        try:
+            if result := probe():
+                return result
+        except CommandError as error:
+            failure = error
+        time.sleep(0.5)
+    raise TimeoutError(f"timed out waiting until {what}") from failure
+
+
+def settings(*items: str) -> list[str]:
+    """Helm's flags for items that are either KEY=VALUE or the name of a file in values/."""
+    directory = Path(__file__).with_name("values")
+    return [f"--set={item}" if "=" in item else f"--values={directory / item}.yaml" for item in items]
+
+
+def render(*items: str, values: Json | None = None, release: str = "penstock") -> dict[str, Json]:
+    """The chart's objects by KIND/NAME."""
+    flags = ["--namespace=jobs", "--kube-version=1.34.0", *settings(*items), "--values=-"]
+    text = run("helm", "template", release, CHART, *flags, stdin=json.dumps(values or {}))
+    return {f"{one['kind']}/{one['metadata']['name']}": one for one in yaml.safe_load_all(text) if one}
