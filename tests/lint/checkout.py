@@ -5,6 +5,8 @@ import subprocess
 from pathlib import Path
 
 _GIT = ("git", "-c", "safe.directory=*")
+# The compatibility probes are a frozen copy.
+_CPP = ("*.cc", "*.h", ":!tests/compat/probes")
 # A line comment, a run of string literals, or any other token.
 _TOKEN = re.compile(rb"""//[^\n]*|(?:"(?:\\.|[^"\\\n])*"\s*)+|#include[^\n]*|\d[\w']*|'(?:\\.|[^'\\\n])+'|\w+|\S""")
 
@@ -37,5 +39,5 @@ def _code(source: bytes) -> list[bytes]:
 
 
 def _list(root: Path, *arguments: str) -> set[str]:
-    output = subprocess.check_output([*_GIT, *arguments, "-z", "--", "*.cc", "*.h"], cwd=root, text=True)
+    output = subprocess.check_output([*_GIT, *arguments, "-z", "--", *_CPP], cwd=root, text=True)
     return {name for name in output.split("\0") if (root / name).is_file()}

@@ -54,6 +54,11 @@ class FormatTest(Repository):
         self.write("a.h", "int  a ;\n")
         self.expect(1, "a.h:1")
 
+    def test_the_frozen_probes_are_left_out(self):
+        self.write("a.h", "int a;\n")
+        self.write("tests/compat/probes/api/a.h", "int  a ;\n")
+        self.expect(0)
+
     def test_a_crash_fails(self):
         self.write("a.h", "int a;\n")
         self.expect(0)

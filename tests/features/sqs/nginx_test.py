@@ -38,7 +38,9 @@ http {{
   }}
 }}
 """
-[LOCATION] = re.findall(r"```nginx\n(.*?)```", (HERE / "../../../docs/operations/sqs-endpoint.md").read_text(), re.DOTALL)
+[LOCATION] = re.findall(
+    r"```nginx\n(.*?)```", (HERE / "../../../docs/operations/sqs-endpoint.md").read_text(), re.DOTALL
+)
 
 
 class Nginx(SqsCase):

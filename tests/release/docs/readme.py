@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""readme.py SOURCE_DIR BIN_DIR LANGUAGE: runs the README's example, the tutorial and the handler guide for one language.
+"""readme.py SOURCE_DIR BIN_DIR LANGUAGE: runs the README's example, the tutorial and the handler guide for
+one language.
 
 The pages run in one shell, in reading order, including their installation commands. <details> sections for other
 languages are omitted. pages.py describes how blocks are run and compared."""

@@ -11,7 +11,10 @@ from broker import BIN, BUILD, LIMIT, main, until
 
 from profiled import ProfilingCase, Worker, get
 
-HANDLERS = [{"plugin": str(BUILD / "tests/release/profiling/workload_plugin.so")}, {"type": "sh", "command": ["/bin/sh"]}]
+HANDLERS = [
+    {"plugin": str(BUILD / "tests/release/profiling/workload_plugin.so")},
+    {"type": "sh", "command": ["/bin/sh"]},
+]
 BURNER = "workload::Burner::operator()"
 
 
