@@ -3,11 +3,12 @@
 # penstock_check(NAME COMMAND ARGUMENT... [OPTION...]): a test.
 #
 #   DEFAULT ARGUMENT...   more arguments in the default tier; the full tier then runs a second entry, NAME.full
-#   FULL ARGUMENT...      more arguments for NAME.full
+#   FULL ARGUMENT...      more arguments for NAME.full, which must cover everything that DEFAULT does
 #   FULL_ONLY             not part of the default tier
 #   AREA NAME             for `deploy/test AREA`; default: the variable PENSTOCK_AREA, or the directory's name
 #   BUILDS TARGET...      what must be built first
 #   REQUIRES NAME...      programs or conditions (tests/runner/requirements.py) without which it is reported as skipped
+#   IMPORTS DIRECTORY...  directories of tests/ to add to PYTHONPATH, which always provides `harness` and `local_cluster`
 #   FILTER STYLE          how the command takes a filter: gtest, unittest or argument
 #   COST SECONDS          long tests start first
 #   PROCESSORS N          slots that it takes; there are two per core
@@ -15,10 +16,16 @@
 #   LABELS LABEL...       "quick" also runs under AddressSanitizer, "tsan" under ThreadSanitizer
 #   PROPERTIES NAME VALUE...
 function(penstock_check name)
-  cmake_parse_arguments(ARG "FULL_ONLY" "AREA;FILTER;COST;PROCESSORS;TIMEOUT" "COMMAND;DEFAULT;FULL;BUILDS;REQUIRES;LABELS;PROPERTIES" ${ARGN})
+  cmake_parse_arguments(ARG "FULL_ONLY" "AREA;FILTER;COST;PROCESSORS;TIMEOUT" "COMMAND;DEFAULT;FULL;BUILDS;REQUIRES;IMPORTS;LABELS;PROPERTIES"
+                        ${ARGN})
   if(ARG_UNPARSED_ARGUMENTS)
     message(FATAL_ERROR "penstock_check(${name}): unknown arguments: ${ARG_UNPARSED_ARGUMENTS}")
   endif()
+  if(ARG_FULL AND ARG_FILTER MATCHES "^(unittest|gtest)$")
+    message(FATAL_ERROR "penstock_check(${name}): FULL could omit cases; remove it, so that the full tier runs all of them")
+  endif()
+  list(TRANSFORM ARG_IMPORTS PREPEND ${PROJECT_SOURCE_DIR}/tests/)
+  string(JOIN : python_path ${PROJECT_SOURCE_DIR}/tests/support ${PROJECT_SOURCE_DIR}/deploy/lib/cluster ${ARG_IMPORTS})
   cmake_path(GET CMAKE_CURRENT_SOURCE_DIR FILENAME directory)
   set(areas ${ARG_AREA} ${PENSTOCK_AREA} ${directory})
   list(GET areas 0 area)
@@ -43,9 +50,14 @@ endfunction()
 
 # A part of penstock_check, whose variables it reads.
 function(penstock_add_entry name tiers timeout)
+  set(environment PENSTOCK_BUILD=${PROJECT_BINARY_DIR} PENSTOCK_BIN=${PROJECT_BINARY_DIR}/bin PYTHONPATH=${python_path})
+  if("tier:default" IN_LIST tiers)
+    # A failed wait must print its traceback before CTest ends the test.
+    list(APPEND environment PENSTOCK_WAIT_SECONDS=60)
+  endif()
   add_test(NAME ${name} COMMAND ${ARG_COMMAND} ${ARGN})
   set_tests_properties(${name} PROPERTIES LABELS "${tiers};${ARG_LABELS}" TIMEOUT ${timeout} SKIP_RETURN_CODE 77
-                                          ENVIRONMENT "PENSTOCK_BUILD=${PROJECT_BINARY_DIR};PENSTOCK_BIN=${PROJECT_BINARY_DIR}/bin")
+                                          ENVIRONMENT "${environment}")
   if(ARG_PROPERTIES)
     set_tests_properties(${name} PROPERTIES ${ARG_PROPERTIES})
   endif()

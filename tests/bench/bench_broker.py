@@ -6,8 +6,14 @@ import re
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
 import time
+
+# Benchmarks are run by hand, without the import path that CTest sets.
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "support"))
+
+from harness.launcher import BrokerProcess
 
 
 class Broker:
@@ -22,23 +28,10 @@ class Broker:
 
     def start(self):
         """Returns the seconds until it listens."""
-        self.log = self.folder / "broker.log"
         began = time.monotonic()
-        with open(self.log, "ab") as log:
-            begin = log.tell()
-            self.process = subprocess.Popen(
-                [self.bin / "penstock-broker", "--data-dir", self.folder / "data", "--grpc.address", "127.0.0.1:0",
-                 "--http.address", "", *self.options], stdout=log, stderr=log)
-        while True:
-            with open(self.log, "rb") as log:
-                log.seek(begin)
-                ready = re.search(rb"ready grpc=(\d+)", log.read())
-            if ready:
-                break
-            if self.process.poll() is not None:
-                raise SystemExit(self.log.read_text())
-            time.sleep(0.002)
-        self.address = f"127.0.0.1:{int(ready.group(1))}"
+        self.process = BrokerProcess("--data-dir", self.folder / "data", "--grpc.address", "127.0.0.1:0", "--http.address", "",
+                                     *self.options, log=self.folder / "broker.log", programs=self.bin)
+        self.address = f"127.0.0.1:{self.process.grpc_port}"
         return time.monotonic() - began
 
     def penstock(self, *arguments, check=True):

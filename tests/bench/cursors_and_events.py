@@ -7,6 +7,7 @@ Needs the Python package penstock.
 import argparse
 
 import penstock
+
 from bench_broker import Broker
 
 BATCH = [{"queue": "q", "type": "t"}] * 1000

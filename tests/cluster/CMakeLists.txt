@@ -21,7 +21,7 @@ set(options AREA failover BUILDS programs steady_load REQUIRES etcd python-grpc 
 penstock_check(cluster_ports COMMAND ${here}/ports_test.py FILTER unittest)
 penstock_check(cluster_run_book COMMAND ${here}/run_book_test.py FILTER unittest TIMEOUT 900 ${options})
 penstock_check(cluster_recovery COMMAND ${here}/recovery_test.py DEFAULT Corruption Rollback Leaving
-  FULL CorruptionInDepth RollbackInDepth FILTER unittest TIMEOUT 900 ${options})
+  FILTER unittest TIMEOUT 900 ${options})
 penstock_check(cluster_forwarding COMMAND ${here}/forwarding_test.py DEFAULT Quick FILTER unittest TIMEOUT 900 ${options})
 penstock_check(cluster_sessions COMMAND ${here}/sessions_test.py DEFAULT Sessions FILTER unittest ${options})
 penstock_check(cluster_quarantine COMMAND ${here}/quarantine_test.py FILTER unittest ${options})
@@ -50,5 +50,5 @@ penstock_check(cluster_etcd_auth COMMAND ${here}/etcd_auth_test.py DEFAULT Basic
 penstock_check(container_environment COMMAND ${here}/container_test.py FULL_ONLY AREA server BUILDS programs FILTER unittest
   REQUIRES root)
 penstock_check(program_settings COMMAND ${here}/program_settings_test.py AREA worker BUILDS programs crashing_plugin FILTER unittest
-  REQUIRES openssl)
+  IMPORTS languages REQUIRES openssl)
 penstock_check(keda_scaler COMMAND ${here}/keda_test.py FULL_ONLY REQUIRES go>=1.26 TIMEOUT 3600 ${options})

@@ -8,8 +8,8 @@ import shutil
 import signal
 import unittest
 
-from cluster_case import PATIENT, ClusterCase
-from local_cluster import until
+from harness.cluster_case import PATIENT, ClusterCase
+from harness.waiting import until
 
 
 class BackupCase(ClusterCase):

@@ -13,10 +13,11 @@ import time
 from collections import Counter
 from pathlib import Path
 
-from cluster_paths import BIN
+import cluster_paths  # noqa: F401 (sets the import path)
 
 from combined.round import Round
 from combined.scenarios import SCENARIOS
+from harness.paths import BIN
 from machines import enter_own_network
 
 EPISODES_PER_ROUND = 15

@@ -8,10 +8,7 @@ import subprocess
 import unittest
 from pathlib import Path
 
-from cluster_paths import BIN
-
-from cluster_case import SMALL
-from local_cluster import until
+from harness.paths import BIN
 from program_case import ECHO, TIMEOUT, ProgramCase
 
 MIB = 1 << 20
@@ -46,10 +43,8 @@ class Cgroups(ProgramCase):
         return dict(re.findall(rf"\b({'|'.join(DEFAULTS)}): \"?(\d+ \w+)", config))
 
     def startup_log(self, *options: str) -> str:
-        listeners = ["--grpc.address", "127.0.0.1:0", "--http.address", ""]
-        self.start("broker", *self.prefix, BIN / "penstock-broker", *SMALL, *listeners, *options)
-        until("the broker listens", lambda: "ready grpc=" in self.log("broker"))
-        return self.log("broker")
+        broker, _ = self.start_broker(*options, prefix=self.prefix)
+        return broker.log()
 
     def test_version_2_applies_the_lowest_limit_of_all_ancestors(self) -> None:
         self.limit(V2, {"pod/app/memory.max": "max", "pod/app/cpu.max": "max 100000"})

@@ -11,10 +11,10 @@ import time
 import types
 import unittest
 
-from cluster_paths import BIN
-
-from cluster_case import PATIENT, ClusterCase
-from local_cluster import ETCD_CLIENTS, GRPC, LINK, until
+from harness.cluster_case import PATIENT, ClusterCase
+from harness.paths import BIN
+from harness.waiting import until
+from local_cluster import ETCD_CLIENTS, GRPC, LINK
 from program_case import ECHO, TIMEOUT, ProgramCase
 from steady_load import SteadyLoad
 

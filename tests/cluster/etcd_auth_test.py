@@ -5,8 +5,8 @@ import shutil
 import subprocess
 import unittest
 
-from cluster_case import PATIENT
-from local_cluster import until
+from harness.cluster_case import PATIENT
+from harness.waiting import until
 from machine_files import make_certificate
 from status_case import StatusCase
 

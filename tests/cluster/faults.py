@@ -15,10 +15,10 @@ import traceback
 from collections import defaultdict
 from pathlib import Path
 
-import cluster_paths  # noqa: F401 (sets the module path)
+import cluster_paths  # noqa: F401 (sets the import path)
 
 from combined.corruption import corrupt
-from local_cluster import until
+from harness.waiting import until
 from machines import CLIENTS, Machines, enter_own_network
 from steady_load import SteadyLoad, broken_promises, now
 

@@ -12,12 +12,12 @@ import threading
 import types
 import unittest
 
-import cluster_paths  # noqa: F401 (sets the import path)
 import grpc
 
-from broker import LIMIT, GrpcStream, Refused, WebStream, b64, bearer, envelope, path_of
-from cluster_case import PATIENT, ClusterCase
-from local_cluster import GRPC, LINK, WEB, until
+from harness.broker import GrpcStream, Refused, WebStream, b64, bearer, envelope, path_of
+from harness.cluster_case import PATIENT, ClusterCase
+from harness.waiting import LIMIT, until
+from local_cluster import GRPC, LINK, WEB
 from steady_load import SteadyLoad, broken_promises
 
 FORWARD = ("penstock-forward", "1")

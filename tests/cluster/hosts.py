@@ -9,8 +9,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from cluster_paths import BIN
-
+from harness.paths import BIN
 from machines import run
 
 PROGRAMS = Path(__file__).resolve().with_name("host_programs")

@@ -8,12 +8,11 @@ import tempfile
 import unittest
 from pathlib import Path
 
-import cluster_paths  # noqa: F401 (sets the import path)
-
-from broker import GrpcStream
-from cluster_case import PATIENT
 from forwarding_test import FORWARD, HELLO, ForwardingCase
-from local_cluster import HTTP, until
+from harness.broker import GrpcStream
+from harness.cluster_case import PATIENT
+from harness.waiting import until
+from local_cluster import HTTP
 
 HERE = Path(__file__).resolve().parent
 PAGE = (HERE.parents[1] / "docs/operations/autoscaling.md").read_text()

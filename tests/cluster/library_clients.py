@@ -3,17 +3,12 @@
 import collections
 import os
 import subprocess
-import sys
 from pathlib import Path
 
-from cluster_paths import BIN, ROOT
-
-from local_cluster import until
-from machines import enter_own_network, run
-
-sys.path.append(str(ROOT / "tests/languages"))
-
+from harness.paths import BIN, ROOT
+from harness.waiting import until
 from kit.driver import Driver
+from machines import enter_own_network, run
 
 PYTHON = [f"{ROOT}/client/python/build/env/bin/python", f"{ROOT}/client/python/tests/driver.py"]
 DRIVERS = {

@@ -3,7 +3,6 @@
 
 import socket
 import struct
-import subprocess
 import tempfile
 import threading
 import time
@@ -11,11 +10,9 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from cluster_paths import BIN
-
-from cluster_case import SMALL
+from harness.cluster_case import SMALL
+from harness.launcher import BrokerProcess
 from library_clients import ALL_DRIVERS, LibraryClient, build_and_isolate
-from local_cluster import until
 from machines import NOBODY, run
 
 OLD, NEW = "10.0.0.1", "10.0.0.2"
@@ -69,10 +66,8 @@ class DnsTest(unittest.TestCase):
     def start_broker(self, host):
         log = self.folder / f"{host}.log"
         options = ["--grpc.address", f"{host}:7420", "--insecure-allow-plaintext", *SMALL]
-        with log.open("w") as output:
-            self.broker = subprocess.Popen([BIN / "penstock-broker", *options], cwd=self.folder, stderr=output)
+        self.broker = BrokerProcess(*options, log=log, cwd=self.folder)
         self.addCleanup(self.kill_broker)
-        until("the broker listens", lambda: "ready grpc=" in log.read_text())
         self.dns.address = host
 
     def kill_broker(self):

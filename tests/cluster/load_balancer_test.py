@@ -18,11 +18,11 @@ import uuid
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from cluster_paths import BIN, ROOT
-
-from cluster_case import PATIENT, SMALL
+from harness.cluster_case import PATIENT, SMALL
+from harness.paths import BIN, ROOT
+from harness.waiting import until
 from library_clients import DRIVERS, TIMEOUT, LibraryClient, build_and_isolate, connections_to, new_network
-from local_cluster import NAMES, LocalCluster, until
+from local_cluster import NAMES, LocalCluster
 from machine_files import make_certificate
 from machines import NOBODY, run
 
@@ -130,7 +130,9 @@ class Load:
         fault()
         after = self.counts()
         for name in after:
-            until(f"{name} runs tasks after {what}", lambda name=name: self.counts()[name] >= after[name] + 3, 300)
+            until(
+                f"{name} runs tasks after {what}", lambda name=name: self.counts()[name] >= after[name] + 3, seconds=300
+            )
         slowest = (f"{name} {max(times[before[name] :]):.1f} s" for name, times in self.durations.items())
         print(f"slowest task after {what}:", ", ".join(slowest), flush=True)
 

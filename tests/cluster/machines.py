@@ -7,9 +7,9 @@ import os
 import subprocess
 import sys
 
-from cluster_paths import BIN
-
-from local_cluster import NAMES, LocalCluster, until
+from harness.paths import BIN
+from harness.waiting import until
+from local_cluster import NAMES, LocalCluster
 from machine_files import write_machines
 
 CLIENTS = "clients"

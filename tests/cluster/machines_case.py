@@ -11,10 +11,9 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from cluster_paths import ROOT
-
+from harness.paths import ROOT
+from harness.waiting import until
 from hosts import Hosts
-from local_cluster import until
 from steady_load import SteadyLoad, broken_promises
 
 PAGE = (ROOT / "docs/operations/cluster-machines.md").read_text()

@@ -7,9 +7,7 @@ import shutil
 import unittest
 from pathlib import Path
 
-import cluster_paths  # noqa: F401
-
-from local_cluster import until
+from harness.waiting import until
 from machine_admin.directory import ROLES, MachineDirectory, ca_stem
 from machines import enter_own_network
 from machines_case import PORTS, MachinesCase, commands

@@ -4,11 +4,11 @@
 import subprocess
 import unittest
 
-from cluster_paths import BIN
-from scrape import Scrape
-
-from cluster_case import PATIENT
-from local_cluster import HTTP, until
+from harness.cluster_case import PATIENT
+from harness.paths import BIN
+from harness.scrape import Scrape
+from harness.waiting import until
+from local_cluster import HTTP
 from partitions_test import MAIL, PartitionCase
 
 

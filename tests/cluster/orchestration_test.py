@@ -5,8 +5,8 @@ import json
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster_case import PATIENT
-from local_cluster import until
+from harness.cluster_case import PATIENT
+from harness.waiting import until
 from partitions_test import MAIL, PartitionCase
 
 IF_NEEDED = ("cluster", "begin", "--if-needed", "--timeout", "5s")

@@ -5,8 +5,8 @@ import shutil
 import signal
 import unittest
 
-from cluster_case import PATIENT, ClusterCase
-from local_cluster import until
+from harness.cluster_case import PATIENT, ClusterCase
+from harness.waiting import until
 
 ANEW = ("cluster", "begin", "--anew")
 CHECK = ("cluster", "check-partitions")

@@ -14,10 +14,12 @@ import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from cluster_paths import BIN
+import cluster_paths  # noqa: F401 (sets the import path)
 
+from harness.paths import BIN
+from harness.waiting import until
 from instructions import PLAIN_PROCESSOR
-from local_cluster import LocalCluster, until
+from local_cluster import LocalCluster
 
 QUEUES = ("near", "apart")
 

@@ -10,11 +10,12 @@ import urllib.error
 import urllib.request
 
 import grpc
-from cluster_paths import BIN
 
-from broker import GrpcStream, Refused, b64
-from cluster_case import PATIENT, ClusterCase
-from local_cluster import LINK, WEB, until
+from harness.broker import GrpcStream, Refused, b64
+from harness.cluster_case import PATIENT, ClusterCase
+from harness.paths import BIN
+from harness.waiting import until
+from local_cluster import LINK, WEB
 from steady_load import SteadyLoad, broken_promises
 
 MAIL = ["--cluster.partitions", "mail.* sms"]

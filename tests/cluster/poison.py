@@ -3,9 +3,8 @@
 import json
 import subprocess
 
-from cluster_paths import BIN
-
-from local_cluster import until
+from harness.paths import BIN
+from harness.waiting import until
 
 QUEUE = "poisoned"
 

@@ -7,8 +7,6 @@ import sys
 import unittest
 from pathlib import Path
 
-import cluster_paths  # noqa: F401 (sets the import path)
-
 import local_cluster
 
 

@@ -2,17 +2,18 @@
 
 import json
 import os
+import signal
 import subprocess
 import tempfile
 import unittest
 from pathlib import Path
 
-from cluster_paths import BIN
+from harness.cluster_case import SMALL
+from harness.launcher import BrokerProcess
+from harness.paths import BIN
+from harness.waiting import LIMIT
 
-from cluster_case import SMALL
-from local_cluster import until
-
-TIMEOUT = 120
+TIMEOUT = LIMIT
 ECHO = {"type": "echo", "command": ["cat"]}
 
 
@@ -31,13 +32,14 @@ class ProgramCase(unittest.TestCase):
     def log(self, name):
         return (self.folder / f"{name}.log").read_text()
 
-    def start_broker(self, *options, name="broker", address="127.0.0.1:0"):
+    def start_broker(self, *options, name="broker", address="127.0.0.1:0", prefix=()):
         """Returns the process and its address. PENSTOCK_ENDPOINT is set to the first broker's."""
         listeners = ["--grpc.address", address, "--http.address", "", "--web.address", ""]
-        process = self.start(name, BIN / "penstock-broker", "--data-dir", name, *SMALL, *listeners, *options)
-        until("the broker listens", lambda: "ready grpc=" in self.log(name) or process.poll() is not None)
-        self.assertIn("ready grpc=", self.log(name))
-        address = address.split(":")[0] + ":" + self.log(name).split("ready grpc=")[1].split()[0]
+        options = ("--data-dir", name, *SMALL, *listeners, *options)
+        log = self.folder / f"{name}.log"
+        process = BrokerProcess(*options, log=log, prefix=prefix, cwd=self.folder, env=self.environment)
+        self.addCleanup(process.stop, signal.SIGKILL)
+        address = f"{address.split(':')[0]}:{process.grpc_port}"
         self.environment.setdefault("PENSTOCK_ENDPOINT", address)
         return process, address
 

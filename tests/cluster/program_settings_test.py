@@ -3,16 +3,11 @@
 
 import os
 import subprocess
-import sys
 import unittest
 
-from cluster_paths import BIN, ROOT
-
-from program_case import ECHO, TIMEOUT, ProgramCase
-
-sys.path.append(str(ROOT / "tests/languages"))
-
+from harness.paths import BIN
 from kit.relay import Relay
+from program_case import ECHO, TIMEOUT, ProgramCase
 
 
 class Settings(ProgramCase):

@@ -4,7 +4,7 @@
 import signal
 import unittest
 
-from cluster_case import PATIENT, ClusterCase
+from harness.cluster_case import PATIENT, ClusterCase
 from poison import QUEUE, PoisonedQueue
 
 

@@ -18,10 +18,12 @@ import time
 from collections import Counter, defaultdict
 from pathlib import Path
 
-from cluster_paths import ROOT
+import cluster_paths  # noqa: F401 (sets the import path)
 
 from faults import Faults
-from local_cluster import ClusterError, until
+from harness.paths import ROOT
+from harness.waiting import WaitTimeout, until
+from local_cluster import ClusterError
 from machines import Machines, enter_own_network
 from steady_load import SteadyLoad, now
 
@@ -80,8 +82,12 @@ class Nodes(Machines):
     def await_start(self, name):
         """After a power loss Erlang may hang while the node joins the others. An operator would start it again."""
         for _ in range(5):
-            with contextlib.suppress(ClusterError):
-                until(f"{name} runs", lambda: "startup complete" in self.log(name).rsplit("--- start\n", 1)[-1], 60)
+            with contextlib.suppress(WaitTimeout):
+                until(
+                    f"{name} runs",
+                    lambda: "startup complete" in self.log(name).rsplit("--- start\n", 1)[-1],
+                    seconds=60,
+                )
                 return
             print(f"{name} has not started within a minute, and is started again")
             self.end(name)
@@ -99,7 +105,7 @@ class Nodes(Machines):
             answer = self.tool("a", "rabbitmqctl", "eval", LEADER_IF_WELL).stdout.strip()
             return next((name for name in self.brokers if answer == f"'{self.node(name)}'"), None)
 
-        return until("all nodes lead or follow", leader, 180)
+        return until("all nodes lead or follow", leader, seconds=180)
 
 
 class Load(SteadyLoad):

@@ -4,17 +4,15 @@
 import argparse
 import json
 import statistics
-import sys
 import tempfile
 from collections import defaultdict
 from pathlib import Path
 
-from cluster_paths import BIN, ROOT
+import cluster_paths  # noqa: F401 (sets the import path)
 
-from local_cluster import LocalCluster
-
-sys.path.insert(0, str(ROOT / "tests/bench"))
 from bench_broker import Broker
+from harness.paths import BIN
+from local_cluster import LocalCluster
 
 
 def standalone(arguments):

@@ -9,10 +9,9 @@ import signal
 import subprocess
 import unittest
 
-from cluster_paths import BIN
-
-from cluster_case import PATIENT, ClusterCase
-from local_cluster import until
+from harness.cluster_case import PATIENT, ClusterCase
+from harness.paths import BIN
+from harness.waiting import until
 
 TASKS = 60
 SHORT_LOG = ["--cluster.keep-log", "256KiB"]

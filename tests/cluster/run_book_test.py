@@ -10,10 +10,10 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from cluster_paths import BIN, ROOT
-
-from cluster_case import PATIENT, ClusterCase
-from local_cluster import LINK, ClusterError, LocalCluster, until
+from harness.cluster_case import PATIENT, ClusterCase
+from harness.paths import BIN, ROOT
+from harness.waiting import until
+from local_cluster import LINK, ClusterError, LocalCluster
 from steady_load import SteadyLoad, broken_promises
 
 

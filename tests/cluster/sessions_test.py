@@ -4,10 +4,8 @@
 import json
 import unittest
 
-import cluster_paths  # noqa: F401 (sets the import path)
-
-from broker import bearer
 from forwarding_test import ForwardingCase
+from harness.broker import bearer
 
 PROXY = ("--web.trusted-proxies", "127.0.0.1", "--web.user-header", "X-User")
 

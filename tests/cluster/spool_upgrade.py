@@ -6,9 +6,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-from cluster_paths import BIN, ROOT
-
-from upgrade import RELEASE, build
+from harness.old_build import RELEASE, build
+from harness.paths import BIN, ROOT
 
 if __name__ == "__main__":
     old = Path(os.environ.get("PENSTOCK_OLD_BIN") or build(RELEASE))

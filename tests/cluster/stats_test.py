@@ -4,8 +4,8 @@
 import signal
 import unittest
 
-from cluster_case import PATIENT
-from local_cluster import until
+from harness.cluster_case import PATIENT
+from harness.waiting import until
 from partitions_test import MAIL, PartitionCase
 
 # StatsIntervalRecord.Type{name: "t", completed: 1, wait: ...}

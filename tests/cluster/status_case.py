@@ -4,8 +4,9 @@ import os
 import re
 import subprocess
 
-from cluster_case import ClusterCase
-from local_cluster import ETCD_CLIENTS, until
+from harness.cluster_case import ClusterCase
+from harness.waiting import until
+from local_cluster import ETCD_CLIENTS
 
 
 class StatusCase(ClusterCase):

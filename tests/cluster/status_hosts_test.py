@@ -3,7 +3,7 @@
 
 import unittest
 
-from cluster_case import PATIENT
+from harness.cluster_case import PATIENT
 from machines import enter_own_network, run
 from status_case import StatusCase
 

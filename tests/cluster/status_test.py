@@ -7,8 +7,9 @@ import signal
 import unittest
 import urllib.request
 
-from cluster_case import PATIENT
-from local_cluster import ETCD_PEERS, until
+from harness.cluster_case import PATIENT
+from harness.waiting import until
+from local_cluster import ETCD_PEERS
 from status_case import StatusCase
 
 

@@ -5,7 +5,7 @@ import subprocess
 import threading
 import time
 
-from cluster_paths import BIN
+from harness.paths import BIN
 
 
 def now():

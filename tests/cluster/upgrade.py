@@ -13,31 +13,17 @@ import sys
 import unittest
 from pathlib import Path
 
-from cluster_paths import BIN, ROOT
+import cluster_paths  # noqa: F401 (sets the import path)
 
-from cluster_case import PATIENT, ClusterCase
-from local_cluster import until
+from harness.cluster_case import PATIENT, ClusterCase
+from harness.old_build import GIT, RELEASE, build
+from harness.paths import BIN
+from harness.waiting import until
 from machines import SKIPPED
 from poison import PoisonedQueue
 from steady_load import SteadyLoad, broken_promises
 
-RELEASE = "ded253e"
-GIT = ["git", "-c", "safe.directory=*", "-C", ROOT]
 COPIED = "a copy of the leader's store has arrived"
-
-
-def git(*arguments):
-    return subprocess.run([*GIT, *arguments], check=True, stdout=subprocess.PIPE).stdout
-
-
-def build(commit):
-    source = ROOT / "build/upgrade" / git("rev-parse", commit).decode().strip()
-    if not (source / "CMakeLists.txt").exists():
-        source.mkdir(parents=True, exist_ok=True)
-        subprocess.run(["tar", "-x", "-C", source], input=git("archive", commit), check=True)
-    subprocess.run(["cmake", "--preset", "dev"], cwd=source, check=True)
-    subprocess.run(["cmake", "--build", "build/dev", "--target", "penstock-broker", "penstock"], cwd=source, check=True)
-    return source / "build/dev/bin"
 
 
 class RollingUpgrade(ClusterCase):

@@ -6,7 +6,7 @@ from functools import cache
 import grpc
 from google.protobuf import json_format
 
-from broker import METHODS, Refused, class_of, path_of
+from harness.broker import METHODS, Refused, class_of, path_of
 
 ATTEMPT_SECONDS = 5
 CONCURRENT_READS = 64

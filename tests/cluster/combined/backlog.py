@@ -1,9 +1,9 @@
 """A queue whose tasks leave every kind of task record on disk. Nothing reads them before inspect() or drain()."""
 
-from broker import b64
 from combined.history import SECOND, task_number
 from combined.producer import Request
 from combined.worker import work
+from harness.broker import b64
 
 SEGMENT_RUNS = 256  # kSegmentRuns
 REQUEST_WINDOW = 600 * SECOND

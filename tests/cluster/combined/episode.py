@@ -5,9 +5,9 @@ import re
 import signal
 import time
 
-from broker import Refused
 from combined.corruption import corrupt
 from faults import KINDS, Faults
+from harness.broker import Refused
 
 # These destroy no data, so they may hit any broker while others are corrupt.
 TRANSIENT_FAULTS = [kind for kind in KINDS if kind not in ("lost_disk", "corrupt")]

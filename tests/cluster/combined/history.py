@@ -8,7 +8,7 @@ import time
 from collections import Counter
 from datetime import UTC, datetime
 
-from cluster_paths import BIN
+from harness.paths import BIN
 
 SECOND = 1_000_000
 BASE32 = "0123456789abcdefghjkmnpqrstvwxyz"

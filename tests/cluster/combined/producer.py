@@ -1,7 +1,7 @@
 """Recorded enqueue requests."""
 
-from broker import b64
 from combined.history import SECOND, task_number, to_timestamp
+from harness.broker import b64
 
 # How far the broker's wall clock may be adjusted during a delay, in microseconds.
 CLOCK_SLACK = 5000

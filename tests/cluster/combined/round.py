@@ -6,12 +6,13 @@ import traceback
 from collections import Counter
 from contextlib import contextmanager
 
-from broker import Refused
 from combined.corruption import TARGETS
 from combined.episode import Episode
 from combined.scenarios import SCENARIOS
 from combined.supervised_cluster import SupervisedCluster
 from combined.workload import Workload
+from harness.broker import Refused
+from harness.waiting import WaitTimeout
 from local_cluster import ClusterError
 
 
@@ -27,7 +28,7 @@ class Round:
         """A failed step fails the round, but the checker still has to say what became of the tasks."""
         try:
             yield
-        except (ClusterError, Refused) as error:
+        except (ClusterError, Refused, WaitTimeout) as error:
             self.cluster.note(traceback.format_exc())
             self.cluster.fail(f"{name}: {error}")
             for broker in self.cluster.brokers:

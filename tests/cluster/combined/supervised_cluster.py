@@ -7,9 +7,11 @@ import subprocess
 import time
 from datetime import UTC, datetime
 
-from broker import Refused
 from combined.api import Api
-from local_cluster import LocalCluster, until
+from harness.broker import Refused
+from harness.launcher import READY
+from harness.waiting import until
+from local_cluster import LocalCluster
 from machines import Machines, run
 
 OPTIONS = [
@@ -69,7 +71,7 @@ class SupervisedCluster(Machines):
         return self.log(name).rsplit("--- start\n", 1)[-1]
 
     def await_start(self, name):
-        self.until(f"{name} listens", lambda: name in self.members or "ready grpc=" in self.current_log(name))
+        self.until(f"{name} listens", lambda: name in self.members or READY.search(self.current_log(name)))
 
     def restore(self):
         """Ends all disconnects and pauses, and launches every process."""
@@ -98,7 +100,7 @@ class SupervisedCluster(Machines):
             self.supervise()
             return probe()
 
-        return until(what, supervised, self.settings.patience)
+        return until(what, supervised, seconds=self.settings.patience)
 
     # --- state ---
 

@@ -8,9 +8,9 @@ import time
 
 import grpc
 
-from broker import b64
 from combined.api import ATTEMPT_SECONDS
 from combined.history import task_number, to_micros
+from harness.broker import b64
 
 CREDIT = 100
 PHASES = {None: "ok", "REASON_STALE_LEASE": "stale", "REASON_ALREADY_FINISHED": "finished"}

@@ -5,12 +5,11 @@ import subprocess
 from contextlib import closing
 from urllib.parse import urlsplit
 
-from cluster_paths import BIN
-
 from combined.backlog import Backlog
 from combined.history import SECOND, History, task_id, to_micros, to_timestamp
 from combined.producer import Request, to_spec
 from combined.worker import decode, work
+from harness.paths import BIN
 from local_cluster import WEB
 
 ACTOR_QUEUES = ("plain", "relaxed", "ordered", "narrow")  # tests/reliability/chaos/producer_actor.h

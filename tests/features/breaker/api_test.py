@@ -1,12 +1,11 @@
 #!/usr/bin/python3
 """Circuit breakers through the API, the CLI and the metrics of a real broker."""
 
-from broker import main
-from cli import CliCase
-from metrics_test import scrape
-from workflow_case import child, graph, step
-
 from breaker_case import FAILED, BreakerCase
+from harness.cli import CliCase
+from harness.messages import child, graph, step
+from harness.scrape import scrape
+from harness.tiers import main
 
 
 class Api(BreakerCase):

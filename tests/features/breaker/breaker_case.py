@@ -2,12 +2,13 @@
 
 from typing import Any
 
-from workflow_case import Json, WorkflowCase, child
+from harness.messages import Json, child
+from harness.task_case import TaskCase
 
 FAILED: Json = {"failed": {"error": {"type": "Down", "message": "no response"}, "retryAfter": "0.001s"}}
 
 
-class BreakerCase(WorkflowCase):
+class BreakerCase(TaskCase):
     def create(self, *queues: str, **fields: Any) -> None:
         breaker = {"window": 1, "openFor": "3600s"}
         self.call("CreateThrottle", throttle={"name": "crm", "queues": queues, "circuitBreaker": breaker, **fields})

@@ -1,13 +1,12 @@
 #!/usr/bin/python3
 """Circuit breakers through a follower, with partitions and across a failover."""
 
-from broker import main
-from workflow_cluster import TWO_PARTITIONS, WorkflowCluster
-
 from breaker_case import BreakerCase
+from harness.task_cluster import TWO_PARTITIONS, TaskCluster
+from harness.tiers import main
 
 
-class Cluster(BreakerCase, WorkflowCluster):  # type: ignore[misc]  # both fixtures define `refused`
+class Cluster(BreakerCase, TaskCluster):  # type: ignore[misc]  # both fixtures define `refused`
     def test_an_open_circuit_survives_a_failover(self) -> None:
         self.begin(*TWO_PARTITIONS)
         self.lead("a", "b")

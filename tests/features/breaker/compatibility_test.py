@@ -4,11 +4,12 @@
 import subprocess
 import tempfile
 
-from broker import BIN, LIMIT, main, until
-from old_release import MixedCluster, OldWorkerCase
-from workflow_case import child
-
 from breaker_case import BreakerCase
+from harness.messages import child
+from harness.old_release import MixedCluster, OldWorkerCase
+from harness.paths import BIN
+from harness.tiers import main
+from harness.waiting import LIMIT, until
 
 
 class Backup(BreakerCase):

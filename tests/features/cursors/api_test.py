@@ -1,11 +1,11 @@
 #!/usr/bin/python3
 """SourceService and `penstock source`."""
 
-from broker import b64, main
-from cli import CliCase
-from workflow_case import Json, child, graph, step
-
 from cursor_case import CURSOR, CursorCase
+from harness.broker import b64
+from harness.cli import CliCase
+from harness.messages import Json, child, graph, step
+from harness.tiers import main
 
 
 class Api(CursorCase, CliCase):

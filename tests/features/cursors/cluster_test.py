@@ -1,14 +1,13 @@
 #!/usr/bin/python3
 """Source cursors through a follower, with partitions and across a failover."""
 
-from broker import main
-from workflow_case import child
-from workflow_cluster import TWO_PARTITIONS, WorkflowCluster
-
 from cursor_case import CursorCase
+from harness.messages import child
+from harness.task_cluster import TWO_PARTITIONS, TaskCluster
+from harness.tiers import main
 
 
-class Cluster(CursorCase, WorkflowCluster):  # type: ignore[misc]  # both fixtures define `refused`
+class Cluster(CursorCase, TaskCluster):  # type: ignore[misc]  # both fixtures define `refused`
     def test_cursors_stay_in_their_partitions_and_survive_a_failover(self) -> None:
         self.begin(*TWO_PARTITIONS)
         self.lead("a", "a")

@@ -2,12 +2,13 @@
 
 from typing import Any
 
-from workflow_case import Json, WorkflowCase, child
+from harness.messages import Json, child
+from harness.task_case import TaskCase
 
 CURSOR = {"queue": "q", "name": "s"}
 
 
-class CursorCase(WorkflowCase):
+class CursorCase(TaskCase):
     def advance(self, version: str = "0", queue: str = "q", **fields: Any) -> str:
         request = {"queue": queue, "name": "s", "expectedVersion": version, "tasks": [child(queue=queue)], **fields}
         return str(self.call("AdvanceCursor", **request)["version"])

@@ -5,11 +5,11 @@ import shutil
 import subprocess
 import tempfile
 
-from broker import BIN, main
-from cli import CliCase
-from workflow_case import child, graph, step
-
 from cursor_case import CURSOR, CursorCase
+from harness.cli import CliCase
+from harness.messages import child, graph, step
+from harness.paths import BIN
+from harness.tiers import main
 
 
 class Features(CursorCase, CliCase):

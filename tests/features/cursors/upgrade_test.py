@@ -1,11 +1,10 @@
 #!/usr/bin/python3
 """Source cursors during a rolling upgrade from the last release, which has none."""
 
-from broker import main
-from old_release import MixedCluster
-from workflow_case import child
-
 from cursor_case import CURSOR, CursorCase
+from harness.messages import child
+from harness.old_release import MixedCluster
+from harness.tiers import main
 
 
 class Upgrade(CursorCase, MixedCluster):  # type: ignore[misc]  # both fixtures define `refused`

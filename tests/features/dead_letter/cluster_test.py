@@ -1,13 +1,13 @@
 #!/usr/bin/python3
 """Dead-letter queues through a follower, with partitions and across a failover."""
 
-from broker import main, until
-from workflow_cluster import TWO_PARTITIONS, WorkflowCluster
-
 from dead_letter_case import DeadLetterCase
+from harness.task_cluster import TWO_PARTITIONS, TaskCluster
+from harness.tiers import main
+from harness.waiting import until
 
 
-class Cluster(DeadLetterCase, WorkflowCluster):  # type: ignore[misc]  # both fixtures define `refused`
+class Cluster(DeadLetterCase, TaskCluster):  # type: ignore[misc]  # both fixtures define `refused`
     def test_a_move_stays_in_its_partition_and_survives_a_failover(self) -> None:
         self.begin(*TWO_PARTITIONS)
         self.lead("a", "b")

@@ -2,13 +2,14 @@
 
 from typing import Any
 
-from workflow_case import Json, WorkflowCase, child, encode
+from harness.messages import Json, child, encode
+from harness.task_case import TaskCase
 
 FAILED: Json = {"failed": {"error": {"message": "it broke"}, "retryAfter": "0.001s"}}
 SOURCE = "penstock-dead-letter-source"
 
 
-class DeadLetterCase(WorkflowCase):
+class DeadLetterCase(TaskCase):
     def create_queues(self) -> None:
         self.configure("dlq")
         self.configure("q", deadLetterQueue="dlq", retryPolicy={"maxAttempts": 1})

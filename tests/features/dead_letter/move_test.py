@@ -1,10 +1,10 @@
 #!/usr/bin/python3
 """Bulk jobs that move tasks."""
 
-from broker import main, until
-from workflow_case import child, encode, graph, step
-
 from dead_letter_case import FAILED, SOURCE, DeadLetterCase
+from harness.messages import child, encode, graph, step
+from harness.tiers import main
+from harness.waiting import until
 
 ACCESS = [
     {"who": ["root"], "queues": ["*"], "rights": ["all"]},

@@ -1,11 +1,10 @@
 #!/usr/bin/python3
 """The queue setting dead_letter_queue."""
 
-from broker import main
-from cli import CliCase
-from workflow_case import child, graph, step
-
 from dead_letter_case import FAILED, SOURCE, DeadLetterCase
+from harness.cli import CliCase
+from harness.messages import child, graph, step
+from harness.tiers import main
 
 
 class Routing(DeadLetterCase):

@@ -3,11 +3,11 @@
 
 from datetime import datetime
 
-from broker import b64, main
-from cli import CliCase
-from workflow_case import Json, child
-
 from event_case import EventCase
+from harness.broker import b64
+from harness.cli import CliCase
+from harness.messages import Json, child
+from harness.tiers import main
 
 
 class Api(EventCase, CliCase):

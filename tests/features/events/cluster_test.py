@@ -1,13 +1,12 @@
 #!/usr/bin/python3
 """Event tasks through a follower, with partitions and across a failover."""
 
-from broker import main
-from workflow_cluster import TWO_PARTITIONS, WorkflowCluster
-
 from event_case import EventCase
+from harness.task_cluster import TWO_PARTITIONS, TaskCluster
+from harness.tiers import main
 
 
-class Cluster(EventCase, WorkflowCluster):  # type: ignore[misc]  # both fixtures define `refused`
+class Cluster(EventCase, TaskCluster):  # type: ignore[misc]  # both fixtures define `refused`
     def test_events_stay_in_their_partition_and_survive_a_failover(self) -> None:
         self.begin(*TWO_PARTITIONS)
         self.lead("a", "b")

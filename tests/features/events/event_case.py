@@ -2,12 +2,13 @@
 
 from typing import Any
 
-from workflow_case import Json, WorkflowCase
+from harness.messages import Json
+from harness.task_case import TaskCase
 
 FAILED: Json = {"failed": {"error": {"message": "it broke"}, "retryAfter": "0.001s"}}
 
 
-class EventCase(WorkflowCase):
+class EventCase(TaskCase):
     def create_queues(self, **events: Any) -> None:
         self.configure("e")
         self.configure("q", events={"queue": "e", **events})

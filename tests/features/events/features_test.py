@@ -1,10 +1,10 @@
 #!/usr/bin/python3
 """Event tasks with other features, and cases from other projects' bug reports."""
 
-from broker import main, until
-from workflow_case import child, graph, step
-
 from event_case import FAILED, EventCase
+from harness.messages import child, graph, step
+from harness.tiers import main
+from harness.waiting import until
 
 
 class Features(EventCase):

@@ -1,13 +1,11 @@
 # The pull API on real brokers.
 set(here ${CMAKE_CURRENT_SOURCE_DIR})
-set(tests ${PROJECT_SOURCE_DIR}/tests)
-set(run ${CMAKE_COMMAND} -E env PYTHONPATH=${tests}/features/web:${tests}/cluster:${tests}/features/workflows)
 set(options FILTER unittest BUILDS penstock-broker REQUIRES python-grpc)
-penstock_check(pull_leases COMMAND ${run} ${here}/leases_test.py LABELS quick ${options})
-penstock_check(pull_features COMMAND ${run} ${here}/features_test.py FULL_ONLY LABELS quick COST 10 ${options})
-penstock_check(pull_tls COMMAND ${run} ${here}/tls_test.py FULL_ONLY BUILDS programs ${options})
-penstock_check(pull_shell_worker COMMAND ${run} ${here}/shell_worker_test.py FULL_ONLY REQUIRES curl jq COST 15 ${options})
-penstock_check(pull_cluster COMMAND ${run} ${here}/cluster_test.py Cluster FULL_ONLY BUILDS programs REQUIRES etcd COST 20 ${options})
+penstock_check(pull_leases COMMAND ${here}/leases_test.py LABELS quick ${options})
+penstock_check(pull_features COMMAND ${here}/features_test.py FULL_ONLY LABELS quick COST 10 ${options})
+penstock_check(pull_tls COMMAND ${here}/tls_test.py FULL_ONLY BUILDS programs ${options})
+penstock_check(pull_shell_worker COMMAND ${here}/shell_worker_test.py FULL_ONLY REQUIRES curl jq COST 15 ${options})
+penstock_check(pull_cluster COMMAND ${here}/cluster_test.py Cluster FULL_ONLY BUILDS programs REQUIRES etcd COST 20 ${options})
 # Uses the last release, which cluster_upgrade builds.
-penstock_check(pull_upgrade COMMAND ${run} ${here}/cluster_test.py Upgrade FULL_ONLY BUILDS programs REQUIRES etcd TIMEOUT 5400
+penstock_check(pull_upgrade COMMAND ${here}/cluster_test.py Upgrade FULL_ONLY BUILDS programs REQUIRES etcd TIMEOUT 5400
   PROPERTIES DEPENDS cluster_upgrade ${options})

@@ -5,15 +5,15 @@ import os
 import signal
 from pathlib import Path
 
-from broker import BIN, main
-from upgrade import RELEASE, build
-from workflow_case import lease_of
-from workflow_cluster import TWO_PARTITIONS, WorkflowCluster
-
+from harness.messages import lease_of
+from harness.old_build import RELEASE, build
+from harness.paths import BIN
+from harness.task_cluster import TWO_PARTITIONS, TaskCluster
+from harness.tiers import main
 from pull_case import PullCase, ids
 
 
-class PullCluster(PullCase, WorkflowCluster):  # type: ignore[misc]
+class PullCluster(PullCase, TaskCluster):  # type: ignore[misc]
     """Both bases define `refused`; that of PullCase applies."""
 
 

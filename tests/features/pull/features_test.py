@@ -5,9 +5,10 @@ import json
 import signal
 import subprocess
 
-from broker import BIN, main, until
-from workflow_case import Json, completed, graph, lease_of, step
-
+from harness.messages import Json, completed, graph, lease_of, step
+from harness.paths import BIN
+from harness.tiers import main
+from harness.waiting import until
 from pull_case import FINISHED, INVALID, STALE, PullCase, ids, refusals
 
 TEAMS = [{"who": [name], "queues": [name], "rights": ["all"]} for name in ("q", "other")]

@@ -1,9 +1,9 @@
 #!/usr/bin/python3
 """Lease, Extend and Finish."""
 
-from broker import SharedBroker, b64, main
-from workflow_case import completed, lease_of
-
+from harness.broker import SharedBroker, b64
+from harness.messages import completed, lease_of
+from harness.tiers import main
 from pull_case import FINISHED, INVALID, STALE, PullCase, ids, refusals
 
 

@@ -4,8 +4,10 @@ import json
 from http.client import HTTPConnection
 from typing import Any
 
-from broker import bearer, path_of, until
-from workflow_case import Json, WorkflowCase, lease_of
+from harness.broker import bearer, path_of
+from harness.messages import Json, lease_of
+from harness.task_case import TaskCase
+from harness.waiting import until
 
 STALE, FINISHED, INVALID = ["REASON_STALE_LEASE"], ["REASON_ALREADY_FINISHED"], ["REASON_INVALID"]
 
@@ -18,7 +20,7 @@ def refusals(response: Json) -> list[str]:
     return [refusal["reason"] for refusal in response.get("refusals", [])]
 
 
-class PullCase(WorkflowCase):
+class PullCase(TaskCase):
     queue = "q"
 
     def add(self, **fields: Any) -> str:

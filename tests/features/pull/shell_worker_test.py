@@ -7,8 +7,9 @@ import signal
 import subprocess
 from pathlib import Path
 
-from broker import LIMIT, b64, main, until
-
+from harness.broker import b64
+from harness.tiers import main
+from harness.waiting import LIMIT, until
 from pull_case import PullCase
 
 PAGE = Path(__file__).resolve().parents[3] / "docs/guides/pull-api.md"

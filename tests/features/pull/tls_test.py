@@ -9,9 +9,12 @@ from http.client import HTTPSConnection
 from pathlib import Path
 
 import grpc
-from broker import BIN, LIMIT, Broker, main
-from workflow_case import lease_of
 
+from harness.broker import Broker
+from harness.messages import lease_of
+from harness.paths import BIN
+from harness.tiers import main
+from harness.waiting import LIMIT
 from pull_case import PullCase
 
 

@@ -10,10 +10,12 @@ from urllib.parse import parse_qsl, quote, unquote
 from botocore.auth import SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
-from broker import BIN, b64, main
 from standardwebhooks import Webhook
-from workflow_case import Json
 
+from harness.broker import b64
+from harness.messages import Json
+from harness.paths import BIN
+from harness.tiers import main
 from push_case import OTHER_SECRET, SECRET, PushCase, Request, retries
 
 

@@ -10,9 +10,11 @@ import time
 from datetime import UTC, datetime
 from pathlib import Path
 
-from broker import b64, main, until
 from standardwebhooks import Webhook
 
+from harness.broker import b64
+from harness.tiers import main
+from harness.waiting import until
 from push_case import SECRET, PushCase, running
 
 CONNECTIONS = 32

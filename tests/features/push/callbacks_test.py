@@ -4,9 +4,10 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 from urllib.parse import urlsplit
 
-from broker import b64, main, until
-from workflow_case import REJECTED, Json, completed, graph, lease_of, step, word
-
+from harness.broker import b64
+from harness.messages import REJECTED, Json, completed, graph, lease_of, step, word
+from harness.tiers import main
+from harness.waiting import until
 from push_case import PushCase, retries
 
 

@@ -3,9 +3,10 @@
 import errno
 import socket
 
-from broker import LIMIT, main, until
 from standardwebhooks import Webhook
 
+from harness.tiers import main
+from harness.waiting import LIMIT, until
 from push_case import SECRET, PushCase, retries
 
 

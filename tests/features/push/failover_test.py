@@ -3,14 +3,14 @@
 import os
 from pathlib import Path
 
-from broker import main, until
-from upgrade import RELEASE, build
-from workflow_cluster import TWO_PARTITIONS, WorkflowCluster
-
+from harness.old_build import RELEASE, build
+from harness.task_cluster import TWO_PARTITIONS, TaskCluster
+from harness.tiers import main
+from harness.waiting import until
 from push_case import PushCase
 
 
-class Cluster(PushCase, WorkflowCluster):
+class Cluster(PushCase, TaskCluster):
     def connect_worker(self) -> None:
         handlers = {
             "t": {"url": self.endpoint.url, "callback": "1h"},

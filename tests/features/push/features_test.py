@@ -2,10 +2,12 @@
 
 import json
 
-from broker import LIMIT, b64, main, until
 from standardwebhooks import Webhook
-from workflow_case import graph, step
 
+from harness.broker import b64
+from harness.messages import graph, step
+from harness.tiers import main
+from harness.waiting import LIMIT, until
 from push_case import SECRET, PushCase, retries
 
 

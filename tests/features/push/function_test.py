@@ -1,7 +1,6 @@
 """Push against Google's functions-framework and the official Standard Webhooks verifier."""
 
-from broker import main
-
+from harness.tiers import main
 from push_case import OTHER_SECRET, SECRET, PushCase
 
 

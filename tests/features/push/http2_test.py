@@ -6,9 +6,10 @@ import subprocess
 from contextlib import ExitStack
 from typing import Any
 
-from broker import LIMIT, main
 from standardwebhooks import Webhook
 
+from harness.tiers import main
+from harness.waiting import LIMIT
 from push_case import SECRET, PushCase, retries, running
 
 NGINX = """

@@ -4,9 +4,10 @@ import gzip
 import socket
 import time
 
-from broker import main, until
 from standardwebhooks import Webhook
 
+from harness.tiers import main
+from harness.waiting import until
 from push_case import SECRET, PushCase, retries
 
 CHUNKED = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"

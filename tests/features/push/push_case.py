@@ -17,8 +17,11 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from broker import BIN, LIMIT, b64, until
-from workflow_case import Json, WorkflowCase
+from harness.broker import b64
+from harness.messages import Json
+from harness.paths import BIN
+from harness.task_case import TaskCase
+from harness.waiting import LIMIT, until
 
 SECRET = "whsec_" + b64("a" * 32)
 OTHER_SECRET = "whsec_" + b64("b" * 32)
@@ -96,7 +99,7 @@ def retries(attempts: int, backoff: str = "0.001s") -> Json:
     return {"maxAttempts": attempts, "initialBackoff": backoff, "jitter": 0}
 
 
-class PushCase(WorkflowCase):
+class PushCase(TaskCase):
     def setUp(self) -> None:
         super().setUp()
         self.files = Path(self.enterContext(tempfile.TemporaryDirectory()))

@@ -1,11 +1,10 @@
 set(here ${CMAKE_CURRENT_SOURCE_DIR})
-set(run ${CMAKE_COMMAND} -E env PYTHONPATH=${here}/../web:${here}/../../cluster:${here}/../workflows)
 set(options FILTER unittest BUILDS programs REQUIRES python-grpc)
 
-penstock_check(relay_config COMMAND ${run} ${here}/config_test.py LABELS quick ${options})
-penstock_check(outbox_features COMMAND ${run} ${here}/outbox_features_test.py FULL_ONLY COST 20 ${options})
-penstock_check(outbox_cluster COMMAND ${run} ${here}/outbox_cluster_test.py FULL_ONLY REQUIRES etcd COST 30 ${options})
-penstock_check(outbox_operations COMMAND ${run} ${here}/outbox_operations_test.py FULL_ONLY COST 70 ${options}
+penstock_check(relay_config COMMAND ${here}/config_test.py LABELS quick ${options})
+penstock_check(outbox_features COMMAND ${here}/outbox_features_test.py FULL_ONLY COST 20 ${options})
+penstock_check(outbox_cluster COMMAND ${here}/outbox_cluster_test.py FULL_ONLY REQUIRES etcd COST 30 ${options})
+penstock_check(outbox_operations COMMAND ${here}/outbox_operations_test.py FULL_ONLY COST 70 ${options}
   REQUIRES postgresql mariadbd openssl /usr/lib/python3/dist-packages/psycopg2 /usr/lib/python3/dist-packages/pymysql)
 
 set(on_sqlite OnSqlite)
@@ -13,12 +12,12 @@ set(on_postgres OnPostgres REQUIRES postgresql pgbouncer /usr/lib/python3/dist-p
 set(on_mariadb OnMariaDb FULL_ONLY REQUIRES mariadbd openssl /usr/lib/python3/dist-packages/pymysql)
 set(on_mysql OnMysql FULL_ONLY REQUIRES micromamba openssl /usr/lib/python3/dist-packages/pymysql)
 foreach(database sqlite postgres mariadb mysql)
-  penstock_check(outbox_${database} COMMAND ${run} ${here}/outbox_test.py ${on_${database}} ${options})
-  penstock_check(outbox_kill_${database} COMMAND ${run} ${here}/outbox_kill_test.py ${on_${database}} FULL_ONLY COST 90 ${options})
+  penstock_check(outbox_${database} COMMAND ${here}/outbox_test.py ${on_${database}} ${options})
+  penstock_check(outbox_kill_${database} COMMAND ${here}/outbox_kill_test.py ${on_${database}} FULL_ONLY COST 90 ${options})
 endforeach()
 
 # Builds its producers in the libraries' directories.
-penstock_check(outbox_libraries COMMAND ${run} ${here}/libraries_test.py FULL_ONLY COST 90 ${options} BUILDS outbox_example
+penstock_check(outbox_libraries COMMAND ${here}/libraries_test.py FULL_ONLY COST 90 ${options} BUILDS outbox_example
   REQUIRES python-venv node>=20 npm go>=1.25 postgresql mariadbd openssl /usr/lib/python3/dist-packages/psycopg2
            /usr/lib/python3/dist-packages/pymysql)
 set_tests_properties(outbox_libraries PROPERTIES RESOURCE_LOCK "python;typescript;go")

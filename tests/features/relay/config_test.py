@@ -4,8 +4,7 @@
 import subprocess
 from pathlib import Path
 
-from broker import main
-
+from harness.tiers import main
 from relay_case import RELAY, RelayCase
 
 SQLITE = {"name": "shop", "sqlite": {"path": "shop.db"}}

@@ -14,9 +14,8 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote, urlsplit
 
-from broker import LIMIT, until
-from workflow_case import Json
-
+from harness.messages import Json
+from harness.waiting import LIMIT, until
 from relay_case import RELAY
 
 SUPPORT = Path(__file__).resolve().parents[2] / "support"

@@ -10,9 +10,8 @@ from pathlib import Path
 from typing import TypeVar
 from urllib.parse import urlsplit
 
-from broker import BIN
-
 from databases import UUID, Database, MariaDb, Postgres, Sqlite
+from harness.paths import BIN
 from relay_case import RelayCase, payload_of
 
 PRODUCERS = Path(__file__).resolve().with_name("producers")

@@ -1,13 +1,12 @@
 #!/usr/bin/python3
 """One outbox for two partitions, across a failover."""
 
-from broker import main
-from workflow_cluster import TWO_PARTITIONS, WorkflowCluster
-
+from harness.task_cluster import TWO_PARTITIONS, TaskCluster
+from harness.tiers import main
 from outbox_case import OutboxCase, numbers
 
 
-class Cluster(OutboxCase, WorkflowCluster):
+class Cluster(OutboxCase, TaskCluster):
     def test_new_leaders_know_which_rows_were_enqueued(self) -> None:
         self.begin(*TWO_PARTITIONS)
         self.lead("a", "a")

@@ -4,9 +4,9 @@
 import json
 import time
 
-from broker import main, until
-from workflow_case import graph, step
-
+from harness.messages import graph, step
+from harness.tiers import main
+from harness.waiting import until
 from outbox_case import OutboxCase, numbers
 
 

@@ -8,9 +8,9 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
-from broker import main, until
-
 from databases import MariaDb, Mysql, Postgres
+from harness.tiers import main
+from harness.waiting import until
 from outbox_case import OutboxCase
 from relay_case import Relay
 

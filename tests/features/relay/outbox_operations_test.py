@@ -5,9 +5,9 @@ import os
 import signal
 from contextlib import closing
 
-from broker import main, until
-
 from databases import MariaDb, Postgres
+from harness.tiers import main
+from harness.waiting import until
 from outbox_case import OutboxCase, numbers
 from relay_case import payload_of
 

@@ -5,9 +5,9 @@ import json
 from contextlib import ExitStack, closing
 from urllib.parse import urlsplit
 
-from broker import main, until
-
 from databases import UUID, MariaDb, Mysql, Postgres
+from harness.tiers import main
+from harness.waiting import until
 from outbox_case import OutboxCase, numbers
 from relay_case import payload_of
 

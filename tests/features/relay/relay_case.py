@@ -11,9 +11,11 @@ from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
 
-from broker import BIN, LIMIT, until
-from scrape import Scrape
-from workflow_case import Json, WorkflowCase, lease_of
+from harness.messages import Json, lease_of
+from harness.paths import BIN
+from harness.scrape import Scrape
+from harness.task_case import TaskCase
+from harness.waiting import LIMIT, until
 
 RELAY = BIN / "penstock-relay"
 
@@ -78,7 +80,7 @@ class Relay:
         return int(status.split("VmHWM:")[1].split()[0]) / 1024
 
 
-class RelayCase(WorkflowCase):
+class RelayCase(TaskCase):
     """Start the broker with on_disk() or with_clock()."""
 
     relay_environment: dict[str, str] | None = None

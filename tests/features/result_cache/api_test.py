@@ -1,10 +1,10 @@
 #!/usr/bin/python3
 """The result cache over HTTP and gRPC: responses, validation and permissions."""
 
-from broker import b64, main
-from workflow_case import Json, child, decode, graph, step
-
 from cache_case import DAY, FAILED, POLICY, CacheCase, status_of
+from harness.broker import b64
+from harness.messages import Json, child, decode, graph, step
+from harness.tiers import main
 
 FRAME: Json = {"producerId": b64("p" * 16), "frameNumber": 1}
 

@@ -2,7 +2,8 @@
 
 from typing import Any
 
-from workflow_case import Json, WorkflowCase, child, word
+from harness.messages import Json, child, word
+from harness.task_case import TaskCase
 
 DAY = 86_400
 POLICY: Json = {"key": "k", "ttl": f"{DAY}s"}
@@ -13,7 +14,7 @@ def status_of(result: Json) -> str:
     return str(word(result["cache"]["status"]))
 
 
-class CacheCase(WorkflowCase):
+class CacheCase(TaskCase):
     def look(self, expected: str, **fields: Any) -> Json:
         result = self.call("Enqueue", task=child(cache=POLICY) | fields)["result"]
         self.assertEqual(status_of(result), expected)

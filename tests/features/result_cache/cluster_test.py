@@ -1,13 +1,12 @@
 #!/usr/bin/python3
 """The result cache through a follower, with partitions and across a failover."""
 
-from broker import main
-from workflow_cluster import TWO_PARTITIONS, WorkflowCluster
-
 from cache_case import POLICY, CacheCase
+from harness.task_cluster import TWO_PARTITIONS, TaskCluster
+from harness.tiers import main
 
 
-class Cluster(CacheCase, WorkflowCluster):  # type: ignore[misc]  # both fixtures define `refused`
+class Cluster(CacheCase, TaskCluster):  # type: ignore[misc]  # both fixtures define `refused`
     def test_results_and_invalidations_survive_a_failover(self) -> None:
         self.begin(*TWO_PARTITIONS)
         self.lead("a", "b")

@@ -5,13 +5,16 @@ import json
 import subprocess
 import tempfile
 
-from broker import BIN, LIMIT, METHODS, class_of, main, path_of, until
-from cli import CliCase
 from google.protobuf import json_format
-from scrape import Scrape
-from workflow_case import child, encode, graph, step
 
 from cache_case import DAY, FAILED, POLICY, CacheCase, status_of
+from harness.broker import METHODS, class_of, path_of
+from harness.cli import CliCase
+from harness.messages import child, encode, graph, step
+from harness.paths import BIN
+from harness.scrape import Scrape
+from harness.tiers import main
+from harness.waiting import LIMIT, until
 
 
 class Features(CacheCase):

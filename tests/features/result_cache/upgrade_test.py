@@ -3,11 +3,12 @@
 
 import subprocess
 
-from broker import BIN, LIMIT, main
-from old_release import MixedCluster
-from workflow_case import child
-
 from cache_case import POLICY, CacheCase
+from harness.messages import child
+from harness.old_release import MixedCluster
+from harness.paths import BIN
+from harness.tiers import main
+from harness.waiting import LIMIT
 
 
 class Upgrade(CacheCase, MixedCluster):  # type: ignore[misc]  # both fixtures define `refused`

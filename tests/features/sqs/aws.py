@@ -8,10 +8,11 @@ from urllib.parse import urlsplit
 
 import boto3
 from botocore.config import Config
+
+from harness.waiting import LIMIT
 from local_cluster import is_free
 
 REGION = "us-east-1"
-TIMEOUT_SECONDS = 300  # Only ends a test that hangs.
 
 
 class Credentials(NamedTuple):
@@ -47,7 +48,7 @@ def client(endpoint: str, credentials: Credentials = DUMMY, ca_file: str | None 
         "region_name": REGION,
         "parameter_validation": False,
         "retries": {"total_max_attempts": 1},
-        "read_timeout": TIMEOUT_SECONDS,
+        "read_timeout": LIMIT,
         "proxies": {},
     }
     return _session().client(

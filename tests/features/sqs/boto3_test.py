@@ -3,8 +3,7 @@
 import hashlib
 from concurrent.futures import ThreadPoolExecutor
 
-from broker import main
-
+from harness.tiers import main
 from sqs_case import SharedSqsCase, bodies, name_of
 
 TEXT = '<a b="c">&+% é 🐟\r\n'

@@ -9,9 +9,11 @@ from unittest import mock
 from urllib.parse import urlsplit
 
 from botocore.exceptions import ClientError
-from broker import BIN, main, until
 
 import aws
+from harness.paths import BIN
+from harness.tiers import main
+from harness.waiting import until
 from programs import HERE, build_go, maven_classpath, run, running
 from signed import AccessFile
 from sqs_cluster import SqsClusterCase

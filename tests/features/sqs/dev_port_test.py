@@ -5,8 +5,11 @@ import socket
 import subprocess
 
 import grpc
-from broker import BIN, LIMIT, Broker, main, until
 
+from harness.broker import Broker
+from harness.paths import BIN
+from harness.tiers import main
+from harness.waiting import LIMIT, until
 from sqs_case import SqsCase
 
 

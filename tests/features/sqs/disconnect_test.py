@@ -6,9 +6,9 @@ import signal
 import socket
 from contextlib import closing, suppress
 
-from broker import main, path_of
+from harness.broker import path_of
+from harness.tiers import main
 from local_cluster import WEB
-
 from raw_http import Port, target
 from sqs_case import SqsCase
 from sqs_cluster import SQS, SqsClusterCase

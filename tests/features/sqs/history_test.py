@@ -8,9 +8,8 @@ import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
-from broker import main
-from local_cluster import until
-
+from harness.tiers import main
+from harness.waiting import until
 from recorder import Recorder
 from sqs_cluster import SqsClusterCase
 from traffic import Queue, Traffic

@@ -5,8 +5,8 @@ import uuid
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-import broker
-
+from harness.tiers import main
+from harness.waiting import until
 from sqs_case import SharedSqsCase, bodies, name_of
 
 INVALID = "InvalidParameterValue"
@@ -198,7 +198,7 @@ class Standard(SharedSqsCase):
         self.b.advance(60)
         self.assertIn("beyond the limit", self.rejected(INVALID, self.change_visibility, url, message, 43200))
         self.b.advance(541)
-        broker.until(lambda: self.counts(url) == (1, 0, 0))
+        until(lambda: self.counts(url) == (1, 0, 0))
         self.change_visibility(url, message, 600)
         self.assertEqual(self.counts(url), (0, 1, 0))
         for _ in range(2):
@@ -310,4 +310,4 @@ class Fifo(SharedSqsCase):
 
 
 if __name__ == "__main__":
-    broker.main()
+    main()

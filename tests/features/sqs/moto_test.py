@@ -9,9 +9,8 @@ from importlib.metadata import version
 from pathlib import Path
 from xml.etree import ElementTree
 
-from broker import main
-
 import aws
+from harness.tiers import main
 from programs import HERE, run
 from sqs_case import SqsCase
 

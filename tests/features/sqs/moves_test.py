@@ -4,8 +4,8 @@ import base64
 import json
 from typing import Any
 
-import broker
-
+from harness.tiers import main
+from harness.waiting import until
 from sqs_case import SharedSqsCase, bodies, name_of
 from sqs_cluster import SqsClusterCase
 
@@ -27,7 +27,7 @@ class Moves(SharedSqsCase):
         url, dead = self.create_pair(fifo=True)
         ids = [self.send(url, body, MessageGroupId="g", MessageDeduplicationId=body)["MessageId"] for body in "abc"]
         self.receive(url, VisibilityTimeout=0)
-        broker.until(lambda: self.counts(dead) == (3, 0, 0))
+        until(lambda: self.counts(dead) == (3, 0, 0))
         first = self.receive(dead, VisibilityTimeout=0)[0]
         self.assertEqual(first["MessageId"], ids[0])
         self.assertNotIn("MessageAttributes", first)
@@ -38,9 +38,9 @@ class Moves(SharedSqsCase):
         }
         self.assertLessEqual(expected.items(), first["Attributes"].items())
 
-        broker.until(lambda: self.counts(dead) == (3, 0, 0))
+        until(lambda: self.counts(dead) == (3, 0, 0))
         self.sqs.start_message_move_task(SourceArn=self.arn(dead))
-        broker.until(lambda: self.latest(dead)["Status"] == "COMPLETED")
+        until(lambda: self.latest(dead)["Status"] == "COMPLETED")
         self.assertEqual(self.latest(dead)["ApproximateNumberOfMessagesMoved"], 3)
         self.assertEqual(bodies(self.receive(url)), ["a", "b", "c"])
 
@@ -57,7 +57,7 @@ class Moves(SharedSqsCase):
     def test_a_recreated_queue_has_no_move_tasks(self) -> None:
         _, dead = self.create_pair()
         self.sqs.start_message_move_task(SourceArn=self.arn(dead))
-        broker.until(lambda: self.latest(dead)["Status"] == "COMPLETED")
+        until(lambda: self.latest(dead)["Status"] == "COMPLETED")
         self.sqs.delete_queue(QueueUrl=dead)
         self.create(name_of(dead))
         self.assertFalse(self.sqs.list_message_move_tasks(SourceArn=self.arn(dead)).get("Results"))
@@ -90,7 +90,7 @@ class Moves(SharedSqsCase):
         self.rejected(INVALID, self.sqs.cancel_message_move_task, TaskHandle="x")
         self.send(dead)
         start(SourceArn=source)
-        self.assertIn("no source queue", broker.until(lambda: self.latest(dead).get("FailureReason")))
+        self.assertIn("no source queue", until(lambda: self.latest(dead).get("FailureReason")))
 
 
 class Partitions(SqsClusterCase):
@@ -106,10 +106,10 @@ class Partitions(SqsClusterCase):
             self.send("d", name)
             self.sqs.start_message_move_task(SourceArn=self.arn("d"), DestinationArn=self.arn("b"))
             self.assertEqual(bodies(self.await_messages("b", VisibilityTimeout=3600)), [name])
-            broker.until(
+            until(
                 lambda: self.sqs.list_message_move_tasks(SourceArn=self.arn("d"))["Results"][0]["Status"] == "COMPLETED"
             )
 
 
 if __name__ == "__main__":
-    broker.main()
+    main()

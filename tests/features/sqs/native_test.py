@@ -4,9 +4,10 @@ import base64
 import json
 import sys
 
-import broker
-
 import aws
+from harness.broker import b64
+from harness.tiers import main
+from harness.waiting import until
 from programs import HERE, run
 from sqs_case import SharedSqsCase, bodies, name_of, unique_name
 
@@ -29,7 +30,7 @@ class Native(SharedSqsCase):
             self.rejected("AWS.SimpleQueueService.MessageNotInflight", self.change_visibility, url, message, 0)
             task = self.b.web("GetTask", {"taskId": sent["MessageId"]})["task"]
             self.assertEqual((task["taskId"], task["state"]), (delivery["taskId"], "TASK_STATE_RUNNING"))
-            self.assertEqual(delivery["spec"]["payload"], broker.b64("hello"))
+            self.assertEqual(delivery["spec"]["payload"], b64("hello"))
 
     def test_a_consumer_receives_tasks_that_sqs_would_reject(self) -> None:
         queue, payload = unique_name(), base64.b64encode(b"\xff\0").decode()
@@ -49,7 +50,7 @@ class Native(SharedSqsCase):
 
     def test_a_consumer_runs_the_step_of_a_workflow(self) -> None:
         queue = name_of(self.create())
-        step = {"name": "only", "task": {"type": "t", "payload": broker.b64("1")}}
+        step = {"name": "only", "task": {"type": "t", "payload": b64("1")}}
         workflow = self.b.enqueue(queue, type="", workflow={"name": "flow", "steps": [step]})
         (message,) = self.await_messages(queue)
         self.assertEqual(message["Body"], "1")
@@ -80,7 +81,7 @@ class Native(SharedSqsCase):
 
         (message,) = self.await_messages(queue)
         self.b.advance(601)
-        broker.until(lambda: self.counts(queue) == (1, 0, 0))
+        until(lambda: self.counts(queue) == (1, 0, 0))
         self.delete(queue, message)
         self.assertEqual(look_up(), (task, "CACHE_STATUS_HIT"))
 
@@ -108,4 +109,4 @@ class Native(SharedSqsCase):
 
 
 if __name__ == "__main__":
-    broker.main()
+    main()

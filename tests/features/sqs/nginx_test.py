@@ -11,9 +11,10 @@ from urllib.parse import urlsplit
 from botocore.auth import SigV4QueryAuth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
-from broker import main, until
 
 import aws
+from harness.tiers import main
+from harness.waiting import until
 from programs import HERE, running
 from signature_test import AccessFiles, penstock
 from sqs_case import SqsCase, bodies

@@ -6,10 +6,11 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-import broker
 from botocore.exceptions import ClientError
 
 import aws
+from harness.paths import BIN
+from harness.tiers import main
 from programs import run
 from sqs_case import SqsCase, name_of
 
@@ -52,7 +53,7 @@ class Permissions(SqsCase):
         grants = {who: ("ours*", who) for who in ANY} | {"root": ("*", "all"), "outsider": ("theirs*", "all")}
         rules = (f"  - {{who: [{who}], queues: ['{on}'], rights: [{right}]}}\n" for who, (on, right) in grants.items())
         path.write_text("rules:\n" + "".join(rules))
-        create = (broker.BIN / "penstock", "access", "token", "create")
+        create = (BIN / "penstock", "access", "token", "create")
         printed = {who: run(*create, who, "--file", path, "--sqs", key_file) for who in grants}
         self.start("--access.file", str(path), "--sqs.key-file", str(key_file), "--sqs.auto-create")
         self.clients = {
@@ -105,4 +106,4 @@ class Permissions(SqsCase):
 
 
 if __name__ == "__main__":
-    broker.main()
+    main()

@@ -4,8 +4,8 @@ import json
 import os
 from unittest import mock
 
-from broker import main, until
-
+from harness.tiers import main
+from harness.waiting import until
 from raw_http import Port, finish
 from signature_test import AccessFiles
 from sqs_case import bodies

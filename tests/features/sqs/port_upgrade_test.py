@@ -4,10 +4,11 @@ import os
 import signal
 from pathlib import Path
 
-from broker import BIN, main, until
+from harness.old_build import RELEASE, build
+from harness.paths import BIN
+from harness.tiers import main
+from harness.waiting import until
 from local_cluster import LocalCluster
-from upgrade import RELEASE, build
-
 from sqs_case import bodies
 from sqs_cluster import SqsClusterCase
 

@@ -6,8 +6,9 @@ import uuid
 from urllib.parse import urlsplit
 from urllib.request import ProxyHandler, build_opener
 
-from broker import BIN, main, until
-
+from harness.paths import BIN
+from harness.tiers import main
+from harness.waiting import until
 from raw_http import FORM, Port, target
 from sqs_case import SharedSqsCase, SqsCase, bodies, name_of
 

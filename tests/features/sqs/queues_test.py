@@ -3,8 +3,7 @@
 import json
 from concurrent.futures import ThreadPoolExecutor
 
-import broker
-
+from harness.tiers import main
 from sqs_case import SharedSqsCase, SqsCase, name_of, unique_name
 
 INVALID = "InvalidParameterValue"
@@ -145,4 +144,4 @@ class OwnBroker(SqsCase):
 
 
 if __name__ == "__main__":
-    broker.main()
+    main()

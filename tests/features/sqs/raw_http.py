@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 from urllib.parse import urlencode
 from xml.etree import ElementTree
 
-from broker import LIMIT
+from harness.waiting import LIMIT
 
 FORM = {"Content-Type": "application/x-www-form-urlencoded"}
 

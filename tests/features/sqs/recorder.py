@@ -7,7 +7,6 @@ from pathlib import Path
 from typing import Any
 
 from combined.history import SECOND, History
-
 from sqs_case import Message
 
 VISIBILITY_SECONDS = 5

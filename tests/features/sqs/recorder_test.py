@@ -5,9 +5,8 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-from broker import main
 from combined.history import SECOND
-
+from harness.tiers import main
 from recorder import VISIBILITY_SECONDS, Lease, Recorder
 
 

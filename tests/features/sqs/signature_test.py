@@ -12,9 +12,11 @@ from botocore.auth import SigV4Auth, SigV4QueryAuth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 from botocore.exceptions import BotoCoreError
-from broker import BIN, main, until
 
 import aws
+from harness.paths import BIN
+from harness.tiers import main
+from harness.waiting import until
 from raw_http import Port, target
 from sqs_case import SqsCase, bodies
 

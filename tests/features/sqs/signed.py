@@ -2,9 +2,8 @@
 
 from pathlib import Path
 
-from broker import BIN
-
 import aws
+from harness.paths import BIN
 from programs import run
 
 

@@ -8,9 +8,10 @@ from collections.abc import Callable
 from typing import Any, ClassVar
 
 from botocore.exceptions import ClientError
-from broker import LIMIT, Broker, Case
 
 import aws
+from harness.broker import Broker, Case
+from harness.waiting import LIMIT
 
 Message = dict[str, Any]
 

@@ -2,9 +2,8 @@
 
 from typing import Any
 
-from cluster_case import PATIENT, ClusterCase
+from harness.cluster_case import PATIENT, ClusterCase
 from local_cluster import LocalCluster
-
 from sqs_case import SqsCase
 
 SQS = 6  # The offset among a broker's ten ports.

@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 from typing import Any, Self
 
 from botocore import exceptions
-from combined.history import SECOND
-from local_cluster import until
 
+from combined.history import SECOND
+from harness.waiting import until
 from recorder import VISIBILITY_SECONDS, Lease, Recorder
 from sqs_case import Message
 
@@ -84,7 +84,7 @@ class Traffic:
             self._raise_errors()
             return condition()
 
-        until(what, probe, 300)
+        until(what, probe)
 
     def _raise_errors(self) -> None:
         for actor in self._producers + self._consumers:

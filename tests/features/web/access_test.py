@@ -6,7 +6,10 @@ import signal
 import subprocess
 from urllib.parse import urlsplit
 
-from broker import BIN, METHODS, STREAMS, Case, Refused, SharedBroker, b64, main, path_of, until
+from harness.broker import METHODS, STREAMS, Case, Refused, SharedBroker, b64, path_of
+from harness.paths import BIN
+from harness.tiers import main
+from harness.waiting import until
 
 RIGHTS = {"enqueue", "work", "read", "read-payloads", "operate", "administer"}
 INCLUDES = {"administer": {"operate", "read"}, "operate": {"read"}, "read-payloads": {"read"}}

@@ -10,7 +10,10 @@ import tempfile
 from contextlib import closing
 from pathlib import Path
 
-from broker import BIN, LIMIT, Broker, Case, main, until
+from harness.broker import Broker, Case
+from harness.paths import BIN
+from harness.tiers import main
+from harness.waiting import LIMIT, until
 
 ROOT = {"who": ["root"], "queues": ["*"], "rights": ["all"]}
 ANN = {"who": ["ann"], "queues": ["mail"], "rights": ["read"]}

@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """Results behind the real Varnish and the real nginx.
 
-Usage: caches_test.py FOLDER_OF_PROGRAMS [ARGUMENTS OF unittest]
-
     reader -> Varnish -> relay -> broker
     reader -> nginx   -> relay -> broker
 
@@ -17,6 +15,7 @@ import os
 import re
 import select
 import shutil
+import signal
 import socket
 import socketserver
 import struct
@@ -33,7 +32,10 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-LIMIT = 300  # Seconds; only so that a test that hangs ends.
+from harness.launcher import BrokerProcess
+from harness.paths import BIN
+from harness.waiting import LIMIT, until
+
 HOST = "tasks.example"  # Only ever a header: nothing connects to it.
 PREFIX = "/jobs"
 API = f"{PREFIX}/penstock.v1.TaskService"
@@ -66,8 +68,6 @@ http {{
   }}
 }}
 """
-
-programs = Path()
 
 
 class TooSlow(Exception):
@@ -121,19 +121,12 @@ class Process:
         return self._log.read_text(errors="replace")
 
     def wait_for(self, condition: Callable[[], Any]) -> Any:
-        deadline = time.monotonic() + LIMIT
-        while not (found := condition()):
-            running = self._process.poll() is None
-            assert running and time.monotonic() < deadline, f"{self._process.args!r} said:\n{self.output()}"
-            time.sleep(0.02)
+        found = until(lambda: self._process.poll() is not None or condition())
+        assert self._process.returncode is None, f"{self._process.args!r} said:\n{self.output()}"
         return found
 
     def stop(self) -> None:
         self._process.terminate()
-        self._process.wait(LIMIT)
-
-    def kill(self) -> None:
-        self._process.kill()
         self._process.wait(LIMIT)
 
 
@@ -172,23 +165,22 @@ class Broker(Server):
         self._folder = folder
         self._access = folder / "access.yaml"
         self._access.write_text('rules: [{who: [ann], queues: ["*"], rights: [all]}]\n')
-        command = [str(programs / "penstock"), "access", "token", "create", "ann", "--file", str(self._access)]
+        command = [str(BIN / "penstock"), "access", "token", "create", "ann", "--file", str(self._access)]
         self._token = subprocess.check_output(command, text=True, timeout=LIMIT).strip()
         self.as_ann = {"Authorization": f"Bearer {self._token}"}
         self._start()
 
     def _start(self) -> None:
-        self._process = Process(
-            self._folder,
-            programs / "penstock-broker",
+        self._process = BrokerProcess(
             f"--data-dir={self._folder / 'data'}",
             f"--access.file={self._access}",
             f"--web.url=http://{HOST}{PREFIX}",
             *("--web.address=127.0.0.1:0", "--grpc.address=127.0.0.1:0", "--http.address", "", "--disk.watermark=0"),
+            log=self._folder / "broker.log",
         )
-        ready = self._process.wait_for(lambda: re.search(r"ready grpc=(\d+) .*web=(\d+)\s", self._process.output()))
-        self._grpc_port = int(ready[1])
-        self._web_port: int | None = int(ready[2])
+        unittest.addModuleCleanup(self._process.stop)
+        self._grpc_port = self._process.grpc_port
+        self._web_port: int | None = self._process.web_port
 
     def connect(self) -> socket.socket:
         port = self._web_port
@@ -199,7 +191,7 @@ class Broker(Server):
     @contextlib.contextmanager
     def away(self) -> Iterator[None]:
         self._web_port = None  # Another test may get the port.
-        self._process.kill()
+        self._process.stop(signal.SIGKILL)
         try:
             yield
         finally:
@@ -215,7 +207,7 @@ class Broker(Server):
         config.write_text("handlers: [{type: report, command: [seq, '20000'], result_content_type: text/plain}]\n")
         flags = [f"--config={config}", f"--broker=127.0.0.1:{self._grpc_port}", "--queues=reports"]
         worker = Process(
-            self._folder, programs / "penstock-worker", *flags, env={**os.environ, "PENSTOCK_TOKEN": self._token}
+            self._folder, BIN / "penstock-worker", *flags, env={**os.environ, "PENSTOCK_TOKEN": self._token}
         )
         worker.wait_for(lambda: self.call("WaitTask", {"taskId": task, "timeout": "1s"}, self.as_ann).get("finished"))
         worker.stop()
@@ -461,7 +453,4 @@ class CachesTest(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    if len(sys.argv) < 2:
-        sys.exit(__doc__)
-    programs = Path(sys.argv.pop(1)).resolve()
     unittest.main()

@@ -3,8 +3,8 @@
 
 import re
 
-from broker import main
-from cli import CliCase
+from harness.cli import CliCase
+from harness.tiers import main
 
 
 class Diagnostics(CliCase):

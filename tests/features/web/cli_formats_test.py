@@ -6,8 +6,9 @@ import random
 
 import yaml
 
-from broker import b64, main
-from cli import CliCase
+from harness.broker import b64
+from harness.cli import CliCase
+from harness.tiers import main
 
 JSON = ("--content-type", "application/json")
 

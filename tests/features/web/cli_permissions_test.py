@@ -10,8 +10,11 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from broker import BIN, LIMIT, Broker, b64, main
-from cli import CliCase
+from harness.broker import Broker, b64
+from harness.cli import CliCase
+from harness.paths import BIN
+from harness.tiers import main
+from harness.waiting import LIMIT
 
 SECRET = "private-text"
 

@@ -5,8 +5,10 @@ import json
 import subprocess
 from pathlib import Path
 
-from broker import BIN, b64, main
-from cli import CliCase
+from harness.broker import b64
+from harness.cli import CliCase
+from harness.paths import BIN
+from harness.tiers import main
 
 # Each file has a line with the expected cause, followed by the standard error of a real program.
 TRACES = Path(__file__).parents[2] / "testdata/stack_traces"

@@ -5,8 +5,11 @@ import json
 import subprocess
 from typing import Any
 
-from broker import BIN, LIMIT, b64, main
-from cli import CliCase
+from harness.broker import b64
+from harness.cli import CliCase
+from harness.paths import BIN
+from harness.tiers import main
+from harness.waiting import LIMIT
 
 HEAD = "name: w\nqueue: q\nsteps:\n  "
 

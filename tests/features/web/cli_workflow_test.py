@@ -8,8 +8,11 @@ from typing import Any
 
 import yaml
 
-from broker import BIN, LIMIT, b64, main, until
-from cli import CliCase
+from harness.broker import b64
+from harness.cli import CliCase
+from harness.paths import BIN
+from harness.tiers import main
+from harness.waiting import LIMIT, until
 
 
 class WorkflowCase(CliCase):

@@ -15,7 +15,10 @@ from urllib.parse import urlsplit
 
 import yaml
 
-from broker import BIN, LIMIT, Case, b64, main, path_of, until
+from harness.broker import Case, b64, path_of
+from harness.paths import BIN
+from harness.tiers import main
+from harness.waiting import LIMIT, until
 
 
 class Commands(Case):

@@ -6,7 +6,10 @@ import os
 import pty
 import subprocess
 
-from broker import BIN, LIMIT, SharedBroker, main
+from harness.broker import SharedBroker
+from harness.paths import BIN
+from harness.tiers import main
+from harness.waiting import LIMIT
 
 
 class Confirmation(SharedBroker):

@@ -8,7 +8,9 @@ from collections.abc import Iterable
 from contextlib import closing
 from typing import Any
 
-from broker import LIMIT, Broker, SharedBroker, main, until
+from harness.broker import Broker, SharedBroker
+from harness.tiers import main
+from harness.waiting import LIMIT, until
 
 Json = dict[str, Any]
 HOUR = 3600

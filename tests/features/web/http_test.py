@@ -9,7 +9,9 @@ import re
 import socket
 from urllib.parse import quote, urlsplit
 
-from broker import LIMIT, METHODS, STREAMS, Case, SharedBroker, b64, class_of, envelope, main, path_of, until
+from harness.broker import METHODS, STREAMS, Case, SharedBroker, b64, class_of, envelope, path_of
+from harness.tiers import main
+from harness.waiting import LIMIT, until
 
 JSON = {"Content-Type": "application/json"}
 ENQUEUE = path_of("Enqueue")

@@ -6,7 +6,10 @@ import json
 import subprocess
 from typing import Any
 
-from broker import BIN, LIMIT, SharedBroker, WebStream, b64, envelope, main, path_of
+from harness.broker import SharedBroker, WebStream, b64, envelope, path_of
+from harness.paths import BIN
+from harness.tiers import main
+from harness.waiting import LIMIT
 
 JSON = {"Content-Type": "application/json"}
 TRACE = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"

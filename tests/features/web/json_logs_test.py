@@ -4,7 +4,10 @@
 import json
 import subprocess
 
-from broker import BIN, Broker, Case, main, until
+from harness.broker import Broker, Case
+from harness.paths import BIN
+from harness.tiers import main
+from harness.waiting import until
 
 STANDARD = {"time", "level", "component", "message"}
 

@@ -7,21 +7,13 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
-from broker import Broker, Case, main, until
-from scrape import Scrape
+from harness.broker import Broker, Case
+from harness.scrape import scrape
+from harness.tiers import main
+from harness.waiting import until
 from stats_test import cli, done, run
 
 REFERENCE = (Path(__file__).parents[3] / "docs/reference/metrics.md").read_text()
-
-
-def scrape(broker: Broker) -> Scrape:
-    """Retries scrapes that time out on a busy machine."""
-
-    def complete() -> Scrape | None:
-        metrics = Scrape(f"127.0.0.1:{broker.http_port}")
-        return None if any(metrics.values("scrape_incomplete")) else metrics
-
-    return until(complete)
 
 
 def schedule(broker: Broker, name: str, queue: str = "q", **more: Any) -> None:

@@ -10,7 +10,10 @@ from collections.abc import Iterable
 from typing import Any
 from urllib.parse import urlsplit
 
-from broker import BIN, LIMIT, Broker, Case, SharedBroker, WebStream, envelope, main, path_of
+from harness.broker import Broker, Case, SharedBroker, WebStream, envelope, path_of
+from harness.paths import BIN
+from harness.tiers import main
+from harness.waiting import LIMIT
 
 RULES = [
     {"who": ["root", "ann@example.com"], "queues": ["*"], "rights": ["all"]},

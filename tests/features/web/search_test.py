@@ -6,7 +6,8 @@ import random
 import signal
 from collections import Counter
 
-from broker import Case, Refused, b64, main
+from harness.broker import Case, Refused, b64
+from harness.tiers import main
 
 STATES = [
     f"TASK_STATE_{name}"

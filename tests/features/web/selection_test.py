@@ -5,7 +5,10 @@ import random
 import signal
 import subprocess
 
-from broker import BIN, Case, b64, main, until
+from harness.broker import Case, b64
+from harness.paths import BIN
+from harness.tiers import main
+from harness.waiting import until
 
 DELETE = {"action": "BULK_ACTION_DELETE", "filter": {"queue": "q"}}
 

@@ -4,7 +4,9 @@
 import tempfile
 from pathlib import Path
 
-from broker import Case, b64, main, until
+from harness.broker import Case, b64
+from harness.tiers import main
+from harness.waiting import until
 
 
 class States(Case):

@@ -7,7 +7,10 @@ import subprocess
 from datetime import datetime
 from typing import Any
 
-from broker import BIN, Broker, Case, main, until
+from harness.broker import Broker, Case
+from harness.paths import BIN
+from harness.tiers import main
+from harness.waiting import until
 
 Json = dict[str, Any]
 HOUR = 3600

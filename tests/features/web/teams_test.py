@@ -7,7 +7,10 @@ import subprocess
 from collections.abc import Callable
 from typing import Any
 
-from broker import BIN, LIMIT, Broker, Case, b64, main, until
+from harness.broker import Broker, Case, b64
+from harness.paths import BIN
+from harness.tiers import main
+from harness.waiting import LIMIT, until
 
 Json = dict[str, Any]
 TEAMS = ("mail", "billing")

@@ -9,8 +9,11 @@ import unittest
 from pathlib import Path
 from typing import Any
 
-from broker import BIN, BUILD, LIMIT, b64, main, until
-from cli import CliCase
+from harness.broker import b64
+from harness.cli import CliCase
+from harness.paths import BIN, BUILD
+from harness.tiers import main
+from harness.waiting import LIMIT, until
 
 PLUGIN = {"plugin": str(BUILD / "lib/penstock/plugins/penstock-report.so")}
 SUITE = '<testsuite name="s">{}</testsuite>'

@@ -1,14 +1,13 @@
 # Workflows on real brokers, with workers that speak the wire protocol.
 set(here ${CMAKE_CURRENT_SOURCE_DIR})
-set(run ${CMAKE_COMMAND} -E env PYTHONPATH=${PROJECT_SOURCE_DIR}/tests/features/web:${PROJECT_SOURCE_DIR}/tests/cluster)
 set(options FILTER unittest BUILDS penstock-broker REQUIRES python-grpc)
 foreach(name validation permissions)
-  penstock_check(workflow_${name} COMMAND ${run} ${here}/${name}_test.py LABELS quick ${options})
+  penstock_check(workflow_${name} COMMAND ${here}/${name}_test.py LABELS quick ${options})
 endforeach()
 foreach(name scenarios features failures steps)
-  penstock_check(workflow_${name} COMMAND ${run} ${here}/${name}_test.py FULL_ONLY LABELS quick COST 10 ${options})
+  penstock_check(workflow_${name} COMMAND ${here}/${name}_test.py FULL_ONLY LABELS quick COST 10 ${options})
 endforeach()
-penstock_check(workflow_cluster COMMAND ${run} ${here}/cluster_test.py FULL_ONLY BUILDS programs REQUIRES etcd COST 30 ${options})
+penstock_check(workflow_cluster COMMAND ${here}/cluster_test.py FULL_ONLY BUILDS programs REQUIRES etcd COST 30 ${options})
 # Builds the last release in the directory that cluster_upgrade uses, unless PENSTOCK_OLD_BIN names its programs.
-penstock_check(workflow_upgrade COMMAND ${run} ${here}/upgrade_test.py FULL_ONLY BUILDS programs REQUIRES etcd TIMEOUT 5400
+penstock_check(workflow_upgrade COMMAND ${here}/upgrade_test.py FULL_ONLY BUILDS programs REQUIRES etcd TIMEOUT 5400
   PROPERTIES DEPENDS cluster_upgrade ${options})

@@ -1,13 +1,13 @@
 #!/usr/bin/python3
 """Workflows through a follower, across failovers and with partitions."""
 
-from broker import main
+from harness.messages import child, encode, graph, step
+from harness.task_cluster import TWO_PARTITIONS, TaskCluster
+from harness.tiers import main
+from workflow_case import WorkflowCase, page
 
-from workflow_case import child, encode, graph, page, step
-from workflow_cluster import TWO_PARTITIONS, WorkflowCluster
 
-
-class Cluster(WorkflowCluster):
+class Cluster(WorkflowCase, TaskCluster):
     def fail_over(self) -> None:
         leader = self.cluster.await_well()
         self.cluster.end(leader)

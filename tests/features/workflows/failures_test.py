@@ -1,9 +1,10 @@
 #!/usr/bin/python3
 """Failure policies, cancellation and retries of workflows."""
 
-from broker import b64, main
-
-from workflow_case import REJECTED, WorkflowCase, child, completed, graph, page, step, word
+from harness.broker import b64
+from harness.messages import REJECTED, child, completed, graph, step, word
+from harness.tiers import main
+from workflow_case import WorkflowCase, page
 
 CLEANUP = graph(
     step("a"), step("b", "a"), step("alert", "b", when="failure", input="$error"), step("tidy", "b", when="always")

@@ -4,10 +4,11 @@
 import json
 from typing import Any
 
-from broker import main, until
-from scrape import Scrape
-
-from workflow_case import WorkflowCase, child, graph, lease_of, page, step, word
+from harness.messages import child, graph, lease_of, step, word
+from harness.scrape import Scrape
+from harness.tiers import main
+from harness.waiting import until
+from workflow_case import WorkflowCase, page
 
 NO_DEADLINE = "6536-"  # the year of the internal due time, which must never be shown
 WAITS = graph(step("w", signal="go"))

@@ -5,9 +5,10 @@ import json
 from collections.abc import Callable
 from typing import Any
 
-from broker import b64, main
-
-from workflow_case import Json, WorkflowCase, child, graph, page, step
+from harness.broker import b64
+from harness.messages import Json, child, graph, step
+from harness.tiers import main
+from workflow_case import WorkflowCase, page
 
 ACCESS: list[Json] = [
     {"who": ["root"], "queues": ["*"], "rights": ["all"]},

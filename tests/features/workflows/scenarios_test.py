@@ -1,9 +1,10 @@
 #!/usr/bin/python3
 """Situations from bug reports of other workflow systems. Each docstring names its report."""
 
-from broker import main, until
-
-from workflow_case import REJECTED, WorkflowCase, completed, decode, graph, lease_of, page, step, word
+from harness.messages import REJECTED, completed, decode, graph, lease_of, step, word
+from harness.tiers import main
+from harness.waiting import until
+from workflow_case import WorkflowCase, page
 
 FAN_OUT = graph(step("c", forEach="$input"), step("join", input="c"))
 

@@ -1,9 +1,9 @@
 #!/usr/bin/python3
 """The step RPCs, signals, and the limits that depend on stored state."""
 
-from broker import main
-
-from workflow_case import JSON_TYPE, WorkflowCase, child, decode, encode, graph, page, step
+from harness.messages import JSON_TYPE, child, decode, encode, graph, step
+from harness.tiers import main
+from workflow_case import WorkflowCase, page
 
 
 class Steps(WorkflowCase):

@@ -1,10 +1,10 @@
 #!/usr/bin/python3
 """Workflows with the brokers and workers of the last release, which has none."""
 
-from broker import main, until
-
-from old_release import MixedCluster, OldWorkerCase
-from workflow_case import child, graph, step
+from harness.messages import child, graph, step
+from harness.old_release import MixedCluster, OldWorkerCase
+from harness.tiers import main
+from harness.waiting import until
 
 
 class OldBroker(MixedCluster):

@@ -3,9 +3,10 @@
 
 import json
 
-from broker import b64, main, path_of
-
-from workflow_case import Json, WorkflowCase, child, graph, page, step
+from harness.broker import b64, path_of
+from harness.messages import Json, child, graph, step
+from harness.tiers import main
+from workflow_case import WorkflowCase, page
 
 CYCLE = child(type="") | graph(step("a", "b"), step("b", "a"))
 ONE = graph(step("a"))

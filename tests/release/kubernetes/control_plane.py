@@ -10,7 +10,6 @@ from http.client import HTTPSConnection
 from pathlib import Path
 
 from machine_admin.certificates import issue, new_ca
-
 from tools import Json, eventually, run
 
 CONTROLLERS = (

@@ -10,7 +10,6 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from containers import image_bundle
-
 from tools import CommandError, Json, run
 
 

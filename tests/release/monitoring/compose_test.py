@@ -17,11 +17,11 @@ from pathlib import Path
 from typing import Any
 
 import yaml
-from containers import Container, image_bundle, run
-from local_cluster import until
 
+from containers import Container, image_bundle, run
 from dashboard import queries
 from files import ROOT, alert_rules
+from harness.waiting import until
 from prometheus_api import Prometheus, get
 
 # The test itself, its DNS server and Prometheus share the first address.

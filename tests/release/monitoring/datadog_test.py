@@ -6,10 +6,11 @@ from typing import Any
 
 from datadog_checks.base import OpenMetricsBaseCheckV2
 from datadog_checks.base.stubs import aggregator
-from local_cluster import HTTP, until
 
 from files import load
+from harness.waiting import until
 from installation import InstallationCase
+from local_cluster import HTTP
 from prometheus_api import get
 
 BROKER, WORKER = load("datadog/conf.yaml")["instances"]

@@ -7,9 +7,9 @@ import unittest
 from collections.abc import Sequence
 from pathlib import Path
 
-from local_cluster import HTTP, LocalCluster, until
-
 from files import ROOT
+from harness.waiting import until
+from local_cluster import HTTP, LocalCluster
 from prometheus_api import responds
 
 BIN = Path(os.environ.get("PENSTOCK_BIN", ROOT / "build/dev/bin")).resolve()

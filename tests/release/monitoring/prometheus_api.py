@@ -6,7 +6,7 @@ import urllib.parse
 import urllib.request
 from typing import Any
 
-from local_cluster import until
+from harness.waiting import until
 
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 

@@ -6,10 +6,9 @@ import shutil
 import unittest
 from typing import Any
 
-from local_cluster import until
-
 from dashboard import DASHBOARD, queries
 from files import MONITORING, ROOT, alert_rules, load
+from harness.waiting import until
 from installation import PROMETHEUS, InstallationCase
 from prometheus_api import Prometheus
 

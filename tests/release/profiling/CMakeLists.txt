@@ -6,7 +6,6 @@ set_target_properties(workload_plugin PROPERTIES PREFIX "" CXX_VISIBILITY_PRESET
 penstock_tool(workload_plugin)
 
 set(here ${CMAKE_CURRENT_SOURCE_DIR})
-set(with_fixtures ${CMAKE_COMMAND} -E env PYTHONPATH=${PROJECT_SOURCE_DIR}/tests/features/web)
-penstock_check(profiling_routes COMMAND ${with_fixtures} ${here}/routes_test.py FILTER unittest BUILDS programs REQUIRES python-grpc)
-penstock_check(profiling_pprof COMMAND ${with_fixtures} ${here}/pprof_test.py FULL_ONLY FILTER unittest
+penstock_check(profiling_routes COMMAND ${here}/routes_test.py FILTER unittest BUILDS programs REQUIRES python-grpc)
+penstock_check(profiling_pprof COMMAND ${here}/pprof_test.py FULL_ONLY FILTER unittest
   BUILDS programs workload_plugin REQUIRES python-grpc go>=1.25 COST 30)

@@ -7,8 +7,9 @@ import signal
 import subprocess
 from pathlib import Path
 
-from broker import BIN, BUILD, LIMIT, main, until
-
+from harness.paths import BIN, BUILD
+from harness.tiers import main
+from harness.waiting import LIMIT, until
 from profiled import ProfilingCase, Worker, get
 
 HANDLERS = [

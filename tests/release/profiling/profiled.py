@@ -8,8 +8,9 @@ import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 
-from broker import BIN, LIMIT, until
-from cli import CliCase
+from harness.cli import CliCase
+from harness.paths import BIN
+from harness.waiting import LIMIT, until
 
 
 @dataclass

@@ -8,8 +8,10 @@ import select
 import socket
 import subprocess
 
-from broker import BIN, LIMIT, Broker, main, until
-
+from harness.broker import Broker
+from harness.paths import BIN
+from harness.tiers import main
+from harness.waiting import LIMIT, until
 from profiled import ProfilingCase, get, handles_sigprof, request
 
 

@@ -3,15 +3,14 @@
 
 from contextlib import ExitStack
 
-from broker import main
+from harness.task_cluster import TWO_PARTITIONS, TaskCluster
+from harness.tiers import main
 from redis_server import Redis
-from source_case import numbers
-from workflow_cluster import TWO_PARTITIONS, WorkflowCluster
-
 from relay_case import RelayCase, payload_of
+from source_case import numbers
 
 
-class Cluster(RelayCase, WorkflowCluster):
+class Cluster(RelayCase, TaskCluster):
     @property
     def endpoint(self) -> str:
         return str(self.cluster.endpoints)

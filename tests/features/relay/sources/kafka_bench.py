@@ -1,8 +1,7 @@
 #!/usr/bin/python3
 """Compares the Kafka source with a direct batch enqueue. The targets are half of its rate, and less than 100 MiB.
 
-PENSTOCK_BUILD=build/dev PYTHONPATH=tests/features/relay:tests/features/web:tests/cluster:tests/features/workflows \\
-    tests/features/relay/sources/kafka_bench.py
+PYTHONPATH=tests/support:tests/features/relay tests/features/relay/sources/kafka_bench.py
 
 RECORDS sets the length of the topic (default: 1,000,000).
 """
@@ -13,9 +12,9 @@ import statistics
 import time
 from contextlib import ExitStack
 
-from broker import main, until
+from harness.tiers import main
+from harness.waiting import until
 from kafka_server import Kafka
-
 from relay_case import RelayCase
 
 PARTITIONS, SIZE = 4, 256

@@ -6,11 +6,12 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from typing import Any
 
-from broker import LIMIT, b64, main, until
+from harness.broker import b64
+from harness.tiers import main
+from harness.waiting import LIMIT, until
 from kafka_server import Kafka, kafka_admin
-from source_case import numbers
-
 from relay_case import RelayCase, payload_of
+from source_case import numbers
 
 PARTITIONS = 3
 REPLICATION = """

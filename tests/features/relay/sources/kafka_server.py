@@ -5,11 +5,10 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any
 
-from broker import LIMIT, until
-from server import PASSWORD, Server
-from workflow_case import Json
-
 from databases import reserve_port
+from harness.messages import Json
+from harness.waiting import LIMIT, until
+from server import PASSWORD, Server
 
 kafka = import_module("confluent_kafka")
 kafka_admin = import_module("confluent_kafka.admin")

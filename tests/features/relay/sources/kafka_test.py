@@ -11,14 +11,15 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import source_case
-from broker import LIMIT, b64, main, until
+from databases import SUPPORT
+from harness.broker import b64
+from harness.messages import Json
+from harness.tiers import main
+from harness.waiting import LIMIT, until
 from kafka_server import Kafka, kafka
+from relay_case import payload_of
 from server import PASSWORD
 from source_case import numbers
-from workflow_case import Json
-
-from databases import SUPPORT
-from relay_case import payload_of
 
 SHORT_SESSION = {"session.timeout.ms": 3000, "heartbeat.interval.ms": 300}
 

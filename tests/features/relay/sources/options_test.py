@@ -1,9 +1,8 @@
 #!/usr/bin/python3
 """--check-config for Kafka, Redis and RabbitMQ. It connects to nothing."""
 
-from broker import main
-from workflow_case import Json
-
+from harness.messages import Json
+from harness.tiers import main
 from relay_case import RelayCase
 
 KAFKA: Json = {"brokers": "127.0.0.1:1", "topic": "t"}

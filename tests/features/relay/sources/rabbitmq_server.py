@@ -7,10 +7,10 @@ from contextlib import ExitStack, contextmanager, suppress
 from importlib import import_module
 from typing import Any
 
-from broker import b64, until
-from server import PASSWORD, Server
-
 from databases import reserve_port
+from harness.broker import b64
+from harness.waiting import until
+from server import PASSWORD, Server
 
 pika = import_module("pika")
 HEARTBEAT_SECONDS = 5

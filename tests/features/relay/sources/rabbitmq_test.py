@@ -6,12 +6,12 @@ from contextlib import ExitStack
 from itertools import islice
 
 import source_case
-from broker import b64, main
+from harness.broker import b64
+from harness.messages import Json
+from harness.tiers import main
 from rabbitmq_server import RabbitMq
-from source_case import numbers
-from workflow_case import Json
-
 from relay_case import Relay
+from source_case import numbers
 
 
 class Queue(source_case.SourceCase):

@@ -7,12 +7,12 @@ from contextlib import ExitStack
 from typing import Any
 
 import source_case
-from broker import main, until
+from harness.messages import Json
+from harness.tiers import main
+from harness.waiting import until
 from redis_server import Redis
-from source_case import numbers
-from workflow_case import Json
-
 from relay_case import payload_of
+from source_case import numbers
 
 
 class Stream(source_case.CursorSourceCase):

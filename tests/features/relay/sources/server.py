@@ -9,9 +9,9 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from broker import BIN, until
-
 from databases import reserve_port
+from harness.paths import BIN
+from harness.waiting import until
 
 # Of the user `relay`.
 PASSWORD = "hunter2@/:"

@@ -10,11 +10,11 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
-from broker import b64, until
-from server import PASSWORD, Server
-from workflow_case import Json
-
+from harness.broker import b64
+from harness.messages import Json
+from harness.waiting import until
 from relay_case import Relay, RelayCase, payload_of
+from server import PASSWORD, Server
 
 GUIDE = Path(__file__).resolve().parents[4] / "docs/guides/sources.md"
 

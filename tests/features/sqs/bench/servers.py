@@ -8,10 +8,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from bench_broker import Broker
-from local_cluster import until
-
 import aws
+from bench_broker import Broker
+from harness.waiting import until
 from programs import HERE, maven_classpath, run, running
 
 

@@ -13,10 +13,10 @@ from pathlib import Path
 from typing import NamedTuple
 
 import servers
-from cluster_paths import BIN
-from local_cluster import until
 from servers import Server
 
+from harness.paths import BIN
+from harness.waiting import until
 from programs import HERE, build_go, run, running
 
 ROWS = ("elasticmq", "enqueue", "redis", "idle")

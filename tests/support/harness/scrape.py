@@ -3,6 +3,9 @@
 import re
 import urllib.request
 
+from harness.broker import Broker
+from harness.waiting import until
+
 
 class Scrape:
     def __init__(self, address: str) -> None:
@@ -16,3 +19,13 @@ class Scrape:
     def values(self, name: str, **labels: str) -> list[float]:
         """Returns the values of the series of penstock_NAME that have these labels."""
         return [value for own, has, value in self.series if own == f"penstock_{name}" and labels.items() <= has.items()]
+
+
+def scrape(broker: Broker) -> Scrape:
+    """Retries scrapes that time out on a busy machine."""
+
+    def complete() -> Scrape | None:
+        metrics = Scrape(f"127.0.0.1:{broker.http_port}")
+        return None if any(metrics.values("scrape_incomplete")) else metrics
+
+    return until(complete)

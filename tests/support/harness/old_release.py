@@ -7,11 +7,10 @@ import sys
 import tempfile
 from pathlib import Path
 
-from broker import BIN
-from upgrade import RELEASE, build, git
-
-from workflow_case import WorkflowCase
-from workflow_cluster import TWO_PARTITIONS, WorkflowCluster
+from harness.old_build import RELEASE, build, git
+from harness.paths import BIN
+from harness.task_case import TaskCase
+from harness.task_cluster import TWO_PARTITIONS, TaskCluster
 
 OLD_WORKER = """
 import penstock
@@ -27,7 +26,7 @@ worker.run()
 """
 
 
-class MixedCluster(WorkflowCluster):
+class MixedCluster(TaskCluster):
     def upgrade(self, name: str) -> None:
         self.cluster.end(name, how=signal.SIGTERM)
         self.cluster.setup["programs"] = str(BIN)
@@ -44,7 +43,7 @@ class MixedCluster(WorkflowCluster):
         self.upgrade("c")
 
 
-class OldWorkerCase(WorkflowCase):
+class OldWorkerCase(TaskCase):
     def start_old_worker(self) -> None:
         """The worker doubles the `number` of tasks of the type h, and fails if it is negative."""
         directory = Path(self.enterContext(tempfile.TemporaryDirectory()))

@@ -1,14 +1,15 @@
-"""Runs the calls of WorkflowCase against one broker of a real cluster."""
+"""Runs the calls of TaskCase against one broker of a real cluster."""
 
 import signal
 from typing import Any
 
 import grpc
-from broker import Broker, path_of
-from cluster_case import PATIENT, ClusterCase
-from local_cluster import WEB, LocalCluster, until
 
-from workflow_case import WorkflowCase
+from harness.broker import Broker, path_of
+from harness.cluster_case import PATIENT, ClusterCase
+from harness.task_case import TaskCase
+from harness.waiting import until
+from local_cluster import WEB, LocalCluster
 
 TWO_PARTITIONS = ("--cluster.partitions", "apart*")
 
@@ -22,7 +23,7 @@ class Member(Broker):
         self.channel = grpc.insecure_channel(cluster.address(name), options)
 
 
-class WorkflowCluster(WorkflowCase, ClusterCase):
+class TaskCluster(TaskCase, ClusterCase):
     def make(self, *options: str, **sizes: Any) -> LocalCluster:
         return super().make(*PATIENT, *options, **sizes)
 

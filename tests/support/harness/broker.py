@@ -4,25 +4,20 @@ import base64
 import hashlib
 import http.client
 import json
-import os
 import queue
-import re
 import signal
 import struct
 import subprocess
-import sys
 import tempfile
-import threading
-import time
 import unittest
 from pathlib import Path
 
 import grpc
 from google.protobuf import descriptor_pb2, descriptor_pool, json_format, message_factory
 
-LIMIT = 300  # Seconds; only so that a test that hangs ends.
-BUILD = Path(os.environ["PENSTOCK_BUILD"])
-BIN = BUILD / "bin"
+from harness.launcher import BrokerProcess
+from harness.paths import BIN, BUILD
+from harness.waiting import LIMIT
 
 POOL = descriptor_pool.DescriptorPool()
 METHODS = {}  # By their short names.
@@ -54,15 +49,6 @@ def envelope(message):
     return struct.pack(">BI", 0, len(text)) + text
 
 
-def until(condition):
-    """For what no event tells of, such as a file that the broker looks at once a second."""
-    end = time.monotonic() + LIMIT
-    while not (value := condition()):
-        assert time.monotonic() < end, "it never came about"
-        time.sleep(0.05)
-    return value
-
-
 class Refused(Exception):
     def __init__(self, code, message):
         super().__init__(f"{code}: {message}")
@@ -82,30 +68,20 @@ class Broker:
         self.start()
 
     def start(self):
-        self.log = []
-        self.process = subprocess.Popen(
-            [BIN / "penstock-broker", *self.options], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
-        )
-        for line in self.process.stderr:
-            self.log.append(line)
-            if ready := re.search(r"ready grpc=(\d+) http=(\d+) web=(\d+)", line):
-                break
-        else:
-            raise AssertionError("the broker does not start:\n" + "".join(self.log))
-        self.grpc_port, self.http_port, self.web_port = map(int, ready.groups())
-        self._reader = threading.Thread(target=lambda: [self.log.append(line) for line in self.process.stderr])
-        self._reader.start()
+        process = self.process = BrokerProcess(*self.options, log=self.folder / "broker.log", stdout=subprocess.PIPE)
+        self.grpc_port, self.http_port, self.web_port = process.grpc_port, process.http_port, process.web_port
         self.channel = grpc.insecure_channel(f"127.0.0.1:{self.grpc_port}", [("grpc.enable_http_proxy", 0)])
+
+    @property
+    def log(self):
+        """The lines logged since the last start."""
+        return self.process.log().splitlines(keepends=True)
 
     def stop(self, how=signal.SIGTERM):
         self.channel.close()
-        self.process.send_signal(how)
-        code = self.process.wait(LIMIT)
-        self._reader.join()
-        self.process.stdout.close()
-        self.process.stderr.close()
+        code = self.process.stop(how)
         # A sanitizer ends it with another code.
-        assert code == (0 if how == signal.SIGTERM else -how), "".join(self.log)
+        assert code == (0 if how == signal.SIGTERM else -how), self.process.log()
 
     def close(self, verify=False):
         with self._folder:
@@ -291,7 +267,3 @@ class SharedBroker(Case):
 
     def setUp(self):
         self.queue = self.id().rpartition(".")[2]
-
-
-def main():
-    unittest.main(module="__main__", argv=sys.argv, verbosity=2)

@@ -5,7 +5,9 @@ import os
 import subprocess
 from typing import Any
 
-from broker import BIN, LIMIT, SharedBroker
+from harness.broker import SharedBroker
+from harness.paths import BIN
+from harness.waiting import LIMIT
 
 
 class CliCase(SharedBroker):

@@ -9,9 +9,9 @@ import urllib.error
 import urllib.request
 from pathlib import Path
 
-from cluster_paths import BIN
-
-from local_cluster import HTTP, LocalCluster, until
+from harness.paths import BIN
+from harness.waiting import until
+from local_cluster import HTTP, LocalCluster
 
 # A busy test machine is no reason for a takeover. Killed leaders are replaced as soon as ever.
 PATIENT = ["--cluster.failover-after", "30s"]

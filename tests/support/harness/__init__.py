@@ -1,0 +1,1 @@
+"""Fixtures shared by the Python tests. tests/README.md lists the modules."""
