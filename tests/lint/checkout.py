@@ -8,7 +8,8 @@ _GIT = ("git", "-c", "safe.directory=*")
 # The compatibility probes are a frozen copy.
 _CPP = ("*.cc", "*.h", ":!tests/compat/probes")
 # A line comment, a run of string literals, or any other token.
-_TOKEN = re.compile(rb"""//[^\n]*|(?:"(?:\\.|[^"\\\n])*"\s*)+|#include[^\n]*|\d[\w']*|'(?:\\.|[^'\\\n])+'|\w+|\S""")
+_TOKEN = re.compile(rb"""//[^\n]*|(?:"(?:\\.|[^"\\\n])*"\s*)+|\d[\w']*|'(?:\\.|[^'\\\n])+'|\w+|\S""")
+_INCLUDE_OR_GUARD = re.compile(rb"^#include[^\n]*|^#ifndef (\w+_H_?)\n#define \1$", re.M)
 
 
 def has_commit(root: Path, commit: str) -> bool:
@@ -17,27 +18,35 @@ def has_commit(root: Path, commit: str) -> bool:
 
 
 def cpp_files(root: Path) -> set[str]:
-    return _list(root, "ls-files", "--cached", "--others", "--exclude-standard")
+    names = _list(root, "ls-files", "--cached", "--others", "--exclude-standard")
+    return {name for name in names if (root / name).is_file()}
 
 
 def changed_cpp_files(root: Path, base: str) -> set[str]:
-    """Those whose code differs from the commit `base`, whether committed or not. Rewording is no change of code."""
-    untracked = _list(root, "ls-files", "--others", "--exclude-standard")
-    edited = _list(root, "diff", "--name-only", "--relative", "--no-renames", base)
-    return untracked | {name for name in edited if not _only_reworded(root, base, name)}
+    """Those whose code differs from the commit `base`, whether committed or not. A moved file is unchanged."""
+    diff = ("diff", "--name-only", "--relative", "--no-renames", base)
+    added = _list(root, "ls-files", "--others", "--exclude-standard") | _list(root, *diff, "--diff-filter=A")
+    edited = _list(root, *diff, "--diff-filter=ad")
+    deleted = _list(root, *diff, "--diff-filter=D")
+
+    def old(name: str) -> tuple[str, bytes]:
+        return Path(name).suffix, _code(subprocess.check_output([*_GIT, "show", f"{base}:./{name}"], cwd=root))
+
+    def new(name: str) -> tuple[str, bytes]:
+        return Path(name).suffix, _code((root / name).read_bytes())
+
+    moved = set(map(old, deleted))
+    changed = added | {name for name in edited if new(name) != old(name)}
+    return {name for name in changed if (root / name).is_file() and new(name) not in moved}
 
 
-def _only_reworded(root: Path, base: str, name: str) -> bool:
-    old = subprocess.run([*_GIT, "show", f"{base}:./{name}"], cwd=root, capture_output=True)
-    return old.returncode == 0 and _code(old.stdout) == _code((root / name).read_bytes())
-
-
-def _code(source: bytes) -> list[bytes]:
-    """The tokens, without comments and the contents of strings."""
-    tokens = [token for token in _TOKEN.findall(source) if not token.startswith(b"//") or b"NOLINT" in token]
-    return [b'"' if token.startswith(b'"') else token for token in tokens]
+def _code(source: bytes) -> bytes:
+    """The tokens, without includes, the include guard, comments and the contents of strings."""
+    tokens = _TOKEN.findall(_INCLUDE_OR_GUARD.sub(b"", source))
+    kept = (token for token in tokens if not token.startswith(b"//") or b"NOLINT" in token)
+    return b"\n".join(b'"' if token.startswith(b'"') else token for token in kept)
 
 
 def _list(root: Path, *arguments: str) -> set[str]:
     output = subprocess.check_output([*_GIT, *arguments, "-z", "--", *_CPP], cwd=root, text=True)
-    return {name for name in output.split("\0") if (root / name).is_file()}
+    return set(output.split("\0")[:-1])

@@ -11,6 +11,14 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 FINDING = "struct Implicit {\n  Implicit(int value);\n};\n"
+COUNTER = """#include "absl/base/thread_annotations.h"
+struct ABSL_LOCKABLE Mutex {};
+struct Counter {
+  Mutex mutex;
+  int value ABSL_GUARDED_BY(mutex);
+};
+"""
+UNLOCKED_READ = "int Read(Counter& counter) { return counter.value; }\n"
 
 
 class Repository(unittest.TestCase):
@@ -85,13 +93,17 @@ class TidyTest(Repository):
         self.write("broker/old.cc", FINDING)
         self.write("broker/used.h", "using Value = int;\n")
         self.write("tests/a_test.cc", '#include "broker/used.h"\n')
+        self.set_base()
+
+    def set_base(self):
         self.commit()
         self.write("tests/lint/tidy_base", self.git("rev-parse", "HEAD"))
 
     def command(self):
         self.write("build/all.unity.cc", '#include "broker/old.cc"\n#include "tests/a_test.cc"\n')
         entry = {"file": f"{self.root}/build/all.unity.cc", "command": f"c++ -I{self.root} -std=gnu++20"}
-        self.write("build/compile_commands.json", json.dumps([entry]))
+        others = [entry | {"file": str(file)} for file in sorted(self.root.glob("client/*.cc"))]
+        self.write("build/compile_commands.json", json.dumps([entry, *others]))
         return [sys.executable, HERE / "tidy.py", self.root, self.root / "build"]
 
     def test_a_header_changed_before_the_last_commit_is_checked(self):
@@ -140,6 +152,61 @@ class TidyTest(Repository):
         self.expect(0)
         self.write("broker/used.h", text)
         self.expect(1, "google-global-names-in-headers")
+
+    def test_a_move_with_a_new_guard_and_other_includes_is_no_change(self):
+        header = "#ifndef {0}\n#define {0}\n{1}#endif  // {0}\n"
+        self.write("broker/a.h", header.format("BROKER_A_H_", FINDING))
+        self.write("tests/a_test.cc", '#include "broker/a.h"\n#include "broker/used.h"\n')
+        self.set_base()
+        (self.root / "broker/a.h").unlink()
+        self.write("worker/b.h", header.format("WORKER_B_H_", FINDING))
+        self.write("tests/a_test.cc", '#include "broker/used.h"\n#include "worker/b.h"\n')
+        self.expect(0, "0 files changed")
+        self.commit()
+        self.expect(0, "0 files changed")
+        self.write("worker/b.h", header.format("WORKER_B_H_", FINDING + "int Added();\n"))
+        self.expect(1, "b.h:4:3: error")
+
+    def test_a_copy_of_an_old_file_is_new(self):
+        self.write("broker/copy.cc", FINDING)
+        self.expect(1, "copy.cc:2:3: error")
+
+    def test_an_access_without_the_lock_fails(self):
+        self.write("tests/a_test.cc", COUNTER + UNLOCKED_READ)
+        self.expect(1, "requires holding mutex")
+
+    def test_callers_of_a_changed_header_are_checked_for_locks_but_not_linted(self):
+        self.write("broker/used.h", "struct Counter { int value; };\n")
+        self.write("broker/indirect.h", '#pragma once\n#include "broker/used.h"\n')
+        caller = 2 * '#include "broker/indirect.h"\n' + FINDING + UNLOCKED_READ
+        self.write("client/caller.cc", caller)
+        self.set_base()
+        self.write("broker/used.h", "struct Counter { int value, other; };\n")
+        self.expect(0, "changed header; 2 to check")
+        self.expect(0, "changed header; 0 to check")
+        self.write("broker/used.h", COUNTER)
+        self.expect(1, "caller.cc:6:45: error: reading variable 'value' requires holding mutex")
+
+    def test_the_limit_on_callers_prefers_headers_with_lock_annotations(self):
+        for number in range(9):
+            self.write(f"client/{number}.cc", '#include "broker/used.h"\n')
+        self.write("client/counter.h", "struct Counter { int value; };\n")
+        self.write("client/last.cc", '#include "client/counter.h"\n' + UNLOCKED_READ)
+        self.set_base()
+        self.write("broker/used.h", "using Value = long;\n")
+        self.expect(0, "8 to check\n2 of them are over the limit")
+        self.write("client/counter.h", COUNTER)
+        self.expect(1, "requires holding mutex")
+
+    def test_the_base_advances_only_to_published_commits(self):
+        self.write("broker/published.cc", FINDING)
+        self.commit()
+        self.git("update-ref", "refs/remotes/origin/main", "HEAD")
+        self.write("broker/local.cc", "int Fine();\n")
+        self.commit()
+        self.expect(1, "2 files changed")
+        subprocess.run([shutil.copy(HERE / "advance_tidy_base", self.root / "tests/lint")], check=True)
+        self.expect(0, "1 files changed")
 
     def test_a_missing_base_is_a_skip(self):
         self.write("tests/lint/tidy_base", "0" * 40)

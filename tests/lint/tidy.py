@@ -3,6 +3,8 @@
 The base is in tests/lint/tidy_base. Parsing headers takes most of the time, so the changed files of one translation
 unit are checked together. A pass is cached per file, for all checkouts of the machine, until the file, a project
 header that it includes, its flags, the checks or clang-tidy change.
+
+Unchanged sources that include a changed header are checked only for compiler errors and lock annotations.
 """
 
 import functools
@@ -16,10 +18,17 @@ from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from callers import find_callers
 from checkout import changed_cpp_files, has_commit
 from translation_units import Unit, read_units, with_includes
 
 SKIP_EXIT_CODE = 77
+# Bounds the cost of a widely included header. Parsing a unit takes 5 to 10 s.
+CALLER_UNITS_MAX = 8
+# clang-tidy reports errors in any file, whatever its checks and its header filter are.
+_WARNINGS = ("-Wno-everything", "-Werror=thread-safety")
+# clang-tidy requires at least one check. This one does not walk the syntax tree, and the filter drops its findings.
+_ERRORS_ONLY = ("--checks=-*,readability-duplicate-include", "--header-filter=^$")
 # This check takes every included file for a header.
 _UNITY_ARTIFACT = re.compile(r"\.cc:\d+:\d+: error: .*\[google-global-names-in-headers")
 
@@ -48,19 +57,20 @@ class Tidy:
         paths = [f"-I{(self.root / file).parent}", *(f"-isystem{directory}" for directory in self.directories[1:])]
         return Unit(("-std=gnu++20", *paths), f'#include "{file}"\n')
 
-    def cache_entry(self, file: str, unit: Unit) -> Path:
+    def cache_entry(self, file: str, unit: Unit, lint: bool) -> Path:
         paths = sorted(self.inputs(file) | {self.root / ".clang-tidy"})
-        key = "\n".join([self.version, file, *unit.flags, *map(_digest, paths)]).replace(str(self.root), "")
+        parts = [self.version, file, str(lint), *_WARNINGS, *unit.flags, *map(_digest, paths)]
+        key = "\n".join(parts).replace(str(self.root), "")
         return self.cache / hashlib.sha256(key.encode()).hexdigest()
 
-    def check(self, unit: Unit, files: set[str]) -> bool:
+    def check(self, unit: Unit, files: set[str], lint: bool) -> bool:
         with tempfile.NamedTemporaryFile("w", suffix=".cc", dir=self.build) as source:
             source.write(unit.reduced_to(files).replace("\n", "  // NOLINT\n"))
             source.flush()
             command = [
                 *("clang-tidy", "--quiet", f"--config-file={self.root}/.clang-tidy", "--warnings-as-errors=*"),
-                f"--header-filter=/({'|'.join(map(re.escape, files))})$",
-                *(source.name, "--", *unit.flags, f"-I{self.root}", "-w"),
+                *([f"--header-filter=/({'|'.join(map(re.escape, files))})$"] if lint else _ERRORS_ONLY),
+                *(source.name, "--", *unit.flags, f"-I{self.root}", *_WARNINGS),
             ]
             done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace")
         errors = re.findall(r"^.*error: .*", done.stdout, re.M)
@@ -68,7 +78,7 @@ class Tidy:
             print(f"{done.stdout}clang-tidy exited with {done.returncode} for {' '.join(sorted(files))}", flush=True)
             return False
         for file in files:
-            self.cache_entry(file, unit).touch()
+            self.cache_entry(file, unit, lint).touch()
         return True
 
 
@@ -89,12 +99,20 @@ def main() -> int:
     batches: dict[Unit, set[str]] = defaultdict(set)
     for file in sorted(changed):
         unit = tidy.unit_for(file)
-        if not tidy.cache_entry(file, unit).exists():
+        if not tidy.cache_entry(file, unit, lint=True).exists():
             batches[unit].add(file)
     cached = len(changed) - sum(map(len, batches.values()))
     print(f"{len(changed)} files changed since {base[:7]}, {cached} cached; {len(batches)} units to check", flush=True)
+    work = [(unit, files, True) for unit, files in batches.items()]
+    callers = find_callers(root, tidy.directories, tidy.units, changed)
+    for unit, files in callers[:CALLER_UNITS_MAX]:
+        if uncached := {file for file in files if not tidy.cache_entry(file, unit, lint=False).exists()}:
+            work.append((unit, uncached, False))
+    print(f"{len(callers)} units include a changed header; {len(work) - len(batches)} to check", flush=True)
+    if omitted := callers[CALLER_UNITS_MAX:]:
+        print(f"{len(omitted)} of them are over the limit; building the preset clang checks all", flush=True)
     with ThreadPoolExecutor(int(os.environ.get("PENSTOCK_JOBS") or os.cpu_count() or 1)) as pool:
-        passed = list(pool.map(tidy.check, batches, batches.values()))
+        passed = list(pool.map(lambda batch: tidy.check(*batch), work))
     return 0 if all(passed) else 1
 
 

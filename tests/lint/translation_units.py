@@ -48,12 +48,12 @@ def with_includes(file: Path, directories: tuple[Path, ...]) -> set[Path]:
     todo = {file}
     while todo:
         found |= todo
-        todo = {header for one in todo for header in _direct_includes(one, directories)} - found
+        todo = {header for one in todo for header in direct_includes(one, directories)} - found
     return found
 
 
 @functools.cache
-def _direct_includes(file: Path, directories: tuple[Path, ...]) -> list[Path]:
+def direct_includes(file: Path, directories: tuple[Path, ...]) -> list[Path]:
     names = _INCLUDE.findall(file.read_text()) if file.is_file() else []
     paths = (directory / name for name in names for directory in (file.parent, *directories))
     return [Path(os.path.normpath(path)) for path in paths if path.is_file()]
