@@ -21,6 +21,7 @@
 #include "fmt/ranges.h"
 #include "google/protobuf/text_format.h"
 #include "penstock/v1/bulk_service.pb.h"
+#include "penstock/v1/workflow_service.pb.h"
 #include "tests/compat/golden/stepped_broker.h"
 
 namespace penstock::broker {
@@ -81,6 +82,15 @@ std::string LimitsOf(const QueueView& queue) {
   }
   if (settings.cancelled_retention) out += fmt::format(" cancelled_retention={}", *settings.cancelled_retention);
   if (settings.keep_input) out += " keep_input";
+  if (settings.max_crashes != QueueSettings().max_crashes) out += fmt::format(" max_crashes={}", settings.max_crashes);
+  if (!settings.dead_letter_queue.empty()) out += " dead_letter_queue=" + settings.dead_letter_queue;
+  if (const EventSettings& events = settings.events; events.enabled()) {
+    out += fmt::format(" events={} states={:b} include_result={}", events.queue, events.states, events.include_result);
+  }
+  const QueueMetadata& metadata = *queue.metadata;
+  if (metadata.message_retention != 0) out += fmt::format(" message_retention={}", metadata.message_retention);
+  for (const auto& [name, value] : metadata.attributes) out += fmt::format(" {}={}", name, value);
+  for (const auto& [name, value] : metadata.tags) out += fmt::format(" tag:{}={}", name, value);
   if (policy.backoff != Backoff::kExponential) {
     out += fmt::format(" backoff={} from {} to {}", static_cast<int>(policy.backoff), policy.initial_backoff,
                        policy.max_backoff);
@@ -121,21 +131,35 @@ absl::StatusOr<std::string> BulkJobsOf(const StoreReader& store) {
 }
 
 template <class Record>
-absl::Status AppendRecords(const StoreReader& store, ApiRecord kind, std::string* out) {
+absl::Status AppendRecords(const StoreReader& store, Family family, auto kind, std::string* out) {
   absl::Status failed;
   const Keys keys(0);
   const char prefix = static_cast<char>(kind);
-  RETURN_IF_ERROR(store.Scan(Family::kMeta, keys.First(prefix), keys.Past(prefix),
-                             [&](std::string_view key, std::string_view value) {
-                               const auto record = OpenRecord<Record>(key, value);
-                               failed = record.status();
-                               if (!record.ok()) return false;
-                               std::string text;
-                               google::protobuf::TextFormat::PrintToString(*record, &text);
-                               *out += fmt::format("{}\n{}", Record::descriptor()->name(), text);
-                               return true;
-                             }));
+  RETURN_IF_ERROR(
+      store.Scan(family, keys.First(prefix), keys.Past(prefix), [&](std::string_view key, std::string_view value) {
+        const auto record = OpenRecord<Record>(key, value);
+        failed = record.status();
+        if (!record.ok()) return false;
+        std::string text;
+        google::protobuf::TextFormat::PrintToString(*record, &text);
+        *out += fmt::format("{}\n{}", Record::descriptor()->name(), text);
+        return true;
+      }));
   return failed;
+}
+
+absl::Status AppendSteps(BrokerCore* core, const CoreNow& now, TaskId task, std::string* out) {
+  v1::GetWorkflowResponse workflow;
+  if (!workflow.ParseFromString(
+          Ask<WorkflowReply>(core, now, GetStepsCommand{Ticket(1), task, std::nullopt}).response)) {
+    return absl::DataLossError("cannot parse the steps of task " + task.ToString());
+  }
+  google::protobuf::TextFormat::Printer printer;
+  printer.SetSingleLineMode(true);
+  std::string text;
+  printer.PrintToString(workflow, &text);
+  if (!text.empty()) *out += "  workflow " + text + "\n";
+  return absl::OkStatus();
 }
 
 }  // namespace
@@ -172,11 +196,19 @@ absl::StatusOr<std::string> DumpDataDir(const std::string& path) {
        Ask<ThrottlesReply>(core.get(), now, ListThrottlesCommand{Ticket(1), "", 100}).throttles) {
     out += Render(throttle);
     for (const std::string& group : throttle.definition.groups) out += fmt::format("  for group {}\n", group);
+    if (const auto& circuit = throttle.definition.circuit_breaker) {
+      out += fmt::format("  breaker {}% of {} open_for={}..{} errors={} open={}\n", circuit->failure_percent,
+                         circuit->window, circuit->open_for, circuit->max_open_for,
+                         fmt::join(circuit->error_types, ","), throttle.open_circuits);
+    }
   }
   ASSIGN_OR_RETURN(const std::string bulk_jobs, BulkJobsOf(*store));
   out += bulk_jobs;
-  RETURN_IF_ERROR(AppendRecords<records::AuditRecord>(*store, ApiRecord::kAuditEntry, &out));
-  RETURN_IF_ERROR(AppendRecords<records::SigningKeyRecord>(*store, ApiRecord::kSigningKey, &out));
+  RETURN_IF_ERROR(AppendRecords<records::AuditRecord>(*store, Family::kMeta, ApiRecord::kAuditEntry, &out));
+  RETURN_IF_ERROR(AppendRecords<records::SigningKeyRecord>(*store, Family::kMeta, ApiRecord::kSigningKey, &out));
+  RETURN_IF_ERROR(AppendRecords<records::CircuitRecord>(*store, Family::kMeta, 'i', &out));
+  RETURN_IF_ERROR(AppendRecords<records::CacheRecord>(*store, Family::kIndex, 'C', &out));
+  RETURN_IF_ERROR(AppendRecords<records::CursorRecord>(*store, Family::kIndex, 'K', &out));
   ASSIGN_OR_RETURN(const std::set<TaskId> tasks, AllTasks(*store));
   google::protobuf::TextFormat::Printer printer;
   printer.SetSingleLineMode(true);
@@ -194,6 +226,7 @@ absl::StatusOr<std::string> DumpDataDir(const std::string& path) {
       text = std::string(status.message());
     }
     out += fmt::format("task {}: {}\n", task.ToString(), text);
+    if (status.ok()) RETURN_IF_ERROR(AppendSteps(core.get(), now, task, &out));
     v1::ListTaskLogLinesResponse lines;
     RETURN_IF_ERROR(reader.ReadLog(task, 0, &lines));
     if (lines.lines_size() == 0) continue;

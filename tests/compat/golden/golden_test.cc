@@ -11,6 +11,7 @@
 #include "broker/storage/disk/rocksdb_store.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "tests/compat/golden/format5.h"
 #include "tests/compat/golden/golden_dump.h"
 #include "tests/compat/golden/stepped_broker.h"
 #include "tests/support/file_damage.h"
@@ -35,6 +36,10 @@ std::vector<std::string> GoldenFolders() {
   }
   std::sort(folders.begin(), folders.end());
   return folders;
+}
+
+int FormatOf(const std::string& directory) {
+  return std::stoi(ReadFile(directory + "/FORMAT").substr(std::string_view("format=").size()));
 }
 
 class GoldenTest : public ::testing::TestWithParam<std::string> {
@@ -66,12 +71,13 @@ TEST_P(GoldenTest, RunsWhatWaitsAndFitsTogetherAfterwards) {
   auto store = OpenRocksDbStore(store_options, nullptr);
   ASSERT_TRUE(store.ok()) << store.status();
   const CoreOptions options = SteppedBroker::Options();
+  SteppedBroker broker(options, store->get(), AuditStore(options, **store).applied.time_micros);
+  if (FormatOf(GetParam()) >= 5) golden::FinishFormat5Work(broker, golden::ReadHandles(GetParam() + "/../handles.txt"));
   const AuditReport before = AuditStore(options, **store);
   uint64_t alive = 0;
   for (const QueueCensus& queue : before.queues) {
     alive += queue.available + queue.scheduled + queue.running + queue.retryable;
   }
-  SteppedBroker broker(options, store->get(), before.applied.time_micros);
   for (const char* queue : {"paused", "relaxed"}) {
     QueueCommand resume;
     resume.ticket = Ticket(1);
@@ -103,7 +109,7 @@ TEST_P(GoldenTest, RunsWhatWaitsAndFitsTogetherAfterwards) {
   EXPECT_EQ(Recount(options, **store), "");
   const AuditReport after = AuditStore(options, **store);
   for (const QueueCensus& queue : after.queues) {
-    EXPECT_EQ(queue.available + queue.scheduled + queue.running + queue.retryable, 0u) << queue.name;
+    EXPECT_EQ(queue.available + queue.scheduled + queue.running + queue.retryable + queue.blocked, 0u) << queue.name;
   }
   EXPECT_GT(alive, 600u);
   EXPECT_GE(broker.delivered().size() + 5, alive);  // a few expire
@@ -118,10 +124,10 @@ TEST(GoldenFolders, EveryFormatHasThem) {
   std::set<std::string> formats;
   for (const std::string& folder : GoldenFolders()) {
     formats.insert(std::filesystem::path(folder).parent_path().filename().string() + " has format " +
-                   ReadFile(folder + "/FORMAT").substr(7, 1));
+                   std::to_string(FormatOf(folder)));
   }
-  EXPECT_THAT(formats,
-              ::testing::IsSupersetOf({"v1 has format 1", "v2 has format 2", "v3 has format 3", "v4 has format 4"}));
+  EXPECT_THAT(formats, ::testing::IsSupersetOf({"v1 has format 1", "v2 has format 2", "v3 has format 3",
+                                                "v4 has format 4", "v5 has format 5"}));
   for (const std::string& format : formats) EXPECT_EQ(format[1], format.back()) << format;
   uint64_t bytes = 0;
   for (const auto& entry : std::filesystem::recursive_directory_iterator(SourcePath("tests/testdata/golden"))) {

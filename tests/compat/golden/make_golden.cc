@@ -20,6 +20,7 @@
 #include "fmt/format.h"
 #include "penstock/v1/access_service.pb.h"
 #include "penstock/v1/bulk_service.pb.h"
+#include "tests/compat/golden/format5.h"
 #include "tests/compat/golden/golden_dump.h"
 #include "tests/compat/golden/stepped_broker.h"
 
@@ -458,6 +459,7 @@ void Make(const std::string& to) {
   MakeLongLane(first);
   CompactABlock(first);
   UseFormat4(first);
+  golden::WriteHandles(golden::StartFormat5Work(first), to + "/handles.txt");
   MakeThrottles(first);
   MakeLimits(first);
   RunWithCheckpoints(first);
@@ -474,6 +476,7 @@ void Make(const std::string& to) {
   for (int i = 0; i < 10; ++i) second.Enqueue(Spec("long", "work", fmt::format("more {}", i)));
   second.Advance(kSecond);
   LeaveAPendingRetry(second);
+  golden::StartRecentWorkflow(second);
   CopyFolder(work, to + "/live");
   // The commit after it never came to be synced, and only the beginning of it was written.
   second.set_sync(false);

@@ -43,7 +43,7 @@ void SteppedBroker::Do(Command command) {
   }
   for (const Reply& reply : batch.effects.replies) {
     Check(reply.status);
-    if (const auto* enqueued = std::get_if<EnqueueReply>(&reply.value)) enqueued_ = enqueued->results.at(0).task;
+    last_reply_ = reply;
   }
   for (const SessionMessage& message : batch.effects.session_messages) {
     Check(message.end.value_or(absl::OkStatus()));
@@ -52,6 +52,13 @@ void SteppedBroker::Do(Command command) {
       delivered_.insert(delivery.task);
     }
   }
+}
+
+Reply SteppedBroker::Call(Command command) {
+  last_reply_ = Reply();
+  Do(std::move(command));
+  while (core_->next_deadline().wall <= now_.wall) Credit(0);
+  return last_reply_;
 }
 
 void SteppedBroker::Advance(Span by) {
@@ -78,6 +85,12 @@ void SteppedBroker::Connect(std::vector<std::string> queues, std::vector<std::st
   Credit(credit);
 }
 
+void SteppedBroker::CrashWorker() {
+  Do(SessionBroken{kStream});
+  held_.clear();
+  Advance(Options().session_grace);
+}
+
 void SteppedBroker::Credit(uint32_t credit) {
   SessionInput input;
   input.stream = kStream;
@@ -94,7 +107,7 @@ TaskId SteppedBroker::Enqueue(const v1::TaskSpec& spec) {
   sized->command.request_id = {static_cast<uint64_t>(now_.wall), ++request_};  // no broker before used it
   sized->command.content_hash = request_;
   Do(std::move(sized->command));
-  return enqueued_;
+  return std::get<EnqueueReply>(last_reply_.value).results.at(0).task;
 }
 
 void SteppedBroker::Update(TaskId task, const v1::TaskSpec& spec) {

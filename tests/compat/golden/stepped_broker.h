@@ -24,10 +24,14 @@ class SteppedBroker {
 
   void set_sync(bool sync) { sync_ = sync; }
   void Do(Command command);
+  // Like Do, but continues until the core is idle, and returns the reply.
+  Reply Call(Command command);
   void Advance(Span by);
   // Connects the worker, which handles `types` of `queues`, with so much credit.
   void Connect(std::vector<std::string> queues, std::vector<std::string> types, uint32_t credit,
                std::map<std::string, std::string> labels = {});
+  // Breaks the worker's connection, and waits until its session has ended.
+  void CrashWorker();
   void Credit(uint32_t credit);
   TaskId Enqueue(const v1::TaskSpec& spec);
   // A task that waits, and that nobody changed before, becomes what `spec` says.
@@ -44,6 +48,7 @@ class SteppedBroker {
   const std::set<TaskId>& delivered() const { return delivered_; }
   CoreNow now() const { return now_; }
   BrokerCore& core() { return *core_; }
+  Store& store() { return store_; }
 
  private:
   Store& store_;
@@ -53,7 +58,7 @@ class SteppedBroker {
   uint64_t request_ = 0;
   std::map<TaskId, FencingToken> held_;
   std::set<TaskId> delivered_;
-  TaskId enqueued_;
+  Reply last_reply_;
 };
 
 }  // namespace penstock::broker
