@@ -171,10 +171,11 @@ ensure_proxies() {
   elif ((${#units[@]} > 0)) && [[ ! -e /usr/sbin/policy-rc.d ]]; then
     # Without systemd, packages ask this file whether a service may start.
     printf '#!/bin/sh\nexit 101\n' | as_root install /dev/stdin /usr/sbin/policy-rc.d
-    local status=0
-    (ensure_packages "$1" "${proxy_packages[@]}") || status=$?
-    as_root rm /usr/sbin/policy-rc.d
-    return "$status"
+    (
+      trap 'as_root rm /usr/sbin/policy-rc.d' EXIT
+      ensure_packages "$1" "${proxy_packages[@]}"
+    )
+    return
   fi
   ensure_packages "$1" "${proxy_packages[@]}"
 }

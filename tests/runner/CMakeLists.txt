@@ -1,3 +1,5 @@
-penstock_check(runner_test COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/runner_test.py FILTER unittest)
+foreach(name runner overlap resume)
+  penstock_check(${name}_test COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py FILTER unittest REQUIRES git)
+endforeach()
 penstock_check(compiler_cache_test COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/compiler_cache_test.py
   BUILDS penstock_model REQUIRES checkout COST 20)

@@ -1,22 +1,25 @@
 """Builds targets and reports how the compiler cache did."""
 
 import os
-import subprocess
 import tempfile
-from collections.abc import Iterable
-from pathlib import Path
+
+from processes import Processes, say
+from steps import Request
 
 
-def build(root: Path, preset: str, targets: Iterable[str], jobs: int) -> bool:
+def build(processes: Processes, request: Request, phase: str, preset: str, targets: set[str]) -> bool:
+    command = [str(request.root / "tests/runner/build_preset"), str(request.jobs), preset, *sorted(targets)]
     with tempfile.NamedTemporaryFile("r") as log:
-        done = subprocess.run(
-            [root / "tests/runner/build_preset", str(jobs), preset, *sorted(targets)],
-            env={**os.environ, "CCACHE_STATSLOG": log.name},
-        )
+        environment = {**os.environ, "CCACHE_STATSLOG": log.name}
+        if request.area or phase == "configure":
+            code = processes.run(phase, command, env=environment)
+        else:
+            # Tests run meanwhile: they get the CPU first, and share the terminal.
+            code = processes.run(phase, ["nice", "-n", "10", *command], say, env=environment)
         hits, total = cache_hits(log.read())
     if total:
-        print(f"    compiler cache: {hits} of {total} hits ({100 * hits // total} %)")
-    return done.returncode == 0
+        say(f"    compiler cache: {hits} of {total} hits ({100 * hits // total} %)")
+    return code == 0
 
 
 def cache_hits(stats_log: str) -> tuple[int, int]:

@@ -18,6 +18,14 @@ class Test:
         labels = self.properties.get("LABELS", [])
         return [label.partition(":")[2] for label in labels if label.startswith(f"{kind}:")]
 
+    def values(self, name: str) -> frozenset[str]:
+        """The values of a list property."""
+        return frozenset(self.properties.get(name, []))
+
+    @property
+    def cost(self) -> float:
+        return float(self.properties.get("COST", 0))
+
     @property
     def area(self) -> str:
         return self.labels("area")[0]
@@ -47,6 +55,20 @@ def load(root: Path, *selection: str) -> list[Test]:
     return tests
 
 
-def preset_environment(root: Path, preset: str) -> dict[str, str]:
+def with_fixtures(tests: list[Test], listed: list[Test]) -> list[Test]:
+    """Adds the listed tests that set up and clean up the fixtures of `tests`."""
+    needed = {name for test in tests for name in test.values("FIXTURES_REQUIRED") | test.values("FIXTURES_CLEANUP")}
+    providers = [test for test in listed if needed & (test.values("FIXTURES_SETUP") | test.values("FIXTURES_CLEANUP"))]
+    added = [test for test in providers if test not in tests]
+    return with_fixtures(tests + added, listed) if added else tests
+
+
+def default_tier(tests: list[Test]) -> set[str]:
+    return {test.base_name for test in tests if "default" in test.labels("tier")}
+
+
+def preset_environment(root: Path, name: str) -> dict[str, str]:
     presets = json.loads((root / "CMakePresets.json").read_text())["testPresets"]
-    return dict(next(one for one in presets if one["name"] == preset).get("environment", {}))
+    preset = next(one for one in presets if one["name"] == name)
+    inherited = preset_environment(root, preset["inherits"]) if "inherits" in preset else {}
+    return {**inherited, **preset.get("environment", {})}

@@ -9,11 +9,19 @@ from pathlib import Path
 
 VERSION_COMMANDS = {"go": ["go", "env", "GOVERSION"], "node": ["node", "--version"]}
 
+# Without setarch, which containers may forbid, a start fails at random on some kernels.
+_TSAN_STARTS = """start="env LD_PRELOAD=$(g++ -print-file-name=libtsan.so) true"
+setarch -R $start || for attempt in $(seq 20); do $start; done"""
+
 # A command that succeeds if the condition holds, and the reason for the skip otherwise.
 CONDITIONS = {
     "checkout": (
         ["git", "-c", "safe.directory=*", "ls-files", "--error-unmatch", "CMakeLists.txt"],
         "needs git and a git checkout",
+    ),
+    "gcc-tsan": (
+        ["sh", "-ec", _TSAN_STARTS],
+        "ThreadSanitizer cannot start; allow setarch -R, or set the sysctl vm.mmap_rnd_bits to 28",
     ),
     "postgresql": (["sh", "-c", "ls /usr/lib/postgresql/*/bin/initdb"], "needs postgresql"),
     "python-grpc": (

@@ -1,14 +1,13 @@
 """Runs the test runner, with the real CMake and CTest, on small projects whose tests fail and skip in every way."""
 
-import os
-import shutil
 import subprocess
 import sys
 import tempfile
 import unittest
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
+from requirements import unmet
+from toy_project import ROOT, ToyProject
 
 GTEST = """
 #include <gtest/gtest.h>
@@ -26,41 +25,22 @@ class Case(unittest.TestCase):
 unittest.main()
 """
 
+# The relaxed flag orders the writes in time, but does not synchronize them.
+RACE = """
+#include <pthread.h>
+long shared, written;
+void* Write(void*) { shared = 1; __atomic_store_n(&written, 1, __ATOMIC_RELAXED); return nullptr; }
+int main() {
+  pthread_t thread;
+  pthread_create(&thread, nullptr, Write, nullptr);
+  while (!__atomic_load_n(&written, __ATOMIC_RELAXED)) sched_yield();
+  shared = 2;
+  return pthread_join(thread, nullptr);
+}
+"""
 
-class RunnerTest(unittest.TestCase):
-    def project(self, checks):
-        self.root = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="runner test ")))
-        for directory in ("cmake", "deploy/lib", "tests/runner"):
-            shutil.copytree(ROOT / directory, self.root / directory, ignore=shutil.ignore_patterns(".*", "__*"))
-        shutil.copy(ROOT / "CMakePresets.json", self.root)
-        self.write("tests/allowed_skips.txt", "")
-        self.write(
-            "CMakeLists.txt",
-            f"""cmake_minimum_required(VERSION 3.25)
-            project(Small NONE)
-            enable_testing()
-            include(cmake/PenstockTests.cmake)
-            penstock_check(linter COMMAND true AREA lint)
-            set(PENSTOCK_AREA small)
-            {checks}""",
-        )
 
-    def write(self, name, text):
-        (self.root / name).write_text(text)
-
-    def expect(self, arguments, code, last_line, *words, **environment):
-        done = subprocess.run(
-            [sys.executable, self.root / "tests/runner/main.py", "--jobs=1", *arguments.split()],
-            env={**os.environ, "CI": "", **environment},
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-        )
-        self.assertEqual(done.returncode, code, done.stdout)
-        self.assertIn(last_line, done.stdout.splitlines()[-1], done.stdout)
-        for word in words:
-            self.assertIn(word, done.stdout)
-
+class RunnerTest(ToyProject):
     def test_skips_are_named_and_fail_ci_unless_allowed(self):
         self.project("""
             penstock_check(whole COMMAND sh -c "echo no namespaces && exit 77")
@@ -115,11 +95,11 @@ class RunnerTest(unittest.TestCase):
             penstock_check(hangs COMMAND sleep infinity TIMEOUT 1)
             penstock_check(setup COMMAND false PROPERTIES FIXTURES_SETUP fixture)
             penstock_check(dependent COMMAND true PROPERTIES FIXTURES_REQUIRED fixture)""")
-        self.expect("", 1, "1 passed, 4 failed, 0 skipped")
+        self.expect("", 1, "1 passed, 4 failed, 0 skipped", "***Timeout", "its fixture setup failed")
 
     def test_a_failed_linter_stops_the_run(self):
         self.project("penstock_check(format COMMAND false AREA lint)\npenstock_check(later COMMAND true)")
-        self.expect("", 1, "1 passed, 1 failed", "steps not run: tidy, tests")
+        self.expect("", 1, "1 passed, 1 failed", "tests not run: 1")
 
     def test_tiers(self):
         self.project("""
@@ -135,6 +115,47 @@ class RunnerTest(unittest.TestCase):
     def test_a_test_in_no_tier_is_an_error(self):
         self.project("add_test(NAME stray COMMAND false)")
         self.expect("", 1, "stray is in no tier")
+
+    def test_coverage_counts_only_the_latest_run(self):
+        self.project("""
+            enable_language(CXX)
+            add_executable(program broker/main.cc common/unused.cc)
+            penstock_check(both COMMAND sh -c "./program && ./program x" BUILDS program)
+            penstock_check(one COMMAND program BUILDS program)""")
+        self.write(
+            "broker/main.cc",
+            "int seen, code;\nint main(int count, char**) {\n  if (count > 1)\n    seen = 1;\n  return code;\n}\n",
+        )
+        self.write("common/unused.cc", "int Unused() { return 1; }\n")
+        self.assertRegex(self.expect("--only coverage", 0, "2 passed"), r"broker +4 +4 +100.0%\ncommon +0 +1 +0.0%")
+        self.assertRegex(self.expect("--only coverage one", 0, "1 passed"), r"total +3 +5 +60.0%")
+        self.assertEqual((self.root / "build/logs/uncovered.txt").read_text(), "broker/main.cc:4\ncommon/unused.cc:1\n")
+
+    def test_the_default_tier_finds_a_data_race_in_the_worker(self):
+        if reason := unmet(ROOT, "gcc-tsan"):
+            self.skipTest(reason)
+        self.project("""
+            enable_language(CXX)
+            if(PENSTOCK_SANITIZE)
+              set(CMAKE_CXX_FLAGS -fsanitize=${PENSTOCK_SANITIZE})
+            endif()
+            add_executable(race race.cc)
+            penstock_check(worker_race COMMAND race BUILDS race LABELS tsan)
+            penstock_check(other_race COMMAND race BUILDS race LABELS tsan)""")
+        self.write("race.cc", RACE)
+        self.expect("", 1, "3 passed, 1 failed", "FAILED   worker_race (races)", "data race")
+
+
+class PlainCMakeTest(unittest.TestCase):
+    def test_missing_relay_libraries_are_a_skip(self):
+        build = self.enterContext(tempfile.TemporaryDirectory())
+        wrapper = Path(build, "pkg-config")
+        wrapper.write_text('#!/bin/sh\ncase "$*" in *rdkafka*) exit 1 ;; esac\nexec pkg-config "$@"\n')
+        wrapper.chmod(0o755)
+        subprocess.check_output(["cmake", "-GNinja", "-S", ROOT, "-B", build, f"-DPKG_CONFIG_EXECUTABLE={wrapper}"])
+        output = subprocess.check_output(["ctest", "--verbose", "-L", "area:relay"], cwd=build, text=True)
+        self.assertIn("relay (Skipped)", output)
+        self.assertIn("librdkafka-dev", output)
 
 
 if __name__ == "__main__":

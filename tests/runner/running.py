@@ -1,17 +1,18 @@
-"""Runs tests: whole ones in parallel with CTest, or filtered cases directly."""
+"""Runs one test: all of it with CTest, or filtered cases directly."""
 
 import os
 import re
 import subprocess
+import tempfile
 import time
 import xml.etree.ElementTree as ElementTree
 from pathlib import Path
 
 from catalog import Test, preset_environment
+from processes import Processes, say
 from results import SKIP_EXIT_CODE, Result, Status, judge, ran_no_cases
+from steps import SANITIZERS, Request, build_preset
 
-# Most tests wait more than they compute.
-SLOTS_PER_CORE = 2
 # CTest truncates output beyond this, which would hide skips.
 OUTPUT_BYTES_MAX = 2**30
 UNITTEST_NO_TESTS_EXIT_CODE = 5
@@ -19,74 +20,73 @@ UNITTEST_NO_TESTS_EXIT_CODE = 5
 IGNORED_VARIABLES = ("GTEST_", "PENSTOCK_REWRITE_GOLDEN")
 
 
-def run_whole(root: Path, preset: str, tests: list[Test], jobs: int, log: Path) -> list[Result]:
-    report = log.with_suffix(".xml")
+def run_whole(processes: Processes, request: Request, step: str, test: Test) -> Result:
+    report = request.root / f"build/logs/{step}/{test.name}.xml"
+    report.parent.mkdir(exist_ok=True)
     report.unlink(missing_ok=True)
     command = [
-        *_without_address_randomization(preset),
-        *("ctest", "--preset", preset, "--parallel", str(SLOTS_PER_CORE * jobs), "--output-junit", str(report)),
+        *_without_address_randomization(step),
+        *("ctest", "--tests-regex", f"^{re.escape(test.name)}$", "--fixture-exclude-any", ".*"),
         *("--test-output-size-passed", str(OUTPUT_BYTES_MAX), "--test-output-size-failed", str(OUTPUT_BYTES_MAX)),
-        *("--tests-regex", f"^({'|'.join(re.escape(test.name) for test in tests)})$"),
+        *("--output-junit", str(report)),
     ]
-    with _start(command, root, {"PENSTOCK_JOBS": str(jobs)}) as ctest, log.open("w", buffering=1) as copy:
-        assert ctest.stdout is not None
-        for line in ctest.stdout:
-            copy.write(line)
-            if re.match(r" *\d+/\d+ Test ", line):
-                print("    " + re.sub(r"(?<= sec).*| Test +#\d+:", "", line), end="")
-    styles = {test.name: test.labels("filter") for test in tests}
-    cases = ElementTree.parse(report).findall("testcase") if report.exists() else []
-    results = [_from_junit(case, styles.get(case.attrib["name"], [])) for case in cases]
-    lost = {test.base_name for test in tests} - {result.name for result in results}
-    return results + [Result(name, "failed", output=f"CTest reported no result; see {log}") for name in sorted(lost)]
+    lines: list[str] = []
+    # CTest writes its state to the directory in which it starts, so each process gets its own.
+    with tempfile.TemporaryDirectory(prefix="penstock-ctest-") as directory:
+        Path(directory, "CTestTestfile.cmake").write_text(f"subdirs([=[{request.root}/build/{build_preset(step)}]=])\n")
+        code = processes.run(step, command, lines.append, cwd=directory, env=_environment(request, step))
+    case = ElementTree.parse(report).find("testcase") if code >= 0 and report.exists() else None
+    if case is None:
+        return Result(test.base_name, "failed", output=f"{''.join(lines)}CTest reported no result")
+    result = _from_junit(case, test.labels("filter"))
+    if result.status == "failed":
+        # Only this line tells a timeout from a crash.
+        result.output += "".join(f"\n{line}" for line in lines if line.startswith("1/1 Test"))
+    return result
 
 
-def run_filtered(root: Path, preset: str, test: Test, pattern: str) -> Result | None:
-    """Runs the cases whose names contain the pattern. None if there is no such case."""
-    environment = preset_environment(root, preset) | dict(item.split("=", 1) for item in test.properties["ENVIRONMENT"])
+def run_filtered(processes: Processes, request: Request, step: str, test: Test) -> Result | None:
+    """Runs the cases whose names contain the request's pattern. None if there is no such case."""
+    pattern = request.pattern or ""
+    environment = _environment(request, step) | dict(item.split("=", 1) for item in test.properties["ENVIRONMENT"])
     arguments = {
         # The filters of presets only exclude.
         "gtest": [f"--gtest_filter=*{pattern}*{environment.get('GTEST_FILTER', '')}"],
         "unittest": ["-k", f"*{pattern}*"],
         "argument": [pattern],
     }[test.labels("filter")[0]]
-    command = [*_without_address_randomization(preset), *test.command, *arguments]
+    command = [*_without_address_randomization(step), *test.command, *arguments]
     began = time.monotonic()
     limit = ["timeout", "--foreground", "--verbose", "--signal=KILL", str(test.properties["TIMEOUT"])]
-    with _start([*limit, *command], Path(test.properties["WORKING_DIRECTORY"]), environment) as process:
-        output, _ = process.communicate()
-    if process.returncode in (0, UNITTEST_NO_TESTS_EXIT_CODE) and ran_no_cases(output):
+    lines: list[str] = []
+    directory = test.properties["WORKING_DIRECTORY"]
+    code = processes.run(step, [*limit, *command], lines.append, cwd=directory, env=environment)
+    output = "".join(lines)
+    if code in (0, UNITTEST_NO_TESTS_EXIT_CODE) and ran_no_cases(output):
         return None
-    print(output, end="")
+    say(output)
     statuses: dict[int, Status] = {0: "passed", SKIP_EXIT_CODE: "skipped"}
-    status = statuses.get(process.returncode, "failed")
+    status = statuses.get(code, "failed")
     return judge(test.base_name, status, time.monotonic() - began, output, test.labels("filter"))
 
 
-def _start(command: list[str], directory: Path, environment: dict[str, str]) -> subprocess.Popen[str]:
+def _environment(request: Request, step: str) -> dict[str, str]:
     inherited = {name: value for name, value in os.environ.items() if not name.startswith(IGNORED_VARIABLES)}
-    return subprocess.Popen(
-        command,
-        cwd=directory,
-        env=inherited | environment,
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        errors="replace",
-    )
+    preset = preset_environment(request.root, request.test_preset(step))
+    return inherited | preset | {"PENSTOCK_JOBS": str(request.jobs)}
 
 
 def _from_junit(case: ElementTree.Element, style: list[str]) -> Result:
     status: Status = "passed" if case.get("status") == "run" else "failed"
-    # CTest also says "skipped" for a missing program or a failed fixture; those are failures.
+    # CTest also says "skipped" for a missing program, which is a failure.
     if case.find(f"skipped[@message='SKIP_RETURN_CODE={SKIP_EXIT_CODE}']") is not None:
         status = "skipped"
     name = case.attrib["name"].removesuffix(".full")
     return judge(name, status, float(case.attrib["time"]), case.findtext("system-out", ""), style)
 
 
-def _without_address_randomization(preset: str) -> list[str]:
+def _without_address_randomization(step: str) -> list[str]:
     """Older sanitizer runtimes cannot place their shadow memory under the randomization of newer kernels."""
     prefix = ["setarch", os.uname().machine, "--addr-no-randomize"]
-    works = preset in ("asan", "tsan") and subprocess.run([*prefix, "true"], capture_output=True).returncode == 0
+    works = step in SANITIZERS and subprocess.run([*prefix, "true"], capture_output=True).returncode == 0
     return prefix if works else []
