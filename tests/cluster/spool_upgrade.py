@@ -1,15 +1,13 @@
 #!/usr/bin/env python3
-"""This build's producer spool with the last release's broker."""
+"""This build's producer spool with the broker of ded253e."""
 
-import os
 import subprocess
 import sys
-from pathlib import Path
 
-from harness.old_build import RELEASE, build
+from harness.old_build import FORMAT_4_RELEASE, old_programs_or_exit
 from harness.paths import BIN, ROOT
 
 if __name__ == "__main__":
-    old = Path(os.environ.get("PENSTOCK_OLD_BIN") or build(RELEASE))
+    old = old_programs_or_exit(FORMAT_4_RELEASE)
     suite = [ROOT / "tests/languages/spool_test.py", "--bin", BIN, "--broker", old / "penstock-broker"]
     sys.exit(subprocess.run([*suite, "--slow", "-k", "Smoke", "-k", "Protocol"]).returncode)

@@ -2,24 +2,20 @@
 """A rolling upgrade under load from a release to this build, with one and with two partitions.
 
 While versions are mixed, each version leads the other and copies its store, and this build takes over after a crash.
-Without --bin, the release is built in build/upgrade, which takes about 15 CPU minutes the first time.
 """
 
 import argparse
 import os
 import signal
-import subprocess
 import sys
 import unittest
-from pathlib import Path
 
 import cluster_paths  # noqa: F401 (sets the import path)
 
 from harness.cluster_case import PATIENT, ClusterCase
-from harness.old_build import GIT, RELEASE, build
+from harness.old_build import FORMAT_4_RELEASE, old_programs_or_exit
 from harness.paths import BIN
 from harness.waiting import until
-from machines import SKIPPED
 from poison import PoisonedQueue
 from steady_load import SteadyLoad, broken_promises
 
@@ -121,21 +117,8 @@ class RollingUpgrade(ClusterCase):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("commit", nargs="?", default=RELEASE, help="the release; default: %(default)s")
-    parser.add_argument(
-        "--bin",
-        type=Path,
-        default=os.environ.get("PENSTOCK_OLD_BIN") or None,
-        help="the directory of the release's penstock-broker and penstock; default: $PENSTOCK_OLD_BIN",
-    )
-    arguments = parser.parse_args()
-    if not arguments.bin and subprocess.run([*GIT, "cat-file", "-e", arguments.commit]).returncode != 0:
-        print(f"skipped: needs the commit {arguments.commit}, or PENSTOCK_OLD_BIN")
-        sys.exit(SKIPPED)
-    RollingUpgrade.old = (arguments.bin or build(arguments.commit)).resolve()
-    for program in ("penstock-broker", "penstock"):
-        if not (RollingUpgrade.old / program).exists():
-            parser.error(f"{RollingUpgrade.old} has no {program}")
+    parser.add_argument("commit", nargs="?", default=FORMAT_4_RELEASE, help="the release; default: %(default)s")
+    RollingUpgrade.old = old_programs_or_exit(parser.parse_args().commit)
     unittest.main(argv=sys.argv[:1], verbosity=2)
 
 

@@ -30,3 +30,14 @@ penstock_probe(features ${bin} curl jq ${libraries} ${missing_relay})
 penstock_probe(http ${bin} curl etcd jq)
 penstock_probe(libraries ${bin} ${libraries})
 penstock_probe(api "${PROJECT_BINARY_DIR}/tests/installed/pre fix" BUILDS installable PROPERTIES FIXTURES_REQUIRED installed)
+
+# A test that runs an old release requires its fixture, so that the build does not count toward the test's timeout.
+foreach(commit ded253e 7bab2374)
+  penstock_check(release_${commit} COMMAND python3 -m harness.old_build ${commit} FULL_ONLY COST 600 PROCESSORS 4 TIMEOUT 5400
+    PROPERTIES FIXTURES_SETUP release_${commit} RESOURCE_LOCK old_release_build)
+endforeach()
+penstock_check(old_build COMMAND python3 ${here}/old_build_test.py FILTER unittest REQUIRES git ninja)
+
+penstock_check(rolling_upgrade COMMAND ${PROJECT_SOURCE_DIR}/tests/features/sqs/run json ../../compat/rolling_upgrade_test.py
+  FULL_ONLY FILTER unittest BUILDS programs penstock-histcheck REQUIRES etcd python-grpc python-venv COST 90 PROCESSORS 2
+  LABELS reliability PROPERTIES FIXTURES_REQUIRED release_7bab2374)

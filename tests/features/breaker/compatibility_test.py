@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Circuit breakers in backups, and with the brokers and workers of the last release, which has none."""
+"""Circuit breakers in backups, and with the brokers and workers of ded253e, which has none."""
 
 import subprocess
 import tempfile

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Source cursors during a rolling upgrade from the last release, which has none."""
+"""Source cursors during a rolling upgrade from ded253e, which has none."""
 
 from cursor_case import CURSOR, CursorCase
 from harness.messages import child

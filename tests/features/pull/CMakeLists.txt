@@ -6,6 +6,5 @@ penstock_check(pull_features COMMAND ${here}/features_test.py FULL_ONLY LABELS q
 penstock_check(pull_tls COMMAND ${here}/tls_test.py FULL_ONLY BUILDS programs ${options})
 penstock_check(pull_shell_worker COMMAND ${here}/shell_worker_test.py FULL_ONLY REQUIRES curl jq COST 15 ${options})
 penstock_check(pull_cluster COMMAND ${here}/cluster_test.py Cluster FULL_ONLY BUILDS programs REQUIRES etcd COST 20 ${options})
-# Uses the last release, which cluster_upgrade builds.
-penstock_check(pull_upgrade COMMAND ${here}/cluster_test.py Upgrade FULL_ONLY BUILDS programs REQUIRES etcd TIMEOUT 5400
-  PROPERTIES DEPENDS cluster_upgrade ${options})
+penstock_check(pull_upgrade COMMAND ${here}/cluster_test.py Upgrade FULL_ONLY BUILDS programs REQUIRES etcd
+  PROPERTIES FIXTURES_REQUIRED release_ded253e ${options})

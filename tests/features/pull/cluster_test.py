@@ -1,12 +1,10 @@
 #!/usr/bin/python3
 """The pull API through a follower, across a failover, with partitions and in a rolling upgrade."""
 
-import os
 import signal
-from pathlib import Path
 
 from harness.messages import lease_of
-from harness.old_build import RELEASE, build
+from harness.old_build import FORMAT_4_RELEASE, old_programs
 from harness.paths import BIN
 from harness.task_cluster import TWO_PARTITIONS, TaskCluster
 from harness.tiers import main
@@ -51,7 +49,7 @@ class Cluster(PullCluster):
 class Upgrade(PullCluster):
     def test_an_old_leader_rejects_polls_and_never_inherits_a_lease(self) -> None:
         cluster = self.make(*TWO_PARTITIONS)
-        cluster.setup["programs"] = str(Path(os.environ.get("PENSTOCK_OLD_BIN") or build(RELEASE)).resolve())
+        cluster.setup["programs"] = str(old_programs(FORMAT_4_RELEASE))
         cluster.start()
         cluster.begin()
         self.lead("a", "b")

@@ -8,6 +8,5 @@ penstock_check(push_features COMMAND ${run} features_test.py DEFAULT Events ${op
 penstock_check(push_protocol COMMAND ${run} protocol_test.py FULL_ONLY ${options})
 penstock_check(push_http2 COMMAND ${run} http2_test.py FULL_ONLY REQUIRES nginx openssl ${options})
 penstock_check(push_authentication COMMAND ${run} authentication_test.py FULL_ONLY REQUIRES openssl ${options})
-# Uses the last release, which cluster_upgrade builds.
-penstock_check(push_cluster COMMAND ${run} failover_test.py FULL_ONLY REQUIRES etcd TIMEOUT 5400
-  PROPERTIES DEPENDS cluster_upgrade ${options})
+penstock_check(push_cluster COMMAND ${run} failover_test.py FULL_ONLY REQUIRES etcd
+  PROPERTIES FIXTURES_REQUIRED release_ded253e ${options})

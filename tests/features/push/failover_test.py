@@ -1,9 +1,6 @@
-"""Callbacks with partitions, a failover and brokers of the last release."""
+"""Callbacks with partitions, a failover and brokers of ded253e."""
 
-import os
-from pathlib import Path
-
-from harness.old_build import RELEASE, build
+from harness.old_build import FORMAT_4_RELEASE, old_programs
 from harness.task_cluster import TWO_PARTITIONS, TaskCluster
 from harness.tiers import main
 from harness.waiting import until
@@ -45,7 +42,7 @@ class Cluster(PushCase, TaskCluster):
 
     def test_an_old_broker_delays_only_tasks_that_need_a_callback(self) -> None:
         cluster = self.make()
-        cluster.setup["programs"] = str(Path(os.environ.get("PENSTOCK_OLD_BIN") or build(RELEASE)).resolve())
+        cluster.setup["programs"] = str(old_programs(FORMAT_4_RELEASE))
         cluster.start()
         cluster.begin()
         self.use(cluster.await_well())

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The result cache during a rolling upgrade from the last release, which has none."""
+"""The result cache during a rolling upgrade from ded253e, which has none."""
 
 import subprocess
 

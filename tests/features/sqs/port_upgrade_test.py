@@ -1,10 +1,8 @@
-"""The SQS port of an upgraded follower, while the leader runs the last release."""
+"""The SQS port of an upgraded follower, while the leader runs ded253e."""
 
-import os
 import signal
-from pathlib import Path
 
-from harness.old_build import RELEASE, build
+from harness.old_build import FORMAT_4_RELEASE, old_programs
 from harness.paths import BIN
 from harness.tiers import main
 from harness.waiting import until
@@ -24,7 +22,7 @@ class Upgrade(SqsClusterCase):
     def check(self, *options: str) -> None:
         cluster = self.make(*options)
         cluster.start(*cluster.members)
-        cluster.setup["programs"] = str(Path(os.environ.get("PENSTOCK_OLD_BIN") or build(RELEASE)).resolve())
+        cluster.setup["programs"] = str(old_programs(FORMAT_4_RELEASE))
         for name in cluster.brokers:
             cluster.launch(name, LocalCluster.command(cluster, name))  # without sqs.address
             cluster.await_start(name)

@@ -8,6 +8,5 @@ foreach(name scenarios features failures steps)
   penstock_check(workflow_${name} COMMAND ${here}/${name}_test.py FULL_ONLY LABELS quick COST 10 ${options})
 endforeach()
 penstock_check(workflow_cluster COMMAND ${here}/cluster_test.py FULL_ONLY BUILDS programs REQUIRES etcd COST 30 ${options})
-# Builds the last release in the directory that cluster_upgrade uses, unless PENSTOCK_OLD_BIN names its programs.
-penstock_check(workflow_upgrade COMMAND ${here}/upgrade_test.py FULL_ONLY BUILDS programs REQUIRES etcd TIMEOUT 5400
-  PROPERTIES DEPENDS cluster_upgrade ${options})
+penstock_check(workflow_upgrade COMMAND ${here}/upgrade_test.py FULL_ONLY BUILDS programs REQUIRES etcd
+  PROPERTIES FIXTURES_REQUIRED release_ded253e ${options})

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Workflows with the brokers and workers of the last release, which has none."""
+"""Workflows with the brokers and workers of ded253e, which has none."""
 
 from harness.messages import child, graph, step
 from harness.old_release import MixedCluster, OldWorkerCase

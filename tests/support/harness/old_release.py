@@ -1,13 +1,12 @@
-"""Fixtures that run the brokers and the Python worker of the last release."""
+"""Fixtures that run the brokers and the Python worker of ded253e."""
 
-import os
 import signal
 import subprocess
 import sys
 import tempfile
 from pathlib import Path
 
-from harness.old_build import RELEASE, build, git
+from harness.old_build import FORMAT_4_RELEASE, extract, old_programs
 from harness.paths import BIN
 from harness.task_case import TaskCase
 from harness.task_cluster import TWO_PARTITIONS, TaskCluster
@@ -36,7 +35,7 @@ class MixedCluster(TaskCluster):
     def begin_mixed(self) -> None:
         """Starts the old leaders a and b, and the upgraded follower c."""
         cluster = self.make(*TWO_PARTITIONS)
-        cluster.setup["programs"] = str(Path(os.environ.get("PENSTOCK_OLD_BIN") or build(RELEASE)).resolve())
+        cluster.setup["programs"] = str(old_programs(FORMAT_4_RELEASE))
         cluster.start()
         cluster.begin()
         self.lead("a", "b")
@@ -47,8 +46,7 @@ class OldWorkerCase(TaskCase):
     def start_old_worker(self) -> None:
         """The worker doubles the `number` of tasks of the type h, and fails if it is negative."""
         directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        sources = git("archive", RELEASE, "CMakeLists.txt", "LICENSE", "proto", "client/python")
-        subprocess.run(["tar", "-x", "-C", directory], input=sources, check=True)
+        extract(FORMAT_4_RELEASE, directory, "CMakeLists.txt", "LICENSE", "proto", "client/python")
         subprocess.run([sys.executable, "-m", "venv", directory / "env"], check=True)
         python = directory / "env/bin/python"
         subprocess.run([python, "-m", "pip", "install", "--quiet", directory / "client/python"], check=True)
