@@ -1,23 +1,17 @@
 // A real cluster with two partitions, as deploy/cluster starts it.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { bin, environment } from './support/broker';
 import { openTab } from './support/browser';
+import { Cluster } from './support/cluster';
 
 test('the task list spans all partitions, and each partition has its own backups', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'penstock-dashboard-'));
-  const env = { ...environment, PENSTOCK_BACKUP__DIR: join(folder, 'backups'), PENSTOCK_DISK__WATERMARK: '0' };
-  const cluster = (...words: string[]) =>
-    execFileSync('../../deploy/cluster', [...words, '--dir', join(folder, 'cluster')], { env, encoding: 'utf8' });
-  t.after(() => {
-    cluster('stop');
-    rmSync(folder, { recursive: true });
+  const cluster = new Cluster(t);
+  const started = cluster.start(['--partition', 'mail.*'], {
+    PENSTOCK_BACKUP__DIR: join(cluster.directory, 'backups'),
   });
-  const started = cluster('start', '--port', '0', '--bin', bin, '--partition', 'mail.*');
   const [, endpoints, port] = /PENSTOCK_ENDPOINT=(127\.0\.0\.1:(\d+)\S+)/.exec(started)!;
   const tab = await openTab(t, `http://127.0.0.1:${Number(port) + 3}/`);
 
