@@ -8,6 +8,7 @@
 #   AREA NAME             for `deploy/test AREA`; default: the variable PENSTOCK_AREA, or the directory's name
 #   BUILDS TARGET...      what must be built first
 #   REQUIRES NAME...      programs or conditions (tests/runner/requirements.py) without which it is reported as skipped
+#   FULL_BUILDS, FULL_REQUIRES   what NAME.full needs in addition
 #   IMPORTS DIRECTORY...  directories of tests/ to add to PYTHONPATH, which always provides `harness` and `local_cluster`
 #   FILTER STYLE          how the command takes a filter: gtest, unittest or argument
 #   COST SECONDS          long tests start first
@@ -16,8 +17,8 @@
 #   LABELS LABEL...       "quick" also runs under AddressSanitizer, "tsan" under ThreadSanitizer
 #   PROPERTIES NAME VALUE...
 function(penstock_check name)
-  cmake_parse_arguments(ARG "FULL_ONLY" "AREA;FILTER;COST;PROCESSORS;TIMEOUT" "COMMAND;DEFAULT;FULL;BUILDS;REQUIRES;IMPORTS;LABELS;PROPERTIES"
-                        ${ARGN})
+  cmake_parse_arguments(ARG "FULL_ONLY" "AREA;FILTER;COST;PROCESSORS;TIMEOUT"
+                        "COMMAND;DEFAULT;FULL;BUILDS;REQUIRES;FULL_BUILDS;FULL_REQUIRES;IMPORTS;LABELS;PROPERTIES" ${ARGN})
   if(ARG_UNPARSED_ARGUMENTS)
     message(FATAL_ERROR "penstock_check(${name}): unknown arguments: ${ARG_UNPARSED_ARGUMENTS}")
   endif()
@@ -42,6 +43,9 @@ function(penstock_check name)
     penstock_add_entry(${name} tier:full 1200)
   elseif(ARG_DEFAULT OR ARG_FULL)
     penstock_add_entry(${name} tier:default 300 ${ARG_DEFAULT})
+    list(TRANSFORM ARG_FULL_BUILDS PREPEND builds:)
+    list(TRANSFORM ARG_FULL_REQUIRES PREPEND requires:)
+    list(APPEND ARG_LABELS ${ARG_FULL_BUILDS} ${ARG_FULL_REQUIRES})
     penstock_add_entry(${name}.full tier:full 1200 ${ARG_FULL})
   else()
     penstock_add_entry(${name} "tier:default;tier:full" 300)

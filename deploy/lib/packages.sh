@@ -39,19 +39,20 @@ test_packages=(
   chromium                                                        # the dashboard
   strace                                                          # faults of the producer spool
   python3-psycopg2 sqlite3                                        # the outbox
+  python3-redis                                                   # the Redis source
   fish zsh                                                        # shell completion
   systemd procps                                                  # systemd-analyze checks the units; pgrep
   clang-format clang-tidy shellcheck                              # linters
 )
 
-# Caches, load balancers and the example applications' database; install them with ensure_proxies.
-proxy_packages=(haproxy nginx libnginx-mod-stream varnish postgresql pgbouncer)
+# Caches, load balancers and databases; install them with ensure_proxies.
+proxy_packages=(haproxy nginx libnginx-mod-stream varnish postgresql pgbouncer redis-server)
 
 # The full tier's servers and clients for the relay and HTTP push. The servers join proxy_packages.
 # shellcheck disable=SC2034
 {
-  connector_server_packages=(mariadb-server redis-server rabbitmq-server)
-  connector_client_packages=(python3-pymysql python3-redis python3-pika python3-confluent-kafka wrk)
+  connector_server_packages=(mariadb-server rabbitmq-server)
+  connector_client_packages=(python3-pymysql python3-pika python3-confluent-kafka wrk)
 }
 
 # The PHP and Java clients of tests/features/sqs.

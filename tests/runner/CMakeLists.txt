@@ -3,3 +3,4 @@ foreach(name runner overlap resume)
 endforeach()
 penstock_check(compiler_cache_test COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/compiler_cache_test.py
   BUILDS penstock_model REQUIRES checkout COST 20)
+penstock_check(harness_test COMMAND ${PROJECT_SOURCE_DIR}/tests/support/harness_test.py FILTER unittest BUILDS penstock-broker)

@@ -1,5 +1,5 @@
 set(here ${CMAKE_CURRENT_SOURCE_DIR})
 set(options FILTER unittest BUILDS programs REQUIRES python-grpc)
 penstock_check(dead_letter_routing COMMAND ${here}/routing_test.py LABELS quick ${options})
-penstock_check(dead_letter_move COMMAND ${here}/move_test.py FULL_ONLY LABELS quick ${options})
+penstock_check(dead_letter_move COMMAND ${here}/move_test.py LABELS quick ${options})
 penstock_check(dead_letter_cluster COMMAND ${here}/cluster_test.py FULL_ONLY REQUIRES etcd COST 30 ${options})

@@ -1,5 +1,5 @@
 set(here ${CMAKE_CURRENT_SOURCE_DIR})
 set(options FILTER unittest BUILDS programs REQUIRES python-grpc)
 penstock_check(events_api COMMAND ${here}/api_test.py LABELS quick ${options})
-penstock_check(events_features COMMAND ${here}/features_test.py FULL_ONLY COST 10 ${options})
+penstock_check(events_features COMMAND ${here}/features_test.py DEFAULT --skip-slow COST 10 ${options})
 penstock_check(events_cluster COMMAND ${here}/cluster_test.py FULL_ONLY REQUIRES etcd COST 30 ${options})

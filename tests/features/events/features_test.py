@@ -3,7 +3,7 @@
 
 from event_case import FAILED, EventCase
 from harness.messages import child, graph, step
-from harness.tiers import main
+from harness.tiers import main, slow
 from harness.waiting import until
 
 
@@ -34,6 +34,7 @@ class Features(EventCase):
         data = self.event("dead")["data"]
         self.assertEqual((data["queue"], data["dead_letter_queue"], data["error"]["message"]), ("q", "dlq", "it broke"))
 
+    @slow
     def test_a_task_that_loses_its_worker_during_a_callback_is_dead_lettered(self) -> None:
         self.configure("dlq")
         self.update("q", deadLetterQueue="dlq")
@@ -72,6 +73,7 @@ class Features(EventCase):
         data = self.event("dead")["data"]
         self.assertEqual((data["task_id"], data["type"], data["error"]["type"]), (task, "h", "Boom"))
 
+    @slow
     def test_a_task_that_dies_with_its_worker_has_an_event(self) -> None:
         """After Bull #2041, where a stalled job failed without an event."""
         run = self.handler(retryPolicy={"maxAttempts": 1})

@@ -7,7 +7,7 @@ import subprocess
 
 from harness.messages import Json, completed, graph, lease_of, step
 from harness.paths import BIN
-from harness.tiers import main
+from harness.tiers import main, slow
 from harness.waiting import until
 from pull_case import FINISHED, INVALID, STALE, PullCase, ids, refusals
 
@@ -45,6 +45,7 @@ class Dispatch(PullCase):
         self.b.advance(601)
         self.assertEqual(ids(self.received(poll)), [second])
 
+    @slow
     def test_status_explain_demand_and_statistics_include_pollers(self) -> None:
         _, waiting = self.add(), self.add()
         delivery = self.one(workerName="ruby")

@@ -8,7 +8,7 @@ import subprocess
 from pathlib import Path
 
 from harness.broker import b64
-from harness.tiers import main
+from harness.tiers import main, slow
 from harness.waiting import LIMIT, until
 from pull_case import PullCase
 
@@ -39,6 +39,7 @@ class ShellWorker(PullCase):
         task = self.add(payloadText="echo broken >&2; exit 3", retryPolicy={"maxAttempts": 1})
         self.assertEqual(self.ends(task, "dead")["attempts"][0]["error"], {"type": "exit", "message": "broken\n"})
 
+    @slow
     def test_a_heartbeat_stops_a_cancelled_handler(self) -> None:
         task = self.add(payloadText="exec sleep 3600")
         until(lambda: self.state(task) == "running")

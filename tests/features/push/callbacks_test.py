@@ -6,7 +6,7 @@ from urllib.parse import urlsplit
 
 from harness.broker import b64
 from harness.messages import REJECTED, Json, completed, graph, lease_of, step, word
-from harness.tiers import main
+from harness.tiers import main, slow
 from harness.waiting import until
 from push_case import PushCase, retries
 
@@ -142,6 +142,7 @@ class WithOtherFeatures(PushCase):
         self.assertEqual(self.output(task), b"x" * 2000)
         self.accept(self.send())  # for --verify
 
+    @slow
     def test_a_request_that_lost_its_worker_is_repeated_with_the_same_url(self) -> None:
         task = self.send()
         first = self.endpoint.next()
@@ -158,6 +159,7 @@ class WithOtherFeatures(PushCase):
             self.call(method, **({"name": "q"} if method == "PurgeQueue" else {"taskId": task}))
             self.assertEqual(self.call_back(request), 409, method)
 
+    @slow
     def test_a_callback_that_races_the_response_counts_if_it_gets_200(self) -> None:  # trigger.dev #2034
         with ThreadPoolExecutor(1) as pool:
             for status in (202, 200, 422) * 50:

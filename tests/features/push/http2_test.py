@@ -8,7 +8,7 @@ from typing import Any
 
 from standardwebhooks import Webhook
 
-from harness.tiers import main
+from harness.tiers import main, slow
 from harness.waiting import LIMIT
 from push_case import SECRET, PushCase, retries, running
 
@@ -101,6 +101,7 @@ class Http2(PushCase):
         self.assertEqual(self.error_types(self.send(bytes(900_000))), ["http 413"] * 2)
         self.assertEqual(self.deliver().headers["penstock-attempt"], "1")
 
+    @slow
     def test_an_oversized_result_does_not_affect_the_next_task(self) -> None:
         self.push_through_nginx()
         task = self.send()
@@ -110,6 +111,7 @@ class Http2(PushCase):
         self.endpoint.next().respond(200, b"next")
         self.assertEqual(self.output(task), b"next")
 
+    @slow
     def test_a_connection_is_not_reused_after_a_timeout(self) -> None:
         """A firewall may have dropped it, and then every later attempt would time out too."""
         self.push_through_nginx(timeout="5s")

@@ -2,10 +2,10 @@ set(here ${CMAKE_CURRENT_SOURCE_DIR})
 set(options FILTER unittest BUILDS programs REQUIRES python-grpc)
 
 penstock_check(relay_config COMMAND ${here}/config_test.py LABELS quick ${options})
-penstock_check(outbox_features COMMAND ${here}/outbox_features_test.py FULL_ONLY COST 20 ${options})
+penstock_check(outbox_features COMMAND ${here}/outbox_features_test.py DEFAULT --skip-slow COST 20 ${options})
 penstock_check(outbox_cluster COMMAND ${here}/outbox_cluster_test.py FULL_ONLY REQUIRES etcd COST 30 ${options})
-penstock_check(outbox_operations COMMAND ${here}/outbox_operations_test.py FULL_ONLY COST 70 ${options}
-  REQUIRES postgresql mariadbd openssl /usr/lib/python3/dist-packages/psycopg2 /usr/lib/python3/dist-packages/pymysql)
+penstock_check(outbox_operations COMMAND ${here}/outbox_operations_test.py DEFAULT --skip-slow COST 20 ${options}
+  REQUIRES postgresql /usr/lib/python3/dist-packages/psycopg2 FULL_REQUIRES mariadbd openssl /usr/lib/python3/dist-packages/pymysql)
 
 set(on_sqlite OnSqlite)
 set(on_postgres OnPostgres REQUIRES postgresql pgbouncer /usr/lib/python3/dist-packages/psycopg2)

@@ -5,12 +5,13 @@ import json
 import time
 
 from harness.messages import graph, step
-from harness.tiers import main
+from harness.tiers import main, slow
 from harness.waiting import until
 from outbox_case import OutboxCase, numbers
 
 
 class Features(OutboxCase):
+    @slow
     def test_full_queues_keep_their_order_and_do_not_block_others(self) -> None:
         self.on_disk()
         for queue in ("a", "b"):
@@ -83,6 +84,7 @@ class Features(OutboxCase):
         self.call("ResetCursor", queue="q", name="shop")
         self.assert_relayed(b"new")
 
+    @slow
     def test_health_and_lag_while_the_broker_is_down(self) -> None:
         self.on_disk()
         relay = self.relay(self.db.source())
@@ -110,6 +112,7 @@ class Features(OutboxCase):
         self.db.commit(b"after a gap", id=150_000)
         self.relay(self.db.source()).await_metric("lag_messages", 150_000)
 
+    @slow
     def test_dropped_tables_are_retried_with_backoff(self) -> None:
         """MassTransit #5822: a dropped database caused a tight loop of connections and log lines."""
         self.on_disk()

@@ -6,7 +6,7 @@ import signal
 from contextlib import closing
 
 from databases import MariaDb, Postgres
-from harness.tiers import main
+from harness.tiers import main, slow
 from harness.waiting import until
 from outbox_case import OutboxCase, numbers
 from relay_case import payload_of
@@ -19,6 +19,7 @@ class Operations(OutboxCase):
 
 
 class OnSqlite(Operations):
+    @slow
     def test_long_write_lock_repeats_no_row(self) -> None:
         """solid_queue #385."""
         self.db.commit(b"first")
@@ -85,6 +86,7 @@ class OnPostgres(Operations):
         self.db.control("start")
         self.assert_relayed(b"waits")
 
+    @slow
     def test_silent_connection_is_replaced(self) -> None:
         """graphile/worker #185."""
         relay = self.relay(self.db.source(url=self.db.url + "?application_name=silenced"))
@@ -96,6 +98,7 @@ class OnPostgres(Operations):
         self.db.commit(b"later")
         self.assert_relayed(b"later")
 
+    @slow
     def test_competing_relays_on_a_serializable_database_with_many_queues(self) -> None:
         """MassTransit #5001, #5114 and #6022."""
         self.use_new_database("strict")
@@ -131,6 +134,7 @@ class OnPostgres(Operations):
         self.assert_relayed(b"open")
 
 
+@slow
 class OnMariaDb(Operations):
     DATABASE = MariaDb
 

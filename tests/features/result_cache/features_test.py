@@ -13,11 +13,12 @@ from harness.cli import CliCase
 from harness.messages import child, encode, graph, step
 from harness.paths import BIN
 from harness.scrape import Scrape
-from harness.tiers import main
+from harness.tiers import main, slow
 from harness.waiting import LIMIT, until
 
 
 class Features(CacheCase):
+    @slow
     def test_ten_thousand_callers_at_expiry_cause_one_run(self) -> None:
         self.with_clock()
         self.fill("old")
@@ -34,6 +35,7 @@ class Features(CacheCase):
         counts = until(lambda: Scrape(f"127.0.0.1:{self.b.http_port}").values("cache_lookups_total", queue="q"))
         self.assertEqual(counts, [0, 0, 9999, 2])
 
+    @slow
     def test_a_completion_reaches_more_watchers_than_the_read_limit(self) -> None:
         self.with_clock("--limits.reads", "10")
         task = self.look("miss")["taskId"]

@@ -7,7 +7,7 @@ import socket
 from contextlib import closing, suppress
 
 from harness.broker import path_of
-from harness.tiers import main
+from harness.tiers import main, slow
 from local_cluster import WEB
 from raw_http import Port, target
 from sqs_case import SqsCase
@@ -45,6 +45,7 @@ class Standalone(StalledCase):
         self.check(broker.process.pid, Port(broker.sqs_port), Port(broker.web_port))
 
 
+@slow
 class Follower(StalledCase, SqsClusterCase):
     def test_an_abandoned_poll_takes_nothing(self) -> None:
         leader = self.begin().await_well()

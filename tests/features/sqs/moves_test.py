@@ -4,7 +4,7 @@ import base64
 import json
 from typing import Any
 
-from harness.tiers import main
+from harness.tiers import main, slow
 from harness.waiting import until
 from sqs_case import SharedSqsCase, bodies, name_of
 from sqs_cluster import SqsClusterCase
@@ -93,6 +93,7 @@ class Moves(SharedSqsCase):
         self.assertIn("no source queue", until(lambda: self.latest(dead).get("FailureReason")))
 
 
+@slow
 class Partitions(SqsClusterCase):
     def test_every_broker_merges_lists_and_routes_moves(self) -> None:
         cluster = self.begin("--cluster.partitions", "b d")

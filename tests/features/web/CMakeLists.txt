@@ -9,16 +9,16 @@ endforeach()
 foreach(name permissions formats program_errors diagnostics)
   penstock_check(cli_${name} AREA cli COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cli_${name}_test.py BUILDS programs ${options})
 endforeach()
-penstock_check(cli_workflow AREA cli COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cli_workflow_test.py DEFAULT Basics BUILDS programs ${options})
-penstock_check(cli_workflow_file AREA cli COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cli_workflow_file_test.py DEFAULT Errors BUILDS programs
+penstock_check(cli_workflow AREA cli COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cli_workflow_test.py DEFAULT --skip-slow BUILDS programs ${options})
+penstock_check(cli_workflow_file AREA cli COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cli_workflow_file_test.py BUILDS programs
   ${options})
 foreach(name search selection)
   penstock_check(web_${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py BUILDS penstock-broker LABELS quick ${options})
 endforeach()
-penstock_check(web_demand COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/demand_test.py DEFAULT Counts BUILDS penstock-broker
+penstock_check(web_demand COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/demand_test.py BUILDS penstock-broker
   LABELS quick ${options})
 penstock_check(web_confirmation COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/confirmation_test.py BUILDS programs ${options})
-penstock_check(web_metrics COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/metrics_test.py DEFAULT Basics BUILDS programs ${options})
+penstock_check(web_metrics COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/metrics_test.py DEFAULT --skip-slow BUILDS programs ${options})
 penstock_check(web_json_logs COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/json_logs_test.py BUILDS programs ${options})
 penstock_check(web_caches COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/caches_test.py FILTER unittest
   BUILDS programs REQUIRES nginx varnishd COST 30 TIMEOUT 900)

@@ -11,7 +11,7 @@ import yaml
 from harness.broker import b64
 from harness.cli import CliCase
 from harness.paths import BIN
-from harness.tiers import main
+from harness.tiers import main, slow
 from harness.waiting import LIMIT, until
 
 
@@ -63,6 +63,7 @@ class Basics(WorkflowCase):
 
 
 class Commands(WorkflowCase):
+    @slow
     def test_wait_reports_the_reason_and_prints_the_result(self) -> None:
         self.write("ok: {signal: approved}")
         command = [str(BIN / "penstock"), "workflow", "run", str(self.b.folder / "w.yaml"), "--wait"]
@@ -178,6 +179,7 @@ class Commands(WorkflowCase):
         environment = self.environment() | {"PATH": f"{BIN}:{os.environ['PATH']}"}
         self.assertIn(workflow, subprocess.check_output(["bash", "-c", script], env=environment, text=True))
 
+    @slow
     def test_benchmarks_do_the_work_that_they_report(self) -> None:
         for shape, options, steps, completed in (
             ("chain", [], 21, 28),

@@ -9,7 +9,7 @@ from unittest import mock
 
 from harness.broker import Broker, Case
 from harness.scrape import scrape
-from harness.tiers import main
+from harness.tiers import main, slow
 from harness.waiting import until
 from stats_test import cli, done, run
 
@@ -111,6 +111,7 @@ class Schedules(Case):
         self.assertEqual(metrics.values("schedule_failing"), [0, 0, 1])
         self.assertEqual(metrics.values("schedule_late_seconds"), [0, 0, 0])
 
+    @slow
     def test_a_schedule_without_its_time_zone_becomes_late(self) -> None:
         broker = self.broker()
         schedule(broker, "s", times={"cron": "* * * * *", "timeZone": "Europe/Berlin"})
@@ -121,6 +122,7 @@ class Schedules(Case):
         until(lambda: scrape(broker).values("schedule_late_seconds")[0] > 0)
 
 
+@slow
 class Cardinality(Case):
     def test_types(self) -> None:
         broker = self.broker(dev=True)

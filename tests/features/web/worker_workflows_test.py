@@ -12,7 +12,7 @@ from typing import Any
 from harness.broker import b64
 from harness.cli import CliCase
 from harness.paths import BIN, BUILD
-from harness.tiers import main
+from harness.tiers import main, slow
 from harness.waiting import LIMIT, until
 
 PLUGIN = {"plugin": str(BUILD / "lib/penstock/plugins/penstock-report.so")}
@@ -131,6 +131,7 @@ class Demo(WorkerCase):
         self.assertIn("3 tests in", (self.out / "The-whole-run.html").read_text())
 
 
+@slow
 class CppExample(unittest.TestCase):
     def test_durable_handlers_and_graphs_run_on_the_test_brokers_clock(self) -> None:
         self.assertEqual(

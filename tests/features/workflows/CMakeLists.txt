@@ -1,11 +1,11 @@
 # Workflows on real brokers, with workers that speak the wire protocol.
 set(here ${CMAKE_CURRENT_SOURCE_DIR})
 set(options FILTER unittest BUILDS penstock-broker REQUIRES python-grpc)
-foreach(name validation permissions)
+foreach(name validation permissions failures)
   penstock_check(workflow_${name} COMMAND ${here}/${name}_test.py LABELS quick ${options})
 endforeach()
-foreach(name scenarios features failures steps)
-  penstock_check(workflow_${name} COMMAND ${here}/${name}_test.py FULL_ONLY LABELS quick COST 10 ${options})
+foreach(name scenarios features steps)
+  penstock_check(workflow_${name} COMMAND ${here}/${name}_test.py DEFAULT --skip-slow LABELS quick COST 10 ${options})
 endforeach()
 penstock_check(workflow_cluster COMMAND ${here}/cluster_test.py FULL_ONLY BUILDS programs REQUIRES etcd COST 30 ${options})
 penstock_check(workflow_upgrade COMMAND ${here}/upgrade_test.py FULL_ONLY BUILDS programs REQUIRES etcd

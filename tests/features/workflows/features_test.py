@@ -6,7 +6,7 @@ from typing import Any
 
 from harness.messages import child, graph, lease_of, step, word
 from harness.scrape import Scrape
-from harness.tiers import main
+from harness.tiers import main, slow
 from harness.waiting import until
 from workflow_case import WorkflowCase, page
 
@@ -188,6 +188,7 @@ class OnDisk(WorkflowCase):
         self.take("c").complete()
         self.ends(first, "completed")
 
+    @slow
     def test_a_join_over_several_commits_is_complete_and_in_order(self) -> None:
         items = list(range(20_000))
         each = step("j", forEach="pair", inputs={"all": "c", "one": "$item"})

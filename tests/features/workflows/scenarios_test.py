@@ -2,7 +2,7 @@
 """Situations from bug reports of other workflow systems. Each docstring names its report."""
 
 from harness.messages import REJECTED, completed, decode, graph, lease_of, step, word
-from harness.tiers import main
+from harness.tiers import main, slow
 from harness.waiting import until
 from workflow_case import WorkflowCase, page
 
@@ -131,6 +131,7 @@ class Scenarios(WorkflowCase):
         self.assertEqual(fresh.steps()["w"], decided)
         self.assertEqual(len(self.call("GetWorkflow", taskId=fresh.id)["unreadSignals"]), 1)
 
+    @slow
     def test_a_fan_out_with_15_mb_of_payloads_is_paged(self) -> None:
         """temporalio/sdk-typescript#1499"""
         items = [f"{index:03}" + "x" * 500_000 for index in range(30)]

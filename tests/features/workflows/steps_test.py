@@ -2,7 +2,7 @@
 """The step RPCs, signals, and the limits that depend on stored state."""
 
 from harness.messages import JSON_TYPE, child, decode, encode, graph, step
-from harness.tiers import main
+from harness.tiers import main, slow
 from workflow_case import WorkflowCase, page
 
 
@@ -68,6 +68,7 @@ class Steps(WorkflowCase):
         self.signal(run.id, "go", 0, requestId="0")
         self.refused("failed_precondition", self.signal, self.start(graph(step("w", signal="go"))), "typo")
 
+    @slow
     def test_a_handler_has_at_most_1000_steps(self) -> None:
         run = self.handler()
         for number in range(1000):

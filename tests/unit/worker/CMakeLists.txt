@@ -9,5 +9,5 @@ penstock_program(workflows_example SOURCES ${PROJECT_SOURCE_DIR}/worker/examples
 target_include_directories(workflows_example SYSTEM PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})
 penstock_unoptimised(workflows_example)
 penstock_tool(workflows_example)
-penstock_check(worker_workflows COMMAND ${PROJECT_SOURCE_DIR}/tests/features/web/worker_workflows_test.py FULL_ONLY FILTER unittest
-  BUILDS programs report_demo workflows_example REQUIRES python-grpc COST 10)
+penstock_check(worker_workflows COMMAND ${PROJECT_SOURCE_DIR}/tests/features/web/worker_workflows_test.py DEFAULT --skip-slow FILTER unittest
+  BUILDS programs report_demo FULL_BUILDS workflows_example REQUIRES python-grpc COST 10)

@@ -3,7 +3,7 @@ list(PREPEND options IMPORTS features/relay)
 set(modules /usr/lib/python3/dist-packages)
 
 penstock_check(sources_config COMMAND ${here}/options_test.py LABELS quick ${options})
-penstock_check(sources_redis COMMAND ${here}/redis_test.py FULL_ONLY COST 60 ${options} redis-server ${modules}/redis)
+penstock_check(sources_redis COMMAND ${here}/redis_test.py DEFAULT --skip-slow COST 20 ${options} redis-server ${modules}/redis)
 penstock_check(sources_cluster COMMAND ${here}/failover_test.py FULL_ONLY COST 30 ${options} etcd redis-server ${modules}/redis)
 set(kafka FULL_ONLY COST 300 ${options} mvn javac ${modules}/confluent_kafka)
 penstock_check(sources_kafka COMMAND ${here}/kafka_test.py Topic ${kafka})

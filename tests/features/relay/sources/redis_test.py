@@ -8,7 +8,7 @@ from typing import Any
 
 import source_case
 from harness.messages import Json
-from harness.tiers import main
+from harness.tiers import main, slow
 from harness.waiting import until
 from redis_server import Redis
 from relay_case import payload_of
@@ -47,6 +47,7 @@ class Stream(source_case.CursorSourceCase):
         self.relay(self.source()).await_log(f"waiting for the stream to be created source=s stream={self.name}")
         self.expect_nothing_else()
 
+    @slow
     def test_the_lag_is_not_zero_while_the_broker_is_down(self) -> None:
         self.on_disk()
         relay = self.relay(self.source())
@@ -173,6 +174,7 @@ class List(source_case.CursorSourceCase):
         self.run_example("Redis lists", {"redis://redis.example": self.server.url})
         self.expect(*numbers(3), queue="images")
 
+    @slow
     def test_a_full_redis_is_drained_and_keeps_rejected_items(self) -> None:
         self.on_disk()
         client, large = self.server.client, b"x" * (120 << 20)

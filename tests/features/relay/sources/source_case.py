@@ -12,6 +12,7 @@ from urllib.parse import quote
 
 from harness.broker import b64
 from harness.messages import Json
+from harness.tiers import slow
 from harness.waiting import until
 from relay_case import Relay, RelayCase, payload_of
 from server import PASSWORD, Server
@@ -124,6 +125,7 @@ class SourceCase(RelayCase, ABC):
         relay.start()
         self.expect_nothing_else()
 
+    @slow
     def test_relays_broker_and_server_are_killed(self) -> None:
         self.on_disk()
         self.configure("q", maxWaiting=300)  # keeps batches in flight
@@ -145,6 +147,7 @@ class SourceCase(RelayCase, ABC):
             self.assertEqual(received, numbers(6000))
             self.expect_nothing_else()
 
+    @slow
     def test_a_full_queue_pauses_the_source_with_bounded_memory(self) -> None:
         self.on_disk()
         self.configure("q", maxWaiting=100)
@@ -216,6 +219,7 @@ class SourceCase(RelayCase, ABC):
         self.server.start()
         self.expect_nothing_else()
 
+    @slow
     def test_a_frozen_server_is_noticed_and_does_not_prevent_a_shutdown(self) -> None:
         self.on_disk()
         relays = [self.relay(self.source()) for _ in range(2)]
