@@ -21,6 +21,9 @@ CMAKE_OPTIONS = (
     "-GNinja",
     "-DCMAKE_BUILD_TYPE=Debug",
     "-DCMAKE_CXX_FLAGS_DEBUG=-O0",
+    # As in the presets of ded253e. Later releases merge their sources themselves, and ignore these two.
+    "-DCMAKE_UNITY_BUILD=ON",
+    "-DCMAKE_UNITY_BUILD_BATCH_SIZE=10",
     "-DPENSTOCK_INSTALL=OFF",
     "-DPENSTOCK_WERROR=OFF",
     *(f"-DPENSTOCK_BUILD_{part}=OFF" for part in ("DASHBOARD", "EXAMPLES", "RELAY", "TESTS")),
