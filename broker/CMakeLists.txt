@@ -5,14 +5,14 @@ endforeach()
 
 # For tests of those who use Penstock.
 penstock_library(penstock_test_broker
-  SOURCES test_broker.cc
+  SOURCES COLD test_broker.cc
   DEPENDS absl::status absl::statusor absl::time
   PRIVATE_DEPENDS penstock_server)
 penstock_public(test_broker HEADERS broker/test_broker.h)
 
 if(PENSTOCK_BUILD_PROGRAMS)
   penstock_program(penstock-broker
-    SOURCES dev_main.cc main.cc offline_main.cc
+    SOURCES COLD dev_main.cc main.cc offline_main.cc
     DEPENDS penstock_offline penstock_server)
   penstock_jemalloc(penstock-broker allocator.cc)
 endif()

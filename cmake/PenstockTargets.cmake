@@ -1,4 +1,5 @@
 # How every target of this project is compiled. Nothing here leaks into a project that includes Penstock.
+include(PenstockColdCode)
 include(PenstockHeaders)
 include(PenstockUnity)
 
@@ -43,33 +44,69 @@ target_compile_definitions(penstock_options INTERFACE $<TARGET_PROPERTY:fmt::fmt
                                                       $<TARGET_PROPERTY:protobuf::libprotobuf,INTERFACE_COMPILE_DEFINITIONS>
                                                       $<TARGET_PROPERTY:spdlog::spdlog,INTERFACE_COMPILE_DEFINITIONS>)
 
-# penstock_precompiled(TARGET KIND): TARGET finds the headers of others compiled, which take up to half of the time of its sources
-# otherwise. Each KIND (library, program, test) has options of its own, and so compiles them once. Not in another project: its
-# options and its ccache are its own.
 set(PENSTOCK_PRECOMPILED
   <algorithm> <atomic> <chrono> <deque> <filesystem> <fstream> <functional> <future> <iostream> <map> <memory> <optional> <random>
   <set> <sstream> <string> <thread> <variant> <vector>
   <absl/container/flat_hash_map.h> <absl/status/statusor.h> <absl/time/clock.h> <absl/time/time.h> <fmt/format.h> <spdlog/spdlog.h>
   <google/protobuf/duration.pb.h> <google/protobuf/generated_message_reflection.h> <google/protobuf/timestamp.pb.h>)
+
+# penstock_header_target(KIND): defines penstock_KIND_headers, which precompiles third-party headers with the options of that KIND
+# of code: library, cold or test.
+function(penstock_header_target kind)
+  set(headers penstock_${kind}_headers)
+  if(TARGET ${headers})
+    return()
+  endif()
+  file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/generated/empty.cc CONTENT "")
+  add_library(${headers} OBJECT ${PROJECT_BINARY_DIR}/generated/empty.cc)
+  target_link_libraries(${headers} PRIVATE penstock_options absl::flat_hash_map absl::statusor absl::time protobuf::libprotobuf spdlog::spdlog)
+  if(NOT kind STREQUAL "library")
+    target_compile_options(${headers} PRIVATE -O0)
+  endif()
+  if(kind STREQUAL "test")
+    target_link_libraries(${headers} PRIVATE GTest::gmock)
+    list(APPEND PENSTOCK_PRECOMPILED <gmock/gmock.h> <gtest/gtest.h>)
+  else()
+    set_target_properties(${headers} PROPERTIES POSITION_INDEPENDENT_CODE ON)
+  endif()
+  target_precompile_headers(${headers} PRIVATE ${PENSTOCK_PRECOMPILED})
+endfunction()
+
+# penstock_precompiled(TARGET KIND): TARGET uses precompiled headers, which saves up to half of its compile time. KIND is library,
+# program or test. Does nothing inside another project, which has its own options and ccache settings.
 function(penstock_precompiled target kind)
   if(NOT PROJECT_IS_TOP_LEVEL)
     return()
   endif()
-  set(headers penstock_${kind}_headers)
-  if(NOT TARGET ${headers})
-    file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/generated/empty.cc CONTENT "")
-    add_library(${headers} OBJECT ${PROJECT_BINARY_DIR}/generated/empty.cc)
-    target_link_libraries(${headers} PRIVATE penstock_options absl::flat_hash_map absl::statusor absl::time protobuf::libprotobuf spdlog::spdlog)
-    if(kind STREQUAL library)
-      set_target_properties(${headers} PROPERTIES POSITION_INDEPENDENT_CODE ON)
-    elseif(kind STREQUAL test)
-      target_compile_options(${headers} PRIVATE -O0)
-      target_link_libraries(${headers} PRIVATE GTest::gmock)
-      list(APPEND PENSTOCK_PRECOMPILED <gmock/gmock.h> <gtest/gtest.h>)
-    endif()
-    target_precompile_headers(${headers} PRIVATE ${PENSTOCK_PRECOMPILED})
+  # With -fPIC, a program can share the libraries' headers. POSITION_INDEPENDENT_CODE would give it -fPIE.
+  if(kind STREQUAL "program")
+    set(kind library)
+    target_compile_options(${target} PRIVATE $<$<STREQUAL:$<TARGET_PROPERTY:PRECOMPILE_HEADERS_REUSE_FROM>,penstock_library_headers>:-fPIC>)
   endif()
-  target_precompile_headers(${target} REUSE_FROM ${headers})
+  penstock_header_target(${kind})
+  target_precompile_headers(${target} REUSE_FROM penstock_${kind}_headers)
+  penstock_cold_precompiled(${target})
+endfunction()
+
+# penstock_linked(OUT TARGET...): TARGETs and every library of this project that they link to, at any depth.
+function(penstock_linked out)
+  set(todo ${ARGN})
+  set(found)
+  while(todo)
+    list(POP_FRONT todo target)
+    if(target IN_LIST found)
+      continue()
+    endif()
+    list(APPEND found ${target})
+    get_target_property(links ${target} INTERFACE_LINK_LIBRARIES)
+    foreach(link ${links})
+      string(REGEX REPLACE "^\\$<LINK_ONLY:(.*)>$" "\\1" link "${link}")
+      if(link MATCHES "^penstock_")
+        list(APPEND todo ${link})
+      endif()
+    endforeach()
+  endwhile()
+  set(${out} ${found} PARENT_SCOPE)
 endfunction()
 
 # penstock_library(NAME SOURCES... DEPENDS...): a static library of this project; includes are written from the project's root.
@@ -133,12 +170,11 @@ function(penstock_check_jemalloc_profiling)
     }]] PENSTOCK_JEMALLOC_HAS_PROFILING)
 endfunction()
 
-# penstock_cold_code(TARGET...): for code that does not run per task. The dev preset optimizes it less, which saves a third of its
-# compile time.
+# penstock_cold_code(TARGET...): the dev preset compiles TARGETs at -Og, which saves a third of their compile time.
 function(penstock_cold_code)
-  if(PENSTOCK_BUILD_TESTS)
+  if(PENSTOCK_UNOPTIMIZED_COLD_CODE)
     foreach(target ${ARGN})
-      target_compile_options(${target} PRIVATE $<$<CONFIG:RelWithDebInfo>:-Og>)
+      target_compile_options(${target} PRIVATE -Og)
     endforeach()
   endif()
 endfunction()

@@ -5,14 +5,9 @@
 option(PENSTOCK_UNITY "Compile several source files as one translation unit" ON)
 set(CMAKE_UNITY_BUILD OFF)
 
-# penstock_write_unit(OUT NAME FILE...): OUT is the source to compile for FILEs. The variable PENSTOCK_UNITY_LOCAL_NAMES lists
+# penstock_write_unit(OUT NAME FILE...): OUT is a source that includes the FILEs. The variable PENSTOCK_UNITY_LOCAL_NAMES lists
 # names with internal linkage that several of the files define.
 function(penstock_write_unit out name)
-  list(LENGTH ARGN count)
-  if(count LESS 2 OR NOT PENSTOCK_UNITY)
-    set(${out} ${ARGN} PARENT_SCOPE)
-    return()
-  endif()
   set(text "")
   foreach(file ${ARGN})
     cmake_path(ABSOLUTE_PATH file NORMALIZE)
@@ -32,15 +27,25 @@ function(penstock_write_unit out name)
   set(${out} ${unit} PARENT_SCOPE)
 endfunction()
 
-# penstock_sources(TARGET FILE... [UNIT FILE...]...): adds sources to TARGET. The keyword UNIT starts a new translation unit.
-# Keep a unit under about 30 s of compile time, since an edit recompiles all of it.
+# penstock_sources(TARGET FILE... [UNIT FILE...]... [COLD FILE... [UNIT FILE...]...]): adds sources to TARGET. Each keyword starts
+# a new translation unit. Keep a unit under about 30 s of compile time, since an edit recompiles all of it.
+# The files after COLD do not run per task. Where they are not optimized (PenstockColdCode.cmake), they form a single unit.
 function(penstock_sources target)
+  cmake_parse_arguments(SOURCES "" "" "COLD" ${ARGN})
+  if(SOURCES_COLD AND PENSTOCK_UNOPTIMIZED_COLD_CODE AND PENSTOCK_UNITY)
+    list(REMOVE_ITEM SOURCES_COLD UNIT)
+    penstock_cold_sources(${target} ${SOURCES_COLD})
+    set(SOURCES_COLD)
+  endif()
   set(files)
   set(index 0)
-  foreach(word ${ARGN} UNIT)
+  foreach(word ${SOURCES_UNPARSED_ARGUMENTS} UNIT ${SOURCES_COLD} UNIT)
     if(word STREQUAL "UNIT")
-      penstock_write_unit(unit ${target}_${index} ${files})
-      target_sources(${target} PRIVATE ${unit})
+      list(LENGTH files count)
+      if(count GREATER 1 AND PENSTOCK_UNITY)
+        penstock_write_unit(files ${target}_${index} ${files})
+      endif()
+      target_sources(${target} PRIVATE ${files})
       set(files)
       math(EXPR index "${index} + 1")
     else()

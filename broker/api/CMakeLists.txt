@@ -27,21 +27,6 @@ penstock_library(penstock_api
     sign_out/revocation.cc
     sign_out/revocation_list.cc
   UNIT
-    admin/backup_calls.cc
-    admin/cluster_calls.cc
-    admin/cluster_preflight.cc
-    admin/convert_queue.cc
-    admin/convert_schedule.cc
-    admin/convert_throttle.cc
-    admin/merge_status.cc
-    admin/queue_calls.cc
-    admin/queue_history.cc
-    admin/rate_meter.cc
-    admin/schedule_calls.cc
-    admin/status_calls.cc
-    admin/status_feed.cc
-    admin/throttle_calls.cc
-  UNIT
     bulk/bulk_calls.cc
     bulk/bulk_core.cc
     bulk/bulk_move.cc
@@ -69,14 +54,6 @@ penstock_library(penstock_api
     tasks/watch_task.cc
     tasks/where.cc
   UNIT
-    demand/demand_calls.cc
-    stats/history.cc
-    stats/interval.cc
-    stats/recorder.cc
-    stats/report.cc
-    stats/stats_calls.cc
-    stats/type_totals.cc
-  UNIT
     cursors/convert.cc
     cursors/source_calls.cc
     pull/poll_call.cc
@@ -87,6 +64,29 @@ penstock_library(penstock_api
     workflows/permissions.cc
     workflows/validate.cc
     workflows/workflow_calls.cc
+  COLD
+    admin/backup_calls.cc
+    admin/cluster_calls.cc
+    admin/cluster_preflight.cc
+    admin/convert_queue.cc
+    admin/convert_schedule.cc
+    admin/convert_throttle.cc
+    admin/merge_status.cc
+    admin/queue_calls.cc
+    admin/queue_history.cc
+    admin/rate_meter.cc
+    admin/schedule_calls.cc
+    admin/status_calls.cc
+    admin/status_feed.cc
+    admin/throttle_calls.cc
+  UNIT
+    demand/demand_calls.cc
+    stats/history.cc
+    stats/interval.cc
+    stats/recorder.cc
+    stats/report.cc
+    stats/stats_calls.cc
+    stats/type_totals.cc
   DEPENDS penstock_access penstock_common penstock_messages penstock_status_details absl::flat_hash_map absl::flat_hash_set
   PRIVATE_DEPENDS penstock_core penstock_storage penstock_records absl::strings fmt::fmt OpenSSL::Crypto
                   PkgConfig::PENSTOCK_XXHASH)

@@ -1,15 +1,16 @@
 penstock_library(penstock_server
   SOURCES
-    access_refusals.cc
     access_watch.cc
+    cluster_keeper.cc
+    engine_slot.cc
+  COLD
+    access_refusals.cc
     broker_metrics.cc
     certificate_watch.cc
-    cluster_keeper.cc
     cluster_watch.cc
     core_scrape.cc
     demand_route.cc
     disk_guard.cc
-    engine_slot.cc
     memory_broker.cc
     partition.cc
   UNIT

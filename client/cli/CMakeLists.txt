@@ -1,24 +1,18 @@
 # The program is thin, so that tests can run its commands in their own process.
 penstock_library(penstock_cli
-  SOURCES access_command.cc token_command.cc app.cc arguments.cc audit_command.cc backup_command.cc bench/bench_command.cc bulk_command.cc bulk_run.cc selection.cc
+  SOURCES bench/consumers.cc bench/histogram.cc bench/interrupt.cc bench/producer.cc enqueue_lines.cc json_payload.cc
+  COLD    access_command.cc token_command.cc app.cc arguments.cc audit_command.cc backup_command.cc bench/bench_command.cc bulk_command.cc bulk_run.cc selection.cc
           character_width.cc cluster_choice.cc cluster_command.cc cluster_text.cc completion.cc connection.cc console.cc context.cc
-          dead_command.cc enqueue_command.cc estimate_text.cc help.cc json_payload.cc permissions.cc debug/http_get.cc debug/profile_command.cc
+          dead_command.cc enqueue_command.cc estimate_text.cc help.cc permissions.cc debug/http_get.cc debug/profile_command.cc
   UNIT    key_command.cc live_terminal.cc output.cc queue_command.cc queue_watch.cc schedule_command.cc status_command.cc
           status_screen.cc table.cc task_change_command.cc task_command.cc task_fields.cc task_filter_options.cc task_lists.cc
           task_view.cc task_wait.cc throttle_command.cc tls_command.cc top_command.cc worker_command.cc stats_command.cc yaml_output.cc
   UNIT    workflow/definition.cc workflow/source_map.cc workflow/task_options.cc workflow/view.cc workflow/workflow_command.cc
           workflow/yaml_document.cc bench/workflow_bench.cc spool_command.cc cache_command.cc source_command.cc
+          bench/bench_queue.cc bench/bench_result.cc bench/bench_run.cc
   DEPENDS penstock_replica penstock_client penstock_worker penstock_grpc penstock_common fmt::fmt
   PRIVATE_DEPENDS penstock_access penstock_config OpenSSL::Crypto)
 target_include_directories(penstock_cli SYSTEM PRIVATE ${CLI11_INCLUDE_DIR} ${NLOHMANN_JSON_INCLUDE_DIR})
-penstock_cold_code(penstock_cli)
-
-# The code that runs per task stays fully optimized.
-penstock_write_unit(hot_unit penstock_cli_hot
-  bench/bench_queue.cc bench/bench_result.cc bench/bench_run.cc bench/consumers.cc bench/histogram.cc bench/interrupt.cc
-  bench/producer.cc enqueue_lines.cc)
-target_sources(penstock_cli PRIVATE ${hot_unit})
-set_source_files_properties(${hot_unit} PROPERTIES COMPILE_OPTIONS $<$<CONFIG:RelWithDebInfo>:-O2>)
 
 penstock_program(penstock SOURCES main.cc DEPENDS penstock_cli)
 penstock_jemalloc(penstock)

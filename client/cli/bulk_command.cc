@@ -83,7 +83,7 @@ void AddBulkAction(const CommandGroup& group, v1::BulkAction action, const std::
   if (action != v1::BULK_ACTION_RETRY) command.add_flag("--yes", arguments.yes, "Skip the confirmation prompt");
 }
 
-Style StyleOf(v1::BulkJobState state) {
+Style JobStyle(v1::BulkJobState state) {
   switch (state) {
     case v1::BULK_JOB_STATE_DONE:
       return Style::kGreen;
@@ -105,7 +105,7 @@ std::string RenderJob(const CommandContext& context, const v1::BulkJob& job) {
   const v1::BulkJobSpec& spec = job.spec();
   Facts facts(9);
   facts.Add("bulk job", Paint(job.job_id(), Style::kBold, context.Color()));
-  facts.Add("state", Paint(BulkStateWord(job.state()), StyleOf(job.state()), context.Color()));
+  facts.Add("state", Paint(BulkStateWord(job.state()), JobStyle(job.state()), context.Color()));
   facts.Add("error", Printable(job.error()));
   facts.Add("action", ActionWord(spec.action()) + (spec.dry_run() ? " (dry run: no tasks are changed)" : ""));
   facts.Add("queue", Printable(spec.filter().queue()));
@@ -124,7 +124,7 @@ Row JobRow(const v1::BulkJob& job, absl::Time now) {
   return {{{.title = "ID"}, {job.job_id(), Style::kBold}},
           {{.title = "ACTION"}, ActionWord(job.spec().action()) + (job.spec().dry_run() ? " (dry run)" : "")},
           {{.title = "QUEUE", .shrink_to = 10}, job.spec().filter().queue()},
-          {{.title = "STATE"}, {BulkStateWord(job.state()), StyleOf(job.state())}},
+          {{.title = "STATE"}, {BulkStateWord(job.state()), JobStyle(job.state())}},
           {{.title = "SEEN", .right = true, .optional = 1}, FormatCount(job.seen())},
           {{.title = "FITTED", .right = true}, FormatCount(job.matched())},
           {{.title = "CHANGED", .right = true}, FormatCount(job.changed())},

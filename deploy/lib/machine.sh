@@ -33,11 +33,11 @@ check_disk() {
 
 free_memory_gb() { awk '/^MemAvailable:/ { print int($2 / 1024 / 1024) }' /proc/meminfo; }
 
-# default_jobs: how many compilers may run at once: one a core, and 1 GB of memory each.
+# default_jobs: how many compilers may run at once: one a core, and 1 GB of memory each. The CLI's unit takes 2.4 GB.
 default_jobs() {
   local cores memory_gb
   cores=$(nproc)
-  memory_gb=$(free_memory_gb)
+  memory_gb=$(($(free_memory_gb) - 2))
   if ((memory_gb < 1)); then memory_gb=1; fi
   echo $((cores < memory_gb ? cores : memory_gb))
 }

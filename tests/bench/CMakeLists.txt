@@ -10,6 +10,7 @@ if(PENSTOCK_INSTRUCTION_BUDGET)
   set_target_properties(instructions PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
   target_include_directories(instructions PRIVATE ${PROJECT_SOURCE_DIR} SYSTEM ${VALGRIND_INCLUDE_DIR})
   target_link_libraries(instructions PRIVATE penstock_options penstock_core penstock_rpc penstock_rocksdb_store)
+  penstock_prefer_optimized(instructions)
   penstock_tool(instructions)
   penstock_check(instruction_budget COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/instructions.py $<TARGET_FILE:instructions>
     FULL_ONLY BUILDS instructions COST 240 PROCESSORS 2)
