@@ -7,7 +7,7 @@
 #
 #   bin/                       penstock-broker, penstock-worker, penstock-relay, penstock
 #   include/penstock/          client/ worker/ broker/ common/: written #include <penstock/client/client.h>
-#   lib/                       penstock/ (libraries, plugins/), cmake/Penstock, systemd/system, sysusers.d
+#   lib/                       penstock/ (libraries, plugins/, report_demo), cmake/Penstock, systemd/system, sysusers.d
 #   share/penstock/            commented configuration, the API's .proto files
 #   share/doc/penstock/        documentation, an example project
 include(CMakePackageConfigHelpers)
@@ -82,6 +82,10 @@ install(TARGETS penstock-broker RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMP
 install(TARGETS penstock-worker RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT worker)
 install(TARGETS penstock_report_plugin LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR}/penstock/plugins COMPONENT worker)
 install(TARGETS penstock RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT cli)
+if(PENSTOCK_BUILD_EXAMPLES)
+  # The client of the report plug-in, for deploy/demo --installed.
+  install(TARGETS report_demo RUNTIME DESTINATION ${CMAKE_INSTALL_LIBDIR}/penstock COMPONENT worker)
+endif()
 
 # Their configuration to start from, users and units.
 install(FILES deploy/broker.yaml DESTINATION ${CMAKE_INSTALL_DATADIR}/penstock COMPONENT broker)

@@ -7,7 +7,7 @@ add_custom_target(tsan_tests)   # what ThreadSanitizer runs: no gRPC, no RocksDB
 
 # What tests name after BUILDS.
 add_custom_target(programs)
-add_dependencies(programs penstock penstock-broker penstock-worker penstock_report_plugin)
+add_dependencies(programs penstock penstock-broker penstock-worker penstock_report_plugin report_demo)
 if(penstock_build_relay)
   add_dependencies(programs penstock-relay)
 endif()

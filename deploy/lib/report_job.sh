@@ -15,11 +15,11 @@ handlers:
 TEXT
 }
 
-# start_report_job PROGRAMS BROKER OUT RUN FILE...: starts the client; returns when its workflow is enqueued.
+# start_report_job CLIENT BROKER OUT RUN FILE...: starts the client; returns when its workflow is enqueued.
 start_report_job() {
   local log="$4/report_demo.log"
   : >"$log"
-  "$1/report_demo" --broker "$2" --out "$3" "${@:5}" >>"$log" 2>&1 </dev/null &
+  "$1" --broker "$2" --out "$3" "${@:5}" >>"$log" 2>&1 </dev/null &
   job_pid=$!
   until workflow_id=$(grep -aoP '^workflow \K\w+(?= is enqueued)' "$log"); do
     if ! kill -0 "$job_pid" 2>/dev/null; then

@@ -14,6 +14,8 @@ from .tools import SOURCE, PackagingError, copy, run, tar, write
 PROGRAMS = ("penstock", "penstock-broker", "penstock-worker")
 SUMMARY = "The broker, worker and CLI of Penstock, a distributed task queue"
 PLUGINS = "lib/penstock/plugins"
+# Only deploy/demo runs this program, so it stays out of PATH.
+INSTALLED_AS = {"bin/report_demo": "lib/penstock/report_demo"}
 HEADER_ONLY_PACKAGES = ("libcli11-dev", "nlohmann-json3-dev")
 # glibc must match the host's loader, and a plug-in that was built on the host needs the host's C++ runtime.
 HOST_LIBRARY = re.compile(r"ld-linux|lib(c|m|dl|rt|pthread|resolv|stdc\+\+|gcc_s)\.so")
@@ -37,6 +39,7 @@ def assemble(build: Path, root: Path, work: Path) -> Bundle:
     # The plug-in directory is in the search path so that a configuration can name a plug-in without its location.
     search_paths = {f"bin/{program}": f"$ORIGIN/../lib:$ORIGIN/../{PLUGINS}" for program in PROGRAMS}
     search_paths[f"{PLUGINS}/penstock-report.so"] = "$ORIGIN/../.."
+    search_paths["bin/report_demo"] = "$ORIGIN/.."
     _require_built(build, search_paths)
     bundle = _collect(build, root, work, search_paths, [_dashboard_library(build / "broker/dashboard")])
     _copy_documents(bundle.directory)
@@ -70,10 +73,10 @@ def _collect(build: Path, root: Path, work: Path, search_paths: dict[str, str], 
 
     binaries = []
     for name, search_path in search_paths.items():
-        binaries.append(copy(build / name, directory / name, 0o755))
+        binaries.append(copy(build / name, directory / INSTALLED_AS.get(name, name), 0o755))
         # The symbol table stays, because the programs symbolize their own profiles and stack traces.
-        run(f"{sysroot.architecture.triplet}-strip", "--strip-debug", directory / name)
-        run("patchelf", "--set-rpath", search_path, directory / name)
+        run(f"{sysroot.architecture.triplet}-strip", "--strip-debug", binaries[-1])
+        run("patchelf", "--set-rpath", search_path, binaries[-1])
     libraries = sysroot.libraries_of(binaries)
     bundled = [name for name in libraries if not HOST_LIBRARY.match(name)]
     for name in bundled:

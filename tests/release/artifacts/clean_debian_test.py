@@ -85,6 +85,10 @@ class Debian12(InstallationTest):
             self.assertEqual(from_system - {"pthread", "resolv"}, {"c", "m", "stdc++", "gcc_s"})
             self.assertEqual(container.stop(), 0, container.log())
 
+        for name in ("deploy", "tests/testdata/junit"):
+            shutil.copytree(SOURCE / name, self.work / "source" / name)
+        self.assertIn("7 of 7 reports", self.shell(f"PATH={path}:$PATH source/deploy/demo --installed"))
+
     def install_tarball(self) -> None:
         self.shell(code_block("deploy/README.md", "tar -x"))
         self.shell("mv penstock 'moved hère' && mkdir bin && ln -s /work/moved*/bin/* bin")

@@ -66,7 +66,7 @@ def listed_to(what):
     return set(re.search(rf"^\| {what}.*? \| (.*) \|", manual, re.M)[1].replace("`", " ").replace(",", " ").split())
 
 
-programs = {"penstock-broker": [], "penstock-worker": ["lib/penstock/plugins/penstock-report.so"], "penstock": []}
+programs = {"penstock-broker": [], "penstock-worker": ["lib/penstock/plugins/penstock-report.so", "lib/penstock/report_demo"], "penstock": []}
 if (build / "bin/penstock-relay").exists():
     programs["penstock-relay"] = []
 for program, more in programs.items():

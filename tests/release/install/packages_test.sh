@@ -131,6 +131,9 @@ in_debian penstock enqueue reports report.generate --wait --timeout 10m \
   '{"title": "Pump", "files": ["/srv/ci/junit.xml"], "output": "/var/lib/penstock-worker/reports"}' >/dev/null
 expect 'it goes on' in_debian sh -c 'cat /var/lib/penstock-worker/reports/*.html'
 
+tar -C "$source_folder" -c deploy tests/testdata/junit | tar -C "$folder/root" -x
+expect 'served from the cache' in_debian /root/deploy/demo --installed --port 7430 --out /root/reports
+
 # A second worker. What programs expect to be allowed: a home, a folder for temporary files, chown to what is so already, the
 # machine's addresses.
 in_debian sh -c 'cat >/etc/penstock/worker-mail.yaml' <<'YAML'
