@@ -18,8 +18,11 @@ find_program(npm npm)
 if(NOT node OR NOT npm)
   go_on_without("Node.js is missing. On Debian: apt install nodejs npm; then delete ${WORK}/built and build again.")
 endif()
-file(COPY ${SOURCE}/src ${SOURCE}/build.mjs ${SOURCE}/package.json ${SOURCE}/package-lock.json ${SOURCE}/tsconfig.json
-  DESTINATION ${WORK}/copy)
+file(COPY ${SOURCE}/src ${SOURCE}/build.mjs ${SOURCE}/package-lock.json ${SOURCE}/tsconfig.json DESTINATION ${WORK}/copy)
+# The linters need a newer Node.js than Debian's, and npm 9 warns about that even with --omit=dev.
+file(READ ${SOURCE}/package.json manifest)
+string(JSON manifest REMOVE "${manifest}" devDependencies)
+file(WRITE ${WORK}/copy/package.json "${manifest}")
 file(SHA256 ${SOURCE}/package-lock.json lock)
 if(NOT EXISTS ${WORK}/copy/node_modules/.${lock})
   execute_process(COMMAND ${npm} ci --omit=dev --ignore-scripts --no-audit --no-fund --fetch-retries=1 --fetch-timeout=60000

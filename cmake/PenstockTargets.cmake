@@ -43,6 +43,8 @@ target_compile_options(penstock_options INTERFACE -pthread)
 target_compile_definitions(penstock_options INTERFACE $<TARGET_PROPERTY:fmt::fmt,INTERFACE_COMPILE_DEFINITIONS>
                                                       $<TARGET_PROPERTY:protobuf::libprotobuf,INTERFACE_COMPILE_DEFINITIONS>
                                                       $<TARGET_PROPERTY:spdlog::spdlog,INTERFACE_COMPILE_DEFINITIONS>)
+# On Debian 13, gRPC passes on -DNOMINMAX from pkg-config.
+target_compile_options(penstock_options INTERFACE $<FILTER:$<TARGET_PROPERTY:gRPC::grpc++,INTERFACE_COMPILE_OPTIONS>,INCLUDE,^-D>)
 
 set(PENSTOCK_PRECOMPILED
   <algorithm> <atomic> <chrono> <deque> <filesystem> <fstream> <functional> <future> <iostream> <map> <memory> <optional> <random>

@@ -1,6 +1,7 @@
-"""Runs deploy/demo on a minimal Debian 13: it installs the packages, compiles the source and generates the reports."""
+"""Runs deploy/demo on a minimal Debian 13: it installs packages, builds without warnings and generates reports."""
 
 import os
+import re
 import shutil
 import subprocess
 import unittest
@@ -12,6 +13,9 @@ from release import DEMO_FILES, SOURCE, debian_archive
 
 CERTIFICATES = "/etc/ssl/certs/ca-certificates.crt"
 COMPILER_CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "penstock/ccache-debian13")
+BUILD_LOGS = ("logs/configure-dev.log", "logs/build-dev.log", "dev/broker/dashboard/npm.log")
+# As CMake, GCC, the linker, npm, Node.js and esbuild write it. ccache repeats the warnings of a cached compilation.
+WARNING = re.compile(r"^.*(?:warn(?:ing)?\b|without its dashboard).*", re.IGNORECASE | re.MULTILINE)
 ENTER = """
 mount --rbind /dev "$1/dev"
 mount -t proc proc "$1/proc"
@@ -39,6 +43,9 @@ class Debian13(unittest.TestCase):
         command = ["unshare", "--mount", "--pid", "--kill-child", "sh", "-ec", ENTER, "sh"]
         subprocess.run([*command, root, COMPILER_CACHE], env=environment, stdin=subprocess.DEVNULL, check=True)
         self.assertEqual(len(list((root / "reports").glob("*.html"))), len(DEMO_FILES) + 1)
+        for log in BUILD_LOGS:
+            warnings = WARNING.findall((root / "source/build" / log).read_text())
+            self.assertFalse(warnings, f"warnings in build/{log}")
 
 
 if __name__ == "__main__":
