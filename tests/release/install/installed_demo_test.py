@@ -11,9 +11,7 @@ SOURCE = Path(__file__).resolve().parents[3]
 INSTALLED = Path(os.environ["PENSTOCK_BUILD"], "tests/installed/pre fix")
 PROGRAMS = ("penstock", "penstock-broker", "penstock-worker")
 # All that the demo finds in PATH besides Penstock: no compiler, CMake, apt or Python.
-TOOLS = (
-    "awk bash cat dirname grep mkdir mktemp nproc readlink realpath rm sed setsid sleep tail uname wc"
-)
+TOOLS = "awk bash cat dirname grep mkdir mktemp nproc readlink realpath rm sed setsid sleep tail uname wc"
 
 
 def write_script(path, text):
