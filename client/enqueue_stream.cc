@@ -463,11 +463,16 @@ void EnqueueStream::OnDenied(const absl::Status& status, Answers* answers) {
 }
 
 void EnqueueStream::OnCut(const absl::Status& status, Answers* answers) {
-  std::optional<absl::Status> why = status;
-  if (!connected_ && !stopping_) why = attempt_->maker().Explain(status, absl::ZeroDuration());
+  absl::Status why = status;
+  bool explained = true;
+  if (!connected_ && !stopping_) {
+    const std::optional<absl::Status> cause = attempt_->maker().Explain(status, absl::ZeroDuration());
+    explained = cause.has_value();
+    if (cause) why = *cause;
+  }
   const Route::Next next = route_->OnFailure(attempt_, status);
   const bool nothing_done = !connected_ && LeaderOf(status).has_value();
-  last_error_ = why.value_or(status);
+  last_error_ = why;
   // The next broker may have other limits.
   message_max_ = std::numeric_limits<size_t>::max();
   for (const auto& [number, frame] : in_flight_) {
@@ -477,11 +482,11 @@ void EnqueueStream::OnCut(const absl::Status& status, Answers* answers) {
   }
   waiting_.merge(in_flight_);
   // What is not known yet the next attempt tells, which comes soon.
-  failures_ = next.untried ? 0 : why ? failures_ + 1 : 1;
+  failures_ = next.untried ? 0 : explained ? failures_ + 1 : 1;
   reconnect_at_ = ElapsedNow() + std::min(Backoff(options_, failures_), next.pause_max);
-  if (!stopping_ && why && !next.untried && options_.when_unavailable == WhenUnavailable::kFailFast) {
+  if (!stopping_ && explained && !next.untried && options_.when_unavailable == WhenUnavailable::kFailFast) {
     FailAll(absl::UnavailableError(fmt::format("the connection to the broker at {} failed: {}; the outcome is unknown",
-                                               options_.broker, std::string(why->message()))),
+                                               options_.broker, std::string(why.message()))),
             answers);
   }
 }

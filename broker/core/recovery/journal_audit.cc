@@ -146,6 +146,8 @@ class JournalAudit {
       const StepRecord& step = journal_.steps(number);
       bool ready = true;
       for (const int i : graph.dependencies[number]) {
+        // Protobuf's own check is not [[noreturn]], so GCC 14 would warn about a negative index.
+        if (i < 0) return absl::InternalError("its graph has an invalid dependency");
         const StepRecord& before = journal_.steps(i);
         ready = ready && HasEnded(before);
         // A repair fails a completed step whose result is lost.
