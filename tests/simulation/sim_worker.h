@@ -12,6 +12,7 @@
 #include "broker/core/effects.h"
 #include "tests/reliability/checker/history.h"
 #include "tests/simulation/sim_loop.h"
+#include "tests/simulation/sim_stream_client.h"
 #include "tests/simulation/sim_tasks.h"
 
 namespace penstock::broker {
@@ -20,7 +21,7 @@ class SimWorld;
 
 // A worker process that keeps to the session protocol, and has all the bad luck and bad manners that a worker may have:
 // it freezes, dies, loses its connection, forgets tasks, and reports under leases it has lost.
-class SimWorker {
+class SimWorker final : public SimStreamClient {
  public:
   // What a line that it logs begins with, before the line's time.
   static constexpr std::string_view kLogged = "line at ";
@@ -32,12 +33,12 @@ class SimWorker {
   // From now on it behaves; or leaves.
   void BeGood(bool stay);
   bool settled() const { return unacknowledged_.empty() && reports_.empty(); }
-  const std::string& name() const { return name_; }
-  Span lease() const { return lease_; }
+  const std::string& name() const override { return name_; }
+  Span lease() const override { return lease_; }
 
   // From the network.
-  void Arrive(Ticket stream, SessionMessage message);
-  void OnCut(Ticket stream);
+  void Arrive(Ticket stream, SessionMessage message) override;
+  void OnCut(Ticket stream) override;
 
  private:
   struct Held {

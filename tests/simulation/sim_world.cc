@@ -18,6 +18,7 @@
 #include "tests/simulation/sim_schedules.h"
 #include "tests/simulation/sim_searches.h"
 #include "tests/simulation/sim_worker.h"
+#include "tests/simulation/sim_workload.h"
 
 namespace penstock::broker {
 namespace {
@@ -123,6 +124,7 @@ void SimWorld::StartAll() {
   if (scheduler_ != nullptr) scheduler_->Start();
   if (searcher_ != nullptr) searcher_->Start();
   if (resilience_ != nullptr) resilience_->Start();
+  if (workload_ != nullptr) workload_->Start();
 }
 
 void SimWorld::RunPhases() {
@@ -306,7 +308,7 @@ void SimWorld::HearWatch(Ticket ticket, const absl::Status& status, const TaskSn
   });
 }
 
-Ticket SimWorld::OpenStream(SimWorker* worker) {
+Ticket SimWorld::OpenStream(SimStreamClient* worker) {
   const Ticket ticket(next_ticket_++);
   streams_[ticket].worker = worker;
   return ticket;
@@ -351,7 +353,7 @@ void SimWorld::ArriveAtBroker(Ticket ticket) {
 // The broker is not there, or is going: the connection is refused or reset.
 void SimWorld::BreakAtBroker(Ticket ticket) {
   auto found = streams_.find(ticket);
-  SimWorker* worker = found->second.worker;
+  SimStreamClient* worker = found->second.worker;
   streams_.erase(found);
   loop_.After(Delay(), [worker, ticket] { worker->OnCut(ticket); });
 }
@@ -359,7 +361,7 @@ void SimWorld::BreakAtBroker(Ticket ticket) {
 void SimWorld::ArriveAtWorker(Ticket ticket) {
   auto found = streams_.find(ticket);
   if (found == streams_.end() || found->second.cut || found->second.to_worker.empty()) return;
-  SimWorker* worker = found->second.worker;
+  SimStreamClient* worker = found->second.worker;
   SessionMessage message = std::move(found->second.to_worker.front());
   found->second.to_worker.pop_front();
   if (message.end) streams_.erase(found);
@@ -647,6 +649,7 @@ void SimWorld::PollDrained() {
   loop_.After(kSecond, [this] {
     const bool settled =
         resumed_ && BulkJobsEnded() && (scheduler_ == nullptr || scheduler_->idle()) &&
+        (workload_ == nullptr || workload_->idle()) &&
         std::all_of(producers_.begin(), producers_.end(), [](const auto& producer) { return producer->idle(); }) &&
         std::all_of(workers_.begin(), workers_.end(), [](const auto& worker) { return worker->settled(); });
     if (!settled) return PollDrained();
@@ -654,7 +657,9 @@ void SimWorld::PollDrained() {
       if (!status.ok()) return PollDrained();
       for (const QueueView& queue : std::get<StatusReply>(reply->value).queues) {
         const QueueCounters& counters = queue.counters;
-        if (counters.scheduled + counters.available + counters.running + counters.retryable > 0) return PollDrained();
+        if (counters.scheduled + counters.available + counters.running + counters.retryable + counters.blocked > 0) {
+          return PollDrained();
+        }
       }
       drained_ = true;
     });
@@ -671,7 +676,7 @@ void SimWorld::Finish() {
     broker_.Check();
     LogEnd();
   }
-  Judge();
+  workload_ != nullptr ? workload_->Finish() : Judge();
 }
 
 void SimWorld::LogEnd() {

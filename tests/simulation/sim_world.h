@@ -25,7 +25,9 @@ class SimProducer;
 class SimScheduler;
 class SimSearcher;
 class SimOperator;
+class SimStreamClient;
 class SimWorker;
+class SimWorkload;
 namespace resilience {
 class Workload;
 }  // namespace resilience
@@ -42,6 +44,9 @@ class SimWorld : private SimBroker::Edge {
  public:
   explicit SimWorld(const SimConfig& config, bool record_script = false);
   ~SimWorld() override;
+
+  void set_workload(SimWorkload* workload) { workload_ = workload; }
+  bool has_workload() const { return workload_ != nullptr; }
 
   void Run();
   // Runs the clients and workers against a backend, whose owner injects the broker's faults. `settle` is called when
@@ -92,7 +97,7 @@ class SimWorld : private SimBroker::Edge {
   void Watch(TaskId task, bool only_end);
 
   // Streams of workers; a stream's messages keep their order.
-  Ticket OpenStream(SimWorker* worker);
+  Ticket OpenStream(SimStreamClient* worker);
   void Send(Ticket stream, Command command);
   // The connection is gone: what is on its way is lost. The broker hears of it after `broker_after`; kNever: not.
   void CutStream(Ticket stream, Span broker_after);
@@ -106,7 +111,7 @@ class SimWorld : private SimBroker::Edge {
 
  private:
   struct Stream {
-    SimWorker* worker = nullptr;
+    SimStreamClient* worker = nullptr;
     bool cut = false;
     bool opened = false;  // the broker took its first command
     Span heard = 0;
@@ -199,6 +204,7 @@ class SimWorld : private SimBroker::Edge {
   std::unique_ptr<SimSearcher> searcher_;    // null: without the feature
   std::vector<std::unique_ptr<SimWorker>> workers_;
   std::unique_ptr<resilience::Workload> resilience_;  // null: without the feature
+  SimWorkload* workload_ = nullptr;
 
   bool quiet_ = false;
   bool resumed_ = false;

@@ -32,8 +32,10 @@ TEST_F(ClusterSimulationTest, NothingIsLostWhileOneReplicaIsIntact) {
   }
   for (const auto& [name, count] : events) fmt::print("{:>10} {}\n", count, name);
   if (seeds < kDefaultSeeds) return;
-  for (const RecordKind& kind : kRecordKinds)
+  for (const RecordKind& kind : kRecordKinds) {
+    if (kind.writer == Writer::kMixed) continue;
     EXPECT_GT(events[fmt::format("failed reads: {}", kind.name)], 0u) << kind.name;
+  }
   for (const char* event :
        {"unreadable records", "flipped bits", "unusable stores", "repairs", "corrupt copies rejected",
         "copies to catch up", "handovers by corrupt leaders", "etcd restores", "etcd wipes", "stale terms", "rebuilds",

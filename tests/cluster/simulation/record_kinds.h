@@ -9,11 +9,14 @@
 
 namespace penstock::broker::cluster_sim {
 
+// The workload that writes a kind of record. The mixed one also writes those of Feature::kResilience.
+enum class Writer { kAny, kResilience, kMixed };
+
 struct RecordKind {
   std::string_view name;
   Family family;
-  char tag;                    // 0: the family has only this kind
-  bool of_resilience = false;  // only worlds with Feature::kResilience have it
+  char tag;  // 0: the family has only this kind
+  Writer writer = Writer::kAny;
 };
 
 // Those of broker/storage/keys.h, and "applied".
@@ -25,7 +28,7 @@ inline constexpr auto kRecordKinds = std::to_array<RecordKind>({
     {"schedule", Family::kMeta, 'd'},
     {"schedule progress", Family::kMeta, 'n'},
     {"throttle", Family::kMeta, 'l'},
-    {"circuit", Family::kMeta, 'i', true},
+    {"circuit", Family::kMeta, 'i', Writer::kResilience},
     {"bulk job", Family::kMeta, 'b'},
     {"audit entry", Family::kMeta, 'u'},
     {"signing key", Family::kMeta, 'g'},
@@ -41,10 +44,14 @@ inline constexpr auto kRecordKinds = std::to_array<RecordKind>({
     {"spec", Family::kTasks, 'S'},
     {"task checkpoint", Family::kTasks, 'P'},
     {"compacted block", Family::kTasks, 'B'},
+    {"journal", Family::kTasks, 'J', Writer::kMixed},
+    {"journal part", Family::kTasks, 'M', Writer::kMixed},
+    {"journal work", Family::kIndex, 'W', Writer::kMixed},
+    {"cursor", Family::kIndex, 'K', Writer::kMixed},
     {"timer", Family::kIndex, 'T'},
     {"expiry", Family::kIndex, 'E'},
     {"unique key", Family::kIndex, 'U'},
-    {"cache entry", Family::kIndex, 'C', true},
+    {"cache entry", Family::kIndex, 'C', Writer::kResilience},
     {"request", Family::kIndex, 'Q'},
     {"done", Family::kIndex, 'D'},
     {"retention", Family::kIndex, 'R'},

@@ -56,15 +56,14 @@ SimConfig DrawWorkload(uint64_t seed) {
 
 class Scenario {
  public:
-  explicit Scenario(uint64_t seed)
+  Scenario(SimWorld& world, uint64_t seed)
       : random_(~seed * 7),
-        world_(DrawWorkload(seed)),
+        world_(world),
         cluster_(world_.loop(), seed, uint64_t{4} << (3 * random_.Below(4))),
         host_(world_, cluster_),
         nemesis_(cluster_, seed) {
     for (const RecordKind& kind : kRecordKinds) {
-      if (kind.of_resilience ? world_.has(Feature::kResilience) : random_.OneIn(kind.family == Family::kMeta ? 6 : 3))
-        nemesis_.Target(kind.name, random_.Between(0, world_.config().span));
+      if (Targets(kind)) nemesis_.Target(kind.name, random_.Between(0, world_.config().span));
     }
     for (const char* rare : {"segment", "compacted block", "attempt", "result"}) nemesis_.Target(rare, 0);
   }
@@ -91,6 +90,13 @@ class Scenario {
   }
 
  private:
+  bool Targets(const RecordKind& kind) {
+    // Each corruption costs a failover, and the mixed workload needs the time in between.
+    if (world_.has_workload()) return random_.OneIn(kind.writer == Writer::kAny ? 12 : 2);
+    if (kind.writer == Writer::kAny) return random_.OneIn(kind.family == Family::kMeta ? 6 : 3);
+    return kind.writer == Writer::kResilience && world_.has(Feature::kResilience);
+  }
+
   void Supervise() {
     if (settled_) return;
     formed_ |= cluster_.record().copies == 2 && cluster_.record().brokers.size() == SimCluster::kBrokers;
@@ -148,7 +154,7 @@ class Scenario {
   }
 
   SimRandom random_;
-  SimWorld world_;
+  SimWorld& world_;
   SimCluster cluster_;
   EngineHost host_;
   Nemesis nemesis_;
@@ -159,6 +165,11 @@ class Scenario {
 
 }  // namespace
 
-ScenarioResult RunScenario(uint64_t seed) { return Scenario(seed).Run(); }
+ScenarioResult RunScenario(uint64_t seed) {
+  SimWorld world(DrawWorkload(seed));
+  return RunScenario(world);
+}
+
+ScenarioResult RunScenario(SimWorld& world) { return Scenario(world, world.config().seed).Run(); }
 
 }  // namespace penstock::broker::cluster_sim

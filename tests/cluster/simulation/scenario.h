@@ -5,6 +5,10 @@
 #include <map>
 #include <string>
 
+namespace penstock::broker {
+class SimWorld;
+}  // namespace penstock::broker
+
 namespace penstock::broker::cluster_sim {
 
 struct ScenarioResult {
@@ -15,6 +19,8 @@ struct ScenarioResult {
 
 // Runs the workload and the faults of a seed, lets the cluster recover, and checks the stores and the history.
 ScenarioResult RunScenario(uint64_t seed);
+// Runs a world that has its own workload.
+ScenarioResult RunScenario(SimWorld& world);
 
 }  // namespace penstock::broker::cluster_sim
 

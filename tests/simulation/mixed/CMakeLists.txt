@@ -1,0 +1,10 @@
+penstock_test(mixed_simulation_test
+  SOURCES census.cc combinations_test.cc context.cc handler.cc invariants.cc operator.cc producer.cc pull_worker.cc
+          simulation_test.cc specs.cc stream_worker.cc workload.cc
+  DEPENDS penstock_cluster_simulation penstock_test_core
+  LABELS quick reliability
+  COST 30)
+
+penstock_check(mixed_simulation_seeds FULL_ONLY
+  COMMAND ${CMAKE_COMMAND} -E env PENSTOCK_SEEDS=1000 $<TARGET_FILE:mixed_simulation_test> --gtest_filter=MixedSimulationTest.*
+  BUILDS mixed_simulation_test LABELS reliability COST 200)

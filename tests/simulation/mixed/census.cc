@@ -1,0 +1,123 @@
+#include "tests/simulation/mixed/census.h"
+
+#include <utility>
+
+#include "broker/core/state/checkpoint.h"
+#include "broker/core/tasks/lifecycle.h"
+#include "broker/storage/applied.h"
+
+namespace penstock::broker::mixed {
+namespace {
+
+class CensusReader {
+ public:
+  CensusReader(const CoreOptions& options, const StoreReader& store) : store_(store), core_(options, store) {}
+
+  absl::StatusOr<Census> Read() {
+    ASSIGN_OR_RETURN(const Applied applied, ReadApplied(store_, core_.options.partition));
+    RETURN_IF_ERROR(
+        Scan(Family::kMeta, 't', [&](auto key, auto value) { return RestoreType(key, value, &core_.state); }));
+    RETURN_IF_ERROR(
+        Scan(Family::kMeta, 'q', [&](auto key, auto value) { return RestoreQueue(key, value, &core_.state); }));
+    RETURN_IF_ERROR(Checkpointer(core_).Recover(store_, applied.sequence));
+    for (const auto& [name, queue] : core_.state.queues()) census_.queues[std::string(name)] = queue->counters;
+    RETURN_IF_ERROR(Scan(Family::kBlocks, 0, [&](auto key, auto value) { return AddBlock(key, value); }));
+    RETURN_IF_ERROR(Scan(Family::kTasks, 0, [&](auto key, auto value) {
+      if (key[9] == 'B') return AddBlock(key, value);
+      return key[9] == 'R' ? AddTask(TaskId(Decoder(key.substr(1)).Big64())) : absl::OkStatus();
+    }));
+    RETURN_IF_ERROR(Scan(Family::kHistory, 0, [&](auto key, auto value) { return AddHistory(key, value); }));
+    RETURN_IF_ERROR(Scan(Family::kIndex, 'C', [&](auto key, auto value) { return AddCacheEntry(key, value); }));
+    for (auto& [id, task] : census_.tasks) RETURN_IF_ERROR(AddParts(id, &task));
+    return std::move(census_);
+  }
+
+ private:
+  // `kind` 0: the whole family.
+  absl::Status Scan(Family family, char kind,
+                    absl::FunctionRef<absl::Status(std::string_view, std::string_view)> visit) {
+    if (kind == 0) return ScanEach(core_.commit, family, "", "", visit);
+    return ScanEach(core_.commit, family, core_.keys.First(kind), core_.keys.Past(kind), visit);
+  }
+
+  absl::Status AddBlock(std::string_view key, std::string_view value) {
+    ASSIGN_OR_RETURN(const std::string_view body, OpenValue(key, value));
+    ASSIGN_OR_RETURN(const auto block, TaskBlock::Parse(std::string(body)));
+    for (uint32_t slot = 0; slot < block->slot_count(); ++slot) {
+      RETURN_IF_ERROR(AddTask(TaskId(core_.options.partition, block->id().value(), slot)));
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status AddTask(TaskId id) {
+    if (census_.tasks.contains(id)) return absl::OkStatus();
+    const auto stored = lifecycle_.Load(id);
+    if (absl::IsNotFound(stored.status()) || lifecycle_.WasPurged(id)) return absl::OkStatus();
+    RETURN_IF_ERROR(stored.status());
+    CensusTask& task = census_.tasks[id];
+    task.queue = core_.state.FindQueue(stored->lane.queue)->name;
+    if (stored->record) {
+      task.record = std::move(*stored->record);
+      task.state = static_cast<State>(task.record.state());
+    }
+    if (core_.state.FindLease(id) != nullptr) task.state = State::kRunning;
+    const bool has_spec = task.state != State::kCompleted && task.state != State::kCancelled;
+    return has_spec ? ParseRecord(stored->spec(), &task.spec) : absl::OkStatus();
+  }
+
+  absl::Status AddHistory(std::string_view key, std::string_view value) {
+    ASSIGN_OR_RETURN(const std::string_view body, OpenValue(key, value));
+    absl::Status status;
+    RETURN_IF_ERROR(VisitHistory(body, [&](const FinishedTask& finished) {
+      if (census_.tasks.contains(finished.task)) {
+        status = absl::DataLossError("task " + finished.task.ToString() + " exists twice");
+      }
+      CensusTask& task = census_.tasks[finished.task];
+      task.state = State::kCompleted;
+      task.result = finished.result;
+      if (const QueueState* queue = core_.state.FindQueue(finished.queue)) task.queue = queue->name;
+      status.Update(ParseRecord(finished.record, &task.record));
+      return status.ok();
+    }));
+    return status;
+  }
+
+  absl::Status AddCacheEntry(std::string_view key, std::string_view value) {
+    ASSIGN_OR_RETURN(auto entry, OpenRecord<records::CacheRecord>(key, value));
+    const QueueState* queue = core_.state.FindQueue(QueueId(Decoder(key.substr(2)).Big32()));
+    if (queue != nullptr && queue->cache_generation == entry.generation()) census_.cache.push_back(std::move(entry));
+    return absl::OkStatus();
+  }
+
+  absl::Status AddParts(TaskId id, CensusTask* task) {
+    if (!task->record.input().empty()) RETURN_IF_ERROR(ParseRecord(task->record.input(), &task->spec));
+    if (task->record.has_journal()) {
+      ASSIGN_OR_RETURN(task->journal,
+                       GetRecord<records::JournalRecord>(core_.commit, Family::kTasks, core_.keys.Journal(id)));
+    }
+    if (task->record.has_result()) {
+      ASSIGN_OR_RETURN(const auto stored,
+                       GetRecord<records::ResultRecord>(core_.commit, Family::kTasks, core_.keys.Result(id)));
+      task->result = stored.result();
+    }
+    return VisitAttempts(store_, core_.keys, id, task->record, [&](const records::AttemptRecord& attempt) {
+      task->attempts.push_back(attempt);
+      return true;
+    });
+  }
+
+  const StoreReader& store_;
+  CoreContext core_;
+  Watchers watchers_{core_};
+  Timers timers_{core_};
+  Lifecycle lifecycle_{core_, timers_, watchers_};
+  Census census_;
+};
+
+}  // namespace
+
+absl::StatusOr<Census> TakeCensus(const CoreOptions& options, const StoreReader& store) {
+  return CensusReader(options, store).Read();
+}
+
+}  // namespace penstock::broker::mixed

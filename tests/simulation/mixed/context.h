@@ -1,0 +1,58 @@
+#ifndef PENSTOCK_TESTS_SIMULATION_MIXED_CONTEXT_H_
+#define PENSTOCK_TESTS_SIMULATION_MIXED_CONTEXT_H_
+
+#include <functional>
+#include <map>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "tests/simulation/sim_world.h"
+
+namespace penstock::broker::mixed {
+
+using Counts = std::map<std::string, uint64_t>;
+
+// What the broker has acknowledged, and the commands that may have undone it.
+struct Ledger {
+  std::set<TaskId> tasks;
+  std::map<TaskId, std::string> results;           // of completions
+  std::map<TaskId, std::string> callback_results;  // the task may still be cancelled or time out
+  std::map<std::pair<TaskId, std::string>, std::string> step_results;
+  uint64_t source_position = 0;
+
+  std::set<TaskId> removed;    // a deletion or a move was sent
+  std::set<TaskId> restarted;  // a retry from an earlier step was sent
+  bool purged = false;         // a command that removes unnamed tasks was sent
+  bool dead_letter_queue_limited = false;
+};
+
+// What the actors of one run share.
+class Context {
+ public:
+  explicit Context(SimWorld& simulated) : world(simulated), random(~simulated.config().seed * 13) {}
+
+  // `done` also gets the errors of faults, as a reply without a value. It is not called once the world is drained.
+  void Call(Command command, std::function<void(const Reply&)> done = nullptr);
+  // Retries until the outcome is known.
+  void CallUntilAnswered(const Command& command, const std::function<void(const Reply&)>& done);
+  void After(Span delay, std::function<void()> action);
+  // True once in `n` calls, until the faults end.
+  bool Misbehaves(uint64_t n) { return !world.quiet() && random.OneIn(n); }
+  void Count(const std::string& event) { ++counts[event]; }
+  void Expect(bool holds, const char* rule, TaskId task, std::string_view problem);
+  // Records a task that the broker has named in a response.
+  void Saw(TaskId task);
+
+  SimWorld& world;
+  SimRandom random;
+  Ledger ledger;
+  Counts counts;
+  std::vector<TaskId> recent_tasks;
+  std::string failing_group;  // its downstream service has an outage
+};
+
+}  // namespace penstock::broker::mixed
+
+#endif  // PENSTOCK_TESTS_SIMULATION_MIXED_CONTEXT_H_

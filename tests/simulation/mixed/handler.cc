@@ -1,0 +1,133 @@
+#include "tests/simulation/mixed/handler.h"
+
+#include <utility>
+
+#include "broker/api/tasks/convert.h"
+#include "fmt/format.h"
+
+namespace penstock::broker::mixed {
+
+Handler::Handler(Context& context, const Delivery& delivery)
+    : context_(context), result_(fmt::format("\"run {}\"", delivery.token.value())) {
+  context.Expect(spec_.ParseFromString(std::string(delivery.spec)), "delivery", delivery.task, "its spec is corrupt");
+  if (spec_.queue() != kEvents) context.Saw(delivery.task);
+  outcome_.task = delivery.task;
+  outcome_.token = delivery.token;
+}
+
+void Handler::Start(Report report) {
+  report_ = std::move(report);
+  if (spec_.queue() == kEvents) return End(OutcomeKind::kCompleted);
+  context_.After(context_.random.About(100 * kMilli), [this, self = shared_from_this()] {
+    if (spec_.type() == "callback") return OpenCallback();
+    if (spec_.type() == "durable") program_ = ProgramOf(spec_.payload());
+    RunStep(0);
+  });
+}
+
+void Handler::RunPlain() {
+  const bool outage = !spec_.group().empty() && spec_.group() == context_.failing_group;
+  if (context_.Misbehaves(outage ? 1 : 4)) return End(OutcomeKind::kFailed);
+  if (context_.Misbehaves(4)) {
+    static constexpr OutcomeKind kOthers[] = {OutcomeKind::kRejected, OutcomeKind::kSnoozed, OutcomeKind::kReleased,
+                                              OutcomeKind::kCancelled};
+    outcome_.delay = context_.random.About(kSecond / 2);
+    return End(context_.random.Pick(kOthers));
+  }
+  if (context_.Misbehaves(8)) {
+    v1::TaskSpec next = DrawTask(context_.random);
+    next.clear_cache();
+    follow_up_ = ToTasks(FieldPath("enqueue"), next, ApiLimits(), context_.world.clock().truth()).value().command;
+    outcome_.enqueue = std::make_shared<std::vector<NewTask>>(follow_up_.tasks);
+  }
+  End(OutcomeKind::kCompleted);
+}
+
+void Handler::RunStep(size_t index) {
+  if (index == program_.size()) return RunPlain();
+  if (context_.Misbehaves(15)) return End(OutcomeKind::kFailed);
+  const auto request = std::make_shared<v1::ApplyStepRequest>(program_[index].request);
+  if (request->has_run()) request->mutable_run()->mutable_result()->set_data(result_);
+  context_.CallUntilAnswered(ApplyStepCommand{Ticket(), outcome_.task, outcome_.token, request},
+                             [self = shared_from_this(), index](const Reply& reply) { self->OnStep(index, reply); });
+}
+
+void Handler::OnStep(size_t index, const Reply& reply) {
+  const TaskId task = outcome_.task;
+  // The lease has ended, or the child's FIFO key would deadlock.
+  if (absl::IsAborted(reply.status) || absl::IsInvalidArgument(reply.status)) return End(OutcomeKind::kRejected);
+  v1::ApplyStepResponse response;
+  if (!reply.status.ok() || !response.ParseFromString(std::get<WorkflowReply>(reply.value).response)) {
+    return context_.Expect(false, "step", task, reply.status.ToString());
+  }
+  const v1::Step& step = response.step();
+  if (step.state() == v1::STEP_STATE_COMPLETED && !context_.ledger.restarted.contains(task)) {
+    const auto [first, added] = context_.ledger.step_results.try_emplace({task, step.name()}, step.result().data());
+    context_.Expect(first->second == step.result().data(), "step", task, "a replay got another result");
+    if (!added) context_.Count("step replayed");
+  }
+  if (program_[index].awaited && step.state() == v1::STEP_STATE_RUNNING) return Suspend(step.name());
+  outcome_.child_failed = program_[index].awaited && step.state() == v1::STEP_STATE_FAILED;
+  outcome_.child_failed ? End(OutcomeKind::kRejected) : RunStep(index + 1);
+}
+
+void Handler::OpenCallback() {
+  const OpenCallbackCommand open{Ticket(), outcome_.task, outcome_.token, 3 * kSecond, outcome_.token.value()};
+  context_.CallUntilAnswered(open, [this, self = shared_from_this()](const Reply& reply) {
+    if (absl::IsAborted(reply.status)) return End(OutcomeKind::kFailed);
+    v1::OpenCallbackResponse response;
+    if (!reply.status.ok() || !response.ParseFromString(std::get<WorkflowReply>(reply.value).response)) {
+      return context_.Expect(false, "callback", outcome_.task, reply.status.ToString());
+    }
+    // The broker replaces this failure with the callback's outcome, if there is one.
+    if (response.has_outcome() || response.timed_out()) return End(OutcomeKind::kFailed);
+    if (!context_.Misbehaves(6)) {
+      context_.After(context_.random.About(150 * kMilli),
+                     [self, id = response.callback_id()] { self->FinishCallback(id); });
+    }
+    context_.After(context_.random.About(100 * kMilli),
+                   [this, self] { context_.Misbehaves(4) ? RunPlain() : Suspend("callback"); });
+  });
+}
+
+void Handler::FinishCallback(uint64_t id) {
+  using Kind = FinishCallbackCommand::Kind;
+  const Kind kind = context_.Misbehaves(3) ? Kind::kRetry : context_.Misbehaves(8) ? Kind::kReject : Kind::kComplete;
+  const FinishCallbackCommand finish{Ticket(),
+                                     outcome_.task,
+                                     id,
+                                     kind,
+                                     fmt::format("\"callback {}\"", id),
+                                     "application/json",
+                                     {id, static_cast<uint64_t>(kind)}};
+  context_.CallUntilAnswered(finish, [&context = context_, finish](const Reply& reply) {
+    if (!reply.status.ok() || finish.kind != Kind::kComplete) return;
+    context.Count("callback completed");
+    const auto first = context.ledger.callback_results.try_emplace(finish.task, finish.data).first;
+    context.Expect(first->second == finish.data, "callback", finish.task, "two callbacks have completed it");
+  });
+}
+
+void Handler::Suspend(const std::string& step) {
+  outcome_.steps = std::make_shared<std::vector<std::string>>(1, step);
+  End(OutcomeKind::kSnoozed);
+}
+
+void Handler::End(OutcomeKind kind) {
+  outcome_.kind = kind;
+  outcome_.result = result_;
+  outcome_.content_type = "application/json";
+  outcome_.error = {"handler", "it failed", context_.world.config().error_detail};
+  SessionInput input;
+  input.keepalive = shared_from_this();
+  input.outcomes.push_back(outcome_);
+  if (context_.Misbehaves(10)) input.log_reports.push_back({outcome_.task, outcome_.token, {{0, "line"}}});
+  if (context_.Misbehaves(10)) input.progress_reports.push_back({outcome_.task, outcome_.token, 50, "", "checkpoint"});
+  report_(std::move(input), [this, self = shared_from_this()] {
+    if (outcome_.kind != OutcomeKind::kCompleted || spec_.type() == "callback") return;
+    const bool first = context_.ledger.results.emplace(outcome_.task, result_).second;
+    context_.Expect(first, "completion", outcome_.task, "two runs have completed it");
+  });
+}
+
+}  // namespace penstock::broker::mixed

@@ -1,0 +1,45 @@
+#ifndef PENSTOCK_TESTS_SIMULATION_MIXED_HANDLER_H_
+#define PENSTOCK_TESTS_SIMULATION_MIXED_HANDLER_H_
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "tests/simulation/mixed/context.h"
+#include "tests/simulation/mixed/specs.h"
+
+namespace penstock::broker::mixed {
+
+// One run of a task's handler, on a streaming or a pull worker. It continues if its worker loses the lease.
+class Handler : public std::enable_shared_from_this<Handler> {
+ public:
+  // The worker sends `input`, and calls `accepted` if the broker acknowledges it without a refusal.
+  using Report = std::function<void(SessionInput input, std::function<void()> accepted)>;
+
+  Handler(Context& context, const Delivery& delivery);
+
+  const v1::TaskSpec& spec() const { return spec_; }
+  void Start(Report report);
+
+ private:
+  void RunPlain();
+  void RunStep(size_t index);
+  void OnStep(size_t index, const Reply& reply);
+  void OpenCallback();
+  void FinishCallback(uint64_t id);
+  void Suspend(const std::string& step);
+  void End(OutcomeKind kind);
+
+  Context& context_;
+  v1::TaskSpec spec_;
+  std::vector<HandlerStep> program_;
+  Report report_;
+  TaskOutcome outcome_;
+  std::string result_;  // unique to this run
+  EnqueueCommand follow_up_;
+};
+
+}  // namespace penstock::broker::mixed
+
+#endif  // PENSTOCK_TESTS_SIMULATION_MIXED_HANDLER_H_

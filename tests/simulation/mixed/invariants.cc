@@ -1,0 +1,168 @@
+#include "tests/simulation/mixed/invariants.h"
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <string>
+
+#include "broker/model/isolation.h"
+#include "tests/simulation/mixed/specs.h"
+
+namespace penstock::broker::mixed {
+namespace {
+
+// The value of a string field. The simulation's events contain no escapes, and the names used here are unique.
+std::string_view EventField(std::string_view event, const std::string& name) {
+  const size_t found = event.find('"' + name + "\":\"");
+  if (found == std::string_view::npos) return "";
+  event.remove_prefix(found + name.size() + 4);
+  return event.substr(0, event.find('"'));
+}
+
+bool HasCallback(const CensusTask& task) {
+  return task.journal.steps_size() > 0 && task.journal.steps(0).kind() == v1::STEP_KIND_CALLBACK;
+}
+
+void CheckAcknowledged(Context& context, const Census& census) {
+  const Ledger& ledger = context.ledger;
+  for (const TaskId id : ledger.tasks) {
+    context.Expect(census.Find(id) != nullptr || ledger.purged || ledger.removed.contains(id), "loss", id,
+                   "it is gone");
+  }
+  for (const auto& [id, result] : ledger.results) {
+    const CensusTask* task = census.Find(id);
+    if (task == nullptr || task->record.ending()) continue;
+    context.Expect(task->state == State::kCompleted && task->result == result, "completion", id,
+                   "its acknowledged result was lost");
+  }
+  for (const auto& [id, result] : ledger.callback_results) {
+    const CensusTask* task = census.Find(id);
+    if (task == nullptr || task->state == State::kCancelled) continue;
+    context.Expect(task->state == State::kCompleted ? task->result == result : HasCallback(*task), "callback", id,
+                   "the result of its callback was lost");
+  }
+}
+
+void CheckEvents(Context& context, const Census& census) {
+  std::set<std::string_view> ids;
+  std::map<TaskId, std::string_view> latest;
+  std::set<TaskId> dead_lettered;
+  std::map<std::string_view, std::map<std::string_view, uint64_t>> totals;  // by queue and state
+  for (const auto& [id, task] : census.tasks) {
+    if (task.queue != kEvents) continue;
+    const std::string_view event = task.spec.payload();
+    const TaskId subject = TaskId::Parse(EventField(event, "subject")).value();
+    context.Expect(ids.insert(EventField(event, "id")).second, "events", subject, "two events have the same id");
+    context.Expect(!latest.contains(subject) || EventField(latest[subject], "state") == "dead", "events", subject,
+                   "it has an event after its end");
+    latest[subject] = event;
+    if (EventField(event, "dead_letter_queue").empty()) {
+      ++totals[EventField(event, "queue")][EventField(event, "state")];
+    } else {
+      dead_lettered.insert(subject);
+      context.Count("dead-lettered");
+    }
+  }
+  for (const char* queue : {kOrders, kInbox, kFailed}) {
+    const QueueCounters& counted = census.queues.at(queue);
+    auto& events = totals[queue];
+    context.Expect(events["completed"] == counted.completed_total && events["cancelled"] == counted.cancelled_total &&
+                       events["dead"] == counted.dead_total,
+                   "events", TaskId(), "the events of a queue do not match its counters");
+  }
+  for (const auto& [id, task] : census.tasks) {
+    if (task.spec.headers().contains(kDeadLetterSourceHeader)) {
+      context.Expect(dead_lettered.contains(id), "events", id, "it was dead-lettered without an event");
+    }
+    if (!IsFinal(task.state) || !totals.contains(task.queue)) continue;
+    const char* state = task.state == State::kDead        ? "dead"
+                        : task.state == State::kCancelled ? "cancelled"
+                                                          : "completed";
+    context.Expect(EventField(latest[id], "state") == state, "events", id, "its last event is not that of its end");
+    context.Expect(latest[id].find(task.result) != std::string_view::npos, "events", id,
+                   "its event has another result");
+  }
+}
+
+// The store's audit checks the other direction: a step waits only for unfinished children, and counts each once.
+void CheckFamily(Context& context, const Census& census, TaskId id, const CensusTask& task) {
+  if (task.spec.has_parent() && !IsFinal(task.state)) {
+    const CensusTask* parent = census.Find(TaskId::Parse(task.spec.parent().task_id()).value());
+    context.Expect(parent == nullptr || !IsFinal(parent->state), "workflow", id, "it has outlived its parent");
+  }
+  for (const auto& step : task.journal.steps()) {
+    const CensusTask* child = step.kind() == v1::STEP_KIND_CALL ? census.Find(TaskId(step.task_id())) : nullptr;
+    if (child == nullptr) continue;
+    const bool completed = child->state == State::kCompleted;
+    context.Expect(completed == (step.state() == v1::STEP_STATE_COMPLETED), "workflow", id,
+                   "a step and its child disagree");
+    context.Expect(step.value().data() == child->result, "workflow", id, "a step does not have its child's result");
+  }
+}
+
+void CheckCallback(Context& context, TaskId id, const CensusTask& task) {
+  if (!HasCallback(task)) return;
+  for (const records::AttemptRecord& attempt : task.attempts) {
+    const Time opened = task.journal.steps(0).start_time();
+    context.Expect(attempt.outcome() != v1::ATTEMPT_OUTCOME_FAILED || opened == 0 || attempt.end_time() <= opened,
+                   "callback", id, "its callback has outlived a failed attempt");
+  }
+}
+
+void CheckDeadLetterRoute(Context& context, TaskId id, const CensusTask& task) {
+  if (task.record.dead_reason() != v1::DEAD_REASON_ATTEMPTS_USED_UP || context.ledger.dead_letter_queue_limited) return;
+  const bool has_steps = task.record.has_steps() && !HasCallback(task);
+  const bool in_workflow = task.spec.has_parent() || has_steps || task.journal.signals_size() > 0;
+  context.Expect(in_workflow || (task.queue != kOrders && task.queue != kInbox), "routing", id,
+                 "it is dead instead of in the dead-letter queue");
+}
+
+void CheckSuspicion(Context& context, TaskId id, const CensusTask& task) {
+  const records::TaskRecord& record = task.record;
+  if (IsFinal(task.state) || record.ending()) {
+    context.Expect(!IsSuspect(TypeId(record.type_id())), "quarantine", id, "it is isolated although it has ended");
+  }
+  // An expired pull lease is the only other way to become retryable.
+  const bool expired = std::any_of(task.attempts.begin(), task.attempts.end(), [](const auto& attempt) {
+    return attempt.outcome() == v1::ATTEMPT_OUTCOME_FAILED && attempt.error_type() != "handler";
+  });
+  const bool handler_returned = task.state == State::kCompleted || (task.state == State::kRetryable && !expired) ||
+                                (task.state == State::kBlocked && !record.ending());
+  context.Expect(!handler_returned || record.lost_runs() == 0, "quarantine", id, "an outcome did not clear its losses");
+}
+
+void CheckCache(Context& context, const Census& census) {
+  for (const records::CacheRecord& entry : census.cache) {
+    const TaskId pending(entry.pending_task_id());
+    // An update or a move may have removed the task's cache policy.
+    if (const CensusTask* task = census.Find(pending); task != nullptr && task->record.revision() == 0) {
+      context.Expect(task->state != State::kCompleted, "cache", pending, "its result was not cached");
+    }
+    if (!entry.has_result()) continue;
+    const TaskId source(entry.result().task_id());
+    const CensusTask* task = census.Find(source);
+    context.Expect(
+        task != nullptr && task->state == State::kCompleted && task->result == entry.result().copy().result(), "cache",
+        source, "the cache has a result that the task does not");
+  }
+}
+
+}  // namespace
+
+void CheckInvariants(Context& context, const Census& census) {
+  CheckAcknowledged(context, census);
+  CheckEvents(context, census);
+  CheckCache(context, census);
+  for (const auto& [name, counters] : census.queues) {
+    context.Expect(counters.running <= kMaxRunning, "throttle", TaskId(), "too many tasks are running");
+  }
+  for (const auto& [id, task] : census.tasks) {
+    if (task.queue == kEvents) continue;
+    CheckFamily(context, census, id, task);
+    CheckCallback(context, id, task);
+    CheckDeadLetterRoute(context, id, task);
+    CheckSuspicion(context, id, task);
+  }
+}
+
+}  // namespace penstock::broker::mixed

@@ -1,0 +1,47 @@
+#ifndef PENSTOCK_TESTS_SIMULATION_MIXED_STREAM_WORKER_H_
+#define PENSTOCK_TESTS_SIMULATION_MIXED_STREAM_WORKER_H_
+
+#include <functional>
+#include <map>
+#include <string>
+#include <utility>
+
+#include "tests/simulation/mixed/context.h"
+#include "tests/simulation/sim_stream_client.h"
+
+namespace penstock::broker::mixed {
+
+// A worker with a session. It takes every task, and crashes, disconnects and shuts down at random.
+class StreamWorker final : public SimStreamClient {
+ public:
+  StreamWorker(Context& context, std::string name) : context_(context), name_(std::move(name)) {}
+
+  void Tick();
+
+  const std::string& name() const override { return name_; }
+  Span lease() const override { return 5 * kSecond; }
+  void Arrive(Ticket stream, SessionMessage message) override;
+  void OnCut(Ticket stream) override;
+
+ private:
+  void Connect();
+  void Disconnect();
+  void Crash();
+  void Run(const Delivery& delivery);
+  void Send(SessionInput input);
+
+  Context& context_;
+  const std::string name_;
+  Ticket stream_;
+  std::string session_;
+  std::map<FencingToken, TaskId> running_;
+  struct SentOutcome {
+    uint64_t frame = 0;
+    std::function<void()> accepted;
+  };
+  std::map<FencingToken, SentOutcome> unacknowledged_;  // of this stream
+};
+
+}  // namespace penstock::broker::mixed
+
+#endif  // PENSTOCK_TESTS_SIMULATION_MIXED_STREAM_WORKER_H_

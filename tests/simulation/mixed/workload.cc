@@ -1,0 +1,111 @@
+#include "tests/simulation/mixed/workload.h"
+
+#include <cstdlib>
+#include <string>
+#include <utility>
+
+#include "fmt/format.h"
+#include "tests/simulation/mixed/invariants.h"
+#include "tests/simulation/mixed/specs.h"
+#include "tests/support/recount.h"
+
+namespace penstock::broker::mixed {
+namespace {
+
+std::string Describe(const CensusTask& task) {
+  records::TaskRecord record = task.record;
+  record.clear_attempts();
+  record.clear_slot();
+  record.clear_input();
+  record.clear_workflow_summary();
+  std::string text = fmt::format(
+      "{} spec {{{}}} record {{{}}} journal {{{}}}", v1::TaskState_Name(static_cast<v1::TaskState>(task.state)),
+      task.spec.ShortDebugString(), record.ShortDebugString(), task.journal.ShortDebugString());
+  for (const auto& attempt : task.attempts) {
+    text += fmt::format(" attempt {{{} {} {}}}", attempt.worker(), attempt.outcome(), attempt.error_type());
+  }
+  return text;
+}
+
+void PrintChanges(Span now, const Census& before, const Census& after) {
+  for (const auto& [id, task] : after.tasks) {
+    if (task.queue == kEvents || (before.Find(id) != nullptr && Describe(*before.Find(id)) == Describe(task))) continue;
+    fmt::print("{} ms: {} {}\n", now / kMilli, id.ToString(), Describe(task));
+  }
+}
+
+}  // namespace
+
+SimConfig DrawWorld(uint64_t seed) {
+  SimConfig config = DrawConfig(seed);
+  uint64_t faults = 0;
+  for (const Feature feature : {Feature::kLostMessages, Feature::kBrokerKills, Feature::kPowerLoss,
+                                Feature::kCommitErrors, Feature::kDiskFull, Feature::kSlowDisk, Feature::kBrokerPauses,
+                                Feature::kBrokerStops, Feature::kClockJumps, Feature::kSmallBlocks}) {
+    faults |= uint64_t{1} << static_cast<int>(feature);
+  }
+  config.features &= faults;
+  config.producers = config.workers = 0;
+  config.queues = 1;
+  config.events = UINT64_MAX;
+  config.span = 45 * kSecond;
+  Derive(&config);
+  SimRandom random(~seed * 17);
+  config.core.reclaim_window = 5 * kSecond;
+  if (random.OneIn(3)) config.core.workflow_budget = static_cast<int>(random.Between(1, 20));
+  if (random.OneIn(3)) config.core.journal_cache_bytes = 1;
+  if (random.OneIn(4)) config.error_detail.assign(1'100, 'e');  // attempts get records of their own
+  return config;
+}
+
+Workload::Workload(SimWorld& world) : context_(world), setup_(DrawSetup(context_.random)) { world.set_workload(this); }
+
+void Workload::SetUp(size_t index) {
+  if (index < setup_.size()) {
+    return context_.CallUntilAnswered(setup_[index], [this, index](const Reply& reply) {
+      if (reply.status.ok() || absl::IsAlreadyExists(reply.status)) return SetUp(index + 1);
+      context_.world.OnProblem("setup", reply.status.ToString());
+    });
+  }
+  producer_.Tick();
+  operator_.Tick();
+  for (StreamWorker& worker : workers_) worker.Tick();
+  for (PullWorker& poller : pollers_) poller.Poll();
+  Tick();
+}
+
+void Workload::Tick() {
+  context_.After(context_.world.quiet() ? 10 * kSecond : 2 * kSecond, [this] { Tick(); });
+  if (context_.world.broker().up()) Check();
+}
+
+void Workload::Check() {
+  SimWorld& world = context_.world;
+  if (world.broker().at_rest()) {
+    world.broker().Check();  // also compares throttle slots with those of a recovery
+  } else if (std::string problems = Recount(world.config().core, world.broker().store()); !problems.empty()) {
+    world.OnProblem("recount", std::move(problems));
+  }
+  auto census = TakeCensus(world.config().core, world.broker().store());
+  if (!census.ok()) return world.OnProblem("census", census.status().ToString());
+  if (std::getenv("PENSTOCK_TRACE") != nullptr) PrintChanges(world.loop().now(), census_, *census);
+  census_ = *std::move(census);
+  CheckInvariants(context_, census_);
+}
+
+void Workload::Finish() {
+  if (census_.queues.empty()) return context_.world.OnProblem("liveness", "the workload never started");
+  Check();
+  for (const auto& [id, task] : census_.tasks) {
+    if (!IsFinal(task.state)) context_.Expect(false, "liveness", id, "it never ended: " + Describe(task));
+    context_.Count(v1::DeadReason_Name(static_cast<v1::DeadReason>(task.record.dead_reason())));
+    if (task.state == State::kCompleted && !task.record.workflow_summary().empty())
+      context_.Count("workflow completed");
+    for (const auto& attempt : task.attempts) {
+      if (!attempt.error_type().empty()) context_.Count("error: " + attempt.error_type());
+    }
+  }
+  context_.Expect(context_.world.drained(), "liveness", TaskId(), "the queues never emptied");
+}
+
+}  // namespace penstock::broker::mixed
