@@ -49,6 +49,7 @@ penstock_library(penstock_core
   UNIT
     quarantine/suspicion.cc
     tasks/lifecycle.cc
+    tasks/lifecycle_attempts.cc
     tasks/lifecycle_blocked.cc
     tasks/lifecycle_running.cc
     tasks/lifecycle_waiting.cc

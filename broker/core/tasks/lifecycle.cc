@@ -190,44 +190,8 @@ records::TaskRecord Lifecycle::NewRecord(const StoredTask& task) {
   return record;
 }
 
-RetryPolicy Lifecycle::PolicyOf(const QueueState& queue, const StoredTask& task) {
-  const RetryPolicy& policy = queue.settings.retry_policy;
-  return task.block == nullptr ? policy : task.extras().retry.On(policy);
-}
-
 void Lifecycle::PutRecord(TaskId task, const records::TaskRecord& record) {
   context_.Put(Family::kTasks, context_.keys.TaskRecord(task), record);
-}
-
-void Lifecycle::AddAttempt(const Lease& lease, std::string_view worker, int outcome, const ErrorText& error,
-                           records::TaskRecord* record) {
-  records::AttemptRecord& attempt = attempt_;
-  attempt.set_number(lease.attempt);
-  attempt.mutable_worker()->assign(worker);
-  attempt.set_start_time(lease.start_time);
-  attempt.set_end_time(context_.now.wall);
-  attempt.set_outcome(static_cast<uint32_t>(outcome));
-  attempt.mutable_error_type()->assign(error.type);
-  attempt.mutable_error_message()->assign(error.message);
-  attempt.mutable_error_detail()->assign(error.detail);
-  std::string bytes = attempt.SerializeAsString();
-  size_t together = bytes.size();
-  for (const std::string& before : record->attempts()) together += before.size();
-  if (together > kAttemptsInRecord) {
-    for (const std::string& before : record->attempts()) PutAttempt(lease.task, before, record);
-    record->clear_attempts();
-  }
-  if (bytes.size() > kAttemptsInRecord) return PutAttempt(lease.task, bytes, record);
-  record->add_attempts(std::move(bytes));
-}
-
-void Lifecycle::PutAttempt(TaskId task, std::string_view attempt, records::TaskRecord* record) {
-  const uint32_t index = record->attempt_records();
-  record->set_attempt_records(index + 1);
-  context_.PutBody(Family::kTasks, context_.keys.Attempt(task, index), attempt);
-  if (index >= kAttemptRecordsMax) {
-    context_.commit.Delete(Family::kTasks, context_.keys.Attempt(task, index - kAttemptRecordsMax));
-  }
 }
 
 void Lifecycle::ReleaseUniqueKey(QueueId queue, TaskId task, std::string_view unique_key, Span window) {

@@ -12,6 +12,7 @@
 #include "absl/status/statusor.h"
 #include "broker/core/events/emitter.h"
 #include "broker/core/state/core_context.h"
+#include "broker/core/tasks/attempt_end.h"
 #include "broker/core/tasks/place.h"
 #include "broker/core/tasks/timers.h"
 #include "broker/core/tasks/watchers.h"
@@ -258,8 +259,8 @@ class Lifecycle {
   // When a task with a timer of its own may be due, from `due` on.
   static Time FreeDue(const StoredTask& task, const Lane& lane, Time due);
   void MoveUniqueKey(const StoredTask& task, QueueId to);
-  // It is dead from now on.
-  void Die(const StoredTask& task, DeadReason reason);
+  // Ends a task that has left its lane, as dead or cancelled.
+  void EndWaiting(const StoredTask& task, State state, DeadReason reason, std::string_view cancel_reason = {});
   // A record for a task that has none yet, waiting as its block says.
   static records::TaskRecord NewRecord(const StoredTask& task);
   // The record of a running task: the stored one, or a new one.
@@ -268,6 +269,9 @@ class Lifecycle {
   records::TaskRecord TakeRecord(const Lease& lease);
   // Before a record is written of a task that runs: it may have none yet.
   void MakeExceptional(Lease* lease, records::TaskRecord* record);
+  // Every attempt ends here, except a plain completion, which has no record. Updates `record`, the suspicion, the
+  // callback and the counters. The caller then stores the record by returning or finishing the task.
+  void EndAttempt(const Lease& lease, const AttemptEnd& end, records::TaskRecord* record);
   void AddAttempt(const Lease& lease, std::string_view worker, int outcome, const ErrorText& error,
                   records::TaskRecord* record);
   // Stores it on its own.
@@ -285,8 +289,8 @@ class Lifecycle {
   void Exhaust(Lease* lease, const StoredTask* stored, records::TaskRecord&& record);
   // False: the target cannot take the task, and nothing has changed.
   bool DeadLetter(Lease* lease, const StoredTask& stored, QueueState* target, records::TaskRecord* record);
-  // Returns it to the position that it had before its delivery, without an attempt.
-  void ReturnInPlace(Lease* lease, records::TaskRecord&& record);
+  // Ends the attempt, and returns the task to the position that it had before its delivery.
+  void ReturnInPlace(Lease* lease, const AttemptEnd& end, records::TaskRecord&& record);
   // The janitor passes over tasks that run, and does not know of lives that begin anew: it has to look at `deadline`.
   void NoteDeadline(TaskId task, Time deadline);
   // A task becomes due for the first time, or anew after its redrive: its life begins.
@@ -340,9 +344,17 @@ class Lifecycle {
   void NotifySubscribers(const QueueState& queue, TypeId type, TaskId task, State state, uint32_t attempt,
                          DeadReason reason);
   void EmitEvent(TaskId task, const QueueState& queue, State state, const End& end);
-  static RetryPolicy PolicyOf(const QueueState& queue, const StoredTask& task);
-  // Excludes the last attempt from max_attempts. False: the task must run at most once, or has too many attempts.
-  static bool RefundAttempt(const RetryPolicy& policy, records::TaskRecord* record);
+  // `task`: null if it cannot be read.
+  RetryPolicy PolicyOf(const Lease& lease, const StoredTask* task);
+  struct RetryDecision {
+    absl::StatusOr<StoredTask> loaded;
+    RetryPolicy policy = {};
+    uint32_t failures = 0;  // that count toward max_attempts, including this one
+    bool exhausted = false;
+    const StoredTask* task() const { return loaded.ok() ? &*loaded : nullptr; }
+  };
+  // Follows EndAttempt for a failure. `refund`: a circuit breaker blames it on an outage.
+  RetryDecision DecideRetry(const Lease& lease, bool refund, records::TaskRecord* record);
   // A task that has its FIFO key waits again from now on.
   void MoveHold(Lane* lane, TaskId task, Time due);
   // The attempt is in `record` already.

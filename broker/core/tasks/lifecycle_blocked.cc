@@ -68,10 +68,7 @@ absl::Status Lifecycle::Suspend(Lease* lease, std::string_view worker, const std
   records::TaskRecord record = RecordOf(*lease);
   ASSIGN_OR_RETURN(const StoredTask stored, LoadRunning(*lease, record));
   ASSIGN_OR_RETURN(const Time due, workflows_->Await(lease->task, steps));
-  context_.Promise(*context_.state.FindQueue(lease->queue));
-  record.set_attempt(lease->attempt - 1u);
-  record.set_last_token(lease->token.value());
-  quarantine::ClearSuspicion(&record);
+  EndAttempt(*lease, {.kind = AttemptEnd::kSuspended, .reported = true}, &record);
   Return(lease, &stored, std::move(record), due, TimerKind::kBlocked);
   return absl::OkStatus();
 }
@@ -120,8 +117,9 @@ absl::Status Lifecycle::EndBlocked(const StoredTask& task, const WorkflowEnd& en
   const bool completed = end.state == State::kCompleted;
   if (!record.ending()) {
     // The whole run of a graph is one attempt.
-    record.set_attempt(++lease.attempt);
-    AddAttempt(lease, "", completed ? v1::ATTEMPT_OUTCOME_COMPLETED : v1::ATTEMPT_OUTCOME_FAILED, end.error, &record);
+    ++lease.attempt;
+    EndAttempt(lease, {.kind = completed ? AttemptEnd::kCompleted : AttemptEnd::kGraphFailed, .error = end.error},
+               &record);
   }
   ReleaseUniqueKeyOf(task);
   if (completed) {

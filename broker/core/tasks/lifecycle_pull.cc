@@ -3,10 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "broker/core/quarantine/suspicion.h"
 #include "broker/core/tasks/lifecycle.h"
 #include "common/status.h"
-#include "penstock/v1/task.pb.h"
 
 namespace penstock::broker {
 
@@ -18,27 +16,19 @@ void Lifecycle::ExpireLease(Lease* lease, std::string_view worker, const ErrorTe
   constexpr uint32_t kReceivesInPlace = 10;
 
   if (lease->cancel_requested) return FinishCancelled(lease, worker, false);
-  QueueState* queue = context_.state.FindQueue(lease->queue);
-  context_.Promise(*queue);
   records::TaskRecord record = TakeRecord(*lease);
-  record.set_attempt(lease->attempt);
   if (sqs && record.first_receive_time() == 0) record.set_first_receive_time(lease->start_time);
-  AddAttempt(*lease, worker, v1::ATTEMPT_OUTCOME_FAILED, error, &record);
-  if (record.has_steps()) workflows_->AttemptEnded(lease->task, &record);
-  context_.state.Count(queue, Counter::kFailedTotal, 1);
-  ++context_.stats.Of(queue, lease->type).failed;
-  const auto loaded = LoadRunning(*lease, record);
-  const StoredTask* stored = loaded.ok() ? &*loaded : nullptr;
-  const RetryPolicy policy = stored != nullptr ? PolicyOf(*queue, *stored) : queue->settings.retry_policy;
-  const bool refunded = terms.refund && RefundAttempt(policy, &record);
-  if (!refunded && record.attempt() - record.attempt_base() >= policy.max_attempts) {
+  EndAttempt(*lease, {AttemptEnd::kFailed, worker, error}, &record);
+  const RetryDecision retry = DecideRetry(*lease, terms.refund, &record);
+  const StoredTask* stored = retry.task();
+  if (retry.exhausted) {
     const bool own_policy = stored != nullptr && stored->block != nullptr && !stored->extras().retry.empty();
-    if (!sqs || own_policy || !queue->settings.dead_letter_queue.empty()) {
+    if (!sqs || own_policy || !context_.state.FindQueue(lease->queue)->settings.dead_letter_queue.empty()) {
       return Exhaust(lease, stored, std::move(record));
     }
     // Unlimited receives: the task always has one attempt left.
     if (record.attempt() >= kReceiveCountMax) record.set_attempt(record.attempt() - 1);
-    record.set_attempt_base(record.attempt() + 1 - policy.max_attempts);
+    record.set_attempt_base(record.attempt() + 1 - retry.policy.max_attempts);
   }
   if (terms.not_before != 0) return Return(lease, stored, std::move(record), terms.not_before, TimerKind::kRetryable);
   Time since = context_.now.wall;
@@ -50,8 +40,7 @@ void Lifecycle::ExpireLease(Lease* lease, std::string_view worker, const ErrorTe
 
 void Lifecycle::Recall(Lease* lease) {
   if (lease->cancel_requested) return FinishCancelled(lease, "", false);
-  context_.Promise(*context_.state.FindQueue(lease->queue));
-  ReturnInPlace(lease, RecordOf(*lease));
+  ReturnInPlace(lease, {AttemptEnd::kRecalled}, RecordOf(*lease));
 }
 
 void Lifecycle::RecallForPurge(Lease* lease) {
@@ -62,10 +51,9 @@ void Lifecycle::RecallForPurge(Lease* lease) {
 absl::Status Lifecycle::CompleteWaiting(const StoredTask& task) {
   RETURN_IF_ERROR(LeaveLane(task));
   records::TaskRecord record = *task.record;
-  quarantine::ClearSuspicion(&record);
   Lease lease = Borrow(task, record);
   lease.start_time = context_.now.wall;
-  AddAttempt(lease, "", v1::ATTEMPT_OUTCOME_COMPLETED, {}, &record);
+  EndAttempt(lease, {.kind = AttemptEnd::kCompleted, .reported = true}, &record);
   ReleaseUniqueKeyOf(task);
   StoreCompletion(&lease, "", "", "", std::move(record));
   return absl::OkStatus();

@@ -32,11 +32,7 @@ void Lifecycle::Complete(Lease* lease, std::string_view worker, std::string_view
     return EndInHistory(lease, queue, worker, result, content_type, nullptr);
   }
   records::TaskRecord record = TakeRecord(*lease);
-  quarantine::ClearSuspicion(&record);
-  record.set_attempt(lease->attempt);
-  record.set_last_token(lease->token.value());
-  AddAttempt(*lease, worker, v1::ATTEMPT_OUTCOME_COMPLETED, {}, &record);
-  if (record.has_steps()) workflows_->AttemptEnded(lease->task, &record);
+  EndAttempt(*lease, {.kind = AttemptEnd::kCompleted, .worker = worker, .reported = true}, &record);
   StoreCompletion(lease, worker, result, content_type, std::move(record));
 }
 
@@ -104,68 +100,34 @@ void Lifecycle::EndInHistory(Lease* lease, QueueState* queue, std::string_view w
           .bucket = bucket});
 }
 
-bool Lifecycle::RefundAttempt(const RetryPolicy& policy, records::TaskRecord* record) {
-  constexpr uint32_t kRefundsMax = 50'000;  // Lease::attempt has 16 bits
-  if (policy.max_attempts == 1 || record->attempt() > kRefundsMax) return false;
-  record->set_attempt_base(record->attempt_base() + 1);
-  return true;
-}
-
 void Lifecycle::Fail(Lease* lease, std::string_view worker, const ErrorText& error, std::optional<Span> retry_after,
                      DeadReason rejected, breaker::RetryTerms terms) {
-  const bool reject = rejected != DeadReason::kNone;
-  const TaskId task = lease->task;
-  const uint32_t attempt = lease->attempt;
-  QueueState* queue = context_.state.FindQueue(lease->queue);
-  context_.Promise(*queue);
   records::TaskRecord record = TakeRecord(*lease);
-  quarantine::ClearSuspicion(&record);
-  record.set_attempt(attempt);
-  record.set_last_token(lease->token.value());
-  AddAttempt(*lease, worker, v1::ATTEMPT_OUTCOME_FAILED, error, &record);
-  if (record.has_steps()) workflows_->AttemptEnded(lease->task, &record);
-  context_.state.Count(queue, Counter::kFailedTotal, 1);
-  ++context_.stats.Of(queue, lease->type).failed;
-  if (lease->cancel_requested) {
-    return EndWithRecord(lease, std::move(record), State::kCancelled, DeadReason::kNone);
-  }
-  const auto stored = LoadRunning(*lease, record);
-  const RetryPolicy policy = stored.ok() ? PolicyOf(*queue, *stored) : queue->settings.retry_policy;
-  const uint32_t counted = attempt - record.attempt_base();
-  if (reject) return EndWithRecord(lease, std::move(record), State::kDead, rejected);
-  const bool refunded = terms.refund && RefundAttempt(policy, &record);
-  if (!refunded && counted >= policy.max_attempts) {
-    return Exhaust(lease, stored.ok() ? &*stored : nullptr, std::move(record));
-  }
-  const Span wait = retry_after.value_or(BackoffAfter(policy, task, counted));
-  Return(lease, stored.ok() ? &*stored : nullptr, std::move(record),
-         std::max(context_.now.wall + wait, terms.not_before), TimerKind::kRetryable);
+  EndAttempt(*lease, {.kind = AttemptEnd::kFailed, .worker = worker, .error = error, .reported = true}, &record);
+  if (lease->cancel_requested) return EndWithRecord(lease, std::move(record), State::kCancelled, DeadReason::kNone);
+  if (rejected != DeadReason::kNone) return EndWithRecord(lease, std::move(record), State::kDead, rejected);
+  const RetryDecision retry = DecideRetry(*lease, terms.refund, &record);
+  if (retry.exhausted) return Exhaust(lease, retry.task(), std::move(record));
+  const Span wait = retry_after.value_or(BackoffAfter(retry.policy, lease->task, retry.failures));
+  Return(lease, retry.task(), std::move(record), std::max(context_.now.wall + wait, terms.not_before),
+         TimerKind::kRetryable);
 }
 
 void Lifecycle::Snooze(Lease* lease, std::string_view worker, Span delay) {
   if (lease->cancel_requested) return FinishCancelled(lease, worker, true);
-  context_.Promise(*context_.state.FindQueue(lease->queue));
   records::TaskRecord record = RecordOf(*lease);
-  record.set_attempt(lease->attempt - 1u);
-  record.set_last_token(lease->token.value());
-  quarantine::ClearSuspicion(&record);
-  AddAttempt(*lease, worker, v1::ATTEMPT_OUTCOME_SNOOZED, {}, &record);
+  EndAttempt(*lease, {.kind = AttemptEnd::kSnoozed, .worker = worker, .reported = true}, &record);
   const auto stored = LoadRunning(*lease, record);
   Return(lease, stored.ok() ? &*stored : nullptr, std::move(record), context_.now.wall + delay, TimerKind::kRetryable);
 }
 
 void Lifecycle::Release(Lease* lease, std::string_view worker, bool reported) {
   if (lease->cancel_requested) return FinishCancelled(lease, worker, reported);
-  context_.Promise(*context_.state.FindQueue(lease->queue));
-  records::TaskRecord record = RecordOf(*lease);
-  if (lease->started) AddAttempt(*lease, worker, v1::ATTEMPT_OUTCOME_RELEASED, {}, &record);
-  if (reported) record.set_last_token(lease->token.value());
-  if (reported && lease->started) quarantine::ClearSuspicion(&record);
-  ReturnInPlace(lease, std::move(record));
+  ReturnInPlace(lease, {.kind = AttemptEnd::kReleased, .worker = worker, .reported = reported}, RecordOf(*lease));
 }
 
-void Lifecycle::ReturnInPlace(Lease* lease, records::TaskRecord&& record) {
-  record.set_attempt(lease->attempt - 1u);
+void Lifecycle::ReturnInPlace(Lease* lease, const AttemptEnd& end, records::TaskRecord&& record) {
+  EndAttempt(*lease, end, &record);
   Time since = record.run_time();
   const auto stored = LoadRunning(*lease, record);
   // It waits again where it stood: a scheduled task since it was due.
@@ -179,34 +141,25 @@ void Lifecycle::ReturnInPlace(Lease* lease, records::TaskRecord&& record) {
 void Lifecycle::Lose(Lease* lease, std::string_view worker, bool suspicious) {
   if (!lease->started && lease->cancel_requested) return FinishCancelled(lease, worker, false);
   QueueState* queue = context_.state.FindQueue(lease->queue);
-  context_.Promise(*queue);
   records::TaskRecord record = RecordOf(*lease);
   // Unstarted deliveries count too: a task can crash its worker before the start is reported.
   const bool poison = suspicious && quarantine::CountLoss(queue->settings.max_crashes, &record);
-  if (!lease->started && !poison) return ReturnInPlace(lease, std::move(record));
-  if (lease->started) record.set_attempt(lease->attempt);
-  AddAttempt(*lease, worker, v1::ATTEMPT_OUTCOME_LOST,
-             {"worker lost",
-              poison ? "the task repeatedly crashed its worker, most recently while running alone"
-                     : "the worker disconnected or its lease expired before the attempt ended",
-              ""},
-             &record);
-  context_.state.Count(queue, Counter::kFailedTotal, 1);
-  ++queue->times.attempts_lost;
-  ++context_.stats.Of(queue, lease->type).failed;
+  if (!lease->started && !poison) return ReturnInPlace(lease, {AttemptEnd::kRecalled}, std::move(record));
   auto stored = LoadRunning(*lease, record);
-  const RetryPolicy policy = stored.ok() ? PolicyOf(*queue, *stored) : queue->settings.retry_policy;
+  const bool exhausted =
+      !lease->cancel_requested && !poison && PolicyOf(*lease, stored.ok() ? &*stored : nullptr).max_attempts == 1;
+  const ErrorText error{"worker lost",
+                        poison ? "the task repeatedly crashed its worker, most recently while running alone"
+                               : "the worker disconnected or its lease expired before the attempt ended",
+                        ""};
+  EndAttempt(*lease, {exhausted ? AttemptEnd::kLostWithoutRetry : AttemptEnd::kLost, worker, error}, &record);
   if (lease->cancel_requested) {
     EndWithRecord(lease, std::move(record), State::kCancelled, DeadReason::kNone);
   } else if (poison) {
     ++queue->times.quarantined;
     EndWithRecord(lease, std::move(record), State::kDead, DeadReason::kQuarantined);
-  } else if (policy.max_attempts == 1) {
-    if (record.has_steps()) {
-      // An open callback would keep the task out of its dead-letter queue.
-      workflows_->AttemptEnded(lease->task, &record);
-      stored = LoadRunning(*lease, record);
-    }
+  } else if (exhausted) {
+    stored = LoadRunning(*lease, record);  // with the attempt, and without a callback
     Exhaust(lease, stored.ok() ? &*stored : nullptr, std::move(record));
   } else {
     record.set_attempt_base(record.attempt_base() + 1);
@@ -215,14 +168,9 @@ void Lifecycle::Lose(Lease* lease, std::string_view worker, bool suspicious) {
 }
 
 void Lifecycle::FinishCancelled(Lease* lease, std::string_view worker, bool reported) {
-  const uint32_t attempt = lease->attempt;
-  context_.Promise(*context_.state.FindQueue(lease->queue));
   records::TaskRecord record = RecordOf(*lease);
-  record.set_attempt(lease->started ? attempt : attempt - 1u);
-  if (reported) record.set_last_token(lease->token.value());
-  const std::string reason = record.cancel_reason();
-  AddAttempt(*lease, worker, v1::ATTEMPT_OUTCOME_CANCELLED,
-             {"cancelled", reason.empty() ? "cancellation was requested" : std::string_view(reason), ""}, &record);
+  const std::string reason = record.cancel_reason().empty() ? "cancellation was requested" : record.cancel_reason();
+  EndAttempt(*lease, {AttemptEnd::kCancelled, worker, {"cancelled", reason, ""}, reported}, &record);
   EndWithRecord(lease, std::move(record), State::kCancelled, DeadReason::kNone);
 }
 

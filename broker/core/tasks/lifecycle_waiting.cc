@@ -64,23 +64,8 @@ absl::StatusOr<Lifecycle::StoredTask> Lifecycle::LoadUnfinished(TaskId task) {
 
 absl::Status Lifecycle::CancelWaiting(TaskId task, std::string_view reason) {
   ASSIGN_OR_RETURN(StoredTask stored, LoadUnfinished(task));
-  QueueState* queue = context_.state.FindQueue(stored.lane.queue);
   RETURN_IF_ERROR(LeaveLane(stored));
-  context_.Promise(*queue);
-  records::TaskRecord record = stored.record ? *stored.record : NewRecord(stored);
-  if (!record.ending()) record.set_cancel_reason(std::string(reason));
-  if (record.has_journal() && DeferEnd(stored, State::kCancelled, DeadReason::kNone, &record)) return absl::OkStatus();
-  ReleaseUniqueKeyOf(stored);
-  KeepInput(stored, queue, &record);
-  PutFinalRecord(task, queue, State::kCancelled, DeadReason::kNone,
-                 stored.block != nullptr ? stored.extras().result_retention.value_or(-1) : -1, &record);
-  if (stored.block != nullptr) ReportFailure(task, stored.extras().parent, record);
-  Finish(task, queue,
-         {.state = State::kCancelled,
-          .type = stored.type,
-          .lane = stored.lane,
-          .attempt = record.attempt(),
-          .record = &record});
+  EndWaiting(stored, State::kCancelled, DeadReason::kNone, reason);
   return absl::OkStatus();
 }
 
@@ -120,24 +105,27 @@ void Lifecycle::FinishPurged(TaskId task, const TaskBlock& block) {
 
 void Lifecycle::Expire(const StoredTask& task, bool in_lane, DeadReason reason) {
   if (in_lane && !LeaveLane(task).ok()) return;
-  Die(task, reason);
+  EndWaiting(task, State::kDead, reason);
 }
 
 void Lifecycle::Drop(const StoredTask& task) {
   ++context_.state.FindQueue(task.lane.queue)->times.dropped;
-  Die(task, DeadReason::kDropped);
+  EndWaiting(task, State::kDead, DeadReason::kDropped);
 }
 
-void Lifecycle::Die(const StoredTask& task, DeadReason reason) {
+void Lifecycle::EndWaiting(const StoredTask& task, State state, DeadReason reason, std::string_view cancel_reason) {
   QueueState* queue = context_.state.FindQueue(task.lane.queue);
   context_.Promise(*queue);
   records::TaskRecord record = task.record ? *task.record : NewRecord(task);
-  if (record.has_journal() && DeferEnd(task, State::kDead, reason, &record)) return;
+  if (state == State::kCancelled && !record.ending()) record.set_cancel_reason(std::string(cancel_reason));
+  if (record.has_journal() && DeferEnd(task, state, reason, &record)) return;
   ReleaseUniqueKeyOf(task);
-  PutFinalRecord(task.id, queue, State::kDead, reason, -1, &record);
+  if (state != State::kDead) KeepInput(task, queue, &record);
+  PutFinalRecord(task.id, queue, state, reason,
+                 task.block != nullptr ? task.extras().result_retention.value_or(-1) : -1, &record);
   if (task.block != nullptr) ReportFailure(task.id, task.extras().parent, record);
   Finish(task.id, queue,
-         {.state = State::kDead,
+         {.state = state,
           .reason = reason,
           .type = task.type,
           .lane = task.lane,
