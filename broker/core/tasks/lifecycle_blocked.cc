@@ -89,6 +89,7 @@ Lease Lifecycle::Borrow(const StoredTask& task, const records::TaskRecord& recor
   lease.exceptional = task.record != nullptr;
   lease.create_time = record.create_time();
   lease.SetTerms(task.block != nullptr ? task.extras() : SlotExtras());
+  lease.has_unique_key = task.block != nullptr && !task.extras().unique_key.empty();
   return lease;
 }
 
@@ -121,7 +122,6 @@ absl::Status Lifecycle::EndBlocked(const StoredTask& task, const WorkflowEnd& en
     EndAttempt(lease, {.kind = completed ? AttemptEnd::kCompleted : AttemptEnd::kGraphFailed, .error = end.error},
                &record);
   }
-  ReleaseUniqueKeyOf(task);
   if (completed) {
     StoreCompletion(&lease, "", end.result, end.content_type, std::move(record));
   } else {

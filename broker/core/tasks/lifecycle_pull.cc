@@ -54,7 +54,6 @@ absl::Status Lifecycle::CompleteWaiting(const StoredTask& task) {
   Lease lease = Borrow(task, record);
   lease.start_time = context_.now.wall;
   EndAttempt(lease, {.kind = AttemptEnd::kCompleted, .reported = true}, &record);
-  ReleaseUniqueKeyOf(task);
   StoreCompletion(&lease, "", "", "", std::move(record));
   return absl::OkStatus();
 }

@@ -95,6 +95,13 @@ class CombinationTest : public ::testing::Test {
   CoreDriver driver_;
 };
 
+TEST_F(CombinationTest, MessageHiddenPastItsLifeTimeoutReleasesItsUniqueKey) {
+  const TaskId task = Enqueue("unique_key { key: 'u' } life_timeout { seconds: 60 }");
+  Do(pull::ReceiptsCommand{{}, "q", false, {{task, ReceiveAndLetExpire().token, kHour}}});
+  EXPECT_EQ(Get(task).state, State::kDead);
+  EXPECT_NE(Enqueue("unique_key { key: 'u' }"), task);
+}
+
 TEST_F(CombinationTest, MessageDeletedWithAnOldReceiptReleasesItsUniqueKey) {
   const TaskId task = Enqueue("unique_key { key: 'u' }");
   Do(pull::ReceiptsCommand{{}, "q", false, {{task, ReceiveAndLetExpire().token}}});
