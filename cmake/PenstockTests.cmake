@@ -1,4 +1,5 @@
 # Registers tests with CTest. deploy/test reads the labels that are set here (tests/runner/catalog.py).
+include(${CMAKE_CURRENT_LIST_DIR}/PenstockTestPrograms.cmake)
 
 # penstock_check(NAME COMMAND ARGUMENT... [OPTION...]): a test.
 #
@@ -67,15 +68,11 @@ function(penstock_add_entry name tiers timeout)
   endif()
 endfunction()
 
-# penstock_test(NAME SOURCES... DEPENDS... [LABELS...] [REQUIRES...] [COST N] [PROCESSORS N] [TIMEOUT N]): a GoogleTest program.
+# penstock_test(NAME SOURCES... DEPENDS... [LABELS...] [REQUIRES...] [COST N] [PROCESSORS N] [TIMEOUT N]): the GoogleTest cases
+# in SOURCES. They get their own program, unless tests/programs.cmake lists NAME.
 function(penstock_test name)
   cmake_parse_arguments(ARG "" "COST;PROCESSORS;TIMEOUT" "SOURCES;DEPENDS;LABELS;REQUIRES" ${ARGN})
-  add_executable(${name})
-  penstock_sources(${name} ${ARG_SOURCES})
-  set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
-  target_include_directories(${name} PRIVATE ${PROJECT_SOURCE_DIR})
-  target_link_libraries(${name} PRIVATE penstock_options ${ARG_DEPENDS} penstock_project_paths GTest::gtest_main)
-  penstock_unoptimised(${name})
+  penstock_test_target(${name} "${ARG_SOURCES}" "${ARG_DEPENDS}")
   foreach(label quick tsan)
     if(label IN_LIST ARG_LABELS)
       add_dependencies(${label}_tests ${name})
@@ -84,8 +81,8 @@ function(penstock_test name)
   if(PENSTOCK_SANITIZE)
     set(ARG_TIMEOUT 1200)
   endif()
-  penstock_check(${name} COMMAND ${name} BUILDS ${name} FILTER gtest LABELS ${ARG_LABELS} REQUIRES ${ARG_REQUIRES}
-                 COST ${ARG_COST} PROCESSORS ${ARG_PROCESSORS} TIMEOUT ${ARG_TIMEOUT})
+  penstock_check(${name} COMMAND ${PROJECT_BINARY_DIR}/tests/${name} BUILDS ${name} FILTER gtest LABELS ${ARG_LABELS}
+                 REQUIRES ${ARG_REQUIRES} COST ${ARG_COST} PROCESSORS ${ARG_PROCESSORS} TIMEOUT ${ARG_TIMEOUT})
 endfunction()
 
 # penstock_tool(TARGET...): programs that the default tier does not run. The target `tools` builds them, as deploy/test --full does.

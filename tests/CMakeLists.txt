@@ -29,6 +29,8 @@ if(PENSTOCK_FUZZ)
   return()
 endif()
 
+include(programs.cmake)
+
 # add_suites(GROUP NAME...): adds the directories GROUP/NAME.
 function(add_suites group)
   foreach(name ${ARGN})

@@ -6,8 +6,8 @@ penstock_test(replica_test SOURCES lineage_test.cc replica_test.cc DEPENDS penst
 add_subdirectory(simulation)
 
 penstock_test(log_files_test
-  SOURCES log_files_test.cc ${PROJECT_SOURCE_DIR}/tests/support/power_loss_fs.cc
-  DEPENDS penstock_log_files RocksDB::rocksdb-shared
+  SOURCES log_files_test.cc
+  DEPENDS penstock_log_files RocksDB::rocksdb-shared penstock_power_loss_fs
   LABELS quick reliability)
 
 penstock_test(member_parts_test SOURCES member_parts_test.cc routing_test.cc DEPENDS penstock_member penstock_routing LABELS quick)

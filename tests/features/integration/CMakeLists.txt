@@ -30,21 +30,20 @@ penstock_test(queues_integration_test
 penstock_test(bench_test
   SOURCES bench_test.cc
   DEPENDS penstock_test_process)
-target_include_directories(bench_test SYSTEM PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})
 add_dependencies(bench_test penstock penstock-broker)
 
 penstock_test(connections_test
-  SOURCES connections_test.cc ../../support/certificates.cc ../../support/tcp_relay.cc
-  DEPENDS penstock_test_process penstock_client penstock_worker OpenSSL::SSL)
+  SOURCES connections_test.cc
+  DEPENDS penstock_test_process penstock_client penstock_worker penstock_test_network)
 add_dependencies(connections_test penstock penstock-broker penstock-worker)
 
 penstock_test(clock_test
-  SOURCES clock_test.cc ../../support/tcp_relay.cc ../../support/wall_clock.cc
-  DEPENDS penstock_client penstock_test_broker penstock_worker)
+  SOURCES clock_test.cc ../../support/wall_clock.cc
+  DEPENDS penstock_client penstock_test_broker penstock_worker penstock_test_network)
 
 penstock_test(edge_test
-  SOURCES edge_test.cc ../../support/tcp_client.cc
-  DEPENDS penstock_test_process penstock_client)
+  SOURCES edge_test.cc
+  DEPENDS penstock_test_process penstock_client penstock_test_network)
 add_dependencies(edge_test penstock-broker)
 
 # The API must be pleasant without our library: Debian's python3-grpcio and generated stubs.
@@ -76,11 +75,11 @@ penstock_test(explain_integration_test
   LABELS quick)
 
 penstock_test(fencing_test
-  SOURCES fencing_test.cc ../../support/tcp_relay.cc
-  DEPENDS penstock_test_process penstock_client penstock_worker_core PkgConfig::PENSTOCK_SQLITE)
+  SOURCES fencing_test.cc
+  DEPENDS penstock_test_process penstock_client penstock_worker_core PkgConfig::PENSTOCK_SQLITE penstock_test_network)
 add_dependencies(fencing_test penstock-broker fenced_store)
 
 penstock_test(bulk_integration_test
-  SOURCES bulk_test.cc ${PROJECT_SOURCE_DIR}/tests/support/gated_store.cc
-  DEPENDS penstock_test_core penstock_cli penstock_client penstock_server penstock_worker penstock_core
+  SOURCES bulk_test.cc
+  DEPENDS penstock_test_core penstock_cli penstock_client penstock_server penstock_worker penstock_core penstock_gated_store
   LABELS quick)

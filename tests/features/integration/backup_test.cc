@@ -22,9 +22,9 @@
 #include "fmt/format.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "tests/features/integration/process_constants.h"
+#include "tests/support/broker_process.h"
 #include "tests/support/file_damage.h"
-#include "tests/support/process.h"
-#include "tests/support/project_paths.h"
 #include "tests/support/temp_folder.h"
 #include "worker/worker.h"
 
@@ -36,8 +36,6 @@ using ::testing::HasSubstr;
 using ::testing::Not;
 using testing::Process;
 using testing::TempFolder;
-
-const std::string kBin = BuildPath("bin/");
 
 class BackupTest : public ::testing::Test {
  protected:
@@ -60,22 +58,10 @@ class BackupTest : public ::testing::Test {
   Ran Verify(const std::string& data) { return Run({"penstock-broker", "--data-dir", data, "--verify"}); }
 
   void StartBroker(const std::string& data, std::vector<std::string> more = {}) {
-    std::vector<std::string> command = {kBin + "penstock-broker",
-                                        "--data-dir",
-                                        data,
-                                        "--grpc.address",
-                                        "127.0.0.1:0",
-                                        "--http.address",
-                                        "",
-                                        "--backup.dir",
-                                        backups_,
-                                        "--backup.keep-logs=1h",
-                                        "--sessions.reclaim-window=1s"};
-    command.insert(command.end(), more.begin(), more.end());
-    broker_ = std::make_unique<Process>(command);
-    const std::string line = broker_->WaitForLine("ready grpc=");
-    ASSERT_FALSE(line.empty()) << broker_->output();
-    port_ = std::atoi(line.c_str() + line.find("grpc=") + 5);
+    more.insert(more.begin(), {"--backup.dir", backups_, "--backup.keep-logs=1h", "--sessions.reclaim-window=1s"});
+    broker_ = std::make_unique<testing::BrokerProcess>(data, more);
+    ASSERT_TRUE(broker_->WaitUntilReady()) << broker_->output();
+    port_ = broker_->port();
   }
   void KillBroker() {
     broker_->Signal(SIGKILL);
@@ -148,7 +134,7 @@ class BackupTest : public ::testing::Test {
   const std::string backups_ = folder_ / "backups";
   const std::string data_ = folder_ / "data";
   int port_ = 0;
-  std::unique_ptr<Process> broker_;
+  std::unique_ptr<testing::BrokerProcess> broker_;
 };
 
 TEST_F(BackupTest, FolderThatCannotBeWrittenToIsKnownAtTheStart) {

@@ -10,8 +10,8 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "nlohmann/json.hpp"
-#include "tests/support/process.h"
-#include "tests/support/project_paths.h"
+#include "tests/features/integration/process_constants.h"
+#include "tests/support/broker_process.h"
 #include "tests/support/temp_folder.h"
 
 namespace penstock {
@@ -21,16 +21,11 @@ using ::testing::HasSubstr;
 using testing::Process;
 using testing::TempFolder;
 
-const std::string kBin = BuildPath("bin/");
-
 class BenchTest : public ::testing::Test {
  protected:
-  BenchTest()
-      : broker_({kBin + "penstock-broker", "--data-dir", folder_.path() + "/data", "--grpc.address", "127.0.0.1:0",
-                 "--http.address", ""}) {
-    const std::string line = broker_.WaitForLine("ready grpc=");
-    EXPECT_FALSE(line.empty()) << broker_.output();
-    address_ = "127.0.0.1:" + std::to_string(std::atoi(line.c_str() + line.find("grpc=") + 5));
+  BenchTest() : broker_(folder_ / "data") {
+    EXPECT_TRUE(broker_.WaitUntilReady()) << broker_.output();
+    address_ = broker_.address();
   }
   // The whole output and the exit code of `penstock ARGUMENTS`. Standard error goes to the file err.
   std::pair<std::string, int> Penstock(const std::string& arguments) {
@@ -47,7 +42,7 @@ class BenchTest : public ::testing::Test {
   }
 
   TempFolder folder_;
-  Process broker_;
+  testing::BrokerProcess broker_;
   std::string address_;
 };
 

@@ -16,9 +16,9 @@
 #include "grpcpp/create_channel.h"
 #include "gtest/gtest.h"
 #include "penstock/v1/admin_service.grpc.pb.h"
+#include "tests/features/integration/process_constants.h"
+#include "tests/support/broker_process.h"
 #include "tests/support/certificates.h"
-#include "tests/support/process.h"
-#include "tests/support/project_paths.h"
 #include "tests/support/tcp_relay.h"
 #include "tests/support/temp_folder.h"
 #include "worker/worker.h"
@@ -31,9 +31,6 @@ using ::testing::Not;
 using testing::Process;
 using testing::TcpRelay;
 using testing::TempFolder;
-
-constexpr absl::Duration kLong = absl::Minutes(3);
-const std::string kBin = BuildPath("bin/");
 
 // Opens once; whoever waits goes on.
 class Gate {
@@ -56,21 +53,11 @@ class Gate {
 
 class ConnectionsTest : public ::testing::Test {
  protected:
-  void Start(const std::string& grace, const std::vector<std::string>& more = {}) {
-    std::vector<std::string> command = {kBin + "penstock-broker",
-                                        "--data-dir",
-                                        folder_.path() + "/data",
-                                        "--grpc.address",
-                                        "127.0.0.1:0",
-                                        "--http.address",
-                                        "",
-                                        "--sessions.grace",
-                                        grace};
-    command.insert(command.end(), more.begin(), more.end());
-    broker_ = std::make_unique<Process>(command);
-    const std::string line = broker_->WaitForLine("ready grpc=");
-    ASSERT_FALSE(line.empty()) << broker_->output();
-    port_ = std::atoi(line.c_str() + line.find("grpc=") + 5);
+  void Start(const std::string& grace, std::vector<std::string> more = {}) {
+    more.insert(more.begin(), "--sessions.grace=" + grace);
+    broker_ = std::make_unique<testing::BrokerProcess>(folder_ / "data", more);
+    ASSERT_TRUE(broker_->WaitUntilReady()) << broker_->output();
+    port_ = broker_->port();
     relay_ = std::make_unique<TcpRelay>(port_);
     client_ = Client::Connect(address()).value();
   }
@@ -119,7 +106,7 @@ class ConnectionsTest : public ::testing::Test {
   }
 
   TempFolder folder_;
-  std::unique_ptr<Process> broker_;
+  std::unique_ptr<testing::BrokerProcess> broker_;
   int port_ = 0;
   std::unique_ptr<TcpRelay> relay_;
   std::unique_ptr<Client> client_;

@@ -17,27 +17,22 @@
 #include "common/clock.h"
 #include "fmt/format.h"
 #include "gtest/gtest.h"
-#include "tests/support/process.h"
+#include "tests/features/integration/process_constants.h"
+#include "tests/support/broker_process.h"
 #include "tests/support/project_paths.h"
 #include "tests/support/temp_folder.h"
 
 namespace penstock {
-
-inline constexpr absl::Duration kLong = absl::Minutes(3);
-inline const std::string kBin = BuildPath("bin/");
 
 // A broker and workers in processes of their own.
 class DaemonsTest : public ::testing::Test {
  protected:
   // The first start takes any port, later ones the same.
   void StartBroker(std::vector<std::string> more = {}) {
-    std::vector<std::string> command = {kBin + "penstock-broker",           "--data-dir",     data(), "--grpc.address",
-                                        fmt::format("127.0.0.1:{}", port_), "--http.address", ""};
-    command.insert(command.end(), more.begin(), more.end());
-    broker_ = std::make_unique<testing::Process>(command);
-    const std::string line = broker_->WaitForLine("ready grpc=");
-    ASSERT_FALSE(line.empty()) << broker_->output();
-    port_ = std::atoi(line.c_str() + line.find("grpc=") + 5);
+    more.insert(more.begin(), "--grpc.address=" + address());
+    broker_ = std::make_unique<testing::BrokerProcess>(data(), more);
+    ASSERT_TRUE(broker_->WaitUntilReady()) << broker_->output();
+    port_ = broker_->port();
   }
   void KillBroker() {
     broker_->Signal(SIGKILL);
@@ -88,7 +83,7 @@ class DaemonsTest : public ::testing::Test {
   static void LetGo(const std::string& pipe) { std::ofstream writer(pipe); }
 
   testing::TempFolder folder_;
-  std::unique_ptr<testing::Process> broker_;
+  std::unique_ptr<testing::BrokerProcess> broker_;
   int port_ = 0;
   int workers_ = 0;
 };

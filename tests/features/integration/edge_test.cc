@@ -36,8 +36,7 @@
 #include "penstock/v1/task_service.grpc.pb.h"
 #include "penstock/v1/throttle_service.pb.h"
 #include "penstock/v1/worker_service.pb.h"
-#include "tests/support/process.h"
-#include "tests/support/project_paths.h"
+#include "tests/support/broker_process.h"
 #include "tests/support/tcp_client.h"
 #include "tests/support/temp_folder.h"
 
@@ -48,8 +47,6 @@ using testing::AwaitByte;
 using testing::ConnectTo;
 using ::testing::HasSubstr;
 using testing::HttpGet;
-
-const std::string kBin = BuildPath("bin/");
 
 // The socket that systemd would listen on.
 class NotifySocket {
@@ -106,17 +103,12 @@ class StoppedThreads {
 
 class EdgeTest : public ::testing::Test {
  protected:
-  void Start(const std::vector<std::string>& more = {}, const std::vector<std::string>& environment = {}) {
-    std::vector<std::string> command = {"/usr/bin/env"};
-    command.insert(command.end(), environment.begin(), environment.end());
-    command.insert(command.end(), {kBin + "penstock-broker", "--data-dir", folder_ / "data", "--grpc.address",
-                                   "127.0.0.1:0", "--http.address", "127.0.0.1:0"});
-    command.insert(command.end(), more.begin(), more.end());
-    broker_ = std::make_unique<testing::Process>(command);
-    const std::string line = broker_->WaitForLine("ready grpc=");
-    ASSERT_FALSE(line.empty()) << broker_->output();
-    port_ = std::atoi(line.c_str() + line.find("grpc=") + 5);
-    http_port_ = std::atoi(line.c_str() + line.find("http=") + 5);
+  void Start(std::vector<std::string> more = {}, const std::vector<std::string>& environment = {}) {
+    more.insert(more.begin(), "--http.address=127.0.0.1:0");
+    broker_ = std::make_unique<testing::BrokerProcess>(folder_ / "data", more, environment);
+    ASSERT_TRUE(broker_->WaitUntilReady()) << broker_->output();
+    port_ = broker_->port();
+    http_port_ = broker_->http_port();
   }
   // Of a metric, by its name and its labels if it has any; 0 when it is not there.
   uint64_t Metric(const std::string& name) const {
@@ -126,7 +118,7 @@ class EdgeTest : public ::testing::Test {
   }
 
   testing::TempFolder folder_;
-  std::unique_ptr<testing::Process> broker_;
+  std::unique_ptr<testing::BrokerProcess> broker_;
   int port_ = 0;
   int http_port_ = 0;
 };

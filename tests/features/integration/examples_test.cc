@@ -7,8 +7,8 @@
 
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
-#include "tests/support/process.h"
-#include "tests/support/project_paths.h"
+#include "tests/features/integration/process_constants.h"
+#include "tests/support/broker_process.h"
 #include "tests/support/temp_folder.h"
 
 namespace penstock {
@@ -20,16 +20,11 @@ using ::testing::HasSubstr;
 using ::testing::Not;
 using testing::Process;
 
-const std::string kBin = BuildPath("bin/");
-
 class ExamplesTest : public ::testing::Test {
  protected:
-  ExamplesTest()
-      : broker_({kBin + "penstock-broker", "--data-dir", folder_.path() + "/data", "--grpc.address", "127.0.0.1:0",
-                 "--http.address", ""}) {
-    const std::string ready = broker_.WaitForLine("ready grpc=");
-    const size_t port = ready.find("grpc=") + 5;
-    address_ = "127.0.0.1:" + ready.substr(port, ready.find(' ', port) - port);
+  ExamplesTest() : broker_(folder_ / "data") {
+    EXPECT_TRUE(broker_.WaitUntilReady()) << broker_.output();
+    address_ = broker_.address();
   }
 
   // What the program prints, which ends well.
@@ -49,7 +44,7 @@ class ExamplesTest : public ::testing::Test {
   }
 
   testing::TempFolder folder_;
-  Process broker_;
+  testing::BrokerProcess broker_;
   std::string address_;
 };
 

@@ -12,8 +12,8 @@
 #include "fmt/format.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
-#include "tests/support/process.h"
-#include "tests/support/project_paths.h"
+#include "tests/features/integration/process_constants.h"
+#include "tests/support/broker_process.h"
 #include "tests/support/tcp_relay.h"
 #include "tests/support/temp_folder.h"
 #include "worker/examples/fenced_ledger.h"
@@ -27,18 +27,13 @@ using testing::Process;
 using testing::TcpRelay;
 using testing::TempFolder;
 
-constexpr absl::Duration kLong = absl::Minutes(3);
-const std::string kBin = BuildPath("bin/");
-
 class FencingTest : public ::testing::Test {
  protected:
   void SetUp() override {
-    broker_ = std::make_unique<Process>(std::vector<std::string>{kBin + "penstock-broker", "--data-dir",
-                                                                 folder_ / "data", "--grpc.address", "127.0.0.1:0",
-                                                                 "--http.address", "", "--sessions.grace", "0"});
-    const std::string line = broker_->WaitForLine("ready grpc=");
-    ASSERT_FALSE(line.empty()) << broker_->output();
-    port_ = std::atoi(line.c_str() + line.find("grpc=") + 5);
+    broker_ =
+        std::make_unique<testing::BrokerProcess>(folder_ / "data", std::vector<std::string>{"--sessions.grace=0"});
+    ASSERT_TRUE(broker_->WaitUntilReady()) << broker_->output();
+    port_ = broker_->port();
     client_ = Client::Connect(address()).value();
   }
   std::string address() const { return fmt::format("127.0.0.1:{}", port_); }
@@ -62,7 +57,7 @@ class FencingTest : public ::testing::Test {
   }
 
   TempFolder folder_;
-  std::unique_ptr<Process> broker_;
+  std::unique_ptr<testing::BrokerProcess> broker_;
   int port_ = 0;
   std::unique_ptr<Client> client_;
 };

@@ -1,13 +1,12 @@
 # Real processes with faults: docs/reference/reliability.md.
-set(support ${PROJECT_SOURCE_DIR}/tests/support)
 
 penstock_library(penstock_chaos_round
-  SOURCES chaos_broker.cc chaos_round.cc recorder.cc ${support}/tcp_relay.cc
-  DEPENDS penstock_client penstock_histcheck_rules penstock_test_process)
+  SOURCES chaos_broker.cc chaos_round.cc recorder.cc
+  DEPENDS penstock_client penstock_histcheck_rules penstock_test_process penstock_test_network)
 
 penstock_program(penstock-chaos-actor
-  SOURCES actor_main.cc producer_actor.cc recorder.cc session_tap.cc worker_actor.cc
-  DEPENDS penstock_client penstock_worker penstock_histcheck_rules)
+  SOURCES actor_main.cc producer_actor.cc session_tap.cc worker_actor.cc
+  DEPENDS penstock_chaos_round penstock_worker)
 target_include_directories(penstock-chaos-actor SYSTEM PRIVATE ${CLI11_INCLUDE_DIR})
 
 penstock_program(penstock-chaos SOURCES main.cc DEPENDS penstock_chaos_round)

@@ -2,7 +2,6 @@
 
 #include <signal.h>
 
-#include <cstdlib>
 #include <utility>
 
 #include "absl/time/clock.h"
@@ -15,19 +14,16 @@ constexpr int kTries = 100;
 
 }  // namespace
 
-ChaosBroker::ChaosBroker(std::string bin, std::string data_dir, std::vector<std::string> options)
-    : bin_(std::move(bin)), data_dir_(std::move(data_dir)), options_(std::move(options)) {}
+ChaosBroker::ChaosBroker(std::string data_dir, std::vector<std::string> options)
+    : data_dir_(std::move(data_dir)), options_(std::move(options)) {}
 
 absl::Status ChaosBroker::Start() {
-  std::vector<std::string> command = {
-      bin_ + "/penstock-broker", "--data-dir", data_dir_, "--grpc.address", address(), "--http.address", ""};
-  command.insert(command.end(), options_.begin(), options_.end());
+  std::vector<std::string> flags = options_;
+  flags.insert(flags.begin(), "--grpc.address=" + address());
   for (int i = 0; i < kTries; ++i) {
-    process_ = std::make_unique<testing::Process>(command);
-    const std::string line = process_->WaitForLine("ready grpc=");
-    if (!line.empty()) {
-      port_ = std::atoi(line.c_str() + line.find("grpc=") + 5);
-      http_port_ = std::atoi(line.c_str() + line.find("http=") + 5);
+    process_ = std::make_unique<testing::BrokerProcess>(data_dir_, flags);
+    if (process_->WaitUntilReady()) {
+      port_ = process_->port();
       up_ = true;
       return absl::OkStatus();
     }

@@ -6,15 +6,15 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "tests/support/process.h"
+#include "tests/support/broker_process.h"
 
 namespace penstock::chaos {
 
 // The real broker on one data folder and one port of this machine, from one life to the next.
 class ChaosBroker {
  public:
-  // `bin`: the folder of the programs. `options`: further flags.
-  ChaosBroker(std::string bin, std::string data_dir, std::vector<std::string> options);
+  // `options`: further flags.
+  ChaosBroker(std::string data_dir, std::vector<std::string> options);
 
   // The first start takes any port, later ones the same. Internal: it did not start, and why.
   absl::Status Start();
@@ -27,7 +27,7 @@ class ChaosBroker {
   bool running() const { return process_ != nullptr && process_->running(); }
   int port() const { return port_; }
   // Of this life; 0: the options name no HTTP address.
-  int http_port() const { return http_port_; }
+  int http_port() const { return process_->http_port(); }
   pid_t pid() const { return process_->pid(); }
   std::string address() const { return "127.0.0.1:" + std::to_string(port_); }
   const std::string& data_dir() const { return data_dir_; }
@@ -35,13 +35,11 @@ class ChaosBroker {
   std::string output() const { return process_ == nullptr ? "" : process_->output(); }
 
  private:
-  const std::string bin_;
   const std::string data_dir_;
   const std::vector<std::string> options_;
   int port_ = 0;
-  int http_port_ = 0;
   bool up_ = false;
-  std::unique_ptr<testing::Process> process_;
+  std::unique_ptr<testing::BrokerProcess> process_;
 };
 
 }  // namespace penstock::chaos

@@ -71,7 +71,7 @@ ChaosRound::ChaosRound(const RoundOptions& options)
     : options_(options),
       random_(options.seed),
       backups_(options.folder + "/backups"),
-      broker_(options.bin, options.folder + "/data", BrokerFlags(backups_)),
+      broker_(options.folder + "/data", BrokerFlags(backups_)),
       recorder_(std::make_unique<Recorder>(options.folder + "/operator.jsonl", clock_)) {
   names_.push_back("operator");
 }

@@ -45,7 +45,7 @@ class HundredWorkersTest : public ::testing::TestWithParam<int> {
   static constexpr int kProcesses = 4;
   static constexpr int kWorkers = 100;
 
-  HundredWorkersTest() : broker_(kBin, folder_.path() + "/data", {"--shutdown-grace", "1s"}) {
+  HundredWorkersTest() : broker_(folder_.path() + "/data", {"--shutdown-grace", "1s"}) {
     EXPECT_TRUE(broker_.Start().ok());
     for (int i = 0; i < kProcesses; ++i) {
       processes_.push_back(std::make_unique<Process>(std::vector<std::string>{

@@ -8,8 +8,6 @@ unset(PENSTOCK_UNITY_LOCAL_NAMES)
 penstock_program(penstock-histcheck SOURCES main.cc DEPENDS penstock_histcheck_rules)
 
 penstock_test(checker_test
-  SOURCES reports_test.cc rules_test.cc
-  UNIT    checker_test.cc ticks_test.cc
-  UNIT    keys_test.cc
+  SOURCES reports_test.cc rules_test.cc checker_test.cc ticks_test.cc keys_test.cc
   DEPENDS penstock_histcheck_rules
   LABELS quick reliability)

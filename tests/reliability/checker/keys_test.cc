@@ -6,7 +6,7 @@
 #include "gtest/gtest.h"
 #include "tests/reliability/checker/short_history.h"
 
-namespace penstock::histcheck {
+namespace penstock::histcheck::keys_test {
 namespace {
 
 using ::testing::ElementsAre;
@@ -77,4 +77,4 @@ TEST(KeysTest, WhoLosesItsKeyMayLoseItsTurn) {
 }
 
 }  // namespace
-}  // namespace penstock::histcheck
+}  // namespace penstock::histcheck::keys_test

@@ -1,10 +1,9 @@
 # What faults of the storage do: docs/reference/reliability.md.
-set(support ${PROJECT_SOURCE_DIR}/tests/support)
 
 add_library(penstock_faults STATIC)
-penstock_sources(penstock_faults ledger.cc power_loss_life.cc workload.cc ${support}/power_loss_fs.cc)
+penstock_sources(penstock_faults ledger.cc power_loss_life.cc workload.cc)
 target_link_libraries(penstock_faults PUBLIC penstock_recount penstock_engine penstock_rocksdb_store penstock_rpc penstock_records
-                                             RocksDB::rocksdb-shared
+                                             penstock_power_loss_fs
                                       PRIVATE penstock_options)
 penstock_precompiled(penstock_faults program)
 
@@ -50,6 +49,6 @@ penstock_program(penstock-faults
   SOURCES faults_main.cc
   DEPENDS penstock_broker_faults)
 target_include_directories(penstock-faults SYSTEM PRIVATE ${CLI11_INCLUDE_DIR})
-penstock_unoptimised(penstock-faults penstock-powerloss)
+penstock_unoptimised(penstock_broker_faults penstock-faults penstock-powerloss)
 penstock_tool(penstock-faults penstock-powerloss)
-penstock_cold_code(penstock_broker_faults)
+penstock_cold_code(penstock_faults)

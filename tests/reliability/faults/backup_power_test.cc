@@ -10,7 +10,7 @@
 #include "tests/reliability/faults/fault_points.h"
 #include "tests/reliability/faults/flips.h"
 
-namespace penstock::broker {
+namespace penstock::broker::backup_power_test {
 namespace {
 
 constexpr int kThreads = 3;
@@ -162,4 +162,4 @@ TEST(BackupPowerTest, RestoreThatIsCutShortIsNoDataFolderAndCanBeRepeatedInDepth
 }
 
 }  // namespace
-}  // namespace penstock::broker
+}  // namespace penstock::broker::backup_power_test

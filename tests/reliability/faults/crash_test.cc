@@ -6,7 +6,7 @@
 #include "gtest/gtest.h"
 #include "tests/reliability/faults/fault_points.h"
 
-namespace penstock::broker {
+namespace penstock::broker::crash_test {
 namespace {
 
 constexpr uint64_t kPoints = 108;
@@ -79,4 +79,4 @@ TEST(CrashTest, BrokerThatDoesNotSyncIsFoundOutInDepth) {
 }
 
 }  // namespace
-}  // namespace penstock::broker
+}  // namespace penstock::broker::crash_test

@@ -63,45 +63,28 @@ void FaultPlanFile::LoseUnsynced(const std::string& folder, uint64_t seed) {
   }
 }
 
-const std::string& FaultyBroker::BinaryDir() {
-  static const std::string folder = BuildPath("");
-  return folder;
-}
-
 namespace {
 
-// What begins a command that has the shim in it; nothing without a plan.
+// The environment variables that load the shim; none without a plan.
 std::vector<std::string> Shim(FaultPlanFile* plan, const std::string& folder) {
   if (plan == nullptr) return {};
-  return {"/usr/bin/env", fmt::format("{}={}", penstock::testing::kFaultPlanVariable, plan->path()),
+  return {fmt::format("{}={}", penstock::testing::kFaultPlanVariable, plan->path()),
           fmt::format("{}={}", penstock::testing::kFaultFolderVariable, folder),
-          fmt::format("LD_PRELOAD={}/tests/libpenstock_fault_shim.so", FaultyBroker::BinaryDir())};
+          "LD_PRELOAD=" + BuildPath("tests/libpenstock_fault_shim.so")};
 }
 
-std::vector<std::string> BrokerWords(const std::string& data_dir, const std::vector<std::string>& flags,
-                                     FaultPlanFile* plan, const std::string& folder) {
-  std::vector<std::string> command = Shim(plan, folder);
-  command.insert(command.end(), {FaultyBroker::BinaryDir() + "/bin/penstock-broker", "--data-dir", data_dir,
-                                 "--grpc.address", "127.0.0.1:0", "--http.address", "", "--disk.watermark", "0",
-                                 "--sessions.grace", "300ms", "--sessions.reclaim-window", "500ms"});
+std::vector<std::string> WithFaultDefaults(std::vector<std::string> flags) {
   // A blocking gRPC client that makes no call takes 5 s to answer a server's goodbye.
-  command.insert(command.end(), {"--shutdown-grace", "50ms"});
-  command.insert(command.end(), flags.begin(), flags.end());
-  return command;
+  flags.insert(flags.begin(), {"--shutdown-grace=50ms", "--disk.watermark=0", "--sessions.grace=300ms",
+                               "--sessions.reclaim-window=500ms"});
+  return flags;
 }
 
 }  // namespace
 
 FaultyBroker::FaultyBroker(const std::string& data_dir, const std::vector<std::string>& flags, FaultPlanFile* plan,
                            const std::string& folder)
-    : process_(BrokerWords(data_dir, flags, plan, folder)) {}
-
-bool FaultyBroker::WaitReady() {
-  const std::string line = process_.WaitForLine("ready grpc=", kPatience);
-  if (line.empty()) return false;
-  port_ = std::atoi(line.c_str() + line.find("grpc=") + 5);
-  return true;
-}
+    : process_(data_dir, WithFaultDefaults(flags), Shim(plan, folder)) {}
 
 std::optional<int> FaultyBroker::WaitEnd() {
   if (process_.WaitUntilClosed(kPatience)) return process_.Wait();
@@ -120,10 +103,7 @@ void FaultyBroker::Kill() {
 }
 
 ProgramRun RunBroker(const std::vector<std::string>& arguments, FaultPlanFile* plan, const std::string& folder) {
-  std::vector<std::string> command = Shim(plan, folder);
-  command.push_back(FaultyBroker::BinaryDir() + "/bin/penstock-broker");
-  command.insert(command.end(), arguments.begin(), arguments.end());
-  penstock::testing::Process process(command);
+  penstock::testing::Process process(penstock::testing::BrokerCommand(arguments, Shim(plan, folder)));
   ProgramRun run;
   if (!process.WaitUntilClosed(kPatience)) process.Signal(SIGABRT);
   run.code = process.Wait();

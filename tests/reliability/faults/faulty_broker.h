@@ -9,7 +9,7 @@
 
 #include "absl/time/time.h"
 #include "tests/reliability/faults/fault_plan.h"
-#include "tests/support/process.h"
+#include "tests/support/broker_process.h"
 
 namespace penstock::broker {
 
@@ -41,16 +41,13 @@ class FaultPlanFile {
 // A penstock-broker in a process of its own, with the shim in it if there is a plan.
 class FaultyBroker {
  public:
-  // Programs and the shim are searched here.
-  static const std::string& BinaryDir();
-
   // `plan` may be null; calls on files below `folder` count.
   FaultyBroker(const std::string& data_dir, const std::vector<std::string>& flags, FaultPlanFile* plan,
                const std::string& folder);
 
   // False: it ended, or hung, before it listened.
-  bool WaitReady();
-  int port() const { return port_; }
+  bool WaitReady() { return process_.WaitUntilReady(kPatience); }
+  int port() const { return process_.port(); }
   bool ended() { return process_.WaitUntilClosed(absl::ZeroDuration()); }
   // The exit code, or 128 + the signal's number; nullopt: it hangs, and was killed now.
   std::optional<int> WaitEnd();
@@ -59,8 +56,7 @@ class FaultyBroker {
   std::string output() const { return process_.output(); }
 
  private:
-  penstock::testing::Process process_;
-  int port_ = 0;
+  penstock::testing::BrokerProcess process_;
 };
 
 // A run of the program that ends by itself.

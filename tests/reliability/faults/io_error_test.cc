@@ -6,7 +6,7 @@
 #include "gtest/gtest.h"
 #include "tests/reliability/faults/fault_points.h"
 
-namespace penstock::broker {
+namespace penstock::broker::io_error_test {
 namespace {
 
 constexpr uint64_t kPoints = 132;
@@ -134,4 +134,4 @@ TEST(IoErrorTest, BrokerThatSwallowsErrorsIsFoundOutInDepth) {
 }
 
 }  // namespace
-}  // namespace penstock::broker
+}  // namespace penstock::broker::io_error_test

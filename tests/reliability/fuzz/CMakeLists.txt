@@ -1,6 +1,7 @@
 # Fuzzing: tests/README.md. Each target is one file with a LLVMFuzzerTestOneInput. With PENSTOCK_FUZZ (preset fuzz) it is
 # a program for libFuzzer, in bin/fuzz; otherwise fuzz_test runs all of them over the corpora.
 set(fuzz_targets "")
+set(fuzz_sources "")
 set(fuzz_libraries "")
 
 # penstock_fuzz(NAME SOURCES... DEPENDS...): NAME_fuzz.cc and what else it has, with the corpus in corpus/NAME.
@@ -14,13 +15,8 @@ function(penstock_fuzz name)
     target_include_directories(${name}_fuzz PRIVATE ${PROJECT_SOURCE_DIR})
     add_dependencies(fuzzers ${name}_fuzz)
   else()
-    add_library(${name}_fuzz OBJECT)
-    penstock_sources(${name}_fuzz ${name}_fuzz.cc ${ARG_SOURCES})
-    target_compile_definitions(${name}_fuzz PRIVATE LLVMFuzzerTestOneInput=Fuzz_${name})
-    target_link_libraries(${name}_fuzz PRIVATE penstock_options ${ARG_DEPENDS})
-    target_include_directories(${name}_fuzz PRIVATE ${PROJECT_SOURCE_DIR})
-    penstock_unoptimised(${name}_fuzz)
-    set(fuzz_libraries ${fuzz_libraries} ${name}_fuzz ${ARG_DEPENDS} PARENT_SCOPE)
+    set(fuzz_sources ${fuzz_sources} ${name}_fuzz.cc ${ARG_SOURCES} PARENT_SCOPE)
+    set(fuzz_libraries ${fuzz_libraries} ${ARG_DEPENDS} PARENT_SCOPE)
   endif()
   set(fuzz_targets ${fuzz_targets} ${name} PARENT_SCOPE)
 endfunction()
@@ -47,11 +43,19 @@ penstock_fuzz(work DEPENDS penstock_rpc)
 penstock_fuzz(yaml DEPENDS penstock_broker_options)
 
 if(NOT PENSTOCK_FUZZ)
-  list(TRANSFORM fuzz_targets REPLACE "(.+)" "X(\\1)" OUTPUT_VARIABLE fuzz_list)
-  list(JOIN fuzz_list " " fuzz_list)
-  file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/generated/tests/reliability/fuzz/fuzz_targets.h CONTENT "#define FUZZ_TARGETS(X) @fuzz_list@\n" @ONLY)
+  # The targets form one translation unit, which appends each file's path to these names.
+  set(PENSTOCK_UNITY_LOCAL_NAMES LLVMFuzzerTestOneInput IsRefusal kLimits)
+  set(fuzz_header "#define FUZZ_TARGETS(X)")
+  foreach(name ${fuzz_targets})
+    set(entry LLVMFuzzerTestOneInput_tests_reliability_fuzz_${name}_fuzz_cc)
+    set(fuzz_header "#define Fuzz_${name} ${entry}\n${fuzz_header} X(${name})")
+    if(NOT PENSTOCK_UNITY)
+      set_source_files_properties(${name}_fuzz.cc PROPERTIES COMPILE_DEFINITIONS LLVMFuzzerTestOneInput=${entry})
+    endif()
+  endforeach()
+  file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/generated/tests/reliability/fuzz/fuzz_targets.h CONTENT "@fuzz_header@\n" @ONLY)
   penstock_test(fuzz_test
-    SOURCES fuzz_test.cc
+    SOURCES ${fuzz_sources} fuzz_test.cc
     DEPENDS ${fuzz_libraries} penstock_common
     LABELS quick reliability)
 endif()

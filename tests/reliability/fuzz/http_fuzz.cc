@@ -26,7 +26,7 @@ HttpServer& Server() {
 
 // What the server says to `bytes` until it closes the connection, or says nothing for so long: where it waits for more,
 // it does not always see that nothing will come, and lets the connection be silent for its idle time.
-std::string Ask(std::string_view bytes, timeval silence) {
+std::string RawHttp(std::string_view bytes, timeval silence) {
   const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
   sockaddr_in address = {};
   address.sin_family = AF_INET;
@@ -55,13 +55,13 @@ std::string Ask(std::string_view bytes, timeval silence) {
 }  // namespace penstock::broker
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  using penstock::broker::Ask;
-  const std::string answer = Ask(penstock::fuzz::TextOf(data, size), {0, 50'000});
+  using penstock::broker::RawHttp;
+  const std::string answer = RawHttp(penstock::fuzz::TextOf(data, size), {0, 50'000});
   FUZZ_CHECK(answer.empty() || answer.compare(0, 5, "HTTP/") == 0);
   // And the next one is served.
   static int calls = 0;
   if (++calls % 64 == 0) {
-    const std::string well = Ask("GET /healthz HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n", {60, 0});
+    const std::string well = RawHttp("GET /healthz HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n", {60, 0});
     FUZZ_CHECK(well.find(" 200 ") != std::string::npos);
   }
   return 0;

@@ -1,8 +1,7 @@
 # Hostile and careless clients: docs/operations/security.md.
 penstock_program(penstock-hostile
   SOURCES attacks.cc call_attacks.cc connection_attacks.cc honest.cc main.cc raw_http2.cc worker_attacks.cc
-          ${PROJECT_SOURCE_DIR}/tests/support/tcp_client.cc
-  DEPENDS penstock_chaos_round penstock_client penstock_worker)
+  DEPENDS penstock_chaos_round penstock_client penstock_worker penstock_test_network)
 target_include_directories(penstock-hostile SYSTEM PRIVATE ${CLI11_INCLUDE_DIR})
 add_dependencies(penstock-hostile penstock-broker)
 penstock_tool(penstock-hostile)

@@ -11,7 +11,6 @@
 #include <algorithm>
 #include <atomic>
 #include <cstdio>
-#include <filesystem>
 #include <fstream>
 #include <mutex>
 #include <shared_mutex>
@@ -49,8 +48,8 @@ uint64_t ResidentBytes(pid_t pid) {
 // A fresh broker, one attack on it, and what became of both.
 class Trial {
  public:
-  Trial(const std::string& bin, const Attack& attack, uint64_t memory_mb)
-      : attack_(attack), memory_max_(memory_mb << 20), broker_(bin, folder_.path() + "/data", Options(memory_mb)) {}
+  Trial(const Attack& attack, uint64_t memory_mb)
+      : attack_(attack), memory_max_(memory_mb << 20), broker_(folder_.path() + "/data", Options(memory_mb)) {}
 
   // Prints a line of the table. False: something is not as it must be.
   bool Run(double seconds) {
@@ -163,7 +162,6 @@ int Main(int argc, char** argv) {
     files.rlim_cur = files.rlim_max;
     setrlimit(RLIMIT_NOFILE, &files);
   }
-  const std::string bin = std::filesystem::read_symlink("/proc/self/exe").parent_path();
 
   std::vector<Attack> attacks = ConnectionAttacks();
   for (const auto& more : {CallAttacks(), WorkerAttacks()}) attacks.insert(attacks.end(), more.begin(), more.end());
@@ -180,7 +178,7 @@ int Main(int argc, char** argv) {
   for (const Attack& attack : attacks) {
     if (!names.empty() && !Contains(names, attack.name)) continue;
     if (Contains(without, attack.name)) continue;
-    all_well = Trial(bin, attack, memory_mb).Run(seconds) && all_well;
+    all_well = Trial(attack, memory_mb).Run(seconds) && all_well;
   }
   return all_well ? 0 : 1;
 }

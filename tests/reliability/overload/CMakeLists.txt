@@ -1,5 +1,4 @@
 # More work than a broker can do: docs/reference/reliability.md.
-set(support ${PROJECT_SOURCE_DIR}/tests/support)
 
 # What a broker is loaded with, never instrumented.
 add_library(penstock_slow_disk_shim MODULE slow_disk_shim.cc)
@@ -9,8 +8,8 @@ target_link_libraries(penstock_slow_disk_shim PRIVATE ${CMAKE_DL_LIBS})
 set_target_properties(penstock_slow_disk_shim PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
 
 penstock_program(penstock-overload
-  SOURCES honest_worker.cc ledger.cc load.cc main.cc slow_broker.cc ${support}/process.cc
-  DEPENDS penstock_client penstock_proto penstock_project_paths penstock_grpc)
+  SOURCES honest_worker.cc ledger.cc load.cc main.cc slow_broker.cc
+  DEPENDS penstock_client penstock_proto penstock_project_paths penstock_grpc penstock_test_process)
 target_include_directories(penstock-overload SYSTEM PRIVATE ${CLI11_INCLUDE_DIR})
 add_dependencies(penstock-overload penstock-broker penstock_slow_disk_shim)
 penstock_tool(penstock-overload)

@@ -3,7 +3,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <cstdlib>
 #include <fstream>
 
 #include "absl/status/status.h"
@@ -23,32 +22,17 @@ uint64_t ResidentBytes(pid_t pid) {
 }  // namespace
 
 SlowBroker::SlowBroker(const Disk& disk)
-    : process_({"env",
-                "LD_PRELOAD=" + BuildPath("tests/libpenstock_slow_disk_shim.so"),
+    : process_(folder_ / "data",
+               {"--log.level", "warn,server=info", "--limits.memory", fmt::format("{}MiB", kMemoryLimit >> 20),
+                "--storage.block-cache", "64MiB", "--storage.memtables", "32MiB"},
+               {"LD_PRELOAD=" + BuildPath("tests/libpenstock_slow_disk_shim.so"),
                 fmt::format("PENSTOCK_SLOW_SYNC_US={}", absl::ToInt64Microseconds(disk.sync)),
                 fmt::format("PENSTOCK_SLOW_BYTES_PER_SECOND={}", disk.bytes_per_second),
-                "PENSTOCK_SLOW_DELAYS=" + folder_ / "delays",
-                BuildPath("bin/penstock-broker"),
-                "--data-dir",
-                folder_ / "data",
-                "--grpc.address",
-                "127.0.0.1:0",
-                "--http.address",
-                "",
-                "--log.level",
-                "warn,server=info",
-                "--limits.memory",
-                fmt::format("{}MiB", kMemoryLimit >> 20),
-                "--storage.block-cache",
-                "64MiB",
-                "--storage.memtables",
-                "32MiB"}) {}
+                "PENSTOCK_SLOW_DELAYS=" + folder_ / "delays"}) {}
 
 absl::StatusOr<std::unique_ptr<SlowBroker>> SlowBroker::Start(const Disk& disk) {
   auto broker = std::unique_ptr<SlowBroker>(new SlowBroker(disk));
-  const std::string line = broker->process_.WaitForLine("ready grpc=");
-  if (line.empty()) return absl::InternalError("the broker does not start:\n" + broker->output());
-  broker->port_ = std::atoi(line.c_str() + line.find("grpc=") + 5);
+  if (!broker->process_.WaitUntilReady()) return absl::InternalError("the broker does not start:\n" + broker->output());
   broker->watcher_ = std::thread([watched = broker.get()] {
     for (; !watched->stop_; absl::SleepFor(absl::Milliseconds(20))) {
       watched->memory_max_ = std::max(watched->memory_max_.load(), ResidentBytes(watched->process_.pid()));

@@ -11,7 +11,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "tests/support/process.h"
+#include "tests/support/broker_process.h"
 #include "tests/support/temp_folder.h"
 
 namespace penstock::overload {
@@ -29,7 +29,7 @@ class SlowBroker {
   static absl::StatusOr<std::unique_ptr<SlowBroker>> Start(const Disk& disk);
   ~SlowBroker();
 
-  std::string address() const { return "127.0.0.1:" + std::to_string(port_); }
+  std::string address() const { return process_.address(); }
   bool running() const { return process_.running(); }
   std::string output() const { return process_.output(); }
   // The simulated time that the disk has worked. It depends only on the number of syncs and bytes.
@@ -42,8 +42,7 @@ class SlowBroker {
   explicit SlowBroker(const Disk& disk);
 
   const testing::TempFolder folder_;
-  testing::Process process_;
-  int port_ = 0;
+  testing::BrokerProcess process_;
   std::atomic<bool> stop_ = false;
   std::atomic<uint64_t> memory_max_ = 0;
   std::thread watcher_;

@@ -3,5 +3,5 @@ penstock_test(cursors_simulation_test
   DEPENDS penstock_api penstock_test_core
   LABELS quick reliability)
 penstock_check(cursors_seeds FULL_ONLY
-  COMMAND ${CMAKE_COMMAND} -E env PENSTOCK_SEEDS=300 $<TARGET_FILE:cursors_simulation_test>
+  COMMAND ${CMAKE_COMMAND} -E env PENSTOCK_SEEDS=300 ${PROJECT_BINARY_DIR}/tests/cursors_simulation_test
   BUILDS cursors_simulation_test LABELS reliability COST 30)

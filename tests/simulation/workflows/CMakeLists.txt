@@ -9,5 +9,5 @@ penstock_test(workflow_simulation_test
 
 # From 1,000 seeds on, a coverage point that is never reached fails the run.
 penstock_check(workflow_simulation_seeds FULL_ONLY
-  COMMAND ${CMAKE_COMMAND} -E env PENSTOCK_SEEDS=2000 $<TARGET_FILE:workflow_simulation_test> --gtest_filter=WorkflowSimulationTest.*
+  COMMAND ${CMAKE_COMMAND} -E env PENSTOCK_SEEDS=2000 ${PROJECT_BINARY_DIR}/tests/workflow_simulation_test --gtest_filter=WorkflowSimulationTest.*
   BUILDS workflow_simulation_test LABELS reliability COST 60)

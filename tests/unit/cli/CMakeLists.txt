@@ -3,7 +3,6 @@ penstock_test(cli_test
           ${PROJECT_SOURCE_DIR}/tests/support/fake_broker.cc
   DEPENDS penstock_test_process penstock_cli penstock_proto penstock_grpc yaml-cpp
   LABELS quick)
-target_include_directories(cli_test SYSTEM PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})
 
 # These run the program itself, on a terminal of their own.
 penstock_test(cli_top_test

@@ -11,6 +11,6 @@ penstock_test(config_test
   LABELS quick)
 
 penstock_test(channel_test
-  SOURCES channel_test.cc status_grpc_test.cc ../../support/certificates.cc ../../support/tcp_relay.cc
-  DEPENDS penstock_grpc OpenSSL::SSL
+  SOURCES channel_test.cc status_grpc_test.cc
+  DEPENDS penstock_grpc penstock_test_network
   LABELS quick)

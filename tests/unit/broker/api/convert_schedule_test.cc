@@ -9,7 +9,7 @@
 #include "gtest/gtest.h"
 #include "tests/unit/broker/api/convert_inputs.h"
 
-namespace penstock::broker {
+namespace penstock::broker::convert_schedule_test {
 namespace {
 
 v1::CreateScheduleRequest Create() {
@@ -221,4 +221,4 @@ TEST(ConvertScheduleTest, PageTokensAreNames) {
 }
 
 }  // namespace
-}  // namespace penstock::broker
+}  // namespace penstock::broker::convert_schedule_test

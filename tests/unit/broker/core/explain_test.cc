@@ -17,7 +17,7 @@
 #include "tests/support/core_driver.h"
 #include "tests/support/seeds.h"
 
-namespace penstock::broker {
+namespace penstock::broker::explain_test {
 namespace {
 
 using Code = WaitReason::Code;
@@ -691,4 +691,4 @@ TEST(ExplainTest, AStoppingBrokerSaysSo) {
 }
 
 }  // namespace
-}  // namespace penstock::broker
+}  // namespace penstock::broker::explain_test

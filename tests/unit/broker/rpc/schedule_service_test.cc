@@ -10,7 +10,7 @@
 #include "penstock/v1/schedule_service.grpc.pb.h"
 #include "tests/unit/broker/rpc/edge_fixture.h"
 
-namespace penstock::broker {
+namespace penstock::broker::schedule_service_test {
 namespace {
 
 using Stub = v1::ScheduleService::Stub;
@@ -175,4 +175,4 @@ TEST_F(ScheduleServiceTest, APreviewAsksNobody) {
 }
 
 }  // namespace
-}  // namespace penstock::broker
+}  // namespace penstock::broker::schedule_service_test

@@ -1,7 +1,6 @@
 penstock_test(storage_test
   SOURCES applied_test.cc commit_batch_test.cc envelope_test.cc memory_store_test.cc reclaim_plan_test.cc
-          ${PROJECT_SOURCE_DIR}/tests/support/gated_store.cc
-  DEPENDS penstock_storage
+  DEPENDS penstock_storage penstock_gated_store
   LABELS quick tsan)
 
 penstock_test(rocksdb_storage_test
@@ -9,8 +8,7 @@ penstock_test(rocksdb_storage_test
           rocksdb_io_error_test.cc rocksdb_store_test.cc rocksdb_watch_test.cc
           scratch_file_test.cc scrub_test.cc
           wal_recovery_test.cc wal_scan_test.cc
-          ${PROJECT_SOURCE_DIR}/tests/support/power_loss_fs.cc
-  DEPENDS penstock_rocksdb_store RocksDB::rocksdb-shared
+  DEPENDS penstock_rocksdb_store RocksDB::rocksdb-shared penstock_power_loss_fs
   LABELS quick
   COST 30 TIMEOUT 1200)
 

@@ -8,7 +8,7 @@
 #include "tests/support/plugin_paths.h"
 #include "worker/worker.h"
 
-namespace penstock {
+namespace penstock::plugin_host_test {
 namespace {
 
 using testing::FakeWorkerService;
@@ -109,4 +109,4 @@ TEST_F(PluginHostTest, BatchHandlerThatThrowsFailsAllItsTasks) {
 }
 
 }  // namespace
-}  // namespace penstock
+}  // namespace penstock::plugin_host_test

@@ -26,5 +26,4 @@ penstock_test(report_handler_test
   SOURCES report_handler_test.cc report_request_test.cc report_files_test.cc report_demo_pages_test.cc
           ${PROJECT_SOURCE_DIR}/client/examples/report_demo_pages.cc
   DEPENDS penstock_report ${CMAKE_DL_LIBS} LABELS quick)
-target_include_directories(report_handler_test PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})
 add_dependencies(report_handler_test penstock_report_plugin)

@@ -18,4 +18,3 @@ penstock_test(worker_test
   SOURCES worker_test.cc
   DEPENDS penstock_client penstock_test_broker penstock_worker
   LABELS quick)
-target_include_directories(worker_test SYSTEM PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})

@@ -5,7 +5,7 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 
-namespace penstock {
+namespace penstock::worker_core_test {
 namespace {
 
 using ::testing::ElementsAre;
@@ -658,4 +658,4 @@ TEST_F(WorkerCoreTest, HandlerThatLostItsLeaseIsStuckAfterItsRunTimeout) {
 }
 
 }  // namespace
-}  // namespace penstock
+}  // namespace penstock::worker_core_test
