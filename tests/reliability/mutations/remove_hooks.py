@@ -3,6 +3,7 @@
 
 A hook is a call through which a state transition updates a feature. Lifecycle is compiled once more, with a switch
 around each such call, and linked with what Ninja has built. FILTER selects hooks by file, line or name.
+The two inline hooks of lifecycle.h have the mutations redrive_stuck_on_orphan and waiting_key_kept instead.
 """
 
 import os

@@ -49,6 +49,13 @@ class CombinationTest : public ::testing::Test {
     Do(update);
   }
 
+  void AddDeadLetterQueue() {
+    QueueSettingsChange route;
+    route.dead_letter_queue = "failed";
+    Do(QueueCommand{{}, QueueVerb::kCreate, "failed", {}});
+    Do(QueueCommand{{}, QueueVerb::kCreate, "q", route});
+  }
+
   // Leases one task for a second.
   Delivery Poll(bool sqs, const std::string& queue = "q") {
     pull::PollCommand poll;
@@ -126,15 +133,39 @@ TEST_F(CombinationTest, ExpiredLeaseKeepsSuspicionUntilTheRedrive) {
 }
 
 TEST_F(CombinationTest, DeadLetteringClearsSuspicion) {
-  QueueSettingsChange route;
-  route.dead_letter_queue = "failed";
-  Do(QueueCommand{{}, QueueVerb::kCreate, "failed", {}});
-  Do(QueueCommand{{}, QueueVerb::kCreate, "q", route});
+  AddDeadLetterQueue();
   const TaskId task = Enqueue("retry_policy { max_attempts: 1 }");
   MakeSuspect(task);
   ReceiveAndLetExpire();
   EXPECT_EQ(Get(task).queue, "failed");
   EXPECT_EQ(Get(task).record.lost_runs(), 0u);
+}
+
+TEST_F(CombinationTest, MessageStaysDeadIfItsDeadLetterQueueIsDraining) {
+  AddDeadLetterQueue();
+  Do(QueueCommand{{}, QueueVerb::kDrain, "failed", {}});
+  const TaskId task = Enqueue("retry_policy { max_attempts: 1 }");
+  ReceiveAndLetExpire();
+  EXPECT_EQ(Get(task).state, State::kDead);
+}
+
+TEST_F(CombinationTest, UniqueKeyMovesWithItsTask) {
+  const TaskId task = Enqueue("unique_key { key: 'u' }");
+  Update(task, "queue", "'other'");
+  EXPECT_NE(Enqueue("unique_key { key: 'u' }"), task);
+}
+
+TEST_F(CombinationTest, RedriveOfAQueueSkipsTheChildOfADeletedWorkflow) {
+  const auto graph = FromText<v1::EnqueueRequest>(R"(task { queue: 'graphs' workflow { name: 'g'
+      steps { name: 's' task { queue: 'q' type: 't' retry_policy { max_attempts: 1 } } } } })");
+  const Reply reply = Do(ToCommand(graph, ApiLimits(), driver_.now().wall).value().command);
+  const TaskId child = ReceiveAndLetExpire().task;
+  Do(DeleteTaskCommand{{}, std::get<EnqueueReply>(reply.value).results.at(0).task});
+  const TaskId plain = Enqueue("retry_policy { max_attempts: 1 }");
+  ReceiveAndLetExpire();
+  Do(DeadTasksCommand{{}, DeadVerb::kRedrive, "q", "", /*limit=*/1});
+  EXPECT_EQ(Get(child).state, State::kDead);
+  EXPECT_EQ(Get(plain).state, State::kAvailable);
 }
 
 TEST_F(CombinationTest, CancelledSuspectWaitsForItsChildWithoutIsolation) {

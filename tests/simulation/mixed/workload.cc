@@ -102,6 +102,7 @@ void Workload::Finish() {
     if (task.state == State::kCompleted && !task.record.workflow_summary().empty())
       context_.Count("workflow completed");
     for (const auto& attempt : task.attempts) {
+      context_.Expect(attempt.error_type() != "invalid outcome", "step", id, attempt.error_message());
       if (!attempt.error_type().empty()) context_.Count("error: " + attempt.error_type());
     }
   }
