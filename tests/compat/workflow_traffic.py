@@ -169,7 +169,7 @@ class WorkflowTraffic:
 
     def _replay(self, flow: Flow, lease: Json) -> Json:
         """Runs the durable handler until it has to wait, and returns its outcome."""
-        waits = {
+        waits: dict[str, Json] = {
             "sleep": {"sleep": SLEEP},
             "child": {"call": {"queue": QUEUE, "type": "child", "headers": {"flow": flow.name}}},
             "signal": {"signal": {"name": "go"}},
