@@ -5,6 +5,7 @@
 #include "absl/strings/str_replace.h"
 #include "absl/strings/strip.h"
 #include "common/json/reader.h"
+#include "common/json/syntax.h"
 #include "common/status_details.h"
 #include "common/text.h"
 #include "fmt/format.h"

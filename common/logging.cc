@@ -7,9 +7,9 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_split.h"
+#include "common/json/syntax.h"
 #include "common/mutex.h"
 #include "common/status.h"
-#include "common/utf8.h"
 #include "fmt/format.h"
 #include "spdlog/pattern_formatter.h"
 #include "spdlog/sinks/basic_file_sink.h"
@@ -63,7 +63,7 @@ class TextLogMessage : public spdlog::custom_flag_formatter {
 class JsonLogMembers : public spdlog::custom_flag_formatter {
  public:
   void format(const spdlog::details::log_msg& message, const std::tm&, spdlog::memory_buf_t& out) override {
-    Append("message", std::string(message.payload.data(), message.payload.size()), out);
+    Append("message", std::string_view(message.payload.data(), message.payload.size()), out);
     if (g_log_fields == nullptr) return;
     std::vector<std::string> taken = {"time", "level", "component", "message"};
     for (const LogField& field : *g_log_fields) {
@@ -76,18 +76,8 @@ class JsonLogMembers : public spdlog::custom_flag_formatter {
   std::unique_ptr<custom_flag_formatter> clone() const override { return std::make_unique<JsonLogMembers>(); }
 
  private:
-  static void Append(std::string_view name, std::string value, spdlog::memory_buf_t& out) {
-    CleanUtf8(&value);
-    fmt::format_to(std::back_inserter(out), ",\"{}\":\"", name);
-    for (char c : value) {
-      if (static_cast<unsigned char>(c) < 0x20) {
-        fmt::format_to(std::back_inserter(out), "\\u{:04x}", static_cast<unsigned>(c));
-        continue;
-      }
-      if (c == '"' || c == '\\') out.push_back('\\');
-      out.push_back(c);
-    }
-    out.push_back('"');
+  static void Append(std::string_view name, std::string_view value, spdlog::memory_buf_t& out) {
+    fmt::format_to(std::back_inserter(out), ",\"{}\":{}", name, api_json::QuoteLossy(value));
   }
 };
 

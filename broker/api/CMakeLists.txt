@@ -90,4 +90,3 @@ penstock_library(penstock_api
   DEPENDS penstock_access penstock_common penstock_messages penstock_status_details absl::flat_hash_map absl::flat_hash_set
   PRIVATE_DEPENDS penstock_core penstock_storage penstock_records absl::strings fmt::fmt OpenSSL::Crypto
                   PkgConfig::PENSTOCK_XXHASH)
-target_include_directories(penstock_api SYSTEM PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})

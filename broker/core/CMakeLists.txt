@@ -107,4 +107,3 @@ penstock_library(penstock_core
     recovery/journal_repair.cc
   DEPENDS penstock_storage penstock_records penstock_status_details absl::btree absl::flat_hash_map absl::flat_hash_set
           absl::node_hash_map absl::span)
-target_include_directories(penstock_core SYSTEM PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})

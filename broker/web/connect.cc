@@ -11,6 +11,7 @@
 #include "common/clock.h"
 #include "common/coding.h"
 #include "common/json/reader.h"
+#include "common/json/syntax.h"
 #include "common/status.h"
 #include "common/status_details.h"
 #include "common/text.h"
@@ -108,11 +109,11 @@ std::string EndOfStream(const ConnectStatus& status, const HttpHeaders& trailers
   std::vector<std::string> members;
   if (!status.ok()) members.push_back("\"error\":" + status.Json());
   std::map<std::string, std::vector<std::string>> by_name;
-  for (const auto& [name, value] : trailers) by_name[name].push_back(JsonString(value));
+  for (const auto& [name, value] : trailers) by_name[name].push_back(api_json::QuoteLossy(value));
   std::vector<std::string> lists;
   lists.reserve(by_name.size());
   for (const auto& [name, values] : by_name)
-    lists.push_back(fmt::format("{}:[{}]", JsonString(name), fmt::join(values, ",")));
+    lists.push_back(fmt::format("{}:[{}]", api_json::QuoteLossy(name), fmt::join(values, ",")));
   if (!lists.empty()) members.push_back(fmt::format("\"metadata\":{{{}}}", fmt::join(lists, ",")));
   return Envelope(kEndFlag, fmt::format("{{{}}}", fmt::join(members, ",")));
 }

@@ -5,6 +5,7 @@
 
 #include "absl/strings/escaping.h"
 #include "broker/web/json_codec.h"
+#include "common/json/syntax.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
 #include "fmt/ranges.h"
@@ -78,9 +79,10 @@ std::string ConnectStatus::Json() const {
     std::string base64 = absl::Base64Escape(value);
     base64.erase(base64.find_last_not_of('=') + 1);
     const std::string name = type.substr(type.rfind('/') + 1);
-    shown.push_back(fmt::format(R"({{"type":{},"value":"{}"{}}})", JsonString(name), base64, DebugMember(name, value)));
+    shown.push_back(
+        fmt::format(R"({{"type":{},"value":"{}"{}}})", api_json::QuoteLossy(name), base64, DebugMember(name, value)));
   }
-  return fmt::format(R"({{"code":"{}","message":{}{}}})", ConnectCodeOf(code).name, JsonString(message),
+  return fmt::format(R"({{"code":"{}","message":{}{}}})", ConnectCodeOf(code).name, api_json::QuoteLossy(message),
                      shown.empty() ? "" : fmt::format(R"(,"details":[{}])", fmt::join(shown, ",")));
 }
 

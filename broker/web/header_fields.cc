@@ -38,7 +38,8 @@ absl::Status ApplyIdempotencyKey(const HttpRequest& http, bool has_side_effects,
     const auto* field = request->GetDescriptor()->FindFieldByName("request_id");
     if (field == nullptr) return invalid("this method does not support idempotency keys; remove the header");
     // The IETF draft quotes the key, and most clients do not.
-    const bool quoted = value.starts_with('"') && value.ends_with('"') && api_json::CheckSyntax(value).ok();
+    const bool quoted = value.starts_with('"') && value.ends_with('"') && api_json::IsValid(value) &&
+                        !api_json::HasUnpairedSurrogate(value);
     std::string key = quoted ? api_json::Unquote(value) : value;
     if (key.empty() || !IsUtf8(key)) return invalid("expected a nonempty UTF-8 string, such as a UUID");
     if (key.size() > kRequestIdBytesMax) key = HashOfToken(key);

@@ -3,26 +3,17 @@
 #include <utility>
 #include <vector>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
-#include "absl/strings/match.h"
 #include "broker/web/fast_writer.h"
+#include "common/json/media_type.h"
 #include "common/json/rewrite.h"
 #include "common/json/syntax.h"
 #include "common/status.h"
 #include "common/utf8.h"
 #include "google/protobuf/util/json_util.h"
-#include "nlohmann/json.hpp"
 
 namespace penstock::broker {
 namespace {
-
-constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
-
-// The library would pass over a byte order mark, and take a zero byte for the end.
-bool IsJson(std::string_view text) {
-  return !text.starts_with(kByteOrderMark) && text.find('\0') == std::string_view::npos && nlohmann::json::accept(text);
-}
 
 absl::Status DecodeBytes(const google::protobuf::Descriptor&, std::vector<api_json::Member>* members) {
   for (api_json::Member& member : *members) {
@@ -30,9 +21,9 @@ absl::Status DecodeBytes(const google::protobuf::Descriptor&, std::vector<api_js
     if (!api_json::IsBytes(member.field)) continue;
     if (!absl::Base64Unescape(api_json::Unquote(member.value), &bytes) || !IsUtf8(bytes)) continue;
     const api_json::Member* type = api_json::FindMember(*members, api_json::FindContentTypeField(*member.field));
-    const bool json = type != nullptr && absl::StrContains(absl::AsciiStrToLower(type->value), "json") && IsJson(bytes);
+    const bool json = type != nullptr && api_json::MentionsJson(type->value) && api_json::IsValid(bytes);
     member.name += json ? "Json" : "Text";
-    member.value = json ? std::move(bytes) : JsonString(bytes);
+    member.value = json ? std::move(bytes) : api_json::Quote(bytes);
   }
   return absl::OkStatus();
 }
@@ -51,10 +42,6 @@ absl::StatusOr<std::string> WriteJson(const google::protobuf::Message& message, 
   std::string plain;
   RETURN_IF_ERROR(api_json::Rewrite(*message.GetDescriptor(), json, DecodeBytes, &plain));
   return plain;
-}
-
-std::string JsonString(std::string_view text) {
-  return nlohmann::json(text).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
 }
 
 }  // namespace penstock::broker

@@ -7,12 +7,13 @@
 
 #include "client/cli/calls.h"
 #include "client/cli/exit_code.h"
-#include "client/cli/json_payload.h"
 #include "client/cli/output.h"
 #include "client/cli/task_fields.h"
 #include "client/client.h"
 #include "client/task_spec.h"
 #include "common/input.h"
+#include "common/json/media_type.h"
+#include "common/json/syntax.h"
 #include "common/mutex.h"
 #include "common/status.h"
 #include "common/status_details.h"
@@ -39,7 +40,7 @@ struct Answer {
 class Payloads {
  public:
   Payloads(CommandContext& context, const NewTask& model)
-      : lines_(context.console.in, kPayloadMax), json_(IsJsonContentType(model.options.content_type)) {}
+      : lines_(context.console.in, kPayloadMax), json_(api_json::IsJsonMediaType(model.options.content_type)) {}
 
   // nullopt: there are no more.
   absl::StatusOr<std::optional<std::string_view>> Next() {
@@ -50,7 +51,8 @@ class Payloads {
       const std::string_view text = **line;
       if (text.empty() || (json_ && text.find_first_not_of(" \t") == std::string_view::npos)) continue;
       // Invalid JSON ends the input: later lines of a pretty-printed document can be valid by accident.
-      if (const absl::Status valid = json_ ? ValidateJson(text, lines_.line()) : absl::OkStatus(); !valid.ok()) {
+      if (const absl::Status valid = json_ ? api_json::CheckSyntax(text, lines_.line()) : absl::OkStatus();
+          !valid.ok()) {
         return absl::InvalidArgumentError(
             fmt::format("{}; --stdin-lines requires one complete JSON value per line (split an array with jq -c '.[]')",
                         ToStd(valid.message())));

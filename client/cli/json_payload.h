@@ -1,19 +1,12 @@
 #ifndef PENSTOCK_CLIENT_CLI_JSON_PAYLOAD_H_
 #define PENSTOCK_CLIENT_CLI_JSON_PAYLOAD_H_
 
-#include <cstdint>
 #include <string>
 #include <string_view>
 
 #include "absl/status/status.h"
 
 namespace penstock::cli {
-
-// True for application/json, text/json and +json types, in any case and with any parameters.
-bool IsJsonContentType(std::string_view content_type);
-
-// Returns InvalidArgument with the line and column unless `text` is one JSON value in UTF-8 (RFC 8259).
-absl::Status ValidateJson(std::string_view text, uint64_t first_line = 1);
 
 // If the content type declares JSON, removes a byte order mark, which many parsers reject, and validates the payload.
 absl::Status PrepareJsonPayload(std::string_view content_type, std::string* payload);

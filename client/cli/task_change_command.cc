@@ -7,6 +7,8 @@
 #include "client/cli/task_fields.h"
 #include "client/proto_time.h"
 #include "client/task_spec.h"
+#include "common/json/media_type.h"
+#include "common/json/syntax.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
 
@@ -53,11 +55,11 @@ absl::Status CheckUpdatedPayload(CommandContext& context, const TaskUpdate& argu
     ASSIGN_OR_RETURN(const v1::GetTaskResponse current, Call(context, &TaskStub::GetTask, request->task_id()));
     return PrepareJsonPayload(current.task().spec().content_type(), spec.mutable_payload());
   }
-  if (!IsJsonContentType(spec.content_type())) return absl::OkStatus();
+  if (!api_json::IsJsonMediaType(spec.content_type())) return absl::OkStatus();
   ASSIGN_OR_RETURN(const v1::Task task, GetTaskWithPermittedPayload(context, request->task_id()));
   if (task.withheld()) context.Note("the stored payload was not validated: that requires the read-payloads permission");
   if (task.spec().payload().empty()) return absl::OkStatus();
-  return Annotate(ValidateJson(task.spec().payload()), "the stored payload does not match --content-type");
+  return Annotate(api_json::CheckSyntax(task.spec().payload()), "the stored payload does not match --content-type");
 }
 
 absl::StatusOr<int> UpdateTasks(CommandContext& context, const TaskUpdate& arguments) {

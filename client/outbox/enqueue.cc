@@ -1,7 +1,6 @@
 #include "client/outbox/enqueue.h"
 
 #include <algorithm>
-#include <bit>
 #include <cstdint>
 #include <string_view>
 #include <utility>
@@ -10,6 +9,7 @@
 #include "client/proto_time.h"
 #include "client/task_spec.h"
 #include "client/trace_context.h"
+#include "common/json/syntax.h"
 #include "common/random.h"
 #include "common/status.h"
 #include "common/status_details.h"
@@ -40,25 +40,6 @@ absl::StatusOr<std::string> Statement(Dialect dialect, std::string_view table) {
                      dialect == Dialect::kPostgres ? "$1, $2, $3, $4, $5" : "?, ?, ?, ?, ?");
 }
 
-// Every connection encoding preserves ASCII. REQUIRES: `json` is UTF-8.
-std::string EscapeNonAscii(std::string_view json) {
-  std::string out;
-  for (size_t i = 0; i < json.size();) {
-    const auto lead = static_cast<uint8_t>(json[i++]);
-    const int length = std::countl_one(lead);
-    uint32_t code = lead & (0x7FU >> length);
-    for (int n = 1; n < length && i < json.size(); ++n) code = (code << 6) | (static_cast<uint8_t>(json[i++]) & 0x3FU);
-    if (length == 0) {
-      out += static_cast<char>(code);
-    } else if (code < 0x10000) {
-      out += fmt::format("\\u{:04x}", code);
-    } else {
-      out += fmt::format("\\u{:04x}\\u{:04x}", 0xD800 + ((code - 0x10000) >> 10), 0xDC00 + (code & 0x3FF));
-    }
-  }
-  return out;
-}
-
 absl::StatusOr<std::string> OptionsJson(const v1::TaskSpec& rest) {
   std::string json;
   if (const auto status = google::protobuf::util::MessageToJsonString(rest, &json); !status.ok()) {
@@ -68,7 +49,7 @@ absl::StatusOr<std::string> OptionsJson(const v1::TaskSpec& rest) {
   if (rest.content_type().empty()) {
     json = fmt::format(R"({{"contentType":""{}{})", json == "{}" ? "" : ",", json.substr(1));
   }
-  return EscapeNonAscii(json);
+  return api_json::EscapeNonAscii(json);  // every connection encoding preserves ASCII
 }
 
 // Version 4.

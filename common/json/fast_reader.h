@@ -11,7 +11,7 @@
 namespace penstock::api_json {
 
 // Returns false if the input needs the full parser; `message` then has unspecified contents.
-// REQUIRES: `object` passed CheckSyntax and has no surrounding whitespace.
+// REQUIRES: `object` passed CheckSyntax and has no surrounding whitespace or unpaired surrogate.
 bool TryReadFast(std::string_view object, google::protobuf::Message* message);
 
 }  // namespace penstock::api_json

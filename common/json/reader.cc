@@ -5,16 +5,14 @@
 #include <utility>
 #include <vector>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
-#include "absl/strings/strip.h"
 #include "common/json/fast_reader.h"
 #include "common/json/rewrite.h"
 #include "common/json/syntax.h"
 #include "common/json/values.h"
 #include "common/status.h"
 #include "common/status_details.h"
-#include "common/text.h"
+#include "common/utf8.h"
 #include "fmt/format.h"
 #include "fmt/ranges.h"
 #include "google/protobuf/util/json_util.h"
@@ -27,10 +25,6 @@ using google::protobuf::FieldDescriptor;
 
 // Protobuf needs a few microseconds per value, and the web port has one thread.
 constexpr size_t kValuesMax = 250'000;
-
-std::string_view WithoutByteOrderMark(std::string_view json) {
-  return ToStd(absl::StripPrefix(ToAbsl(json), "\xEF\xBB\xBF"));
-}
 
 // Approximate: counts commas.
 size_t CountValues(std::string_view json) {
@@ -105,9 +99,18 @@ void CanonicalizeMember(Member* member) {
   member->value = list + ']';
 }
 
+// JSON payloads are copied. All other strings are decoded, and UTF-8 cannot represent an unpaired surrogate.
+absl::Status CheckSurrogates(const Descriptor& type, const Member& member) {
+  if (IsJsonAlias(member) && AliasedField(type, member) != nullptr) return absl::OkStatus();
+  if (IsUtf8(member.name) && !HasUnpairedSurrogate(member.value)) return absl::OkStatus();
+  return InvalidField(Excerpt(member.name),
+                      R"(has an unpaired surrogate such as \ud83d; only JSON payloads may have one)");
+}
+
 absl::Status CanonicalizeMembers(const Descriptor& type, std::vector<Member>* members) {
   std::vector<const FieldDescriptor*> aliased;
   for (Member& member : *members) {
+    RETURN_IF_ERROR(CheckSurrogates(type, member));
     if (member.field != nullptr) CanonicalizeMember(&member);
     if (const FieldDescriptor* field = AliasedField(type, member)) aliased.push_back(field);
   }
@@ -167,10 +170,6 @@ absl::Status CheckMembers(const Descriptor& type, std::vector<Member>* members) 
 
 }  // namespace
 
-std::string_view Trim(std::string_view json) {
-  return ToStd(absl::StripAsciiWhitespace(ToAbsl(WithoutByteOrderMark(json))));
-}
-
 absl::Status ReadMessage(std::string_view json, google::protobuf::Message* message) {
   const std::string_view object = Trim(json);
   if (object.empty()) return absl::OkStatus();
@@ -180,7 +179,9 @@ absl::Status ReadMessage(std::string_view json, google::protobuf::Message* messa
     return absl::InvalidArgumentError(fmt::format("invalid {}: {}", type.name(), Excerpt(problem)));
   };
   if (!object.starts_with('{')) return invalid("expected a JSON object");
-  if (object.size() <= kValuesMax && TryReadFast(object, message)) return absl::OkStatus();
+  if (object.size() <= kValuesMax && !HasUnpairedSurrogate(object) && TryReadFast(object, message)) {
+    return absl::OkStatus();
+  }
   message->Clear();
   std::string canonical;
   RETURN_IF_ERROR(Rewrite(type, object, CanonicalizeMembers, &canonical));

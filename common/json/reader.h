@@ -18,9 +18,6 @@ namespace penstock::api_json {
 // Blank input is an empty message. INVALID_ARGUMENT names the field and says what to write.
 absl::Status ReadMessage(std::string_view json, google::protobuf::Message* message);
 
-// Removes a byte order mark and surrounding whitespace.
-std::string_view Trim(std::string_view json);
-
 }  // namespace penstock::api_json
 
 #endif  // PENSTOCK_COMMON_JSON_READER_H_

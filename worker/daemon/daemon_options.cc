@@ -3,10 +3,10 @@
 #include <set>
 
 #include "common/http/listen_address.h"
+#include "common/json/syntax.h"
 #include "common/names.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
-#include "nlohmann/json.hpp"
 
 namespace penstock {
 namespace {
@@ -19,10 +19,6 @@ constexpr uint64_t kOpenFilesLeast = 4;
 // The most that a broker can be set to take (limits.result).
 constexpr uint64_t kResultMost = 16 << 20;
 
-std::string JsonText(const std::string& text) {
-  return nlohmann::json(text).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
-}
-
 // A plug-in's options, as JSON: numbers with all their digits, true and false as they stand; what is quoted, and every
 // other word, is text.
 std::string ToJson(const YamlNode& node) {
@@ -31,15 +27,16 @@ std::string ToJson(const YamlNode& node) {
     case YamlNode::Kind::kNull:
       return "null";
     case YamlNode::Kind::kScalar: {
-      const auto parsed = nlohmann::json::parse(node.text, nullptr, false);
-      return !node.quoted && (parsed.is_number() || parsed.is_boolean()) ? node.text : JsonText(node.text);
+      const bool number_or_boolean =
+          api_json::IsValid(node.text) && node.text.find_first_of("\"[{n") == std::string::npos;
+      return !node.quoted && number_or_boolean ? node.text : api_json::QuoteLossy(node.text);
     }
     case YamlNode::Kind::kList:
       for (const YamlNode& item : node.items) json += (json.empty() ? "" : ",") + ToJson(item);
       return "[" + json + "]";
     case YamlNode::Kind::kMap:
       for (const YamlEntry& entry : node.entries) {
-        json += (json.empty() ? "" : ",") + JsonText(entry.key) + ":" + ToJson(entry.value);
+        json += (json.empty() ? "" : ",") + api_json::QuoteLossy(entry.key) + ":" + ToJson(entry.value);
       }
       return "{" + json + "}";
   }

@@ -1,17 +1,18 @@
 #include "worker/daemon/task_json.h"
 
 #include <algorithm>
+#include <map>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "common/json/reader.h"
+#include "common/json/rewrite.h"
 #include "common/json/syntax.h"
 #include "common/names.h"
 #include "common/status.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
-#include "nlohmann/json.hpp"
 
 namespace penstock {
 namespace {
@@ -57,29 +58,31 @@ std::string_view TakeValue(std::string_view* text) {
   return value;
 }
 
-// What stands behind a name in an object, as it was written. Of several the last, as in the parsed object. REQUIRES:
-// `object` is valid JSON and has the name.
-std::string_view MemberAsWritten(std::string_view object, std::string_view name) {
-  std::string_view found;
-  for (std::string_view rest = api_json::Contents(api_json::Trim(object)); !rest.empty();) {
-    const std::string key = api_json::Unquote(api_json::TakeValue(&rest));
-    const std::string_view value = api_json::TakeValue(&rest);
-    if (key == name) found = value;
+// Keeps the last of duplicate fields and map keys, which Protobuf would merge or reject.
+absl::Status DropDuplicates(const google::protobuf::Descriptor& /*type*/, std::vector<api_json::Member>* members) {
+  std::map<std::string, api_json::Member> by_name;
+  for (api_json::Member& member : *members) {
+    if (member.field != nullptr && member.field->is_map() && member.value.starts_with('{')) {
+      member.value = api_json::JoinObject(api_json::SplitObject(member.value));
+    }
+    std::swap(by_name[member.name], member);
   }
-  return found;
+  members->clear();
+  for (auto& [name, member] : by_name) members->push_back(std::move(member));
+  return absl::OkStatus();
 }
 
 bool IsJsonPayload(std::string_view name) { return name.ends_with("json") || name.ends_with("Json"); }
 
 // Returns the name of the member that has the payload, if any, and removes those that are null beside it.
-absl::StatusOr<std::string> SelectPayload(nlohmann::json* task) {
+absl::StatusOr<std::string> SelectPayload(api_json::Object* task) {
   std::vector<std::string> names;
   for (const char* name : kPayloadNames) {
     if (task->contains(name)) names.emplace_back(name);
   }
   std::string selected;
   for (const std::string& name : names) {
-    if ((*task)[name].is_null() && (names.size() > 1 || !IsJsonPayload(name))) {
+    if ((*task)[name] == "null" && (names.size() > 1 || !IsJsonPayload(name))) {
       task->erase(name);
     } else if (!std::exchange(selected, name).empty()) {
       return absl::InvalidArgumentError("set only one of text, json and payload (Base64)");
@@ -93,23 +96,26 @@ absl::StatusOr<std::string> SelectPayload(nlohmann::json* task) {
 absl::StatusOr<v1::TaskSpec> ParseTaskJson(std::string_view text) {
   SkipSpace(&text);
   RETURN_IF_ERROR(api_json::CheckSyntax(text));
-  nlohmann::json task = nlohmann::json::parse(text, nullptr, false);
-  if (!task.is_object()) {
+  if (!text.starts_with('{')) {
     return absl::InvalidArgumentError(R"(expected a JSON object such as {"queue": ..., "type": ..., "text": ...})");
   }
+  api_json::Object task = api_json::SplitObject(text);
   ASSIGN_OR_RETURN(const std::string name, SelectPayload(&task));
   std::string payload, content_type;
   if (name == "text") {
-    if (!task[name].is_string()) return InvalidField("text", "must be a string; use json for other values");
-    payload = task[name].get<std::string>();
+    if (!task[name].starts_with('"')) return InvalidField("text", "must be a string; use json for other values");
+    if (api_json::HasUnpairedSurrogate(task[name])) return InvalidField("text", "has an unpaired surrogate; use json");
+    payload = api_json::Unquote(task[name]);
     task.erase(name);
   } else if (IsJsonPayload(name)) {
-    payload = MemberAsWritten(text, name);
+    payload = task[name];
     content_type = "application/json";
     task.erase(name);
   }
   v1::TaskSpec spec;
-  RETURN_IF_ERROR(api_json::ReadMessage(task.dump(), &spec));
+  std::string fields;
+  RETURN_IF_ERROR(api_json::Rewrite(*v1::TaskSpec::descriptor(), api_json::JoinObject(task), DropDuplicates, &fields));
+  RETURN_IF_ERROR(api_json::ReadMessage(fields, &spec));
   if (!payload.empty()) spec.set_payload(std::move(payload));
   if (spec.content_type().empty()) spec.set_content_type(content_type);
   if (const std::string problem = ProblemOfName(spec.queue()); !problem.empty()) return InvalidField("queue", problem);
@@ -120,20 +126,22 @@ absl::StatusOr<v1::TaskSpec> ParseTaskJson(std::string_view text) {
 
 absl::StatusOr<v1::TaskSpec> ParseTaskOptions(std::string_view options, const std::string& queue,
                                               const std::string& type) {
-  nlohmann::json task = options.empty() ? nlohmann::json::object() : nlohmann::json::parse(options, nullptr, false);
-  if (!task.is_object())
+  options = options.empty() ? "{}" : api_json::Trim(options);
+  if (!options.starts_with('{') || !api_json::IsValid(options))
     return absl::InvalidArgumentError(R"(invalid options: expected a JSON object such as {"delay": "30s"})");
-  for (const auto& item : task.items()) {
-    const std::string& name = item.key();
+  api_json::Object task = api_json::SplitObject(options);
+  for (const auto& [name, value] : task) {
     if (name == "queue" || name == "type" || std::count(std::begin(kPayloadNames), std::end(kPayloadNames), name) > 0) {
       return InvalidField(name, "is a separate argument; remove it from the options");
     }
   }
   if (const std::string problem = ProblemOfName(queue); !problem.empty()) return InvalidField("queue", problem);
   if (const std::string problem = ProblemOfName(type); !problem.empty()) return InvalidField("type", problem);
-  task["queue"] = queue;
-  task["type"] = type;
-  return ParseTaskJson(task.dump());
+  const std::string quoted_queue = api_json::Quote(queue);
+  const std::string quoted_type = api_json::Quote(type);
+  task["queue"] = quoted_queue;
+  task["type"] = quoted_type;
+  return ParseTaskJson(api_json::JoinObject(task));
 }
 
 absl::Status EnqueueTasks(std::string_view text, TaskContext& context) {

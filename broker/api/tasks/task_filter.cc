@@ -5,12 +5,12 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
+#include "common/json/syntax.h"
 #include "common/name_hash.h"
 #include "common/status.h"
 #include "common/text.h"
 #include "fmt/format.h"
 #include "google/protobuf/util/time_util.h"
-#include "nlohmann/json.hpp"
 #include "xxhash.h"
 
 namespace penstock::broker {
@@ -25,8 +25,7 @@ bool Contains(std::string_view text, std::string_view small_letters) {
 // The text as it appears in a JSON string whose encoder escapes all non-ASCII characters, as those of Python and PHP
 // do.
 std::string EscapeAsJson(const std::string& text) {
-  const std::string quoted =
-      nlohmann::json(text).dump(-1, ' ', /*ensure_ascii=*/true, nlohmann::json::error_handler_t::replace);
+  const std::string quoted = api_json::EscapeNonAscii(api_json::QuoteLossy(text));
   return quoted.substr(1, quoted.size() - 2);
 }
 

@@ -7,14 +7,14 @@
 #include <string>
 #include <vector>
 
+#include "absl/strings/numbers.h"
+#include "common/json/syntax.h"
 #include "common/status.h"
+#include "common/text.h"
 #include "fmt/format.h"
-#include "nlohmann/json.hpp"
 
 namespace penstock::broker {
 namespace {
-
-using Json = nlohmann::json;
 
 // A value of a payload, or one that a condition names.
 struct JsonValue {
@@ -307,9 +307,9 @@ class WhereParser {
     }
     // A letter, a number, or those of a pair.
     for (const size_t size : {2, 6, 12}) {
-      const Json text = Json::parse(fmt::format("\"{}\"", rest.substr(0, size)), nullptr, /*allow_exceptions=*/false);
-      if (!text.is_string()) continue;
-      *out += text.get_ref<const std::string&>();
+      const std::string literal = fmt::format("\"{}\"", rest.substr(0, size));
+      if (!api_json::IsValid(literal) || api_json::HasUnpairedSurrogate(literal)) continue;
+      *out += api_json::Unquote(literal);
       at_ += size;
       return absl::OkStatus();
     }
@@ -323,28 +323,28 @@ class WhereParser {
 
 // Reads a payload once, from its beginning to its end, and tells which tests its values pass. Builds no tree: it keeps
 // only the way to the value at hand, as far as a path goes. Of a field that comes twice in one object the last counts.
-class PayloadReader final : public Json::json_sax_t {
+class PayloadReader {
  public:
   PayloadReader(const std::vector<PathTest>& tests, Results* results) : tests_(tests), results_(*results) {}
 
-  bool null() override { return Take({}); }
-  bool boolean(bool truth) override { return Take({.kind = Kind::kBool, .truth = truth}); }
-  bool number_integer(Json::number_integer_t number) override { return TakeNumber(static_cast<long double>(number)); }
-  bool number_unsigned(Json::number_unsigned_t number) override { return TakeNumber(static_cast<long double>(number)); }
-  bool number_float(Json::number_float_t number, const Json::string_t&) override { return TakeNumber(number); }
-  bool string(Json::string_t& text) override {
-    return skipped_ > 0 || Take({.kind = Kind::kText, .text = std::move(text)});
+  // REQUIRES: `json` is valid.
+  void Read(std::string_view json) {
+    for (std::string_view token = api_json::TakeToken(&json); !token.empty(); token = api_json::TakeToken(&json)) {
+      if (token == "}" || token == "]") {
+        Leave();
+        continue;
+      }
+      if (skipped_ == 0 && !levels_.empty() && !levels_.back().is_array) {
+        levels_.back().name = api_json::Unquote(token);
+        token = api_json::TakeToken(&json);
+      }
+      if (token == "{" || token == "[") {
+        Enter(token == "{" ? Kind::kObject : Kind::kArray);
+      } else if (skipped_ == 0) {
+        Arrive(ToScalar(token));
+      }
+    }
   }
-  bool binary(Json::binary_t&) override { return true; }
-  bool start_object(std::size_t) override { return Enter(Kind::kObject); }
-  bool start_array(std::size_t) override { return Enter(Kind::kArray); }
-  bool key(Json::string_t& name) override {
-    if (skipped_ == 0) levels_.back().name = name;
-    return true;
-  }
-  bool end_object() override { return Leave(); }
-  bool end_array() override { return Leave(); }
-  bool parse_error(std::size_t, const std::string&, const Json::exception&) override { return false; }
 
  private:
   using Kind = JsonValue::Kind;
@@ -357,13 +357,19 @@ class PayloadReader final : public Json::json_sax_t {
     std::vector<size_t> tests;  // those whose paths lead to it, or through it
   };
 
-  bool TakeNumber(long double number) { return Take({.kind = Kind::kNumber, .number = number}); }
-  bool Take(const JsonValue& value) {
-    if (skipped_ == 0) Arrive(value);
-    return true;
+  static JsonValue ToScalar(std::string_view token) {
+    if (token.starts_with('"')) return {.kind = Kind::kText, .text = api_json::Unquote(token)};
+    if (token == "true" || token == "false") return {.kind = Kind::kBool, .truth = token == "true"};
+    const auto number = [](auto value) {
+      return JsonValue{.kind = Kind::kNumber, .number = static_cast<long double>(value)};
+    };
+    if (int64_t value = 0; absl::SimpleAtoi(ToAbsl(token), &value)) return number(value);
+    if (uint64_t value = 0; absl::SimpleAtoi(ToAbsl(token), &value)) return number(value);
+    if (double value = 0; absl::SimpleAtod(ToAbsl(token), &value)) return number(value);  // infinite if too large
+    return {.kind = Kind::kNull};
   }
 
-  bool Enter(Kind kind) {
+  void Enter(Kind kind) {
     std::vector<size_t> tests;
     if (skipped_ == 0) tests = Arrive({.kind = kind});
     if (tests.empty()) {
@@ -371,16 +377,14 @@ class PayloadReader final : public Json::json_sax_t {
     } else {
       levels_.push_back({.is_array = kind == Kind::kArray, .name = {}, .tests = std::move(tests)});
     }
-    return true;
   }
 
-  bool Leave() {
+  void Leave() {
     if (skipped_ > 0) {
       --skipped_;
     } else {
       levels_.pop_back();
     }
-    return true;
   }
 
   // Decides the tests of this value, and returns those whose paths lead to it or through it.
@@ -427,9 +431,12 @@ absl::StatusOr<Where> Where::Parse(std::string_view text) {
   WhereParser parser(text);
   ASSIGN_OR_RETURN(Formula formula, parser.Parse());
   return Where([tests = parser.tests(), formula = std::move(formula)](std::string_view payload) {
+    // A C program may have sent the terminator of its string.
+    const std::string_view json = api_json::WithoutByteOrderMark(payload.substr(0, payload.find('\0')));
+    if (!api_json::IsValid(json)) return false;
     Results results(tests.size());
-    PayloadReader reader(tests, &results);
-    return Json::sax_parse(payload.begin(), payload.end(), &reader) && formula(results);
+    PayloadReader(tests, &results).Read(json);
+    return formula(results);
   });
 }
 

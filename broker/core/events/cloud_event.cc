@@ -4,6 +4,8 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/strip.h"
 #include "broker/core/flows/json_values.h"
+#include "common/json/media_type.h"
+#include "common/json/syntax.h"
 #include "common/text.h"
 #include "fmt/format.h"
 #include "penstock/v1/task.pb.h"
@@ -16,13 +18,13 @@ constexpr size_t kResultBytesMax = 64 << 10;
 
 // Omits an empty string.
 void AppendString(std::string_view name, std::string_view value, std::string* json) {
-  if (!value.empty()) *json += fmt::format(R"(,"{}":{})", name, flows::QuoteJson(value));
+  if (!value.empty()) *json += fmt::format(R"(,"{}":{})", name, api_json::QuoteLossy(value));
 }
 
 void AppendResult(const TaskEnd& end, std::string* json) {
   AppendString("result_content_type", end.content_type, json);
-  const std::string type = absl::AsciiStrToLower(ToAbsl(end.content_type));
-  const bool textual = type.empty() || type.starts_with("text/") || type.find("json") != std::string::npos;
+  const std::string_view type = end.content_type;
+  const bool textual = type.empty() || api_json::IsTextMediaType(type) || api_json::MentionsJson(type);
   std::string value;
   if (end.result.size() > kResultBytesMax) {
     *json += R"(,"result_omitted":true)";
@@ -64,8 +66,8 @@ std::string ToJson(const CloudEvent& event) {
   AppendString("dead_letter_queue", end.dead_letter_queue, &json);
   AppendString("cancel_reason", event.cancel_reason, &json);
   if (!event.error_type.empty() || !event.error_message.empty()) {
-    json += fmt::format(R"(,"error":{{"type":{},"message":{}}})", flows::QuoteJson(event.error_type),
-                        flows::QuoteJson(event.error_message));
+    json += fmt::format(R"(,"error":{{"type":{},"message":{}}})", api_json::QuoteLossy(event.error_type),
+                        api_json::QuoteLossy(event.error_message));
   }
   if (event.include_result && end.state == State::kCompleted) AppendResult(end, &json);
   json += "}}";

@@ -5,12 +5,12 @@
 #include <utility>
 
 #include "broker/core/flows/json_values.h"
+#include "common/json/syntax.h"
 #include "common/status.h"
 #include "common/status_details.h"
 #include "common/text.h"
 #include "fmt/format.h"
 #include "fmt/ranges.h"
-#include "nlohmann/json.hpp"
 
 namespace penstock::broker::flows {
 namespace {
@@ -40,7 +40,7 @@ absl::Status CheckInputFields(const v1::WorkflowStep& step, const StepPath& at) 
   }
   if (step.inputs().empty() || payload.empty()) return absl::OkStatus();
   if (!IsJson(payload, '{')) return at.Error("task.payload", "must be a JSON object to be combined with inputs");
-  const nlohmann::json object = nlohmann::json::parse(payload, nullptr, /*allow_exceptions=*/false);
+  const api_json::Object object = api_json::SplitObject(payload);
   for (const auto& [field, source] : step.inputs()) {
     if (object.contains(field))
       return at.Error("inputs." + field, "is also a field of the payload; remove one of them");

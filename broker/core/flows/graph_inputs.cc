@@ -6,6 +6,7 @@
 
 #include "broker/core/flows/json_values.h"
 #include "broker/core/flows/views.h"
+#include "common/json/syntax.h"
 #include "fmt/format.h"
 
 namespace penstock::broker::flows {
@@ -43,9 +44,9 @@ absl::StatusOr<std::string> JoinResults(Env& env, const Flow& flow, const StepRe
 
 std::string ErrorAsJson(const StepRecord* failure) {
   if (failure == nullptr) return "null";
-  return fmt::format(R"({{"step":{},"task_id":"{}","type":{},"message":{}}})", QuoteJson(failure->name()),
+  return fmt::format(R"({{"step":{},"task_id":"{}","type":{},"message":{}}})", api_json::QuoteLossy(failure->name()),
                      failure->task_id() != 0 ? TaskId(failure->task_id()).ToString() : "",
-                     QuoteJson(failure->error_type()), QuoteJson(failure->error_message()));
+                     api_json::QuoteLossy(failure->error_type()), api_json::QuoteLossy(failure->error_message()));
 }
 
 std::string SourceName(const std::string& source) {
@@ -116,7 +117,7 @@ absl::Status StepInput::Read(Env& env, const Flow& flow) {
     size_t bytes = 0;
     for (const auto& [field, source] :
          std::map<std::string, std::string>(node_.inputs().begin(), node_.inputs().end())) {
-      pieces_.back().append(std::exchange(separator, ",")).append(QuoteJson(field)).append(":");
+      pieces_.back().append(std::exchange(separator, ",")).append(api_json::QuoteLossy(field)).append(":");
       if (source == kItemSource) {
         pieces_.emplace_back();
         continue;

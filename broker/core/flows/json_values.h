@@ -13,9 +13,8 @@ namespace penstock::broker::flows {
 
 inline constexpr std::string_view kJsonType = "application/json";
 
-// Whether `text` is valid JSON and, unless `opening` is 0, starts with that bracket.
+// Whether `text` is valid JSON and, unless `opening` is 0, starts with that bracket. Ignores a byte order mark.
 bool IsJson(std::string_view text, char opening = 0);
-std::string QuoteJson(std::string_view text);
 // Appends a result: nothing as null, JSON as it is, and other UTF-8 as a string. A result without a text or JSON media
 // type is JSON if it parses as such.
 absl::Status AppendAsJson(std::string_view data, std::string_view content_type, std::string* out);

@@ -136,7 +136,7 @@ absl::Status DecodeJson(std::string_view body, Message* request) {
   body = api_json::Trim(body);
   if (body.empty()) return absl::OkStatus();
   // An unpaired surrogate is an invalid message, which fails only its own entry of a batch.
-  const absl::Status syntax = api_json::CheckSyntax(body, api_json::Surrogates::kAny);
+  const absl::Status syntax = api_json::CheckSyntax(body);
   if (!syntax.ok()) return PortError(PortErrorType::kSerialization, ToStd(syntax.message()));
   return JsonDecoder().ReadObject(body, request);
 }

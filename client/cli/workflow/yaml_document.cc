@@ -6,11 +6,10 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
-#include "client/cli/json_payload.h"
+#include "common/json/syntax.h"
 #include "common/status.h"
 #include "common/utf8.h"
 #include "fmt/format.h"
-#include "nlohmann/json.hpp"
 
 namespace penstock::cli::workflow {
 namespace {
@@ -102,13 +101,13 @@ absl::StatusOr<std::string> ScalarToJson(const YamlNode& node) {
   const std::string& text = node.text;
   if (!node.quoted) {
     if (text == "True" || text == "TRUE" || text == "False" || text == "FALSE") return absl::AsciiStrToLower(text);
-    if (ValidateJson(text).ok()) return text;
+    if (api_json::IsValid(text)) return text;
     if (IsYamlNumber(text)) {
       return ErrorAt(
           node, fmt::format("{0} is ambiguous; write \"{0}\" for a string, or a JSON number such as 7 or 0.5", text));
     }
   }
-  return nlohmann::json(text).dump();
+  return api_json::Quote(text);
 }
 
 }  // namespace
@@ -146,7 +145,7 @@ absl::StatusOr<std::string> YamlToJson(const YamlNode& node) {
   }
   for (const YamlEntry& entry : node.entries) {
     ASSIGN_OR_RETURN(const std::string value, YamlToJson(entry.value));
-    parts.push_back(fmt::format("{}:{}", nlohmann::json(entry.key).dump(), value));
+    parts.push_back(fmt::format("{}:{}", api_json::Quote(entry.key), value));
   }
   const std::string joined = absl::StrJoin(parts, ",");
   return node.kind == YamlNode::Kind::kList ? "[" + joined + "]" : "{" + joined + "}";

@@ -19,6 +19,7 @@ penstock_check(web_demand COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/demand_test.py BUI
   LABELS quick ${options})
 penstock_check(web_confirmation COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/confirmation_test.py BUILDS programs ${options})
 penstock_check(web_metrics COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/metrics_test.py DEFAULT --skip-slow BUILDS programs ${options})
+penstock_check(web_json_payloads COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/json_payloads_test.py BUILDS programs ${options})
 penstock_check(web_json_logs COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/json_logs_test.py BUILDS programs ${options})
 penstock_check(web_caches COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/caches_test.py FILTER unittest
   BUILDS programs REQUIRES nginx varnishd COST 30 TIMEOUT 900)

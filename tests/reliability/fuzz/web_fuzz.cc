@@ -62,18 +62,19 @@ void TryJson(std::string_view text) {
 
 void TrySyntax(std::string_view text) {
   const bool valid = api_json::CheckSyntax(text).ok();
+  FUZZ_CHECK(valid == api_json::IsValid(text));
   // nlohmann skips a byte order mark and stops at a zero byte.
   if (text.starts_with("\xEF") || text.find('\0') != std::string_view::npos) {
     FUZZ_CHECK(!valid);
     return;
   }
-  if (IsUtf8(text)) FUZZ_CHECK(nlohmann::json::parse(api_json::Quote(text)).get<std::string>() == text);
+  if (IsUtf8(text)) FUZZ_CHECK(api_json::Quote(text) == nlohmann::json(text).dump());
   try {
     const nlohmann::json value = nlohmann::json::parse(text);
-    FUZZ_CHECK(valid);
+    FUZZ_CHECK(valid && !api_json::HasUnpairedSurrogate(text));
     if (value.is_string()) FUZZ_CHECK(api_json::Unquote(api_json::Trim(text)) == value.get<std::string>());
   } catch (const nlohmann::json::parse_error&) {
-    FUZZ_CHECK(!valid);
+    FUZZ_CHECK(!valid || api_json::HasUnpairedSurrogate(text));
   } catch (const nlohmann::json::out_of_range&) {
     // A number beyond double is valid JSON, but nlohmann stops there and gives no verdict.
   }

@@ -31,12 +31,9 @@ absl::StatusOr<NewTask> TaskFromOptions(const std::string& options) {
 // Protobuf cannot tell an empty content type from an absent one.
 bool NamesContentType(std::string_view options) {
   options = api_json::Trim(options);
-  if (!options.starts_with('{') || !api_json::CheckSyntax(options).ok()) return false;
-  for (std::string_view rest = api_json::Contents(options); !rest.empty(); api_json::TakeValue(&rest)) {
-    const std::string name = api_json::Unquote(api_json::TakeValue(&rest));
-    if (name == "contentType" || name == "content_type") return true;
-  }
-  return false;
+  if (!options.starts_with('{') || !api_json::IsValid(options)) return false;
+  const api_json::Object members = api_json::SplitObject(options);
+  return members.contains("contentType") || members.contains("content_type");
 }
 
 }  // namespace

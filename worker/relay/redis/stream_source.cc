@@ -10,11 +10,11 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_join.h"
 #include "common/clock.h"
+#include "common/json/syntax.h"
 #include "common/logging.h"
 #include "common/status.h"
 #include "common/utf8.h"
 #include "fmt/format.h"
-#include "nlohmann/json.hpp"
 #include "worker/relay/messages/cursor.h"
 #include "worker/relay/messages/forwarder.h"
 #include "worker/relay/redis/connection.h"
@@ -100,7 +100,7 @@ void TakeFieldsAsJson(const Reply& fields, const messages::Mapping& mapping, mes
       message->problem = "the entry is not UTF-8 and cannot become JSON; set redis.payload_field";
       return;
     }
-    members.push_back(nlohmann::json(name).dump() + ":" + nlohmann::json(value).dump());
+    members.push_back(api_json::Quote(name) + ":" + api_json::Quote(value));
     const auto is = [&](const std::string& header) { return !header.empty() && absl::EqualsIgnoreCase(name, header); };
     if (is(mapping.type_header) || is(mapping.group_header) || is(mapping.key_header)) {
       message->headers.emplace_back(name, value);

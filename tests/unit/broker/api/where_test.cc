@@ -133,6 +133,13 @@ TEST(WhereTest, WhatIsNoJsonFitsNothing) {
   }
 }
 
+TEST(WhereTest, ReadsEveryValidPayload) {
+  EXPECT_TRUE(Fits("payload.s contains 'cut' && payload.vip", R"({"s": "cut \ud83d", "vip": true})"));
+  EXPECT_TRUE(Fits("payload[0] > 1e308 && payload[1] < -1e308 && payload[2] == 0", "[1e999,-1e999,1e-999]"));
+  EXPECT_TRUE(Fits("payload[0]", "\xEF\xBB\xBF[true]"));
+  EXPECT_TRUE(Fits("payload[0]", std::string("[true]") + '\0'));
+}
+
 TEST(WhereTest, DeepAndWidePayloadsAreReadInTheirStride) {
   const std::string deep = std::string(500'000, '[') + std::string(500'000, ']');
   EXPECT_TRUE(Fits("has(payload[0][0])", deep));
