@@ -80,6 +80,12 @@ class PayloadsTest(unittest.TestCase):
             with self.subTest(kind=kind, value=value, consumer=consumer):
                 self.assertIn(FIELD, self.deliver(consumer, kind, value).get("error", "it was accepted"))
 
+    def test_every_json_media_type_is_decoded(self) -> None:
+        media_types = json.loads((HERE / "payloads/media_types.json").read_text())
+        for content_type, consumer in itertools.product(media_types["json"], LANGUAGES):
+            with self.subTest(content_type=content_type, consumer=consumer):
+                self.assertEqual(self.deliver(consumer, "integer", 42, content_type), {"ok": "42"})
+
     def test_a_time_without_an_offset_is_local_in_typescript_and_fails_in_go(self) -> None:
         self.assertEqual(self.deliver("typescript", "time", "1970-01-01T09:00:00"), {"ok": "0"})
         self.assertIn(FIELD, self.deliver("go", "time", "1970-01-01T09:00:00")["error"])
@@ -109,9 +115,9 @@ class PayloadsTest(unittest.TestCase):
         if failures:
             self.fail("\n".join([f"with PENSTOCK_SEED={SEED}:", *failures]))
 
-    def deliver(self, consumer: str, kind: str, value: object) -> Json:
+    def deliver(self, consumer: str, kind: str, value: object, content_type: str = "application/json") -> Json:
         payload = base64.b64encode(json.dumps({FIELD: value}).encode())
-        task = {"queue": consumer, "type": kind, "payload": payload, "content_type": "application/json"}
+        task = {"queue": consumer, "type": kind, "payload": payload, "content_type": content_type}
         return self.outcome(self.broker.call("TaskService.EnqueueMany", {"tasks": [task]})["results"][0]["task_id"])
 
     def outcome(self, task_id: str) -> Json:

@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
+import mediaTypes from '../../../tests/languages/payloads/media_types.json';
+import { checkPayload } from '../src/actions/payload';
 import type { Task } from '../src/gen/api';
 import { groupDead } from '../src/rules/dead_groups';
 import { fits } from '../src/rules/rights';
@@ -160,4 +162,12 @@ test('a star in a pattern stands for any text', () => {
   for (const pattern of ['*', 'mail-eu', 'mail-*', '*-eu', 'm*l*u']) assert.ok(fits(pattern, 'mail-eu'), pattern);
   for (const pattern of ['mail', 'mail.*', 'mail-e*eu']) assert.ok(!fits(pattern, 'mail-eu'), pattern);
   assert.ok(!fits('mail-*', '*'));
+});
+
+test('a payload is validated if its content type declares JSON', () => {
+  for (const type of mediaTypes.json) {
+    checkPayload({ payload: '["\\ud83d", 1e999]', 'content-type': type });
+    assert.throws(() => checkPayload({ payload: '{', 'content-type': type }), /Invalid JSON/, type);
+  }
+  for (const type of mediaTypes.other) checkPayload({ payload: '{', 'content-type': type });
 });

@@ -5,9 +5,11 @@ from __future__ import annotations
 import datetime
 import decimal
 import enum
+import json
 import sys
 import uuid
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any, Literal, NamedTuple, TypedDict
 
 import pytest
@@ -15,6 +17,8 @@ from google.protobuf import wrappers_pb2
 
 from penstock import _payload as payload
 from penstock.errors import PayloadError
+
+MEDIA_TYPES = json.loads((Path(__file__).parents[3] / "tests/languages/payloads/media_types.json").read_text())
 
 
 class Colour(enum.Enum):
@@ -160,10 +164,15 @@ def test_of_several_dataclasses_the_one_is_taken_that_loses_no_field(value: Any)
     assert payload.decode(*payload.encode(value), Ordered | Refunded) == value
 
 
-@pytest.mark.parametrize("content_type", ["application/json; charset=utf-8", "application/cloudevents+json"])
+@pytest.mark.parametrize("content_type", MEDIA_TYPES["json"])
 def test_json_is_known_by_its_other_names(content_type: str) -> None:
     assert payload.decode(b'{"to": "ada"}', content_type) == {"to": "ada"}
     assert payload.decode(b'"ada"', content_type, str) == "ada"
+
+
+@pytest.mark.parametrize("content_type", MEDIA_TYPES["other"])
+def test_other_content_types_are_not_parsed(content_type: str) -> None:
+    assert payload.decode(b'"ada"', content_type, str) == '"ada"'
 
 
 def test_bytes_that_are_no_text_do_not_fit_a_str() -> None:

@@ -35,6 +35,9 @@ export interface Encoded {
 }
 
 const json = 'application/json';
+const declaresJson = /^[^;]*[/+]json\s*(;|$)/i;
+// Handlers also rely on receiving types such as application/json-rpc decoded.
+const jsonVariant = /^application\/([^;]*\+)?json\b/;
 
 export function encodeValue(value: unknown, codec: AnyCodec | undefined, field: string, sortKeys = false): Encoded {
   if (codec !== undefined) return { bytes: codec.encode(value), contentType: codec.contentType };
@@ -53,7 +56,7 @@ export function decodeValue(
   field = 'payload',
 ): unknown {
   if (codec !== undefined) return codec.decode(bytes);
-  if (contentType !== json && contentType !== '' && !/^application\/(.*\+)?json\b/.test(contentType)) {
+  if (contentType !== json && contentType !== '' && !declaresJson.test(contentType) && !jsonVariant.test(contentType)) {
     return contentType.startsWith('text/') && isUtf8(bytes) ? bytes.toString() : bytes;
   }
   if (bytes.length === 0) return undefined;

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import mediaTypes from '../../../tests/languages/payloads/media_types.json';
 import { toJson } from '../src/json/encode';
 import { decodeValue, encodeValue, Raw } from '../src/payload';
 import { showMillis, toMillis } from '../src/span';
@@ -84,4 +85,10 @@ test('spans are milliseconds, or texts with units', () => {
   assert.equal(showMillis(200), '200ms');
   assert.equal(showMillis(1_800_000), '30m');
   assert.equal(showMillis(90_500), '90.5s');
+});
+
+test('the content type decides whether a payload is parsed', () => {
+  const decode = (type: string): unknown => decodeValue(Buffer.from('[1]'), type, undefined);
+  for (const type of [...mediaTypes.json, 'application/json-rpc']) assert.deepEqual(decode(type), [1], type);
+  for (const type of mediaTypes.other) assert.equal(String(decode(type)), '[1]', type);
 });

@@ -62,7 +62,7 @@ def decode(data: bytes, content_type: str, wanted: Any = Any, what: str = "paylo
 
 
 def _is_json(content_type: str) -> bool:
-    return content_type == JSON or content_type.partition(";")[0].rstrip().endswith(("/json", "+json"))
+    return content_type == JSON or content_type.partition(";")[0].rstrip().lower().endswith(("/json", "+json"))
 
 
 _decode = json.JSONDecoder().raw_decode
