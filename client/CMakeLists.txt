@@ -8,7 +8,7 @@ penstock_library(penstock_client
           cache/calls.cc outbox/enqueue.cc spool/delivery.cc spool/files.cc spool/format.cc spool/spool.cc spool/writer.cc
   COLD    fake_bulk.cc fake_client.cc fake_queues.cc fake_schedules.cc fake_throttles.cc
   DEPENDS penstock_task_spec penstock_grpc
-  PRIVATE_DEPENDS penstock_api_json OpenSSL::Crypto)
+  PRIVATE_DEPENDS penstock_api_json penstock_crypto)
 penstock_public(client HEADERS client/client.h client/fake_client.h client/outbox/enqueue.h client/trace_context.h)
 
 if(PENSTOCK_BUILD_PROGRAMS)

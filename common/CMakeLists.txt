@@ -12,6 +12,7 @@ penstock_library(penstock_status_details
   SOURCES status_details.cc
   DEPENDS penstock_common penstock_messages)
 
+add_subdirectory(crypto)
 add_subdirectory(grpc)
 add_subdirectory(json)
 if(TARGET PkgConfig::PENSTOCK_MICROHTTPD)

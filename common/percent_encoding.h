@@ -11,6 +11,11 @@ bool HasValidPercentEscapes(std::string_view text);
 
 // Leaves invalid escapes and plus signs unchanged.
 std::string PercentDecode(std::string_view text);
+// For query strings and forms, in which a plus sign is a space.
+std::string FormDecode(std::string_view text);
+
+// Encodes all bytes except the unreserved characters of RFC 3986 and those in `keep`.
+std::string PercentEncode(std::string_view text, std::string_view keep = "");
 
 }  // namespace penstock
 

@@ -88,5 +88,5 @@ penstock_library(penstock_api
     stats/stats_calls.cc
     stats/type_totals.cc
   DEPENDS penstock_access penstock_common penstock_messages penstock_status_details absl::flat_hash_map absl::flat_hash_set
-  PRIVATE_DEPENDS penstock_core penstock_storage penstock_records absl::strings fmt::fmt OpenSSL::Crypto
+  PRIVATE_DEPENDS penstock_core penstock_storage penstock_records absl::strings fmt::fmt penstock_crypto
                   PkgConfig::PENSTOCK_XXHASH)

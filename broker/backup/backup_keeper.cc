@@ -1,6 +1,5 @@
 #include "broker/backup/backup_keeper.h"
 
-#include <openssl/sha.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -10,7 +9,6 @@
 #include <utility>
 #include <vector>
 
-#include "absl/strings/escaping.h"
 #include "broker/api/fields.h"
 #include "broker/core/state/clock_note.h"
 #include "broker/storage/applied.h"
@@ -20,6 +18,7 @@
 #include "broker/storage/keys.h"
 #include "broker/storage/records.h"
 #include "common/clock.h"
+#include "common/crypto/digest.h"
 #include "common/logging.h"
 #include "common/status.h"
 #include "common/text.h"
@@ -54,11 +53,7 @@ std::string LineageOf(const StoreReader& store, uint8_t partition) {
   const auto record =
       GetRecord<records::SigningKeyRecord>(store, Family::kMeta, Keys(partition).OfApi(ApiRecord::kSigningKey, ""));
   if (!record.ok()) return "";
-  const std::string input = "backup lineage " + record->key();
-  std::string digest(SHA256_DIGEST_LENGTH, '\0');
-  const bool hashed = SHA256(reinterpret_cast<const unsigned char*>(input.data()), input.size(),
-                             reinterpret_cast<unsigned char*>(digest.data())) != nullptr;
-  return hashed ? absl::BytesToHexString(digest) : "";
+  return HexSha256("backup lineage " + record->key());
 }
 
 absl::Status CheckWritable(const std::string& directory) {

@@ -5,6 +5,7 @@
 #include <map>
 #include <set>
 
+#include "common/percent_encoding.h"
 #include "common/utf8.h"
 #include "fmt/core.h"
 
@@ -93,10 +94,5 @@ std::vector<ReportPage> PagesOf(const std::vector<std::string>& files) {
 
 std::string PathText(const std::string& path) {
   if (penstock::IsUtf8(path)) return path;
-  std::string url = "file://";
-  for (const unsigned char c : path) {
-    const bool plain = c < 0x80 && (std::isalnum(c) != 0 || c == '/');
-    url += plain ? std::string(1, static_cast<char>(c)) : fmt::format("%{:02X}", c);
-  }
-  return url;
+  return "file://" + penstock::PercentEncode(path, "/");
 }

@@ -1,11 +1,10 @@
 #include "client/spool/format.h"
 
-#include <openssl/sha.h>
-
 #include <vector>
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_split.h"
+#include "common/crypto/digest.h"
 #include "common/text.h"
 #include "fmt/format.h"
 
@@ -14,14 +13,7 @@ namespace {
 
 constexpr std::string_view kMagic = "PSTKSPL1";
 constexpr std::string_view kExtension = ".task";
-constexpr size_t kBodyOffset = kMagic.size() + SHA256_DIGEST_LENGTH;
-
-std::string Checksum(std::string_view body) {
-  std::string digest(SHA256_DIGEST_LENGTH, '\0');
-  SHA256(reinterpret_cast<const unsigned char*>(body.data()), body.size(),
-         reinterpret_cast<unsigned char*>(digest.data()));
-  return digest;
-}
+constexpr size_t kBodyOffset = kMagic.size() + kSha256Bytes;
 
 }  // namespace
 
@@ -42,7 +34,7 @@ std::optional<FileName> FileName::Parse(std::string_view text) {
 
 std::string EncodeFile(const v1::EnqueueManyRequest& request) {
   const std::string body = request.SerializeAsString();
-  return std::string(kMagic) + Checksum(body) + body;
+  return std::string(kMagic) + Sha256(body) + body;
 }
 
 absl::StatusOr<v1::EnqueueManyRequest> DecodeFile(std::string_view file) {
@@ -50,7 +42,7 @@ absl::StatusOr<v1::EnqueueManyRequest> DecodeFile(std::string_view file) {
     return absl::DataLossError("the file is truncated or has an unknown format");
   }
   const std::string_view body = file.substr(kBodyOffset);
-  if (file.substr(kMagic.size(), SHA256_DIGEST_LENGTH) != Checksum(body)) {
+  if (file.substr(kMagic.size(), kSha256Bytes) != Sha256(body)) {
     return absl::DataLossError("the checksum does not match");
   }
   v1::EnqueueManyRequest request;

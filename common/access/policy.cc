@@ -1,7 +1,5 @@
 #include "common/access/policy.h"
 
-#include <openssl/sha.h>
-
 #include <algorithm>
 #include <iterator>
 #include <set>
@@ -12,6 +10,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_replace.h"
 #include "common/access/access_file.h"
+#include "common/crypto/digest.h"
 #include "common/random.h"
 #include "common/text.h"
 #include "fmt/format.h"
@@ -97,11 +96,7 @@ bool AccessRule::IsFor(std::string_view principal) const {
 
 std::string NewToken() { return "pst_" + absl::WebSafeBase64Escape(RandomBytes(32)); }
 
-std::string HashOfToken(std::string_view token) {
-  unsigned char hash[SHA256_DIGEST_LENGTH];
-  SHA256(reinterpret_cast<const unsigned char*>(token.data()), token.size(), hash);
-  return absl::BytesToHexString({reinterpret_cast<const char*>(hash), sizeof(hash)});
-}
+std::string HashOfToken(std::string_view token) { return HexSha256(token); }
 
 void Credentials::SetAuthorization(std::string_view value) {
   constexpr std::string_view kScheme = "bearer ";

@@ -1,13 +1,8 @@
 #include "common/access/sqs_keys.h"
 
-#include <openssl/evp.h>
-#include <openssl/hmac.h>
-
-#include <cstdio>
-#include <cstdlib>
-
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
+#include "common/crypto/digest.h"
 #include "common/input.h"
 #include "common/random.h"
 #include "common/text.h"
@@ -37,18 +32,7 @@ absl::StatusOr<std::string> ReadMasterKey(const std::string& path) {
 std::string NewAccessKeyId() { return "PSTK" + absl::AsciiStrToUpper(absl::BytesToHexString(RandomBytes(8))); }
 
 std::string DeriveSecret(std::string_view master_key, std::string_view access_key_id) {
-  return absl::WebSafeBase64Escape(HmacSha256(master_key, access_key_id)).substr(0, kSecretCharacters);
-}
-
-std::string HmacSha256(std::string_view key, std::string_view data) {
-  unsigned char digest[EVP_MAX_MD_SIZE];
-  unsigned int size = 0;
-  if (HMAC(EVP_sha256(), key.data(), static_cast<int>(key.size()), reinterpret_cast<const unsigned char*>(data.data()),
-           data.size(), digest, &size) == nullptr) {
-    std::fputs("OpenSSL cannot compute HMAC-SHA256\n", stderr);
-    std::abort();
-  }
-  return {reinterpret_cast<const char*>(digest), size};
+  return absl::WebSafeBase64Escape(HmacSha256(master_key, {access_key_id})).substr(0, kSecretCharacters);
 }
 
 }  // namespace penstock::sqs_keys

@@ -19,9 +19,6 @@ std::string NewAccessKeyId();
 // URL-safe, because Celery and Symfony take it in a URL.
 std::string DeriveSecret(std::string_view master_key, std::string_view access_key_id);
 
-// Returns 32 raw bytes.
-std::string HmacSha256(std::string_view key, std::string_view data);
-
 }  // namespace penstock::sqs_keys
 
 #endif  // PENSTOCK_COMMON_ACCESS_SQS_KEYS_H_

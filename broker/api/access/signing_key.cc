@@ -1,11 +1,9 @@
 #include "broker/api/access/signing_key.h"
 
-#include <openssl/crypto.h>
-#include <openssl/hmac.h>
-
 #include <utility>
 
 #include "absl/strings/escaping.h"
+#include "common/crypto/digest.h"
 #include "common/logging.h"
 #include "common/random.h"
 #include "common/text.h"
@@ -51,15 +49,8 @@ void SigningKey::Keep(std::function<void(const absl::Status&)> done) {
 }
 
 std::string SigningKey::Sign(std::string_view purpose, std::string_view text) const {
-  const std::string whole = std::string(purpose) + '\0' + std::string(text);
-  unsigned char signature[EVP_MAX_MD_SIZE];
   MutexLock lock(mu_);
-  // If OpenSSL fails, nothing must fit: random bytes are a signature that nobody has.
-  if (HMAC(EVP_sha256(), key_.data(), static_cast<int>(key_.size()),
-           reinterpret_cast<const unsigned char*>(whole.data()), whole.size(), signature, nullptr) == nullptr) {
-    return RandomBytes(kSignatureBytes);
-  }
-  return {reinterpret_cast<const char*>(signature), kSignatureBytes};
+  return HmacSha256(key_, {purpose, std::string_view("\0", 1), text}).substr(0, kSignatureBytes);
 }
 
 std::string SigningKey::Seal(std::string_view purpose, std::string_view text) const {
@@ -70,7 +61,7 @@ std::optional<std::string> SigningKey::Unseal(std::string_view purpose, std::str
   std::string bytes;
   if (!absl::WebSafeBase64Unescape(ToAbsl(sealed), &bytes) || bytes.size() < kSignatureBytes) return std::nullopt;
   std::string text = bytes.substr(kSignatureBytes);
-  if (CRYPTO_memcmp(bytes.data(), Sign(purpose, text).data(), kSignatureBytes) != 0) return std::nullopt;
+  if (!ConstantTimeEquals(bytes.substr(0, kSignatureBytes), Sign(purpose, text))) return std::nullopt;
   return text;
 }
 

@@ -1,16 +1,14 @@
 #include "broker/api/result_cache/convert.h"
 
-#include <openssl/sha.h>
-
 #include <algorithm>
 #include <deque>
 #include <memory>
 #include <string>
 #include <utility>
 
-#include "absl/strings/escaping.h"
 #include "broker/api/workflows/specs.h"
 #include "common/coding.h"
+#include "common/crypto/digest.h"
 #include "common/status.h"
 
 namespace penstock::broker {
@@ -27,9 +25,7 @@ std::string EffectiveKey(const v1::TaskSpec& spec) {
   PutBytes(&input, workflows::CanonicalBytes(spec.workflow()));
   PutBytes(&input, spec.group());
   PutBytes(&input, spec.payload());
-  unsigned char digest[SHA256_DIGEST_LENGTH];
-  SHA256(reinterpret_cast<const unsigned char*>(input.data()), input.size(), digest);
-  return absl::BytesToHexString({reinterpret_cast<const char*>(digest), kDefaultKeyLength / 2});
+  return HexSha256(input).substr(0, kDefaultKeyLength);
 }
 
 absl::Status CheckCacheKey(const FieldPath& field, std::string_view key, const ApiLimits& limits) {

@@ -10,7 +10,6 @@ penstock_library(penstock_sqs_actions
     send_actions.cc
   UNIT
     ../messages/addresses.cc
-    ../messages/digest.cc
     ../messages/errors.cc
     ../messages/from_task.cc
     ../messages/message_attributes.cc
@@ -23,5 +22,5 @@ penstock_library(penstock_sqs_actions
     ../messages/text.cc
     ../messages/to_task.cc
   DEPENDS penstock_api penstock_sqs_proto
-  PRIVATE_DEPENDS penstock_core absl::strings fmt::fmt OpenSSL::Crypto)
+  PRIVATE_DEPENDS penstock_core absl::strings fmt::fmt penstock_crypto)
 target_include_directories(penstock_sqs_actions SYSTEM PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})

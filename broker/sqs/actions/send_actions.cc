@@ -10,8 +10,8 @@
 #include "broker/sqs/actions/rows.h"
 #include "broker/sqs/actions/send_rules_cache.h"
 #include "broker/sqs/messages/batch.h"
-#include "broker/sqs/messages/digest.h"
 #include "broker/sqs/messages/to_task.h"
+#include "common/crypto/digest.h"
 #include "common/text.h"
 #include "fmt/format.h"
 

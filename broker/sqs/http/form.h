@@ -18,8 +18,6 @@ using Form = std::vector<std::pair<std::string, std::string>>;
 absl::Status ParseForm(std::string_view text, Form* form);
 // The first value with this name, or an empty string.
 std::string_view FormValue(const Form& form, std::string_view name);
-// Encodes everything except the unreserved characters of RFC 3986.
-std::string PercentEncode(std::string_view text);
 
 }  // namespace penstock::broker::sqs
 

@@ -1,7 +1,5 @@
 #include "broker/sqs/http/signature.h"
 
-#include <openssl/crypto.h>
-
 #include <algorithm>
 #include <cstdint>
 #include <set>
@@ -9,13 +7,10 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "absl/strings/ascii.h"
-#include "absl/strings/escaping.h"
 #include "absl/strings/numbers.h"
-#include "absl/strings/str_join.h"
 #include "broker/sqs/http/port_errors.h"
-#include "common/access/policy.h"
-#include "common/access/sqs_keys.h"
+#include "common/crypto/digest.h"
+#include "common/crypto/sigv4.h"
 #include "common/status.h"
 #include "common/text.h"
 #include "fmt/format.h"
@@ -23,17 +18,11 @@
 namespace penstock::broker::sqs {
 namespace {
 
-using sqs_keys::HmacSha256;
-
-constexpr std::string_view kAlgorithm = "AWS4-HMAC-SHA256";
 constexpr absl::Duration kClockSkewMax = absl::Minutes(15);
 constexpr uint32_t kPresignedSecondsMax = 7 * 24 * 3600;
 
 absl::Status Incomplete(std::string_view message) { return PortError(PortErrorType::kIncompleteSignature, message); }
 absl::Status Mismatch(std::string_view message) { return PortError(PortErrorType::kSignatureDoesNotMatch, message); }
-
-std::string Sha256Hex(std::string_view data) { return HashOfToken(data); }
-std::string AmzDate(absl::Time time) { return absl::FormatTime("%E4Y%m%dT%H%M%SZ", time, absl::UTCTimeZone()); }
 
 std::string_view TakeUntil(char separator, std::string_view* text) {
   const std::string_view part = text->substr(0, text->find(separator));
@@ -68,57 +57,30 @@ absl::StatusOr<absl::Time> CheckSigningTime(const Signature& signature, const Ht
     lifetime = absl::Seconds(seconds);
   }
   if (time < now - lifetime) {
-    return Mismatch(fmt::format("Signature expired: {} is now earlier than {} ({} - {} min.)", AmzDate(time),
-                                AmzDate(now - lifetime), AmzDate(now), absl::ToInt64Minutes(lifetime)));
+    return Mismatch(fmt::format("Signature expired: {} is now earlier than {} ({} - {} min.)", sigv4::Timestamp(time),
+                                sigv4::Timestamp(now - lifetime), sigv4::Timestamp(now),
+                                absl::ToInt64Minutes(lifetime)));
   }
   if (time > now + kClockSkewMax) {
-    return Mismatch(fmt::format("Signature not yet current: {} is still later than {} ({} + 15 min.)", AmzDate(time),
-                                AmzDate(now + kClockSkewMax), AmzDate(now)));
+    return Mismatch(fmt::format("Signature not yet current: {} is still later than {} ({} + 15 min.)",
+                                sigv4::Timestamp(time), sigv4::Timestamp(now + kClockSkewMax), sigv4::Timestamp(now)));
   }
   return time;
 }
 
-// The path is normalized and encoded a second time.
-std::string CanonicalPath(std::string_view target) {
-  const std::string_view path = TakeUntil('?', &target);
-  std::string canonical;
-  for (std::string_view rest = path; !rest.empty();) {
-    const std::string_view segment = TakeUntil('/', &rest);
-    if (segment == "..") {
-      canonical.resize(canonical.empty() ? 0 : canonical.rfind('/'));
-    } else if (!segment.empty() && segment != ".") {
-      canonical.append("/").append(PercentEncode(segment));
-    }
-  }
-  if (canonical.empty() || path.ends_with('/')) canonical += '/';
-  return canonical;
-}
-
-std::string CanonicalQuery(const Form& query) {
-  Form encoded;
-  for (const auto& [name, value] : query) {
-    if (name != "X-Amz-Signature") encoded.emplace_back(PercentEncode(name), PercentEncode(value));
-  }
-  std::sort(encoded.begin(), encoded.end());
-  return absl::StrJoin(encoded, "&", absl::PairFormatter("="));
-}
-
-absl::StatusOr<std::string> CanonicalHeaders(std::string_view names, const HttpRequest& http) {
+absl::StatusOr<sigv4::Pairs> ReadSignedHeaders(std::string_view names, const HttpRequest& http) {
   std::set<std::string_view> covered;
-  std::string canonical;
+  sigv4::Pairs headers;
   while (!names.empty()) {
     const std::string_view name = TakeUntil(';', &names);
     if (!covered.insert(name).second) return Incomplete("SignedHeaders must name each header only once.");
-    std::string value = http.JoinedHeader(name, ",");
-    std::replace(value.begin(), value.end(), '\t', ' ');
-    absl::RemoveExtraAsciiWhitespace(&value);
-    canonical.append(name).append(":").append(value).append("\n");
+    headers.emplace_back(name, http.JoinedHeader(name, ","));
   }
   // With an unsigned target, a recorded ReceiveMessage could be replayed as DeleteQueue.
   if (!covered.contains("host") || (!covered.contains("x-amz-target") && !http.Header("x-amz-target").empty())) {
     return Incomplete("SignedHeaders must include host, and x-amz-target if the request has it.");
   }
-  return canonical;
+  return headers;
 }
 
 }  // namespace
@@ -146,7 +108,7 @@ Signature Signature::Read(const HttpRequest& http, const Form& query) {
 }
 
 absl::Status CheckComplete(const Signature& signature) {
-  if (signature.algorithm != kAlgorithm)
+  if (signature.algorithm != sigv4::kAlgorithm)
     return Incomplete("Unsupported authorization. Sign the request with AWS4-HMAC-SHA256.");
   if (signature.access_key_id.empty() || signature.signed_headers.empty() || signature.digest.empty()) {
     return Incomplete("A signature requires Credential, SignedHeaders and Signature.");
@@ -155,26 +117,25 @@ absl::Status CheckComplete(const Signature& signature) {
 }
 
 std::string DeriveSigningKey(std::string_view secret, const Signature& signature) {
-  const std::string key = HmacSha256(HmacSha256(fmt::format("AWS4{}", secret), signature.date), signature.region);
-  return HmacSha256(HmacSha256(key, "sqs"), "aws4_request");
+  return sigv4::DeriveKey(secret, {signature.date, signature.region, "sqs"});
 }
 
 absl::Status VerifySignature(const Signature& signature, std::string_view signing_key, const HttpRequest& http,
                              const Form& query, absl::Time now) {
   ASSIGN_OR_RETURN(const absl::Time time, CheckSigningTime(signature, http, query, now));
-  const std::string timestamp = AmzDate(time);
-  const std::string scope = fmt::format("{}/{}/sqs/aws4_request", timestamp.substr(0, 8), signature.region);
-  if (signature.credential != fmt::format("{}/{}", signature.access_key_id, scope)) {
+  const std::string timestamp = sigv4::Timestamp(time);
+  const sigv4::Scope scope = {std::string_view(timestamp).substr(0, 8), signature.region, "sqs"};
+  if (signature.credential != fmt::format("{}/{}", signature.access_key_id, scope.ToString())) {
     return Mismatch("Credential must be ACCESS_KEY_ID/DATE/REGION/sqs/aws4_request, with the date of X-Amz-Date.");
   }
-  ASSIGN_OR_RETURN(const std::string headers, CanonicalHeaders(signature.signed_headers, http));
-  const std::string request =
-      fmt::format("{}\n{}\n{}\n{}\n{}\n{}", http.method, CanonicalPath(http.target), CanonicalQuery(query), headers,
-                  signature.signed_headers, Sha256Hex(http.body));
-  const std::string expected = absl::BytesToHexString(
-      HmacSha256(signing_key, fmt::format("{}\n{}\n{}\n{}", kAlgorithm, timestamp, scope, Sha256Hex(request))));
-  if (signature.digest.size() == expected.size() &&
-      CRYPTO_memcmp(signature.digest.data(), expected.data(), expected.size()) == 0) {
+  sigv4::Request request = {.method = http.method,
+                            .path = std::string_view(http.target).substr(0, http.target.find('?')),
+                            .query = query,
+                            .signed_headers = signature.signed_headers,
+                            .body = http.body};
+  std::erase_if(request.query, [](const auto& parameter) { return parameter.first == "X-Amz-Signature"; });
+  ASSIGN_OR_RETURN(request.headers, ReadSignedHeaders(signature.signed_headers, http));
+  if (ConstantTimeEquals(signature.digest, sigv4::Sign(signing_key, timestamp, scope, request))) {
     return absl::OkStatus();
   }
   return Mismatch(

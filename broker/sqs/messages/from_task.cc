@@ -7,12 +7,12 @@
 
 #include "absl/strings/escaping.h"
 #include "broker/sqs/messages/addresses.h"
-#include "broker/sqs/messages/digest.h"
 #include "broker/sqs/messages/json_document.h"
 #include "broker/sqs/messages/message_attributes.h"
 #include "broker/sqs/messages/receipt.h"
 #include "broker/sqs/messages/task_headers.h"
 #include "broker/sqs/messages/text.h"
+#include "common/crypto/digest.h"
 #include "penstock/v1/task.pb.h"
 
 namespace penstock::broker::sqs {

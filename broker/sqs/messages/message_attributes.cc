@@ -5,10 +5,10 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
-#include "broker/sqs/messages/digest.h"
 #include "broker/sqs/messages/errors.h"
 #include "broker/sqs/messages/text.h"
 #include "common/coding.h"
+#include "common/crypto/digest.h"
 #include "common/status.h"
 #include "common/text.h"
 #include "fmt/format.h"

@@ -11,6 +11,7 @@
 #include "broker/sqs/http/port_errors.h"
 #include "broker/sqs/http/query_protocol.h"
 #include "broker/sqs/http/signature.h"
+#include "common/percent_encoding.h"
 #include "common/utf8.h"
 #include "nlohmann/json.hpp"
 #include "penstock/internal/v1/sqs.pb.h"

@@ -17,5 +17,12 @@ TEST(PercentEncodingTest, InvalidEscapesAreNotDecoded) {
   }
 }
 
+TEST(PercentEncodingTest, APlusSignIsASpaceInForms) { EXPECT_EQ(FormDecode("a+%2B%20%"), "a + %"); }
+
+TEST(PercentEncodingTest, EncodesAllButUnreservedCharacters) {
+  EXPECT_EQ(PercentEncode("aZ9-._~ +/%\xff"), "aZ9-._~%20%2B%2F%25%FF");
+  EXPECT_EQ(PercentEncode("/a b", "/"), "/a%20b");
+}
+
 }  // namespace
 }  // namespace penstock

@@ -4,7 +4,6 @@
 // AWS Signature Version 4, for all services but S3. libcurl 7.88 has a signer, but it missorts headers and query
 // parameters, and mishandles empty headers and encoded paths.
 
-#include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "worker/daemon/push/http_client.h"
 #include "worker/daemon/push/options.h"
@@ -12,7 +11,7 @@
 namespace penstock::push {
 
 // Signs the request with its credentials, covering all headers that it has so far.
-absl::Status SignForAws(const Options& options, absl::Time now, Request* request);
+void SignForAws(const Options& options, absl::Time now, Request* request);
 
 }  // namespace penstock::push
 

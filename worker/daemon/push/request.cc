@@ -77,7 +77,7 @@ absl::Status AddWebhookHeaders(const Options& options, const TaskContext& contex
       options.secret_dir.empty() ? options.secret_file : options.secret_dir + "/" + context.group();
   if (path.empty()) return absl::OkStatus();
   ASSIGN_OR_RETURN(const std::vector<std::string> keys, ReadSigningKeys(path));
-  ASSIGN_OR_RETURN(const std::string signatures, SignWebhook(keys, id, timestamp, request->body));
+  const std::string signatures = SignWebhook(keys, id, timestamp, request->body);
   request->headers.push_back(HeaderLine("webhook-signature", signatures));
   return absl::OkStatus();
 }
@@ -103,8 +103,9 @@ absl::Status Authenticate(const Options& options, const TaskContext& context, Cr
                           Request* request) {
   ASSIGN_OR_RETURN(request->credentials, credentials.Get(context.stop_token()));
   RETURN_IF_ERROR(AddWebhookHeaders(options, context, request));
-  if (!options.aws_region.empty()) return SignForAws(options, WallNow(), request);
-  if (options.has_token()) {
+  if (!options.aws_region.empty()) {
+    SignForAws(options, WallNow(), request);
+  } else if (options.has_token()) {
     request->headers.push_back(HeaderLine(options.token_header, options.token_prefix + request->credentials.token));
   }
   return absl::OkStatus();

@@ -4,10 +4,10 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "common/crypto/digest.h"
 #include "common/input.h"
 #include "common/status.h"
 #include "fmt/format.h"
-#include "worker/daemon/push/hmac.h"
 
 namespace penstock::push {
 namespace {
@@ -40,12 +40,12 @@ absl::StatusOr<std::vector<std::string>> ReadSigningKeys(const std::string& path
   return keys;
 }
 
-absl::StatusOr<std::string> SignWebhook(const std::vector<std::string>& keys, std::string_view id, int64_t timestamp,
-                                        std::string_view body) {
+std::string SignWebhook(const std::vector<std::string>& keys, std::string_view id, int64_t timestamp,
+                        std::string_view body) {
   const std::string prefix = fmt::format("{}.{}.", id, timestamp);
   std::string signatures;
   for (const std::string& key : keys) {
-    ASSIGN_OR_RETURN(const std::string digest, HmacSha256(key, {prefix, body}));
+    const std::string digest = HmacSha256(key, {prefix, body});
     signatures.append(signatures.empty() ? "v1," : " v1,").append(absl::Base64Escape(digest));
   }
   return signatures;

@@ -16,8 +16,8 @@ namespace penstock::push {
 absl::StatusOr<std::vector<std::string>> ReadSigningKeys(const std::string& path);
 
 // The value of the header webhook-signature, with one signature per key.
-absl::StatusOr<std::string> SignWebhook(const std::vector<std::string>& keys, std::string_view id, int64_t timestamp,
-                                        std::string_view body);
+std::string SignWebhook(const std::vector<std::string>& keys, std::string_view id, int64_t timestamp,
+                        std::string_view body);
 
 }  // namespace penstock::push
 

@@ -3,6 +3,7 @@
 #include <cctype>
 #include <optional>
 
+#include "common/percent_encoding.h"
 #include "common/units.h"
 #include "fmt/format.h"
 #include "worker/examples/report/report_model.h"
@@ -50,15 +51,7 @@ std::string EscapeHtml(std::string_view text) {
   return escaped;
 }
 
-std::string EscapeUrl(std::string_view bytes) {
-  std::string escaped;
-  for (const char c : bytes) {
-    const auto byte = static_cast<unsigned char>(c);
-    const bool plain = std::isalnum(byte) != 0 || std::string_view("/-._~").find(c) != std::string_view::npos;
-    escaped += plain ? std::string(1, c) : fmt::format("%{:02X}", byte);
-  }
-  return escaped;
-}
+std::string EscapeUrl(std::string_view bytes) { return PercentEncode(bytes, "/"); }
 
 std::string ShowTime(absl::Duration time) {
   const double seconds = absl::ToDoubleSeconds(time);

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cctype>
-#include <charconv>
 #include <cstdint>
 #include <initializer_list>
 #include <nlohmann/json.hpp>
@@ -10,6 +9,7 @@
 #include <utility>
 
 #include "common/crc32c.h"
+#include "common/percent_encoding.h"
 #include "common/status.h"
 #include "common/utf8.h"
 #include "fmt/format.h"
@@ -84,18 +84,8 @@ constexpr std::string_view kFileUrl = "file://";
 
 // The path that a file URL names; nothing when it is not written as it should be.
 std::optional<std::string> PathOfUrl(std::string_view url) {
-  std::string path;
-  for (size_t i = kFileUrl.size(); i < url.size(); ++i) {
-    auto byte = static_cast<unsigned char>(url[i]);
-    if (byte == '%') {
-      const std::string_view digits = url.substr(i + 1, 2);
-      const char* const end = digits.data() + digits.size();
-      if (digits.size() < 2 || std::from_chars(digits.data(), end, byte, 16).ptr != end) return std::nullopt;
-      i += 2;
-    }
-    path += static_cast<char>(byte);
-  }
-  return path;
+  if (!HasValidPercentEscapes(url)) return std::nullopt;
+  return PercentDecode(url.substr(kFileUrl.size()));
 }
 
 // Checks a path, and makes one of a URL.

@@ -1,12 +1,11 @@
 #include "worker/relay/messages/mapping.h"
 
-#include <openssl/sha.h>
-
 #include <algorithm>
 #include <map>
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
+#include "common/crypto/digest.h"
 #include "common/names.h"
 #include "common/utf8.h"
 #include "fmt/format.h"
@@ -98,10 +97,7 @@ absl::StatusOr<NewTask> Mapping::ToTask(const Message& message) const {
 
 std::string ToKey(std::string_view bytes) {
   if (bytes.size() <= 256 && IsUtf8(bytes)) return std::string(bytes);
-  std::string digest(SHA256_DIGEST_LENGTH, '\0');
-  SHA256(reinterpret_cast<const unsigned char*>(bytes.data()), bytes.size(),
-         reinterpret_cast<unsigned char*>(digest.data()));
-  return "sha256:" + absl::BytesToHexString(digest);
+  return "sha256:" + HexSha256(bytes);
 }
 
 }  // namespace penstock::relay::messages

@@ -1,0 +1,28 @@
+#ifndef PENSTOCK_COMMON_CRYPTO_DIGEST_H_
+#define PENSTOCK_COMMON_CRYPTO_DIGEST_H_
+
+// Hashes and signatures. The process aborts if OpenSSL is out of memory or lacks SHA-256, because no result is safe.
+
+#include <cstddef>
+#include <initializer_list>
+#include <string>
+#include <string_view>
+
+namespace penstock {
+
+inline constexpr size_t kSha256Bytes = 32;
+
+// These return raw bytes. HmacSha256 signs the concatenation of `parts`.
+std::string Sha256(std::string_view data);
+std::string HmacSha256(std::string_view key, std::initializer_list<std::string_view> parts);
+
+// These return lowercase hexadecimal digits.
+std::string HexSha256(std::string_view data);
+std::string HexMd5(std::string_view data);
+
+// Compares signatures in a time that depends only on their lengths.
+bool ConstantTimeEquals(std::string_view a, std::string_view b);
+
+}  // namespace penstock
+
+#endif  // PENSTOCK_COMMON_CRYPTO_DIGEST_H_
