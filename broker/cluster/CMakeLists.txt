@@ -14,7 +14,7 @@ penstock_library(penstock_log_files
   PRIVATE_DEPENDS RocksDB::rocksdb-shared)
 
 # The options check addresses, too.
-penstock_library(penstock_cluster_addresses SOURCES addresses.cc etcd/password.cc DEPENDS penstock_http)
+penstock_library(penstock_cluster_addresses SOURCES addresses.cc DEPENDS penstock_http)
 
 penstock_library(penstock_member
   SOURCES applier.cc belonging.cc channels.cc cluster_folder.cc cluster_view.cc etcd_client.cc link_client.cc link_server.cc member.cc

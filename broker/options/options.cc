@@ -5,8 +5,6 @@
 
 #include "absl/strings/ascii.h"
 #include "broker/cluster/addresses.h"
-#include "broker/cluster/etcd/password.h"
-#include "broker/web/trusted_proxies.h"
 #include "common/access/access_file.h"
 #include "common/access/sqs_keys.h"
 #include "common/clock.h"
@@ -14,6 +12,8 @@
 #include "common/config/value_text.h"
 #include "common/http/listen_address.h"
 #include "common/names.h"
+#include "common/secret_file.h"
+#include "common/subnet.h"
 #include "common/text.h"
 #include "common/utf8.h"
 #include "fmt/format.h"
@@ -107,7 +107,7 @@ class Validator {
         Add("web.hosts", "invalid host '{}'; expected example.com, *.example.com or *", host);
     }
     for (const std::string& proxy : web.trusted_proxies) {
-      if (!web::Subnet::Parse(proxy))
+      if (!Subnet::Parse(proxy))
         Add("web.trusted_proxies", "invalid address '{}'; expected an IP address or a range such as 10.0.0.0/8", proxy);
     }
     if (!web.user_header.empty() && (web.trusted_proxies.empty() || options_.access_file.empty())) {
@@ -238,7 +238,7 @@ class Validator {
     if (user.empty() && file.empty()) return;
     if (user.empty()) return Add("cluster.etcd_user", "is required with cluster.etcd_password_file");
     if (file.empty()) return Add("cluster.etcd_password_file", "is required with cluster.etcd_user");
-    const absl::Status status = etcd::ReadPassword(file).status();
+    const absl::Status status = ReadSecretFile(file).status();
     if (!status.ok()) Add("cluster.etcd_password_file", "{}", ToStd(status.message()));
   }
 

@@ -1,26 +1,15 @@
 #ifndef PENSTOCK_BROKER_WEB_TRUSTED_PROXIES_H_
 #define PENSTOCK_BROKER_WEB_TRUSTED_PROXIES_H_
 
-#include <cstddef>
-#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "broker/web/server/exchange.h"
 #include "broker/web/web_options.h"
-#include "common/peer.h"
+#include "common/subnet.h"
 
 namespace penstock::broker::web {
-
-// An IP address or a CIDR range.
-struct Subnet {
-  static std::optional<Subnet> Parse(std::string_view text);
-  bool Contains(const HostBytes& host) const;
-
-  HostBytes address;
-  size_t prefix_bits;
-};
 
 // Reads the headers that count only on a connection from web.trusted_proxies.
 class TrustedProxies {

@@ -46,7 +46,7 @@ absl::StatusOr<WebUrl> ParseWebUrl(std::string_view text) {
         fmt::format("invalid URL '{}'; expected a URL such as https://example.com/penstock/", text));
   }
   const std::string_view own_port = scheme == "http" ? ":80" : ":443";
-  if (authority.ends_with(own_port)) authority.resize(authority.size() - own_port.size());
+  if (authority.ends_with(own_port)) authority.erase(authority.size() - own_port.size());
   url.origin = fmt::format("{}://{}", scheme, authority);
   url.prefix.erase(url.prefix.find_last_not_of('/') + 1);
   return url;

@@ -3,16 +3,14 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "common/crypto/digest.h"
-#include "common/input.h"
 #include "common/random.h"
-#include "common/text.h"
+#include "common/secret_file.h"
 #include "fmt/format.h"
 
 namespace penstock::sqs_keys {
 namespace {
 
 constexpr size_t kMasterKeyBytesMin = 32;
-constexpr size_t kMasterKeyBytesMax = 4 << 10;
 constexpr size_t kSecretCharacters = 40;  // as at AWS
 
 }  // namespace
@@ -20,9 +18,8 @@ constexpr size_t kSecretCharacters = 40;  // as at AWS
 std::string NewMasterKey() { return absl::BytesToHexString(RandomBytes(kMasterKeyBytesMin)); }
 
 absl::StatusOr<std::string> ReadMasterKey(const std::string& path) {
-  absl::StatusOr<std::string> key = ReadFile(path, kMasterKeyBytesMax);
-  if (!key.ok())
-    return absl::InvalidArgumentError(fmt::format("cannot read {}: {}", path, ToStd(key.status().message())));
+  absl::StatusOr<std::string> key = ReadSecretFile(path);
+  if (!key.ok()) return key;
   absl::StripAsciiWhitespace(&*key);
   if (key->size() >= kMasterKeyBytesMin) return key;
   return absl::InvalidArgumentError(fmt::format(

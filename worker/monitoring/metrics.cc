@@ -1,43 +1,42 @@
 #include "worker/monitoring/metrics.h"
 
+#include <cmath>
 #include <numeric>
 #include <string_view>
 
-#include "fmt/format.h"
+#include "common/prometheus_text.h"
 
 namespace penstock::monitoring {
 namespace {
 
-std::string MetricHeader(std::string_view name, std::string_view kind, std::string_view help) {
-  return fmt::format("# HELP {0} {2}\n# TYPE {0} {1}\n", name, kind, help);
-}
-
 std::string FormatOutcomes(const WorkerMetrics& metrics) {
   constexpr std::string_view kName = "penstock_worker_attempts_total";
-  std::string text = MetricHeader(kName, "counter", "Attempts ended, by task type and outcome.");
+  std::string text = prometheus_text::Header(kName, "counter", "Attempts ended, by task type and outcome.");
   for (const auto& [type, stats] : metrics.attempts) {
     for (size_t i = 0; i < stats.outcomes.size(); ++i) {
-      text +=
-          fmt::format("{}{{type=\"{}\",outcome=\"{}\"}} {}\n", kName, type, kAttemptOutcomeNames[i], stats.outcomes[i]);
+      text += prometheus_text::Sample(kName, {{"type", type}, {"outcome", kAttemptOutcomeNames[i]}},
+                                      static_cast<double>(stats.outcomes[i]));
     }
   }
   return text;
 }
 
 std::string FormatHandlerTimes(const WorkerMetrics& metrics) {
-  constexpr std::string_view kName = "penstock_worker_handler_seconds";
+  const std::string name = "penstock_worker_handler_seconds";
   std::string text =
-      MetricHeader(kName, "histogram", "Time from the start of a handler to the outcome of its attempt.");
+      prometheus_text::Header(name, "histogram", "Time from the start of a handler to the outcome of its attempt.");
   for (const auto& [type, stats] : metrics.attempts) {
     auto counts = stats.buckets;
     std::partial_sum(counts.begin(), counts.end(), counts.begin());
     if (counts.back() == 0) continue;
     for (size_t i = 0; i < counts.size(); ++i) {
-      const std::string bound = i < kHandlerBucketsMs.size() ? fmt::format("{:g}", kHandlerBucketsMs[i] / 1e3) : "+Inf";
-      text += fmt::format("{}_bucket{{type=\"{}\",le=\"{}\"}} {}\n", kName, type, bound, counts[i]);
+      const std::string bound =
+          prometheus_text::Number(i < kHandlerBucketsMs.size() ? kHandlerBucketsMs[i] / 1e3 : HUGE_VAL);
+      text +=
+          prometheus_text::Sample(name + "_bucket", {{"type", type}, {"le", bound}}, static_cast<double>(counts[i]));
     }
-    text += fmt::format("{}_sum{{type=\"{}\"}} {}\n", kName, type, absl::ToDoubleSeconds(stats.total));
-    text += fmt::format("{}_count{{type=\"{}\"}} {}\n", kName, type, counts.back());
+    text += prometheus_text::Sample(name + "_sum", {{"type", type}}, absl::ToDoubleSeconds(stats.total));
+    text += prometheus_text::Sample(name + "_count", {{"type", type}}, static_cast<double>(counts.back()));
   }
   return text;
 }
@@ -55,7 +54,7 @@ void AttemptStats::Record(AttemptOutcome outcome, absl::Duration duration) {
 std::string FormatMetrics(const WorkerMetrics& metrics) {
   std::string text;
   const auto add = [&text](std::string_view name, std::string_view kind, std::string_view help, uint64_t value) {
-    text += fmt::format("{}{} {}\n", MetricHeader(name, kind, help), name, value);
+    text += prometheus_text::Header(name, kind, help) + prometheus_text::Sample(name, {}, static_cast<double>(value));
   };
   const WorkerHealth& health = metrics.health;
   add("penstock_worker_slots", "gauge", "Tasks that the worker can run at once.", metrics.slots);

@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include "common/logging.h"
+#include "common/prometheus_text.h"
 #include "common/status.h"
 #include "fmt/format.h"
 
@@ -20,11 +21,10 @@ std::string FormatRelayMetrics(const Relay& relay) {
   std::string text;
   const auto add = [&](std::string_view name, std::string_view help,
                        const std::function<std::optional<double>(const SourceStats&)>& read) {
-    text += fmt::format("# HELP {0} {1}\n# TYPE {0} {2}\n", name, help, name.ends_with("_total") ? "counter" : "gauge");
+    text += prometheus_text::Header(name, name.ends_with("_total") ? "counter" : "gauge", help);
     for (const SourceContext& source : relay.sources()) {
-      // Valid names need no escaping.
       if (const auto value = read(source.stats()))
-        text += fmt::format("{}{{source=\"{}\"}} {}\n", name, source.name(), *value);
+        text += prometheus_text::Sample(name, {{"source", source.name()}}, *value);
     }
   };
   add("penstock_relay_up", "Whether the source is working.", &SourceStats::up);

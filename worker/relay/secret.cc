@@ -1,7 +1,6 @@
 #include "worker/relay/secret.h"
 
-#include "common/input.h"
-#include "common/status.h"
+#include "common/secret_file.h"
 
 namespace penstock::relay {
 
@@ -9,11 +8,7 @@ absl::StatusOr<std::string> ReadSecret(const std::string& option, const std::str
   if (path.find("://") != std::string::npos) {
     return absl::InvalidArgumentError("expected the path of a file, but got a URL; store the URL in a file");
   }
-  absl::StatusOr<std::string> secret = ReadFile(path, 64 << 10);
-  if (!secret.ok()) return Annotate(secret.status(), "cannot read the file in " + option);
-  secret->erase(secret->find_last_not_of("\r\n") + 1);
-  if (secret->empty()) return absl::InvalidArgumentError(path + " is empty");
-  return secret;
+  return ReadSecretFile(path, "the file in " + option);
 }
 
 }  // namespace penstock::relay

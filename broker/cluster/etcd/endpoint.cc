@@ -3,9 +3,9 @@
 #include "broker/cluster/addresses.h"
 #include "broker/cluster/channels.h"
 #include "broker/cluster/etcd/errors.h"
-#include "broker/cluster/etcd/password.h"
 #include "common/clock.h"
 #include "common/grpc/grpc_time.h"
+#include "common/secret_file.h"
 #include "grpcpp/generic/generic_stub.h"
 #include "grpcpp/impl/codegen/proto_utils.h"
 
@@ -102,7 +102,7 @@ void Endpoint::OnResponse(Rpc rpc, const std::string& token, absl::Status status
 void Endpoint::LogInIfDue() {
   if (user_.empty() || ElapsedNow() < next_login_) return;
   next_login_ = ElapsedNow() + kLoginHedge * (login_slowdown_ << (2 * logins_in_flight_));
-  const absl::StatusOr<std::string> password = ReadPassword(password_file_);
+  const absl::StatusOr<std::string> password = ReadSecretFile(password_file_);
   if (!password.ok()) {
     login_error_ = absl::UnauthenticatedError(password.status().message());
     return;

@@ -4,8 +4,8 @@
 #include <tuple>
 #include <utility>
 
-#include "broker/cluster/etcd/password.h"
 #include "common/clock.h"
+#include "common/secret_file.h"
 #include "fmt/format.h"
 
 namespace penstock::broker::etcd {
@@ -71,7 +71,7 @@ void Monitor::Run() {
 void Monitor::ReconnectIfPasswordChanged() {
   if (options_.etcd_user.empty()) return;
   // The login reports an unreadable file.
-  const std::string password = ReadPassword(options_.etcd_password_file).value_or("");
+  const std::string password = ReadSecretFile(options_.etcd_password_file).value_or("");
   if (std::exchange(password_, password) != password) endpoints_ = Connect(options_);
 }
 

@@ -155,7 +155,8 @@ class Options(SqsCase):
             ("account", "1", "expected 12 digits"),
             ("region", "a:b", "invalid region"),
             ("url", "sqs.example", "invalid URL"),
-            ("key-file", "/dev/null", "shorter than 32 bytes"),
+            ("key-file", "/dev/null", "is empty"),
+            ("key-file", "/proc/sys/kernel/ostype", "shorter than 32 bytes"),
             ("key-file", "/dev/null", "has no effect without access.file"),
         ]:
             command = [str(BIN / "penstock-broker"), "--check-config", f"--sqs.{option}", value]

@@ -17,6 +17,7 @@
 #include "common/json/fast_reader.h"
 #include "common/json/reader.h"
 #include "common/json/syntax.h"
+#include "common/subnet.h"
 #include "common/text.h"
 #include "common/utf8.h"
 #include "google/protobuf/util/json_util.h"
@@ -101,7 +102,7 @@ void TryParameters(std::string_view text) {
 }
 
 void TryProxyHeaders(std::string_view text) {
-  if (const auto subnet = web::Subnet::Parse(text)) FUZZ_CHECK(subnet->Contains(subnet->address));
+  if (const auto subnet = Subnet::Parse(text)) FUZZ_CHECK(subnet->Contains(subnet->address));
   WebOptions options;
   options.trusted_proxies = {"10.0.0.0/8"};
   options.user_header = "user";
@@ -111,7 +112,7 @@ void TryProxyHeaders(std::string_view text) {
   http.address = "192.0.2.1";
   FUZZ_CHECK(proxies.ClientAddress(http) == http.address && proxies.User(http).empty());
   http.address = "10.0.0.1";
-  FUZZ_CHECK(web::Subnet::Parse(proxies.ClientAddress(http)).has_value());
+  FUZZ_CHECK(Subnet::Parse(proxies.ClientAddress(http)).has_value());
   http.headers.emplace_back("x-forwarded-for", "192.0.2.7");
   FUZZ_CHECK(proxies.ClientAddress(http) == "192.0.2.7");
 }

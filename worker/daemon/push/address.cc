@@ -1,12 +1,7 @@
 #include "worker/daemon/push/address.h"
 
-#include <arpa/inet.h>
-
 #include <algorithm>
-#include <string>
-
-#include "absl/strings/numbers.h"
-#include "common/text.h"
+#include <string_view>
 
 namespace penstock::push {
 namespace {
@@ -35,7 +30,7 @@ constexpr std::string_view kSpecialNetworks[] = {
 };
 constexpr size_t kIpv4Offset = 12;
 
-bool IsIn(std::string_view network, const HostBytes& host) { return Network::Parse(network).value().Contains(host); }
+bool IsIn(std::string_view network, const HostBytes& host) { return Subnet::Parse(network).value().Contains(host); }
 
 bool IsPublic(HostBytes host) {
   constexpr HostBytes kMapped = {0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff};
@@ -48,30 +43,9 @@ bool IsPublic(HostBytes host) {
 
 }  // namespace
 
-std::optional<Network> Network::Parse(std::string_view text) {
-  const std::string host(text.substr(0, text.find('/')));
-  const bool ipv6 = host.find(':') != std::string::npos;
-  const size_t width = ipv6 ? 128 : 32;
-  size_t bits = width;
-  if (host.size() < text.size() && !absl::SimpleAtoi(ToAbsl(text.substr(host.size() + 1)), &bits)) return std::nullopt;
-  Network network;
-  const std::string mapped = ipv6 ? host : "::ffff:" + host;
-  if (!ipv6 && host.find('.') == std::string::npos) return std::nullopt;
-  if (bits > width || inet_pton(AF_INET6, mapped.c_str(), network.address.data()) != 1) return std::nullopt;
-  network.prefix_bits = 128 - width + bits;
-  return network;
-}
-
-bool Network::Contains(const HostBytes& host) const {
-  for (size_t bit = 0; bit < prefix_bits; ++bit) {
-    if (((host[bit / 8] ^ address[bit / 8]) & (0x80 >> bit % 8)) != 0) return false;
-  }
-  return true;
-}
-
-bool MayDial(const HostBytes& host, std::span<const Network> allowed) {
+bool MayDial(const HostBytes& host, std::span<const Subnet> allowed) {
   return IsPublic(host) ||
-         std::any_of(allowed.begin(), allowed.end(), [&](const Network& network) { return network.Contains(host); });
+         std::any_of(allowed.begin(), allowed.end(), [&](const Subnet& network) { return network.Contains(host); });
 }
 
 }  // namespace penstock::push

@@ -98,7 +98,7 @@ class OptionsReader {
       if (pattern.ok()) options_.allow.push_back(*pattern);
     }
     for (const std::string& text : networks_) {
-      const std::optional<Network> network = Network::Parse(text);
+      const std::optional<Subnet> network = Subnet::Parse(text);
       Require(network.has_value(), fmt::format("allow_networks: '{}' is not a network such as 10.0.0.0/8", text));
       if (network) options_.allow_networks.push_back(*network);
     }

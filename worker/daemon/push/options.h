@@ -19,7 +19,7 @@ namespace penstock::push {
 struct Options {
   std::optional<Url> url;  // absent: each task has its own, which must match `allow`
   std::vector<UrlPattern> allow;
-  std::vector<Network> allow_networks;
+  std::vector<Subnet> allow_networks;
   std::string proxy;
 
   absl::Duration timeout = absl::Seconds(30);

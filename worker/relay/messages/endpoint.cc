@@ -9,8 +9,8 @@
 #include <optional>
 #include <string_view>
 
-#include "absl/strings/numbers.h"
 #include "common/percent_encoding.h"
+#include "common/server_url.h"
 #include "common/status.h"
 #include "fmt/format.h"
 #include "worker/relay/secret.h"
@@ -18,40 +18,16 @@
 namespace penstock::relay::messages {
 namespace {
 
-// Shortens `text` to what precedes the separator at `at`, and returns what follows it.
-std::string_view CutAt(std::string_view* text, size_t at) {
-  if (at == std::string_view::npos) return {};
-  const std::string_view tail = text->substr(at + 1);
-  *text = text->substr(0, at);
-  return tail;
-}
-
-std::optional<Endpoint> ParseUrl(std::string_view url, const std::string& scheme) {
-  Endpoint endpoint;
-  endpoint.tls = url.starts_with(scheme + "s://");
-  if (!endpoint.tls && !url.starts_with(scheme + "://")) return std::nullopt;
-  url.remove_prefix(url.find("://") + 3);
-  // The last @ ends the credentials, so that no part of a badly encoded password is logged as the host.
-  if (const size_t at = url.rfind('@'); at != std::string_view::npos) {
-    std::string_view user = url.substr(0, at);
-    const std::string_view password = CutAt(&user, user.find(':'));
-    if (!HasValidPercentEscapes(user) || !HasValidPercentEscapes(password)) return std::nullopt;
-    endpoint.user = PercentDecode(user);
-    endpoint.password = PercentDecode(password);
-    url.remove_prefix(at + 1);
-  }
-  if (url.find_first_of("?# \n") != std::string_view::npos) return std::nullopt;
-  const std::string_view path = CutAt(&url, url.find('/'));
-  if (!HasValidPercentEscapes(path)) return std::nullopt;
-  endpoint.path = PercentDecode(path);
-  const std::string_view port = url.ends_with(']') ? std::string_view() : CutAt(&url, url.rfind(':'));
-  if (!port.empty() &&
-      (!absl::SimpleAtoi(ToAbsl(port), &endpoint.port) || endpoint.port < 1 || endpoint.port > 65'535)) {
-    return std::nullopt;
-  }
-  endpoint.host = url.starts_with('[') && url.ends_with(']') ? url.substr(1, url.size() - 2) : url;
-  if (endpoint.host.empty()) return std::nullopt;
-  return endpoint;
+std::optional<Endpoint> ParseUrl(std::string_view text, const std::string& scheme) {
+  const std::optional<ServerUrl> url = ServerUrl::Parse(text);
+  if (!url || (url->scheme != scheme && url->scheme != scheme + "s")) return std::nullopt;
+  if (url->query || url->path.find_first_of("# \n") != std::string::npos) return std::nullopt;
+  return Endpoint{.tls = url->scheme != scheme,
+                  .user = url->user,
+                  .password = url->password,
+                  .host = url->host,
+                  .port = url->port,
+                  .path = PercentDecode(url->path)};
 }
 
 absl::Status CheckLoaded(int result, std::string_view what) {

@@ -2,4 +2,4 @@ penstock_library(penstock_relay_outbox
   SOURCES backpressure.cc config.cc cursor_value.cc mysql_url.cc poller.cc postgres.cc row.cc schema.cc sender.cc sql.cc sqlite.cc table.cc
   UNIT    mysql.cc
   DEPENDS penstock_relay_source
-  PRIVATE_DEPENDS penstock_api_json PkgConfig::PENSTOCK_MARIADB PkgConfig::PENSTOCK_PQ PkgConfig::PENSTOCK_RE2 PkgConfig::PENSTOCK_SQLITE)
+  PRIVATE_DEPENDS penstock_api_json PkgConfig::PENSTOCK_MARIADB PkgConfig::PENSTOCK_PQ PkgConfig::PENSTOCK_SQLITE)

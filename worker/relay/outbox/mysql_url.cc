@@ -1,13 +1,13 @@
 #include "worker/relay/outbox/mysql_url.h"
 
 #include <map>
+#include <optional>
 #include <utility>
 
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_split.h"
 #include "common/percent_encoding.h"
+#include "common/server_url.h"
 #include "common/status.h"
-#include "re2/re2.h"
 
 namespace penstock::relay::outbox {
 namespace {
@@ -32,21 +32,20 @@ absl::Status ReadParameters(const std::string& query, MysqlUrl* url) {
 }  // namespace
 
 absl::StatusOr<MysqlUrl> ParseMysqlUrl(const std::string& text) {
-  const RE2 pattern(R"re((?:mysql|mariadb)://([^:@/]+)(?::([^@/]*))?@)re"
-                    R"re(([\w.-]+|\[[[:xdigit:]:.]+\])(?::(\d+))?/([^@/?]+)(?:\?([^@]*))?)re");
-  MysqlUrl url;
-  std::string port, query;
-  if (!HasValidPercentEscapes(text) ||
-      !RE2::FullMatch(text, pattern, &url.user, &url.password, &url.host, &port, &url.database, &query)) {
+  const std::optional<ServerUrl> parts = ServerUrl::Parse(text);
+  if (!parts || (parts->scheme != "mysql" && parts->scheme != "mariadb") || HasAmbiguousCredentials(text) ||
+      parts->user.empty() || parts->path.empty() || parts->path.find('/') != std::string::npos) {
     return absl::InvalidArgumentError(
-        "invalid URL; expected mysql://USER:PASSWORD@HOST:PORT/DATABASE, with special characters percent-encoded");
+        "invalid URL; expected mysql://USER:PASSWORD@HOST:PORT/DATABASE, with a port from 1 to 65535 and special "
+        "characters percent-encoded");
   }
-  if (!port.empty() && (!absl::SimpleAtoi(port, &url.port) || url.port < 1 || url.port > 65'535)) {
-    return absl::InvalidArgumentError("invalid URL; the port must be 1 to 65535");
-  }
-  if (url.host.starts_with('[')) url.host = url.host.substr(1, url.host.size() - 2);
-  for (std::string* part : {&url.user, &url.password, &url.database}) *part = PercentDecode(*part);
-  RETURN_IF_ERROR(ReadParameters(query, &url));
+  MysqlUrl url;
+  url.user = parts->user;
+  url.password = parts->password;
+  url.host = parts->host;
+  if (parts->port != 0) url.port = static_cast<unsigned int>(parts->port);
+  url.database = PercentDecode(parts->path);
+  RETURN_IF_ERROR(ReadParameters(parts->query.value_or(""), &url));
   if (!url.socket.empty() && url.host != "localhost") {
     return absl::InvalidArgumentError("invalid URL; with a socket, the host must be localhost");
   }

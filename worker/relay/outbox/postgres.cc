@@ -11,6 +11,7 @@
 #include "absl/strings/str_replace.h"
 #include "common/clock.h"
 #include "common/logging.h"
+#include "common/server_url.h"
 #include "common/status.h"
 #include "worker/relay/outbox/database.h"
 #include "worker/relay/outbox/sql.h"
@@ -113,11 +114,7 @@ class PostgresDatabase final : public Database {
 };
 
 // libpq takes part of a password with an unescaped @ or / for the host or port, and quotes it in errors.
-bool HasAmbiguousPassword(std::string_view url) {
-  if (!url.starts_with("postgres")) return false;
-  const size_t at = url.rfind('@');
-  return at != std::string_view::npos && url.find_first_of("@/", url.find("://") + 3) != at;
-}
+bool HasAmbiguousPassword(std::string_view url) { return url.starts_with("postgres") && HasAmbiguousCredentials(url); }
 
 }  // namespace
 
