@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_WORKER_RELAY_KAFKA_CONSUMER_H_
 #define PENSTOCK_WORKER_RELAY_KAFKA_CONSUMER_H_
 
+#include <cstddef>
 #include <cstdint>
 #include <map>
 #include <string>
@@ -9,7 +10,6 @@
 #include "absl/status/statusor.h"
 #include "worker/relay/kafka/handle.h"
 #include "worker/relay/kafka/positions.h"
-#include "worker/relay/kafka/prefetch.h"
 #include "worker/relay/messages/message.h"
 
 namespace penstock::relay::kafka {
@@ -33,7 +33,10 @@ struct Batch {
 // A member of a consumer group. The group only assigns partitions: nothing is fetched until Seek supplies the offsets.
 class Consumer {
  public:
-  explicit Consumer(const SourceOptions& options) : options_(options), prefetch_(options.kafka.properties) {}
+  // Fetching pauses when the values of the prefetched records reach this size.
+  static constexpr size_t kQueueBytes = 8 << 20;
+
+  explicit Consumer(const SourceOptions& options) : options_(options) {}
   ~Consumer();
 
   absl::Status Join(const std::string& group);
@@ -57,7 +60,6 @@ class Consumer {
   bool rebalanced_ = false;
   rd_kafka_resp_err_t rebalance_error_ = RD_KAFKA_RESP_ERR_NO_ERROR;
   int32_t backlogged_partition_ = -1;  // ended the previous batch, if that was full
-  Prefetch prefetch_;
   Handle handle_;
 };
 
