@@ -1,4 +1,4 @@
 penstock_library(penstock_relay_kafka
-  SOURCES config.cc consumer.cc handle.cc handler.cc positions.cc read_ahead.cc source.cc topic.cc turns.cc
+  SOURCES config.cc consumer.cc handle.cc handler.cc positions.cc prefetch.cc read_ahead.cc source.cc topic.cc turns.cc
   DEPENDS penstock_relay_messages
   PRIVATE_DEPENDS PkgConfig::PENSTOCK_RDKAFKA)

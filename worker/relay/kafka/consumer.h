@@ -1,7 +1,6 @@
 #ifndef PENSTOCK_WORKER_RELAY_KAFKA_CONSUMER_H_
 #define PENSTOCK_WORKER_RELAY_KAFKA_CONSUMER_H_
 
-#include <cstddef>
 #include <cstdint>
 #include <map>
 #include <string>
@@ -10,6 +9,7 @@
 #include "absl/status/statusor.h"
 #include "worker/relay/kafka/handle.h"
 #include "worker/relay/kafka/positions.h"
+#include "worker/relay/kafka/prefetch.h"
 #include "worker/relay/messages/message.h"
 
 namespace penstock::relay::kafka {
@@ -33,10 +33,7 @@ struct Batch {
 // A member of a consumer group. The group only assigns partitions: nothing is fetched until Seek supplies the offsets.
 class Consumer {
  public:
-  // Fetching pauses when the values of the prefetched records reach this size.
-  static constexpr size_t kQueueBytes = 8 << 20;
-
-  explicit Consumer(const SourceOptions& options) : options_(options) {}
+  explicit Consumer(const SourceOptions& options) : options_(options), prefetch_(options.kafka.properties) {}
   ~Consumer();
 
   absl::Status Join(const std::string& group);
@@ -60,6 +57,7 @@ class Consumer {
   bool rebalanced_ = false;
   rd_kafka_resp_err_t rebalance_error_ = RD_KAFKA_RESP_ERR_NO_ERROR;
   int32_t backlogged_partition_ = -1;  // ended the previous batch, if that was full
+  Prefetch prefetch_;
   Handle handle_;
 };
 
