@@ -175,6 +175,13 @@ def test_other_content_types_are_not_parsed(content_type: str) -> None:
     assert payload.decode(b'"ada"', content_type, str) == '"ada"'
 
 
+def test_undecodable_data_of_a_capitalized_json_type_arrives_raw() -> None:
+    assert payload.decode(b"{", "Application/JSON") == b"{"
+    assert payload.decode(b'{"a": 1}', "Application/JSON", str) == '{"a": 1}'
+    with pytest.raises(PayloadError, match="not JSON"):
+        payload.decode(b"{", "application/json; charset=UTF-8")
+
+
 def test_bytes_that_are_no_text_do_not_fit_a_str() -> None:
     with pytest.raises(PayloadError, match="payload is not valid UTF-8"):
         payload.decode(b"\xff", "", str)

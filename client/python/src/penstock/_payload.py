@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from contextlib import suppress
 from typing import Any
 
 from google.protobuf.message import DecodeError, Message
@@ -44,6 +45,10 @@ def decode(data: bytes, content_type: str, wanted: Any = Any, what: str = "paylo
             return wanted.FromString(data)
         except DecodeError:
             raise PayloadError(f"{what} is not a {wanted.DESCRIPTOR.full_name}", field=what) from None
+    if content_type != JSON and not _is_json(content_type) and _is_json(content_type.lower()):
+        # Handlers rely on receiving data of a type such as Application/JSON raw if it cannot be decoded.
+        with suppress(PayloadError):
+            return decode(data, JSON, wanted, what)
     if wanted is Any:
         if not data:
             return None
@@ -62,7 +67,7 @@ def decode(data: bytes, content_type: str, wanted: Any = Any, what: str = "paylo
 
 
 def _is_json(content_type: str) -> bool:
-    return content_type == JSON or content_type.partition(";")[0].rstrip().lower().endswith(("/json", "+json"))
+    return content_type == JSON or content_type.partition(";")[0].rstrip().endswith(("/json", "+json"))
 
 
 _decode = json.JSONDecoder().raw_decode
