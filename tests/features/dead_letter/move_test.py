@@ -31,6 +31,13 @@ class Move(DeadLetterCase):
         self.assertNotIn(SOURCE, run.spec["headers"])
         self.assertEqual(self.drain("other"), [2])
 
+    def test_moved_tasks_are_dispatched_by_priority(self) -> None:
+        for priority in (1, 8):
+            self.fail_task(priority, priority=priority)
+        self.start(child(payload=encode(6), priority=6))
+        self.move()
+        self.assertEqual(self.drain(), [8, 6, 1])
+
     def test_a_key_keeps_its_order_through_a_full_target_and_a_crash(self) -> None:
         for value in range(5):
             self.fail_task(value, key="k")

@@ -3,7 +3,7 @@
 
 from dead_letter_case import FAILED, SOURCE, DeadLetterCase
 from harness.cli import CliCase
-from harness.messages import child, graph, step
+from harness.messages import child, encode, graph, step
 from harness.tiers import main
 
 
@@ -63,6 +63,16 @@ class Routing(DeadLetterCase):
         self.call("DeleteQueue", name="dlq")
         self.assertIn("cycle", self.refused("invalid_argument", self.configure, "dlq", deadLetterQueue="q"))
         self.refused("not_found", self.call, "GetQueue", name="dlq")
+
+
+class Expiry(DeadLetterCase):
+    def test_a_dead_lettered_task_outlives_its_life_timeout(self) -> None:
+        self.with_clock()
+        self.create_queues()
+        self.fail_task(1, lifeTimeout="3600s")
+        self.b.advance(3601)
+        self.start(child(queue="dlq", payload=encode(2)))
+        self.assertEqual(self.drain("dlq"), [1, 2])
 
 
 class Cli(CliCase):

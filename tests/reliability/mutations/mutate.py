@@ -18,6 +18,10 @@ tests/ of the build, and its arguments.
 
     tests: rocksdb_storage_test --gtest_filter=WalRecoveryTest.*
 
+A Python test is named by `script`: its name in CTest, and a part of the names of its cases.
+
+    script: pull_leases an_old_receipt_is_fenced
+
 The copy is built as the preset dev is, so that nearly all of it comes from ccache, and then only what an edit touches.
 What judges is run on the tree as it is first: it must be green, and how long it takes says what a hang is. The quickest
 go first, and each ends at the first test that is red.
@@ -39,6 +43,8 @@ import sys
 import tempfile
 import time
 
+from script_cases import ScriptCases
+
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 LIST = pathlib.Path(__file__).resolve().parent / "list"
 
@@ -54,10 +60,12 @@ class Mutation:
         self.what = re.search(r"^what: (.*)$", text, re.M).group(1)
         rules = re.search(r"^rules: (.*)$", text, re.M)
         tests = re.search(r"^tests: (.*)$", text, re.M)
-        if (rules is None) == (tests is None):
-            raise ValueError(f"{path}: needs either rules or tests")
+        script = re.search(r"^script: (.*)$", text, re.M)
+        if [rules, tests, script].count(None) != 2:
+            raise ValueError(f"{path}: needs exactly one of rules, tests and script")
         self.rules = rules.group(1).split() if rules else []
         self.tests = tests.group(1) if tests else None
+        self.script = script.group(1) if script else None
         self.edits = re.findall(r"^file: (\S+)\n<<<<\n(.*?)\n====\n(.*?)\n?>>>>$", text, re.M | re.S)
         if not self.edits:
             raise ValueError(f"{path}: no edits")
@@ -128,7 +136,7 @@ class Judge:
 
     def __init__(self, tests, arguments):
         self.tests = tests
-        self.target = tests.split()[0] if tests else "penstock-sim"
+        self.targets = [tests.split()[0] if tests else "penstock-sim"]
         self.name = tests or f"{arguments.seeds} worlds of the simulation"
         self.command = tests.split() if tests else ["penstock-sim", "--seeds", str(arguments.seeds), "--jobs", str(arguments.jobs)]
         # A mutation can make the simulation allocate in an endless loop, and exhaust the memory before the timeout.
@@ -179,6 +187,34 @@ class Judge:
         return None
 
 
+class ScriptJudge(Judge):
+    """Cases of a Python test."""
+
+    def __init__(self, script: str, cases: ScriptCases, arguments: argparse.Namespace) -> None:
+        super().__init__(script, arguments)
+        self.cases = cases
+        self.targets = cases.targets
+
+    def judge(self, copy: Copy) -> tuple[list[str] | None, str]:
+        return self.cases.failures(self.limit), ""
+
+
+def choose_judges(mutations: list[Mutation], copy: Copy, arguments: argparse.Namespace) -> dict[Mutation, Judge]:
+    """Mutations that name the same tests share a judge. Those whose test cannot run here are reported as skipped."""
+    shared: dict[str, Judge] = {}
+    judges = {}
+    for mutation in mutations:
+        judge = Judge(mutation.tests, arguments)
+        if mutation.script:
+            cases = ScriptCases(copy.build_dir, mutation.script)
+            if unmet := cases.unmet_requirements(ROOT):
+                print(f"SKIPPED: {mutation.name}: {'; '.join(unmet)}")
+                continue
+            judge = ScriptJudge(mutation.script, cases, arguments)
+        judges[mutation] = shared.setdefault(judge.name, judge)
+    return judges
+
+
 class Results:
     """What found each mutation, and when: in a file of the folder."""
 
@@ -219,7 +255,7 @@ def plant(mutation, judge, copy):
     try:
         for path, text in changed.items():
             path.write_text(text)
-        if copy.build([judge.target]):
+        if copy.build(judge.targets):
             return None, "**does not build**"
         found, seed = judge.judge(copy)
     finally:
@@ -227,7 +263,7 @@ def plant(mutation, judge, copy):
             path.write_text(text)
     if found is None:
         return None, "**survived**"
-    if mutation.tests:
+    if not mutation.rules:
         return ", ".join(f"`{name}`" for name in found[:3]), None
     text = ("rules " if len(found) > 1 else "rule ") + ", ".join(f"`{rule}`" for rule in found)
     if not set(found) & set(mutation.rules):
@@ -267,33 +303,40 @@ def main():
     results = Results(folder)
     if arguments.go_on:
         mutations = [mutation for mutation in mutations if not results.has(mutation)]
-    judges = {mutation.tests: Judge(mutation.tests, arguments) for mutation in mutations}
     copy.update()
-    wrong = copy.configure() or copy.build({judge.target for judge in judges.values()})
+    if wrong := copy.configure():
+        print(wrong)
+        return 1
+    try:
+        judges = choose_judges(mutations, copy, arguments)
+    except ValueError as problem:
+        print(problem)
+        return 1
+    targets = {target for judge in judges.values() for target in judge.targets}
+    wrong = copy.build(targets) if targets else None
     if wrong:
         print(wrong)
         return 1
     # All must be content with the tree itself.
-    for judge in judges.values():
+    for judge in dict.fromkeys(judges.values()):
         wrong = judge.judge_tree(copy)
         if wrong:
             print(wrong)
             return 1
         print(f"the tree itself is green after {judge.seconds:.0f} s: {judge.name}", flush=True)
 
-    order = {tests: place for place, tests in enumerate(sorted(judges, key=lambda tests: judges[tests].seconds))}
     print("\n| mutation | what | found by | s |\n|---|---|---|---|", flush=True)
     missed = []
-    for mutation in sorted(mutations, key=lambda mutation: order[mutation.tests]):
+    for mutation in sorted(judges, key=lambda mutation: judges[mutation].seconds):
         begin = time.monotonic()
-        found, problem = plant(mutation, judges[mutation.tests], copy)
+        found, problem = plant(mutation, judges[mutation], copy)
         results.note(mutation, found)
         if found is None:
             missed.append(mutation.name)
         print(f"| {mutation.name} | {mutation.what} | {found or problem} | {time.monotonic() - begin:.0f} |", flush=True)
     if not arguments.folder:
         shutil.rmtree(folder)
-    print(f"\n{len(mutations) - len(missed)} of {len(mutations)} found" + (f"; not: {', '.join(missed)}" if missed else ""))
+    print(f"\n{len(judges) - len(missed)} of {len(judges)} found" + (f"; not: {', '.join(missed)}" if missed else ""))
     return 1 if missed else 0
 
 
