@@ -1,7 +1,7 @@
 # What faults of the storage do: docs/reference/reliability.md.
 
 add_library(penstock_faults STATIC)
-penstock_sources(penstock_faults ledger.cc power_loss_life.cc workload.cc)
+penstock_sources(penstock_faults ledger.cc power_loss_life.cc power_loss_tasks.cc power_loss_workflows.cc workload.cc)
 target_link_libraries(penstock_faults PUBLIC penstock_recount penstock_engine penstock_rocksdb_store penstock_rpc penstock_records
                                              penstock_power_loss_fs
                                       PRIVATE penstock_options)

@@ -5,11 +5,12 @@
 
 namespace penstock::broker {
 
-PowerLossLife::PowerLossLife(uint64_t seed, bool lying_disk)
+PowerLossLife::PowerLossLife(uint64_t seed, bool lying_disk, Load load)
     : random_(seed),
       fs_(std::make_shared<penstock::testing::PowerLossFs>()),
       env_(penstock::testing::NewPowerLossEnv(fs_)),
-      workload_(seed + 1, &ledger_, &clock_) {
+      workload_(load == Load::kTasks ? NewTaskWorkload(seed + 1, &clock_)
+                                     : NewWorkflowWorkload(seed + 1, &clock_, &options_)) {
   fs_->LieAboutSyncs(lying_disk);
   // Small, so that everything happens often: blocks of several sizes, evictions, checkpoints.
   options_.block_bytes = 1'000 << Below(10);
@@ -41,7 +42,7 @@ void PowerLossLife::CutWhereItMatters(uint64_t nth_max) {
   fs_->CutPowerInAppendTo(kNames[Below(std::size(kNames))], 1 + Below(nth_max), Below(257));
 }
 
-std::string PowerLossLife::Check() { return ledger_.Check(options_, *store_, ToMicros(clock_.Read().wall)); }
+std::string PowerLossLife::Check() { return workload_->Check(options_, *store_); }
 
 std::string PowerLossLife::Work(bool drain) {
   EngineOptions options;
@@ -52,10 +53,7 @@ std::string PowerLossLife::Work(bool drain) {
   Engine engine(options, *store_, inbox, engine_clock, [&](const absl::Status&) { inbox.Fail(); });
   inbox.Attach(&engine);
   if (absl::Status started = engine.Start(); !started.ok()) return "the engine does not start: " + started.ToString();
-  workload_.Attach(&engine, &inbox);
-  if (drain) {
-    if (!workload_.Drain()) return "a commit failed though the power was on\n";
-  } else {
+  if (!drain) {
     // Long lives switch and outlive logs; short ones die in the first pages of one.
     if (Below(3) == 0) {
       fs_->CutPowerAfter(4'000'000);
@@ -63,14 +61,11 @@ std::string PowerLossLife::Work(bool drain) {
     } else {
       fs_->CutPowerAfter(Below(Below(3) == 0 ? 3'000'000 : 200'000));
     }
-    // What a background thread writes may have met the end; the engine hears of it at its next commit.
-    while (workload_.Turn()) {
-    }
   }
-  engine.Stop();
-  ledger_.PowerCut(engine.commit_stats().syncs);
-  workload_.Detach();
-  return workload_.problems();
+  // What a background thread writes may have met the end; the engine hears of it at its next commit.
+  std::string wrong = workload_->Run(engine, inbox, drain);
+  if (wrong.empty() && !drain && !fs_->power_is_off()) return "the engine failed though the power was on";
+  return wrong;
 }
 
 std::string PowerLossLife::Run(int cuts, PowerLossCounts* counts) {
@@ -116,15 +111,8 @@ std::string PowerLossLife::Run(int cuts, PowerLossCounts* counts) {
   store_.reset();
   if (absl::Status opened = Open(); !opened.ok()) return "a wrong refusal: " + opened.ToString();
   if (std::string wrong = Check(); !wrong.empty()) return "when everything was run\n" + wrong;
-  for (const auto& [serial, task] : ledger_.tasks()) {
-    if (task.fates == kUnfinished) return fmt::format("task {} never ended", serial);
-  }
   store_.reset();
-  counts->tasks += workload_.counts().tasks_acknowledged;
-  counts->outcomes += workload_.counts().outcomes_acknowledged;
-  counts->deliveries += workload_.counts().deliveries;
-  counts->relaxed_undone += ledger_.undone();
-  return "";
+  return workload_->Finish(counts);
 }
 
 }  // namespace penstock::broker

@@ -9,32 +9,21 @@
 
 #include "broker/engine/engine.h"
 #include "broker/storage/disk/rocksdb_store.h"
-#include "tests/reliability/faults/ledger.h"
-#include "tests/reliability/faults/workload.h"
+#include "tests/reliability/faults/power_loss_workload.h"
 #include "tests/support/power_loss_fs.h"
 #include "tests/support/temp_folder.h"
 
 namespace penstock::broker {
 
-struct PowerLossCounts {
-  uint64_t lives = 0;
-  uint64_t cuts = 0;
-  uint64_t cuts_while_opening = 0;
-  uint64_t tails_cut = 0;      // starts that cut a torn tail off the log
-  uint64_t manifests_cut = 0;  // and those that cut one off the MANIFEST
-  uint64_t tasks = 0;          // acknowledged
-  uint64_t outcomes = 0;       // acknowledged
-  uint64_t deliveries = 0;
-  uint64_t relaxed_undone = 0;  // answers about relaxed queues that a cut undid, as it may
-};
-
 // One data folder from its first start to its drained end, with power cuts at random moments in between: the real core,
 // engine and RocksDB store in this process, over a file system that forgets what was not synced. After each cut the
-// ledger judges what is left.
+// workload checks what is left.
 class PowerLossLife {
  public:
+  enum class Load { kTasks, kWorkflows };
+
   // `lying_disk`: syncs do nothing, which the judge has to find.
-  PowerLossLife(uint64_t seed, bool lying_disk);
+  PowerLossLife(uint64_t seed, bool lying_disk, Load load = Load::kTasks);
   ~PowerLossLife();
 
   // What was wrong, the first time something was; empty if nothing.
@@ -56,8 +45,7 @@ class PowerLossLife {
   const std::shared_ptr<penstock::testing::PowerLossFs> fs_;
   const std::unique_ptr<rocksdb::Env> env_;
   ShiftedClock clock_;
-  Ledger ledger_;
-  Workload workload_;
+  const std::unique_ptr<PowerLossWorkload> workload_;
   std::unique_ptr<Store> store_;
   OpenReport report_;
 };

@@ -3,6 +3,7 @@
 //   penstock-powerloss --count 10000            so many cuts
 //   penstock-powerloss --minutes 20             for so long
 //   penstock-powerloss --seed 7 --lives 1       one life again
+//   penstock-powerloss --workflows              graphs and durable steps instead of plain tasks
 //   penstock-powerloss --keep DIR               the folder of a failure is copied there
 
 #include <cstdio>
@@ -26,12 +27,14 @@ int main(int argc, char** argv) {
   double minutes = 0;
   int cuts_a_life = 12;
   std::string keep;
+  bool workflows = false;
   app.add_option("--count", count, "Cuts in all");
   app.add_option("--seed", seed, "The first life's seed; each life has the next");
   app.add_option("--lives", lives, "Lives at most");
   app.add_option("--minutes", minutes, "For so long, however many cuts that is");
   app.add_option("--cuts-a-life", cuts_a_life, "Cuts of one data folder before it is drained");
   app.add_option("--keep", keep, "Copy the folder of a failure there");
+  app.add_flag("--workflows", workflows, "Run graphs and durable steps instead of plain tasks");
   CLI11_PARSE(app, argc, argv);
   if (absl::Status status = penstock::SetUpLogging({"off", "text", ""}); !status.ok()) return 2;
 
@@ -52,10 +55,12 @@ int main(int argc, char** argv) {
     std::fflush(stdout);
   };
   for (; wanted(); ++seed) {
-    PowerLossLife life(seed, /*lying_disk=*/false);
+    PowerLossLife life(seed, /*lying_disk=*/false,
+                       workflows ? PowerLossLife::Load::kWorkflows : PowerLossLife::Load::kTasks);
     const std::string wrong = life.Run(cuts_a_life, &counts);
     if (!wrong.empty()) {
-      fmt::print("FAILED: penstock-powerloss --seed {} --lives 1 --cuts-a-life {}\n{}\n", seed, cuts_a_life, wrong);
+      fmt::print("FAILED: penstock-powerloss --seed {} --lives 1 --cuts-a-life {}{}\n{}\n", seed, cuts_a_life,
+                 workflows ? " --workflows" : "", wrong);
       if (!keep.empty()) {
         std::filesystem::copy(life.folder(), keep, std::filesystem::copy_options::recursive);
       }

@@ -13,9 +13,13 @@ namespace {
 constexpr int kCutsALife = 12;
 constexpr uint64_t kDefaultLives = 50;
 
-TEST(PowerLossTest, NothingAcknowledgedIsLostAndNoStartIsRefused) {
+uint64_t WantedLives() {
   const char* const wanted = std::getenv("PENSTOCK_POWER_LIVES");
-  const uint64_t lives = wanted == nullptr ? kDefaultLives : std::strtoull(wanted, nullptr, 10);
+  return wanted == nullptr ? kDefaultLives : std::strtoull(wanted, nullptr, 10);
+}
+
+TEST(PowerLossTest, NothingAcknowledgedIsLostAndNoStartIsRefused) {
+  const uint64_t lives = WantedLives();
   PowerLossCounts counts;
   // Background threads affect where a cut lands, so a short run continues until it has covered every kind.
   const auto covered = [&] {
@@ -32,6 +36,17 @@ TEST(PowerLossTest, NothingAcknowledgedIsLostAndNoStartIsRefused) {
   EXPECT_GT(counts.manifests_cut, 0u);
   EXPECT_GT(counts.cuts_while_opening, 0u);
   RecordProperty("cuts", static_cast<int>(counts.cuts));
+}
+
+TEST(PowerLossTest, WorkflowsKeepTheirStepsAndSignalsAndEnqueueEachChildOnce) {
+  PowerLossCounts counts;
+  for (uint64_t seed = 1; seed <= WantedLives(); ++seed) {
+    ASSERT_EQ(PowerLossLife(seed, /*lying_disk=*/false, PowerLossLife::Load::kWorkflows).Run(kCutsALife, &counts), "")
+        << "repeat with penstock-powerloss --workflows --seed " << seed << " --lives 1";
+  }
+  EXPECT_GT(counts.recovered_graphs, counts.lives);
+  EXPECT_GT(counts.recovered_steps, counts.lives);
+  EXPECT_GT(counts.recovered_signals, counts.lives);
 }
 
 TEST(PowerLossTest, DiskThatLiesAboutSyncsIsFoundOut) {
