@@ -9,6 +9,7 @@
 
 #include "absl/strings/ascii.h"
 #include "common/input.h"
+#include "common/json/syntax.h"
 #include "common/status.h"
 #include "fmt/format.h"
 #include "yaml-cpp/eventhandler.h"
@@ -279,6 +280,21 @@ std::string SlipBehindError(std::string_view text, int line) {
   return "";
 }
 
+// JSON writers escape an emoji as a surrogate pair, which yaml-cpp rejects.
+std::string DecodeSurrogatePairs(std::string_view json) {
+  constexpr size_t kEscapeBytes = 6;
+  std::string decoded;
+  for (size_t at = json.find('\\'); at != std::string_view::npos; at = json.find('\\')) {
+    const std::string_view pair = json.substr(at, 2 * kEscapeBytes);
+    const bool is_pair = pair.starts_with("\\u") && api_json::HasUnpairedSurrogate(pair.substr(0, kEscapeBytes)) &&
+                         !api_json::HasUnpairedSurrogate(pair);
+    decoded += json.substr(0, is_pair ? at : at + 2);
+    if (is_pair) decoded += api_json::Unquote(fmt::format("\"{}\"", pair));
+    json.remove_prefix(at + (is_pair ? pair.size() : 2));
+  }
+  return decoded.append(json);
+}
+
 bool IsPlain(std::string_view text) {
   if (text.empty() || text == "~" || text == "null" || text == "Null" || text == "NULL") return false;
   auto safe = [](unsigned char c) {
@@ -331,7 +347,8 @@ absl::StatusOr<YamlNode> ParseYaml(std::string_view text, std::string_view file,
     return absl::InvalidArgumentError(
         fmt::format("{}: {}", PositionText(file, slip->first, options.columns ? 1 : 0), slip->second));
   }
-  std::string lines(text);
+  const bool is_json = api_json::IsValid(api_json::WithoutByteOrderMark(text));
+  std::string lines = is_json ? DecodeSurrogatePairs(text) : std::string(text);
   // As old systems end lines, which the parser takes for part of a word.
   if (text.find('\n') == std::string_view::npos) std::replace(lines.begin(), lines.end(), '\r', '\n');
   // yaml-cpp accepts an unclosed quote if the last line is blank, so a comment takes the place of that line.

@@ -23,6 +23,13 @@ std::string ErrorOf(std::string_view text) {
   return node.ok() ? "no error" : std::string(node.status().message());
 }
 
+TEST(YamlNodeTest, JsonMayEscapeCharactersAsSurrogatePairs) {
+  EXPECT_EQ(Parse(R"("a\ud83d\ude00\u00e9\n\uD83D\uDE00")").text, "a😀é\n😀");
+  EXPECT_EQ(Parse(R"("\\ud83d\\ude00")").text, R"(\ud83d\ude00)");
+  EXPECT_EQ(Parse(R"('\ud83d\ude00')").text, R"(\ud83d\ude00)");
+  EXPECT_THAT(ErrorOf(R"("\ud83d")"), HasSubstr("invalid unicode"));
+}
+
 TEST(YamlNodeTest, EveryNodeKnowsItsLine) {
   const YamlNode root = Parse("# top\nhandlers:\n  - type: a\n    run: [x, \"y z\"]\n  - type: b\nempty:\n");
   ASSERT_EQ(root.kind, YamlNode::Kind::kMap);
