@@ -9,13 +9,19 @@
 namespace penstock::broker {
 
 void Lifecycle::Exhaust(Lease* lease, const StoredTask* stored, records::TaskRecord&& record) {
-  QueueState* target = context_.state.FindQueue(context_.state.FindQueue(lease->queue)->settings.dead_letter_queue);
-  if (target != nullptr && stored != nullptr && DeadLetter(lease, *stored, target, &record)) return;
+  const QueueState* source = context_.state.FindQueue(lease->queue);
+  QueueState* target = context_.state.FindQueue(source->settings.dead_letter_queue);
+  if (target != nullptr && stored != nullptr && dead_letter::CanRelocate(*stored)) {
+    // The move would remove its life timeout, and the task would run again.
+    if (LifeEnd(stored->extras(), stored->block->create_time(), &record, source) <= context_.now.wall) {
+      return EndWithRecord(lease, std::move(record), State::kDead, DeadReason::kTimedOut);
+    }
+    if (DeadLetter(lease, *stored, target, &record)) return;
+  }
   EndWithRecord(lease, std::move(record), State::kDead, DeadReason::kAttemptsUsedUp);
 }
 
 bool Lifecycle::DeadLetter(Lease* lease, const StoredTask& stored, QueueState* target, records::TaskRecord* record) {
-  if (!dead_letter::CanRelocate(stored)) return false;
   const TaskId task = stored.id;
   QueueState* source = context_.state.FindQueue(lease->queue);
   v1::TaskSpec spec;

@@ -149,6 +149,15 @@ TEST_F(CombinationTest, MessageStaysDeadIfItsDeadLetterQueueIsDraining) {
   EXPECT_EQ(Get(task).state, State::kDead);
 }
 
+TEST_F(CombinationTest, TaskThatTimesOutInItsLastAttemptIsNotDeadLettered) {
+  AddDeadLetterQueue();
+  const TaskId task = Enqueue("retry_policy { max_attempts: 1 } life_timeout { seconds: 1 }");
+  Poll(/*sqs=*/false);
+  driver_.Advance(kSecond);
+  EXPECT_EQ(Get(task).queue, "q");
+  EXPECT_EQ(Get(task).record.dead_reason(), v1::DEAD_REASON_TIMED_OUT);
+}
+
 TEST_F(CombinationTest, UniqueKeyMovesWithItsTask) {
   const TaskId task = Enqueue("unique_key { key: 'u' }");
   Update(task, "queue", "'other'");
