@@ -80,7 +80,8 @@ def test_a_child_is_set_up_like_the_worker(tmp_path: Path) -> None:
         assert worker.wait() == 0
 
 
-def test_programs_end_with_their_handlers_process(tmp_path: Path) -> None:
+def test_programs_end_with_their_handlers_process(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("PYTHONUNBUFFERED", raising=False)  # the output of a child that is killed must still arrive
     source = """
         import ctypes, os, time, penstock
         worker = penstock.Worker(queues=["q"])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import io
 import multiprocessing
 import os
 import signal
@@ -56,6 +57,9 @@ def serve(
         for pipe in (requests, reports, cancels, replies):
             os.set_inheritable(pipe.fileno(), False)
     _end_with_worker()
+    # A crash or a kill would lose buffered output, and `python -u` does not apply to a spawned process.
+    if isinstance(sys.stdout, io.TextIOWrapper):
+        sys.stdout.reconfigure(line_buffering=True)
     child = _Child(reports, replies, setup)
     # A service manager may send SIGTERM to all processes. The worker drains then, so the child continues.
     with _signals.handled({*_signals.STOP, _INTERRUPT}, child.on_signal), contextlib.closing(child):
