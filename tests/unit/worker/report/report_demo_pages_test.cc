@@ -42,7 +42,7 @@ TEST(ReportDemoPagesTest, NamesThatAreNoUtf8AreTitlesAndPaths) {
       "/ci/gr\xF6\xDF"
       "e 100%.xml";
   EXPECT_EQ(Pages({file}), "größe 100% gr-e-100.html, ");
-  EXPECT_EQ(PathText(file), "file:///ci/gr%F6%DFe%20100%25%2Exml");
+  EXPECT_EQ(PathText(file), "file:///ci/gr%F6%DFe%20100%25.xml");
   EXPECT_EQ(PathText("/ci/größe 100%.xml"), "/ci/größe 100%.xml");
   const auto request =
       penstock::report::ParseReportRequest("{\"files\":[\"" + PathText(file) + "\"],\"output\":\"/o\"}");
