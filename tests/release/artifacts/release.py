@@ -13,7 +13,7 @@ from containers import Container, run
 
 SOURCE = Path(__file__).resolve().parents[3]
 BUILD = Path(os.environ["PENSTOCK_BUILD"]).resolve()
-ARTIFACTS = Path(os.environ.get("PENSTOCK_ARTIFACTS") or BUILD / "tests/release").resolve()
+ARTIFACTS = Path(os.environ.get("PENSTOCK_ARTIFACTS") or BUILD / "tests/artifacts").resolve()
 UID = 65532
 DEMO_FILES = ("catch2", "ctest", "googletest", "node", "pytest", "surefire")
 
