@@ -98,14 +98,15 @@ RetryPolicy Lifecycle::PolicyOf(const Lease& lease, const StoredTask* task) {
 void Lifecycle::AddAttempt(const Lease& lease, std::string_view worker, int outcome, const ErrorText& error,
                            records::TaskRecord* record) {
   records::AttemptRecord& attempt = attempt_;
+  attempt.Clear();
   attempt.set_number(lease.attempt);
   attempt.mutable_worker()->assign(worker);
   attempt.set_start_time(lease.start_time);
   attempt.set_end_time(context_.now.wall);
   attempt.set_outcome(static_cast<uint32_t>(outcome));
-  attempt.mutable_error_type()->assign(error.type);
-  attempt.mutable_error_message()->assign(error.message);
-  attempt.mutable_error_detail()->assign(error.detail);
+  if (!error.type.empty()) attempt.mutable_error_type()->assign(error.type);
+  if (!error.message.empty()) attempt.mutable_error_message()->assign(error.message);
+  if (!error.detail.empty()) attempt.mutable_error_detail()->assign(error.detail);
   std::string bytes = attempt.SerializeAsString();
   size_t together = bytes.size();
   for (const std::string& before : record->attempts()) together += before.size();

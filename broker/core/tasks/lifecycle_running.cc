@@ -108,7 +108,7 @@ void Lifecycle::Fail(Lease* lease, std::string_view worker, const ErrorText& err
   if (rejected != DeadReason::kNone) return EndWithRecord(lease, std::move(record), State::kDead, rejected);
   const RetryDecision retry = DecideRetry(*lease, terms.refund, &record);
   if (retry.exhausted) return Exhaust(lease, retry.task(), std::move(record));
-  const Span wait = retry_after.value_or(BackoffAfter(retry.policy, lease->task, retry.failures));
+  const Span wait = retry_after ? *retry_after : BackoffAfter(retry.policy, lease->task, retry.failures);
   Return(lease, retry.task(), std::move(record), std::max(context_.now.wall + wait, terms.not_before),
          TimerKind::kRetryable);
 }
