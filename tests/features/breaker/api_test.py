@@ -6,6 +6,7 @@ from harness.cli import CliCase
 from harness.messages import child, graph, step
 from harness.scrape import scrape
 from harness.tiers import main
+from harness.waiting import until
 
 
 class Api(BreakerCase):
@@ -51,7 +52,7 @@ class Api(BreakerCase):
         self.assertIn("endTime", self.reason(waiting))
         self.assertEqual(self.call("GetDemand", queues=["q"]).get("startable", "0"), "0")
         self.b.advance(3600)
-        self.assertEqual(self.call("GetDemand", queues=["q"])["startable"], "1")
+        until(lambda: self.call("GetDemand", queues=["q"]).get("startable") == "1")
         probe = self.take("c")
         self.assertEqual(self.reason(waiting)["taskIds"], [probe.id])
         probe.end(FAILED)

@@ -25,6 +25,7 @@ class WithClock(WorkflowCase):
         root = self.blocked(self.start(graph(step("w", signal="go", timeout="1h"))))
         self.handler()
         self.b.advance(3601)
+        self.ends(root, "dead")
         self.assert_steps(root, w="failed")
 
     def test_a_signal_does_not_reorder_scheduled_tasks(self) -> None:
