@@ -367,6 +367,10 @@ void Sessions::CompleteAndEnqueue(Lease* lease, const Session& session, const Ta
   }
   const std::string problem(status.message());
   message.refusals.push_back({outcome.task, outcome.token, RefusalReason::kInvalid, problem});
+  // A failure would discard the result of a callback, which has been acknowledged.
+  if (lease->exceptional && find_callback_outcome_(*lease) != nullptr) {
+    return lifecycle_.Snooze(lease, session.worker_name, kSecond);
+  }
   lifecycle_.Fail(lease, session.worker_name, {"enqueue refused", problem, ""}, std::nullopt);
 }
 

@@ -158,6 +158,28 @@ TEST_F(CombinationTest, TaskThatTimesOutInItsLastAttemptIsNotDeadLettered) {
   EXPECT_EQ(Get(task).record.dead_reason(), v1::DEAD_REASON_TIMED_OUT);
 }
 
+TEST_F(CombinationTest, CallbackResultSurvivesARefusedFollowUpTask) {
+  const TaskId task = Enqueue();
+  auto input = std::make_shared<SessionInput>();
+  TaskOutcome& outcome = input->outcomes.emplace_back();
+  outcome.task = task;
+  outcome.token = Poll(/*sqs=*/false).token;
+  Do(OpenCallbackCommand{{}, task, outcome.token, kMinute, 7});
+  Do(FinishCallbackCommand{{}, task, 7, FinishCallbackCommand::Kind::kComplete, "rendered", "", {1, 1}});
+  Do(QueueCommand{{}, QueueVerb::kDrain, "q", {}});
+  NewTask follow_up;
+  follow_up.queue = "q";
+  follow_up.type = "t";
+  outcome.enqueue = std::make_shared<std::vector<NewTask>>(1, follow_up);
+  EXPECT_EQ(std::get<pull::ReportReply>(Do(pull::ReportCommand{{}, "q", {}, input}).value).refusals.size(), 1u);
+
+  driver_.Advance(kMinute);
+  outcome.token = Poll(/*sqs=*/false).token;
+  outcome.enqueue = nullptr;
+  Do(pull::ReportCommand{{}, "q", {}, input});
+  EXPECT_EQ(Get(task).result, "rendered");
+}
+
 TEST_F(CombinationTest, UniqueKeyMovesWithItsTask) {
   const TaskId task = Enqueue("unique_key { key: 'u' }");
   Update(task, "queue", "'other'");
