@@ -449,6 +449,8 @@ struct GetStepsCommand {
   Ticket ticket;
   TaskId task;
   std::optional<FencingToken> token;
+  bool ordered = false;
+  std::string results_from = {};
   static bool read_only() { return true; }
 };
 

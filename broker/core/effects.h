@@ -346,6 +346,7 @@ struct Delivery {
   uint32_t max_attempts = 0;
   Time create_time = 0;
   Span run_timeout = 0;
+  bool has_steps = false;
   // The serialized TaskSpec; `keepalive` owns the bytes: its block, or what the task was changed to.
   std::string_view spec;
   std::shared_ptr<const void> keepalive;
@@ -475,6 +476,7 @@ struct LogFact {
     kCircuitOpened,
     kCircuitClosed,
     kRecordUnreadable,
+    kSignalsUnread,
   };
   Kind kind;
   std::string text;

@@ -186,6 +186,9 @@ void Engine::LogFacts(const std::vector<LogFact>& facts) {
       case LogFact::Kind::kScheduleFailed:
         log(spdlog::level::warn, "schedule failed");
         break;
+      case LogFact::Kind::kSignalsUnread:
+        log(spdlog::level::warn, "task completed with unread signals");
+        break;
       case LogFact::Kind::kRecordUnreadable:
         ++unreadable_records_;
         log_->OnUnreadable(fact.text);

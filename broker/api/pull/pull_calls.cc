@@ -92,6 +92,7 @@ absl::Status AddDeliveries(const PollReply& reply, v1::LeaseResponse* response) 
     SetDuration(delivery.run_timeout, out->mutable_run_timeout());
     SetTimestamp(task.deadline, out->mutable_lease_expire_time());
     out->set_checkpoint(delivery.checkpoint);
+    out->set_has_steps(delivery.has_steps);
     if (!out->mutable_spec()->ParseFromArray(delivery.spec.data(), static_cast<int>(delivery.spec.size()))) {
       return absl::DataLossError(fmt::format("task {}: its stored spec is corrupt", out->task_id()));
     }

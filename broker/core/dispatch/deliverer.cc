@@ -427,6 +427,7 @@ void Deliverer::Lend(Lane* lane, Session* session, SessionMessage& message, cons
     const Time life_end = Lifecycle::LifeEnd(extras, lease.create_time, record, &queue);
     delivery.run_timeout = std::min(delivery.run_timeout, life_end - context_.now.wall);
   }
+  if (record != nullptr) delivery.has_steps = record->has_steps();
   if (record != nullptr && record->has_checkpoint()) {
     delivery.checkpoint = lifecycle_.LoadCheckpoint(loan.task, *record).value_or("");
     context_.delivered_bytes += delivery.checkpoint.size();

@@ -19,10 +19,11 @@ namespace penstock::broker {
 // 3: checkpoints that are stored over many commits.
 // 4: attempts within a TaskRecord, TaskRecords within the history, addresses of the history as differences.
 // 5: isolation bits in the type ids of lanes, leases, TaskRecords and history (broker/model/isolation.h).
-inline constexpr uint64_t kDataFormat = 5;
+// 6: steps and signals of large journals under their own keys, and the order in which steps ended.
+inline constexpr uint64_t kDataFormat = 6;
 // The oldest format whose brokers may lead after this one during a rolling upgrade. Older brokers still follow.
 // Raise this with the first change that such a leader would lose or misread, as format 4 would the steps of workflows.
-inline constexpr uint64_t kOldestLeaderFormat = 5;
+inline constexpr uint64_t kOldestLeaderFormat = 6;
 
 // An open data folder. Owned by the server; keeps other brokers out for as long as it lives. Any thread may ask.
 class DataDir {
