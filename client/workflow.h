@@ -75,7 +75,7 @@ struct Workflow {
   }
 };
 
-enum class StepKind { kUnknown, kRun, kSleep, kSignal, kCall, kMap, kCallback };
+enum class StepKind { kUnknown, kRun, kSleep, kSignal, kCall, kMap, kCallback, kSelect, kDefer };
 enum class StepState { kUnknown, kPending, kRunning, kCompleted, kFailed, kSkipped, kCancelled };
 
 struct StepInfo {
@@ -97,6 +97,9 @@ struct StepInfo {
   uint32_t completed = 0;
   uint32_t failed = 0;
   bool sealed = false;
+  std::string winner = {};  // the case that ended a select
+  uint32_t attempts = 0;    // the failed attempts of a step that has its own retry policy
+  bool handled = false;     // the handler continued after the step's failure, so the failure is final
 };
 
 struct WorkflowInfo {

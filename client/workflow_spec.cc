@@ -14,7 +14,7 @@
 namespace penstock {
 namespace {
 
-static_assert(static_cast<int>(StepKind::kCallback) == v1::StepKind_MAX);
+static_assert(static_cast<int>(StepKind::kDefer) == v1::StepKind_MAX);
 static_assert(static_cast<int>(StepState::kCancelled) == v1::StepState_MAX);
 static_assert(static_cast<int>(StepCondition::kAlways) == v1::WorkflowStep::When_MAX);
 
@@ -89,6 +89,9 @@ StepInfo ToStepInfo(const v1::Step& step) {
   info.completed = step.completed();
   info.failed = step.failed();
   info.sealed = step.sealed();
+  info.winner = step.winner();
+  info.attempts = step.attempts();
+  info.handled = step.handled();
   return info;
 }
 
