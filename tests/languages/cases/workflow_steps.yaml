@@ -71,7 +71,7 @@
   then:
     - {do: wait, task_id: $task, ok: {state: completed, result: !json [null, 1, 2]}}
 
-- rule: a caught error of a step body is stored at a suspension, and replays raise it without running the body
+- rule: a caught error of a step body is final, and raising it again rejects the task
   slow: true
   given:
     - handlers: {outcome: steps, steps: [{run: ship, error: no courier, catch: all}, {signal: refunded}]}
@@ -80,17 +80,34 @@
     - *blocked
     - do: workflow.get
       task_id: $task
-      ok: {steps: !any-order [{name: ship, kind: run, state: failed, error: {message: no courier}}, {name: refunded}]}
+      ok: {steps: [{name: ship, kind: run, state: failed, error: {message: no courier}}, {name: refunded}]}
   when:
     - handlers: {outcome: steps, steps: [{run: ship, json: shipped}]}
     - {do: signal, task_id: $task, name: refunded, json: 1}
-    - {do: wait, task_id: $task, ok: {state: dead, dead_reason: !not child_failed, error: {message: !has no courier}}}
+    - {do: wait, task_id: $task, ok: {state: dead, dead_reason: rejected, error: {message: !has no courier}}}
+    - {do: get, task_id: $task, ok: {error: {message: !has --from}}}
     - handlers: {outcome: steps, steps: [{run: ship, json: shipped, catch: all}, {signal: refunded}]}
     - {do: workflow.retry, task_id: $task}
   then:
     - {do: wait, task_id: $task, ok: {state: completed, result: !json [caught, 1]}}
     - {event: step, step: ship}
     - none: {event: step}
+
+- rule: a caught error stays final without a suspension, until a retry from its step
+  slow: true
+  given:
+    - handlers: {outcome: steps, steps: [{run: ship, error: no courier, catch: all}, {run: refund, error: bank closed}]}
+    - {do: work}
+    - {do: enqueue, task: {retry_policy: {max_attempts: 2, initial_backoff: 0.01}}, ok: {task_id: !as task}}
+    - {do: wait, task_id: $task, ok: {state: dead, dead_reason: attempts_used_up, error: {message: !has bank closed}}}
+    - {call: WorkflowService.GetWorkflow, with: {task_id: $task}, ok: {steps: !with [{name: ship, handled: true}]}}
+    - {event: step, step: ship}
+    - none: {event: step, step: ship}
+  when:
+    - handlers: {outcome: steps, steps: [{run: ship, json: shipped}]}
+    - {do: workflow.retry, task_id: $task, from_step: ship}
+  then:
+    - {do: wait, task_id: $task, ok: {state: completed, result: !json [shipped]}}
 
 - rule: an uncaught error of a step body fails the attempt although a concurrent branch waits
   slow: true
