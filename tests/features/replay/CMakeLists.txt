@@ -1,0 +1,17 @@
+# Random durable handlers in every library. See README.md.
+set(here ${CMAKE_CURRENT_SOURCE_DIR})
+penstock_check(replay_oracle COMMAND python3 ${here}/oracle_test.py FILTER unittest)
+
+function(penstock_replay_check language)
+  penstock_check(replay_${language} COMMAND ${here}/run ${language} FULL --seeds 66 --every-point
+    BUILDS programs LABELS reliability COST 15 ${ARGN})
+endfunction()
+
+# These build in their library's directory.
+penstock_replay_check(asyncio REQUIRES python-venv PROPERTIES RESOURCE_LOCK python)
+penstock_replay_check(threads REQUIRES python-venv PROPERTIES RESOURCE_LOCK python)
+penstock_replay_check(typescript REQUIRES node>=20 npm PROPERTIES RESOURCE_LOCK typescript)
+penstock_replay_check(go REQUIRES go>=1.25 PROPERTIES RESOURCE_LOCK go)
+
+penstock_check(replay_old_release COMMAND python3 ${here}/old_release_test.py FULL_ONLY FILTER unittest
+  BUILDS programs REQUIRES python-venv COST 60 PROPERTIES FIXTURES_REQUIRED release_7bab2374 RESOURCE_LOCK python)

@@ -1,0 +1,309 @@
+"""The Python interpreter of ../README.md: interpreter.py asyncio|threads.
+
+Both modes share the control flow, which is written as coroutines. With threads, these never yield.
+"""
+
+import asyncio
+import itertools
+import json
+import os
+import queue
+import sys
+import threading
+from collections.abc import Callable, Coroutine
+from concurrent import futures
+from dataclasses import dataclass, replace
+from typing import Any
+
+import penstock
+
+Json = dict[str, Any]
+Work = Coroutine[Any, Any, str]
+
+worker = penstock.Worker(queues=["replay"], concurrency=256)
+pending: dict[int, futures.Future[Json]] = {}
+request_ids = itertools.count(1)
+output_lock = threading.Lock()
+
+
+class Declined(Exception):
+    def __init__(self, message: str, *, code: int) -> None:
+        super().__init__(message)
+        self.code = code
+
+
+class Unavailable(ConnectionError):
+    code = 0
+
+
+def ask(request: Json) -> futures.Future[Json]:
+    response: futures.Future[Json] = futures.Future()
+    response.set_running_or_notify_cancel()
+    with output_lock:
+        pending[number := next(request_ids)] = response
+        print(json.dumps({"id": number, **request}), flush=True)
+    return response
+
+
+def value_of(response: Json) -> str:
+    if "value" in response:
+        return str(response["value"])
+    if response["error"] == "Declined":
+        raise Declined(response["message"], code=response["code"])
+    error = Unavailable(response["message"])
+    error.code = response["code"]
+    raise error
+
+
+def label_of(error: Exception) -> str:
+    if isinstance(error, Declined):
+        return f"Declined:{error.code}"
+    return f"Unavailable:{error.code}" if isinstance(error, Unavailable) else "Child"
+
+
+LABELED = (Declined, Unavailable, penstock.ChildFailed)
+
+
+def blocking_body(effect: Json) -> str:
+    return value_of(ask(effect).result())
+
+
+async def async_body(effect: Json) -> str:
+    return value_of(await asyncio.wrap_future(ask(effect)))
+
+
+@worker.task("child")
+async def child(ask: str, task: str, step: str, trace: str) -> str:
+    try:
+        return await async_body({"ask": ask, "task": task, "step": step, "trace": trace})
+    except LABELED as error:
+        raise penstock.Reject(str(error)) from error
+
+
+@dataclass
+class Branch:
+    task: str
+    steps: Any
+    body: Callable[[Json], Any]
+    trace: str = ""
+
+    async def resolve(self, result: Any) -> Any:
+        """Returns the value of a step call or of `ask`."""
+        raise NotImplementedError
+
+    async def parallel(self, node: Json, scope: str) -> list[str]:
+        raise NotImplementedError
+
+    async def completed(self, node: Json, scope: str) -> None:
+        raise NotImplementedError
+
+    async def race(self, node: Json, scope: str) -> str:
+        raise NotImplementedError
+
+    async def program(self) -> str:
+        response = await self.resolve(ask({"ask": "program", "task": self.task}))
+        return await self.fork(response["program"], "")
+
+    async def fork(self, block: list[Json], scope: str) -> str:
+        """Returns what the block adds to a copy of the trace."""
+        branch, length = replace(self), len(self.trace)
+        await branch.block(block, scope)
+        return branch.trace[length:]
+
+    async def block(self, block: list[Json], scope: str) -> None:
+        for node in block:
+            match node["op"]:
+                case "if":
+                    await self.block(node["then" if node["contains"] in self.trace else "else"], scope)
+                case "loop":
+                    for index in range(node["times"]):
+                        await self.block(node["body"], f"{scope}.{index}")
+                case "try":
+                    await self.try_finally(node, scope)
+                case "parallel":
+                    self.trace += "".join(await self.parallel(node, scope))
+                case "completed":
+                    await self.completed(node, scope)
+                case "race":
+                    self.trace += await self.race(node, scope)
+                case "select":
+                    self.trace += await self.select(node, scope)
+                case "interrupt":
+                    if scope == node["scope"]:
+                        await self.resolve(ask({"ask": "interrupt", "task": self.task}))
+                        raise RuntimeError("interrupted")
+                case _:
+                    self.trace += await self.step(node, scope, self.trace)
+
+    async def try_finally(self, node: Json, scope: str) -> None:
+        try:
+            await self.try_catch(node, scope)
+        except LABELED:
+            await self.block(node["finally"], scope)
+            raise
+        await self.block(node["finally"], scope)
+
+    async def try_catch(self, node: Json, scope: str) -> None:
+        try:
+            await self.block(node["body"], scope)
+        except LABELED as error:
+            if (label := label_of(error)) not in node["labels"]:
+                raise
+            self.trace += "caught=Child;" if label == "Child" else f"caught={label}:{error};"
+            await self.block(node["catch"], scope)
+            if node["rethrow"]:
+                raise
+
+    def effect(self, name: str, trace: str) -> Json:
+        return {"ask": "effect", "task": self.task, "step": name, "trace": trace}
+
+    async def step(self, node: Json, scope: str, trace: str) -> str:
+        name, steps, value = node["name"] + scope, self.steps, ""
+        seconds = node["ms"] / 1000 if "ms" in node else None
+        match node["op"]:
+            case "run":
+                if "attempts" in node:
+                    steps = steps.options(max_attempts=node["attempts"], initial_backoff=seconds)
+                value = await self.resolve(steps.run(name, self.body, self.effect(name, trace)))
+            case "sleep":
+                await self.resolve(steps.sleep(name, seconds))
+            case "signal":
+                signal = await self.resolve(steps.wait_for_signal(name, signal=node["signal"], timeout=seconds))
+                value = signal.value if signal else "timeout"
+            case "call":
+                value = await self.resolve(steps.call(name, child, **self.effect(name, trace)))
+            case "defer":
+                await self.resolve(steps.defer(name, child, **self.effect(name, trace)))
+            case "timer":
+                await asyncio.sleep(node["ms"] / 1000)
+        return f"{name}={value};"
+
+    async def select(self, node: Json, scope: str) -> str:
+        cases: Json = {}
+        for step in node["steps"]:
+            name = step["name"] + scope
+            if step["op"] == "sleep":
+                cases[name] = penstock.After(step["ms"] / 1000)
+            elif step["op"] == "signal":
+                cases[name] = penstock.OnSignal(step["signal"])
+            else:
+                cases[name] = child.with_args(**self.effect(name, self.trace))
+        winner = await self.resolve(self.steps.select(node["name"] + scope, cases))
+        return f"{winner.case}={winner.value or ''};"
+
+
+class AsyncBranch(Branch):
+    async def resolve(self, result: Any) -> Any:
+        return await (asyncio.wrap_future(result) if isinstance(result, futures.Future) else result)
+
+    def start(self, node: Json, scope: str) -> list[asyncio.Task[str]]:
+        return [asyncio.create_task(self.step(step, scope, self.trace)) for step in node["steps"]]
+
+    async def parallel(self, node: Json, scope: str) -> list[str]:
+        branches = [replace(self).fork(block, scope) for block in node["branches"]]
+        if node["style"] % 2:
+            return await asyncio.gather(*branches)
+        try:
+            async with asyncio.TaskGroup() as group:
+                tasks = [group.create_task(branch) for branch in branches]
+        except ExceptionGroup as errors:
+            raise errors.exceptions[0] from None
+        return [task.result() for task in tasks]
+
+    async def completed(self, node: Json, scope: str) -> None:
+        for index, entry in enumerate(asyncio.as_completed(self.start(node, scope))):
+            self.trace += await entry
+            await self.block(node["body"], f"{scope}.{index}")
+
+    async def race(self, node: Json, scope: str) -> str:
+        first, last = node["steps"][0], node["steps"][-1]
+        if last["op"] == "timer" and node["style"] % 2:
+            try:
+                return await asyncio.wait_for(self.step(first, scope, self.trace), last["ms"] / 1000)
+            except TimeoutError:
+                return f"{last['name']}{scope}=;"
+        tasks = self.start(node, scope)
+        done, losers = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        if node["style"] % 3:
+            for loser in losers:
+                loser.cancel()
+        return next(task for task in tasks if task in done).result()
+
+
+def run_blocking(work: Work) -> str:
+    try:
+        work.send(None)
+    except StopIteration as stop:
+        return str(stop.value)
+    raise AssertionError("a blocking handler awaited the event loop")
+
+
+def start_threads(works: list[Work]) -> list[futures.Future[str]]:
+    pool = futures.ThreadPoolExecutor(len(works))
+    started = [pool.submit(run_blocking, work) for work in works]
+    pool.shutdown(wait=False)
+    return started
+
+
+class ThreadBranch(Branch):
+    async def resolve(self, result: Any) -> Any:
+        return result.result() if isinstance(result, futures.Future) else result
+
+    def start(self, steps: list[Json], scope: str) -> list[futures.Future[str]]:
+        return start_threads([self.step(step, scope, self.trace) for step in steps])
+
+    async def parallel(self, node: Json, scope: str) -> list[str]:
+        branches = [replace(self).fork(block, scope) for block in node["branches"]]
+        with futures.ThreadPoolExecutor(len(branches)) as pool:
+            started = [pool.submit(run_blocking, branch) for branch in branches]
+            if node["style"] % 2:
+                for future in futures.as_completed(started):
+                    future.result()
+            return [future.result() for future in started]
+
+    async def completed(self, node: Json, scope: str) -> None:
+        started = self.start(node["steps"], scope)
+        ended: queue.Queue[futures.Future[str]] = queue.Queue()
+        if node["style"] % 2:
+            ordered = futures.as_completed(started)
+        else:
+            for future in started:
+                future.add_done_callback(ended.put)
+            ordered = (ended.get() for _ in started)
+        for index, future in enumerate(ordered):
+            self.trace += future.result()
+            await self.block(node["body"], f"{scope}.{index}")
+
+    async def race(self, node: Json, scope: str) -> str:
+        *others, last = node["steps"]
+        if last["op"] == "timer":
+            try:
+                return self.start(others, scope)[0].result(timeout=last["ms"] / 1000)
+            except TimeoutError:
+                return f"{last['name']}{scope}=;"
+        started = self.start(node["steps"], scope)
+        done, _ = futures.wait(started, return_when=futures.FIRST_COMPLETED)
+        return next(future for future in started if future in done).result()
+
+
+async def async_program(context: penstock.Context) -> str:
+    return await AsyncBranch(context.id, context.astep, async_body).program()
+
+
+def blocking_program(context: penstock.Context) -> str:
+    return run_blocking(ThreadBranch(context.id, context.step, blocking_body).program())
+
+
+def main() -> None:
+    handlers: dict[str, Callable[..., Any]] = {"asyncio": async_program, "threads": blocking_program}
+    worker.task("program")(handlers[sys.argv[1]])
+    worker.start()
+    for line in sys.stdin:
+        response = json.loads(line)
+        pending.pop(response["id"]).set_result(response)
+    # Handlers that wait for a response would block a normal exit.
+    os._exit(0)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,50 @@
+"""Checks an interpreter with random programs. Start it through `run`."""
+
+import argparse
+import json
+import sys
+import tempfile
+from contextlib import closing
+from pathlib import Path
+
+from batch import BatchRunner
+from campaign import Campaign
+from deployment import Broker, Interpreter
+from generator import Profile, generate
+from harness.waiting import LIMIT
+
+
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="run [LANGUAGE]", description="Check a library with random programs.")
+    parser.add_argument("--seed", type=int, help="start at this seed (default: 1)")
+    parser.add_argument("--seeds", type=int, help="run this many programs (default: 22, or 1 with --seed)")
+    parser.add_argument("--program", type=Path, help="read the program from this file; its last step must be `end`")
+    parser.add_argument("--profile", choices=[each.name.lower() for each in Profile], default="all")
+    parser.add_argument("--every-point", action="store_true", help="interrupt at all points instead of one per kind")
+    parser.add_argument("--only", metavar="KIND:NUMBER", help="apply only this interruption")
+    parser.add_argument("--patience", type=float, default=min(LIMIT, 60), help="report a hang after these seconds")
+    parser.add_argument("-v", "--verbose", action="store_true", help="print all messages and the interpreter's log")
+    parser.add_argument("command", nargs="+", help="the interpreter")
+    return parser.parse_args()
+
+
+def main() -> int:
+    options = parse_arguments()
+    first = 1 if options.seed is None else options.seed
+    count = options.seeds or (22 if options.seed is None and not options.program else 1)
+    given = options.program and json.loads(options.program.read_text())
+    programs = {seed: given or generate(seed, Profile[options.profile.upper()]) for seed in range(first, first + count)}
+    with (
+        tempfile.TemporaryDirectory() as directory,
+        closing(Broker(Path(directory))) as broker,
+        closing(Interpreter(Path(directory), options.command, broker.endpoint, options.verbose)) as interpreter,
+    ):
+        campaign = Campaign(BatchRunner(broker, interpreter, options.patience))
+        trials = campaign.explore(programs, sample=None if options.every_point or options.only or count == 1 else 1)
+        campaign.run([trial for trial in trials if options.only in (None, str(trial.interruption))])
+        print(campaign.report())
+    return 1 if campaign.violations else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
