@@ -88,6 +88,7 @@ penstock_library(penstock_core
     flows/child_task.cc
     flows/children.cc
     flows/cleanup.cc
+    flows/deferred.cc
     flows/env.cc
     flows/explain.cc
     flows/flows.cc
@@ -95,11 +96,17 @@ penstock_library(penstock_core
     flows/graph_inputs.cc
     flows/graph_runner.cc
     flows/handler_steps.cc
+    flows/history.cc
+    flows/journal_entries.cc
     flows/journals.cc
     flows/json_values.cc
     flows/key_deadlock.cc
+    flows/replay_views.cc
     flows/retry.cc
+    flows/run_steps.cc
+    flows/select.cc
     flows/signals.cc
+    flows/successor.cc
     flows/views.cc
     flows/work_list.cc
     recovery/journal_audit.cc

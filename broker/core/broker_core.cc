@@ -21,6 +21,7 @@
 #include "broker/core/flows/callbacks.h"
 #include "broker/core/flows/explain.h"
 #include "broker/core/flows/flows.h"
+#include "broker/core/flows/successor.h"
 #include "broker/core/pull/leases.h"
 #include "broker/core/pull/polls.h"
 #include "broker/core/result_cache/enqueue.h"
@@ -84,6 +85,12 @@ struct BrokerCore::Parts {
     lifecycle.set_workflows(&workflows);
     sessions.set_find_callback_outcome(
         [this](const Lease& lease) { return flows::FindCallbackOutcome(workflows.env(), lease); });
+    sessions.set_complete_with_follow_ups([this](Lease* lease, std::string_view worker, const TaskOutcome& outcome) {
+      flows::CompleteWithFollowUps(workflows.env(), lease, worker, outcome);
+    });
+    workflows.env().count_outcome = [this](const Lease& lease, const ErrorText* error) {
+      sessions.CountOutcome(lease, error);
+    };
     explainer.set_explain_blocked(
         [this](const Lifecycle::StoredTask& task) { return flows::ExplainBlocked(workflows.env(), explainer, task); });
     dispatcher.set_sessions(&sessions);

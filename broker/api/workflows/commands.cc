@@ -2,6 +2,9 @@
 
 #include <algorithm>
 #include <memory>
+#include <set>
+#include <string>
+#include <string_view>
 
 #include "broker/api/tasks/convert.h"
 #include "broker/api/workflows/validate.h"
@@ -35,13 +38,69 @@ absl::Status CheckPage(const v1::ApplyStepRequest::Map& page, const ApiLimits& l
   return CheckNumber(FieldPath(at, "max_failures"), page.max_failures(), 0, flows::kMaxChildren);
 }
 
+absl::Status CheckRun(const v1::ApplyStepRequest::Run& run, const ApiLimits& limits) {
+  constexpr size_t kFollowUpBytes = 1 << 20;
+  constexpr uint32_t kAttemptsMax = 1'000;
+  const FieldPath at("run");
+  // The state of an error is not the application's result, and must fit even if that limit is low.
+  const size_t result_bytes = std::max<size_t>(limits.result, run.has_error() ? ApiLimits().result : 0);
+  RETURN_IF_ERROR(CheckValue(FieldPath(at, "result"), run.result(), result_bytes, limits));
+  RETURN_IF_ERROR(ToRetryPolicyChange(FieldPath(at, "retry_policy"), run.retry_policy(), limits).status());
+  RETURN_IF_ERROR(CheckNumber(FieldPath(at, "attempt"), run.attempt(), 0, kAttemptsMax));
+  size_t bytes = 0;
+  for (const v1::TaskSpec& task : run.follow_ups()) bytes += task.ByteSizeLong();
+  if (bytes > kFollowUpBytes) {
+    return BadField(FieldPath(at, "follow_ups"), "must be at most 1 MiB in total; enqueue them outside the step");
+  }
+  return CheckSpan(FieldPath(at, "duration"), run.duration(), 0, limits.postpone_max).status();
+}
+
+absl::Status CheckCase(const FieldPath& at, const v1::ApplyStepRequest::Select::Case& each, const ApiLimits& limits,
+                       Time now) {
+  if (each.has_call()) return CheckChild(FieldPath(at, "call"), each.call(), limits, now);
+  if (each.has_sleep()) return CheckSpan(FieldPath(at, "sleep"), each.sleep(), 0, limits.start_max).status();
+  if (each.has_signal()) return CheckSignalName(FieldPath(at, "signal"), each.signal());
+  return BadField(at, "needs one of sleep, signal and call");
+}
+
+absl::Status CheckSelect(const v1::ApplyStepRequest& request, const ApiLimits& limits, Time now) {
+  constexpr int kCasesMax = 100;
+  const FieldPath select("select");
+  const auto& cases = request.select().cases();
+  if (cases.empty()) return BadField(FieldPath(select, "cases"), "must not be empty");
+  RETURN_IF_ERROR(CheckCount(FieldPath(select, "cases"), cases.size(), kCasesMax));
+  std::set<std::string_view> names;
+  for (int i = 0; i < cases.size(); ++i) {
+    const FieldPath at(select, "cases", i);
+    const std::string& name = cases[i].name();
+    if (name.empty() || !names.insert(name).second) return BadField(FieldPath(at, "name"), "must be set and unique");
+    RETURN_IF_ERROR(CheckStepName(FieldPath(at, "name"), request.name() + "/" + name));
+    RETURN_IF_ERROR(CheckCase(at, cases[i], limits, now));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status CheckOrigin(const v1::ApplyStepRequest& request, const ApiLimits& limits) {
+  const FieldPath at("origin");
+  if (!request.has_origin() &&
+      (request.has_start() || request.has_select() || request.has_deferred() || request.run().has_retry_policy())) {
+    return BadField(at, "is required with start, select, deferred and run.retry_policy");
+  }
+  return CheckSpan(FieldPath(at, "delay"), request.origin().delay(), 0, limits.postpone_max).status();
+}
+
 absl::Status CheckAction(const v1::ApplyStepRequest& request, const ApiLimits& limits, Time now) {
   switch (request.action_case()) {
-    case v1::ApplyStepRequest::kRun: {
-      const FieldPath at("run");
-      RETURN_IF_ERROR(CheckValue(FieldPath(at, "result"), request.run().result(), limits.result, limits));
-      return CheckSpan(FieldPath(at, "duration"), request.run().duration(), 0, limits.postpone_max).status();
-    }
+    case v1::ApplyStepRequest::kRun:
+      return CheckRun(request.run(), limits);
+    case v1::ApplyStepRequest::kStart:
+      return absl::OkStatus();
+    case v1::ApplyStepRequest::kSelect:
+      return CheckSelect(request, limits, now);
+    case v1::ApplyStepRequest::kDeferred:
+      return CheckChild(FieldPath("deferred"), request.deferred(), limits, now);
+    case v1::ApplyStepRequest::kPoll:
+      return CheckCount(FieldPath("poll.waits"), request.poll().waits_size(), flows::kMaxSteps);
     case v1::ApplyStepRequest::kSleep:
       return CheckSpan(FieldPath("sleep"), request.sleep(), 0, limits.start_max).status();
     case v1::ApplyStepRequest::kSignal: {
@@ -56,7 +115,8 @@ absl::Status CheckAction(const v1::ApplyStepRequest& request, const ApiLimits& l
     case v1::ApplyStepRequest::ACTION_NOT_SET:
       break;
   }
-  return BadField(FieldPath("action"), "is required; set one of run, sleep, signal, call and map");
+  return BadField(FieldPath("action"),
+                  "is required; set one of run, sleep, signal, call, map, start, select, deferred and poll");
 }
 
 template <class Request>
@@ -90,6 +150,10 @@ absl::StatusOr<GetStepsCommand> ToCommand(const v1::GetWorkflowRequest& request,
 
 absl::StatusOr<GetStepsCommand> ToCommand(const v1::ReadStepsRequest& request, const ApiLimits&) {
   ASSIGN_OR_RETURN(GetStepsCommand command, ToTaskCommand<GetStepsCommand>(request));
+  if (!request.results_from().empty())
+    RETURN_IF_ERROR(CheckStepName(FieldPath("results_from"), request.results_from()));
+  command.ordered = request.ordered();
+  command.results_from = request.results_from();
   command.token = FencingToken(request.fencing_token());
   return command;
 }
@@ -171,7 +235,9 @@ absl::StatusOr<FinishCallbackCommand> ToCommand(const v1::FinishCallbackRequest&
 
 absl::StatusOr<ApplyStepCommand> ToCommand(const v1::ApplyStepRequest& request, const ApiLimits& limits, Time now) {
   ASSIGN_OR_RETURN(ApplyStepCommand command, ToTaskCommand<ApplyStepCommand>(request));
-  RETURN_IF_ERROR(CheckStepName(FieldPath("name"), request.name()));
+  if (!request.has_poll()) RETURN_IF_ERROR(CheckStepName(FieldPath("name"), request.name()));
+  RETURN_IF_ERROR(CheckCount(FieldPath("handled"), request.handled_size(), flows::kMaxSteps));
+  RETURN_IF_ERROR(CheckOrigin(request, limits));
   RETURN_IF_ERROR(CheckAction(request, limits, now));
   command.token = FencingToken(request.fencing_token());
   command.request = std::make_shared<const v1::ApplyStepRequest>(request);

@@ -112,6 +112,19 @@ void ClaimApplyStep(const v1::ApplyStepRequest& request, Claim* claim) {
     workflows::ClaimGraph(child, claim);
   };
   if (request.has_call()) claim_child(request.call());
+  for (const auto& each : request.select().cases()) {
+    if (each.has_call()) claim_child(each.call());
+  }
+  // The handler never sees the result of a deferred task.
+  if (request.has_deferred()) {
+    claim->extra.emplace(Right::kEnqueue, request.deferred().queue());
+    workflows::ClaimGraph(request.deferred(), claim);
+  }
+  // Another worker may enqueue these in a replay.
+  for (const v1::TaskSpec& task : request.run().follow_ups()) {
+    claim->extra.emplace(Right::kEnqueue, task.queue());
+    workflows::ClaimGraph(task, claim);
+  }
   for (const v1::TaskSpec& child : request.map().tasks()) claim_child(child);
 }
 

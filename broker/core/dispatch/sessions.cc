@@ -327,7 +327,7 @@ void Sessions::ApplyOutcome(Session* session, const TaskOutcome& reported, Sessi
       break;
     case OutcomeKind::kFailed:
       lifecycle_.Fail(lease, session->worker_name, outcome.error, outcome.delay, DeadReason::kNone,
-                      CountFailure(*lease, outcome.error));
+                      CountOutcome(*lease, &outcome.error));
       break;
     case OutcomeKind::kRejected:
       lifecycle_.Fail(lease, session->worker_name, outcome.error, std::nullopt,
@@ -360,11 +360,7 @@ void Sessions::CompleteAndEnqueue(Lease* lease, const Session& session, const Ta
                                   SessionMessage& message) {
   // Not whether they could only expire: that may come of a report that was long on its way, and the work is done.
   const absl::Status status = enqueuer_.Admit(*outcome.enqueue, outcome.task);
-  if (status.ok()) {
-    lifecycle_.Complete(lease, session.worker_name, outcome.result, outcome.content_type);
-    enqueuer_.Add(*outcome.enqueue);
-    return;
-  }
+  if (status.ok()) return complete_with_follow_ups_(lease, session.worker_name, outcome);
   const std::string problem(status.message());
   message.refusals.push_back({outcome.task, outcome.token, RefusalReason::kInvalid, problem});
   // A failure would discard the result of a callback, which has been acknowledged.

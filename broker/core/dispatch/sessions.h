@@ -90,6 +90,14 @@ class Sessions {
   // Returns the outcome that a callback has reported for the running attempt, or null. It replaces the worker's.
   using FindCallbackOutcome = std::function<std::shared_ptr<TaskOutcome>(const Lease&)>;
   void set_find_callback_outcome(FindCallbackOutcome find) { find_callback_outcome_ = std::move(find); }
+  // Completes a task and enqueues its admitted follow-up tasks, one of which may inherit its signals.
+  using CompleteWithFollowUps = std::function<void(Lease*, std::string_view worker, const TaskOutcome&)>;
+  void set_complete_with_follow_ups(CompleteWithFollowUps complete) { complete_with_follow_ups_ = std::move(complete); }
+
+  // Reports a failure, or a success if `error` is null, to the task's circuit breakers.
+  breaker::RetryTerms CountOutcome(const Lease& lease, const ErrorText* error) {
+    return lease.metered ? observer_.CountOutcome(lease, error) : breaker::RetryTerms();
+  }
 
   void Open(const OpenSessionCommand& command);
   void Input(const SessionInput& input);
@@ -126,10 +134,6 @@ class Sessions {
   void ApplyOutcome(Session* session, const TaskOutcome& reported, SessionMessage& message);
   // For a worker that will not report: ends the attempt if its callback has arrived, and returns whether it has.
   bool ApplyCallbackOutcome(Session* session, const Lease& lease);
-  // Reports a failed attempt to the task's circuit breakers.
-  breaker::RetryTerms CountFailure(const Lease& lease, const ErrorText& error) {
-    return lease.metered ? observer_.CountOutcome(lease, &error) : breaker::RetryTerms();
-  }
   void ApplyLog(Session* session, const LogReport& report, SessionMessage& message);
   void ApplyProgress(Session* session, const ProgressReport& report, SessionMessage& message);
 
@@ -172,6 +176,7 @@ class Sessions {
   Watchers& watchers_;
   SessionObserver& observer_;
   FindCallbackOutcome find_callback_outcome_;
+  CompleteWithFollowUps complete_with_follow_ups_;
   absl::btree_map<SessionNumber, std::unique_ptr<Session>> sessions_;
   absl::flat_hash_map<std::string, Session*> by_id_;
   absl::flat_hash_map<Ticket, Session*> by_stream_;

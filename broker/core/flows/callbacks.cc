@@ -19,15 +19,10 @@ StepRecord* FindCallback(Flow* flow) {
 }
 
 StepRecord* AddCallback(Env& env, Flow* flow, Lease* lease) {
-  env.lifecycle.NoteCallback(lease);
+  env.lifecycle.NoteProvisionalStep(lease);
   flow->journal.clear_discarded();
   flow->journal.set_start_time(lease->start_time);
-  StepRecord* step = flow->journal.add_steps();
-  step->set_id(flow->NewId());
-  step->set_name("callback");
-  step->set_kind(v1::STEP_KIND_CALLBACK);
-  step->set_state(v1::STEP_STATE_PENDING);
-  return step;
+  return flow->AddStep("callback", v1::STEP_KIND_CALLBACK);
 }
 
 absl::StatusOr<v1::OpenCallbackResponse> ShowCallback(const Env& env, const Flow& flow, const StepRecord& step) {
@@ -137,17 +132,7 @@ std::shared_ptr<TaskOutcome> FindCallbackOutcome(Env& env, const Lease& lease) {
 }
 
 void DropCallback(Env& env, Flow* flow, records::TaskRecord* record) {
-  const StepRecord* step = FindCallback(flow);
-  if (step == nullptr) return;
-  record->clear_has_steps();
-  if (flow->journal.signals().empty()) {
-    record->clear_has_journal();
-    return DiscardJournal(env, flow);
-  }
-  DiscardValue(flow, step->value());
-  flow->journal.clear_steps();
-  env.journals.Changed(flow);
-  env.work.Add(flow->id);
+  if (FindCallback(flow) != nullptr) DropAllSteps(env, flow, record);
 }
 
 }  // namespace penstock::broker::flows

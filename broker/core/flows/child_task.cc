@@ -24,20 +24,6 @@ std::string SerializeHeaders(const v1::TaskSpec& parent, std::initializer_list<c
   return bytes;
 }
 
-RetryPolicyChange RetryOf(const v1::RetryPolicy& policy) {
-  RetryPolicyChange change;
-  if (policy.max_attempts() != 0) change.max_attempts = static_cast<uint32_t>(policy.max_attempts());
-  if (policy.has_initial_backoff()) change.initial_backoff = ToSpan(policy.initial_backoff());
-  if (policy.has_max_backoff()) change.max_backoff = ToSpan(policy.max_backoff());
-  if (policy.has_jitter()) change.jitter = policy.jitter();
-  if (policy.backoff() != v1::BACKOFF_UNSPECIFIED) change.backoff = static_cast<Backoff>(policy.backoff());
-  if (policy.multiplier() != 0) {
-    change.multiplier = policy.multiplier();
-    change.backoff = Backoff::kExponential;
-  }
-  return change;
-}
-
 // The counterpart of ConvertOptions in broker/api/tasks/convert.cc, which has validated the spec.
 NewTask OptionsOf(const v1::TaskSpec& spec, Span clock_offset) {
   const auto time = [&](const google::protobuf::Timestamp& wall) {
@@ -58,18 +44,31 @@ NewTask OptionsOf(const v1::TaskSpec& spec, Span clock_offset) {
   return task;
 }
 
-// Maps have no fixed order otherwise, and a replay of the same commands must write the same bytes.
-void AppendInOrder(const v1::TaskSpec& spec, std::string* out) {
+}  // namespace
+
+RetryPolicyChange RetryOf(const v1::RetryPolicy& policy) {
+  RetryPolicyChange change;
+  if (policy.max_attempts() != 0) change.max_attempts = static_cast<uint32_t>(policy.max_attempts());
+  if (policy.has_initial_backoff()) change.initial_backoff = ToSpan(policy.initial_backoff());
+  if (policy.has_max_backoff()) change.max_backoff = ToSpan(policy.max_backoff());
+  if (policy.has_jitter()) change.jitter = policy.jitter();
+  if (policy.backoff() != v1::BACKOFF_UNSPECIFIED) change.backoff = static_cast<Backoff>(policy.backoff());
+  if (policy.multiplier() != 0) {
+    change.multiplier = policy.multiplier();
+    change.backoff = Backoff::kExponential;
+  }
+  return change;
+}
+
+void AppendInOrder(const google::protobuf::MessageLite& message, std::string* out) {
   const size_t before = out->size();
-  const size_t size = spec.ByteSizeLong();
+  const size_t size = message.ByteSizeLong();
   out->resize(before + size);
   google::protobuf::io::ArrayOutputStream array(out->data() + before, static_cast<int>(size));
   google::protobuf::io::CodedOutputStream stream(&array);
   stream.SetSerializationDeterministic(true);
-  spec.SerializeWithCachedSizes(&stream);
+  message.SerializeWithCachedSizes(&stream);
 }
-
-}  // namespace
 
 ChildBuilder::ChildBuilder(const Flow& flow, const StepRecord& step, Span clock_offset)
     : flow_(flow),

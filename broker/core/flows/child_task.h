@@ -7,6 +7,11 @@
 
 namespace penstock::broker::flows {
 
+// REQUIRES: the API has validated the policy.
+RetryPolicyChange RetryOf(const v1::RetryPolicy& policy);
+// Serializes maps in a fixed order, because a replay of the same commands must write the same bytes.
+void AppendInOrder(const google::protobuf::MessageLite& message, std::string* out);
+
 // Builds the children of one step from validated specs.
 class ChildBuilder {
  public:

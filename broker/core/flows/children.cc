@@ -71,7 +71,7 @@ void StartCall(Env& env, Flow* flow, StepRecord* step, const v1::TaskSpec& spec)
   env.StartStep(flow, step);
   step->clear_task_id();
   ChildBuilder builder(*flow, *step, env.context.clock.offset);
-  const NewTask& task = builder.Build(spec, 0);
+  const NewTask& task = builder.Build(spec, IndexOfOnlyChild(*step));
   if (const auto place = PlaceChild(env, flow, step, spec, task))
     step->set_task_id(env.enqueuer.AddChild(task, *place).value());
 }
@@ -167,7 +167,7 @@ absl::Status CountChild(Env& env, Flow* flow, TaskId child, const ParentLink& li
 }
 
 void StopStep(Env& env, Flow* flow, StepRecord* step) {
-  if (!IsRunning(*step) || step->cancelling()) return;
+  if (!IsRunning(*step) || step->cancelling() || IsDeferred(*step)) return;
   if (IsMap(*step) && IsDoomed(*step)) step->set_broken(true);
   step->set_cancelling(true);
   step->clear_full_queue();
@@ -198,6 +198,7 @@ absl::Status CancelChildren(Env& env, Flow* flow, StepRecord* step) {
   const bool cancelled = static_cast<State>(flow->journal.ending().state()) == State::kCancelled;
   const std::string_view reason = cancelled                    ? "was cancelled"
                                   : flow->journal.has_ending() ? "is ending"
+                                  : IsCase(*step)              ? "has selected another case"
                                                                : "has a failed step";
   env.journals.Changed(flow);
   if (!IsMap(*step)) {

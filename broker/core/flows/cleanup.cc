@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "broker/core/flows/children.h"
+#include "broker/core/flows/journal_entries.h"
 
 namespace penstock::broker::flows {
 namespace {
@@ -45,6 +46,7 @@ absl::StatusOr<bool> DeleteParts(Env& env, const Flow& flow, records::JournalRec
 
 void DiscardStep(Flow* flow, const StepRecord& step) {
   DiscardValue(flow, step.value());
+  DiscardValue(flow, step.tasks());
   if (step.children() > 0) flow->journal.add_garbage()->set_owner(step.id());
   if (step.kind() == v1::STEP_KIND_CALL && IsRunning(step)) flow->journal.add_garbage()->set_task_id(step.task_id());
 }
@@ -83,6 +85,9 @@ void ResetStep(Flow* flow, StepRecord* step) {
   fresh.set_name(step->name());
   fresh.set_kind(step->kind());
   fresh.set_type(step->type());
+  fresh.set_select_id(step->select_id());
+  if (step->has_after_sequence()) fresh.set_after_sequence(step->after_sequence());
+  fresh.set_origin_delay(step->origin_delay());
   fresh.set_state(v1::STEP_STATE_PENDING);
   *step = std::move(fresh);
 }
@@ -92,12 +97,28 @@ void DiscardJournal(Env& env, Flow* flow) {
   for (const StepRecord& step : journal.steps()) DiscardStep(flow, step);
   for (const auto& signal : journal.signals()) DiscardValue(flow, signal.value());
   DiscardValue(flow, journal.ending().result());
+  if (journal.entry_owner() != 0) journal.add_garbage()->set_owner(journal.entry_owner());
+  DetachEntries(&journal);
   journal.clear_steps();
   journal.clear_signals();
   journal.clear_ending();
   journal.set_discarded(true);
   env.journals.Changed(flow);
   if (!journal.garbage().empty()) env.work.Add(flow->id);
+}
+
+void DropAllSteps(Env& env, Flow* flow, records::TaskRecord* record) {
+  record->clear_has_steps();
+  flow->journal.clear_ordered();
+  flow->journal.clear_last_sequence();
+  if (flow->journal.signals().empty()) {
+    record->clear_has_journal();
+    return DiscardJournal(env, flow);
+  }
+  for (const StepRecord& step : flow->journal.steps()) DiscardStep(flow, step);
+  flow->journal.clear_steps();
+  env.journals.Changed(flow);
+  env.work.Add(flow->id);
 }
 
 absl::Status CollectGarbage(Env& env, Flow* flow) {
@@ -125,7 +146,7 @@ absl::Status Reconcile(Env& env, Flow* flow) {
   for (StepRecord& step : *flow->journal.mutable_steps()) {
     if (!IsRunning(step)) continue;
     std::vector<std::pair<TaskId, uint32_t>> lost;
-    if (step.kind() == v1::STEP_KIND_CALL && !env.lifecycle.Unfinished(TaskId(step.task_id())))
+    if (HasOneChild(step) && !env.lifecycle.Unfinished(TaskId(step.task_id())))
       lost.emplace_back(TaskId(step.task_id()), 0);
     const absl::Status status = IsMap(step) ? RecountMap(env, *flow, &step, &lost) : absl::OkStatus();
     if (absl::IsDataLoss(status)) {

@@ -12,6 +12,8 @@ void DiscardValue(Flow* flow, const records::ValueRecord& value);
 void ResetStep(Flow* flow, StepRecord* step);
 // Turns the whole journal into garbage.
 void DiscardJournal(Env& env, Flow* flow);
+// Makes the task an ordinary one again, except that it keeps its unread signals.
+void DropAllSteps(Env& env, Flow* flow, records::TaskRecord* record);
 // Cancels abandoned children and deletes keys, until the budget is spent.
 absl::Status CollectGarbage(Env& env, Flow* flow);
 // After corruption: fails the children that are lost, and corrects the counters. It reads every unfinished child.

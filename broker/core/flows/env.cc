@@ -43,6 +43,7 @@ void Env::StartStep(Flow* flow, StepRecord* step) {
   step->set_state(v1::STEP_STATE_RUNNING);
   if (step->start_time() == 0) step->set_start_time(now());
   step->clear_end_time();
+  step->clear_sequence();
   step->clear_error_type();
   step->clear_error_message();
   step->clear_cancelling();

@@ -29,6 +29,8 @@ struct Env {
   Lifecycle& lifecycle;
   Enqueuer& enqueuer;
   const Cancel cancel;
+  // Reports a failure, or a success if the error is null, to the circuit breakers of a running task.
+  std::function<void(const Lease&, const ErrorText*)> count_outcome = {};
   Journals journals{context};
   WorkList work{context};
   int64_t spent = 0;          // of CoreOptions::workflow_budget in this batch

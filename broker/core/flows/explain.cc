@@ -33,6 +33,12 @@ WaitReason ReasonOfStep(Env& env, const StepRecord& step, TaskId child) {
     return MakeReason(ReasonCode::kSleep, fmt::format("step {} is sleeping for another {}", step.name(), left),
                       step.wake_time());
   }
+  if (step.kind() == v1::STEP_KIND_RUN) {
+    return MakeReason(ReasonCode::kSleep,
+                      fmt::format("step {} is retried in {}; attempt {} failed: {}", step.name(), left, step.attempts(),
+                                  step.error_type()),
+                      step.wake_time());
+  }
   if (step.kind() == v1::STEP_KIND_CALLBACK) {
     return MakeReason(ReasonCode::kSignal, "the task is waiting for a callback, and times out in " + left,
                       step.wake_time());
@@ -80,7 +86,8 @@ absl::StatusOr<std::vector<WaitReason>> ExplainBlocked(Env& env, Explainer& expl
   bool descended = false;
   std::vector<const StepRecord*> steps;
   for (const StepRecord& step : flow->journal.steps()) {
-    if (IsRunning(step) && (awaits_all || step.awaited())) steps.push_back(&step);
+    const bool awaited = IsCase(step) ? !step.unused() : step.awaited() && step.kind() != v1::STEP_KIND_SELECT;
+    if (IsRunning(step) && (awaits_all || awaited)) steps.push_back(&step);
   }
   if (steps.size() > kStepsExplained) {
     // Steps that will end on their own must not hide those that are stuck.
@@ -96,7 +103,8 @@ absl::StatusOr<std::vector<WaitReason>> ExplainBlocked(Env& env, Explainer& expl
       reasons.back().text += fmt::format("; signal {} is unread", flow->journal.signals(0).name());
     }
     if (flow->journal.has_ending() && !step.cancelling())
-      reasons.back().text += "; the workflow is ending, but this step always runs";
+      reasons.back().text +=
+          IsDeferred(step) ? "; this is a deferred cleanup" : "; the workflow is ending, but this step always runs";
     if (child.empty()) continue;
     reasons.back().tasks = {child};
     // Following only one nested workflow per level bounds the work.

@@ -5,10 +5,12 @@
 #include "broker/core/flows/callbacks.h"
 #include "broker/core/flows/children.h"
 #include "broker/core/flows/cleanup.h"
+#include "broker/core/flows/deferred.h"
 #include "broker/core/flows/graph_inputs.h"
 #include "broker/core/flows/graph_runner.h"
 #include "broker/core/flows/handler_steps.h"
 #include "broker/core/flows/retry.h"
+#include "broker/core/flows/run_steps.h"
 #include "broker/core/flows/signals.h"
 #include "broker/core/flows/views.h"
 
@@ -30,19 +32,42 @@ Time NextWakeTime(const Flow& flow) {
 }
 
 // Returns whether the task has to wait for any of its steps.
-bool StopSteps(Env& env, Flow* flow, const records::TaskRecord& record) {
+bool StopSteps(Env& env, Flow* flow, State state, const records::TaskRecord& record) {
   if (flow->definition->graph) return record.has_steps();
+  flow->journal.clear_idle();
   for (StepRecord& step : *flow->journal.mutable_steps()) {
     if (IsPending(step)) env.EndStep(flow, &step, v1::STEP_STATE_CANCELLED);
+    if (IsCase(step)) step.set_unused(true);
     StopStep(env, flow, &step);
   }
-  return flow->journal.has_ending() || !flow->AllStepsEnded();
+  return flow->journal.has_ending() || !flow->AllStepsEnded() ||
+         (state != State::kCompleted && NextDeferred(flow) != nullptr);
+}
+
+// Cancels the children of a handler's stopped steps, until the budget is spent.
+absl::Status CancelStoppedChildren(Env& env, Flow* flow) {
+  const int64_t spent_before = env.spent;
+  for (StepRecord& step : *flow->journal.mutable_steps()) {
+    if (env.exhausted() && env.spent > spent_before) {
+      env.work.Add(flow->id);
+      break;
+    }
+    RETURN_IF_ERROR(CancelChildren(env, flow, &step));
+  }
+  return absl::OkStatus();
+}
+
+void ReportUnreadSignals(Env& env, const Flow& flow) {
+  if (flow.journal.signals().empty()) return;
+  env.context.Fact(LogFact::Kind::kSignalsUnread,
+                   FormatLogMessage("queue={} task={} signals={} first={}", flow.definition->spec.queue(),
+                                    flow.id.ToString(), flow.journal.signals_size(), flow.journal.signals(0).name()));
 }
 
 }  // namespace
 
 void Flows::Apply(const GetStepsCommand& command) {
-  if (command.token) return Respond(env_, command.ticket, ReadSteps(env_, command.task, *command.token));
+  if (command.token) return Respond(env_, command.ticket, ReadSteps(env_, command));
   auto response = FindWorkflow(env_, command.task);
   if (!response.ok()) return env_.context.ReplyTo(command.ticket, response.status());
   env_.context.ReplyTo(command.ticket, WorkflowReply{*std::move(response)});
@@ -88,7 +113,7 @@ bool Flows::DeferEnd(TaskId task, State state, DeadReason reason, std::string_vi
   Flow* flow = *loaded;
   records::JournalRecord& journal = flow->journal;
   env_.journals.Changed(flow);
-  if (!flow->finishing && StopSteps(env_, flow, *record)) {
+  if (!flow->finishing && StopSteps(env_, flow, state, *record)) {
     if (!journal.has_ending()) {
       journal.mutable_ending()->set_state(static_cast<uint32_t>(state));
       journal.mutable_ending()->set_dead_reason(static_cast<uint32_t>(reason));
@@ -104,7 +129,8 @@ bool Flows::DeferEnd(TaskId task, State state, DeadReason reason, std::string_vi
   DiscardValue(flow, journal.ending().result());
   journal.clear_ending();
   if (state == State::kDead) return false;
-  flow->summary = ShowWorkflow(env_, *flow);
+  if (state == State::kCompleted) ReportUnreadSignals(env_, *flow);
+  flow->summary = ShowWorkflow(env_, *flow, /*finished=*/true);
   record->set_workflow_summary(flow->summary);
   record->clear_has_journal();
   DiscardJournal(env_, flow);
@@ -113,7 +139,12 @@ bool Flows::DeferEnd(TaskId task, State state, DeadReason reason, std::string_vi
 
 void Flows::AttemptEnded(TaskId task, records::TaskRecord* record) {
   const auto flow = env_.journals.Load(task);
-  if (Check(task, flow.status())) DropCallback(env_, *flow, record);
+  if (!Check(task, flow.status())) return;
+  DropCallback(env_, *flow, record);
+  ForgetUnhandledFailures(env_, *flow, FencingToken());
+  // A task whose first step has only failed is no workflow, so it can move to a dead-letter queue.
+  const auto& steps = (*flow)->journal.steps();
+  if (!steps.empty() && std::all_of(steps.begin(), steps.end(), IsPlaceholder)) DropAllSteps(env_, *flow, record);
 }
 
 void Flows::Deleted(TaskId task) {
@@ -164,6 +195,8 @@ absl::Status Flows::Advance(const WorkList::Item& item) {
   }
   if (item.recheck) RETURN_IF_ERROR(Reconcile(env_, flow));
   RETURN_IF_ERROR(CollectGarbage(env_, flow));
+  // The losers of selects.
+  if (flow->journal.ordered() && !flow->journal.has_ending()) RETURN_IF_ERROR(CancelStoppedChildren(env_, flow));
   const Lane* lane = env_.context.state.FindLane(task->lane);
   const bool purged = lane == nullptr || lane->id.value() != task->record->lane_id();
   if (!task->blocked() || purged || env_.context.state.FindLease(item.task) != nullptr) return absl::OkStatus();
@@ -177,14 +210,8 @@ absl::Status Flows::AdvanceBlocked(Flow* flow, const StoredTask& task) {
   if (flow->definition->graph) {
     RETURN_IF_ERROR(AdvanceGraph(env_, flow));
   } else if (flow->journal.has_ending()) {
-    const int64_t spent_before = env_.spent;
-    for (StepRecord& step : *flow->journal.mutable_steps()) {
-      if (env_.exhausted() && env_.spent > spent_before) {
-        env_.work.Add(flow->id);
-        break;
-      }
-      RETURN_IF_ERROR(CancelChildren(env_, flow, &step));
-    }
+    RETURN_IF_ERROR(CancelStoppedChildren(env_, flow));
+    RETURN_IF_ERROR(AdvanceDeferred(env_, flow));
   } else {
     if (task.record->run_time() <= env_.now()) return absl::OkStatus();
     return env_.lifecycle.Reblock(task, HandlerDue(env_, *flow));

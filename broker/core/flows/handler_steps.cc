@@ -3,8 +3,12 @@
 #include <algorithm>
 
 #include "broker/core/flows/children.h"
+#include "broker/core/flows/deferred.h"
+#include "broker/core/flows/history.h"
+#include "broker/core/flows/replay_views.h"
+#include "broker/core/flows/run_steps.h"
+#include "broker/core/flows/select.h"
 #include "broker/core/flows/signals.h"
-#include "broker/core/flows/views.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
 
@@ -14,15 +18,26 @@ namespace {
 using StepRequest = v1::ApplyStepRequest;
 
 v1::StepKind KindOf(const StepRequest& request) {
-  if (request.has_run()) return v1::STEP_KIND_RUN;
+  if (request.has_run() || request.has_start()) return v1::STEP_KIND_RUN;
+  if (request.has_select()) return v1::STEP_KIND_SELECT;
+  if (request.has_deferred()) return v1::STEP_KIND_DEFER;
   if (request.has_sleep()) return v1::STEP_KIND_SLEEP;
   if (request.has_signal()) return v1::STEP_KIND_SIGNAL;
   return request.has_call() ? v1::STEP_KIND_CALL : v1::STEP_KIND_MAP;
 }
 
-absl::StatusOr<Flow*> LoadRunningFlow(Env& env, TaskId id) {
-  ASSIGN_OR_RETURN(Flow * flow, env.Define(id));
-  if (!env.context.options.paused) ResolveWaits(env, flow);
+// `ordered`: the worker follows the history.
+absl::StatusOr<Flow*> LoadRunningFlow(Env& env, const Lease& lease, bool ordered) {
+  ASSIGN_OR_RETURN(Flow * flow, env.Define(lease.task));
+  records::JournalRecord& journal = flow->journal;
+  if (env.context.options.paused || journal.steps().empty()) return flow;
+  if (journal.idle() || (ordered && !journal.ordered())) {
+    journal.clear_idle();
+    journal.set_ordered(true);
+    env.journals.Changed(flow);
+  }
+  ForgetUnhandledFailures(env, flow, lease.token);
+  ResolveWaits(env, flow);
   return flow;
 }
 
@@ -45,18 +60,20 @@ absl::Status CheckPage(const StepRecord& map, const StepRequest::Map& page) {
 }
 
 // `step` is null if it is new.
-absl::Status CheckRequest(Env& env, const Flow& flow, const StepRecord* step, const StepRequest& request) {
-  if (step == nullptr && flow.journal.steps_size() >= kMaxSteps) {
-    return absl::InvalidArgumentError(
-        fmt::format("a task can have at most {} steps; use a fan-out, or continue in a follow-up task", kMaxSteps));
-  }
-  if (step != nullptr && step->kind() != static_cast<uint32_t>(KindOf(request))) {
+absl::Status CheckRequest(Env& env, Flow* flow, const StepRecord* step, const StepRequest& request) {
+  if (step != nullptr && (IsCase(*step) || step->kind() != static_cast<uint32_t>(KindOf(request)))) {
     return absl::FailedPreconditionError(fmt::format(
         "step {} was another kind of step in an earlier run; give the new step its own name", step->name()));
   }
-  if (request.has_call()) return CheckChild(env, flow, request.call());
+  ASSIGN_OR_RETURN(const int cases, request.has_select() ? CheckSelect(env, flow, step, request) : 0);
+  if (flow->journal.steps_size() + (step == nullptr ? 1 : 0) + cases > kMaxSteps) {
+    return absl::InvalidArgumentError(
+        fmt::format("a task can have at most {} steps; use a fan-out, or continue in a follow-up task", kMaxSteps));
+  }
+  if (request.has_call()) return CheckChild(env, *flow, request.call());
+  if (request.has_deferred()) return CheckChild(env, *flow, request.deferred());
   if (!request.has_map()) return absl::OkStatus();
-  for (const v1::TaskSpec& spec : request.map().tasks()) RETURN_IF_ERROR(CheckChild(env, flow, spec));
+  for (const v1::TaskSpec& spec : request.map().tasks()) RETURN_IF_ERROR(CheckChild(env, *flow, spec));
   return CheckPage(step != nullptr ? *step : StepRecord::default_instance(), request.map());
 }
 
@@ -78,13 +95,10 @@ absl::Status AddPage(Env& env, Flow* flow, StepRecord* map, const StepRequest::M
 }
 
 void StartHandlerStep(Env& env, Flow* flow, StepRecord* step, const StepRequest& request) {
-  if (request.has_run()) {
-    const v1::StepValue& result = request.run().result();
-    step->set_start_time(std::max<Time>(env.now() - ToSpan(request.run().duration()), 1));
-    if (request.run().has_error())
-      return env.FailStep(flow, step, request.run().error().type(), request.run().error().message());
-    env.journals.SetValue(flow, result.data(), result.content_type(), step->mutable_value());
-    env.EndStep(flow, step, v1::STEP_STATE_COMPLETED);
+  if (request.has_select()) {
+    StartSelect(env, flow, step, request.select());
+  } else if (request.has_deferred()) {
+    RegisterDeferred(env, flow, step, request.deferred());
   } else if (request.has_sleep()) {
     StartWait(env, flow, step, &request.sleep());
   } else if (request.has_signal()) {
@@ -93,55 +107,140 @@ void StartHandlerStep(Env& env, Flow* flow, StepRecord* step, const StepRequest&
   } else if (request.has_call()) {
     step->set_type(TypeOf(request.call()));
     StartCall(env, flow, step, request.call());
-  } else {
+  } else if (request.has_map()) {
     env.StartStep(flow, step);
   }
 }
 
+// Whether the request stores something that no later run repeats. `step` is null if it is new.
+bool MakesProgress(const StepRecord* step, const StepRequest& request) {
+  const StepRequest::Run& run = request.run();
+  if (request.has_start() || (run.has_error() && request.has_origin() && !run.has_retry_policy())) return false;
+  return step == nullptr || IsPending(*step) || (request.has_run() && AcceptsRun(*step, run));
+}
+
+absl::Status NoteProgress(Env& env, Flow* flow, Lease* lease) {
+  const CoreState& state = env.context.state;
+  ASSIGN_OR_RETURN(const TypeId type,
+                   env.enqueuer.TypeFor(std::string(state.TypeName(lease->type)),
+                                        WithStepsLabel(state.TypeLabels(lease->type)), flow->definition->spec.queue()));
+  env.lifecycle.NoteStep(lease, type);
+  flow->journal.set_progress_token(lease->token.value());
+  return absl::OkStatus();
+}
+
+absl::StatusOr<const StepRecord*> StoreStep(Env& env, Flow* flow, Lease* lease, const StepRequest& request) {
+  records::JournalRecord& journal = flow->journal;
+  StepRecord* step = flow->FindStep(request.name());
+  RETURN_IF_ERROR(CheckRequest(env, flow, step, request));
+  if (MakesProgress(step, request)) {
+    RETURN_IF_ERROR(NoteProgress(env, flow, lease));
+  } else if (journal.steps().empty()) {
+    env.lifecycle.NoteProvisionalStep(lease);
+  }
+  if (journal.steps().empty()) {
+    journal.clear_discarded();  // by DropAllSteps
+    journal.set_start_time(lease->start_time);
+  }
+  if (step == nullptr) step = flow->AddStep(request.name(), KindOf(request));
+  if (IsPending(*step) && request.has_origin()) {
+    journal.set_ordered(true);
+    step->set_after_sequence(request.origin().after_sequence());
+    step->set_origin_delay(ToSpan(request.origin().delay()));
+    env.journals.Changed(flow);
+  }
+  if (request.has_run() && AcceptsRun(*step, request.run())) StoreRun(env, flow, step, *lease, request);
+  if (IsPending(*step)) StartHandlerStep(env, flow, step, request);
+  const uint32_t children = step->children();
+  if (request.has_map()) RETURN_IF_ERROR(AddPage(env, flow, step, request.map()));
+  if (step->children() > children) RETURN_IF_ERROR(NoteProgress(env, flow, lease));
+  ResolveWaits(env, flow);
+  return step;
+}
+
+void MarkHandled(Env& env, Flow* flow, const StepRequest& request) {
+  for (const std::string& name : request.handled()) {
+    StepRecord* step = flow->FindStep(name);
+    if (step == nullptr || step->state() != v1::STEP_STATE_FAILED || step->handled()) continue;
+    step->set_handled(true);
+    env.journals.Changed(flow);
+  }
+}
+
+absl::Status PollHistory(Env& env, Flow* flow, const StepRequest::Poll& poll) {
+  if (poll.seen() < flow->journal.last_sequence()) return absl::OkStatus();
+  std::vector<StepRecord*> used;
+  for (const std::string& name : poll.waits()) {
+    if (used.emplace_back(flow->FindStep(name)) == nullptr) {
+      return InvalidField("poll.waits", fmt::format("step {} has not been started", name));
+    }
+  }
+  SetUsedWaits(env, flow, used);
+  AdvanceHistory(env, flow, /*polling=*/true);
+  return absl::OkStatus();
+}
+
+void StoreSuspension(Env& env, Flow* flow, const std::vector<StepRecord*>& awaited) {
+  records::JournalRecord& journal = flow->journal;
+  for (StepRecord& step : *journal.mutable_steps()) step.clear_awaited();
+  uint32_t seen = journal.last_sequence();
+  for (StepRecord* step : awaited) {
+    step->set_awaited(true);
+    if (step->sequence() != 0) seen = std::min(seen, step->sequence() - 1);
+  }
+  journal.set_suspended_sequence(seen);
+  journal.set_idle(journal.ordered() && seen == journal.last_sequence());
+  SetUsedWaits(env, flow, awaited);
+  ResolveWaits(env, flow);
+  env.journals.Changed(flow);
+}
+
 }  // namespace
 
-absl::StatusOr<v1::ReadStepsResponse> ReadSteps(Env& env, TaskId task, FencingToken token) {
-  ASSIGN_OR_RETURN(const Lease* lease, env.CheckLease(task, token));
+absl::StatusOr<v1::ReadStepsResponse> ReadSteps(Env& env, const GetStepsCommand& command) {
+  ASSIGN_OR_RETURN(const Lease* lease, env.CheckLease(command.task, command.token.value_or(FencingToken())));
   v1::ReadStepsResponse response;
-  if (!lease->exceptional) return response;
-  ASSIGN_OR_RETURN(const Flow* flow, LoadRunningFlow(env, task));
-  for (const StepRecord& step : flow->journal.steps()) ShowToWorker(env, step, response.add_steps());
+  if (command.ordered) response.mutable_history();
+  if (!lease->exceptional && command.results_from.empty()) return response;
+  ASSIGN_OR_RETURN(Flow * flow, LoadRunningFlow(env, *lease, command.ordered));
+  if (command.results_from.empty()) {
+    ShowAllSteps(env, *flow, command.ordered, response.mutable_steps());
+  } else if (const StepRecord* first = flow->FindStep(command.results_from)) {
+    RETURN_IF_ERROR(ShowResultsFrom(env, *flow, *first, response.mutable_steps()));
+  } else {
+    return InvalidField("results_from", fmt::format("step {} has not been started", command.results_from));
+  }
+  if (!command.ordered) return response;
+  ShowHistory(*flow, response.mutable_history());
+  if (flow->journal.has_suspended_sequence()) response.set_suspended_sequence(flow->journal.suspended_sequence());
   return response;
 }
 
 absl::StatusOr<v1::ApplyStepResponse> ApplyStep(Env& env, const ApplyStepCommand& command) {
   const StepRequest& request = *command.request;
+  const bool ordered = request.has_origin() || request.has_poll();
   ASSIGN_OR_RETURN(Lease * lease, env.CheckLease(command.task, command.token));
-  ASSIGN_OR_RETURN(Flow * flow, LoadRunningFlow(env, command.task));
-  StepRecord* step = flow->FindStep(request.name());
-  RETURN_IF_ERROR(CheckRequest(env, *flow, step, request));
-  if (step == nullptr) {
-    const CoreState& state = env.context.state;
-    ASSIGN_OR_RETURN(const TypeId type, env.enqueuer.TypeFor(std::string(state.TypeName(lease->type)),
-                                                             WithStepsLabel(state.TypeLabels(lease->type)),
-                                                             flow->definition->spec.queue()));
-    env.lifecycle.NoteStep(lease, type);
-    flow->journal.clear_discarded();  // by DropCallback
-    if (flow->journal.steps().empty()) flow->journal.set_start_time(lease->start_time);
-    step = flow->journal.add_steps();
-    step->set_id(flow->NewId());
-    step->set_name(request.name());
-    step->set_kind(KindOf(request));
-    step->set_state(v1::STEP_STATE_PENDING);
-  }
-  if (IsPending(*step)) StartHandlerStep(env, flow, step, request);
-  if (request.has_map()) RETURN_IF_ERROR(AddPage(env, flow, step, request.map()));
+  ASSIGN_OR_RETURN(Flow * flow, LoadRunningFlow(env, *lease, ordered));
+  MarkHandled(env, flow, request);
   v1::ApplyStepResponse response;
-  ShowToWorker(env, *step, response.mutable_step());
+  if (request.has_poll()) {
+    RETURN_IF_ERROR(PollHistory(env, flow, request.poll()));
+    ShowStepsAfter(env, *flow, request.poll().seen(), response.mutable_ended());
+  } else {
+    ASSIGN_OR_RETURN(const StepRecord* step, StoreStep(env, flow, lease, request));
+    ShowToWorker(env, *flow, *step, response.mutable_step());
+  }
+  if (ordered) ShowHistory(*flow, response.mutable_history());
   return response;
 }
 
 absl::StatusOr<Time> AwaitSteps(Env& env, TaskId task, const std::vector<std::string>& names) {
-  ASSIGN_OR_RETURN(Flow * flow, LoadRunningFlow(env, task));
+  const Lease& lease = *env.context.state.FindLease(task);
+  ASSIGN_OR_RETURN(Flow * flow, LoadRunningFlow(env, lease, /*ordered=*/false));
   std::vector<StepRecord*> awaited;
   for (const std::string& name : names) {
     const StepRecord* step = awaited.emplace_back(flow->FindStep(name));
-    if (step == nullptr || IsPending(*step))
+    if (step == nullptr || IsPending(*step) || IsCase(*step))
       return InvalidField("snoozed.steps", fmt::format("step {} has not been started", name));
     if (IsRunning(*step) && IsMap(*step) && !step->sealed() && !step->broken() && step->full_queue() == 0) {
       return InvalidField("snoozed.steps",
@@ -149,9 +248,8 @@ absl::StatusOr<Time> AwaitSteps(Env& env, TaskId task, const std::vector<std::st
     }
   }
   if (awaited.empty()) return InvalidField("snoozed.steps", "is empty");
-  for (StepRecord& step : *flow->journal.mutable_steps()) step.clear_awaited();
-  for (StepRecord* step : awaited) step->set_awaited(true);
-  env.journals.Changed(flow);
+  StoreSuspension(env, flow, awaited);
+  if (flow->journal.progress_token() == lease.token.value()) env.count_outcome(lease, nullptr);
   return HandlerDue(env, *flow);
 }
 

@@ -10,7 +10,7 @@
 
 namespace penstock::broker::flows {
 
-absl::StatusOr<v1::ReadStepsResponse> ReadSteps(Env& env, TaskId task, FencingToken token);
+absl::StatusOr<v1::ReadStepsResponse> ReadSteps(Env& env, const GetStepsCommand& command);
 absl::StatusOr<v1::ApplyStepResponse> ApplyStep(Env& env, const ApplyStepCommand& command);
 // Marks the steps on which the handler suspends, and returns HandlerDue.
 absl::StatusOr<Time> AwaitSteps(Env& env, TaskId task, const std::vector<std::string>& names);

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "broker/core/flows/journal_entries.h"
+
 namespace penstock::broker::flows {
 
 absl::StatusOr<ChildPage> ChildPage::Decode(std::string_view key, std::string_view value) {
@@ -23,6 +25,15 @@ records::ChildPageRecord ChildPage::Encode() const {
   return record;
 }
 
+StepRecord* Flow::AddStep(const std::string& name, v1::StepKind kind) {
+  StepRecord* step = journal.add_steps();
+  step->set_id(NewId());
+  step->set_name(name);
+  step->set_kind(kind);
+  step->set_state(v1::STEP_STATE_PENDING);
+  return step;
+}
+
 StepRecord* Flow::FindStep(std::string_view name) {
   for (StepRecord& step : *journal.mutable_steps()) {
     if (step.name() == name) return &step;
@@ -32,6 +43,13 @@ StepRecord* Flow::FindStep(std::string_view name) {
 
 StepRecord* Flow::FindStep(uint32_t step_id) {
   for (StepRecord& step : *journal.mutable_steps()) {
+    if (step.id() == step_id) return &step;
+  }
+  return nullptr;
+}
+
+const StepRecord* Flow::FindStep(uint32_t step_id) const {
+  for (const StepRecord& step : journal.steps()) {
     if (step.id() == step_id) return &step;
   }
   return nullptr;
@@ -50,9 +68,11 @@ absl::StatusOr<Flow*> Journals::Load(TaskId task) {
   auto journal = GetRecord<records::JournalRecord>(context_.commit, Family::kTasks, context_.keys.Journal(task));
   if (absl::IsNotFound(journal.status())) return Create(task);
   RETURN_IF_ERROR(journal.status());
+  RETURN_IF_ERROR(ReadEntries(context_, task, &*journal));
   Flow* flow = Create(task);
   flow->journal = *std::move(journal);
   flow->stored = true;
+  RememberEntries(flow);
   return flow;
 }
 
@@ -88,7 +108,7 @@ void Journals::Write(Flow* flow) {
     for (const StepRecord& step : flow->journal.steps()) {
       if (IsRunning(step)) next_change = std::min(next_change, std::max<Time>(step.wake_time(), context_.now.wall));
     }
-    context_.PutUntil(next_change, Family::kTasks, context_.keys.Journal(flow->id), flow->journal.SerializeAsString(),
+    context_.PutUntil(next_change, Family::kTasks, context_.keys.Journal(flow->id), WriteEntries(context_, flow),
                       !stored);
   } else if (stored) {
     context_.commit.Delete(Family::kTasks, context_.keys.Journal(flow->id));

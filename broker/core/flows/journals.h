@@ -18,9 +18,11 @@
 namespace penstock::broker::flows {
 
 // The kinds of Keys::JournalPart. Pages sort first, so the cleanup cancels children before it deletes results.
-inline constexpr char kPagePart = 'A';   // a ChildPageRecord, by page
-inline constexpr char kChunkPart = 'C';  // a ResultChunkRecord, by ChunkNumber
-inline constexpr char kValuePart = 'V';  // raw data, by the child's index, or 0
+inline constexpr char kPagePart = 'A';    // a ChildPageRecord, by page
+inline constexpr char kChunkPart = 'C';   // a ResultChunkRecord, by ChunkNumber
+inline constexpr char kSignalPart = 'G';  // a JournalRecord.Signal, by id
+inline constexpr char kStepPart = 'S';    // a StepRecord, by position
+inline constexpr char kValuePart = 'V';   // raw data, by the child's index, or 0
 inline uint32_t ChunkNumber(uint32_t page, uint32_t chunk) { return page << 22 | chunk; }
 // A larger value has its own key, so that it is written only once.
 inline constexpr size_t kInlineValueBytes = 512;
@@ -28,11 +30,24 @@ inline constexpr size_t kInlineValueBytes = 512;
 // The error type of a step whose data or child was lost to corruption.
 inline constexpr std::string_view kDataLossError = "data loss";
 
+// ParentLink::index of a deferred task, which can be redriven without its parent.
+inline constexpr uint32_t kDeferredIndex = kMaxChildren;
+
 using records::StepRecord;
 inline bool IsPending(const StepRecord& step) { return step.state() == v1::STEP_STATE_PENDING; }
 inline bool IsRunning(const StepRecord& step) { return step.state() == v1::STEP_STATE_RUNNING; }
 inline bool HasEnded(const StepRecord& step) { return step.state() >= v1::STEP_STATE_COMPLETED; }
 inline bool IsMap(const StepRecord& step) { return step.kind() == v1::STEP_KIND_MAP; }
+inline bool IsCase(const StepRecord& step) { return step.select_id() != 0; }
+inline bool IsSignalWait(const StepRecord& step) { return IsRunning(step) && step.kind() == v1::STEP_KIND_SIGNAL; }
+inline bool IsDeferred(const StepRecord& step) { return step.kind() == v1::STEP_KIND_DEFER; }
+inline bool IsRegistered(const StepRecord& step) { return IsDeferred(step) && step.state() == v1::STEP_STATE_SKIPPED; }
+// A `run` step of which only the origin is stored.
+inline bool IsPlaceholder(const StepRecord& step) {
+  return step.kind() == v1::STEP_KIND_RUN && step.start_time() == 0 && step.has_after_sequence();
+}
+inline bool HasOneChild(const StepRecord& step) { return step.kind() == v1::STEP_KIND_CALL || IsDeferred(step); }
+inline uint32_t IndexOfOnlyChild(const StepRecord& step) { return IsDeferred(step) ? kDeferredIndex : 0; }
 inline uint32_t UnfinishedChildren(const StepRecord& map) { return map.children() - map.completed() - map.failed(); }
 // A running fan-out that will fail. The failures before a retry do not count, because those children run again.
 inline bool IsDoomed(const StepRecord& map) {
@@ -75,20 +90,25 @@ struct Flow {
   bool finishing = false;                                    // its children have ended, and it is ending now
   std::string summary;                                       // if it completed in this batch
   std::map<uint32_t, Join> joins;                            // of large fan-outs, by step id
-  bool joining = false;  // a join continues in a later batch, so this must stay in memory
+  bool joining = false;                    // a join continues in a later batch, so this must stay in memory
+  const StepRecord* retry_from = nullptr;  // during RetryWorkflow
 
   // For Journals:
   bool stored = false;
   bool used = false;
   bool changed = false;
   size_t bytes = 0;
+  std::vector<size_t> step_digests;  // of the steps that have their own keys, as stored
 
   uint32_t NewId() {
     journal.set_last_id(journal.last_id() + 1);
     return journal.last_id();
   }
+  // Appends a pending step.
+  StepRecord* AddStep(const std::string& name, v1::StepKind kind);
   StepRecord* FindStep(std::string_view name);
   StepRecord* FindStep(uint32_t step_id);
+  const StepRecord* FindStep(uint32_t step_id) const;
   bool AllStepsEnded() const;
 };
 

@@ -25,7 +25,7 @@ std::vector<TaskId> AwaitedBy(Env& env, TaskId id) {
   env.enqueuer.CloseBlock();  // its children may be in the open block
   for (const StepRecord& step : (*flow)->journal.steps()) {
     if (!IsRunning(step) || step.cancelling() || awaited.size() >= kDeadlockSearchTasks) continue;
-    if (step.kind() == v1::STEP_KIND_CALL) awaited.emplace_back(step.task_id());
+    if (HasOneChild(step)) awaited.emplace_back(step.task_id());
     const auto page = env.journals.ReadPage(**flow, step, 0);
     for (size_t slot = 0; page.ok() && slot < page->ids.size(); ++slot) {
       if (page->states[slot] == v1::STEP_STATE_RUNNING) awaited.push_back(page->ids[slot]);

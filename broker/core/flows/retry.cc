@@ -5,6 +5,8 @@
 #include <vector>
 
 #include "broker/core/flows/cleanup.h"
+#include "broker/core/flows/deferred.h"
+#include "broker/core/flows/run_steps.h"
 #include "fmt/format.h"
 
 namespace penstock::broker::flows {
@@ -35,18 +37,6 @@ bool NeedsRetry(const Flow& flow, const StepRecord& step) {
   return !flow.definition->graph || !flow.definition->spec.workflow().steps(NumberOf(flow, step)).allow_failure();
 }
 
-// A handler that continued after a failed step, and died of something else, may have compensated for that step.
-bool WasHandled(const Flow& flow, const StoredTask& dead, const StepRecord& step) {
-  if (step.kind() == v1::STEP_KIND_RUN) return step.state() == v1::STEP_STATE_FAILED;  // stored only if it was caught
-  if (flow.definition->graph || step.state() != v1::STEP_STATE_FAILED ||
-      static_cast<DeadReason>(dead.record->dead_reason()) == DeadReason::kChildFailed)
-    return false;
-  const auto& steps = flow.journal.steps();
-  return std::any_of(steps.begin(), steps.end(), [&](const StepRecord& other) {
-    return other.id() > step.id() && other.start_time() >= step.end_time();
-  });
-}
-
 // Signals address a workflow by its unique key, which it released when it died.
 absl::Status RetakeUniqueKey(Env& env, const StoredTask& task) {
   const SlotExtras& extras = task.extras();
@@ -67,8 +57,13 @@ std::vector<int> DependentsOfRetried(const Flow& flow) {
 
 // A retry keeps the step's children: those that completed stay so, and the others are redriven or enqueued again.
 void ReopenStep(Env& env, Flow* flow, StepRecord* step) {
-  if (step->kind() == v1::STEP_KIND_CALL) {
+  const bool is_wait = step->kind() == v1::STEP_KIND_SLEEP || step->kind() == v1::STEP_KIND_SIGNAL;
+  if (is_wait && step->state() == v1::STEP_STATE_CANCELLED && step->wake_time() != 0) {
+    env.StartStep(flow, step);  // with its original end
+    step->set_unused(!flow->definition->graph);
+  } else if (step->kind() == v1::STEP_KIND_CALL || step->kind() == v1::STEP_KIND_SELECT) {
     env.StartStep(flow, step);
+    step->clear_winner_id();
     step->set_state(v1::STEP_STATE_PENDING);
     step->clear_start_time();
   } else if (step->children() > 0) {
@@ -87,7 +82,7 @@ void ReopenStep(Env& env, Flow* flow, StepRecord* step) {
 bool TakesChildBack(const Flow& flow, const StepRecord& step, const StoredTask& parent) {
   if (IsDead(parent)) {
     const std::vector<int> reset = DependentsOfRetried(flow);
-    return NeedsRetry(flow, step) && !WasHandled(flow, parent, step) &&
+    return NeedsRetry(flow, step) && !WasHandled(flow, step) &&
            (reset.empty() || std::count(reset.begin(), reset.end(), NumberOf(flow, step)) == 0);
   }
   const v1::Workflow& workflow = flow.definition->spec.workflow();
@@ -131,10 +126,18 @@ absl::StatusOr<TaskId> ChildAt(Env& env, const Flow& flow, const StepRecord& ste
   return page.states[index % kPageChildren] == v1::STEP_STATE_FAILED ? page.ids[index % kPageChildren] : TaskId();
 }
 
+bool ReturnsToParent(const StoredTask& task) {
+  return task.block != nullptr && task.extras().parent.task != 0 && task.extras().parent.index != kDeferredIndex;
+}
+
 }  // namespace
 
 absl::Status CheckRedrive(Env& env, const StoredTask& task) {
-  if (task.block == nullptr || task.extras().parent.task == 0) return absl::OkStatus();
+  if (task.record && task.record->has_steps()) {
+    ASSIGN_OR_RETURN(const Flow* own, env.journals.Load(task.id));
+    RETURN_IF_ERROR(CheckNothingUndone(*own, own->retry_from));
+  }
+  if (!ReturnsToParent(task)) return absl::OkStatus();
   const ParentLink link = task.extras().parent;
   const TaskId id(link.task);
   const auto too_late = [&] {
@@ -159,12 +162,13 @@ absl::Status PrepareRedrive(Env& env, const StoredTask& task) {
   if (task.record->has_journal()) {
     ASSIGN_OR_RETURN(flow, env.Define(task));
   }
-  if (task.block != nullptr && task.extras().parent.task != 0)
-    RETURN_IF_ERROR(ReturnToParent(env, task.id, task.extras().parent));
+  if (ReturnsToParent(task)) RETURN_IF_ERROR(ReturnToParent(env, task.id, task.extras().parent));
   if (flow == nullptr) return absl::OkStatus();
   for (const int number : DependentsOfRetried(*flow)) ResetStep(flow, flow->journal.mutable_steps(number));
   for (StepRecord& step : *flow->journal.mutable_steps()) {
-    if (NeedsRetry(*flow, step) && !WasHandled(*flow, task, step)) ReopenStep(env, flow, &step);
+    // Reopening the later steps can remove the evidence.
+    if (!IsCase(step)) step.set_handled(WasHandled(*flow, step));
+    if (NeedsRetry(*flow, step) && !WasHandled(*flow, step)) ReopenStep(env, flow, &step);
   }
   if (const absl::Status status = RetakeUniqueKey(env, task); !status.ok()) {
     env.context.Unreadable(status, "the unique key of task " + task.id.ToString());
@@ -183,7 +187,11 @@ absl::StatusOr<v1::RetryWorkflowResponse> RetryWorkflow(Env& env, const RetryWor
   if (from == nullptr && !command.from_step.empty()) {
     return absl::NotFoundError(fmt::format("task {} has no step {}", task.id.ToString(), command.from_step));
   }
-  RETURN_IF_ERROR(env.lifecycle.Redrive(std::move(task)));
+  if (from != nullptr && IsCase(*from)) from = flow->FindStep(from->select_id());
+  flow->retry_from = from;
+  const absl::Status redriven = env.lifecycle.Redrive(std::move(task));
+  flow->retry_from = nullptr;
+  RETURN_IF_ERROR(redriven);
   env.context.effects.needs_sync = true;
   auto& steps = *flow->journal.mutable_steps();
   if (from != nullptr && flow->definition->graph) {

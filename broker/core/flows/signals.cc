@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <string>
 #include <utility>
+#include <vector>
 
+#include "broker/core/flows/history.h"
 #include "common/status_details.h"
 #include "common/units.h"
 #include "fmt/format.h"
@@ -11,24 +13,19 @@
 namespace penstock::broker::flows {
 namespace {
 
+// For graphs, and for workers that do not follow the history.
 void ResolveWait(Env& env, Flow* flow, StepRecord* step) {
-  if (!IsRunning(*step)) return;
-  const bool is_signal = step->kind() == v1::STEP_KIND_SIGNAL;
-  auto& unread = *flow->journal.mutable_signals();
-  const auto signal =
-      std::find_if(unread.begin(), unread.end(), [&](const auto& one) { return one.name() == step->type(); });
-  if (is_signal && signal != unread.end()) {
-    step->set_sender(signal->sender());
-    *step->mutable_value() = signal->value();
-    unread.erase(signal);
-    return env.EndStep(flow, step, v1::STEP_STATE_COMPLETED);
+  const std::optional<int> signal = step->unused() ? std::nullopt : FindSignal(*flow, *step);
+  signal ? TakeSignal(env, flow, step, *signal) : ExpireWait(env, flow, step);
+}
+
+// A journal of format 5 does not mark the waits that its suspension left out.
+void MarkUnusedWaits(Env& env, Flow* flow) {
+  std::vector<StepRecord*> awaited;
+  for (StepRecord& step : *flow->journal.mutable_steps()) {
+    if (step.awaited()) awaited.push_back(&step);
   }
-  if (step->wake_time() == 0 || step->wake_time() > env.now()) return;
-  step->set_timed_out(is_signal || step->kind() == v1::STEP_KIND_CALLBACK);
-  if (!is_signal || !flow->definition->graph) return env.EndStep(flow, step, v1::STEP_STATE_COMPLETED);
-  env.FailStep(flow, step, "timed out",
-               fmt::format("signal {} did not arrive within {}", step->type(),
-                           penstock::FormatDuration(ToDuration(step->wake_time() - step->start_time()))));
+  SetUsedWaits(env, flow, awaited);
 }
 
 absl::StatusOr<TaskId> FindReceiver(Env& env, const SignalCommand& command) {
@@ -72,10 +69,12 @@ absl::StatusOr<TaskId> StoreSignal(Env& env, const SignalCommand& command) {
     RETURN_IF_ERROR(CheckGraphWaits(*flow, command.name));
   } else if (flow->journal.has_ending()) {
     return absl::FailedPreconditionError("the task is ending");
+  } else if (task.blocked() && !flow->journal.has_suspended_sequence() && env.context.state.FindLease(id) == nullptr) {
+    MarkUnusedWaits(env, flow);
   }
   const auto& steps = flow->journal.steps();
   const bool awaited = std::any_of(steps.begin(), steps.end(), [&](const StepRecord& step) {
-    return IsRunning(step) && step.kind() == v1::STEP_KIND_SIGNAL && step.type() == command.name;
+    return IsSignalWait(step) && !step.unused() && step.type() == command.name && !FindSignal(*flow, step);
   });
   if (!awaited && flow->journal.signals_size() >= kMaxUnreadSignals) {
     return LimitReached(
@@ -83,13 +82,13 @@ absl::StatusOr<TaskId> StoreSignal(Env& env, const SignalCommand& command) {
         fmt::format("the task already has {} unread signals; retry when it has read some", kMaxUnreadSignals));
   }
   RETURN_IF_ERROR(env.lifecycle.NoteJournal(task));
-  flow->journal.clear_discarded();  // by DropCallback
-  records::JournalRecord::Signal* signal = flow->journal.add_signals();
-  signal->set_name(command.name);
-  signal->set_sender(command.sender);
-  signal->set_send_time(env.now());
-  env.journals.SetValue(flow, command.data, command.content_type, signal->mutable_value());
-  env.journals.Changed(flow);
+  records::JournalRecord::Signal signal;
+  signal.set_name(command.name);
+  signal.set_sender(command.sender);
+  signal.set_send_time(env.now());
+  signal.mutable_value()->set_data(command.data);
+  signal.mutable_value()->set_content_type(command.content_type);
+  AppendSignal(env, flow, signal);
   ResolveWaits(env, flow);
   env.work.Add(id);
   return id;
@@ -118,14 +117,57 @@ absl::StatusOr<TaskId> StoreOnce(Env& env, const RequestId& request_id, uint64_t
   return id;
 }
 
+void AppendSignal(Env& env, Flow* flow, const records::JournalRecord::Signal& signal) {
+  flow->journal.clear_discarded();  // by DropAllSteps
+  records::JournalRecord::Signal* stored = flow->journal.add_signals();
+  stored->set_name(signal.name());
+  stored->set_sender(signal.sender());
+  stored->set_send_time(signal.send_time());
+  env.journals.SetValue(flow, signal.value().data(), signal.value().content_type(), stored->mutable_value());
+  env.journals.Changed(flow);
+}
+
+std::optional<int> FindSignal(const Flow& flow, const StepRecord& step) {
+  if (!IsSignalWait(step)) return std::nullopt;
+  for (int position = 0; position < flow.journal.signals_size(); ++position) {
+    const records::JournalRecord::Signal& signal = flow.journal.signals(position);
+    if (signal.name() == step.type() && (step.wake_time() == 0 || signal.send_time() <= step.wake_time())) {
+      return position;
+    }
+  }
+  return std::nullopt;
+}
+
+void TakeSignal(Env& env, Flow* flow, StepRecord* step, int position) {
+  const auto signal = flow->journal.signals().begin() + position;
+  step->set_sender(signal->sender());
+  *step->mutable_value() = signal->value();
+  flow->journal.mutable_signals()->erase(signal);
+  env.EndStep(flow, step, v1::STEP_STATE_COMPLETED);
+}
+
+void ExpireWait(Env& env, Flow* flow, StepRecord* step) {
+  if (!IsRunning(*step) || step->wake_time() == 0 || step->wake_time() > env.now()) return;
+  if (step->kind() == v1::STEP_KIND_RUN || step->kind() == v1::STEP_KIND_SELECT || FindSignal(*flow, *step)) return;
+  step->set_timed_out(step->kind() != v1::STEP_KIND_SLEEP);
+  if (step->timed_out() && flow->definition->graph) {
+    return env.FailStep(flow, step, "timed out",
+                        fmt::format("signal {} did not arrive within {}", step->type(),
+                                    penstock::FormatDuration(ToDuration(step->wake_time() - step->start_time()))));
+  }
+  env.EndStep(flow, step, v1::STEP_STATE_COMPLETED);
+  if (flow->journal.ordered()) step->set_end_time(step->wake_time());
+}
+
 void ResolveWaits(Env& env, Flow* flow) {
+  if (flow->journal.ordered()) return AdvanceHistory(env, flow, /*polling=*/false);
   for (StepRecord& step : *flow->journal.mutable_steps()) ResolveWait(env, flow, &step);
 }
 
 void StartWait(Env& env, Flow* flow, StepRecord* step, const google::protobuf::Duration* duration) {
   env.StartStep(flow, step);
   if (duration != nullptr) step->set_wake_time(env.now() + ToSpan(*duration));
-  ResolveWait(env, flow, step);
+  if (!flow->journal.ordered()) ResolveWait(env, flow, step);
 }
 
 absl::StatusOr<v1::SignalTaskResponse> SendSignal(Env& env, const SignalCommand& command) {

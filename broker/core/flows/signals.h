@@ -3,11 +3,20 @@
 
 // Steps that wait for a signal or a time.
 
+#include <optional>
+
 #include "absl/functional/function_ref.h"
 #include "broker/core/flows/env.h"
 
 namespace penstock::broker::flows {
 
+// Adds an unread signal, whose data is given inline.
+void AppendSignal(Env& env, Flow* flow, const records::JournalRecord::Signal& signal);
+// The position of the oldest unread signal that the step could take.
+std::optional<int> FindSignal(const Flow& flow, const StepRecord& step);
+void TakeSignal(Env& env, Flow* flow, StepRecord* step, int position);
+// Ends a sleep that is due, or a wait whose signal did not arrive in time.
+void ExpireWait(Env& env, Flow* flow, StepRecord* step);
 // Ends the sleeps and waits that are due, and gives unread signals to the steps that wait for them.
 // REQUIRES: the flow has its definition.
 void ResolveWaits(Env& env, Flow* flow);

@@ -4,6 +4,8 @@
 #include <utility>
 #include <vector>
 
+#include "broker/core/flows/run_steps.h"
+#include "broker/core/flows/select.h"
 #include "fmt/format.h"
 
 namespace penstock::broker::flows {
@@ -15,25 +17,6 @@ void ShowTime(const Env& env, Time time, google::protobuf::Timestamp* out) {
   const Time wall = time + env.context.clock.offset;
   out->set_seconds(wall / kSecond);
   out->set_nanos(static_cast<int32_t>(wall % kSecond * 1'000));
-}
-
-void ShowStep(const Env& env, const StepRecord& step, v1::Step* out) {
-  out->set_name(step.name());
-  out->set_kind(static_cast<v1::StepKind>(step.kind()));
-  out->set_state(static_cast<v1::StepState>(step.state()));
-  if (step.start_time() != 0) ShowTime(env, step.start_time(), out->mutable_start_time());
-  if (step.end_time() != 0) ShowTime(env, step.end_time(), out->mutable_end_time());
-  if (step.wake_time() != 0) ShowTime(env, step.wake_time(), out->mutable_wake_time());
-  if (step.task_id() != 0) out->set_task_id(TaskId(step.task_id()).ToString());
-  out->set_type(step.type());
-  if (!step.error_type().empty()) out->mutable_error()->set_type(step.error_type());
-  if (!step.error_message().empty()) out->mutable_error()->set_message(step.error_message());
-  if (!step.sender().empty()) out->set_sender(step.sender());
-  out->set_timed_out(step.timed_out());
-  out->set_children(step.children());
-  out->set_completed(step.completed());
-  out->set_failed(step.failed());
-  out->set_sealed(step.sealed());
 }
 
 // The latest result or error of each child of a page, by slot.
@@ -62,7 +45,7 @@ absl::StatusOr<v1::ReadStepResultsResponse> ReadOnlyChild(Env& env, const Flow& 
                                                           const ListChildrenCommand& command) {
   v1::ReadStepResultsResponse response;
   v1::Step shown;
-  ShowStep(env, step, &shown);
+  ShowStep(env, flow, step, &shown);
   const bool failed = !IsRunning(step) && step.state() != v1::STEP_STATE_COMPLETED;
   const v1::StepState state = failed ? v1::STEP_STATE_FAILED : shown.state();
   if (command.offset > 0 || (command.state != 0 && command.state != state) || (!command.token && step.task_id() == 0))
@@ -100,17 +83,30 @@ void AddGraphSteps(const v1::Workflow& workflow, records::JournalRecord* journal
   }
 }
 
-void ShowToWorker(const Env& env, const StepRecord& step, v1::Step* out) {
-  ShowStep(env, step, out);
-  out->set_next_offset(step.next_offset());
-  out->set_fingerprint(step.fingerprint());
-  out->set_result_omitted(step.value().owner() != 0);
-  if (!step.has_value() || out->result_omitted()) return;
-  out->mutable_result()->set_data(step.value().data());
-  out->mutable_result()->set_content_type(step.value().content_type());
+void ShowStep(const Env& env, const Flow& flow, const StepRecord& step, v1::Step* out) {
+  const StepRecord& outcome = OutcomeOf(flow, step);
+  if (&outcome != &step) out->set_winner(outcome.name().substr(step.name().size() + 1));
+  out->set_name(step.name());
+  out->set_kind(static_cast<v1::StepKind>(step.kind()));
+  out->set_state(static_cast<v1::StepState>(outcome.state()));
+  if (step.start_time() != 0) ShowTime(env, step.start_time(), out->mutable_start_time());
+  if (step.end_time() != 0) ShowTime(env, step.end_time(), out->mutable_end_time());
+  if (step.wake_time() != 0) ShowTime(env, step.wake_time(), out->mutable_wake_time());
+  if (outcome.task_id() != 0) out->set_task_id(TaskId(outcome.task_id()).ToString());
+  out->set_type(step.type());
+  if (!outcome.error_type().empty()) out->mutable_error()->set_type(outcome.error_type());
+  if (!outcome.error_message().empty()) out->mutable_error()->set_message(outcome.error_message());
+  if (!outcome.sender().empty()) out->set_sender(outcome.sender());
+  out->set_timed_out(step.timed_out());
+  out->set_children(step.children());
+  out->set_completed(step.completed());
+  out->set_failed(step.failed());
+  out->set_sealed(step.sealed());
+  out->set_attempts(step.attempts());
+  out->set_handled(!IsCase(step) && WasHandled(flow, step));
 }
 
-std::string ShowWorkflow(const Env& env, const Flow& flow) {
+std::string ShowWorkflow(const Env& env, const Flow& flow, bool finished) {
   const std::optional<Graph>& graph = flow.definition->graph;
   const v1::Workflow& workflow = flow.definition->spec.workflow();
   records::JournalRecord unstarted;
@@ -120,8 +116,14 @@ std::string ShowWorkflow(const Env& env, const Flow& flow) {
   response.set_graph(graph.has_value());
   response.set_ending(static_cast<v1::TaskState>(flow.journal.ending().state()));
   for (int i = 0; i < journal.steps_size(); ++i) {
+    const StepRecord& record = journal.steps(i);
+    if (IsPlaceholder(record)) continue;
     v1::Step* step = response.add_steps();
-    ShowStep(env, journal.steps(i), step);
+    ShowStep(env, flow, record, step);
+    if (IsRegistered(record) && !finished) {
+      step->set_state(v1::STEP_STATE_PENDING);
+      step->clear_end_time();
+    }
     if (!graph) continue;
     step->set_when(workflow.steps(i).when());
     step->set_allow_failure(workflow.steps(i).allow_failure());
@@ -141,7 +143,7 @@ absl::StatusOr<std::string> FindWorkflow(Env& env, TaskId id) {
   if (task.ok() && !KeepsJournal(*task)) return task->record->workflow_summary();
   if (task.ok() && !env.lifecycle.WasPurged(id)) {
     ASSIGN_OR_RETURN(const Flow* flow, env.Define(*task));
-    return ShowWorkflow(env, *flow);
+    return ShowWorkflow(env, *flow, /*finished=*/false);
   }
   if (!absl::IsNotFound(task.status())) RETURN_IF_ERROR(task.status());
   std::string past;
@@ -160,7 +162,7 @@ absl::StatusOr<std::string> FindWorkflow(Env& env, TaskId id) {
 
 absl::StatusOr<v1::ReadStepResultsResponse> ReadChildren(Env& env, const Flow& flow, const StepRecord& step,
                                                          const ListChildrenCommand& command) {
-  if (!IsMap(step)) return ReadOnlyChild(env, flow, step, command);
+  if (!IsMap(step)) return ReadOnlyChild(env, flow, OutcomeOf(flow, step), command);
   // A search for a state passes over this many pages without a match.
   constexpr int kPagesPerCall = 100;
   v1::ReadStepResultsResponse response;

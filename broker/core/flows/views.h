@@ -11,10 +11,10 @@ namespace penstock::broker::flows {
 
 // The steps of a graph that has not started.
 void AddGraphSteps(const v1::Workflow& workflow, records::JournalRecord* journal);
-// With the fields for workers.
-void ShowToWorker(const Env& env, const StepRecord& step, v1::Step* out);
+// Without the fields for workers. REQUIRES: the flow has its definition.
+void ShowStep(const Env& env, const Flow& flow, const StepRecord& step, v1::Step* out);
 // A serialized GetWorkflowResponse. REQUIRES: the flow has its definition.
-std::string ShowWorkflow(const Env& env, const Flow& flow);
+std::string ShowWorkflow(const Env& env, const Flow& flow, bool finished);
 // The same for any task, finished or not.
 absl::StatusOr<std::string> FindWorkflow(Env& env, TaskId id);
 

@@ -212,7 +212,7 @@ void Leases::Expire(Lease* lease) {
   }
   sessions_.ForgetProgress(lease->task);
   lifecycle_.ExpireLease(lease, poller != nullptr ? std::string_view(poller->worker_name) : "", error, sqs,
-                         sessions_.CountFailure(*lease, error));
+                         sessions_.CountOutcome(*lease, &error));
 }
 
 bool Leases::Tick() {

@@ -15,7 +15,10 @@ constexpr uint32_t kLossesOfSuspect = 2;
 bool CountLoss(uint32_t max_crashes, records::TaskRecord* record) {
   const TypeId type(record->type_id());
   record->set_lost_runs(record->lost_runs() + 1);
-  if (record->lost_runs() < kLossesOfSuspect) return false;
+  if (record->lost_runs() < kLossesOfSuspect) {
+    EndIsolation(record);  // of a suspect that has stored a step in this run
+    return false;
+  }
   if (IsSuspect(type)) {
     // Only a run without neighbors proves that this task is the cause, even if max_crashes was lowered meanwhile.
     const uint32_t limit = IsolationOf(type) == Isolation::kAlone ? max_crashes : max_crashes - 1;

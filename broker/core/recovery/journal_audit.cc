@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "broker/core/flows/journal_entries.h"
 #include "broker/core/recovery/journal_parts.h"
 #include "broker/core/state/checkpoint.h"
 #include "fmt/format.h"
@@ -30,6 +31,7 @@ class JournalAudit {
         Problem("its journal is missing");
         incomplete_.insert(id);
       }
+      if (task.parent.index == kDeferredIndex) continue;
       const TaskId parent(task.parent.task);
       if (parent.empty() || task.dead || counted_.contains(id) || IsStopping(id, task) || incomplete_.contains(parent))
         continue;
@@ -64,6 +66,9 @@ class JournalAudit {
   absl::Status CheckJournal() {
     ASSIGN_OR_RETURN(journal_,
                      GetRecord<records::JournalRecord>(context_.commit, Family::kTasks, context_.keys.Journal(id_)));
+    std::vector<std::string> entry_keys;
+    RETURN_IF_ERROR(ReadEntries(context_, id_, &journal_, &entry_keys));
+    for (const std::string& key : entry_keys) census_.parts.erase(key);
     const auto work = context_.commit.Get(Family::kIndex, context_.keys.JournalWork(id_));
     if (!absl::IsNotFound(work.status())) RETURN_IF_ERROR(work.status());
     for (const auto& garbage : journal_.garbage()) RETURN_IF_ERROR(ClaimGarbage(garbage));
@@ -171,7 +176,8 @@ class JournalAudit {
       const auto is_its_signal = [&](const auto& signal) { return signal.name() == step.type(); };
       if (!IsRunning(step)) {
         Problem(step, "has ended, but the task was not woken");
-      } else if (step.cancelling() ? step.cancel_offset() < std::max(step.children(), 1u) : !is_graph && !suspended) {
+      } else if (step.cancelling() ? step.cancel_offset() < std::max(step.children(), 1u)
+                                   : !is_graph && !suspended && !IsDeferred(step)) {
         Problem(step, "would never be cancelled");
       } else if (step.wake_time() != 0 && step.wake_time() < record.run_time()) {
         Problem(step, "is due before the task's timer");

@@ -47,7 +47,8 @@ absl::Status FindParts(const CoreContext& context, TaskId task, const records::V
 }
 
 absl::Status FindParts(const CoreContext& context, TaskId task, const StepRecord& step, JournalParts* parts) {
-  if (step.kind() == v1::STEP_KIND_CALL && IsRunning(step)) parts->unfinished.push_back({TaskId(step.task_id()), 0});
+  if (HasOneChild(step) && IsRunning(step))
+    parts->unfinished.push_back({TaskId(step.task_id()), IndexOfOnlyChild(step)});
   const PartReader reader{context, task, step.id(), parts};
   uint32_t completed = 0;
   uint32_t failed = 0;
@@ -71,6 +72,7 @@ absl::Status FindParts(const CoreContext& context, TaskId task, const StepRecord
     return absl::DataLossError(fmt::format("it counts {} completed and {} failed children, but has {} and {}",
                                            step.completed(), step.failed(), completed, failed));
   }
+  RETURN_IF_ERROR(FindParts(context, task, step.tasks(), parts));
   return FindParts(context, task, step.value(), parts);
 }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "broker/core/flows/journal_entries.h"
 #include "broker/core/flows/work_list.h"
 
 namespace penstock::broker::flows {
@@ -16,7 +17,11 @@ StepRecord LostStep(const StepRecord& step, bool is_graph, bool stopped) {
   lost.set_kind(step.kind());
   lost.set_type(step.type());
   lost.set_awaited(step.awaited());
-  lost.set_state(is_graph ? v1::STEP_STATE_FAILED : stopped ? v1::STEP_STATE_CANCELLED : v1::STEP_STATE_PENDING);
+  lost.set_select_id(step.select_id());
+  lost.set_unused(step.unused());
+  lost.set_state(is_graph || IsCase(step) ? v1::STEP_STATE_FAILED
+                 : stopped                ? v1::STEP_STATE_CANCELLED
+                                          : v1::STEP_STATE_PENDING);
   if (IsPending(lost)) return lost;
   lost.set_start_time(step.start_time());
   lost.set_end_time(std::max(step.start_time(), step.end_time()));
@@ -29,20 +34,23 @@ StepRecord LostStep(const StepRecord& step, bool is_graph, bool stopped) {
 
 void JournalRepair::NoteParents(const TaskBlock& block) {
   for (uint32_t slot = 0; slot < block.slot_count(); ++slot) {
-    if (const uint64_t parent = block.extras(slot).parent.task; parent != 0) parents_.emplace(parent);
+    if (const uint64_t parent = block.extras(slot).parent.task;
+        parent != 0 && block.extras(slot).parent.index != kDeferredIndex)
+      parents_.emplace(parent);
   }
 }
 
 void JournalRepair::Keep(const Lifecycle::StoredTask& task, Journal journal, std::string_view* note) {
   if (NeedsRecord(task.id, journal) || (task.record && task.record->has_journal())) {
-    const bool lost = !journal || journal->discarded();
+    const bool lost = !journal || journal->discarded() || !ReadEntries(from_, task.id, &*journal).ok();
     if (lost) journal.emplace();
+    DetachEntries(&*journal);
     if (!KeepJournal(task, &*journal)) *note = "some of its steps, signals or results were lost";
     if (lost) *note = "its steps and signals were lost; it restarts from the first step";
     Write(task.id, *journal);
   }
   const TaskId parent(task.extras().parent.task);
-  if (parent.empty() || wanted_.erase(task.id) > 0) return;
+  if (parent.empty() || wanted_.erase(task.id) > 0 || task.extras().parent.index == kDeferredIndex) return;
   if (task.record && (task.record->ending() || static_cast<State>(task.record->state()) == State::kDead)) return;
   abandoned_[parent].push_back(task.id);
   *note = "its workflow is lost or no longer needs it; it will be cancelled";
@@ -65,7 +73,8 @@ bool JournalRepair::KeepJournal(const Lifecycle::StoredTask& task, records::Jour
   bool intact = !outcome_lost;
   const bool stopped = dead || journal->has_ending();
   for (StepRecord& step : *journal->mutable_steps()) {
-    const bool unexpected = stopped ? !HasEnded(step) && !step.cancelling() : step.state() == v1::STEP_STATE_CANCELLED;
+    const bool unexpected = stopped ? !HasEnded(step) && !step.cancelling() && !IsDeferred(step)
+                                    : step.state() == v1::STEP_STATE_CANCELLED && !IsCase(step);
     const bool outdated = dead ? IsRunning(step) : !is_graph && unexpected;
     if (!outdated && KeepStep(task.id, step)) continue;
     step = LostStep(step, is_graph, stopped);

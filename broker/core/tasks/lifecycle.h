@@ -195,8 +195,8 @@ class Lifecycle {
   // --- of a workflow ---
   // The running handler has stored a new step. From now on the task has `type`, which only capable workers take.
   void NoteStep(Lease* lease, TypeId type);
-  // The running handler has opened a callback.
-  void NoteCallback(Lease* lease);
+  // The running handler has stored a step that is no progress and may end with the attempt: a callback or a failure.
+  void NoteProvisionalStep(Lease* lease);
   // A signal has created the journal of an unfinished task.
   absl::Status NoteJournal(const StoredTask& task);
   // Blocks a running task without using an attempt.

@@ -17,7 +17,10 @@ namespace penstock::broker {
 void Lifecycle::NoteStep(Lease* lease, TypeId type) {
   records::TaskRecord record = RecordOf(*lease);
   const auto type_id = WithIsolation(type, IsolationOf(lease->type)).value();
-  if (record.has_steps() && record.attempt_base() == lease->attempt - 1u && record.type_id() == type_id) return;
+  if (record.has_steps() && record.attempt_base() == lease->attempt - 1u && record.type_id() == type_id &&
+      record.lost_runs() == 0)
+    return;
+  quarantine::ClearSuspicion(&record);
   MakeExceptional(lease, &record);
   record.set_has_journal(true);
   record.set_has_steps(true);
@@ -26,7 +29,7 @@ void Lifecycle::NoteStep(Lease* lease, TypeId type) {
   PutRecord(lease->task, record);
 }
 
-void Lifecycle::NoteCallback(Lease* lease) {
+void Lifecycle::NoteProvisionalStep(Lease* lease) {
   records::TaskRecord record = RecordOf(*lease);
   MakeExceptional(lease, &record);
   record.set_has_journal(true);

@@ -1,0 +1,50 @@
+#include "broker/core/flows/deferred.h"
+
+#include <algorithm>
+#include <string>
+
+#include "broker/core/flows/children.h"
+#include "fmt/format.h"
+
+namespace penstock::broker::flows {
+
+void RegisterDeferred(Env& env, Flow* flow, StepRecord* step, const v1::TaskSpec& spec) {
+  std::string bytes;
+  AppendInOrder(spec, &bytes);
+  step->set_type(TypeOf(spec));
+  env.journals.SetValue(flow, bytes, "", step->mutable_tasks());
+  env.EndStep(flow, step, v1::STEP_STATE_SKIPPED);
+}
+
+StepRecord* NextDeferred(Flow* flow) {
+  auto& steps = *flow->journal.mutable_steps();
+  const auto last = std::find_if(steps.rbegin(), steps.rend(), IsRegistered);
+  return last == steps.rend() ? nullptr : &*last;
+}
+
+absl::Status AdvanceDeferred(Env& env, Flow* flow) {
+  if (static_cast<State>(flow->journal.ending().state()) == State::kCompleted) return absl::OkStatus();
+  // A step whose child cannot be enqueued ends at once.
+  for (StepRecord* step = NextDeferred(flow); step != nullptr && flow->AllStepsEnded(); step = NextDeferred(flow)) {
+    ASSIGN_OR_RETURN(const std::string bytes, env.journals.ReadValue(*flow, step->tasks()));
+    v1::TaskSpec spec;
+    RETURN_IF_ERROR(ParseRecord(bytes, &spec));
+    StartCall(env, flow, step, spec);
+  }
+  return absl::OkStatus();
+}
+
+absl::Status CheckNothingUndone(const Flow& flow, const StepRecord* from) {
+  for (const StepRecord& step : flow.journal.steps()) {
+    if (&step == from) break;
+    if (!IsDeferred(step) || step.start_time() == 0) continue;
+    return absl::FailedPreconditionError(fmt::format(
+        "workflow {0} has run its deferred step {1}, so it cannot resume after it; to repeat the work that was undone, "
+        "use `penstock workflow retry {0} --from STEP`, where STEP is the first undone step or {1}, whichever is "
+        "earlier",
+        flow.id.ToString(), step.name()));
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace penstock::broker::flows

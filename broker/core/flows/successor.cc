@@ -1,0 +1,72 @@
+#include "broker/core/flows/successor.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "broker/core/flows/cleanup.h"
+#include "broker/core/flows/signals.h"
+
+namespace penstock::broker::flows {
+namespace {
+
+struct Inheritance {
+  size_t successor = 0;                                 // among the follow-up tasks
+  std::vector<records::JournalRecord::Signal> signals;  // with their data inline
+};
+
+absl::StatusOr<Inheritance> TakeInheritance(Env& env, TaskId id, const std::vector<NewTask>& follow_ups) {
+  Inheritance inheritance;
+  ASSIGN_OR_RETURN(Flow * flow, env.journals.Load(id));
+  if (flow->journal.signals().empty()) return inheritance;
+  RETURN_IF_ERROR(env.Define(id).status());
+  const v1::TaskSpec& spec = flow->definition->spec;
+  const std::string& key = spec.unique_key().key();
+  const auto successor = std::find_if(follow_ups.begin(), follow_ups.end(), [&](const NewTask& task) {
+    return task.queue == spec.queue() && task.unique_key == key;
+  });
+  if (key.empty() || successor == follow_ups.end()) return inheritance;
+  const auto holder = GetRecord<records::UniqueRecord>(env.context.commit, Family::kIndex,
+                                                       env.context.keys.Unique(QueueId(flow->journal.queue_id()), key));
+  // Within a unique window, the successor is a duplicate.
+  if (holder.ok() && holder->until() > env.now()) return inheritance;
+  inheritance.successor = static_cast<size_t>(successor - follow_ups.begin());
+  for (records::JournalRecord::Signal signal : flow->journal.signals()) {
+    ASSIGN_OR_RETURN(std::string data, env.journals.ReadValue(*flow, signal.value()));
+    signal.mutable_value()->set_data(std::move(data));
+    inheritance.signals.push_back(std::move(signal));
+  }
+  for (const auto& signal : flow->journal.signals()) DiscardValue(flow, signal.value());
+  flow->journal.clear_signals();
+  return inheritance;
+}
+
+absl::Status PassInheritance(Env& env, TaskId id, const Inheritance& inheritance) {
+  env.enqueuer.CloseBlock();
+  ASSIGN_OR_RETURN(const StoredTask task, env.lifecycle.LoadUnfinished(id));
+  ASSIGN_OR_RETURN(Flow * flow, env.Define(task));
+  RETURN_IF_ERROR(env.lifecycle.NoteJournal(task));
+  // The key may have had another holder, which has signals of its own.
+  auto& unread = *flow->journal.mutable_signals();
+  const int own = unread.size();
+  for (const auto& signal : inheritance.signals) AppendSignal(env, flow, signal);
+  std::rotate(unread.pointer_begin(), unread.pointer_begin() + own, unread.pointer_end());
+  env.work.Add(id);
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+void CompleteWithFollowUps(Env& env, Lease* lease, std::string_view worker, const TaskOutcome& outcome) {
+  const auto inheritance = lease->exceptional ? TakeInheritance(env, outcome.task, *outcome.enqueue) : Inheritance();
+  env.lifecycle.Complete(lease, worker, outcome.result, outcome.content_type);
+  const std::vector<EnqueueResult> results = env.enqueuer.Add(*outcome.enqueue);
+  absl::Status status = inheritance.status();
+  if (inheritance.ok() && !inheritance->signals.empty()) {
+    status = PassInheritance(env, results[inheritance->successor].task, *inheritance);
+  }
+  if (!status.ok()) env.context.Unreadable(status, "the unread signals of task " + outcome.task.ToString());
+}
+
+}  // namespace penstock::broker::flows
