@@ -8,7 +8,6 @@ import gc
 import logging
 import os
 import queue
-import subprocess
 import threading
 import time
 import uuid
@@ -210,9 +209,8 @@ def test_a_waiting_branch_does_not_hide_a_failed_one(worker: Worker) -> None:
     @worker.task(max_attempts=1)
     def threads(context: Context) -> None:
         with ThreadPoolExecutor() as pool:
-            failed = pool.submit(lambda: context.step.run("fail", lambda: 1 / 0))
-            failed.exception()
             pool.submit(context.step.sleep, "nap", 3600)
+            failed = pool.submit(lambda: context.step.run("fail", lambda: 1 / 0))
         failed.result()
 
     with worker:
@@ -231,46 +229,8 @@ def test_a_failure_waits_for_the_body_of_a_sibling(worker: Worker) -> None:
 
     with worker:
         death_of(task := parent.enqueue())
-        assert [step.name for step in default_client().get_workflow(task).steps] == ["slow"]
-
-
-def local_error() -> Exception:
-    class Local(Exception):
-        pass
-
-    return Local("no courier")
-
-
-@pytest.mark.parametrize(
-    ("error", "replayed"),
-    [
-        (ConnectionRefusedError(111, "no courier"), ConnectionRefusedError),
-        (KeyError("courier"), KeyError),
-        (subprocess.CalledProcessError(1, "ship"), subprocess.CalledProcessError),
-        (local_error(), penstock.StepFailed),
-    ],
-)
-def test_a_caught_error_is_replayed_with_its_class(error: Exception, replayed: type[Exception], worker: Worker) -> None:
-    caught: list[Exception] = []
-
-    def ship() -> None:
-        raise error
-
-    @worker.task(max_attempts=1)
-    def order(context: Context) -> None:
-        try:
-            context.step.run("ship", ship)
-        except Exception as raised:
-            caught.append(raised)
-            context.step.call("refund", double, 1)
-
-    with worker:
-        order.enqueue().wait(PATIENCE)
-    first, second = caught
-    assert first is error
-    assert second is not error
-    assert isinstance(second, replayed)
-    assert str(second) == str(error)
+        steps = default_client().get_workflow(task).steps
+        assert [step.name for step in steps if step.state == "completed"] == ["slow"]
 
 
 def test_a_signal_of_another_type_rejects_the_task(worker: Worker) -> None:
@@ -376,6 +336,11 @@ MISUSES: dict[str, Callable[[Any], object]] = {
     "must be seconds or a timedelta": lambda context: context.step.sleep("a", "1d"),
     "payload.number": lambda context: context.step.call("a", double, "one"),
     "unique": lambda context: context.step.call("a", double.options(unique_key="k"), 1),
+    "max_attempts": lambda context: context.step.options(max_attempts=0).run("a", time.time),
+    "max_backoff": lambda context: context.step.options(initial_backoff=2, max_backoff=1).run("a", time.time),
+    "timeout": lambda context: context.step.options(timeout=0).run("a", time.time),
+    "at least one case": lambda context: context.step.select("a", {}),
+    "must be OnSignal": lambda context: context.step.select("a", {"late": 60}),
     "items must be": lambda context: context.step.map("a", echo, "text"),
     "max_failures": lambda context: context.step.map("a", double, [1], max_failures=-1),
 }

@@ -88,10 +88,12 @@ from penstock._workflows.exceptions import ChildFailed, StepFailed, Suspended
 from penstock._workflows.graph import Step, StepOptions
 from penstock._workflows.models import Signal, StepInfo, UnreadSignal, WorkflowInfo
 from penstock._workflows.results import AsyncMapResults, MapResults
+from penstock._workflows.selection import After, OnSignal, Selected
 from penstock._workflows.steps import AsyncSteps, Steps
 from penstock.errors import Error
 
 __all__ = [
+    "After",
     "AsyncBulk",
     "AsyncClient",
     "AsyncMapResults",
@@ -135,6 +137,7 @@ __all__ = [
     "LogLine",
     "MapResults",
     "NewTask",
+    "OnSignal",
     "OutboxRow",
     "Overlap",
     "Page",
@@ -157,6 +160,7 @@ __all__ = [
     "ScheduleTimes",
     "Schedules",
     "Seconds",
+    "Selected",
     "Signal",
     "Snooze",
     "SpoolStatus",

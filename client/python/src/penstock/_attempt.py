@@ -6,7 +6,8 @@ import asyncio
 import contextlib
 import contextvars
 import inspect
-from collections.abc import Iterator
+import threading
+from collections.abc import Awaitable, Iterator
 from contextlib import AsyncExitStack, ExitStack
 from typing import Any
 
@@ -17,7 +18,7 @@ from penstock._current import running
 from penstock._event_loop import EventLoop
 from penstock._outcome import Outcome
 from penstock._verdict import of_error, of_result, settle
-from penstock._workflows.runtime import Awaiting, Blocking, block_on
+from penstock._workflows.blocking import wait_unless_cancelled
 
 
 def run_on_thread(handler: BoundHandler, contexts: list[Context], loop: EventLoop) -> list[Outcome]:
@@ -76,7 +77,8 @@ def _run(handler: BoundHandler, contexts: list[Context], loop: EventLoop) -> lis
         return _batch.run(handler, contexts, loop)
     context = contexts[0]
     running.set(context)
-    outcome = None
+    context._root = threading.current_thread()
+    outcome = raised = None
     try:
         if not handler.middleware and not _tracing.enabled:
             outcome = _call(handler, context, loop)
@@ -88,22 +90,26 @@ def _run(handler: BoundHandler, contexts: list[Context], loop: EventLoop) -> lis
                     stack.enter_context(loop.adapt(middleware(context)))
                 outcome = _call(handler, context, loop)
     except BaseException as error:
-        outcome = of_error(error)
-    if context._journal is not None:
-        context._journal.close().result()
-        try:
-            block_on(Blocking(context._journal).store_caught_failures(outcome or Outcome("done")))
-        except BaseException as error:
-            outcome = of_error(error)
-    return [settle(context, outcome or Outcome("done"))]  # none: a middleware suppressed the exception
+        outcome, raised = of_error(error), error
+    if context._scheduler is not None:
+        wait_unless_cancelled(context, context._scheduler.close())
+    return [settle(context, outcome or Outcome("done"), raised)]  # none: a middleware suppressed the exception
 
 
 def _call(handler: BoundHandler, context: Context, loop: EventLoop) -> Outcome:
     positional, named = handler.arguments(context)
     value = handler.function(*positional, **named)
     while value is not None and hasattr(type(value), "__await__"):  # a coroutine function behind a plain decorator
-        value = loop.wait(value, [context])
+        value = loop.wait(_as_root(context, value), [context])
     return of_result(handler, value)
+
+
+async def _as_root(context: Context, handler: Awaitable[Any]) -> Any:
+    thread, context._root = context._root, asyncio.current_task()
+    try:
+        return await handler
+    finally:
+        context._root = thread
 
 
 async def _run_async_with_django(handler: BoundHandler, contexts: list[Context]) -> list[Outcome]:
@@ -115,7 +121,8 @@ async def _run_async(handler: BoundHandler, contexts: list[Context]) -> list[Out
         return await _batch.run_async(handler, contexts)
     context = contexts[0]
     running.set(context)
-    outcome = None
+    context._root = asyncio.current_task()
+    outcome = raised = None
     try:
         if not handler.middleware and not _tracing.enabled:
             outcome = await _call_async(handler, context)
@@ -127,16 +134,11 @@ async def _run_async(handler: BoundHandler, contexts: list[Context]) -> list[Out
                     await enter(stack, middleware(context))
                 outcome = await _call_async(handler, context)
     except BaseException as error:
-        outcome = of_error(error)
-    if context._journal is not None and not (stored := context._journal.close()).done():
+        outcome, raised = of_error(error), error
+    if context._scheduler is not None and not (stored := context._scheduler.close()).done():
         with contextlib.suppress(asyncio.CancelledError):  # the handler has ended, and `settle` sees the cancellation
             await asyncio.shield(asyncio.wrap_future(stored))
-    if context._journal is not None:
-        try:
-            await Awaiting(context._journal).store_caught_failures(outcome or Outcome("done"))
-        except BaseException as error:
-            outcome = of_error(error)
-    return [settle(context, outcome or Outcome("done"))]
+    return [settle(context, outcome or Outcome("done"), raised)]
 
 
 async def _call_async(handler: BoundHandler, context: Context) -> Outcome:

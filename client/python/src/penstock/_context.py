@@ -22,7 +22,7 @@ from penstock._worker_core import CancelReason
 from penstock.errors import ResourceExhausted
 
 if TYPE_CHECKING:
-    from penstock._workflows.journal import Journal
+    from penstock._workflows.scheduler import Scheduler
     from penstock._workflows.steps import AsyncSteps, Steps
 
 _log = logging.getLogger("penstock.worker")
@@ -57,10 +57,11 @@ class Context:
         "_blocked_loop",
         "_callbacks",
         "_delivery",
-        "_journal",
         "_reason",
         "_reporter",
+        "_root",
         "_run",
+        "_scheduler",
         "_sleepers",
         "_task_bytes",
         "_tasks",
@@ -80,7 +81,8 @@ class Context:
         self._tasks: list[bytes] | None = None
         self._task_bytes = 0
         self._attempts_reset = False
-        self._journal: Journal | None = None
+        self._scheduler: Scheduler | None = None
+        self._root: Any = None  # the thread or asyncio task that runs the handler
         self.payload: bytes = delivery.spec.payload
         """The task's payload as it came. A middleware may put another in its place, for instance decrypted."""
 
@@ -154,7 +156,7 @@ class Context:
 
     @property
     def step(self) -> Steps:
-        """Durable steps: run, sleep, wait_for_signal, call and map. In async code this is `astep`, so await them."""
+        """Durable steps, such as run, sleep and call. In async code this is `astep`, so await them."""
         from penstock._workflows.steps import Steps  # which imports this module
 
         if asyncio._get_running_loop() in (None, getattr(self, "_blocked_loop", None)):
@@ -225,8 +227,13 @@ class Context:
         self._reporter.progress(self._run, percent, text)
 
     def log(self, line: str) -> None:
-        """Kept with the task: 4 KiB a line, 64 KiB in all."""
-        self._reporter.log(self._run, line)
+        """Kept with the task: 4 KiB a line, 64 KiB in all. A replay of durable steps does not repeat a line."""
+        if self._root is not None and (self._scheduler is not None or self._delivery.has_steps):
+            from penstock._workflows.scheduler import scheduler_of  # which imports this module
+
+            scheduler_of(self).log(line)
+        else:
+            self._reporter.log(self._run, line)
 
     @property
     def checkpoint(self) -> bytes:
@@ -256,8 +263,8 @@ class Context:
         self._add(write_follow_up(new_task(queue, type, payload, options)))
 
     def _add(self, spec: bytes) -> None:
-        if self._journal is not None:
-            self._journal.forbid_in_body("context.enqueue")
+        if self._scheduler is not None:
+            self._scheduler.forbid_in_body("context.enqueue")
         if self._tasks is None:
             self._tasks = []
         if len(self._tasks) >= _TASKS_MAX:

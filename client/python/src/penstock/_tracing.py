@@ -137,8 +137,8 @@ def _record_failure(span: trace.Span, context: Context, error: BaseException) ->
     from penstock._verdict import of_error  # which imports this module through Context
 
     outcome = of_error(error)
-    if context._journal is not None:
-        outcome = context._journal.decide(outcome)
+    if context._scheduler is not None:
+        outcome = context._scheduler.journal.decide(outcome, error)
     if outcome.kind in ("retry", "reject"):
         message = clean_middle(outcome.message, 4096)
         details = {"type": outcome.error_type, "message": message, "stacktrace": clean_middle(outcome.detail, 16_384)}

@@ -75,10 +75,10 @@ def of_error(raised: BaseException) -> Outcome:
     return outcome
 
 
-def settle(context: Context, outcome: Outcome) -> Outcome:
+def settle(context: Context, outcome: Outcome, raised: BaseException | None = None) -> Outcome:
     """Adds the follow-up tasks. A handler that was asked to stop counts as cancelled unless it finished its work."""
-    if context._journal is not None:
-        outcome = context._journal.decide(outcome)
+    if context._scheduler is not None:
+        outcome = context._scheduler.journal.decide(outcome, raised)
     if outcome.kind == "done":
         outcome.tasks = context._tasks
         return outcome

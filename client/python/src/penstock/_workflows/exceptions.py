@@ -12,7 +12,7 @@ class Suspended(BaseException):
 
 
 class StepFailed(Exception):
-    """Replaces the stored error of `step.run` in a replay if its class cannot be restored."""
+    """A base of the error that `step.run` raises in a replay if the original class is unavailable."""
 
 
 class UndecodableValue(PayloadError):

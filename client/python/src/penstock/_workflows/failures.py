@@ -2,50 +2,67 @@
 
 from __future__ import annotations
 
-import contextlib
-import sys
+import json
 from typing import Any
 
-from penstock._outcome import clean_middle
+from penstock import _payload
+from penstock._outcome import clean, clean_middle
 from penstock._proto import task_pb2
+from penstock._proto import workflow_service_pb2 as pb
+from penstock._workflows.error_capture import capture, class_name, message_of
+from penstock._workflows.error_restore import Restorer
 from penstock._workflows.exceptions import StepFailed
 
+_CANCELLED = "cancelled by the handler"
 _MESSAGE_MAX = 4 << 10
+_TYPE_MAX = 128
+_STATE_MAX = 256 << 10
 
 
-def encode_error(error: Exception) -> task_pb2.TaskError:
-    cls = type(error)
-    name = f"{cls.__module__}:{cls.__qualname__}".removeprefix("builtins:")
-    return task_pb2.TaskError(type=name, message=clean_middle(_text(error) or "", _MESSAGE_MAX))
+def failure(error: Exception, size_max: int) -> pb.ApplyStepRequest.Run:
+    return _run(class_name(type(error)), message_of(error), capture(error, min(size_max, _STATE_MAX)))
 
 
-def restore_error(stored: task_pb2.TaskError) -> Exception:
-    """Imports nothing and calls no constructor."""
-    module, _, name = stored.type.rpartition(":")
-    cls: Any = sys.modules.get(module or "builtins")
-    for part in name.split("."):
-        cls = getattr(cls, "__dict__", {}).get(part)  # a module's __getattr__ might import
-    if isinstance(cls, type) and issubclass(cls, Exception):
-        with contextlib.suppress(Exception):  # some native classes cannot be created without their arguments
-            return _instantiate(cls, stored.message)
-    return StepFailed(stored.message)
+def cancellation(after: float) -> pb.ApplyStepRequest.Run:
+    """`after` counts from the start of the run, since the timer may have begun long before the step."""
+    return _run(_CANCELLED, "the handler stopped waiting for the step", json.dumps({"after": after}).encode())
 
 
-def _instantiate(cls: type[Exception], message: str) -> Exception:
-    native: Any = cls
-    while native.__module__ != "builtins":
-        native = native.__base__
-    error: Exception = native.__new__(cls)
-    error.args = (message,)
-    if _text(error) != message:  # its __str__ adds text, or needs attributes that are lost
-        members = {"__module__": cls.__module__, "__str__": lambda _: message, "__repr__": Exception.__repr__}
-        error = native.__new__(type(cls.__name__, (cls,), members))
-        error.args = (message,)
-    return error
+def _run(type_: str, message: str, state: bytes) -> pb.ApplyStepRequest.Run:
+    return pb.ApplyStepRequest.Run(
+        error=task_pb2.TaskError(type=clean(type_, _TYPE_MAX), message=clean_middle(message, _MESSAGE_MAX)),
+        result=pb.StepValue(data=state, content_type=_payload.JSON),
+    )
 
 
-def _text(error: Exception) -> str | None:
-    try:
-        return str(error)
-    except Exception:
+def cancelled_after(step: pb.Step) -> float | None:
+    """When the handler cancelled the step, in seconds from the start of that run."""
+    if step.kind != pb.STEP_KIND_RUN or step.error.type != _CANCELLED:
         return None
+    return float(_state_of(step).get("after", 0))
+
+
+def restore(step: pb.Step) -> tuple[BaseException, str]:
+    """Returns the error and, if it is only an approximation, the reason and the remedy."""
+    if cancelled_after(step) is not None:
+        problem = "an earlier run cancelled the step and this one did not; use step.options(timeout=...) instead"
+        return StepFailed(f"step {step.name}: {problem}"), problem
+    state, restorer = _state_of(step), Restorer()
+    message = step.error.message
+    error = restorer.error(state.get("python") or {"classes": [step.error.type], "text": message, "args": [message]})
+    if restorer.missing:
+        problem = f"the class {restorer.missing[0]} is unavailable; import or define it before the step"
+    elif state.get("truncated"):
+        problem = "the error was too large to store in full; catch it in the step's function and return what you need"
+    else:
+        problem = ""
+    return error, problem
+
+
+def _state_of(step: pb.Step) -> dict[str, Any]:
+    """Empty if an older library or another language has stored the failure."""
+    try:
+        state = json.loads(step.result.data)
+    except ValueError:
+        return {}
+    return state if isinstance(state, dict) else {}

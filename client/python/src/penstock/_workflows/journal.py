@@ -1,242 +1,198 @@
-"""The step state of one run of a handler, which all its threads and coroutines share.
-
-A step that has to wait parks its caller until no other step is in flight. Only then is `Suspended` raised, in all parked
-callers together, so `asyncio.gather` and task groups never interrupt a sibling's step. No step starts after that.
-"""
+"""One run's connection to its stored steps: sends the requests, records the responses and knows why the run ends."""
 
 from __future__ import annotations
 
-import contextlib
 import logging
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from concurrent.futures import Future
-from contextvars import ContextVar
 from typing import Any, NoReturn
 
 from penstock._context import Context
-from penstock._outcome import Outcome, Reject
+from penstock._outcome import Cancelled, Outcome, Reject
 from penstock._proto import workflow_service_pb2 as pb
 from penstock._workflows.exceptions import Suspended
-from penstock.errors import Aborted, Error, FailedPrecondition, InvalidArgument, Unimplemented
+from penstock._workflows.finality import Finality
+from penstock._workflows.history import History, has_ended, with_result
+from penstock._workflows.legacy import LegacyBroker, Receive
+from penstock._workflows.replay_log import ReplayLog
+from penstock.errors import Aborted, FailedPrecondition, InvalidArgument, Unimplemented
 
 _log = logging.getLogger("penstock.worker")
 _OLD_BROKER_SNOOZE = 30.0
-_creation = threading.Lock()
-_enclosing: ContextVar[str | None] = ContextVar("penstock.step", default=None)
-
-Response = Future[bytes | Error]
-
-
-def journal_of(context: Context) -> Journal:
-    with _creation:
-        if context._journal is None:
-            context._journal = Journal(context)
-        return context._journal
-
-
-def _stopped_in_thread_pool(error: Exception) -> bool:
-    trace = error.__traceback__
-    return trace is not None and trace.tb_frame.f_globals.get("__name__") == "concurrent.futures.thread"
 
 
 class Journal:
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: Context, on_change: Callable[[], None]) -> None:
         self.context = context
-        # Reentrant, because a child process cancels its handler from a signal handler.
-        self._lock = threading.RLock()
-        self._listeners: list[Callable[[], None]] = []
-        self._read: Response | None = None
-        self._stored: dict[str, pb.Step] | None = None
-        self._names: set[str] = set()
-        self._parked: set[str] = set()
-        self._in_flight = 0
-        self._closed = False
-        self._outcome: Outcome | None = None  # replaces the handler's own
-        self._body_errors: list[BaseException] = []
-        self._failures: list[tuple[pb.ApplyStepRequest, Exception, int]] = []  # with the number of steps begun by then
-        self.started = 0
-        """Counts activities, so that a parked caller notices those that began and ended while it paused."""
-        self.threads: set[int] = set()
-        context.on_cancel(self._notify)
+        self.lock = threading.RLock()
+        """Guards the step state of the run, which all its threads and coroutines share."""
+        self.history = History()
+        self.finality = Finality()
+        self.log = ReplayLog(context, self.history)
+        self.in_flight = 0
+        self.applied = 0
+        self.closed = False
+        self.outcome: Outcome | None = None
+        """Replaces the handler's own."""
+        self._on_change = on_change
+        self._loaded: Future[None] | None = None
+        self._legacy: LegacyBroker | None = None
+        self._warnings: set[str] = set()
+        self._required_path: list[tuple[str, set[str], str]] = []
 
-    # Calls to the broker.
+    # Requests. If one fails, it ends the run and its future has the value None, so call `check` afterwards.
 
-    def send(self, method: str, request: Any) -> Response:
-        context, response = self.context, Response()
-        request.task_id, request.fencing_token = context.id, context.fencing_token
-        context._reporter.step_call(context._run, method, request.SerializeToString(), response.set_result)
-        return response
+    def load(self, name: str) -> Future[None]:
+        def record(response: pb.ReadStepsResponse) -> None:
+            if not response.HasField("history"):
+                self._legacy = LegacyBroker(self._transmit, response)
+            self.history.load(response)
 
-    def unwrap(self, name: str, response: Response) -> bytes:
-        """Returns the data of a finished call, or ends the run as its error requires."""
-        result = response.result()
-        if not isinstance(result, Error):
-            return result
-        if isinstance(result, InvalidArgument | FailedPrecondition):
-            self.reject(name, str(result))
-        if isinstance(result, Aborted):
-            self._halt(Outcome("cancelled"))
-            self.context._cancel("lease_lost")
-        elif isinstance(result, Unimplemented) and self._halt(Outcome("snooze", delay=_OLD_BROKER_SNOOZE)):
-            message = f"the broker does not support durable steps; upgrade it. Snoozing for {_OLD_BROKER_SNOOZE:g} s"
-            _log.warning("step not started task=%s: %s", self.context.id, message)
-            self.context.log(message)
-        self.context.check()
-        if self._outcome is not None:
-            self.check()
-        raise result
+        with self.lock:
+            if self._loaded is None:
+                self._loaded = self._request(name, "ReadSteps", pb.ReadStepsRequest(ordered=True), record)
+            return self._loaded
 
-    def read(self) -> Response:
-        with self._lock:
-            if self._read is None:
-                self._read = self.send("ReadSteps", pb.ReadStepsRequest())
-            return self._read
+    def load_results(self, name: str) -> Future[None]:
+        request = pb.ReadStepsRequest(ordered=True, results_from=name)
+        return self._request(name, "ReadSteps", request, self.history.add_results)
 
-    def stored(self, name: str) -> pb.Step | None:
-        """Requires that `read` has finished."""
-        if self._stored is None:
-            steps = pb.ReadStepsResponse.FromString(self.unwrap(name, self.read())).steps
-            self._stored = {step.name: step for step in steps}
-        return self._stored.get(name)
+    def read_page(self, name: str, offset: int) -> Future[pb.ReadStepResultsResponse | None]:
+        request = pb.ReadStepResultsRequest(step=name, offset=offset)
+        return self._request(name, "ReadStepResults", request, lambda response: response)
 
-    def on_applied(self, name: str) -> None:
-        context = self.context
-        if not context._attempts_reset and self.stored(name) is None:
+    def apply(self, request: pb.ApplyStepRequest) -> Future[None]:
+        def record(response: pb.ApplyStepResponse) -> None:
+            if request.HasField("run") and response.step.result_omitted and has_ended(response.step):
+                response.step.CopyFrom(with_result(response.step, request.run.result))
+            if not request.HasField("poll"):
+                self.applied += 1
+                self._count_progress(request)
+            self.finality.on_reported(request.handled)
+            self.history.update(response)
+
+        return self._request(request.name or "(poll)", "ApplyStep", request, record)
+
+    def _count_progress(self, request: pb.ApplyStepRequest) -> None:
+        context, known = self.context, self.history.steps.get(request.name)
+        if context._attempts_reset or request.HasField("start") or request.run.HasField("error"):
+            return
+        if known is None or known.state == pb.STEP_STATE_PENDING:
             context._attempts_reset = True
             context._reporter.attempts_reset(context._run)
 
-    # Steps in flight.
+    def _request(self, name: str, method: str, request: Any, record: Callable[[Any], Any]) -> Future[Any]:
+        future: Future[Any] = Future()
 
-    def claim(self, name: str) -> None:
-        self.forbid_in_body(f"step {name!r}")
-        with self._lock:
-            if name in self._names:
-                self.reject(name, "the name is used twice in one run; give each step its own, such as f'send-{index}'")
-            self._names.add(name)
+        def receive(response: Any) -> None:
+            self.in_flight -= 1
+            if isinstance(response, Exception):
+                self.fail(name, response)
+                future.set_result(None)
+            else:
+                future.set_result(record(response))
+            self._on_change()
 
-    def forbid_in_body(self, what: str) -> None:
-        if (name := _enclosing.get()) is not None:
-            self.reject(name, f"{what} cannot be used inside a step, which later runs skip; move it to the handler")
-
-    @contextlib.contextmanager
-    def body(self, name: str) -> Iterator[None]:
-        """Wraps application code that later runs skip."""
-        token = _enclosing.set(name)
-        try:
-            yield
-        except Exception as error:
-            self._body_errors.append(error)
-            raise
-        finally:
-            _enclosing.reset(token)
-
-    @contextlib.contextmanager
-    def activity(self) -> Iterator[None]:
-        """Defers the suspension."""
-        with self._lock:
-            if _enclosing.get() is None:  # a body that has started may read results until it ends
-                self.check()
-            self._in_flight += 1
-            self.started += 1
-            self.threads.add(threading.get_ident())
-        try:
-            yield
-        finally:
-            self._leave()
-
-    @contextlib.contextmanager
-    def parked(self, name: str) -> Iterator[None]:
-        """Interrupts the caller's activity. A caller that is cancelled no longer waits for its step."""
-        with self._lock:
-            self._parked.add(name)
-            self._leave()
-        try:
-            yield
-        finally:
-            with self._lock:
-                self._parked.remove(name)
-                self._in_flight += 1
-
-    def _leave(self) -> None:
-        with self._lock:
-            self._in_flight -= 1
-            if self._in_flight == 0:
-                self._notify()
-
-    def idle(self) -> Future[None]:
-        """Finishes when no step is in flight, or the run is cancelled."""
-        future: Future[None] = Future()
-        with self._lock:
-            self._listeners.append(lambda: future.set_result(None))
-            if self._in_flight == 0 or self.context.cancelled:
-                self._notify()
+        with self.lock:
+            self.in_flight += 1
+            (self._transmit if self._legacy is None else self._legacy.send)(method, request, receive)
         return future
 
-    def _notify(self) -> None:
-        with self._lock:
-            listeners, self._listeners = self._listeners, []
-        for listener in listeners:
-            listener()
+    def _transmit(self, method: str, request: Any, receive: Receive) -> None:
+        def done(data: bytes | Exception) -> None:
+            response = data if isinstance(data, Exception) else getattr(pb, f"{method}Response").FromString(data)
+            with self.lock:
+                receive(response)
+
+        context = self.context
+        request.task_id, request.fencing_token = context.id, context.fencing_token
+        context._reporter.step_call(context._run, method, request.SerializeToString(), done)
+
+    def require_current_broker(self, feature: str) -> None:
+        if self._legacy is not None:
+            self._snooze_for_upgrade(f"{feature} in durable steps")
+            self.check()
+
+    def _snooze_for_upgrade(self, feature: str) -> None:
+        self.halt(Outcome("snooze", delay=_OLD_BROKER_SNOOZE))
+        self.warn(f"the broker does not support {feature}; upgrade it. Snoozing for {_OLD_BROKER_SNOOZE:g} s")
+
+    def warn(self, message: str) -> None:
+        if message not in self._warnings:
+            self._warnings.add(message)
+            _log.warning("durable handler task=%s: %s", self.context.id, message)
+            self.context._reporter.log(self.context._run, message)
+
+    # Errors that a replay could only approximate.
+
+    def require_stored_path(self, step: pb.Step, problem: str) -> None:
+        with self.lock:
+            self._required_path.append((step.name, self.history.successors(step), problem))
+
+    def verify_path(self) -> None:
+        """Ends the run if the handler has responded to such an error with other steps than before."""
+        for name, successors, problem in self._required_path:
+            if successors and successors.isdisjoint(self.history.called):
+                self._halt_invalid(name, f"the replay took another path after its error, because {problem}")
 
     # The end of the run.
 
-    def defer_failure(self, request: pb.ApplyStepRequest, error: Exception) -> None:
-        if not self.context.cancelled:
-            self._failures.append((request, error, len(self._names)))
-
-    def caught_failures(self, outcome: Outcome) -> list[pb.ApplyStepRequest]:
-        """Returns the failed steps to store if the run ends in a suspension."""
-        if not self.decide(outcome).steps:
-            return []
-        # `pool.map` raises the suspension of an earlier branch, and leaves the error of a later one unread.
-        return [
-            request
-            for request, error, begun in self._failures
-            if begun < len(self._names) or not _stopped_in_thread_pool(error)
-        ]
-
-    @contextlib.contextmanager
-    def before_suspension(self) -> Iterator[None]:
-        """Abandons the suspension if the block raises."""
-        suspension, self._outcome = self._outcome, None
-        yield
-        self._outcome = suspension
-
-    def suspend_if_idle_since(self, started: int) -> None:
-        with self._lock:
-            if self._in_flight == 0 and self.started == started and not self._closed:
-                self._halt(Outcome("snooze", steps=sorted(self._parked)))
+    def fail(self, name: str, error: Exception) -> None:
+        if isinstance(error, InvalidArgument | FailedPrecondition):
+            self._halt_invalid(name, str(error))
+        elif isinstance(error, Aborted):
+            self.halt(Outcome("cancelled"))
+        elif isinstance(error, Unimplemented):
+            self._snooze_for_upgrade("durable steps")
+        else:
+            outcome = Outcome("retry", error_type=type(error).__qualname__, message=str(error), surprise=True)
+            outcome.error = error
+            self.halt(outcome)
 
     def reject(self, name: str, problem: str) -> NoReturn:
-        message = f"step {name!r:.300}: {problem}"
-        self._halt(Outcome("reject", error_type="step", message=message, surprise=True))
-        raise Reject(message) from None
+        raise Reject(self._halt_invalid(name, problem)) from None
 
-    def _halt(self, outcome: Outcome) -> bool:
-        with self._lock:
-            self._outcome = self._outcome or outcome
-            return self._outcome is outcome
+    def _halt_invalid(self, name: str, problem: str) -> str:
+        message = f"step {name!r:.300}: {problem}"
+        self.halt(Outcome("reject", error_type="step", message=message, surprise=True))
+        return message
+
+    def halt(self, outcome: Outcome) -> None:
+        with self.lock:
+            self.outcome = self.outcome or outcome
+            self._on_change()
+
+    @property
+    def has_ended(self) -> bool:
+        return self.closed or self.outcome is not None or self.context.cancelled
 
     def check(self) -> None:
-        """Raises unless a step may start."""
+        """Raises unless a step may start or continue."""
         self.context.check()
-        if self._outcome is not None and self._outcome.kind == "reject":
-            raise Reject(self._outcome.message)
-        if self._outcome is not None or self._closed:
+        self.check_open()
+
+    def check_open(self) -> None:
+        self.check_halted()
+        if self.closed:
             raise Suspended("this run of the handler has ended")
 
-    def close(self) -> Future[None]:
-        """Starts no further step. The future finishes when the steps in flight are stored."""
-        self._closed = True
-        return self.idle()
+    def check_halted(self) -> None:
+        if (outcome := self.outcome) is None:
+            return
+        if outcome.kind == "cancelled":
+            self.context._cancel("lease_lost")
+            raise Cancelled("lease_lost")
+        if outcome.kind == "reject":
+            raise Reject(outcome.message)
+        raise outcome.error or Suspended("this run of the handler has ended")
 
-    def decide(self, outcome: Outcome) -> Outcome:
-        """Overrides the handler's outcome, except that a suspension does not hide the failure of a concurrent body."""
-        if self._outcome is None or (self._outcome.steps and self._is_body_error(outcome.error)):
-            return outcome
-        return self._outcome
-
-    def _is_body_error(self, error: BaseException | None) -> bool:
-        members = error.exceptions if isinstance(error, BaseExceptionGroup) else ()
-        return any(error is each for each in self._body_errors) or any(map(self._is_body_error, members))
+    def decide(self, outcome: Outcome, raised: BaseException | None) -> Outcome:
+        """Returns what to report, given the handler's own outcome."""
+        with self.lock:
+            self.log.flush()
+            if outcome.kind == "done":
+                self.verify_path()
+            if self.outcome is None or (self.outcome.steps and self.finality.overrides_suspension(raised)):
+                return self.finality.judge(outcome, raised)
+            return self.outcome

@@ -27,7 +27,7 @@ class StepInfo:
     """The progress of one step."""
 
     name: str
-    kind: Literal["run", "sleep", "signal", "call", "map", "callback"]
+    kind: Literal["run", "sleep", "signal", "call", "map", "callback", "select", "defer"]
     state: Literal["pending", "running", "completed", "failed", "skipped", "cancelled"]
     start_time: datetime | None
     end_time: datetime | None
@@ -48,6 +48,12 @@ class StepInfo:
     failed: int
     sealed: bool
     """Whether all children of a fan-out have been enqueued."""
+    winner: str = ""
+    """The case that ended a select."""
+    attempts: int = 0
+    """The failed attempts of a `run` step that has its own retry options."""
+    handled: bool = False
+    """Whether the handler has continued after the step's failure, which makes the failure final."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

@@ -6,8 +6,9 @@ from collections.abc import AsyncIterator, Iterator
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 
 from penstock._proto import workflow_service_pb2 as pb
+from penstock._workflows.blocking import block_on
 from penstock._workflows.exceptions import ChildFailed
-from penstock._workflows.runtime import Runtime, block_on, child_failed, decode
+from penstock._workflows.runtime import Runtime, child_failed, decode
 
 R = TypeVar("R", covariant=True)
 
@@ -40,7 +41,7 @@ class MapResults(_Results[R]):
         """Yields a `ChildFailed` for each tolerated failure instead."""
         offset = 0
         while offset < len(self):
-            page = block_on(self._runtime.read_page(self._step.name, offset))
+            page = block_on(self._runtime.read_page(self._step, offset))
             yield from self._values(page)
             offset = page.next_offset or len(self)
 
@@ -60,7 +61,7 @@ class AsyncMapResults(_Results[R]):
         """Yields a `ChildFailed` for each tolerated failure instead."""
         offset = 0
         while offset < len(self):
-            page = await self._runtime.read_page(self._step.name, offset)
+            page = await self._runtime.read_page(self._step, offset)
             for value in self._values(page):
                 yield value
             offset = page.next_offset or len(self)

@@ -4,43 +4,44 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import inspect
 import re
-import threading
 from abc import ABC, abstractmethod
-from collections.abc import AsyncIterable, Awaitable, Callable, Coroutine, Iterable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping
 from concurrent.futures import Future
-from typing import Any, NoReturn, TypeVar, cast
+from typing import Any, NoReturn, TypeVar
 
 from penstock import _django_connections, _payload
 from penstock._clock import monotonic
 from penstock._convert import read
-from penstock._current import running
-from penstock._loop import waiter
 from penstock._models import TaskError
 from penstock._new_task import NewTask
-from penstock._outcome import Decision, Outcome, Result
+from penstock._outcome import Decision, Result, Retry
 from penstock._outgoing import write_follow_up
 from penstock._proto import workflow_service_pb2 as pb
 from penstock._signature import ReturnType
-from penstock._times import Seconds, set_duration, to_seconds
+from penstock._times import Seconds, set_duration, to_seconds, to_timedelta
+from penstock._workflows import failures, run_options
+from penstock._workflows.branches import Branch
+from penstock._workflows.call import Call
 from penstock._workflows.children import child_task
-from penstock._workflows.exceptions import ChildFailed, Suspended, UndecodableValue
-from penstock._workflows.failures import encode_error, restore_error
-from penstock._workflows.fan_out import PAGE_TASKS, FanOut
-from penstock._workflows.journal import Journal
+from penstock._workflows.exceptions import ChildFailed, UndecodableValue
+from penstock._workflows.fan_out import FanOut
+from penstock._workflows.history import has_ended
 from penstock._workflows.models import Signal
+from penstock._workflows.scheduler import Scheduler, enclosing_step
+from penstock._workflows.selection import Cases, Selected, fill_select, value_type
 from penstock.errors import InvalidArgument, PayloadError
 
 T = TypeVar("T")
 
 _NAME = re.compile(r"(?!\$)[^\x00-\x1f\x7f\ud800-\udfff]+")
 _NAME_BYTES_MAX = 256
-# How long concurrent branches get to reach their next step before the handler suspends.
-_THREAD_GRACE = 0.1
-_LOOP_TURNS = 32
-# How long a cancelled run still waits for the broker to store the result of a body.
-_CANCEL_GRACE = 0.5
+# How long a cancelled run still waits for the broker to store the result of a function, or a deferred task.
+_RESULT_GRACE = 0.5
+_DEFER_GRACE = 5.0
+_NEW_KINDS = {pb.STEP_KIND_SELECT: "step.select", pb.STEP_KIND_DEFER: "step.defer"}
 
 
 def decode(name: str, value: pb.StepValue, wanted: Any) -> Any:
@@ -56,66 +57,124 @@ def child_failed(name: str, child: pb.Step | pb.StepChild) -> ChildFailed:
     return ChildFailed(name, child.task_id, read(TaskError, child.error))
 
 
+def timed_out(name: str, seconds: float) -> TimeoutError:
+    return TimeoutError(f"step {name} timed out after {seconds:g} s")
+
+
+def _is_retryable(error: BaseException) -> bool:
+    return isinstance(error, Retry) or not isinstance(error, Decision | UndecodableValue)
+
+
 class Runtime(ABC):
-    def __init__(self, journal: Journal) -> None:
-        self._journal = journal
+    def __init__(self, scheduler: Scheduler) -> None:
+        self._scheduler = scheduler
+        self._journal = scheduler.journal
 
     @abstractmethod
-    async def _wait(self, future: Future[Any]) -> None:
-        """Returns when the future has finished, or raises if the run is cancelled."""
+    def _branch(self) -> Branch: ...
 
     @abstractmethod
-    async def _let_others_run(self) -> None: ...
+    async def _wait(self, future: Future[T], grace: float = 0) -> T:
+        """Returns the future's value, or raises `grace` seconds after the run is cancelled."""
+
+    @abstractmethod
+    async def _yield(self) -> None:
+        """Lets other branches run, as a request does in the first run."""
 
     @abstractmethod
     async def _await(self, name: str, value: Awaitable[T]) -> T: ...
 
     @abstractmethod
+    async def _within(self, name: str, seconds: float, body: Coroutine[Any, Any, T]) -> T: ...
+
+    @abstractmethod
     async def _feed(self, items: Any, add: Callable[[Any], Awaitable[bool]]) -> bool:
         """Passes the items to `add` until it returns False. Returns whether all were added."""
 
-    @abstractmethod
-    def _activity(self) -> contextlib.AbstractContextManager[None]: ...
-
-    async def run(self, name: str, function: Callable[..., Any], args: Any, kwargs: Any) -> Any:
-        with self._activity():
-            step = await self._begin(name, pb.STEP_KIND_RUN)
+    async def run(self, name: str, function: Callable[..., Any], args: Any, kwargs: Any, options: Any = None) -> Any:
+        journal = self._journal
+        with self._calling(name, pb.STEP_KIND_RUN) as call:
             if not callable(function):
-                self._journal.reject(name, f"expected a function and its arguments, got a {type(function).__name__}")
+                journal.reject(name, f"expected a function and its arguments, got a {type(function).__name__}")
+            with self._validating(name):
+                policy = run_options.parse(options)
             returns = ReturnType(function)
-            if step is None:
-                request, start = pb.ApplyStepRequest(name=name), monotonic()
-                with self._journal.body(name), self._deferring_failure(name, start):
-                    value = function(*args, **kwargs)
-                    while inspect.isawaitable(value):
-                        value = await self._await(name, value)
-                set_duration(request.run.duration, monotonic() - start, "duration")
-                result = request.run.result
-                if isinstance(value, Result):
-                    result.data, result.content_type = value.data, value.content_type
-                elif value is not None:
-                    with self._validating(name):
-                        result.data, result.content_type = returns.encode_result(value)
-                await self._apply(request)
-                # The step did not exist, and only this run holds the lease, so these are the stored bytes.
-                return decode(name, result, returns.result)
-            if step.state == pb.STEP_STATE_FAILED:
-                with self._journal.body(name):
-                    raise restore_error(step.error)
-            return await self._result(step, returns.result)
+            error: BaseException | None = None
+            is_new = await self._begin(call) is None
+            try:
+                if is_new:
+                    error = await self._execute(call, functools.partial(function, *args, **kwargs), returns, policy)
+                step = await self._outcome(call)
+            except asyncio.CancelledError:
+                if is_new:
+                    self._scheduler.abandon(call)
+                raise
+            if step.state == pb.STEP_STATE_COMPLETED:
+                return decode(name, step.result, returns.result)
+            if error is None:
+                error, problem = failures.restore(step)
+                if problem:
+                    journal.require_stored_path(step, problem)
+            if step.attempts and _is_retryable(error):
+                journal.finality.exhausted.add(name)
+            raise self._noted(name, error)
 
-    async def store_caught_failures(self, outcome: Outcome) -> None:
-        """Requires that the journal is closed. `outcome` is the handler's own."""
-        for request in self._journal.caught_failures(outcome):
-            with self._journal.before_suspension():
-                await self._apply(request)
+    async def _execute(
+        self, call: Call, function: Callable[[], Any], returns: ReturnType, policy: run_options.RunPolicy
+    ) -> Exception | None:
+        """Calls the function until the step has ended. Returns the error of the last attempt."""
+        journal = self._journal
+        if policy.retries is not None:
+            journal.require_current_broker("retry options")
+        step = journal.history.steps.get(call.name) or pb.Step(state=pb.STEP_STATE_PENDING)
+        if self._scheduler.needs_start():
+            step = await self._apply(call, pb.ApplyStepRequest(start=pb.ApplyStepRequest.Start()))
+        error = None
+        while not has_ended(step):
+            if backoff := to_timedelta(step.retry_delay).total_seconds():
+                await self._wait(self._scheduler.park(call, backoff))
+                journal.check()
+            journal.context.check()
+            run, error = await self._attempt(call, function, returns, policy.timeout)
+            if error is not None and policy.retries is not None and _is_retryable(error):
+                run.retry_policy.CopyFrom(policy.retries)
+                run.attempt = step.attempts + 1
+            step = await self._apply(call, pb.ApplyStepRequest(run=run), _RESULT_GRACE if error is None else 0)
+        return error
+
+    async def _attempt(
+        self, call: Call, function: Callable[[], Any], returns: ReturnType, timeout: float | None
+    ) -> tuple[pb.ApplyStepRequest.Run, Exception | None]:
+        async def invoke() -> Any:
+            value = function()
+            while inspect.isawaitable(value):
+                value = await self._await(call.name, value)
+            return value
+
+        context, start = self._journal.context, monotonic()
+        run, error = pb.ApplyStepRequest.Run(), None
+        try:
+            with self._body(call):
+                value = await (invoke() if timeout is None else self._within(call.name, timeout, invoke()))
+        except Exception as raised:
+            if context.cancelled or self._journal.outcome is not None:
+                raise
+            limits = context._reporter.limits
+            run, error = failures.failure(raised, min(limits.result, limits.message // 2)), raised
+        else:
+            if isinstance(value, Result):
+                run.result.data, run.result.content_type = value.data, value.content_type
+            elif value is not None:
+                with self._validating(call.name):
+                    run.result.data, run.result.content_type = returns.encode_result(value)
+        set_duration(run.duration, monotonic() - start, "duration")
+        return run, error
 
     async def sleep(self, name: str, duration: Seconds) -> None:
         def fill(request: pb.ApplyStepRequest) -> None:
             set_duration(request.sleep, max(to_seconds(duration, "duration"), 0), "duration")
 
-        with self._activity():
-            await self._complete(name, pb.STEP_KIND_SLEEP, fill)
+        await self._complete(name, pb.STEP_KIND_SLEEP, fill)
 
     async def wait_for_signal(
         self, name: str, signal: str | None, timeout: Seconds | None, wanted: Any
@@ -125,109 +184,161 @@ class Runtime(ABC):
             if timeout is not None:
                 set_duration(request.signal.timeout, max(to_seconds(timeout, "timeout"), 0), "timeout")
 
-        with self._activity():
-            step = await self._complete(name, pb.STEP_KIND_SIGNAL, fill)
-            return None if step.timed_out else Signal(await self._result(step, wanted), step.sender)
+        step = await self._complete(name, pb.STEP_KIND_SIGNAL, fill)
+        return None if step.timed_out else Signal(decode(name, step.result, wanted), step.sender)
 
     async def call(self, name: str, task: Any, args: Any, kwargs: Any) -> Any:
-        with self._activity():
-            with self._validating(name):
-                child = child_task(task, args, kwargs, self._journal.context.queue)
-            step = await self._complete(
-                name, pb.STEP_KIND_CALL, lambda request: request.call.MergeFromString(write_follow_up(child))
-            )
-            return await self._result(step, child._result)
+        with self._validating(name):
+            child = child_task(task, args, kwargs, self._journal.context.queue)
+        step = await self._complete(
+            name, pb.STEP_KIND_CALL, lambda request: request.call.MergeFromString(write_follow_up(child))
+        )
+        return decode(name, step.result, child._result)
+
+    async def select(self, name: str, cases: Cases) -> Selected:
+        queue = self._journal.context.queue
+        step = await self._complete(name, pb.STEP_KIND_SELECT, lambda request: fill_select(request, cases, queue))
+        if step.winner not in cases:
+            self._journal.reject(name, f"its stored winner {step.winner!r} is no longer a case; rename the step")
+        return Selected(step.winner, decode(name, step.result, value_type(cases[step.winner])), step.sender)
+
+    async def defer(self, name: str, task: Any, args: Any, kwargs: Any) -> None:
+        def fill(request: pb.ApplyStepRequest) -> None:
+            child = child_task(task, args, kwargs, self._journal.context.queue)
+            request.deferred.MergeFromString(write_follow_up(child))
+
+        await self._complete(name, pb.STEP_KIND_DEFER, fill, _DEFER_GRACE)
 
     async def map(self, name: str, make: Callable[[Any], NewTask], items: Any, max_failures: int) -> pb.Step:
-        with self._activity():
-            step = await self._begin(name, pb.STEP_KIND_MAP)
+        with self._calling(name, pb.STEP_KIND_MAP) as call:
+            step = await self._begin(call)
             if isinstance(items, str | bytes | Mapping):
                 self._journal.reject(name, f"items must be a list or another iterable, got a {type(items).__name__}")
             if step is None or (step.state == pb.STEP_STATE_RUNNING and not step.sealed):
-                with self._journal.body(name), self._validating(name):
-                    fan_out = FanOut(self._journal, self._apply, step or pb.Step(name=name), max_failures)
-                    if await self._feed(items, lambda item: fan_out.add(make(item))):
-                        await fan_out.seal()
-                step = fan_out.step
-            return await self._completed(step)
+                apply = functools.partial(self._apply, call)
+                try:
+                    with self._body(call), self._validating(name):
+                        fan_out = FanOut(self._journal, apply, step or pb.Step(name=name), max_failures)
+                        if await self._feed(items, lambda item: fan_out.add(make(item))):
+                            await fan_out.seal()
+                except Exception as error:
+                    self._noted(name, error)
+                    raise
+            return await self._completed(call)
 
-    async def read_page(self, name: str, offset: int) -> pb.ReadStepResultsResponse:
-        with self._activity():
-            request = pb.ReadStepResultsRequest(step=name, offset=offset)
-            return pb.ReadStepResultsResponse.FromString(await self._request(name, "ReadStepResults", request))
+    async def read_page(self, step: pb.Step, offset: int) -> pb.ReadStepResultsResponse:
+        if step.results:
+            return pb.ReadStepResultsResponse(children=step.results)
+        if enclosing_step.get() is None:  # a function that has started may read results until it ends
+            self._journal.check()
+        read = self._journal.read_page(step.name, offset)
+        self._scheduler.hold_until(read)
+        if (page := await self._wait(read)) is None:
+            self._stop()
+        return page
 
-    async def _begin(self, name: str, kind: pb.StepKind) -> pb.Step | None:
-        """Returns the step that an earlier run has stored, unless a retry has reset it."""
+    def _calling(self, name: str, kind: pb.StepKind) -> contextlib.AbstractContextManager[Call]:
         journal = self._journal
+        self._scheduler.forbid_in_body(f"step {name!r}")
+        self._check(kind)
         if not isinstance(name, str) or not _NAME.fullmatch(name) or len(name.encode()) > _NAME_BYTES_MAX:
             journal.reject(
                 name, "the name must be a string of 1 to 256 bytes, without control characters or a leading $"
             )
-        journal.claim(name)
         if _django_connections.in_atomic_block():
             journal.reject(
                 name,
                 "a step cannot start inside transaction.atomic(), because a suspension or failure would roll back work "
                 "that is recorded as done; open the transaction inside the step's function",
             )
-        await self._wait(journal.read())
-        step = journal.stored(name)
-        journal.check()
-        if step is not None and step.kind != kind:
+        return self._scheduler.calling(name, kind, self._branch())
+
+    def _check(self, kind: pb.StepKind) -> None:
+        """A cancelled run may still register the cleanup for what it has just done."""
+        if kind != pb.STEP_KIND_DEFER:
+            self._journal.context.check()
+        self._journal.check_open()
+
+    async def _begin(self, call: Call, grace: float = 0) -> pb.Step | None:
+        """Returns the step that an earlier run has stored, or None once a new or pending step may start."""
+        journal = self._journal
+        await self._wait(journal.load(call.name), grace)
+        self._check(call.kind)
+        with journal.lock:
+            step = journal.history.steps.get(call.name)
+            journal.log.on_called(stored=step is not None)
+        if step is not None and step.kind != call.kind:
             stored = pb.StepKind.Name(step.kind).removeprefix("STEP_KIND_").lower()
-            journal.reject(name, f"it is stored with another kind, {stored}; give the changed step a new name")
-        return None if step is None or step.state == pb.STEP_STATE_PENDING else step
+            journal.reject(call.name, f"it is stored with another kind, {stored}; give the changed step a new name")
+        if step is not None and step.state != pb.STEP_STATE_PENDING:
+            await self._yield()
+            return step
+        if call.kind in _NEW_KINDS:
+            journal.require_current_broker(_NEW_KINDS[call.kind])
+        if (admission := self._scheduler.admit(call)) is not None:
+            await self._wait(admission, grace)
+        journal.verify_path()
+        self._check(call.kind)
+        return None
 
-    async def _complete(self, name: str, kind: pb.StepKind, fill: Callable[[pb.ApplyStepRequest], object]) -> pb.Step:
-        step = await self._begin(name, kind)
-        if step is None:
-            request = pb.ApplyStepRequest(name=name)
-            with self._validating(name):
-                fill(request)
-            step = await self._apply(request)
-        return await self._completed(step)
+    async def _complete(
+        self, name: str, kind: pb.StepKind, fill: Callable[[pb.ApplyStepRequest], object], grace: float = 0
+    ) -> pb.Step:
+        with self._calling(name, kind) as call:
+            if await self._begin(call, grace) is None:
+                request = pb.ApplyStepRequest()
+                with self._validating(name):
+                    fill(request)
+                await self._apply(call, request, grace)
+            return await self._completed(call)
 
-    async def _completed(self, step: pb.Step) -> pb.Step:
-        if step.state == pb.STEP_STATE_RUNNING:
-            await self._park(step.name)
+    async def _completed(self, call: Call) -> pb.Step:
+        step = await self._outcome(call)
         if step.state != pb.STEP_STATE_COMPLETED:
-            raise child_failed(step.name, step)
+            raise self._noted(call.name, child_failed(call.name, step))
         return step
 
-    async def _park(self, name: str) -> NoReturn:
+    async def _outcome(self, call: Call) -> pb.Step:
+        stored = self._journal.history.steps[call.name]
+        # A cancelled handler still receives what it has just done, so that it can defer the cleanup.
+        just_done = call.request is not None and stored.state == pb.STEP_STATE_COMPLETED and not stored.result_omitted
+        if (step := await self._wait(self._scheduler.park(call), _RESULT_GRACE if just_done else 0)) is not None:
+            return step
+        if not (just_done and self._journal.context.cancelled):
+            self._stop()
+        return stored
+
+    def _stop(self) -> NoReturn:
+        self._journal.check()
+        raise AssertionError("a step was released although its run continues")
+
+    def _noted(self, name: str, error: BaseException) -> BaseException:
+        with self._journal.lock:
+            self._journal.finality.on_raised(name, error)
+        return error
+
+    async def _apply(self, call: Call, request: pb.ApplyStepRequest, grace: float = 0) -> pb.Step:
         journal = self._journal
-        with journal.parked(name):
-            while True:
-                started = journal.started
-                await self._wait(journal.idle())
-                await self._let_others_run()
-                journal.suspend_if_idle_since(started)
-                journal.check()
-
-    async def _result(self, step: pb.Step, wanted: Any) -> Any:
-        value = (await self.read_page(step.name, 0)).children[0].result if step.result_omitted else step.result
-        return decode(step.name, value, wanted)
-
-    async def _apply(self, request: pb.ApplyStepRequest) -> pb.Step:
-        response = await self._request(request.name, "ApplyStep", request)
-        self._journal.on_applied(request.name)
-        return pb.ApplyStepResponse.FromString(response).step
-
-    async def _request(self, name: str, method: str, request: Any) -> bytes:
-        response = self._journal.send(method, request)
-        await self._wait(response)
-        return self._journal.unwrap(name, response)
+        request.name = call.name
+        request.origin.CopyFrom(call.origin)
+        with journal.lock:
+            if not request.HasField("run"):
+                request.handled.extend(journal.finality.unreported())
+            call.request = journal.apply(request)
+        await self._wait(call.request, grace)
+        journal.check_halted()
+        return journal.history.steps[call.name]
 
     @contextlib.contextmanager
-    def _deferring_failure(self, name: str, start: float) -> Iterator[None]:
+    def _body(self, call: Call) -> Iterator[None]:
+        """Wraps application code that later runs skip."""
+        token = enclosing_step.set(call.name)
+        self._scheduler.set_state(call, "body")
         try:
             yield
-        except Exception as error:
-            if not isinstance(error, Decision):
-                request = pb.ApplyStepRequest(name=name, run=pb.ApplyStepRequest.Run(error=encode_error(error)))
-                set_duration(request.run.duration, monotonic() - start, "duration")
-                self._journal.defer_failure(request, error)
-            raise
+        finally:
+            self._scheduler.set_state(call, "active")
+            enclosing_step.reset(token)
 
     @contextlib.contextmanager
     def _validating(self, name: str) -> Iterator[None]:
@@ -236,85 +347,3 @@ class Runtime(ABC):
             yield
         except InvalidArgument as error:
             self._journal.reject(name, str(error))
-
-
-def block_on(coroutine: Coroutine[Any, Any, T]) -> T:
-    """Runs a method of `Blocking`, which never yields to an event loop."""
-    try:
-        coroutine.send(None)
-    except StopIteration as finished:
-        return cast(T, finished.value)
-    raise AssertionError("a blocking step yielded")
-
-
-class Blocking(Runtime):
-    async def _wait(self, future: Future[Any]) -> None:
-        if future.done():
-            return
-        context, woken = self._journal.context, threading.Event()
-        future.add_done_callback(lambda _: woken.set())
-        context._wait(woken, None)
-        try:
-            future.result(_CANCEL_GRACE)
-        except TimeoutError:
-            context.check()
-
-    async def _let_others_run(self) -> None:
-        context = self._journal.context
-        if len(self._journal.threads) > 1 or running.get() is not context:
-            context.sleep(_THREAD_GRACE)
-
-    async def _await(self, name: str, value: Awaitable[T]) -> T:
-        if isinstance(value, Coroutine):
-            value.close()
-        self._journal.reject(name, "the function returned an awaitable; make the handler async and await the step")
-
-    async def _feed(self, items: Iterable[Any], add: Callable[[Any], Awaitable[bool]]) -> bool:
-        for item in items:
-            if not await add(item):
-                return False
-        return True
-
-    def _activity(self) -> contextlib.AbstractContextManager[None]:
-        return self._journal.activity()
-
-
-class Awaiting(Runtime):
-    async def _wait(self, future: Future[Any]) -> None:
-        if not future.done():
-            finished, resolve = waiter()
-            future.add_done_callback(lambda _: resolve(None))
-            await finished
-
-    async def _let_others_run(self) -> None:
-        for _ in range(_LOOP_TURNS):
-            await asyncio.sleep(0)
-
-    async def _await(self, name: str, value: Awaitable[T]) -> T:
-        return await value
-
-    async def _feed(self, items: Iterable[Any] | AsyncIterable[Any], add: Callable[[Any], Awaitable[bool]]) -> bool:
-        count = 0
-        async for item in items if isinstance(items, AsyncIterable) else _as_async(items):
-            if not await add(item):
-                return False
-            count += 1
-            if count % PAGE_TASKS == 0:  # skipping stored items awaits nothing else
-                await asyncio.sleep(0)
-        return True
-
-    @contextlib.contextmanager
-    def _activity(self) -> Iterator[None]:
-        try:
-            with self._journal.activity():
-                yield
-        except Suspended:
-            # asyncio would log an error for each subtask that the handler has not awaited yet.
-            if (task := asyncio.current_task()) is not None:
-                task.add_done_callback(lambda done: done.cancelled() or done.exception())
-            raise
-
-
-async def _as_async(items: Iterable[T]) -> AsyncIterable[T]:
-    for item in items:
-        yield item

@@ -3,20 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterable, Awaitable, Callable, Iterable
-from typing import Any, Concatenate, ParamSpec, TypeVar, overload
+from typing import Any, Concatenate, ParamSpec, TypeVar, Unpack, overload
 
 from penstock._context import Context
 from penstock._current import running
-from penstock._names import suggest_names
+from penstock._names import check_names, suggest_names
 from penstock._new_task import NewTask
 from penstock._outcome import Reject
 from penstock._task import Task
 from penstock._times import Seconds
+from penstock._workflows.awaiting import Awaiting
+from penstock._workflows.blocking import Blocking, block_on
 from penstock._workflows.children import child_factory
-from penstock._workflows.journal import Journal, journal_of
 from penstock._workflows.models import Signal
 from penstock._workflows.results import AsyncMapResults, MapResults
-from penstock._workflows.runtime import Awaiting, Blocking, block_on
+from penstock._workflows.run_options import RunOptions
+from penstock._workflows.scheduler import Scheduler, scheduler_of
+from penstock._workflows.selection import Cases, Selected
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -25,14 +28,41 @@ T = TypeVar("T")
 _Items = Iterable[T] | AsyncIterable[T]
 
 
-def _open(context: Context) -> Journal:
+def _open(context: Context) -> Scheduler:
     if isinstance(running.get(), list):
         raise Reject("a batch handler cannot use steps; register it with task or handler instead")
-    return journal_of(context)
+    return scheduler_of(context)
 
 
 def _result_type(task: object, given: Any) -> Any:
     return task._signature.result if given is Any and isinstance(task, Task) else given
+
+
+class Runner:
+    """`Steps.run` with options."""
+
+    def __init__(self, runtime: Blocking, options: RunOptions) -> None:
+        self._runtime = runtime
+        self._options = options
+
+    def run(self, name: str, function: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+        result: R = block_on(self._runtime.run(name, function, args, kwargs, self._options))
+        return result
+
+
+class AsyncRunner:
+    """`AsyncSteps.run` with options."""
+
+    def __init__(self, runtime: Awaiting, options: RunOptions) -> None:
+        self._runtime = runtime
+        self._options = options
+
+    @overload
+    async def run(self, name: str, function: Callable[P, Awaitable[R]], /, *args: P.args, **kwargs: P.kwargs) -> R: ...
+    @overload
+    async def run(self, name: str, function: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R: ...
+    async def run(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+        return await self._runtime.run(name, function, args, kwargs, self._options)
 
 
 @suggest_names
@@ -47,6 +77,26 @@ class Steps:
         """Calls the function unless its result is stored. Returns the stored value, decoded by the return annotation."""
         result: R = block_on(self._runtime.run(name, function, args, kwargs))
         return result
+
+    def options(self, **options: Unpack[RunOptions]) -> Runner:
+        """Gives `run` its own retries and timeout, which apply before the handler sees an error."""
+        check_names(options, RunOptions.__annotations__, "a step")
+        return Runner(self._runtime, options)
+
+    def select(self, name: str, cases: Cases) -> Selected:
+        """Waits for the first of several signals, sleeps and children, and cancels the others.
+
+        Raises `ChildFailed` if the first to end is a child that has failed.
+        """
+        return block_on(self._runtime.select(name, cases))
+
+    @overload
+    def defer(self, name: str, task: Task[P, Any], /, *args: P.args, **kwargs: P.kwargs) -> None: ...
+    @overload
+    def defer(self, name: str, task: NewTask[Any], /) -> None: ...
+    def defer(self, name: str, task: Any, /, *args: Any, **kwargs: Any) -> None:
+        """Registers a child that runs only if the workflow fails, times out or is cancelled. The last one runs first."""
+        block_on(self._runtime.defer(name, task, args, kwargs))
 
     def sleep(self, name: str, duration: Seconds) -> None:
         """Waits without a worker slot. A negative duration counts as zero."""
@@ -124,6 +174,20 @@ class AsyncSteps:
     async def run(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Calls the function on the event loop, and awaits its result if that is awaitable."""
         return await self._runtime.run(name, function, args, kwargs)
+
+    def options(self, **options: Unpack[RunOptions]) -> AsyncRunner:
+        check_names(options, RunOptions.__annotations__, "a step")
+        return AsyncRunner(self._runtime, options)
+
+    async def select(self, name: str, cases: Cases) -> Selected:
+        return await self._runtime.select(name, cases)
+
+    @overload
+    async def defer(self, name: str, task: Task[P, Any], /, *args: P.args, **kwargs: P.kwargs) -> None: ...
+    @overload
+    async def defer(self, name: str, task: NewTask[Any], /) -> None: ...
+    async def defer(self, name: str, task: Any, /, *args: Any, **kwargs: Any) -> None:
+        await self._runtime.defer(name, task, args, kwargs)
 
     async def sleep(self, name: str, duration: Seconds) -> None:
         await self._runtime.sleep(name, duration)

@@ -172,6 +172,7 @@ class Store(MemorySteps):
                 task_id=task.task_id,
                 fencing_token=self._deliveries,
                 attempt=task.attempt,
+                has_steps=task.task_id in self._steps,
                 max_attempts=task.max_attempts,
                 create_time=task.create_time,
                 spec=task.spec,

@@ -1,0 +1,79 @@
+"""Runs steps on a thread."""
+
+from __future__ import annotations
+
+import contextlib
+import contextvars
+import threading
+from collections.abc import Awaitable, Callable, Coroutine, Iterable
+from concurrent.futures import Future
+from typing import Any, TypeVar, cast
+
+from penstock import _django_connections
+from penstock._context import Context
+from penstock._workflows.branches import Branch, thread_branch
+from penstock._workflows.runtime import Runtime, timed_out
+
+T = TypeVar("T")
+
+
+def block_on(coroutine: Coroutine[Any, Any, T]) -> T:
+    """Runs a method of `Blocking`, which never yields to an event loop."""
+    try:
+        coroutine.send(None)
+    except StopIteration as finished:
+        return cast(T, finished.value)
+    raise AssertionError("a blocking step yielded")
+
+
+def wait_unless_cancelled(context: Context, future: Future[Any]) -> None:
+    if not future.done():
+        woken = threading.Event()
+        future.add_done_callback(lambda _: woken.set())
+        context._wait(woken, None)
+
+
+class Blocking(Runtime):
+    def _branch(self) -> Branch:
+        return thread_branch(self._journal.context._root)
+
+    async def _wait(self, future: Future[T], grace: float = 0) -> T:
+        wait_unless_cancelled(self._journal.context, future)
+        with contextlib.suppress(TimeoutError):
+            return future.result(grace)
+        self._journal.context.check()
+        return future.result()
+
+    async def _yield(self) -> None:
+        """Other threads run anyway."""
+
+    async def _await(self, name: str, value: Awaitable[T]) -> T:
+        if isinstance(value, Coroutine):
+            value.close()
+        self._journal.reject(name, "the function returned an awaitable; make the handler async and await the step")
+
+    async def _within(self, name: str, seconds: float, body: Coroutine[Any, Any, T]) -> T:
+        """A thread cannot be stopped safely, so the function gets its own, which is left behind at the timeout."""
+        result: Future[T] = Future()
+
+        def run() -> None:
+            try:
+                result.set_result(block_on(body))
+            except BaseException as error:
+                result.set_exception(error)
+            finally:
+                if _django_connections.is_set_up():
+                    _django_connections._close(everything=True)
+
+        thread = threading.Thread(target=contextvars.copy_context().run, args=(run,), name="penstock-step", daemon=True)
+        thread.start()
+        thread.join(seconds)
+        if not result.done():
+            raise timed_out(name, seconds)
+        return result.result()
+
+    async def _feed(self, items: Iterable[Any], add: Callable[[Any], Awaitable[bool]]) -> bool:
+        for item in items:
+            if not await add(item):
+                return False
+        return True

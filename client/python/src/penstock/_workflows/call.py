@@ -1,0 +1,42 @@
+"""One use of a step, from the handler's call until that call returns."""
+
+from __future__ import annotations
+
+from concurrent.futures import Future
+from dataclasses import dataclass, field
+from typing import Literal
+
+from penstock._proto import workflow_service_pb2 as pb
+from penstock._workflows.branches import Branch
+
+State = Literal["active", "starting", "body", "waiting", "resumed"]
+"""active: in the library, or waiting for a response. starting: the scheduler has yet to find the failures that the step
+makes final. body: in application code. waiting: for its outcome or its next attempt. resumed: it has its outcome."""
+
+
+@dataclass(eq=False, slots=True)
+class Call:
+    name: str
+    kind: pb.StepKind
+    branch: Branch
+    origin: pb.StepOrigin
+    cancellations: int
+    """How many cancellations of its task were pending at the call."""
+    state: State = "active"
+    resumption: Future[pb.Step | None] = field(default_factory=Future)
+    request: Future[None] | None = None
+    poll: Future[None] | None = None
+    """The latest poll that has listed the step."""
+    retry_time: float | None = None
+
+    @property
+    def takes_signal(self) -> bool:
+        return self.kind in (pb.STEP_KIND_SIGNAL, pb.STEP_KIND_SELECT)
+
+    @property
+    def is_cancelling(self) -> bool:
+        return cancellations_of(self.branch) > self.cancellations
+
+
+def cancellations_of(branch: Branch) -> int:
+    return int(branch.cancelling()) if hasattr(branch, "cancelling") else 0

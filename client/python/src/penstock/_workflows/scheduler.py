@@ -1,0 +1,397 @@
+"""Passes outcomes to a handler in the order of the history, and suspends it when it can only wait.
+
+docs/reference/step-protocol.md has the rules. Each step parks its caller here. A sequential handler continues at once.
+Otherwise `_advance` takes one action whenever all branches are blocked.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import math
+import threading
+from collections import Counter
+from collections.abc import Iterator
+from concurrent.futures import Future
+from contextvars import ContextVar
+from typing import Any
+
+from penstock._clock import monotonic
+from penstock._context import Context
+from penstock._outcome import Outcome
+from penstock._proto import workflow_service_pb2 as pb
+from penstock._times import set_duration, to_timedelta
+from penstock._workflows.branches import Branch, is_done
+from penstock._workflows.call import Call, State, cancellations_of
+from penstock._workflows.failures import cancellation, cancelled_after
+from penstock._workflows.history import has_ended
+from penstock._workflows.journal import Journal
+from penstock._workflows.quiescence import Quiescence
+from penstock._workflows.survey import Survey
+from penstock._workflows.ticker import Ticker
+from penstock._workflows.waits import Waits
+
+_log = logging.getLogger("penstock.worker")
+# How much longer than an earlier run a replay may take to call or cancel a step, and the same while it is visibly busy.
+_GRACE = 2.0
+_GRACE_WHILE_BUSY = 30.0
+_LOCAL_BACKOFF_MAX = 1.0
+_POLL_INTERVAL_MIN = 0.05
+_POLL_INTERVAL_MAX = 1.0
+_UNWIND_TIME = 0.5
+_SLOT_WARNING_TIME = 60.0
+# With more open steps than this, a survey per outcome would dominate a replay.
+_FEW_CALLS = 64
+
+_creation = threading.Lock()
+enclosing_step: ContextVar[str | None] = ContextVar("penstock.step", default=None)
+
+
+def scheduler_of(context: Context) -> Scheduler:
+    with _creation:
+        if context._scheduler is None:
+            context._root = context._root or threading.current_thread()  # a test may call the handler directly
+            context._scheduler = Scheduler(context)
+        return context._scheduler
+
+
+class Scheduler:
+    def __init__(self, context: Context) -> None:
+        self.journal = Journal(context, self._wake)
+        self._context, self._lock = context, self.journal.lock
+        self._history, self._finality = self.journal.history, self.journal.finality
+        self._ticker = Ticker(self._lock, self._tick, context)
+        self._quiescence = Quiescence()
+        self._waits = Waits()
+        self._calls: dict[str, Call] = {}
+        self._states: Counter[State] = Counter()
+        self._branches: dict[Branch, None] = {}  # that have called a step, apart from the handler's own
+        self._last_branch = context._root
+        self._abandoned: list[Call] = []  # whose cancellation has yet to be stored
+        self._has_abandoned = False  # since the last outcome
+        self._reads: list[Future[Any]] = []
+        self._received_time = self._progress_time = context._began
+        self._poll_time = monotonic()
+        self._last_poll: object = None
+        self._stranded: dict[Branch, object] = {}
+        self._drained: Future[None] = Future()
+
+    # The context's side.
+
+    def log(self, line: str) -> None:
+        if enclosing_step.get() is not None or self.journal.closed or self._context.cancelled:
+            self._context._reporter.log(self._context._run, line)
+        else:
+            with self._lock:
+                self.journal.log.write(line)
+
+    def forbid_in_body(self, what: str) -> None:
+        if (name := enclosing_step.get()) is not None:
+            problem = f"{what} cannot be used inside a step, which later runs skip; move it to the handler"
+            self.journal.reject(name, problem)
+
+    def close(self) -> Future[None]:
+        """Starts no further step. The future finishes when the steps in flight are stored."""
+        with self._lock:
+            self.journal.closed = True
+            self._unwind()
+        return self._drained
+
+    # The steps' side.
+
+    @contextlib.contextmanager
+    def calling(self, name: str, kind: pb.StepKind, branch: Branch) -> Iterator[Call]:
+        with self._lock:
+            if name in self._history.called:
+                problem = "the name is used twice in one run; give each step its own, such as f'send-{index}'"
+                self.journal.reject(name, problem)
+            self._progress_time = monotonic()
+            origin = pb.StepOrigin(after_sequence=self._history.received)
+            set_duration(origin.delay, self._progress_time - self._received_time, "delay")
+            call = self._calls[name] = Call(name, kind, branch, origin, cancellations_of(branch))
+            self._states[call.state] += 1
+            self._history.call(name)
+            self._finality.on_called(call)
+            if branch is not self._context._root:
+                self._branches[branch] = None
+                self._ticker.serves_threads |= not isinstance(branch, asyncio.Task)
+        try:
+            yield call
+        finally:
+            with self._lock:
+                del self._calls[name]
+                self._states[call.state] -= 1
+                self._has_abandoned |= call.state != "resumed"
+                self._progress_time = monotonic()
+                self._wake()
+
+    def set_state(self, call: Call, state: State) -> None:
+        with self._lock:
+            self._states[call.state] -= 1
+            self._states[state] += 1
+            call.state = state
+            if state in ("starting", "waiting"):
+                call.resumption = Future()
+            elif state == "body":
+                self._wake()
+
+    def admit(self, call: Call) -> Future[pb.Step | None] | None:
+        """Unless a new step can start at once, returns a future that finishes once the failures before it are known."""
+        with self._lock:
+            may_have_cancelled = len(self._calls) > 1 and isinstance(call.branch, asyncio.Task)
+            if self._finality.is_decided and not self._abandoned and not may_have_cancelled:
+                return None
+            self.set_state(call, "starting")
+            self._wake()
+            return call.resumption
+
+    def needs_start(self) -> bool:
+        """Whether the broker must know of a `run` step before its function has any effect."""
+        with self._lock:
+            return len(self._calls) > 1 or self._has_abandoned or bool(self._finality.unreported())
+
+    def park(self, call: Call, backoff: float | None = None) -> Future[pb.Step | None]:
+        """The future has the step's outcome, or None after the backoff or at the end of the run."""
+        with self._lock:
+            self.set_state(call, "waiting")
+            call.retry_time = None if backoff is None else monotonic() + backoff
+            if (step := self._history.peek()) is not None and self._is_sequential(call, step):
+                self._deliver(call, step, None)
+            else:
+                self._wake()
+            return call.resumption
+
+    def _is_sequential(self, call: Call, step: pb.Step) -> bool:
+        if step.name != call.name or len(self._calls) > 1 or call.branch is not self._last_branch:
+            return False
+        if self._branches and (step.state != pb.STEP_STATE_COMPLETED or isinstance(call.branch, asyncio.Task)):
+            return False
+        ready = not step.result_omitted and cancelled_after(step) is None
+        return ready and not self.journal.has_ended and self._history.missing_call(step) is None
+
+    def abandon(self, call: Call) -> None:
+        """Stores the cancellation of a `run` step as its failure, unless it already has an outcome."""
+        with self._lock:
+            self._abandoned.append(call)
+
+    def hold_until(self, read: Future[Any]) -> None:
+        """Delivers nothing while a branch reads results, since a replay may take another time for that."""
+        with self._lock:
+            self._reads = [each for each in self._reads if not each.done()] + [read]
+
+    # Advancing. Each method returns the seconds until it wants to run again, if no event comes first.
+
+    def _wake(self) -> None:
+        if self.journal.has_ended:
+            self._unwind()
+        elif self._states["waiting"] or self._states["starting"] or self._abandoned:
+            self._ticker.request()
+
+    def _tick(self) -> None:
+        try:
+            if self.journal.has_ended:
+                self._unwind()
+                self._interrupt_stranded()
+            elif (delay := self._advance()) < math.inf:
+                self._ticker.request(delay)
+        except Exception as error:  # parked steps would wait forever
+            _log.exception("cannot schedule the steps of a handler task=%s", self._context.id)
+            self.journal.fail("", error)
+
+    def _advance(self) -> float:
+        self._abandoned = [call for call in self._abandoned if not self._store_cancellation(call)]
+        if self._abandoned or self._states["resumed"] or not all(read.done() for read in self._reads):
+            return math.inf
+        if self._states["starting"]:
+            return self._admit_starting()
+        if not self._states["waiting"]:
+            return math.inf
+        step = self._history.peek()
+        return self._wait_for_broker() if step is None else self._pass_on(step)
+
+    def _survey(self) -> Survey:
+        in_step = {call.branch for call in self._calls.values()}
+        return Survey(self._context, self._branches, in_step, deep=len(in_step) <= _FEW_CALLS)
+
+    def _settle(self, *, thorough: bool = False) -> Survey | float:
+        survey = self._quiescence.observe(self._survey, thorough=thorough)
+        if isinstance(survey, Survey):
+            self._branches = {branch: None for branch in self._branches if not is_done(branch)}
+        return survey
+
+    def _in_state(self, state: State) -> list[Call]:
+        return [call for call in self._calls.values() if call.state == state] if self._states[state] else []
+
+    def _resume(self, call: Call, step: pb.Step | None = None) -> None:
+        self.set_state(call, "active" if step is None else "resumed")
+        self._quiescence.reset()
+        call.resumption.set_result(step)
+
+    def _store_cancellation(self, call: Call) -> bool:
+        """Returns whether the step has ended."""
+        if call.request is not None and not call.request.done():
+            return False
+        step = self._history.steps.get(call.name)
+        if step is None or not has_ended(step):
+            run = cancellation(monotonic() - self._context._began)
+            call.request = self.journal.apply(pb.ApplyStepRequest(name=call.name, origin=call.origin, run=run))
+            return False
+        if step.state == pb.STEP_STATE_FAILED:
+            self._finality.on_abandoned(call.name)
+        return True
+
+    def _admit_starting(self) -> float:
+        if any(call.is_cancelling for call in self._in_state("body")) and self._stalled() < _GRACE:
+            return _POLL_INTERVAL_MIN
+        survey = None if self._finality.is_decided else self._settle()
+        if isinstance(survey, float):
+            return survey
+        for call in self._in_state("starting"):
+            if survey is not None:
+                self._finality.on_starting(call, survey)
+            self._resume(call)
+        return math.inf
+
+    def _stalled(self) -> float:
+        return monotonic() - self._progress_time
+
+    def _hold_for_replay(self, before: pb.Step | None) -> float:
+        """Waits until the handler has called what an earlier run had called by this point. Returns 0 to proceed."""
+        if (missing := self._history.missing_call(before)) is None:
+            return 0
+        if not isinstance(survey := self._settle(), Survey):
+            return survey
+        self._waits.note(survey)
+        timed = bool(survey.native_timeouts())
+        grace = _GRACE_WHILE_BUSY if survey.busy() & survey.awaited else _GRACE
+        limit = to_timedelta(missing.origin.delay).total_seconds() + grace
+        if self._stalled() < limit and (timed or not survey.is_alone()):
+            return _POLL_INTERVAL_MIN
+        self._history.stop_expecting()
+        return 0
+
+    def _pass_on(self, step: pb.Step) -> float:
+        call = self._calls.get(step.name)
+        if call is not None and call.state != "waiting":
+            return math.inf
+        if call is not None and (after := cancelled_after(step)) is not None and self._stalled() < after + _GRACE:
+            return _POLL_INTERVAL_MAX  # the handler is going to cancel it again
+        if delay := self._hold_for_replay(step):
+            return delay
+        if call is not None and step.result_omitted:
+            self.hold_until(self.journal.load_results(step.name))
+            return math.inf
+        survey = None if self._is_wide_gather(step) else self._settle()
+        if isinstance(survey, float):
+            return survey
+        if call is None:
+            self._history.pop()
+            self._history.drop_result(step)
+            return 0
+        self._deliver(call, step, survey)
+        return math.inf
+
+    def _is_wide_gather(self, step: pb.Step) -> bool:
+        """Whether the loop's turns have settled all branches, and no decision depends on which awaits which."""
+        on_loop = isinstance(self._context._root, asyncio.Task) and not self._ticker.serves_threads
+        wide = on_loop and len(self._calls) > _FEW_CALLS and step.state == pb.STEP_STATE_COMPLETED
+        return wide and self._waits.has_awaited(self._calls.get(step.name))
+
+    def _deliver(self, call: Call, step: pb.Step, survey: Survey | None) -> None:
+        history, log = self._history, self.journal.log
+        if survey is not None:
+            self._waits.note(survey)
+        if step.state != pb.STEP_STATE_COMPLETED:
+            if step.handled or (step.kind == pb.STEP_KIND_RUN and not step.HasField("origin")):
+                self._finality.final.add(step.name)
+            else:
+                self._finality.on_delivered(call, survey)
+        log.on_waiting()
+        history.pop()
+        history.drop_result(step)
+        history.received = max(history.received, step.sequence)
+        log.on_received()
+        self._last_branch, self._has_abandoned, self._received_time = call.branch, False, monotonic()
+        self._resume(call, step)
+
+    def _wait_for_broker(self) -> float:
+        """There is nothing to deliver."""
+        if delay := self._hold_for_replay(None):
+            return delay
+        backoff = self._start_retries()
+        if self._states["active"] or self.journal.in_flight:
+            return backoff
+        if not isinstance(survey := self._settle(thorough=True), Survey):
+            return survey
+        self._history.pass_gaps()
+        usage = self._waits.usage(self._in_state("waiting"), survey)
+        listed = [call for call in usage.calls if call.takes_signal]
+        working = self._states["body"] > 0 or backoff <= _LOCAL_BACKOFF_MAX
+        suspending = not working and self._stalled() >= usage.patience
+        handled = []
+        if listed or suspending:
+            self._finality.on_waiting(survey)
+            handled = self._finality.unreported()
+        poll = (self._history.seen, listed, self.journal.applied)
+        interval = min(max(self._stalled() / 4, _POLL_INTERVAL_MIN), _POLL_INTERVAL_MAX)
+        next_poll = self._poll_time + (_POLL_INTERVAL_MAX if working else interval) - monotonic()
+        if (self._history.is_behind and poll != self._last_poll) or (handled if suspending else next_poll <= 0):
+            self._last_poll = poll
+            self._poll(listed, handled)
+            return backoff
+        if suspending:
+            self._suspend(usage.calls, usage.warning, survey)
+            return _UNWIND_TIME if self._stranded else math.inf
+        if not working and self._stalled() > _SLOT_WARNING_TIME:
+            self.journal.warn(
+                "a step is waiting, but the handler keeps its worker slot because it is blocked on something else; "
+                "await the step's task or future, or use step.select"
+            )
+        return min(backoff, interval, next_poll)
+
+    def _start_retries(self) -> float:
+        now, backoff = monotonic(), math.inf
+        for call in self._in_state("waiting"):
+            if call.retry_time is not None and call.retry_time <= now:
+                self._resume(call)
+            elif call.retry_time is not None:
+                backoff = min(backoff, call.retry_time - now)
+        return backoff
+
+    def _poll(self, listed: list[Call], handled: list[str]) -> None:
+        self._poll_time = monotonic()
+        poll = pb.ApplyStepRequest.Poll(seen=self._history.seen, waits=[call.name for call in listed])
+        request = self.journal.apply(pb.ApplyStepRequest(poll=poll, handled=handled))
+        for call in listed:
+            call.poll = request
+
+    # The end of the run.
+
+    def _suspend(self, calls: list[Call], warning: str, survey: Survey) -> None:
+        if warning:
+            self.journal.warn(warning)
+        self.journal.log.on_suspended()
+        self._stranded = {branch: survey.position(branch) for branch in survey.in_state("message") & survey.awaited}
+        self._progress_time = monotonic()
+        self.journal.halt(Outcome("snooze", steps=[call.name for call in calls]))
+
+    def _unwind(self) -> None:
+        for call in self._in_state("waiting") + self._in_state("starting"):
+            self.set_state(call, "resumed")
+            call.resumption.set_result(None)
+        busy = self._states["active"] or self._states["body"] or self.journal.in_flight
+        if self.journal.closed and not self._drained.done() and (not busy or self._context.cancelled):
+            self._drained.set_result(None)
+
+    def _interrupt_stranded(self) -> None:
+        """A branch that waits for a queue or an event does not notice that its producer has been suspended."""
+        if not self._stranded or self.journal.closed:
+            return
+        if self._stalled() >= _UNWIND_TIME:
+            survey = self._survey()
+            for branch in survey.in_state("message"):
+                if self._stranded.get(branch) == survey.position(branch):
+                    del self._stranded[branch]
+                    survey.interrupt(branch)
+        self._ticker.request(_UNWIND_TIME)
