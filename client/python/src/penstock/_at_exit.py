@@ -8,10 +8,11 @@ main thread, and then for the answers.
 from __future__ import annotations
 
 import logging
-import os
 import threading
 import weakref
 from typing import Protocol
+
+from penstock import _fork
 
 _log = logging.getLogger("penstock")
 # An enqueue has its own deadline; this is for those that have a longer one.
@@ -65,5 +66,4 @@ def _after_fork() -> None:
     _watched.clear()
 
 
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_after_fork)
+_fork.reset_in_child(_after_fork)

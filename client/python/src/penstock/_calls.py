@@ -14,11 +14,20 @@ from typing import Any, Generic, TypeVar
 
 import grpc
 
-from penstock import _backoff, _intercept, _timer
+from penstock import _backoff, _fork, _intercept, _timer
 from penstock._clock import GrpcTimeout, monotonic
 from penstock._connection import Connection, Way
+from penstock._gevent import start_daemon
 from penstock._status import NotTaken, in_doubt, is_refused_for_now
-from penstock.errors import Cancelled, DeadlineExceeded, Error, InvalidArgument, PermissionDenied, Unavailable
+from penstock.errors import (
+    Cancelled,
+    DeadlineExceeded,
+    Error,
+    FailedPrecondition,
+    InvalidArgument,
+    PermissionDenied,
+    Unavailable,
+)
 
 Response = TypeVar("Response")
 
@@ -122,10 +131,16 @@ class Calls:
     ) -> Call:
         """`done` is called once, with the response or an Error, on a thread that must not be blocked."""
         call = Call(self, method, request, deadline, done, gives_up)
-        if _intercept.current is None:
-            call.send()
+
+        def ask() -> None:
+            done(_intercept.answer(lambda: self.ask(method, request, deadline, gives_up)))
+
+        if _intercept.current is not None:
+            ask()
+        elif _fork.in_uwsgi_master():  # a callback of gRPC cannot close its own channel
+            start_daemon("penstock-call", ask)
         else:
-            done(_intercept.answer(lambda: self.ask(method, request, deadline)))
+            call.send()
         return call
 
 
@@ -250,7 +265,7 @@ class Call:
                     self._request, timeout=GrpcTimeout(timeout), metadata=connection.token.metadata()
                 )
                 way.link.enter()  # until _answered
-        except InvalidArgument as error:
+        except (InvalidArgument, FailedPrecondition) as error:
             connection.end()
             return self._done(error)
         except (ValueError, Cancelled):  # the channel was closed in this moment

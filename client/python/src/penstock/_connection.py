@@ -56,6 +56,7 @@ class Connection:
 
     def __init__(self, endpoint: Endpoint | None, tls: TlsOption, token: Token) -> None:
         """Without an endpoint it follows PENSTOCK_ENDPOINT, which may change: each test may have a broker of its own."""
+        _fork.check()
         self._followed = default_endpoint() if endpoint is None else None
         self._route = Route(read_addresses(default_endpoint() if endpoint is None or endpoint == "" else endpoint))
         self.token = token
@@ -117,7 +118,8 @@ class Connection:
         if link is None or link.closed:
             redial = self._redials.get(address)
             timeout = redial.foreground_timeout if redial else FIRST_TIMEOUT
-            link = self._links[key] = self._open_link(address, timeout if self._route.in_cluster else LONGEST_TIMEOUT)
+            may_redial = self._route.in_cluster and not _fork.in_uwsgi_master()
+            link = self._links[key] = self._open_link(address, timeout if may_redial else LONGEST_TIMEOUT)
             detours = [other for other in self._links if other != key and other[0] not in self._route.addresses]
             if len(detours) >= _DETOURS:
                 # Closing waits for the channel's callbacks, and this may be one of them.
@@ -211,6 +213,7 @@ class Connection:
             return self._route.pause(usual, monotonic())
 
     def _open_link(self, address: str, connect_timeout: float) -> Link:
+        _fork.require_working_grpc()
         _gevent.prepare()
         self.token.metadata(fresh=True)
         self._connected_by = monotonic() + _CONNECTING
@@ -258,6 +261,20 @@ class Connection:
             self._under_way -= 1
             if self._under_way == 0:
                 self._lock.notify_all()
+        self.release()
+
+    def release(self) -> None:
+        """Closes idle channels in uWSGI's master, so that its workers inherit none."""
+        if not _fork.in_uwsgi_master():
+            return
+        with self._lock:
+            links = self.links()
+            if not links or self._under_way > 0 or any(link.busy for link in links):
+                return
+            self._forget_links()
+        with _fork.stopping_grpc():
+            for link in links:
+                link.close()
 
     def run(self, function: Callable[[], None]) -> None:
         """Now, or after the fork that is under way."""
@@ -279,11 +296,17 @@ class Connection:
         self.closing.set()
         self._close_links()
 
+    def links(self) -> list[Link]:
+        attempts = [redial.attempt for redial in self._redials.values() if redial.attempt]
+        return [*self._links.values(), *self._draining, *attempts]
+
+    def _forget_links(self) -> None:
+        self._links, self._redials, self._draining, self._way = {}, {}, [], None
+
     def _close_links(self) -> None:
         with self._lock:
-            links = [*self._links.values(), *self._draining]
-            links += [redial.attempt for redial in self._redials.values() if redial.attempt]
-            self._links, self._redials, self._draining, self._way = {}, {}, [], None
+            links = self.links()
+            self._forget_links()
             self.generation += 1
         for link in links:
             link.close()

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import os
 import weakref
 from typing import Any
 
-from penstock import _at_exit, _outgoing, _tracing
+from penstock import _at_exit, _fork, _outgoing, _tracing
 from penstock._calls import Calls
 from penstock._clock import monotonic
 from penstock._connection import Connection, Endpoint
@@ -40,14 +39,33 @@ class Core:
         self._tls = tls
         self._token = token
         self.connection = self.connect()
-        self.calls = Calls(self.connection, fail_fast=fail_fast)
-        self.enqueuer = Enqueuer(self.calls, in_flight_bytes)
-        self.waits = Waits(self.calls, self.connect)
+        self._reset(in_flight_bytes)
         self.spool: Spool | None = None
         self.warned_of_cache = False
         _cores.add(self)
 
+    def _reset(self, in_flight_bytes: int) -> None:
+        self._calls = Calls(self.connection, fail_fast=self.fail_fast)
+        self._enqueuer = Enqueuer(self._calls, in_flight_bytes)
+        self._waits = Waits(self._calls, self.connect)
+
+    @property
+    def calls(self) -> Calls:
+        _fork.check()
+        return self._calls
+
+    @property
+    def enqueuer(self) -> Enqueuer:
+        _fork.check()
+        return self._enqueuer
+
+    @property
+    def waits(self) -> Waits:
+        _fork.check()
+        return self._waits
+
     def require_spool(self) -> Spool:
+        _fork.check()
         if self.spool is None:
             raise FailedPrecondition("this client has no spool; create it with spool_dir=...")
         return self.spool
@@ -94,7 +112,7 @@ class Core:
     def watched_enqueuer(self) -> Enqueuer:
         """For callers that may not wait for their response. It is flushed when the main thread ends."""
         enqueuer = self.enqueuer
-        if not enqueuer.watched:
+        if not enqueuer.watched and not _fork.in_uwsgi_master():  # its workers would wait for a missing thread
             _at_exit.wait_for(enqueuer)
             enqueuer.watched = True
         return enqueuer
@@ -102,7 +120,7 @@ class Core:
     def submit(self, part: Part) -> None:
         """The process waits for the response before it exits. Once it is exiting, this call waits instead."""
         enqueuer = self.watched_enqueuer()
-        if _at_exit.exiting:
+        if _at_exit.exiting or not enqueuer.watched:
             enqueuer.send_now(part)
             return
         enqueuer.add(part, wait_for_room=True)
@@ -116,6 +134,7 @@ class Core:
             self.spool.drainer.close(wait=True)
 
     def close(self) -> None:
+        _fork.check()
         if self.spool is not None:
             self.spool.drainer.close(wait=False)
         self.enqueuer.stop()
@@ -124,11 +143,9 @@ class Core:
         self.enqueuer.end_senders()
 
     def after_fork_in_child(self) -> None:
-        self.calls = Calls(self.connection, fail_fast=self.fail_fast)
-        self.enqueuer = Enqueuer(self.calls, self.enqueuer.in_flight_bytes)
-        self.waits = Waits(self.calls, self.connect)
+        self._reset(self._enqueuer.in_flight_bytes)
         if self.spool is not None:
-            self.spool = self.spool.for_child(self.calls)
+            self.spool = self.spool.for_child(self._calls)
 
 
 _cores: weakref.WeakSet[Core] = weakref.WeakSet()
@@ -139,5 +156,4 @@ def _after_fork_in_child() -> None:
         core.after_fork_in_child()
 
 
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_after_fork_in_child)
+_fork.reset_in_child(_after_fork_in_child)

@@ -18,7 +18,7 @@ import uuid
 from collections import deque
 from typing import Any
 
-from penstock import _intercept
+from penstock import _fork, _intercept
 from penstock._calls import Calls, Method
 from penstock._clock import monotonic
 from penstock._connection import Way
@@ -266,6 +266,8 @@ class Enqueuer:
             if wanted:
                 return
         self._answered(frame, answer)
+        if _fork.in_uwsgi_master():  # the caller has its response, so no channel may open
+            return
         if not (self._placement.text or isinstance(answer, Error)) and answer.results[0].task_id >= _IDS_OF_OTHERS:
             with contextlib.suppress(ValueError, Cancelled):  # the process is forked, or the client closed
                 self._wonder(self._calls.connection.way())

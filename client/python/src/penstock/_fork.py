@@ -4,18 +4,29 @@ gRPC does not survive a fork: its threads are missing in the child, and both pro
 support of forks is off in some versions, and gives up while calls are under way in others. So all channels are closed
 before a fork, and each process opens its own when it next needs one. Calls that were under way are made again by the
 parent.
+
+A fork from C runs none of Python's hooks. Every entry point therefore calls `check`, which notices the new process id. That
+is too late to close a channel: gRPC has closed its socket in the child, but still writes to that descriptor number. So in
+uWSGI's master, which is known to fork this way, a channel is open only during a call.
 """
 
 from __future__ import annotations
 
+import contextlib
+import logging
 import os
+import sys
 import threading
 import time
 import weakref
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+import grpc
+
 from penstock._clock import monotonic
+from penstock.errors import FailedPrecondition
 
 if TYPE_CHECKING:
     from penstock._connection import Connection
@@ -24,14 +35,84 @@ if TYPE_CHECKING:
 _THREADS_END = 0.2
 _TASKS = Path("/proc/self/task")
 _THREADS = ("event_engine", "grpc_", "default-exec", "resolver-exec", "lifeguard", "timer_manager")
+# The oldest grpcio that is known to discard inherited connections by itself.
+_FORK_SAFE_GRPC = (1, 86)
+_ADVICE = "Start uWSGI with --lazy-apps or --py-call-uwsgi-fork-hooks; with other servers, connect only after the fork"
+
+_log = logging.getLogger("penstock")
 
 connections: weakref.WeakSet[Connection] = weakref.WeakSet()
 _forked: list[Connection] = []
 # Two threads may fork at a time: the channels that one of them opens anew must not be there when the other does it.
 _one = threading.Lock()
 
+_pid = os.getpid()
+_resets: list[Callable[[], None]] = []
+_recovery_locks: dict[int, threading.Lock] = {}  # by process id, because an inherited lock may be held
+_grpc_is_broken = False
+# Keeps the parent's channels and streams alive, because their finalizers would use its sockets.
+_inherited: list[object] = []
+
+
+def reset_in_child(reset: Callable[[], None]) -> None:
+    """Registers a function that rebuilds per-process state after any fork. It must not call `check`."""
+    _resets.append(reset)
+
+
+def check() -> None:
+    """Rebuilds all per-process state if this process was forked without Python's hooks."""
+    if _pid == os.getpid():
+        return
+    with _recovery_locks.setdefault(os.getpid(), threading.Lock()):
+        if _pid != os.getpid():
+            _abandon_channels()
+            _after_in_child()
+
+
+def _abandon_channels() -> None:
+    global _grpc_is_broken
+    links = [link for connection in connections for link in connection.links() if not link.closed]
+    if not links:
+        return
+    _inherited.extend(links)
+    for link in links:
+        link.inherited = True
+    is_old = tuple(map(int, grpc.__version__.split(".")[:2])) < _FORK_SAFE_GRPC
+    support_is_off = os.environ.get("GRPC_ENABLE_FORK_SUPPORT", "").lower() in ("0", "false", "no")
+    _grpc_is_broken |= support_is_off or (is_old and any(link.busy for link in links))
+    if is_old:
+        _log.warning(
+            "this process inherited a connection, so grpcio %s may disrupt an unrelated socket. %s",
+            grpc.__version__,
+            _ADVICE,
+        )
+
+
+def require_working_grpc() -> None:
+    if _grpc_is_broken:
+        raise FailedPrecondition(
+            f"gRPC cannot recover, because this process was forked without Python's fork hooks while connected. {_ADVICE}"
+        )
+
+
+def in_uwsgi_master() -> bool:
+    """Whether uWSGI may fork this process at any time. Also true while it loads the application without --master."""
+    uwsgi = sys.modules.get("uwsgi")
+    if uwsgi is None or not hasattr(uwsgi, "worker_id"):
+        return False
+    return not (uwsgi.worker_id() or uwsgi.mule_id() or getattr(uwsgi, "i_am_the_spooler", bool)())
+
+
+@contextlib.contextmanager
+def stopping_grpc() -> Iterator[None]:
+    """The body closes channels. Afterwards, this waits for gRPC's threads to end."""
+    earlier = _foreign_threads()
+    yield
+    _wait_for_threads(earlier)
+
 
 def _before() -> None:
+    check()
     _one.acquire()
     _forked[:] = list(connections)
     earlier = _foreign_threads() if _forked else set()
@@ -74,11 +155,14 @@ def _after_in_parent() -> None:
 
 
 def _after_in_child() -> None:
-    global _one
+    global _one, _pid
     _one = threading.Lock()
-    for connection in _forked:
-        connection.after_fork_in_child()
     _forked.clear()
+    for connection in list(connections):
+        connection.after_fork_in_child()
+    for reset in _resets:
+        reset()
+    _pid = os.getpid()
 
 
 if hasattr(os, "register_at_fork"):

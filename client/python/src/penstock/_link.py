@@ -16,7 +16,7 @@ from typing import Any
 
 import grpc
 
-from penstock import _timer
+from penstock import _fork, _timer
 from penstock._clock import GrpcTimeout, monotonic
 
 _TICK = 0.25
@@ -39,6 +39,8 @@ class Link:
     def __init__(self, open_channel: Callable[[], Any], *, in_cluster: bool, dns_name: bool) -> None:
         self.in_cluster = in_cluster
         self.closed = False
+        self.inherited = False
+        """It belongs to the parent process, and must be neither used nor closed."""
         self.stood_still = False
         self.opened_at = monotonic()
         self._open_channel = open_channel
@@ -47,7 +49,7 @@ class Link:
         self._period = _TICK if in_cluster or dns_name else _STANDALONE_SILENCE / _LEAVE_AFTER
         self._leave_after = _LEAVE_AFTER if in_cluster else _STANDALONE_SILENCE / self._period
         self._draining = False
-        self._streams = 0
+        self._streams: set[Any] = set()
         self._probe_channel: Any = None
         self._probe: Any = None
         self._lock = threading.Lock()
@@ -57,6 +59,11 @@ class Link:
         self._ticking = False
         self._silent_ticks = 0
         self._question: Any = None
+
+    @property
+    def busy(self) -> bool:
+        """Whether a call is in flight. It takes no lock, so a forked child may ask."""
+        return self._calls > 0 or bool(self._streams)
 
     def method(self, kind: str, path: str) -> Any:
         """A callable of gRPC that takes and gives bytes. `kind` is the name of the channel's method that makes it.
@@ -109,12 +116,12 @@ class Link:
     def keep_open_for(self, stream: Any) -> None:
         """Makes `drain` wait for a stream, also while nobody reads it."""
         with self._lock:
-            self._streams += 1
-        stream.add_done_callback(self._stream_ended)
+            self._streams.add(stream)
+        stream.add_done_callback(self.stream_ended)
 
-    def _stream_ended(self, stream: Any) -> None:
+    def stream_ended(self, stream: Any) -> None:
         with self._lock:
-            self._streams -= 1
+            self._streams.discard(stream)
         if self._draining:
             self.drain()
 
@@ -163,12 +170,14 @@ class Link:
     def close(self, *, only_if_idle: bool = False) -> None:
         """Calls that are under way end with CANCELLED."""
         with self._lock:
-            if only_if_idle and self._calls + self._streams > 0:
+            if only_if_idle and self.busy:
                 return
             self.closed = True
             channels = (self._channel, self._probe_channel)
             self._channel = self._probe_channel = self._question = self._probe = None
             self._methods.clear()
+        if _fork.in_uwsgi_master():  # a thread that waits for the GIL during the fork would block the child
+            _timer.cancel(self._tick)
         for channel in channels:
             if channel is not None:
                 channel.close()

@@ -8,7 +8,7 @@ from typing import Any, Generic, TypeVar
 
 import grpc
 
-from penstock import _backoff, _intercept
+from penstock import _backoff, _fork, _intercept
 from penstock._clock import monotonic
 from penstock._connection import Connection, Way
 from penstock.errors import Cancelled, Error, InvalidArgument, Unavailable
@@ -49,6 +49,19 @@ class Stream(Generic[T]):
         return self
 
     def __next__(self) -> T:
+        self._check_fork()
+        try:
+            return self._next()
+        finally:
+            if self._over and _fork.in_uwsgi_master():
+                self.close()
+
+    def _check_fork(self) -> None:
+        _fork.check()
+        if self._call is not None and self._way.link.inherited:
+            self._call, self._lock = None, threading.Lock()
+
+    def _next(self) -> T:
         first_way: Way | None = None
         while not self._over and not self._closed.is_set():
             if _intercept.current is not None:
@@ -99,10 +112,15 @@ class Stream(Generic[T]):
 
     def close(self) -> None:
         """Ends the iteration, also one that waits."""
+        self._check_fork()
         self._closed.set()
         with self._lock:
             if self._call is not None:
                 self._call.cancel()
+                if _fork.in_uwsgi_master():
+                    self._way.link.stream_ended(self._call)
+                    self._call = None
+        self._connection.release()
 
     def __enter__(self) -> Stream[T]:
         return self

@@ -5,10 +5,10 @@ from __future__ import annotations
 import heapq
 import itertools
 import logging
-import os
 import threading
 from collections.abc import Callable
 
+from penstock import _fork
 from penstock._clock import monotonic
 from penstock._gevent import start_daemon
 
@@ -36,6 +36,11 @@ class Timer:
             elif self._calls[0][2] is function:
                 self._due.notify()
 
+    def cancel(self, function: Callable[[], None]) -> None:
+        with self._due:
+            self._calls = sorted(call for call in self._calls if call[2] != function)
+            self._due.notify()
+
     def _run(self) -> None:
         while True:
             with self._due:
@@ -56,10 +61,13 @@ def call_at(moment: float, function: Callable[[], None]) -> None:
     _timer.call_at(moment, function)
 
 
+def cancel(function: Callable[[], None]) -> None:
+    _timer.cancel(function)
+
+
 def _after_fork() -> None:
     global _timer
     _timer = Timer()
 
 
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_after_fork)
+_fork.reset_in_child(_after_fork)

@@ -94,6 +94,7 @@ class Worker(Handlers):
         self._session: Session | None = None  # the latest one, also after it has stopped
         self._shutdown: ExitStack | None = None  # set while the worker runs
         self._stopped = threading.Event()  # of the latest start
+        self._pid = 0  # of that start; a forked child leaves the session to its parent
         self._stopped.set()
         for each in include:
             self.include(each)
@@ -183,7 +184,7 @@ class Worker(Handlers):
         endpoint = default_endpoint() if self._endpoint is None else self._endpoint
         # What is set up here is shut down in reverse order, also if a later step fails.
         with ExitStack() as stack:
-            self._stopped = threading.Event()
+            self._stopped, self._pid = threading.Event(), os.getpid()
             stack.callback(self._stopped.set)
             connection = stack.enter_context(closing(Connection(endpoint, self._tls, self._token or Token())))
             processes = self._open_processes(stack, handlers.values(), hooks, core)
@@ -260,7 +261,7 @@ class Worker(Handlers):
 
     def drain(self) -> None:
         """Takes no more tasks, and finishes those that run."""
-        if self._session is not None and self._shutdown is not None:
+        if self._session is not None and self._shutdown is not None and self._pid == os.getpid():
             self._session.drain()
 
     def stop(self) -> None:
@@ -268,6 +269,8 @@ class Worker(Handlers):
 
         In one of the worker's handlers or failure hooks, it returns at once, because the shutdown waits for them.
         """
+        if self._pid != os.getpid():
+            return
         shutdown, self._shutdown = self._shutdown, None
         if shutdown is None:
             return

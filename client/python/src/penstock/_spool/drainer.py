@@ -7,7 +7,7 @@ import logging
 import os
 import threading
 
-from penstock import _intercept
+from penstock import _fork, _intercept
 from penstock._calls import Calls
 from penstock._clock import monotonic
 from penstock._connection import Connection
@@ -37,10 +37,12 @@ class Drainer:
         self._started = threading.Lock()  # never released
         self._stopped = threading.Event()
         self._pid = os.getpid()
+        self.deferred = False
 
     def start(self) -> None:
-        """Idempotent."""
-        if not self._started.acquire(blocking=False):
+        """Idempotent. uWSGI's master leaves the delivery to its workers."""
+        self.deferred = _fork.in_uwsgi_master()
+        if self.deferred or not self._started.acquire(blocking=False):
             return
         try:
             atexit.register(self._stop, _STOP_GRACE)

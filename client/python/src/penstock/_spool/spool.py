@@ -57,7 +57,10 @@ class Spool:
 
     def for_child(self, calls: Calls) -> Spool:
         """A copy with new locks. Its drainer starts on first use, because most forked children never enqueue."""
-        return Spool(calls, Directory(self._directory.path, self._directory.max_bytes), self._timeout)
+        spool = Spool(calls, Directory(self._directory.path, self._directory.max_bytes), self._timeout)
+        if self.drainer.deferred and not calls.connection.closed:
+            spool.drainer.start()
+        return spool
 
     def enqueue(self, part: Part) -> pb.EnqueueResult | None:
         """Returns None if the task was spooled."""
