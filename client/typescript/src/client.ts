@@ -32,6 +32,7 @@ import {
 } from './gen/messages';
 import { findUnaryMethod } from './generic/method';
 import type { JsonObject, JsonRequest } from './generic/types';
+import { brand } from './identity';
 import type { Links } from './links';
 import { checkOptions, isRecord, type AnyShape } from './options';
 import { inserterFor } from './outbox/drivers';
@@ -108,6 +109,10 @@ const clientOptions = [
 
 /** A task that the broker has. */
 export class EnqueuedTask<Result = unknown> {
+  static {
+    brand(this, 'EnqueuedTask');
+  }
+
   /** What the enqueue found in the result cache. Absent for a task without the option `cache`. */
   declare readonly cache?: CacheLookup;
   readonly #client: Client<never>;
@@ -145,6 +150,10 @@ export class EnqueuedTask<Result = unknown> {
  * alive only while a call is under way.
  */
 export class Client<Types extends TaskMap<Types> = AnyTasks> {
+  static {
+    brand(this, 'Client');
+  }
+
   /** Settings and limits of queues, pauses, and FIFO keys. */
   readonly queues: Queues;
   /** Tasks made by the clock. */

@@ -1,3 +1,5 @@
+import { brand } from './identity';
+
 /** What to do about an error: the names of gRPC's status codes. */
 export type ErrorCode =
   | 'CANCELLED'
@@ -30,6 +32,10 @@ export interface ErrorDetails {
 
 /** Every error of this library but those of an AbortSignal, which reject with the signal's own reason. */
 export class PenstockError extends Error {
+  static {
+    brand(this, 'PenstockError');
+  }
+
   override readonly name: string = 'PenstockError';
   readonly code: ErrorCode;
   readonly field: string | undefined;

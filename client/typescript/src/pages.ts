@@ -1,3 +1,4 @@
+import { brand } from './identity';
 import type { CallSettings } from './task_types';
 
 export interface PageOptions extends CallSettings {
@@ -15,6 +16,10 @@ export interface Page<Item> {
 
 /** A list that comes in pages: `await list` gives one page, `for await (const item of list)` all that follow. */
 export class Pages<Item> implements PromiseLike<Page<Item>>, AsyncIterable<Item> {
+  static {
+    brand(this, 'Pages');
+  }
+
   constructor(
     private readonly options: PageOptions,
     private readonly fetchPage: (options: PageOptions) => Promise<Page<Item>>,

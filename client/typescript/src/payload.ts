@@ -2,6 +2,7 @@
 import { isUtf8 } from 'node:buffer';
 import { types } from 'node:util';
 import { invalidField, PenstockError, shown } from './errors';
+import { brand } from './identity';
 import { fromJson } from './json/decode';
 import { toJson } from './json/encode';
 import { checkOptions, isRecord } from './options';
@@ -22,6 +23,10 @@ export type Codecs = Readonly<Record<string, { payload?: AnyCodec; result?: AnyC
 
 /** Bytes that say what they are: a payload, or the result of a handler, such as `new Raw(pdf, 'application/pdf')`. */
 export class Raw {
+  static {
+    brand(this, 'Raw');
+  }
+
   constructor(
     readonly bytes: Uint8Array | string,
     readonly contentType: string,

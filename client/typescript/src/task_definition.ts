@@ -1,4 +1,5 @@
 // A task's queue, type, default options and TypeScript types, declared once for producers and workers.
+import { brand } from './identity';
 import { checkOptions, isRecord } from './options';
 import * as shapes from './shapes';
 import { checkDefinition } from './task_spec';
@@ -21,6 +22,10 @@ export interface PreparedTask<Result = unknown> extends TaskOptions {
 
 /** Created by `defineTask`. */
 export class TaskDefinition<Payload extends TaskArguments = void, Result = unknown> {
+  static {
+    brand(this, 'TaskDefinition');
+  }
+
   readonly queue: string;
   readonly type: string;
   readonly options: Readonly<TaskOptions>;

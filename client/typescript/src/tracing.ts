@@ -1,37 +1,11 @@
 // Trace context and spans, where OpenTelemetry is installed and set up. Names follow its messaging conventions.
-import { Module } from 'node:module';
-import { resolve } from 'node:path';
 import type * as Api from '@opentelemetry/api';
-import { version } from './version';
+import * as otel from './opentelemetry';
 import { formatReport, isInstance, reportError } from './worker/error_report';
 import { Release, Snooze } from './worker/outcomes';
 
-let api: typeof Api | null | undefined;
-
-const apiName = '@opentelemetry/api';
 /** The broker's default limit on the keys and values of a task's headers. */
 const headerBytesMax = 8 << 10;
-
-function load(): typeof Api | null {
-  // Where the library is part of a bundle, the package is beside the program.
-  // The call goes through `Module`, because webpack warns about an imported `createRequire`.
-  const besideProgram = (): unknown => Module.createRequire(resolve(process.argv[1] ?? 'index.js'))(apiName);
-  // eslint-disable-next-line @typescript-eslint/no-require-imports -- it may be missing
-  for (const find of [(): unknown => require(apiName), besideProgram]) {
-    try {
-      return find() as typeof Api;
-    } catch {
-      // It is not there.
-    }
-  }
-  return null;
-}
-
-/** Undefined: nobody traces. */
-function tracing(): typeof Api | undefined {
-  if (api === undefined) api = load();
-  return api !== null && api.propagation.fields().length > 0 ? api : undefined;
-}
 
 interface WithHeaders {
   headers?: Readonly<Record<string, string>> | undefined;
@@ -63,39 +37,37 @@ export interface SendSpan {
 
 /** Begins the span of an enqueue. */
 export function traceSend(queue: string, type: string, count: number): SendSpan | undefined {
-  const otel = tracing();
-  if (otel === undefined) return undefined;
-  const { context, propagation, SpanKind, trace } = otel;
-  const span = trace.getTracer('penstock', version).startSpan(`enqueue ${queue}`, {
-    kind: SpanKind.PRODUCER,
-    attributes: {
-      'messaging.system': 'penstock',
-      'messaging.operation.name': 'enqueue',
-      'messaging.operation.type': 'send',
-      'messaging.destination.name': queue,
-      'penstock.task.type': type,
-      ...(count > 1 ? { 'messaging.batch.message_count': count } : {}),
+  if (!otel.isSetUp()) return undefined;
+  const { span, context } = otel.startSpan(
+    `enqueue ${queue}`,
+    {
+      kind: otel.producerKind,
+      attributes: {
+        'messaging.system': 'penstock',
+        'messaging.operation.name': 'enqueue',
+        'messaging.operation.type': 'send',
+        'messaging.destination.name': queue,
+        'penstock.task.type': type,
+        ...(count > 1 ? { 'messaging.batch.message_count': count } : {}),
+      },
     },
-  });
-  const headers: Record<string, string> = {};
-  propagation.inject(trace.setSpan(context.active(), span), headers);
+    otel.activeContext(),
+  );
+  const headers = otel.toHeaders(context);
   return {
     inject: (task) => addHeaders(task, headers),
     end: (error, taskId) => {
-      if (taskId !== undefined) span.setAttribute('messaging.message.id', taskId);
-      if (error !== undefined) fail(otel, span, error);
-      span.end();
+      if (taskId !== undefined) span?.setAttribute('messaging.message.id', taskId);
+      if (error !== undefined) fail(span, error);
+      span?.end();
     },
   };
 }
 
 /** Adds the trace context of the running handler to a follow-up task. */
 export function injectTrace(task: WithHeaders): void {
-  const otel = tracing();
-  if (otel === undefined) return;
-  const headers: Record<string, string> = {};
-  otel.propagation.inject(otel.context.active(), headers);
-  addHeaders(task, headers);
+  if (!otel.isSetUp()) return;
+  addHeaders(task, otel.toHeaders(otel.activeContext()));
 }
 
 interface Traced {
@@ -122,20 +94,18 @@ function taskAttributes({ id, attempt }: Traced): Api.Attributes {
 
 /** Calls a handler within a span that continues the trace of the enqueue. */
 export function traceRun(task: Traced, run: (traced: boolean) => unknown): unknown {
-  const otel = tracing();
-  if (otel === undefined) return run(false);
-  const { context, propagation, ROOT_CONTEXT, SpanKind, trace } = otel;
-  const parent = propagation.extract(ROOT_CONTEXT, task.headers);
-  const options = { kind: SpanKind.CONSUMER, attributes: { ...processAttributes(task), ...taskAttributes(task) } };
-  const span = trace.getTracer('penstock', version).startSpan(`process ${task.queue}`, options, parent);
-  return context.with(trace.setSpan(parent, span), async () => {
+  if (!otel.isSetUp()) return run(false);
+  const parent = otel.fromHeaders(task.headers);
+  const options = { kind: otel.consumerKind, attributes: { ...processAttributes(task), ...taskAttributes(task) } };
+  const { span, context } = otel.startSpan(`process ${task.queue}`, options, parent);
+  return otel.withContext(context, async () => {
     try {
       return await run(true);
     } catch (error) {
-      fail(otel, span, error);
+      fail(span, error);
       throw error;
     } finally {
-      span.end();
+      span?.end();
     }
   });
 }
@@ -145,28 +115,26 @@ export async function traceBatch(
   tasks: readonly Traced[],
   run: () => Promise<PromiseSettledResult<unknown>[]>,
 ): Promise<PromiseSettledResult<unknown>[]> {
-  const otel = tracing();
   const [first] = tasks;
-  if (otel === undefined || first === undefined) return run();
-  const { context, propagation, ROOT_CONTEXT, SpanKind, trace } = otel;
+  if (!otel.isSetUp() || first === undefined) return run();
   const links = tasks.flatMap((task) => {
-    const enqueue = trace.getSpanContext(propagation.extract(ROOT_CONTEXT, task.headers));
+    const enqueue = otel.spanContextOf(otel.fromHeaders(task.headers));
     return enqueue === undefined ? [] : [{ context: enqueue, attributes: taskAttributes(task) }];
   });
   const attributes = { ...processAttributes(first), 'messaging.batch.message_count': tasks.length };
-  const options = { kind: SpanKind.CONSUMER, attributes, links };
-  const span = trace.getTracer('penstock', version).startSpan(`process ${first.queue}`, options, ROOT_CONTEXT);
-  const results = await context.with(trace.setSpan(ROOT_CONTEXT, span), run);
+  const options = { kind: otel.consumerKind, attributes, links };
+  const { span, context } = otel.startSpan(`process ${first.queue}`, options, otel.rootContext);
+  const results = await otel.withContext(context, run);
   const errors = results.flatMap((result): unknown[] => (result.status === 'rejected' ? [result.reason] : []));
-  for (const error of new Set(errors)) fail(otel, span, error);
-  span.end();
+  for (const error of new Set(errors)) fail(span, error);
+  span?.end();
   return results;
 }
 
-function fail({ SpanStatusCode }: typeof Api, span: Api.Span, error: unknown): void {
-  if (isInstance(error, Snooze) || isInstance(error, Release)) return;
+function fail(span: Api.Span | undefined, error: unknown): void {
+  if (span === undefined || isInstance(error, Snooze) || isInstance(error, Release)) return;
   const report = reportError(error);
   span.recordException({ name: report.type, message: report.message, stack: formatReport(report) });
   span.setAttribute('error.type', report.type);
-  span.setStatus({ code: SpanStatusCode.ERROR, message: report.message });
+  span.setStatus({ code: otel.errorStatus, message: report.message });
 }

@@ -4,6 +4,7 @@ import { resolve } from 'node:path';
 import tls, { type ConnectionOptions, type SecureContext } from 'node:tls';
 import { isDeepStrictEqual } from 'node:util';
 import { invalidField, shown } from '../errors';
+import { shared } from '../identity';
 import { checkOptions } from '../options';
 import { toEndpoints, type TlsOptions } from './endpoint';
 
@@ -14,7 +15,7 @@ export interface TlsSettings extends TlsOptions {
 }
 
 /** The endpoints of this process's test brokers without TLS. Their clients ignore the TLS variables. */
-export const plaintextEndpoints = new Set<string>();
+export const plaintextEndpoints = shared('plaintextEndpoints', () => new Set<string>());
 
 const pems = ['ca', 'cert', 'key'] as const;
 type Pem = (typeof pems)[number];

@@ -1,9 +1,14 @@
+import { brand } from '../identity';
 import type { TaskError } from '../task_types';
 import { isInstance, nameOf, reportError } from '../worker/error_report';
 import { RejectError, Release, RetryError, Snooze } from '../worker/outcomes';
 
 /** A child of `step.call` or `step.map` did not complete. If the handler does not catch it, the task is dead. */
 export class ChildFailed extends RejectError {
+  static {
+    brand(this, 'ChildFailed');
+  }
+
   override readonly name: string = 'ChildFailed';
 
   constructor(
@@ -18,6 +23,10 @@ export class ChildFailed extends RejectError {
 
 /** Ends a run that waits for steps. It is not a failure. Only middleware and batch handlers see it. */
 export class Suspended extends Snooze {
+  static {
+    brand(this, 'Suspended');
+  }
+
   override readonly name: string = 'Suspended';
 
   constructor(readonly steps: readonly string[]) {

@@ -4,6 +4,7 @@ import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
 import { devServiceAdvanceClock, devServiceStartBroker, devServiceStopBroker } from '../gen/messages';
 import { PenstockError } from '../errors';
+import { brand } from '../identity';
 import { checkOptions } from '../options';
 import { Calls } from '../rpc/calls';
 import { Channel } from '../rpc/channel';
@@ -33,6 +34,10 @@ const timeout = 30_000;
  *     await broker.advance('30d');
  */
 export class TestBroker {
+  static {
+    brand(this, 'TestBroker');
+  }
+
   private constructor(
     /** For the option `endpoint` of clients and workers. */
     readonly endpoint: string,

@@ -3,6 +3,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { inspect, isDeepStrictEqual } from 'node:util';
 import { Client } from '../client';
 import { invalidField, PenstockError, shown } from '../errors';
+import { brand } from '../identity';
 import { checkOptions } from '../options';
 import { decodeValue, encodeValue, type Codecs } from '../payload';
 import { defaultEndpoint } from '../rpc/endpoint';
@@ -26,6 +27,10 @@ export interface TestQueueOptions<Types extends TaskMap<Types> = AnyTasks> {
 
 /** Replaces the broker in a unit test: records enqueues, and runs them with a worker's handlers on request. */
 export class TestQueue<Types extends TaskMap<Types> = AnyTasks> {
+  static {
+    brand(this, 'TestQueue');
+  }
+
   readonly client: Client<Types>;
   readonly #store = new TaskStore();
   readonly #worker: ReturnType<Worker['parts']> | undefined;

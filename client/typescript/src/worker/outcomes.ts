@@ -1,4 +1,5 @@
 // What a handler throws to say what becomes of its task.
+import { brand } from '../identity';
 import { checkOptions } from '../options';
 import { showMillis, type Span } from '../span';
 
@@ -10,6 +11,10 @@ export type CoolScope = 'queue' | 'type' | 'group' | 'key';
 
 /** The attempt failed, and the next one is not before a delay. Any other error waits for the task's backoff. */
 export class RetryError extends Error {
+  static {
+    brand(this, 'RetryError');
+  }
+
   override readonly name: string = 'RetryError';
   readonly delay: Span | undefined;
   readonly cool: CoolScope | undefined;
@@ -24,11 +29,19 @@ export class RetryError extends Error {
 
 /** Running the task again is of no use: it is dead at once. */
 export class RejectError extends Error {
+  static {
+    brand(this, 'RejectError');
+  }
+
   override readonly name: string = 'RejectError';
 }
 
 /** It was too early: the task runs again after the delay, and this was no attempt. */
 export class Snooze extends Error {
+  static {
+    brand(this, 'Snooze');
+  }
+
   override readonly name: string = 'Snooze';
   readonly delay: Span;
   readonly cool: CoolScope | undefined;
@@ -43,6 +56,10 @@ export class Snooze extends Error {
 
 /** The task goes to any worker at once, and this was no attempt. */
 export class Release extends Error {
+  static {
+    brand(this, 'Release');
+  }
+
   override readonly name: string = 'Release';
 
   constructor() {

@@ -1,5 +1,6 @@
 import { invalidField, PenstockError, shown } from '../errors';
 import { encodeTaskSpec, type Delivery, type TaskSpecInit } from '../gen/messages';
+import { brand } from '../identity';
 import type { Scheduler } from '../steps/scheduler';
 import { TaskSteps } from '../steps/task_steps';
 import type { Steps } from '../steps/types';
@@ -21,6 +22,10 @@ const followUpPayloadMax = 1 << 20;
 
 /** Asks a handler to end; the `reason` of its signal. */
 export class TaskCancelled extends PenstockError {
+  static {
+    brand(this, 'TaskCancelled');
+  }
+
   override readonly name: string = 'TaskCancelled';
 
   constructor(readonly reason: CancelReason) {

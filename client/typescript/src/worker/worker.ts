@@ -1,5 +1,6 @@
 import { fileURLToPath } from 'node:url';
 import { invalidField, PenstockError } from '../errors';
+import { brand } from '../identity';
 import { serveSandbox } from '../sandbox/serve';
 import type { TaskArguments, TaskDefinition } from '../task_definition';
 import type { AnyTasks, Given, PayloadOf, ResultOf, TaskMap } from '../task_types';
@@ -19,6 +20,10 @@ import { onShutdownSignals } from './signals';
  * keeps the event loop busy does not lose its task.
  */
 export class Worker<Types extends TaskMap<Types> = AnyTasks> {
+  static {
+    brand(this, 'Worker');
+  }
+
   /** Private to the language, so that `console.log` does not find the token. */
   #settings: Settings;
   readonly #registry: Registry;

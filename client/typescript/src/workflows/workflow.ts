@@ -1,6 +1,7 @@
 // The builder of graphs. A step can refer only to earlier steps, so a graph cannot have a cycle.
 import { invalidField, shown } from '../errors';
 import type { WorkflowStepInit } from '../gen/messages';
+import { brand } from '../identity';
 import { checkOptions, isRecord, type AnyShape } from '../options';
 import * as shapes from '../shapes';
 import { toDelay, type Span } from '../span';
@@ -15,6 +16,10 @@ declare const valueType: unique symbol;
 
 /** Stands for the result of a step, or for another value that exists only when the graph runs. */
 export class StepRef<Value = unknown> {
+  static {
+    brand(this, 'StepRef');
+  }
+
   /** Exists only at compile time. */
   declare readonly [valueType]: Value;
   readonly name: string;
@@ -94,6 +99,10 @@ const sources = {
 
 /** A graph of steps, which the broker runs. Each task step needs only an ordinary handler. */
 export class Workflow<Types extends TaskMap<Types> = AnyTasks, Input extends TaskArguments = TaskArguments> {
+  static {
+    brand(this, 'Workflow');
+  }
+
   /** The input that the workflow was enqueued with. */
   readonly input: StepRef<Input> = sources.input;
   /** The first failure, for steps with `when: 'failure'`. */
