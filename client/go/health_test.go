@@ -5,16 +5,23 @@ import (
 	"errors"
 	"log/slog"
 	"net"
-	"regexp"
 	"strings"
 	"testing"
 
 	"penstock.internal/penstock"
+	"penstock.internal/penstock/internal/testport"
 )
 
+func reserveAddress(t *testing.T) string {
+	address, release, err := testport.Reserve()
+	must(0, err)(t)
+	t.Cleanup(func() { must(0, release())(t) })
+	return address
+}
+
+// This test is not parallel, because a process that another test forks keeps the listener open until its exec.
 func TestHealthAddressIsReleasedAfterAFailedStart(t *testing.T) {
-	t.Parallel()
-	output, broken := &logBook{}, errors.New("broken")
+	address, output, broken := reserveAddress(t), &logBook{}, errors.New("broken")
 	start := func(address string, hook func()) error {
 		worker := penstock.NewWorker(penstock.WorkerOptions{
 			HealthAddress: address, Logger: slog.New(slog.NewJSONHandler(output, nil)),
@@ -23,9 +30,10 @@ func TestHealthAddressIsReleasedAfterAFailedStart(t *testing.T) {
 		SendWelcome.Handle(worker, sendWelcome)
 		return worker.Start(t.Context())
 	}
-	var address string
-	err := start("127.0.0.1:0", func() {
-		address = regexp.MustCompile(`"address":"(.*?)"`).FindStringSubmatch(output.text.String())[1]
+	err := start(address, func() {
+		if !strings.Contains(output.text.String(), address) {
+			t.Error("the address was not logged")
+		}
 		for _, invalid := range []string{address, "7424"} {
 			if err := start(invalid, func() {}); !strings.Contains(err.Error(), "HealthAddress") {
 				t.Errorf("%s: got %v", invalid, err)

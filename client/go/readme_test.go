@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"log"
-	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -182,12 +181,6 @@ func serve(ctx context.Context, address string, client *penstock.Client, worker 
 	}
 }
 
-func freeAddress(t *testing.T) string {
-	listener := must(net.Listen("tcp", "127.0.0.1:0"))(t)
-	defer func() { _ = listener.Close() }()
-	return listener.Addr().String()
-}
-
 func TestReadmeServer(t *testing.T) {
 	broker := penstocktest.Start(t)
 	client := broker.Client()
@@ -195,7 +188,7 @@ func TestReadmeServer(t *testing.T) {
 	penstock.Handle(worker, "mail.welcome", func(_ context.Context, _ *penstock.Task, in Welcome) (string, error) { return in.To, nil })
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
-	address := freeAddress(t)
+	address := reserveAddress(t)
 	go func() { ended <- serve(ctx, address, client, worker) }()
 	var response *http.Response
 	for err := errors.New("not yet"); err != nil; {

@@ -23,6 +23,7 @@ import (
 	"penstock.internal/penstock"
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/rpc"
+	"penstock.internal/penstock/internal/testport"
 )
 
 // Options of a broker.
@@ -44,6 +45,7 @@ type Broker struct {
 	command *exec.Cmd
 	input   io.Closer // the broker ends with it, and so with this process
 	control *grpc.ClientConn
+	release func() error // frees the reserved port; nil if there is none
 	close   sync.Once
 	ended   error
 }
@@ -77,6 +79,27 @@ func Start(tb testing.TB, options ...Options) *Broker {
 
 // Launch starts a broker outside of a test, in TestMain for instance. Close ends it.
 func Launch(options Options) (*Broker, error) {
+	setsAddress := func(argument string) bool {
+		return strings.HasPrefix(argument, "--grpc.address") || strings.HasPrefix(argument, "--config")
+	}
+	if slices.ContainsFunc(options.Arguments, setsAddress) {
+		return launch(options)
+	}
+	// Without a reservation, another process could take the port between Stop and Restart.
+	address, release, err := testport.Reserve()
+	if err != nil {
+		return nil, fmt.Errorf("penstocktest: cannot reserve a port: %w", err)
+	}
+	options.Arguments = append([]string{"--grpc.address", address}, options.Arguments...)
+	broker, err := launch(options)
+	if err != nil {
+		return nil, errors.Join(err, release())
+	}
+	broker.release = release
+	return broker, nil
+}
+
+func launch(options Options) (*Broker, error) {
 	program := options.Program
 	if program == "" {
 		program = os.Getenv("PENSTOCK_BROKER_PROGRAM")
@@ -125,6 +148,9 @@ func (b *Broker) Close() error {
 			b.ended = b.control.Close()
 		}
 		b.ended = errors.Join(b.ended, b.input.Close(), b.command.Wait())
+		if b.release != nil {
+			b.ended = errors.Join(b.ended, b.release())
+		}
 	})
 	return b.ended
 }
