@@ -65,7 +65,7 @@ TEST_P(GoldenTest, HoldsWhatItHeldAndIsNotTouchedByLooking) {
 TEST_P(GoldenTest, RunsWhatWaitsAndFitsTogetherAfterwards) {
   const auto data_dir = DataDir::Open(path_);
   ASSERT_TRUE(data_dir.ok()) << data_dir.status();
-  EXPECT_THAT(ReadFile(path_ + "/FORMAT"), ::testing::StartsWith("format=5\nmin_reader=5\n"));
+  EXPECT_THAT(ReadFile(path_ + "/FORMAT"), ::testing::StartsWith("format=6\nmin_reader=6\n"));
   RocksDbStoreOptions store_options;
   store_options.path = (*data_dir)->db_path();
   auto store = OpenRocksDbStore(store_options, nullptr);

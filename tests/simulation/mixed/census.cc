@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "broker/core/flows/journal_entries.h"
 #include "broker/core/state/checkpoint.h"
 #include "broker/core/tasks/lifecycle.h"
 #include "broker/storage/applied.h"
@@ -94,6 +95,7 @@ class CensusReader {
     if (task->record.has_journal()) {
       ASSIGN_OR_RETURN(task->journal,
                        GetRecord<records::JournalRecord>(core_.commit, Family::kTasks, core_.keys.Journal(id)));
+      RETURN_IF_ERROR(flows::ReadEntries(core_, id, &task->journal));
     }
     if (task->record.has_result()) {
       ASSIGN_OR_RETURN(const auto stored,

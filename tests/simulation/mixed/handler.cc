@@ -37,6 +37,11 @@ void Handler::RunPlain() {
   if (context_.Misbehaves(8)) {
     v1::TaskSpec next = DrawTask(context_.random);
     next.clear_cache();
+    if (spec_.has_unique_key()) {  // continue-as-new
+      next.set_queue(spec_.queue());
+      next.mutable_unique_key()->set_key(spec_.unique_key().key());
+      next.clear_key();
+    }
     follow_up_ = ToTasks(FieldPath("enqueue"), next, ApiLimits(), context_.world.clock().truth()).value().command;
     outcome_.enqueue = std::make_shared<std::vector<NewTask>>(follow_up_.tasks);
   }
@@ -48,6 +53,11 @@ void Handler::RunStep(size_t index) {
   if (context_.Misbehaves(15)) return End(OutcomeKind::kFailed);
   const auto request = std::make_shared<v1::ApplyStepRequest>(program_[index].request);
   if (request->has_run()) request->mutable_run()->mutable_result()->set_data(result_);
+  if (request->has_run() && request->has_origin() && context_.Misbehaves(3)) {
+    request->mutable_run()->mutable_error()->set_type("handler");
+    request->mutable_run()->set_attempt(static_cast<uint32_t>(context_.random.Between(1, 2)));
+  }
+  request->mutable_handled()->Assign(caught_.begin(), caught_.end());
   context_.CallUntilAnswered(ApplyStepCommand{Ticket(), outcome_.task, outcome_.token, request},
                              [self = shared_from_this(), index](const Reply& reply) { self->OnStep(index, reply); });
 }
@@ -61,14 +71,46 @@ void Handler::OnStep(size_t index, const Reply& reply) {
     return context_.Expect(false, "step", task, reply.status.ToString());
   }
   const v1::Step& step = response.step();
-  if (step.state() == v1::STEP_STATE_COMPLETED && !context_.ledger.restarted.contains(task)) {
-    const auto [first, added] = context_.ledger.step_results.try_emplace({task, step.name()}, step.result().data());
-    context_.Expect(first->second == step.result().data(), "step", task, "a replay got another result");
-    if (!added) context_.Count("step replayed");
+  const bool waiting = step.state() < v1::STEP_STATE_COMPLETED;
+  const bool takes_signal = step.kind() == v1::STEP_KIND_SIGNAL || step.kind() == v1::STEP_KIND_SELECT;
+  if (response.has_history() && !waiting && step.sequence() == 0) return Poll(index, response);
+  CheckReplay(step);
+  if (!program_[index].awaited) return RunStep(index + 1);
+  if (waiting && takes_signal && response.history().signal_available() && context_.random.OneIn(2)) {
+    return Poll(index, response);
   }
-  if (program_[index].awaited && step.state() == v1::STEP_STATE_RUNNING) return Suspend(step.name());
-  outcome_.child_failed = program_[index].awaited && step.state() == v1::STEP_STATE_FAILED;
-  outcome_.child_failed ? End(OutcomeKind::kRejected) : RunStep(index + 1);
+  if (waiting) return Suspend(step.name());
+  if (step.state() != v1::STEP_STATE_FAILED) return RunStep(index + 1);
+  if (response.has_history() && index % 2 == 0) {
+    caught_.push_back(step.name());
+    return RunStep(index + 1);
+  }
+  outcome_.child_failed = step.kind() != v1::STEP_KIND_RUN;
+  End(outcome_.child_failed || step.attempts() > 0 ? OutcomeKind::kRejected : OutcomeKind::kFailed);
+}
+
+void Handler::Poll(size_t index, const v1::ApplyStepResponse& last) {
+  const auto request = std::make_shared<v1::ApplyStepRequest>();
+  request->mutable_poll()->set_seen(last.history().last_sequence());
+  request->mutable_poll()->add_waits(last.step().name());
+  context_.CallUntilAnswered(ApplyStepCommand{Ticket(), outcome_.task, outcome_.token, request},
+                             [self = shared_from_this(), index](const Reply& reply) {
+                               reply.status.ok() ? self->RunStep(index) : self->OnStep(index, reply);
+                             });
+}
+
+void Handler::CheckReplay(const v1::Step& step) {
+  const TaskId task = outcome_.task;
+  auto& known = context_.ledger.step_results;
+  const bool is_final = step.state() == v1::STEP_STATE_COMPLETED || step.handled();
+  if (!is_final || context_.ledger.restarted.contains(task)) return;
+  const std::string outcome =
+      fmt::format("{} {} {} {}", step.sequence(), step.handled(), step.winner(), step.result().data());
+  const auto [first, added] = known.try_emplace({task, step.name()}, outcome);
+  context_.Expect(first->second == outcome, "step", task, "a replay got another outcome");
+  if (!added) context_.Count("step replayed");
+  if (step.handled()) context_.Count("failure replayed");
+  if (!step.winner().empty()) context_.Count("select decided");
 }
 
 void Handler::OpenCallback() {

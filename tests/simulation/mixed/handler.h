@@ -26,6 +26,9 @@ class Handler : public std::enable_shared_from_this<Handler> {
   void RunPlain();
   void RunStep(size_t index);
   void OnStep(size_t index, const Reply& reply);
+  // Sends a poll, and then applies the step again.
+  void Poll(size_t index, const v1::ApplyStepResponse& last);
+  void CheckReplay(const v1::Step& step);
   void OpenCallback();
   void FinishCallback(uint64_t id);
   void Suspend(const std::string& step);
@@ -36,7 +39,8 @@ class Handler : public std::enable_shared_from_this<Handler> {
   std::vector<HandlerStep> program_;
   Report report_;
   TaskOutcome outcome_;
-  std::string result_;  // unique to this run
+  std::string result_;               // unique to this run
+  std::vector<std::string> caught_;  // failed steps
   EnqueueCommand follow_up_;
 };
 

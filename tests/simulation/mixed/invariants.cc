@@ -86,7 +86,8 @@ void CheckEvents(Context& context, const Census& census) {
 
 // The store's audit checks the other direction: a step waits only for unfinished children, and counts each once.
 void CheckFamily(Context& context, const Census& census, TaskId id, const CensusTask& task) {
-  if (task.spec.has_parent() && !IsFinal(task.state)) {
+  const bool redriven_cleanup = task.record.redriven() && task.spec.parent().step().starts_with(kCleanupPrefix);
+  if (task.spec.has_parent() && !IsFinal(task.state) && !redriven_cleanup) {
     const CensusTask* parent = census.Find(TaskId::Parse(task.spec.parent().task_id()).value());
     context.Expect(parent == nullptr || !IsFinal(parent->state), "workflow", id, "it has outlived its parent");
   }
@@ -97,6 +98,23 @@ void CheckFamily(Context& context, const Census& census, TaskId id, const Census
     context.Expect(completed == (step.state() == v1::STEP_STATE_COMPLETED), "workflow", id,
                    "a step and its child disagree");
     context.Expect(step.value().data() == child->result, "workflow", id, "a step does not have its child's result");
+  }
+}
+
+void CheckCleanup(Context& context, TaskId id, const CensusTask& task) {
+  if (task.journal.entry_owner() != 0) context.Count("large journal");
+  const bool failing = task.record.ending() && static_cast<State>(task.journal.ending().state()) != State::kCompleted;
+  Time previous_start = kNever;
+  for (const auto& step : task.journal.steps()) {
+    if (step.kind() != v1::STEP_KIND_DEFER) continue;
+    const bool started = step.start_time() != 0;
+    context.Expect(failing || started == (task.state == State::kDead), "cleanup", id,
+                   "a deferred task must run if and only if its workflow fails");
+    context.Expect(previous_start == kNever || (started && step.end_time() != 0 && step.end_time() <= previous_start),
+                   "cleanup", id, "deferred tasks did not run in reverse order");
+    if (!started) continue;
+    previous_start = step.start_time();
+    context.Count("deferred task started");
   }
 }
 
@@ -159,6 +177,7 @@ void CheckInvariants(Context& context, const Census& census) {
   for (const auto& [id, task] : census.tasks) {
     if (task.queue == kEvents) continue;
     CheckFamily(context, census, id, task);
+    CheckCleanup(context, id, task);
     CheckCallback(context, id, task);
     CheckDeadLetterRoute(context, id, task);
     CheckSuspicion(context, id, task);

@@ -49,11 +49,28 @@ class MixedSimulationTest : public ::testing::Test {
     }
     if (Seeds(default_seeds) < default_seeds) return;
     for (const auto& [name, count] : counts) fmt::print("{:>10} {}\n", count, name);
-    required.insert(required.end(),
-                    {"workflow completed", "step replayed", "callback completed", "dead-lettered", "cache hit",
-                     "circuit open", "cursor advanced", "error: lease expired", "error: visibility timeout",
-                     "error: worker lost", "operator: cancel", "operator: retry", "operator: update", "operator: move",
-                     "operator: delete", "operator: signal", "operator: purge", "operator: release a key"});
+    required.insert(required.end(), {"workflow completed",
+                                     "step replayed",
+                                     "failure replayed",
+                                     "select decided",
+                                     "deferred task started",
+                                     "large journal",
+                                     "callback completed",
+                                     "dead-lettered",
+                                     "cache hit",
+                                     "circuit open",
+                                     "cursor advanced",
+                                     "error: lease expired",
+                                     "error: visibility timeout",
+                                     "error: worker lost",
+                                     "operator: cancel",
+                                     "operator: retry",
+                                     "operator: update",
+                                     "operator: move",
+                                     "operator: delete",
+                                     "operator: signal",
+                                     "operator: purge",
+                                     "operator: release a key"});
     for (const std::string& event : required) EXPECT_GT(counts[event], 0u) << "never happened: " << event;
   }
 };

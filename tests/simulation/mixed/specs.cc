@@ -99,6 +99,29 @@ QueueCommand DrawQueue(SimRandom& random, const std::string& name) {
   return create;
 }
 
+// One of the steps that only a worker with origins has.
+void DrawOrderedStep(SimRandom& random, int levels, v1::ApplyStepRequest* request) {
+  if (random.OneIn(3)) {
+    v1::RetryPolicy& policy = *request->mutable_run()->mutable_retry_policy();
+    policy.set_max_attempts(2);
+    return SetDuration(kSecond / 2, policy.mutable_initial_backoff());
+  }
+  if (levels > 0 && random.OneIn(2)) {
+    request->set_name(kCleanupPrefix + request->name());
+    *request->mutable_deferred() = DrawChild(random, 0);
+    return;
+  }
+  // The names are long enough to give the steps their own keys.
+  const auto add_case = [&](char letter) {
+    auto* added = request->mutable_select()->add_cases();
+    added->set_name(std::string(240, letter));
+    return added;
+  };
+  for (const char letter : {'a', 'b', 'c'}) SetDuration(random.About(kSecond), add_case(letter)->mutable_sleep());
+  for (const char letter : {'d', 'e', 'f'}) add_case(letter)->set_signal(kSignal);
+  if (levels > 0) *add_case('g')->mutable_call() = DrawChild(random, 0);
+}
+
 }  // namespace
 
 std::vector<Command> DrawSetup(SimRandom& random) {
@@ -138,11 +161,17 @@ v1::TaskSpec DrawTask(SimRandom& random) {
 std::vector<HandlerStep> ProgramOf(const std::string& payload) {
   SimRandom random(std::stoull(payload));
   const int levels = payload.back() - '0';
-  std::vector<HandlerStep> program(random.Between(1, 3));
+  const bool ordered = !random.OneIn(3);
+  std::vector<HandlerStep> program(random.Between(1, ordered ? 4 : 3));
   for (size_t i = 0; i < program.size(); ++i) {
     v1::ApplyStepRequest& request = program[i].request;
     program[i].awaited = !random.OneIn(4);
     request.set_name(fmt::format("s{}", i));
+    if (ordered) request.mutable_origin();
+    if (ordered && random.OneIn(2)) {
+      DrawOrderedStep(random, levels, &request);
+      continue;
+    }
     switch (random.Below(levels == 0 ? 3 : 6)) {
       case 0:
         request.mutable_run();

@@ -23,6 +23,7 @@ inline constexpr const char* kWorkQueues[] = {kOrders, kInbox, kFailed, kScratch
 inline constexpr const char* kTenants[] = {"acme", "initech"};
 inline constexpr const char* kOrderingKeys[] = {"k1", "k2", "k3", "k4"};
 inline constexpr char kSignal[] = "go";
+inline constexpr char kCleanupPrefix[] = "undo-";  // of the names of deferred steps
 inline constexpr char kBreaker[] = "breaker";
 inline constexpr uint32_t kMaxRunning = 4;  // per queue
 

@@ -131,6 +131,20 @@ TEST_F(WorkflowRecoveryTest, RepairKeepsIntactWorkflows) {
   }
 }
 
+TEST_F(WorkflowRecoveryTest, RepairKeepsALargeJournalAndItsDeferredTasks) {
+  const TaskId task = Enqueue("type: 'handler'");
+  for (int number = 0; number < 8; ++number) {
+    Apply(task, fmt::format("name: 's{}' origin {{}} deferred {{ type: 'leaf' payload: '{:x<450}' }}", number, ""));
+  }
+  End(task, OutcomeKind::kRejected);
+  const uint32_t owner = GetRecord<Journal>(driver_.store(), Family::kTasks, keys_.Journal(task))->entry_owner();
+  EXPECT_THAT(VerifyWith(keys_.JournalPart(task, owner, flows::kStepPart, 3), ""), HasSubstr("is missing"));
+  Repair();
+  EXPECT_EQ(notes_.at(task), "");
+  EXPECT_EQ(StepOf(task, 6).state(), v1::STEP_STATE_PENDING);
+  EXPECT_EQ(StepOf(task, 7).state(), v1::STEP_STATE_RUNNING);
+}
+
 TEST_F(WorkflowRecoveryTest, RepairFailsTheStepOfALostChild) {
   Write(Family::kBlocks, keys_.Block(BlockId(child_.block())), "");
   Repair();
