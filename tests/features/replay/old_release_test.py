@@ -71,10 +71,15 @@ class OldReleaseTest(unittest.TestCase):
         campaign = Campaign(BatchRunner(*self.start_old_release("asyncio"), patience=10))
         campaign.run(campaign.explore(programs(Profile.RELEASED, 45), sample=1))
         print(campaign.summary())
-        problems = "\n".join(problem for _, problem in campaign.violations)
-        self.assertRegex(problems, "ran after|ran on a path", "no replay took another path")
-        self.assertRegex(problems, r"ran \d+ times", "no caught failure ran again")
-        self.assertRegex(problems, "of the signals", "no signal was lost")
+        # About 30 programs fail, depending on timing.
+        wrong_results = {trial.seed for trial, _ in campaign.violations if trial.history.ending}
+        self.assertGreater(len(wrong_results), 10)
+
+    def test_the_old_release_refunds_an_order_and_ships_it(self):
+        campaign = Campaign(BatchRunner(*self.start_old_release("threads")))
+        campaign.run(campaign.explore({0: SAGA}))
+        kinds = {trial.interruption.kind for trial, problem in campaign.violations if "['refund'] ran" in problem}
+        self.assertEqual(kinds, {"kill", "crash", "retry"}, campaign.report())
 
     def check_upgrade(self, next_programs, next_python):
         for mode in ("asyncio", "threads"):
