@@ -11,6 +11,7 @@ from typing import Any, TypeVar, cast
 
 from penstock import _django_connections
 from penstock._context import Context
+from penstock._outcome import Cancelled
 from penstock._workflows.branches import Branch, thread_branch
 from penstock._workflows.runtime import Runtime, timed_out
 
@@ -38,7 +39,8 @@ class Blocking(Runtime):
         return thread_branch(self._journal.context._root)
 
     async def _wait(self, future: Future[T], grace: float = 0) -> T:
-        wait_unless_cancelled(self._journal.context, future)
+        with contextlib.suppress(Cancelled):  # a child process raises it from a signal handler
+            wait_unless_cancelled(self._journal.context, future)
         with contextlib.suppress(TimeoutError):
             return future.result(grace)
         self._journal.context.check()

@@ -102,7 +102,8 @@ def _subclasses(base: type, name: str) -> list[Any]:
         return [cls] if issubclass(cls, base) else []
     known = [base]
     for each in known:
-        known += [cls for cls in type.__subclasses__(each) if _STAND_IN not in vars(cls)]
+        children: list[type] = type.__subclasses__(each)
+        known += [cls for cls in children if _STAND_IN not in vars(cls)]
     return list(dict.fromkeys(cls for cls in known if class_name(cls) == name))
 
 

@@ -16,7 +16,8 @@ def has_ended(step: pb.Step) -> bool:
 def with_result(step: pb.Step, result: pb.StepValue | None) -> pb.Step:
     """Returns a copy, because a message frees memory only together with the response that it came with."""
     fields = {field.name: value for field, value in step.ListFields()}
-    return pb.Step(**fields | {"result": result, "result_omitted": result is None})
+    fields.update(result=result, result_omitted=result is None)
+    return pb.Step(**fields)
 
 
 class History:

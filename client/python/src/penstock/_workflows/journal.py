@@ -35,6 +35,8 @@ class Journal:
         self.closed = False
         self.outcome: Outcome | None = None
         """Replaces the handler's own."""
+        self.unstored_failure: str | None = None
+        """A fan-out whose items have raised an error."""
         self._on_change = on_change
         self._loaded: Future[None] | None = None
         self._legacy: LegacyBroker | None = None
@@ -124,7 +126,7 @@ class Journal:
             _log.warning("durable handler task=%s: %s", self.context.id, message)
             self.context._reporter.log(self.context._run, message)
 
-    # Errors that a replay could only approximate.
+    # Errors that a replay cannot reproduce exactly.
 
     def require_stored_path(self, step: pb.Step, problem: str) -> None:
         with self.lock:
@@ -132,6 +134,11 @@ class Journal:
 
     def verify_path(self) -> None:
         """Ends the run if the handler has responded to such an error with other steps than before."""
+        if self.unstored_failure is not None:
+            self.warn(
+                f"step {self.unstored_failure!r}: the error of its items is not stored, so a replay may take another "
+                "path; load the items with step.run"
+            )
         for name, successors, problem in self._required_path:
             if successors and successors.isdisjoint(self.history.called):
                 self._halt_invalid(name, f"the replay took another path after its error, because {problem}")

@@ -11,27 +11,29 @@ from penstock._workflows.survey import Survey
 # How long a running branch holds up the others. The second limit applies once a branch has exceeded the first.
 _PATIENCE = 2.0
 _PATIENCE_WITH_SPINNER = 0.05
+_INTERVAL_MAX = 0.02
 
 
 class Quiescence:
     def __init__(self) -> None:
         self._patience = _PATIENCE
-        self._since: float | None = None
+        self._waited = 0.0
+        self._observed: float | None = None
         self._sample: object = None
         self._sampled = 0.0
 
     def reset(self) -> None:
-        self._since = self._sample = None
+        self._waited, self._observed, self._sample = 0.0, None, None
 
     def observe(self, take: Callable[[], Survey], *, thorough: bool) -> Survey | float:
         """Returns a survey if all branches are blocked, or else the seconds after which to ask again."""
         now, survey = monotonic(), take()
-        if self._since is None:
-            self._since = now
-        waited = now - self._since
+        # A pause of the whole process, as on an overloaded host, gave the branches no time either.
+        self._waited += min(now - (self._observed or now), _INTERVAL_MAX)
+        self._observed = now
         if not self._is_blocked(survey, take, thorough):
-            if waited < self._patience:
-                return min(0.0002 + waited / 2, 0.02)
+            if self._waited < self._patience:
+                return min(0.0002 + self._waited / 2, _INTERVAL_MAX)
             self._patience = _PATIENCE_WITH_SPINNER
         self.reset()
         return survey

@@ -39,8 +39,7 @@ T = TypeVar("T")
 _NAME = re.compile(r"(?!\$)[^\x00-\x1f\x7f\ud800-\udfff]+")
 _NAME_BYTES_MAX = 256
 # How long a cancelled run still waits for the broker to store the result of a function, or a deferred task.
-_RESULT_GRACE = 0.5
-_DEFER_GRACE = 5.0
+_CANCEL_GRACE = 2.0
 _NEW_KINDS = {pb.STEP_KIND_SELECT: "step.select", pb.STEP_KIND_DEFER: "step.defer"}
 
 
@@ -139,7 +138,7 @@ class Runtime(ABC):
             if error is not None and policy.retries is not None and _is_retryable(error):
                 run.retry_policy.CopyFrom(policy.retries)
                 run.attempt = step.attempts + 1
-            step = await self._apply(call, pb.ApplyStepRequest(run=run), _RESULT_GRACE if error is None else 0)
+            step = await self._apply(call, pb.ApplyStepRequest(run=run), _CANCEL_GRACE if error is None else 0)
         return error
 
     async def _attempt(
@@ -207,7 +206,7 @@ class Runtime(ABC):
             child = child_task(task, args, kwargs, self._journal.context.queue)
             request.deferred.MergeFromString(write_follow_up(child))
 
-        await self._complete(name, pb.STEP_KIND_DEFER, fill, _DEFER_GRACE)
+        await self._complete(name, pb.STEP_KIND_DEFER, fill, _CANCEL_GRACE)
 
     async def map(self, name: str, make: Callable[[Any], NewTask], items: Any, max_failures: int) -> pb.Step:
         with self._calling(name, pb.STEP_KIND_MAP) as call:
@@ -223,6 +222,7 @@ class Runtime(ABC):
                             await fan_out.seal()
                 except Exception as error:
                     self._noted(name, error)
+                    self._journal.unstored_failure = name
                     raise
             return await self._completed(call)
 
@@ -302,7 +302,7 @@ class Runtime(ABC):
         stored = self._journal.history.steps[call.name]
         # A cancelled handler still receives what it has just done, so that it can defer the cleanup.
         just_done = call.request is not None and stored.state == pb.STEP_STATE_COMPLETED and not stored.result_omitted
-        if (step := await self._wait(self._scheduler.park(call), _RESULT_GRACE if just_done else 0)) is not None:
+        if (step := await self._wait(self._scheduler.park(call), _CANCEL_GRACE if just_done else 0)) is not None:
             return step
         if not (just_done and self._journal.context.cancelled):
             self._stop()
