@@ -6,8 +6,8 @@
 #include "broker/api/fields.h"
 #include "broker/api/tasks/convert.h"
 #include "broker/api/workflows/specs.h"
-#include "broker/model/isolation.h"
 #include "broker/model/labels.h"
+#include "broker/model/precedence.h"
 #include "broker/storage/task_records.h"
 #include "common/status.h"
 
@@ -418,8 +418,7 @@ absl::StatusOr<const records::QueueRecord*> TaskReader::Queue(QueueId queue) {
 absl::StatusOr<const records::TypeRecord*> TaskReader::Type(TypeId type) {
   records::TypeRecord& record = types_[type];
   if (record.name().empty()) {
-    ASSIGN_OR_RETURN(record,
-                     GetRecord<records::TypeRecord>(*store_, Family::kMeta, keys_.Type(WithoutIsolation(type))));
+    ASSIGN_OR_RETURN(record, GetRecord<records::TypeRecord>(*store_, Family::kMeta, keys_.Type(RegisteredType(type))));
   }
   return &record;
 }

@@ -124,6 +124,9 @@ Estimator::Place Estimator::PlaceOf(Lane* lane, const Lifecycle::StoredTask& tas
   double elsewhere = 0;                         // the same of other queues
   absl::btree_map<uint64_t, double> groups;     // of as urgent tasks of the queue
   absl::btree_map<TypeId, double> types_ahead;  // all of these
+  const uint32_t precedence = context_.state.PrecedenceOf(task.type);
+  double overtaking = 0;  // newer tasks of the queue with a higher precedence
+  double overtaken = 0;   // older ones with a lower precedence
   int lanes_left = kLanesOfPlace;
   const uint64_t own_group = lane->group;
   // Of a task that waited for a time, or came back, its block does not say since when it waits.
@@ -152,7 +155,13 @@ Estimator::Place Estimator::PlaceOf(Lane* lane, const Lifecycle::StoredTask& tas
       return true;
     } else {
       ahead = waiting * PartBefore(other, since, block);
+      const bool competes = ReadyIndex::Compete(*lane, other);
+      if (competes && lane_class.precedence < precedence) {
+        if (own_queue) overtaken += ahead;
+        return true;
+      }
       (own_queue ? same : elsewhere) += ahead;
+      if (competes && own_queue && lane_class.precedence > precedence) overtaking += waiting - ahead;
     }
     types_ahead[context_.state.BaseType(lane_class.type)] += ahead;
     return true;
@@ -169,6 +178,10 @@ Estimator::Place Estimator::PlaceOf(Lane* lane, const Lifecycle::StoredTask& tas
     if (context_.state.FindLease(other.hold()->task) == nullptr && other.hold()->due >= flows::kIndefinite)
       continue;  // dead
     const double ahead = static_cast<double>(Waiting(other)) * PartBefore(other, since, block);
+    if (ReadyIndex::Compete(*lane, other) && PrecedenceBits(other.runs.front().type()) < precedence) {
+      overtaken += ahead;
+      continue;
+    }
     same += ahead;
     types_ahead[context_.state.BaseType(other.runs.front().type())] += ahead;
   }
@@ -176,7 +189,9 @@ Estimator::Place Estimator::PlaceOf(Lane* lane, const Lifecycle::StoredTask& tas
   // Groups take turns by their weights until theirs is used up.
   const double in_lane = static_cast<double>(place.in_lane.expected);
   const double own_weight = queue.WeightOf(own_group);
-  const double in_group = in_lane + same;
+  double in_group = in_lane + same;
+  in_group += std::min(overtaking, (in_group + 1) * kMaxOvertakes);
+  in_group += std::min(overtaken, std::floor(in_group / kMaxOvertakes));
   double turns = 0;
   for (const auto& [group, waiting] : groups) {
     turns += std::min(waiting, (in_group + 0.5) * queue.WeightOf(group) / own_weight);

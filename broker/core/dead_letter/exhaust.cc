@@ -32,9 +32,9 @@ bool Lifecycle::DeadLetter(Lease* lease, const StoredTask& stored, QueueState* t
   (*spec.mutable_headers())[kDeadLetterSourceHeader] = source->name;
   const Span retention = target->metadata->message_retention;
   const dead_letter::Relocated relocated = dead_letter::Relocate(stored, &spec, *target, retention);
-  Place place{target, WithoutIsolation(lease->type), lease->lane(), stored.group};
+  Place place{target, RegisteredType(lease->type), lease->lane(), stored.group};
   place.lane.queue = target->id;
-  place.lane.type = WithoutIsolation(place.lane.type);
+  place.lane.type = RegisteredType(place.lane.type);
   if (!admit_dead_letter_(place, relocated.spec.size()).ok()) return false;
 
   emitter_.Add(*source,

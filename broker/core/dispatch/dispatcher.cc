@@ -147,7 +147,10 @@ void Dispatcher::Refresh(Lane* lane) {
   } else {
     held_back_.Remove(*lane);
   }
-  if (lane->queue->settings.drop_oldest && !lane->key.fifo) drop_order_.Set(*lane, head ? head->since : kNever);
+  if (lane->queue->settings.drop_oldest && !lane->key.fifo &&
+      context_.state.PrecedenceOf(lane->key.type) != kStartedPrecedence) {
+    drop_order_.Set(*lane, head ? head->since : kNever);
+  }
 }
 
 void Dispatcher::HoldBack(Lane* lane) {
@@ -288,20 +291,39 @@ bool Dispatcher::Unpark() {
 
 Lane* Dispatcher::FirstOpen(const Subscription& subscription, int urgency, ReadyIndex::Choose choose) {
   while (Lane* lane = ready_.First(subscription, urgency, choose)) {
-    if (!meters_.any()) return lane;
-    const LaneClass& lane_class = *lane->ready->owner;
-    const MeterVerdict verdict = meters_.Check(deliverer_.PlaceOf(*lane, lane_class.type), 0);
-    if (verdict.open()) return lane;
-    if (verdict.whole_class) {
-      meters_.Wait(verdict, {LaneId(), lane_class.queue, lane_class.type, lane_class.urgency});
-      ready_.SetParked(lane_class.queue, lane_class.type, lane_class.urgency, true);
-    } else {
-      meters_.Wait(verdict, {lane->id, QueueId(), TypeId(), 0});
-      ready_.Remove(lane);
-      HoldBack(lane);
-    }
+    if (!meters_.any() || !ParkIfClosed(lane)) return lane;
   }
   return nullptr;
+}
+
+bool Dispatcher::ParkIfClosed(Lane* lane) {
+  const LaneClass& lane_class = *lane->ready->owner;
+  const MeterVerdict verdict = meters_.Check(deliverer_.PlaceOf(*lane, lane_class.type), 0);
+  if (verdict.open()) return false;
+  if (verdict.whole_class) {
+    meters_.Wait(verdict, {LaneId(), lane_class.queue, lane_class.type, lane_class.urgency});
+    ready_.SetParked(lane_class.queue, lane_class.type, lane_class.urgency, true);
+  } else {
+    meters_.Wait(verdict, {lane->id, QueueId(), TypeId(), 0});
+    ready_.Remove(lane);
+    HoldBack(lane);
+  }
+  return true;
+}
+
+Dispatcher::Turn Dispatcher::Overtake(const Session& session, Lane* chosen) {
+  if (reservations_.Has(session.number)) return {chosen};
+  const auto accepts = [&](const Lane& lane) {
+    const LaneClass& lane_class = *lane.ready->owner;
+    if (IsSuspect(lane_class.type) && !TakesSuspect(session, lane_class)) return false;
+    return WhyNot(session, session.tier, deliverer_.PlaceOf(lane, lane_class.type)) == Unwilling::kNo;
+  };
+  while (Lane* lane = ready_.FindOvertaker(*session.subscription, *chosen, accepts)) {
+    if (meters_.any() && ParkIfClosed(lane)) continue;
+    const uint32_t overtaken = chosen->ready->overtaken;
+    return overtaken < kMaxOvertakes ? Turn{lane, kMaxOvertakes - overtaken, chosen} : Turn{chosen, 1};
+  }
+  return {chosen};
 }
 
 bool Dispatcher::TakesSuspect(const Session& session, const LaneClass& lane_class) const {
@@ -392,6 +414,9 @@ bool Dispatcher::ServeOne(Subscription* subscription) {
       if (session->type_credits.empty() && takes_suspects) return false;
       continue;
     }
+    const uint32_t group_turn = lower_turn ? kSharedChunk : ResumeTurn(&lane);
+    const Turn turn = BeginTurn(*session, lane);
+    lane = turn.lane;
     const LaneClass& lane_class = *lane->ready->owner;
     const uint32_t running = context_.state.LeasesOf(number).count;
     if (IsolationOf(lane_class.type) == Isolation::kAlone) {
@@ -401,16 +426,15 @@ bool Dispatcher::ServeOne(Subscription* subscription) {
       }
       reservations_.Release(reservations_.HolderOf(lane_class.queue, lane_class.type));
     }
-    const uint32_t turn = lower_turn ? kSharedChunk : ResumeTurn(&lane);
     const Deliverer::Head head{lane_class.type, static_cast<uint8_t>(kUrgencies - 1 - lane_class.urgency),
                                lane->ready_since};
-    uint64_t count = std::min<uint64_t>(session->credit, kChunk);
+    uint64_t count = std::min<uint64_t>(session->credit, std::min(kChunk, turn.max_tasks));
     if (tier == 0) count = std::min<uint64_t>(count, session->concurrency - running);
     // Few tasks are shared among those who could take them: the free, or, when there are none, those who prefetch.
     const uint64_t sharers = tier == 0 ? subscription->free_takers : subscription->takers.size();
     const uint64_t waiting = lane->fresh_count + lane->timed_due();
     count = std::min(count, std::max<uint64_t>(1, waiting / sharers));
-    if (lane->queue->shared) count = std::min<uint64_t>(count, turn);
+    if (lane->queue->shared) count = std::min<uint64_t>(count, group_turn);
     const bool others = ReadyIndex::HasLower(*subscription, lane_class.urgency);
     if (lower_turn || IsSuspect(head.type)) {
       count = 1;
@@ -426,7 +450,10 @@ bool Dispatcher::ServeOne(Subscription* subscription) {
     count = std::min<uint64_t>(count, context_.options.max_tasks_per_worker - running);
     const uint32_t given =
         deliverer_.Deliver(lane, head, session, context_.MessageFor(session->stream), static_cast<uint32_t>(count));
-    if (!lower_turn && lane->queue->shared && given > 0 && given < turn) cut_turn_ = {lane->id, turn - given};
+    EndTurn(turn, given);
+    if (!lower_turn && lane->queue->shared && given > 0 && given < group_turn) {
+      cut_turn_ = {lane->id, group_turn - given};
+    }
     session->credit -= given;
     if (limited != session->type_credits.end()) limited->second -= given;
     subscription->burst = others && !lower_turn ? subscription->burst + given : 0;

@@ -39,7 +39,7 @@ enum class Unwilling : uint8_t {
 // priority is served once, the one with the oldest head. A lane whose queue is paused, that has nothing due, whose FIFO
 // key is held, or whose type no connected worker handles, is not among the choices, so it is in nobody's way. What a
 // throttle keeps back is found when it is its turn, and is not among the choices from then on until that throttle may
-// be open again (meters.h).
+// be open again (meters.h). Tasks of started workflows may take the chosen lane's turn (broker/model/precedence.h).
 class Dispatcher : public SessionObserver {
  public:
   Dispatcher(CoreContext& context, Lifecycle& lifecycle, Timers& timers, Meters& meters)
@@ -79,8 +79,8 @@ class Dispatcher : public SessionObserver {
   // The lane is going away.
   void Drop(Lane* lane);
 
-  // Whether the queue can give up so many tasks, and so many bytes of them, to make room: none of a FIFO key, and none
-  // that is not due. Called before its tasks are counted in this batch.
+  // Whether the queue can give up so many tasks, and so many bytes of them, to make room: no started workflow, none of
+  // a FIFO key, and none that is not due. Called before its tasks are counted in this batch.
   bool CanDrop(const QueueState& queue, uint64_t tasks, uint64_t bytes);
   // Gives up the oldest until so many tasks and bytes are gone. They are dead; returns them.
   std::vector<TaskId> DropOldest(QueueState* queue, uint64_t tasks, uint64_t bytes);
@@ -148,6 +148,21 @@ class Dispatcher : public SessionObserver {
   uint32_t ResumeTurn(Lane** lane);
   // The lane to serve next; null: none that the session takes. `lower_turn`: it is the turn of a lower priority.
   Lane* ChooseLane(Subscription* subscription, const Session& session, bool* lower_turn);
+  struct Turn {
+    Lane* lane = nullptr;
+    uint32_t max_tasks = UINT32_MAX;
+    Lane* overtaken = nullptr;  // the lane whose turn it was, if that is another
+  };
+  // Who gets the turn of the chosen lane. EndTurn follows the delivery, before the lane is refreshed.
+  Turn BeginTurn(const Session& session, Lane* chosen) {
+    return session.subscription->overtakers.empty() ? Turn{chosen} : Overtake(session, chosen);
+  }
+  Turn Overtake(const Session& session, Lane* chosen);
+  void EndTurn(const Turn& turn, uint32_t given) {
+    if (given == 0) return;
+    turn.lane->ready->overtaken = 0;
+    if (turn.overtaken != nullptr) ready_.CountOvertakes(turn.overtaken, given);
+  }
   // The lane that the session is reserved for. Null: there is none, or it cannot be served, which ends the reservation.
   Lane* ReservedLane(const Subscription& subscription, const Session& session);
   // Whether the session may get a suspect of this class, now or once it is empty.
@@ -158,6 +173,8 @@ class Dispatcher : public SessionObserver {
   Lane* FirstTaken(const Session& session, const LaneClass& lane_class) const;
   // The next lane at a priority that throttles let go; those that they do not wait, out of the way.
   Lane* FirstOpen(const Subscription& subscription, int urgency, ReadyIndex::Choose choose);
+  // True: a throttle or pause applies to the ready lane, which now waits for it.
+  bool ParkIfClosed(Lane* lane);
   // Lets some of those look again that wait for a throttle. False: nobody.
   bool Unpark();
   void Enlist(Session* session);

@@ -40,6 +40,8 @@ bool Dispatcher::FillPoll(Session* poller, uint32_t max_tasks, size_t max_bytes,
     bool lower_turn = false;
     Lane* lane = ChooseLane(subscription, *poller, &lower_turn);
     if (lane == nullptr) break;
+    const Turn turn = BeginTurn(*poller, lane);
+    lane = turn.lane;
     const int urgency = lane->ready->owner->urgency;
     const Deliverer::Head head{lane->ready->owner->type, static_cast<uint8_t>(kUrgencies - 1 - urgency),
                                lane->ready_since};
@@ -50,7 +52,7 @@ bool Dispatcher::FillPoll(Session* poller, uint32_t max_tasks, size_t max_bytes,
       break;
     }
     const bool bursts = !lower_turn && ReadyIndex::HasLower(*subscription, urgency);
-    uint32_t count = lower_turn || suspect ? 1 : left;
+    uint32_t count = lower_turn || suspect ? 1 : std::min(left, turn.max_tasks);
     if (lane->queue->shared) count = std::min(count, group_turn);
     if (bursts) count = std::min(count, burst_max - std::min(subscription->burst, burst_max - 1));
     uint32_t given = deliverer_.Deliver(lane, head, poller, message, count);
@@ -59,6 +61,7 @@ bool Dispatcher::FillPoll(Session* poller, uint32_t max_tasks, size_t max_bytes,
         return FitOf(context_.state, *subscription, *lane->queue, type) == Fit::kYes;
       });
     }
+    EndTurn(turn, given);
     subscription->burst = bursts ? subscription->burst + given : 0;
     Refresh(lane);
     if (given == 0) ++empty_turns;

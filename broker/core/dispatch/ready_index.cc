@@ -46,6 +46,15 @@ uint64_t NewcomersName(const LaneClass& lane_class, Span floor) {
   return mixed | 1;  // 0 is taken by tasks without a group
 }
 
+void ListOvertaker(Subscription* subscription, const LaneClass& lane_class, bool ready) {
+  const std::tuple key(lane_class.urgency, lane_class.queue, lane_class.type);
+  if (ready) {
+    subscription->overtakers.emplace(key, &lane_class);
+  } else {
+    subscription->overtakers.erase(key);
+  }
+}
+
 }  // namespace
 
 // --- subscriptions ---
@@ -76,6 +85,7 @@ void ReadyIndex::Join(Subscription* subscription, LaneClass* lane_class) {
   }
   lane_class->shares.push_back(share.get());
   if (!lane_class->rank) return;
+  if (lane_class->precedence > 0) ListOvertaker(subscription, *lane_class, true);
   share->classes.Insert(*lane_class->rank);
   Publish(share.get());
 }
@@ -104,6 +114,7 @@ LaneClass* ReadyIndex::ClassFor(QueueId queue, TypeId type, int urgency) {
     lane_class->queue = queue;
     lane_class->type = type;
     lane_class->urgency = urgency;
+    lane_class->precedence = state_.PrecedenceOf(type);
     lane_class->blocked = IsBlocked(*state_.FindQueue(queue));
     for (const auto& [id, subscription] : subscriptions_) {
       if (Matches(*subscription, *lane_class)) Join(subscription, lane_class.get());
@@ -234,6 +245,7 @@ void ReadyIndex::Publish(LaneClass* lane_class) {
     if (lane_class->rank) share->classes.Erase(*lane_class->rank);
     if (rank) share->classes.Insert(*rank);
     Publish(share);
+    if (lane_class->precedence > 0) ListOvertaker(share->subscription, *lane_class, rank.has_value());
   }
   lane_class->rank = rank;
 }
@@ -304,6 +316,49 @@ bool ReadyIndex::HasLower(const Subscription& subscription, int urgency) {
     if (!subscription.levels[static_cast<size_t>(lower)].empty()) return true;
   }
   return false;
+}
+
+// --- precedence ---
+
+Lane* ReadyIndex::FirstOfGroup(const LaneClass& lane_class, uint64_t group) const {
+  const ReadyGroup* ready = group == 0 ? lane_class.nameless : nullptr;
+  const auto& accounts = lane_class.order.first().group->account->owner->accounts;
+  if (const auto account = accounts.find(group); group != 0 && account != accounts.end()) {
+    ready = (*account)->ready.get();
+    while (ready != nullptr && ready->owner != &lane_class) ready = ready->next.get();
+  }
+  if (ready != nullptr && !ready->lanes.empty()) return state_.FindLane(ready->lanes.first().second);
+  // A newcomer's lane is not listed under its group's account.
+  const auto priority = static_cast<uint8_t>(kMostUrgent - lane_class.urgency);
+  Lane* lane = state_.FindLane(LaneKey{lane_class.queue, lane_class.type, priority, false, group});
+  return lane != nullptr && lane->is_ready() ? lane : nullptr;
+}
+
+Lane* ReadyIndex::FindOvertaker(const Subscription& subscription, const Lane& next,
+                                absl::FunctionRef<bool(const Lane&)> accepts) const {
+  const LaneClass& own = *next.ready->owner;
+  const QueueId only = next.queue->shared ? own.queue : QueueId();
+  Lane* best = nullptr;
+  uint32_t needed = own.precedence + 1;
+  const auto& classes = subscription.overtakers;
+  for (auto it = classes.lower_bound({own.urgency, only, TypeId()}); it != classes.end(); ++it) {
+    const LaneClass& other = *it->second;
+    if (other.urgency != own.urgency || (!only.empty() && other.queue != only)) break;
+    if (other.precedence < needed) continue;
+    const bool tie = best != nullptr && other.precedence == needed;
+    Lane* lane = FirstOfGroup(other, next.group);
+    if (lane == nullptr || (tie && lane->ready_since >= best->ready_since)) continue;
+    if (!Compete(*lane, next) || !accepts(*lane)) continue;
+    best = lane;
+    needed = other.precedence;
+  }
+  return best;
+}
+
+void ReadyIndex::CountOvertakes(Lane* lane, uint32_t tasks) {
+  // Its group has been charged, so it must not keep the turn of a newcomer.
+  if (lane->ready->account->name != lane->group) LeaveNewcomers(lane);
+  lane->ready->overtaken += tasks;
 }
 
 // --- groups ---

@@ -41,6 +41,7 @@ struct ReadyGroup {
   Time since = kNever;
   uint32_t place_in_order = 0;
   uint32_t place_by_since = 0;
+  uint32_t overtaken = 0;  // by this many tasks of a higher precedence since its last turn
   struct Rank {
     Span used = 0;
     Time since = 0;
@@ -144,6 +145,7 @@ struct LaneClass {
   QueueId queue;
   TypeId type;
   int urgency = 0;
+  uint32_t precedence = 0;
   bool blocked = false;
   bool parked = false;             // all of it waits for a meter
   ReadyGroup* nameless = nullptr;  // of tasks without a group: it stays
@@ -195,6 +197,8 @@ struct Subscription {
   // Kept by ReadyIndex: what is ready for it, priority by priority, the queue with the oldest head first.
   absl::btree_map<std::pair<QueueId, int>, std::unique_ptr<Share>> shares;
   std::array<MinSet<Share::Rank>, kUrgencies> levels;
+  // The classes in `levels` whose precedence is not 0, by urgency, queue and type.
+  absl::btree_map<std::tuple<int, QueueId, TypeId>, const LaneClass*> overtakers;
 };
 
 // Whether workers of a subscription run tasks of a queue and type.
@@ -254,6 +258,18 @@ class ReadyIndex {
   // ready lane; the dispatcher adds those that get a poll, and removes entries.
   absl::btree_map<uint32_t, Subscription*>& pull_candidates() { return pull_candidates_; }
 
+  // --- precedence (broker/model/precedence.h) ---
+  // Whether precedence applies between two lanes. It must not move worker time from one group to another.
+  static bool Compete(const Lane& a, const Lane& b) {
+    return a.group == b.group && (a.queue == b.queue || (!a.queue->shared && !b.queue->shared));
+  }
+  // The accepted lane that overtakes `next`, or null: the oldest of those with the highest precedence. Looks at one
+  // lane of each class in Subscription::overtakers. REQUIRES: `next` is ready.
+  Lane* FindOvertaker(const Subscription& subscription, const Lane& next,
+                      absl::FunctionRef<bool(const Lane&)> accepts) const;
+  // Other tasks were delivered in the lane's turn. REQUIRES: it is ready.
+  void CountOvertakes(Lane* lane, uint32_t tasks);
+
   // --- groups ---
   // What a task of the type will use, as far as is known. Never 0.
   Span Expected(TypeId type) const;
@@ -284,6 +300,8 @@ class ReadyIndex {
   void Join(Subscription* subscription, LaneClass* lane_class);
   LaneClass* ClassFor(QueueId queue, TypeId type, int urgency);
   ReadyGroup* GroupFor(LaneClass* lane_class, const Lane& lane);
+  // The group's oldest ready lane in the class, or null.
+  Lane* FirstOfGroup(const LaneClass& lane_class, uint64_t group) const;
   QueueGroups& GroupsOf(QueueId queue);
   // One that is new has used so much.
   static GroupAccount* AccountFor(QueueGroups& groups, uint64_t name, Span used);

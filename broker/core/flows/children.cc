@@ -42,11 +42,21 @@ bool RedriveIfDead(Env& env, TaskId child) {
   return stored.ok() && stored->block != nullptr && IsDead(*stored) && env.lifecycle.Redrive(*std::move(stored)).ok();
 }
 
+// A graph starts without a worker, so its first steps wait in its place.
+uint32_t ChildPrecedence(const Definition& parent, const StepRecord& step) {
+  if (const auto& graph = parent.graph) {
+    const auto number = graph->numbers.find(step.name());
+    if (number != graph->numbers.end() && graph->dependencies[number->second].empty()) return parent.precedence;
+  }
+  return std::min(parent.precedence + 1, kStartedPrecedence - 1);
+}
+
 // Fails the step if there is none.
 std::optional<Place> PlaceChild(Env& env, Flow* flow, StepRecord* step, const v1::TaskSpec& spec, const NewTask& task) {
   env.Spend(1, task.spec.size());
   const absl::Status valid = CheckChild(env, *flow, spec);
   absl::StatusOr<Place> place = valid.ok() ? env.enqueuer.FindPlace(task) : valid;
+  if (place.ok()) place->SetPrecedence(ChildPrecedence(*flow->definition, *step));
   CoreState& state = env.context.state;
   if (place.ok() && IsMap(*step) && state.lane_count() >= env.context.options.max_lanes &&
       state.FindLane(place->lane) == nullptr) {

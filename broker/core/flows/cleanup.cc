@@ -109,6 +109,9 @@ void DiscardJournal(Env& env, Flow* flow) {
 
 void DropAllSteps(Env& env, Flow* flow, records::TaskRecord* record) {
   record->clear_has_steps();
+  if (const TypeId type(record->type_id()); PrecedenceBits(type) == kStartedPrecedence) {
+    record->set_type_id(WithPrecedence(type, 0).value());
+  }
   flow->journal.clear_ordered();
   flow->journal.clear_last_sequence();
   if (flow->journal.signals().empty()) {

@@ -20,6 +20,7 @@ absl::StatusOr<Flow*> Env::Define(const StoredTask& task) {
     std::string().swap(*definition->spec.mutable_payload());
   }
   definition->depth = task.extras().depth;
+  definition->precedence = PrecedenceBits(task.block->lane_of(task.id.slot()).type);
   definition->bytes = task.spec().size() + (1 + definition->spec.workflow().steps().size()) * 2 * sizeof(v1::TaskSpec);
   flow->definition = std::move(definition);
   flow->journal.set_queue_id(task.lane.queue.value());

@@ -72,7 +72,8 @@ struct Definition {
   v1::TaskSpec spec;  // without the payload, unless it is a graph
   std::optional<Graph> graph;
   uint8_t depth = 0;
-  size_t bytes = 0;  // in memory, about
+  uint32_t precedence = 0;  // with which it was enqueued
+  size_t bytes = 0;         // in memory, about
 };
 
 // The first results of a completed fan-out, as an unclosed JSON array.

@@ -338,13 +338,14 @@ class Rebuilder {
       PutQueueRecord(new_, *queue);
     }
     if (has_type) return;
-    const TypeId type = WithoutIsolation(task.type);
+    const TypeId type = RegisteredType(task.type);
     records::TypeRecord record;
     record.set_name(flows::TypeOf(spec));
     *record.mutable_labels() = spec.worker_labels();
     if (spec.has_workflow()) {
       SetLabels(flows::kGraphLabel, record.mutable_labels());
-    } else if (task.record && task.record->has_steps() && type != task.block->lane_of(task.id.slot()).type) {
+    } else if (task.record && task.record->has_steps() &&
+               type != RegisteredType(task.block->lane_of(task.id.slot()).type)) {
       SetLabels(flows::kStepsLabel, record.mutable_labels());
     }
     const std::string labels = LabelText(record.labels());

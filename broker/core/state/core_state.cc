@@ -68,13 +68,13 @@ TypeId CoreState::FindType(std::string_view name, std::string_view labels) const
 }
 
 std::string_view CoreState::TypeName(TypeId id) const {
-  auto found = type_names_.find(WithoutIsolation(id));
+  auto found = type_names_.find(RegisteredType(id));
   return found == type_names_.end() ? std::string_view() : std::string_view(found->second.name);
 }
 
 std::string_view CoreState::TypeLabels(TypeId id) const {
   if (!labelled_types_) return {};
-  auto found = type_names_.find(WithoutIsolation(id));
+  auto found = type_names_.find(RegisteredType(id));
   return found == type_names_.end() ? std::string_view() : std::string_view(found->second.labels);
 }
 

@@ -30,6 +30,7 @@
 #include "broker/core/state/run_sketch.h"
 #include "broker/model/isolation.h"
 #include "broker/model/meter.h"
+#include "broker/model/precedence.h"
 #include "broker/model/queue_times.h"
 #include "broker/model/task_stats.h"
 #include "broker/model/task_terms.h"
@@ -251,9 +252,12 @@ class CoreState {
   std::string_view TypeLabels(TypeId id) const;
   bool has_labelled_types() const { return labelled_types_; }
   bool IsGraph(TypeId id) const { return labelled_types_ && TypeLabels(id) == flows::kGraphLabel; }
+  uint32_t PrecedenceOf(TypeId id) const {
+    return TypeLabels(id).ends_with(flows::kStepsLabel) ? kStartedPrecedence : PrecedenceBits(id);
+  }
   // The one that stands for all types of the same name where they count together: throttles, usual run times. The
   // oldest of them.
-  TypeId BaseType(TypeId id) const { return labelled_types_ ? FindBaseType(TypeName(id)) : WithoutIsolation(id); }
+  TypeId BaseType(TypeId id) const { return labelled_types_ ? FindBaseType(TypeName(id)) : RegisteredType(id); }
   TypeId FindBaseType(std::string_view name) const;
   void AddType(TypeId id, std::string name, std::string labels);
   size_t type_count() const { return type_names_.size(); }

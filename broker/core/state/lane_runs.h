@@ -13,6 +13,7 @@
 
 #include "absl/functional/function_ref.h"
 #include "absl/types/span.h"
+#include "broker/model/precedence.h"
 #include "broker/model/types.h"
 #include "common/coding.h"
 
@@ -25,13 +26,15 @@ struct FreshRun {
   Time since = 0;  // when the block was made
   uint16_t entry = 0;
   uint16_t position = 0;
-  // Of a FIFO key's lane, whose key names neither: type in the lower 24 bits, priority above.
+  // Of a FIFO key's lane, whose key names neither: 24 bits of type, then 4 of priority and 4 of precedence.
   uint32_t kind = 0;
 
   static constexpr uint32_t kTypesMax = (1 << 24) - 1;
-  static uint32_t Kind(TypeId type, uint8_t priority) { return type.value() | uint32_t{priority} << 24; }
-  TypeId type() const { return TypeId(kind & kTypesMax); }
-  uint8_t priority() const { return static_cast<uint8_t>(kind >> 24); }
+  static uint32_t Kind(TypeId type, uint8_t priority) {
+    return (type.value() & kTypesMax) | uint32_t{priority} << 24 | PrecedenceBits(type) << 28;
+  }
+  TypeId type() const { return WithPrecedence(TypeId(kind & kTypesMax), kind >> 28); }
+  uint8_t priority() const { return static_cast<uint8_t>(kind >> 24 & 15); }
 
   friend bool operator==(const FreshRun&, const FreshRun&) = default;
 };

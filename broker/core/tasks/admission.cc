@@ -323,7 +323,8 @@ absl::Status Admission::Judge(Need* need, bool may_drop) {
       (settings.max_waiting_bytes == 0 ? 0 : need->held_bytes) + queue.waiting_bytes - need->waiting_bytes;
   if (dispatcher_.CanDrop(queue, need->drop_tasks + held_tasks, need->drop_bytes + held_bytes)) return absl::OkStatus();
   return refuse(
-      "the waiting tasks are scheduled or have FIFO keys, so they cannot be dropped; retry later, or raise the limit",
+      "the waiting tasks are scheduled, have FIFO keys or are started workflows, so they cannot be dropped; "
+      "retry later, or raise the limit",
       kFullRetry);
 }
 
@@ -360,7 +361,8 @@ const std::vector<Admission::Candidate>& Admission::MakeRoom() {
 // --- a task that becomes another ---
 
 absl::StatusOr<Place> Admission::AdmitChange(const Lifecycle::StoredTask& stored, const NewTask& task) {
-  ASSIGN_OR_RETURN(const Place place, FindPlace(task));
+  ASSIGN_OR_RETURN(Place place, FindPlace(task));
+  place.SetPrecedence(PrecedenceBits(stored.type));
   const QueueState& queue = *place.queue;
   const bool moves = queue.id != stored.lane.queue;
   if (moves) RETURN_IF_ERROR(CheckTakesTasks(queue));

@@ -13,6 +13,15 @@
 #include "penstock/v1/task.pb.h"
 
 namespace penstock::broker {
+namespace {
+
+void MarkStarted(const CoreState& state, records::TaskRecord* record) {
+  const TypeId type(record->type_id());
+  if (state.PrecedenceOf(type) != kStartedPrecedence)
+    record->set_type_id(WithPrecedence(type, kStartedPrecedence).value());
+}
+
+}  // namespace
 
 void Lifecycle::NoteStep(Lease* lease, TypeId type) {
   records::TaskRecord record = RecordOf(*lease);
@@ -72,6 +81,7 @@ absl::Status Lifecycle::Suspend(Lease* lease, std::string_view worker, const std
   ASSIGN_OR_RETURN(const StoredTask stored, LoadRunning(*lease, record));
   ASSIGN_OR_RETURN(const Time due, workflows_->Await(lease->task, steps));
   EndAttempt(*lease, {.kind = AttemptEnd::kSuspended, .reported = true}, &record);
+  MarkStarted(context_.state, &record);
   Return(lease, &stored, std::move(record), due, TimerKind::kBlocked);
   return absl::OkStatus();
 }
@@ -101,6 +111,7 @@ void Lifecycle::StartGraph(const StoredTask& task) {
   workflows_->GraphTaken(task.id, record.has_journal());
   record.set_has_journal(true);
   record.set_has_steps(true);
+  MarkStarted(context_.state, &record);
   Lease lease = Borrow(task, record);
   Return(&lease, &task, std::move(record), flows::kIndefinite, TimerKind::kBlocked);
 }

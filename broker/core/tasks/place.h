@@ -14,6 +14,11 @@ struct Place {
   TypeId type;
   LaneKey lane;
   uint64_t group = 0;  // NameHash of its group, which the lane of a FIFO key does not tell; 0: none
+
+  void SetPrecedence(uint32_t precedence) {
+    type = WithPrecedence(type, precedence);
+    if (!lane.fifo) lane.type = type;
+  }
 };
 
 }  // namespace penstock::broker

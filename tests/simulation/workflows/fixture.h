@@ -17,7 +17,7 @@ namespace penstock::broker::flowsim {
 // A core without young keys, and a worker that takes the types "leaf" and "handler" from queue "a".
 class WorkflowFixture : public ::testing::Test {
  protected:
-  WorkflowFixture() {
+  explicit WorkflowFixture(uint32_t credit = 100) {
     driver_.set_check_every(1);
     OpenSessionCommand open;
     open.stream = stream_;
@@ -29,7 +29,7 @@ class WorkflowFixture : public ::testing::Test {
     Do(open);
     SessionInput input;
     input.stream = stream_;
-    input.credit = 100;
+    input.credit = credit;
     Do(input);
   }
 
