@@ -86,6 +86,12 @@ export class EnqueueFrames {
     return this.inFlight.size > 0;
   }
 
+  /** How long the oldest frame in flight with an expired call has waited. Ask before `onTime` fails that call. */
+  overdueFor(now: number): number | undefined {
+    for (const frame of this.inFlight.values()) if (now >= frame.due) return now - frame.firstSent;
+    return undefined;
+  }
+
   /** Adds a call, whose tasks `encode` writes one by one. What that throws, this throws, and nothing was added. */
   add(tasks: number, encode: (w: Writer, index: number) => void, deadline: number, done: Done): Call {
     const frame = (this.filling ??= this.newFrame());

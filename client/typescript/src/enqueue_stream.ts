@@ -10,6 +10,7 @@ import { decodeEnqueueStreamResponse, taskServiceEnqueueStream } from './gen/mes
 import { Placement, type OfQueues } from './placement';
 import { gone } from './rpc/calls';
 import { Channel } from './rpc/channel';
+import type { Liveness } from './rpc/liveness';
 import { backoff, elapsed } from './rpc/pause';
 import type { Turn } from './rpc/route';
 import { endedEarly, NotLeader, OtherPartition, statusError } from './rpc/status';
@@ -72,6 +73,8 @@ export class EnqueueStreams {
 class EnqueueStream {
   private readonly frames: EnqueueFrames;
   private stream: Stream | undefined;
+  /** Of the stream's connection. */
+  private liveness: Liveness | undefined;
   /** That the stream was opened with; private to the language, so that `console.log` does not find it. */
   #token: string | undefined;
   private connecting = false;
@@ -148,6 +151,10 @@ class EnqueueStream {
     this.flushing = false;
     if (this.stream === undefined) return this.connect();
     const now = elapsed();
+    if (this.liveness?.stale) {
+      this.frames.onCut(new PenstockError('UNAVAILABLE', 'the connection stopped responding'), now, false);
+      return this.renew(this.stream);
+    }
     if (this.channel.options.token?.current(now) !== this.#token) return this.renew(this.stream);
     while (!this.stream.full) {
       const message = this.frames.next(now);
@@ -223,6 +230,7 @@ class EnqueueStream {
       },
     });
     this.stream = stream;
+    this.liveness = this.channel.liveness;
     stream.onDrain(() => this.flush());
     this.flush();
   }
@@ -265,7 +273,10 @@ class EnqueueStream {
   private keep(): void {
     // What has arrived while the process was busy is read first.
     setImmediate(() => {
-      this.frames.onTime(elapsed(), this.channel.failure ?? this.lastDisconnect);
+      const now = elapsed();
+      const waited = this.frames.overdueFor(now);
+      if (waited !== undefined) this.liveness?.timedOut(waited);
+      this.frames.onTime(now, this.channel.failure ?? this.lastDisconnect);
       this.settled();
       this.flush();
     });

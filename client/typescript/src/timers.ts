@@ -6,6 +6,9 @@ export const { clearImmediate, clearInterval, clearTimeout, setImmediate, setInt
 
 export const performance = { now: clock.now.bind(clock) };
 
+/** Unlike `performance.now`, it also counts the time in which the machine was suspended. */
+export const wallTime = Date.now.bind(Date);
+
 const startTimer = timers.setTimeout;
 /** About 24.8 days. Node.js treats a longer delay as 1 ms. */
 const delayMax = 2 ** 31 - 1;

@@ -26,6 +26,7 @@ STEPS = {
     "cluster",
     "producer",
     "driver",
+    "freeze",
     "proxy",
     "tls_files",
     "scrape",

@@ -5,8 +5,10 @@ import itertools
 import json
 import os
 import re
+import signal
 import subprocess
 import threading
+import time
 from collections.abc import Callable
 from typing import Any
 
@@ -64,6 +66,14 @@ class Driver:
         except OSError:
             raise self._gone() from None
         return number
+
+    def freeze(self, seconds: float) -> None:
+        """Stops the process for that long, as a serverless platform does between invocations."""
+        self._process.send_signal(signal.SIGSTOP)
+        try:
+            time.sleep(seconds)
+        finally:
+            self._process.send_signal(signal.SIGCONT)
 
     def answer(self, number: int, what: str, limit: float = LIMIT) -> Json:
         """Waits for the answer to a request."""

@@ -95,6 +95,7 @@ class Player:
             "cluster": self._steer_cluster,
             "producer": self._steer_producer,
             "driver": self._start_driver,
+            "freeze": lambda step: self._driver.freeze(step["freeze"]),
             "proxy": self._steer_proxies,
             "tls_files": self._write_tls_files,
             "scrape": self._scrape,

@@ -483,6 +483,14 @@ func (f *frames) onCut(err error, turn rpc.Turn, now time.Duration) {
 	}
 }
 
+// onStale prepares the frames in flight for a new connection. No call fails, because the broker may be healthy.
+func (f *frames) onStale() {
+	for _, frame := range f.inFlight {
+		frame.perhapsStored = true
+	}
+	f.takeBack()
+}
+
 func (f *frames) takeBack() {
 	maps.Copy(f.waiting, f.inFlight)
 	clear(f.inFlight)

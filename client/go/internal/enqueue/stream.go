@@ -27,6 +27,9 @@ var ErrStopped = status.Error(codes.Canceled, "the client was closed; the outcom
 // errNewToken ends a stream whose token was replaced: it would keep the rights of the old one.
 var errNewToken = errors.New("the token has changed")
 
+// errStale ends a stream whose connection has been silent for too long.
+var errStale = errors.New("the connection stopped responding")
+
 // A Stream brings calls to the broker. Any goroutine may use it.
 type Stream struct {
 	options  rpc.Options
@@ -135,8 +138,20 @@ func (s *Stream) Enqueue(ctx context.Context, tasks []*pb.TaskSpec, bytes []byte
 	if err == nil {
 		*call = Call{Done: call.Done}
 		s.calls.Put(call)
+	} else if status.Code(err) == codes.DeadlineExceeded {
+		s.timedOut(call, s.start.Add(now))
 	}
 	return results, err
+}
+
+func (s *Stream) timedOut(call *Call, began time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, lane := range s.lanes {
+		if lane != nil && lane.frames == call.frames {
+			lane.channel.TimedOut(began)
+		}
+	}
 }
 
 // add hands a call over as soon as there is room.
@@ -257,7 +272,10 @@ func (l *lane) run() {
 		}
 		turn, err := l.channel.Use(l.stream)
 		l.mu.Lock()
-		if !l.stopped && !errors.Is(err, errNewToken) {
+		if errors.Is(err, errStale) {
+			l.frames.onStale()
+			l.frames.onTime(l.now())
+		} else if !l.stopped && !errors.Is(err, errNewToken) {
 			err = rpc.CallError(l.context, err)
 			l.channel.Route.Note(turn, err, time.Now())
 			now := l.now()
@@ -316,6 +334,11 @@ func (l *lane) stream(conn *grpc.ClientConn, turn rpc.Turn) error {
 		cancel() // the writer may be waiting for room
 	}()
 	for {
+		if l.channel.Stale(conn) {
+			cancel()
+			<-end
+			return errStale
+		}
 		if l.options.Token.Current() == shown {
 			if err := l.write(stream); err != nil {
 				return <-end // which knows why

@@ -40,6 +40,7 @@ type link struct {
 	inCluster bool
 	timeout   time.Duration // to connect
 	conn      *grpc.ClientConn
+	liveness  *liveness
 	calls     int  // in flight
 	draining  bool // it takes no new calls, and closes after the last one
 }
@@ -75,7 +76,7 @@ func (c *Channel) acquire(address string, inCluster bool) (*link, error) {
 	for _, known := range c.links {
 		if known.address == address && known.inCluster == inCluster && !known.draining {
 			// The connect timeout of a ClientConn cannot be changed.
-			if inCluster && known.timeout != options.ConnectTimeout && isDown(known.conn) {
+			if inCluster && known.timeout != options.ConnectTimeout && isDown(known.conn) || known.liveness.stale(time.Now()) {
 				known.draining = true
 				c.closeIfDrained(known)
 				break
@@ -84,11 +85,12 @@ func (c *Channel) acquire(address string, inCluster bool) (*link, error) {
 			return known, nil
 		}
 	}
+	options.liveness = &liveness{}
 	conn, err := Dial(options, address, inCluster)
 	if err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
-	added := &link{address: address, inCluster: inCluster, timeout: options.ConnectTimeout, conn: conn, calls: 1}
+	added := &link{address: address, inCluster: inCluster, timeout: options.ConnectTimeout, conn: conn, liveness: options.liveness, calls: 1}
 	c.links = append(c.links, added)
 	c.dropDetour()
 	return added, nil
@@ -106,6 +108,24 @@ func (c *Channel) release(used *link, err error) {
 	}
 	used.calls--
 	c.closeIfDrained(used)
+}
+
+// Stale reports whether a connection has been silent for too long, so that a stream should move to a new one.
+func (c *Channel) Stale(conn *grpc.ClientConn) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.ContainsFunc(c.links, func(known *link) bool { return known.conn == conn && known.liveness.stale(time.Now()) })
+}
+
+// TimedOut retires the connections that received nothing during a call that timed out. A connect in progress continues.
+func (c *Channel) TimedOut(began time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, known := range c.links {
+		if known.conn.GetState() == connectivity.Ready {
+			known.liveness.timedOut(began, time.Now())
+		}
+	}
 }
 
 func isDown(conn *grpc.ClientConn) bool {

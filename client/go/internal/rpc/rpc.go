@@ -39,6 +39,8 @@ type Options struct {
 	PauseMin, PauseMax time.Duration
 	// ConnectTimeout applies in a cluster; see Route.ConnectTimeout.
 	ConnectTimeout time.Duration
+
+	liveness *liveness // set by a Channel for each of its connections
 }
 
 const (
@@ -52,6 +54,9 @@ func Dial(options Options, address string, inCluster bool) (*grpc.ClientConn, er
 	secrets := insecure.NewCredentials()
 	if options.TLS != nil {
 		secrets = tlsfiles.Credentials(options.TLS)
+	}
+	if options.liveness != nil {
+		secrets = observedCredentials{secrets, options.liveness}
 	}
 	connect := grpc.ConnectParams{
 		Backoff:           backoff.Config{BaseDelay: options.PauseMin, Multiplier: 2, Jitter: 0.5, MaxDelay: options.PauseMax},
@@ -137,7 +142,11 @@ func (c *Caller) Call(ctx context.Context, method string, request, response prot
 	for failures := 1; ; failures++ {
 		// In a cluster a call does not wait for one broker, for the leader may be another.
 		var reached peer.Peer
+		began := time.Now()
 		turn, err := c.Channel.Invoke(ctx, method, request, response, grpc.WaitForReady(!c.FailFast && !route.InCluster()), grpc.Peer(&reached))
+		if status.Code(err) == codes.DeadlineExceeded {
+			c.Channel.TimedOut(began)
+		}
 		wasRefused := refused
 		_, refused = RetryAfter(err)
 		if wasRefused && !refused {

@@ -81,14 +81,15 @@ class Calls:
             try:
                 generation = connection.generation
                 way = connection.way()
-                timeout = max(deadline - monotonic(), 0.001)
+                started = monotonic()
+                timeout = max(deadline - started, 0.001)
                 with way.link:
                     made = way.link.method("unary_unary", method.path)
                     response, made = made.with_call(
                         request, timeout=GrpcTimeout(timeout), metadata=connection.token.metadata()
                     )
             except grpc.RpcError as failure:
-                error = connection.failed(way, failure)
+                error = connection.failed(way, failure, started)
                 del failure
             except InvalidArgument:  # an environment variable has changed to an invalid value
                 raise
@@ -272,10 +273,10 @@ class Call:
             connection.end()
             return connection.run(self.send)
         self._future = future
-        future.add_done_callback(functools.partial(self._answered, way))
+        future.add_done_callback(functools.partial(self._answered, way, monotonic()))
         return None
 
-    def _answered(self, way: Way, future: Any) -> None:
+    def _answered(self, way: Way, started: float, future: Any) -> None:
         way.link.leave()
         connection = self._calls.connection
         self._future = None
@@ -285,7 +286,7 @@ class Call:
             connection.end()
             self._attempts.on_taken()
             return self._done(self._method.parse(response))
-        error = connection.failed(way, future)
+        error = connection.failed(way, future, started)
         del future
         closed_for_fork = isinstance(error, Cancelled) and connection.generation != self._generation
         connection.end()

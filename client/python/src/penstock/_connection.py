@@ -20,7 +20,7 @@ from penstock._status import NotTaken, error_of
 from penstock._tls import Tls as Tls
 from penstock._tls import TlsOption, credentials_for
 from penstock._token import Token
-from penstock.errors import Cancelled, Error, Unauthenticated, Unavailable
+from penstock.errors import Cancelled, DeadlineExceeded, Error, Unauthenticated, Unavailable
 
 Endpoint = str | Sequence[str]
 
@@ -89,7 +89,7 @@ class Connection:
         if self._followed is not None and self._followed != default_endpoint():
             self._follow(default_endpoint())
         way = self._way
-        if way is not None and not way.link.closed:
+        if way is not None and not way.link.closed and not way.link.is_stale():
             return way
         with self._lock:
             turn = self._route.turn
@@ -115,6 +115,10 @@ class Connection:
         # A channel that was opened before a cluster showed is too patient for one. It stays for the calls that it has.
         key = (address, self._route.in_cluster)
         link = self._links.get(key)
+        if link is not None and link.is_stale():
+            self._draining = [each for each in (*self._draining, self._links.pop(key)) if not each.closed]
+            link.drain()
+            link = self._way = None
         if link is None or link.closed:
             redial = self._redials.get(address)
             timeout = redial.foreground_timeout if redial else FIRST_TIMEOUT
@@ -126,7 +130,7 @@ class Connection:
                 _timer.call_at(0.0, self._links.pop(detours[0]).close)
         return link
 
-    def failed(self, way: Way, call: Any) -> Error:
+    def failed(self, way: Way, call: Any, started: float | None = None) -> Error:
         """The error of a finished gRPC call. If it says that there is no leader at that address, the route moves on."""
         error = error_of(call, way.turn.address, in_cluster=way.link.in_cluster)
         if isinstance(error, Cancelled) and way.link.stood_still:
@@ -145,6 +149,11 @@ class Connection:
             self.move_on(way, leader)
         elif isinstance(error, Unauthenticated) and self._credentials is not None:
             self._renew(way, at_once=False)
+        elif isinstance(error, DeadlineExceeded):
+            if started is not None and way.link.silent_for(monotonic() - started):
+                self._renew(way, at_once=True)
+        elif not isinstance(error, Cancelled):
+            way.link.heard()
         return error
 
     def _redial(self, way: Way) -> None:

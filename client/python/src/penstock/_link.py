@@ -17,7 +17,7 @@ from typing import Any
 import grpc
 
 from penstock import _fork, _timer
-from penstock._clock import GrpcTimeout, monotonic
+from penstock._clock import GrpcTimeout, monotonic, wall_time
 
 _TICK = 0.25
 # After so many ticks of silence the broker is asked whether it lives (2 s), and after so many it is left (1.5 s later).
@@ -27,6 +27,10 @@ _LEAVE_AFTER = 14
 _PROBE_EVERY = 3
 # Outside a cluster there is no other broker to try, so silence may last this many seconds.
 _STANDALONE_SILENCE = 21.0
+# Just over the keepalive period. A frozen process sends no keepalives, so a NAT may have dropped its connection.
+_STALE_AFTER = 11.0
+# A timeout after a shorter silence says nothing about the connection.
+_SUSPICIOUS_SILENCE = 0.5
 
 
 def _check_health(channel: Any, timeout: float | None = None) -> Any:
@@ -58,6 +62,7 @@ class Link:
         self._used = False  # since the last tick: a call with a short deadline may be over by the next
         self._ticking = False
         self._silent_ticks = 0
+        self._heard_at: float | None = None  # by the wall clock, which also counts a suspended machine
         self._question: Any = None
 
     @property
@@ -94,6 +99,15 @@ class Link:
     def heard(self) -> None:
         """The broker has said something."""
         self._silent_ticks = 0
+        self._heard_at = wall_time()
+
+    def is_stale(self) -> bool:
+        """Whether it has been silent for too long to trust. gRPC does not reveal the responses to its pings."""
+        return self._heard_at is not None and abs(wall_time() - self._heard_at) > _STALE_AFTER
+
+    def silent_for(self, seconds: float) -> bool:
+        """False until the first response, so that short timeouts never interrupt a slow connect."""
+        return self._heard_at is not None and wall_time() - self._heard_at >= max(seconds, _SUSPICIOUS_SILENCE)
 
     def enter(self) -> None:
         """Somebody waits for the broker from now on."""

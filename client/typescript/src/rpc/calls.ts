@@ -162,8 +162,11 @@ export class Calls {
         },
       };
       const stream = this.channel.open(path, events, timeout);
-      const late = (): void =>
+      const { liveness } = this.channel;
+      const late = (): void => {
+        if (answer === undefined) liveness.timedOut(timeout);
         stream.cancel(new PenstockError('DEADLINE_EXCEEDED', 'timed out waiting for the broker'));
+      };
       // An answer that came while the process was busy is read first.
       const timer = setTimeout(() => setImmediate(late), timeout);
       stream.send(message);

@@ -3,6 +3,7 @@
 import type { PenstockError } from '../errors';
 import type { Endpoint } from './endpoint';
 import { Link, type LinkOptions } from './link';
+import type { Liveness } from './liveness';
 import { elapsed } from './pause';
 import { Route, type Turn } from './route';
 import { endedEarly, NotLeader } from './status';
@@ -36,6 +37,11 @@ export class Channel {
 
   get connected(): boolean {
     return this.link.connected;
+  }
+
+  /** Of the connection that `open` uses. */
+  get liveness(): Liveness {
+    return this.link.liveness;
   }
 
   /** How long to wait before the next attempt, for a caller whose own backoff says `usual`. */

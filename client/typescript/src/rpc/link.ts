@@ -4,6 +4,7 @@ import type { PenstockError } from '../errors';
 import { clearInterval, setImmediate, setInterval } from '../timers';
 import { isDnsName, Resolution } from './dns';
 import { explainFailure, type Endpoint } from './endpoint';
+import { Liveness } from './liveness';
 import { backoff, elapsed, type Bounds } from './pause';
 import { messageWriter, sealMessage, Stream, type StreamEvents } from './stream';
 import { connectOptions, type TlsSettings } from './tls';
@@ -42,6 +43,8 @@ export interface LinkOptions {
  * held.
  */
 export class Link {
+  /** Of the newest connection. */
+  liveness = new Liveness();
   private session: ClientHttp2Session | undefined;
   /** The callers that wait for `attempt`. */
   private connecting: Promise<void> | undefined;
@@ -63,6 +66,7 @@ export class Link {
 
   get connected(): boolean {
     if (this.session?.closed || this.session?.destroyed) this.session = undefined;
+    if (this.session !== undefined && this.liveness.stale) this.renew();
     return this.session !== undefined;
   }
 
@@ -166,7 +170,8 @@ export class Link {
     session.once('remoteSettings', () => {
       if (this.closed || session.closed || session.destroyed) return session.destroy();
       clearInterval(timer);
-      timer = watchSilence(session, inCluster, drop);
+      this.liveness = new Liveness();
+      timer = watchSilence(session, this.liveness, inCluster, drop);
       this.adopt(session);
       if (resolution !== undefined && !inCluster) this.watchAddress(session, resolution, moved);
     });
@@ -242,7 +247,9 @@ export class Link {
     let bytesRead = 0;
     let silent = 0;
     const timer = setInterval(() => {
-      if (!this.connected || this.session !== session) return clearInterval(timer);
+      // Calls in flight still depend on a connection that was replaced for its silence.
+      const isCurrent = this.connected && this.session === session;
+      if (session.destroyed || (!isCurrent && silent < askAfter)) return clearInterval(timer);
       if (!this.held) return;
       silent = session.socket.bytesRead === bytesRead ? silent + 1 : 0;
       bytesRead = session.socket.bytesRead;
@@ -265,7 +272,12 @@ function grpcTimeout(millis: number): string {
 }
 
 /** Drops a connection whose peer is frozen or unreachable, and therefore never closes it. */
-function watchSilence(session: ClientHttp2Session, inCluster: boolean, drop: (why: string) => void): NodeJS.Timeout {
+function watchSilence(
+  session: ClientHttp2Session,
+  liveness: Liveness,
+  inCluster: boolean,
+  drop: (why: string) => void,
+): NodeJS.Timeout {
   const [ask, leave] = inCluster ? [askAfter, leaveAfter] : [askAloneAfter, leaveAloneAfter];
   let bytesRead = 0;
   let silent = 0;
@@ -274,6 +286,7 @@ function watchSilence(session: ClientHttp2Session, inCluster: boolean, drop: (wh
     if (session.destroyed) return drop('the connection was closed');
     silent = session.socket.bytesRead === bytesRead ? silent + 1 : 0;
     bytesRead = session.socket.bytesRead;
+    if (silent === 0) liveness.heard();
     // The answer counts as any other bytes do.
     if (silent === ask) session.ping(() => undefined);
     if (silent >= leave) drop(`the broker has not responded for ${(leave * tick) / 1000} s`);
