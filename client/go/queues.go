@@ -42,7 +42,7 @@ const (
 // default (Create) or stays as it is (Update).
 type QueueSettings struct {
 	Durability         Durability
-	RetryPolicy        *RetryPolicy   // as a whole: what it leaves out is the broker's
+	RetryPolicy        *RetryPolicy   // unset fields are kept; a pointer to the zero value resets all
 	RunTimeout         time.Duration  // longest run of one attempt
 	ResultRetention    *time.Duration // how long completed tasks are kept
 	CancelledRetention *time.Duration // cancelled ones; below 0: as long as completed ones
@@ -58,7 +58,7 @@ type QueueSettings struct {
 	LateThreshold *time.Duration
 	// DeadLetterQueue receives the tasks that run out of attempts, which otherwise become dead. "" removes it.
 	DeadLetterQueue *string
-	// Events is replaced as a whole. A pointer to the zero value turns events off.
+	// Update replaces Events as a whole, and Upsert keeps its unset fields. A pointer to the zero value turns events off.
 	Events *EventSettings
 }
 
@@ -167,6 +167,15 @@ func (q Queues) Create(ctx context.Context, name string, settings QueueSettings)
 
 // Update changes settings, for what is enqueued, fails or ends from now on.
 func (q Queues) Update(ctx context.Context, name string, settings QueueSettings) (*Queue, error) {
+	return q.update(ctx, name, settings, false)
+}
+
+func (q Queues) update(ctx context.Context, name string, settings QueueSettings, mergeEvents bool) (*Queue, error) {
+	ctx, cancel := context.WithTimeout(ctx, q.client.options.Timeout)
+	defer cancel()
+	if err := q.keepUnset(ctx, name, &settings, mergeEvents); err != nil {
+		return nil, err
+	}
 	queue, mask, err := settings.write(name)
 	if err != nil {
 		return nil, err

@@ -25,7 +25,7 @@ func upsert[T any](ctx context.Context, client *Client, update, create func(cont
 // Upsert creates a queue or changes the given settings of an existing one. Many processes may call it at once.
 func (q Queues) Upsert(ctx context.Context, name string, settings QueueSettings) (*Queue, error) {
 	return upsert(ctx, q.client,
-		func(ctx context.Context) (*Queue, error) { return q.Update(ctx, name, settings) },
+		func(ctx context.Context) (*Queue, error) { return q.update(ctx, name, settings, true) },
 		func(ctx context.Context) (*Queue, error) { return q.Create(ctx, name, settings) })
 }
 

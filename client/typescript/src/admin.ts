@@ -20,12 +20,13 @@ import * as api from './gen/messages';
 import { checkConditions, checkOptions, isRecord, type AnyShape } from './options';
 import { Pages, type PageOptions } from './pages';
 import type { Links } from './links';
+import { keepUnnamed } from './nested_settings';
 import { elapsed } from './rpc/pause';
 import * as shapes from './shapes';
 import { toMillis, type Span } from './span';
 import { protoName, specOf } from './task_spec';
 import type { CallSettings } from './task_types';
-import { hasCode, sameTimes, upsert } from './upsert';
+import { hasCode, sameTimes, sharedDeadline, upsert } from './upsert';
 import type { Method } from './wire';
 import { checkFilterSupport } from './workflows/support';
 
@@ -115,20 +116,30 @@ export class Queues {
 
   /** Changes the settings that are given. */
   async update(name: string, settings: QueueSettings, options?: CallSettings): Promise<Queue> {
-    checkOptions(settings, shapes.queueSettings);
+    return this.#update(name, settings, false, sharedDeadline(this.#links.settings(options)));
+  }
+
+  async #update(
+    name: string,
+    change: QueueSettings,
+    mergeEvents: boolean,
+    remaining: () => CallSettings,
+  ): Promise<Queue> {
+    checkOptions(change, shapes.queueSettings);
+    const settings = await keepUnnamed(change, mergeEvents, async () => (await this.get(name, remaining())).settings!);
     const given = Object.keys(settings).filter((field) => settings[field as keyof QueueSettings] !== undefined);
     const request = {
       queue: { name, settings },
       updateMask: { paths: given.map((field) => `settings.${protoName(field)}`) },
     };
-    return toQueue((await this.#ask(api.adminServiceUpdateQueue, request, options)).queue!);
+    return toQueue((await this.#ask(api.adminServiceUpdateQueue, request, remaining())).queue!);
   }
 
   /** Creates the queue, or changes the given settings of an existing one. */
   async upsert(name: string, settings: QueueSettings = {}, options?: CallSettings): Promise<Queue> {
     return upsert(
       this.#links.settings(options),
-      (remaining) => this.update(name, settings, remaining()),
+      (remaining) => this.#update(name, settings, true, remaining),
       (remaining) => this.create(name, settings, remaining()),
     );
   }

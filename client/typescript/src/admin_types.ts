@@ -31,7 +31,7 @@ export interface QueueSettings {
   maxCrashes?: number | undefined;
   /** Receives the tasks that run out of attempts, which otherwise become dead. An empty string removes it. */
   deadLetterQueue?: string | undefined;
-  /** Replaced as a whole. `{}` turns events off. */
+  /** `update` replaces it as a whole, and `upsert` keeps unnamed fields. `{}` turns events off. */
   events?: EventSettings | undefined;
 }
 

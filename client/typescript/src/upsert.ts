@@ -10,13 +10,17 @@ import { Reader, Writer } from './wire';
 /** `remaining` returns the options for the next call, so that all calls share one deadline. */
 type Step<Result> = (remaining: () => CallOptions) => Promise<Result>;
 
+export function sharedDeadline({ timeout, signal }: CallOptions): () => CallOptions {
+  const deadline = elapsed() + timeout;
+  return () => ({ timeout: Math.max(0, deadline - elapsed()), signal });
+}
+
 export async function upsert<Result>(
-  { timeout, signal }: CallOptions,
+  options: CallOptions,
   update: Step<Result>,
   create: Step<Result>,
 ): Promise<Result> {
-  const deadline = elapsed() + timeout;
-  const remaining = (): CallOptions => ({ timeout: Math.max(0, deadline - elapsed()), signal });
+  const remaining = sharedDeadline(options);
   for (;;) {
     try {
       return await update(remaining);
@@ -26,7 +30,7 @@ export async function upsert<Result>(
     try {
       return await create(remaining);
     } catch (error) {
-      if (!hasCode(error, 'ALREADY_EXISTS') || elapsed() >= deadline) throw error;
+      if (!hasCode(error, 'ALREADY_EXISTS') || remaining().timeout === 0) throw error;
     }
   }
 }

@@ -61,7 +61,7 @@ class AsyncQueues:
 
     async def update(self, name: str, **settings: Unpack[models.QueueSettings]) -> models.Queue:
         """Changes the settings that are named."""
-        return await self._do(admin.update_queue(name, settings))
+        return await _call_sequence.run_async(_upsert.update_queue(name, settings), self._do)
 
     async def pause(self, name: str, *, duration: Seconds | None = None, **part: Unpack[Part]) -> None:
         """Hands out no more tasks of the queue, or of one type, group or key of it. By default until `resume`."""

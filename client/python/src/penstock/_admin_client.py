@@ -61,7 +61,7 @@ class Queues:
 
     def update(self, name: str, **settings: Unpack[models.QueueSettings]) -> models.Queue:
         """Changes the settings that are named."""
-        return self._do(admin.update_queue(name, settings))
+        return _call_sequence.run(_upsert.update_queue(name, settings), self._do)
 
     def pause(self, name: str, *, duration: Seconds | None = None, **part: Unpack[Part]) -> None:
         """Hands out no more tasks of the queue, or of one type, group or key of it. By default until `resume`."""

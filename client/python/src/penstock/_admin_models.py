@@ -57,7 +57,7 @@ class QueueSettings(TypedDict, total=False):
     max_crashes: int
     dead_letter_queue: str
     events: EventSettings | None
-    """Replaced as a whole. None turns events off."""
+    """`update` replaces it as a whole, and `upsert` keeps unnamed fields. None turns events off."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
