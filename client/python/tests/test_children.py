@@ -177,3 +177,16 @@ def test_a_child_is_kept_if_its_task_times_out_during_its_setup(tmp_path: Path) 
         assert "run timeout" in death_of(default_client().enqueue("q", "t", run_timeout=0.01, max_attempts=1))[1]
         pid = default_client().enqueue("q", "t").wait(PATIENCE)
     assert (tmp_path / "first").read_text() == f"{pid}\n"
+
+
+def test_a_child_survives_sigterm_while_it_starts(tmp_path: Path) -> None:
+    source = """
+        import os, signal, penstock
+        worker = penstock.Worker(queues=["q"])
+        @worker.task("mask", processes=True)
+        def mask(): return len(signal.pthread_sigmask(signal.SIG_BLOCK, []))
+        if __name__ == "__main__": worker.run()
+        else: os.kill(os.getpid(), signal.SIGTERM)
+    """
+    with python(tmp_path, source, "app.py"):
+        assert default_client().enqueue("q", "mask", max_attempts=1).wait(PATIENCE) == 0

@@ -55,6 +55,10 @@ function hasEnded(pid: string): boolean {
 describe('worker processes', { concurrency: 3 }, () => {
   useBroker();
 
+  test("a sandbox ignores stop signals, despite the application's listeners", async (t) => {
+    assert.equal(await sandboxed(t, 'signalled', {}, { EXIT_ON_SIGTERM: '1' }).run('signalled'), 'survived');
+  });
+
   test('metrics cover sandbox processes that were recycled or crashed', async (t) => {
     const options = { sandbox: { maxTasks: 1 }, healthAddress: '127.0.0.1:0' };
     const { run, printed } = sandboxed(t, 'counted', {}, { WORKER_OPTIONS: JSON.stringify(options) });
@@ -182,7 +186,7 @@ describe('worker processes', { concurrency: 3 }, () => {
     assert.deepEqual(await client.result(id), {
       started: true,
       title: 'inherited',
-      signalHandlers: 0,
+      signalHandlers: 1,
       tenant: 'acme',
       id,
       checkpoint: 'saved',

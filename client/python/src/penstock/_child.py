@@ -63,6 +63,7 @@ def serve(
     child = _Child(reports, replies, setup)
     # A service manager may send SIGTERM to all processes. The worker drains then, so the child continues.
     with _signals.handled({*_signals.STOP, _INTERRUPT}, child.on_signal), contextlib.closing(child):
+        _signals.unblock_stop()
         threading.Thread(target=child.await_cancel, args=(cancels,), name="penstock-cancel", daemon=True).start()
         with contextlib.suppress(EOFError):  # the worker has died
             for request in iter(requests.recv, None):

@@ -20,7 +20,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
-from penstock import _child, _timer
+from penstock import _child, _signals, _timer
 from penstock._binding import BoundHandler
 from penstock._child_setup import ChildSetup
 from penstock._clock import monotonic
@@ -163,7 +163,7 @@ class _Process:
             name="penstock-handler",
             daemon=False,
         )
-        with requests, reports, cancels, replies:
+        with requests, reports, cancels, replies, _signals.stop_blocked():
             self._process.start()
         assert self._process.pid is not None
         self.pid = self._process.pid

@@ -8,8 +8,10 @@ from __future__ import annotations
 import contextlib
 import os
 import signal
+import sys
 import threading
 from collections.abc import Callable, Iterable, Iterator
+from multiprocessing import resource_tracker
 from typing import Any
 
 STOP = (signal.SIGTERM, signal.SIGINT)
@@ -28,6 +30,25 @@ def handled(numbers: Iterable[int], handler: Callable[[int], None]) -> Iterator[
         yield
     finally:
         _restore(numbers)
+
+
+@contextlib.contextmanager
+def stop_blocked() -> Iterator[None]:
+    """A process that this thread spawns meanwhile receives no stop signal until it calls `unblock_stop`."""
+    if sys.platform == "win32":
+        yield
+        return
+    resource_tracker.ensure_running()  # starting it unblocks these signals
+    mask = signal.pthread_sigmask(signal.SIG_BLOCK, STOP)
+    try:
+        yield
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+
+
+def unblock_stop() -> None:
+    if sys.platform != "win32":
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, STOP)
 
 
 def _restore(numbers: Iterable[int]) -> None:

@@ -14,7 +14,15 @@ export function inheritedOptions(execArgv: readonly string[]): string[] {
 export function sandboxArguments(module: string): string[] {
   // A thread notices the death of the worker even while a handler blocks the event loop.
   const watchdog = `setInterval(() => process.ppid === ${process.pid} || process.kill(-process.pid, 'SIGKILL'), 200)`;
+  // A service manager may signal every process. The worker drains then, so the task continues. The application's own
+  // listeners are meant for the worker's process, and could exit this one.
   const program = `
+    for (const signal of ['SIGTERM', 'SIGINT']) {
+      process.removeAllListeners(signal).on(signal, () => {});
+      process.on('newListener', (event, listener) => {
+        if (event === signal) process.nextTick(() => process.off(signal, listener));
+      });
+    }
     (async (url) => {
       const { inspect } = await import('node:util');
       process.on('uncaughtExceptionMonitor', (error) => {

@@ -129,6 +129,11 @@ export class Child {
     if (this.process.connected) this.send({ kind: 'step', id, response });
   }
 
+  /** Before it is ready, this means that the signal came while Node.js itself was starting. */
+  get terminated(): boolean {
+    return this.process.signalCode === 'SIGTERM';
+  }
+
   /** It can take another task. */
   get healthy(): boolean {
     return !this.exited && this.problem === undefined;

@@ -36,7 +36,12 @@ export class SandboxPool {
     const child = [...this.idle].findLast(({ healthy }) => healthy) ?? this.spawn();
     this.idle.delete(child);
     this.busy.add(child);
-    await child.ready;
+    try {
+      await child.ready;
+    } catch (error) {
+      if (child.terminated && !task.signal.aborted) return this.run(task, links);
+      throw error;
+    }
     if (!task.signal.aborted) return this.runIn(child, task, links);
     // Keep the process: if loading takes longer than the run timeout, no attempt could ever start otherwise.
     this.busy.delete(child);

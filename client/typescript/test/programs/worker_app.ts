@@ -8,6 +8,8 @@ import { currentTask, RejectError, RetryError, Worker, type TaskContext } from '
 const { WORKER_OPTIONS = '{}', BROKEN_FILE = '' } = process.env;
 if (existsSync(BROKEN_FILE)) throw new Error('the module is broken');
 
+if (process.env['EXIT_ON_SIGTERM']) process.once('SIGTERM', () => process.exit(1));
+
 const say = (line: string): number => writeSync(2, `${line}\n`);
 const block = (): unknown => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
 const tenant = new AsyncLocalStorage<string | undefined>();
@@ -31,6 +33,13 @@ const sandboxed: Record<string, (payload: string, task: TaskContext) => unknown>
     task.enqueue('follow-ups', 'next');
     const setup = { started, title: process.title, signalHandlers: process.listenerCount('SIGTERM') };
     return { ...setup, tenant: tenant.getStore(), id: currentTask()!.id, checkpoint: String(task.checkpoint) };
+  },
+  signalled: async () => {
+    for (const signal of ['SIGTERM', 'SIGINT']) process.kill(process.pid, signal);
+    const handled = once(process, 'SIGUSR2');
+    process.kill(process.pid, 'SIGUSR2');
+    await handled;
+    return 'survived';
   },
   exit: () => process.exit(3),
   uncaught: () => new Promise(() => setImmediate(() => JSON.parse('{'))),
