@@ -14,7 +14,7 @@ from penstock._clock import monotonic
 from penstock._convert import read
 from penstock._models import TaskParent
 from penstock._new_task import NewTask, explain_queue_option, new_task
-from penstock._options import EnqueueOptions
+from penstock._options import POSITIONAL_HEADER, EnqueueOptions
 from penstock._outcome import Cancelled, Limits
 from penstock._outgoing import write_follow_up
 from penstock._times import Seconds, to_datetime, to_seconds
@@ -125,7 +125,7 @@ class Context:
 
     @property
     def headers(self) -> Mapping[str, str]:
-        return dict(self._delivery.spec.headers)
+        return {name: value for name, value in self._delivery.spec.headers.items() if name != POSITIONAL_HEADER}
 
     @property
     def tags(self) -> list[str]:

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any, Literal
 
 from penstock._context import Context
-from penstock._options import check_name
+from penstock._options import POSITIONAL_HEADER, check_name
 from penstock._outcome import Reject
 from penstock._signature import Signature as Signature
 from penstock.errors import InvalidArgument, PayloadError
@@ -51,4 +51,7 @@ class Handler:
             positional, named = self.signature.read(context.payload, context.content_type)
         except PayloadError as error:
             raise _WrongPayload(str(error)) from None
+        if self.signature.decorated:
+            count = context._delivery.spec.headers.get(POSITIONAL_HEADER, "")
+            positional = self.signature.take_positional(named, int(count) if count.isdecimal() else 0)
         return ((context, *positional), named) if self.signature.wants_context else (positional, named)

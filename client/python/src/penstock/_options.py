@@ -104,9 +104,21 @@ OPTION_NAMES = frozenset(EnqueueOptions.__annotations__)
 GRAPH = "_graph"
 
 
+POSITIONAL_HEADER = "penstock-positional"
+"""How many arguments of a decorated function were passed by position."""
+
+
+def keep_positional(old: Mapping[str, Any], new: dict[str, Any]) -> None:
+    """Carries that header over to options whose headers may have been replaced."""
+    count = old["headers"].get(POSITIONAL_HEADER) if isinstance(old.get("headers"), dict) else None
+    if count is not None:
+        new["headers"] = {**(new.get("headers") or {}), POSITIONAL_HEADER: count}
+
+
 def override(defaults: EnqueueOptions, options: Mapping[str, Any]) -> EnqueueOptions:
     """`cache` is merged by key, so that a call can set its cache key and keep the definition's durations."""
     merged = {**defaults, **options}
+    keep_positional(defaults, merged)
     default, cache = defaults.get("cache"), options.get("cache")
     if isinstance(default, dict) and isinstance(cache, dict):
         merged["cache"] = dict(default) | cache

@@ -8,7 +8,7 @@ from typing import Any, cast
 
 from penstock import _tracing
 from penstock._new_task import NewTask
-from penstock._options import GRAPH, EnqueueOptions, write_task
+from penstock._options import GRAPH, EnqueueOptions, keep_positional, write_task
 from penstock.errors import InvalidArgument
 
 EnqueueMiddleware = Callable[[NewTask[Any]], NewTask[Any]]
@@ -40,7 +40,7 @@ def write(
 
 def _apply_middleware(task: NewTask) -> NewTask:
     # Copies, so that changes do not leak into the task definition.
-    options = task.options
+    options, original = task.options, dict(task.options)
     options["headers"] = dict(options.get("headers") or {})
     options["worker_labels"] = dict(options.get("worker_labels") or {})
     if not isinstance(tags := options.get("tags"), str):
@@ -52,6 +52,7 @@ def _apply_middleware(task: NewTask) -> NewTask:
         task = middleware(task)
         if not isinstance(task, NewTask):
             raise TypeError(f"enqueue middleware {middleware!r} must return the task, but returned {task!r:.60}")
+    keep_positional(original, cast("dict[str, Any]", task.options))
     if graph is not None:
         cast("dict[str, Any]", task.options)[GRAPH] = graph.map_tasks(task.queue, _apply_middleware)
     return task

@@ -6,7 +6,6 @@ import contextlib
 import functools
 import inspect
 import logging
-import sys
 import types
 import typing
 from collections.abc import Callable
@@ -18,19 +17,13 @@ from penstock._codecs.resolve import codec_for, codec_or_any
 from penstock._codecs.unions import Nullable
 from penstock._codecs.untyped import dumps, to_plain
 from penstock._context import Context
+from penstock._decorators import POSITIONAL, CallShape, call_shape, signature_of
 from penstock._names import nearest
 from penstock._options import OPTION_NAMES
 from penstock.errors import PayloadError
 
 if typing.TYPE_CHECKING:
     from penstock._periodic import Declaration
-
-if sys.version_info >= (3, 14):
-    from annotationlib import Format
-
-    _inspect = functools.partial(inspect.signature, annotation_format=Format.FORWARDREF)
-else:
-    _inspect = inspect.signature
 
 _log = logging.getLogger("penstock.worker")
 _EMPTY = inspect.Parameter.empty
@@ -47,16 +40,16 @@ class ReturnType:
         self._batch = batch
         self._warned = False
         try:
-            self._returns = _inspect(function).return_annotation
+            self._returns = signature_of(function).return_annotation
         except ValueError:  # a built-in function without a signature
             self._returns = _EMPTY
         if isinstance(function, type):
             self._returns = function
 
-    def _evaluate(self, annotation: Any, *, extras: bool = False) -> Any:
+    def _evaluate(self, annotation: Any, *, extras: bool = False, namespace: dict[str, Any] | None = None) -> Any:
         if annotation is _EMPTY:
             return Any
-        names = _OWN_NAMES | getattr(self._definition, "__globals__", {})
+        names = _OWN_NAMES | getattr(self._definition, "__globals__", {}) | (namespace or {})
         variables = {each.__name__: each for each in getattr(self._definition, "__type_params__", ())}
         holder = types.SimpleNamespace(__annotations__={"value": annotation})
         return typing.get_type_hints(holder, names, variables, include_extras=extras)["value"]
@@ -99,11 +92,14 @@ class Signature(ReturnType):
         self.is_async = inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(type(function).__call__)
         if inspect.isasyncgenfunction(function) or (inspect.isgeneratorfunction(function) and not batch):
             raise TypeError(f"{self._name}: a generator cannot be a handler; return a list instead of yielding")
-        parameters = list(_inspect(function).parameters.values())
+        self._shape = call_shape(function) if fields else CallShape(list(signature_of(function).parameters.values()))
+        self.decorated = self._shape.decorated
+        parameters = [self._resolve_wrapper_annotation(each) for each in self._shape.parameters]
         first = self._hint(parameters[0]) if parameters else None
         self.wants_context = first is Context or (batch and typing.get_args(first) == (Context,))
         self.parameters = parameters[self.wants_context :]
-        self._call = inspect.Signature(self.parameters)
+        # A parameter that a decorator supplies is optional, and may precede required ones.
+        self._call = inspect.Signature(self.parameters, __validate_parameters__=False)
         self._codecs: dict[str, Codec] = {}
         self._other_fields: Codec | None = None  # the codec of **kwargs
         self._required = {
@@ -114,6 +110,18 @@ class Signature(ReturnType):
             self._resolve_fields()
         elif self.parameters:
             self._resolve_payload()
+
+    def _resolve_wrapper_annotation(self, parameter: inspect.Parameter) -> inspect.Parameter:
+        """What a decorator supplies, such as a database session, need not have a type that a payload can hold."""
+        if parameter.name not in self._shape.namespaces:
+            return parameter
+        try:
+            hint = self._evaluate(parameter.annotation, extras=True, namespace=self._shape.namespaces[parameter.name])
+            if hint is not Context:
+                codec_for(hint)
+        except (NameError, AttributeError, TypeError):
+            hint = Any
+        return parameter.replace(annotation=hint)
 
     def _hint(self, parameter: inspect.Parameter) -> Any:
         try:
@@ -189,7 +197,23 @@ class Signature(ReturnType):
                 hint = repr(parameter) if parameter else option and f".options({option}=...)"
                 problem = f"{self._name}() got an unexpected keyword argument {name!r}"
                 raise TypeError(f"{problem}; did you mean {hint}?" if hint else problem)
-        self._call.bind(*args, **kwargs)
+        try:
+            self._call.bind(*args, **kwargs)
+        except TypeError as error:
+            if self.decorated:
+                error.add_note("If a decorator changes the parameters, declare them in its wrapper's __signature__.")
+            raise
+
+    def take_positional(self, arguments: dict[str, Any], count: int) -> tuple[Any, ...]:
+        """Removes and returns the first `count` arguments, by the current order of the parameters."""
+        if self._shape.needs_keywords:
+            return ()
+        taken = []
+        for each in self.parameters[: count if self._shape.takes_kwargs else None]:
+            if each.kind not in POSITIONAL or each.name not in arguments:
+                break
+            taken.append(arguments.pop(each.name))
+        return tuple(taken)
 
     def read(self, data: bytes, content_type: str) -> tuple[tuple[Any, ...], dict[str, Any]]:
         """Returns the positional and keyword arguments. Raises PayloadError if the payload does not match."""

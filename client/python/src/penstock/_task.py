@@ -13,7 +13,7 @@ from penstock._client import Client
 from penstock._defaults import default_client
 from penstock._names import check_names
 from penstock._new_task import NewTask
-from penstock._options import OPTION_NAMES, EnqueueOptions, check_name, fill_spec, override
+from penstock._options import OPTION_NAMES, POSITIONAL_HEADER, EnqueueOptions, check_name, fill_spec, override
 from penstock._periodic import Declaration
 from penstock._proto import task_pb2 as task_pb
 from penstock._signature import Signature
@@ -89,6 +89,12 @@ class Task(Generic[P, R]):
         vars(copy).update(vars(self))
         return copy
 
+    def _options_for(self, args: tuple[Any, ...]) -> EnqueueOptions:
+        """A decorator can tell positional from keyword arguments, so the worker needs to know which they were."""
+        if not (args and self._signature.decorated):
+            return self._options
+        return {**self._options, "headers": {**(self._options.get("headers") or {}), POSITIONAL_HEADER: str(len(args))}}
+
     def options(self, *, queue: str | None = None, **options: Unpack[_Options]) -> Task[P, R]:
         """Returns a copy with another queue or options: `welcome.options(delay=60).enqueue("ada@example.org")`."""
         check_names(options, _OPTIONS, "a task")
@@ -113,7 +119,7 @@ class Task(Generic[P, R]):
         The arguments are checked and copied now.
         """
         payload = _payload.copy_json(self._signature.write(args, kwargs), cached=bool(self._options.get("cache")))
-        task: NewTask[R] = NewTask(self._queue(), self.type, payload, **self._options)
+        task: NewTask[R] = NewTask(self._queue(), self.type, payload, **self._options_for(args))
         task._result, task._client = self._signature.result, self._client
         return task
 
@@ -121,19 +127,19 @@ class Task(Generic[P, R]):
         """Enqueues a call of the function. When this returns, the task is on the broker's disk."""
         payload = self._signature.write(args, kwargs)
         client = self._client or default_client()
-        return client._enqueue(self._queue(), self.type, payload, self._options, self._signature.result)
+        return client._enqueue(self._queue(), self.type, payload, self._options_for(args), self._signature.result)
 
     def submit(self, /, *args: P.args, **kwargs: P.kwargs) -> Future[TaskId[R]]:
         """Like `enqueue`, without waiting for the broker."""
         payload = self._signature.write(args, kwargs)
         client = self._client or default_client()
-        return client._submit(self._queue(), self.type, payload, self._options, self._signature.result)
+        return client._submit(self._queue(), self.type, payload, self._options_for(args), self._signature.result)
 
     async def aenqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> AsyncTaskId[R]:
         """Like `enqueue`, for asyncio."""
         payload = self._signature.write(args, kwargs)
         client = (self._client or default_client()).as_async()
-        return await client._enqueue(self._queue(), self.type, payload, self._options, self._signature.result)
+        return await client._enqueue(self._queue(), self.type, payload, self._options_for(args), self._signature.result)
 
     def enqueue_or_spool(self, /, *args: P.args, **kwargs: P.kwargs) -> TaskId[R] | None:
         """Like `enqueue`, but writes the task to the client's spool and returns None if no broker responds."""

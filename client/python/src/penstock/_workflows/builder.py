@@ -105,7 +105,7 @@ class Workflow:
     ) -> Step[Any]:
         if not isinstance(task, Task):
             raise TypeError(f"expected a task function, got {task!r:.80}; add other tasks with call(name, task)")
-        options: dict[str, Any] = dict(task._options)
+        options: dict[str, Any] = dict(task._options_for(args))
         step_options = {name: options.pop(name) for name in STEP_OPTIONS if name in options}
         base = getattr(task.function, "__name__", task.type)
         names = itertools.chain([base], (f"{base}-{number}" for number in itertools.count(2)))

@@ -20,7 +20,9 @@ def queue_of(task: Task[..., Any]) -> str:
 
 def child_task(task: Any, args: tuple[Any, ...], kwargs: dict[str, Any], parent_queue: str) -> NewTask:
     if isinstance(task, Task):
-        child: NewTask = NewTask(queue_of(task), task.type, task._signature.write(args, kwargs), **task._options)
+        child: NewTask = NewTask(
+            queue_of(task), task.type, task._signature.write(args, kwargs), **task._options_for(args)
+        )
         child._result = task._signature.result
     else:
         child = new_task(require_new_task(task), None, None, {})

@@ -11,7 +11,7 @@ from google.protobuf.text_format import MessageToString
 
 from penstock import _payload
 from penstock._new_task import NewTask
-from penstock._options import fill_spec
+from penstock._options import POSITIONAL_HEADER, fill_spec
 from penstock._proto import task_pb2 as pb
 from penstock._task import Task
 from penstock.testing._store import DEFAULT_PRIORITY
@@ -23,6 +23,8 @@ class Pattern:
     def __init__(self, task: NewTask[Any] | Task[..., Any] | str, options: Mapping[str, Any]) -> None:
         if isinstance(task, NewTask):
             self.spec = pb.TaskSpec.FromString(task.write())
+            if POSITIONAL_HEADER in self.spec.headers:
+                del self.spec.headers[POSITIONAL_HEADER]
         elif isinstance(task, str):
             self.spec = pb.TaskSpec(type=task)
         elif isinstance(task, Task):
