@@ -12,6 +12,11 @@ export function payloadNormalizer(
   isDefinition: boolean,
 ): (payload: unknown) => unknown {
   const source = Function.prototype.toString.call(handler);
+  // A bound function hides its parameters, so `null` may still be a value.
+  const isBound = /^function\b[^{]*\{\s*\[native code\]/.test(source);
+  if (isBound && !isDefinition) {
+    return handler.length === 0 ? (payload) => payload ?? undefined : (payload = {}) => payload;
+  }
   // `length` counts the parameters before the first one with a default, and only undefined selects that default.
   const hasDefault = handler.length === 0 && /^[\w$\s]*\(\s*[\w${]/.test(source);
   if (hasDefault) return (payload) => payload ?? undefined;

@@ -168,3 +168,17 @@ test('the probes follow the connection and the shutdown', async (t) => {
   release.open();
   await stopped;
 });
+
+test('bound methods accept a task without a payload', async (t) => {
+  const { worker, queue } = makeWorker(t);
+  const service = {
+    named: ({ limit = 3 }) => limit,
+    optional: (limit = 4) => limit,
+    value: (value: unknown) => [value],
+  };
+  for (const [type, method] of Object.entries(service)) worker.handle(type, method.bind(service) as never);
+  worker.start();
+  const run = async (type: string, payload?: null) =>
+    (await client.enqueue(queue, type, payload, { maxAttempts: 1 })).result();
+  assert.deepEqual([await run('named'), await run('optional', null), await run('value', null)], [3, 4, [null]]);
+});
