@@ -12,9 +12,11 @@ interface Registration {
 const registrationKey = Symbol.for('opentelemetry.js.api.1');
 const spanKey = Symbol.for('OpenTelemetry Context Key SPAN');
 
+/* eslint-disable @typescript-eslint/no-unsafe-enum-assignment -- the enums are imported only as types */
 export const producerKind: Api.SpanKind.PRODUCER = 3;
 export const consumerKind: Api.SpanKind.CONSUMER = 4;
 export const errorStatus: Api.SpanStatusCode.ERROR = 2;
+/* eslint-enable @typescript-eslint/no-unsafe-enum-assignment */
 
 function contextOf(values: ReadonlyMap<symbol, unknown>): Api.Context {
   const setValue = (key: symbol, value?: unknown): Api.Context => contextOf(new Map(values).set(key, value));
