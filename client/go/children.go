@@ -1,6 +1,7 @@
 package penstock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,14 +37,19 @@ func (e *ChildError) Is(target error) bool { return target == ErrChildFailed }
 
 // Call enqueues a child task once. It returns ErrSuspended until the child has ended, and then its result or a *ChildError.
 // With child.OnQueue(""), the child uses its parent's queue.
-func Call[In, Out any](ctx context.Context, name string, child Definition[In, Out], in In, options ...TaskOption) (Out, error) {
-	return stepResult[Out](runStep(ctx, name, pb.StepKind_STEP_KIND_CALL, func(scope stepScope, _ *pb.Step) (*pb.Step, error) {
+func Call[In, Out any](ctx context.Context, name string, child Definition[In, Out], in In, options ...TaskOption) (zero Out, _ error) {
+	var value *pb.StepValue
+	err := awaitStep(ctx, name, pb.StepKind_STEP_KIND_CALL, func(scope stepScope) error {
 		spec, err := scope.childSpec(ctx, name, child.With(in, options...))
 		if err != nil {
-			return nil, err
+			return err
 		}
-		return scope.journal.Apply(&pb.ApplyStepRequest{Name: name, Action: &pb.ApplyStepRequest_Call{Call: spec}})
-	}))
+		return scope.create(&pb.ApplyStepRequest{Action: &pb.ApplyStepRequest_Call{Call: spec}})
+	}, func(_ stepScope, step *pb.Step) { value = step.Result })
+	if err != nil {
+		return zero, err
+	}
+	return decodeStepValue[Out](name, value)
 }
 
 // MapOptions configure a fan-out.
@@ -61,11 +67,12 @@ type MapOptions struct {
 // that fails must cancel ctx before it returns; otherwise the items so far count as the whole input.
 func Map[In, Out any](ctx context.Context, name string, child Definition[In, Out], items iter.Seq[In], options ...MapOptions) (iter.Seq2[Out, error], error) {
 	settings := last(options)
-	journal, _, err := runStep(ctx, name, pb.StepKind_STEP_KIND_MAP, func(scope stepScope, stored *pb.Step) (*pb.Step, error) {
+	var results iter.Seq2[*pb.StepChild, error]
+	err := awaitStep(ctx, name, pb.StepKind_STEP_KIND_MAP, func(scope stepScope) error {
 		if settings.MaxFailures < 0 || settings.MaxFailures > 1_000_000 {
-			return nil, scope.journal.Reject(name, fmt.Sprintf("MaxFailures must be 0 to 1,000,000, got %d", settings.MaxFailures))
+			return scope.journal.Reject(name, fmt.Sprintf("MaxFailures must be 0 to 1,000,000, got %d", settings.MaxFailures))
 		}
-		fanOut := durable.FanOut{Name: name, MaxFailures: uint32(settings.MaxFailures)}
+		fanOut := durable.FanOut{MaxFailures: uint32(settings.MaxFailures)}
 		scope.task.worker.tell(func(core *session.Core) { fanOut.MessageLimit = core.MessageLimit() })
 		fanOut.Items = func(yield func(durable.Item, error) bool) {
 			for in := range items {
@@ -73,17 +80,17 @@ func Map[In, Out any](ctx context.Context, name string, child Definition[In, Out
 					return
 				}
 			}
-			if err := scope.check(ctx); err != nil { // the iterator may have been cut short
+			if err := cmp.Or(scope.journal.Admit(ctx), context.Cause(ctx)); err != nil { // the iterator may have been cut short
 				yield(durable.Item{}, err)
 			}
 		}
-		return scope.journal.Send(fanOut, stored)
-	})
+		return scope.Send(fanOut)
+	}, func(scope stepScope, step *pb.Step) { results = scope.journal.Results(step) })
 	if err != nil {
 		return nil, err
 	}
 	return func(yield func(Out, error) bool) {
-		for child, err := range journal.Results(name) {
+		for child, err := range results {
 			var result Out
 			if child.GetState() == pb.StepState_STEP_STATE_COMPLETED {
 				result, err = decodeStepValue[Out](name, child.Result)

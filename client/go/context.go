@@ -16,6 +16,7 @@ type taskContext struct {
 	base     context.Context // of the worker
 	deadline time.Time       // zero: none
 	task     *Task
+	start    durable.Start
 	failure  error                           // that the handler returned; guarded by the worker's lock
 	journal  atomic.Pointer[durable.Journal] // nil until the first step
 

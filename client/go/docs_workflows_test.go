@@ -103,6 +103,52 @@ func TestDocsApprovedOrderSleeps(t *testing.T) {
 	}
 }
 
+func fulfil(ctx context.Context, order Order) (string, error) {
+	receipt, err := penstock.Step(ctx, "charge", func(ctx context.Context) (string, error) {
+		return charge(ctx, order)
+	}, penstock.RunOptions{MaxAttempts: 3, Timeout: time.Minute})
+	if err != nil {
+		return "", err
+	}
+	if err := penstock.Defer(ctx, "refund", Refund.With(receipt)); err != nil {
+		return "", err
+	}
+	_, err = penstock.Call(ctx, "pack", Pack, order.Items[0])
+	return receipt, err
+}
+
+func TestDocsSagaStepsRefundOnlyAfterAFailure(t *testing.T) {
+	for item, want := range map[string]string{"pen": `completed "receipt-1"`, "": "child_failed .*no stock"} {
+		queue := penstocktest.NewQueue(t, penstocktest.QueueOptions{Inline: true})
+		runDurable(t, queue, newOrderWorker(), want, func(ctx context.Context) (any, error) { return fulfil(ctx, Order{[]string{item}}) })
+		if item == "" {
+			queue.AssertEnqueued(Refund.With("receipt-1"))
+		} else if got := queue.Enqueued(); len(got) != 2 {
+			t.Errorf("got %+v", got)
+		}
+	}
+}
+
+func approver(ctx context.Context) (name string, _ error) {
+	winner, err := penstock.Select(ctx, "decision", penstock.Cases{
+		"approved": penstock.OnSignal("approved"),
+		"late":     penstock.After(48 * time.Hour),
+	})
+	if err == nil && winner.Case == "approved" {
+		err = winner.Decode(&name)
+	}
+	return name, err
+}
+
+func TestDocsSelectStep(t *testing.T) {
+	expectScript(t, `completed "ann"`, "", func(ctx context.Context, s *script) (any, error) {
+		if err := s.backend.Client().Signal(ctx, penstock.TaskFrom(ctx).ID, "approved", "ann"); err != nil {
+			return nil, err
+		}
+		return approver(ctx)
+	})
+}
+
 func TestDocsParallelSteps(t *testing.T) {
 	expectDurable(t, "completed 5", func(ctx context.Context) (any, error) {
 		order := Order{[]string{"ab", "", "cde"}}

@@ -5,6 +5,8 @@ import (
 	"runtime/debug"
 	"time"
 
+	"penstock.internal/penstock/internal/durable"
+	"penstock.internal/penstock/internal/goroutines"
 	"penstock.internal/penstock/internal/hook"
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/session"
@@ -75,7 +77,7 @@ const idleMax = 64
 
 // workForce runs handlers, and waits for more when it is called.
 func (w *Worker) workForce() {
-	called := make(chan struct{}, 1)
+	called, self := make(chan struct{}, 1), goroutines.Self().ID
 	for {
 		w.mu.Lock()
 		w.calling = false
@@ -83,7 +85,7 @@ func (w *Worker) workForce() {
 		starts := w.next(now)
 		w.after(now)
 		w.mu.Unlock()
-		w.work(starts)
+		w.work(starts, self)
 		w.mu.Lock()
 		if len(w.idle) == idleMax || w.over {
 			w.mu.Unlock()
@@ -101,7 +103,9 @@ func (w *Worker) workForce() {
 func (w *Worker) next(now time.Duration) []*session.Run {
 	starts := w.core.Next(now)
 	for _, run := range starts {
-		run.Value = newTaskContext(w.base, run)
+		own := newTaskContext(w.base, run)
+		own.start = durable.Start{Time: w.start.Add(now), Generation: goroutines.Generation(), Profile: &w.handlers[run.Delivery.Spec.Type].profile}
+		run.Value = own
 	}
 	if len(starts) == 0 {
 		return nil
@@ -110,11 +114,15 @@ func (w *Worker) next(now time.Duration) []*session.Run {
 	return starts
 }
 
-// work runs handlers for as long as there are tasks.
-func (w *Worker) work(starts []*session.Run) {
+// work runs handlers for as long as there are tasks. self is the calling goroutine, or 0 if that is not known yet.
+func (w *Worker) work(starts []*session.Run, self goroutines.ID) {
 	for starts != nil {
 		handler := w.handlers[starts[0].Delivery.Spec.Type]
 		if handler.batch == nil {
+			if self == 0 {
+				self = goroutines.Self().ID
+			}
+			starts[0].Value.(*taskContext).start.Goroutine = self
 			outcome, err := w.execute(starts[0], handler.single, nil)
 			starts = w.finish(starts[0], outcome, err)
 			continue
@@ -128,7 +136,7 @@ func (w *Worker) work(starts []*session.Run) {
 }
 
 func (w *Worker) workInBatch(one *session.Run, call *batchCall, place int) {
-	w.work(w.workOne(one, call, place))
+	w.work(w.workOne(one, call, place), 0)
 }
 
 func (w *Worker) workOne(one *session.Run, call *batchCall, place int) []*session.Run {
@@ -185,7 +193,7 @@ func (w *Worker) execute(one *session.Run, run Handler, leaveBatch func()) (*pb.
 			leaveBatch()
 		}
 		if next := w.finish(one, outcome, err); next != nil {
-			go w.work(next)
+			go w.work(next, 0)
 		}
 	}()
 	var result Payload
@@ -197,7 +205,7 @@ func (w *Worker) execute(one *session.Run, run Handler, leaveBatch func()) (*pb.
 		return err
 	})
 	if journal := own.journal.Load(); journal != nil {
-		err = settleSteps(journal, err)
+		err = settleSteps(own, journal, err)
 	}
 	outcome = outcomeOf(result, err)
 	endSpan(spanFailure(outcome))

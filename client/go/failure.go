@@ -7,6 +7,7 @@ import (
 	"runtime/debug"
 	"slices"
 
+	"penstock.internal/penstock/internal/errstate"
 	"penstock.internal/penstock/internal/session"
 )
 
@@ -86,7 +87,7 @@ func findError[T error](err error) T {
 // typeOf names the kind of an error: the type of the first in its chain that has one of its own.
 func typeOf(err error) string {
 	for ; err != nil; err = errors.Unwrap(err) {
-		switch name := fmt.Sprintf("%T", err); name {
+		switch name := errstate.TypeOf(err); name {
 		case "*errors.errorString", "*fmt.wrapError", "*fmt.wrapErrors", "*errors.joinError", "*penstock.decision":
 		case "*penstock.panicError":
 			return "panic"

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"penstock.internal/penstock/internal/durable"
 	"penstock.internal/penstock/internal/session"
 )
 
@@ -39,6 +40,7 @@ type BatchOptions struct {
 
 type handler struct {
 	options session.TypeOptions
+	profile durable.Profile
 	single  Handler
 	batch   func(ctx context.Context, members []*member)
 	prepare func(payload Payload) (any, error) // of a batch

@@ -84,7 +84,7 @@ func (r offlineRunner) BatchSize(spec *pb.TaskSpec) int {
 func (r offlineRunner) Run(deliveries []*pb.Delivery) *pb.WorkRequest {
 	w := NewWorker(r.worker.options)
 	w.handlers, w.middleware, w.backend = r.worker.handlers, r.worker.middleware, r.backend
-	w.work(w.startOffline(r.ctx, deliveries))
+	w.work(w.startOffline(r.ctx, deliveries), 0)
 	w.mu.Lock()
 	w.waitUntil(session.Never, func() bool { return w.core.Running() == 0 && w.hooks == 0 })
 	w.mu.Unlock()
@@ -95,7 +95,7 @@ func (r offlineRunner) Stop() { r.worker.onStop(r.ctx) }
 
 func (testSupport) NewTask(ctx context.Context, delivery *pb.Delivery, backend bridge.Backend) (context.Context, func() *pb.WorkRequest) {
 	w := NewWorker(WorkerOptions{})
-	w.backend = backend
+	w.backend, w.handlers[delivery.Spec.Type] = backend, &handler{}
 	run := w.startOffline(ctx, []*pb.Delivery{delivery})[0]
 	own := run.Value.(*taskContext)
 	own.task = newTask(w, run)

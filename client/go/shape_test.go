@@ -28,7 +28,7 @@ func TestTheStructsHaveAllFieldsOfTheAPI(t *testing.T) {
 		{StepSpec{}, &pb.WorkflowStep{}, ""},
 		{WorkflowInfo{}, &pb.GetWorkflowResponse{}, ""},
 		{UnreadSignal{}, &pb.GetWorkflowResponse_UnreadSignal{}, ""},
-		{StepInfo{}, &pb.Step{}, "next_offset fingerprint result result_omitted"}, // only for workers
+		{StepInfo{}, &pb.Step{}, "next_offset fingerprint result result_omitted sequence origin retry_delay follow_ups results"}, // only for workers
 		{RetryPolicy{}, &pb.RetryPolicy{}, ""},
 		{UniqueKey{}, &pb.UniqueKey{}, ""},
 		{TaskFailure{}, &pb.TaskError{}, ""},

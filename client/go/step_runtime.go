@@ -3,12 +3,13 @@ package penstock
 import (
 	"context"
 	"errors"
+	"fmt"
+	"log/slog"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	"penstock.internal/penstock/internal/durable"
 	"penstock.internal/penstock/internal/pb"
@@ -21,100 +22,119 @@ const (
 	oldBrokerDelay  = 30 * time.Second
 )
 
-type (
-	branchKey   struct{} // the *durable.Branch of a function passed to Parallel
-	stepBodyKey struct{} // the *Task whose step body is running
-)
+type stepBodyKey struct{} // the *Task whose step body is running
 
-// A stepScope is the task and branch that a context belongs to.
+// A stepScope is a call of a step, with its task.
 type stepScope struct {
+	*durable.Call
 	task    *Task
 	journal *durable.Journal
-	branch  *durable.Branch
 }
 
-// scopeOf fails if no step may start with this context.
-func scopeOf(ctx context.Context) (stepScope, error) {
+func (t *Task) context() *taskContext { return t.run.Value.(*taskContext) }
+
+// journal creates the run's journal on first use.
+func (t *Task) journal() *durable.Journal {
+	run := t.context()
+	if run.journal.Load() == nil {
+		run.journal.CompareAndSwap(nil, durable.NewJournal(run, stepHost{t, run}, t.run.Delivery, run.start))
+	}
+	return run.journal.Load()
+}
+
+func taskForSteps(ctx context.Context) (*Task, error) {
 	task := TaskFrom(ctx)
 	if task == nil || ctx.Value(batchSizeKey{}) != nil {
-		return stepScope{}, Reject(invalid("ctx", "a step needs the context of a handler; in a batch handler, pass BatchTask.Context"))
+		return nil, Reject(invalid("ctx", "a step needs the context of a handler; in a batch handler, pass BatchTask.Context"))
 	}
-	run := task.run.Value.(*taskContext)
-	if run.Err() != nil {
-		return stepScope{}, context.Cause(run)
-	}
-	if run.journal.Load() == nil {
-		run.journal.CompareAndSwap(nil, durable.NewJournal(stepHost{task, run}, task.run.Delivery))
-	}
-	journal := run.journal.Load()
-	branch, _ := ctx.Value(branchKey{}).(*durable.Branch)
-	scope := stepScope{task, journal, orDefault(branch, &journal.Root)}
-	return scope, scope.check(ctx)
+	return task, nil
 }
 
-func (s stepScope) check(ctx context.Context) error {
-	if s.branch.Suspended() {
-		return ErrSuspended
+// beginStep fails if no step may start with this context. Otherwise, the caller must call End.
+func beginStep(ctx context.Context, name string, kind pb.StepKind) (stepScope, error) {
+	task, err := taskForSteps(ctx)
+	if err != nil {
+		return stepScope{}, err
+	}
+	journal := task.journal()
+	if ctx.Value(stepBodyKey{}) == task {
+		return stepScope{}, journal.Reject(name, durable.Nested)
+	}
+	call, err := journal.Begin(ctx, name, kind, task.addsDeadline(ctx))
+	return stepScope{call, task, journal}, err
+}
+
+// addsDeadline reports whether a context has a deadline that the handler's own does not have.
+func (t *Task) addsDeadline(ctx context.Context) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	deadline, limited := ctx.Deadline()
+	own, _ := orDefault(t.ctx, ctx).Deadline()
+	return limited && !deadline.Equal(own)
+}
+
+func (s stepScope) create(request *pb.ApplyStepRequest) error {
+	_, err := s.Apply(request)
+	return err
+}
+
+// awaitStep runs a step that the broker ends. send creates or extends it, and read copies what it needs from the outcome.
+func awaitStep(ctx context.Context, name string, kind pb.StepKind, send func(stepScope) error, read func(stepScope, *pb.Step)) error {
+	s, err := beginStep(ctx, name, kind)
+	if err != nil {
+		return err
+	}
+	defer s.End()
+	if s.IsNew() {
+		if err := s.checkContext(ctx); err != nil {
+			return err
+		}
+		if err := s.Prepare(); err != nil {
+			return err
+		}
+	}
+	if s.IsNew() || kind == pb.StepKind_STEP_KIND_MAP {
+		if err := send(s); err != nil {
+			return err
+		}
+	}
+	step, err := s.Await()
+	if err != nil {
+		return err
+	}
+	read(s, step)
+	if step.State != pb.StepState_STEP_STATE_COMPLETED {
+		err = newChildError(name, step.TaskId, step.Error)
+	}
+	if step.State == pb.StepState_STEP_STATE_FAILED {
+		s.Fail(&durable.Failure{Err: err})
+	}
+	return err
+}
+
+// checkContext keeps a wait from starting after its context has ended. A replay is faster and would meet a deadline that
+// this run has missed, so the miss is stored as a failed step.
+func (s stepScope) checkContext(ctx context.Context) error {
+	marker := s.Name + "/$deadline"
+	if len(marker) <= 256 && (errors.Is(ctx.Err(), context.DeadlineExceeded) || s.journal.HasOutcome(marker)) {
+		_, err := runStep(ctx, marker, nil, RunOptions{})
+		return err
 	}
 	return context.Cause(ctx)
 }
 
-// deferFailure passes the error of a step's body to the journal, unless it is a cancellation or selects an outcome.
-func (s stepScope) deferFailure(name string, err error, duration time.Duration) {
-	kind, cancelled := "error", false
-	if !wrapsEndlessly(err, 0) {
-		catch(func() { kind, cancelled = typeOf(err), errors.Is(err, context.Canceled) })
-	}
-	if cancelled || findError[*decision](err) != nil || findError[*suspension](err) != nil {
-		return
-	}
-	text, _ := errorText(err)
-	run := &pb.ApplyStepRequest_Run{Error: &pb.TaskError{Type: kind, Message: session.Abridge(text)}, Duration: durationpb.New(duration)}
-	s.journal.DeferFailure(&pb.ApplyStepRequest{Name: name, Action: &pb.ApplyStepRequest_Run_{Run: run}})
-}
-
-// runStep lets advance create or extend a step, and succeeds if the step is then completed.
-func runStep(ctx context.Context, name string, kind pb.StepKind, advance func(stepScope, *pb.Step) (*pb.Step, error)) (*durable.Journal, *pb.Step, error) {
-	scope, err := scopeOf(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	if ctx.Value(stepBodyKey{}) == scope.task {
-		return nil, nil, scope.journal.Reject(name, "steps cannot be nested; move it out of the other step's body")
-	}
-	var step *pb.Step
-	err = scope.journal.Do(name, kind, func(stored *pb.Step) (err error) {
-		if step = stored; stored == nil || kind == pb.StepKind_STEP_KIND_MAP {
-			if step, err = advance(scope, stored); err != nil {
-				return err
-			}
-		}
-		switch step.GetState() {
-		case pb.StepState_STEP_STATE_COMPLETED:
-			return nil
-		case pb.StepState_STEP_STATE_RUNNING:
-			scope.branch.Await(name)
-			return ErrSuspended
-		}
-		if kind == pb.StepKind_STEP_KIND_RUN {
-			return errors.New(step.GetError().GetMessage())
-		}
-		return newChildError(name, step.GetTaskId(), step.GetError())
-	})
-	return scope.journal, step, err
-}
-
 // settleSteps waits for the steps in flight, and returns the error that decides the outcome of the run.
-func settleSteps(journal *durable.Journal, returned error) error {
-	journal.Close()
-	if err := journal.Err(); err != nil {
-		return err
-	}
-	if journal.Root.Suspended() {
-		if err := journal.StoreFailures(); err != nil {
-			return err
-		}
-		return &decision{kind: suspend, steps: journal.Root.Awaited()}
+func settleSteps(run context.Context, journal *durable.Journal, returned error) error {
+	ending := journal.Close(returned == nil, func(ofStep error) bool { return includesError(returned, ofStep) })
+	switch {
+	case journal.Err() != nil:
+		return journal.Err()
+	case ending.Rerun:
+		return Snooze(0)
+	case ending.Awaited != nil:
+		return &decision{kind: suspend, steps: ending.Awaited}
+	case ending.Failure != nil && run.Err() == nil:
+		return explainFailure(returned, ending.Failure)
 	}
 	return returned
 }
@@ -123,7 +143,14 @@ func settleSteps(journal *durable.Journal, returned error) error {
 // discard the result of a finished body.
 type stepHost struct {
 	task *Task
-	run  *taskContext
+	run  context.Context
+}
+
+func (h stepHost) Log(at time.Time, text string) { h.task.sendLog(at, text) }
+
+func (h stepHost) Warn(step, problem string) {
+	text := fmt.Sprintf("penstock: step %q: %s", step, problem)
+	orDefault(h.task.worker.options.Logger, slog.Default()).Warn(text, "task", h.task.ID, "type", h.task.Type)
 }
 
 func (h stepHost) Call(method string, request, response proto.Message) error {
@@ -155,7 +182,7 @@ func (h stepHost) Abort(err error) error {
 		w.tell(func(core *session.Core) { w.cancel(core.OnRefusal(stale, nil)) })
 		return ErrLeaseLost
 	case code == codes.Unimplemented && w.backend == nil:
-		w.options.Logger.Warn("penstock: the broker does not support durable steps; snoozing the task until the broker is upgraded", "task", h.task.ID, "type", h.task.Type)
+		w.options.Logger.Warn("penstock: the broker does not support these durable steps; snoozing the task until the broker is upgraded", "task", h.task.ID, "type", h.task.Type, "error", err)
 		return &decision{err: ErrSuspended, kind: snooze, delay: oldBrokerDelay}
 	case code == codes.InvalidArgument, code == codes.FailedPrecondition, code == codes.Unimplemented, rpc.MessageLimit(err) > 0:
 		return Reject(fromStatus(err))

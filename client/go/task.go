@@ -85,7 +85,14 @@ func (t *Task) Progress(percent float64, text string) {
 
 // Log keeps a line with the task. Text of several lines becomes several.
 func (t *Task) Log(text string) {
-	now := time.Now()
+	if t.run.Delivery.HasSteps {
+		t.journal().Log(time.Now(), text)
+	} else {
+		t.sendLog(time.Now(), text)
+	}
+}
+
+func (t *Task) sendLog(now time.Time, text string) {
 	t.worker.tell(func(core *session.Core) {
 		for line := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
 			core.OnLog(t.run, now, strings.TrimSuffix(line, "\r"))
@@ -145,7 +152,7 @@ const (
 )
 
 // Enqueue enqueues a task together with the completion of this one: both happen, or neither. It counts only if the handler
-// returns no error.
+// returns no error. Inside the body of a Step, the task is stored with the step, and dropped if the body fails.
 func (t *Task) Enqueue(queue, taskType string, payload any, options ...TaskOption) error {
 	return t.EnqueueTask(NewTask{queue, taskType, payload, options})
 }
@@ -189,6 +196,17 @@ func (t *Task) addFollowUp(ctx context.Context, task NewTask) error {
 	// The task is sent later, and the handler may reuse its buffers meanwhile.
 	spec.Payload, spec.Tags = slices.Clone(spec.Payload), slices.Clone(spec.Tags)
 	continueTrace(ctx, t, spec)
+	if t.run != nil && t.context().journal.Load() != nil {
+		if captured, err := t.journal().CaptureFollowUp(spec); err != nil {
+			return invalidBecause("task", err)
+		} else if captured {
+			return nil
+		}
+	}
+	return t.appendFollowUp(spec)
+}
+
+func (t *Task) appendFollowUp(spec *pb.TaskSpec) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.ended {

@@ -78,7 +78,7 @@ func traceBatch(ctx context.Context, members []*member) (context.Context, func()
 	return ctx, func() {
 		var failure *hook.Failure
 		for _, member := range members {
-			if failure == nil && member.err != nil && findError[*suspension](member.err) == nil {
+			if failure == nil && member.err != nil && !includesError(member.err, ErrSuspended) {
 				failure = spanFailure(outcomeOf(Payload{}, member.err))
 			}
 		}

@@ -39,7 +39,7 @@ type WorkflowInfo struct {
 // StepInfo is the progress of one step.
 type StepInfo struct {
 	Name      string
-	Kind      string // run, sleep, signal, call, map or callback
+	Kind      string // run, sleep, signal, call, map, callback, select or defer
 	State     string // pending, running, completed, failed, skipped or cancelled
 	StartTime time.Time
 	EndTime   time.Time
@@ -49,6 +49,9 @@ type StepInfo struct {
 	Error     *TaskFailure
 	TimedOut  bool
 	Sender    string // the principal that sent the signal
+	Winner    string // the case that ended a select
+	Attempts  int    // the failed attempts of a step with its own retries
+	Handled   bool   // the handler continued after the failure, which is therefore final
 
 	// A fan-out is sealed once all its children are enqueued.
 	Children, Completed, Failed int

@@ -34,7 +34,6 @@ func (s *store) dueTasks() []*task {
 	var due []*task
 	heldKeys := map[[2]string]bool{}
 	for _, t := range s.open {
-		s.updateSteps(t)
 		if key := [2]string{t.Spec.Queue, t.Spec.Key}; t.Spec.Key != "" && t.firstDue <= s.advanced {
 			if heldKeys[key] {
 				continue
@@ -53,6 +52,9 @@ func (s *store) dueTasks() []*task {
 func (s *store) dispatch() (bridge.Runner, []*pb.Delivery, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err := s.updateWorkflows(); err != nil {
+		return nil, nil, err
+	}
 	due := s.dueTasks()
 	if len(due) == 0 {
 		return nil, nil, nil
@@ -76,10 +78,12 @@ func (s *store) dispatch() (bridge.Runner, []*pb.Delivery, error) {
 		}
 		s.token++
 		t.Attempt++
+		t.forgetFailures()
 		t.State = pb.TaskState_TASK_STATE_RUNNING
 		deliveries = append(deliveries, proto.Clone(&pb.Delivery{
 			TaskId: t.TaskId, FencingToken: s.token, Attempt: t.Attempt, MaxAttempts: t.MaxAttempts,
 			CreateTime: t.CreateTime, Spec: t.Spec, RunTimeout: t.Spec.RunTimeout, Checkpoint: t.Checkpoint,
+			HasSteps: len(t.steps) > 0,
 		}).(*pb.Delivery))
 	}
 	return runner, deliveries, nil
@@ -112,8 +116,8 @@ func (s *store) apply(request *pb.WorkRequest) error {
 		}
 		t := s.byID[outcome.TaskId]
 		s.finishAttempt(t, outcome)
-		if t.finished() && t.hasUnfinishedChildren() {
-			return bridge.Unsupported("the cancellation of children whose parent has ended")
+		if t.finished() {
+			s.endWorkflow(t, t.State)
 		}
 		if _, err := s.add(outcome.GetCompleted().GetEnqueue()); err != nil {
 			return err
@@ -124,7 +128,7 @@ func (s *store) apply(request *pb.WorkRequest) error {
 
 func (s *store) finishAttempt(t *task, outcome *pb.TaskOutcome) {
 	if t.awaited = outcome.GetSnoozed().GetSteps(); len(t.awaited) > 0 {
-		t.State = pb.TaskState_TASK_STATE_BLOCKED
+		t.State, t.suspended = pb.TaskState_TASK_STATE_BLOCKED, proto.Uint32(t.sequence)
 		t.Attempt--
 		return
 	}

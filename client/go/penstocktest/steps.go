@@ -15,6 +15,7 @@ import (
 )
 
 const (
+	stepPending   = pb.StepState_STEP_STATE_PENDING
 	stepRunning   = pb.StepState_STEP_STATE_RUNNING
 	stepCompleted = pb.StepState_STEP_STATE_COMPLETED
 	stepFailed    = pb.StepState_STEP_STATE_FAILED
@@ -22,9 +23,12 @@ const (
 
 // A journal holds the durable steps of one task in a store.
 type journal struct {
-	steps   []*step
-	signals []*pb.SignalTaskRequest // unread
-	awaited []string
+	steps     []*step
+	signals   []*pb.SignalTaskRequest // unread
+	awaited   []string
+	sequence  uint32       // the last one
+	suspended *uint32      // the sequence at the last suspension
+	ending    pb.TaskState // the final state, while deferred tasks run
 }
 
 type step struct {
@@ -32,6 +36,9 @@ type step struct {
 	wake        *time.Duration // on the scale of store.advanced
 	children    []*task
 	maxFailures uint32
+	exhausted   bool
+	owner       *step // the select of a case
+	deferred    *pb.TaskSpec
 }
 
 func (j *journal) step(name string) *step {
@@ -39,12 +46,6 @@ func (j *journal) step(name string) *step {
 		return j.steps[at]
 	}
 	return nil
-}
-
-func (j *journal) hasUnfinishedChildren() bool {
-	return slices.ContainsFunc(j.steps, func(one *step) bool {
-		return slices.ContainsFunc(one.children, func(child *task) bool { return !child.finished() })
-	})
 }
 
 func (s *store) callWorkflow(method string, request, response proto.Message) error {
@@ -55,25 +56,34 @@ func (s *store) callWorkflow(method string, request, response proto.Message) err
 		return err
 	}
 	s.updateSteps(t)
-	var steps []*pb.Step
-	for _, one := range t.steps {
-		steps = append(steps, one.Step)
-	}
 	switch request := request.(type) {
 	case *pb.ReadStepsRequest:
-		proto.Merge(response, &pb.ReadStepsResponse{Steps: steps})
+		proto.Merge(response, &pb.ReadStepsResponse{Steps: t.workerSteps(0), History: t.history(), SuspendedSequence: t.suspended})
 	case *pb.GetWorkflowRequest:
-		info := &pb.GetWorkflowResponse{Steps: steps}
+		info := &pb.GetWorkflowResponse{Ending: t.ending}
+		for _, one := range t.steps {
+			info.Steps = append(info.Steps, one.Step)
+		}
 		for _, signal := range t.signals {
 			info.UnreadSignals = append(info.UnreadSignals, &pb.GetWorkflowResponse_UnreadSignal{Name: signal.Name})
 		}
 		proto.Merge(response, info)
 	case *pb.ApplyStepRequest:
+		for _, name := range request.Handled {
+			t.step(name).Handled = true
+		}
+		if poll := request.GetPoll(); poll != nil {
+			if poll.Seen == t.sequence {
+				s.offerSignal(t, poll.Waits)
+			}
+			proto.Merge(response, &pb.ApplyStepResponse{Ended: t.workerSteps(poll.Seen + 1), History: t.history()})
+			return nil
+		}
 		if err := s.applyStep(t, proto.Clone(request).(*pb.ApplyStepRequest)); err != nil {
 			return err
 		}
 		s.updateSteps(t)
-		proto.Merge(response, &pb.ApplyStepResponse{Step: t.step(request.Name).Step})
+		proto.Merge(response, &pb.ApplyStepResponse{Step: t.step(request.Name).Step, History: t.history()})
 	case *pb.ReadStepResultsRequest:
 		for _, child := range t.step(request.Step).children {
 			proto.Merge(response, &pb.ReadStepResultsResponse{Children: []*pb.StepChild{resultOf(child)}})
@@ -114,14 +124,22 @@ func (s *store) applyStep(t *task, request *pb.ApplyStepRequest) error {
 	one := t.step(request.Name)
 	if one == nil {
 		one = &step{Step: &pb.Step{Name: request.Name, State: stepRunning, StartTime: s.now()}}
-		t.steps, t.IsWorkflow, t.Attempt = append(t.steps, one), true, 1
+		t.steps, t.IsWorkflow = append(t.steps, one), true
+	}
+	one.Origin = cmp.Or(one.Origin, request.Origin)
+	if request.GetStart() == nil && request.GetRun().GetError() == nil {
+		t.Attempt = 1
 	}
 	switch action := request.Action.(type) {
+	case *pb.ApplyStepRequest_Start_:
+		one.Kind, one.State = pb.StepKind_STEP_KIND_RUN, stepPending
 	case *pb.ApplyStepRequest_Run_:
-		one.Kind, one.State, one.Result = pb.StepKind_STEP_KIND_RUN, stepCompleted, action.Run.Result
-		if action.Run.Error != nil {
-			one.State, one.Error = stepFailed, action.Run.Error
-		}
+		one.storeRun(action.Run)
+	case *pb.ApplyStepRequest_Select_:
+		one.Kind = pb.StepKind_STEP_KIND_SELECT
+		return s.addCases(t, one, action.Select.Cases)
+	case *pb.ApplyStepRequest_Deferred:
+		one.Kind, one.State, one.deferred = pb.StepKind_STEP_KIND_DEFER, stepCompleted, action.Deferred
 	case *pb.ApplyStepRequest_Sleep:
 		one.Kind, one.wake = pb.StepKind_STEP_KIND_SLEEP, penstock.Ptr(s.advanced+action.Sleep.AsDuration())
 	case *pb.ApplyStepRequest_Signal_:
@@ -163,25 +181,38 @@ func (s *store) addChild(parent *task, of *step, spec *pb.TaskSpec, index *uint3
 	return err
 }
 
-// updateSteps ends the steps whose signal, time or children have come, and wakes the task if it waits for one of them.
-func (s *store) updateSteps(t *task) {
-	for _, one := range t.steps {
-		isSignal := one.Kind == pb.StepKind_STEP_KIND_SIGNAL
-		at := slices.IndexFunc(t.signals, func(signal *pb.SignalTaskRequest) bool { return isSignal && signal.Name == one.Type })
-		switch {
-		case one.State != stepRunning:
-		case at >= 0:
-			one.State, one.Result = stepCompleted, t.signals[at].Value
-			t.signals = slices.Delete(t.signals, at, at+1)
-		case one.wake != nil && *one.wake <= s.advanced:
-			one.State, one.TimedOut = stepCompleted, isSignal
-		case one.Sealed:
-			one.join()
-		}
-		if one.State != stepRunning && slices.Contains(t.awaited, one.Name) {
-			t.State, t.awaited = pb.TaskState_TASK_STATE_AVAILABLE, nil
+// storeRun ignores the backoff, like the retries of tasks.
+func (s *step) storeRun(run *pb.ApplyStepRequest_Run) {
+	s.Kind, s.State = pb.StepKind_STEP_KIND_RUN, stepCompleted
+	s.Result, s.Error, s.FollowUps = run.Result, run.Error, run.FollowUps
+	if run.Error != nil {
+		s.State = stepFailed
+	}
+	if run.RetryPolicy != nil {
+		s.Attempts = run.Attempt
+		if s.exhausted = int32(run.Attempt) >= cmp.Or(run.RetryPolicy.MaxAttempts, defaultMaxAttempts); !s.exhausted {
+			s.State = stepPending
 		}
 	}
+}
+
+func (s *store) addCases(t *task, owner *step, cases []*pb.ApplyStepRequest_Select_Case) error {
+	for _, one := range cases {
+		request := &pb.ApplyStepRequest{Name: owner.Name + "/" + one.Name}
+		switch {
+		case one.GetCall() != nil:
+			request.Action = &pb.ApplyStepRequest_Call{Call: one.GetCall()}
+		case one.GetSleep() != nil:
+			request.Action = &pb.ApplyStepRequest_Sleep{Sleep: one.GetSleep()}
+		default:
+			request.Action = &pb.ApplyStepRequest_Signal_{Signal: &pb.ApplyStepRequest_Signal{Name: one.GetSignal()}}
+		}
+		if err := s.applyStep(t, request); err != nil {
+			return err
+		}
+		t.step(request.Name).owner = owner
+	}
+	return nil
 }
 
 // join counts finished children in input order, and ends the step after the last one.
@@ -207,6 +238,9 @@ func (s *step) join() {
 }
 
 func resultOf(child *task) *pb.StepChild {
+	if child.State == pb.TaskState_TASK_STATE_CANCELLED {
+		return &pb.StepChild{TaskId: child.TaskId, State: stepFailed, Error: &pb.TaskError{Type: "cancelled"}}
+	}
 	if child.State != pb.TaskState_TASK_STATE_COMPLETED {
 		return &pb.StepChild{TaskId: child.TaskId, State: stepFailed, Error: child.Attempts[len(child.Attempts)-1].Error}
 	}

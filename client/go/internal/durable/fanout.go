@@ -27,45 +27,48 @@ type Item struct {
 
 // A FanOut is a step with one child per item.
 type FanOut struct {
-	Name         string
 	Items        iter.Seq2[Item, error]
 	MaxFailures  uint32
 	MessageLimit int
 }
 
-// Send sends the items that the stored step, which may be nil, still needs. It stops early if a queue is full.
-func (j *Journal) Send(fanOut FanOut, stored *pb.Step) (*pb.Step, error) {
+// Send sends the items that the step still needs. It stops early if a queue is full.
+func (c *Call) Send(fanOut FanOut) error {
+	j, stored := c.journal, c.Stored
+	if c.IsNew() {
+		stored = nil
+	}
 	if stored != nil && (stored.Sealed || stored.State != pb.StepState_STEP_STATE_RUNNING) {
-		return stored, nil
+		return nil
 	}
 	capacity := min(pageBytesMax, fanOut.MessageLimit) - requestOverhead
 	page, room := &pb.ApplyStepRequest_Map{Offset: stored.GetNextOffset()}, capacity
 	flush := func() (*pb.Step, error) {
 		page.MaxFailures = fanOut.MaxFailures
-		return j.Apply(&pb.ApplyStepRequest{Name: fanOut.Name, Action: &pb.ApplyStepRequest_Map_{Map: page}})
+		return c.Apply(&pb.ApplyStepRequest{Action: &pb.ApplyStepRequest_Map_{Map: page}})
 	}
 	var count, fingerprint uint32
 	for item, err := range fanOut.Items {
 		if err != nil {
-			return nil, err
+			return err
 		}
 		index := count
 		count++
 		fingerprint = crc32.Update(fingerprint, crc32.IEEETable, item.Payload)
 		if count == stored.GetChildren() && fingerprint != stored.Fingerprint {
-			return nil, j.Reject(fanOut.Name, itemsChanged)
+			return j.Reject(c.Name, itemsChanged)
 		}
 		if index < page.Offset {
 			continue
 		}
 		task, err := item.Task()
 		if err != nil {
-			return nil, err
+			return err
 		}
 		size := proto.Size(task) + taskOverhead
 		if len(page.Tasks) == pageTasksMax || len(page.Tasks) > 0 && size > room {
 			if step, err := flush(); err != nil || step.NextOffset < index || step.State != pb.StepState_STEP_STATE_RUNNING {
-				return step, err
+				return err
 			}
 			page, room = &pb.ApplyStepRequest_Map{Offset: index}, capacity
 		}
@@ -73,30 +76,9 @@ func (j *Journal) Send(fanOut FanOut, stored *pb.Step) (*pb.Step, error) {
 		room -= size
 	}
 	if count < stored.GetChildren() {
-		return nil, j.Reject(fanOut.Name, itemsChanged)
+		return j.Reject(c.Name, itemsChanged)
 	}
 	page.Last = true
-	return flush()
-}
-
-// Results reads the results of a step in input order, one page at a time. An error ends the sequence.
-func (j *Journal) Results(name string) iter.Seq2[*pb.StepChild, error] {
-	return func(yield func(*pb.StepChild, error) bool) {
-		for offset := uint32(0); ; {
-			request := &pb.ReadStepResultsRequest{TaskId: j.delivery.TaskId, FencingToken: j.delivery.FencingToken, Step: name, Offset: offset}
-			page := &pb.ReadStepResultsResponse{}
-			if err := j.call("ReadStepResults", request, page); err != nil {
-				yield(nil, err)
-				return
-			}
-			for _, child := range page.Children {
-				if !yield(child, nil) {
-					return
-				}
-			}
-			if offset = page.NextOffset; offset == 0 {
-				return
-			}
-		}
-	}
+	_, err := flush()
+	return err
 }

@@ -1,23 +1,26 @@
-// Package durable replays and records the steps of one run of a handler. It works with encoded values; package penstock
-// adds the types.
+// Package durable replays and records the steps of one run of a handler, as docs/reference/step-protocol.md specifies. It
+// works with encoded values; package penstock adds the types.
+//
+// A goroutine that calls a step sends its own requests and then parks. One scheduler goroutine per run decides which
+// parked call continues. Unexported methods require Journal.mu unless they say otherwise.
 package durable
 
 import (
-	"cmp"
 	"context"
-	"strings"
 	"sync"
 	"sync/atomic"
-	"unicode"
-	"unicode/utf8"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"penstock.internal/penstock/internal/goroutines"
 	"penstock.internal/penstock/internal/pb"
-	"penstock.internal/penstock/internal/shape"
 )
+
+// Grace bounds the waits for something that the handler is expected to do.
+const Grace = 2 * time.Second
 
 // A Host connects a Journal to its worker.
 type Host interface {
@@ -25,47 +28,88 @@ type Host interface {
 	Call(method string, request, response proto.Message) error
 	// Abort converts the status that ends the run into the error that decides its outcome. It is called at most once.
 	Abort(err error) error
+	// Log adds text to the task's log.
+	Log(at time.Time, text string)
+	// Warn reports a problem of the handler's code.
+	Warn(step, problem string)
+}
+
+// A Start describes how a run began.
+type Start struct {
+	Time       time.Time
+	Goroutine  goroutines.ID // 0 if the handler has no goroutine of its own
+	Generation uint64        // of the goroutine snapshots
+	Profile    *Profile
 }
 
 // A Journal is one run's view of its task's steps. It is safe for concurrent use.
 type Journal struct {
-	Root Branch
-
+	ctx        context.Context
 	host       Host
 	delivery   *pb.Delivery
-	stored     func() (map[string]*pb.Step, error)
+	start      Start
+	load       func() error
+	legacy     *legacyBroker // set by load
 	progressed atomic.Bool
 	inFlight   sync.WaitGroup
 	abortOnce  sync.Once
+	aborted    atomic.Pointer[error]
+	wake       chan struct{}
 
-	mu       sync.Mutex
-	used     map[string]bool
-	closed   bool
-	aborted  error
-	failures []*pb.ApplyStepRequest
+	mu         sync.Mutex
+	history    history
+	team       team
+	gate       gate
+	polls      pollState
+	logs       heldLogs
+	suspension *suspension
+	used       map[string]bool
+	open       []*Call
+	bodies     map[goroutines.ID]*Body
+	failures   []*Failure
+	unhandled  []*Failure
+	requests   int  // ApplyStep calls in flight
+	holds      int  // reasons to deliver nothing for now
+	abandoned  bool // a wait has returned without its outcome
+	closed     bool
 }
 
-// NewJournal creates a Journal, which reads the stored steps when the first step begins.
-func NewJournal(host Host, delivery *pb.Delivery) *Journal {
-	j := &Journal{host: host, delivery: delivery, used: map[string]bool{}}
-	j.stored = sync.OnceValues(j.read)
+// NewJournal creates a Journal, which reads the stored steps when the first step begins. ctx ends with the run.
+func NewJournal(ctx context.Context, host Host, delivery *pb.Delivery, start Start) *Journal {
+	j := &Journal{
+		ctx: ctx, host: host, delivery: delivery, start: start, wake: make(chan struct{}, 1),
+		team: newTeam(start), used: map[string]bool{}, bodies: map[goroutines.ID]*Body{},
+		logs: heldLogs{replaying: delivery.HasSteps},
+	}
+	j.load = sync.OnceValue(j.read)
 	return j
 }
 
-func (j *Journal) read() (map[string]*pb.Step, error) {
-	request, response := &pb.ReadStepsRequest{TaskId: j.delivery.TaskId, FencingToken: j.delivery.FencingToken}, &pb.ReadStepsResponse{}
-	if err := j.call("ReadSteps", request, response); err != nil {
-		return nil, err
+// read runs without the lock.
+func (j *Journal) read() error {
+	response, err := j.readSteps("")
+	if err != nil {
+		return err
 	}
-	steps := make(map[string]*pb.Step, len(response.Steps))
-	for _, step := range response.Steps {
-		if step.State != pb.StepState_STEP_STATE_PENDING {
-			steps[step.Name] = step
-		}
+	if response.History == nil {
+		j.legacy = newLegacyBroker(j, response)
 	}
-	return steps, nil
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.history, j.gate = newHistory(response), newGate(response.Steps)
+	j.logs.load(response)
+	go j.schedule()
+	return nil
 }
 
+// readSteps runs without the lock.
+func (j *Journal) readSteps(resultsFrom string) (*pb.ReadStepsResponse, error) {
+	request := &pb.ReadStepsRequest{TaskId: j.delivery.TaskId, FencingToken: j.delivery.FencingToken, Ordered: true, ResultsFrom: resultsFrom}
+	response := &pb.ReadStepsResponse{}
+	return response, j.call("ReadSteps", request, response)
+}
+
+// call runs without the lock.
 func (j *Journal) call(method string, request, response proto.Message) error {
 	if err := j.Err(); err != nil {
 		return err
@@ -76,12 +120,50 @@ func (j *Journal) call(method string, request, response proto.Message) error {
 	return nil
 }
 
+// apply sends a request and records its response. It releases the lock meanwhile.
+func (j *Journal) apply(request *pb.ApplyStepRequest, handled []*Failure) (err error) {
+	request.TaskId, request.FencingToken = j.delivery.TaskId, j.delivery.FencingToken
+	for _, failure := range handled {
+		request.Handled = append(request.Handled, failure.Step)
+	}
+	response := &pb.ApplyStepResponse{}
+	j.requests++
+	j.unlocked(func() {
+		if j.legacy != nil {
+			err = j.legacy.apply(request, response)
+		} else {
+			err = j.call("ApplyStep", request, response)
+		}
+	})
+	j.requests--
+	if err == nil {
+		j.history.record(response)
+		j.markHandled(handled)
+	}
+	j.notify()
+	return err
+}
+
+func (j *Journal) unlocked(action func()) {
+	j.mu.Unlock()
+	defer j.mu.Lock()
+	action()
+}
+
+// notify wakes the scheduler. It needs no lock.
+func (j *Journal) notify() {
+	select {
+	case j.wake <- struct{}{}:
+	default:
+	}
+}
+
+// abort needs no lock.
 func (j *Journal) abort(cause error) error {
 	j.abortOnce.Do(func() {
 		err := j.host.Abort(cause)
-		j.mu.Lock()
-		defer j.mu.Unlock()
-		j.aborted = err
+		j.aborted.Store(&err)
+		j.notify()
 	})
 	return j.Err()
 }
@@ -93,93 +175,50 @@ func (j *Journal) Reject(step, problem string) error {
 
 // Err returns the error that aborted the run, if any. It decides the outcome even if the handler ignores it.
 func (j *Journal) Err() error {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return j.aborted
-}
-
-// Progressed reports whether this run created a step, which resets the task's count of attempts.
-func (j *Journal) Progressed() bool { return j.progressed.Load() }
-
-// Close prevents new steps and waits for those in flight.
-func (j *Journal) Close() {
-	j.mu.Lock()
-	j.closed = true
-	j.mu.Unlock()
-	j.inFlight.Wait()
-}
-
-// Do reserves a name and calls advance with the stored step, which is nil if the step is new.
-func (j *Journal) Do(name string, kind pb.StepKind, advance func(stored *pb.Step) error) error {
-	j.mu.Lock()
-	if j.closed || j.aborted != nil {
-		defer j.mu.Unlock()
-		return cmp.Or(j.aborted, context.Canceled)
-	}
-	duplicate := j.used[name]
-	j.used[name] = true
-	j.inFlight.Add(1)
-	j.mu.Unlock()
-	defer j.inFlight.Done()
-
-	if duplicate {
-		return j.Reject(name, "the name is used twice in one run; give each step its own name")
-	}
-	// The broker would check the name only after the body has run.
-	if name == "" || len(name) > 256 || name[0] == '$' || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
-		return j.Reject(name, `a name must have 1 to 256 bytes of UTF-8, without control characters or a leading "$"`)
-	}
-	steps, err := j.stored()
-	if err != nil {
-		return err
-	}
-	if step := steps[name]; step != nil && step.Kind != kind {
-		return j.Reject(name, "it was stored as a "+shape.EnumText(kind.Descriptor(), step.Kind.Number())+" step; use a new name for another kind of step")
-	}
-	return advance(steps[name])
-}
-
-// Apply stores an action and returns its step.
-func (j *Journal) Apply(request *pb.ApplyStepRequest) (*pb.Step, error) {
-	steps, err := j.stored()
-	if err != nil {
-		return nil, err
-	}
-	request.TaskId, request.FencingToken = j.delivery.TaskId, j.delivery.FencingToken
-	response := &pb.ApplyStepResponse{}
-	if err := j.call("ApplyStep", request, response); err != nil {
-		return nil, err
-	}
-	if steps[request.Name] == nil {
-		j.progressed.Store(true)
-	}
-	return response.Step, nil
-}
-
-// DeferFailure keeps the request that stores a failed run step, in case the handler continues and is then suspended.
-func (j *Journal) DeferFailure(request *pb.ApplyStepRequest) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.failures = append(j.failures, request)
-}
-
-// StoreFailures applies the deferred requests. It requires that Close has returned.
-func (j *Journal) StoreFailures() error {
-	for _, request := range j.failures {
-		if _, err := j.Apply(request); err != nil {
-			return err
-		}
+	if err := j.aborted.Load(); err != nil {
+		return *err
 	}
 	return nil
 }
 
-// Result returns the value of a completed step other than a fan-out.
-func (j *Journal) Result(step *pb.Step) (*pb.StepValue, error) {
-	if !step.ResultOmitted {
-		return step.Result, nil
+// stopped returns why the run cannot continue, or nil.
+func (j *Journal) stopped() error {
+	switch {
+	case j.Err() != nil:
+		return j.Err()
+	case j.ctx.Err() != nil:
+		return context.Cause(j.ctx)
+	case j.closed:
+		return context.Canceled
 	}
-	for child, err := range j.Results(step.Name) {
-		return child.GetResult(), err
+	return nil
+}
+
+// Progressed reports whether this run has reset the task's count of attempts.
+func (j *Journal) Progressed() bool { return j.progressed.Load() }
+
+// An Ending is how the steps affect the outcome of a run. At most one field is set.
+type Ending struct {
+	Awaited []string // the task is suspended on these steps
+	Rerun   bool     // the suspension was premature
+	Failure *Failure // the handler returned this failure
+}
+
+// Close ends the waits, lets the bodies finish, and interprets what the handler returned. matches reports whether that
+// includes a given error. Check Err afterwards.
+func (j *Journal) Close(succeeded bool, matches func(error) bool) Ending {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.closed = true
+	j.notify()
+	failure := j.returnedFailure(matches)
+	j.unlocked(j.inFlight.Wait)
+	defer j.endReplayLogs()
+	if s := j.suspension; s != nil && (failure == nil || failure.Handled || s.refusedStep) {
+		return j.finishSuspension(matches(ErrSuspended))
 	}
-	return nil, j.abort(status.Errorf(codes.DataLoss, "the broker returned no result for step %q", step.Name))
+	if succeeded {
+		j.rejectIfDiverged(j.history.seen)
+	}
+	return Ending{Failure: failure}
 }

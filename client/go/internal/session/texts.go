@@ -53,6 +53,9 @@ func (l *Limits) take(welcome *pb.Welcome, observedLimit int) {
 // MessageLimit is the size of the largest request that the broker accepts.
 func (c *Core) MessageLimit() int { return c.limits.Message }
 
+// ResultLimit is the size of the largest result that the broker accepts.
+func (c *Core) ResultLimit() int { return c.limits.Result }
+
 func (l *Limits) fitsCheckpoint(checkpoint []byte) bool {
 	return len(checkpoint) <= l.Checkpoint && len(checkpoint)+progressTextMax+4*partBytes <= l.Message
 }

@@ -1,0 +1,54 @@
+package penstock
+
+import (
+	"context"
+	"errors"
+
+	"penstock.internal/penstock/internal/pb"
+)
+
+// Defer registers a task that the broker runs if the workflow fails, times out or is cancelled. Deferred tasks run one by
+// one, the last one first. Defer works even if ctx has just ended.
+func Defer(ctx context.Context, name string, task NewTask) error {
+	ctx = context.WithoutCancel(ctx)
+	err := deferStep(ctx, name, task)
+	if parent := TaskFrom(ctx); err != nil && parent != nil && errors.Is(err, context.Cause(parent.context())) {
+		return deferAfterCancellation(ctx, parent, name, task)
+	}
+	return err
+}
+
+func deferStep(ctx context.Context, name string, task NewTask) error {
+	s, err := beginStep(ctx, name, pb.StepKind_STEP_KIND_DEFER)
+	if err != nil {
+		return err
+	}
+	defer s.End()
+	if err := s.journal.RequireHistory("Defer"); err != nil || !s.IsNew() {
+		return err
+	}
+	spec, err := s.childSpec(ctx, name, task)
+	if err != nil {
+		return err
+	}
+	if err := s.Prepare(); err != nil {
+		return err
+	}
+	return s.create(&pb.ApplyStepRequest{Action: &pb.ApplyStepRequest_Deferred{Deferred: spec}})
+}
+
+// deferAfterCancellation bypasses the journal, which stops with the run. The broker accepts the step while the lease lasts.
+func deferAfterCancellation(ctx context.Context, parent *Task, name string, task NewTask) error {
+	ctx, cancel := context.WithTimeout(ctx, stepCallTimeout)
+	defer cancel()
+	s := stepScope{task: parent, journal: parent.journal()}
+	spec, err := s.childSpec(ctx, name, task)
+	if err != nil {
+		return err
+	}
+	request := &pb.ApplyStepRequest{
+		TaskId: parent.ID, FencingToken: parent.FencingToken, Name: name, Origin: s.journal.Origin(),
+		Action: &pb.ApplyStepRequest_Deferred{Deferred: spec},
+	}
+	return fromStatus(stepHost{parent, ctx}.Call("WorkflowService/ApplyStep", request, &pb.ApplyStepResponse{}))
+}

@@ -1,0 +1,120 @@
+package durable
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"penstock.internal/penstock/internal/goroutines"
+	"penstock.internal/penstock/internal/pb"
+)
+
+// pollState describes the last poll.
+type pollState struct {
+	time    time.Time
+	seen    uint32
+	applied int
+	waits   []string
+	// The waits that took a signal after they had lost a race, by the signal's name.
+	takenByLoser map[string]string
+}
+
+func (c *Call) takesSignals() bool {
+	return c.kind == pb.StepKind_STEP_KIND_SIGNAL || c.kind == pb.StepKind_STEP_KIND_SELECT
+}
+
+// noteWinner recognizes a race: goroutines that started together, while their parent receives from a channel.
+func (j *Journal) noteWinner(c *Call) {
+	if step := c.step(); c.kind == pb.StepKind_STEP_KIND_SIGNAL && !step.TimedOut && c.loser() != nil {
+		if j.polls.takenByLoser == nil {
+			j.polls.takenByLoser = map[string]string{}
+		}
+		j.polls.takenByLoser[step.Type] = c.Name
+	}
+	for winner := c.member; winner.parent != nil; winner = winner.parent {
+		if winner.managed || winner.parent.state != goroutines.Receiving {
+			continue
+		}
+		for _, m := range j.team.members {
+			if m.parent == winner.parent && m.born == winner.born {
+				m.lost = m != winner
+			}
+		}
+	}
+}
+
+// loser returns the call's goroutine or its ancestor if that has lost a race, or nil.
+func (c *Call) loser() *member {
+	m := c.member
+	for m != nil && !m.lost {
+		m = m.parent
+	}
+	return m
+}
+
+// usedWaits returns the parked calls that the handler may still use, the most certain ones first.
+func (j *Journal) usedWaits() (waits []*Call) {
+	listening := slices.ContainsFunc(j.team.outside(), func(m *member) bool { return m.participant && !m.isBusy() })
+	for _, c := range j.open {
+		if !c.parked || hasEnded(c.step()) {
+			continue
+		}
+		if loser := c.loser(); loser == nil || !c.takesSignals() || listening && loser.parent.call == nil {
+			waits = append(waits, c)
+		}
+	}
+	doubt := func(c *Call) int {
+		switch {
+		case c.loser() != nil:
+			return 2
+		case !c.member.managed:
+			return 1
+		}
+		return 0
+	}
+	slices.SortStableFunc(waits, func(a, b *Call) int {
+		return cmp.Or(cmp.Compare(doubt(a), doubt(b)), doubt(a)*cmp.Compare(b.member.born, a.member.born))
+	})
+	return waits
+}
+
+func signalWaits(waits []*Call) (names []string) {
+	for _, c := range waits {
+		if c.takesSignals() {
+			names = append(names, c.Name)
+		}
+	}
+	return names
+}
+
+func (j *Journal) needsPoll(waits []*Call) bool {
+	h, last, names := &j.history, &j.polls, signalWaits(waits)
+	if !last.time.IsZero() && last.seen == h.known && last.applied == h.applied && slices.Equal(last.waits, names) {
+		return false
+	}
+	return h.known < h.last || h.signal || slices.ContainsFunc(j.open, func(c *Call) bool { return c.parked && hasEnded(c.step()) })
+}
+
+// untilPeriodicPoll spaces the polls of a handler that waits but cannot be suspended.
+func (j *Journal) untilPeriodicPoll() time.Duration {
+	quiet := max(j.polls.time.Sub(j.history.seenTime), 0)
+	return time.Until(j.history.seenTime.Add(quiet + min(quiet+50*time.Millisecond, time.Second)))
+}
+
+// poll returns the scheduler's next delay. An error aborts the run.
+func (j *Journal) poll(waits []*Call) time.Duration {
+	h, last := &j.history, &j.polls
+	last.seen, last.applied, last.waits, h.signal = h.known, h.applied, signalWaits(waits), false
+	if j.apply(pollRequest(last.seen, last.waits), nil) == nil {
+		for _, c := range waits {
+			c.committed = c.takesSignals() && c.step().Sequence == last.seen+1
+		}
+	}
+	last.time = time.Now()
+	j.team.expireView()
+	return 0
+}
+
+func pollRequest(seen uint32, waits []string) *pb.ApplyStepRequest {
+	return &pb.ApplyStepRequest{Action: &pb.ApplyStepRequest_Poll_{Poll: &pb.ApplyStepRequest_Poll{Seen: seen, Waits: waits}}}
+}

@@ -1,0 +1,201 @@
+package penstock
+
+import (
+	"context"
+	"fmt"
+	"runtime"
+	"runtime/debug"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"penstock.internal/penstock/internal/durable"
+	"penstock.internal/penstock/internal/pb"
+	"penstock.internal/penstock/internal/shape"
+)
+
+// ErrStepTimeout is the error of a step that exceeded RunOptions.Timeout. It wraps context.DeadlineExceeded.
+var ErrStepTimeout = fmt.Errorf("the step timed out: %w", context.DeadlineExceeded)
+
+// RunOptions give a Step its own retries and timeout, which apply before the handler sees an error.
+type RunOptions struct {
+	// MaxAttempts includes the first attempt, and overrides Retry.MaxAttempts. Without it and Retry, the handler sees the
+	// first error.
+	MaxAttempts int
+	// Retry sets the backoff. One of more than a second suspends the task.
+	Retry RetryPolicy
+	// Timeout limits each attempt. Step does not wait for a body that ignores the end of its context. Default: none.
+	Timeout time.Duration
+}
+
+// policy validates the options, and returns nil if the step has no retries of its own.
+func (o RunOptions) policy() (*pb.RetryPolicy, error) {
+	if o.Timeout < 0 {
+		return nil, invalid("Timeout", "must not be negative, got %v", o.Timeout)
+	}
+	if o.Retry.MaxAttempts = orDefault(o.MaxAttempts, o.Retry.MaxAttempts); o.Retry == (RetryPolicy{}) {
+		return nil, nil
+	}
+	policy := &pb.RetryPolicy{}
+	if err := shape.Write(o.Retry, policy); err != nil {
+		return nil, err
+	}
+	return policy, checkPolicy(policy)
+}
+
+// Step runs body on its own goroutine and stores the outcome, unless an earlier run of the task has done so. It returns the
+// decoded stored value, or the error of body. If the handler returns that error, the retry runs body again. If the handler
+// continues with another step, the failure is final and later runs get it too; see RegisterErrors. The name must be unique
+// within the task.
+func Step[T any](ctx context.Context, name string, body func(ctx context.Context) (T, error), options ...RunOptions) (zero T, _ error) {
+	value, err := runStep(ctx, name, func(ctx context.Context) (any, error) { return body(ctx) }, last(options))
+	if err != nil {
+		return zero, err
+	}
+	return decodeStepValue[T](name, value)
+}
+
+type stepBody func(context.Context) (any, error)
+
+func runStep(ctx context.Context, name string, body stepBody, options RunOptions) (*pb.StepValue, error) {
+	s, err := beginStep(ctx, name, pb.StepKind_STEP_KIND_RUN)
+	if err != nil {
+		return nil, err
+	}
+	defer s.End()
+	var failure *stepFailure
+	if s.IsNew() {
+		if failure, err = s.runAttempts(ctx, body, options); err != nil {
+			return nil, err
+		}
+	}
+	step, err := s.Await()
+	if err != nil {
+		return nil, err
+	}
+	if step.State == pb.StepState_STEP_STATE_COMPLETED {
+		if !s.IsNew() {
+			err = s.addFollowUps(step.FollowUps)
+		}
+		return step.Result, err
+	}
+	if failure == nil {
+		failure = restoreFailure(step)
+		if failure.CancelledAfter > 0 { // the handler may check ctx.Err()
+			pause(ctx, failure.CancelledAfter+durable.Grace)
+		}
+	}
+	return nil, failure.raise(s.Call)
+}
+
+// runAttempts runs the body until the step has ended. The failure is nil if it has completed.
+func (s stepScope) runAttempts(ctx context.Context, body stepBody, options RunOptions) (*stepFailure, error) {
+	policy, err := options.policy()
+	if err != nil {
+		return nil, s.journal.Reject(s.Name, err.Error())
+	}
+	if policy != nil {
+		err = s.journal.RequireHistory("step retries")
+	}
+	if err == nil && ctx.Err() == nil {
+		err = s.Prepare()
+	}
+	if err != nil {
+		return nil, err
+	}
+	for step := s.Stored; ; {
+		if err := s.AwaitRetry(); err != nil {
+			return nil, err
+		}
+		start := time.Now()
+		value, followUps, failure := s.runBody(ctx, body, options.Timeout)
+		run := &pb.ApplyStepRequest_Run{Duration: durationpb.New(time.Since(start)), FollowUps: followUps}
+		switch {
+		case failure == nil:
+			var result Payload
+			result, err = encodeResult(value)
+			run.Result = result.stepValue()
+		case s.task.context().Err() != nil:
+			return nil, failure.err
+		default:
+			if ctx.Err() != nil {
+				failure.CancelledAfter = time.Since(s.task.context().start.Time)
+			} else if run.RetryPolicy = policyFor(failure.err, policy); run.RetryPolicy != nil {
+				run.Attempt, failure.Retried = step.GetAttempts()+1, true
+			}
+			err = failure.encode(run, s.task.worker)
+		}
+		if err != nil {
+			return nil, s.journal.Reject(s.Name, err.Error())
+		}
+		if step, err = s.Apply(&pb.ApplyStepRequest{Action: &pb.ApplyStepRequest_Run_{Run: run}}); err != nil {
+			return nil, err
+		}
+		if step.State != pb.StepState_STEP_STATE_PENDING {
+			return failure, s.addFollowUps(followUps)
+		}
+	}
+}
+
+// policyFor returns the policy under which an error is retried, or nil.
+func policyFor(err error, policy *pb.RetryPolicy) *pb.RetryPolicy {
+	decided := findError[*decision](err)
+	if decided == nil || policy == nil {
+		return policy
+	}
+	if decided.kind != retryAfter {
+		return nil
+	}
+	delay := durationpb.New(min(max(decided.delay, time.Millisecond), month))
+	return &pb.RetryPolicy{MaxAttempts: policy.MaxAttempts, InitialBackoff: delay, MaxBackoff: delay, Jitter: proto.Float64(0)}
+}
+
+// runBody runs one attempt.
+func (s stepScope) runBody(ctx context.Context, body stepBody, timeout time.Duration) (any, []*pb.TaskSpec, *stepFailure) {
+	if ctx.Err() != nil {
+		return nil, nil, &stepFailure{err: context.Cause(ctx)}
+	}
+	ctx = context.WithValue(ctx, stepBodyKey{}, s.task)
+	var expired <-chan time.Time
+	if timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, timeout, ErrStepTimeout)
+		defer cancel()
+		expired = time.After(timeout)
+	}
+	var value any
+	failure := &stepFailure{err: errGoexit} // unless the body returns or panics
+	running := s.journal.StartBody(func() {
+		defer func() {
+			if failure.thrown = recover(); failure.thrown != nil {
+				failure.err = &panicError{panicText(failure.thrown), string(debug.Stack())}
+			}
+		}()
+		value, failure.err = body(ctx)
+	})
+	select {
+	case <-running.Done:
+	case <-expired:
+		<-ctx.Done()
+		return nil, nil, &stepFailure{err: ErrStepTimeout}
+	}
+	switch {
+	case failure.err == nil:
+		return value, running.FollowUps(), nil
+	case failure.err == errGoexit:
+		runtime.Goexit()
+	case context.Cause(ctx) == ErrStepTimeout:
+		failure = &stepFailure{err: ErrStepTimeout}
+	}
+	return nil, nil, failure
+}
+
+func (s stepScope) addFollowUps(specs []*pb.TaskSpec) error {
+	for _, spec := range specs {
+		if err := s.task.appendFollowUp(spec); err != nil {
+			return s.journal.Reject(s.Name, err.Error())
+		}
+	}
+	return nil
+}
