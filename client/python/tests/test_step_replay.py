@@ -100,6 +100,29 @@ def test_a_loser_takes_no_signal_until_it_is_awaited_again(style: str, worker: W
         assert resume(task) == [1, 2]
 
 
+def test_a_wait_times_out_and_takes_no_signal_in_a_branch_that_is_not_awaited_yet(worker: Worker) -> None:
+    @worker.task("nested")
+    def nested(context: Context) -> Any:
+        step = context.step
+
+        def branch() -> Any:
+            loser = pool.submit(lambda: step.wait_for_signal("loser", signal="vote").value)
+            futures.wait([loser, pool.submit(step.run, "winner", int)], return_when="FIRST_COMPLETED")
+            futures.wait([loser], timeout=0.2)
+            return step.wait_for_signal("vote").value
+
+        with detached_pool() as pool:
+            background = pool.submit(branch)
+            step.wait_for_signal("go")
+            return background.result()
+
+    with worker:
+        blocked_at(task := start("nested"), "vote")
+        for vote in (1, 2):
+            default_client().signal(task, "vote", vote)
+        assert resume(task) == 1
+
+
 @in_both_styles
 def test_an_uncaught_error_is_retried_although_a_sibling_continues(style: str, worker: Worker) -> None:
     divisors = [1, 0]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import traceback
 from collections.abc import Callable, Iterable
 from concurrent.futures import Future
@@ -29,7 +28,7 @@ class _Failure:
 
     def watch(self, branch: Branch, survey: Survey) -> None:
         self.positions[branch] = survey.position(branch)
-        if any(survey.stack(each) or isinstance(each, asyncio.Future) for each in survey.awaiters.get(branch, ())):
+        if survey.has_awaiter(branch):
             self.read.add(branch)
         elif isinstance(branch, Future):  # unlike a task, it does not record that its exception was retrieved
             for name in ("result", "exception"):

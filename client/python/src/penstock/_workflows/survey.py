@@ -44,8 +44,8 @@ class Survey:
         unvisited, others = deque(reached), iter(known)
         while unvisited or (unvisited := deque(self._follow_next(others))):
             branch = unvisited.popleft()
-            if deep or branch is self.root or branch not in in_step:
-                for held in branches.held_by(self.stack(branch)):
+            if (deep or branch is self.root or branch not in in_step) and (stack := self.stack(branch)):
+                for held in branches.held_by(stack):
                     if held not in self.activities:
                         self._holders[held] = branch
                         unvisited += self._follow(held)
@@ -71,11 +71,11 @@ class Survey:
         if branch in self._in_step:
             return Activity("passive")
         if isinstance(branch, Future):
-            started, done = branch.running(), branch.done()
-            if stack := self.stack(branch):  # even if it is done, since its callbacks run there
-                return branches.of_thread(stack)
-            self.has_queued |= not started and not done
-            return Activity("io" if started else "passive")
+            state = branch._state
+            if branch in self._pool_threads:  # even if it is done, since its callbacks run there
+                return branches.of_thread(self.stack(branch))
+            self.has_queued |= state == "PENDING"
+            return Activity("io" if state == "RUNNING" else "passive")
         if branches.is_done(branch):
             return Activity("passive")
         if isinstance(branch, asyncio.Task):
@@ -130,6 +130,10 @@ class Survey:
     def position(self, branch: Branch) -> list[object]:
         return [(frame.f_code, frame.f_lasti) for frame in self.stack(branch)]
 
+    def has_awaiter(self, branch: Branch) -> bool:
+        """Whether any branch waits for this one. The thread that runs it in a pool does not count."""
+        return any(isinstance(each, asyncio.Future) or self.stack(each) for each in self.awaiters.get(branch, ()))
+
     def lineage(self, branch: Branch) -> list[Branch]:
         """The branch, then those that await or hold it, and the handler's own branch last."""
         line = [branch]
@@ -150,7 +154,7 @@ class Survey:
         return {
             branch: (activity, self.position(branch))
             for branch, activity in self.activities.items()
-            if not isinstance(branch, asyncio.Future) and branch not in self._in_step
+            if branch not in self._in_step and self._thread_of(branch) is not None
         }
 
     def kernel_states(self, *, idle_workers: bool) -> list[object]:
@@ -162,7 +166,8 @@ class Survey:
 
     def native_timeouts(self) -> list[float]:
         """At most how many seconds each timeout around a wait has left."""
-        found = [timeout for each in self.awaited if (timeout := self.activities[each].timeout) is not None]
+        waiting = (each for branch, each in self.activities.items() if each.awaits or branch in self.awaited)
+        found = [each.timeout for each in waiting if each.timeout is not None]
         for loop in {each.get_loop() for each in self.awaited if isinstance(each, asyncio.Task)}:
             for timer in list(getattr(loop, "_scheduled", ())):
                 is_timeout = getattr(timer._callback, "__name__", "") in _TIMEOUT_CALLBACKS

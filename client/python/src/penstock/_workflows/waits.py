@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable
-from concurrent.futures import Future
-from threading import Thread
 from typing import NamedTuple
 
 from penstock._workflows.branches import Branch
@@ -43,22 +41,19 @@ class Usage(NamedTuple):
 class Waits:
     def __init__(self) -> None:
         self._once_awaited: set[Branch] = set()
-        self._raced: set[Branch] = set()
 
     def note(self, survey: Survey) -> None:
-        self._once_awaited |= survey.awaited
-        self._raced.update(survey.activities[survey.root].awaits)
+        self._once_awaited |= set(filter(survey.has_awaiter, survey.awaiters.keys() - self._once_awaited))
 
     def has_awaited(self, call: Call | None) -> bool:
         return call is not None and call.branch in self._once_awaited
 
     def _has_lost(self, branch: Branch, survey: Survey) -> bool:
         """Whether the handler has stopped awaiting the branch, as after a race."""
-        return any(each in self._once_awaited and each not in survey.awaited for each in survey.lineage(branch))
+        return any(self._was_dropped(each, survey) and each not in survey.awaited for each in survey.lineage(branch))
 
-    def _only_pool_awaits(self, branch: Branch, survey: Survey) -> bool:
-        lost = isinstance(branch, Future) and branch in self._raced
-        return lost and all(isinstance(each, Thread) and not survey.stack(each) for each in survey.awaiters[branch])
+    def _was_dropped(self, branch: Branch, survey: Survey) -> bool:
+        return branch in self._once_awaited and not survey.has_awaiter(branch)
 
     def usage(self, waiting: Iterable[Call], survey: Survey) -> Usage:
         self.note(survey)
@@ -83,6 +78,6 @@ class Waits:
             return Usage(calls, _NATIVE_WAIT_MAX, _BUSY_WARNING)
         if not all(self._has_lost(branch, survey) for branch in busy):
             return Usage(calls, _DOUBT if used else _NATIVE_WAIT_MAX, _BUSY_WARNING)
-        if used and all(call.takes_signal and self._only_pool_awaits(call.branch, survey) for call in used):
+        if used and all(call.takes_signal and self._was_dropped(call.branch, survey) for call in used):
             return Usage(calls, 0, _POOL_WARNING)
         return Usage(calls, 0 if used else _DOUBT, _TIMEOUT_WARNING if timeouts else "")
