@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Step } from '../src/gen/api';
 import { layOut, type Box } from '../src/workflow/layout';
-import { dependenciesOf } from '../src/workflow/steps';
+import { casesOf, dependenciesOf, describeKind, statusOf } from '../src/workflow/steps';
 
 const range = (length: number) => [...Array(length).keys()];
 const shapeOf = (dependencies: number[][]) =>
@@ -51,4 +52,29 @@ test("a handler's steps are connected by their times", () => {
     .map((pair) => pair.map((time) => new Date(time).toISOString()))
     .map(([startTime, endTime]) => ({ startTime, endTime }));
   assert.deepEqual(dependenciesOf({ steps: [...steps, {}, {}] }), [[], [0], [0], [2], [1, 3], [4], [5]]);
+});
+
+test('selects, deferred tasks and retries are described', () => {
+  const steps: Step[] = [
+    { name: 'pick', kind: 'STEP_KIND_SELECT', state: 'STEP_STATE_COMPLETED', winner: 'late' },
+    { name: 'pick/late', kind: 'STEP_KIND_SLEEP', state: 'STEP_STATE_COMPLETED' },
+    { name: 'undo', kind: 'STEP_KIND_DEFER', type: 'refund' },
+    {
+      name: 'pick/up',
+      kind: 'STEP_KIND_RUN',
+      state: 'STEP_STATE_RUNNING',
+      attempts: 2,
+      wakeTime: '2030-01-01T00:00:00Z',
+    },
+  ];
+  assert.deepEqual(casesOf(steps[0]!, steps), [steps[1]]);
+  assert.deepEqual(
+    steps.map((step) => `${statusOf(step)} ${describeKind(step)}`),
+    [
+      'completed select: late won',
+      'completed sleep',
+      'pending deferred task: refund',
+      'waiting handler code: attempt 3',
+    ],
+  );
 });

@@ -1,16 +1,20 @@
 import { useState } from 'preact/hooks';
 import { retryFromStep, signalStep } from '../actions/workflow';
-import type { Step, Task } from '../gen/api';
+import type { Step, StepKind, Task } from '../gen/api';
 import { Failure } from '../pages/task_attempts';
 import { Actions, Badge, Card, Facts } from '../parts/bits';
 import { When } from '../parts/time';
 import { href, route, taskHref } from '../state/route';
 import { count } from '../text/format';
 import { FanOutBar } from './progress';
-import { describeKind, describeProgress, isGrowing, isStartedFanOut, statusOf, statusStyles } from './steps';
+import { casesOf, describeKind, describeProgress, isGrowing, isStartedFanOut, statusOf, statusStyles } from './steps';
 
 const detailsId = 'step-details';
 const linksShown = 8;
+const wakeLabels: Partial<Record<StepKind, string>> = {
+  STEP_KIND_SLEEP: 'Sleeps until',
+  STEP_KIND_RUN: 'Next attempt',
+};
 
 export const StepBadge = ({ step }: { step: Step }) => (
   <Badge tone={statusStyles[statusOf(step)].tone}>{statusOf(step)}</Badge>
@@ -47,7 +51,7 @@ function StepLinks({ names }: { names: string[] }) {
 }
 
 export function StepDetails({ task, steps, step }: { task: Task; steps: Step[]; step: Step }) {
-  const { name = '', kind, taskId, dependsOn = [] } = step;
+  const { name = '', kind = 'STEP_KIND_UNSPECIFIED', taskId, dependsOn = [] } = step;
   const when = (time: string | undefined) => time && <When time={time} />;
   const links = (names: string[]) => names.length > 0 && <StepLinks key={name} names={names} />;
   const dependents = steps.filter((other) => other.dependsOn?.includes(name)).map((other) => other.name ?? '');
@@ -76,8 +80,13 @@ export function StepDetails({ task, steps, step }: { task: Task; steps: Step[]; 
             ],
             ['Runs', step.when === 'WHEN_ALWAYS' ? 'always' : step.when === 'WHEN_FAILURE' && 'only after a failure'],
             ['On failure', step.allowFailure && 'the workflow continues'],
+            ['Runs if', kind === 'STEP_KIND_DEFER' && 'the workflow fails, times out or is cancelled'],
+            ['Cases', links(casesOf(step, steps).map((each) => each.name ?? ''))],
+            ['Winner', step.winner && <StepLink name={`${name}/${step.winner}`} />],
+            ['Failed attempts', !!step.attempts && count(step.attempts)],
+            ['Failure', step.handled && 'final, because the handler continued'],
             ['Started', when(step.startTime)],
-            [kind === 'STEP_KIND_SLEEP' ? 'Sleeps until' : 'Times out', !step.endTime && when(step.wakeTime)],
+            [wakeLabels[kind] ?? 'Times out', !step.endTime && when(step.wakeTime)],
             [step.timedOut ? 'Timed out' : 'Ended', when(step.endTime)],
             ['Signal sent by', step.sender],
             ['Depends on', links(dependsOn)],

@@ -27,13 +27,32 @@ const kindLabels: Record<StepKind, string> = {
   STEP_KIND_CALL: 'task',
   STEP_KIND_MAP: 'fan-out',
   STEP_KIND_CALLBACK: 'callback',
+  STEP_KIND_SELECT: 'select',
+  STEP_KIND_DEFER: 'deferred task',
 };
 
-export const describeKind = ({ kind = 'STEP_KIND_UNSPECIFIED', type }: Step): string =>
-  type ? `${kindLabels[kind]}: ${type}` : kindLabels[kind];
+const passiveKinds: StepKind[] = ['STEP_KIND_SLEEP', 'STEP_KIND_SIGNAL', 'STEP_KIND_CALLBACK', 'STEP_KIND_SELECT'];
 
-export function statusOf({ state = 'STEP_STATE_PENDING', kind }: Step): StepStatus {
-  const passive = kind === 'STEP_KIND_SLEEP' || kind === 'STEP_KIND_SIGNAL' || kind === 'STEP_KIND_CALLBACK';
+const awaitsRetry = ({ kind, state, wakeTime }: Step): boolean =>
+  kind === 'STEP_KIND_RUN' && state === 'STEP_STATE_RUNNING' && wakeTime !== undefined;
+
+export function describeKind(step: Step): string {
+  const { kind = 'STEP_KIND_UNSPECIFIED', type, winner, attempts = 0 } = step;
+  const detail = awaitsRetry(step) ? `attempt ${count(attempts + 1)}` : winner ? `${winner} won` : type;
+  return detail ? `${kindLabels[kind]}: ${detail}` : kindLabels[kind];
+}
+
+/** The cases of a select are the steps named SELECT/CASE that directly follow it. */
+export function casesOf(select: Step, steps: Step[]): Step[] {
+  if (select.kind !== 'STEP_KIND_SELECT') return [];
+  const later = steps.slice(steps.indexOf(select) + 1);
+  const end = later.findIndex(({ name }) => !name?.startsWith(`${select.name ?? ''}/`));
+  return end < 0 ? later : later.slice(0, end);
+}
+
+export function statusOf(step: Step): StepStatus {
+  const { state = 'STEP_STATE_PENDING', kind = 'STEP_KIND_UNSPECIFIED' } = step;
+  const passive = passiveKinds.includes(kind) || awaitsRetry(step);
   return state === 'STEP_STATE_RUNNING' && passive ? 'waiting' : (enumWords(state, 'STEP_STATE') as StepStatus);
 }
 
@@ -60,7 +79,9 @@ function inferOrder(steps: Step[]): number[][] {
   const ends = steps.map(({ endTime }) => timeOf(endTime));
   const open = new Set<number>();
   let previous: number[] = [];
-  return steps.map(({ startTime }, index) => {
+  return steps.map(({ startTime, kind }, index) => {
+    // A deferred task starts at the end of the workflow, if at all.
+    if (kind === 'STEP_KIND_DEFER') return index > 0 ? [index - 1] : [];
     const start = timeOf(startTime);
     const ended = [...open].filter((other) => (ends[other] ?? Infinity) <= start);
     for (const other of ended) open.delete(other);
