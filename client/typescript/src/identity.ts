@@ -10,7 +10,8 @@ export function brand(type: { prototype: object }, name: string): void {
   Object.defineProperty(type, Symbol.hasInstance, {
     value(this: unknown, value: unknown): boolean {
       // An application's subclass inherits this method, and must not match every instance of its base.
-      if (this !== type) return Function.prototype[Symbol.hasInstance].call(this, value);
+      // The method of Error is the standard one, or the extension of steps/failures/classes.ts.
+      if (this !== type) return Error[Symbol.hasInstance].call(this, value);
       return typeof value === 'object' && value !== null && key in value;
     },
   });

@@ -13,6 +13,7 @@ export type { TokenOptions } from './rpc/token';
 export type { Moment, Span } from './span';
 export type * from './spool/types';
 export { ChildFailed, Suspended } from './steps/errors';
+export { after, onSignal } from './steps/select';
 export type * from './steps/types';
 export { defineTask, type PreparedTask, type TaskArguments, type TaskDefinition } from './task_definition';
 export type * from './task_types';

@@ -22,7 +22,7 @@ test('a suspension reaches middleware, but no catch block, hook, log or derived 
   worker.start();
   const task = await client.enqueue(queue, 'a');
   await waitForStep(client, task.id, 'nap');
-  assert.deepEqual([seen, lines], [[['go', 'nap']], []]);
+  assert.deepEqual([seen, lines], [[['nap', 'go']], []]);
   await broker.advance('1d');
   assert.equal(await client.signal(task, 'go', 7), task.id);
   assert.equal(await task.result(), 7);
@@ -105,6 +105,9 @@ test('an invalid step rejects the task, even inside a try block', async (t) => {
     [(step) => step.run('', () => assert.fail('the body ran')), /name: must be 1 to 256 bytes/],
     [(step) => step.run('a', 5 as never), /step a: body: must be a function/],
     [(step) => step.run('a', () => new Map()), /step a: result: is a Map/],
+    [(step) => step.run('a', () => 1, { maxAttempts: 0 }), /step a: maxAttempts: must be from 1/],
+    [(step) => step.run('a', () => 1, { retryPolicy: { jitter: 2 } }), /step a: retryPolicy.jitter/],
+    [(step) => step.select('a', { late: 5 as never }), /step a: cases.late: must be onSignal/],
     [(step) => step.sleep('a', 'soon'), /step a: duration: must be/],
     [(step) => step.waitForSignal('a', { timout: 1 } as never), /did you mean 'timeout'/],
     [(step) => step.call('a', 'child', 1, { priority: 11 }), /step a: .*priority/],

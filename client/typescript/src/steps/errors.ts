@@ -1,7 +1,9 @@
+import { PenstockError } from '../errors';
 import { brand } from '../identity';
 import type { TaskError } from '../task_types';
-import { isInstance, nameOf, reportError } from '../worker/error_report';
-import { RejectError, Release, RetryError, Snooze } from '../worker/outcomes';
+import { isInstance, reportError } from '../worker/error_report';
+import { RejectError, Snooze } from '../worker/outcomes';
+import type { TaskContext } from '../worker/task_context';
 
 /** A child of `step.call` or `step.map` did not complete. If the handler does not catch it, the task is dead. */
 export class ChildFailed extends RejectError {
@@ -35,16 +37,26 @@ export class Suspended extends Snooze {
   }
 }
 
-/** Whether the error selects an outcome for the task. A step never stores such an error. */
-export function isControlError(thrown: unknown): boolean {
-  return [RejectError, Release, RetryError, Snooze].some((type) => isInstance<Error>(thrown, type));
+const owners = new WeakMap<object, TaskContext>();
+
+export function ownedBy(task: TaskContext, error: Error): Error {
+  owners.set(error, task);
+  return error;
 }
 
-/** The stored form of what a step's body threw. */
-export function encodeError(thrown: unknown): TaskError {
-  return { type: nameOf(thrown), message: reportError(thrown).message, detail: '' };
+/** Whether a step of another task of the batch threw this. */
+export function belongsToOtherTask(thrown: unknown, task: TaskContext): boolean {
+  return (owners.get(thrown as object) ?? task) !== task;
 }
 
-export function restoreError(stored: TaskError | undefined): Error {
-  return Object.assign(new Error(stored?.message), { name: stored?.type ?? 'Error' });
+/** How the run ends after an invalid step or a failed request. */
+export function outcomeOfStepError(task: TaskContext, name: string, error: unknown): Error {
+  const code = isInstance(error, PenstockError) ? error.code : 'INVALID_ARGUMENT';
+  const message = `step ${name}: ${reportError(error).message}`;
+  if (code === 'INVALID_ARGUMENT' || code === 'FAILED_PRECONDITION') return new RejectError(message, { cause: error });
+  if (code !== 'UNIMPLEMENTED') return new PenstockError(code, message, { cause: error });
+  task.warn(
+    `the broker is too old for these durable steps (${message}), so the task is snoozed for 30 s; upgrade the broker`,
+  );
+  return new Snooze('30s');
 }

@@ -4,7 +4,7 @@ import { encodeApplyStepRequestMap, type Step, type TaskSpecInit } from '../gen/
 import { Writer } from '../wire';
 import { crc32 } from './crc32';
 import type { Journal } from './journal';
-import { ApplicationError } from './scheduler';
+import { ApplicationError, type Operation } from './operation';
 import type { Items } from './types';
 
 const pageTasksMax = 1000;
@@ -13,7 +13,7 @@ const pageBytesMax = 2 << 20;
 const overheadBytes = 1024;
 
 export interface FanOutOptions {
-  name: string;
+  header: Operation['header'];
   maxFailures: number | undefined;
   messageBytesMax: number;
   specOf: (item: unknown) => TaskSpecInit;
@@ -88,9 +88,9 @@ export class FanOut {
 
   /** Returns whether the broker wants more. */
   private async flush(last: boolean): Promise<boolean> {
-    const { name, maxFailures } = this.options;
+    const { header, maxFailures } = this.options;
     encodeApplyStepRequestMap(this.page, { offset: this.index - this.pageTasks, last, maxFailures });
-    this.step = await this.journal.applyPage(name, this.page.written(), this.step === undefined);
+    this.step = await this.journal.apply(header, this.page.written());
     this.page.pos = this.pageTasks = 0;
     return needsItems(this.step) && this.step.nextOffset >= this.index;
   }
@@ -111,7 +111,7 @@ function* guarded(items: Iterable<unknown>): Iterable<unknown> {
   try {
     yield* items;
   } catch (cause) {
-    throw new ApplicationError('the iterator threw', { cause });
+    throw new ApplicationError(cause);
   }
 }
 
@@ -119,6 +119,6 @@ async function* guardedAsync(items: AsyncIterable<unknown>): AsyncIterable<unkno
   try {
     yield* items;
   } catch (cause) {
-    throw new ApplicationError('the iterator threw', { cause });
+    throw new ApplicationError(cause);
   }
 }

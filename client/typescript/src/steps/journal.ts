@@ -3,59 +3,118 @@ import { PenstockError } from '../errors';
 import * as api from '../gen/messages';
 import { Reader, Writer, type Method } from '../wire';
 import type { TaskContext } from '../worker/task_context';
+import { LegacyHistory, type StepCalls } from './legacy_history';
 
 const mapTag = 66; // ApplyStepRequest.map
 
 export class Journal {
-  private steps: Promise<Map<string, api.Step>> | undefined;
-  private readonly positions = new Map<string, number>();
+  /** The steps of earlier runs, and those that polls have returned. */
+  readonly steps = new Map<string, api.Step>();
+  /** The failures that this run has made final. */
+  readonly handled = new Set<string>();
+  /** The history is known without gaps up to this sequence. */
+  known = 0;
+  /** -1 if the handler has never suspended. */
+  suspendedSequence = -1;
+  loaded = false;
+  signalAvailable = false;
+  requestsInFlight = 0;
+  legacy: LegacyHistory | undefined;
+  private lastSequence = 0;
+  private readonly afterGap = new Set<number>();
+  /** The latest batch of steps with large results. */
+  private batch: api.Step[] = [];
   private readonly lease: api.ReadStepsRequestInit;
 
-  constructor(private readonly task: TaskContext) {
+  constructor(
+    private readonly task: TaskContext,
+    private readonly onResponse: () => void,
+  ) {
     this.lease = { taskId: task.id, fencingToken: task.delivery.fencingToken };
   }
 
-  /** Returns undefined if the step has to be applied. */
-  async find(name: string, kind: api.StepKind): Promise<api.Step | undefined> {
-    const step = (await (this.steps ?? this.reload())).get(name);
-    if (step === undefined || step.kind === kind) return step?.state === 'pending' ? undefined : step;
+  get hasGap(): boolean {
+    return this.known < this.lastSequence;
+  }
+
+  async load(): Promise<void> {
+    const { steps, history, suspendedSequence = -1 } = await this.calls.read();
+    if (history === undefined) (this.legacy = new LegacyHistory(this.calls)).number(steps);
+    this.loaded = true;
+    this.suspendedSequence = suspendedSequence;
+    this.learnAll(steps, history);
+  }
+
+  find(name: string, kind: api.StepKind): api.Step | undefined {
+    const step = this.steps.get(name);
+    if (step === undefined || step.kind === kind) return step;
     const problem = `it is stored as a ${step.kind} step, but is now a ${kind} step; give the new step another name`;
     throw new PenstockError('FAILED_PRECONDITION', problem);
   }
 
-  reload(): Promise<Map<string, api.Step>> {
-    return (this.steps = this.call(api.workflowServiceReadSteps, this.lease).then(({ steps }) => {
-      steps.forEach(({ name }, position) => this.positions.set(name, position));
-      return new Map(steps.map((step) => [step.name, step]));
-    }));
-  }
-
-  /** The step's position in the order of creation. */
-  position(name: string): number {
-    return this.positions.get(name) ?? this.positions.size;
-  }
-
-  async apply(name: string, action: api.ApplyStepRequestInit): Promise<api.Step> {
-    return (await this.call(api.workflowServiceApplyStep, { ...this.lease, name, ...action }, true)).step!;
-  }
-
   /** `page` is an encoded ApplyStepRequest.Map. */
-  async applyPage(name: string, page: Uint8Array, createsStep: boolean): Promise<api.Step> {
-    const encode = (w: Writer, request: api.ApplyStepRequestInit): void => {
-      api.encodeApplyStepRequest(w, request);
-      w.tag(mapTag);
-      w.raw(page);
-    };
-    return (await this.call({ ...api.workflowServiceApplyStep, encode }, { ...this.lease, name }, createsStep)).step!;
+  async apply(request: api.ApplyStepRequestInit, page?: Uint8Array): Promise<api.Step> {
+    const { step, history } = await this.send(request, page);
+    this.learn(step ? [step] : [], history);
+    return step!;
   }
 
-  async result(step: api.Step): Promise<api.StepValue | undefined> {
-    return step.resultOmitted ? (await this.results(step.name, 0)).children[0]!.result : step.result;
+  async poll(waits: string[], handled: string[]): Promise<void> {
+    this.signalAvailable = false;
+    const { ended, history } = await this.send({ poll: { seen: this.known, waits }, handled });
+    this.learnAll(ended, history);
+  }
+
+  /** Returns the step with its result and its follow-up tasks. */
+  async complete(step: api.Step): Promise<api.Step> {
+    if (!step.resultOmitted) return step;
+    if (this.legacy) return { ...step, result: (await this.results(step.name, 0)).children[0]!.result };
+    const isWanted = ({ name, resultOmitted }: api.Step): boolean => name === step.name && !resultOmitted;
+    if (!this.batch.some(isWanted)) {
+      const request = { ...this.lease, ordered: true, resultsFrom: step.name };
+      this.batch = (await this.call(api.workflowServiceReadSteps, request)).steps;
+    }
+    return this.batch.find(isWanted)!;
   }
 
   results(step: string, offset: number): Promise<api.ReadStepResultsResponse> {
     return this.call(api.workflowServiceReadStepResults, { ...this.lease, step, offset });
   }
+
+  private async send(request: api.ApplyStepRequestInit, page?: Uint8Array): Promise<api.ApplyStepResponse> {
+    const response = await (this.legacy ?? this.calls).apply(request, page);
+    for (const name of request.handled ?? []) this.handled.add(name);
+    return response;
+  }
+
+  private learnAll(steps: api.Step[], history: api.StepHistory | undefined): void {
+    for (const step of steps) this.steps.set(step.name, step);
+    this.known = Math.max(this.known, history?.lastSequence ?? 0);
+    this.learn(steps, history);
+  }
+
+  /** Responses can overtake each other, so nothing here moves backward. */
+  private learn(steps: api.Step[], history: api.StepHistory | undefined): void {
+    for (const { sequence } of steps) if (sequence > this.known) this.afterGap.add(sequence);
+    while (this.afterGap.delete(this.known + 1)) this.known++;
+    this.lastSequence = Math.max(this.lastSequence, history?.lastSequence ?? 0);
+    this.signalAvailable ||= history?.signalAvailable ?? false;
+  }
+
+  private readonly calls: StepCalls = {
+    read: () => this.call(api.workflowServiceReadSteps, { ...this.lease, ordered: true }),
+    apply: (request, page) => {
+      const encode = (w: Writer, fields: api.ApplyStepRequestInit): void => {
+        api.encodeApplyStepRequest(w, fields);
+        if (page === undefined) return;
+        w.tag(mapTag);
+        w.raw(page);
+      };
+      const { name = '', run, start, poll } = request;
+      const isProgress = run ? !run.error : !start && !poll && this.steps.get(name)?.state !== 'running';
+      return this.call({ ...api.workflowServiceApplyStep, encode }, { ...this.lease, ...request }, isProgress);
+    },
+  };
 
   private async call<Request, Response>(
     method: Method<Request, Response>,
@@ -64,7 +123,13 @@ export class Journal {
   ): Promise<Response> {
     const w = new Writer();
     method.encode(w, request);
-    const bytes = await this.task.sendStep({ path: method.path, bytes: w.written(), createsStep });
-    return method.decode(new Reader(bytes), bytes.length);
+    this.requestsInFlight++;
+    try {
+      const bytes = await this.task.sendStep({ path: method.path, bytes: w.written(), createsStep });
+      return method.decode(new Reader(bytes), bytes.length);
+    } finally {
+      this.requestsInFlight--;
+      this.onResponse();
+    }
   }
 }

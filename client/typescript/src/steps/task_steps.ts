@@ -1,24 +1,27 @@
 // Implements `task.step` for one run.
 import { invalidField, shown } from '../errors';
 import type * as api from '../gen/messages';
-import { checkOptions } from '../options';
-import { decodeValue, encodeValue } from '../payload';
+import { checkOptions, isRecord } from '../options';
+import { decodeValue } from '../payload';
 import * as shapes from '../shapes';
 import { toDelay, type Span } from '../span';
 import type { PreparedTask } from '../task_definition';
 import { specOf } from '../task_spec';
-import { performance } from '../timers';
 import { noBytes } from '../wire';
 import type { ContextLinks } from '../worker/protocol';
 import type { TaskContext } from '../worker/task_context';
 import { checkStepName, childTask, type ChildTarget } from '../workflows/child';
 import type { ChildOptions } from '../workflows/types';
-import { ChildFailed, encodeError, isControlError, restoreError } from './errors';
-import { FanOut, needsItems } from './fan_out';
-import { Journal } from './journal';
+import { ChildFailed } from './errors';
+import { FanOut } from './fan_out';
+import type { Journal } from './journal';
 import { mapResults } from './map_results';
-import { ApplicationError, Scheduler } from './scheduler';
-import type { Items, MapOptions, MapResults, Signal, SignalWaitOptions } from './types';
+import type { Action, Operation } from './operation';
+import { RunStep, type Body } from './run_step';
+import { Scheduler } from './scheduler';
+import type { Items, MapOptions, MapResults, SelectCase, Signal, SignalWaitOptions, StepOptions } from './types';
+
+type Child = [target: string | PreparedTask, payload?: unknown, options?: ChildOptions];
 
 export class TaskSteps {
   readonly scheduler: Scheduler;
@@ -29,143 +32,133 @@ export class TaskSteps {
     private readonly task: TaskContext,
     private readonly links: ContextLinks,
   ) {
-    this.journal = new Journal(task);
-    this.scheduler = new Scheduler(task, this.journal);
+    this.scheduler = new Scheduler(task);
+    this.journal = this.scheduler.journal;
   }
 
-  run(name: string, body: () => unknown): Promise<unknown> {
-    const apply = async (): Promise<api.Step> => {
-      if (typeof body !== 'function') throw invalidField('body', `must be a function, got ${shown(body)}`);
-      const start = performance.now();
-      let value: unknown;
-      try {
-        value = await body();
-      } catch (cause) {
-        if (!this.task.signal.aborted && !isControlError(cause)) {
-          const duration = Math.round(performance.now() - start);
-          this.scheduler.deferFailure(name, { run: { error: encodeError(cause), duration } });
-        }
-        throw new ApplicationError('the step body threw', { cause });
-      }
-      const result = this.encodeResult(value);
-      const step = await this.journal.apply(name, { run: { result, duration: Math.round(performance.now() - start) } });
-      return step.resultOmitted ? { ...step, result, resultOmitted: false } : step;
-    };
-    return this.start(
-      name,
-      'run',
-      () => apply,
-      (step) => this.resultOf(step),
-    );
+  run(name: string, body: Body, options?: StepOptions): Promise<unknown> {
+    return this.start(name, 'run', () => new RunStep(this.task, this.journal, this.links.limits, body, options));
   }
 
   sleep(name: string, duration: Span): Promise<void> {
-    const prepare = (): Apply => this.applying(name, { sleep: toDelay(duration, 'duration') });
-    return this.start(name, 'sleep', prepare, () => Promise.resolve());
+    return this.start(name, 'sleep', () => this.action({ sleep: toDelay(duration, 'duration') }, () => undefined));
   }
 
   waitForSignal(name: string, options: SignalWaitOptions = {}): Promise<Signal | undefined> {
-    const prepare = (): Apply => {
+    return this.start(name, 'signal', () => {
       checkOptions(options, ['signalName', 'timeout']);
       const timeout = options.timeout === undefined ? undefined : toDelay(options.timeout, 'timeout');
-      return this.applying(name, { signal: { name: options.signalName ?? name, timeout } });
-    };
-    return this.start(name, 'signal', prepare, async (step) =>
-      step.timedOut ? undefined : { value: await this.resultOf(step), sender: step.sender },
+      return this.action({ signal: { name: options.signalName ?? name, timeout } }, async (step) =>
+        step.timedOut ? undefined : { value: await this.resultOf(step), sender: step.sender },
+      );
+    });
+  }
+
+  call(name: string, ...child: Child): Promise<unknown> {
+    return this.start(name, 'call', () =>
+      this.action({ call: this.childSpec(...child) }, (step) => this.resultOf(step, step.type)),
     );
   }
 
-  call(name: string, target: string | PreparedTask, payload?: unknown, options?: ChildOptions): Promise<unknown> {
-    const prepare = (): Apply => {
-      if (typeof target !== 'string' && (payload !== undefined || options !== undefined)) {
-        throw invalidField('options', 'pass the payload and options to definition.with(payload, options)');
-      }
-      const child = typeof target === 'string' ? childTask(target, payload, options ?? {}, this.task.queue) : target;
-      return this.applying(name, { call: specOf(child, this.links.codecs) });
-    };
-    return this.start(name, 'call', prepare, (step) => this.resultOf(step));
+  defer(name: string, ...child: Child): Promise<void> {
+    return this.start(name, 'defer', () => this.action({ deferred: this.childSpec(...child) }, () => undefined));
+  }
+
+  select(name: string, given: Record<string, SelectCase>): Promise<unknown> {
+    return this.start(name, 'select', () => {
+      if (!isRecord(given)) throw invalidField('cases', `must be an object of named cases, got ${shown(given)}`);
+      const cases = Object.entries(given).map((entry) => this.caseOf(...entry));
+      return this.action({ select: { cases } }, async (step) => {
+        const child = cases.find((each) => each.name === step.winner)?.call;
+        const value = await this.resultOf(step, child?.workflow?.name ?? child?.type);
+        return { case: step.winner, value, sender: step.sender };
+      });
+    });
   }
 
   map(name: string, target: ChildTarget, items: Items<unknown>, options: MapOptions = {}): MapResults<unknown, null> {
-    const prepare = (): Apply => {
+    const ended = this.start(name, 'map', () => {
       checkOptions(options, { ...shapes.childOptions, maxFailures: true });
       const { maxFailures, ...rest } = options;
       const child = childTask(target, undefined, rest, this.task.queue);
       const { codecs, limits } = this.links;
       const specOfItem = (payload: unknown): api.TaskSpecInit => specOf({ ...child, payload }, codecs);
-      const settings = { name, maxFailures, messageBytesMax: limits.message, specOf: specOfItem };
-      return (stored) => new FanOut(this.journal, stored, settings).send(items);
-    };
-    const ended = this.start(name, 'map', prepare, (step) => Promise.resolve(step));
+      const settings = { maxFailures, messageBytesMax: limits.message, specOf: specOfItem };
+      const apply = ({ step, header }: Operation): Promise<api.Step> =>
+        new FanOut(this.journal, step?.state === 'pending' ? undefined : step, { ...settings, header }).send(items);
+      return { apply, read: completed };
+    });
     return mapResults(() => this.pages(ended));
   }
 
-  /** `prepare` checks and encodes the arguments immediately, because the caller may modify them afterwards. */
-  private start<Value>(
-    name: string,
-    kind: api.StepKind,
-    prepare: () => Apply,
-    read: (step: api.Step) => Promise<Value>,
-  ): Promise<Value> {
-    const begin = async (): Promise<api.Step> => {
+  private start<Value>(name: string, kind: api.StepKind, prepare: () => Action<Value>): Promise<Value> {
+    return this.scheduler.start(typeof name === 'string' ? name : shown(name), kind, () => {
       checkStepName(name, this.names);
       this.names.add(name);
-      const apply = prepare();
-      const stored = await this.journal.find(name, kind);
-      this.scheduler.checkRunning();
-      if (stored !== undefined && !(kind === 'map' && needsItems(stored))) return stored;
-      const step = await apply(stored);
-      if (step.state !== 'running') this.scheduler.invalidateWaits();
-      return step;
-    };
-    return this.scheduler.start(typeof name === 'string' ? name : shown(name), begin, (step) => {
-      if (step.state === 'completed') return read(step);
-      if (kind !== 'run') return Promise.reject(failureOf(name, step));
-      return Promise.reject(new ApplicationError('the step body threw', { cause: restoreError(step.error) }));
+      return prepare();
     });
   }
 
-  private applying(name: string, action: api.ApplyStepRequestInit): Apply {
-    return () => this.journal.apply(name, action);
+  /** A step that one request creates, and that the broker ends. */
+  private action<Value>(
+    request: api.ApplyStepRequestInit,
+    read: (step: api.Step) => Value | Promise<Value>,
+  ): Action<Value> {
+    return {
+      apply: ({ header }) => this.journal.apply({ ...header, ...request }),
+      read: (step) => read(completed(step)),
+    };
+  }
+
+  private childSpec(...[target, payload, options]: Child): api.TaskSpecInit {
+    if (typeof target !== 'string' && (payload !== undefined || options !== undefined)) {
+      throw invalidField('options', 'pass the payload and options to definition.with(payload, options)');
+    }
+    const child = typeof target === 'string' ? childTask(target, payload, options ?? {}, this.task.queue) : target;
+    return specOf(child, this.links.codecs);
+  }
+
+  private caseOf(name: string, given: SelectCase): api.ApplyStepRequestSelectCaseInit {
+    const field = `cases.${name}`;
+    const keys = isRecord(given) ? Object.keys(given) : [];
+    if (keys.includes('type')) return { name, call: this.childSpec(given as PreparedTask) };
+    if (keys.length === 1 && 'signal' in given) return { name, signal: given.signal };
+    if (keys.length === 1 && 'after' in given) return { name, sleep: toDelay(given.after, field) };
+    throw invalidField(
+      field,
+      `must be onSignal(name), after(duration) or definition.with(payload), got ${shown(given)}`,
+    );
   }
 
   private async *pages(ended: Promise<api.Step>): AsyncIterable<unknown[]> {
     const step = await ended;
+    const included = step.results.length === step.children ? { children: step.results, nextOffset: 0 } : undefined;
     let offset = 0;
     const read = async (): Promise<unknown[]> => {
-      const { children, nextOffset } = await this.journal.results(step.name, offset);
+      const { children, nextOffset } = included ?? (await this.journal.results(step.name, offset));
       offset = nextOffset;
       return children.map((child) =>
-        child.state === 'completed' ? this.decode(step, child.result) : failureOf(step.name, child),
+        child.state === 'completed' ? this.decode(child.result, step.type) : failureOf(step.name, child),
       );
     };
-    do yield await this.scheduler.start(step.name, () => Promise.resolve(step), read);
+    do yield await this.scheduler.readMore(step, read);
     while (offset !== 0);
   }
 
-  private encodeResult(value: unknown): api.StepValue {
-    const { bytes = '', contentType = '' } = encodeValue(value, undefined, 'result');
-    const data = Buffer.from(bytes);
-    const max = this.links.limits.result;
-    if (data.length <= max) return { data, contentType };
-    throw invalidField(
-      'result',
-      `must be at most ${max} bytes, got ${data.length}; store it elsewhere and return a reference`,
-    );
+  private async resultOf(step: api.Step, childType?: string): Promise<unknown> {
+    return this.decode((await this.journal.complete(step)).result, childType);
   }
 
-  private async resultOf(step: api.Step): Promise<unknown> {
-    return this.decode(step, await this.journal.result(step));
-  }
-
-  private decode({ kind, type }: api.Step, value: api.StepValue | undefined): unknown {
-    const codec = kind === 'signal' ? undefined : this.links.codecs?.[type]?.result;
+  private decode(value: api.StepValue | undefined, childType: string | undefined): unknown {
+    const codec = childType === undefined ? undefined : this.links.codecs?.[childType]?.result;
     return decodeValue(value?.data ?? noBytes, value?.contentType ?? '', codec, 'result');
   }
 }
 
-/** Stores a step, or the rest of a partly stored fan-out. */
-type Apply = (stored: api.Step | undefined) => Promise<api.Step>;
+function completed(step: api.Step): api.Step {
+  if (step.state !== 'completed') throw failureOf(step.name, step);
+  return step;
+}
 
 function failureOf(name: string, { taskId, error, state }: api.Step | api.StepChild): ChildFailed {
   return new ChildFailed(name, taskId, error ?? { type: '', message: `the step is ${state}`, detail: '' });

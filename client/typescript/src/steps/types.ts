@@ -1,7 +1,7 @@
 // The public types of durable steps.
 import type { Span } from '../span';
 import type { PreparedTask, TaskArguments, TaskDefinition } from '../task_definition';
-import type { AnyTasks, Given, PayloadOf, ResultOf, TaskMap } from '../task_types';
+import type { AnyTasks, Given, PayloadOf, ResultOf, RetryPolicy, TaskMap } from '../task_types';
 import type { ChildOptions, Tolerated } from '../workflows/types';
 
 /** A signal that a step has received. */
@@ -17,6 +17,47 @@ export interface SignalWaitOptions {
   /** Default: none. */
   timeout?: Span | undefined;
 }
+
+/** The options of `step.run`. They apply before the handler sees an error. */
+export interface StepOptions {
+  /** Including the first. Without this option and `retryPolicy`, the handler sees the first error. */
+  maxAttempts?: number | undefined;
+  retryPolicy?: RetryPolicy | undefined;
+  /** Fails an attempt with the code DEADLINE_EXCEEDED. Default: none. */
+  timeout?: Span | undefined;
+}
+
+/** The argument of a body whose step has options. */
+export interface StepAttempt {
+  /** From 1. */
+  attempt: number;
+  /** Aborted by the step's timeout, and with the task's own signal. */
+  signal: AbortSignal;
+}
+
+declare const valueType: unique symbol;
+
+/** Created by `onSignal`. */
+export interface SignalCase<Value = unknown> {
+  signal: string;
+  /** Exists only at compile time. */
+  readonly [valueType]?: Value;
+}
+
+/** Created by `after`. */
+export interface SleepCase {
+  after: Span;
+}
+
+export type SelectCase = SignalCase | SleepCase | PreparedTask;
+
+type CaseValue<Case> =
+  Case extends PreparedTask<infer Result> ? Result : Case extends SignalCase<infer Value> ? Value : undefined;
+
+/** The winner of a select. Testing `case` narrows the type of `value`. Only a signal has a `sender`. */
+export type Selected<Cases> = {
+  [Name in keyof Cases & string]: { case: Name; value: CaseValue<Cases[Name]>; sender: string };
+}[keyof Cases & string];
 
 export interface MapOptions<MaxFailures extends number = number> extends ChildOptions {
   /** How many children may fail without failing the step. Their results are `null`. Default 0. */
@@ -36,6 +77,12 @@ export type Items<Item> = Iterable<Item> | AsyncIterable<Item>;
 export interface Steps<Types extends TaskMap<Types> = AnyTasks> {
   /** Calls `body` unless its result is stored, and resolves with the decoded stored result. */
   run<Result>(name: string, body: () => Result | PromiseLike<Result>): Promise<Result>;
+  /** With its own retries or timeout. */
+  run<Result>(
+    name: string,
+    body: (attempt: StepAttempt) => Result | PromiseLike<Result>,
+    options: StepOptions,
+  ): Promise<Result>;
 
   /** Waits without a worker slot. A negative duration means no wait. */
   sleep(name: string, duration: Span): Promise<void>;
@@ -58,6 +105,20 @@ export interface Steps<Types extends TaskMap<Types> = AnyTasks> {
       ? [payload?: PayloadOf<Types, Type>, options?: ChildOptions]
       : [payload: PayloadOf<Types, Type>, options?: ChildOptions]
   ): Promise<ResultOf<Types, Type>>;
+
+  /** Waits for the first case, and cancels the others. Rejects with `ChildFailed` if that is a child's failure. */
+  select<Cases extends Record<string, SelectCase>>(name: string, cases: Cases): Promise<Selected<Cases>>;
+
+  /** Registers a child that runs if this task fails, times out or is cancelled. The last one registered runs first. */
+  defer(name: string, task: PreparedTask): Promise<void>;
+  /** The queue defaults to this task's. */
+  defer<Type extends keyof Types & string>(
+    name: string,
+    type: Type,
+    ...rest: undefined extends PayloadOf<Types, Type>
+      ? [payload?: PayloadOf<Types, Type>, options?: ChildOptions]
+      : [payload: PayloadOf<Types, Type>, options?: ChildOptions]
+  ): Promise<void>;
 
   /** Enqueues one child per payload, and waits for all of them. `items` must be the same in every run. */
   map<Payload extends TaskArguments, Result, MaxFailures extends number = 0>(

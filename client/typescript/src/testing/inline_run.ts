@@ -75,7 +75,7 @@ export class InlineRun {
       task.state = 'running';
       task.attempt++;
       return new TaskContext(
-        { ...task, fencingToken: ++lastFencingToken, runTimeout: task.spec.runTimeout },
+        { ...task, fencingToken: ++lastFencingToken, runTimeout: task.spec.runTimeout, hasSteps: false },
         index,
         links,
       );

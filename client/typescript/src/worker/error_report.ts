@@ -25,7 +25,7 @@ export interface ErrorReport {
   errors?: ErrorReport[];
 }
 
-function orElse<Value>(read: () => Value, fallback: Value): Value {
+export function orElse<Value>(read: () => Value, fallback: Value): Value {
   try {
     return read();
   } catch {

@@ -2,7 +2,7 @@
 import { AsyncResource } from 'node:async_hooks';
 import { shown } from '../errors';
 import { decodeValue, type Codecs } from '../payload';
-import { belongsToOtherTask } from '../steps/scheduler';
+import { belongsToOtherTask } from '../steps/errors';
 import { traceBatch, traceRun } from '../tracing';
 import { taskStorage } from './current_task';
 import { isError, reportError } from './error_report';
@@ -22,6 +22,8 @@ interface BatchItem {
 export class Executor {
   /** Every attempt starts from a copy of this context. No application code runs in it, so it never changes. */
   private readonly root = new AsyncResource('PenstockWorker');
+  /** Types whose handlers have called steps. Their promises are tracked from the start of a run. */
+  private readonly durableTypes = new Set<string>();
 
   constructor(
     private readonly registry: Registry,
@@ -38,18 +40,22 @@ export class Executor {
     const end = (value: unknown, returned = true): void => {
       if (ended) return task.scheduler?.reportLate('continued');
       ended = true;
+      if (task.scheduler?.journal.loaded) this.durableTypes.add(task.type);
       settleAfterSteps(settle, task, returned, value);
     };
     const fail = (task.interrupt = (error: unknown): void => end(error, false));
     const call = (traced: boolean): unknown => (traced ? interruptible(task, this.call(task)) : this.call(task));
+    if (task.delivery.hasSteps || (this.durableTypes.size > 0 && this.durableTypes.has(task.type))) task.openSteps();
     let result: unknown;
     try {
       result = this.isolated(task, () => adopted(traceRun(task, call)));
     } catch (error) {
       return fail(error);
     }
-    if (result instanceof Promise) result.then(end, fail);
-    else end(result);
+    if (!(result instanceof Promise)) return end(result);
+    task.result ??= result;
+    task.scheduler?.tracker.track(result);
+    result.then(end, fail);
   }
 
   async runBatch(tasks: readonly TaskContext[], settle: Settle): Promise<void> {
@@ -107,18 +113,24 @@ function settleAfterSteps(settle: Settle, task: TaskContext, returned: boolean, 
 function interruptible(task: TaskContext, result: unknown): unknown {
   if (!isThenable(result)) return result;
   const outer = task.interrupt;
-  return new Promise((resolve, reject) => {
+  const outerResult = task.result;
+  const inner = (task.result = Promise.resolve(result));
+  const wrapper = new Promise((resolve, reject) => {
     let left = false;
     const leave = (settle: typeof resolve) => (value: unknown) => {
       if (left) return task.scheduler?.reportLate('continued');
       left = true;
       task.interrupt = outer;
+      task.result = outerResult;
       task.scheduler?.releaseWaits();
       settle(value);
     };
     task.interrupt = leave(reject);
-    Promise.resolve(result).then(leave(resolve), leave(reject));
+    inner.then(leave(resolve), leave(reject));
   });
+  const tracker = task.scheduler?.tracker;
+  tracker?.track(inner).feed(tracker.track(wrapper));
+  return wrapper;
 }
 
 /** Calls `run` in a copy of the current async context. */

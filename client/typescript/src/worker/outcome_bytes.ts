@@ -103,10 +103,13 @@ function writeThrown(w: Writer, task: TaskContext, thrown: unknown, limits: Limi
     return { kind: outcomeOther };
   }
   const decision = decisionIn(thrown);
+  const rejection = task.scheduler?.failures.rejectionFor(thrown);
   if (isInstance(thrown, Suspended)) {
     encodeTaskOutcome(w, { snoozed: { steps: thrown.steps } });
   } else if (decision instanceof ChildFailed) {
-    return writeFailed(w, task, decision, { reject: true, childFailed: true }, limits);
+    return writeFailed(w, task, decision, { reject: true, childFailed: true }, limits, rejection);
+  } else if (rejection !== undefined) {
+    return writeFailed(w, task, thrown, { reject: true }, limits, rejection);
   } else if (decision instanceof Release) {
     encodeTaskOutcome(w, { released: {} });
   } else if (decision instanceof Snooze) {
@@ -135,11 +138,12 @@ function writeFailed(
   thrown: unknown,
   failed: TaskOutcomeFailedInit,
   limits: Limits,
+  note?: string,
 ): Verdict {
   const bytesMax = Math.min(limits.error, limits.message / 2);
   // The message leaves at least half of the room to the stack.
   const report = reportError(thrown, bytesMax >> 1);
-  const { message } = report;
+  const message = note === undefined ? report.message : cutMiddle(`${report.message} (${note})`, bytesMax >> 1);
   const type = failed.childFailed ? 'child failed' : report.type;
   const room = bytesMax - Buffer.byteLength(message);
   const deliberate = (isInstance(thrown, RejectError) || isInstance(thrown, RetryError)) && report.cause === undefined;

@@ -2,6 +2,7 @@ import { invalidField, PenstockError, shown } from '../errors';
 import { encodeTaskSpec, type Delivery, type TaskSpecInit } from '../gen/messages';
 import { brand } from '../identity';
 import type { Scheduler } from '../steps/scheduler';
+import { scopes, type Scope } from '../steps/scope';
 import { TaskSteps } from '../steps/task_steps';
 import type { Steps } from '../steps/types';
 import { checkSpec, specOf, toSpec } from '../task_spec';
@@ -19,6 +20,8 @@ import { cut } from './text';
 const followUpsMax = 1000;
 const followUpBytesMax = 2 << 20;
 const followUpPayloadMax = 1 << 20;
+/** How long a cancelled task may take to store a step. */
+const cancelledStepTimeout = 5000;
 
 /** Asks a handler to end; the `reason` of its signal. */
 export class TaskCancelled extends PenstockError {
@@ -53,6 +56,12 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   #ended = false;
   #steps: TaskSteps | undefined;
   #createdStep = false;
+  #cancelListeners: Set<() => void> | undefined;
+  /**
+   * The promise of the handler, or of its middleware while the handler is not running.
+   * @internal
+   */
+  result: Promise<unknown> | undefined;
   /**
    * Abandons the handler, as if it had thrown `reason`.
    * @internal
@@ -128,7 +137,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
 
   /** Durable steps: stored results, sleeps, signals and children. */
   get step(): Steps<Types> {
-    return (this.#steps ??= new TaskSteps(this, this.#links)) as unknown as Steps<Types>;
+    return this.openSteps() as unknown as Steps<Types>;
   }
 
   /** Is aborted when the handler should end; its reason is a TaskCancelled. Pass it on to `fetch` and the like. */
@@ -153,8 +162,21 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   /** A line that is kept with the task. */
   log(line: string): void {
     if (this.#ended) return;
-    const text = cut(line, this.#links.limits.logLine);
-    this.#links.tell({ kind: 'log', index: this.#index, time: Date.now(), line: text });
+    const send = this.#logLine(line);
+    if (this.#delivery.hasSteps && this.#body === undefined) this.openSteps().scheduler.log.add(send);
+    else send();
+  }
+
+  #logLine(line: string): () => void {
+    const [time, text] = [Date.now(), cut(line, this.#links.limits.logLine)];
+    return () => this.#links.tell({ kind: 'log', index: this.#index, time, line: text });
+  }
+
+  /** The scope of the calling code, if that is the body of one of this task's steps. */
+  get #body(): Scope | undefined {
+    if (this.#steps === undefined) return undefined;
+    const scope = scopes.getStore();
+    return scope?.operation?.node.tracker === this.#steps.scheduler.tracker ? scope : undefined;
   }
 
   /** Keeps something for the next attempt, should there be one: a text, or bytes. */
@@ -197,6 +219,17 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
     checkSpec(spec, followUpPayloadMax);
     if (spec.cache) throw invalidField('cache', 'is not allowed in a follow-up task; pass { cache: null }');
     injectTrace(spec);
+    this.addFollowUp(spec);
+  }
+
+  /** @internal */
+  addFollowUp(spec: TaskSpecInit): void {
+    const addToStep = this.#body?.addFollowUp;
+    if (addToStep !== undefined) {
+      const encoded = new Writer();
+      encodeTaskSpec(encoded, spec);
+      return addToStep(Buffer.from(encoded.written()));
+    }
     const w = (this.#followUps ??= new Writer());
     const start = w.pos;
     try {
@@ -234,12 +267,36 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   }
 
   /** @internal */
+  openSteps(): TaskSteps {
+    if (this.#steps !== undefined) return this.#steps;
+    this.#steps = new TaskSteps(this, this.#links);
+    const { tracker } = this.#steps.scheduler;
+    if (this.#links.steps !== undefined && !this.#ended) tracker.start();
+    if (this.result !== undefined) tracker.track(this.result);
+    return this.#steps;
+  }
+
+  /**
+   * Returns a function that removes the listener. Unlike `signal`, this does not warn about many listeners.
+   * @internal
+   */
+  onCancel(listener: () => void): () => void {
+    (this.#cancelListeners ??= new Set()).add(listener);
+    if (this.#cancelled !== undefined) listener();
+    return () => this.#cancelListeners!.delete(listener);
+  }
+
+  /** @internal */
   async sendStep(request: StepRequest): Promise<Buffer> {
     const { steps } = this.#links;
     if (steps === undefined) throw new PenstockError('FAILED_PRECONDITION', 'steps need a broker; use TestBroker');
     if (this.#ended) throw new PenstockError('FAILED_PRECONDITION', `the attempt of task ${this.id} has ended`);
     try {
-      const response = await steps.send(request, this.signal);
+      const response = await steps.send(request, this.signal).catch((error: unknown) => {
+        if (error !== this.#cancelled || this.cancelReason !== 'cancelled') throw error;
+        // The handler needs the result of a finished body to reach the `step.defer` that undoes it.
+        return steps.send(request, AbortSignal.timeout(cancelledStepTimeout));
+      });
       this.#createdStep ||= request.createsStep;
       return response;
     } catch (error) {
@@ -252,7 +309,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   warn(problem: string): void {
     const { id: taskId, queue, type } = this;
     this.#links.steps?.logger.warn({ taskId, queue, type }, `task ${taskId} (${type}): ${problem}`);
-    this.log(problem);
+    if (!this.#ended) this.#logLine(problem)();
   }
 
   /** @internal */
@@ -285,6 +342,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   cancel(reason: CancelReason = 'cancelled'): void {
     this.#cancelled ??= new TaskCancelled(reason);
     this.#abort?.abort(this.#cancelled);
+    this.#cancelListeners?.forEach((listener) => listener());
   }
 }
 

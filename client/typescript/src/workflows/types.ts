@@ -17,11 +17,11 @@ export type SignalTarget = string | { id: string } | { queue: string; uniqueKey:
 
 export interface StepStatus {
   name: string;
-  kind: 'run' | 'sleep' | 'signal' | 'call' | 'map' | 'callback';
+  kind: 'run' | 'sleep' | 'signal' | 'call' | 'map' | 'callback' | 'select' | 'defer';
   state: 'pending' | 'running' | 'completed' | 'failed' | 'skipped' | 'cancelled';
   startTime?: Date | undefined;
   endTime?: Date | undefined;
-  /** When a sleep ends, or a wait for a signal times out. */
+  /** When a sleep ends, a wait for a signal times out, or a `run` step is retried. */
   wakeTime?: Date | undefined;
   dependsOn: string[];
   /** The child of a call, or the first failed child of a fan-out. */
@@ -39,6 +39,12 @@ export interface StepStatus {
   sealed: boolean;
   when?: StepCondition | undefined;
   allowFailure: boolean;
+  /** The case that ended a select. Each case is a step named `SELECT/CASE`. */
+  winner: string;
+  /** The failed attempts of a `run` step that has its own retry policy. */
+  attempts: number;
+  /** Whether the handler has continued after the step's failure, which makes the failure final. */
+  handled: boolean;
 }
 
 export interface WorkflowStatus {

@@ -1,0 +1,69 @@
+import type { ApplyStepRequestInit, Step, StepKind } from '../gen/messages';
+import type { PromiseNode } from './promises/graph';
+import type { Tracker } from './promises/tracker';
+
+/** What differs between the kinds of steps. */
+export interface Action<Value = unknown> {
+  /** Creates the step, or continues a stored one that is incomplete. */
+  apply: (operation: Operation) => Promise<Step>;
+  /** Returns the value of a step that has ended. */
+  read: (step: Step, operation: Operation) => Value | Promise<Value>;
+}
+
+/** Wraps an error that the handler may catch. Any other error of an action ends the run. */
+export class ApplicationError extends Error {
+  constructor(cause: unknown) {
+    super('a step failed', { cause });
+  }
+}
+
+export interface Origin {
+  afterSequence: number;
+  delay: number;
+}
+
+/** One call of a step, or one read of a page of its results. */
+export class Operation {
+  /** It is `waiting` for the broker or for its next attempt, and `ready` once it can be delivered. */
+  phase: 'working' | 'waiting' | 'ready' | 'delivered' = 'waiting';
+  action: Action | undefined;
+  step: Step | undefined;
+  /** The fields that the step's first request must have. */
+  header: Pick<ApplyStepRequestInit, 'handled'> & { name: string; origin: Origin };
+  /** Something other than an outcome, such as a timer, may have led to the call while other steps were open. */
+  spontaneous = false;
+  /** The handler has ended, so the step must not suspend its middleware. */
+  released = false;
+  /** A restored error is `inexact` if code could tell it from the original. */
+  failure: { error: unknown; inexact?: boolean } | undefined;
+  retryTimer: NodeJS.Timeout | undefined;
+  /** The steps that its body or iterator has awaited. */
+  readonly nested = new Set<Operation>();
+  readonly promise: Promise<unknown>;
+  readonly node: PromiseNode;
+  resolve!: (value: unknown) => void;
+  reject!: (error: unknown) => void;
+
+  constructor(
+    readonly name: string,
+    readonly kind: StepKind,
+    origin: Origin,
+    tracker: Tracker,
+  ) {
+    this.header = { name, origin };
+    this.promise = new Promise((resolve, reject) => Object.assign(this, { resolve, reject }));
+    // The scheduler reports a failure that nobody has awaited.
+    this.promise.catch(() => undefined);
+    this.node = tracker.track(this.promise);
+    this.node.kind = 'step';
+  }
+
+  /** 0 for an outcome that is not part of the history. */
+  get sequence(): number {
+    return this.step?.sequence ?? 0;
+  }
+}
+
+export function hasEnded({ state }: Step): boolean {
+  return state !== 'running' && state !== 'pending';
+}

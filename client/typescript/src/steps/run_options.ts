@@ -1,0 +1,44 @@
+// Validates the options of `step.run`. The broker would see an invalid retry policy only after the body has failed.
+import { invalidField, shown } from '../errors';
+import { encodeRetryPolicy } from '../gen/messages';
+import { checkOptions } from '../options';
+import * as shapes from '../shapes';
+import { showMillis, toMillis, type Span } from '../span';
+import type { RetryPolicy } from '../task_types';
+import { Writer } from '../wire';
+import type { StepOptions } from './types';
+
+const day = 86_400_000;
+
+export interface RunSettings {
+  retryPolicy: RetryPolicy | undefined;
+  timeout: number | undefined;
+}
+
+function checkRange(field: string, value: number | undefined, min: number, max: number): void {
+  if (value === undefined || (value >= min && value <= max)) return;
+  throw invalidField(field, `must be from ${min} to ${max}, got ${shown(value)}`);
+}
+
+function millisIn(field: string, span: Span | undefined, min: number, max: number): number | undefined {
+  const millis = span === undefined ? undefined : toMillis(span, field);
+  if (millis === undefined || (millis >= min && millis <= max)) return millis;
+  throw invalidField(field, `must be from ${showMillis(min)} to ${showMillis(max)}, got ${shown(span)}`);
+}
+
+export function toRunSettings(options: StepOptions): RunSettings {
+  checkOptions(options, { maxAttempts: true, retryPolicy: shapes.taskOptions.retryPolicy, timeout: true });
+  const policy = { ...options.retryPolicy, maxAttempts: options.maxAttempts ?? options.retryPolicy?.maxAttempts };
+  encodeRetryPolicy(new Writer(), policy);
+  checkRange('maxAttempts', policy.maxAttempts, 1, 1000);
+  checkRange('retryPolicy.multiplier', policy.multiplier, 1, 100);
+  checkRange('retryPolicy.jitter', policy.jitter, 0, 1);
+  const initial = millisIn('retryPolicy.initialBackoff', policy.initialBackoff, 1, 30 * day);
+  millisIn('retryPolicy.maxBackoff', policy.maxBackoff, initial ?? 1, 365 * day);
+  if (policy.multiplier !== undefined && (policy.backoff ?? 'exponential') !== 'exponential')
+    throw invalidField('retryPolicy.multiplier', 'requires exponential backoff');
+  return {
+    retryPolicy: Object.values(policy).some((value) => value !== undefined) ? policy : undefined,
+    timeout: millisIn('timeout', options.timeout, 1, 365 * day),
+  };
+}

@@ -1,0 +1,141 @@
+// Executes the body of a `run` step and stores its outcome, or replays a stored one.
+import { invalidField, PenstockError, shown } from '../errors';
+import * as api from '../gen/messages';
+import { decodeValue, encodeValue } from '../payload';
+import { showMillis } from '../span';
+import { clearTimeout, performance, setTimeout } from '../timers';
+import { noBytes, Reader } from '../wire';
+import { isInstance, nameOf, reportError } from '../worker/error_report';
+import { RejectError } from '../worker/outcomes';
+import type { Limits } from '../worker/protocol';
+import type { TaskContext } from '../worker/task_context';
+import { restoreFailure, takeSnapshot } from './failures/snapshot';
+import type { Journal } from './journal';
+import { unsupported } from './legacy_history';
+import { ApplicationError, type Action, type Operation } from './operation';
+import { toRunSettings, type RunSettings } from './run_options';
+import { scopes, type Scope } from './scope';
+import type { StepAttempt, StepOptions } from './types';
+
+const followUpBytesMax = 1 << 20;
+const snapshotBytesMax = 256 << 10;
+
+export type Body = (attempt?: StepAttempt) => unknown;
+
+export class RunStep implements Action {
+  private readonly settings: RunSettings | undefined;
+  /** The follow-up tasks of a nested step belong to the body around it. */
+  private readonly caller = scopes.getStore() ?? {};
+  /** What this run has stored. */
+  private outcome: Pick<api.Step, 'result' | 'followUps'> | undefined;
+
+  constructor(
+    private readonly task: TaskContext,
+    private readonly journal: Journal,
+    private readonly limits: Limits,
+    private readonly body: Body,
+    options: StepOptions | undefined,
+  ) {
+    if (typeof body !== 'function') throw invalidField('body', `must be a function, got ${shown(body)}`);
+    this.settings = options === undefined ? undefined : toRunSettings(options);
+  }
+
+  /** Makes one attempt. */
+  async apply(operation: Operation): Promise<api.Step> {
+    const { name, origin, handled = [] } = operation.header;
+    if (this.journal.legacy && this.settings?.retryPolicy) throw unsupported('retry policies of steps');
+    if (handled.length > 0 || operation.spontaneous) await this.journal.apply({ name, origin, handled, start: {} });
+    operation.header = { name, origin };
+    operation.spontaneous = false;
+    const attempt = (operation.step?.attempts ?? 0) + 1;
+    const start = performance.now();
+    const store = (run: api.ApplyStepRequestRunInit): Promise<api.Step> =>
+      this.journal.apply({ name, origin, run: { ...run, duration: Math.round(performance.now() - start) } });
+    const followUps: api.TaskSpec[] = [];
+    const scope: Scope = { operation, addFollowUp: collectInto(followUps) };
+    let value: unknown;
+    try {
+      value = await this.callBody(name, scope, attempt);
+    } catch (error) {
+      if (this.task.cancelReason !== undefined) throw new ApplicationError(error);
+      operation.failure = { error };
+      return store(this.describeFailure(error, attempt));
+    }
+    operation.failure = scope.addFollowUp = undefined;
+    if (this.journal.legacy && followUps.length > 0)
+      this.task.warn(
+        `a replay loses the follow-up tasks of step ${name}; enqueue them outside it, or upgrade the broker`,
+      );
+    return store((this.outcome = { result: this.encodeResult(value), followUps }));
+  }
+
+  async read(step: api.Step, operation: Operation): Promise<unknown> {
+    if (step.state !== 'completed') {
+      operation.failure ??= await restoreFailure(await this.journal.complete(step));
+      return undefined;
+    }
+    const { result, followUps } = this.outcome ?? (await this.journal.complete(step));
+    for (const spec of followUps) scopes.run(this.caller, () => this.task.addFollowUp(spec));
+    return decodeValue(result?.data ?? noBytes, result?.contentType ?? '', undefined, 'result');
+  }
+
+  private async callBody(name: string, scope: Scope, attempt: number): Promise<unknown> {
+    const { body, settings, task } = this;
+    // A function with optional parameters can be a body, so only a step with options passes an argument.
+    if (settings === undefined) return scopes.run(scope, body);
+    const { timeout } = settings;
+    if (timeout === undefined) return scopes.run(scope, body, { attempt, signal: task.signal });
+    const abort = new AbortController();
+    const unlink = task.onCancel(() => abort.abort(task.signal.reason));
+    const expired = (): Error =>
+      new PenstockError('DEADLINE_EXCEEDED', `step ${name} exceeded its timeout of ${showMillis(timeout)}`);
+    const deadline = performance.now() + timeout;
+    let timer: NodeJS.Timeout | undefined;
+    try {
+      const value = await new Promise((resolve, reject) => {
+        timer = setTimeout(() => {
+          const error = expired();
+          reject(error);
+          abort.abort(error);
+        }, timeout);
+        Promise.resolve(scopes.run(scope, body, { attempt, signal: abort.signal })).then(resolve, reject);
+      });
+      // A body that blocks the event loop ends before the timer fires.
+      if (performance.now() > deadline) throw expired();
+      return value;
+    } finally {
+      clearTimeout(timer);
+      unlink();
+    }
+  }
+
+  private describeFailure(thrown: unknown, attempt: number): api.ApplyStepRequestRunInit {
+    const retryPolicy = isInstance(thrown, RejectError) ? undefined : this.settings?.retryPolicy;
+    return {
+      error: { type: nameOf(thrown), message: reportError(thrown).message },
+      result: takeSnapshot(thrown, Math.min(snapshotBytesMax, this.limits.result / 2)),
+      retryPolicy,
+      attempt: retryPolicy && attempt,
+    };
+  }
+
+  private encodeResult(value: unknown): api.StepValue {
+    const { bytes = '', contentType = '' } = encodeValue(value, undefined, 'result');
+    const data = Buffer.from(bytes);
+    if (data.length <= this.limits.result) return { data, contentType };
+    throw invalidField(
+      'result',
+      `must be at most ${this.limits.result} bytes, got ${data.length}; store it elsewhere and return a reference`,
+    );
+  }
+}
+
+function collectInto(followUps: api.TaskSpec[]): Scope['addFollowUp'] {
+  let bytes = 0;
+  return (spec) => {
+    if (bytes + spec.length > followUpBytesMax)
+      throw new PenstockError('RESOURCE_EXHAUSTED', 'a step can enqueue at most 1 MiB of tasks; use a client for more');
+    bytes += spec.length;
+    followUps.push(api.decodeTaskSpec(new Reader(spec), spec.length));
+  };
+}

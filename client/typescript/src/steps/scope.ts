@@ -1,0 +1,16 @@
+// Tells the code of a durable handler from step bodies and from the library's own code.
+import { AsyncLocalStorage } from 'node:async_hooks';
+import type { Operation } from './operation';
+import type { Tracker } from './promises/tracker';
+
+export interface Scope {
+  /** Tracks the promises that the code creates. In a body, it is set by the first nested step. */
+  tracker?: Tracker;
+  /** The step whose body or iterator is running. */
+  operation?: Operation;
+  /** Takes the encoded follow-up tasks of a body. */
+  addFollowUp?: ((spec: Buffer) => void) | undefined;
+}
+
+/** Empty in a handler's own code. */
+export const scopes = new AsyncLocalStorage<Scope>();
