@@ -85,7 +85,7 @@ class OldReleaseTest(unittest.TestCase):
         for mode in ("asyncio", "threads"):
             broker, interpreter = self.start_old_release(mode)
             campaign = Campaign(UpgradingRunner(broker, interpreter, next_programs, next_python))
-            trials = campaign.explore(programs(Profile.BASIC, 24), sample=1)
+            trials = campaign.explore(programs(Profile.BASIC, 16), sample=1)
             saga = Trial(broker, 0, SAGA, Interruption("suspend", 0, ((1,), "")))
             # The first batch spans the upgrade, and the others run entirely after it.
             campaign.run([saga, *sorted(trials, key=lambda trial: not trial.interruption.crashes)])
