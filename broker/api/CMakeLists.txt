@@ -61,6 +61,7 @@ penstock_library(penstock_api
     result_cache/convert.cc
     workflows/callback_urls.cc
     workflows/commands.cc
+    workflows/lint.cc
     workflows/permissions.cc
     workflows/validate.cc
     workflows/workflow_calls.cc

@@ -98,6 +98,7 @@ penstock_library(penstock_core
     flows/handler_steps.cc
     flows/history.cc
     flows/journal_entries.cc
+    flows/input_fields.cc
     flows/journals.cc
     flows/json_values.cc
     flows/key_deadlock.cc

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "broker/api/fields.h"
+#include "broker/api/workflows/lint.h"
 #include "broker/api/workflows/specs.h"
 #include "common/cron.h"
 #include "common/status.h"
@@ -150,6 +151,7 @@ absl::StatusOr<Sized<ScheduleCommand>> ToCommand(const v1::CreateScheduleRequest
   ASSIGN_OR_RETURN(CheckedTimes checked, ToTimes(FieldPath(at, "times"), schedule.times(), limits, now));
   change.times = std::move(checked.times);
   ASSIGN_OR_RETURN(change.task, ToScheduledTask(FieldPath(at, "task"), schedule.task(), limits, now));
+  RETURN_IF_ERROR(workflows::LintGraph(FieldPath(at, "task"), schedule.task()));
   RETURN_IF_ERROR(ReadPolicies(&at, schedule, limits, &change));
   change.note = schedule.note();
   change.paused = schedule.paused();

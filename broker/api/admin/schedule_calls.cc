@@ -7,7 +7,9 @@
 #include "broker/api/calls.h"
 #include "broker/api/fields.h"
 #include "broker/api/page_token.h"
+#include "broker/api/workflows/lint.h"
 #include "broker/api/workflows/permissions.h"
+#include "common/status_details.h"
 
 namespace penstock::broker {
 namespace {
@@ -31,6 +33,27 @@ void ShowSchedules(const Api&, const SchedulesReply& reply, v1::ListSchedulesRes
       schedules.first(count), response->mutable_schedules(),
       [](const ScheduleView& schedule, v1::Schedule* out) { ToProto(schedule, ScheduleDetail::kInList, out); });
   if (reply.more || shown < schedules.size()) response->set_next_page_token(schedules[shown - 1].name);
+}
+
+// An update resends the entire task, so it may keep a mistake that an older broker accepted, but not introduce one.
+void UpdateSchedule(Api& api, const v1::UpdateScheduleRequest& request, v1::UpdateScheduleResponse* response,
+                    Call& call) {
+  const auto update = [&api, &request, response, &call] {
+    AskThen<ScheduleReply>(api, call, request, [&api, response, &call](const ScheduleReply& reply) {
+      ShowSchedule(api, reply, response);
+      call.End(absl::OkStatus());
+    });
+  };
+  const absl::Status lint = workflows::LintGraph(FieldPath("task"), request.task());
+  if (lint.ok()) return update();
+  v1::GetScheduleRequest get;
+  get.set_name(request.name());
+  AskThen<ScheduleReply>(api, call, get, [update, lint, &call](const ScheduleReply& reply) {
+    v1::TaskSpec stored;
+    const bool is_old_mistake = stored.ParseFromString(reply.schedule.definition->task.spec) &&
+                                FieldOf(workflows::LintGraph(FieldPath("task"), stored)) == FieldOf(lint);
+    is_old_mistake ? update() : call.End(lint);
+  });
 }
 
 void PreviewSchedule(Api& api, const v1::PreviewScheduleRequest& request, v1::PreviewScheduleResponse* response,
@@ -96,9 +119,8 @@ std::vector<Method> ScheduleMethods() {
       ByCore<v1::CreateScheduleRequest, v1::CreateScheduleResponse, ScheduleReply>(
           kChanges, Right::kAdminister, scope::Of<ClaimCreateSchedule>(), route::CreateByName<LookUpNewSchedule>(),
           ShowSchedule),
-      ByCore<v1::UpdateScheduleRequest, v1::UpdateScheduleResponse, ScheduleReply>(
-          kChanges, Right::kAdminister, scope::Of<ClaimUpdateSchedule>(), route::ByName<kLookUpSchedule>(),
-          ShowSchedule),
+      Unary(kChanges, Right::kAdminister, scope::Of<ClaimUpdateSchedule>(), route::ByName<kLookUpSchedule>(),
+            UpdateSchedule),
       Shared(ByCore<v1::GetScheduleRequest, v1::GetScheduleResponse, ScheduleReply>(
           kAsks, Right::kRead, scope::Named<kScheduleResource>(), route::ByName<kLookUpSchedule>(), ShowSchedule)),
       Shared(ByCore<v1::ListSchedulesRequest, v1::ListSchedulesResponse, SchedulesReply>(

@@ -7,6 +7,7 @@
 #include "broker/api/fields.h"
 #include "broker/api/result_cache/convert.h"
 #include "broker/api/wire_writer.h"
+#include "broker/api/workflows/lint.h"
 #include "broker/api/workflows/specs.h"
 #include "broker/api/workflows/validate.h"
 #include "broker/core/flows/graph.h"
@@ -256,6 +257,8 @@ absl::StatusOr<Sized<EnqueueCommand>> ConvertTasks(const FieldPath& field, bool 
     uses_cache |= spec.has_cache();
     if (spec.has_workflow()) {
       RETURN_IF_ERROR(workflows::CheckGraph(at, spec, limits, now));
+      // A single task may be a stored one, so its caller decides.
+      if (is_list) RETURN_IF_ERROR(workflows::LintGraph(at, spec));
       tasks[i].labels = flows::kGraphLabel;
     }
     size += spec.unique_key().key().size() + spec.key().size() + spec.group().size();
@@ -309,6 +312,7 @@ absl::StatusOr<Sized<EnqueueCommand>> ToCommand(const v1::EnqueueRequest& reques
   ASSIGN_OR_RETURN(const RequestId request_id, CallId(request.request_id(), limits));
   if (!request.has_task()) return BadField(FieldPath("task"), "is required");
   ASSIGN_OR_RETURN(Sized<EnqueueCommand> sized, ToTasks(FieldPath("task"), request.task(), limits, now));
+  RETURN_IF_ERROR(workflows::LintGraph(FieldPath("task"), request.task()));
   sized.command.request_id = request_id;
   sized.command.single = true;
   return sized;

@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include "broker/core/flows/graph.h"
+#include "common/workflow_sources.h"
 
 namespace penstock::broker::workflows {
 namespace {
@@ -30,7 +31,7 @@ void ClaimSteps(const v1::Workflow& workflow, std::string_view queue, bool input
   }
   // Returns whether the source is a result.
   const auto claim_source = [&](std::string_view source, std::string_view target_queue) {
-    const auto found = source_queues.find(source);
+    const auto found = source_queues.find(workflow_sources::IsInput(source) ? flows::kInputSource : source);
     if (found == source_queues.end()) return false;
     if (found->second != target_queue) claim->extra.emplace(Right::kReadPayloads, found->second);
     return true;

@@ -8,6 +8,7 @@
 #include "broker/api/own_call.h"
 #include "broker/api/workflows/callback_urls.h"
 #include "broker/api/workflows/commands.h"
+#include "broker/api/workflows/lint.h"
 #include "broker/api/workflows/permissions.h"
 
 namespace penstock::broker {
@@ -39,7 +40,8 @@ Method WorkflowRow(bool changes, Right right, auto scope) {
 void ValidateWorkflow(Api& api, const v1::ValidateWorkflowRequest& request, v1::ValidateWorkflowResponse*, Call& call) {
   const FieldPath at("task");
   if (!request.task().has_workflow()) return call.End(BadField(FieldPath(at, "workflow"), "is required"));
-  call.End(ToTasks(at, request.task(), api.context.limits, api.context.WallNow()).status());
+  const absl::Status valid = ToTasks(at, request.task(), api.context.limits, api.context.WallNow()).status();
+  call.End(valid.ok() ? workflows::LintDefinition(at, request.task()) : valid);
 }
 
 void SignalTask(Api& api, const v1::SignalTaskRequest& request, v1::SignalTaskResponse* response, Call& call) {
@@ -50,6 +52,7 @@ void SignalTask(Api& api, const v1::SignalTaskRequest& request, v1::SignalTaskRe
 
 void ApplyStep(Api& api, const v1::ApplyStepRequest& request, v1::ApplyStepResponse* response, Call& call) {
   const size_t bytes = request.ByteSizeLong() + request.map().tasks_size() * sizeof(v1::TaskSpec);
+  if (const absl::Status lint = workflows::LintChildren(request); !lint.ok()) return call.End(lint);
   // A fan-out is new load, so overload and low disk space hold it back like an enqueue.
   if (!request.map().tasks().empty()) {
     const absl::Status admitted = api.context.door.MayEnqueue(bytes, call.Patience());

@@ -4,11 +4,13 @@
 #include <map>
 #include <utility>
 
+#include "broker/core/flows/input_fields.h"
 #include "broker/core/flows/json_values.h"
 #include "common/json/syntax.h"
 #include "common/status.h"
 #include "common/status_details.h"
 #include "common/text.h"
+#include "common/workflow_sources.h"
 #include "fmt/format.h"
 #include "fmt/ranges.h"
 
@@ -63,6 +65,16 @@ absl::Status CheckCombination(const v1::WorkflowStep& step, const StepPath& at) 
   return absl::OkStatus();
 }
 
+std::string UnknownSource(const Graph& graph, const std::string& source) {
+  const std::string first = source.substr(0, source.find('.'));
+  if (first == kItemSource || first == kErrorSource || graph.numbers.contains(first)) {
+    return fmt::format("cannot read '{}', because only $input has field paths; pass all of {}", Abbreviate(source),
+                       Abbreviate(first));
+  }
+  return fmt::format("unknown step '{}'; expected the name of a step, $input, $input.FIELD, $error or $item",
+                     Abbreviate(source));
+}
+
 absl::StatusOr<std::vector<int>> FindDependencies(const Graph& graph, const v1::WorkflowStep& step,
                                                   const StepPath& at) {
   std::vector<int> numbers;
@@ -77,8 +89,9 @@ absl::StatusOr<std::vector<int>> FindDependencies(const Graph& graph, const v1::
     }
     if (source == kInputSource || source == kErrorSource || source == kItemSource || add(source))
       return absl::OkStatus();
-    return at.Error(field, fmt::format("unknown step '{}'; expected the name of a step, $input, $error or $item",
-                                       Abbreviate(source)));
+    if (!workflow_sources::IsInputField(source)) return at.Error(field, UnknownSource(graph, source));
+    const absl::Status path = InputFields::CheckPath(source);
+    return path.ok() ? path : at.Error(field, ToStd(path.message()));
   };
   for (int i = 0; i < step.depends_on_size(); ++i) {
     if (add(step.depends_on(i))) continue;
@@ -139,8 +152,8 @@ absl::StatusOr<Graph> Graph::Compile(const v1::Workflow& workflow, std::string_v
     if (RunsOnSuccess(step)) graph.output = step.for_each().empty() ? i : -1;
   }
   for (int i = 0; i < workflow.steps_size(); ++i) {
-    RETURN_IF_ERROR(CheckCombination(workflow.steps(i), {path, i}));
     ASSIGN_OR_RETURN(graph.dependencies.emplace_back(), FindDependencies(graph, workflow.steps(i), {path, i}));
+    RETURN_IF_ERROR(CheckCombination(workflow.steps(i), {path, i}));
   }
   if (!workflow.output().empty()) {
     const auto output = graph.numbers.find(workflow.output());

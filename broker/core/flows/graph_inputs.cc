@@ -4,9 +4,11 @@
 #include <map>
 #include <utility>
 
+#include "broker/core/flows/input_fields.h"
 #include "broker/core/flows/json_values.h"
 #include "broker/core/flows/views.h"
 #include "common/json/syntax.h"
+#include "common/workflow_sources.h"
 #include "fmt/format.h"
 
 namespace penstock::broker::flows {
@@ -89,6 +91,10 @@ absl::StatusOr<v1::StepValue> ReadSource(Env& env, const Flow& flow, const std::
   if (source == kInputSource) {
     value.set_data(flow.definition->spec.payload());
     value.set_content_type(flow.definition->spec.content_type());
+  } else if (workflow_sources::IsInputField(source)) {
+    const std::string& input = flow.definition->spec.payload();
+    env.Spend(0, input.size());
+    ASSIGN_OR_RETURN(*value.mutable_data(), InputFields(input).Find(source));
   } else if (source == kErrorSource) {
     value.set_data(ErrorAsJson(FirstFailure(flow)));
   } else if (const StepRecord& step = flow.journal.steps(flow.definition->graph->numbers.at(source));
@@ -115,6 +121,9 @@ absl::Status StepInput::Read(Env& env, const Flow& flow) {
     std::string_view separator = object.find('"') == std::string::npos ? "" : ",";
     pieces_ = {std::move(object)};
     size_t bytes = 0;
+    const std::string& input = flow.definition->spec.payload();
+    InputFields input_fields(input);
+    if (workflow_sources::AnySource(node_, workflow_sources::IsInputField)) env.Spend(0, input.size());
     for (const auto& [field, source] :
          std::map<std::string, std::string>(node_.inputs().begin(), node_.inputs().end())) {
       pieces_.back().append(std::exchange(separator, ",")).append(api_json::QuoteLossy(field)).append(":");
@@ -122,7 +131,12 @@ absl::Status StepInput::Read(Env& env, const Flow& flow) {
         pieces_.emplace_back();
         continue;
       }
-      ASSIGN_OR_RETURN(const v1::StepValue value, ReadSource(env, flow, source, max_bytes_));
+      v1::StepValue value;
+      if (workflow_sources::IsInputField(source)) {
+        ASSIGN_OR_RETURN(*value.mutable_data(), input_fields.Find(source));
+      } else {
+        ASSIGN_OR_RETURN(value, ReadSource(env, flow, source, max_bytes_));
+      }
       bytes += value.data().size();
       if (bytes > max_bytes_) return TooLarge("the payload", max_bytes_);
       const absl::Status status = AppendAsJson(value.data(), value.content_type(), &pieces_.back());

@@ -15,7 +15,7 @@ namespace penstock::broker::flows {
 const StepRecord* FirstFailure(const Flow& flow);
 // Joins the results of a large fan-out ahead of ReadSource. False: the workflow continues with that in a later batch.
 bool PrepareSource(Env& env, Flow* flow, const std::string& source);
-// Reads a step's result, $input or $error.
+// Reads a step's result, $input, a field of $input, or $error.
 absl::StatusOr<v1::StepValue> ReadSource(Env& env, const Flow& flow, const std::string& source, size_t max_bytes);
 
 // A step's task with its inputs in the payload.

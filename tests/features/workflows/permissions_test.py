@@ -68,8 +68,10 @@ class Permissions(WorkflowCase):
     def test_results_that_leave_a_queue_need_read_payloads(self) -> None:
         source = step("a", task=OTHER)
         relay = OTHER | graph(step("b", task={"queue": "q"}, input="$input"))
+        field_relay = OTHER | graph(step("b", task={"queue": "q"}, input="$input.id"), step("c"))
         for spec in [
             graph(source),
+            graph(source, step("n", task=field_relay, input="a"), step("last")),
             graph(source, step("b"), output="a"),
             graph(source, step("b", input="a")),
             graph(source, step("b", inputs={"x": "a"})),
