@@ -6,6 +6,9 @@
 #include "absl/strings/str_join.h"
 #include "client/cli/help.h"
 #include "client/cli/json_payload.h"
+#include "client/cli/output.h"
+#include "client/cli/workflow/graph_lint.h"
+#include "client/cli/workflow/placeholders.h"
 #include "client/cli/workflow/task_options.h"
 #include "client/cli/workflow/yaml_document.h"
 #include "client/proto_time.h"
@@ -92,10 +95,13 @@ absl::Status ReadStepField(const YamlEntry& entry, v1::WorkflowStep* step) {
 // Each `path` is the API's path of the message that is being filled.
 class DefinitionReader {
  public:
-  explicit DefinitionReader(SourceMap* sources) : sources_(*sources) {}
+  DefinitionReader(SourceMap* sources, std::vector<std::string>* warnings) : sources_(*sources), warnings_(warnings) {}
 
   absl::Status ReadRoot(const YamlNode& root, v1::TaskSpec* task) {
-    RETURN_IF_ERROR(CheckKeys(root, graph_keys_, options_.keys()));
+    Keys keys = graph_keys_;
+    keys.emplace_back("literal");
+    RETURN_IF_ERROR(CheckKeys(root, keys, options_.keys()));
+    if (const YamlNode* const steps = root.Find("steps")) RETURN_IF_ERROR(CheckPlaceholders(root, *steps, warnings_));
     RETURN_IF_ERROR(ReadOptions(root, "task", task));
     return ReadGraph(root, "task.workflow", task->mutable_workflow());
   }
@@ -132,7 +138,7 @@ class DefinitionReader {
         sources_.Add(path + ".steps", KeyPosition(entry), "steps");
         for (const YamlEntry& step : entry.value.entries) {
           const std::string step_path = fmt::format("{}.steps[{}]", path, graph->steps_size());
-          RETURN_IF_ERROR(ReadStep(step, step_path, graph->add_steps()));
+          RETURN_IF_ERROR(ReadStep(step, entry.value, step_path, graph->add_steps()));
         }
       }
     }
@@ -140,12 +146,18 @@ class DefinitionReader {
     return graph->steps().empty() ? ErrorAt(map, "the key 'steps' is required") : absl::OkStatus();
   }
 
-  absl::Status ReadStep(const YamlEntry& named, const std::string& path, v1::WorkflowStep* step) {
+  absl::Status ReadStep(const YamlEntry& named, const YamlNode& steps, const std::string& path,
+                        v1::WorkflowStep* step) {
     const YamlNode& map = named.value;
     step->set_name(named.key);
     for (const char* part : {"", ".name", ".task"}) sources_.Add(path + part, KeyPosition(named), "steps." + named.key);
     RETURN_IF_ERROR(CheckKeys(map, step_keys_, options_.keys()));
     RETURN_IF_ERROR(CheckExclusive(map, {"type", "workflow", "signal", "sleep"}));
+    RETURN_IF_ERROR(CheckPlaceholders(map, steps, warnings_));
+    if (named.key.starts_with("x-")) {
+      warnings_->push_back(fmt::format("{}: {} runs as a step; if it only holds an anchor, move it to the top level",
+                                       KeyPosition(named), named.key));
+    }
     for (const YamlEntry& entry : map.entries) {
       if (entry.key == "workflow") {
         if (entry.value.kind != YamlNode::Kind::kMap)
@@ -186,9 +198,10 @@ class DefinitionReader {
   }
 
   const Keys graph_keys_ = {"name", "steps", "output", "fail_fast"};
-  const Keys step_keys_ = {"type",  "workflow", "signal",   "sleep", "timeout",       "depends_on",
-                           "input", "inputs",   "for_each", "when",  "allow_failure", "max_failures"};
+  const Keys step_keys_ = {"type",   "workflow", "signal", "sleep",         "timeout",      "depends_on", "input",
+                           "inputs", "for_each", "when",   "allow_failure", "max_failures", "literal"};
   SourceMap& sources_;
+  std::vector<std::string>* const warnings_;
   TaskOptionReader options_;
   int depth_ = 1;
 };
@@ -220,7 +233,8 @@ absl::StatusOr<Definition> LoadDefinition(CommandContext& context, const std::st
   ASSIGN_OR_RETURN(const YamlNode root, ReadDocument(context, file));
   Definition definition;
   v1::TaskSpec& task = definition.task;
-  RETURN_IF_ERROR(DefinitionReader(&definition.sources).ReadRoot(root, &task));
+  std::vector<std::string> warnings;
+  RETURN_IF_ERROR(DefinitionReader(&definition.sources, &warnings).ReadRoot(root, &task));
 
   const bool declares_type = root.Find("content_type") != nullptr;
   if (overrides.HasPayload()) {
@@ -242,6 +256,8 @@ absl::StatusOr<Definition> LoadDefinition(CommandContext& context, const std::st
   }
   if (task.queue().empty()) task.set_queue(previous.queue());
   if (task.queue().empty()) return ErrorAt(root, "the key 'queue' is required unless the command line names a queue");
+  RETURN_IF_ERROR(LintGraph(definition, &warnings));
+  for (const std::string& warning : warnings) context.Note("penstock: warning: " + Printable(warning));
   return definition;
 }
 

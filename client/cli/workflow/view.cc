@@ -35,6 +35,11 @@ std::string StepAction(const v1::Step& step) {
   return step.type().empty() ? kind : kind + " " + step.type();
 }
 
+const char* WakeVerb(v1::StepKind kind) {
+  if (kind == v1::STEP_KIND_RUN) return "retries ";
+  return kind == v1::STEP_KIND_SLEEP ? "wakes " : "times out ";
+}
+
 std::string StepNotes(const v1::Step& step, absl::Time now) {
   std::vector<std::string> notes;
   if (step.kind() == v1::STEP_KIND_MAP && step.has_start_time()) {
@@ -43,9 +48,13 @@ std::string StepNotes(const v1::Step& step, absl::Time now) {
     if (step.failed() > 0) notes.push_back(FormatCount(step.failed()) + " failed");
   }
   if (step.state() == v1::STEP_STATE_RUNNING && step.has_wake_time()) {
-    notes.push_back((step.kind() == v1::STEP_KIND_SLEEP ? "wakes " : "times out ") +
-                    Relative(FromProto(step.wake_time()), now));
+    notes.push_back(WakeVerb(step.kind()) + Relative(FromProto(step.wake_time()), now));
   }
+  if (step.state() == v1::STEP_STATE_FAILED && step.handled()) notes.emplace_back("final (handled)");
+  if (step.attempts() > 0) notes.push_back(CountOf(step.attempts(), "failed attempt"));
+  if (!step.winner().empty()) notes.push_back("won by " + step.winner());
+  if (step.kind() == v1::STEP_KIND_DEFER && step.state() == v1::STEP_STATE_PENDING)
+    notes.emplace_back("on failure, timeout or cancellation");
   if (step.when() == v1::WorkflowStep::WHEN_FAILURE) notes.emplace_back("on failure");
   if (step.when() == v1::WorkflowStep::WHEN_ALWAYS) notes.emplace_back("always");
   if (step.state() == v1::STEP_STATE_FAILED && step.allow_failure()) notes.emplace_back("failure allowed");

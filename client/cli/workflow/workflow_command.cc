@@ -1,11 +1,15 @@
+#include <map>
+
 #include "absl/strings/numbers.h"
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
 #include "client/cli/json_payload.h"
+#include "client/cli/output.h"
 #include "client/cli/task_view.h"
 #include "client/cli/task_wait.h"
 #include "client/cli/workflow/definition.h"
 #include "client/cli/workflow/view.h"
+#include "client/proto_time.h"
 #include "fmt/format.h"
 
 namespace penstock::cli {
@@ -186,6 +190,27 @@ struct RetryArguments {
   bool wait = false;
 };
 
+// Only the broker knows which failures a retry resets, so this compares the steps before and after it.
+absl::Status NoteKeptFailures(CommandContext& context, const std::string& id, const v1::GetWorkflowResponse& before) {
+  std::map<std::string, absl::Time> failures;
+  for (const v1::Step& step : before.steps()) {
+    if (step.state() == v1::STEP_STATE_FAILED) failures[step.name()] = FromProto(step.end_time());
+  }
+  if (before.graph() || failures.empty()) return absl::OkStatus();
+  ASSIGN_OR_RETURN(const v1::GetWorkflowResponse after, Call(context, &WorkflowStub::GetWorkflow, id));
+  for (const v1::Step& step : after.steps()) {
+    const auto failure = failures.find(step.name());
+    if (step.state() != v1::STEP_STATE_FAILED || failure == failures.end() ||
+        failure->second != FromProto(step.end_time()))
+      continue;
+    context.Note(Printable(fmt::format(
+        "workflow {0} keeps the final failure of step {1} ({2}), because its handler has acted on it; if the workflow "
+        "fails again, retry with --from '{1}' to reset that step and all later ones",
+        id, step.name(), ErrorLine(step.error()))));
+  }
+  return absl::OkStatus();
+}
+
 absl::StatusOr<int> Retry(CommandContext& context, const RetryArguments& arguments) {
   if (arguments.wait && arguments.ids.size() > 1)
     return absl::InvalidArgumentError("--wait applies to a single workflow; use penstock task wait for several");
@@ -193,7 +218,13 @@ absl::StatusOr<int> Retry(CommandContext& context, const RetryArguments& argumen
     v1::RetryWorkflowRequest request;
     request.set_task_id(id);
     request.set_from_step(arguments.from_step);
+    const absl::StatusOr<v1::GetWorkflowResponse> before = Call(context, &WorkflowStub::GetWorkflow, id);
     ASSIGN_OR_RETURN(const auto response, Call(context, &WorkflowStub::RetryWorkflow, request));
+    const absl::Status noted = before.ok() ? NoteKeptFailures(context, id, *before) : before.status();
+    if (!noted.ok()) {
+      context.Note(Printable(
+          fmt::format("cannot list the final failures that workflow {} keeps: {}", id, ToStd(noted.message()))));
+    }
     if (arguments.wait) return absl::OkStatus();
     return PrintMessage(context, response, id, [&] { return fmt::format("workflow {} resumed\n", id); });
   };

@@ -1,11 +1,14 @@
 #include "client/cli/workflow/yaml_document.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
+#include "absl/strings/str_split.h"
 #include "common/json/syntax.h"
 #include "common/status.h"
 #include "common/utf8.h"
@@ -85,6 +88,20 @@ absl::Status CheckEscapes(const YamlNode& node) {
   return absl::OkStatus();
 }
 
+// The braces of an unquoted template cause a syntax error, and quoting them would not make it work.
+absl::Status ExplainTemplateError(const absl::Status& error, const std::string& text, std::string_view file) {
+  const std::string message(error.message());
+  int number = 0;
+  for (const absl::string_view line : absl::StrSplit(text, '\n')) {
+    if (!message.starts_with(fmt::format("{}:{}:", file, ++number))) continue;
+    if (!absl::StrContains(line, "{{") && !absl::StrContains(line, "${")) break;
+    return absl::InvalidArgumentError(
+        message +
+        "; templates are not substituted, so pass values as in inputs: {day: $input.day}, and quote literal braces");
+  }
+  return error;
+}
+
 bool IsYamlNumber(std::string text) {
   absl::AsciiStrToLower(&text);
   if (text.starts_with('+') || text.starts_with('-')) text.erase(0, 1);
@@ -115,8 +132,10 @@ absl::StatusOr<std::string> ScalarToJson(const YamlNode& node) {
 absl::StatusOr<YamlNode> ParseDocument(std::string_view bytes, std::string_view file) {
   const std::string text = NormalizeEncoding(bytes);
   RETURN_IF_ERROR(CheckCharacters(text, file));
-  ASSIGN_OR_RETURN(YamlNode root,
-                   ParseYaml(text, file, {.aliases = true, .columns = true, .depth_max = kDocumentDepthMax}));
+  absl::StatusOr<YamlNode> parsed =
+      ParseYaml(text, file, {.aliases = true, .columns = true, .depth_max = kDocumentDepthMax});
+  if (!parsed.ok()) return ExplainTemplateError(parsed.status(), text, file);
+  YamlNode root = *std::move(parsed);
   if (root.kind != YamlNode::Kind::kMap) {
     return absl::InvalidArgumentError(fmt::format("{}:1:1: expected a mapping with name, queue and steps", file));
   }

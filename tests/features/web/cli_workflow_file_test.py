@@ -62,6 +62,64 @@ STEP_ERRORS = [
     ("a: {workflow: {steps: {b: {type: t, depends_on: ^nope}}}}", "nope"),
 ]
 
+PLACEHOLDERS = [
+    "a: {type: t, input: $input}\nunique_key: ^order-$input",
+    "a: {type: t}\nunique_key: ^order-$ORDER_ID",
+    "a: {type: t}\nunique_key: ^order-{id}",
+    "a: {type: ^$input.type}",
+    "a: {sleep: ^$input.wait}",
+    "a: {signal: ^paid-$input}",
+    "a: {type: t, for_each: $input, tags: [x, ^row-$item]}",
+    "a: {type: t, group: ^'{{ tenant }}'}",
+    "a: {type: t, headers: {auth: ^'Bearer ${TOKEN}'}, literal: payload}",
+    "a: {type: t, payload: {day: ^$input}}",
+    "a: {type: t, payload: {^$input: 1}}",
+    "a: {type: t, payload: {a: [{b: ^'Failed: $error.'}]}}",
+    'a: {type: t, payload: ^\'{"day": "$input"}\'}',
+    "a: {type: t, payload: [^'on ${input.day}']}",
+    "a: {type: t, payload: [^'on ${{ inputs.day }}']}",
+    "a: {type: t, payload: [^'on {{workflow.parameters.day}}']}",
+    "a: {type: t, payload: [^'of {{tasks.b.outputs.result}}']}",
+    "a: {type: t, payload: [^'on $(params.day)']}",
+    "a: {type: t, payload: [^'{% $states.input.day %}']}",
+    "a: {type: t, payload: {^day.$: $.date}}",
+    "a: {type: t, payload: {day: ^$.day}}",
+    "a: {type: t, for_each: $input, inputs: {row: $item}, payload: {file: ^'{{item}}.csv'}}",
+    "get-rows: {type: t}\n  b: {type: t, payload: {rows: ^$get-rows}}",
+    "a: {workflow: {steps: {b: {type: t, payload: ^$input}}}}",
+]
+
+ALERT = "a: {type: t}\n  alert: {type: t, depends_on: a, when: failure}\n"
+
+IMPOSSIBLE_STEPS = [
+    ("a: {type: t}\n  b: {type: t, when: ^always}", "would run first"),
+    ("b: {type: t, when: ^always, input: $input.dir, depends_on: []}", "depends_on"),
+    ("a: {workflow: {steps: {b: {type: t, when: ^failure}}}}", "depends_on"),
+    ("a: {type: t, allow_failure: true}\n  b: {type: t, depends_on: a, when: ^failure}", "no dependency can fail"),
+    ("a: {signal: go}\n  b: {type: t, depends_on: a, when: ^failure}", "no dependency can fail"),
+    (ALERT + "  b: {type: t, input: a}\n  ^c: {type: t, depends_on: [b, alert]}", "can never run"),
+    (ALERT + "output: ^alert", "no result"),
+    ("a: {type: t}\n  b: {type: t, depends_on: a, input: ^$error}", "add when: failure"),
+    ("a: {type: t}\n  b: {type: t, depends_on: a, when: failure, for_each: ^$error}", "never an array"),
+    ("a: {type: t}\n  b: {type: t, when: failure, input: ^a}", "always null"),
+    ("a: {sleep: 1s}\n  b: {type: t, inputs: {x: ^a}}", "no result"),
+    ("^a: {workflow: {steps: {b: {type: t, input: $input}}}}", "add input: $input"),
+    ("a: {type: t, inputs: {day: ^$input.day}}\npayload: {dya: 1}", "no field 'day'"),
+    ("a: {type: t, input: ^'${{ inputs.day }}'}", "$input.FIELD"),
+    ("a: {type: t, literal: ^true}", "payload, headers"),
+]
+
+WARNINGS = [
+    ("a: {type: t, payload: {day: ^'${DAY}'}}", "not substituted"),
+    ("a: {signal: go, allow_failure: ^true}", "no effect"),
+    ("a: {type: t, max_attempts: ^1, initial_backoff: 1m}", "no effect"),
+    ("a: {signal: go, timeout: ^2d}\nlife_timeout: 1d", "no effect"),
+    ("a: {sleep: 20h}\n  ^b: {type: t, depends_on: a, delay: 5h}\nlife_timeout: 1d", "cannot end"),
+    ("a: {type: t}\n  b: {type: t, when: failure, inputs: {x: ^a}}", "always null"),
+    ("^a: {workflow: {steps: {b: {type: t}}}, input: $input}", "reads its input"),
+    ("^x-base: {type: t}", "runs as a step"),
+]
+
 
 class FileCase(CliCase):
     def parse(self, text: str | bytes, *args: str) -> Any:
@@ -108,6 +166,54 @@ class Errors(FileCase):
         command = [str(BIN / "penstock-broker"), "--check-config", "--config", str(config)]
         run = subprocess.run(command, capture_output=True, text=True, timeout=LIMIT, check=False)
         self.assertIn("broker.yaml:1: a quote after this key is never closed", run.stdout + run.stderr)
+
+
+class Mistakes(FileCase):
+    def dry_run(self, steps: str) -> tuple[str, str]:
+        return self.cli("workflow", "run", "-", "--dry-run", "-o", "json", stdin=(HEAD + steps).encode())
+
+    def test_placeholders_in_literal_positions(self) -> None:
+        for steps in PLACEHOLDERS:
+            with self.subTest(steps):
+                self.check_error(HEAD + steps, "is not substituted here; ")
+        for value in ("{{ inputs.day }}", "{day: ${{ inputs.day }}}"):
+            error = self.error(HEAD + f"a:\n    type: t\n    payload: {value}")
+            self.assertRegex(error, r"w.yaml:6:\d+: .*templates are not substituted")
+
+    def test_steps_that_cannot_work(self) -> None:
+        for steps, message in IMPOSSIBLE_STEPS:
+            with self.subTest(steps):
+                self.check_error(HEAD + steps, message)
+
+    def test_ineffective_settings_cause_a_warning(self) -> None:
+        for steps, message in WARNINGS:
+            with self.subTest(steps):
+                before = (HEAD + steps).partition("^")[0].split("\n")
+                expected = f"^penstock: warning: <stdin>:{len(before)}:{len(before[-1]) + 1}: .*{message}.*\n$"
+                self.assertRegex(self.dry_run(steps.replace("^", ""))[1], expected)
+
+    def test_legitimate_text_is_unchanged(self) -> None:
+        mail = "Hi {{ user.name }}, {{tasks.count}} cost ${{total}}: {% for item in items %}{{ item.name }}"
+        texts = ["$5", "US$", "$", "{", "$items", "$$item", "cd ${HOME}; echo $(date) $a", "Translate {input}", mail]
+        for payload, options in (
+            ({"texts": texts, "$set": {"grades.$": 1}}, "tags: [$5], key: Outer$Inner"),
+            ({"template": "Hi {{ input.name }}"}, "inputs: {input: $input}"),
+            ({"_id": "$item", "ci": "$input ${{ inputs.day }}"}, "group: $Default, literal: [payload, group]"),
+        ):
+            text = json.dumps(payload, separators=(",", ":"))
+            output, warnings = self.dry_run(f"a: {{type: t, payload: {text}, {options}}}\nx-note: uses $input")
+            (step,) = json.loads(output)["task"]["workflow"]["steps"]
+            self.assertEqual((step["task"]["payload"], warnings), (b64(text), ""))
+
+    def test_failure_handling_that_can_run_is_accepted(self) -> None:
+        for steps in (
+            "b: {type: t, depends_on: [a, alert], when: always, input: $error}",
+            "b: {type: t, depends_on: alert, input: $error}",
+            "b: {type: t, input: a}\n  undo: {type: t, depends_on: b, when: failure, input: a}\n"
+            "  mail: {type: t, depends_on: undo, input: a}",
+            "nap: {sleep: 1h}\n  b: {type: t, depends_on: nap, when: failure}\nfail_fast: true",
+        ):
+            self.assertEqual(self.dry_run(f"{ALERT}  {steps}")[1], "")
 
 
 class Limits(FileCase):

@@ -11,6 +11,7 @@ import yaml
 from harness.broker import b64
 from harness.cli import CliCase
 from harness.paths import BIN
+from harness.task_case import TaskCase
 from harness.tiers import main, slow
 from harness.waiting import LIMIT, until
 
@@ -196,6 +197,36 @@ class Commands(WorkflowCase):
                 self.cli(*bench, code=6)
                 self.assertIn("7 workflows", self.cli(*bench, "--force")[0])
                 self.cli("queue", "get", shape, code=3)
+
+
+class DurableHandlers(CliCase, TaskCase):
+    def test_get_shows_selects_cleanup_and_step_retries(self) -> None:
+        self.b.enqueue(self.queue, type="h")
+        run = self.take("h", self.queue)
+        run.call("ReadSteps", ordered=True)
+        run.apply("undo", origin={}, deferred={"queue": self.queue, "type": "refund"})
+        cases = [{"name": "late", "sleep": "0s"}, {"name": "paid", "signal": "paid"}]
+        run.apply("race", origin={}, select={"cases": cases})
+        policy = {"maxAttempts": 3, "initialBackoff": "3600s", "jitter": 0}
+        run.apply("ship", origin={}, run={"error": {"message": "busy"}, "retryPolicy": policy, "attempt": 1})
+        run.suspend("ship")
+        shown = self.cli("workflow", "get", run.id)[0]
+        self.assertRegex(shown, "undo +pending +defer refund .*on failure, timeout or cancellation")
+        self.assertRegex(shown, "race +completed +select .*won by late")
+        self.assertRegex(shown, "ship +running +run .*retries in .*1 failed attempt, busy")
+
+    def test_retry_names_the_final_failures_that_it_keeps(self) -> None:
+        self.b.enqueue(self.queue, type="h")
+        run = self.take("h", self.queue)
+        run.call("ReadSteps", ordered=True)
+        run.apply("ship", origin={}, run={"error": {"message": "no stock"}})
+        run.apply("refund", origin={"afterSequence": 1}, handled=["ship"], run={"error": {"message": "busy"}})
+        run.reject()
+        self.assertRegex(self.cli("workflow", "get", run.id)[0], r"ship +failed .*final \(handled\), no stock")
+        notes = self.cli("workflow", "retry", run.id)[1]
+        self.assertRegex(notes, "^workflow .* keeps the final failure of step ship .*no stock.*--from 'ship'.*\n$")
+        self.take("h", self.queue).reject()
+        self.assertEqual(self.cli("workflow", "retry", run.id, "--from", "ship")[1], "")
 
 
 if __name__ == "__main__":
