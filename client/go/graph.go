@@ -23,6 +23,9 @@ const (
 	FromItem  Source = "$item"  // the element of ForEach
 )
 
+// FromInputField is a field of the workflow's JSON payload. Dots select nested fields, as in "customer.id".
+func FromInputField(path string) Source { return FromInput + "." + path }
+
 // When is the condition for running a step of a graph.
 type When string
 

@@ -74,6 +74,29 @@ def test_a_join_gets_a_typed_list_for_any_number_of_items(penstock_broker: TestB
             flow.enqueue(3).wait(PATIENCE)
 
 
+def test_a_step_gets_a_field_of_the_input(penstock_broker: TestBroker) -> None:
+    flow = Workflow("fields")
+    flow.add(fetch, flow.input["page"]["size"])
+    with Worker(tasks):
+        assert flow.enqueue({"page": {"size": 1}}).wait(PATIENCE) == [Row(date(2027, 1, 1))]
+    with pytest.raises(TypeError, match="only the workflow's input has fields"):
+        flow.error["message"]
+    with pytest.raises(TypeError, match="without dots"):
+        flow.input["page.size"]
+
+
+def test_a_step_cannot_be_formatted_or_nested(penstock_broker: TestBroker) -> None:
+    flow, days = calendar()
+    with pytest.raises(errors.InvalidArgument, match="unique_key.*not substituted"):
+        flow.enqueue(1, unique_key=f"order-{flow.input}")
+    for payload in ([days], {"a": {"b": [days]}}):
+        with pytest.raises(errors.PayloadError, match="Step"):
+            flow.call("nested", NewTask("q", "t", payload))
+    flow.call("mail", NewTask("q", "t", {"text": f"Free on {days}"}))
+    with pytest.raises(errors.InvalidArgument, match="payload.*formatted into a string"):
+        flow.enqueue(1)
+
+
 def test_tolerated_failures_are_none(penstock_broker: TestBroker) -> None:
     flow = Workflow("tolerant")
     days = flow.map(shift.options(max_failures=1), flow.add(fetch, 3), month=2)

@@ -23,6 +23,7 @@ export {
   Workflow,
   type GraphStepOptions,
   type StepPayload,
+  type InputRef,
   type StepRef,
   type WorkflowError,
   type WorkflowOptions,

@@ -71,6 +71,12 @@ export async function graphs(client: Client<Tasks>): Promise<void> {
   flow.add('a', defineTask('mail', 'nothing'));
   const optional = flow.add('a', 'mail.clean', undefined, { allowFailure: true });
 
+  flow.add('a', 'mail.welcome', { to: flow.input.field('to') });
+  flow satisfies Workflow<Tasks>;
+  // @ts-expect-error -- the input has no such field
+  flow.input.field('from');
+  // @ts-expect-error -- the field has another type
+  flow.add('a', listUsers, { limit: flow.input.field('to') });
   // @ts-expect-error -- a tolerated failure is null
   flow.add('a', listUsers, { limit: optional });
   // @ts-expect-error -- another result

@@ -121,6 +121,13 @@ test('an invalid step rejects the task, even inside a try block', async (t) => {
   }
 });
 
+test('a reference cannot be formatted into a string', async () => {
+  const flow = new Workflow('a', { queue: 'invalid' });
+  assert.throws(() => flow.input.field('user.id'), /without dots/);
+  flow.add('a', 'work', { path: `users/${String(flow.input.field('user').field('id'))}` });
+  await assert.rejects(client.enqueueWorkflow(flow), /formatted into a string/);
+});
+
 test('the builder rejects misplaced references and unknown options', async () => {
   const flow = new Workflow('a', { queue: 'invalid' });
   const first = flow.add('first', 'work');

@@ -29,6 +29,23 @@
     - {do: wait, task_id: $task, ok: {state: completed, result: !json {site: eu, rows: [{row: 1}, {row: 2}], by: ann}}}
     - {do: get, task_id: $task, ok: {is_workflow: true, spec: {type: import}}}
 
+- rule: a graph passes fields of its input, and a missing field is rejected
+  given:
+    - handlers: {outcome: echo}
+    - {do: work}
+  when:
+    - do: enqueue
+      task:
+        json: {user: {id: 7}, rows: [1, 2]}
+        workflow: &fields
+          name: fields
+          output: load
+          steps: [{name: load, task: {type: work}, for_each: $$input.rows, inputs: {row: $$item, user: $$input.user.id}}]
+      ok: {task_id: !as task}
+    - {do: enqueue, task: {json: {rows: []}, workflow: *fields}, fails: {code: INVALID_ARGUMENT, message: !has has no field 'user'}}
+  then:
+    - {do: wait, task_id: $task, ok: {state: completed, result: !json [{row: 1, user: 7}, {row: 2, user: 7}]}}
+
 - rule: a graph applies its failure policies and is retried from the failed step
   slow: true
   given:

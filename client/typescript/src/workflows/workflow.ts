@@ -32,6 +32,29 @@ export class StepRef<Value = unknown> {
   toJSON(): never {
     throw invalidField('payload', `'${this.name}' must be the payload of a step, or one of its top-level fields`);
   }
+
+  /** The broker rejects a graph that contains this text, because a template literal cannot insert the value. */
+  toString(): string {
+    return `<penstock.Step ${this.name}>`;
+  }
+}
+
+/** The type of a field. The fields of an untyped input fit any payload. */
+type FieldOf<Value, Name> = Name extends keyof Value ? Value[Name] : never;
+type FieldName<Value> = [Value] extends [never]
+  ? string
+  : [keyof Value] extends [never]
+    ? string
+    : keyof Value & string;
+
+/** Stands for the workflow's input, or for a part of it. */
+export class InputRef<Value = unknown> extends StepRef<Value> {
+  /** Selects a field, as in `flow.input.field('customer').field('id')`. */
+  field<Parent, Name extends FieldName<Parent>>(this: StepRef<Parent>, name: Name): InputRef<FieldOf<Parent, Name>> {
+    if (typeof name !== 'string' || !/^[^.]+$/.test(name))
+      throw invalidField('name', `must be a field name without dots, got ${shown(name)}`);
+    return new InputRef(`${this.name}.${name}`);
+  }
 }
 
 /** A payload in which the whole value, or any top-level field, may come from a step. */
@@ -92,7 +115,6 @@ const addShape: AnyShape = { ...shapes.childOptions, ...stepShape };
 const mapShape: AnyShape = { ...addShape, maxFailures: true, payload: true };
 
 const sources = {
-  input: new StepRef<never>('$input'),
   error: new StepRef<never>('$error'),
   item: new StepRef('$item'),
 };
@@ -104,7 +126,7 @@ export class Workflow<Types extends TaskMap<Types> = AnyTasks, Input extends Tas
   }
 
   /** The input that the workflow was enqueued with. */
-  readonly input: StepRef<Input> = sources.input;
+  readonly input: InputRef<Input> = new InputRef('$input');
   /** The first failure, for steps with `when: 'failure'`. */
   readonly error: StepRef<WorkflowError> = sources.error;
   readonly #options: WorkflowOptions;

@@ -57,6 +57,10 @@ export function buildWorkflow(task: Request): { flow: Workflow; input: Request; 
   const { workflow, json, ...options } = task;
   const flow = new Workflow(workflow.name, { ...options, failFast: workflow.fail_fast });
   const refs: Record<string, StepRef<any>> = { $input: flow.input, $error: flow.error };
+  for (const [source] of JSON.stringify(workflow.steps).matchAll(/\$input(\.\w+)+/g)) {
+    const path = source.split('.').slice(1);
+    refs[source] = path.reduce((ref, name) => ref.field(name), flow.input);
+  }
   for (const step of workflow.steps) refs[step.name] = addStep(flow, step, refs, task.queue);
   return { flow, input: json, output: refs[workflow.output] };
 }

@@ -24,7 +24,18 @@ class Step(Generic[R]):
         self._result: Any = Any
 
     def __repr__(self) -> str:
+        # The broker rejects a graph that contains this text.
         return f"<penstock.Step {self.name}>"
+
+    def __getitem__(self, field: str) -> Step[Any]:
+        """A field of the workflow's input, as in `flow.input["customer"]["id"]`."""
+        if self.name.partition(".")[0] != "$input":
+            raise TypeError(f"only the workflow's input has fields; pass all of {self.name!r} to the task")
+        if not isinstance(field, str) or not field or "." in field:
+            raise TypeError(f'expected a field name without dots, as in input["customer"]["id"], got {field!r:.60}')
+        return Step(f"{self.name}.{field}")
+
+    __iter__ = None  # Python would otherwise iterate with __getitem__
 
     @property
     def result(self) -> R:
