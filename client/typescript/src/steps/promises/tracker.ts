@@ -13,7 +13,26 @@ export interface TrackerEvents {
   onInput: (combinator: PromiseNode, pass: () => void) => void;
 }
 
-const nodes = new WeakMap<object, PromiseNode>();
+// eslint-disable-next-line @typescript-eslint/no-extraneous-class -- lets a subclass add private fields to any object
+class Existing {
+  constructor(target: object) {
+    return target;
+  }
+}
+
+/** Stores a promise's node in a private field. A WeakMap is much slower, and a property would appear in logs. */
+class NodeField extends Existing {
+  #node: PromiseNode | undefined;
+
+  static get(promise: object): PromiseNode | undefined {
+    return #node in promise ? promise.#node : undefined;
+  }
+
+  static set(promise: object, node: PromiseNode): void {
+    new NodeField(promise).#node = node;
+  }
+}
+
 let activeTrackers = 0;
 let stopHooks: () => void;
 
@@ -49,9 +68,9 @@ export class Tracker {
   }
 
   track(promise: Promise<unknown>): PromiseNode {
-    let node = nodes.get(promise);
+    let node = NodeField.get(promise);
     if (node !== undefined) return node;
-    nodes.set(promise, (node = new PromiseNode(promise, this)));
+    NodeField.set(promise, (node = new PromiseNode(promise, this)));
     if (isPlain(promise)) Reflect.setPrototypeOf(promise, TrackedPromise.prototype);
     return node;
   }
@@ -64,7 +83,7 @@ class TrackedPromise<Value> extends Promise<Value> {
     onFulfilled?: ((value: Value) => Fulfilled | PromiseLike<Fulfilled>) | null,
     onRejected?: ((reason: unknown) => Rejected | PromiseLike<Rejected>) | null,
   ): Promise<Fulfilled | Rejected> {
-    const node = nodes.get(this);
+    const node = NodeField.get(this);
     if (!node?.tracker.active || !node.pending) return super.then(onFulfilled, onRejected);
     if (!inFinally && isResolver(onFulfilled) && isResolver(onRejected)) {
       const combinator = combinatorOf(node);
@@ -101,7 +120,7 @@ class TrackedPromise<Value> extends Promise<Value> {
 // `await`, `then` and the combinators all read this property.
 void Object.defineProperty(TrackedPromise.prototype, 'constructor', {
   get(this: object): unknown {
-    const node = nodes.get(this);
+    const node = NodeField.get(this);
     if (node === undefined) return Promise;
     node.subscribed = true;
     node.onSubscribe?.();
@@ -138,7 +157,7 @@ function init(promise: Promise<unknown>, parent: Promise<unknown> | undefined): 
   const tracker = currentTracker();
   if (tracker === undefined) return;
   // `await` wraps its operand in a child of the async function's promise, and subscribes to it without `then`.
-  if (parent && previous?.parent && previous.node === nodes.get(parent) && !previous.node.subscribed) {
+  if (parent && previous?.parent && previous.node === NodeField.get(parent) && !previous.node.subscribed) {
     const waiter = tracker.track(previous.parent);
     waiter.kind = 'async';
     waiter.inputs = [];
@@ -154,7 +173,7 @@ function init(promise: Promise<unknown>, parent: Promise<unknown> | undefined): 
 }
 
 function settled(promise: Promise<unknown>): void {
-  const node = nodes.get(promise);
+  const node = NodeField.get(promise);
   if (!node?.tracker.active) return;
   node.markSettled();
   node.tracker.sources.delete(node);
@@ -163,7 +182,7 @@ function settled(promise: Promise<unknown>): void {
 
 function before(promise: Promise<unknown>): void {
   resetMicrotask();
-  const node = nodes.get(promise);
+  const node = NodeField.get(promise);
   if (node?.awaitsCallback) node.awaitsCallback = false;
   else adopter = node;
 }
