@@ -149,6 +149,23 @@ func TestALongStepBackoffSuspendsTheTask(t *testing.T) {
 	}
 }
 
+func TestAReplayDoesNotRetryAStepThatParallelHasAbandoned(t *testing.T) {
+	broker, s := penstocktest.Start(t), &script{}
+	policy := penstock.RetryPolicy{InitialBackoff: time.Hour, Jitter: penstock.Ptr(0.0)}
+	runDurable(t, broker, newOrderWorker(), `completed "ac"`, func(ctx context.Context) (any, error) {
+		s.run++
+		_ = penstock.Parallel(ctx, func(ctx context.Context) error {
+			return s.step(ctx, "a", errDeclined, penstock.RunOptions{Retry: policy})
+		}, func(ctx context.Context) error {
+			_, err := penstock.Step(ctx, "b", func(context.Context) (int, error) { return 0, errDeclined })
+			return err
+		})
+		err := s.step(ctx, "c", nil)
+		broker.Advance(time.Hour)
+		return s.effects, errors.Join(err, s.once(errReplay))
+	}, penstock.MaxAttempts(2))
+}
+
 func TestStepOptionsAreCheckedBeforeTheBody(t *testing.T) {
 	expectScript(t, "rejected .*max_attempts.*", "", func(ctx context.Context, s *script) (any, error) {
 		return nil, s.step(ctx, "a", nil, penstock.RunOptions{MaxAttempts: -1})

@@ -98,7 +98,7 @@ func (s stepScope) runAttempts(ctx context.Context, body stepBody, options RunOp
 	if policy != nil {
 		err = s.journal.RequireHistory("step retries")
 	}
-	if err == nil && ctx.Err() == nil {
+	if err == nil {
 		err = s.Prepare()
 	}
 	if err != nil {

@@ -92,6 +92,9 @@ func awaitStep(ctx context.Context, name string, kind pb.StepKind, send func(ste
 		if err := s.Prepare(); err != nil {
 			return err
 		}
+		if err := s.checkContext(ctx); err != nil { // Prepare may have waited
+			return err
+		}
 	}
 	if s.IsNew() || kind == pb.StepKind_STEP_KIND_MAP {
 		if err := send(s); err != nil {

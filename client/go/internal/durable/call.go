@@ -97,6 +97,9 @@ func (c *Call) Prepare() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	c.awaitCancelledBodies()
+	if c.ctx.Err() != nil { // the step will have no effect
+		return nil
+	}
 	c.checkPath()
 	if err := j.Err(); err != nil {
 		return err
@@ -158,11 +161,11 @@ func (c *Call) Await() (*pb.Step, error) {
 
 // AwaitRetry returns when the next attempt of the body is due, or the call's context has ended.
 func (c *Call) AwaitRetry() error {
-	if time.Until(c.retryAt) <= 0 {
-		return nil
-	}
 	c.journal.mu.Lock()
 	defer c.journal.mu.Unlock()
+	if c.step().GetAttempts() == 0 {
+		return nil
+	}
 	return c.park()
 }
 
@@ -216,7 +219,7 @@ func (c *Call) end() {
 		step.Result, step.FollowUps, step.Results = nil, nil, nil
 	}
 	j.open = slices.DeleteFunc(j.open, func(other *Call) bool { return other == c })
-	c.member.call, c.member.resumed = c.outer, time.Now()
+	c.member.call, c.member.resumed, c.member.hasReturned = c.outer, time.Now(), true
 	j.teamChanged()
 	j.inFlight.Done()
 }

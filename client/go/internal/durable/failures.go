@@ -35,8 +35,8 @@ func (c *Call) Fail(f *Failure) {
 	f.Handled = step.Handled || restored && step.Origin == nil
 	j.failures = append(j.failures, f)
 	j.gate.restored = j.gate.restored || restored
-	if restored && f.Inexact != "" && j.gate.suspect == nil {
-		j.gate.suspect = f
+	if restored && f.Inexact != "" {
+		j.gate.suspects = append(j.gate.suspects, f)
 	}
 	if f.Handled {
 		return
@@ -44,7 +44,9 @@ func (c *Call) Fail(f *Failure) {
 	f.visible = map[*member]bool{}
 	for _, m := range j.team.members {
 		if !m.exited {
-			f.visible[m] = m.state == goroutines.Receiving || c.ctx.Err() != nil && m.call != nil && m.call.preparing
+			// A goroutine that started after a cancellation waits in its first step for this failure.
+			successor := c.ctx.Err() != nil && !m.hasReturned && m.call != nil && m.call.preparing
+			f.visible[m] = m.state == goroutines.Receiving || successor
 		}
 	}
 	for m := c.member; m != nil; m = m.parent {
@@ -97,8 +99,10 @@ func (c *Call) awaitCancelledBodies() {
 		return other != c && other.kind == pb.StepKind_STEP_KIND_RUN && !other.overdue && !other.preparing && other.ctx.Err() != nil
 	}
 	c.preparing = true
-	j.waitUntil(Grace, func() bool { return !slices.ContainsFunc(j.open, cancelled) })
-	c.preparing = false
+	j.waitUntil(Grace, func() bool { return c.ctx.Err() != nil || !slices.ContainsFunc(j.open, cancelled) })
+	if c.preparing = false; c.ctx.Err() != nil {
+		return
+	}
 	for _, other := range j.open {
 		other.overdue = other.overdue || cancelled(other)
 	}

@@ -13,12 +13,19 @@ import (
 type gate struct {
 	expected []*pb.Step // by origin; called steps are removed from the front
 	expired  bool
-	restored bool     // the handler has received a restored error
-	suspect  *Failure // the first one that is inexact
+	restored bool       // the handler has received a restored error
+	suspects []*Failure // the inexact ones
 }
 
 func newGate(steps []*pb.Step) gate {
-	expected := slices.DeleteFunc(slices.Clone(steps), func(step *pb.Step) bool { return step.Origin == nil })
+	stored := map[uint32]bool{0: true}
+	for _, step := range steps {
+		stored[step.Sequence] = true
+	}
+	// A pending step that followed a forgotten failure may never be called again.
+	expected := slices.DeleteFunc(slices.Clone(steps), func(step *pb.Step) bool {
+		return step.Origin == nil || !isStarted(step) && !stored[step.Origin.AfterSequence]
+	})
 	slices.SortStableFunc(expected, func(a, b *pb.Step) int { return cmp.Compare(a.Origin.AfterSequence, b.Origin.AfterSequence) })
 	return gate{expected: expected}
 }
@@ -47,7 +54,11 @@ func (j *Journal) passGate(sequence uint32) (delay time.Duration, open bool) {
 		j.team.expireView()
 		return delay, false
 	}
-	if isStarted(step) && (j.gate.restored || j.team.unmanaged) {
+	if !isStarted(step) { // no sign of changed code, so the other steps keep their order
+		j.gate.expected = j.gate.expected[1:]
+		return 0, false
+	}
+	if j.gate.restored || j.team.unmanaged {
 		j.host.Warn(step.Name, "the replay did not call this stored step in its original order; unless the code has changed, the handler is not deterministic")
 	}
 	j.gate.expired = true
@@ -55,29 +66,38 @@ func (j *Journal) passGate(sequence uint32) (delay time.Duration, open bool) {
 }
 
 // skipped returns a step that an earlier run called between an inexact failure and a sequence, and this run has not.
-func (j *Journal) skipped(sequence uint32) *pb.Step {
-	if j.gate.suspect == nil || j.uncalled() == nil {
-		return nil
+func (j *Journal) skipped(sequence uint32) (*pb.Step, *Failure) {
+	if len(j.gate.suspects) == 0 || j.uncalled() == nil {
+		return nil, nil
 	}
 	for _, step := range j.gate.expected {
-		if after := step.Origin.AfterSequence; after >= j.gate.suspect.sequence && after <= sequence && !j.used[step.Name] {
-			return step
+		after := step.Origin.AfterSequence
+		if after > sequence || j.used[step.Name] {
+			continue
+		}
+		for _, failure := range slices.Backward(j.gate.suspects) {
+			if after == failure.sequence || after > failure.sequence && isStarted(step) {
+				return step, failure
+			}
 		}
 	}
-	return nil
+	return nil, nil
 }
 
 // checkPath keeps a new step from starting if an inexact failure may have led the replay to another branch.
 func (c *Call) checkPath() {
 	j, sequence := c.journal, c.origin.AfterSequence
-	if step := j.skipped(sequence); step != nil && c.Stored.GetOrigin() == nil {
-		j.waitUntil(step.Origin.Delay.AsDuration()+Grace, func() bool { return j.skipped(sequence) == nil })
+	if step, _ := j.skipped(sequence); step != nil && c.Stored.GetOrigin() == nil {
+		j.waitUntil(step.Origin.Delay.AsDuration()+Grace, func() bool {
+			step, _ := j.skipped(sequence)
+			return step == nil
+		})
 		j.rejectIfDiverged(sequence)
 	}
 }
 
 func (j *Journal) rejectIfDiverged(sequence uint32) {
-	if step, failure := j.skipped(sequence), j.gate.suspect; step != nil {
+	if step, failure := j.skipped(sequence); step != nil {
 		j.Reject(failure.Step, fmt.Sprintf("after this failure, the replay did not call the stored step %q; %s, and retry the workflow", step.Name, failure.advice()))
 	}
 }

@@ -28,9 +28,10 @@ func (j *Journal) schedule() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for j.stopped() == nil {
+		before := time.Now()
 		delay := j.advance()
 		for _, c := range j.open {
-			if c.inBackoff() {
+			if c.inBackoff() && c.retryAt.After(before) {
 				delay = min(delay, time.Until(c.retryAt))
 			}
 		}
@@ -60,6 +61,14 @@ func (j *Journal) advance() time.Duration {
 	}
 	if next := j.nextOutcome(); next != nil {
 		return j.deliver(next)
+	}
+	// Retries come after the outcomes, because a replayed one may make the handler abandon the step.
+	if at := slices.IndexFunc(j.open, func(c *Call) bool { return c.inBackoff() && time.Until(c.retryAt) <= 0 }); at >= 0 {
+		delay, settled := j.settle(false)
+		if settled {
+			j.open[at].release(nil)
+		}
+		return delay
 	}
 	if j.requests > 0 || slices.ContainsFunc(j.open, (*Call).isArriving) || !slices.ContainsFunc(j.open, func(c *Call) bool { return c.parked }) {
 		return untilNotified
@@ -92,12 +101,12 @@ func (j *Journal) interruptWaits() (returning bool) {
 		switch {
 		case !c.parked || c.committed || c.hasResult():
 			continue
-		case c.inBackoff() && (c.ctx.Err() != nil || time.Until(c.retryAt) <= 0):
+		case c.inBackoff() && c.ctx.Err() != nil:
 			c.release(nil)
 			continue
 		case c.ctx.Err() != nil:
 			c.release(context.Cause(c.ctx))
-		case hasEnded(c.step()) && c.step().Origin == nil, c.inBackoff() && time.Until(c.retryAt) <= shortBackoff:
+		case hasEnded(c.step()) && c.step().Origin == nil:
 			continue
 		case branchOf(c.ctx, j).abandon():
 			c.release(ErrSuspended)

@@ -29,6 +29,7 @@ type member struct {
 
 	participant bool // it is managed, or has called a step
 	managed     bool // it runs the handler or a branch of Parallel
+	hasReturned bool // from a step
 	inParallel  bool
 	exited      bool
 	recovered   bool // it is a branch that has returned no error
