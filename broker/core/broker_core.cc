@@ -105,6 +105,7 @@ struct BrokerCore::Parts {
   void Apply(Command& command);
   // Enqueues the tasks of a command that has a cursor or cache lookups.
   absl::StatusOr<EnqueueReply> Submit(const EnqueueCommand& command);
+  absl::StatusOr<EnqueueReply> SubmitInOrder(EnqueueCommand& command);
   void Cancel(const CancelTaskCommand& command);
   // Running: asked to end; waiting: cancelled.
   absl::StatusOr<State> CancelTask(TaskId task, const std::string& reason);
@@ -287,6 +288,7 @@ void BrokerCore::Parts::Apply(Command& command) {
   }
   std::visit(Overloaded{
                  [&](EnqueueCommand& enqueue) {
+                   if (!enqueue.following.empty()) return context.ReplyTo(enqueue.ticket, SubmitInOrder(enqueue));
                    if (enqueue.cache_lookups.empty() && enqueue.cursor == nullptr) return enqueuer.Enqueue(enqueue);
                    context.ReplyTo(enqueue.ticket, Submit(enqueue));
                  },
@@ -366,6 +368,19 @@ absl::StatusOr<EnqueueReply> BrokerCore::Parts::Submit(const EnqueueCommand& com
     return result_cache::EnqueueWithLookups(context, lifecycle, enqueuer, command);
   };
   return command.cursor == nullptr ? enqueue() : cursor_table.Advance(*command.cursor, enqueue);
+}
+
+absl::StatusOr<EnqueueReply> BrokerCore::Parts::SubmitInOrder(EnqueueCommand& command) {
+  ASSIGN_OR_RETURN(EnqueueReply all, Submit(command));
+  for (EnqueueCommand& next : command.following) {
+    next.principal = command.principal;
+    absl::StatusOr<EnqueueReply> reply = Submit(next);
+    if (!reply.ok()) break;  // the caller gets the error when it sends this request first
+    for (result_cache::LookupReply& lookup : reply->cache_lookups) lookup.index += all.results.size();
+    all.cache_lookups.insert(all.cache_lookups.end(), reply->cache_lookups.begin(), reply->cache_lookups.end());
+    all.results.insert(all.results.end(), reply->results.begin(), reply->results.end());
+  }
+  return all;
 }
 
 absl::StatusOr<State> BrokerCore::Parts::CancelTask(TaskId task, const std::string& reason) {

@@ -56,6 +56,8 @@ struct EnqueueCommand {
   std::vector<result_cache::Lookup> cache_lookups = {};  // one for each task with TaskTerms::cached
   // Stored with the tasks, which may be none, if the cursor still has this version (Aborted).
   std::shared_ptr<const cursors::Cursor> cursor = nullptr;
+  // Applied in order after this command, with its principal, until one fails. Their results extend its reply.
+  std::vector<EnqueueCommand> following = {};
   static bool read_only() { return false; }
 };
 

@@ -123,6 +123,9 @@ class Shifter {
 void ToPartitionTime(Span offset, Command* command) {
   if (auto* enqueue = std::get_if<EnqueueCommand>(command)) {
     for (NewTask& task : enqueue->tasks) ToPartitionTime(offset, &task);
+    for (EnqueueCommand& next : enqueue->following) {
+      for (NewTask& task : next.tasks) ToPartitionTime(offset, &task);
+    }
   } else if (auto* update = std::get_if<UpdateTaskCommand>(command)) {
     ToPartitionTime(offset, &update->changed);
   } else if (auto* input = std::get_if<SessionInput>(command)) {

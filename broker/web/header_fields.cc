@@ -22,6 +22,9 @@ std::vector<v1::TaskSpec*> TasksWithoutTrace(google::protobuf::Message* request)
     if (one->has_task()) tasks.push_back(one->mutable_task());
   } else if (auto* many = MessageAs<v1::EnqueueManyRequest>(request)) {
     for (v1::TaskSpec& task : *many->mutable_tasks()) tasks.push_back(&task);
+    for (v1::FollowingEnqueue& next : *many->mutable_following()) {
+      for (v1::TaskSpec& task : *next.mutable_tasks()) tasks.push_back(&task);
+    }
   } else if (auto* advance = MessageAs<v1::AdvanceCursorRequest>(request)) {
     for (v1::TaskSpec& task : *advance->mutable_tasks()) tasks.push_back(&task);
   }

@@ -323,6 +323,17 @@ absl::StatusOr<Sized<EnqueueCommand>> ToCommand(const v1::EnqueueManyRequest& re
   ASSIGN_OR_RETURN(const RequestId request_id, CallId(request.request_id(), limits));
   ASSIGN_OR_RETURN(Sized<EnqueueCommand> sized, ConvertMany(request.tasks(), limits, now));
   sized.command.request_id = request_id;
+  size_t task_count = sized.command.tasks.size();
+  for (const v1::FollowingEnqueue& next : request.following()) {
+    task_count += static_cast<size_t>(next.tasks_size());
+    if (task_count > limits.tasks_per_call) break;
+    const absl::StatusOr<RequestId> id = CallId(next.request_id(), limits);
+    absl::StatusOr<Sized<EnqueueCommand>> converted = ConvertMany(next.tasks(), limits, now);
+    if (!id.ok() || !converted.ok()) break;  // the caller gets the error when it sends this request first
+    converted->command.request_id = *id;
+    sized.bytes += converted->bytes;
+    sized.command.following.push_back(std::move(converted->command));
+  }
   return sized;
 }
 

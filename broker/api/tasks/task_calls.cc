@@ -91,6 +91,11 @@ constexpr auto kClaimQueuesOfTasks = [](const auto& request, Claim* claim) {
   }
 };
 
+void ClaimEnqueueMany(const v1::EnqueueManyRequest& request, Claim* claim) {
+  kClaimQueuesOfTasks(request, claim);
+  for (const v1::FollowingEnqueue& next : request.following()) kClaimQueuesOfTasks(next, claim);
+}
+
 void ClaimListTasks(const v1::ListTasksRequest& request, Claim* claim) { ClaimTaskFilter(request.filter(), claim); }
 
 void ClaimGetTask(const v1::GetTaskRequest& request, Claim* claim) {
@@ -133,7 +138,7 @@ std::vector<Method> TaskMethods() {
       Unaudited(ByCore<v1::EnqueueRequest, v1::EnqueueResponse, EnqueueReply>(
           kChanges, Right::kEnqueue, scope::Of<ClaimEnqueue>(), route::ByQueue(), ShowResult)),
       Unaudited(ByCore<v1::EnqueueManyRequest, v1::EnqueueManyResponse, EnqueueReply>(
-          kChanges, Right::kEnqueue, scope::Of<kClaimQueuesOfTasks>(), route::ByQueue(), ShowResults)),
+          kChanges, Right::kEnqueue, scope::Of<ClaimEnqueueMany>(), route::ByQueue(), ShowResults)),
       Unaudited(BothWays<v1::EnqueueStreamRequest, v1::EnqueueStreamResponse>(
           kChanges, Right::kEnqueue, scope::Of<kClaimQueuesOfTasks>(), route::ByPartitionField())),
       Shared(Unary<v1::GetTaskRequest, v1::GetTaskResponse>(kAsks, Right::kRead, scope::Of<ClaimGetTask>(),
