@@ -35,7 +35,7 @@ WaitReason ReasonOfStep(Env& env, const StepRecord& step, TaskId child) {
   }
   if (step.kind() == v1::STEP_KIND_RUN) {
     return MakeReason(ReasonCode::kSleep,
-                      fmt::format("step {} is retried in {}; attempt {} failed: {}", step.name(), left, step.attempts(),
+                      fmt::format("step {} is retried in {}; its attempt {} failed", step.name(), left, step.attempts(),
                                   step.error_type()),
                       step.wake_time());
   }
