@@ -72,6 +72,7 @@ void SetOutcome(const WorkerCore::OutcomeReport& report, size_t result_max, v1::
       out->mutable_failed()->set_child_failed(outcome.child_failed());
       if (outcome.delay() != -absl::InfiniteDuration()) {
         SetProto(DelayOf(outcome), out->mutable_failed()->mutable_retry_after());
+        out->mutable_failed()->set_keep_backoff(outcome.keep_backoff());
         out->mutable_failed()->set_cool(CoolOf(outcome));
       } else {
         out->mutable_failed()->set_cool(static_cast<v1::CoolScope>(outcome.cool()));  // for the task's backoff

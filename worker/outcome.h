@@ -66,6 +66,13 @@ class Outcome {
     outcome.cool_ = cool;
     return outcome;
   }
+  // Like RetryAfter, but the task waits for its backoff if that is longer. Use it for a delay that a server suggests,
+  // which could otherwise use up all attempts within seconds.
+  static Outcome RetryAfterAtLeast(absl::Duration delay, HandlerError error, CoolScope cool = CoolScope::kTask) {
+    Outcome outcome = RetryAfter(delay, std::move(error), cool);
+    outcome.keep_backoff_ = true;
+    return outcome;
+  }
   // Running it again is of no use: the task is dead at once, and kept with the error.
   static Outcome Reject(HandlerError error) {
     Outcome outcome(Kind::kReject);
@@ -97,6 +104,7 @@ class Outcome {
   const HandlerError& error() const { return error_; }
   // Minus infinity: none. Any other negative delay means now.
   absl::Duration delay() const { return delay_; }
+  bool keep_backoff() const { return keep_backoff_; }
   CoolScope cool() const { return cool_; }
   // What the handler enqueued with its completion (TaskContext::Enqueue); null: nothing.
   const FollowUps* follow_ups() const { return follow_ups_.get(); }
@@ -123,6 +131,7 @@ class Outcome {
   std::shared_ptr<const FollowUps> follow_ups_;
   std::vector<std::string> awaited_steps_;
   bool child_failed_ = false;
+  bool keep_backoff_ = false;
 };
 
 template <class Response>

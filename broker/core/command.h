@@ -118,6 +118,7 @@ struct TaskOutcome {
   // Snoozed, failed: until `delay` has passed.
   CoolScope cool = CoolScope::kNone;
   bool child_failed = false;  // rejected
+  bool keep_backoff = false;  // failed: `delay` cannot shorten the backoff
   // Completed: enqueued in the same commit, or the outcome counts as failed. Null: none, as mostly.
   std::shared_ptr<const std::vector<NewTask>> enqueue;
   // Snoozed: the steps on which the handler is suspended. Null: it is a plain snooze.

@@ -157,6 +157,7 @@ absl::Status ConvertOutcome(v1::TaskOutcome* from, const ApiLimits& limits, Time
       if (failed->child_failed() && !failed->reject())
         return BadField(FieldPath(at, "child_failed"), "requires reject");
       outcome->child_failed = failed->child_failed();
+      outcome->keep_backoff = failed->keep_backoff();
       CutError(failed->mutable_error(), limits.error_text);
       outcome->kind = failed->reject() ? OutcomeKind::kRejected : OutcomeKind::kFailed;
       outcome->error = {failed->error().type(), failed->error().message(), failed->error().detail()};

@@ -325,10 +325,16 @@ void Sessions::ApplyOutcome(Session* session, const TaskOutcome& reported, Sessi
       }
       lifecycle_.Complete(lease, session->worker_name, outcome.result, outcome.content_type);
       break;
-    case OutcomeKind::kFailed:
-      lifecycle_.Fail(lease, session->worker_name, outcome.error, outcome.delay, DeadReason::kNone,
-                      CountOutcome(*lease, &outcome.error));
+    case OutcomeKind::kFailed: {
+      breaker::RetryTerms terms = CountOutcome(*lease, &outcome.error);
+      std::optional<Span> delay = outcome.delay;
+      if (outcome.keep_backoff && delay) {
+        terms.not_before = std::max(terms.not_before, context_.now.wall + *delay);
+        delay.reset();
+      }
+      lifecycle_.Fail(lease, session->worker_name, outcome.error, delay, DeadReason::kNone, terms);
       break;
+    }
     case OutcomeKind::kRejected:
       lifecycle_.Fail(lease, session->worker_name, outcome.error, std::nullopt,
                       outcome.child_failed ? DeadReason::kChildFailed : DeadReason::kRejected);

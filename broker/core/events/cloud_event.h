@@ -9,6 +9,10 @@
 
 #include "broker/model/types.h"
 
+namespace penstock::v1 {
+class TaskSpec;
+}  // namespace penstock::v1
+
 namespace penstock::broker::events {
 
 inline constexpr std::string_view kContentType = "application/cloudevents+json";
@@ -30,6 +34,7 @@ struct CloudEvent {
   Time wall_time = 0;
   std::string_view queue;
   TaskEnd end;
+  const v1::TaskSpec* spec = nullptr;  // of the finished task; null if it cannot be read
   bool include_result = false;
   std::string error_type;
   std::string error_message;
