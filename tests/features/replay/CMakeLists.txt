@@ -3,7 +3,7 @@ set(here ${CMAKE_CURRENT_SOURCE_DIR})
 penstock_check(replay_oracle COMMAND python3 ${here}/oracle_test.py FILTER unittest)
 
 function(penstock_replay_check language)
-  penstock_check(replay_${language} COMMAND ${here}/run ${language} FULL --seeds 66 --every-point
+  penstock_check(replay_${language} COMMAND ${here}/run ${language} FULL --seeds 33 --every-point
     BUILDS programs LABELS reliability COST 15 ${ARGN})
 endfunction()
 

@@ -10,7 +10,8 @@ from programs import TASK_ATTEMPTS
 from trial import Trial
 
 QUEUE = "replay"
-POLL_SECONDS = 0.05
+MIN_POLL_SECONDS = 0.05
+MAX_POLL_SECONDS = 0.5
 TASK = {
     "queue": QUEUE,
     "type": "program",
@@ -49,14 +50,15 @@ class BatchRunner:
 
     def _serve(self, trials: list[Trial]) -> None:
         """Returns when each trial has ended, awaits the crash or hangs."""
-        # Counting polls instead of seconds keeps a stalled machine from looking like a hang.
-        idle_polls = 0
-        while idle_polls * POLL_SECONDS < self._patience:
-            idle_polls = 0 if self._exchange(time.monotonic() + POLL_SECONDS) else idle_polls + 1
-            trials = [trial for trial in trials if not trial.history.ending and not trial.awaits_crash]
-            if not trials:
-                return
+        # Adding up intervals instead of reading the clock keeps a stalled machine from looking like a hang.
+        idle, interval = 0.0, MIN_POLL_SECONDS
+        while trials and idle < self._patience:
+            idle = 0 if self._exchange(time.monotonic() + interval) else idle + interval
+            start = time.monotonic()
             states = dict(self._unfinished())
+            # On a busy machine, frequent polls would take the CPU from the interpreter.
+            interval = min(max(MIN_POLL_SECONDS, 10 * (time.monotonic() - start)), MAX_POLL_SECONDS)
+            trials = [trial for trial in trials if not trial.history.ending and not trial.awaits_crash]
             for trial in trials:
                 # A list can miss a task that is changing its state.
                 state = states.get(trial.task_id) or self._state(trial)
