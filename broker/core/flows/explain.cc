@@ -34,10 +34,10 @@ WaitReason ReasonOfStep(Env& env, const StepRecord& step, TaskId child) {
                       step.wake_time());
   }
   if (step.kind() == v1::STEP_KIND_RUN) {
-    return MakeReason(ReasonCode::kSleep,
-                      fmt::format("step {} is retried in {}; its attempt {} failed", step.name(), left, step.attempts(),
-                                  step.error_type()),
-                      step.wake_time());
+    return MakeReason(
+        ReasonCode::kSleep,
+        fmt::format("step {} is retried in {}; its attempt {} failed", step.name(), left, step.attempts()),
+        step.wake_time());
   }
   if (step.kind() == v1::STEP_KIND_CALLBACK) {
     return MakeReason(ReasonCode::kSignal, "the task is waiting for a callback, and times out in " + left,
