@@ -19,11 +19,12 @@ penstock_test_program(server_tests
   broker_options_test golden_test http_test member_parts_test server_test serving_check_test web_parts_test test_broker_test)
 penstock_test_program(storage_tests backup_storage_test log_files_test rocksdb_storage_test store_conformance_test)
 penstock_test_program(worker_tests
-  report_handler_test report_html_test report_reader_test plugin_abi_test worker_daemon_test worker_session_test worker_test)
+  report_handler_test report_html_test report_reader_test plugin_abi_test worker_daemon_test worker_session_test worker_test
+  worker_steps_test)
 
 # These also run under ThreadSanitizer, so they must link neither gRPC nor RocksDB. The default tier sanitizes only the second.
 penstock_test_program(thread_tests engine_parts_test engine_test storage_test)
-penstock_test_program(worker_thread_tests worker_core_test worker_fencing_test worker_executor_test)
+penstock_test_program(worker_thread_tests worker_core_test worker_fencing_test worker_executor_test worker_step_threads_test)
 
 # Runs under no sanitizer.
 penstock_test_program(process_tests

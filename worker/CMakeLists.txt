@@ -1,7 +1,10 @@
 # What the runtime decides and the threads that run handlers; no gRPC here, so that their ThreadSanitizer build stays free of it.
 penstock_library(penstock_worker_core
   SOURCES crew.cc executor.cc fencing.cc handler_run.cc monitoring/metrics.cc outcome.cc report_text.cc run_queue.cc worker_core.cc
-          steps/callback.cc steps/context.cc steps/journal.cc steps/status.cc
+          steps/body.cc steps/callback.cc steps/connection.cc steps/failures.cc steps/history.cc steps/journal.cc steps/late_steps.cc
+          steps/map.cc steps/observer.cc steps/parallel.cc steps/replay_log.cc steps/run.cc steps/scheduler.cc steps/status.cc
+          steps/step_call.cc steps/threads.cc steps/waits.cc
+          COLD steps/body_error.cc steps/error_codec.cc steps/old_broker.cc
   DEPENDS penstock_task_spec absl::flat_hash_map
   PRIVATE_DEPENDS ZLIB::ZLIB)
 penstock_library(penstock_worker

@@ -20,6 +20,7 @@
 #include "worker/follow_ups.h"
 #include "worker/handler_run.h"
 #include "worker/run_queue.h"
+#include "worker/steps/body.h"
 #include "worker/steps/journal.h"
 
 namespace penstock {
@@ -48,11 +49,17 @@ struct TaskContext::Shared {
   std::optional<std::stop_source> stop ABSL_GUARDED_BY(mu);     // once it was asked for: most handlers never do
   std::shared_ptr<FollowUps> follow_ups ABSL_GUARDED_BY(mu);    // null: none
   std::unique_ptr<steps::Journal> journal ABSL_GUARDED_BY(mu);  // null until the first step
-  const std::thread::id handler_thread = std::this_thread::get_id();
+  const pid_t handler_thread = steps::CurrentThreadId();
   TaskContext* context = nullptr;  // the original, which outlives any copies that the handler makes
 };
 
 namespace {
+
+// Null until the first step.
+steps::Journal* JournalOf(TaskContext::Shared& run) {
+  MutexLock lock(run.mu);
+  return run.journal.get();
+}
 
 void CancelRun(TaskContext::Shared* run, CancelReason reason) {
   std::optional<std::stop_source> stop;
@@ -111,7 +118,13 @@ void TaskContext::Progress(double percent, std::string text) {
   sink_.OnProgress(task_.id, task_.fencing_token, percent, std::move(text));
 }
 
-void TaskContext::Log(std::string line) { sink_.OnLog(task_.id, task_.fencing_token, std::move(line)); }
+void TaskContext::Log(std::string line) {
+  steps::Journal* const replay = task_.has_steps ? OpenJournal().value_or(nullptr) : nullptr;
+  if (replay != nullptr && steps::Body::Current(*replay) == nullptr && !steps::Body::MayBeHelper(*replay)) {
+    return replay->log.Add(std::move(line));
+  }
+  sink_.OnLog(task_.id, task_.fencing_token, std::move(line));
+}
 
 absl::Status TaskContext::SaveCheckpoint(std::string checkpoint) {
   return sink_.OnCheckpoint(task_.id, task_.fencing_token, std::move(checkpoint));
@@ -137,22 +150,30 @@ absl::Status TaskContext::EnqueueSpec(v1::TaskSpec spec) {
   if (spec.delay().seconds() < 0 || spec.delay().nanos() < 0) spec.clear_delay();
   AddTrace(CurrentTrace(), spec.mutable_headers());
   AddTrace(TraceOf(task_.headers), spec.mutable_headers());  // when another thread of the handler's calls
+  if (steps::Journal* const journal = JournalOf(*shared_)) {
+    if (steps::Body* const body = steps::Body::Current(*journal)) return body->AddFollowUp(std::move(spec));
+    if (steps::Body::MayBeHelper(*journal)) {
+      journal->connection.Warn(
+          "a replay loses the follow-up task " + spec.type() +
+          " if a step's body started the thread that enqueued it; enqueue it on the body's thread");
+    }
+  }
   MutexLock lock(shared_->mu);
   if (shared_->follow_ups == nullptr) shared_->follow_ups = std::make_shared<FollowUps>();
   return shared_->follow_ups->Add(std::move(spec));
 }
 
 absl::StatusOr<steps::Journal*> TaskContext::OpenJournal() {
-  steps::Transport* const transport = sink_.step_transport();
-  if (transport == nullptr)
+  if (sink_.step_transport() == nullptr)
     return absl::UnimplementedError("durable steps need a Worker with the option durable_steps");
   MutexLock lock(shared_->mu);
   if (shared_->journal == nullptr) {
-    shared_->journal = std::make_unique<steps::Journal>(*shared_->context, *transport, shared_->handler_thread,
-                                                        [&sink = sink_, &task = task_, run = shared_.get()] {
-                                                          sink.OnLeaseLost(task.id, task.fencing_token);
-                                                          CancelRun(run, CancelReason::kLeaseLost);
-                                                        });
+    shared_->journal =
+        std::make_unique<steps::Journal>(*shared_->context, sink_, shared_->handler_thread, task_.has_steps,
+                                         [&sink = sink_, &task = task_, run = shared_.get()] {
+                                           sink.OnLeaseLost(task.id, task.fencing_token);
+                                           CancelRun(run, CancelReason::kLeaseLost);
+                                         });
   }
   return shared_->journal.get();
 }
@@ -401,11 +422,7 @@ void Executor::Shared::Run(std::vector<TaskDelivery>& tasks, Runs& runs, std::ve
   }
   const absl::Duration ran = ElapsedNow() - begin;
   for (size_t i = 0; i < tasks.size(); ++i) {
-    steps::Journal* journal = nullptr;
-    {
-      MutexLock lock(runs[i]->mu);
-      journal = runs[i]->journal.get();
-    }
+    steps::Journal* const journal = JournalOf(*runs[i]);
     // Without the lock, because it may call the broker.
     if (journal != nullptr) outcomes[i] = journal->Finish(std::move(outcomes[i]));
     {

@@ -115,6 +115,7 @@ TaskDelivery ToDelivery(v1::Delivery* in) {
   task.key = std::move(*spec.mutable_key());
   task.group = std::move(*spec.mutable_group());
   task.checkpoint = std::move(*in->mutable_checkpoint());
+  task.has_steps = in->has_steps();
   if (spec.has_parent()) task.parent = ToTaskParent(spec.parent());
   return task;
 }

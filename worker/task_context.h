@@ -23,7 +23,10 @@
 #include "client/workflow.h"
 #include "common/task_id.h"
 #include "worker/steps/codec.h"
+#include "worker/steps/exceptions.h"
 #include "worker/steps/map.h"
+#include "worker/steps/options.h"
+#include "worker/steps/select.h"
 #include "worker/steps/status.h"
 
 namespace google::protobuf {
@@ -38,6 +41,12 @@ class TaskSpec;
 namespace steps {
 class Callback;
 class Transport;
+using BodyFunction = std::function<absl::StatusOr<StepValue>(const std::stop_token&)>;
+// See TaskContext::WithStopToken.
+struct StopScope {
+  std::stop_token token = {};
+  int creator = 0;  // the thread that called it
+};
 }  // namespace steps
 
 // A task as it was delivered.
@@ -58,6 +67,7 @@ struct TaskDelivery {
   std::string group;
   std::string checkpoint;
   std::optional<TaskParent> parent = {};
+  bool has_steps = false;  // an earlier run has stored steps
 };
 
 enum class CancelReason {
@@ -153,10 +163,15 @@ class TaskContext {
   // return at once. Names must be unique in a run. A step that has to wait returns a status for which IsSuspended is
   // true; return it from the handler. T is std::string, a Protobuf message, or another type with a StepCodec.
 
-  // Runs `body` unless its result is stored, and returns once the result is on disk. An error is stored only if the
-  // handler continues and is suspended. Returns absl::StatusOr<T> if the body returns that or T, else absl::Status.
+  // Runs `body` unless its outcome is stored, and returns once the outcome is on disk. An error becomes final when the
+  // handler continues with another step. Returns absl::StatusOr<T> if the body returns that or T, else absl::Status.
+  // The body may take a std::stop_token, which reports its timeout and the cancellation of the step or the run.
   template <class Body>
-  [[nodiscard]] auto Step(const std::string& name, Body body);
+  [[nodiscard]] auto Step(const std::string& name, const StepRunOptions& options, Body body);
+  template <class Body>
+  [[nodiscard]] auto Step(const std::string& name, Body body) {
+    return Step(name, StepRunOptions(), std::move(body));
+  }
   // Waits without holding a slot. The time counts from the first run that reaches this step.
   [[nodiscard]] absl::Status Sleep(const std::string& name, absl::Duration duration);
   // Returns the value of the oldest unread signal (Client::SignalTask), or std::nullopt after the timeout.
@@ -179,12 +194,20 @@ class TaskContext {
   // Runs each branch on its own thread, so that one can wait while the others continue. Returns when all have returned:
   // the first error if there is one, otherwise a suspension if any branch has to wait.
   [[nodiscard]] absl::Status Parallel(const std::vector<std::function<absl::Status()>>& branches);
+  // Waits for the first of 1 to 100 cases, and cancels the others. If that is a failed child, see ChildFailureOf.
+  [[nodiscard]] absl::StatusOr<SelectResult> Select(const std::string& name, std::vector<SelectCase> cases);
+  // Registers a child that runs if this task fails, times out or is cancelled. The last one registered runs first.
+  [[nodiscard]] absl::Status Defer(const std::string& name, NewTask task);
+  // A copy of this context whose steps, except Defer, return Cancelled once a stop is requested. A cancelled wait takes
+  // no signal, and does not suspend the task.
+  [[nodiscard]] TaskContext WithStopToken(std::stop_token stop) const;
 
  private:
   friend class steps::Callback;
 
   absl::StatusOr<steps::Journal*> OpenJournal();
-  absl::StatusOr<StepValue> RunStep(const std::string& name, const std::function<absl::StatusOr<StepValue>()>& body);
+  absl::StatusOr<StepValue> RunStep(const std::string& name, const StepRunOptions& options,
+                                    const steps::BodyFunction& body);
   absl::StatusOr<std::optional<StepValue>> ReceiveSignal(const std::string& name, const SignalOptions& options);
   absl::StatusOr<StepValue> CallChild(const std::string& name, NewTask child);
 
@@ -192,24 +215,33 @@ class TaskContext {
   const std::shared_ptr<Shared> shared_;
   const absl::Duration deadline_;  // by ElapsedNow
   Sink& sink_;
+  steps::StopScope step_stop_;
 };
 
 template <class Body>
-auto TaskContext::Step(const std::string& name, Body body) {
-  using Result = std::remove_cvref_t<std::invoke_result_t<Body&>>;
+auto TaskContext::Step(const std::string& name, const StepRunOptions& options, Body body) {
+  const auto call = [&]([[maybe_unused]] const std::stop_token& stop) {
+    if constexpr (std::is_invocable_v<Body&>) {
+      return body();
+    } else {
+      return body(stop);
+    }
+  };
+  using Result = decltype(call(step_stop_.token));
   if constexpr (std::is_void_v<Result> || std::is_same_v<Result, absl::Status>) {
-    const auto run = [&]() -> absl::StatusOr<StepValue> {
+    const auto run = [&](const std::stop_token& stop) -> absl::StatusOr<StepValue> {
       if constexpr (std::is_void_v<Result>) {
-        body();
-      } else if (absl::Status status = body(); !status.ok()) {
+        call(stop);
+      } else if (absl::Status status = call(stop); !status.ok()) {
         return status;
       }
       return StepValue();
     };
-    return RunStep(name, run).status();
+    return RunStep(name, options, run).status();
   } else {
     using T = typename steps::BodyResult<Result>::Type;
-    return steps::Decode<T>(name, RunStep(name, [&] { return steps::Encode<T>(name, body()); }));
+    const auto run = [&](const std::stop_token& stop) { return steps::Encode<T>(name, call(stop)); };
+    return steps::Decode<T>(name, RunStep(name, options, run));
   }
 }
 

@@ -95,7 +95,8 @@ struct Words<StepCondition> {
 template <>
 struct Words<StepKind> {
   static constexpr int kFirst = 0;
-  static constexpr const char* kWords[] = {"unspecified", "run", "sleep", "signal", "call", "map"};
+  static constexpr const char* kWords[] = {"unspecified", "run",      "sleep",  "signal", "call",
+                                           "map",         "callback", "select", "defer"};
 };
 template <>
 struct Words<StepState> {
@@ -343,6 +344,9 @@ Json Show(const StepInfo& step) {
   Put("children", step.children, &json);
   Put("completed", step.completed, &json);
   Put("failed", step.failed, &json);
+  Put("winner", step.winner, &json);
+  Put("attempts", step.attempts, &json);
+  Put("handled", step.handled, &json);
   Put("task_id", step.task, &json);
   if (step.state == StepState::kFailed) json["error"] = {{"type", step.error_type}, {"message", step.error_message}};
   return json;

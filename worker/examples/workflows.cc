@@ -3,6 +3,8 @@
 #include <atomic>
 #include <iostream>
 #include <optional>
+#include <stdexcept>
+#include <stop_token>
 #include <string>
 
 #include "absl/time/clock.h"
@@ -17,6 +19,8 @@ using google::protobuf::StringValue;
 using nlohmann::json;
 using penstock::NewTask;
 using penstock::Outcome;
+using penstock::SelectCase;
+using penstock::StepRunOptions;
 using penstock::TaskContext;
 using penstock::TaskId;
 
@@ -65,7 +69,33 @@ Outcome Survey(TaskContext& context, std::string_view) {
   return Outcome::FromStatus(context.Parallel({await_reply, remind}));
 }
 
+struct HttpError : std::runtime_error {
+  explicit HttpError(int status) : std::runtime_error("HTTP " + std::to_string(status)), code(status) {}
+  int code;
+};
+
+void BookCourier(const std::stop_token&) { throw HttpError(503); }
+
+absl::StatusOr<json> Express(TaskContext& context, const json&) {
+  const StringValue receipt = context.Step("charge", Charge).value();
+  const absl::Status deferred = context.Defer("refund", {.type = "order.refund", .payload = receipt.value()});
+  if (!deferred.ok()) return deferred;
+
+  const auto review =
+      context.Select("review", {{"ok", SelectCase::OnSignal{"approved"}}, {"late", SelectCase::After{absl::Hours(1)}}});
+  if (!review.ok()) return review.status();
+  if (review->case_name == "late") return absl::FailedPreconditionError("the order was not approved");
+
+  const StepRunOptions options{.max_attempts = 3, .max_backoff = absl::Seconds(1), .timeout = absl::Seconds(5)};
+  const absl::Status booked = context.Step("book", options, BookCourier);
+  if (!booked.ok()) return booked;
+  return json("booked");
+}
+
 void RegisterHandlers(penstock::Worker& worker) {
+  penstock::RegisterStepException<HttpError>([](const HttpError& error) { return std::to_string(error.code); },
+                                             [](const std::string& code) { return HttpError(std::stoi(code)); });
+  penstock::RegisterJson(worker, "order.express", Express);
   penstock::RegisterJson(worker, "order.fulfill", Fulfill);
   penstock::RegisterJson(worker, "order.ship", Ship);
   penstock::RegisterJson(worker, "item.pack", [](TaskContext&, const json& item) -> absl::StatusOr<json> {
@@ -102,6 +132,14 @@ void RunOrders(penstock::TestBroker& broker, penstock::Client& client) {
   WaitUntilBlocked(client, id);
   broker.Advance(absl::Hours(49));
   std::cout << "timed out: " << Result(client, id) << "\n";
+}
+
+void RunSaga(penstock::Client& client) {
+  const TaskId id = client.Enqueue("orders", "order.express", "{}").value();
+  client.SignalTask(id, "approved").value();
+  client.WaitTask(id, absl::Minutes(2)).value();
+  const TaskId refund = client.GetWorkflow(id).value().steps.at(1).task.value();
+  std::cout << "no courier: " << Result(client, refund) << "\n";
 }
 
 void RunSurvey(penstock::TestBroker& broker, penstock::Client& client) {
@@ -143,6 +181,7 @@ int main() {
     return 1;
   }
   RunOrders(*broker, *client);
+  RunSaga(*client);
   RunSurvey(*broker, *client);
   RunGraph(*client);
 }

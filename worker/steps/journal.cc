@@ -1,216 +1,177 @@
 #include "worker/steps/journal.h"
 
 #include <algorithm>
-#include <atomic>
 #include <utility>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
-#include "absl/strings/strip.h"
-#include "common/logging.h"
 #include "common/status.h"
-#include "common/utf8.h"
-#include "fmt/format.h"
 
 namespace penstock::steps {
 namespace {
 
-constexpr absl::Duration kOldBrokerSnooze = absl::Seconds(30);
-constexpr size_t kNameBytesMax = 256;
-constexpr char kErrorType[] = "step";
-
-// Unlike std::thread::id, it is never reused.
-uint64_t ThreadNumber() {
-  static std::atomic<uint64_t> next = 0;
-  thread_local const uint64_t number = next++;
-  return number;
-}
-
-// The broker checks the name too, but only after the step's body has run.
-absl::Status CheckStepName(const std::string& name) {
-  if (!name.empty() && name.size() <= kNameBytesMax && name.front() != '$' && IsUtf8(name) &&
-      std::none_of(name.begin(), name.end(), absl::ascii_iscntrl)) {
-    return absl::OkStatus();
-  }
-  return absl::InvalidArgumentError(
-      "the name must be 1 to 256 bytes of UTF-8, without control characters or a leading '$'");
-}
-
-std::string KindName(v1::StepKind kind) {
-  return absl::AsciiStrToLower(absl::StripPrefix(v1::StepKind_Name(kind), "STEP_KIND_"));
-}
+constexpr size_t kLateStepsMax = 1'000;
 
 }  // namespace
 
-absl::Status ChildFailedStatus(const std::string& step, const std::string& task_id, const v1::TaskError& error) {
-  return ChildFailedStatus({step, TaskId::Parse(task_id).value_or(TaskId()), error.type(), error.message()});
-}
-
-Journal::Journal(TaskContext& context, Transport& transport, std::thread::id handler_thread,
+Journal::Journal(TaskContext& context, TaskContext::Sink& sink, pid_t handler_thread, bool has_steps,
                  std::function<void()> on_lease_lost)
-    : context_(context),
-      transport_(transport),
-      handler_thread_(handler_thread),
-      on_lease_lost_(std::move(on_lease_lost)) {}
+    : connection(context, sink, std::move(on_lease_lost)),
+      log(connection, has_steps),
+      handler_id(handler_thread),
+      expected(TakeLateSteps(context.id())),
+      threads{{handler_thread, {.id = handler_thread, .managed = true}}},
+      seen_by(handler_thread) {}
 
-template <class Request>
-auto Journal::Send(const std::string& name, Request request) {
-  request.set_task_id(context_.id().ToString());
-  request.set_fencing_token(context_.fencing_token());
-  auto response = transport_.Send(request, context_.stop_token());
-  if (!response.ok()) response = OnCallFailed(name, response.status());
-  return response;
+absl::Status Journal::Load(const std::string& step) {
+  MutexLock load_lock(load_mu_);
+  if (loaded_) return *loaded_;
+  absl::StatusOr<v1::ReadStepsResponse> stored = connection.ReadSteps(step);
+  loaded_ = stored.status();
+  if (!stored.ok()) return stored.status();
+  log.OnLoad(*stored);
+  MutexLock lock(mu);
+  history.Load(*std::move(stored));
+  return absl::OkStatus();
 }
 
-absl::Status Journal::OnCallFailed(const std::string& name, const absl::Status& status) {
-  if (absl::IsUnimplemented(status)) {
-    const std::string reason = "the broker does not support durable steps; snoozing for " +
-                               absl::FormatDuration(kOldBrokerSnooze) + " until it is upgraded";
-    LogFor("worker").warn("{} task={}", reason, context_.id().ToString());
-    context_.Log(reason);
-    return Halt(SuspendedStatus(), Outcome::Snooze(kOldBrokerSnooze));
+absl::Status Journal::Apply(const std::string& step, v1::ApplyStepRequest& request) {
+  if (!request.has_run()) {
+    for (std::string& name : failures.Handled()) request.add_handled(std::move(name));
   }
-  if (absl::IsAborted(status)) on_lease_lost_();
-  RETURN_IF_ERROR(CheckCancelled());
-  if (absl::IsInvalidArgument(status) || absl::IsFailedPrecondition(status)) {
-    return RejectIf(name, status);
+  ++requests;
+  absl::StatusOr<v1::ApplyStepResponse> response = Unlocked(mu, [&] { return connection.Apply(step, request); });
+  --requests;
+  Changed();
+  RETURN_IF_ERROR(response.status());
+  if (!request.has_poll()) last_poll.reset();
+  history.Record(*std::move(response));
+  for (const std::string& name : request.handled()) {
+    const Failure* const failure = failures.MarkFinal(name);
+    if (failure == nullptr || failure->loss.empty()) continue;
+    const std::string warning = "the failure of step " + name + " is final, but " + failure->loss;
+    Unlocked(mu, [&] { connection.Warn(warning); });
   }
-  const absl::Status error = Annotate(status, "step " + name);
-  return Halt(error, Outcome::Retry({kErrorType, std::string(error.message()), ""}));
+  return absl::OkStatus();
 }
 
-absl::Status Journal::Halt(absl::Status status, Outcome outcome) {
-  MutexLock lock(mu_);
-  if (!halt_outcome_) {
-    halt_status_ = std::move(status);
-    halt_outcome_ = std::move(outcome);
-  }
-  return halt_status_;
+Participant& Journal::CurrentThread() {
+  const pid_t id = CurrentThreadId();
+  return threads.try_emplace(id, Participant{.id = id, .first_seen = seen}).first->second;
 }
 
-absl::Status Journal::CheckCancelled() {
-  if (!context_.cancelled()) return absl::OkStatus();
-  return Halt(absl::CancelledError("the run was cancelled"), Outcome::Cancelled());
+Participant& Journal::Owner(Participant& thread) {
+  if (thread.managed || thread.creator == 0 || thread.creator == handler_id) return thread;
+  const auto creator = threads.find(thread.creator);
+  return creator != threads.end() ? creator->second : thread;
 }
 
-absl::Status Journal::RejectIf(const std::string& name, const absl::Status& problem) {
-  if (problem.ok()) return problem;
-  const absl::Status error = Annotate(problem, "step " + name);
-  return Halt(error, Outcome::Reject({kErrorType, std::string(error.message()), ""}));
+void Journal::Changed() {
+  ++version;
+  if (driver != nullptr) driver->wake.Signal();
+  changed.SignalAll();
 }
 
-absl::Status Journal::CheckMayContinue() {
-  MutexLock lock(mu_);
-  RETURN_IF_ERROR(halt_status_);
-  return suspended_threads_.contains(ThreadNumber()) ? SuspendedStatus() : absl::OkStatus();
+absl::Status Journal::Interruption() {
+  RETURN_IF_ERROR(connection.halt_status());
+  if (!awaited.empty()) return SuspendedStatus();
+  return finished ? absl::CancelledError("the handler has returned") : absl::OkStatus();
 }
 
-absl::StatusOr<v1::Step> Journal::TakeStored(const std::string& name) {
-  MutexLock lock(stored_mu_);
-  RETURN_IF_ERROR(CheckMayContinue());
-  if (!stored_) {
-    ASSIGN_OR_RETURN(v1::ReadStepsResponse response, Send(name, v1::ReadStepsRequest()));
-    stored_.emplace();
-    for (v1::Step& step : *response.mutable_steps()) {
-      if (step.state() != v1::STEP_STATE_PENDING) (*stored_)[step.name()].Swap(&step);
-    }
-  }
-  if (auto node = stored_->extract(name)) return std::move(node.mapped());
-  v1::Step pending;
-  pending.set_state(v1::STEP_STATE_PENDING);
-  return pending;
-}
-
-absl::StatusOr<v1::Step> Journal::Begin(const std::string& name, v1::StepKind kind) {
-  RETURN_IF_ERROR(CheckMayContinue());
-  bool is_duplicate = false;
-  {
-    MutexLock lock(mu_);
-    // Other threads are independent branches. The handler's thread starts and joins them, so it is ordered with all.
-    if (handler_suspended_ || (!awaited_.empty() && std::this_thread::get_id() == handler_thread_)) {
-      return SuspendedStatus();
-    }
-    is_duplicate = !used_names_.insert(name).second;
-  }
-  RETURN_IF_ERROR(RejectIf(name, CheckStepName(name)));
-  if (is_duplicate) {
-    return RejectIf(name,
-                    absl::InvalidArgumentError("the name is used twice in one run; give each step a unique name"));
-  }
-  ASSIGN_OR_RETURN(v1::Step step, TakeStored(name));
-  RETURN_IF_ERROR(CheckCancelled());
-  if (step.state() == v1::STEP_STATE_PENDING || step.kind() == kind) return step;
-  return RejectIf(
-      name, absl::FailedPreconditionError(fmt::format("its kind changed from {} to {}; give the new step another name",
-                                                      KindName(step.kind()), KindName(kind))));
-}
-
-absl::StatusOr<v1::Step> Journal::Apply(const std::string& name, v1::ApplyStepRequest request) {
-  RETURN_IF_ERROR(CheckMayContinue());
-  request.set_name(name);
-  ASSIGN_OR_RETURN(v1::ApplyStepResponse response, Send(name, std::move(request)));
-  return std::move(*response.mutable_step());
-}
-
-absl::Status Journal::Await(const v1::Step& step) {
-  if (step.state() == v1::STEP_STATE_COMPLETED) return absl::OkStatus();
-  if (step.state() != v1::STEP_STATE_RUNNING) return ChildFailedStatus(step.name(), step.task_id(), step.error());
-  {
-    MutexLock lock(mu_);
-    awaited_.push_back(step.name());
-  }
-  return SuspendThread();
-}
-
-absl::Status Journal::SuspendThread() {
-  MutexLock lock(mu_);
-  suspended_threads_.insert(ThreadNumber());
-  handler_suspended_ |= std::this_thread::get_id() == handler_thread_;
-  return SuspendedStatus();
-}
-
-absl::StatusOr<v1::ReadStepResultsResponse> Journal::ReadResults(const std::string& name, uint32_t offset) {
-  RETURN_IF_ERROR(CheckCancelled());
-  v1::ReadStepResultsRequest request;
-  request.set_step(name);
-  request.set_offset(offset);
-  return Send(name, std::move(request));
-}
-
-void Journal::OnBodyFailed() {
-  MutexLock lock(mu_);
-  body_failed_ = true;
-}
-
-void Journal::DeferFailure(v1::ApplyStepRequest request) {
-  MutexLock lock(mu_);
-  failures_.push_back(std::move(request));
+absl::Status Journal::RejectDivergence() {
+  return connection.RejectIf(lossy.step, absl::FailedPreconditionError(
+                                             "the replay took another path after this step's failure: " + lossy.loss));
 }
 
 Outcome Journal::Finish(Outcome outcome) {
-  Outcome decided = Decide(std::move(outcome));
-  if (decided.awaited_steps_.empty()) return decided;
-  std::vector<v1::ApplyStepRequest> failures;
   {
-    MutexLock lock(mu_);
-    failures.swap(failures_);
+    MutexLock lock(mu);
+    finished = true;
+    Changed();
+    while (calls > 0) changed.Wait(mu);
+    if (!connection.halt_outcome()) outcome = Decide(std::move(outcome));
   }
-  for (const v1::ApplyStepRequest& request : failures) {
-    if (!Send(request.name(), request).ok()) return Decide(std::move(decided));  // the failed call has halted the run
-  }
-  return decided;
+  if (std::optional<Outcome> halt = connection.halt_outcome()) outcome = *std::move(halt);
+  log.OnEnd(!outcome.awaited_steps().empty());
+  return outcome;
 }
 
 Outcome Journal::Decide(Outcome outcome) {
-  MutexLock lock(mu_);
-  if (halt_outcome_) return *halt_outcome_;
-  if (awaited_.empty() || outcome.child_failed()) return outcome;
-  const bool failed = outcome.kind() == Outcome::Kind::kRetry || outcome.kind() == Outcome::Kind::kReject;
-  if (failed && body_failed_ && !absl::StrContains(outcome.error().message, SuspendedStatus().message()))
-    return outcome;
+  const bool failed = (outcome.kind() == Outcome::Kind::kRetry || outcome.kind() == Outcome::Kind::kReject) &&
+                      !absl::StrContains(outcome.error().message, SuspendedStatus().message());
+  const Failure* const cause = failed ? failures.FindCause(outcome.error()) : nullptr;
+  const Participant& handler = threads.at(handler_id);
+  // Any other error may be the handler's translation of the suspension.
+  const bool overrides_suspension = failed && (handler.joined_failure || outcome.child_failed() ||
+                                               failures.any_unhandled() || (cause != nullptr && !handler.suspended));
+  if (!awaited.empty() && !overrides_suspension) return Suspend(outcome);
+  if (const std::string explanation = cause != nullptr ? ExplainPermanent(*cause) : ""; !explanation.empty()) {
+    Outcome rejection = Outcome::Reject(outcome.error());
+    rejection.error_.message += "; " + explanation;
+    rejection.child_failed_ = outcome.child_failed();
+    return rejection;
+  }
+  if (lossy_sequence != 0 && outcome.kind() != Outcome::Kind::kRetry && history.UncalledDelay(lossy_sequence, seen)) {
+    return Outcome::FromStatus(RejectDivergence());
+  }
+  return outcome;
+}
+
+Outcome Journal::Suspend(const Outcome& outcome) {
+  const std::string first = awaited.front();
+  if (!failures.Handled().empty()) {
+    v1::ApplyStepRequest request;
+    request.mutable_poll()->set_seen(history.known());
+    for (const std::string& name : signal_waits) request.mutable_poll()->add_waits(name);
+    if (const absl::Status status = Apply(first, request); !status.ok()) return Outcome::FromStatus(status);
+  }
+  std::string warning;
+  if (!late.empty()) {
+    warning = "step " + late.begin()->first + " did not start, because the task was already suspended on step " + first;
+    late.insert(expected.begin(), expected.end());
+    if (late.size() > expected.size() && late.size() <= kLateStepsMax) {
+      RememberLateSteps(connection.context().id(), late);
+      return Outcome::Snooze(absl::ZeroDuration());
+    }
+  } else if (native && outcome.kind() != Outcome::Kind::kSnooze && !threads.at(handler_id).suspended) {
+    warning = "the handler has returned, but its task stays suspended on step " + first +
+              "; use Select, or cancel the loser of a race with WithStopToken";
+  }
+  if (!warning.empty()) Unlocked(mu, [&] { connection.Warn(warning); });
   Outcome suspension(Outcome::Kind::kSnooze);
-  suspension.awaited_steps_ = awaited_;
+  suspension.awaited_steps_ = awaited;
   return suspension;
+}
+
+ThreadScope::ThreadScope(Journal& journal, pid_t creator) : journal_(journal) {
+  MutexLock lock(journal_.mu);
+  thread_ = &journal_.CurrentThread();
+  thread_->creator = creator;
+  if (creator != 0) journal_.threads.try_emplace(creator, Participant{.id = creator, .first_seen = journal_.seen});
+  thread_->computing = false;
+  thread_->joined_failure = false;
+  outer_ = std::exchange(thread_->place, Participant::Place::kTransit);
+  if (outer_ == Participant::Place::kStep) {
+    for (OpenStep* step : journal_.open) {
+      if (step->thread == thread_) enclosing_ = step;
+    }
+  }
+  if (enclosing_ != nullptr) ++enclosing_->inner_calls;
+  journal_.native |= !thread_->managed;
+  ++journal_.calls;
+  journal_.changed_at = ElapsedNow();
+  journal_.Changed();
+}
+
+ThreadScope::~ThreadScope() {
+  MutexLock lock(journal_.mu);
+  thread_->place = outer_;
+  if (enclosing_ != nullptr) --enclosing_->inner_calls;
+  Participant& owner = journal_.Owner(*thread_);
+  owner.last_sequence = std::max(owner.last_sequence, thread_->last_sequence);
+  if (!owner.managed) owner.handler_sample = SampleThread(journal_.handler_id);
+  --journal_.calls;
+  journal_.changed_at = ElapsedNow();
+  journal_.Changed();
 }
 
 }  // namespace penstock::steps

@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "client/task.h"
@@ -53,6 +54,7 @@ class MapResults {
   std::string step_;
   uint32_t size_;
   uint32_t failed_;
+  std::vector<absl::StatusOr<StepValue>> values_;  // all results of a small fan-out, or none
 };
 
 }  // namespace penstock

@@ -21,7 +21,7 @@ struct ChildFailure {
   std::string error_message = {};
 };
 
-// The details if a child of Call or Map failed. If the handler returns such a status, its task is dead at once.
+// The details if a child of Call, Map or Select failed. If the handler returns such a status, its task is dead at once.
 std::optional<ChildFailure> ChildFailureOf(const absl::Status& status);
 
 namespace steps {

@@ -15,3 +15,8 @@ penstock_replay_check(go REQUIRES go>=1.25 PROPERTIES RESOURCE_LOCK go)
 
 penstock_check(replay_old_release COMMAND python3 ${here}/old_release_test.py FULL_ONLY FILTER unittest
   BUILDS programs REQUIRES python-venv COST 60 PROPERTIES FIXTURES_REQUIRED release_7bab2374 RESOURCE_LOCK python)
+
+penstock_program(replay_interpreter SOURCES interpreters/interpreter.cc DEPENDS penstock_worker)
+target_include_directories(replay_interpreter SYSTEM PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})
+penstock_unoptimised(replay_interpreter)
+penstock_replay_check(cpp BUILDS replay_interpreter)

@@ -18,3 +18,11 @@ penstock_test(worker_test
   SOURCES worker_test.cc
   DEPENDS penstock_client penstock_test_broker penstock_worker
   LABELS quick)
+penstock_test(worker_steps_test
+  SOURCES steps_test.cc
+  DEPENDS penstock_client penstock_test_broker penstock_worker
+  LABELS quick)
+penstock_test(worker_step_threads_test
+  SOURCES step_errors_test.cc step_threads_test.cc
+  DEPENDS penstock_worker_core
+  LABELS quick tsan)

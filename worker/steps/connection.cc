@@ -1,0 +1,113 @@
+#include "worker/steps/connection.h"
+
+#include <utility>
+
+#include "common/logging.h"
+#include "common/status.h"
+
+namespace penstock::steps {
+namespace {
+
+constexpr absl::Duration kOldBrokerSnooze = absl::Seconds(30);
+constexpr char kErrorType[] = "step";
+
+}  // namespace
+
+Connection::Connection(TaskContext& context, TaskContext::Sink& sink, std::function<void()> on_lease_lost)
+    : context_(context), sink_(sink), transport_(*sink.step_transport()), on_lease_lost_(std::move(on_lease_lost)) {}
+
+template <class Target, class Request>
+auto Connection::Send(Target& target, const std::string& step, Request& request) {
+  request.set_task_id(context_.id().ToString());
+  request.set_fencing_token(context_.fencing_token());
+  auto response = target.Send(request, context_.stop_token());
+  if (!response.ok()) response = OnCallFailed(step, response.status());
+  return response;
+}
+
+absl::StatusOr<v1::ReadStepsResponse> Connection::ReadSteps(const std::string& step) {
+  v1::ReadStepsRequest request;
+  request.set_ordered(true);
+  ASSIGN_OR_RETURN(v1::ReadStepsResponse response, Send(transport_, step, request));
+  if (!response.has_history()) old_broker_ = std::make_unique<OldBroker>(transport_, &response);
+  return response;
+}
+
+absl::StatusOr<v1::ReadStepsResponse> Connection::ReadResultsFrom(const std::string& step) {
+  v1::ReadStepsRequest request;
+  request.set_ordered(true);
+  request.set_results_from(step);
+  return old_broker_ ? Send(*old_broker_, step, request) : Send(transport_, step, request);
+}
+
+absl::StatusOr<v1::ReadStepResultsResponse> Connection::ReadChildren(const std::string& step, uint32_t offset) {
+  RETURN_IF_ERROR(CheckCancelled());
+  v1::ReadStepResultsRequest request;
+  request.set_step(step);
+  request.set_offset(offset);
+  return Send(transport_, step, request);
+}
+
+absl::StatusOr<v1::ApplyStepResponse> Connection::Apply(const std::string& step, v1::ApplyStepRequest& request) {
+  auto response = old_broker_ ? Send(*old_broker_, step, request) : Send(transport_, step, request);
+  // After a failover to an older broker, the next run continues without the history.
+  if (response.ok() && !response->has_history()) return Halt(SuspendedStatus(), Outcome::Release());
+  return response;
+}
+
+absl::Status Connection::OnCallFailed(const std::string& step, const absl::Status& status) {
+  if (absl::IsUnimplemented(status)) return SnoozeUntilUpgrade(step);
+  if (absl::IsAborted(status)) on_lease_lost_();
+  RETURN_IF_ERROR(CheckCancelled());
+  if (absl::IsInvalidArgument(status) || absl::IsFailedPrecondition(status)) return RejectIf(step, status);
+  return Fail(Annotate(status, "step " + step));
+}
+
+absl::Status Connection::Fail(const absl::Status& error) {
+  return Halt(error, Outcome::Retry({kErrorType, std::string(error.message()), ""}));
+}
+
+absl::Status Connection::RejectIf(const std::string& step, const absl::Status& problem) {
+  if (problem.ok()) return problem;
+  const absl::Status error = Annotate(problem, "step " + step);
+  return Halt(error, Outcome::Reject({kErrorType, std::string(error.message()), ""}));
+}
+
+absl::Status Connection::SnoozeUntilUpgrade(const std::string& step) {
+  Warn("the broker does not support durable steps such as " + step + "; snoozing for " +
+       absl::FormatDuration(kOldBrokerSnooze) + " until it is upgraded");
+  return Halt(SuspendedStatus(), Outcome::Snooze(kOldBrokerSnooze));
+}
+
+absl::Status Connection::CheckCancelled() {
+  if (!context_.cancelled()) return absl::OkStatus();
+  return Halt(absl::CancelledError("the run was cancelled"), Outcome::Cancelled());
+}
+
+absl::Status Connection::Halt(absl::Status status, Outcome outcome) {
+  MutexLock lock(mu_);
+  if (!halt_outcome_) {
+    halt_status_ = std::move(status);
+    halt_outcome_ = std::move(outcome);
+  }
+  return halt_status_;
+}
+
+absl::Status Connection::halt_status() {
+  MutexLock lock(mu_);
+  return halt_status_;
+}
+
+std::optional<Outcome> Connection::halt_outcome() {
+  MutexLock lock(mu_);
+  return halt_outcome_;
+}
+
+void Connection::Log(std::string line) { sink_.OnLog(context_.id(), context_.fencing_token(), std::move(line)); }
+
+void Connection::Warn(const std::string& text) {
+  LogFor("worker").warn("{} task={}", text, context_.id().ToString());
+  Log(text);
+}
+
+}  // namespace penstock::steps

@@ -1,0 +1,111 @@
+#include "worker/steps/map.h"
+
+#include <zlib.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "common/status.h"
+#include "fmt/format.h"
+#include "worker/steps/step_call.h"
+#include "worker/task_context.h"
+
+namespace penstock {
+namespace steps {
+namespace {
+
+constexpr int kPageTasksMax = 1'000;
+constexpr size_t kPageBytesMax = 2 << 20;
+constexpr size_t kTaskOverheadBytes = 16;  // its tag, length and fingerprint
+
+// Sends the children that the step lacks. Stops early if a queue is full.
+absl::Status SendChildren(StepCall& call, const std::string& parent_queue, const TaskSource& next, MapOptions options) {
+  Connection& connection = call.journal().connection;
+  const v1::Step stored = call.step();
+  const auto reject_changed_items = [&] {
+    return call.RejectIf(absl::FailedPreconditionError(
+        "the items have changed since an earlier run; produce them in a step, or in a fixed order"));
+  };
+  const size_t page_bytes_max = std::min(kPageBytesMax, connection.message_bytes_max() / 2);
+  v1::ApplyStepRequest::Map page;
+  size_t page_bytes = 0;
+  uint32_t count = 0;
+  uint32_t fingerprint = 0;
+  const auto send_page = [&] {
+    page.set_offset(count - static_cast<uint32_t>(page.tasks_size()));
+    page.set_max_failures(options.max_failures);
+    page_bytes = 0;
+    v1::ApplyStepRequest request;
+    request.mutable_map()->Swap(&page);
+    return call.Apply(request);
+  };
+  RETURN_IF_ERROR(call.EnterBody());
+  for (;; ++count) {
+    RETURN_IF_ERROR(connection.CheckCancelled());
+    ASSIGN_OR_RETURN(std::optional<NewTask> task, next());
+    if (!task) break;
+    fingerprint = static_cast<uint32_t>(
+        crc32_z(fingerprint, reinterpret_cast<const Bytef*>(task->payload.data()), task->payload.size()));
+    if (count + 1 == stored.children() && fingerprint != stored.fingerprint()) return reject_changed_items();
+    if (count < stored.next_offset()) continue;
+    v1::TaskSpec spec;
+    if (const absl::Status status = FillChild(*std::move(task), parent_queue, &spec); !status.ok()) {
+      return call.RejectIf(Annotate(status, fmt::format("item {}", count)));
+    }
+    const size_t bytes = spec.ByteSizeLong() + kTaskOverheadBytes;
+    if (page.tasks_size() == kPageTasksMax || (page_bytes > 0 && page_bytes + bytes > page_bytes_max)) {
+      RETURN_IF_ERROR(send_page());
+      if (call.step().state() != v1::STEP_STATE_RUNNING || call.step().next_offset() < count) return absl::OkStatus();
+      RETURN_IF_ERROR(call.EnterBody());
+    }
+    page_bytes += bytes;
+    *page.add_tasks() = std::move(spec);
+    page.add_fingerprints(fingerprint);
+  }
+  if (count < stored.children()) return reject_changed_items();
+  page.set_last(true);
+  return send_page();
+}
+
+absl::StatusOr<StepValue> TakeChildResult(const std::string& step, v1::StepChild& child) {
+  if (child.state() == v1::STEP_STATE_COMPLETED) return TakeValue(child.mutable_result());
+  return ChildFailedStatus(step, child.task_id(), child.error());
+}
+
+absl::StatusOr<v1::ReadStepResultsResponse> ReadPage(Journal& journal, const std::string& step, uint32_t offset) {
+  const ThreadScope scope(journal);  // no other outcome overtakes the results
+  return journal.connection.ReadChildren(step, offset);
+}
+
+}  // namespace
+}  // namespace steps
+
+absl::StatusOr<MapResults> TaskContext::Map(const std::string& name, const TaskSource& next, MapOptions options) {
+  ASSIGN_OR_RETURN(steps::Journal* const journal, OpenJournal());
+  steps::StepCall call(*journal, name, v1::STEP_KIND_MAP, step_stop_);
+  RETURN_IF_ERROR(call.Begin());
+  v1::Step& step = call.step();
+  if (steps::IsPending(step) || (step.state() == v1::STEP_STATE_RUNNING && !step.sealed())) {
+    RETURN_IF_ERROR(steps::SendChildren(call, queue(), next, options));
+  }
+  RETURN_IF_ERROR(call.AwaitSuccess());
+  MapResults results(*journal, name, step.children(), step.failed());
+  for (v1::StepChild& child : *step.mutable_results()) results.values_.push_back(steps::TakeChildResult(name, child));
+  return results;
+}
+
+absl::Status MapResults::ForEachValue(const std::function<absl::Status(absl::StatusOr<StepValue>)>& visit) const {
+  if (values_.size() == size_) {
+    for (const absl::StatusOr<StepValue>& value : values_) RETURN_IF_ERROR(visit(value));
+    return absl::OkStatus();
+  }
+  uint32_t offset = 0;
+  do {
+    ASSIGN_OR_RETURN(v1::ReadStepResultsResponse page, steps::ReadPage(*journal_, step_, offset));
+    for (v1::StepChild& child : *page.mutable_children()) RETURN_IF_ERROR(visit(steps::TakeChildResult(step_, child)));
+    offset = page.next_offset();
+  } while (offset != 0);
+  return absl::OkStatus();
+}
+
+}  // namespace penstock

@@ -1,0 +1,122 @@
+// The methods of TaskContext for concurrent steps.
+
+#include <algorithm>
+#include <optional>
+#include <system_error>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include "client/trace_context.h"
+#include "common/status.h"
+#include "worker/steps/body.h"
+#include "worker/steps/body_error.h"
+#include "worker/steps/journal.h"
+#include "worker/task_context.h"
+
+namespace penstock {
+namespace steps {
+namespace {
+
+// The branches of one call. Their parent is in transit until all have started, and again once all have ended.
+class BranchGroup {
+ public:
+  using Branch = std::function<absl::Status()>;
+
+  BranchGroup(Journal& journal, const std::vector<Branch>& branches)
+      : journal_(journal), branches_(branches), scope_(journal), errors_(branches.size()) {}
+
+  absl::Status Run() {
+    std::vector<std::thread> running;
+    running.reserve(branches_.size());
+    Participant& parent = scope_.thread();
+    MutexLock lock(journal_.mu);
+    if (parent.suspended || journal_.awaited.empty()) RETURN_IF_ERROR(journal_.Interruption());
+    inherited_ = parent;
+    inherited_.parent = parent.id;
+    try {
+      for (size_t i = 0; i < branches_.size(); ++i) running.emplace_back([this, i] { RunBranch(i); });
+    } catch (const std::system_error& error) {
+      errors_[running.size()].emplace(journal_.connection.Fail(
+          absl::ResourceExhaustedError(std::string("cannot start a thread for a branch: ") + error.what())));
+    }
+    Unlocked(journal_.mu, [&] {
+      for (std::thread& thread : running) thread.join();
+    });
+    journal_.failures.OnJoin(parent);
+    // Raise throws the first exception, which takes precedence over statuses.
+    absl::Status first = journal_.connection.halt_status();
+    for (const std::optional<BodyError>& error : errors_) {
+      if (error) first.Update(error->Raise());
+    }
+    return first.ok() && parent.suspended ? SuspendedStatus() : first;
+  }
+
+ private:
+  void RunBranch(size_t index) {
+    const TraceScope trace(trace_);
+    const Body::Scope body(body_);
+    Enter();
+    std::optional<BodyError> error;
+    try {
+      if (absl::Status status = branches_[index](); !status.ok()) error.emplace(std::move(status));
+    } catch (...) {
+      error = BodyError::Caught();
+    }
+    Leave(index, std::move(error));
+  }
+
+  void Enter() {
+    MutexLock lock(journal_.mu);
+    Participant& branch = journal_.CurrentThread() = inherited_;
+    branch.id = CurrentThreadId();
+    branch.place = Participant::Place::kHandler;
+    if (++started_ == branches_.size()) scope_.thread().place = Participant::Place::kStep;
+    journal_.Changed();
+  }
+
+  void Leave(size_t index, std::optional<BodyError> error) {
+    const std::string message = error ? error->message() : "";
+    MutexLock lock(journal_.mu);
+    Participant& parent = scope_.thread();
+    const Participant branch = journal_.CurrentThread();
+    // A suspended branch may have ignored that status, or turned it into another error.
+    const bool wraps_suspension = message.find(std::string(SuspendedStatus().message())) != std::string::npos;
+    const bool failed = error && !wraps_suspension && (!branch.suspended || branch.joined_failure);
+    if (failed) errors_[index] = std::move(error);
+    parent.suspended |= branch.suspended || wraps_suspension;
+    parent.joined_failure |= failed;
+    parent.last_sequence = std::max(parent.last_sequence, branch.last_sequence);
+    if (++ended_ == branches_.size()) parent.place = Participant::Place::kTransit;
+    journal_.failures.OnBranchEnd(branch, parent, failed ? &message : nullptr);
+    journal_.threads.erase(branch.id);
+    journal_.Changed();
+  }
+
+  Journal& journal_;
+  const std::vector<Branch>& branches_;
+  const ThreadScope scope_;
+  const TraceContext trace_ = CurrentTrace();
+  Body* const body_ = Body::Current(journal_);
+  // Guarded by the journal's lock.
+  Participant inherited_;
+  std::vector<std::optional<BodyError>> errors_;
+  size_t started_ = 0;
+  size_t ended_ = 0;
+};
+
+}  // namespace
+}  // namespace steps
+
+TaskContext TaskContext::WithStopToken(std::stop_token stop) const {
+  TaskContext copy = *this;
+  copy.step_stop_ = {std::move(stop), steps::CurrentThreadId()};
+  return copy;
+}
+
+absl::Status TaskContext::Parallel(const std::vector<std::function<absl::Status()>>& branches) {
+  ASSIGN_OR_RETURN(steps::Journal* const journal, OpenJournal());
+  return steps::BranchGroup(*journal, branches).Run();
+}
+
+}  // namespace penstock

@@ -1,0 +1,106 @@
+// The steps of TaskContext that one request creates, and that end at the broker.
+
+#include <algorithm>
+#include <utility>
+#include <variant>
+
+#include "client/proto_time.h"
+#include "client/workflow_spec.h"
+#include "common/status.h"
+#include "worker/steps/step_call.h"
+#include "worker/task_context.h"
+
+namespace penstock {
+namespace steps {
+namespace {
+
+// Creates the step with the request that `fill` provides, unless it is stored, and waits for its end.
+absl::Status CreateAndAwait(StepCall& call, const std::function<absl::Status(v1::ApplyStepRequest*)>& fill) {
+  RETURN_IF_ERROR(call.Begin());
+  if (IsPending(call.step())) {
+    v1::ApplyStepRequest request;
+    RETURN_IF_ERROR(call.RejectIf(fill(&request)));
+    RETURN_IF_ERROR(call.Apply(request));
+  }
+  return call.AwaitSuccess();
+}
+
+void SetWaitTime(absl::Duration time, google::protobuf::Duration* out) {
+  SetProto(std::max(time, absl::ZeroDuration()), out);
+}
+
+absl::Status FillCase(SelectCase source, const std::string& parent_queue, v1::ApplyStepRequest::Select::Case* out) {
+  RETURN_IF_ERROR(RequireUtf8("case", source.name));
+  out->set_name(source.name);
+  if (auto* child = std::get_if<NewTask>(&source.event)) {
+    return Annotate(FillChild(std::move(*child), parent_queue, out->mutable_call()), "case " + source.name);
+  }
+  if (const auto* wait = std::get_if<SelectCase::OnSignal>(&source.event)) {
+    out->set_signal(wait->signal);
+    return RequireUtf8("signal", wait->signal);
+  }
+  SetWaitTime(std::get<SelectCase::After>(source.event).duration, out->mutable_sleep());
+  return absl::OkStatus();
+}
+
+}  // namespace
+}  // namespace steps
+
+absl::Status TaskContext::Sleep(const std::string& name, absl::Duration duration) {
+  ASSIGN_OR_RETURN(steps::Journal* const journal, OpenJournal());
+  steps::StepCall call(*journal, name, v1::STEP_KIND_SLEEP, step_stop_);
+  return steps::CreateAndAwait(call, [&](v1::ApplyStepRequest* request) {
+    steps::SetWaitTime(duration, request->mutable_sleep());
+    return absl::OkStatus();
+  });
+}
+
+absl::StatusOr<std::optional<StepValue>> TaskContext::ReceiveSignal(const std::string& name,
+                                                                    const SignalOptions& options) {
+  ASSIGN_OR_RETURN(steps::Journal* const journal, OpenJournal());
+  steps::StepCall call(*journal, name, v1::STEP_KIND_SIGNAL, step_stop_);
+  RETURN_IF_ERROR(steps::CreateAndAwait(call, [&](v1::ApplyStepRequest* request) {
+    request->mutable_signal()->set_name(options.signal.empty() ? name : options.signal);
+    if (options.timeout != absl::InfiniteDuration()) {
+      steps::SetWaitTime(options.timeout, request->mutable_signal()->mutable_timeout());
+    }
+    return RequireUtf8("signal", options.signal);
+  }));
+  if (call.step().timed_out()) return std::optional<StepValue>();
+  return std::optional(steps::TakeValue(call.step().mutable_result()));
+}
+
+absl::StatusOr<StepValue> TaskContext::CallChild(const std::string& name, NewTask child) {
+  ASSIGN_OR_RETURN(steps::Journal* const journal, OpenJournal());
+  steps::StepCall call(*journal, name, v1::STEP_KIND_CALL, step_stop_);
+  RETURN_IF_ERROR(steps::CreateAndAwait(call, [&](v1::ApplyStepRequest* request) {
+    return steps::FillChild(std::move(child), queue(), request->mutable_call());
+  }));
+  return steps::TakeValue(call.step().mutable_result());
+}
+
+absl::StatusOr<SelectResult> TaskContext::Select(const std::string& name, std::vector<SelectCase> cases) {
+  ASSIGN_OR_RETURN(steps::Journal* const journal, OpenJournal());
+  std::vector<std::string> signal_cases;
+  for (const SelectCase& each : cases) {
+    if (std::holds_alternative<SelectCase::OnSignal>(each.event)) signal_cases.push_back(each.name);
+  }
+  steps::StepCall call(*journal, name, v1::STEP_KIND_SELECT, step_stop_, std::move(signal_cases));
+  const auto fill = [&](v1::ApplyStepRequest* request) {
+    v1::ApplyStepRequest::Select* const select = request->mutable_select();
+    for (SelectCase& each : cases) RETURN_IF_ERROR(steps::FillCase(std::move(each), queue(), select->add_cases()));
+    return absl::OkStatus();
+  };
+  RETURN_IF_ERROR(steps::CreateAndAwait(call, fill));
+  return SelectResult{call.step().winner(), steps::TakeValue(call.step().mutable_result()), call.step().sender()};
+}
+
+absl::Status TaskContext::Defer(const std::string& name, NewTask task) {
+  ASSIGN_OR_RETURN(steps::Journal* const journal, OpenJournal());
+  steps::StepCall call(*journal, name, v1::STEP_KIND_DEFER, {.creator = step_stop_.creator});
+  return steps::CreateAndAwait(call, [&](v1::ApplyStepRequest* request) {
+    return steps::FillChild(std::move(task), queue(), request->mutable_deferred());
+  });
+}
+
+}  // namespace penstock
