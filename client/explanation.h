@@ -37,6 +37,7 @@ struct WaitReason {
     kChildren = 18,
     kQueueFull = 19,
     kCircuitOpen = 20,
+    kLeased = 21,
   };
   Code code = Code::kUnknown;
   std::string text = {};

@@ -211,6 +211,7 @@ struct CancelTaskCommand {
 struct RetryTaskCommand {
   Ticket ticket;
   TaskId task;
+  bool force = false;  // also end a pull lease
   static bool read_only() { return false; }
 };
 

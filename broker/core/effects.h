@@ -116,6 +116,7 @@ struct WaitReason {
     kChildren = 18,
     kQueueFull = 19,
     kCircuitOpen = 20,
+    kLeased = 21,
   };
   Code code = Code::kTurn;
   std::string text;
@@ -333,6 +334,8 @@ struct EnqueueReply {
   std::vector<result_cache::LookupReply> cache_lookups = {};
   bool repeated = false;        // the results are those of an earlier command with the same request ID
   uint64_t cursor_version = 0;  // the new version of EnqueueCommand::cursor
+  // With EnqueueCommand::queue_version: one for each result. See state/id_salts.h.
+  std::vector<uint64_t> id_salts = {};
 };
 
 struct WorkflowReply {
@@ -375,6 +378,7 @@ struct LeasedTask {
   Delivery delivery;  // its attempt is SQS's receive count
   Time deadline = 0;
   Time first_receive_time = 0;  // by an SQS consumer
+  uint64_t id_salt = 0;         // see state/id_salts.h
 };
 
 struct PollReply {

@@ -25,6 +25,7 @@ struct CoreOptions {
   // From when on epochs and block numbers follow the clock, see BrokerCore::Recover; 2024. Tests that want small
   // numbers say kNever.
   Time numbers_begin = 1'704'067'200 * kSecond;
+  uint64_t id_salt = 0;  // for new tasks and events; see state/id_salts.h
   uint32_t max_queues = 10'000;
   uint32_t max_types = 10'000;
   uint32_t max_lanes = 2'000'000;

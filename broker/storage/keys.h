@@ -30,6 +30,7 @@ class Keys {
   std::string OfApi(ApiRecord kind, std::string_view id) const {
     return First(static_cast<char>(kind)) + std::string(id);
   }
+  std::string IdSalt(BlockId first) const { return Make('z', first.value()); }
   std::string Clock() const { return First('w'); }
   std::string CheckpointPiece(uint64_t sequence, uint32_t piece) const { return Make('k', sequence, piece); }
   std::string CheckpointInUse() const { return First('p'); }

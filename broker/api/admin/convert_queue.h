@@ -37,7 +37,7 @@ inline auto ToCommand(const v1::PurgeQueueRequest& request, const ApiLimits& lim
 }
 inline auto ToCommand(const v1::DeleteQueueRequest& request, const ApiLimits& limits) {
   auto command = ToQueueCommand(QueueVerb::kDelete, request.name(), limits);
-  if (command.ok()) command->force = request.force();
+  if (command.ok()) command->force = command->end_pull_leases = request.force();
   return command;
 }
 absl::StatusOr<DeadTasksCommand> ToCommand(const v1::RedriveDeadTasksRequest& request, const ApiLimits& limits);

@@ -93,7 +93,9 @@ inline auto ToCommand(const v1::ExplainTaskRequest& request, const ApiLimits&) {
   return ToTaskCommand<ExplainTaskCommand>(request);
 }
 inline auto ToCommand(const v1::RetryTaskRequest& request, const ApiLimits&) {
-  return ToTaskCommand<RetryTaskCommand>(request);
+  auto command = ToTaskCommand<RetryTaskCommand>(request);
+  if (command.ok()) command->force = request.force();
+  return command;
 }
 
 absl::StatusOr<RetryPolicyChange> ToRetryPolicyChange(const FieldPath& field, const v1::RetryPolicy& policy,

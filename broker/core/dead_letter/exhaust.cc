@@ -8,7 +8,7 @@
 
 namespace penstock::broker {
 
-void Lifecycle::Exhaust(Lease* lease, const StoredTask* stored, records::TaskRecord&& record) {
+void Lifecycle::Exhaust(Lease* lease, const StoredTask* stored, records::TaskRecord&& record, DeadReason reason) {
   const QueueState* source = context_.state.FindQueue(lease->queue);
   QueueState* target = context_.state.FindQueue(source->settings.dead_letter_queue);
   if (target != nullptr && stored != nullptr && dead_letter::CanRelocate(*stored)) {
@@ -16,12 +16,13 @@ void Lifecycle::Exhaust(Lease* lease, const StoredTask* stored, records::TaskRec
     if (LifeEnd(stored->extras(), stored->block->create_time(), &record, source) <= context_.now.wall) {
       return EndWithRecord(lease, std::move(record), State::kDead, DeadReason::kTimedOut);
     }
-    if (DeadLetter(lease, *stored, target, &record)) return;
+    if (DeadLetter(lease, *stored, target, reason, &record)) return;
   }
-  EndWithRecord(lease, std::move(record), State::kDead, DeadReason::kAttemptsUsedUp);
+  EndWithRecord(lease, std::move(record), State::kDead, reason);
 }
 
-bool Lifecycle::DeadLetter(Lease* lease, const StoredTask& stored, QueueState* target, records::TaskRecord* record) {
+bool Lifecycle::DeadLetter(Lease* lease, const StoredTask& stored, QueueState* target, DeadReason reason,
+                           records::TaskRecord* record) {
   const TaskId task = stored.id;
   QueueState* source = context_.state.FindQueue(lease->queue);
   v1::TaskSpec spec;
@@ -40,7 +41,7 @@ bool Lifecycle::DeadLetter(Lease* lease, const StoredTask& stored, QueueState* t
   emitter_.Add(*source,
                {.task = task,
                 .state = State::kDead,
-                .reason = DeadReason::kAttemptsUsedUp,
+                .reason = reason,
                 .type = context_.state.TypeName(place.type),
                 .attempts = record->attempt(),
                 .dead_letter_queue = target->name},

@@ -90,10 +90,12 @@ struct ReceiptsCommand {
     TaskId task;
     FencingToken token;
     std::optional<Span> visibility = std::nullopt;  // from now; absent: complete the task
+    uint64_t id_salt = 0;                           // as in LeasedTask
   };
   Ticket ticket;
   std::string queue;
-  // If false, an old receipt also applies while the task waits again or has a later SQS lease.
+  // If false, an old receipt also applies while the task waits again or has a later SQS lease, and the latest
+  // one still deletes a task that its timeout has dead-lettered.
   bool fenced = false;
   std::vector<Entry> entries;
   static bool read_only() { return false; }
@@ -104,6 +106,7 @@ enum class ReceiptResult : uint8_t {
   kGone,     // the task is finished, purged, unknown or in another queue
   kStale,    // the receipt is fenced and has expired, or a native worker holds the task
   kTooLong,  // the visibility would end more than kMaxVisibility after the receive
+  kForeign,  // another store issued the receipt
 };
 
 }  // namespace penstock::broker::pull

@@ -48,6 +48,8 @@ struct CoreContext {
   Time WallNow() const { return now.wall + clock.offset; }
 
   uint64_t epoch = 0;  // see epochs.h
+  // By first block; see id_salts.h.
+  absl::btree_map<uint64_t, uint64_t> id_salts;
 
   // No request id expires before this time, so that producers can retry after an outage of any length.
   Time request_grace_end = 0;

@@ -181,9 +181,10 @@ class Lifecycle {
   absl::Status RunNow(TaskId task);
 
   // --- of pull leases (core/pull/) ---
-  // Uses an attempt, without backoff. With `sqs`, attempts are unlimited unless the queue has a dead-letter queue or
-  // the task has its own retry policy.
+  // Uses an attempt, without backoff. dead_letter/sqs_rules.h says when attempts are unlimited.
   void ExpireLease(Lease* lease, std::string_view worker, const ErrorText& error, bool sqs, breaker::RetryTerms terms);
+  // Requeues the task for an operator, without using an attempt. REQUIRES: cancellation was not requested.
+  void RevokeLease(Lease* lease, std::string_view worker, bool sqs);
   // Undoes a delivery.
   void Recall(Lease* lease);
   // Requeues the task without reading its block. REQUIRES: its queue is purged next.
@@ -286,9 +287,13 @@ class Lifecycle {
   void Return(Lease* lease, const StoredTask* stored, records::TaskRecord&& record, Time due, TimerKind kind);
   // The task has run out of attempts: it moves to its queue's dead-letter queue, or else becomes dead. The last attempt
   // is in `record` already. `stored`: as for Return.
-  void Exhaust(Lease* lease, const StoredTask* stored, records::TaskRecord&& record);
+  void Exhaust(Lease* lease, const StoredTask* stored, records::TaskRecord&& record,
+               DeadReason reason = DeadReason::kAttemptsUsedUp);
+  // The task is rejected or quarantined. It becomes dead, unless SQS rules move it to the dead-letter queue.
+  void Reject(Lease* lease, records::TaskRecord&& record, DeadReason reason);
   // False: the target cannot take the task, and nothing has changed.
-  bool DeadLetter(Lease* lease, const StoredTask& stored, QueueState* target, records::TaskRecord* record);
+  bool DeadLetter(Lease* lease, const StoredTask& stored, QueueState* target, DeadReason reason,
+                  records::TaskRecord* record);
   // Ends the attempt, and returns the task to the position that it had before its delivery.
   void ReturnInPlace(Lease* lease, const AttemptEnd& end, records::TaskRecord&& record);
   // The janitor passes over tasks that run, and does not know of lives that begin anew: it has to look at `deadline`.

@@ -46,6 +46,8 @@ std::string CodeText(WaitReason::Code code) {
       return "broker stopping";
     case WaitReason::Code::kReclaim:
       return "reclaim";
+    case WaitReason::Code::kLeased:
+      return "leased";
     case WaitReason::Code::kPrefetched:
       return "prefetched";
     case WaitReason::Code::kSuspect:

@@ -542,6 +542,7 @@ class World {
       case Code::kKeyHeld:
         return ResolveKey(task, reason);
       case Code::kTurn:
+      case Code::kLeased:
       case Code::kPrefetched:
       case Code::kBrokerStopping:
         FAIL() << reason.text;
