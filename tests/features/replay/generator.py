@@ -5,7 +5,7 @@ import itertools
 import random
 from dataclasses import dataclass, replace
 
-from programs import CHILD, LAST_STEP, Block, Node
+from programs import CHILD, LAST_STEP, STYLES, Block, Node
 
 LABELS = ("Declined:402", "Declined:404", "Unavailable:402", "Unavailable:503")
 ALWAYS = 1000
@@ -79,7 +79,7 @@ class _Generator:
         return {"op": op, "name": f"{op}{self.steps}", **fields}
 
     def styled(self, op: str, **fields: object) -> Node:
-        return {"op": op, "style": self.random.randrange(12), **fields}
+        return {"op": op, "style": self.random.randrange(STYLES), **fields}
 
     def step(self, context: _Context, *ops: str) -> Node:
         node = self.named(op := self.random.choice(ops))

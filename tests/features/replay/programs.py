@@ -13,6 +13,7 @@ CHILD = "Child"
 LAST_STEP = "end"
 # The name and value of the signal that ends an inserted suspension.
 RESUME = "resume"
+STYLES = 12
 TASK_ATTEMPTS = 8
 
 

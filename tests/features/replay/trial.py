@@ -1,6 +1,7 @@
 """Plays the outside world for one task: responds to its bodies, sends its signals and interrupts it."""
 
 import base64
+import copy
 import json
 import random
 from dataclasses import dataclass
@@ -8,7 +9,7 @@ from dataclasses import dataclass
 from deployment import Broker, CallFailed, Json
 from history import Effect, History
 from oracle import Point
-from programs import CHILD, LAST_STEP, RESUME, Block, insert, walk
+from programs import CHILD, LAST_STEP, RESUME, STYLES, Block, insert, walk
 
 # A response, and the seconds by which to delay it.
 Reply = tuple[float, Json]
@@ -34,6 +35,13 @@ class Interruption:
 
 class Trial:
     def __init__(self, broker: Broker, seed: int, program: Block, interruption: Interruption) -> None:
+        # The trials of a program differ in their timing and idioms.
+        self._random = random.Random(f"{seed} {interruption}")
+        program = copy.deepcopy(program)
+        for node in walk(program):
+            if "style" in node and interruption.kind != "none":
+                node["style"] = self._random.randrange(STYLES)
+
         self.seed, self.program, self.interruption = seed, program, interruption
         self.task_id = ""
         self.history = History()
@@ -46,7 +54,6 @@ class Trial:
             self.program = insert(program, interruption.point[0], {"op": "signal", "name": RESUME, "signal": RESUME})
 
         self._broker = broker
-        self._random = random.Random(seed)
         self._crashed = False
         nodes = list(walk(program))
         self._steps = {node["name"]: node for node in nodes if "name" in node}
@@ -120,7 +127,7 @@ class Trial:
         if name == LAST_STEP:
             # A completed task no longer has its signals.
             self._count_unread()
-        elif self._random.random() < 0.2:
+        elif self._random.random() < 0.35:
             self._send_next_signal()
 
         replies = [(self._random.choice((0, 0, 0.002, 0.008, 0.02)), response)]
