@@ -4,6 +4,7 @@
 // Source cursors, for exactly-once enqueueing from an external source. See docs/guides/source-cursors.md.
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -11,6 +12,15 @@
 #include "client/task.h"
 
 namespace penstock {
+
+// Where `penstock source seek` asks a producer to continue.
+struct SeekTarget {
+  enum class Kind : uint8_t { kEarliest, kLatest, kTime, kPosition, kGroup };
+
+  Kind kind = Kind::kEarliest;
+  absl::Time time = absl::UnixEpoch();  // kTime: the first message at or after it
+  std::string text = {};                // kPosition: in the source's own syntax; kGroup: a Kafka consumer group
+};
 
 // Identified by queue and name. The queue determines permissions and the partition, and need not exist.
 struct SourceCursor {
@@ -23,6 +33,11 @@ struct SourceCursor {
   // Output only.
   absl::Time update_time = absl::InfinitePast();
   uint64_t task_count = 0;
+  std::optional<SeekTarget> seek = {};  // the pending seek; set by GetCursor
+
+  // Input only. AdvanceCursor rejects a pending seek unless `seek_applied` is set.
+  bool seek_applied = false;
+  std::string seek_error = {};  // the reason for the rejection; at most 1,024 bytes of UTF-8
 };
 
 struct AdvancedCursor {

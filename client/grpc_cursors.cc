@@ -41,10 +41,21 @@ absl::Status AtTask(size_t index, const absl::Status& status) {
                       ToStd(absl::StripPrefix(status.message(), field + ": ")));
 }
 
+std::optional<SeekTarget> ToSeekTarget(const v1::SeekTarget& target) {
+  using Kind = SeekTarget::Kind;
+  if (target.earliest()) return SeekTarget{.kind = Kind::kEarliest};
+  if (target.latest()) return SeekTarget{.kind = Kind::kLatest};
+  if (target.has_time()) return SeekTarget{.kind = Kind::kTime, .time = FromProto(target.time())};
+  if (!target.position().empty()) return SeekTarget{.kind = Kind::kPosition, .text = target.position()};
+  if (!target.group().empty()) return SeekTarget{.kind = Kind::kGroup, .text = target.group()};
+  return std::nullopt;
+}
+
 SourceCursor ToSourceCursor(const v1::SourceCursor& cursor) {
-  return {cursor.queue(),     cursor.name(),        cursor.version(),
-          cursor.value(),     cursor.description(), FromProto(cursor.update_time()),
-          cursor.task_count()};
+  return {cursor.queue(),       cursor.name(),
+          cursor.version(),     cursor.value(),
+          cursor.description(), FromProto(cursor.update_time()),
+          cursor.task_count(),  ToSeekTarget(cursor.seek().target())};
 }
 
 }  // namespace
@@ -77,6 +88,9 @@ absl::StatusOr<AdvancedCursor> Advance(GrpcCalls& calls, const SourceCursor& cur
   auto& request = *NewOnArena<v1::AdvanceCursorRequest>(&arena);
   RETURN_IF_ERROR(SetId(cursor.queue, cursor.name, &request));
   RETURN_IF_ERROR(RequireUtf8("description", cursor.description));
+  RETURN_IF_ERROR(RequireUtf8("seek_error", cursor.seek_error));
+  request.set_seek_applied(cursor.seek_applied);
+  request.set_seek_error(cursor.seek_error);
   request.set_expected_version(cursor.version);
   request.set_value(cursor.value);
   request.set_description(cursor.description);

@@ -56,6 +56,7 @@ penstock_library(penstock_api
   UNIT
     cursors/convert.cc
     cursors/source_calls.cc
+    cursors/source_status.cc
     pull/poll_call.cc
     pull/pull_calls.cc
     result_cache/convert.cc

@@ -14,6 +14,7 @@
 #include "broker/core/answers/explainer.h"
 #include "broker/core/answers/queries.h"
 #include "broker/core/cursors/cursor_table.h"
+#include "broker/core/cursors/source_table.h"
 #include "broker/core/dead_letter/mover.h"
 #include "broker/core/demand/count.h"
 #include "broker/core/dispatch/dispatcher.h"
@@ -155,6 +156,7 @@ struct BrokerCore::Parts {
   pull::Polls polls{context, sessions, dispatcher, pull_leases};
   result_cache::Entries cache_entries{context, lifecycle};
   cursors::CursorTable cursor_table{context};
+  cursors::SourceTable source_table{context};
 
   Applied applied;
   std::vector<ExplainTaskCommand> explains;  // of this step
@@ -201,6 +203,7 @@ absl::StatusOr<std::unique_ptr<BrokerCore>> BrokerCore::Recover(const CoreOption
   parts->polls.Restore();
   RETURN_IF_ERROR(parts->schedules.Restore(store));
   RETURN_IF_ERROR(parts->cursor_table.Restore(store));
+  RETURN_IF_ERROR(parts->source_table.Restore(store));
   if (options.paused) {
     parts->started = true;
     return std::unique_ptr<BrokerCore>(new BrokerCore(std::move(parts)));
@@ -293,7 +296,10 @@ void BrokerCore::Parts::Apply(Command& command) {
                    context.ReplyTo(enqueue.ticket, Submit(enqueue));
                  },
                  [&](cursors::CursorCommand& cursor) { context.ReplyTo(cursor.ticket, cursor_table.Apply(cursor)); },
-                 [&](cursors::ListCommand& list) { context.ReplyTo(list.ticket, cursor_table.List(list)); },
+                 [&](cursors::ListCommand& list) {
+                   context.ReplyTo(list.ticket, list.sources ? source_table.List(list) : cursor_table.List(list));
+                 },
+                 [&](cursors::SourceCommand& source) { context.ReplyTo(source.ticket, source_table.Apply(source)); },
                  [&](result_cache::GetCommand& get) { cache_entries.Apply(get); },
                  [&](result_cache::InvalidateCommand& invalidate) { cache_entries.Apply(invalidate); },
                  [&](SessionInput& input) { sessions.Input(input); },
@@ -332,7 +338,7 @@ void BrokerCore::Parts::Apply(Command& command) {
                  [&](DeadTasksCommand& dead) { queue_admin.Apply(dead); },
                  [&](ListKeysCommand& list) { queue_admin.Apply(list); },
                  [&](ReleaseKeyCommand& release) { queue_admin.Apply(release); },
-                 [&](StatusCommand& status) { queries.Answer(status, applied.epoch); },
+                 [&](StatusCommand& status) { queries.Answer(status, applied.epoch, source_table); },
                  [&](ScheduleCommand& schedule) { schedules.Apply(schedule); },
                  [&](ListSchedulesCommand& list) { schedules.Answer(list); },
                  [&](ThrottleCommand& throttle) { throttles.Apply(throttle); },

@@ -532,7 +532,7 @@ using Command =
                  DemandCommand, GetStepsCommand, ListChildrenCommand, ApplyStepCommand, SignalCommand,
                  RetryWorkflowCommand, OpenCallbackCommand, FinishCallbackCommand, pull::PollCommand,
                  pull::AbandonCommand, pull::ReportCommand, pull::ReceiptsCommand, result_cache::GetCommand,
-                 result_cache::InvalidateCommand, cursors::CursorCommand, cursors::ListCommand>;
+                 result_cache::InvalidateCommand, cursors::CursorCommand, cursors::ListCommand, cursors::SourceCommand>;
 
 }  // namespace penstock::broker
 

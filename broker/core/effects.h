@@ -275,6 +275,7 @@ struct StatusReply {
   uint64_t running_count = 0;
   std::vector<ThrottleLoad> throttles;  // in the order of their numbers
   uint64_t cooled_waiting = 0;          // queues, types, groups and keys that are left alone, and have tasks that wait
+  std::vector<cursors::Source> sources = {};  // without relays, and with only the latest gap
 };
 
 struct QueueReply {

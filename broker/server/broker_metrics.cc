@@ -6,6 +6,7 @@
 #include <sstream>
 #include <utility>
 
+#include "broker/api/cursors/source_status.h"
 #include "prometheus/metric_type.h"
 #include "prometheus/text_serializer.h"
 
@@ -274,6 +275,30 @@ void AddCircuits(const StatusReply& status, Families* out) {
   for (const auto& [name, count] : open) out->Add({{"throttle", name}}, count);
 }
 
+void AddSources(const StatusReply& status, Families* out) {
+  constexpr size_t kSourcesMax = 1'000;
+  std::vector<const cursors::Source*> sources;
+  sources.reserve(status.sources.size());
+  for (const cursors::Source& source : status.sources) sources.push_back(&source);
+  // The limit must not hide a failure.
+  std::stable_partition(sources.begin(), sources.end(), [](const cursors::Source* source) {
+    return source->state != cursors::SourceState::kUp || !source->gaps.empty();
+  });
+  sources.resize(std::min(sources.size(), kSourcesMax));
+  out->Start("penstock_source_up", "1 if the source's new messages arrive.");
+  for (const cursors::Source* source : sources) {
+    out->Add({{"source", source->name}, {"queue", source->queue}}, source->state == cursors::SourceState::kUp);
+  }
+  out->Start("penstock_source_state", "1 for the source's current state: starting, up, down, blind or contested.");
+  for (const cursors::Source* source : sources) {
+    out->Add({{"source", source->name}, {"queue", source->queue}, {"state", SourceStateName(source->state)}}, 1);
+  }
+  out->Start("penstock_source_gap", "1 if the source has an unacknowledged gap.");
+  for (const cursors::Source* source : sources) {
+    out->Add({{"source", source->name}, {"queue", source->queue}}, !source->gaps.empty());
+  }
+}
+
 void AddBulk(const BulkJobs::Figures& bulk, Families* out) {
   out->Set("penstock_bulk_jobs_running", "Bulk jobs currently running.", bulk.running);
   out->Start("penstock_bulk_jobs_ended_total", "Bulk jobs ended, by outcome.");
@@ -424,6 +449,7 @@ std::vector<MetricFamily> OfPartition(const MetricsSnapshot& snapshot, QueueSeri
     AddQueues(queues, snapshot.wall, &out);
     AddThrottles(status, &out);
     AddCircuits(status, &out);
+    AddSources(status, &out);
     AddSchedules(snapshot.schedules, snapshot.schedules_time, &out);
     AddTypes(snapshot.types, status, &out);
   }

@@ -63,6 +63,7 @@ class Keys {
   }
   std::string Cache(QueueId queue, std::string_view key) const { return Make('C', queue.value()) + std::string(key); }
   std::string Cursor(std::string_view id) const { return First('K') + std::string(id); }
+  std::string Source(std::string_view id) const { return First('H') + std::string(id); }
   std::string Request(uint64_t high, uint64_t low) const { return Make('Q', high, low); }
   std::string Done(QueueId queue, State state, Time end, TaskId task) const {
     return Make('D', queue.value(), state, end, task.value());

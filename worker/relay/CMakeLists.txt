@@ -1,5 +1,5 @@
 penstock_library(penstock_relay_source
-  SOURCES secret.cc source.cc
+  SOURCES health_report.cc secret.cc source.cc
   DEPENDS penstock_client penstock_config penstock_worker)
 
 add_subdirectory(amqp)

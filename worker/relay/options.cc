@@ -14,31 +14,36 @@ namespace penstock::relay {
 namespace {
 
 template <class Function>
-Function ReadConnector(const YamlNode& entry, const std::string& path,
-                       const std::vector<Connector<Function>>& connectors, ConfigErrors* errors) {
+ConnectorEntry<Function> ReadConnector(const YamlNode& entry, const std::string& path,
+                                       const std::vector<Connector<Function>>& connectors, ConfigErrors* errors) {
   std::vector<std::string> keys;
   std::vector<const Connector<Function>*> selected;
   for (const Connector<Function>& connector : connectors) {
     keys.push_back(connector.key);
     if (entry.Find(connector.key) != nullptr) selected.push_back(&connector);
   }
-  if (selected.size() == 1) return selected.front()->read(entry, path, errors);
+  if (selected.size() == 1) {
+    const YamlNode* queue = entry.Find("queue");
+    return {selected.front()->read(entry, path, errors), selected.front()->key, queue == nullptr ? "" : queue->text};
+  }
   std::string problem = fmt::format("set exactly one of {}", fmt::join(keys, ", "));
   for (const YamlEntry& field : entry.entries) {
     if (selected.empty() && field.value.kind == YamlNode::Kind::kMap) problem += fmt::format(", not '{}'", field.key);
   }
   errors->Add({entry.Where(), path, problem});
-  return nullptr;
+  return {};
 }
 
 // Reads a list whose entries are identified by the value of `id_key`.
 template <class Function>
-std::map<std::string, Function> ReadEntries(const YamlNode& list, const std::string& option, const std::string& id_key,
-                                            const std::vector<Connector<Function>>& connectors, ConfigErrors* errors) {
+std::map<std::string, ConnectorEntry<Function>> ReadEntries(const YamlNode& list, const std::string& option,
+                                                            const std::string& id_key,
+                                                            const std::vector<Connector<Function>>& connectors,
+                                                            ConfigErrors* errors) {
   if (list.kind != YamlNode::Kind::kNull && list.kind != YamlNode::Kind::kList) {
     errors->Add({list.Where(), option, "must be a list"});
   }
-  std::map<std::string, Function> functions;
+  std::map<std::string, ConnectorEntry<Function>> functions;
   for (size_t i = 0; i < list.items.size(); ++i) {
     YamlNode entry = list.items[i];
     const std::string path = fmt::format("{}[{}]", option, i);

@@ -12,6 +12,14 @@
 
 namespace penstock::relay {
 
+// An entry of the option `sources` or `handlers`.
+template <class Function>
+struct ConnectorEntry {
+  Function function = nullptr;
+  std::string kind = {};   // Connector::key
+  std::string queue = {};  // empty for outboxes and handlers
+};
+
 // deploy/relay.yaml shows all options.
 struct RelayOptions {
   ClientOptions client;
@@ -23,8 +31,8 @@ struct RelayOptions {
   YamlNode handlers_node;
 
   // Filled by Validate, which also completes `client` and `worker`.
-  std::map<std::string, SourceFunction> sources;  // by name
-  std::map<std::string, HandlerSetup> handlers;   // by task type
+  std::map<std::string, ConnectorEntry<SourceFunction>> sources;  // by name
+  std::map<std::string, ConnectorEntry<HandlerSetup>> handlers;   // by task type
 
   void Declare(OptionSet* set);
   ConfigErrors Validate();

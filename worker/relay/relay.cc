@@ -28,18 +28,19 @@ void SuperviseSource(const SourceFunction& run, SourceContext& context) {
 
 absl::Status Relay::Init() {
   ASSIGN_OR_RETURN(client_, Client::Connect(options_.client));
-  for (const auto& [name, run] : options_.sources) sources_.emplace_back(name, *client_);
+  for (const auto& [name, entry] : options_.sources) sources_.emplace_back(name, entry.kind, entry.queue, *client_);
   if (options_.handlers.empty()) return absl::OkStatus();
   worker_ = std::make_unique<Worker>(options_.worker);
-  for (const auto& [type, set_up] : options_.handlers) {
-    RETURN_IF_ERROR(Annotate(set_up(type, worker_.get()), "handler " + type));
+  for (const auto& [type, entry] : options_.handlers) {
+    RETURN_IF_ERROR(Annotate(entry.function(type, worker_.get()), "handler " + type));
   }
   return worker_->Start();
 }
 
 void Relay::Start(std::function<void()> request_exit) {
   for (SourceContext& source : sources_) {
-    threads_.emplace_back(SuperviseSource, std::cref(options_.sources.at(source.name())), std::ref(source));
+    threads_.emplace_back(SuperviseSource, std::cref(options_.sources.at(source.name()).function), std::ref(source));
+    threads_.emplace_back(&SourceContext::RunHeartbeats, &source);
   }
   if (worker_ == nullptr) return;
   threads_.emplace_back([this, on_end = std::move(request_exit)] {

@@ -12,7 +12,7 @@
 
 namespace penstock::relay {
 
-// Runs one thread per source, and one worker for all handlers. Call Init, Start and Stop in this order, from one
+// Runs two threads per source, and one worker for all handlers. Call Init, Start and Stop in this order, from one
 // thread. The accessors are thread-safe after Init.
 class Relay {
  public:

@@ -5,7 +5,9 @@
 #include <functional>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -14,6 +16,16 @@
 #include "common/mutex.h"
 
 namespace penstock::relay {
+
+// The source's server responds, but the relay would not see new messages.
+absl::Status BlindError(std::string_view text);
+// Another reader competes for the source. The text should say how to take over on purpose.
+absl::Status ContestedError(std::string_view text);
+bool IsBlind(const absl::Status& status);
+bool IsContested(const absl::Status& status);
+
+// Returns valid UTF-8 that fits a message field of SourceService.
+std::string ToReportText(std::string_view text);
 
 struct SourceStats {
   bool up = false;
@@ -26,12 +38,15 @@ struct SourceStats {
   std::optional<uint64_t> lag = {};
   std::optional<absl::Duration> oldest_age = {};
   std::optional<uint64_t> failed_rows = {};
+  absl::Status error = {};  // OK while the source is starting or up
+  std::string warning = {};
 };
 
 // A source's access to the broker, to its metrics and to the relay's shutdown. Thread-safe.
 class SourceContext {
  public:
-  SourceContext(std::string name, Client& client) : name_(std::move(name)), client_(client) {}
+  // `kind` is the connector's key. `queue` is empty for an outbox.
+  SourceContext(std::string name, std::string kind, std::string queue, Client& client);
 
   // Also the name of the source's cursor.
   const std::string& name() const { return name_; }
@@ -39,12 +54,20 @@ class SourceContext {
   Client& client() const { return client_; }
   absl::StatusOr<SourceCursor> ReadCursor(const std::string& queue) const;
 
+  // 24 hexadecimal digits that identify the installation and this source. They are equal for all its relays, and stable
+  // across restarts, failovers and restores. Only the first successful call contacts the broker. Empty if the broker
+  // cannot provide them, as before an upgrade: then neither check nor claim ownership.
+  absl::StatusOr<std::string> Owner();
+  // Identifies this process, as "host:pid:random".
+  static const std::string& Instance();
+
   void RequestStop();
   bool stopping() const;
   // Returns false as soon as the relay is stopping.
   bool Sleep(absl::Duration duration);
 
-  // Call after each successful poll, even an empty one. The source is then ready until ReportError.
+  // Call after each successful poll, even an empty one. The source is then ready until ReportError, or until
+  // it has not called this function for a minute.
   void ReportUp();
   // Logs a repeated error once per minute. The message must contain no secret and no payload.
   void ReportError(const absl::Status& error);
@@ -55,21 +78,37 @@ class SourceContext {
   void SetFailedRows(uint64_t rows);
   void CountEnqueued(uint64_t messages);
   void CountRejected(uint64_t messages);
-  // The source deleted messages before they were relayed.
+  // The source works, but needs attention. Changes are logged. An empty text clears the warning.
+  void SetWarning(std::string_view text);
+  // Messages may have been lost. Logs and counts the gap, and sends it to the broker, which shows it until an operator
+  // acknowledges it. Call this before moving past the gap, so that a crash cannot hide it.
+  void ReportGap(std::string_view text);
+  // Fails while a reported gap has not reached the broker. messages::Cursor::Advance calls it.
+  absl::Status FlushGaps();
   void CountGap();
 
   SourceStats stats() const;
+  // Sends heartbeats and changes of state to the broker until the relay is stopping.
+  void RunHeartbeats();
 
  private:
+  absl::Status SendReport();
+
   const std::string name_;
+  const std::string kind_;
+  const std::string queue_;
   Client& client_;
 
+  Mutex report_mu_;  // keeps reports in order; acquired before mu_
   mutable Mutex mu_;
   CondVar stop_requested_;
   bool stopping_ ABSL_GUARDED_BY(mu_) = false;
   SourceStats stats_ ABSL_GUARDED_BY(mu_);
   std::string logged_error_ ABSL_GUARDED_BY(mu_);
   absl::Duration logged_at_ ABSL_GUARDED_BY(mu_);
+  absl::Duration progress_at_ ABSL_GUARDED_BY(mu_);
+  std::optional<std::string> owner_ ABSL_GUARDED_BY(mu_);
+  std::vector<std::string> unsent_gaps_ ABSL_GUARDED_BY(mu_);
 };
 
 // Connects, reads the cursor, and relays messages until the context is stopping. Runs on the source's own thread.

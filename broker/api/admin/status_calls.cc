@@ -9,6 +9,7 @@
 #include "broker/api/admin/convert_queue.h"
 #include "broker/api/admin/merge_status.h"
 #include "broker/api/calls.h"
+#include "broker/api/cursors/source_status.h"
 #include "broker/api/fields.h"
 #include "broker/api/page_token.h"
 #include "broker/api/tasks/convert.h"
@@ -35,6 +36,7 @@ void FillStatus(const Api& api, const StatusReply& status, const StatusSizes& mo
                 v1::GetStatusResponse* out) {
   const Time now = api.context.WallNow();
   FillBroker(api, status, out->mutable_broker());
+  AddSourceStatus(status.sources, pass, out->mutable_broker());
   std::vector<const QueueView*> queues;
   const bool reads_all = Allows(pass, Right::kRead, kAllQueues);
   const auto may_read = [&](const std::string& queue) { return reads_all || Allows(pass, Right::kRead, queue); };

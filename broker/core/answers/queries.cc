@@ -293,7 +293,7 @@ WorkerView Queries::ViewOf(SessionNumber number, const Session& session) const {
   return view;
 }
 
-void Queries::Answer(const StatusCommand& command, uint64_t epoch) {
+void Queries::Answer(const StatusCommand& command, uint64_t epoch, cursors::SourceTable& sources) {
   StatusReply reply;
   dispatcher_.Prepare();
   dispatcher_.CountWorkers();
@@ -326,6 +326,7 @@ void Queries::Answer(const StatusCommand& command, uint64_t epoch) {
     const Meters& meters = dispatcher_.meters();
     reply.throttles = meters.Loads();
     reply.cooled_waiting = meters.CooledWaiting();
+    reply.sources = sources.Summarize();
   }
   context_.ReplyTo(command.ticket, std::move(reply));
 }

@@ -5,6 +5,7 @@
 
 #include "broker/core/admin/queue_admin.h"
 #include "broker/core/answers/explainer.h"
+#include "broker/core/cursors/source_table.h"
 #include "broker/core/dispatch/dispatcher.h"
 #include "broker/core/dispatch/sessions.h"
 #include "broker/core/state/core_context.h"
@@ -28,7 +29,7 @@ class Queries {
   void Answer(const ListLanesCommand& command);
   void Answer(const ListRunningCommand& command);
   void Answer(const RecentBlocksCommand& command);
-  void Answer(const StatusCommand& command, uint64_t epoch);
+  void Answer(const StatusCommand& command, uint64_t epoch, cursors::SourceTable& sources);
 
  private:
   TaskSnapshot RunningSnapshot(const Lease& lease);

@@ -15,8 +15,19 @@ namespace {
 constexpr int kWriteBits = 40;
 
 Cursor ToCursor(const records::CursorRecord& record) {
-  return {record.queue(),       record.name(),        record.version(),   record.value(),
-          record.description(), record.update_time(), record.task_count()};
+  const records::CursorRecord::Seek& seek = record.seek();
+  return {record.queue(),       record.name(),
+          record.version(),     record.value(),
+          record.description(), record.update_time(),
+          record.task_count(),  Seek{seek.version(), seek.target(), seek.pending(), seek.error(), seek.description()}};
+}
+
+// Call after setting the record's description.
+void FinishSeek(const std::string& error, records::CursorRecord* record) {
+  records::CursorRecord::Seek& seek = *record->mutable_seek();
+  seek.set_pending(false);
+  seek.set_error(error);
+  if (error.empty()) seek.set_description(record->description());
 }
 
 }  // namespace
@@ -25,6 +36,7 @@ absl::Status CursorTable::Restore(const StoreReader& store) {
   const auto load = [this](std::string_view key, std::string_view value) -> absl::Status {
     ASSIGN_OR_RETURN(records::CursorRecord record, OpenRecord<records::CursorRecord>(key, value));
     record.clear_value();
+    if (record.has_seek()) record.mutable_seek()->clear_target();
     // A move would keep the value's buffer.
     records_[CursorId(record.name(), record.queue())] = record;
     return absl::OkStatus();
@@ -49,27 +61,61 @@ absl::StatusOr<EnqueueReply> CursorTable::Advance(const Cursor& next,
   record.set_name(next.name);
   record.set_description(next.description);
   record.set_task_count(record.task_count() + reply.results.size());
+  if (record.seek().pending()) FinishSeek(next.seek.error, &record);
   Write(next.value, &record);
   reply.cursor_version = record.version();
   return reply;
 }
 
 absl::StatusOr<Page> CursorTable::Apply(const CursorCommand& command) {
+  if (command.verb == Verb::kSeek) return StartSeek(command);
   const auto found = records_.find(CursorId(command.name, command.queue));
   if (found == records_.end()) {
     return absl::NotFoundError(fmt::format("cursor {} of queue {} not found", command.name, command.queue));
   }
-  const std::string key = context_.keys.Cursor(found->first);
   if (command.verb == Verb::kDelete) {
+    context_.commit.Delete(Family::kIndex, context_.keys.Cursor(found->first));
     records_.erase(found);
-    context_.commit.Delete(Family::kIndex, key);
     context_.effects.needs_sync = true;
     return Page();
   }
   if (command.verb == Verb::kReset) {
     found->second.set_description("reset");
+    found->second.clear_seek();
     Write(command.value, &found->second);
   }
+  if (command.verb == Verb::kCancelSeek) {
+    if (!found->second.seek().pending()) {
+      return absl::FailedPreconditionError(
+          fmt::format("cursor {} of queue {} has no pending seek", command.name, command.queue));
+    }
+    ASSIGN_OR_RETURN(const Page stored, Read(command));
+    FinishSeek("an operator cancelled it", &found->second);
+    Write(stored.items.front().value, &found->second);
+  }
+  return Read(command);
+}
+
+absl::StatusOr<Page> CursorTable::StartSeek(const CursorCommand& command) {
+  const std::string id = CursorId(command.name, command.queue);
+  std::string value;
+  if (records_.contains(id)) {
+    ASSIGN_OR_RETURN(const Page stored, Read(command));
+    value = stored.items.front().value;
+  } else {
+    RETURN_IF_ERROR(CheckLimit(command.queue));
+  }
+  records::CursorRecord& record = records_[id];
+  record.set_queue(command.queue);
+  record.set_name(command.name);
+  record.clear_seek();
+  record.mutable_seek()->set_pending(true);
+  Write(value, &record, command.value);
+  return Read(command);
+}
+
+absl::StatusOr<Page> CursorTable::Read(const CursorCommand& command) {
+  const std::string key = context_.keys.Cursor(CursorId(command.name, command.queue));
   const auto record = GetRecord<records::CursorRecord>(context_.commit, Family::kIndex, key);
   if (!record.ok()) {
     // NotFound would make the producer read its source from the start.
@@ -106,11 +152,13 @@ absl::Status CursorTable::CheckLimit(const std::string& queue) {
                   context_.options.max_cursors));
 }
 
-void CursorTable::Write(const std::string& value, records::CursorRecord* record) {
+void CursorTable::Write(const std::string& value, records::CursorRecord* record, const std::string& seek_target) {
   record->set_version((context_.epoch << kWriteBits) + ++writes_);
   record->set_update_time(context_.WallNow());
+  if (!seek_target.empty()) record->mutable_seek()->set_version(record->version());
   records::CursorRecord stored = *record;
   stored.set_value(value);
+  if (!seek_target.empty()) stored.mutable_seek()->set_target(seek_target);
   context_.Put(Family::kIndex, context_.keys.Cursor(CursorId(stored.name(), stored.queue())), stored);
   context_.effects.needs_sync = true;
 }

@@ -28,12 +28,14 @@ class CursorTable {
   Page List(const ListCommand& command) const;
 
  private:
+  absl::StatusOr<Page> StartSeek(const CursorCommand& command);
+  absl::StatusOr<Page> Read(const CursorCommand& command);
   absl::Status CheckLimit(const std::string& queue);
   // Stores the record with this value and a new version.
-  void Write(const std::string& value, records::CursorRecord* record);
+  void Write(const std::string& value, records::CursorRecord* record, const std::string& seek_target = "");
 
   CoreContext& context_;
-  std::map<std::string, records::CursorRecord> records_;  // by CursorId; without values
+  std::map<std::string, records::CursorRecord> records_;  // by CursorId; without values and seek targets
   uint64_t writes_ = 0;                                   // in this epoch
   tenancy::SharedLimit limit_{context_, context_.options.max_cursors};
 };

@@ -622,6 +622,9 @@ class Audit {
         Problem("found a circuit of throttle number {}, which has no circuit breaker", throttle);
       }
     });
+    Each(Family::kIndex, 'H', [&](std::string_view key, std::string_view value) {
+      Read<records::SourceRecord>(key, value, "source " + std::string(key.substr(2)));
+    });
     Each(Family::kIndex, 'K', [&](std::string_view key, std::string_view value) {
       Read<records::CursorRecord>(key, value, "source cursor " + std::string(key.substr(2)));
     });

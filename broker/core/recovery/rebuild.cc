@@ -96,6 +96,7 @@ class Rebuilder {
     RETURN_IF_ERROR(SaveProducers());
     RETURN_IF_ERROR(SaveSchedules());
     RETURN_IF_ERROR(SaveCursors());
+    RETURN_IF_ERROR(SaveSources());
     // These hold as they are. Throttles: their buckets are full again, for what started before is not known. Bulk jobs
     // that ran go on: what they look at next is found by its place, which is still where it was. How the clocks stood.
     // Statistics, the audit, sign-outs, and the key that signs links.
@@ -254,6 +255,14 @@ class Rebuilder {
       RETURN_IF_ERROR(visit(block, compacted));
     }
     return absl::OkStatus();
+  }
+
+  absl::Status SaveSources() {
+    return EachOf(Family::kIndex, 'H', [this](std::string_view key, std::string_view value) -> absl::Status {
+      RETURN_IF_ERROR(OpenRecord<records::SourceRecord>(key, value).status());
+      new_.commit.Put(Family::kIndex, key, value);
+      return absl::OkStatus();
+    });
   }
 
   absl::Status SaveCursors() {

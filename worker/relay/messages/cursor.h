@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_WORKER_RELAY_MESSAGES_CURSOR_H_
 #define PENSTOCK_WORKER_RELAY_MESSAGES_CURSOR_H_
 
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -24,6 +25,13 @@ class Cursor {
   // Aborted: the cursor has changed, possibly through an earlier attempt. Load it, and continue from its position.
   absl::Status Advance(std::string new_position, std::string description, std::vector<NewTask> tasks);
 
+  // The pending `penstock source seek`. Check it after every Load, before validating position(), which is unchanged and
+  // may be empty. The next Advance without tasks confirms the seek. A new seek makes Advance return Aborted.
+  const std::optional<SeekTarget>& seek() const { return seek_; }
+  // Keeps the position, and tells the operator why. Aborted: as for Advance. If the source has not started yet, this
+  // call and Load fail until the next seek or reset.
+  absl::Status RejectSeek(std::string_view why);
+
   // The error for a position that the source cannot continue from.
   absl::Status Unusable(std::string_view why) const;
 
@@ -33,6 +41,8 @@ class Cursor {
   const std::string identity_;
   uint64_t version_ = 0;
   std::string position_;
+  std::optional<SeekTarget> seek_;
+  SourceCursor before_seek_;  // valid while seek_ is set
 };
 
 }  // namespace penstock::relay::messages

@@ -1,0 +1,29 @@
+#ifndef PENSTOCK_WORKER_RELAY_HEALTH_REPORT_H_
+#define PENSTOCK_WORKER_RELAY_HEALTH_REPORT_H_
+
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "worker/relay/source.h"
+
+namespace penstock::relay {
+
+struct HealthReport {
+  std::string name;
+  std::string kind;
+  std::string queue;
+  SourceStats stats;
+  bool stopping = false;
+  std::vector<std::string> gaps = {};
+};
+
+// Calls SourceService.ReportSource, and returns the source's owner id.
+absl::StatusOr<std::string> SendHealthReport(Client& client, const HealthReport& report);
+
+// Whether a report failed because the broker is too old or has too many sources. Neither stops the relay.
+bool CannotTrackSource(const absl::Status& status);
+
+}  // namespace penstock::relay
+
+#endif  // PENSTOCK_WORKER_RELAY_HEALTH_REPORT_H_
