@@ -24,7 +24,10 @@ after(async () => {
 test('a row has the task after middleware, with its options in ASCII', async () => {
   const rows: OutboxRow[] = [];
   const common = { priority: 0, headers: { note: '\0é😀' } };
-  const uid = await client.enqueueIn((row) => rows.push(row), receipt.with({ order: 42 }, { ...common, delay: '1m' }));
+  const uid = await client.enqueueIn(
+    (row) => Promise.resolve(rows.push(row)),
+    receipt.with({ order: 42 }, { ...common, delay: '1m' }),
+  );
   const { options, ...columns } = rows[0]!;
   assert.deepEqual(columns, { uid, queue: 'mail', type: 'mail.receipt', payload: Buffer.from('{"order":42}') });
   assert.deepEqual(JSON.parse(options), { ...common, contentType: 'application/json', delay: '60s', group: 'tenant' });
@@ -83,7 +86,7 @@ test('options at their limits are valid', async () => {
     retryPolicy: { maxAttempts: 0, initialBackoff: '1ms', maxBackoff: '1ms', multiplier: 100, backoff: 'exponential' },
     uniqueKey: { key: 'k', window: '365d' },
   };
-  await client.enqueueIn((row) => rows.push(row), receipt.with({ order: 1 }, options));
+  await client.enqueueIn((row) => Promise.resolve(rows.push(row)), receipt.with({ order: 1 }, options));
   assert.equal(rows.length, 1);
 });
 
@@ -93,6 +96,25 @@ test('what cannot insert within the transaction is rejected', async () => {
   const knex = Object.assign(() => undefined, { raw: noInsert });
   const others: unknown[] = [pool, callbacks, knex, {}, undefined];
   for (const tx of others) await assert.rejects(client.enqueueIn(tx as Transaction, task), { field: 'tx' });
+});
+
+test('a query that may not have run is rejected', async () => {
+  const builder = { execute: noInsert };
+  for (const returned of [undefined, null, {}, { changes: 0 }, builder, Promise.resolve(builder)]) {
+    const query = (): unknown => returned;
+    await assert.rejects(client.enqueueIn(query, task), { field: 'tx' });
+    await assert.rejects(client.enqueueIn({ query } as Transaction, task), { field: 'tx' });
+  }
+});
+
+test('a lazy query runs once, and only an empty result causes a warning', async (t) => {
+  const warn = t.mock.method(console, 'warn', () => undefined);
+  const then = t.mock.fn((resolve: (rows: unknown[]) => void) => resolve([]));
+  await client.enqueueIn(() => ({ then, execute: noInsert }), task);
+  await client.enqueueIn(() => ({ changes: 1 }), task);
+  assert.deepEqual([then.mock.callCount(), warn.mock.callCount()], [1, 0]);
+  for (let i = 0; i < 2; i++) await client.enqueueIn(() => Promise.resolve(), task);
+  assert.equal(warn.mock.callCount(), 1);
 });
 
 test("the table is quoted, and the driver's error is passed on", async () => {

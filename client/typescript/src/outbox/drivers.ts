@@ -1,47 +1,66 @@
 // Inserts outbox rows through the application's database driver, without depending on any.
 import { invalidField, shown } from '../errors';
 import { checkOptions } from '../options';
-import type { OutboxOptions, OutboxRow, Transaction } from './types';
+import { hasMethod, ormInserter, type Insert } from './orms';
+import { mysql, postgres, statement, valuesOf } from './statement';
+import type { MysqlConnection, OutboxOptions, PgClient, Transaction } from './types';
 
 const tableName = /^([A-Za-z_]\w{0,62}\.)?[A-Za-z_]\w{0,55}$/;
-const expected = 'must be a client of pg, a connection of mysql2/promise, or a function that inserts the row';
+const expected =
+  'must be a client of pg, a connection of mysql2/promise, a transaction of Prisma, Drizzle, Knex, Kysely or TypeORM, ' +
+  'or a function that inserts the row';
+let warned = false;
 
-export function inserterFor(tx: Transaction, options: OutboxOptions): (row: OutboxRow) => unknown {
+export function inserterFor(tx: Transaction, options: OutboxOptions): Insert {
   checkOptions(options, ['table']);
-  if (typeof tx === 'function') {
-    // The transactions of Knex and Postgres.js are functions, but calling them inserts nothing.
-    if (has(tx, 'raw') || has(tx, 'unsafe')) throw invalidField('tx', expected);
-    if (options.table !== undefined) throw invalidField('table', 'does not apply to a function; name the table there');
-    return tx;
-  }
   // Errors do not show `tx`, which contains the password.
-  if (typeof tx !== 'object' || tx === null) throw invalidField('tx', expected);
-  if (has(tx, 'totalCount') || has(tx, 'getConnection')) {
-    throw invalidField('tx', "a pool would insert outside your transaction; pass the transaction's connection");
-  }
+  if (Object(tx) !== tx) throw invalidField('tx', expected);
   const { table = 'penstock_outbox' } = options;
   if (typeof table !== 'string' || !tableName.test(table)) {
     const rule = 'must be [SCHEMA.]NAME, of letters, digits and underscores, with at most 56 in NAME';
     throw invalidField('table', `${rule}, got ${shown(table)}`);
   }
-  if ('beginTransaction' in tx) {
-    // A callback API would not report a failed insert.
-    if (has(tx, 'promise') || !has(tx, 'execute')) throw invalidField('tx', expected);
-    return (row) => tx.execute(statement(table, '`', '?, ?, ?, ?, ?'), valuesOf(row));
+  const adapter = ormInserter(tx, table);
+  if (adapter !== undefined) return adapter;
+  const insert = typeof tx === 'function' ? functionInserter(tx, options) : driverInserter(tx, table);
+  return (row) => confirm(insert(row));
+}
+
+function functionInserter(insert: Insert, { table }: OutboxOptions): Insert {
+  // A transaction of Postgres.js is a function, but calling it inserts nothing.
+  if ('raw' in insert || 'unsafe' in insert) throw invalidField('tx', expected);
+  if (table !== undefined) throw invalidField('table', 'does not apply to a function; name the table there');
+  return insert;
+}
+
+function driverInserter(tx: object, table: string): Insert {
+  if (['totalCount', 'getConnection', '$pool'].some((property) => property in tx)) {
+    throw invalidField('tx', "a pool would insert outside your transaction; pass the transaction's connection");
   }
-  if (typeof tx.query !== 'function') throw invalidField('tx', expected);
-  return (row) => tx.query(statement(table, '"', '$1, $2, $3, $4, $5'), valuesOf(row));
+  if (hasMethod(tx, 'beginTransaction')) {
+    // A callback API would not report a failed insert.
+    if ('promise' in tx || !hasMethod(tx, 'execute')) throw invalidField('tx', expected);
+    return (row) => (tx as MysqlConnection).execute(statement(table, mysql), valuesOf(row));
+  }
+  if (!hasMethod(tx, 'query')) throw invalidField('tx', expected);
+  return (row) => (tx as PgClient).query(statement(table, postgres), valuesOf(row));
 }
 
-function has(target: object, property: string): boolean {
-  return property in target;
-}
-
-function statement(table: string, quote: string, placeholders: string): string {
-  const name = quote + table.replace('.', `${quote}.${quote}`) + quote;
-  return `INSERT INTO ${name} (uid, queue, type, payload, options) VALUES (${placeholders})`;
-}
-
-function valuesOf({ uid, queue, type, payload, options }: OutboxRow): (string | Buffer)[] {
-  return [uid, queue, type, payload, options];
+/** Most ORMs run a query only when it is awaited or executed, so a function that returns may have inserted nothing. */
+async function confirm(returned: unknown): Promise<void> {
+  const result = await returned;
+  if (['execute', 'run', 'toSQL'].some((method) => hasMethod(result, method)) || typeof result === 'function') {
+    throw invalidField('tx', 'returned a query without running it; call its execute() or run(), and return the result');
+  }
+  // Synchronous SQLite drivers return the number of rows.
+  if (!hasMethod(returned, 'then') && Number((result as { changes?: unknown } | undefined)?.changes) !== 1) {
+    throw invalidField('tx', "returned no promise, so the insert may not have run; return the query's promise");
+  }
+  if (result === undefined && !warned) {
+    warned = true;
+    console.warn(
+      "penstock: enqueueIn cannot confirm the insert, because its function resolved with undefined; return the query's " +
+        'result. Most ORMs never run a query that is neither awaited nor returned.',
+    );
+  }
 }
