@@ -58,8 +58,8 @@ unit_tests() {
 
 # spool_cases DRIVER...: the fault suite of the producer spool.
 spool_cases() {
-  local slow=yes
-  if ! command -v strace > /dev/null; then
+  local slow=$full
+  if [[ -n $slow ]] && ! command -v strace > /dev/null; then
     skipped spool-faults "strace is missing"
     slow=''
   fi
@@ -76,7 +76,7 @@ shared_cases() {
   fi
   say "shared cases: $*"
   "$kit/run" --bin "$PENSTOCK_BIN" ${full:+--slow} ${filter:+"--case=$filter"} -- "$@"
-  [[ -z $full || -n $filter ]] || spool_cases "$@"
+  [[ -n $filter ]] || spool_cases "$@"
   tests_ran=yes
 }
 

@@ -100,6 +100,13 @@ class SpoolCase(unittest.TestCase):
         tasks = [self.task(payload, **fields) for payload in payloads]
         return write_file(self.dir, self.sequence, lambda key: encode(encode_request(self.api, key, tasks)))
 
+    def plant_many(self, count: int) -> list[str]:
+        """Writes one file per task, and returns the payloads."""
+        payloads = [str(self.sequence + i) for i in range(count)]
+        for payload in payloads:
+            self.plant(payload)
+        return payloads
+
     def pending(self) -> list[Path]:
         return sorted(self.dir.glob("*.task"))
 
@@ -249,6 +256,105 @@ class Protocol(SpoolCase):
         self.broker.call("AdminService.PurgeQueue", {"name": self.queue})
         self.flush(producer)
         self.assertEqual(self.stored(), ["b"])
+
+
+class BatchProtocol(SpoolCase):
+    """These cases also pass with a broker that accepts one file per call."""
+
+    def test_each_file_keeps_its_request_id(self) -> None:
+        payloads = self.plant_many(20)
+        request = self.api.method(ENQUEUE_MANY)[1].FromString(self.pending()[5].read_bytes()[40:])
+        self.broker.call(ENQUEUE_MANY, to_plain(request))
+        copies = {file: file.read_bytes() for file in self.pending()[2::3]}
+        self.recover()
+        for file, data in copies.items():
+            file.write_bytes(data)
+        self.recover()
+        self.assertEqual(self.stored(), [payloads[5], *payloads[:5], *payloads[6:]])
+
+    def test_a_lost_response_and_a_kill_cause_no_duplicate(self) -> None:
+        payloads = self.plant_many(30)
+        gate = self.gate()
+        producer = self.start(endpoint=gate.endpoint)
+        faults = {2: failing("DEADLINE_EXCEEDED"), 5: producer.kill}
+        gate.after = lambda: faults.get(len(gate.requests), lambda: None)()
+        with self.assertRaisesRegex(Problem, KILLED):
+            self.flush(producer)
+        self.recover()
+        self.assertEqual(self.stored(), payloads)
+
+    def test_only_the_rejected_files_are_set_aside(self) -> None:
+        draining = self.queue + "-draining"
+        self.broker.call("AdminService.CreateQueue", {"queue": {"name": draining}})
+        self.broker.call("AdminService.DrainQueue", {"name": draining})
+        payloads, files = self.plant_many(3), []
+        faults: list[tuple[str, Json]] = [
+            ("x", {"priority": 99}),
+            ("xy", {"queue": draining}),
+            ("x", {"encode": bytes}),
+            ("", {}),
+        ]
+        for tasks, fields in faults:
+            files.append(self.plant(*tasks, **fields))
+            self.plant("a", "b" * 200)
+            payloads += ["a", "b" * 200, *self.plant_many(2)]
+        self.recover(failed=4)
+        codes = [self.reason(file).partition(":")[0] for file in files]
+        self.assertEqual(codes, ["INVALID_ARGUMENT", "FAILED_PRECONDITION", "DATA_LOSS", "INVALID_ARGUMENT"])
+        self.assertEqual(self.stored(), payloads)
+
+    def test_no_file_overtakes_one_whose_queue_is_full(self) -> None:
+        small = self.queue + "-small"
+        self.broker.call("AdminService.CreateQueue", {"queue": {"name": small, "settings": {"max_waiting": 1}}})
+        before = self.plant_many(2)
+        self.plant("fits", queue=small)
+        blocked = self.plant("blocked", queue=small).read_bytes()[40:]
+        after = self.plant_many(3)
+        gate = self.gate()
+        stop = failing("UNAUTHENTICATED")
+        gate.before = lambda: stop() if sum(sent.startswith(blocked) for sent in gate.requests) > 1 else None
+        producer = self.start(endpoint=gate.endpoint)
+        with self.assertRaisesRegex(Refused, "^UNAUTHENTICATED"):
+            self.flush(producer)
+        self.assertEqual((self.stored(), len(self.pending())), (before, 4))
+        self.broker.call("AdminService.PurgeQueue", {"name": small})
+        self.recover(producer)
+        self.assertEqual(self.stored(), before + after)
+
+    def test_a_call_that_is_too_large_costs_no_file(self) -> None:
+        payloads = self.plant_many(5)
+        gate = self.gate()
+        limit = self.pending()[0].stat().st_size
+        gate.before = lambda: failing("RESOURCE_EXHAUSTED")() if len(gate.requests[-1]) > limit else None
+        self.flush(self.start(endpoint=gate.endpoint))
+        self.assertEqual(self.stored(), payloads)
+
+
+class Backlog(SpoolCase):
+    def test_hundreds_of_files_take_a_few_round_trips(self) -> None:
+        payloads = self.plant_many(200)
+        gate = self.gate()
+        self.flush(self.start(endpoint=gate.endpoint))
+        self.assertLessEqual(len(gate.requests), 10)
+        self.assertEqual(self.stored(), payloads)
+
+
+class Handover(SpoolCase):
+    def test_a_spool_empties_although_a_file_arrives_in_every_round_trip(self) -> None:
+        payloads = self.plant_many(1)
+        marker = self.dir / "drain.handover"
+        gate = self.gate()
+        gate.after = lambda: payloads.extend(self.plant_many(0 if marker.exists() else 1))
+        self.flush(self.start(endpoint=gate.endpoint))
+        self.assertEqual(self.stored(), payloads)
+
+    def test_a_producer_waits_until_an_abandoned_marker_expires(self) -> None:
+        producer = self.start()
+        self.enqueue(producer, "a")
+        began = time.monotonic()
+        set_age(self.dir / "drain.handover", 0)
+        self.assertTrue(self.enqueue(producer, "b")["task_id"])
+        self.assertGreater(time.monotonic() - began, 0.9)
 
 
 class Corruption(SpoolCase):
@@ -452,6 +558,8 @@ class AccessControl(SpoolCase):
         self.access = Access(Path(self.enterContext(tempfile.TemporaryDirectory())), names)
         rules = [{"who": [right], "queues": ["*"], "rights": [right]} for right in ("enqueue", "read")]
         tokens = {"old": {"who": "enqueue"}, "new": {"who": "enqueue"}, "reader": {"who": "read"}}
+        rules.append({"who": ["team"], "queues": ["team"], "rights": ["enqueue"]})
+        tokens["team"] = {"who": "team"}
         token = self.access.write({"rules": rules, "tokens": tokens})
         self.token_file = names.fill("$token_file")
         self.broker = Broker(self.programs / "penstock-broker", self.api, ["--access.file", str(self.access.file)])
@@ -478,6 +586,24 @@ class AccessControl(SpoolCase):
             self.assertEqual(self.pending(), files)
         self.flush(self.start_as("$new"))
         self.assertEqual(self.stored(), ["a", "b"])
+
+    def test_delivery_stops_at_a_file_for_a_forbidden_queue(self) -> None:
+        files = [self.plant("a", queue=queue) for queue in ("team", "team", "team", self.queue, "team")]
+        with self.assertRaisesRegex(Refused, DENIED):
+            self.flush(self.start_as("$team"))
+        self.assertEqual((self.pending(), self.stored()), (files[3:], []))
+
+    def test_request_ids_in_a_batch_belong_to_the_principal(self) -> None:
+        self.queue = "team"
+        payloads = self.plant_many(4)
+        copies = {file: file.read_bytes() for file in self.pending()}
+        for token in ("$old", "$new", "$team"):
+            for file, data in copies.items():
+                file.write_bytes(data)
+            producer = self.start_as(token)
+            self.flush(producer)
+            self.stop(producer)
+        self.assertEqual(self.stored(), payloads * 2)
 
     def test_a_rotated_token_causes_no_duplicate(self) -> None:
         file = self.plant("a")
@@ -517,6 +643,15 @@ class Failover(SpoolCase):
                 self.assertEqual(self.stored(), list("abc"))
                 self.queue = f"apart-{fault}"
                 self.assertEqual(self.stored(), ["x"])
+
+    def test_a_batch_ends_where_the_partition_changes(self) -> None:
+        payloads = self.plant_many(3)
+        self.plant("x", queue="apart")
+        payloads += self.plant_many(3)
+        self.flush(self.start(endpoint=self.cluster.heal()["leader"]))
+        self.assertEqual(self.stored(), payloads)
+        self.queue = "apart"
+        self.assertEqual(self.stored(), ["x"])
 
 
 class Library(SpoolCase):
@@ -591,10 +726,10 @@ def main() -> int:
     parser.add_argument("-k", action="append", default=[], metavar="TEXT", help="run only cases with TEXT in the name")
     parser.add_argument("driver", nargs="*", help="the command that starts the driver, after --")
     options = parser.parse_args()
-    classes: list[type[SpoolCase]] = [Smoke]
+    classes: list[type[SpoolCase]] = [Smoke, Backlog]
     if options.slow:
-        classes += [Protocol, Corruption, FullDisk, Kill, SeveralProcesses, AccessControl, Failover]
-        classes.append(Library if options.driver else Cli)
+        classes += [Protocol, BatchProtocol, Handover, Corruption, FullDisk, Kill, SeveralProcesses, AccessControl]
+        classes += [Failover, Library if options.driver else Cli]
     loader = unittest.TestLoader()
     loader.testNamePatterns = [f"*{text}*" for text in options.k] or None
     SpoolCase.programs, SpoolCase.driver = options.bin, options.driver

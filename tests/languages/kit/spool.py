@@ -150,6 +150,10 @@ class Gate:
             self.after()
         except Refused as error:
             context.abort(grpc.StatusCode[error.code], error.message)
+        except grpc.RpcError as error:
+            failure: Any = error
+            context.set_trailing_metadata(failure.trailing_metadata())
+            context.abort(failure.code(), failure.details())
         return response
 
     def close(self) -> None:

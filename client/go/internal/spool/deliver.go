@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/code"
@@ -22,6 +23,7 @@ const (
 	deliveryTimeout   = 10 * time.Second
 	cancelGrace       = 250 * time.Millisecond
 	temporaryLifetime = time.Hour
+	removers          = 8
 )
 
 // drain runs passes until the context ends.
@@ -72,18 +74,27 @@ func (s *Spool) pass(ctx context.Context) (empty bool, err error) {
 	if acquired, err := held.acquire(); !acquired || err != nil {
 		return false, diskStatus(err)
 	}
-	defer func() { err = cmp.Or(err, diskStatus(held.release())) }()
-	for {
+	ending := handover{marker: s.path(handoverName)}
+	defer func() { err = cmp.Or(err, diskStatus(held.release()), diskStatus(ending.end())) }()
+	limit := 1
+	for refilled := false; ; refilled = true {
 		files, err := s.listWithoutGaps()
 		if len(files) == 0 {
 			return err == nil, diskStatus(err)
 		}
-		for _, f := range files {
+		for rest := files; len(rest) > 0; {
 			if err := held.renew(); err != nil {
 				return false, diskStatus(err)
 			}
-			if err := s.deliver(ctx, f.name); err != nil {
+			count, err := s.deliver(ctx, rest[:min(limit, len(rest))])
+			if err != nil {
 				return false, err
+			}
+			rest, limit = rest[count:], max(1, min(count*batchGrowth, batchFilesMax))
+		}
+		if refilled && len(files) <= batchFilesMax {
+			if err := ending.holdProducers(ctx); err != nil {
+				return false, diskStatus(err)
 			}
 		}
 	}
@@ -120,33 +131,54 @@ func (s *Spool) listWithoutGaps() ([]file, error) {
 	}
 }
 
-// deliver succeeds once the file is no longer pending.
-func (s *Spool) deliver(ctx context.Context, name string) error {
-	path := s.path(name)
-	content, err := os.ReadFile(path)
+// deliver returns how many of the files are no longer pending. After 0, the first must be sent alone.
+func (s *Spool) deliver(ctx context.Context, files []file) (int, error) {
+	name := files[0].name
+	content, err := os.ReadFile(s.path(name))
 	if err != nil {
-		if isMissing(path) {
-			return nil
+		if isMissing(s.path(name)) {
+			return 1, nil
 		}
-		return diskStatus(err)
+		return 0, diskStatus(err)
 	}
-	request, err := decode(content)
+	first, err := decode(content)
 	if err != nil {
-		return diskStatus(s.setAside(name, err))
+		return 1, diskStatus(s.setAside(name, err))
 	}
-	if err := s.sendGracefully(ctx, request); isPermanent(err) {
-		return diskStatus(s.setAside(name, err))
-	} else if err != nil {
-		return err
+	sent := s.readBatch(first, files)
+	response, err := s.sendGracefully(ctx, sent.request)
+	switch {
+	case err == nil:
+		count := sent.accepted(len(response.Results))
+		return count, diskStatus(s.remove(files[:count]))
+	case len(sent.taskTotals) > 1 && !isUnreachable(err):
+		return 0, nil // the cause may be a later file, or the size of the call
+	case isPermanent(err):
+		return 1, diskStatus(s.setAside(name, err))
 	}
-	return diskStatus(cmp.Or(ignoreMissing(os.Remove(path)), syncDir(s.options.Dir)))
+	return 0, err
+}
+
+// remove uses several goroutines, because on some file systems each removal waits for the disk.
+func (s *Spool) remove(files []file) error {
+	errs := make([]error, len(files))
+	var group sync.WaitGroup
+	for first := range min(removers, len(files)) {
+		group.Go(func() {
+			for i := first; i < len(files); i += removers {
+				errs[i] = ignoreMissing(os.Remove(s.path(files[i].name)))
+			}
+		})
+	}
+	group.Wait()
+	return cmp.Or(cmp.Or(errs...), syncDir(s.options.Dir))
 }
 
 // sendGracefully lets a call finish shortly after a cancellation. A file whose response is lost becomes a duplicate if it
 // is sent again after the broker has forgotten its request id.
-func (s *Spool) sendGracefully(ctx context.Context, request *pb.EnqueueManyRequest) error {
+func (s *Spool) sendGracefully(ctx context.Context, request *pb.EnqueueManyRequest) (*pb.EnqueueManyResponse, error) {
 	if err := ctx.Err(); err != nil {
-		return status.FromContextError(err).Err()
+		return nil, status.FromContextError(err).Err()
 	}
 	timeout := deliveryTimeout
 	if deadline, ok := ctx.Deadline(); ok {
@@ -156,8 +188,7 @@ func (s *Spool) sendGracefully(ctx context.Context, request *pb.EnqueueManyReque
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(cancelGrace, cancel) })
 	defer stop()
-	_, err := s.send(detached, request, timeout)
-	return err
+	return s.send(detached, request, timeout)
 }
 
 func isPermanent(err error) bool {

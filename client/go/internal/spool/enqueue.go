@@ -31,12 +31,15 @@ func (s *Spool) Enqueue(ctx context.Context, tasks []*pb.TaskSpec) (*pb.EnqueueM
 	start, id := time.Now(), make([]byte, 16)
 	rand.Read(id)
 	request := &pb.EnqueueManyRequest{RequestId: hex.EncodeToString(id), Tasks: tasks}
+	if err := s.awaitHandover(ctx); err != nil {
+		return nil, err
+	}
 	pending, err := s.hasPending()
 	if err != nil {
 		return nil, err
 	}
 	if !pending {
-		if response, err := s.send(ctx, request, s.options.Timeout); !isUnreachable(err) {
+		if response, err := s.send(ctx, request, s.options.Timeout-time.Since(start)); !isUnreachable(err) {
 			return response, err
 		}
 	}

@@ -1,15 +1,18 @@
 // The files of a spool.
-import { accessSync, constants } from 'node:fs';
-import { readdir, readFile, rename, stat, unlink } from 'node:fs/promises';
+import { accessSync, constants, readFile } from 'node:fs';
+import { readdir, rename, stat, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { PenstockError } from '../errors';
-import { isDiskFull, makeDirectory, syncDirectory, unlessGone, writeDurably } from './files';
+import { inGroups, isDiskFull, makeDirectory, syncDirectory, unlessGone, writeDurably } from './files';
 import type { SpoolStatus } from './types';
 
 export const blockBytes = 4096;
 const fileName = /^\d{20}-[0-9a-f]{32}-(\d{1,10})\.task$/;
 const abandonedAfter = 3_600_000;
 const filesPerReuse = 100;
+/** Faster for small files than the function of fs/promises. */
+const readSmallFile = promisify(readFile);
 
 /** File operations throw the errors of Node.js, which `translate` converts for callers. */
 export class Directory {
@@ -59,11 +62,13 @@ export class Directory {
   }
 
   read(name: string): Promise<Buffer | undefined> {
-    return unlessGone(readFile(join(this.path, name)));
+    return unlessGone(readSmallFile(join(this.path, name)));
   }
 
-  async remove(name: string): Promise<void> {
-    await unlessGone(unlink(join(this.path, name)));
+  async remove(names: readonly string[]): Promise<void> {
+    for (const group of inGroups(names)) {
+      await Promise.all(group.map((name) => unlessGone(unlink(join(this.path, name)))));
+    }
     await syncDirectory(this.path);
   }
 
@@ -125,6 +130,10 @@ export class Directory {
   }
 }
 
+export function sizeOf(name: string): number {
+  return Number(fileName.exec(name)![1]);
+}
+
 async function list(path: string): Promise<string[]> {
   const names = (await unlessGone(readdir(path))) ?? [];
   return names.filter((name) => fileName.test(name)).sort();
@@ -135,5 +144,5 @@ function rounded(size: number): number {
 }
 
 function totalBytes(names: readonly string[]): number {
-  return names.reduce((sum, name) => sum + rounded(Number(fileName.exec(name)![1])), 0);
+  return names.reduce((sum, name) => sum + rounded(sizeOf(name)), 0);
 }

@@ -5,16 +5,21 @@ import { Channel, type ChannelOptions } from '../rpc/channel';
 import { elapsed } from '../rpc/pause';
 import { Stops } from '../rpc/stops';
 import { clearTimeout, setTimeout, settlesWithin } from '../timers';
+import { Batch } from './batch';
 import type { Directory } from './directory';
 import { enqueueSerialized, fromFile } from './format';
+import { Handover } from './handover';
 import { DrainLock } from './lock';
 
 const passInterval = 1000;
 const flushInterval = 100;
 const callTimeout = 10_000;
 const closeGrace = 1000;
+const batchFilesMax = 1000;
+const batchGrowth = 8;
 const rejections = ['INVALID_ARGUMENT', 'FAILED_PRECONDITION', 'NOT_FOUND', 'ALREADY_EXISTS', 'OUT_OF_RANGE'];
-const transient = ['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'RESOURCE_EXHAUSTED'];
+const unreachable = ['UNAVAILABLE', 'DEADLINE_EXCEEDED'];
+const transient = [...unreachable, 'RESOURCE_EXHAUSTED'];
 
 /** Keeps the process alive only during a pass. */
 export class Drainer {
@@ -51,7 +56,7 @@ export class Drainer {
     throw new PenstockError('DEADLINE_EXCEEDED', `the spool ${this.directory.path} still has pending tasks: ${reason}`);
   }
 
-  /** Lets a delivery in flight finish, because the next client would send that file again. */
+  /** Lets a delivery in flight finish, because the next client would send its files again. */
   async close(): Promise<void> {
     this.closed = true;
     clearTimeout(this.timer);
@@ -101,33 +106,54 @@ export class Drainer {
     const channel = new Channel(this.connection);
     // In a cluster, a slow handshake takes several rounds. Otherwise the next pass is the retry.
     const calls = (this.calls = new Calls(channel, !channel.route.inCluster));
+    const handover = new Handover(this.directory.path);
+    let limit = 1;
     try {
-      while (await this.directory.hasPending()) {
-        for (const name of await this.directory.deliverable()) {
+      for (let refilled = false; await this.directory.hasPending(); refilled = true) {
+        const names = await this.directory.deliverable();
+        for (let done = 0; done < names.length;) {
           if (this.closed) return false;
           await this.lock.refresh();
-          await this.deliver(calls, name);
+          const count = await this.deliver(calls, names.slice(done, done + limit));
+          done += count;
+          limit = Math.max(1, Math.min(count * batchGrowth, batchFilesMax));
         }
+        if (refilled && names.length <= batchFilesMax) await handover.holdProducers();
       }
       return true;
     } finally {
       channel.close();
       this.lock.release();
+      await handover.end();
     }
   }
 
-  private async deliver(calls: Calls, name: string): Promise<void> {
+  /** Returns how many of the files are no longer pending. After 0, the first must be sent alone. */
+  private async deliver(calls: Calls, names: readonly string[]): Promise<number> {
+    const name = names[0]!;
     const file = await this.directory.read(name);
-    if (file === undefined) return;
-    const request = fromFile(file);
-    if (request === undefined) return this.directory.setAside(name, 'DATA_LOSS: the file is corrupt');
-    try {
-      await calls.ask(enqueueSerialized, request, { timeout: callTimeout });
-    } catch (error) {
-      if (!(error instanceof PenstockError) || !isPermanent(error)) throw error;
-      return this.directory.setAside(name, `${error.code}: ${error.message}`);
+    if (file === undefined) return 1;
+    const first = fromFile(file);
+    if (first === undefined) {
+      await this.directory.setAside(name, 'DATA_LOSS: the file is corrupt');
+      return 1;
     }
-    await this.directory.remove(name);
+    const batch = new Batch(first);
+    await batch.extend(this.directory, names.slice(1));
+    let count: number;
+    try {
+      const { results } = await calls.ask(enqueueSerialized, batch.request, { timeout: callTimeout });
+      count = batch.accepted(results.length);
+    } catch (error) {
+      if (!(error instanceof PenstockError) || unreachable.includes(error.code)) throw error;
+      // The cause may be a later file, or the size of the call.
+      if (batch.files > 1) return 0;
+      if (!isPermanent(error)) throw error;
+      await this.directory.setAside(name, `${error.code}: ${error.message}`);
+      return 1;
+    }
+    await this.directory.remove(names.slice(0, count));
+    return count;
   }
 }
 

@@ -23,6 +23,12 @@ export async function unlessGone<Value>(operation: Promise<Value>): Promise<Valu
   }
 }
 
+/** Splits file names into groups that are small enough to be open at the same time. */
+export function* inGroups(names: readonly string[]): Generator<string[]> {
+  const size = 32;
+  for (let start = 0; start < names.length; start += size) yield names.slice(start, start + size);
+}
+
 export function makeDirectory(path: string): void {
   if (existsSync(`${path}/.`)) return;
   makeDirectory(dirname(path));

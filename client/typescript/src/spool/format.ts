@@ -19,10 +19,15 @@ export function toFile(request: Buffer): Buffer {
   return Buffer.concat([header(request), request]);
 }
 
-/** Returns the serialized request, or undefined if the file is corrupt. */
-export function fromFile(file: Buffer): Buffer | undefined {
+export interface StoredRequest {
+  bytes: Buffer;
+  tasks: number;
+}
+
+/** Returns undefined if the file is corrupt. */
+export function fromFile(file: Buffer): StoredRequest | undefined {
   const request = file.subarray(headerBytes);
-  return header(request).equals(file.subarray(0, headerBytes)) && isParsable(request) ? request : undefined;
+  return header(request).equals(file.subarray(0, headerBytes)) ? parse(request) : undefined;
 }
 
 class BoundedReader extends Reader {
@@ -32,12 +37,12 @@ class BoundedReader extends Reader {
   }
 }
 
-function isParsable(request: Buffer): boolean {
-  const reader = new BoundedReader(request);
+function parse(bytes: Buffer): StoredRequest | undefined {
+  const reader = new BoundedReader(bytes);
   try {
-    decodeEnqueueManyRequest(reader, request.length);
+    const { tasks } = decodeEnqueueManyRequest(reader, bytes.length);
+    return reader.pos === bytes.length ? { bytes, tasks: tasks.length } : undefined;
   } catch {
-    return false;
+    return undefined;
   }
-  return reader.pos === request.length;
 }

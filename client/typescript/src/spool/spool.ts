@@ -6,6 +6,7 @@ import { checkNotExiting, setPending } from '../exit_warning';
 import { encodeEnqueueManyRequest, type EnqueueResult, type TaskSpecInit } from '../gen/messages';
 import type { CallOptions, Calls } from '../rpc/calls';
 import type { ChannelOptions } from '../rpc/channel';
+import { elapsed } from '../rpc/pause';
 import { toMillis } from '../span';
 import { checkSpec } from '../task_spec';
 import { hasCode } from '../upsert';
@@ -13,6 +14,7 @@ import { Writer } from '../wire';
 import { blockBytes, Directory } from './directory';
 import { Drainer } from './drainer';
 import { enqueueSerialized, toFile } from './format';
+import { awaitHandover } from './handover';
 import type { SpoolOptions, SpoolStatus } from './types';
 
 /** Validates the client's options. Returns undefined if they ask for no spool. */
@@ -58,8 +60,10 @@ export class Spool {
     const stored = delay > 0 ? serialize(id, { ...spec, delay: undefined, runTime }) : request;
     setPending(spec, true);
     try {
+      const deadline = elapsed() + Math.min(timeout, this.timeout);
+      await this.onDisk(awaitHandover(this.directory.path, (elapsed() + deadline) / 2));
       if (!(await this.onDisk(this.directory.hasPending()))) {
-        const result = await this.send(request, { timeout: Math.min(timeout, this.timeout), signal });
+        const result = await this.send(request, { timeout: Math.max(1, deadline - elapsed()), signal });
         if (result !== undefined) return result;
       }
       await this.onDisk(this.directory.append(id, toFile(stored)));

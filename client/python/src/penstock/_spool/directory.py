@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import concurrent.futures
 import contextlib
 import errno
 import hashlib
@@ -27,6 +28,7 @@ _HEADER_BYTES = 40
 _NAME = re.compile(r"[0-9]{20}-[0-9a-f]{32}-[0-9]{1,10}\.task")
 _ABANDONED_AFTER = 3600
 _FILES_PER_REUSE = 100
+_FILES_PER_THREAD = 128
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -114,21 +116,34 @@ class Directory:
                 limit="spool_max_bytes",
             )
 
-    def read(self, name: str) -> bytes:
-        """Returns the serialized request. Raises DataLoss if the file is corrupt."""
-        data = (self.path / name).read_bytes()
+    def read(self, name: str) -> tuple[bytes, int]:
+        """Returns the serialized request and its number of tasks. Raises DataLoss if the file is corrupt."""
+        with open(f"{self.path}/{name}", "rb", buffering=0) as file:  # pathlib would double the cost
+            data = file.readall()
         body = data[_HEADER_BYTES:]
         if data[:_HEADER_BYTES] != _header(body):
             raise DataLoss("the file is corrupt: its header or checksum is wrong")
         try:
-            pb.EnqueueManyRequest.FromString(body)
+            return body, len(pb.EnqueueManyRequest.FromString(body).tasks)
         except DecodeError:
             raise DataLoss("the file is corrupt: its request cannot be parsed") from None
-        return body
 
-    def remove(self, name: str) -> None:
-        (self.path / name).unlink(missing_ok=True)
+    def remove(self, names: list[str]) -> None:
+        """Uses several threads, because on some file systems each removal waits for the disk."""
+        groups = [names[start : start + _FILES_PER_THREAD] for start in range(0, len(names), _FILES_PER_THREAD)]
+        try:
+            with concurrent.futures.ThreadPoolExecutor(len(groups), "penstock-spool") as pool:
+                others = pool.map(self._unlink, groups[1:])
+                self._unlink(groups[0])
+                list(others)  # raises their errors
+        except RuntimeError:  # no thread starts during shutdown
+            self._unlink(names)
         _sync(self.path)
+
+    def _unlink(self, names: list[str]) -> None:
+        for name in names:
+            with contextlib.suppress(FileNotFoundError):
+                os.unlink(f"{self.path}/{name}")
 
     def set_aside(self, name: str, reason: Error) -> None:
         failed = self.path / "failed"
@@ -151,6 +166,10 @@ class Directory:
                     file.unlink()
 
 
+def size_of(name: str) -> int:
+    return int(name.removesuffix(".task").rpartition("-")[2])
+
+
 def _header(body: bytes) -> bytes:
     return _MAGIC + hashlib.sha256(body).digest()
 
@@ -167,7 +186,7 @@ def _rounded(size: int) -> int:
 
 
 def _total(names: list[str]) -> int:
-    return sum(_rounded(int(name.removesuffix(".task").rpartition("-")[2])) for name in names)
+    return sum(_rounded(size_of(name)) for name in names)
 
 
 def _make_directory(path: Path) -> None:

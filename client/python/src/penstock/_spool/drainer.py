@@ -13,7 +13,9 @@ from penstock._clock import monotonic
 from penstock._connection import Connection
 from penstock._enqueue import ENQUEUE_MANY
 from penstock._gevent import start_daemon
+from penstock._spool.batch import Batch
 from penstock._spool.directory import Directory
+from penstock._spool.handover import Handover
 from penstock._spool.lock import DrainLock
 from penstock.errors import Cancelled, DataLoss, DeadlineExceeded, Error, ResourceExhausted, Unavailable
 
@@ -23,6 +25,8 @@ _PASS_INTERVAL = 1.0
 _FLUSH_INTERVAL = 0.05
 _CALL_TIMEOUT = 10.0
 _STOP_GRACE = 1.0
+_BATCH_FILES_MAX = 1000
+_BATCH_GROWTH = 8
 _REJECTIONS = ("INVALID_ARGUMENT", "FAILED_PRECONDITION", "NOT_FOUND", "ALREADY_EXISTS")
 
 
@@ -51,7 +55,7 @@ class Drainer:
             _log.warning("this process does not deliver the spool %s: %s", self._directory.path, error)
 
     def close(self, *, wait: bool) -> None:
-        """With `wait`, a delivery in flight may finish. Otherwise the next client sends that file again."""
+        """With `wait`, a delivery in flight may finish. Otherwise the next client sends its files again."""
         atexit.unregister(self._stop)
         self._stop(_STOP_GRACE if wait else 0)
 
@@ -108,35 +112,51 @@ class Drainer:
     def _deliver_all(self, deadline: float) -> bool:
         if self._stopped.is_set() or not self._lock.acquire():
             return False
+        handover = Handover(self._directory.path)
+        limit, refilled = 1, False
         try:
             while self._directory.has_pending():
-                for name in self._directory.deliverable():
+                names, done = self._directory.deliverable(), 0
+                while done < len(names):
                     if self._stopped.is_set() or monotonic() >= deadline:
                         return False
                     self._lock.refresh()
-                    self._deliver(name, min(deadline, monotonic() + _CALL_TIMEOUT))
+                    count = self._deliver(names[done : done + limit], min(deadline, monotonic() + _CALL_TIMEOUT))
+                    done += count
+                    limit = max(1, min(count * _BATCH_GROWTH, _BATCH_FILES_MAX))
+                if refilled and len(names) <= _BATCH_FILES_MAX:
+                    handover.hold_producers()
+                refilled = True
             return True
         finally:
             self._lock.release()
+            handover.end()
 
-    def _deliver(self, name: str, deadline: float) -> None:
+    def _deliver(self, names: list[str], deadline: float) -> int:
+        """Returns how many of the files are no longer pending. After 0, the first must be sent alone."""
         try:
-            request = self._directory.read(name)
+            batch = Batch(self._directory, names)
         except FileNotFoundError:  # another process has delivered it
-            return
+            return 1
         except DataLoss as corruption:
-            self._directory.set_aside(name, corruption)
-            return
+            self._directory.set_aside(names[0], corruption)
+            return 1
         # An invalid connection setting also raises InvalidArgument, but says nothing about the file.
         from_broker: list[Error] = []
         try:
-            self._calls.ask(ENQUEUE_MANY, request, deadline, on_failure=lambda failure, _: from_broker.append(failure))
+            response = self._calls.ask(
+                ENQUEUE_MANY, batch.request, deadline, on_failure=lambda failure, _: from_broker.append(failure)
+            )
         except Error as error:
+            if len(batch) > 1 and not isinstance(error, Unavailable | DeadlineExceeded):
+                return 0  # the cause may be a later file, or the size of the call
             if error not in from_broker or not _is_permanent(error):
                 raise
-            self._directory.set_aside(name, error)
-        else:
-            self._directory.remove(name)
+            self._directory.set_aside(names[0], error)
+            return 1
+        count = batch.accepted(len(response.results))
+        self._directory.remove(names[:count])
+        return count
 
 
 def _is_permanent(error: Error) -> bool:

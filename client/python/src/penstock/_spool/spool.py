@@ -14,6 +14,7 @@ from penstock._frames import Part
 from penstock._proto import task_service_pb2 as pb
 from penstock._spool.directory import BLOCK_BYTES, Directory, SpoolStatus
 from penstock._spool.drainer import Drainer
+from penstock._spool.handover import await_handover
 from penstock._status import of_one_task
 from penstock._times import Seconds, to_seconds
 from penstock._token import FilePath
@@ -80,8 +81,9 @@ class Spool:
         started = wall_time()
         request = pb.EnqueueManyRequest.FromString(part.data)
         request.request_id = uuid.uuid4().hex
+        deadline = min(part.deadline, monotonic() + self._timeout)
+        await_handover(self._directory.path, (monotonic() + deadline) / 2)
         if not self._directory.has_pending():
-            deadline = min(part.deadline, monotonic() + self._timeout)
             try:
                 return self._calls.ask(ENQUEUE_MANY, request.SerializeToString(), deadline).results[0]
             except (Unavailable, DeadlineExceeded):
