@@ -4,10 +4,10 @@
 #include <utility>
 #include <variant>
 
-#include "absl/strings/escaping.h"
 #include "broker/api/calls.h"
 #include "broker/api/cursors/convert.h"
 #include "broker/api/workflows/permissions.h"
+#include "common/crypto/digest.h"
 
 namespace penstock::broker {
 namespace {
@@ -100,8 +100,8 @@ void ReportSource(Api& api, const v1::ReportSourceRequest& request, v1::ReportSo
   if (command->queue.empty()) command->queue = FirstEnqueuePattern(pass.get());
   auto respond = [&api, response, &call, id = cursors::CursorId(request.name(), request.queue())](const Reply& reply) {
     if (!reply.status.ok()) return call.End(reply.status);
-    constexpr size_t kOwnerBytes = 12;
-    response->set_owner(absl::BytesToHexString(api.signing_key.Sign("source owner", id).substr(0, kOwnerBytes)));
+    constexpr size_t kOwnerDigits = 24;
+    response->set_owner(HexSha256(api.signing_key.Seal("source owner", id)).substr(0, kOwnerDigits));
     api.signing_key.Keep([&call](const absl::Status& kept) { call.End(kept); });
   };
   Ask(api.context.door, api.context.tickets, *std::move(command), kSmallCommandBytes + request.ByteSizeLong(),
