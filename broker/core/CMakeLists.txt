@@ -80,6 +80,7 @@ penstock_library(penstock_core
     result_cache/enqueue.cc
     result_cache/entries.cc
     cursors/cursor_table.cc
+    cursors/gaps.cc
     cursors/source_table.cc
     events/cloud_event.cc
     events/emitter.cc

@@ -5,6 +5,8 @@
 #include <utility>
 
 #include "absl/strings/numbers.h"
+#include "broker/core/cursors/gaps.h"
+#include "broker/core/state/checkpoint.h"
 #include "broker/core/state/clock_note.h"
 #include "broker/core/state/epochs.h"
 #include "broker/offline/report_text.h"
@@ -194,7 +196,25 @@ class Restore {
     const std::string key = AppliedKey(options_.partition);
     CommitBatch batch;
     batch.Put(Family::kMeta, key, EncodeApplied(key, applied));
+    RETURN_IF_ERROR(AddSourceGaps(&batch));
     return store_->Commit(batch, /*sync=*/true);
+  }
+
+  // A RabbitMQ source has no cursor, so its relay cannot notice a restore.
+  absl::Status AddSourceGaps(CommitBatch* batch) const {
+    const bool latest = request_.until && !request_.until->sequence && !request_.until->time;
+    if (latest && !request_.logs.empty()) return absl::OkStatus();  // no commit was lost
+    const std::string message =
+        fmt::format("the broker was restored, so messages relayed after {} are lost", FormatMicros(report_.wall_time));
+    const auto add = [&](std::string_view key, std::string_view value) -> absl::Status {
+      absl::StatusOr<records::SourceRecord> record = OpenRecord<records::SourceRecord>(key, value);
+      if (!record.ok() || record->kind() != "amqp") return absl::OkStatus();  // VerifyFolder reports corruption
+      cursors::AddGap(message, report_.wall_time, &*record);
+      batch->Put(Family::kIndex, key, SealRecord(key, *record));
+      return absl::OkStatus();
+    };
+    const Keys keys(options_.partition);
+    return ScanEach(*store_, Family::kIndex, keys.First('H'), keys.Past('H'), add);
   }
 
   const RestoreRequest& request_;

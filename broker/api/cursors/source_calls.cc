@@ -1,5 +1,8 @@
 // SourceService.
 
+#include <unistd.h>
+
+#include <array>
 #include <string>
 #include <utility>
 #include <variant>
@@ -93,6 +96,18 @@ std::string FirstEnqueuePattern(const Pass* pass) {
   return std::string(kAllQueues);
 }
 
+// An in-memory broker gets a new key at each start, so its address identifies it instead.
+std::string SourceOwner(const Api& api, const std::string& id) {
+  constexpr size_t kOwnerDigits = 24;
+  std::string seed = api.signing_key.Seal("source owner", id);
+  if (const v1::BrokerStatus broker = api.facts.Read(); broker.data_dir() == "(memory)" && !broker.web_url().empty()) {
+    std::array<char, 256> host = {};
+    gethostname(host.data(), host.size() - 1);
+    seed = host.data() + broker.web_url() + id;
+  }
+  return HexSha256(seed).substr(0, kOwnerDigits);
+}
+
 void ReportSource(Api& api, const v1::ReportSourceRequest& request, v1::ReportSourceResponse* response, Call& call) {
   const std::shared_ptr<const Pass> pass = call.pass();
   auto command = ToReportCommand(request, api.context.limits, pass == nullptr ? "" : pass->grant.name);
@@ -100,8 +115,7 @@ void ReportSource(Api& api, const v1::ReportSourceRequest& request, v1::ReportSo
   if (command->queue.empty()) command->queue = FirstEnqueuePattern(pass.get());
   auto respond = [&api, response, &call, id = cursors::CursorId(request.name(), request.queue())](const Reply& reply) {
     if (!reply.status.ok()) return call.End(reply.status);
-    constexpr size_t kOwnerDigits = 24;
-    response->set_owner(HexSha256(api.signing_key.Seal("source owner", id)).substr(0, kOwnerDigits));
+    response->set_owner(SourceOwner(api, id));
     api.signing_key.Keep([&call](const absl::Status& kept) { call.End(kept); });
   };
   Ask(api.context.door, api.context.tickets, *std::move(command), kSmallCommandBytes + request.ByteSizeLong(),

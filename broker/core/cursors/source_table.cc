@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "broker/core/cursors/gaps.h"
 #include "broker/core/state/checkpoint.h"
 #include "common/status.h"
 #include "common/status_details.h"
@@ -13,24 +14,6 @@ namespace {
 
 constexpr Span kReportLifetime = 30 * kSecond;
 constexpr size_t kRelaysMax = 32;
-
-using GapRecord = records::SourceRecord::Gap;
-
-template <class Predicate>
-void EraseGaps(records::SourceRecord* record, Predicate predicate) {
-  auto& gaps = *record->mutable_gaps();
-  gaps.erase(std::remove_if(gaps.begin(), gaps.end(), predicate), gaps.end());
-}
-
-void AddGap(const std::string& message, Time time, records::SourceRecord* record) {
-  EraseGaps(record, [&](const GapRecord& other) { return other.message() == message; });
-  if (record->gaps_size() >= kGapsMax) record->mutable_gaps()->DeleteSubrange(0, 1);
-  record->set_last_gap_number(record->last_gap_number() + 1);
-  GapRecord& gap = *record->add_gaps();
-  gap.set_number(record->last_gap_number());
-  gap.set_time(time);
-  gap.set_message(message);
-}
 
 std::pair<SourceState, bool> Severity(const RelayReport& report) { return {report.state, !report.message.empty()}; }
 
@@ -57,7 +40,7 @@ absl::Status SourceTable::Apply(const SourceCommand& command) {
     return absl::OkStatus();
   }
   records::SourceRecord& record = found->second.record;
-  EraseGaps(&record, [&](const GapRecord& gap) { return command.last_gap == 0 || gap.number() <= command.last_gap; });
+  AcknowledgeGaps(command.last_gap, &record);
   Write(record);
   return absl::OkStatus();
 }
@@ -137,7 +120,7 @@ Source SourceTable::View(Entry& entry, bool detailed) {
 
   const records::SourceRecord& record = entry.record;
   Source source = {record.queue(), record.name(), record.kind(), record.multi_queue()};
-  for (const GapRecord& gap : record.gaps()) {
+  for (const records::SourceRecord::Gap& gap : record.gaps()) {
     if (detailed || &gap == &*record.gaps().rbegin()) source.gaps.push_back({gap.number(), gap.time(), gap.message()});
   }
   if (entry.heartbeats.empty()) {
