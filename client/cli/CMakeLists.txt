@@ -8,7 +8,7 @@ penstock_library(penstock_cli
           status_screen.cc table.cc task_change_command.cc task_command.cc task_fields.cc task_filter_options.cc task_lists.cc
           task_view.cc task_wait.cc throttle_command.cc tls_command.cc top_command.cc worker_command.cc stats_command.cc yaml_output.cc
   UNIT    workflow/definition.cc workflow/source_map.cc workflow/task_options.cc workflow/view.cc workflow/workflow_command.cc
-          workflow/yaml_document.cc bench/workflow_bench.cc spool_command.cc cache_command.cc source_command.cc
+          workflow/yaml_document.cc bench/workflow_bench.cc spool_command.cc cache_command.cc source_command.cc source_view.cc
           bench/bench_queue.cc bench/bench_result.cc bench/bench_run.cc workflow/graph_lint.cc workflow/placeholders.cc
   DEPENDS penstock_replica penstock_client penstock_worker penstock_grpc penstock_common fmt::fmt
   PRIVATE_DEPENDS penstock_access penstock_config OpenSSL::Crypto)

@@ -360,4 +360,20 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Source {{ $labels.source }} deleted messages before they were relayed."
-          runbook_url: docs/operations/troubleshooting.md#a-source-rejects-or-skips-messages
+          runbook_url: docs/operations/troubleshooting.md#a-source-has-a-gap
+
+      # The broker reports these two, so they also fire if no relay is running or scraped. The average catches flapping.
+      - alert: PenstockSourceUnhealthy
+        expr: min by (cluster, namespace, job, source, queue) (avg_over_time(penstock_source_up[2m])) < 0.75
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Source {{ $labels.source }} is down, blind or contested. Run penstock source get {{ $labels.source }}."
+          runbook_url: docs/operations/troubleshooting.md#a-source-is-down-blind-or-contested
+
+      - alert: PenstockSourceGapUnacknowledged
+        expr: max by (cluster, namespace, job, source, queue) (last_over_time(penstock_source_gap[2m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Source {{ $labels.source }} may have lost messages. Run penstock source get {{ $labels.source }}."
+          runbook_url: docs/operations/troubleshooting.md#a-source-has-a-gap

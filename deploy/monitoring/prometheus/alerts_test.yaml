@@ -409,3 +409,24 @@ tests:
           - {labels: '{alertname="PenstockSourceRejects", source="topic"}', value: 1}
           - {labels: '{alertname="PenstockSourceGap", source="started"}', value: 1}
       - {expr: *firing, eval_time: 80m, exp_samples: []}
+
+  - name: sources across a failover
+    interval: 1m
+    input_series:
+      - {series: 'penstock_source_up{instance="a", source="blind"}', values: 0x3 stale}
+      - {series: 'penstock_source_up{instance="b", source="blind"}', values: _x5 0x3 1x10}
+      - {series: 'penstock_source_up{instance="a", source="restarted"}', values: 1 1 0 1x15}
+      - {series: 'penstock_source_up{instance="a", source="flapping"}', values: 0 1 0 1 0 1 0 1x10}
+      - {series: 'penstock_source_gap{instance="a", source="trimmed"}', values: 1x90 0x9}
+    promql_expr_test:
+      - expr: count by (alertname, source) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="PenstockSourceUnhealthy", source="blind"}', value: 1}
+          - {labels: '{alertname="PenstockSourceUnhealthy", source="flapping"}', value: 1}
+          - {labels: '{alertname="PenstockSourceGapUnacknowledged", source="trimmed"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 90m
+        exp_samples:
+          - {labels: '{alertname="PenstockSourceGapUnacknowledged"}', value: 1}
+      - {expr: *firing, eval_time: 95m, exp_samples: []}

@@ -16,6 +16,8 @@ class Cluster(CursorCase, TaskCluster):  # type: ignore[misc]  # both fixtures d
         versions = {queue: self.advance(queue=queue, tasks=[]) for queue in ("q", "apart")}
         moved = self.refused("failed_precondition", self.call, "CheckPartitions", partitions=["apart q"])
         self.assertIn("source cursor s", moved)
+        owner = self.report(queue="apart", gaps=["7 records"])
+        versions["apart"] = self.call("SeekCursor", queue="apart", name="s", target={"latest": True})["version"]
 
         self.cluster.end("a")
         self.cluster.await_well("b", "c")
@@ -23,6 +25,11 @@ class Cluster(CursorCase, TaskCluster):  # type: ignore[misc]  # both fixtures d
         self.lead("c", "b")
         self.use("a")
         self.assertEqual(self.listed(), ["s,apart", "s,q"])
+        self.assertIn("source s of queue apart has a gap: 7 records", self.problems())
+        self.assertEqual(self.report(queue="apart"), owner)
+        self.call("AcknowledgeGaps", queue="apart", name="s")
+        self.assertNotIn("gap", self.problems())
+        self.assertEqual(self.cursor("apart")["seek"]["target"], {"latest": True})
         for queue, version in versions.items():
             self.assertGreater(int(self.advance(version, queue)), int(version))
             self.refused("aborted", self.advance, version, queue)

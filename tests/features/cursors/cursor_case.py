@@ -16,6 +16,17 @@ class CursorCase(TaskCase):
     def cursor(self, queue: str = "q") -> Json:
         return dict(self.call("GetCursor", queue=queue, name="s")["cursor"])
 
+    def report(self, state: str = "up", message: str = "", instance: str = "a", **fields: Any) -> str:
+        """Sends a relay's heartbeat, and returns the owner id."""
+        relay = {"instance": instance, "state": state, "message": message}
+        return str(self.call("ReportSource", **(CURSOR | {"kind": "kafka", "relay": relay} | fields))["owner"])
+
+    def sources(self) -> list[Json]:
+        return list(self.call("ListSources").get("sources", []))
+
+    def problems(self) -> str:
+        return "\n".join(self.call("GetStatus")["broker"].get("problems", []))
+
     def listed(self, **fields: Any) -> list[str]:
         """Returns NAME,QUEUE for each cursor, from pages of one."""
         found: list[str] = []

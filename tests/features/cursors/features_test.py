@@ -36,6 +36,8 @@ class Features(CursorCase, CliCase):
         backups = self.enterContext(tempfile.TemporaryDirectory())
         self.on_disk("--backup.dir", backups)
         saved = self.advance()
+        owner = self.report()
+        self.report(name="rabbit", kind="amqp")
         self.cli("backup", "create")
         self.crash()
         lost = self.advance(saved)
@@ -46,6 +48,9 @@ class Features(CursorCase, CliCase):
         self.b.start()
         self.assertEqual((self.cursor()["version"], self.count("available")), (saved, 1))
         self.assertGreater(int(self.advance(saved)), int(lost))
+        self.assertEqual(self.report(), owner)
+        self.assertEqual([source["name"] for source in self.sources() if "gaps" in source], ["rabbit"])
+        self.assertIn("the broker was restored", self.problems())
 
 
 if __name__ == "__main__":

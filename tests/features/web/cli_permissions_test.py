@@ -98,6 +98,8 @@ cache get mail-cache k => {cached}
 cache invalidate mail-cache k => invalidated
 source list => unrelated
 source get ledger => unrelated
+source ack shop => acknowledged
+source seek shop --latest --no-wait --yes => pending
 source reset shop --yes => reset
 source delete shop --yes => deleted
 dead redrive {dead}
@@ -255,6 +257,9 @@ class LeastPermission(CliCase):
         ids = self.populate() | {"metrics_port": str(self.b.http_port)}
         for name, principal, arguments, expected in steps():
             with self.subTest(arguments, principal=principal):
+                if name == "source ack":  # An earlier gap would make `status` fail.
+                    report = {"kind": "kafka", "relay": {"instance": "i", "state": "up"}, "gaps": ["lost"]}
+                    self.b.web("ReportSource", {"queue": "mail", "name": "shop"} | report, ROOT)
                 if name == "top":
                     output = self.first_screen_of_top(principal)
                 else:

@@ -17,6 +17,8 @@ LOAD_ALERTS = {"PenstockCommitsSlow", "PenstockMetricsIncomplete", "PenstockRepl
 CLUSTER_PANELS = {"Partitions led", "Cluster problems", "Replication lag", "etcd latency (p99)"}
 # These need TLS, an access file, a finished scrub or a rejected connection.
 CONDITIONAL_METRICS = {
+    "penstock_source_up",
+    "penstock_source_gap",
     "penstock_tls_certificate_left_seconds",
     "penstock_access_file_valid",
     "penstock_access_token_left_seconds",

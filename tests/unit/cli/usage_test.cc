@@ -110,6 +110,8 @@ TEST_F(UsageTest, EveryCommandPrintsJsonAndYaml) {
       // These need a real broker; cursors_api tests their output.
       "source list",
       "source get",
+      "source ack",
+      "source seek",
       "source reset",
       "source delete",
       // These need an access file or write keys; web_commands tests their output.
