@@ -14,6 +14,7 @@ set(on_mariadb OnMariaDb FULL_ONLY REQUIRES mariadbd openssl /usr/lib/python3/di
 set(on_mysql OnMysql FULL_ONLY REQUIRES micromamba openssl /usr/lib/python3/dist-packages/pymysql)
 foreach(database sqlite postgres mariadb mysql)
   penstock_check(outbox_${database} COMMAND ${here}/outbox_test.py ${on_${database}} ${options})
+  penstock_check(outbox_health_${database} COMMAND ${here}/outbox_health_test.py ${on_${database}} DEFAULT --skip-slow COST 20 ${options})
   penstock_check(outbox_kill_${database} COMMAND ${here}/outbox_kill_test.py ${on_${database}} FULL_ONLY COST 90 ${options})
 endforeach()
 

@@ -34,6 +34,7 @@ class Config(RelayCase):
             (SQLITE | {"queue": "q"}, "unknown option"),
             ({"sqlite": {}}, "path: is required"),
             ({"sqlite": {"path": "x", "table": 'x"; DROP TABLE y'}}, "expected NAME"),
+            ({"mysql": {"url": "mysql://u@127.0.0.1/shop?tls=verify_ca"}}, "requires tls_ca"),
             ({"postgres": {}}, "set either url or url_file"),
             ({"postgres": {"url_file": "host=127.0.0.1 password=hunter2"}}, "cannot read the file in url_file"),
             ({"mysql": {"url": "mysql://u@127.0.0.1/shop", "password_file": "hunter2"}}, "file in password_file"),

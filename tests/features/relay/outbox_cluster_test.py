@@ -24,6 +24,7 @@ class Cluster(OutboxCase, TaskCluster):
         for queue in ("q", "apart"):
             self.db.commit(b"last", queue=queue)
             self.assert_relayed(*numbers(700), b"last", queue=queue)
+        self.assertNotIn("gaps", self.call("ListSources")["sources"][0])
         self.verify()
 
     @property

@@ -78,6 +78,7 @@ class OnSqlite(OutboxCase):
         self.assertGreaterEqual(len(expected), 100_000)
         self.assertEqual((lost, extra, self.db.errors()), (0, 0, []))
         self.assert_empty()
+        self.assertNotIn("gaps", self.call("ListSources")["sources"][0])
         self.assertTrue(sorted(tasks, key=lambda task: task[0]) == sorted(tasks), "a writer's rows were reordered")
 
     def test_memory_does_not_grow_with_the_backlog(self) -> None:

@@ -2,12 +2,13 @@
 """The outbox on each database. The arguments select the classes."""
 
 import json
+import socket
 from contextlib import ExitStack, closing
 from urllib.parse import urlsplit
 
 from databases import UUID, MariaDb, Mysql, Postgres
 from harness.tiers import main
-from harness.waiting import until
+from harness.waiting import LIMIT, until
 from outbox_case import OutboxCase, numbers
 from relay_case import payload_of
 
@@ -177,6 +178,28 @@ class OnMariaDb(AnyServer, OutboxCase):
         url = f"mysql://relay@{self.db.url.partition('@')[2]}?tls_ca={self.db.certificate}"
         self.relay(self.db.source(url=url, password_file=self.file(self.db.password)))
         self.assert_relayed(b"private")
+
+    def test_verify_ca_checks_the_issuer_but_not_the_host_name(self) -> None:
+        self.db.commit(b"private")
+        url = self.db.url.replace("127.0.0.1", "localhost")
+        for query in (f"tls_ca={self.db.certificate}", f"tls=verify_ca&tls_ca={self.db.make_certificate('other')}"):
+            self.relay(self.db.source(url=f"{url}?{query}")).await_log("source is down .*(TLS|SSL)")
+        self.assert_empty()
+        self.relay(self.db.source(url=f"{url}?tls=verify_ca&tls_ca={self.db.certificate}"))
+        self.assert_relayed(b"private")
+
+    def test_verify_ca_sends_no_login_to_a_server_without_tls(self) -> None:
+        with socket.create_connection(("127.0.0.1", urlsplit(self.db.url).port), LIMIT) as server:
+            greeting = bytearray(server.recv(1024))
+        greeting[greeting.index(0, 5) + 15] &= ~0x08  # the capability CLIENT_SSL
+        with socket.create_server(("127.0.0.1", 0)) as listener:
+            listener.settimeout(LIMIT)
+            url = f"mysql://u:p@127.0.0.1:{listener.getsockname()[1]}/shop?tls=verify_ca&tls_ca={self.db.certificate}"
+            relay = self.relay(self.db.source(url=url))
+            with listener.accept()[0] as connection:
+                connection.sendall(greeting)
+                self.assertEqual(connection.recv(1024), b"")
+        relay.await_log("SSL is required")
 
     def test_read_only_server_is_used_after_its_promotion(self) -> None:
         self.db.commit(b"waits")

@@ -63,7 +63,10 @@ absl::Status RunOutbox(const OutboxConfig& config, SourceContext& context) {
   ASSIGN_OR_RETURN(const std::unique_ptr<Database> database, OpenDatabase(config, context));
   Table table(*database, config.dialect, names, config.max_row_size);
   RETURN_IF_ERROR(Annotate(table.Read({0}).status(), "cannot read the table that `penstock-relay schema` defines"));
-  return Poller(table, context).Run(config.poll_interval);
+  SourceTable source(*database, config.dialect, names.source);
+  ASSIGN_OR_RETURN(const std::string server_id, database->ServerId());
+  ServerWatch watch(server_id, [&] { return OpenDatabase(config, context); });
+  return Poller(table, source, watch, context).Run(config.poll_interval);
 }
 
 SourceFunction ReadOutbox(Dialect dialect, const YamlNode& entry, const std::string& path, ConfigErrors* errors) {

@@ -21,12 +21,16 @@ class Database {
   virtual ~Database() = default;
   // Runs a SELECT, which sees all earlier commits and no uncommitted rows. Text is in the database's encoding.
   virtual absl::StatusOr<SqlRows> Query(const std::string& sql) = 0;
-  // Runs statements, each ending with a semicolon, in one durable transaction.
-  virtual absl::Status Commit(const std::string& statements) = 0;
+  // Runs statements, each ending with a semicolon, in one durable transaction. Returns the rows of a SELECT.
+  virtual absl::StatusOr<SqlRows> Commit(const std::string& statements) = 0;
   // Converts text that Query returned. Text without an equivalent is returned unchanged.
   virtual absl::StatusOr<std::string> ToUtf8(std::string text) { return text; }
   // Fails if a failover has made the server a replica without closing the connection.
-  virtual absl::Status CheckPrimary() { return absl::OkStatus(); }
+  virtual absl::Status CheckPrimary() = 0;
+  // Equal for connections to one database on one server. Empty if there is no server.
+  virtual absl::StatusOr<std::string> ServerId() { return std::string(); }
+  // Whether row-level security may hide some rows of the table, whose name is quoted.
+  virtual absl::StatusOr<bool> MayHideRows(const std::string& /*table*/) { return false; }
 };
 
 // Validates a libpq URL or connection string. Errors do not quote it.

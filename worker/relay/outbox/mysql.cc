@@ -1,10 +1,12 @@
 #include <mysql.h>
 
+#include <string_view>
 #include <utility>
 
 #include "common/status.h"
 #include "fmt/format.h"
 #include "worker/relay/outbox/database.h"
+#include "worker/relay/source.h"
 
 namespace penstock::relay::outbox {
 namespace {
@@ -17,6 +19,12 @@ class MysqlDatabase final : public Database {
     static const bool initialized = mysql_library_init(0, nullptr, nullptr) == 0;
     if (initialized) connection_.reset(mysql_init(nullptr));
     if (connection_ == nullptr) return absl::InternalError("cannot initialize the MariaDB client library");
+    // From version 3.4, disabling the check of the host name also disables that of the CA.
+    if (!url.verify_host && !std::string_view(mysql_get_client_info()).starts_with("3.3.")) {
+      return absl::FailedPreconditionError(
+          fmt::format("MySQL: tls=verify_ca needs MariaDB Connector/C 3.3, not {}; use the relay's container image",
+                      mysql_get_client_info()));
+    }
     if (!SetOptions(url) || mysql_real_connect(connection_.get(), url.host.c_str(), url.user.c_str(),
                                                url.password.c_str(), url.database.c_str(), url.port,
                                                NullIfEmpty(url.socket), CLIENT_MULTI_STATEMENTS) == nullptr) {
@@ -34,7 +42,12 @@ class MysqlDatabase final : public Database {
     ASSIGN_OR_RETURN(const SqlRows rows, Query("SELECT @@read_only, @@innodb_read_only"));
     const auto is_off = [](const std::string& setting) { return setting == "0" || setting == "OFF"; };
     if (is_off(rows.at(0).at(0)) && is_off(rows.at(0).at(1))) return absl::OkStatus();
-    return absl::FailedPreconditionError("MySQL: the server is read-only; connect to the primary");
+    return BlindError("MySQL: the server is read-only; connect to the primary");
+  }
+
+  absl::StatusOr<std::string> ServerId() override {
+    ASSIGN_OR_RETURN(const SqlRows rows, Query("SELECT concat_ws(' ', @@hostname, @@port, @@server_id, database())"));
+    return rows.at(0).at(0);
   }
 
   absl::StatusOr<SqlRows> Query(const std::string& sql) override {
@@ -48,8 +61,8 @@ class MysqlDatabase final : public Database {
     }
   }
 
-  absl::Status Commit(const std::string& statements) override {
-    return Query(fmt::format("START TRANSACTION; {} COMMIT", statements)).status();
+  absl::StatusOr<SqlRows> Commit(const std::string& statements) override {
+    return Query(fmt::format("START TRANSACTION; {} COMMIT", statements));
   }
 
  private:
@@ -63,6 +76,7 @@ class MysqlDatabase final : public Database {
     const unsigned int local_infile = 0;
     const unsigned int protocol = url.socket.empty() ? MYSQL_PROTOCOL_TCP : MYSQL_PROTOCOL_SOCKET;
     const auto tls = static_cast<my_bool>(url.tls);
+    const auto verify_host = static_cast<my_bool>(url.tls && url.verify_host);
     const std::pair<mysql_option, const void*> options[] = {
         {MYSQL_OPT_CONNECT_TIMEOUT, &connect_seconds},
         {MYSQL_OPT_READ_TIMEOUT, &io_seconds},
@@ -71,7 +85,9 @@ class MysqlDatabase final : public Database {
         {MYSQL_OPT_PROTOCOL, &protocol},
         {MYSQL_SET_CHARSET_NAME, "utf8mb4"},
         {MYSQL_OPT_SSL_ENFORCE, &tls},
-        {MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &tls},
+        {MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &verify_host},
+        // An empty fingerprint is not compared, but keeps the library from logging in to a server without TLS.
+        {MARIADB_OPT_TLS_PEER_FP, url.verify_host ? nullptr : ""},
         {MYSQL_OPT_SSL_CA, NullIfEmpty(url.tls_ca)},
         {MYSQL_OPT_SSL_CERT, NullIfEmpty(url.tls_cert)},
         {MYSQL_OPT_SSL_KEY, NullIfEmpty(url.tls_key)},

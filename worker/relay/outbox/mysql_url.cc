@@ -19,11 +19,16 @@ absl::Status ReadParameters(const std::string& query, MysqlUrl* url) {
     const std::pair<std::string, std::string> pair = absl::StrSplit(parameter, absl::MaxSplits('=', 1));
     if (paths.contains(pair.first)) {
       *paths.at(pair.first) = PercentDecode(pair.second);
+    } else if (parameter == "tls=verify_ca") {
+      url->verify_host = false;
     } else if (parameter != "tls=true") {
       return absl::InvalidArgumentError(
-          "invalid URL parameter; expected tls=true, tls_ca, tls_cert, tls_key or socket");
+          "invalid URL parameter; expected tls=true, tls=verify_ca, tls_ca, tls_cert, tls_key or socket");
     }
     if (pair.first.starts_with("tls")) url->tls = true;
+  }
+  if (!url->verify_host && url->tls_ca.empty()) {
+    return absl::InvalidArgumentError("invalid URL; tls=verify_ca requires tls_ca");
   }
   if (url->tls_cert.empty() == url->tls_key.empty()) return absl::OkStatus();
   return absl::InvalidArgumentError("invalid URL; set both tls_cert and tls_key, or neither");

@@ -17,6 +17,7 @@ struct MysqlUrl {
   // Query parameters. Each TLS file implies `tls`.
   std::string socket;
   bool tls = false;
+  bool verify_host = true;  // false for tls=verify_ca
   std::string tls_ca;
   std::string tls_cert;
   std::string tls_key;

@@ -1,6 +1,7 @@
 #include "worker/relay/outbox/poller.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "common/clock.h"
@@ -17,6 +18,8 @@ namespace {
 // A larger row is read alone.
 constexpr uint64_t kPollBytesMax = 2 << 20;
 constexpr size_t kKnownCursorsMax = 10'000;
+// Bounds the memory for their values.
+constexpr size_t kCursorsPerLoad = 64;
 
 }  // namespace
 
@@ -25,10 +28,14 @@ absl::Status Poller::Run(absl::Duration poll_interval) {
   const absl::Duration linger = std::min(absl::Milliseconds(5), poll_interval);
   absl::Duration wait = absl::ZeroDuration();
   while (context_.Sleep(wait)) {
+    if (watch_.ShouldReconnect()) {
+      LogFor("relay").info("the database has moved; reconnecting source={}", context_.name());
+      break;
+    }
     if (ElapsedNow() >= monitor_at_) RETURN_IF_ERROR(Monitor());
     ASSIGN_OR_RETURN(const Progress progress, Poll());
-    context_.SetPaused(backpressure_.active());
-    if (broker_up_) context_.ReportUp();
+    context_.SetPaused(backpressure_.active() || !owner_checked_);
+    if (healthy_) context_.ReportUp();
     if (progress == Progress::kIdle) {
       wait = std::clamp(wait * 2, linger, poll_interval);
     } else {
@@ -41,33 +48,73 @@ absl::Status Poller::Run(absl::Duration poll_interval) {
 absl::Status Poller::Monitor() {
   const absl::Duration start = ElapsedNow();
   RETURN_IF_ERROR(table_.CheckPrimary());
-  ASSIGN_OR_RETURN(const std::string identity, table_.Register(context_.name()));
-  if (std::exchange(identity_, identity) != identity) cursors_.clear();
+  // Polling continues after the errors in `health`, because some rows may be visible and some partitions available.
+  absl::Status health = table_.CheckVisibility();
+  if (!IsBlind(health)) RETURN_IF_ERROR(health);
+  const absl::StatusOr<std::string> owner = context_.Owner();
+  health.Update(owner.status());
+  owner_checked_ = owner.ok();
+  if (owner.ok()) {
+    RETURN_IF_ERROR(tracker_.Refresh(*owner));
+    context_.SetWarning(watch_.warning().empty() ? source_.Warning() : watch_.warning());
+    const auto cursors = context_.client().ListCursors(context_.name());
+    health.Update(cursors.status());
+    if (cursors.ok()) {
+      RETURN_IF_ERROR(tracker_.CheckAll(*cursors));
+      RejectSeeks(*cursors);
+    }
+  }
   ASSIGN_OR_RETURN(const Backlog backlog, table_.Measure());
   context_.SetLag(backlog.pending, backlog.oldest_age);
   context_.SetFailedRows(backlog.failed);
-  // Polling continues after an error, because other partitions may be available.
-  const absl::Status broker = context_.client().ListCursors(context_.name()).status();
-  broker_up_ = broker.ok();
-  if (!broker_up_) context_.ReportError(broker);
+  healthy_ = health.ok();
+  if (!healthy_) context_.ReportError(health);
   monitor_at_ = ElapsedNow() + std::clamp((ElapsedNow() - start) * 20, absl::Seconds(1), absl::Seconds(15));
   return absl::OkStatus();
 }
 
+// A list does not show seeks, but a seek changes a cursor's version without adding tasks.
+void Poller::RejectSeeks(const std::vector<SourceCursor>& cursors) {
+  std::map<std::string, KnownCursor> before = std::exchange(listed_, {});
+  std::vector<std::string> queues;
+  for (const SourceCursor& cursor : cursors) {
+    const KnownCursor& known = before[cursor.queue];
+    if (known.version == cursor.version) {
+      listed_[cursor.queue] = known;
+    } else if (known.task_count != cursor.task_count || queues.size() == kCursorsPerLoad) {
+      listed_[cursor.queue] = {.task_count = cursor.task_count};  // read once it is idle
+    } else {
+      queues.push_back(cursor.queue);
+    }
+  }
+  for (const absl::StatusOr<SourceCursor>& cursor : ReadCursors(context_, queues)) {
+    if (cursor.ok()) listed_[cursor->queue] = {cursor->version, cursor->task_count};  // otherwise it is read again
+  }
+}
+
 absl::StatusOr<Poller::Progress> Poller::Poll() {
+  if (!owner_checked_) return Progress::kIdle;
   const size_t limit = list_limit_;
   ASSIGN_OR_RETURN(const auto pending, table_.ListPending(backpressure_.BeginPoll(ElapsedNow()), limit));
   if (pending.empty()) return Progress::kIdle;
   ASSIGN_OR_RETURN(const std::vector<int64_t> ids, Prepare(pending));
   ASSIGN_OR_RETURN(auto batches, ReadBatches(ids));
-  if (!batches.empty()) RETURN_IF_ERROR(table_.SyncLog());
-  Send(std::move(batches));
+  if (!batches.empty()) RETURN_IF_ERROR(Send(std::move(batches)));
   RETURN_IF_ERROR(UpdateTable());
   return pending.size() == limit || ids.size() < pending.size() ? Progress::kMore : Progress::kCaughtUp;
 }
 
 absl::StatusOr<std::vector<int64_t>> Poller::Prepare(const std::vector<RowSummary>& pending) {
   if (cursors_.size() > kKnownCursorsMax) cursors_.clear();
+  std::set<std::string> unknown;
+  for (const RowSummary& row : pending) {
+    if (!cursors_.contains(row.queue) && ProblemOfName(row.queue).empty()) unknown.insert(row.queue);
+  }
+  const std::vector<std::string> queues(unknown.begin(), unknown.end());
+  for (size_t i = 0; i < queues.size(); i += kCursorsPerLoad) {
+    RETURN_IF_ERROR(LoadCursors(std::span(queues).subspan(i, std::min(kCursorsPerLoad, queues.size() - i))));
+  }
+
   std::map<std::string, size_t> room;  // rows, by queue
   std::vector<int64_t> ids;
   uint64_t bytes = 0;
@@ -75,7 +122,6 @@ absl::StatusOr<std::vector<int64_t>> Poller::Prepare(const std::vector<RowSummar
   for (const RowSummary& row : pending) {
     const auto [entry, is_new] = room.try_emplace(row.queue, kBatchRowsMax);
     if (is_new && ProblemOfName(row.queue).empty()) {
-      if (!cursors_.contains(row.queue) && !context_.stopping()) RETURN_IF_ERROR(LoadCursor(row.queue));
       entry->second = cursors_.contains(row.queue) ? backpressure_.BatchRows(row.queue) : 0;
     }
     if (entry->second == 0) continue;
@@ -90,24 +136,31 @@ absl::StatusOr<std::vector<int64_t>> Poller::Prepare(const std::vector<RowSummar
   return ids;
 }
 
-absl::Status Poller::LoadCursor(const std::string& queue) {
-  const absl::StatusOr<SourceCursor> cursor = context_.ReadCursor(queue);
-  if (!cursor.ok()) {
-    Pause(queue, cursor.status());
-    return absl::OkStatus();
+absl::Status Poller::LoadCursors(std::span<const std::string> queues) {
+  const std::vector<absl::StatusOr<SourceCursor>> cursors = ReadCursors(context_, queues);
+  for (size_t i = 0; i < queues.size() && !context_.stopping(); ++i) {
+    const std::string& queue = queues[i];
+    const absl::StatusOr<SourceCursor>& cursor = cursors[i];
+    if (!cursor.ok()) {
+      Pause(queue, cursor.status());
+      continue;
+    }
+    const std::optional<std::vector<RowKey>> keys = DecodeCursorValue(source_.row().identity, cursor->value);
+    if (!keys) {
+      return absl::FailedPreconditionError(
+          fmt::format("cursor {0} of queue {1} belongs to another source; give each outbox its own name, or run "
+                      "`penstock source reset {0} --queue {1}` if the database was recreated",
+                      context_.name(), queue));
+    }
+    RETURN_IF_ERROR(tracker_.Check(*cursor));
+    if (enqueued_.size() + keys->size() > kBatchRowsMax) RETURN_IF_ERROR(UpdateTable());
+    enqueued_.insert(enqueued_.end(), keys->begin(), keys->end());
+    if (!tracker_.IsBehind(queue, cursor->task_count)) task_counts_[queue] = cursor->task_count;
+    KnownCursor& known = cursors_[queue];
+    known = {cursor->version, cursor->task_count};
+    if (!keys->empty()) known.first_row = keys->front();
   }
-  const std::optional<std::vector<RowKey>> keys = DecodeCursorValue(identity_, cursor->value);
-  if (!keys) {
-    return absl::FailedPreconditionError(
-        fmt::format("cursor {0} of queue {1} belongs to another source; give each outbox its own name, or run "
-                    "`penstock source reset {0} --queue {1}` if the database was recreated",
-                    context_.name(), queue));
-  }
-  RETURN_IF_ERROR(table_.Delete(*keys));
-  KnownCursor& known = cursors_[queue];
-  known.version = cursor->version;
-  if (!keys->empty()) known.first_row = keys->front();
-  return absl::OkStatus();
+  return UpdateTable();
 }
 
 absl::StatusOr<std::vector<Batch>> Poller::ReadBatches(const std::vector<int64_t>& ids) {
@@ -137,10 +190,20 @@ absl::StatusOr<std::vector<Batch>> Poller::ReadBatches(const std::vector<int64_t
   return batches;
 }
 
-void Poller::Send(std::vector<Batch> batches) {
-  for (const SendResult& result : SendBatches(context_, identity_, std::move(batches))) {
+absl::Status Poller::Send(std::vector<Batch> batches) {
+  RETURN_IF_ERROR(tracker_.BeginBatch());
+  for (Batch& batch : batches) {
+    batch.number = source_.row().batches;
+    // Another relay has advanced this cursor. A restored broker could still accept the old version.
+    if (tracker_.IsBehind(batch.queue, cursors_.at(batch.queue).task_count)) cursors_.erase(batch.queue);
+  }
+  std::erase_if(batches, [this](const Batch& batch) { return !cursors_.contains(batch.queue); });
+
+  for (const SendResult& result : SendBatches(context_, source_.row().identity, std::move(batches))) {
     if (!result.enqueued.empty()) {
-      cursors_[result.queue] = {result.cursor_version, result.enqueued.front()};
+      KnownCursor& known = cursors_.at(result.queue);
+      known = {result.cursor_version, known.task_count + result.enqueued.size(), result.enqueued.front()};
+      task_counts_[result.queue] = known.task_count;
       backpressure_.OnAccepted(result.queue, result.enqueued.size());
     }
     if (result.cursor_unknown) cursors_.erase(result.queue);
@@ -148,10 +211,12 @@ void Poller::Send(std::vector<Batch> batches) {
     enqueued_.insert(enqueued_.end(), result.enqueued.begin(), result.enqueued.end());
     rejected_.insert(rejected_.end(), result.rejected.begin(), result.rejected.end());
   }
+  return absl::OkStatus();
 }
 
 absl::Status Poller::UpdateTable() {
-  RETURN_IF_ERROR(table_.Delete(std::exchange(enqueued_, {})));
+  RETURN_IF_ERROR(
+      source_.CommitProgress(std::exchange(task_counts_, {}), table_.DeleteStatements(std::exchange(enqueued_, {}))));
   if (rejected_.empty()) return absl::OkStatus();
   const size_t count = rejected_.size();
   const int64_t id = rejected_.front().key.id;

@@ -4,12 +4,16 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
 #include "worker/relay/outbox/backpressure.h"
 #include "worker/relay/outbox/sender.h"
+#include "worker/relay/outbox/server_watch.h"
+#include "worker/relay/outbox/source_table.h"
 #include "worker/relay/outbox/table.h"
+#include "worker/relay/outbox/tracker.h"
 #include "worker/relay/source.h"
 
 namespace penstock::relay::outbox {
@@ -25,43 +29,51 @@ namespace penstock::relay::outbox {
 // need no lock, and may crash or stall anywhere.
 class Poller {
  public:
-  Poller(Table& table, SourceContext& context) : table_(table), context_(context) {}
+  Poller(Table& table, SourceTable& source, ServerWatch& watch, SourceContext& context)
+      : table_(table), source_(source), watch_(watch), context_(context), tracker_(source, context) {}
 
-  // Returns when the relay stops, the database fails, or a cursor belongs to another source.
+  // Returns when the relay stops, the database fails or moves, or the outbox or a cursor belongs to another source.
   absl::Status Run(absl::Duration poll_interval);
 
  private:
   enum class Progress { kIdle, kCaughtUp, kMore };
   struct KnownCursor {
     uint64_t version = 0;
+    uint64_t task_count = 0;
     std::optional<RowKey> first_row = {};  // detects deletes that have no effect
   };
 
   absl::Status Monitor();
+  void RejectSeeks(const std::vector<SourceCursor>& cursors);
   absl::StatusOr<Progress> Poll();
   // Steps 1 and 2. Returns the ids to read.
   absl::StatusOr<std::vector<int64_t>> Prepare(const std::vector<RowSummary>& pending);
-  absl::Status LoadCursor(const std::string& queue);
+  absl::Status LoadCursors(std::span<const std::string> queues);
   // Step 3.
   absl::StatusOr<std::vector<Batch>> ReadBatches(const std::vector<int64_t>& ids);
   // Step 4.
-  void Send(std::vector<Batch> batches);
+  absl::Status Send(std::vector<Batch> batches);
   absl::Status UpdateTable();
   void Pause(const std::string& queue, const absl::Status& cause);
 
   Table& table_;
+  SourceTable& source_;
+  ServerWatch& watch_;
   SourceContext& context_;
-  std::string identity_;
+  Tracker tracker_;
   std::map<std::string, KnownCursor> cursors_;  // by queue; between polls, step 2 is done for each
   Backpressure backpressure_;
   size_t list_limit_ = kBatchRowsMax;
 
-  // Written to the table at the end of each poll.
+  // Written to the database by UpdateTable.
   std::vector<RowKey> enqueued_;
+  TaskCounts task_counts_;
   std::vector<RowError> rejected_;
 
   absl::Duration monitor_at_ = -absl::InfiniteDuration();
-  bool broker_up_ = false;
+  std::map<std::string, KnownCursor> listed_;  // as of the last RejectSeeks
+  bool owner_checked_ = false;
+  bool healthy_ = false;
 };
 
 }  // namespace penstock::relay::outbox

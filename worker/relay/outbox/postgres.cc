@@ -13,8 +13,10 @@
 #include "common/logging.h"
 #include "common/server_url.h"
 #include "common/status.h"
+#include "fmt/format.h"
 #include "worker/relay/outbox/database.h"
 #include "worker/relay/outbox/sql.h"
+#include "worker/relay/source.h"
 
 namespace penstock::relay::outbox {
 namespace {
@@ -27,6 +29,14 @@ constexpr char kLocalSettings[] =
 // Otherwise one row that the server cannot convert to UTF-8 would fail every read.
 constexpr char kNoConversion[] = "SET LOCAL client_encoding = 'SQL_ASCII';";
 constexpr std::string_view kUntranslatableCharacter = "22P05";
+// `row_security = off` would also fail for a role whose policy shows it every row.
+constexpr char kMayHideRows[] =
+    "SELECT row_security_active('{0}') AND (bool_or(polpermissive AND is_true) IS NOT TRUE OR "
+    "bool_or(NOT polpermissive AND NOT is_true) IS TRUE) "
+    "FROM (SELECT polpermissive, pg_get_expr(polqual, polrelid) = 'true' AS is_true FROM pg_policy "
+    "WHERE polrelid = '{0}'::regclass AND polcmd IN ('*', 'r') AND EXISTS "
+    "(SELECT FROM unnest(polroles) AS id WHERE CASE id WHEN 0 THEN true ELSE pg_has_role(id, 'USAGE') END)) AS "
+    "policies";
 
 using PgConnection = std::unique_ptr<PGconn, decltype(&PQfinish)>;
 using PgResult = std::unique_ptr<PGresult, decltype(&PQclear)>;
@@ -60,7 +70,24 @@ class PostgresDatabase final : public Database {
     return rows;
   }
 
-  absl::Status Commit(const std::string& statements) override { return Query(statements).status(); }
+  absl::StatusOr<SqlRows> Commit(const std::string& statements) override { return Query(statements); }
+
+  absl::Status CheckPrimary() override {
+    ASSIGN_OR_RETURN(const SqlRows rows, Query("SHOW transaction_read_only"));
+    if (rows.at(0).at(0) == "off") return absl::OkStatus();
+    return BlindError("PostgreSQL: the server is read-only; connect to the primary");
+  }
+
+  absl::StatusOr<std::string> ServerId() override {
+    ASSIGN_OR_RETURN(const SqlRows rows,
+                     Query("SELECT (pg_postmaster_start_time(), current_database(), current_schemas(false))::text"));
+    return rows.at(0).at(0);
+  }
+
+  absl::StatusOr<bool> MayHideRows(const std::string& table) override {
+    ASSIGN_OR_RETURN(const SqlRows rows, Query(fmt::format(kMayHideRows, table)));
+    return rows.at(0).at(0) == "t";
+  }
 
   absl::StatusOr<std::string> ToUtf8(std::string text) override {
     if (encoding_ == "UTF8" || encoding_ == "SQL_ASCII") return text;
@@ -140,7 +167,10 @@ absl::StatusOr<std::unique_ptr<Database>> ConnectPostgres(const std::string& url
   const char* const values[] = {"10", "penstock-relay", url.c_str(), password.c_str(), "UTF8", "read-write", nullptr};
   PgConnection connection(PQconnectdbParams(keys, values, /*expand_dbname=*/1), PQfinish);
   if (PQstatus(connection.get()) != CONNECTION_OK || PQsetnonblocking(connection.get(), 1) != 0) {
-    return PostgresError(PQerrorMessage(connection.get()));
+    const absl::Status error = PostgresError(PQerrorMessage(connection.get()));
+    const std::string message(error.message());
+    // libpq has no error code for a mismatch of target_session_attrs.
+    return message.find("session is read-only") == std::string::npos ? error : BlindError(message);
   }
   const auto log_notice = [](void*, const char* text) { LogFor("relay").debug("PostgreSQL notice text={}", text); };
   PQsetNoticeProcessor(connection.get(), log_notice, nullptr);

@@ -19,7 +19,10 @@ constexpr char kPostgresSchema[] = R"(CREATE TABLE IF NOT EXISTS {0} (
 CREATE TABLE IF NOT EXISTS {1} (
   id integer PRIMARY KEY CHECK (id = 1),
   name varchar(256) NOT NULL,
-  uid varchar(64) NOT NULL
+  uid varchar(64) NOT NULL,
+  owner varchar(64),
+  batches bigint NOT NULL DEFAULT 0,
+  progress text
 );
 )";
 
@@ -37,7 +40,10 @@ CREATE TABLE IF NOT EXISTS {1} (
   id integer PRIMARY KEY CHECK (id = 1),
   name varchar(256) NOT NULL,
   uid varchar(64) NOT NULL,
-  syncs bigint NOT NULL DEFAULT 0
+  syncs bigint NOT NULL DEFAULT 0,
+  owner varchar(64),
+  batches bigint NOT NULL DEFAULT 0,
+  progress text
 ) ENGINE = InnoDB CHARACTER SET utf8mb4 COLLATE utf8mb4_bin;
 )";
 
@@ -56,7 +62,10 @@ constexpr char kSqliteSchema[] = R"(CREATE TABLE IF NOT EXISTS {0} (
 CREATE TABLE IF NOT EXISTS {1} (
   id integer PRIMARY KEY CHECK (id = 1),
   name text NOT NULL,
-  uid text NOT NULL
+  uid text NOT NULL,
+  owner text,
+  batches bigint NOT NULL DEFAULT 0,
+  progress text
 );
 )";
 
@@ -66,6 +75,16 @@ std::string Schema(Dialect dialect, const TableNames& names) {
   if (dialect == Dialect::kPostgres) return fmt::format(kPostgresSchema, names.rows, names.source);
   if (dialect == Dialect::kMysql) return fmt::format(kMysqlSchema, names.rows, names.source);
   return fmt::format(kSqliteSchema, names.rows, names.source);
+}
+
+std::string AddTrackingColumns(Dialect dialect, const std::string& source_table) {
+  const bool sqlite = dialect == Dialect::kSqlite;
+  return fmt::format("ALTER TABLE {0} ADD owner {1}{2} ADD batches bigint NOT NULL DEFAULT 0{2} ADD progress text;",
+                     source_table, sqlite ? "text" : "varchar(64)", sqlite ? "; ALTER TABLE " + source_table : ",");
+}
+
+absl::Status WrongSchema() {
+  return absl::FailedPreconditionError("the outbox tables differ from the output of `penstock-relay schema`");
 }
 
 }  // namespace penstock::relay::outbox

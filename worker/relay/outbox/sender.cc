@@ -7,10 +7,10 @@
 #include <thread>
 #include <utility>
 
+#include "absl/functional/function_ref.h"
 #include "client/call_status.h"
 #include "common/status.h"
 #include "common/status_details.h"
-#include "fmt/format.h"
 #include "worker/relay/outbox/cursor_value.h"
 
 namespace penstock::relay::outbox {
@@ -49,7 +49,7 @@ absl::Status EnqueueFirstRows(SourceContext& context, const std::string& identit
   std::vector<RowKey> keys(batch.keys.data(), batch.keys.data() + count);
   SourceCursor cursor = {.queue = batch.queue, .name = context.name(), .version = batch.cursor_version};
   cursor.value = EncodeCursorValue(identity, &keys);
-  cursor.description = fmt::format("outbox row {}", keys.back().id);
+  cursor.description = DescribeCursor(keys.back().id, batch.number);
   std::vector<NewTask> tasks(batch.tasks.data(), batch.tasks.data() + keys.size());
   ASSIGN_OR_RETURN(const AdvancedCursor advanced, context.client().AdvanceCursor(cursor, std::move(tasks)));
   context.CountEnqueued(keys.size());
@@ -80,21 +80,41 @@ SendResult SendBatch(SourceContext& context, const std::string& identity, Batch 
   return result;
 }
 
+absl::StatusOr<SourceCursor> ReadCursorWithoutSeek(SourceContext& context, const std::string& queue) {
+  if (context.stopping()) return absl::CancelledError("the relay is stopping");
+  ASSIGN_OR_RETURN(SourceCursor cursor, context.ReadCursor(queue));
+  if (!cursor.seek) return cursor;
+  cursor.seek_error =
+      "an outbox has no position, because relayed rows are deleted; delete rows to skip them, or insert them again to "
+      "repeat them";
+  ASSIGN_OR_RETURN(const AdvancedCursor advanced, context.client().AdvanceCursor(cursor, {}));
+  cursor.version = advanced.version;
+  return cursor;
+}
+
+void RunConcurrently(size_t count, absl::FunctionRef<void(size_t)> request) {
+  std::atomic<size_t> next = 0;
+  const auto run = [&] {
+    for (size_t i = next++; i < count; i = next++) request(i);
+  };
+  std::vector<std::thread> threads;
+  while (threads.size() + 1 < std::min(count, kRequestsInFlightMax)) threads.emplace_back(run);
+  run();
+  for (std::thread& thread : threads) thread.join();
+}
+
 }  // namespace
 
 std::vector<SendResult> SendBatches(SourceContext& context, const std::string& identity, std::vector<Batch> batches) {
   std::vector<SendResult> results(batches.size());
-  std::atomic<size_t> next = 0;
-  const auto send = [&] {
-    for (size_t i = next++; i < batches.size(); i = next++) {
-      results[i] = SendBatch(context, identity, std::move(batches[i]));
-    }
-  };
-  std::vector<std::thread> threads;
-  while (threads.size() + 1 < std::min(batches.size(), kRequestsInFlightMax)) threads.emplace_back(send);
-  send();
-  for (std::thread& thread : threads) thread.join();
+  RunConcurrently(batches.size(), [&](size_t i) { results[i] = SendBatch(context, identity, std::move(batches[i])); });
   return results;
+}
+
+std::vector<absl::StatusOr<SourceCursor>> ReadCursors(SourceContext& context, std::span<const std::string> queues) {
+  std::vector<absl::StatusOr<SourceCursor>> cursors(queues.size());
+  RunConcurrently(queues.size(), [&](size_t i) { cursors[i] = ReadCursorWithoutSeek(context, queues[i]); });
+  return cursors;
 }
 
 }  // namespace penstock::relay::outbox

@@ -2,6 +2,7 @@
 #define PENSTOCK_WORKER_RELAY_OUTBOX_SENDER_H_
 
 #include <cstdint>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -16,6 +17,7 @@ struct Batch {
   uint64_t cursor_version = 0;
   std::vector<RowKey> keys;
   std::vector<NewTask> tasks;
+  uint64_t number = 0;  // see DescribeCursor
 };
 
 // Rows that are neither enqueued nor rejected stay pending.
@@ -31,6 +33,9 @@ struct SendResult {
 // Enqueues as many of each batch's first rows as the broker accepts, and advances its queue's cursor once. Batches are
 // sent concurrently, so that they share the broker's disk syncs. Returns one result per batch.
 std::vector<SendResult> SendBatches(SourceContext& context, const std::string& identity, std::vector<Batch> batches);
+
+// Reads the queues' cursors concurrently, and rejects their pending seeks.
+std::vector<absl::StatusOr<SourceCursor>> ReadCursors(SourceContext& context, std::span<const std::string> queues);
 
 }  // namespace penstock::relay::outbox
 

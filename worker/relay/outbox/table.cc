@@ -4,17 +4,14 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/numbers.h"
-#include "common/random.h"
 #include "common/status.h"
 #include "fmt/format.h"
 #include "fmt/ranges.h"
+#include "worker/relay/outbox/schema.h"
+#include "worker/relay/source.h"
 
 namespace penstock::relay::outbox {
 namespace {
-
-absl::Status WrongSchema() {
-  return absl::FailedPreconditionError("the outbox tables differ from the output of `penstock-relay schema`");
-}
 
 // A missing or future created_at has age zero.
 absl::Duration ParseAge(const std::string& text) {
@@ -32,20 +29,13 @@ std::string PrintableAscii(const std::string& message) {
 
 }  // namespace
 
-absl::StatusOr<std::string> Table::Register(const std::string& source) {
-  const std::string query = fmt::format("SELECT name, uid FROM {} WHERE id = 1", names_.source);
-  ASSIGN_OR_RETURN(SqlRows rows, database_.Query(query));
-  if (rows.empty()) {
-    const bool mysql = dialect_ == Dialect::kMysql;
-    RETURN_IF_ERROR(database_.Commit(fmt::format("INSERT {} INTO {} (id, name, uid) VALUES (1, {}, '{}') {};",
-                                                 mysql ? "IGNORE" : "", names_.source, QuoteText(dialect_, source),
-                                                 RandomHexId(), mysql ? "" : "ON CONFLICT DO NOTHING")));
-    ASSIGN_OR_RETURN(rows, database_.Query(query));
-  }
-  if (rows.size() != 1 || rows[0][1].size() > 64) return WrongSchema();
-  if (rows[0][0] == source) return rows[0][1];
-  return absl::FailedPreconditionError(
-      fmt::format("table {} belongs to the source '{}'; use that name in every relay", names_.rows, rows[0][0]));
+absl::Status Table::CheckVisibility() {
+  ASSIGN_OR_RETURN(const bool hidden, database_.MayHideRows(names_.rows));
+  if (!hidden) return absl::OkStatus();
+  return BlindError(fmt::format(
+      "row-level security may hide rows of {} from the relay; give its role BYPASSRLS, or a policy with USING (true) "
+      "and no restrictive policy",
+      names_.rows));
 }
 
 absl::StatusOr<std::vector<RowSummary>> Table::ListPending(const std::vector<std::string>& excluded_queues,
@@ -92,20 +82,14 @@ absl::StatusOr<std::vector<Row>> Table::Read(const std::vector<int64_t>& ids) {
   return rows;
 }
 
-absl::Status Table::SyncLog() {
-  if (dialect_ != Dialect::kMysql) return absl::OkStatus();
-  // Without a synced binary log, InnoDB shows a commit before it is durable. A later commit syncs all earlier ones.
-  return database_.Commit(fmt::format("UPDATE {} SET syncs = syncs + 1 WHERE id = 1;", names_.source));
-}
-
-absl::Status Table::Delete(std::vector<RowKey> keys) {
-  if (keys.empty()) return absl::OkStatus();
+std::string Table::DeleteStatements(std::vector<RowKey> keys) const {
+  if (keys.empty()) return "";
   if (dialect_ == Dialect::kMysql) {
     // With a list of ids, InnoDB may scan the table and wait for uncommitted rows. The order prevents deadlocks.
     std::sort(keys.begin(), keys.end(), [](const RowKey& a, const RowKey& b) { return a.id < b.id; });
     std::string statements;
     for (const RowKey& key : keys) statements += fmt::format("DELETE FROM {} WHERE {};", names_.rows, Matches(key));
-    return database_.Commit(statements);
+    return statements;
   }
   std::vector<int64_t> ids;
   std::vector<std::string> pairs;
@@ -113,8 +97,8 @@ absl::Status Table::Delete(std::vector<RowKey> keys) {
     ids.push_back(key.id);
     pairs.push_back(QuoteText(dialect_, fmt::format("{}:{}", key.id, key.uid)));
   }
-  return database_.Commit(fmt::format("DELETE FROM {} WHERE {} AND (id || ':' || uid) IN ({});", names_.rows,
-                                      HasId(ids), fmt::join(pairs, ",")));
+  return fmt::format("DELETE FROM {} WHERE {} AND (id || ':' || uid) IN ({});", names_.rows, HasId(ids),
+                     fmt::join(pairs, ","));
 }
 
 absl::Status Table::SetErrors(std::vector<RowError> errors) {
@@ -125,7 +109,7 @@ absl::Status Table::SetErrors(std::vector<RowError> errors) {
     statements += fmt::format("UPDATE {} SET error = {} WHERE {};", names_.rows,
                               QuoteText(dialect_, PrintableAscii(error.message)), Matches(error.key));
   }
-  return database_.Commit(statements);
+  return database_.Commit(statements).status();
 }
 
 absl::StatusOr<Backlog> Table::Measure() {

@@ -31,16 +31,14 @@ class Table {
       : database_(database), dialect_(dialect), names_(std::move(names)), max_row_size_(max_row_size) {}
 
   absl::Status CheckPrimary() { return database_.CheckPrimary(); }
-  // Binds the outbox to a source name on first use, and returns its random identity. Fails for any other name, whose
-  // separate cursors would enqueue rows twice.
-  absl::StatusOr<std::string> Register(const std::string& source);
+  // Returns a BlindError if reads may omit rows. The connection then remains usable.
+  absl::Status CheckVisibility();
 
   absl::StatusOr<std::vector<RowSummary>> ListPending(const std::vector<std::string>& excluded_queues, size_t limit);
   // Omits rows that are no longer pending.
   absl::StatusOr<std::vector<Row>> Read(const std::vector<int64_t>& ids);
-  // Returns once the commits that earlier reads saw would survive a crash of the database.
-  absl::Status SyncLog();
-  absl::Status Delete(std::vector<RowKey> keys);
+  // For SourceTable::CommitProgress.
+  std::string DeleteStatements(std::vector<RowKey> keys) const;
   absl::Status SetErrors(std::vector<RowError> errors);
   // Counts the first rows, and estimates the rest from their ids.
   absl::StatusOr<Backlog> Measure();

@@ -11,5 +11,8 @@ CREATE TABLE IF NOT EXISTS "penstock_outbox" (
 CREATE TABLE IF NOT EXISTS "penstock_outbox_source" (
   id integer PRIMARY KEY CHECK (id = 1),
   name varchar(256) NOT NULL,
-  uid varchar(64) NOT NULL
+  uid varchar(64) NOT NULL,
+  owner varchar(64),
+  batches bigint NOT NULL DEFAULT 0,
+  progress text
 );
