@@ -38,7 +38,15 @@ function circuitFinding({ openCircuits }: BrokerStatus): Finding[] {
 }
 
 function findingsOf({ broker, queues, workers }: Status): Finding[] {
-  const ofBroker = (level: Level) => (text: string) => ({ level, subject: 'Broker', text: sentence(text) });
+  const ofBroker =
+    (level: Level) =>
+    (text: string): Finding => ({
+      level,
+      text: sentence(text),
+      ...(/^(partition 0: )?source /.test(text)
+        ? { subject: 'Sources', href: href('sources') }
+        : { subject: 'Broker' }),
+    });
   const findings = [
     ...(broker.problems ?? []).map(ofBroker('bad')),
     ...circuitFinding(broker),

@@ -13,6 +13,25 @@ bothWays('a source cursor is shown, reset and deleted', async (broker, tab, act)
   await tab.see('No source cursors');
 });
 
+bothWays('a source with a gap is shown, acknowledged and deleted', async (broker, tab, act) => {
+  await broker.call('SourceService/ReportSource', {
+    name: 'shop',
+    kind: 'postgres',
+    relay: { instance: 'a', state: 'SOURCE_STATE_UP' },
+    gaps: ['30 rows were lost'],
+    stopping: true,
+  });
+  await tab.open('');
+  await tab.see('Source shop is down');
+  await tab.open('sources');
+  await tab.see('30 rows were lost', tab.region('Health'));
+  await tab.isUsable();
+  await act('Acknowledge', {});
+  assert.equal((await broker.call('SourceService/ListSources', {})).sources![0]!.gaps, undefined);
+  await act('Delete', { typed: 'shop' });
+  await tab.see('No relay has reported a source');
+});
+
 bothWays('events are turned on, changed and turned off', async (broker, tab, act) => {
   for (const name of ['q', 'sink']) await broker.call('AdminService/CreateQueue', { queue: { name } });
   const events = async () => (await broker.call('AdminService/GetQueue', { name: 'q' })).queue!.settings!.events;
