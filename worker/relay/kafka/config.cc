@@ -87,11 +87,13 @@ SourceFunction ReadSource(const YamlNode& entry, const std::string& path, Config
   options.mapping.Declare(set);
   set.Choice({.path = "kafka.start", .what = "Where a new source starts."}, &options.start,
              std::vector<std::string>{"earliest", "latest"});
+  set.Text({.path = "kafka.start_group", .what = "The consumer group at whose offsets a new source starts."},
+           &options.start_group);
   set.Text({.path = "kafka.consumer_group", .what = "The consumer group that assigns partitions."},
            &options.consumer_group);
   options.kafka = ReadTopicOptions(reader);
   options.mapping.Validate(reader);
-  return [options](SourceContext& context) { return RelayTopic(options, context); };
+  return MakeSource(options);
 }
 
 HandlerSetup ReadHandler(const YamlNode& entry, const std::string& path, ConfigErrors* errors) {

@@ -23,6 +23,7 @@ struct SourceOptions {
   messages::Mapping mapping;
   TopicOptions kafka;
   std::string start = "earliest";
+  std::string start_group;
   std::string consumer_group;
 };
 

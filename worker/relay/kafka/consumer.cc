@@ -1,7 +1,9 @@
 #include "worker/relay/kafka/consumer.h"
 
+#include <span>
 #include <utility>
 
+#include "absl/time/clock.h"
 #include "common/logging.h"
 #include "common/status.h"
 #include "fmt/format.h"
@@ -11,19 +13,18 @@ namespace {
 
 constexpr size_t kRecordsMax = 4'096;
 
-bool HasFetchQueueBackoff() { return rd_kafka_version() >= 0x020200ff; }
-
 }  // namespace
 
 Consumer::~Consumer() {
-  if (handle_.get() == nullptr) return;
+  if (!subscribed_) return;
   if (const rd_kafka_resp_err_t code = rd_kafka_consumer_close(handle_.get()); code != RD_KAFKA_RESP_ERR_NO_ERROR) {
     LogFor("relay").warn("cannot leave the consumer group topic={} error={}", options_.kafka.topic,
                          std::string_view(rd_kafka_err2str(code)));
   }
 }
 
-absl::Status Consumer::Join(const std::string& group) {
+absl::Status Consumer::Open(const std::string& group) {
+  group_ = group;
   Properties defaults = {{"check.crcs", "true"},
                          {"fetch.wait.max.ms", "100"},
                          {"queued.max.messages.kbytes", std::to_string(Prefetch::kQueueBytes >> 10)},
@@ -38,9 +39,14 @@ absl::Status Consumer::Join(const std::string& group) {
                                 {"group.id", group},
                                 {"partition.assignment.strategy", "range"}};
   ASSIGN_OR_RETURN(Owned<rd_kafka_conf_t> conf, MakeConf(options_.kafka, defaults, overrides));
+  session_timeout_ = absl::Milliseconds(std::stoi(GetProperty(conf.get(), "session.timeout.ms")));
   RETURN_IF_ERROR(Check(prefetch_.Install(conf.get())));
   RETURN_IF_ERROR(handle_.Open(RD_KAFKA_CONSUMER, std::move(conf), std::bind_front(&Consumer::Rebalance, this)));
-  RETURN_IF_ERROR(Check(rd_kafka_poll_set_consumer(handle_.get())));
+  return Check(rd_kafka_poll_set_consumer(handle_.get()));
+}
+
+absl::Status Consumer::Join() {
+  subscribed_ = true;
   const Owned<rd_kafka_topic_partition_list_t> topics = ToList({});
   rd_kafka_topic_partition_list_add(topics.get(), options_.kafka.topic.c_str(), RD_KAFKA_PARTITION_UA);
   return Check(rd_kafka_subscribe(handle_.get(), topics.get()));
@@ -64,7 +70,7 @@ absl::StatusOr<Batch> Consumer::Poll() {
   for (int wait_ms = backlogged < 0 ? 100 : 0; !batch.full; wait_ms = 0) {
     Owned<rd_kafka_message_t> record(rd_kafka_consumer_poll(handle_.get(), wait_ms));
     if (record == nullptr && backlogged >= 0) {
-      WakeFetcher(std::exchange(backlogged, -1));
+      handle_.WakeFetchers(options_.kafka.topic, {{std::exchange(backlogged, -1), 0}});
       record.reset(rd_kafka_consumer_poll(handle_.get(), 10));
     }
     if (record == nullptr) break;
@@ -93,14 +99,6 @@ absl::StatusOr<Batch> Consumer::Poll() {
   return batch;
 }
 
-// Before version 2.2, a fetcher that found the local queue full sleeps for up to 1 s, unless it gets another request.
-void Consumer::WakeFetcher(int32_t partition) {
-  if (HasFetchQueueBackoff()) return;
-  int64_t offset = RD_KAFKA_OFFSET_END;
-  // Only the request matters. If it fails, the fetcher wakes up by itself.
-  handle_.ResolveOffset(options_.kafka.topic, partition, /*timeout_ms=*/1'000, &offset);
-}
-
 absl::Status Consumer::Seek(const Positions& positions) {
   // Without partitions, the call could be mistaken for the response to a rebalance that Poll has not seen yet.
   if (positions.empty()) return absl::OkStatus();
@@ -109,9 +107,74 @@ absl::Status Consumer::Seek(const Positions& positions) {
   return Check(rd_kafka_assign(handle_.get(), ToList(positions).get()));
 }
 
-absl::Status Consumer::CommitOffsets(const Positions& positions) {
+absl::Status Consumer::CommitOffsets(const Positions& positions, const Claim& claim) {
   if (positions.empty()) return absl::OkStatus();
-  return Check(rd_kafka_commit(handle_.get(), ToList(positions).get(), /*async=*/1));
+  const std::string metadata = EncodeClaim(claim);
+  const Owned<rd_kafka_topic_partition_list_t> list = ToList(positions);
+  for (rd_kafka_topic_partition_t& entry : std::span(list->elems, list->cnt)) {
+    entry.metadata = rd_kafka_mem_malloc(nullptr, metadata.size());  // the list frees it
+    entry.metadata_size = metadata.copy(static_cast<char*>(entry.metadata), metadata.size());
+  }
+  return Check(rd_kafka_commit(handle_.get(), list.get(), /*async=*/1));
+}
+
+absl::StatusOr<Commits> Consumer::ReadCommits(int32_t count) {
+  const Owned<rd_kafka_topic_partition_list_t> list = ToList({});
+  rd_kafka_topic_partition_list_add_range(list.get(), options_.kafka.topic.c_str(), 0, count - 1);
+  rd_kafka_resp_err_t code = RD_KAFKA_RESP_ERR_NO_ERROR;
+  for (int attempt = 0; attempt < 20; ++attempt) {
+    code = rd_kafka_committed(handle_.get(), list.get(), kRequestTimeoutMs);
+    if (code != RD_KAFKA_RESP_ERR_NOT_COORDINATOR && code != RD_KAFKA_RESP_ERR_COORDINATOR_LOAD_IN_PROGRESS) break;
+    absl::SleepFor(absl::Milliseconds(100));
+  }
+  RETURN_IF_ERROR(CheckGroupAccess(code));
+  Commits commits;
+  for (const rd_kafka_topic_partition_t& entry : std::span(list->elems, list->cnt)) {
+    RETURN_IF_ERROR(CheckGroupAccess(entry.err));
+    if (entry.offset >= 0)
+      commits[entry.partition] = {entry.offset, DecodeClaim(ViewOf(entry.metadata, entry.metadata_size))};
+  }
+  return commits;
+}
+
+absl::Status Consumer::CheckGroupAccess(rd_kafka_resp_err_t code) {
+  if (code == RD_KAFKA_RESP_ERR_NO_ERROR) return absl::OkStatus();
+  if (!subscribed_) {
+    // If the coordinator lookup is denied, the request only times out, and the cause arrives as an event.
+    const Owned<rd_kafka_message_t> event(rd_kafka_consumer_poll(handle_.get(), 0));
+    if (event != nullptr && event->err != RD_KAFKA_RESP_ERR_NO_ERROR) code = event->err;
+  }
+  const absl::Status status = handle_.Check(code, "read the offsets of consumer group " + group_);
+  return code == RD_KAFKA_RESP_ERR_GROUP_AUTHORIZATION_FAILED ? absl::PermissionDeniedError(status.message()) : status;
+}
+
+// In librdkafka 2.0, rd_kafka_DescribeConsumerGroups frees its request twice if the server does not support it.
+absl::StatusOr<bool> Consumer::HasReaders() {
+  const rd_kafka_group_list* response = nullptr;
+  const rd_kafka_resp_err_t code = rd_kafka_list_groups(handle_.get(), group_.c_str(), &response, kRequestTimeoutMs);
+  const Owned<const rd_kafka_group_list> groups(response);
+  const std::string action = "list the members of consumer group " + group_;
+  RETURN_IF_ERROR(handle_.Check(code, action));
+  // A subscription contains each topic with its 16-bit length. It is absent during a rebalance.
+  const std::string topic = std::string{'\0', static_cast<char>(options_.kafka.topic.size())} + options_.kafka.topic;
+  for (const rd_kafka_group_info& group : std::span(groups->groups, groups->group_cnt)) {
+    RETURN_IF_ERROR(handle_.Check(group.err, action));
+    // Kafka reports this state for groups with the newer `consumer` protocol.
+    if (std::string_view(group.state) == "Dead") return handle_.Check(RD_KAFKA_RESP_ERR_UNSUPPORTED_VERSION, action);
+    for (const rd_kafka_group_member_info& member : std::span(group.members, group.member_cnt)) {
+      const std::string_view subscription = ViewOf(member.member_metadata, member.member_metadata_size);
+      if (subscription.empty() || subscription.find(topic) != std::string_view::npos) return true;
+    }
+  }
+  return false;
+}
+
+int64_t Consumer::HighWatermark(int32_t partition) const {
+  int64_t low = -1;
+  int64_t high = -1;
+  const rd_kafka_resp_err_t code =
+      rd_kafka_get_watermark_offsets(handle_.get(), options_.kafka.topic.c_str(), partition, &low, &high);
+  return code == RD_KAFKA_RESP_ERR_NO_ERROR ? high : -1;
 }
 
 Owned<rd_kafka_topic_partition_list_t> Consumer::ToList(const Positions& positions) const {

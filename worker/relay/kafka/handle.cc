@@ -1,7 +1,9 @@
 #include "worker/relay/kafka/handle.h"
 
+#include <span>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_join.h"
 #include "common/logging.h"
 #include "common/status.h"
@@ -17,17 +19,25 @@ absl::Status SetProperties(const Properties& properties, rd_kafka_conf_t* conf) 
   char error[512];
   for (const auto& [name, value] : properties) {
     if (rd_kafka_conf_set(conf, name.c_str(), value.c_str(), error, sizeof(error)) != RD_KAFKA_CONF_OK) {
+      if (name.starts_with("sasl.oauthbearer.") && absl::StrContains(error, "not supported in this build")) {
+        return absl::InvalidArgumentError(
+            fmt::format("librdkafka {} was built without OAuth/OIDC, which {} requires; install a librdkafka.so.1 that "
+                        "was built with libcurl, such as conda-forge's",
+                        rd_kafka_version_str(), name));
+      }
       return absl::InvalidArgumentError(error);
     }
   }
   return absl::OkStatus();
 }
 
-// For properties with short values.
-std::string GetProperty(const rd_kafka_conf_t* conf, const char* name) {
-  char value[64] = "";
-  size_t size = sizeof(value);
-  return rd_kafka_conf_get(conf, name, value, &size) == RD_KAFKA_CONF_OK ? std::string(value) : std::string();
+// Without a token provider, librdkafka would wait for a token forever.
+absl::Status CheckTokenProvider(const rd_kafka_conf_t* conf) {
+  if (GetProperty(conf, "sasl.mechanisms") != "OAUTHBEARER" || GetProperty(conf, "sasl.oauthbearer.method") == "oidc" ||
+      GetProperty(conf, "enable.sasl.oauthbearer.unsecure.jwt") == "true") {
+    return absl::OkStatus();
+  }
+  return absl::InvalidArgumentError("OAUTHBEARER has no source of tokens; set sasl.oauthbearer.method to oidc");
 }
 
 // Without a matching security.protocol, librdkafka would ignore these properties and connect in plain text.
@@ -72,7 +82,14 @@ absl::StatusOr<Owned<rd_kafka_conf_t>> MakeConf(const TopicOptions& options, con
   const std::string protocol = GetProperty(conf.get(), "security.protocol");
   RETURN_IF_ERROR(CheckSecurityProtocol(options.properties, protocol));
   RETURN_IF_ERROR(CheckSecurityProtocol(options.property_files, protocol));
+  RETURN_IF_ERROR(CheckTokenProvider(conf.get()));
   return conf;
+}
+
+std::string GetProperty(const rd_kafka_conf_t* conf, const char* name) {
+  char value[64] = "";
+  size_t size = sizeof(value);
+  return rd_kafka_conf_get(conf, name, value, &size) == RD_KAFKA_CONF_OK ? std::string(value) : std::string();
 }
 
 absl::Status Handle::Open(rd_kafka_type_t type, Owned<rd_kafka_conf_t> conf, RebalanceCallback on_rebalance) {
@@ -91,16 +108,28 @@ absl::Status Handle::Open(rd_kafka_type_t type, Owned<rd_kafka_conf_t> conf, Reb
 }
 
 // rd_kafka_query_watermark_offsets would ignore its timeout in many versions, and wait until a dead leader returns.
-rd_kafka_resp_err_t Handle::ResolveOffset(const std::string& topic, int32_t partition, int timeout_ms,
-                                          int64_t* offset) const {
-  const Owned<rd_kafka_topic_partition_list_t> list(rd_kafka_topic_partition_list_new(1));
-  rd_kafka_topic_partition_t& entry = *rd_kafka_topic_partition_list_add(list.get(), topic.c_str(), partition);
-  entry.offset = *offset;
+rd_kafka_resp_err_t Handle::ResolveOffsets(const std::string& topic, int timeout_ms, Offsets* offsets) const {
+  if (offsets->empty()) return RD_KAFKA_RESP_ERR_NO_ERROR;
+  const Owned<rd_kafka_topic_partition_list_t> list(
+      rd_kafka_topic_partition_list_new(static_cast<int>(offsets->size())));
+  for (const auto& [partition, query] : *offsets) {
+    rd_kafka_topic_partition_list_add(list.get(), topic.c_str(), partition)->offset = query;
+  }
   const rd_kafka_resp_err_t code = rd_kafka_offsets_for_times(get(), list.get(), timeout_ms);
   if (code != RD_KAFKA_RESP_ERR_NO_ERROR) return code;
-  if (entry.err != RD_KAFKA_RESP_ERR_NO_ERROR) return entry.err;
-  *offset = entry.offset;
-  return entry.offset < 0 ? RD_KAFKA_RESP_ERR_OFFSET_NOT_AVAILABLE : RD_KAFKA_RESP_ERR_NO_ERROR;
+  for (const rd_kafka_topic_partition_t& entry : std::span(list->elems, list->cnt)) {
+    if (entry.err != RD_KAFKA_RESP_ERR_NO_ERROR) return entry.err;
+    const int64_t query = std::exchange((*offsets)[entry.partition], entry.offset);
+    if (query < 0 && entry.offset < 0) return RD_KAFKA_RESP_ERR_OFFSET_NOT_AVAILABLE;
+  }
+  return RD_KAFKA_RESP_ERR_NO_ERROR;
+}
+
+void Handle::WakeFetchers(const std::string& topic, const Offsets& partitions) const {
+  if (HasFetchQueueBackoff()) return;
+  Offsets offsets = FillOffsets(partitions, RD_KAFKA_OFFSET_END);
+  // Only the request matters. If it fails, the fetchers wake up by themselves.
+  ResolveOffsets(topic, /*timeout_ms=*/1'000, &offsets);
 }
 
 absl::Status Handle::Check(rd_kafka_resp_err_t code, std::string_view action) const {

@@ -13,7 +13,8 @@ namespace penstock::relay::kafka {
 
 struct Position {
   int64_t next = 0;  // the first offset that has not been relayed
-  // The last relayed record. A different record at its offset shows that the topic was recreated or truncated.
+  // The last record before `next`, or an offset without a record. A different record at this offset shows that the
+  // topic was recreated or truncated.
   int64_t last = -1;
   uint32_t checksum = 0;
 
@@ -22,6 +23,15 @@ struct Position {
 
 // By partition.
 using Positions = std::map<int32_t, Position>;
+using Offsets = std::map<int32_t, int64_t>;
+
+// The same value for each partition of a map.
+template <class Map>
+Offsets FillOffsets(const Map& partitions, int64_t value) {
+  Offsets offsets;
+  for (const auto& entry : partitions) offsets[entry.first] = value;
+  return offsets;
+}
 
 // One line per partition: PARTITION NEXT LAST CHECKSUM.
 std::string EncodePositions(const Positions& positions);

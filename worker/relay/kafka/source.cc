@@ -1,47 +1,62 @@
 #include "worker/relay/kafka/source.h"
 
 #include <algorithm>
+#include <map>
+#include <memory>
 #include <optional>
 #include <span>
+#include <string>
 #include <utility>
 #include <vector>
 
 #include "common/clock.h"
 #include "common/logging.h"
 #include "common/status.h"
+#include "common/text.h"
 #include "fmt/format.h"
 #include "worker/relay/kafka/consumer.h"
 #include "worker/relay/kafka/read_ahead.h"
+#include "worker/relay/kafka/seek.h"
 #include "worker/relay/kafka/topic.h"
 #include "worker/relay/kafka/turns.h"
+#include "worker/relay/kafka/verifier.h"
+#include "worker/relay/kafka/watchdog.h"
 #include "worker/relay/messages/cursor.h"
 #include "worker/relay/messages/forwarder.h"
 
 namespace penstock::relay::kafka {
 namespace {
 
-// A consumer that has not fetched for this long may have missed that its topic was deleted and recreated.
-constexpr absl::Duration kStall = absl::Seconds(1);
+// What a source remembers across reconnects.
+struct History {
+  std::optional<uint64_t> cursor_version;
+  Positions mismatches;
+  absl::Status blindness;  // until records arrive again
+};
 
 absl::Status NeedsSeek() { return absl::AbortedError("the consumer has no position"); }
 
 class TopicSource {
  public:
-  TopicSource(const SourceOptions& options, SourceContext& context, Topic& topic)
+  TopicSource(const SourceOptions& options, SourceContext& context, Topic& topic, History& history)
       : options_(options),
         context_(context),
         topic_(topic),
+        history_(history),
+        group_(options.consumer_group.empty() ? fmt::format("penstock.{}.{}", options.mapping.queue, context.name())
+                                              : options.consumer_group),
         cursor_(context, options.mapping.queue, topic.identity()),
         forwarder_(context, options.mapping),
-        consumer_(options) {}
+        consumer_(options),
+        verifier_(options, context, topic, history.mismatches) {}
 
   absl::Status Run() {
     // A relay that cannot continue must not join the group and take partitions from others.
+    RETURN_IF_ERROR(consumer_.Open(group_));
+    RETURN_IF_ERROR(InspectGroup());
     RETURN_IF_ERROR(Load());
-    RETURN_IF_ERROR(Verify(stored_));
-    RETURN_IF_ERROR(consumer_.Join(options_.consumer_group.empty()
-                                       ? fmt::format("penstock.{}.{}", options_.mapping.queue, context_.name())
-                                       : options_.consumer_group));
+    RETURN_IF_ERROR(verifier_.CheckTopic(stored_).status());
+    RETURN_IF_ERROR(consumer_.Join());
     bool needs_seek = false;
     while (!context_.stopping()) {
       const absl::Status status = needs_seek ? Seek() : RelayBatch();
@@ -52,23 +67,72 @@ class TopicSource {
   }
 
  private:
-  // Creates the cursor for all partitions at once, so that `start` does not apply to partitions that are added later.
-  absl::Status Load() {
-    RETURN_IF_ERROR(cursor_.Load());
-    while (cursor_.position().empty()) {
-      ASSIGN_OR_RETURN(const int32_t count, topic_.CountPartitions());
-      Positions initial;
-      for (int32_t partition = 0; partition < std::max(count, 1); ++partition) {
-        ASSIGN_OR_RETURN(initial[partition].next,
-                         options_.start == "latest" ? topic_.EndOf(partition) : topic_.BeginOf(partition));
-      }
-      const absl::Status status = cursor_.Advance(EncodePositions(initial), DescribePositions(initial), {});
-      RETURN_IF_ERROR(absl::IsAborted(status) ? cursor_.Load() : status);
+  // Fails if the group belongs to another source.
+  absl::StatusOr<Commits> ReadGroup() {
+    ASSIGN_OR_RETURN(const std::string owner, context_.Owner());
+    ASSIGN_OR_RETURN(Commits commits, consumer_.ReadCommits(partition_count_));
+    RETURN_IF_ERROR(CheckOwner(group_, commits, owner));
+    return commits;
+  }
+
+  absl::Status InspectGroup() {
+    ASSIGN_OR_RETURN(partition_count_, topic_.CountPartitions());
+    ASSIGN_OR_RETURN(const Commits commits, ReadGroup());
+    ASSIGN_OR_RETURN(const std::string owner, context_.Owner());
+    bool foreign = !commits.empty() && group_ != options_.start_group;
+    uint64_t version = 0;
+    for (const auto& [partition, commit] : commits) {
+      if (!commit.claim) continue;
+      if (commit.claim->owner == owner) foreign = false;
+      if (commit.claim->owner == owner && !owner.empty()) version = std::max(version, commit.claim->cursor_version);
     }
-    std::optional<Positions> positions = DecodePositions(cursor_.position());
-    if (!positions) return cursor_.Unusable("the cursor is malformed");
-    stored_ = *std::move(positions);
-    return absl::OkStatus();
+    if (!history_.cursor_version) history_.cursor_version = version;
+    if (!foreign || owner.empty()) return absl::OkStatus();
+    RETURN_IF_ERROR(cursor_.Load());
+    if (cursor_.version() != 0) return absl::OkStatus();  // older relays commit without a claim
+    return ContestedError(fmt::format(
+        "consumer group {0} has the offsets of another application or installation; set kafka.consumer_group to an "
+        "unused name, or, to take over at those offsets, set kafka.start_group to {0}",
+        group_));
+  }
+
+  // Also creates the cursor, and applies a pending seek.
+  absl::Status Load() {
+    while (true) {
+      RETURN_IF_ERROR(cursor_.Load());
+      ReportRollback();
+      const std::optional<Positions> positions = DecodePositions(cursor_.position());
+      stored_ = positions.value_or(Positions());
+      if (!cursor_.seek()) {
+        if (!positions) return cursor_.Unusable("the cursor is malformed");
+        if (!stored_.empty()) return absl::OkStatus();
+      }
+      const absl::Status status = MoveCursor();
+      if (!absl::IsAborted(status)) RETURN_IF_ERROR(status);
+    }
+  }
+
+  // Sets all partitions at once, so that `start` does not apply to partitions that are added later.
+  absl::Status MoveCursor() {
+    const absl::StatusOr<Positions> target =
+        ResolveSeek(cursor_.seek().value_or(StartOf(options_)), stored_, options_, topic_);
+    if (target.ok()) return cursor_.Advance(EncodePositions(*target), DescribePositions(*target), {});
+    if (!cursor_.seek() || absl::IsUnavailable(target.status())) return target.status();
+    return cursor_.RejectSeek(ToStd(target.status().message()));
+  }
+
+  void ReportRollback() {
+    const uint64_t version = cursor_.version();
+    if (version >= std::exchange(history_.cursor_version, version).value_or(0)) return;
+    if (version != 0) {
+      context_.ReportGap(
+          "the cursor went back, as after a restore of the broker; the records since then are enqueued again, so their "
+          "tasks may run twice");
+    } else if (options_.start == "latest") {
+      context_.ReportGap(
+          "the cursor was deleted or lost in a restore, and kafka.start skips all existing records; to read them, run "
+          "`penstock source seek`");
+    }
   }
 
   // Aborted: the cursor has moved for one of this relay's partitions.
@@ -84,20 +148,25 @@ class TopicSource {
     Positions next = changes;
     next.insert(stored_.begin(), stored_.end());
     RETURN_IF_ERROR(cursor_.Advance(EncodePositions(next), DescribePositions(next), std::move(tasks)));
+    history_.cursor_version = cursor_.version();
     stored_ = std::move(next);
     for (auto& [partition, position] : owned_) position = stored_[partition];
     return absl::OkStatus();
   }
 
   // Moves partitions past offsets that have no records.
-  absl::Status SkipTo(const std::map<int32_t, int64_t>& offsets) {
+  absl::Status SkipTo(const Offsets& offsets) {
     Positions changes;
     for (const auto& [partition, position] : owned_) {
       const auto found = offsets.find(partition);
       if (found != offsets.end() && found->second > position.next) {
-        changes[partition] = {found->second, position.last, position.checksum};
+        changes[partition] = {found->second, position.last < 0 ? found->second - 1 : position.last, position.checksum};
       }
     }
+    return StoreWithoutTasks(changes);
+  }
+
+  absl::Status StoreWithoutTasks(const Positions& changes) {
     while (!changes.empty()) {
       const absl::Status status = Store(changes, {});
       if (!absl::IsAborted(status)) return status;
@@ -106,20 +175,25 @@ class TopicSource {
     return absl::OkStatus();
   }
 
-  absl::Status Verify(const Positions& positions) {
-    ASSIGN_OR_RETURN(const int32_t count, topic_.CountPartitions());
-    for (const auto& [partition, position] : positions) {
-      bool matches = false;
-      if (partition < count) {
-        ASSIGN_OR_RETURN(matches, topic_.Matches(partition, position));
-      }
-      if (matches) continue;
-      return cursor_.Unusable(
-          fmt::format("topic {} was recreated or truncated: partition {} no longer matches the cursor at offset {}",
-                      options_.kafka.topic, partition, position.next));
+  // Older relays stored a start position without the record before it.
+  absl::Status AddMissingChecksums() {
+    Offsets offsets;
+    for (const auto& [partition, position] : owned_) {
+      if (position.last < 0 && position.next > 0) offsets[partition] = position.next;
     }
-    poll_time_ = ElapsedNow();
-    return absl::OkStatus();
+    ASSIGN_OR_RETURN(const Positions positions, topic_.PositionsAt(offsets));
+    return StoreWithoutTasks(positions);
+  }
+
+  absl::Status SkipDeletedRecords() {
+    ASSIGN_OR_RETURN(const Offsets begins, topic_.Begins(owned_));
+    std::string ranges;
+    for (const auto& [partition, begin] : begins) {
+      const int64_t next = owned_[partition].next;
+      if (next < begin) ranges += fmt::format(" {}:{}-{}", partition, next, begin - 1);
+    }
+    if (!ranges.empty()) context_.ReportGap("records were deleted before they were relayed, at the offsets" + ranges);
+    return SkipTo(begins);
   }
 
   absl::StatusOr<Batch> NextBatch() {
@@ -140,32 +214,32 @@ class TopicSource {
     RETURN_IF_ERROR(Load());
     owned_.clear();
     for (const int32_t partition : consumer_.assignment()) owned_[partition] = stored_[partition];
-    RETURN_IF_ERROR(Verify(owned_));
-    for (const int32_t partition : consumer_.assignment()) {
-      ASSIGN_OR_RETURN(const int64_t begin, topic_.BeginOf(partition));
-      const int64_t next = owned_[partition].next;
-      if (next >= begin) continue;
-      // Reported first, so that a crash cannot hide the gap.
-      context_.CountGap();
-      LogFor("relay").error("records were deleted before they were relayed source={} partition={} first={} last={}",
-                            context_.name(), partition, next, begin - 1);
-      RETURN_IF_ERROR(SkipTo({{partition, begin}}));
-    }
+    ASSIGN_OR_RETURN(const Offsets ends, verifier_.CheckTopic(stored_));
+    partition_count_ = static_cast<int32_t>(ends.size());
+    RETURN_IF_ERROR(ReadGroup().status());
+    RETURN_IF_ERROR(AddMissingChecksums());
+    RETURN_IF_ERROR(SkipDeletedRecords());
     LogFor("relay").info("partitions assigned source={} partitions={}", context_.name(), owned_.size());
     joined_ = true;
     turns_ = Turns();
-    return consumer_.Seek(owned_);
+    verifier_.Reset();
+    watchdog_ = Watchdog(consumer_.session_timeout() + absl::Seconds(10));
+    forwarder_.SetProblem(history_.blindness);
+    RETURN_IF_ERROR(consumer_.Seek(owned_));
+    return CommitOffsets();
   }
 
   // Aborted: the consumer must seek to the cursor.
   absl::Status RelayBatch() {
     ASSIGN_OR_RETURN(Batch batch, NextBatch());
-    if (ElapsedNow() - poll_time_ > kStall) RETURN_IF_ERROR(Verify(owned_));
-    poll_time_ = ElapsedNow();
-    if (ElapsedNow() >= next_report_) {
-      RETURN_IF_ERROR(Reload());  // notices a reset while the topic is idle
-      RETURN_IF_ERROR(ReportProgress(batch.infos));
+    busy_ = busy_ || !batch.infos.empty();
+    if (ElapsedNow() >= next_diagnosis_) {
+      RETURN_IF_ERROR(Reload());  // notices a reset or a seek while the topic is idle
+      ASSIGN_OR_RETURN(const Offsets ends, ReportProgress(batch.infos));
+      if (joined_) RETURN_IF_ERROR(Diagnose(ends));
+      next_diagnosis_ = next_report_;
     }
+    RETURN_IF_ERROR(verifier_.CheckBatch(batch, stored_));
     if (batch.full) ahead_.Start();
     if (joined_) RETURN_IF_ERROR(Forward(batch));
     if (context_.stopping()) return absl::OkStatus();  // records before batch.ends may be left
@@ -193,7 +267,9 @@ class TopicSource {
       remaining = remaining.subspan(end - begin);
       return absl::OkStatus();
     };
-    callbacks.keep_alive = [&] { return ElapsedNow() >= next_report_ ? ReportProgress(remaining) : absl::OkStatus(); };
+    callbacks.keep_alive = [&] {
+      return ElapsedNow() >= next_report_ ? ReportProgress(remaining).status() : absl::OkStatus();
+    };
     while (true) {
       const absl::Status status = forwarder_.Forward(std::span(batch.records).last(remaining.size()), callbacks);
       if (!absl::IsAborted(status)) return status;
@@ -201,18 +277,17 @@ class TopicSource {
     }
   }
 
-  // Also the health check: Poll reports no error while Kafka is down.
-  absl::Status ReportProgress(std::span<const RecordInfo> waiting) {
+  // Also the health check: Poll reports no error while Kafka is down. Returns the ends of all partitions.
+  absl::StatusOr<Offsets> ReportProgress(std::span<const RecordInfo> waiting) {
     const absl::Duration start = ElapsedNow();
-    RETURN_IF_ERROR(topic_.CountPartitions().status());
+    ASSIGN_OR_RETURN(Offsets ends, verifier_.CheckTopic(stored_));
     uint64_t lag = 0;
     Turns::Ends backlog;
     for (const auto& [partition, position] : owned_) {
-      ASSIGN_OR_RETURN(const int64_t end, topic_.EndOf(partition));
-      if (end <= position.next) continue;
-      lag += end - position.next;
-      backlog[partition] = end;
+      lag += std::max({ends[partition], consumer_.HighWatermark(partition), position.next}) - position.next;
+      if (ends[partition] > position.next) backlog[partition] = ends[partition];
     }
+    if (busy_ || (joined_ && backlog.empty())) history_.blindness = absl::OkStatus();
     turns_.SetBacklog(std::move(backlog));
     const absl::Time now = WallNow();
     absl::Time oldest = now;
@@ -220,32 +295,70 @@ class TopicSource {
       if (info.timestamp_ms > 0) oldest = std::min(oldest, absl::FromUnixMillis(info.timestamp_ms));
     }
     if (joined_) context_.SetLag(lag, now - oldest);
-    // With many partitions, reports become less frequent.
-    next_report_ = ElapsedNow() + std::clamp(20 * (ElapsedNow() - start), absl::Seconds(1), absl::Seconds(15));
-    return consumer_.CommitOffsets(owned_);
+    // With a distant cluster, reports become less frequent.
+    next_report_ = ElapsedNow() + std::clamp(20 * (ElapsedNow() - start), absl::Seconds(1), absl::Seconds(3));
+    RETURN_IF_ERROR(CommitOffsets());
+    return ends;
+  }
+
+  // Requires a recent Reload, which shows the progress of other relays.
+  absl::Status Diagnose(const Offsets& ends) {
+    Commits commits;
+    if (std::ssize(owned_) < partition_count_) {
+      ASSIGN_OR_RETURN(commits, ReadGroup());
+    }
+    std::map<int32_t, PartitionState> partitions;
+    for (const auto& [partition, end] : ends) {
+      if (partition >= partition_count_) break;  // the group has yet to assign it
+      const bool owned = owned_.contains(partition);
+      partitions[partition] = {.next = stored_[partition].next,
+                               .end = end,
+                               .owned = owned,
+                               .high_watermark = owned ? consumer_.HighWatermark(partition) : -1,
+                               .commit = commits[partition]};
+    }
+    const Diagnosis diagnosis = watchdog_.Examine(group_, partitions, std::exchange(busy_, false));
+    context_.SetWarning(diagnosis.warning);
+    if (diagnosis.needs_reconnect) return history_.blindness = diagnosis.problem;
+    forwarder_.SetProblem(diagnosis.problem.ok() ? history_.blindness : diagnosis.problem);
+    return absl::OkStatus();
+  }
+
+  absl::Status CommitOffsets() {
+    ASSIGN_OR_RETURN(std::string owner, context_.Owner());
+    return consumer_.CommitOffsets(owned_, {std::move(owner), cursor_.version(), ++heartbeat_});
   }
 
   const SourceOptions& options_;
   SourceContext& context_;
   Topic& topic_;
+  History& history_;
+  const std::string group_;
   messages::Cursor cursor_;
   messages::Forwarder forwarder_;
   Consumer consumer_;
   ReadAhead ahead_{consumer_};
+  Verifier verifier_;
+  Watchdog watchdog_;
   Turns turns_;
   bool joined_ = false;
+  bool busy_ = false;            // records have arrived since the last diagnosis
+  int32_t partition_count_ = 0;  // at the last Seek
+  uint64_t heartbeat_ = 0;
   Positions stored_;  // the cursor's value; a partition that it lacks starts at offset 0
   Positions owned_;   // the partitions of the last Seek, as far as this relay has committed them
-  absl::Duration poll_time_;
   absl::Duration next_report_;
+  absl::Duration next_diagnosis_;
 };
 
 }  // namespace
 
-absl::Status RelayTopic(const SourceOptions& options, SourceContext& context) {
-  Topic topic;
-  RETURN_IF_ERROR(topic.Open(options.kafka));
-  return TopicSource(options, context, topic).Run();
+SourceFunction MakeSource(const SourceOptions& options) {
+  return [options, history = std::make_shared<History>()](SourceContext& context) -> absl::Status {
+    Topic topic;
+    RETURN_IF_ERROR(topic.Open(options.kafka));
+    return TopicSource(options, context, topic, *history).Run();
+  };
 }
 
 }  // namespace penstock::relay::kafka

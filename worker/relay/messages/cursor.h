@@ -22,6 +22,8 @@ class Cursor {
   absl::Status Load();
   // Empty for a new source, and after a reset.
   const std::string& position() const { return position_; }
+  // Increases with each write. 0 if the cursor does not exist.
+  uint64_t version() const { return version_; }
   // Aborted: the cursor has changed, possibly through an earlier attempt. Load it, and continue from its position.
   absl::Status Advance(std::string new_position, std::string description, std::vector<NewTask> tasks);
 

@@ -31,7 +31,7 @@ absl::Status Forwarder::Forward(std::span<Message> batch, const Callbacks& callb
       begin += count;
       limit_ = std::min(2 * limit_, kTasksMax);
       context_.SetPaused(false);
-      context_.ReportUp();
+      ReportHealth();
     } else if (count > 1 && (absl::IsInvalidArgument(status) || absl::IsResourceExhausted(status))) {
       limit_ = count / 2;
     } else {
@@ -42,7 +42,7 @@ absl::Status Forwarder::Forward(std::span<Message> batch, const Callbacks& callb
   }
   if (batch.empty()) {
     context_.SetPaused(false);
-    context_.ReportUp();
+    ReportHealth();
   }
   return absl::OkStatus();
 }
@@ -72,12 +72,20 @@ absl::Status Forwarder::Submit(std::span<Message> batch, size_t begin, size_t en
   return status;
 }
 
+void Forwarder::ReportHealth() {
+  if (problem_.ok()) {
+    context_.ReportUp();
+  } else if (context_.stats().error != problem_) {
+    context_.ReportError(problem_);
+  }
+}
+
 void Forwarder::ReportWaiting(const absl::Status& cause) {
   context_.SetPaused(true);
   if (!absl::IsResourceExhausted(cause) || RetryAfterOf(cause).value_or(absl::ZeroDuration()) == absl::ZeroDuration()) {
     return context_.ReportError(cause);
   }
-  context_.ReportUp();  // back pressure is normal operation
+  ReportHealth();  // back pressure is normal operation
   if (ElapsedNow() < log_pause_at_) return;
   log_pause_at_ = ElapsedNow() + absl::Minutes(1);
   LogFor("relay").warn("messages are waiting for the broker source={} error={}", context_.name(),

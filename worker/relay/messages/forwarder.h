@@ -31,15 +31,19 @@ class Forwarder {
 
   // Returns OK when all messages are committed, or when the relay is stopping.
   absl::Status Forward(std::span<Message> batch, const Callbacks& callbacks);
+  // Until it is OK again, Forward reports this error instead of reporting that the source is up.
+  void SetProblem(const absl::Status& problem) { problem_ = problem; }
 
  private:
   static constexpr size_t kTasksMax = 4'096;
 
   absl::Status Submit(std::span<Message> batch, size_t begin, size_t end, const Callbacks& callbacks);
+  void ReportHealth();
   void ReportWaiting(const absl::Status& cause);
 
   SourceContext& context_;
   const Mapping& mapping_;
+  absl::Status problem_;
   size_t limit_ = kTasksMax;  // messages per commit
   absl::Duration log_pause_at_ = -absl::InfiniteDuration();
 };

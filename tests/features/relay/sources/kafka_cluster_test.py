@@ -27,6 +27,7 @@ class Controller(Kafka):
         return f"""{REPLICATION}
             process.roles=controller
             listeners=CONTROLLER://{self.controller}
+            advertised.listeners=CONTROLLER://{self.controller}
         """
 
 
@@ -41,6 +42,7 @@ class Node(Kafka):
             node.id={self.number}
             controller.quorum.voters=1@{self.voter}
             listeners=PLAINTEXT://{self.brokers}
+            advertised.listeners=PLAINTEXT://{self.brokers}
         """
 
     @contextmanager
@@ -98,7 +100,7 @@ class Cluster(RelayCase):
             relay.await_ready()
             relay.await_metric("lag_messages", 0)
             self.assertEqual(relay.metric("gaps_total"), 0)
-            self.assertNotIn("penstock source reset", relay.log)
+            self.assertNotIn("recreated or truncated", relay.log)
         self.assert_empty()
 
 

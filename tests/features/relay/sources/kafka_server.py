@@ -9,6 +9,7 @@ from databases import reserve_port
 from harness.messages import Json
 from harness.waiting import LIMIT, until
 from server import PASSWORD, Server
+from slow_link import slow_link
 
 kafka = import_module("confluent_kafka")
 kafka_admin = import_module("confluent_kafka.admin")
@@ -24,6 +25,10 @@ class Kafka(Server):
         self.brokers = f"127.0.0.1:{self.port}"
         self.settings: Json = {"bootstrap.servers": self.brokers, "log_level": 0}
         self.controller = controller = f"127.0.0.1:{reserve_port(stack)}"
+        distant = reserve_port(stack)
+        self.distant_brokers = f"127.0.0.1:{stack.enter_context(slow_link(distant, round_trip=0.02))}"
+        direct = f"PLAINTEXT://{self.brokers},SASL_SSL://localhost:{self.tls_port},CONTROLLER://{controller}"
+        oauth = 'oauthbearer.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub="kafka"'
         keystore = self.write(
             "keystore.pem", (self.tls / "broker.key").read_text() + (self.tls / "broker.pem").read_text()
         )
@@ -34,9 +39,11 @@ class Kafka(Server):
             log.dirs={self.directory}/data
             controller.quorum.voters=1@{controller}
             controller.listener.names=CONTROLLER
-            listeners=PLAINTEXT://{self.brokers},SASL_SSL://localhost:{self.tls_port},CONTROLLER://{controller}
-            listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL_SSL:SASL_SSL,CONTROLLER:PLAINTEXT
-            sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256
+            listeners={direct},DISTANT://127.0.0.1:{distant}
+            advertised.listeners={direct},DISTANT://{self.distant_brokers}
+            listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL_SSL:SASL_SSL,CONTROLLER:PLAINTEXT,DISTANT:PLAINTEXT
+            sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,OAUTHBEARER
+            {listener}.oauthbearer.sasl.jaas.config={security}.{oauth};
             {listener}.plain.sasl.jaas.config={security}.plain.PlainLoginModule required user_relay="{PASSWORD}";
             {listener}.scram-sha-256.sasl.jaas.config={security}.scram.ScramLoginModule required;
             {listener}.ssl.client.auth=required
@@ -106,6 +113,16 @@ class Kafka(Server):
         producer.list_topics(topic, timeout=LIMIT)
         for value in values:
             producer.produce(topic, value, on_delivery=lambda error, _: errors.append(error), **fields)
+        assert producer.flush(LIMIT) == 0 and set(errors) == {None}, set(errors)
+
+    def spread(self, topic: str, values: Iterable[bytes], partitions: int, **fields: Any) -> None:
+        """Sends the values to the partitions in turn."""
+        errors: list[Any] = []
+        producer = kafka.Producer(self.settings | {"max.in.flight": 1})
+        for i, value in enumerate(values):
+            producer.produce(
+                topic, value, partition=i % partitions, on_delivery=lambda error, _: errors.append(error), **fields
+            )
         assert producer.flush(LIMIT) == 0 and set(errors) == {None}, set(errors)
 
     def read(self, topic: str, count: int, partition: int = 0) -> list[Any]:

@@ -10,21 +10,21 @@ from collections import defaultdict
 from contextlib import ExitStack
 from pathlib import Path
 
-import source_case
+import kafka_positions_case
 from databases import SUPPORT
 from harness.broker import b64
 from harness.messages import Json
 from harness.tiers import main
 from harness.waiting import LIMIT, until
+from kafka_case import SHORT_SESSION
 from kafka_server import Kafka, kafka
 from relay_case import payload_of
 from server import PASSWORD
 from source_case import numbers
+from token_endpoint import CLIENT_SECRET, token_endpoint
 
-SHORT_SESSION = {"session.timeout.ms": 3000, "heartbeat.interval.ms": 300}
 
-
-class Topic(source_case.CursorSourceCase):
+class Topic(kafka_positions_case.PositionsCase):
     server: Kafka
     kind = "kafka"
     supports_scram = kafka.libversion()[1] >= 0x020601FF
@@ -91,6 +91,29 @@ class Topic(source_case.CursorSourceCase):
             self.relay(self.secure("SCRAM-SHA-256", PASSWORD))
             self.expect_nothing_else()
             self.assert_down(self.secure("SCRAM-SHA-256", "hunter2"), "invalid credentials")
+
+    def oidc(self, secret: str) -> Json:
+        source = self.secure("OAUTHBEARER", "")
+        del source["kafka"]["properties"]["sasl.username"]
+        source["kafka"]["properties"] |= {
+            "sasl.oauthbearer.method": "oidc",
+            "sasl.oauthbearer.client.id": "relay",
+            "sasl.oauthbearer.token.endpoint.url": self.enterContext(token_endpoint()),
+        }
+        source["kafka"]["property_files"] = {"sasl.oauthbearer.client.secret": self.file(secret)}
+        return source
+
+    def test_oidc(self) -> None:
+        source = self.oidc(CLIENT_SECRET)
+        if self.relay_environment is None and (checked := self.check_config(source)).returncode != 0:
+            self.assertRegex(checked.stderr, "was built without OAuth/OIDC.*install a librdkafka")
+            return
+        self.on_disk()
+        self.assert_down(self.oidc("hunter2"), "invalid_client")
+        options = {name: value for name, value in source["kafka"].items() if name != "consumer_group"}
+        self.relay(source, queues=["out"], handlers=[{"type": "t", "kafka": options}])
+        self.start({"queue": "out", "type": "t", "payload": b64("through Kafka")})
+        self.expect(b"through Kafka")
 
     def test_tombstones_and_binary_metadata(self) -> None:
         """spring-cloud-function #1060: a tombstone lost its key and headers."""
@@ -182,7 +205,7 @@ class Topic(source_case.CursorSourceCase):
         self.server.expire(self.name, 6)
         relay.start()
         self.expect(*numbers(6, 10))
-        relay.await_log("deleted before they were relayed source=s partition=0 first=1 last=5")
+        self.await_gap("deleted before they were relayed, at the offsets 0:1-5")
         self.assertEqual(relay.metric("gaps_total"), 1)
         self.reset()
         self.expect(*numbers(6, 10))
@@ -326,7 +349,7 @@ class Topic(source_case.CursorSourceCase):
 
 
 class CurrentLibrary(Topic):
-    """The relay loads a newer librdkafka than it was built with, as the guide recommends for SCRAM."""
+    """The relay loads a newer librdkafka than it was built with, as the guide recommends for SCRAM and OIDC."""
 
     supports_scram = True
 

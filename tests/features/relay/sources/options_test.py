@@ -6,6 +6,7 @@ from harness.tiers import main
 from relay_case import RelayCase
 
 KAFKA: Json = {"brokers": "127.0.0.1:1", "topic": "t"}
+OAUTH: Json = {"security.protocol": "sasl_ssl", "sasl.mechanism": "OAUTHBEARER"}
 LIST: Json = {"url": "redis://127.0.0.1:1", "list": "l"}
 AMQP: Json = {"url": "amqps://user@[::1]:1/%2f", "queue": "a"}
 
@@ -31,6 +32,7 @@ class Options(RelayCase):
             ({"kafka": KAFKA | {"properties": {"topic.acks": 0}}}, "managed by the relay"),
             ({"kafka": KAFKA | {"properties": {"sasl.password": "hunter2"}}}, "is a secret"),
             ({"kafka": KAFKA | {"properties": {"ssl.ca.location": "ca.pem"}}}, "has no effect"),
+            ({"kafka": KAFKA | {"properties": OAUTH}}, "set sasl.oauthbearer.method to oidc"),
             ({"kafka": KAFKA | {"property_files": {"security.protocol": self.file("hunter2")}}}, "is invalid"),
             ({"kafka": KAFKA | {"property_files": {"sasl.password": "hunter2"}}}, "in property_files.sasl.password"),
             ({"redis": LIST | {"password_file": "hunter2"}}, "cannot read the file in password_file"),
