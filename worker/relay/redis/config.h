@@ -9,8 +9,6 @@
 
 namespace penstock::relay::redis {
 
-inline constexpr absl::Duration kIdlePoll = absl::Milliseconds(100);
-
 struct SourceOptions {
   messages::Mapping mapping;
   messages::EndpointOptions server = {.scheme = "redis"};

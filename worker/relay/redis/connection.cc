@@ -55,6 +55,10 @@ absl::Status Malformed() { return absl::UnavailableError("the server's response 
 
 }  // namespace
 
+bool IsErrorReply(const absl::Status& status, std::string_view code) {
+  return ToStd(status.message()).starts_with(fmt::format("Redis: {}", code));
+}
+
 const Reply& Reply::operator[](size_t index) const {
   static const Reply* const kNull = new Reply();
   return index < items.size() ? items[index] : *kNull;
@@ -103,8 +107,9 @@ absl::Status Connection::Push(BIO* filter) {
 absl::StatusOr<Reply> Connection::Call(const std::vector<std::string>& command) {
   std::string request = fmt::format("*{}\r\n", command.size());
   for (const std::string& word : command) request += fmt::format("${}\r\n{}\r\n", word.size(), word);
+  error_reply_ = false;
   absl::StatusOr<Reply> reply = Exchange(request);
-  if (!reply.ok()) bio_.reset();
+  if (!reply.ok() && !error_reply_) bio_.reset();
   return reply;
 }
 
@@ -123,6 +128,7 @@ absl::StatusOr<Reply> Connection::ReadReply(int depth) {
   if (length < 3 || buffer[length - 1] != '\n') return Malformed();
   const char type = buffer[0];
   const std::string_view line(buffer + 1, length - 3);
+  error_reply_ = type == '-' && depth == 0;
   if (type == '-' && line.starts_with("WRONGTYPE")) {
     return absl::FailedPreconditionError(
         "Redis: WRONGTYPE: the key has another type; check redis.stream or redis.list");

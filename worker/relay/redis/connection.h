@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -27,9 +28,10 @@ struct Reply {
 class Connection {
  public:
   absl::Status Open(const messages::EndpointOptions& options);
-  // An error closes the connection.
+  // The connection stays open after an error reply, and is closed after any other error.
   absl::StatusOr<Reply> Call(const std::vector<std::string>& command);
 
+  bool is_open() const { return bio_ != nullptr; }
   const std::string& database() const { return database_; }
 
  private:
@@ -40,7 +42,11 @@ class Connection {
 
   std::unique_ptr<BIO, decltype(&BIO_free_all)> bio_{nullptr, BIO_free_all};
   std::string database_;
+  bool error_reply_ = false;  // the last reply was an error, and has been read completely
 };
+
+// Whether Redis replied with this error code, such as "NOPERM".
+bool IsErrorReply(const absl::Status& status, std::string_view code);
 
 }  // namespace penstock::relay::redis
 

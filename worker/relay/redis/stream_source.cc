@@ -11,13 +11,14 @@
 #include "absl/strings/str_join.h"
 #include "common/clock.h"
 #include "common/json/syntax.h"
-#include "common/logging.h"
 #include "common/status.h"
 #include "common/utf8.h"
 #include "fmt/format.h"
 #include "worker/relay/messages/cursor.h"
 #include "worker/relay/messages/forwarder.h"
 #include "worker/relay/redis/connection.h"
+#include "worker/relay/redis/session.h"
+#include "worker/relay/redis/stream_position.h"
 
 namespace penstock::relay::redis {
 namespace {
@@ -64,20 +65,6 @@ struct StreamPage {
   std::vector<Reply> entries;
 };
 
-struct StreamPosition {
-  std::string id = "0-0";
-  int64_t count = 0;           // entries that were relayed, skipped at the start, or reported missing
-  std::string checksum = "-";  // of the entry `id`, if it was relayed
-};
-
-// Returns the time in milliseconds, and the sequence number.
-std::pair<uint64_t, uint64_t> ParseEntryId(const std::string& id) {
-  std::pair<uint64_t, uint64_t> parts;
-  char dash = 0;
-  std::istringstream(id) >> parts.first >> dash >> parts.second;
-  return parts;
-}
-
 void TakePayloadField(const Reply& fields, const std::string& payload_field, messages::Message* message) {
   bool found = false;
   for (size_t i = 0; i < fields.items.size(); i += 2) {
@@ -119,14 +106,13 @@ class StreamSource {
                 fmt::format("Redis stream {} in database {}", options.stream, connection.database())),
         forwarder_(context, options.mapping) {}
 
-  absl::Status RelayBatch() {
+  absl::StatusOr<Progress> RelayBatch(const ServerRole& role) {
     RETURN_IF_ERROR(LoadPosition());
     ASSIGN_OR_RETURN(const StreamPage page, Read(messages::kBatchBytes));
     if (page.exists) RETURN_IF_ERROR(CheckContinuity(page));
-    if (std::exchange(existed_, page.exists) && !page.exists) {
-      LogFor("relay").warn("waiting for the stream to be created source={} stream={}", context_.name(),
-                           options_.stream);
-    }
+    context_.SetWarning(
+        page.exists ? role.warning
+                    : fmt::format("waiting for the stream to be created: Redis has no key {}", options_.stream));
     ReportLag(page);
 
     std::vector<messages::Message> batch;
@@ -143,27 +129,37 @@ class StreamSource {
       return absl::OkStatus();
     };
     RETURN_IF_ERROR(forwarder_.Forward(batch, callbacks));
-    if (batch.empty()) context_.Sleep(kIdlePoll);
-    return absl::OkStatus();
+    return batch.empty() ? Progress::kIdle : Progress::kBusy;
   }
 
  private:
   absl::Status LoadPosition() {
     RETURN_IF_ERROR(cursor_.Load());
-    if (!cursor_.position().empty()) {
-      std::istringstream stored(cursor_.position());
-      if (stored >> position_.id >> position_.count >> position_.checksum) return absl::OkStatus();
-      return cursor_.Unusable("the cursor is malformed");
+    if (const std::optional<SeekTarget>& target = cursor_.seek()) {
+      absl::Status status = MoveTo(*target);
+      if (!absl::IsInvalidArgument(status)) return status;
+      RETURN_IF_ERROR(cursor_.RejectSeek(ToStd(status.message())));
+    }
+    if (cursor_.position().empty()) {
+      return MoveTo({.kind = options_.start == "latest" ? SeekTarget::Kind::kLatest : SeekTarget::Kind::kEarliest});
     }
     position_ = StreamPosition();
-    ASSIGN_OR_RETURN(const StreamPage page, Read(/*budget=*/0));
-    if (page.exists && options_.start == "latest") return Store({.id = page.last_id, .count = page.added}, {});
-    return Store({.count = page.added - page.length}, {});
+    std::istringstream stored(cursor_.position());
+    if (!(stored >> position_.id >> position_.count >> position_.checksum))
+      return cursor_.Unusable("the cursor is malformed");
+    stored >> position_.diverged_at;
+    return absl::OkStatus();
+  }
+
+  absl::Status MoveTo(const SeekTarget& target) {
+    ASSIGN_OR_RETURN(StreamPosition next, Locate(context_, connection_, options_.stream, target));
+    return Store(std::move(next), {});
   }
 
   absl::Status Store(StreamPosition next, std::vector<NewTask> tasks) {
-    RETURN_IF_ERROR(cursor_.Advance(fmt::format("{} {} {}", next.id, next.count, next.checksum), "entry " + next.id,
-                                    std::move(tasks)));
+    std::string value = fmt::format("{} {} {}", next.id, next.count, next.checksum);
+    if (!next.diverged_at.empty()) value += " " + next.diverged_at;
+    RETURN_IF_ERROR(cursor_.Advance(std::move(value), "entry " + next.id, std::move(tasks)));
     position_ = std::move(next);
     return absl::OkStatus();
   }
@@ -187,25 +183,51 @@ class StreamSource {
     const auto id = ParseEntryId(position_.id);
     const bool replaced =
         position_.checksum != "-" && !page.anchor_checksum.empty() && page.anchor_checksum != position_.checksum;
-    if (replaced || (page.length > 0 && ParseEntryId(page.last_id) < id)) {
-      return cursor_.Unusable(fmt::format("stream {} was recreated or restored, and no longer matches the cursor at {}",
-                                          options_.stream, position_.id));
+    const bool behind = ParseEntryId(page.last_id) < id;
+    if (behind) {
+      ASSIGN_OR_RETURN(const ServerRole role, CheckRole(connection_));
+      if (role.replica) return BlindError("the Redis server is a replica that is behind the cursor");
     }
+    const bool reuses_ids = behind && page.length > 0 && (!IsTimestamp(id) || page.added > position_.count);
+    if (replaced || reuses_ids || !position_.diverged_at.empty()) return StopUntilSeek(page);
     // The number of unread entries is known only at either end of the stream.
     if (!page.at_end && ParseEntryId(page.first_id) <= id) return absl::OkStatus();
     const int64_t count = page.added - (page.at_end ? static_cast<int64_t>(page.entries.size()) : page.length);
     const int64_t missing = count - position_.count;
     if (missing == 0) return absl::OkStatus();
-    RETURN_IF_ERROR(Store({position_.id, count, position_.checksum}, {}));
-    context_.CountGap();
     if (missing > 0) {
-      LogFor("relay").error("entries were deleted before they were relayed source={} entries={}", context_.name(),
-                            missing);
+      // A relay with an outdated position would count entries that another relay has read.
+      RETURN_IF_ERROR(Store(position_, {}));
+      context_.ReportGap(
+          fmt::format("{} entries of stream {} were deleted before they were relayed; continuing after {}", missing,
+                      options_.stream, position_.id));
     } else {
-      LogFor("relay").error("the stream was recreated or restored, so entries may be missing source={}",
-                            context_.name());
+      context_.ReportGap(
+          fmt::format("stream {} was recreated or restored, so entries may be missing; continuing after {}",
+                      options_.stream, position_.id));
     }
-    return absl::OkStatus();
+    return Store({position_.id, count, position_.checksum}, {});
+  }
+
+  // Only an operator can tell which of the entries before the cursor are new.
+  absl::Status StopUntilSeek(const StreamPage& page) {
+    const std::string problem = fmt::format(
+        "stream {} was recreated or restored, and no longer matches the cursor at {}", options_.stream, position_.id);
+    if (position_.diverged_at.empty()) {
+      context_.ReportGap(problem);
+      RETURN_IF_ERROR(Store({position_.id, position_.count, position_.checksum, page.last_id}, {}));
+    }
+    const std::string seek = fmt::format("penstock source seek {} --queue {}", context_.name(), options_.mapping.queue);
+    const EntryId end = ParseEntryId(position_.diverged_at);
+    if (end < ParseEntryId(position_.id)) {
+      return BlindError(
+          fmt::format("{}; if the entries up to {} have been relayed, run `{} --position {}-{}`; if all entries are "
+                      "new, use --earliest",
+                      problem, position_.diverged_at, seek, end.first, end.second + 1));
+    }
+    return BlindError(fmt::format(
+        "{}; if all entries are new, run `{} --earliest`; otherwise, use --position with the first new entry", problem,
+        seek));
   }
 
   void ReportLag(const StreamPage& page) {
@@ -238,7 +260,6 @@ class StreamSource {
   messages::Forwarder forwarder_;
   StreamPosition position_;
   absl::Duration lag_time_;
-  bool existed_ = true;
 };
 
 }  // namespace
@@ -247,11 +268,7 @@ absl::Status RelayStream(const SourceOptions& options, SourceContext& context) {
   Connection connection;
   RETURN_IF_ERROR(connection.Open(options.server));
   StreamSource source(options, context, connection);
-  while (!context.stopping()) {
-    const absl::Status status = source.RelayBatch();
-    if (!absl::IsAborted(status)) RETURN_IF_ERROR(status);
-  }
-  return absl::OkStatus();
+  return RunSession(context, connection, [&](const ServerRole& role) { return source.RelayBatch(role); });
 }
 
 }  // namespace penstock::relay::redis

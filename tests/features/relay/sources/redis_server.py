@@ -1,6 +1,8 @@
 from contextlib import ExitStack, closing
 from importlib import import_module
 
+from databases import reserve_port
+from harness.waiting import until
 from server import PASSWORD, Server
 
 redis = import_module("redis")
@@ -20,6 +22,7 @@ class Redis(Server):
             appendonly yes
             auto-aof-rewrite-percentage 0
             save ""
+            repl-diskless-sync-delay 0
             user relay on >{PASSWORD} ~* +eval +select +@read +@write
         """
         return ["redis-server", self.write("redis.conf", config)]
@@ -29,3 +32,19 @@ class Redis(Server):
             return bool(self.client.ping())
         except redis.ConnectionError:
             return False
+
+    def follow(self, primary: "Redis") -> None:
+        self.client.slaveof("127.0.0.1", primary.port)
+        until(lambda: self.client.info("replication")["master_link_status"] == "up")
+
+
+class RedisCluster(Redis):
+    """A cluster with one shard."""
+
+    def __init__(self, stack: ExitStack) -> None:
+        super().__init__(stack)
+        self.client.execute_command("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+        until(lambda: b"state:ok" in self.client.execute_command("CLUSTER", "INFO"))
+
+    def prepare(self, stack: ExitStack) -> list[str]:
+        return [*super().prepare(stack), "--cluster-enabled", "yes", "--cluster-port", str(reserve_port(stack))]
