@@ -81,12 +81,17 @@ absl::Status Connection::Dial(const messages::EndpointOptions& options, const me
   const int default_port = endpoint.tls ? 5671 : 5672;
   RETURN_IF_ERROR(Check(amqp_socket_open_noblock(transport, endpoint.host.c_str(),
                                                  endpoint.port != 0 ? endpoint.port : default_port, &timeout)));
-  // The library's writes have no timeout.
-  const auto limit_ms = static_cast<unsigned>(absl::ToInt64Milliseconds(kResponseTimeout));
+  RETURN_IF_ERROR(SetWriteTimeout(kResponseTimeout));
+  return Check(amqp_set_rpc_timeout(state_, &timeout));
+}
+
+// The library's writes have no timeout.
+absl::Status Connection::SetWriteTimeout(absl::Duration timeout) {
+  const auto limit_ms = static_cast<unsigned>(absl::ToInt64Milliseconds(timeout));
   if (setsockopt(amqp_get_sockfd(state_), IPPROTO_TCP, TCP_USER_TIMEOUT, &limit_ms, sizeof(limit_ms)) != 0) {
     return Check(AMQP_STATUS_SOCKET_ERROR);
   }
-  return Check(amqp_set_rpc_timeout(state_, &timeout));
+  return absl::OkStatus();
 }
 
 absl::StatusOr<std::optional<amqp_frame_t>> Connection::Poll(absl::Duration timeout) {
@@ -112,8 +117,33 @@ absl::StatusOr<QueueCounts> Connection::Inspect(const std::string& queue) {
   const amqp_queue_declare_ok_t* declared =
       amqp_queue_declare(state_, kChannel, ToBytes(queue), /*passive=*/1, /*durable=*/0, /*exclusive=*/0,
                          /*auto_delete=*/0, amqp_empty_table);
-  RETURN_IF_ERROR(CheckReply());
+  RETURN_IF_ERROR(CheckReplyAndReopen());
   return QueueCounts{declared->message_count, declared->consumer_count};
+}
+
+absl::Status Connection::Declare(const std::string& queue, QueueLifetime lifetime, amqp_table_t arguments) {
+  amqp_maybe_release_buffers(state_);
+  const int durable = lifetime == QueueLifetime::kDurable ? 1 : 0;
+  amqp_queue_declare(state_, kChannel, ToBytes(queue), /*passive=*/0, durable, /*exclusive=*/1 - durable,
+                     /*auto_delete=*/0, arguments);
+  return CheckReplyAndReopen();
+}
+
+absl::Status Connection::SendHeartbeat() {
+  amqp_frame_t heartbeat{};
+  heartbeat.frame_type = AMQP_FRAME_HEARTBEAT;
+  return Check(amqp_send_frame(state_, &heartbeat));
+}
+
+// The server refuses a method by closing the channel.
+absl::Status Connection::CheckReplyAndReopen() {
+  absl::Status status = CheckReply();
+  if (status.ok() || !open_) return status;
+  amqp_channel_close_ok_t closed{};
+  RETURN_IF_ERROR(Check(amqp_send_method(state_, kChannel, AMQP_CHANNEL_CLOSE_OK_METHOD, &closed)));
+  amqp_channel_open(state_, kChannel);
+  RETURN_IF_ERROR(CheckReply());
+  return status;
 }
 
 absl::Status Connection::Check(int code) {
@@ -140,10 +170,11 @@ absl::Status Connection::CheckMethod(const amqp_method_t& method) {
     const auto* closed = static_cast<const amqp_channel_close_t*>(method.decoded);
     const std::string message = fmt::format("RabbitMQ: {}", ToView(closed->reply_text));
     if (closed->reply_code == AMQP_PRECONDITION_FAILED) return absl::FailedPreconditionError(message);
+    if (closed->reply_code == AMQP_RESOURCE_LOCKED) return absl::AlreadyExistsError(message);
     return closed->reply_code == AMQP_NOT_FOUND ? absl::NotFoundError(message) : absl::UnavailableError(message);
   }
   if (method.id == AMQP_BASIC_CANCEL_METHOD) {
-    return absl::UnavailableError("RabbitMQ cancelled the consumer, because the queue was deleted or its node failed");
+    return absl::NotFoundError("RabbitMQ cancelled the consumer, because the queue was deleted or its node failed");
   }
   return absl::OkStatus();
 }

@@ -20,7 +20,10 @@ struct QueueCounts {
   uint32_t consumers = 0;
 };
 
-// A connection with one channel. After any error it must be replaced. Not thread-safe.
+enum class QueueLifetime : uint8_t { kDurable, kConnection };
+
+// A connection with one channel. After an error it must be replaced, unless the server only refused Inspect or
+// Declare. Not thread-safe.
 class Connection {
  public:
   Connection() = default;
@@ -41,6 +44,11 @@ class Connection {
 
   // NotFound: the queue does not exist.
   absl::StatusOr<QueueCounts> Inspect(const std::string& queue);
+  // FailedPrecondition: the queue has other arguments. AlreadyExists: it belongs to another connection.
+  absl::Status Declare(const std::string& queue, QueueLifetime lifetime, amqp_table_t arguments = amqp_empty_table);
+  absl::Status SendHeartbeat();
+  absl::Status SetWriteTimeout(absl::Duration timeout);
+  bool is_open() const { return open_; }
 
   // Converts the result of a library call.
   absl::Status Check(int code);
@@ -50,6 +58,7 @@ class Connection {
  private:
   absl::Status Dial(const messages::EndpointOptions& options, const messages::Endpoint& endpoint);
   absl::Status CheckReply(const amqp_rpc_reply_t& reply);
+  absl::Status CheckReplyAndReopen();
   absl::Status CheckMethod(const amqp_method_t& method);
 
   amqp_connection_state_t state_ = nullptr;

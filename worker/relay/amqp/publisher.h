@@ -20,6 +20,8 @@ class Publisher {
   Connection& connection() { return connection_; }
   // False if the server has closed the connection since the last batch.
   bool IsConnected();
+  // Whether the server has announced a resource alarm.
+  bool blocked() const { return blocked_; }
 
   // Starts a message. Append must then supply exactly `size` bytes. FailedPrecondition: the headers are too large.
   absl::Status Begin(const std::string& exchange, const std::string& routing_key, amqp_basic_properties_t properties,

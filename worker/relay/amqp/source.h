@@ -7,7 +7,7 @@
 namespace penstock::relay::amqp {
 
 // Consumes a RabbitMQ queue at least once. A message is acknowledged after its task is stored, or after the rejects
-// queue has confirmed its copy.
+// queue has confirmed its copy. If the copy fails, the message stays unacknowledged and the others are relayed.
 absl::Status RelayQueue(const SourceOptions& options, SourceContext& context);
 
 }  // namespace penstock::relay::amqp

@@ -24,10 +24,18 @@ def listens(port: int) -> bool:
 class RabbitMq(Server):
     def prepare(self, stack: ExitStack) -> list[str]:
         self.url = f"amqp://127.0.0.1:{self.port}"
-        users = {"guest": "guest", "relay": PASSWORD}
+        users = {"guest": "guest", "relay": PASSWORD, "reader": PASSWORD, "minimal": PASSWORD}
+        restrictions = {
+            "reader": {"configure": "^$", "write": "^$"},
+            "minimal": {
+                "configure": r"^\w+\.(rejects|penstock-owner|penstock-lock)$",
+                "write": r"^amq\.default$",
+                "read": r"^\w+$",
+            },
+        }
         hashes = {name: b64(b"salt" + hashlib.sha256(f"salt{word}".encode()).digest()) for name, word in users.items()}
         definitions = {
-            "vhosts": [{"name": "/"}],
+            "vhosts": [{"name": "/"}, {"name": "old"}],
             "users": [
                 {
                     "name": name,
@@ -38,7 +46,10 @@ class RabbitMq(Server):
                 for name in users
             ],
             "permissions": [
-                {"user": name, "vhost": "/", "configure": ".*", "read": ".*", "write": ".*"} for name in users
+                {"user": name, "vhost": vhost, "configure": ".*", "read": ".*", "write": ".*"}
+                | restrictions.get(name, {})
+                for name in users
+                for vhost in ("/", "old")
             ],
         }
         config = {
@@ -61,7 +72,7 @@ class RabbitMq(Server):
             "HOME": str(self.directory),
             "ERL_EPMD_ADDRESS": "127.0.0.1",
             "ERL_EPMD_PORT": str(epmd_port),
-            "ERL_FLAGS": "-kernel inet_dist_use_interface {127,0,0,1}",
+            "ERL_FLAGS": "+S 1 +sbwt none +sbwtdcpu none +sbwtdio none -kernel inet_dist_use_interface {127,0,0,1}",
             "RABBITMQ_NODENAME": "test@localhost",
             "RABBITMQ_DIST_PORT": str(reserve_port(stack)),
             "RABBITMQ_MNESIA_BASE": f"{self.directory}/data",
@@ -84,8 +95,8 @@ class RabbitMq(Server):
             return False
 
     @contextmanager
-    def channel(self) -> Iterator[Any]:
-        with pika.BlockingConnection(pika.ConnectionParameters("127.0.0.1", self.port, heartbeat=0)) as link:
+    def channel(self, vhost: str = "/") -> Iterator[Any]:
+        with pika.BlockingConnection(pika.ConnectionParameters("127.0.0.1", self.port, vhost, heartbeat=0)) as link:
             yield link.channel()
 
     def control(self, *arguments: str) -> None:

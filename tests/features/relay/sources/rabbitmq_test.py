@@ -4,17 +4,19 @@
 import json
 from contextlib import ExitStack
 from itertools import islice
+from pathlib import Path
 
-import source_case
+import queue_case
 from harness.broker import b64
 from harness.messages import Json
 from harness.tiers import main
 from rabbitmq_server import RabbitMq
 from relay_case import Relay
+from server import PASSWORD
 from source_case import numbers
 
 
-class Queue(source_case.SourceCase):
+class Queue(queue_case.ConsumingCase):
     server: RabbitMq
     kind = "amqp"
     exactly_once = False
@@ -32,6 +34,17 @@ class Queue(source_case.SourceCase):
 
     def send(self, *bodies: bytes) -> None:
         self.server.publish(self.name, *bodies)
+
+    def delete_claim(self) -> None:
+        self.server.delete(f"{self.name}.penstock-owner")
+
+    def login(self, user: str) -> Json:
+        return {"url": self.server.url.replace("//", f"//{user}@"), "password_file": self.file(PASSWORD)}
+
+    def use_quorum_queue(self, arguments: Json | None = None) -> None:
+        self.name += "q"
+        self.server.declare(self.name, {"x-queue-type": "quorum", "x-delivery-limit": 2} | (arguments or {}))
+        self.addCleanup(self.server.delete, self.name)
 
     def publisher(self) -> Relay:
         return self.relay(
@@ -137,6 +150,71 @@ class Queue(source_case.SourceCase):
         self.server.declare(self.name)
         self.expect_nothing_else()
         self.assertIn("source is down", relay.log)
+        self.await_gap("was deleted")
+
+    def check_held_messages(self, options: Json, cause: str, fifo: bool = False) -> None:
+        """More invalid messages than the prefetch limit cannot be copied."""
+        self.on_disk()
+        large = b"x" * 1_100_000
+        self.send(*numbers(10), large, large, large, *numbers(10, 20))
+        self.server.publish(self.name, b"small", headers={"long": "x" * 10_000})
+        relay = self.relay(self.source(options | {"prefetch": 2}, fifo=fifo))
+        self.expect(*numbers(20))
+        self.expect_nothing_else()
+        self.reports(4)
+        self.await_state("UP", "4 stay unacknowledged")
+        self.assertIn(cause, self.health()["message"])
+        relay.stop()
+        self.server.delete(f"{self.name}.rejects")
+        self.relay(self.source(self.login("minimal"), fifo=fifo))
+        self.reports(4)
+        self.assertCountEqual(
+            [len(self.server.take(f"{self.name}.rejects")[1]) for _ in range(4)], [5, *[len(large)] * 3]
+        )
+        self.expect_nothing_else()
+        self.await_state("UP")
+        self.assertNotIn("message", self.health())
+
+    def test_a_refused_copy_costs_no_message(self) -> None:
+        self.use_quorum_queue()
+        self.server.declare(f"{self.name}.rejects")
+        self.check_held_messages(self.login("reader"), "RabbitMQ: ")
+
+    def test_a_missing_rejects_queue_costs_no_message(self) -> None:
+        self.use_quorum_queue({"x-single-active-consumer": True})
+        self.check_held_messages(self.login("reader"), "cannot declare", fifo=True)
+
+    def test_a_full_rejects_queue_costs_no_message(self) -> None:
+        self.server.declare(f"{self.name}.rejects", {"x-max-length": 0, "x-overflow": "reject-publish"})
+        self.check_held_messages({}, "its queue is full", fifo=True)
+
+    def test_a_memory_alarm_costs_no_message(self) -> None:
+        self.on_disk()
+        self.use_quorum_queue()
+        self.send(b"before", b"x" * (20 << 20), b"after")
+        self.addCleanup(self.server.control, "set_vm_memory_high_watermark", "0.4")
+        self.server.control("set_vm_memory_high_watermark", "0")
+        self.relay(self.source())
+        self.expect(b"before", b"after")
+        self.await_state("UP", "1 stay unacknowledged")
+
+    def test_a_consume_only_user_gets_a_warning(self) -> None:
+        self.on_disk()
+        self.server.declare(f"{self.name}.rejects")
+        self.relay(self.source(self.login("reader")))
+        self.expect_nothing_else()
+        self.await_state("UP", "cannot detect competing readers")
+
+    def test_an_idle_source_follows_its_url_to_another_server(self) -> None:
+        self.on_disk()
+        url = self.file(f"{self.server.url}/old")
+        with self.server.channel("old") as channel:
+            channel.queue_declare(self.name, durable=True)
+        relay = self.relay(self.source({"url": "", "url_file": url}))
+        relay.await_ready()
+        Path(url).write_text(self.server.url)
+        self.expect_nothing_else()
+        self.assertIn("no longer has this relay as a consumer", relay.log)
 
     def test_a_paused_source_sends_heartbeats(self) -> None:
         self.on_disk()
@@ -148,17 +226,39 @@ class Queue(source_case.SourceCase):
         self.expect(*numbers(50))
         self.assertNotIn("RabbitMQ", relay.log)
 
-    def test_fifo_has_one_active_relay(self) -> None:
+    def check_one_active_relay(self, user: str) -> None:
         self.on_disk()
-        active = self.relay(self.source(fifo=True))
+        active = self.relay(self.source(self.login(user), fifo=True))
         active.await_ready()
-        standby = self.relay(self.source(fifo=True))
+        standby = self.relay(self.source(self.login(user), fifo=True))
         standby.await_ready()
         self.send(*numbers(50))
         self.expect(*numbers(50))
         self.assertEqual(standby.metric("enqueued_total"), 0)
         active.stop()
         self.expect_nothing_else()
+
+    def test_fifo_has_one_active_relay(self) -> None:
+        self.check_one_active_relay("minimal")
+
+    def test_fifo_has_one_active_relay_on_a_quorum_queue(self) -> None:
+        for user in ("minimal", "reader"):
+            self.use_quorum_queue()
+            self.check_one_active_relay(user)
+
+    def test_fifo_waits_for_the_lock_and_for_other_consumers(self) -> None:
+        self.on_disk()
+        self.use_quorum_queue()
+        with self.server.channel() as channel:
+            channel.queue_declare(f"{self.name}.penstock-lock", exclusive=True)
+            self.relay(self.source(fifo=True)).await_log("standing by")
+            channel.basic_consume(self.name, print)
+            channel.queue_delete(f"{self.name}.penstock-lock")
+            self.await_state("UP", "another application")
+        self.expect_nothing_else()
+        with self.server.channel() as channel:
+            channel.basic_consume(self.name, print)
+            self.await_state("UP", "breaks the order")
 
     def test_fifo_does_not_stand_by_for_a_queue_without_consumers(self) -> None:
         self.on_disk()
