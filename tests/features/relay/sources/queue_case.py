@@ -3,40 +3,14 @@
 import shutil
 import subprocess
 from abc import ABC, abstractmethod
-from typing import Any
 
-from harness.messages import Json
 from harness.paths import BIN
 from harness.tiers import slow
-from harness.waiting import until
 from slow_link import slow_link
 from source_case import SourceCase, numbers
 
 
 class QueueCase(SourceCase, ABC):
-    def health(self) -> Json:
-        return dict(self.call("ListSources", name="s").get("sources", [{}])[0])
-
-    def await_state(self, state: str, message: str = "") -> None:
-        def reached() -> bool:
-            health = self.health()
-            return health.get("state") == f"SOURCE_STATE_{state}" and message in health.get("message", "")
-
-        until(reached)
-
-    def await_gap(self, message: str) -> None:
-        until(lambda: message in str(self.health().get("gaps")))
-
-    def seek(self, **target: Any) -> str:
-        """Returns the reason if the seek is rejected."""
-        self.call("SeekCursor", queue="q", name="s", target=target)
-
-        def outcome() -> Any:
-            return self.call("GetCursor", queue="q", name="s")["cursor"]["seek"]
-
-        until(lambda: not outcome().get("pending"))
-        return str(outcome().get("error", ""))
-
     def lose_tasks_in_a_restore(self, *bodies: bytes) -> None:
         backups = self.directory()
         self.on_disk("--backup.dir", str(backups))

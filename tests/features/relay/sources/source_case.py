@@ -24,7 +24,34 @@ def numbers(*bounds: int) -> list[bytes]:
     return [b"%d" % number for number in range(*bounds)]
 
 
-class SourceCase(RelayCase, ABC):
+class SourceStatusCase(RelayCase):
+    """The health and seeks of the source `s` of queue `q`."""
+
+    def health(self) -> Json:
+        return dict(self.call("ListSources", name="s").get("sources", [{}])[0])
+
+    def await_state(self, state: str, message: str = "") -> None:
+        def reached() -> bool:
+            health = self.health()
+            return health.get("state") == f"SOURCE_STATE_{state}" and message in health.get("message", "")
+
+        until(reached)
+
+    def await_gap(self, message: str) -> None:
+        until(lambda: message in str(self.health().get("gaps")))
+
+    def seek(self, **target: Any) -> str:
+        """Returns the reason if the seek is rejected."""
+        self.call("SeekCursor", queue="q", name="s", target=target)
+
+        def outcome() -> Any:
+            return self.call("GetCursor", queue="q", name="s")["cursor"]["seek"]
+
+        until(lambda: not outcome().get("pending"))
+        return str(outcome().get("error", ""))
+
+
+class SourceCase(SourceStatusCase, ABC):
     server: Server
     kind: str
     exactly_once = True
