@@ -68,6 +68,18 @@ class Mock(KafkaCase):
         self.expect_in_any_order(*numbers(4))
 
     @slow
+    def test_a_rejected_initial_seek_does_not_start_the_source(self) -> None:
+        self.create_topic(2)
+        self.spread(b"skipped", b"read")
+        self.on_disk()
+        self.call("SeekCursor", queue="q", name="s", target={"position": "2:0"})
+        self.relay(self.source())
+        self.await_state("DOWN", "initial seek was rejected")
+        self.assertEqual(self.seek(position="0:1"), "")
+        self.expect_in_any_order(b"read")
+        self.assert_empty()
+
+    @slow
     def test_a_group_is_used_even_if_its_members_cannot_be_listed(self) -> None:
         self.create_topic(1)
         self.spread(b"old")
