@@ -183,11 +183,6 @@ absl::Status SourceContext::FlushGaps() {
   return CannotTrackSource(status) ? absl::OkStatus() : status;
 }
 
-void SourceContext::CountGap() {
-  MutexLock lock(mu_);
-  ++stats_.gaps;
-}
-
 SourceStats SourceContext::stats() const {
   MutexLock lock(mu_);
   SourceStats stats = stats_;

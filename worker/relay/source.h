@@ -85,7 +85,6 @@ class SourceContext {
   void ReportGap(std::string_view text);
   // Fails while a reported gap has not reached the broker. messages::Cursor::Advance calls it.
   absl::Status FlushGaps();
-  void CountGap();
 
   SourceStats stats() const;
   // Sends heartbeats and changes of state to the broker until the relay is stopping.
