@@ -8,6 +8,7 @@
 #include "client/backoff.h"
 #include "client/call_status.h"
 #include "client/callback_scope.h"
+#include "client/fork_guard.h"
 #include "client/proto_time.h"
 #include "client/task_spec.h"
 #include "common/clock.h"
@@ -98,6 +99,10 @@ void EnqueueStream::Deliver(Answers& answers) {
 }
 
 void EnqueueStream::Add(std::vector<v1::TaskSpec> tasks, absl::Duration deadline, Done done) {
+  if (ForkGuard::InChild()) {
+    CallbackScope scope;
+    return done(ForkGuard::Error());
+  }
   Call call{static_cast<int>(tasks.size()), 0, deadline, std::move(done)};
   for (const v1::TaskSpec& task : tasks) call.bytes += BytesIn(task);
   std::optional<absl::Status> verdict;
@@ -271,6 +276,7 @@ void EnqueueStream::OnReadDone(bool ok) {
       if (std::exchange(open_, false)) RemoveHold();
       return;
     }
+    attempt_->OnReceived();
     connected_ = true;
     failures_ = 0;
     if (const auto frame = in_flight_.extract(response_.frame_number())) {
@@ -359,6 +365,7 @@ void EnqueueStream::Connect() {
   token_ = route_->Token();
   attempt_ = route_->Current();
   KeepGrpcCallbacks();
+  ForkGuard::KeepForever();
   context_ = std::make_unique<MonitoredContext>(attempt_->monitor());
   route_->PrepareStream(context_.get());
   attempt_->stub<v1::TaskService::Stub>().async()->EnqueueStream(context_.get(), this);
@@ -391,6 +398,8 @@ void EnqueueStream::OnDone(const grpc::Status& result) {
       HandOn(&answers);
       // Brokers that differ about the partitions are not asked in a loop.
       if (!is_news) reconnect_at_ = ElapsedNow() + Backoff(options_, ++failures_);
+    } else if (attempt_->retired()) {
+      OnRetired();
     } else if (closing_ != Closing::kDone) {
       OnCut(status.ok() ? absl::UnavailableError("the stream was closed") : status, &answers);
     }
@@ -462,6 +471,15 @@ void EnqueueStream::OnDenied(const absl::Status& status, Answers* answers) {
   }
 }
 
+void EnqueueStream::OnRetired() {
+  for (const auto& [number, frame] : in_flight_) {
+    frame->written = false;
+    frame->perhaps_stored = true;
+  }
+  waiting_.merge(in_flight_);
+  message_max_ = std::numeric_limits<size_t>::max();
+}
+
 void EnqueueStream::OnCut(const absl::Status& status, Answers* answers) {
   absl::Status why = status;
   bool explained = true;
@@ -523,7 +541,9 @@ void EnqueueStream::FailOverdue(absl::Duration now, Answers* answers) {
     return wanted;
   };
   if (filling_ != nullptr) fail(*filling_, false);
-  for (const auto& [number, frame] : in_flight_) fail(*frame, true);
+  for (const auto& [number, frame] : in_flight_) {
+    if (!fail(*frame, true)) attempt_->OnTimeout(frame->first_sent);
+  }
   // A frame that nobody waits for any more is not sent again.
   size_t dropped_bytes = 0;
   std::erase_if(waiting_, [&](const auto& numbered) {
@@ -543,7 +563,9 @@ void EnqueueStream::Keep() {
       const absl::Duration pause_left = reconnect_at_ - ElapsedNow();
       if (!stopping_) changed_.WaitFor(mu_, pause_left > absl::ZeroDuration() ? std::min(pause_left, kKeep) : kKeep);
       if (stopping_) return;
+      route_->Tick();
       FailOverdue(ElapsedNow(), &answers);
+      if (open_ && attempt_->retired()) context_->TryCancel();
       MaybeConnect();
       WriteNext();
     }

@@ -129,6 +129,8 @@ class EnqueueStream : private grpc::ClientBidiReactor<v1::EnqueueStreamRequest, 
   void OnRefused(const absl::Status& status, Answers* answers) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   // The stream ended because the broker does not let this client in.
   void OnDenied(const absl::Status& status, Answers* answers) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  // The stream was cancelled because its connection is retired. Its frames are sent again at once, even with fail-fast.
+  void OnRetired() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   // The stream ended for any other reason.
   void OnCut(const absl::Status& status, Answers* answers) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   // What becomes of a frame that was refused and is taken out already. A frame of one call: it fails. Otherwise

@@ -1,6 +1,7 @@
 #include "client/fake_queues.h"
 
 #include "client/messages.h"
+#include "client/nested_settings.h"
 #include "common/clock.h"
 #include "common/names.h"
 #include "common/status.h"
@@ -104,10 +105,11 @@ absl::StatusOr<QueueInfo> FakeQueues::Create(const std::string& name, const Queu
 }
 
 absl::StatusOr<QueueInfo> FakeQueues::Update(const std::string& name, const QueueSettings& settings) {
+  ASSIGN_OR_RETURN(const QueueSettings merged, KeepUnsetRetryFields(*this, name, settings));
   {
     MutexLock lock(mu_);
     ASSIGN_OR_RETURN(Kept * kept, FindLocked(name));
-    RETURN_IF_ERROR(Apply(settings, &kept->info.settings));
+    RETURN_IF_ERROR(Apply(merged, &kept->info.settings));
   }
   return Get(name);
 }

@@ -6,6 +6,7 @@
 #include "absl/time/clock.h"
 #include "client/call_status.h"
 #include "client/callback_scope.h"
+#include "client/fork_guard.h"
 #include "common/clock.h"
 #include "common/grpc/grpc_time.h"
 #include "common/status_details.h"
@@ -24,6 +25,7 @@ absl::Status Explained(const Way& way, const absl::Status& status, absl::Duratio
 absl::Status GrpcCalls::Call(absl::FunctionRef<grpc::Status(Way&, grpc::ClientContext*)> rpc, IfAway if_away,
                              absl::Duration timeout) {
   RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
+  if (ForkGuard::InChild()) return ForkGuard::Error();
   const absl::Duration deadline = ElapsedNow() + (timeout > absl::ZeroDuration() ? timeout : options_.timeout);
   {
     MutexLock lock(mu_);
@@ -39,7 +41,9 @@ absl::Status GrpcCalls::Call(absl::FunctionRef<grpc::Status(Way&, grpc::ClientCo
     context.set_deadline(GrpcDeadline(deadline - ElapsedNow()));
     context.set_wait_for_ready(!fail_fast && !in_cluster);
     const bool was_refused = IsRefusedForNow(status);
+    const absl::Duration began = ElapsedNow();
     status = CallStatus(rpc(*attempt.way, &context));
+    if (absl::IsDeadlineExceeded(status)) attempt->OnTimeout(began);
     if (status.ok()) route_->OnResponse(attempt, context);
     const bool refused = IsRefusedForNow(status);
     if (was_refused && !refused) {

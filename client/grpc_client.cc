@@ -7,6 +7,7 @@
 #include "client/cache/calls.h"
 #include "client/callback_scope.h"
 #include "client/enqueue_stream.h"
+#include "client/fork_guard.h"
 #include "client/generic_call.h"
 #include "client/grpc_calls.h"
 #include "client/grpc_cursors.h"
@@ -54,11 +55,12 @@ void LogSpoolError(const absl::Status& error) { LogFor("spool").error("{}", ToSt
 class GrpcClient : public Client {
  public:
   GrpcClient(const ClientOptions& options, std::shared_ptr<Route> route, std::unique_ptr<spool::Spool> opened_spool)
-      : options_(options), route_(std::move(route)), spool_(std::move(opened_spool)) {}
+      : options_(options), route_(std::move(route)), spool_(opened_spool.release()) {}
   ~GrpcClient() override {
+    if (ForkGuard::InChild()) return;
     // A callback of one may call the other.
-    stream_.Stop();
-    waits_.Stop();
+    stream_->Stop();
+    waits_->Stop();
   }
 
   void EnqueueAsync(NewTask task, EnqueueCallback done) override {
@@ -74,12 +76,12 @@ class GrpcClient : public Client {
         next(std::move(result));
       };
     }
-    stream_.Add(std::move(tasks), deadline,
-                [done = std::move(done)](absl::StatusOr<std::vector<EnqueueResult>> results) {
-                  if (!results.ok()) return done(OfOneTask(results.status()));
-                  if (results->size() != 1) return done(absl::InternalError("the broker returned no result"));
-                  done(results->front());
-                });
+    stream_->Add(std::move(tasks), deadline,
+                 [done = std::move(done)](absl::StatusOr<std::vector<EnqueueResult>> results) {
+                   if (!results.ok()) return done(OfOneTask(results.status()));
+                   if (results->size() != 1) return done(absl::InternalError("the broker returned no result"));
+                   done(results->front());
+                 });
   }
 
   void EnqueueManyAsync(std::vector<NewTask> tasks, EnqueueManyCallback done) override {
@@ -102,11 +104,11 @@ class GrpcClient : public Client {
         next(std::move(results));
       };
     }
-    stream_.Add(std::move(specs), deadline, std::move(done));
+    stream_->Add(std::move(specs), deadline, std::move(done));
   }
 
   void WaitAsync(TaskId id, absl::Duration timeout, WaitCallback done) override {
-    waits_.Add(id, ElapsedNow() + timeout, std::move(done));
+    waits_->Add(id, ElapsedNow() + timeout, std::move(done));
   }
 
   absl::StatusOr<TaskInfo> GetTask(TaskId id, bool include_payload) override {
@@ -282,23 +284,25 @@ class GrpcClient : public Client {
     return ElapsedNow() + (timeout > absl::ZeroDuration() ? timeout : options_.timeout);
   }
 
+  const ForkGuard fork_guard_;
   const ClientOptions options_;
   const std::shared_ptr<Route> route_;
-  const std::unique_ptr<spool::Spool> spool_;  // null without spool_dir
+  const ParentOwned<spool::Spool> spool_;  // null without spool_dir
   GrpcCalls calls_{options_, route_};
   const std::unique_ptr<BulkClient> bulk_ = MakeGrpcBulk(calls_);
   const std::unique_ptr<QueueClient> queues_ = MakeGrpcQueues(calls_);
   const std::unique_ptr<ScheduleClient> schedules_ = MakeGrpcSchedules(calls_);
   const std::unique_ptr<ThrottleClient> throttles_ = MakeGrpcThrottles(calls_);
-  WaitCalls waits_{options_, route_};
-  cache_client::Calls cache_{calls_, waits_};
-  EnqueueStream stream_{options_, route_, {}};
+  const ParentOwned<WaitCalls> waits_{new WaitCalls(options_, route_)};
+  cache_client::Calls cache_{calls_, *waits_};
+  const ParentOwned<EnqueueStream> stream_{new EnqueueStream(options_, route_, {})};
 };
 
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<Client>> Client::Connect(const ClientOptions& options) {
   RETURN_IF_ERROR(options.Validate());
+  if (ForkGuard::InChild()) return ForkGuard::Error();
   ChannelOptions connection;
   connection.broker = options.broker;
   connection.reconnect_min = options.reconnect_min;

@@ -2,6 +2,7 @@
 
 #include "client/grpc_calls.h"
 #include "client/messages.h"
+#include "client/nested_settings.h"
 #include "client/proto_time.h"
 #include "client/task_spec.h"
 #include "common/status_details.h"
@@ -170,7 +171,8 @@ class GrpcQueues final : public QueueClient {
   }
 
   absl::StatusOr<QueueInfo> Update(const std::string& name, const QueueSettings& settings) override {
-    ASSIGN_OR_RETURN(const v1::UpdateQueueRequest request, ToRequest(name, settings));
+    ASSIGN_OR_RETURN(const QueueSettings merged, KeepUnsetRetryFields(*this, name, settings));
+    ASSIGN_OR_RETURN(const v1::UpdateQueueRequest request, ToRequest(name, merged));
     ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::UpdateQueue, request));
     return ToQueueInfo(response.queue());
   }

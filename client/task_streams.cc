@@ -7,6 +7,7 @@
 
 #include "client/backoff.h"
 #include "client/call_status.h"
+#include "client/fork_guard.h"
 #include "client/task_spec.h"
 #include "common/mutex.h"
 #include "common/status.h"
@@ -58,6 +59,7 @@ class RepeatedStream {
 };
 
 void RepeatedStream::Run() {
+  if (ForkGuard::InChild()) return Fail(ForkGuard::Error());
   for (int failures = 0;;) {
     const Route::Attempt attempt = route_->Current();
     MonitoredContext context(attempt->monitor());
@@ -153,9 +155,16 @@ class Handle {
   }
 
  private:
+  const ForkGuard fork_guard_;
   const std::weak_ptr<RepeatedStream> stream_;  // which goes, with what its callback holds, as soon as it is over
   std::thread thread_;
 };
+
+std::shared_ptr<void> StartStream(const std::shared_ptr<RepeatedStream>& stream) {
+  // In a forked child, a new stream only reports the error, and its thread must be joined.
+  if (ForkGuard::InChild()) return std::make_shared<Handle>(stream);
+  return {new Handle(stream), DeleteUnlessForked()};
+}
 
 }  // namespace
 
@@ -164,7 +173,7 @@ std::shared_ptr<void> WatchTask(const ClientOptions& options, std::shared_ptr<Ro
   const auto stream = std::make_shared<WatchStream>(options, std::move(route));
   stream->request.set_task_id(id.ToString());
   stream->changed = std::move(changed);
-  return std::make_shared<Handle>(stream);
+  return StartStream(stream);
 }
 
 std::shared_ptr<void> SubscribeTasks(const ClientOptions& options, std::shared_ptr<Route> route,
@@ -175,7 +184,7 @@ std::shared_ptr<void> SubscribeTasks(const ClientOptions& options, std::shared_p
   stream->request.set_type(subscribe.type);
   for (TaskState state : subscribe.states) stream->request.add_states(static_cast<v1::TaskState>(state));
   stream->told = std::move(told);
-  return std::make_shared<Handle>(stream);
+  return StartStream(stream);
 }
 
 }  // namespace penstock

@@ -7,6 +7,7 @@
 #include "client/backoff.h"
 #include "client/call_status.h"
 #include "client/callback_scope.h"
+#include "client/fork_guard.h"
 #include "client/proto_time.h"
 #include "client/task_spec.h"
 #include "common/clock.h"
@@ -57,7 +58,7 @@ void WaitCalls::Stop() {
 }
 
 void WaitCalls::Add(TaskId task, absl::Duration deadline, Done done, bool until_failure) {
-  {
+  if (!ForkGuard::InChild()) {
     MutexLock lock(mu_);
     if (!stopping_) {
       const Waits::iterator wait = waits_.emplace(waits_.end());
@@ -73,7 +74,7 @@ void WaitCalls::Add(TaskId task, absl::Duration deadline, Done done, bool until_
     }
   }
   CallbackScope scope;
-  done(WaitAbandoned());
+  done(ForkGuard::InChild() ? ForkGuard::Error() : WaitAbandoned());
 }
 
 WaitCalls::Connection* WaitCalls::FindConnection() {
@@ -93,6 +94,7 @@ void WaitCalls::Call(Waits::iterator wait) {
   wait->response.Clear();
   wait->context->set_deadline(GrpcDeadline(time + kAnswer));
   KeepGrpcCallbacks();
+  ForkGuard::KeepForever();
   wait->attempt->stub<v1::TaskService::Stub>().async()->WaitTask(
       wait->context.get(), &wait->request, &wait->response, [this, wait](const grpc::Status& status) {
         // gRPC's callback API reports OK if a proxy ends the call with OK trailers but no response.
@@ -106,6 +108,9 @@ void WaitCalls::OnAnswer(Waits::iterator wait, const absl::Status& status) {
   {
     MutexLock lock(mu_);
     if (status.ok()) wait->connection->route->OnResponse(wait->attempt, *wait->context);
+    if (absl::IsDeadlineExceeded(status)) {
+      wait->attempt->OnTimeout(ElapsedNow() - FromProto(wait->request.timeout()) - kAnswer);
+    }
     wait->context.reset();
     result = ResultOf(wait, status);
   }

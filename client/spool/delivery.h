@@ -12,10 +12,14 @@ using Reporter = std::function<void(const absl::Status&)>;
 
 struct Delivery {
   Path root;
-  std::function<absl::Status(const v1::EnqueueManyRequest&)> send;
-  std::function<bool()> should_stop;  // checked before each file
+  std::function<absl::StatusOr<int>(const v1::EnqueueManyRequest&)> send;  // returns the number of results
+  std::function<bool()> should_stop;                                       // checked before each batch
   Reporter report;
 };
+
+inline bool IsBrokerDown(const absl::Status& status) {
+  return absl::IsUnavailable(status) || absl::IsDeadlineExceeded(status);
+}
 
 // Runs one pass of docs/internals/spool-format.md. Returns true if the spool is empty, and false if another pass has
 // the lock or this one was stopped.

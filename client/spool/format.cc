@@ -1,5 +1,6 @@
 #include "client/spool/format.h"
 
+#include <utility>
 #include <vector>
 
 #include "absl/strings/numbers.h"
@@ -14,6 +15,22 @@ namespace {
 constexpr std::string_view kMagic = "PSTKSPL1";
 constexpr std::string_view kExtension = ".task";
 constexpr size_t kBodyOffset = kMagic.size() + kSha256Bytes;
+
+template <class Request>
+absl::StatusOr<Request> DecodeAs(std::string_view file) {
+  if (file.size() < kBodyOffset || !file.starts_with(kMagic)) {
+    return absl::DataLossError("the file is truncated or has an unknown format");
+  }
+  const std::string_view body = file.substr(kBodyOffset);
+  if (file.substr(kMagic.size(), kSha256Bytes) != Sha256(body)) {
+    return absl::DataLossError("the checksum does not match");
+  }
+  Request request;
+  if (!request.ParseFromArray(body.data(), static_cast<int>(body.size()))) {
+    return absl::DataLossError("the request cannot be parsed");
+  }
+  return request;
+}
 
 }  // namespace
 
@@ -38,18 +55,14 @@ std::string EncodeFile(const v1::EnqueueManyRequest& request) {
 }
 
 absl::StatusOr<v1::EnqueueManyRequest> DecodeFile(std::string_view file) {
-  if (file.size() < kBodyOffset || !file.starts_with(kMagic)) {
-    return absl::DataLossError("the file is truncated or has an unknown format");
-  }
-  const std::string_view body = file.substr(kBodyOffset);
-  if (file.substr(kMagic.size(), kSha256Bytes) != Sha256(body)) {
-    return absl::DataLossError("the checksum does not match");
-  }
-  v1::EnqueueManyRequest request;
-  if (!request.ParseFromArray(body.data(), static_cast<int>(body.size()))) {
-    return absl::DataLossError("the request cannot be parsed");
-  }
-  return request;
+  return DecodeAs<v1::EnqueueManyRequest>(file);
+}
+
+bool AppendFollowing(std::string_view file, v1::EnqueueManyRequest* request) {
+  absl::StatusOr<v1::FollowingEnqueue> next = DecodeAs<v1::FollowingEnqueue>(file);
+  if (!next.ok() || next->tasks().empty()) return false;
+  *request->add_following() = *std::move(next);
+  return true;
 }
 
 }  // namespace penstock::spool

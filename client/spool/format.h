@@ -30,6 +30,8 @@ struct FileName {
 std::string EncodeFile(const v1::EnqueueManyRequest& request);
 // DataLoss: the file is corrupt.
 absl::StatusOr<v1::EnqueueManyRequest> DecodeFile(std::string_view file);
+// Adds the file to the request's `following`, unless it is corrupt or has no tasks. Returns whether it did.
+bool AppendFollowing(std::string_view file, v1::EnqueueManyRequest* request);
 
 }  // namespace penstock::spool
 

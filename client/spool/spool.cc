@@ -9,7 +9,9 @@
 
 #include "absl/time/clock.h"
 #include "client/callback_scope.h"
+#include "client/fork_guard.h"
 #include "client/proto_time.h"
+#include "client/spool/handover.h"
 #include "common/clock.h"
 #include "common/grpc/grpc_time.h"
 #include "common/random.h"
@@ -23,10 +25,6 @@ constexpr absl::Duration kFlushInterval = absl::Milliseconds(100);
 // Their sum must stay below the age at which a lock is stale.
 constexpr absl::Duration kDeliveryConnectTimeout = absl::Seconds(1);
 constexpr absl::Duration kDeliveryResponseTimeout = absl::Seconds(10);
-
-bool IsBrokerDown(const absl::Status& status) {
-  return absl::IsUnavailable(status) || absl::IsDeadlineExceeded(status);
-}
 
 }  // namespace
 
@@ -48,6 +46,7 @@ absl::StatusOr<std::unique_ptr<Spool>> Spool::Open(ClientOptions options, std::s
 
 Spool::Spool(const ClientOptions& options, std::shared_ptr<Route> route, Reporter report)
     : root_(options.spool_dir),
+      timeout_(options.spool_timeout),
       report_(std::move(report)),
       calls_(options, std::move(route)),
       writer_(root_, options.spool_max_bytes) {}
@@ -63,8 +62,12 @@ Spool::~Spool() {
 
 absl::StatusOr<Spool::Response> Spool::Enqueue(v1::EnqueueManyRequest request, absl::Duration timeout) {
   RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
+  if (ForkGuard::InChild()) return ForkGuard::Error();
   const absl::Time start = WallNow();
   request.set_request_id(RandomHexId());
+  if (timeout <= absl::ZeroDuration()) timeout = timeout_;
+  ASSIGN_OR_RETURN(const absl::Duration waited, AwaitHandover(root_, timeout / 2));
+  timeout -= waited;
   ASSIGN_OR_RETURN(const bool has_pending, writer_.HasPending());
   if (!has_pending) {
     auto response = calls_.Ask(&v1::TaskService::Stub::EnqueueMany, request, GrpcCalls::IfAway::kRepeat, timeout);
@@ -82,7 +85,7 @@ absl::StatusOr<Spool::Response> Spool::Enqueue(v1::EnqueueManyRequest request, a
   return Response();
 }
 
-absl::Status Spool::Send(const v1::EnqueueManyRequest& request, absl::Duration connect_timeout) {
+absl::StatusOr<int> Spool::Send(const v1::EnqueueManyRequest& request, absl::Duration connect_timeout) {
   v1::EnqueueManyResponse response;
   const auto attempt = [&](Way& way, grpc::ClientContext* context) {
     context->set_deadline(GrpcDeadline(kDeliveryResponseTimeout));
@@ -90,8 +93,8 @@ absl::Status Spool::Send(const v1::EnqueueManyRequest& request, absl::Duration c
     return way.stub<v1::TaskService::Stub>().EnqueueMany(context, request, &response);
   };
   RETURN_IF_ERROR(calls_.Call(attempt, GrpcCalls::IfAway::kRepeat, connect_timeout));
-  if (response.results_size() != request.tasks_size()) return absl::InternalError("the broker returned no result");
-  return absl::OkStatus();
+  if (response.results_size() < request.tasks_size()) return absl::InternalError("the broker returned no result");
+  return response.results_size();
 }
 
 absl::StatusOr<bool> Spool::Deliver(absl::Duration timeout) {
@@ -105,6 +108,7 @@ absl::StatusOr<bool> Spool::Deliver(absl::Duration timeout) {
 
 absl::StatusOr<SpoolStatus> Spool::Flush(absl::Duration timeout) {
   RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
+  if (ForkGuard::InChild()) return ForkGuard::Error();
   const absl::Duration deadline = ElapsedNow() + timeout;
   std::string cause = "delivery is in progress";
   do {

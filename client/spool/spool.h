@@ -39,11 +39,12 @@ class Spool {
  private:
   Spool(const ClientOptions& options, std::shared_ptr<Route> route, Reporter report);
 
-  absl::Status Send(const v1::EnqueueManyRequest& request, absl::Duration connect_timeout);
+  absl::StatusOr<int> Send(const v1::EnqueueManyRequest& request, absl::Duration connect_timeout);
   void DeliverUntilStopped();
   bool IsStopping();
 
   const Path root_;
+  const absl::Duration timeout_;
   const Reporter report_;
   GrpcCalls calls_;
   Writer writer_;

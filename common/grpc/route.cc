@@ -14,7 +14,18 @@ namespace penstock {
 Way::Way(std::shared_ptr<ChannelMaker> maker)
     : maker_(std::move(maker)),
       channel_(maker_->Make()),
-      monitor_(maker_->UsesSystemResolver() ? std::make_unique<AddressMonitor>(channel_, maker_->host()) : nullptr) {}
+      monitor_(maker_->UsesSystemResolver() ? std::make_unique<AddressMonitor>(channel_, maker_->host()) : nullptr) {
+  OnReceived();
+}
+
+void Way::OnReceived() { received_micros_ = absl::ToInt64Microseconds(ElapsedNow()); }
+
+void Way::OnTimeout(absl::Duration began) {
+  // A timeout after a shorter silence says nothing about the connection.
+  constexpr absl::Duration kSuspiciousSilence = absl::Milliseconds(500);
+  const bool silent = absl::Microseconds(received_micros_.load()) <= std::min(began, ElapsedNow() - kSuspiciousSilence);
+  if (silent && channel_->GetState(/*try_to_connect=*/false) == GRPC_CHANNEL_READY) Retire();
+}
 
 bool Way::AwaitAttempt(absl::Duration time) const {
   constexpr absl::Duration kPoll = absl::Milliseconds(200);
@@ -60,8 +71,22 @@ void Route::DropOutdatedWays(const std::string& broker) {
   }
 }
 
+void Route::RetireAfterFreeze() {
+  constexpr absl::Duration kFrozenAfter = absl::Seconds(11);  // just over the keepalive period
+  const absl::Time now = WallNow();
+  if (now - std::exchange(last_tick_, now).value_or(now) <= kFrozenAfter) return;
+  for (const auto& [broker, open] : ways_) open.way->Retire();
+}
+
+void Route::Tick() {
+  MutexLock lock(mu_);
+  RetireAfterFreeze();
+}
+
 Route::Attempt Route::Current() {
   MutexLock lock(mu_);
+  if (last_tick_) RetireAfterFreeze();
+  std::erase_if(ways_, [](const auto& entry) { return entry.second.way->retired(); });
   const std::string& broker = search_.current();
   DropOutdatedWays(broker);
   if (!ways_.contains(broker)) {
@@ -116,6 +141,7 @@ void Route::PrepareStream(grpc::ClientContext* context) const {
 }
 
 void Route::OnResponse(const Attempt& attempt, const grpc::ClientContext& context) {
+  attempt->OnReceived();
   const auto& metadata = context.GetServerInitialMetadata();
   const std::optional<std::string> leader = FindMetadata(metadata, kLeaderKey);
   MutexLock lock(mu_);

@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_COMMON_GRPC_ROUTE_H_
 #define PENSTOCK_COMMON_GRPC_ROUTE_H_
 
+#include <atomic>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -36,6 +37,13 @@ class Way {
   // A new connection to the same broker.
   std::shared_ptr<Way> Reconnect() const { return std::make_shared<Way>(maker_); }
 
+  // A NAT may have dropped a retired connection without telling either side, so new calls get another.
+  bool retired() const { return retired_; }
+  void Retire() { retired_ = true; }
+  void OnReceived();
+  // Retires the connection if it has received nothing since the call `began`, by ElapsedNow.
+  void OnTimeout(absl::Duration began);
+
   // It lives as long as the way.
   template <class Stub>
   Stub& stub() {
@@ -52,6 +60,8 @@ class Way {
   const std::shared_ptr<ChannelMaker> maker_;
   const std::shared_ptr<grpc::Channel> channel_;
   const std::unique_ptr<AddressMonitor> monitor_;
+  std::atomic<int64_t> received_micros_ = 0;  // by ElapsedNow
+  std::atomic<bool> retired_ = false;
   Mutex mu_;
   std::map<std::type_index, std::shared_ptr<void>> stubs_ ABSL_GUARDED_BY(mu_);
 };
@@ -73,6 +83,9 @@ class Route {
   std::shared_ptr<Route> Another() const;
 
   Attempt Current();
+  // Optional: call it several times per second. A long gap then shows that the process was frozen and sent no
+  // keepalives, which retires all connections.
+  void Tick();
   // The call has found its broker away, or not leading.
   Next OnFailure(const Attempt& attempt, const absl::Status& status);
   // Before a bidirectional stream starts: asks followers to forward it if the leader has proved unreachable.
@@ -97,12 +110,14 @@ class Route {
   Route(std::shared_ptr<ChannelMaker> maker, std::vector<std::string> brokers)
       : maker_(std::move(maker)), search_(std::move(brokers)) {}
 
+  void RetireAfterFreeze() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   // Before a reconnect: drops channels whose TLS files or connect timeout are out of date.
   void DropOutdatedWays(const std::string& broker) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
 
   mutable Mutex mu_;
   std::shared_ptr<ChannelMaker> maker_ ABSL_GUARDED_BY(mu_);
   ConnectTimeout connect_timeout_ ABSL_GUARDED_BY(mu_);
+  std::optional<absl::Time> last_tick_ ABSL_GUARDED_BY(mu_);  // only the wall clock counts a paused virtual machine
   LeaderSearch search_ ABSL_GUARDED_BY(mu_);
   std::map<std::string, OpenWay> ways_ ABSL_GUARDED_BY(mu_);  // of the listed brokers and the last detour
 };
