@@ -4,9 +4,11 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/strip.h"
 #include "broker/core/flows/json_values.h"
+#include "broker/model/queue_metadata.h"
 #include "common/json/media_type.h"
 #include "common/json/syntax.h"
 #include "common/text.h"
+#include "common/unavailable_result.h"
 #include "fmt/format.h"
 #include "penstock/v1/task.pb.h"
 
@@ -21,7 +23,27 @@ void AppendString(std::string_view name, std::string_view value, std::string* js
   if (!value.empty()) *json += fmt::format(R"(,"{}":{})", name, api_json::QuoteLossy(value));
 }
 
+std::string_view FindHeader(const v1::TaskSpec& spec, const std::string& name) {
+  const auto header = spec.headers().find(name);
+  return header == spec.headers().end() ? std::string_view() : std::string_view(header->second);
+}
+
+void AppendTagsAndKeys(const v1::TaskSpec& spec, std::string* json) {
+  for (int i = 0; i < spec.tags_size(); ++i) {
+    json->append(i == 0 ? R"(,"tags":[)" : ",").append(api_json::QuoteLossy(spec.tags(i)));
+  }
+  if (!spec.tags().empty()) *json += ']';
+  const std::string_view unique_key = spec.unique_key().key();
+  AppendString("unique_key", unique_key.empty() ? FindHeader(spec, kFormerUniqueKeyHeader) : unique_key, json);
+  AppendString("key", spec.key(), json);
+  AppendString("group", spec.group(), json);
+}
+
 void AppendResult(const TaskEnd& end, std::string* json) {
+  if (IsUnavailableResult(end.content_type)) {
+    *json += R"(,"result_unavailable":true)";
+    return;
+  }
   AppendString("result_content_type", end.content_type, json);
   const std::string_view type = end.content_type;
   const bool textual = type.empty() || api_json::IsTextMediaType(type) || api_json::MentionsJson(type);
@@ -59,6 +81,8 @@ std::string ToJson(const CloudEvent& event) {
       event.id, event.queue, type, end.task.ToString(),
       absl::FormatTime("%Y-%m-%dT%H:%M:%E6SZ", ToTime(event.wall_time), absl::UTCTimeZone()), end.type,
       type.substr(kTypePrefix.size()), end.attempts);
+  const v1::TaskSpec& spec = event.spec != nullptr ? *event.spec : v1::TaskSpec::default_instance();
+  AppendTagsAndKeys(spec, &json);
   if (end.state == State::kDead) {
     const std::string& reason = v1::DeadReason_Name(static_cast<v1::DeadReason>(end.reason));
     AppendString("dead_reason", absl::AsciiStrToLower(absl::StripPrefix(reason, "DEAD_REASON_")), &json);
@@ -70,7 +94,9 @@ std::string ToJson(const CloudEvent& event) {
                         api_json::QuoteLossy(event.error_message));
   }
   if (event.include_result && end.state == State::kCompleted) AppendResult(end, &json);
-  json += "}}";
+  json += '}';
+  for (const char* name : {"traceparent", "tracestate"}) AppendString(name, FindHeader(spec, name), &json);
+  json += '}';
   return json;
 }
 

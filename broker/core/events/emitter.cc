@@ -2,16 +2,50 @@
 
 #include "broker/core/tasks/enqueuer.h"
 #include "broker/core/tasks/last_attempt.h"
+#include "common/status.h"
 #include "fmt/format.h"
 #include "penstock/v1/task.pb.h"
 
 namespace penstock::broker::events {
+namespace {
+
+absl::StatusOr<v1::TaskSpec> ReadEndedSpec(CoreContext& context, TaskId task, const records::TaskRecord* record) {
+  v1::TaskSpec spec;
+  if (record != nullptr && record->revision() != 0) {
+    ASSIGN_OR_RETURN(const records::SpecRecord changed,
+                     GetRecord<records::SpecRecord>(context.commit, Family::kTasks, context.keys.Spec(task)));
+    RETURN_IF_ERROR(ParseRecord(changed.spec(), &spec));
+  } else {
+    ASSIGN_OR_RETURN(const auto block, context.blocks.LoadSlot(BlockId(task.block()), task.slot()));
+    if (task.slot() >= block->slot_count()) return absl::DataLossError("its block has no such slot");
+    RETURN_IF_ERROR(ParseRecord(block->spec(task.slot()), &spec));
+  }
+  return spec;
+}
+
+// Appends them one by one, because the order of a serialized map varies. Baggage is left out: it can hold user
+// data, and events often leave the installation.
+void AppendTraceHeaders(const v1::TaskSpec& ended, std::string* serialized_spec) {
+  for (const char* name : {"traceparent", "tracestate"}) {
+    const auto header = ended.headers().find(name);
+    if (header == ended.headers().end()) continue;
+    v1::TaskSpec part;
+    (*part.mutable_headers())[name] = header->second;
+    *serialized_spec += part.SerializeAsString();
+  }
+}
+
+}  // namespace
 
 void Emitter::Add(const QueueState& queue, const TaskEnd& end, const records::TaskRecord* record) {
   const EventSettings& settings = queue.settings.events;
   if (!settings.Selects(end.state) || IsEventType(end.type)) return;
 
+  const absl::StatusOr<v1::TaskSpec> ended = ReadEndedSpec(context_, end.task, record);
+  if (!ended.ok()) context_.Unreadable(ended.status(), "the spec of task " + end.task.ToString());
+
   CloudEvent event;
+  if (ended.ok()) event.spec = &*ended;
   // A redriven task ends more than once, so its ID is not enough.
   event.id = fmt::format("{}-{}-{}", end.task.ToString(), context_.epoch, ++emitted_);
   event.wall_time = context_.WallNow();
@@ -31,6 +65,7 @@ void Emitter::Add(const QueueState& queue, const TaskEnd& end, const records::Ta
   spec.set_content_type(std::string(kContentType));
   spec.set_payload(ToJson(event));
   pending_.push_back({settings.queue, EventType(end.state), spec.SerializeAsString()});
+  if (ended.ok()) AppendTraceHeaders(*ended, &pending_.back().spec);
 }
 
 void Emitter::Flush(Enqueuer& enqueuer) {

@@ -301,6 +301,10 @@ void Lifecycle::Finish(TaskId task, QueueState* queue, const End& end) {
     if (watchers_.anybody()) NotifyWatchers(task, *end.state, end.attempt, end.result, end.content_type);
     if (watchers_.subscribed()) NotifySubscribers(*queue, end.type, task, *end.state, end.attempt, end.reason);
     if (queue->settings.events.enabled()) EmitEvent(task, *queue, *end.state, end);
+    // The event has read the changed spec. Only a dead task still needs it.
+    if (end.record != nullptr && end.record->revision() != 0 && !dead) {
+      context_.commit.Delete(Family::kTasks, context_.keys.Spec(task));
+    }
   }
   BlockState* block = ran ? context_.state.FindBlock(BlockId(task.block())) : TouchBlockOf(task);
   // A dead task keeps its payload, to be redriven.

@@ -47,7 +47,6 @@ void Lifecycle::StoreCompletion(Lease* lease, std::string_view worker, std::stri
     KeepInput(*lease, queue, &record);
     DropCheckpoint(task, &record);
     if (lease->exceptional) context_.commit.Delete(Family::kTasks, context_.keys.TaskRecord(task));
-    if (record.revision() != 0) context_.commit.Delete(Family::kTasks, context_.keys.Spec(task));
     return EndInHistory(lease, queue, worker, result, content_type, &record);
   }
   record.set_result_content_type(std::string(content_type));
@@ -97,7 +96,8 @@ void Lifecycle::EndInHistory(Lease* lease, QueueState* queue, std::string_view w
           .lease = lease,
           .result = result,
           .content_type = content_type,
-          .bucket = bucket});
+          .bucket = bucket,
+          .record = record});
 }
 
 void Lifecycle::Fail(Lease* lease, std::string_view worker, const ErrorText& error, std::optional<Span> retry_after,
@@ -313,10 +313,6 @@ void Lifecycle::PutFinalRecord(TaskId task, QueueState* queue, State state, Dead
   record->set_end_time(context_.now.wall);
   record->set_forget_time(context_.now.wall + retention);
   PutRecord(task, *record);
-  // Only a dead task keeps what it is.
-  if (record->revision() != 0 && state != State::kDead) {
-    context_.commit.Delete(Family::kTasks, context_.keys.Spec(task));
-  }
   context_.commit.Put(Family::kIndex, context_.keys.Done(queue->id, state, context_.now.wall, task), "");
   context_.commit.Put(Family::kIndex, context_.keys.Retention(record->forget_time(), task), "");
   context_.retention_added = std::min(context_.retention_added, Time{record->forget_time()});

@@ -27,6 +27,41 @@ class Features(EventCase):
         self.call("PurgeQueue", name="q")
         self.assertEqual((self.event("completed")["data"]["attempts"], self.emitted()), (2, 1))
 
+    def test_an_event_has_the_tags_keys_and_trace_of_its_task(self) -> None:
+        trace = {"traceparent": f"00-{'1' * 32}-{'2' * 16}-01", "tracestate": "a=b"}
+        names = {"tags": ["uid", 'a"ä'], "key": "k", "group": "g"}
+        fields = names | {"uniqueKey": {"key": "u"}, "headers": trace | {"baggage": "user=42", "other": "x"}}
+
+        def check(state: str, **changed: object) -> None:
+            run = self.take(f"penstock.task.{state}", "e")
+            run.complete()
+            expected = names | {"unique_key": "u"} | changed
+            self.assertEqual({name: run.input["data"].get(name) for name in expected}, expected)
+            self.assertEqual({name: run.input.get(name) for name in trace}, trace)
+            self.assertEqual(run.spec["headers"], trace)
+
+        self.handler(**fields).complete()
+        check("completed")
+        self.handler(**fields).end(FAILED)
+        self.crash()
+        self.take("h").reject()
+        check("dead")
+        for state in ("cancelled", "completed"):
+            task = self.start(child("h"), **fields)
+            self.call("UpdateTask", taskId=task, spec={"tags": ["new"]}, updateMask="tags")
+            if state == "cancelled":
+                self.call("CancelTask", taskId=task)
+            else:
+                self.take("h").complete()
+            check(state, tags=["new"])
+
+        self.configure("dlq", events={"queue": "e"})
+        self.update("q", deadLetterQueue="dlq")
+        self.handler(retryPolicy={"maxAttempts": 1}, **fields).end(FAILED)
+        check("dead")
+        self.take("h", "dlq").complete()
+        check("completed")
+
     def test_a_dead_lettered_task_is_reported_as_dead(self) -> None:
         self.configure("dlq")
         self.update("q", deadLetterQueue="dlq")
