@@ -13,6 +13,7 @@
 #include "common/leader_search.h"
 #include "common/status.h"
 #include "common/status_details.h"
+#include "common/unavailable_result.h"
 
 namespace penstock {
 
@@ -143,6 +144,7 @@ absl::StatusOr<std::string> Client::ResultOf(absl::StatusOr<TaskInfo> task) {
   if (!task.ok()) return task.status();
   switch (task->state) {
     case TaskState::kCompleted:
+      if (IsUnavailableResult(task->result_content_type)) return UnavailableResultError(task->id.ToString());
       return std::move(task->result);
     case TaskState::kCancelled:
       return absl::CancelledError("the task was cancelled");

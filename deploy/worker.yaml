@@ -84,6 +84,7 @@ handlers:
   #    cool: type                   # which other tasks wait after status 429 or 503: none (the default with allow), queue, type, group or key
   #    headers: {X-Team: images}    # added to every request
   #    forward_headers: [x-tenant]  # task headers to send
+  #    trace_headers: [traceparent, tracestate, baggage]  # with allow, the default is []
   #    secret_file: /etc/penstock/push.secret  # Standard Webhooks secrets, one per line
   #    #secret_dir: /etc/penstock/secrets      # instead of secret_file: one such file per group
   #    token_file: /etc/penstock/push.token
@@ -94,5 +95,6 @@ handlers:
   #    #aws: {region: eu-west-1, service: lambda}  # SigV4; the token is then a JSON document with AWS credentials
   #    tls:
   #      ca: ""                     # if empty, SSL_CERT_FILE or the system's root CAs
+  #      proxy_ca: ""               # the same for an HTTPS proxy
   #      cert: ""                   # client certificate and key for mutual TLS
   #      key: ""

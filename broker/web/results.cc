@@ -15,6 +15,7 @@
 #include "broker/web/resources.h"
 #include "common/status_details.h"
 #include "common/text.h"
+#include "common/unavailable_result.h"
 #include "common/units.h"
 #include "common/utf8.h"
 #include "fmt/format.h"
@@ -138,6 +139,9 @@ class ResultCall final : public Call, public std::enable_shared_from_this<Result
     if (task.state() != v1::TASK_STATE_COMPLETED) {
       return Refuse(absl::FailedPreconditionError(fmt::format("the task is {} and has no result", state)),
                     "The task did not complete, so there is no result.", 409);
+    }
+    if (IsUnavailableResult(task.result_content_type())) {
+      return Refuse(UnavailableResultError(task.task_id()), "The task completed, but its result is unavailable.", 409);
     }
     Time end = task.has_forget_time() ? stored(task.forget_time()) : time.now;
     if (link_) end = std::min(end, link_->end);

@@ -8,6 +8,7 @@
 #include "common/clock.h"
 #include "common/logging.h"
 #include "common/random.h"
+#include "common/unavailable_result.h"
 
 namespace penstock::cache_client {
 
@@ -40,7 +41,8 @@ absl::StatusOr<FetchResult> Calls::Resolve(const std::string& queue, TaskId id, 
   if (lookup.has_cached()) return Read(lookup.cached(), lookup.status() == v1::CACHE_STATUS_STALE);
   if (!lookup.has_fallback_max_age()) return ToFetchResult(Await(id, deadline));
   ASSIGN_OR_RETURN(TaskInfo task, Await(id, deadline, /*until_failure=*/true));
-  if (task.state == TaskState::kCompleted || task.state == TaskState::kCancelled) return ToFetchResult(std::move(task));
+  const bool has_result = task.state == TaskState::kCompleted && !IsUnavailableResult(task.result_content_type);
+  if (has_result || task.state == TaskState::kCancelled) return ToFetchResult(std::move(task));
   // The previous result may have been invalidated since the enqueue.
   v1::GetCachedResultRequest request;
   request.set_queue(queue);
@@ -53,6 +55,8 @@ absl::StatusOr<FetchResult> Calls::Resolve(const std::string& queue, TaskId id, 
 }
 
 absl::StatusOr<FetchResult> Calls::Read(const v1::CachedResult& cached, bool stale) {
+  // Only an older broker caches such a result.
+  if (IsUnavailableResult(cached.result_content_type())) return UnavailableResultError(cached.task_id());
   FetchResult fetched{TaskId::Parse(cached.task_id()).value_or(TaskId()), cached.result(),
                       cached.result_content_type()};
   if (!cached.result_included()) {

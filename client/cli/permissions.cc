@@ -2,6 +2,7 @@
 
 #include "client/cli/calls.h"
 #include "common/access/policy.h"
+#include "common/unavailable_result.h"
 #include "penstock/v1/access_service.grpc.pb.h"
 
 namespace penstock::cli {
@@ -17,6 +18,7 @@ absl::StatusOr<v1::Task> GetTaskWithPermittedPayload(CommandContext& context, co
 }
 
 absl::Status CheckResultReadable(const v1::Task& task) {
+  if (IsUnavailableResult(task.result_content_type())) return UnavailableResultError(task.task_id());
   return task.withheld() ? absl::PermissionDeniedError("reading the result requires the read-payloads permission")
                          : absl::OkStatus();
 }

@@ -9,6 +9,7 @@
 #include "client/cli/task_fields.h"
 #include "client/proto_time.h"
 #include "common/ansi.h"
+#include "common/unavailable_result.h"
 #include "common/units.h"
 #include "fmt/format.h"
 
@@ -53,6 +54,7 @@ class Story : private Facts {
     }
     if (!spec.payload().empty()) Add("payload", Bytes(spec.payload(), spec.content_type(), "payload"));
     if (!task_.checkpoint().empty()) Add("checkpoint", Bytes(task_.checkpoint(), "", "checkpoint"));
+    if (IsUnavailableResult(task_.result_content_type())) Add("result", "unavailable; see the task's log");
     if (!task_.result().empty()) Add("result", Bytes(task_.result(), task_.result_content_type(), "result"));
     if (task_.withheld())
       Add("withheld", "payload, headers, checkpoint and result require the read-payloads permission");

@@ -12,6 +12,7 @@
 #include "client/proto_time.h"
 #include "common/clock.h"
 #include "common/status.h"
+#include "common/unavailable_result.h"
 #include "common/units.h"
 #include "fmt/format.h"
 
@@ -57,7 +58,9 @@ absl::StatusOr<std::string> ChooseResultTask(CommandContext& context, const std:
   if (!result.cache().has_fallback_max_age()) return id;
   const auto task = WaitUntilFinished(context, id, deadline, absl::Minutes(10), nullptr, /*until_failure=*/true);
   if (!task.ok() && !absl::IsDeadlineExceeded(task.status())) return task.status();
-  if (task.ok() && (task->state() == v1::TASK_STATE_COMPLETED || task->state() == v1::TASK_STATE_CANCELLED)) return id;
+  if (task.ok() && task->state() == v1::TASK_STATE_CANCELLED) return id;
+  if (task.ok() && task->state() == v1::TASK_STATE_COMPLETED && !IsUnavailableResult(task->result_content_type()))
+    return id;
   v1::GetCachedResultRequest request;
   request.set_queue(queue);
   request.set_key(result.cache().key());

@@ -34,6 +34,8 @@ var (
 	ErrUnauthenticated = errors.New("unauthenticated")
 	// ErrDenied: the client lacks a right, which the message names.
 	ErrDenied = errors.New("permission denied")
+	// ErrResultUnavailable: the task completed, but its result was lost, as when an HTTP response breaks off.
+	ErrResultUnavailable = errors.New("its result is unavailable")
 	// ErrClosed: the client was closed while it made the call, or before.
 	ErrClosed = errors.New("the client is closed")
 )

@@ -82,7 +82,7 @@ func fetchOrFallBack[T any](ctx context.Context, client *Client, id string, look
 	if err != nil && !errors.Is(err, context.DeadlineExceeded) {
 		return Fetched[T]{ID: id}, err
 	}
-	if err == nil && (task.State == Completed || task.State == Cancelled) {
+	if err == nil && (task.State == Completed && task.ResultContentType != unavailableType || task.State == Cancelled) {
 		return fetchFinished[T](task)
 	}
 	fetched, err := fetchFallback[T](ctx, client, id, lookup)

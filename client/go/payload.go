@@ -15,6 +15,8 @@ const (
 	jsonType     = "application/json"
 	protobufType = "application/x-protobuf"
 	bytesType    = "application/octet-stream"
+
+	unavailableType = "application/vnd.penstock.unavailable" // the task completed, but its result was lost
 )
 
 // None is the payload of a task that needs none, and the result of a handler that has none: no bytes at all.
@@ -116,6 +118,12 @@ func decodeInto(payload Payload, into any) error {
 		return fmt.Errorf("is not valid JSON for %v: %w%s", reflect.TypeOf(into).Elem(), err, whatItIs(payload, jsonType))
 	}
 	return nil
+}
+
+// needsUnavailable reports whether a result is unavailable and the caller wants its value.
+func needsUnavailable(contentType string, into any) bool {
+	_, ignored := into.(*None)
+	return contentType == unavailableType && !ignored
 }
 
 // whatItIs adds to an error that the payload never claimed to be what was wanted.

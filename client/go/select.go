@@ -37,6 +37,9 @@ type Selected struct {
 
 // Decode reads Value into a variable, which an empty value leaves unchanged. Returning its error rejects the task.
 func (s Selected) Decode(into any) error {
+	if needsUnavailable(s.Value.ContentType, into) {
+		return Reject(fmt.Errorf("the child of case %s completed, but %w", s.Case, ErrResultUnavailable))
+	}
 	if len(s.Value.Bytes) == 0 {
 		return nil
 	}

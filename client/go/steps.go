@@ -92,6 +92,9 @@ func (p Payload) stepValue() *pb.StepValue {
 }
 
 func decodeStepValue[T any](name string, value *pb.StepValue) (zero T, _ error) {
+	if needsUnavailable(value.GetContentType(), &zero) {
+		return zero, Reject(fmt.Errorf("a child of step %s completed, but %w", name, ErrResultUnavailable))
+	}
 	read := decode[T]
 	if len(value.GetData()) == 0 {
 		read = decodeInput[T]

@@ -174,6 +174,9 @@ func ResultOf[T any](task *TaskInfo) (T, error) {
 		return none, fromStatus(status.Errorf(codes.FailedPrecondition, "task %s has no result yet: it is %s", task.ID, task.State))
 	case task.State != Completed:
 		return none, &EndedError{task}
+	case needsUnavailable(task.ResultContentType, &none):
+		message := fmt.Sprintf("task %s completed, but its result is unavailable; see the task's log", task.ID)
+		return none, &Error{Message: message, code: codes.DataLoss, kind: ErrResultUnavailable}
 	}
 	result, err := decode[T](Payload{task.Result, task.ResultContentType})
 	if err != nil {

@@ -3,10 +3,10 @@ penstock_library(penstock_worker_daemon
     command_handler.cc daemon_options.cc environment.cc error_lines.cc failure_cause.cc guard.cc handler_checks.cc launcher.cc
     plugin_host.cc process_tree.cc program.cc run_files.cc task_json.cc
   UNIT
-    push/address.cc push/aws_signature.cc push/credentials.cc push/excerpt.cc push/handler.cc push/headers.cc
+    push/address.cc push/aws_signature.cc push/body.cc push/credentials.cc push/excerpt.cc push/handler.cc push/headers.cc
     push/http_client.cc push/options.cc push/request.cc push/response.cc push/signature.cc push/url.cc
   DEPENDS penstock_api_json penstock_config penstock_worker PkgConfig::PENSTOCK_CURL ${CMAKE_DL_LIBS}
-  PRIVATE_DEPENDS penstock_crypto PkgConfig::PENSTOCK_RE2)
+  PRIVATE_DEPENDS penstock_crypto PkgConfig::PENSTOCK_RE2 ZLIB::ZLIB)
 penstock_program(penstock-worker
   SOURCES main.cc
   DEPENDS penstock_health_server penstock_profiling penstock_worker_daemon)

@@ -125,6 +125,11 @@ Outcome RunCommand(const CommandOptions& options, TaskContext& context, std::str
          lines.tail()});
   }
   if (ended_well) {
+    if (program.end().output_cut) {
+      context.Log(
+          "the result may be incomplete: a background process still had the standard output open, and was killed; wait "
+          "for that process, or redirect its output");
+    }
     const absl::StatusOr<std::string> tasks = files.Tasks();
     const absl::Status enqueued = tasks.ok() ? EnqueueTasks(*tasks, context) : tasks.status();
     if (enqueued.ok()) return Outcome::Done(std::move(result), options.result_content_type);

@@ -29,6 +29,8 @@ namespace {
 constexpr absl::Duration kEndMax = absl::Seconds(5);
 // How often what is left is looked for again: processes that began meanwhile were missed.
 constexpr absl::Duration kLookAgain = absl::Milliseconds(20);
+// A filter, as in `exec > >(tee log)`, writes the end of the result after the program has exited.
+constexpr int kOutputGraceMilliseconds = 1'000;
 
 std::vector<char*> Pointers(std::vector<std::string>& texts) {
   std::vector<char*> pointers;
@@ -102,6 +104,8 @@ class Guard {
   bool Reap();
   void Signal(int number) const;
   void WaitForChild(absl::Duration at_most) const;
+  // False if the pipe still has a writer after the grace period, or when the worker stops the run.
+  bool AwaitLastWriter(int read_end) const;
 
   const GuardFiles& files_;
   int children_ = -1;  // readable when a child has ended
@@ -136,6 +140,12 @@ void Guard::WaitForChild(absl::Duration at_most) const {
   poll(&child, 1, static_cast<int>(absl::ToInt64Milliseconds(at_most)));
 }
 
+bool Guard::AwaitLastWriter(int read_end) const {
+  pollfd fds[] = {{read_end, 0, 0}, {files_.control, POLLIN, 0}, {files_.worker, POLLIN, 0}};
+  poll(fds, 3, kOutputGraceMilliseconds);
+  return (fds[0].revents & POLLHUP) != 0;
+}
+
 ProgramEnd Guard::Run(ProgramStart start) {
   ProgramEnd end;
   int report[2] = {-1, -1};
@@ -150,10 +160,13 @@ ProgramEnd Guard::Run(ProgramStart start) {
     return end;
   }
   if (program_ == 0) BecomeProgram(start, files_, report[1], guard);
+  // A second read end, which only detects the end of the output.
+  const int output = open(("/proc/self/fd/" + std::to_string(files_.out)).c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC);
   for (int fd : {files_.in, files_.out, files_.err, report[1]}) close(fd);
   // Of what was told to end nothing is killed for the program's own end: a shell ends at once, and what it runs may
   // still clean up.
-  for (bool left = true, told = false; left && (program_ != 0 || told);) {
+  bool told = false;
+  for (bool left = true; left && (program_ != 0 || told);) {
     pollfd fds[] = {{children_, POLLIN, 0}, {files_.control, POLLIN, 0}, {files_.worker, POLLIN, 0}};
     poll(fds, 3, -1);
     left = Reap();
@@ -164,6 +177,7 @@ ProgramEnd Guard::Run(ProgramStart start) {
     told = true;
     Signal(SIGTERM);
   }
+  const bool output_cut = !told && wait_status_ == 0 && Reap() && !AwaitLastWriter(output);
   // The program's group at once, and mostly that is all. To find who has left it takes a look at every process of the
   // machine, which many guards at a time should not do in vain.
   const bool runs = program_ != 0;
@@ -179,6 +193,7 @@ ProgramEnd Guard::Run(ProgramStart start) {
   }
   if (read(report[0], &end, sizeof(end)) != sizeof(end)) end = {};
   end.wait_status = wait_status_;
+  end.output_cut = output_cut;
   return end;
 }
 

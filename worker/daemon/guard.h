@@ -27,8 +27,9 @@ struct ProgramEnd {
   // What did not work; kNone: the program ran.
   enum class Failure : int { kNone, kFork, kPipes, kDirectory, kProgram };
   Failure failure = Failure::kNone;
-  int error = 0;        // errno of that
-  int wait_status = 0;  // as waitpid gives it
+  int error = 0;            // errno of that
+  int wait_status = 0;      // as waitpid gives it
+  bool output_cut = false;  // the program succeeded, but a process that still had its standard output was killed
 };
 
 // One byte from the worker to the guard.

@@ -68,7 +68,7 @@ absl::Status SendChildren(StepCall& call, const std::string& parent_queue, const
 }
 
 absl::StatusOr<StepValue> TakeChildResult(const std::string& step, v1::StepChild& child) {
-  if (child.state() == v1::STEP_STATE_COMPLETED) return TakeValue(child.mutable_result());
+  if (child.state() == v1::STEP_STATE_COMPLETED) return TakeChildValue(step, child.mutable_result());
   return ChildFailedStatus(step, child.task_id(), child.error());
 }
 

@@ -9,6 +9,7 @@
 #include "client/task_spec.h"
 #include "client/trace_context.h"
 #include "common/status.h"
+#include "common/unavailable_result.h"
 #include "common/utf8.h"
 #include "fmt/format.h"
 #include "worker/steps/scheduler.h"
@@ -240,5 +241,10 @@ absl::Status FillChild(NewTask task, const std::string& parent_queue, v1::TaskSp
 }
 
 StepValue TakeValue(v1::StepValue* value) { return {std::move(*value->mutable_data()), value->content_type()}; }
+
+absl::StatusOr<StepValue> TakeChildValue(const std::string& step, v1::StepValue* value) {
+  if (!IsUnavailableResult(value->content_type())) return TakeValue(value);
+  return absl::FailedPreconditionError("a child of step " + step + " completed, but its result is unavailable");
+}
 
 }  // namespace penstock::steps

@@ -76,7 +76,7 @@ absl::StatusOr<StepValue> TaskContext::CallChild(const std::string& name, NewTas
   RETURN_IF_ERROR(steps::CreateAndAwait(call, [&](v1::ApplyStepRequest* request) {
     return steps::FillChild(std::move(child), queue(), request->mutable_call());
   }));
-  return steps::TakeValue(call.step().mutable_result());
+  return steps::TakeChildValue(name, call.step().mutable_result());
 }
 
 absl::StatusOr<SelectResult> TaskContext::Select(const std::string& name, std::vector<SelectCase> cases) {
@@ -92,7 +92,8 @@ absl::StatusOr<SelectResult> TaskContext::Select(const std::string& name, std::v
     return absl::OkStatus();
   };
   RETURN_IF_ERROR(steps::CreateAndAwait(call, fill));
-  return SelectResult{call.step().winner(), steps::TakeValue(call.step().mutable_result()), call.step().sender()};
+  ASSIGN_OR_RETURN(StepValue value, steps::TakeChildValue(name, call.step().mutable_result()));
+  return SelectResult{call.step().winner(), std::move(value), call.step().sender()};
 }
 
 absl::Status TaskContext::Defer(const std::string& name, NewTask task) {

@@ -8,11 +8,21 @@
 #include "broker/core/flows/json_values.h"
 #include "broker/core/flows/views.h"
 #include "common/json/syntax.h"
+#include "common/unavailable_result.h"
 #include "common/workflow_sources.h"
 #include "fmt/format.h"
 
 namespace penstock::broker::flows {
 namespace {
+
+constexpr char kUnavailableSourcePayload[] = "penstock/unavailable-source";
+
+absl::Status UnavailableSource(std::string_view what, std::string_view task_id) {
+  absl::Status status =
+      absl::InvalidArgumentError(fmt::format("{} is unavailable; see the log of task {}", what, task_id));
+  status.SetPayload(kUnavailableSourcePayload, {});
+  return status;
+}
 
 absl::Status TooLarge(std::string_view what, size_t max_bytes) {
   return absl::InvalidArgumentError(fmt::format(
@@ -26,6 +36,8 @@ absl::Status JoinPage(Env& env, const Flow& flow, const StepRecord& map, Join* j
   ASSIGN_OR_RETURN(const v1::ReadStepResultsResponse results, ReadChildren(env, flow, map, page));
   std::string elements;
   for (const v1::StepChild& child : results.children()) {
+    if (IsUnavailableResult(child.result().content_type()))
+      return UnavailableSource(fmt::format("result {} of step {}", child.index(), map.name()), child.task_id());
     if (child.index() > 0) elements += ',';
     const absl::Status status = AppendAsJson(child.result().data(), child.result().content_type(), &elements);
     if (!status.ok()) return Annotate(status, fmt::format("result {} of step {}", child.index(), map.name()));
@@ -102,6 +114,8 @@ absl::StatusOr<v1::StepValue> ReadSource(Env& env, const Flow& flow, const std::
     value.set_data("null");
   } else if (IsMap(step)) {
     ASSIGN_OR_RETURN(*value.mutable_data(), JoinResults(env, flow, step, max_bytes));
+  } else if (IsUnavailableResult(step.value().content_type())) {
+    return UnavailableSource(SourceName(source), TaskId(step.task_id()).ToString());
   } else {
     ASSIGN_OR_RETURN(*value.mutable_data(), env.journals.ReadValue(flow, step.value()));
     value.set_content_type(step.value().content_type());
@@ -109,6 +123,14 @@ absl::StatusOr<v1::StepValue> ReadSource(Env& env, const Flow& flow, const std::
   env.Spend(0, value.data().size());
   if (value.data().size() > max_bytes) return TooLarge(SourceName(source), max_bytes);
   return value;
+}
+
+absl::StatusOr<v1::StepValue> ReadOutput(Env& env, const Flow& flow, const std::string& step) {
+  absl::StatusOr<v1::StepValue> output = ReadSource(env, flow, step, env.context.options.max_result_bytes);
+  if (!output.status().GetPayload(kUnavailableSourcePayload)) return output;
+  v1::StepValue unavailable;
+  unavailable.set_content_type(std::string(kUnavailableResultType));
+  return unavailable;
 }
 
 absl::Status StepInput::Read(Env& env, const Flow& flow) {

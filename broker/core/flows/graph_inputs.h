@@ -17,6 +17,8 @@ const StepRecord* FirstFailure(const Flow& flow);
 bool PrepareSource(Env& env, Flow* flow, const std::string& source);
 // Reads a step's result, $input, a field of $input, or $error.
 absl::StatusOr<v1::StepValue> ReadSource(Env& env, const Flow& flow, const std::string& source, size_t max_bytes);
+// The result of the graph. If it needs an unavailable result, it is unavailable too.
+absl::StatusOr<v1::StepValue> ReadOutput(Env& env, const Flow& flow, const std::string& step);
 
 // A step's task with its inputs in the payload.
 class StepInput {

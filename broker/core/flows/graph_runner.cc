@@ -200,7 +200,7 @@ absl::Status FinishGraph(Env& env, const Flow& flow, const StoredTask& task) {
   }
   absl::StatusOr<v1::StepValue> output = v1::StepValue();
   if (const int number = flow.definition->graph->output; number >= 0) {
-    output = ReadSource(env, flow, flow.journal.steps(number).name(), env.context.options.max_result_bytes);
+    output = ReadOutput(env, flow, flow.journal.steps(number).name());
   }
   if (!output.ok()) return fail(DeadReason::kRejected, "invalid output", ToStd(output.status().message()));
   return env.lifecycle.EndBlocked(

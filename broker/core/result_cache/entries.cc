@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/status.h"
+#include "common/unavailable_result.h"
 #include "common/units.h"
 #include "fmt/format.h"
 #include "penstock/v1/task.pb.h"
@@ -94,6 +95,7 @@ void Entries::Fill(Lease* lease, std::string_view result, std::string_view conte
   const QueueState& queue = *context_.state.FindQueue(lease->queue);
   const Span retention = lease->result_retention >= 0 ? lease->result_retention : queue.settings.result_retention;
   lease->result_retention = std::max(retention, kReadGrace);
+  if (IsUnavailableResult(content_type)) return;
   const auto policy = LoadPolicy(lifecycle_, lease->task);
   if (!policy.ok()) return context_.Unreadable(policy.status(), "task " + lease->task.ToString());
   std::optional<records::CacheRecord> record = Find(queue, policy->effective_key());

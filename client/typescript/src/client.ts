@@ -40,6 +40,7 @@ import { toRow } from './outbox/row';
 import type { OutboxOptions, Transaction } from './outbox/types';
 import { Pages, type PageOptions } from './pages';
 import { checkCodecs, decodeValue, encodeValue, Raw, type Codecs } from './payload';
+import { checkAvailable } from './unavailable_result';
 import { Calls, type CallOptions } from './rpc/calls';
 import { Channel, type ChannelOptions } from './rpc/channel';
 import { toEndpoints, type TlsOptions } from './rpc/endpoint';
@@ -412,6 +413,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
       throw invalidField('taskId', `task ${taskId} has the type '${type}', not '${first.type}'`);
     }
     if (task.state === 'completed') {
+      checkAvailable(task);
       return decodeValue(task.result, task.resultContentType, this.codecs?.[type]?.result, 'result');
     }
     const error = task.attempts.findLast((attempt) => attempt.error !== undefined)?.error;

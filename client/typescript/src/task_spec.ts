@@ -11,6 +11,7 @@ import {
 } from './gen/messages';
 import { checkOptions } from './options';
 import { decodeValue, encodeValue, type Codecs } from './payload';
+import { checkAvailable, unavailableType } from './unavailable_result';
 import * as shapes from './shapes';
 import { toDelay } from './span';
 import type { NewTask, Task, TaskOptions, UniqueKey } from './task_types';
@@ -164,11 +165,12 @@ export function toTask(message: TaskMessage, codecs: Codecs | undefined): Task {
     resultBytes: result,
     createTime: message.createTime!,
   };
-  if (!task.withheld) return task;
+  if (!task.withheld && task.resultContentType !== unavailableType) return task;
   // Undefined would look like a handler that returned nothing. It is not enumerable, so the task can be logged and copied.
   return Object.defineProperty(task, 'result', {
     enumerable: false,
     get: () => {
+      checkAvailable(message);
       const why = `the result of task ${taskId} requires the read-payloads permission for its queue`;
       throw new PenstockError('PERMISSION_DENIED', why);
     },

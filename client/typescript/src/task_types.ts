@@ -235,7 +235,10 @@ export interface Task {
   type: string;
   /** What its handler gets, if it was asked for and is still kept. */
   payload: unknown;
-  /** What its handler returned, once it is completed. Reading it throws `PERMISSION_DENIED` if it is `withheld`. */
+  /**
+   * What its handler returned, once it is completed. Reading it throws `PERMISSION_DENIED` if it is `withheld`, and
+   * `DATA_LOSS` if it is unavailable.
+   */
   result: unknown;
   /** Why its last attempt failed, if it did. */
   error: TaskError | undefined;

@@ -175,10 +175,30 @@ class Authentication(PushCase):
                 for name in ("host", "x-amz-date", "x-amz-security-token", *headers):
                     self.assertRegex(request.headers["authorization"], f"[=;]{name}[;,]")
 
-    def test_both_sides_verify_certificates(self) -> None:
-        cert, key = str(self.files / "cert"), str(self.files / "key")
+    def certificate(self, name: str) -> tuple[str, str]:
+        cert, key = str(self.files / f"{name}.pem"), str(self.files / f"{name}.key")
         command = "openssl req -x509 -newkey ed25519 -nodes -subj /CN=test -addext subjectAltName=IP:127.0.0.1"
         subprocess.run([*command.split(), "-out", cert, "-keyout", key], check=True, capture_output=True)
+        return cert, key
+
+    def test_a_changed_ca_file_applies_to_the_next_request(self) -> None:
+        (cert, key), (other, _) = self.certificate("server"), self.certificate("other")
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        tls.load_cert_chain(cert, key)
+        server, ca = self.new_endpoint(tls), self.files / "ca"
+        ca.symlink_to(other)
+        proxied = {"url": self.endpoint.url, "proxy": f"https://127.0.0.1:{server.port}", "tls": {"proxy_ca": str(ca)}}
+        self.start_worker({"direct": {"url": server.url, "tls": {"ca": str(ca)}}, "proxied": proxied})
+        self.assertEqual(self.error_types(self.send(type="direct")), ["http connection"] * 2)
+        for trusted in (cert, other):
+            ca.unlink()
+            ca.symlink_to(trusted)
+            for name in ("direct", "proxied"):
+                self.ends(self.send(type=name), "completed" if trusted == cert else "dead")
+        self.assertEqual([server.next().target for _ in range(2)], ["/hooks/", self.endpoint.url])
+
+    def test_both_sides_verify_certificates(self) -> None:
+        cert, key = self.certificate("both")
         tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=cert)
         tls.load_cert_chain(cert, key)
         tls.verify_mode = ssl.CERT_REQUIRED
@@ -202,6 +222,8 @@ class Authentication(PushCase):
             ({"tls": {"cert": "c", "key": "-----BEGIN PRIVATE KEY-----\nhush"}}, {}, "tls.key must be a path"),
             ({"token_file": "hush"}, {}, "cannot read token_file"),
             ({"token_command": [str(self.files / "missing")]}, {}, "cannot run"),
+            ({"trace_headers": ["x-tenant"]}, {}, "expected traceparent"),
+            ({"tls": {"proxy_ca": self.write("ca", "")}}, {}, "requires a proxy"),
             ({}, {"result_max": "1KiB"}, "result_max cannot be combined with http"),
         ]:
             handler = {"type": "t", "http": {"url": self.endpoint.url, **http}, **others}

@@ -1,5 +1,6 @@
 """Status 202 and a later callback."""
 
+import gzip
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 from urllib.parse import urlsplit
@@ -37,6 +38,19 @@ class Callbacks(PushCase):
         self.assertEqual(self.get(task)["resultContentType"], "text/plain")
         self.assertEqual(self.call_back(request, b"again"), 200)
         self.assertEqual(self.call_back(request, suffix="?outcome=reject"), 409)
+
+    def test_an_encoded_body_is_decoded_or_rejected(self) -> None:
+        task = self.send()
+        path = urlsplit(self.accept(task).headers["penstock-callback"]).path
+        for encoding, body, status in [
+            ("br", b"x", 415),
+            ("gzip, gzip", gzip.compress(gzip.compress(b"x")), 415),
+            ("gzip", gzip.compress(b"result")[:-1], 400),
+            ("gzip", gzip.compress(bytes(65537)), 413),
+            ("gzip", gzip.compress(b"result"), 200),
+        ]:
+            self.assertEqual(self.b.http("POST", path, body, {"Content-Encoding": encoding}).status, status)
+        self.assertEqual(self.output(task), b"result")
 
     def test_without_an_access_file_the_host_must_be_allowed(self) -> None:
         task = self.send()

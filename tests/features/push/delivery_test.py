@@ -103,6 +103,33 @@ class Delivery(PushCase):
             self.endpoint.next().respond()
         self.output(paused)
 
+    def test_a_short_retry_after_sets_the_cooldown_but_keeps_the_backoff(self) -> None:
+        self.start_worker({"t": {"url": self.endpoint.url}}, lease="12h")
+        task = self.send(retryPolicy=retries(2, "3000s"))
+        self.endpoint.next().respond(503, retry_after=1000)
+        until(lambda: self.state(task) == "retryable")
+        self.b.advance(1001)
+        self.deliver()
+        self.assertEqual(self.state(task), "retryable")
+        self.b.advance(2000)
+        self.endpoint.next().respond()
+        self.output(task)
+
+    def test_trace_headers_are_opt_in_for_urls_from_tasks(self) -> None:
+        trace = {"traceparent": f"00-{'1' * 32}-{'2' * 16}-01", "tracestate": "a=b", "baggage": "user=42"}
+        url = self.endpoint.url
+        allow = {"allow": [url], "allow_networks": ["127.0.0.1"]}
+        cases = {
+            "fixed": ({"url": url}, list(trace)),
+            "disabled": ({"url": url, "trace_headers": []}, []),
+            "foreign": (allow, []),
+            "listed": (allow | {"trace_headers": ["Traceparent"]}, ["traceparent"]),
+        }
+        self.start_worker({name: http for name, (http, _) in cases.items()})
+        for name, (_, expected) in cases.items():
+            request = self.deliver(type=name, headers=trace | {"penstock-url": url})
+            self.assertEqual([header for header in trace if header in request.headers], expected, name)
+
     def test_without_retry_after_the_cooldown_is_the_backoff(self) -> None:
         self.start_worker({"t": {"url": self.endpoint.url}, "other": {"url": self.endpoint.url}}, lease="12h")
         task = self.send(retryPolicy=retries(3, "1000s") | {"maxBackoff": "9000s", "multiplier": 9})

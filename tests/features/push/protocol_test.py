@@ -3,6 +3,7 @@
 import gzip
 import socket
 import time
+import zlib
 
 from standardwebhooks import Webhook
 
@@ -11,6 +12,7 @@ from harness.waiting import until
 from push_case import SECRET, PushCase, retries
 
 CHUNKED = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
+UNFRAMED_JSON = b"HTTP/1.0 200 OK\r\nContent-Type: application/json\r\n\r\n"
 
 
 class Protocol(PushCase):
@@ -60,9 +62,18 @@ class Protocol(PushCase):
             task = self.send()
             self.endpoint.next().write(response)
             self.assertEqual(self.output(task), b"result")
+        for encoding, body in [
+            ("gzip", gzip.compress(b"result")),
+            ("GZIP", gzip.compress(b"re") + gzip.compress(b"sult")),
+            ("deflate", zlib.compress(b"result")),
+            ("deflate", zlib.compress(b"result", wbits=-15)),
+        ]:
+            task = self.send()
+            self.endpoint.next().respond(200, body, content_encoding=encoding)
+            self.assertEqual(self.output(task), b"result")
         task = self.send()
-        self.endpoint.next().respond(200, gzip.compress(b"result"), content_encoding="gzip")
-        self.assertEqual(self.output(task), b"result")
+        self.endpoint.next().write(UNFRAMED_JSON + rb'{"a": ["\"[", "\\"]}').disconnect()
+        self.assertEqual(self.result(task), {"a": ['"[', "\\"]})
         task = self.send()
         self.endpoint.next().write(b"HTTP/1.0 200 OK\r\n\r\nresult").disconnect()
         self.assertEqual(self.output(task), b"result")
@@ -74,10 +85,15 @@ class Protocol(PushCase):
             lambda request: request.write(CHUNKED + b"2\r\nre\r\nnot a size\r\n"),
             lambda request: request.respond(200, b"not compressed", content_encoding="gzip"),
             lambda request: request.respond(200, gzip.compress(bytes(1_000_000)), content_encoding="gzip"),
+            lambda request: request.respond(200, gzip.compress(bytes(range(256)))[:100], content_encoding="gzip"),
+            lambda request: request.respond(200, b"unknown", content_encoding="compress"),
+            lambda request: request.write(b"HTTP/1.1 200 OK\r\nContent-Ty").disconnect(),
+            lambda request: request.write(UNFRAMED_JSON).disconnect(),
+            lambda request: request.write(UNFRAMED_JSON + b'{"price": 4').disconnect(),
         ):
             task = self.send()
             send(self.endpoint.next())
-            self.assertEqual(self.output(task), b"")
+            self.assert_unavailable(task)
             self.assertIn("the body is not stored", self.task_log(task))
 
     def test_only_a_final_status_counts(self) -> None:

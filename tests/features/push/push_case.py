@@ -147,7 +147,7 @@ class PushCase(TaskCase):
         self, handlers: dict[str, Json], environment: Json | None = None, **options: Any
     ) -> subprocess.Popen[Any]:
         """Starts a worker with one slot. `handlers` has the `http` section of each type."""
-        config = {
+        config: Json = {
             "broker": options.pop("broker", None) or f"127.0.0.1:{self.b.grpc_port}",
             "queues": ["q"],
             "concurrency": 1,
@@ -155,6 +155,7 @@ class PushCase(TaskCase):
             "log": {"level": "trace", "file": str(self.files / "worker.log")},
             "handlers": [{"type": name, "http": http} for name, http in handlers.items()],
         }
+        config["handlers"] += [{"type": name, "command": words} for name, words in options.pop("programs", {}).items()]
         path = self.write("worker.yaml", json.dumps(config | options))
         variables = {"PATH": os.environ["PATH"], "PENSTOCK_TOKEN": self.token or "", **(environment or {})}
         return self.enterContext(running(BIN / "penstock-worker", "--config", path, env=variables))
@@ -167,6 +168,10 @@ class PushCase(TaskCase):
 
     def output(self, task: str) -> bytes:
         return base64.b64decode(self.ends(task, "completed").get("result", ""))
+
+    def assert_unavailable(self, task: str) -> None:
+        self.assertEqual(self.output(task), b"")
+        self.assertEqual(self.get(task).get("resultContentType"), "application/vnd.penstock.unavailable")
 
     def errors(self, task: str) -> list[Json]:
         self.ends(task, "dead")

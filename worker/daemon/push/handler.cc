@@ -71,7 +71,7 @@ class Pusher {
 
   absl::StatusOr<Response> Post(const Request& request, const std::stop_token& stop) {
     std::unique_ptr<HttpClient> client = TakeIdleClient();
-    if (client == nullptr) {
+    if (client == nullptr || client->TlsFilesChanged()) {
       ASSIGN_OR_RETURN(client, HttpClient::Create(options_));
     }
     absl::StatusOr<Response> response = client->Post(request, stop);

@@ -1,6 +1,7 @@
 #include "worker/daemon/push/http_client.h"
 
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -9,11 +10,14 @@
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
+#include "absl/hash/hash.h"
 #include "absl/memory/memory.h"
+#include "common/json/media_type.h"
 #include "common/peer.h"
 #include "common/status.h"
 #include "common/version.h"
 #include "fmt/format.h"
+#include "worker/daemon/push/body.h"
 
 namespace penstock::push {
 namespace {
@@ -30,6 +34,13 @@ std::string FindSystemCaFile() {
     if (access(path, R_OK) == 0) return path;
   }
   return "";
+}
+
+// Changes when the file is written, replaced or removed.
+uint64_t FileVersion(const std::string& path) {
+  struct stat info = {};
+  if (stat(path.c_str(), &info) != 0) return 0;
+  return absl::HashOf(info.st_ino, info.st_size, info.st_ctim.tv_sec, info.st_ctim.tv_nsec);
 }
 
 absl::Status CheckMulti(CURLMcode code) {
@@ -74,7 +85,8 @@ absl::Status HttpClient::Configure() {
   RETURN_IF_ERROR(
       Set(CURLOPT_CONNECTTIMEOUT_MS, static_cast<long>(absl::ToInt64Milliseconds(options_.connect_timeout))));
   RETURN_IF_ERROR(Set(CURLOPT_USERAGENT, fmt::format("penstock-worker/{}", kVersion).c_str()));
-  RETURN_IF_ERROR(Set(CURLOPT_ACCEPT_ENCODING, "identity"));  // also decodes a body that is compressed anyway
+  RETURN_IF_ERROR(Set(CURLOPT_ACCEPT_ENCODING, "identity"));
+  RETURN_IF_ERROR(Set(CURLOPT_HTTP_CONTENT_DECODING, 0L));  // libcurl would accept truncated gzip data
   RETURN_IF_ERROR(Set(CURLOPT_ERRORBUFFER, error_));
   RETURN_IF_ERROR(Set(CURLOPT_HEADERFUNCTION, &CountHeader));
   RETURN_IF_ERROR(Set(CURLOPT_HEADERDATA, this));
@@ -86,13 +98,29 @@ absl::Status HttpClient::Configure() {
 
 absl::Status HttpClient::ConfigureTls() {
   if (const std::string ca_file = options_.ca_file.empty() ? FindSystemCaFile() : options_.ca_file; !ca_file.empty()) {
-    RETURN_IF_ERROR(Set(CURLOPT_CAINFO, ca_file.c_str()));
+    RETURN_IF_ERROR(SetTlsFile(CURLOPT_CAINFO, ca_file));
     // With its default directory, libcurl would trust those CAs too, and parse the file for every connection.
     RETURN_IF_ERROR(Set<const char*>(CURLOPT_CAPATH, nullptr));
   }
+  if (!options_.proxy_ca_file.empty()) {
+    RETURN_IF_ERROR(SetTlsFile(CURLOPT_PROXY_CAINFO, options_.proxy_ca_file));
+    RETURN_IF_ERROR(Set<const char*>(CURLOPT_PROXY_CAPATH, nullptr));
+  } else if (const std::string ca_file = FindSystemCaFile(); !options_.proxy.empty() && !ca_file.empty()) {
+    RETURN_IF_ERROR(SetTlsFile(CURLOPT_PROXY_CAINFO, ca_file));
+  }
   if (options_.cert_file.empty()) return absl::OkStatus();
-  RETURN_IF_ERROR(Set(CURLOPT_SSLCERT, options_.cert_file.c_str()));
-  return Set(CURLOPT_SSLKEY, options_.key_file.c_str());
+  RETURN_IF_ERROR(SetTlsFile(CURLOPT_SSLCERT, options_.cert_file));
+  return SetTlsFile(CURLOPT_SSLKEY, options_.key_file);
+}
+
+absl::Status HttpClient::SetTlsFile(CURLoption option, const std::string& path) {
+  tls_files_.push_back({path, FileVersion(path)});
+  return Set(option, path.c_str());
+}
+
+bool HttpClient::TlsFilesChanged() const {
+  return std::any_of(tls_files_.begin(), tls_files_.end(),
+                     [](const TlsFile& file) { return FileVersion(file.path) != file.version; });
 }
 
 absl::Status HttpClient::Prepare(const Request& request) {
@@ -129,8 +157,11 @@ curl_socket_t HttpClient::OpenSocket(void* client, curlsocktype, curl_sockaddr* 
   return socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
 }
 
-size_t HttpClient::CountHeader(char*, size_t size, size_t count, void* client) {
+size_t HttpClient::CountHeader(char* data, size_t size, size_t count, void* client) {
   Transfer& transfer = static_cast<HttpClient*>(client)->transfer_;
+  const std::string_view line(data, size * count);
+  if (line.starts_with("HTTP/")) transfer.headers_complete = false;
+  if (line == "\r\n" || line == "\n") transfer.headers_complete = true;
   transfer.header_bytes += size * count;
   return transfer.header_bytes <= kHeaderBytesMax ? size * count : 0;
 }
@@ -156,10 +187,7 @@ absl::Status HttpClient::Perform(const std::stop_token& stop) {
 }
 
 absl::Status HttpClient::ToStatus(CURLcode code) const {
-  if (transfer_.too_large) {
-    return absl::OutOfRangeError(
-        fmt::format("it exceeds the broker's limits.result of {} bytes", transfer_.body_bytes_max));
-  }
+  if (transfer_.too_large) return BodyTooLargeError(transfer_.body_bytes_max);
   if (code == CURLE_OK) return absl::OkStatus();
   if (!transfer_.dialed && !transfer_.denied_address.empty()) {
     return absl::PermissionDeniedError(
@@ -176,24 +204,53 @@ std::string HttpClient::ResponseHeader(const char* name) const {
   return curl_easy_header(easy_.get(), name, 0, CURLH_HEADER, -1, &header) == CURLHE_OK ? header->value : "";
 }
 
+std::string HttpClient::ContentEncoding() const {
+  std::string joined;
+  curl_header* header = nullptr;
+  for (size_t i = 0; curl_easy_header(easy_.get(), "Content-Encoding", i, CURLH_HEADER, -1, &header) == CURLHE_OK;
+       ++i) {
+    joined.append(i == 0 ? "" : ",").append(header->value);
+  }
+  return joined;
+}
+
+bool HttpClient::BodyEndsWithConnection() const {
+  long version = 0;
+  return curl_easy_getinfo(easy_.get(), CURLINFO_HTTP_VERSION, &version) == CURLE_OK &&
+         version < CURL_HTTP_VERSION_2_0 && ResponseHeader("Content-Length").empty() &&
+         ResponseHeader("Transfer-Encoding").empty();
+}
+
+absl::Status HttpClient::CheckComplete(const Response& response) const {
+  if (!transfer_.headers_complete) return absl::DataLossError("the connection closed before the end of the headers");
+  if (!BodyEndsWithConnection() || !api_json::IsJsonMediaType(response.content_type)) return absl::OkStatus();
+  const bool truncated = response.body.empty() ? response.status == 200 : IsTruncatedJson(response.body);
+  return truncated ? absl::DataLossError("the connection closed before the end of the JSON value") : absl::OkStatus();
+}
+
 absl::StatusOr<Response> HttpClient::Post(const Request& request, const std::stop_token& stop) {
   if (stop.stop_requested()) return absl::CancelledError("the run was cancelled");
   RETURN_IF_ERROR(Prepare(request));
   RETURN_IF_ERROR(CheckMulti(curl_multi_add_handle(multi_.get(), easy_.get())));
   const absl::Cleanup detach = [this] { curl_multi_remove_handle(multi_.get(), easy_.get()); };
-  const absl::Status transferred = Perform(stop);
+  absl::Status transferred = Perform(stop);
   long status = 0;
   // Without headers, the status could be that of the previous request.
   if (transfer_.header_bytes == 0 || curl_easy_getinfo(easy_.get(), CURLINFO_RESPONSE_CODE, &status) != CURLE_OK ||
       status < 200) {
     return transferred.ok() ? absl::UnavailableError("the response has no final status") : transferred;
   }
-  return Response{.status = static_cast<int>(status),
-                  .body = std::move(transfer_.body),
-                  .body_error = std::string(transferred.message()),
-                  .content_type = ResponseHeader("Content-Type"),
-                  .location = ResponseHeader("Location"),
-                  .retry_after = ResponseHeader("Retry-After")};
+  Response response;
+  response.status = static_cast<int>(status);
+  response.content_type = ResponseHeader("Content-Type");
+  response.location = ResponseHeader("Location");
+  response.retry_after = ResponseHeader("Retry-After");
+  absl::StatusOr<std::string> body = DecodeBody(std::move(transfer_.body), ContentEncoding(), transfer_.body_bytes_max);
+  transferred.Update(body.status());
+  if (body.ok()) response.body = *std::move(body);
+  transferred.Update(CheckComplete(response));
+  response.body_error = std::string(transferred.message());
+  return response;
 }
 
 }  // namespace penstock::push

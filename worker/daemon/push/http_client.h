@@ -4,6 +4,7 @@
 #include <curl/curl.h>
 
 #include <cstddef>
+#include <cstdint>
 #include <memory>
 #include <stop_token>
 #include <string>
@@ -51,15 +52,24 @@ class HttpClient {
   // DeadlineExceeded, Cancelled or Unavailable.
   absl::StatusOr<Response> Post(const Request& request, const std::stop_token& stop);
 
+  // If so, replace the client: it has cached CAs, TLS sessions and connections from the earlier files.
+  bool TlsFilesChanged() const;
+
  private:
   // What libcurl's callbacks record about the current request.
   struct Transfer {
     size_t header_bytes = 0;
+    bool headers_complete = false;
     std::string body;
     size_t body_bytes_max = 0;
     bool too_large = false;
     bool dialed = false;
     std::string denied_address;
+  };
+
+  struct TlsFile {
+    std::string path;
+    uint64_t version = 0;
   };
 
   explicit HttpClient(const Options& options) : options_(options) {}
@@ -68,15 +78,20 @@ class HttpClient {
   absl::Status Set(CURLoption option, Value value);
   absl::Status Configure();
   absl::Status ConfigureTls();
+  absl::Status SetTlsFile(CURLoption option, const std::string& path);
   absl::Status Prepare(const Request& request);
   absl::Status Perform(const std::stop_token& stop);
   absl::Status ToStatus(CURLcode code) const;
   std::string ResponseHeader(const char* name) const;
+  std::string ContentEncoding() const;
+  bool BodyEndsWithConnection() const;
+  absl::Status CheckComplete(const Response& response) const;
   static curl_socket_t OpenSocket(void* client, curlsocktype purpose, curl_sockaddr* address);
   static size_t CountHeader(char* data, size_t size, size_t count, void* client);
   static size_t Receive(char* data, size_t size, size_t count, void* client);
 
   const Options& options_;
+  std::vector<TlsFile> tls_files_;
   Transfer transfer_;
   char error_[CURL_ERROR_SIZE] = {};
   std::unique_ptr<curl_slist, void (*)(curl_slist*)> headers_{nullptr, curl_slist_free_all};

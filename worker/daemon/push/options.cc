@@ -6,6 +6,7 @@
 #include <system_error>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "common/input.h"
 #include "common/status.h"
@@ -31,6 +32,7 @@ class OptionsReader {
     ReadTarget();
     ReadOutcomes();
     ReadHeaders();
+    ReadTraceHeaders();
     CheckAuthentication();
     RejectPastedSecret("secret_file", &options_.secret_file);
     RejectPastedSecret("secret_dir", &options_.secret_dir);
@@ -60,6 +62,7 @@ class OptionsReader {
                  {CoolScope::kKey, "key"}});
     set_.Subtree({.path = "headers", .what = "Headers to add to every request."}, &headers_);
     set_.List({.path = "forward_headers", .what = "Task headers to send."}, &options_.forward_headers);
+    set_.List({.path = "trace_headers", .what = "Trace context headers to send."}, &options_.trace_headers);
   }
 
   void DeclareAuthentication() {
@@ -76,6 +79,8 @@ class OptionsReader {
     set_.Text({.path = "aws.service", .what = "The endpoint's service."}, &options_.aws_service);
     set_.Section("tls", "TLS for the endpoint, with files in PEM format.");
     set_.Text({.path = "tls.ca", .what = "The CA certificates that verify the endpoint."}, &options_.ca_file);
+    set_.Text({.path = "tls.proxy_ca", .what = "The CA certificates that verify an HTTPS proxy."},
+              &options_.proxy_ca_file);
     set_.Text({.path = "tls.cert", .what = "The client certificate."}, &options_.cert_file);
     set_.Text({.path = "tls.key", .what = "The certificate's private key."}, &options_.key_file);
   }
@@ -105,6 +110,8 @@ class OptionsReader {
     Require(networks_.empty() || url_.empty(), "allow_networks applies only to allow; url may have any address");
     Require(networks_.empty() || options_.proxy.empty(),
             "allow_networks cannot be enforced through a proxy; filter addresses in the proxy");
+    Require(options_.proxy_ca_file.empty() || absl::StartsWithIgnoreCase(options_.proxy, "https://"),
+            "tls.proxy_ca requires a proxy with an https URL");
   }
 
   void ReadOutcomes() {
@@ -134,8 +141,22 @@ class OptionsReader {
     }
     std::set<std::string> seen;
     for (const std::string& name : names) {
-      Require(IsCustomHeaderName(name), fmt::format("the header name '{}' is invalid or reserved", name));
+      const char* const hint = IsTraceHeader(absl::AsciiStrToLower(name)) ? "; list it in trace_headers" : "";
+      Require(IsCustomHeaderName(name), fmt::format("the header name '{}' is invalid or reserved{}", name, hint));
       Require(seen.insert(absl::AsciiStrToLower(name)).second, fmt::format("the header {} is set twice", name));
+    }
+  }
+
+  void ReadTraceHeaders() {
+    std::vector<std::string>& names = options_.trace_headers;
+    // URLs from tasks usually belong to third parties.
+    if (!url_.empty() && !IsSet("trace_headers")) names.assign(std::begin(kTraceHeaders), std::end(kTraceHeaders));
+    std::set<std::string> seen;
+    for (std::string& name : names) {
+      absl::AsciiStrToLower(&name);
+      Require(IsTraceHeader(name),
+              fmt::format("trace_headers: expected traceparent, tracestate or baggage, got '{}'", name));
+      Require(seen.insert(name).second, fmt::format("the header {} is set twice", name));
     }
   }
 
@@ -188,7 +209,7 @@ absl::Status CheckFiles(const Options& options) {
     return absl::NotFoundError(fmt::format("secret_dir: {} is not a directory", options.secret_dir));
   }
   if (!options.token_file.empty()) RETURN_IF_ERROR(CredentialSource(options).Get({}).status());
-  for (const std::string* path : {&options.ca_file, &options.cert_file, &options.key_file}) {
+  for (const std::string* path : {&options.ca_file, &options.proxy_ca_file, &options.cert_file, &options.key_file}) {
     if (!path->empty()) RETURN_IF_ERROR(Annotate(ReadFile(*path, kPemBytesMax).status(), "cannot read " + *path));
   }
   return absl::OkStatus();

@@ -30,6 +30,7 @@ struct Options {
 
   std::vector<std::pair<std::string, std::string>> headers;
   std::vector<std::string> forward_headers;
+  std::vector<std::string> trace_headers;
 
   std::string secret_file;
   std::string secret_dir;
@@ -41,6 +42,7 @@ struct Options {
   std::string aws_region;  // not empty: the token holds AWS credentials for SigV4
   std::string aws_service = "lambda";
   std::string ca_file;
+  std::string proxy_ca_file;
   std::string cert_file;
   std::string key_file;
 

@@ -54,7 +54,7 @@ absl::Status AddTaskHeaders(const Options& options, TaskContext& context, std::v
   for (const std::string& name : options.forward_headers) {
     if (const std::string* value = FindTaskHeader(context, name)) RETURN_IF_ERROR(add(name, *value));
   }
-  for (const char* name : kTraceHeaders) {
+  for (const std::string& name : options.trace_headers) {
     const std::string* value = FindTaskHeader(context, name);
     if (value == nullptr) continue;
     // Tracing never fails a task.

@@ -7,6 +7,7 @@
 #include "absl/strings/numbers.h"
 #include "common/clock.h"
 #include "common/text.h"
+#include "common/unavailable_result.h"
 #include "common/utf8.h"
 #include "fmt/format.h"
 #include "worker/daemon/push/excerpt.h"
@@ -43,7 +44,7 @@ std::optional<absl::Duration> ParseRetryAfter(const std::string& text, absl::Tim
 Outcome CompletionOf(Response response, TaskContext& context) {
   if (!response.body_error.empty()) {
     context.Log(fmt::format("the status was {}, but the body is not stored: {}", response.status, response.body_error));
-    return Outcome::Done();
+    return Outcome::Done("", std::string(kUnavailableResultType));
   }
   if (response.content_type.size() > kContentTypeBytesMax || !IsUtf8(response.content_type)) {
     context.Log("the response's Content-Type is not stored: it is too long or not UTF-8");
@@ -68,7 +69,7 @@ Outcome FailureOf(const Options& options, const Request& request, const Response
   const bool overloaded = response.status == 429 || response.status == 503;
   // Without a delay, the broker uses the task's backoff, also for the cooldown.
   const absl::Duration delay = ParseRetryAfter(response.retry_after, WallNow()).value_or(-absl::InfiniteDuration());
-  return Outcome::RetryAfter(delay, std::move(error), overloaded ? options.cool : CoolScope::kTask);
+  return Outcome::RetryAfterAtLeast(delay, std::move(error), overloaded ? options.cool : CoolScope::kTask);
 }
 
 Outcome FailureOf(const Url& url, const absl::Status& status) {

@@ -195,9 +195,15 @@ function Contents({ task }: { task: Task }) {
       Open
     </a>
   );
+  const unavailable = task.resultContentType === 'application/vnd.penstock.unavailable';
   return (
     <>
-      {state === 'completed' && (
+      {unavailable && (
+        <Card title="Result">
+          <p class="muted">The task completed, but its result is unavailable. See the task's log.</p>
+        </Card>
+      )}
+      {state === 'completed' && !unavailable && (
         <Content
           title="Result"
           base64={task.result}

@@ -131,7 +131,7 @@ class TaskInfo:
         """The result as the handler returned it, or as a type says. Raises `errors.PermissionDenied` if it is withheld."""
         if self.withheld:
             raise PermissionDenied(f"the result of task {self.id} requires the read-payloads permission for its queue")
-        return _payload.decode(self.result, self.result_content_type, type, "result")
+        return _payload.decode_result(self.id, self.result, self.result_content_type, type)
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

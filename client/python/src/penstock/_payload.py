@@ -11,11 +11,12 @@ from google.protobuf.message import DecodeError, Message
 from penstock._codecs.base import Codec
 from penstock._codecs.resolve import codec_for
 from penstock._codecs.untyped import dumps, to_plain
-from penstock.errors import PayloadError
+from penstock.errors import DataLoss, PayloadError
 
 JSON = "application/json"
 PROTOBUF = "application/x-protobuf"
 BYTES = "application/octet-stream"
+UNAVAILABLE = "application/vnd.penstock.unavailable"  # the task completed, but its result was lost
 BINARY = (bytes, bytearray, memoryview, Message)
 
 
@@ -64,6 +65,12 @@ def decode(data: bytes, content_type: str, wanted: Any = Any, what: str = "paylo
     if content_type == BYTES and codec.matches(data) and not codec.matches([]):  # such as `bytes | None`
         return data
     return codec.decode(decode_json(data, what) if data else None, what)
+
+
+def decode_result(task_id: str, data: bytes, content_type: str, wanted: Any) -> Any:
+    if content_type == UNAVAILABLE:
+        raise DataLoss(f"task {task_id} completed, but its result is unavailable; see the task's log")
+    return decode(data, content_type, wanted, "result")
 
 
 def _is_json(content_type: str) -> bool:

@@ -137,7 +137,7 @@ class Unimplemented(Error):
 
 
 class DataLoss(Error):
-    """The broker cannot read a stored record."""
+    """The broker cannot read a stored record, or the result of a completed task is unavailable."""
 
     code = "DATA_LOSS"
 

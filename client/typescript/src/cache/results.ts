@@ -1,6 +1,7 @@
 // Gets the result of a task that has the option `cache`.
 import type * as api from '../gen/messages';
 import { decodeValue, type AnyCodec } from '../payload';
+import { checkAvailable, unavailableType } from '../unavailable_result';
 import { elapsed } from '../rpc/pause';
 import { hasCode } from '../upsert';
 import type { CacheLookup, Fetched } from './types';
@@ -27,8 +28,9 @@ export async function resolveCached(
   if (lookup.cached !== undefined) return read(source, lookup.cached, lookup.status === 'stale');
   const deadline = elapsed() + timeout;
   if (lookup.fallbackMaxAge !== undefined) {
-    const { state } = await source.waitUntilFailure(timeout);
-    if (state !== 'completed' && state !== 'cancelled') {
+    const { state, resultContentType } = await source.waitUntilFailure(timeout);
+    const hasResult = state === 'completed' && resultContentType !== unavailableType;
+    if (!hasResult && state !== 'cancelled') {
       try {
         const cached = (await source.fallback()).cached!;
         return await read(source, cached, cached.taskId !== taskId);
@@ -42,6 +44,7 @@ export async function resolveCached(
 }
 
 async function read(source: ResultSource, cached: api.CachedResult, stale: boolean): Promise<Fetched> {
+  checkAvailable(cached); // Only an older broker caches an unavailable result.
   const value = cached.resultIncluded
     ? decodeValue(cached.result, cached.resultContentType, source.codec, 'result')
     : await source.result(cached.taskId);

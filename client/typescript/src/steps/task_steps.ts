@@ -7,7 +7,9 @@ import * as shapes from '../shapes';
 import { toDelay, type Span } from '../span';
 import type { PreparedTask } from '../task_definition';
 import { specOf } from '../task_spec';
+import { unavailableType } from '../unavailable_result';
 import { noBytes } from '../wire';
+import { RejectError } from '../worker/outcomes';
 import type { ContextLinks } from '../worker/protocol';
 import type { TaskContext } from '../worker/task_context';
 import { checkStepName, childTask, type ChildTarget } from '../workflows/child';
@@ -138,7 +140,7 @@ export class TaskSteps {
       const { children, nextOffset } = included ?? (await this.journal.results(step.name, offset));
       offset = nextOffset;
       return children.map((child) =>
-        child.state === 'completed' ? this.decode(child.result, step.type) : failureOf(step.name, child),
+        child.state === 'completed' ? this.decode(step.name, child.result, step.type) : failureOf(step.name, child),
       );
     };
     do yield await this.scheduler.readMore(step, read);
@@ -146,10 +148,13 @@ export class TaskSteps {
   }
 
   private async resultOf(step: api.Step, childType?: string): Promise<unknown> {
-    return this.decode((await this.journal.complete(step)).result, childType);
+    return this.decode(step.name, (await this.journal.complete(step)).result, childType);
   }
 
-  private decode(value: api.StepValue | undefined, childType: string | undefined): unknown {
+  private decode(name: string, value: api.StepValue | undefined, childType: string | undefined): unknown {
+    if (value?.contentType === unavailableType) {
+      throw new RejectError(`a child of step ${name} completed, but its result is unavailable`);
+    }
     const codec = childType === undefined ? undefined : this.links.codecs?.[childType]?.result;
     return decodeValue(value?.data ?? noBytes, value?.contentType ?? '', codec, 'result');
   }

@@ -55,7 +55,8 @@ def resolve(
         return (yield from _read(client, lookup.cached, wanted, stale=lookup.status == pb.CACHE_STATUS_STALE))
     has_fallback = lookup.HasField("fallback_max_age")
     info: TaskInfo = yield lambda: client._wait(task_id, deadline, has_fallback)
-    if has_fallback and info.state not in ("completed", "cancelled"):
+    has_result = info.state == "completed" and info.result_content_type != _payload.UNAVAILABLE
+    if has_fallback and not has_result and info.state != "cancelled":
         try:
             cached = yield lambda: client._do(operations.get_fallback(queue, lookup))
             return (yield from _read(client, cached, wanted, stale=cached.task_id != task_id))
@@ -69,7 +70,7 @@ def resolve(
 
 def _read(client: Client | AsyncClient, cached: pb.CachedResult, wanted: Any, *, stale: bool) -> Steps:
     if cached.result_included:
-        value = _payload.decode(cached.result, cached.result_content_type, wanted, "result")
+        value = _payload.decode_result(cached.task_id, cached.result, cached.result_content_type, wanted)
     else:
         value = yield lambda: client.wait(cached.task_id, client._core.timeout, type=wanted)
     return Fetched(value, cached.task_id, stale)

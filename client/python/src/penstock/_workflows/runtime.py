@@ -44,6 +44,9 @@ _NEW_KINDS = {pb.STEP_KIND_SELECT: "step.select", pb.STEP_KIND_DEFER: "step.defe
 
 
 def decode(name: str, value: pb.StepValue, wanted: Any) -> Any:
+    if value.content_type == _payload.UNAVAILABLE:
+        problem = f"a child of step {name} completed, but its result is unavailable"
+        raise UndecodableValue(problem, field=f"steps[{name!r}]")
     if wanted is Any and value.content_type == _payload.BYTES:  # even if it is empty
         return value.data
     try:
