@@ -41,7 +41,7 @@ struct EventSettings {
 // stays as it is (Update).
 struct QueueSettings {
   std::optional<Durability> durability = {};
-  std::optional<TaskRetryPolicy> retry_policy = {};        // as a whole: what it leaves out is the broker's (retry.*)
+  std::optional<TaskRetryPolicy> retry_policy = {};        // unset fields stay unchanged; an empty one resets all
   std::optional<absl::Duration> run_timeout = {};          // longest run of one attempt
   std::optional<absl::Duration> result_retention = {};     // how long completed tasks are kept
   std::optional<absl::Duration> cancelled_retention = {};  // cancelled ones; default: as long as completed ones
@@ -57,7 +57,7 @@ struct QueueSettings {
   std::optional<absl::Duration> late_threshold = {};
   // Tasks that run out of attempts move to this queue instead of becoming dead; empty: none.
   std::optional<std::string> dead_letter_queue = {};
-  std::optional<EventSettings> events = {};  // replaced as a whole; EventSettings() turns events off
+  std::optional<EventSettings> events = {};  // Update replaces it, Upsert merges it; EventSettings() turns events off
 };
 
 // All of a queue, or those of its tasks that are of one type, group or FIFO key: set one at most, and not to nothing.

@@ -20,7 +20,7 @@ namespace penstock {
 // Whether a step runs once its dependencies have ended: if all succeeded, if any failed, or in both cases.
 enum class StepCondition { kSuccess = 1, kFailure = 2, kAlways = 3 };
 
-// A source is "$input", "$error", "$item", or the name of a step, which then becomes a dependency.
+// A source is "$input", "$input.FIELD", "$error", "$item", or the name of a step, which then becomes a dependency.
 struct StepOptions {
   std::vector<std::string> depends_on = {};
   std::string for_each = {};                       // the source of a JSON array; enqueues one task per element
