@@ -2,7 +2,8 @@
 penstock_library(penstock_worker_core
   SOURCES crew.cc executor.cc fencing.cc handler_run.cc monitoring/metrics.cc outcome.cc report_text.cc run_queue.cc worker_core.cc
           steps/body.cc steps/callback.cc steps/connection.cc steps/failures.cc steps/history.cc steps/journal.cc steps/late_steps.cc
-          steps/map.cc steps/observer.cc steps/parallel.cc steps/replay_log.cc steps/run.cc steps/scheduler.cc steps/status.cc
+          steps/map.cc steps/observer.cc steps/parallel.cc steps/races.cc
+          steps/replay_log.cc steps/run.cc steps/scheduler.cc steps/status.cc
           steps/step_call.cc steps/threads.cc steps/waits.cc
           COLD steps/body_error.cc steps/error_codec.cc steps/old_broker.cc
   DEPENDS penstock_task_spec absl::flat_hash_map

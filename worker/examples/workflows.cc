@@ -76,10 +76,10 @@ struct HttpError : std::runtime_error {
 
 void BookCourier(const std::stop_token&) { throw HttpError(503); }
 
-absl::StatusOr<json> Express(TaskContext& context, const json&) {
-  const StringValue receipt = context.Step("charge", Charge).value();
-  const absl::Status deferred = context.Defer("refund", {.type = "order.refund", .payload = receipt.value()});
+absl::StatusOr<json> Express(TaskContext& context, const json& order) {
+  const absl::Status deferred = context.Defer("refund", {.type = "order.refund", .payload = order.value("id", "")});
   if (!deferred.ok()) return deferred;
+  context.Step("charge", Charge).value();
 
   const auto review =
       context.Select("review", {{"ok", SelectCase::OnSignal{"approved"}}, {"late", SelectCase::After{absl::Hours(1)}}});
@@ -135,10 +135,10 @@ void RunOrders(penstock::TestBroker& broker, penstock::Client& client) {
 }
 
 void RunSaga(penstock::Client& client) {
-  const TaskId id = client.Enqueue("orders", "order.express", "{}").value();
+  const TaskId id = client.Enqueue("orders", "order.express", R"({"id": "order-4"})").value();
   client.SignalTask(id, "approved").value();
   client.WaitTask(id, absl::Minutes(2)).value();
-  const TaskId refund = client.GetWorkflow(id).value().steps.at(1).task.value();
+  const TaskId refund = client.GetWorkflow(id).value().steps.at(0).task.value();
   std::cout << "no courier: " << Result(client, refund) << "\n";
 }
 

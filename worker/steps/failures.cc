@@ -18,34 +18,23 @@ bool RepeatsMessage(const std::string& text, const std::string& message) {
   return message.size() >= kDistinctiveMessageBytes && text.find(message) != std::string::npos;
 }
 
-// Whether a thread only continues after its own last step. Once the handler has run, it may have given the thread new
-// work, as in a pool.
-bool ContinuesAlone(const Participant& thread, const Participant& handler) {
-  if (thread.managed || !thread.handler_sample) return false;
-  if (handler.place == Participant::Place::kStep) return true;
-  return thread.handler_sample->activity == Activity::kWaiting && *thread.handler_sample == SampleThread(handler.id);
-}
-
 }  // namespace
 
-void Failures::Add(Failure failure, const Participant& holder, bool direct, uint32_t sequence) {
+void Failures::Add(Failure failure, const Participant& holder, bool direct) {
   if (failure.final) return final_.push_back(std::move(failure));
   std::string step = failure.step;
-  open_.emplace(std::move(step), Open{std::move(failure), Stage::kReceived, holder, direct, sequence});
+  open_.emplace(std::move(step), Open{std::move(failure), Stage::kReceived, holder, direct});
 }
 
-bool Failures::CanSee(const Participant& thread, const Open& open, const Participant& handler) {
+bool Failures::CanSee(const Participant& thread, const Open& open) {
   if (thread.id == open.holder.id) return true;
-  // A branch that still holds its own error may have passed it to a sibling.
-  if (thread.parent != 0 && thread.parent == open.holder.parent && !open.direct) return false;
-  // Siblings begin together. Any other thread may have started the one that failed, and can read its future.
-  return thread.first_seen != open.holder.first_seen || thread.last_sequence <= open.sequence ||
-         !ContinuesAlone(thread, handler);
+  // Any thread may have read the future of another, and a branch may have passed its own error to a sibling.
+  return thread.parent == 0 || thread.parent != open.holder.parent || open.direct;
 }
 
-void Failures::OnStep(const Participant& thread, const Participant& handler) {
+void Failures::OnStep(const Participant& thread) {
   for (auto& [step, open] : open_) {
-    if (open.stage == Stage::kReceived && CanSee(thread, open, handler)) open.stage = Stage::kHandled;
+    if (open.stage == Stage::kReceived && CanSee(thread, open)) open.stage = Stage::kHandled;
   }
 }
 
@@ -64,7 +53,6 @@ void Failures::OnJoin(const Participant& parent) {
   for (auto& [step, open] : open_) {
     if (open.stage != Stage::kInFailedBranch || open.holder.id != parent.id) continue;
     open.stage = Stage::kReceived;
-    open.sequence = parent.last_sequence;
   }
 }
 
@@ -99,7 +87,7 @@ std::string ExplainPermanent(const Failure& failure) {
   if (failure.final) {
     return fmt::format(
         "step {0} failed and the handler continued, so the failure is final; use `penstock workflow retry --from "
-        "{0}`{1}",
+        "STEP` with the first step that the handler has undone{1}",
         failure.step, failure.loss.empty() ? "" : "; " + failure.loss);
   }
   if (failure.attempts == 0) return "";

@@ -24,10 +24,10 @@ struct Failure {
 class Failures {
  public:
   // `direct`: the holder has received the error itself.
-  void Add(Failure failure, const Participant& holder, bool direct, uint32_t sequence);
+  void Add(Failure failure, const Participant& holder, bool direct);
 
   // The thread starts a step, so it has handled every failure that it can have seen.
-  void OnStep(const Participant& thread, const Participant& handler);
+  void OnStep(const Participant& thread);
   // A branch of Parallel has returned. Nobody sees its error, if any, until the parent has joined it.
   void OnBranchEnd(const Participant& branch, const Participant& parent, const std::string* error);
   void OnJoin(const Participant& parent);
@@ -49,10 +49,9 @@ class Failures {
     Stage stage;
     Participant holder;
     bool direct;
-    uint32_t sequence;
   };
 
-  static bool CanSee(const Participant& thread, const Open& open, const Participant& handler);
+  static bool CanSee(const Participant& thread, const Open& open);
 
   std::map<std::string, Open> open_;
   std::vector<Failure> final_;

@@ -56,7 +56,7 @@ absl::Status Journal::Apply(const std::string& step, v1::ApplyStepRequest& reque
 
 Participant& Journal::CurrentThread() {
   const pid_t id = CurrentThreadId();
-  return threads.try_emplace(id, Participant{.id = id, .first_seen = seen}).first->second;
+  return threads.try_emplace(id, Participant{.id = id}).first->second;
 }
 
 Participant& Journal::Owner(Participant& thread) {
@@ -146,7 +146,7 @@ ThreadScope::ThreadScope(Journal& journal, pid_t creator) : journal_(journal) {
   MutexLock lock(journal_.mu);
   thread_ = &journal_.CurrentThread();
   thread_->creator = creator;
-  if (creator != 0) journal_.threads.try_emplace(creator, Participant{.id = creator, .first_seen = journal_.seen});
+  if (creator != 0) journal_.threads.try_emplace(creator, Participant{.id = creator});
   thread_->computing = false;
   thread_->joined_failure = false;
   outer_ = std::exchange(thread_->place, Participant::Place::kTransit);
@@ -158,6 +158,7 @@ ThreadScope::ThreadScope(Journal& journal, pid_t creator) : journal_(journal) {
   if (enclosing_ != nullptr) ++enclosing_->inner_calls;
   journal_.native |= !thread_->managed;
   ++journal_.calls;
+  journal_.race = {};
   journal_.changed_at = ElapsedNow();
   journal_.Changed();
 }
@@ -166,10 +167,8 @@ ThreadScope::~ThreadScope() {
   MutexLock lock(journal_.mu);
   thread_->place = outer_;
   if (enclosing_ != nullptr) --enclosing_->inner_calls;
-  Participant& owner = journal_.Owner(*thread_);
-  owner.last_sequence = std::max(owner.last_sequence, thread_->last_sequence);
-  if (!owner.managed) owner.handler_sample = SampleThread(journal_.handler_id);
   --journal_.calls;
+  journal_.race = {};
   journal_.changed_at = ElapsedNow();
   journal_.Changed();
 }

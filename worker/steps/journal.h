@@ -19,6 +19,7 @@
 #include "worker/steps/history.h"
 #include "worker/steps/late_steps.h"
 #include "worker/steps/participant.h"
+#include "worker/steps/races.h"
 #include "worker/steps/replay_log.h"
 
 namespace penstock::steps {
@@ -75,6 +76,7 @@ class Journal {
   Connection connection;
   ReplayLog log;
   const pid_t handler_id;
+  const absl::Duration started_at = ElapsedNow();
   const LateSteps expected;  // by the previous run
 
   Mutex mu;
@@ -102,6 +104,7 @@ class Journal {
 
   // The scheduler's state.
   OpenStep* driver ABSL_GUARDED_BY(mu) = nullptr;
+  Race race ABSL_GUARDED_BY(mu);
   bool gate_expired ABSL_GUARDED_BY(mu) = false;
   std::optional<std::string> last_poll ABSL_GUARDED_BY(mu);  // reset by other requests
   absl::Duration polled_at ABSL_GUARDED_BY(mu) = ElapsedNow();

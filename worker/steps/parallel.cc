@@ -86,7 +86,6 @@ class BranchGroup {
     if (failed) errors_[index] = std::move(error);
     parent.suspended |= branch.suspended || wraps_suspension;
     parent.joined_failure |= failed;
-    parent.last_sequence = std::max(parent.last_sequence, branch.last_sequence);
     if (++ended_ == branches_.size()) parent.place = Participant::Place::kTransit;
     journal_.failures.OnBranchEnd(branch, parent, failed ? &message : nullptr);
     journal_.threads.erase(branch.id);

@@ -1,9 +1,6 @@
 #ifndef PENSTOCK_WORKER_STEPS_PARTICIPANT_H_
 #define PENSTOCK_WORKER_STEPS_PARTICIPANT_H_
 
-#include <cstdint>
-#include <optional>
-
 #include "worker/steps/threads.h"
 
 namespace penstock::steps {
@@ -22,14 +19,11 @@ struct Participant {
   Place place = Place::kHandler;
   // The handler's thread or one of its branches. The library knows who receives the results of such a thread.
   bool managed = false;
+  bool served = false;  // it has received an outcome
   bool suspended = false;
   bool joined_failure = false;  // its latest call was a Parallel with a failed branch
   // It has run for so long that the others no longer wait for it to block.
   bool computing = false;
-  uint32_t first_seen = 0;     // the run's latest outcome when the thread appeared
-  uint32_t last_sequence = 0;  // the run's latest outcome when the thread last received one
-  // The handler's thread at that time, if this one is not managed.
-  std::optional<ThreadSample> handler_sample = {};
 };
 
 }  // namespace penstock::steps

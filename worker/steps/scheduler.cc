@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "client/proto_time.h"
 #include "worker/steps/observer.h"
 
 namespace penstock::steps {
@@ -80,16 +81,38 @@ OpenStep* NextInHistory(Journal& journal) ABSL_EXCLUSIVE_LOCKS_REQUIRED(journal.
   return next;
 }
 
+std::string MarkerName(uint32_t after_sequence) { return "(lost race after " + std::to_string(after_sequence) + ")"; }
+
+// Returns true if it has released the lock to store a marker.
+bool StoreLostRace(Journal& journal) ABSL_EXCLUSIVE_LOCKS_REQUIRED(journal.mu) {
+  if (journal.race.has_waiters()) journal.race.Observe(journal.threads);
+  if (!journal.race.lost() || journal.history.Contains(MarkerName(journal.seen))) return false;
+  v1::ApplyStepRequest request;
+  request.set_name(MarkerName(journal.seen));
+  request.mutable_origin()->set_after_sequence(journal.seen);
+  SetProto(ElapsedNow() - journal.started_at, request.mutable_origin()->mutable_delay());
+  request.mutable_run();
+  journal.Apply(request.name(), request).IgnoreError();  // an error has halted the run
+  return true;
+}
+
 // The replay gate: whether the handler has called the steps that earlier runs called up to this point of the history.
 bool HasCaughtUp(Journal& journal, uint32_t sequence) ABSL_EXCLUSIVE_LOCKS_REQUIRED(journal.mu) {
   if (journal.gate_expired) return true;
   const std::optional<absl::Duration> delay = journal.history.UncalledDelay(0, sequence);
   if (!delay) return true;
+  const bool overdue = ElapsedNow() > journal.changed_at + *delay + kReplayGrace;
+  if (const std::string marker = MarkerName(journal.seen);
+      journal.history.Contains(marker) && !journal.history.WasCalled(marker)) {
+    journal.race.Observe(journal.threads);
+    if (journal.race.lost() || overdue) journal.history.Claim(marker, v1::STEP_KIND_RUN);
+    return false;
+  }
   // Without a delay, the calls came from managed threads. If those are all in steps, the code has changed.
   const auto in_step = [](const auto& entry) { return entry.second.place == Participant::Place::kStep; };
   if (*delay == absl::ZeroDuration() && std::all_of(journal.threads.begin(), journal.threads.end(), in_step))
     return true;
-  journal.gate_expired = ElapsedNow() > journal.changed_at + *delay + kReplayGrace;
+  journal.gate_expired = overdue;
   return journal.gate_expired;
 }
 
@@ -113,9 +136,11 @@ void Deliver(Journal& journal, HandlerObserver& observer, OpenStep& step) ABSL_E
   if (!HasCaughtUp(journal, sequence - 1)) return;
   const bool continues_sequence = step.thread->id == journal.seen_by && sequence == journal.seen + 1 &&
                                   stored.state() == v1::STEP_STATE_COMPLETED && !step.stop.stop_possible() &&
-                                  !journal.failures.any_open();
+                                  !journal.failures.any_open() && !journal.race.has_waiters();
   if (!continues_sequence && !HasReacted(journal, observer.Observe(journal))) return;
-  journal.seen = step.thread->last_sequence = std::max(journal.seen, sequence);
+  if (StoreLostRace(journal)) return;
+  journal.seen = std::max(journal.seen, sequence);
+  step.thread->served = true;
   journal.seen_at = ElapsedNow();
   journal.seen_by = step.thread->id;
   if (!step.thread->managed) journal.last_race = journal.seen;
@@ -178,6 +203,7 @@ void PollOrSuspend(Journal& journal, HandlerObserver& observer) ABSL_EXCLUSIVE_L
   const auto is_starting = [](const OpenStep* step) { return step->phase == OpenStep::Phase::kStarting; };
   if (std::any_of(journal.open.begin(), journal.open.end(), is_starting)) return;
   const Activity activity = observer.Observe(journal);
+  if (journal.native && activity == Activity::kPaused) journal.race.Observe(journal.threads);
   if (!HasReacted(journal, activity)) return;
   const bool idle = IsIdle(journal, activity);
 
@@ -190,6 +216,7 @@ void PollOrSuspend(Journal& journal, HandlerObserver& observer) ABSL_EXCLUSIVE_L
                         std::any_of(journal.open.begin(), journal.open.end(), lacks_sequence) ||
                         (journal.history.signal_available() && !request.poll().waits().empty());
   if (!has_news || journal.last_poll == poll) {
+    if (idle && StoreLostRace(journal)) return;
     if (idle) return SuspendRun(journal, activity);
     if (ElapsedNow() < journal.polled_at + kPollInterval) return;
   }

@@ -18,6 +18,8 @@ namespace penstock::steps {
 namespace {
 
 constexpr size_t kNameBytesMax = 256;
+// How long the first body of a thread waits to see whether its creator puts a timeout on it.
+constexpr absl::Duration kCreatorPatience = absl::Milliseconds(20);
 
 // The broker checks the name too, but only after the step's body has run.
 absl::Status CheckStepName(const std::string& name) {
@@ -73,9 +75,8 @@ absl::Status StepCall::CheckMayStart() {
 
 absl::Status StepCall::Begin() {
   MutexLock lock(journal_.mu);
-  const Participant& handler = journal_.threads.at(journal_.handler_id);
   // After Parallel, a thread can be suspended and still handle the error of another branch.
-  if (open_.thread->suspended) journal_.failures.OnStep(journal_.Owner(*open_.thread), handler);
+  if (open_.thread->suspended) journal_.failures.OnStep(journal_.Owner(*open_.thread));
   RETURN_IF_ERROR(CheckMayStart());
   RETURN_IF_ERROR(RejectIf(CheckStepName(name())));
   RETURN_IF_ERROR(Unlocked(journal_.mu, [&] { return journal_.Load(name()); }));
@@ -83,7 +84,7 @@ absl::Status StepCall::Begin() {
   if (!stored_) RETURN_IF_ERROR(FollowStoredPath());
   if (!stop().stop_requested()) {
     if (IsPending(step_)) AwaitCancelledBodies();
-    journal_.failures.OnStep(journal_.Owner(*open_.thread), handler);
+    journal_.failures.OnStep(journal_.Owner(*open_.thread));
   } else if (IsPending(step_) && open_.kind != v1::STEP_KIND_RUN) {
     return StepCancelledStatus(name());
   }
@@ -178,6 +179,11 @@ absl::Status StepCall::EnterBody() {
   open_.phase = OpenStep::Phase::kInBody;
   open_.thread->place = Participant::Place::kStep;
   journal_.Changed();
+  if (open_.thread->managed) return absl::OkStatus();
+  const absl::Duration deadline = ElapsedNow() + kCreatorPatience;
+  while (!journal_.race.Observe(journal_.threads) && !open_.thread->served && ElapsedNow() < deadline) {
+    open_.wake.WaitFor(journal_.mu, kCreatorPatience / 10);
+  }
   return absl::OkStatus();
 }
 
@@ -223,10 +229,8 @@ void StepCall::NoteFailure(std::string message, std::string loss, bool replayed)
     journal_.lossy = failure;
     journal_.lossy_sequence = step_.sequence();
   }
-  // A cancellation is noted before its turn in the history.
-  const uint32_t sequence = open_.phase == OpenStep::Phase::kReleased ? journal_.seen : 0;
   const Participant& owner = journal_.Owner(*open_.thread);
-  journal_.failures.Add(std::move(failure), owner, &owner == open_.thread, sequence);
+  journal_.failures.Add(std::move(failure), owner, &owner == open_.thread);
 }
 
 absl::Status ChildFailedStatus(const std::string& step, const std::string& task_id, const v1::TaskError& error) {

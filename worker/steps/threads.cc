@@ -34,19 +34,20 @@ const char* TextAfter(const std::string& text, std::string_view label) {
 
 bool ThreadExists(pid_t thread) { return syscall(SYS_tgkill, getpid(), thread, 0) == 0 || errno != ESRCH; }
 
-Activity ActivityOfSleeper(pid_t thread) {
+ThreadSample SampleSleeper(pid_t thread) {
   const std::string call = ReadThreadFile(thread, "syscall");
-  if (call.starts_with("running") || call.starts_with("-1")) return Activity::kRunning;
-  if (call.empty() && !ThreadExists(thread)) return Activity::kGone;
+  if (call.starts_with("running") || call.starts_with("-1")) return {Activity::kRunning};
+  if (call.empty() && !ThreadExists(thread)) return {Activity::kGone};
   long number = 0;
   unsigned long operation = 0;
   unsigned long value = 0;
   unsigned long timeout = 0;
   if (std::sscanf(call.c_str(), "%ld %*x %lx %lx %lx", &number, &operation, &value, &timeout) != 4) {
-    return Activity::kPaused;
+    return {Activity::kPaused};
   }
   const bool locks_mutex = operation == FUTEX_WAIT_PRIVATE && value == 2;
-  return number == SYS_futex && timeout == 0 && !locks_mutex ? Activity::kWaiting : Activity::kPaused;
+  if (number != SYS_futex || locks_mutex) return {Activity::kPaused};
+  return {.activity = timeout == 0 ? Activity::kWaiting : Activity::kPaused, .timed = timeout != 0};
 }
 
 // Oldest first.
@@ -72,9 +73,9 @@ ThreadSample SampleThread(pid_t thread) {
   const std::string status = ReadThreadFile(thread, "status");
   if (status.empty()) return {ThreadExists(thread) ? Activity::kPaused : Activity::kGone};
   if (*TextAfter(status, "\nState:\t") != 'S') return {Activity::kRunning};
-  const Activity activity = ActivityOfSleeper(thread);
-  if (activity != Activity::kWaiting) return {activity};
-  return {activity, std::strtoull(TextAfter(status, "\nvoluntary_ctxt_switches:"), nullptr, 10)};
+  const ThreadSample sample = SampleSleeper(thread);
+  if (sample.activity != Activity::kWaiting) return sample;
+  return {sample.activity, std::strtoull(TextAfter(status, "\nvoluntary_ctxt_switches:"), nullptr, 10)};
 }
 
 bool IsThreadStarting(absl::Duration since, absl::Duration until) {

@@ -21,6 +21,7 @@ enum class Activity {
 struct ThreadSample {
   Activity activity = Activity::kRunning;
   uint64_t switches = 0;  // of a waiting thread; changes whenever it has run
+  bool timed = false;     // it waits for another thread, with a timeout
   bool operator==(const ThreadSample&) const = default;
 };
 

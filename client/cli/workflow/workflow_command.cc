@@ -205,7 +205,7 @@ absl::Status NoteKeptFailures(CommandContext& context, const std::string& id, co
       continue;
     context.Note(Printable(fmt::format(
         "workflow {0} keeps the final failure of step {1} ({2}), because its handler has acted on it; if the workflow "
-        "fails again, retry with --from '{1}' to reset that step and all later ones",
+        "fails again, retry with --from and the first step that the handler has undone",
         id, step.name(), ErrorLine(step.error()))));
   }
   return absl::OkStatus();

@@ -224,7 +224,7 @@ class DurableHandlers(CliCase, TaskCase):
         run.reject()
         self.assertRegex(self.cli("workflow", "get", run.id)[0], r"ship +failed .*final \(handled\), no stock")
         notes = self.cli("workflow", "retry", run.id)[1]
-        self.assertRegex(notes, "^workflow .* keeps the final failure of step ship .*no stock.*--from 'ship'.*\n$")
+        self.assertRegex(notes, "^workflow .* keeps the final failure of step ship .*no stock.*--from .*has undone\n$")
         self.take("h", self.queue).reject()
         self.assertEqual(self.cli("workflow", "retry", run.id, "--from", "ship")[1], "")
 

@@ -140,7 +140,7 @@ class CppExample(unittest.TestCase):
                 'approved: {"grams":600}',
                 'approved: {"refunded":"receipt-2"}',
                 'timed out: {"refunded":"receipt-3"}',
-                'no courier: {"refunded":"receipt-4"}',
+                'no courier: {"refunded":"order-4"}',
                 "reminders on day 1: 0",
                 "reminders on day 2: 1",
                 'graph: {"weights":[300,null]}',

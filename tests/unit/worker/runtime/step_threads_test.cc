@@ -1,6 +1,7 @@
 // Concurrent steps without gRPC, for ThreadSanitizer. The broker is an older one, which has no history.
 
 #include <future>
+#include <latch>
 #include <map>
 #include <thread>
 
@@ -141,6 +142,28 @@ TEST_F(StepThreadsTest, ThreadThatMissesTheSuspensionGetsAnotherRun) {
   });
   EXPECT_THAT(second.awaited_steps(), ElementsAre("reply"));
   EXPECT_THAT(store_->WaitForSteps(0), ElementsAre("reply", "mail"));
+}
+
+TEST_F(StepThreadsTest, ThreadThatReadsTheErrorOfASiblingMakesItFinal) {
+  const Outcome outcome = RunOnce([&](TaskContext& context) {
+    const auto order = [&] {
+      std::latch packing(1);
+      auto shipped = std::async(std::launch::async, [&] {
+        packing.wait();
+        return context.Step("ship", [] { return absl::UnavailableError("no courier"); });
+      });
+      RETURN_IF_ERROR(context.Step("pack", [&] {
+        packing.count_down();
+        shipped.wait();
+      }));
+      const absl::Status status = shipped.get();
+      RETURN_IF_ERROR(context.Step("refund", [] {}));
+      return status;
+    };
+    return std::async(std::launch::async, order).get();
+  });
+  EXPECT_EQ(outcome.kind(), Outcome::Kind::kReject);
+  EXPECT_THAT(store_->WaitForSteps(0), ElementsAre("pack", "ship", "refund"));
 }
 
 TEST_F(StepThreadsTest, OlderBrokerStoresOnlyHandledFailures) {

@@ -2,6 +2,7 @@
 
 #include <atomic>
 #include <future>
+#include <latch>
 #include <thread>
 
 #include "absl/time/clock.h"
@@ -11,6 +12,7 @@
 #include "common/status.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "worker/steps/threads.h"
 #include "worker/worker.h"
 
 namespace penstock::steps_test {
@@ -93,7 +95,7 @@ TEST_F(DurableStepsTest, SagaRetriesItsCompensationButNotTheHandledStep) {
   });
   EXPECT_EQ(End(),
             "UNAVAILABLE: order 7: no courier; step ship failed and the handler continued, so the failure is final; "
-            "use `penstock workflow retry --from ship`");
+            "use `penstock workflow retry --from STEP` with the first step that the handler has undone");
   EXPECT_EQ(runs_, 2);
   EXPECT_EQ(bodies_, 1);
 }
@@ -245,6 +247,27 @@ TEST_F(DurableStepsTest, NativeTimeoutAroundAWaitWinsAgainInAReplay) {
     });
     EXPECT_EQ(early.wait_for(std::chrono::milliseconds(100)), std::future_status::timeout);
     stop.request_stop();
+    return context.WaitForSignal("go").status();
+  });
+  Wake();
+  EXPECT_EQ(End(), "completed");
+}
+
+TEST_F(DurableStepsTest, NativeTimeoutWinsAgainIfTheHandlerThenJoinsTheLoser) {
+  Start([&](TaskContext& context) {
+    std::latch release(1);
+    auto slow = std::async(std::launch::async, [&, handler = steps::CurrentThreadId()] {
+      Until([&] { return bodies_ > 0 || steps::SampleThread(handler).activity == steps::Activity::kPaused; });
+      return context.Step("slow", [&] {
+        ++bodies_;
+        release.wait();
+      });
+    });
+    do {
+      EXPECT_EQ(slow.wait_for(std::chrono::milliseconds(500)), std::future_status::timeout);
+    } while (bodies_ == 0);
+    release.count_down();
+    RETURN_IF_ERROR(slow.get());
     return context.WaitForSignal("go").status();
   });
   Wake();
