@@ -65,7 +65,9 @@ penstock_library(penstock_core
     dead_letter/exhaust.cc
     dead_letter/mover.cc
     dead_letter/relocate.cc
+    dead_letter/sqs_rules.cc
     dead_letter/targets.cc
+    state/id_salts.cc
     state/queue_metadata.cc
     demand/count.cc
     dispatch/cooldowns.cc

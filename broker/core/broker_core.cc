@@ -30,6 +30,7 @@
 #include "broker/core/state/checkpoint.h"
 #include "broker/core/state/core_context.h"
 #include "broker/core/state/epochs.h"
+#include "broker/core/state/id_salts.h"
 #include "broker/core/tasks/enqueuer.h"
 #include "broker/core/tasks/janitor.h"
 #include "broker/core/tasks/lifecycle.h"
@@ -183,6 +184,7 @@ absl::StatusOr<std::unique_ptr<BrokerCore>> BrokerCore::Recover(const CoreOption
   context.sequence = parts->applied.sequence;
   context.request_grace_end = context.now.wall + options.request_window;
   RETURN_IF_ERROR(parts->moments.Restore(store));
+  RETURN_IF_ERROR(RestoreIdSalts(context, store));
 
   const auto load = [&](char kind, absl::FunctionRef<absl::Status(std::string_view, std::string_view)> take) {
     return ScanEach(store, Family::kMeta, context.keys.First(kind), context.keys.Past(kind), take);
@@ -219,7 +221,9 @@ absl::StatusOr<std::unique_ptr<BrokerCore>> BrokerCore::Recover(const CoreOption
   context.epoch = epoch;
   parts->dispatcher.set_epoch(parts->applied.epoch);
   uint64_t& block = context.state.next().block;
-  block = std::max(block + kBlocksSkipped, BlockOfClock(now.wall, options.numbers_begin, parts->applied.epoch));
+  const BlockId first(std::max(block + kBlocksSkipped, BlockOfClock(now.wall, options.numbers_begin, epoch)));
+  BeginIdSalt(context, first);
+  block = first.value();
   context.state.next().session += kSessionsSkipped;
   parts->checkpointer.Demand();
   return std::unique_ptr<BrokerCore>(new BrokerCore(std::move(parts)));
@@ -405,7 +409,8 @@ absl::StatusOr<State> BrokerCore::Parts::CancelTask(TaskId task, const std::stri
 }
 
 void BrokerCore::Parts::Cancel(const CancelTaskCommand& command) {
-  auto state = CancelTask(command.task, command.reason);
+  absl::StatusOr<State> state = State::kCancelled;
+  if (!pull_leases.EnforceCancellation(command.task)) state = CancelTask(command.task, command.reason);
   // A workflow without running children is cancelled by the time of the reply.
   if (state.ok() && *state == State::kCancelled && workflows.Tick() && lifecycle.Unfinished(command.task))
     state = State::kBlocked;
@@ -417,9 +422,8 @@ void BrokerCore::Parts::Cancel(const CancelTaskCommand& command) {
 }
 
 void BrokerCore::Parts::Retry(const RetryTaskCommand& command) {
-  absl::Status status = context.state.FindLease(command.task) != nullptr
-                            ? absl::FailedPreconditionError("the task is running")
-                            : lifecycle.RunNow(command.task);
+  Lease* lease = context.state.FindLease(command.task);
+  absl::Status status = lease != nullptr ? pull_leases.Revoke(lease, command.force) : lifecycle.RunNow(command.task);
   if (!status.ok()) {
     context.ReplyTo(command.ticket, std::move(status));
     return;

@@ -11,8 +11,11 @@
 #include "broker/storage/disk/rocksdb_store.h"
 #include "broker/storage/disk/storage_files.h"
 #include "broker/storage/memory_store.h"
+#include "common/coding.h"
 #include "common/logging.h"
+#include "common/random.h"
 #include "common/status.h"
+#include "common/task_uuid.h"
 #include "common/text.h"
 #include "fmt/format.h"
 
@@ -155,6 +158,7 @@ absl::Status Partition::Lead(std::unique_ptr<CommitLog> log) {
   engine_options.core.max_payload_bytes = options_.api.payload;
   engine_options.core.max_result_bytes = options_.api.result;
   engine_options.core.partition = number_;
+  engine_options.core.id_salt = Decoder(RandomBytes(sizeof(uint64_t))).Big64() >> (64 - kUuidSaltBits);
   engine_options.core.paused = !paused_.ok();
   if (log != nullptr) {
     // Other brokers may have led since the last engine, and time does not go back behind theirs.

@@ -54,6 +54,7 @@ std::string ExplainLines(const CommandContext& context, const v1::ExplainTaskRes
   for (const v1::WaitReason& reason : explain.reasons()) {
     // The position says it with more care.
     if (reason.code() == v1::WaitReason::CODE_TURN) continue;
+    if (reason.code() == v1::WaitReason::CODE_LEASED) label = "lease";
     facts.Add(label, Paint(Printable(reason.text()), Style::kYellow, context.Color()));
     label.clear();
     if (reason.task_ids_size() > 0 && !reason.throttle().empty()) {

@@ -341,8 +341,8 @@ absl::Status CheckStillIdle(CommandContext& context, const v1::Queue& before) {
   ASSIGN_OR_RETURN(const v1::Queue now, GetQueue(context, before.name()));
   if (now.stats().running() == 0 && finished(now) == finished(before)) return absl::OkStatus();
   return absl::FailedPreconditionError(fmt::format(
-      "queue {} was kept because tasks are running or have finished since the count; pause it and try again",
-      before.name()));
+      "queue {} was kept because tasks are running or have finished since the count; pause it and try again{}",
+      before.name(), now.stats().running() == 0 ? "" : ", or use --force --yes to also end SQS and pull leases"));
 }
 
 absl::Status DeleteQueue(CommandContext& context, const RemoveArguments& arguments) {
@@ -356,7 +356,7 @@ absl::Status DeleteQueue(CommandContext& context, const RemoveArguments& argumen
         fmt::format("queue {} still has {}; use --force to delete the queue and its tasks", name, tasks));
   }
   const bool prompts = context.Prompts(arguments.yes);
-  // The broker does not delete a queue with running tasks, so then the other tasks stay, too.
+  // After a prompt, a queue with running tasks is not deleted, so then the other tasks stay, too.
   if (prompts && !empty && stats.running() == 0) {
     v1::TaskFilter filter = WaitingIn(queue);
     filter.add_states(v1::TASK_STATE_DEAD);

@@ -267,10 +267,11 @@ void AddTaskCommands(const CommandGroup& root) {
       });
   AddField(cancel, &cancelled, "--reason TEXT", "reason", "Record this reason on the task");
 
-  group.AddForEach(
+  auto [retry, retried] = group.AddForEach(
       "retry", "Run scheduled or retryable tasks now, or redrive dead tasks", "penstock task retry 0000000004000",
       "TASK", "One or more task IDs", &TaskStub::RetryTask,
       [](const auto& request, const auto&) { return fmt::format("task {} is available", request.task_id()); });
+  AddField(retry, &retried, "--force", "force", "Also end the lease of a crashed SQS consumer or pull worker");
 
   auto [rerun, finished] = group.Add(
       "rerun", "Enqueue new tasks with the input of finished tasks and print their IDs (see queue update --keep-input)",

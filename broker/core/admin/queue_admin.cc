@@ -252,10 +252,13 @@ void QueueAdmin::Apply(const ReleaseKeyCommand& command) {
     return context_.ReplyTo(command.ticket, absl::NotFoundError("no task holds this key"));
   }
   const TaskId holder = lane->hold()->task;
-  if (context_.state.FindLease(holder) != nullptr) {
-    return context_.ReplyTo(
-        command.ticket, absl::FailedPreconditionError(fmt::format(
-                            "task {} holds this key and is running; cancel it to release the key", holder.ToString())));
+  if (const Lease* lease = context_.state.FindLease(holder)) {
+    const char* remedy = lease->pulled
+                             ? "cancel it twice to release the key, or requeue it with penstock task retry --force"
+                             : "cancel it to release the key";
+    return context_.ReplyTo(command.ticket,
+                            absl::FailedPreconditionError(
+                                fmt::format("task {} holds this key and is running; {}", holder.ToString(), remedy)));
   }
   context_.state.RemoveHold(lane, holder);
   context_.effects.needs_sync = true;

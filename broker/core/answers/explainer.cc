@@ -94,6 +94,14 @@ void Explainer::Answer(const ExplainTaskCommand& command) {
   auto reply = Explain(command.task);
   if (!reply.ok()) return context_.ReplyTo(command.ticket, reply.status());
   if (!IsFinal(reply->state)) reply->cache = result_cache::Entries(context_, lifecycle_).Describe(command.task);
+  if (const pull::LeaseTerms* terms = context_.state.pull_leases().Find(command.task)) {
+    const char* remedy = context_.state.FindLease(command.task)->cancel_requested
+                             ? "cancellation was requested, and cancelling it again ends the lease"
+                             : "if the consumer has crashed, end the lease with penstock task retry --force";
+    reply->reasons.push_back(Reason(
+        Code::kLeased, fmt::format("leased to a polling consumer for another {}; {}", After(terms->deadline), remedy),
+        terms->deadline));
+  }
   context_.ReplyTo(command.ticket, *std::move(reply));
 }
 

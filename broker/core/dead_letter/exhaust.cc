@@ -1,8 +1,9 @@
-// The methods of Lifecycle for a task that has run out of attempts.
+// The methods of Lifecycle for a task that has run out of attempts or is rejected.
 
 #include <utility>
 
 #include "broker/core/dead_letter/relocate.h"
+#include "broker/core/dead_letter/sqs_rules.h"
 #include "broker/core/quarantine/suspicion.h"
 #include "broker/core/tasks/lifecycle.h"
 
@@ -17,6 +18,17 @@ void Lifecycle::Exhaust(Lease* lease, const StoredTask* stored, records::TaskRec
       return EndWithRecord(lease, std::move(record), State::kDead, DeadReason::kTimedOut);
     }
     if (DeadLetter(lease, *stored, target, reason, &record)) return;
+  }
+  EndWithRecord(lease, std::move(record), State::kDead, reason);
+}
+
+void Lifecycle::Reject(Lease* lease, records::TaskRecord&& record, DeadReason reason) {
+  const QueueState* source = context_.state.FindQueue(lease->queue);
+  if (const QueueState* target = context_.state.FindQueue(source->settings.dead_letter_queue)) {
+    const auto stored = LoadRunning(*lease, record);
+    if (stored.ok() && dead_letter::RoutesRejection(*stored, *source, *target)) {
+      return Exhaust(lease, &*stored, std::move(record), reason);
+    }
   }
   EndWithRecord(lease, std::move(record), State::kDead, reason);
 }
@@ -65,8 +77,7 @@ bool Lifecycle::DeadLetter(Lease* lease, const StoredTask& stored, QueueState* t
   record->set_revision(record->revision() + 1);
   record->set_attempt_base(record->attempt());
   record->set_handed_out(true);
-  // As in SQS, only the retention of a FIFO message starts again.
-  record->set_life_end(retention == 0 ? 0 : (lease->fifo ? due : lease->create_time) + retention);
+  record->set_life_end(retention == 0 ? 0 : dead_letter::LifeEndInTarget(stored, retention, due));
   PutRecord(task, *record);
   timers_.Add(lane, due, task, 1, TimerKind::kReturned);
   context_.state.CountBytes(target, task, static_cast<int64_t>(relocated.spec.size()));

@@ -48,6 +48,7 @@ void Emitter::Add(const QueueState& queue, const TaskEnd& end, const records::Ta
   if (ended.ok()) event.spec = &*ended;
   // A redriven task ends more than once, so its ID is not enough.
   event.id = fmt::format("{}-{}-{}", end.task.ToString(), context_.epoch, ++emitted_);
+  if (context_.options.id_salt != 0) event.id += fmt::format("-{:010x}", context_.options.id_salt);
   event.wall_time = context_.WallNow();
   event.queue = queue.name;
   event.end = end;

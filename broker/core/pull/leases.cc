@@ -4,6 +4,8 @@
 #include <string>
 #include <utility>
 
+#include "broker/core/dead_letter/relocate.h"
+#include "broker/core/state/id_salts.h"
 #include "common/status.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
@@ -16,6 +18,10 @@ constexpr int kExpiriesPerStep = 1'024;
 
 Time FirstReceiveTime(const Lease& lease, const records::TaskRecord* record) {
   return record != nullptr && record->first_receive_time() != 0 ? record->first_receive_time() : lease.start_time;
+}
+
+std::string_view WorkerNameOf(const Session* poller) {
+  return poller != nullptr ? std::string_view(poller->worker_name) : "";
 }
 
 absl::Status TooManyLeases(std::string_view owner, uint64_t count) {
@@ -57,8 +63,9 @@ PollReply Leases::Begin(const Session& poller, const PollRequest& poll, std::vec
     sessions_.StartNow(poller, lease);
     const Time limit = context_.now.wall + (poller.sqs ? kMaxVisibility : delivery.run_timeout);
     const Time deadline = Renew(lease, {.limit = limit, .request = poll.request, .poll = poll.ticket}, poll.duration);
-    reply.tasks.push_back(
-        {std::move(delivery), deadline, FirstReceiveTime(*lease, context_.state.FindRecord(lease->task))});
+    reply.tasks.push_back({std::move(delivery), deadline,
+                           FirstReceiveTime(*lease, context_.state.FindRecord(lease->task)),
+                           IdSaltOf(context_, lease->task)});
   }
   return reply;
 }
@@ -88,7 +95,8 @@ absl::StatusOr<PollReply> Leases::Replay(const Session& poller, const PollReques
                       .keepalive = stored,
                       .checkpoint = lifecycle_.LoadCheckpoint(task, record).value_or("")};
     terms.poll = poll.ticket;
-    reply.tasks.push_back({std::move(delivery), Renew(lease, terms, poll.duration), FirstReceiveTime(*lease, &record)});
+    reply.tasks.push_back({std::move(delivery), Renew(lease, terms, poll.duration), FirstReceiveTime(*lease, &record),
+                           IdSaltOf(context_, task)});
   }
   return reply;
 }
@@ -163,9 +171,10 @@ void Leases::Apply(const ReceiptsCommand& command) {
 
 absl::StatusOr<ReceiptResult> Leases::ApplyReceipt(QueueId queue, bool fenced, const ReceiptsCommand::Entry& entry) {
   if (entry.task.partition() != context_.state.partition()) return ReceiptResult::kGone;
+  if (entry.id_salt != IdSaltOf(context_, entry.task)) return ReceiptResult::kForeign;
   Lease* lease = context_.state.FindLease(entry.task);
   if (lease == nullptr) return ApplyToWaiting(queue, fenced, entry);
-  if (lease->queue != queue) return ReceiptResult::kGone;
+  if (lease->queue != queue) return fenced ? ReceiptResult::kStale : ReceiptResult::kGone;
   if (fenced ? entry.token != lease->token : entry.token > lease->token) return ReceiptResult::kStale;
   Session* poller = Touch(*lease);
   if (poller == nullptr || !poller->sqs) return ReceiptResult::kStale;
@@ -189,7 +198,9 @@ absl::StatusOr<ReceiptResult> Leases::ApplyToWaiting(QueueId queue, bool fenced,
   const auto stored = lifecycle_.Load(entry.task);
   if (absl::IsNotFound(stored.status())) return ReceiptResult::kGone;
   RETURN_IF_ERROR(stored.status());
-  if (stored->lane.queue != queue || !lifecycle_.Unfinished(entry.task)) return ReceiptResult::kGone;
+  if (stored->lane.queue != queue || !lifecycle_.Unfinished(entry.task)) {
+    return ApplyToExhausted(queue, fenced, entry, *stored);
+  }
   const records::TaskRecord* record = stored->record.get();
   // A durable handler that has stored a step owns the task between its runs, too.
   if (fenced || record == nullptr || record->first_receive_time() == 0 || record->has_steps() || stored->blocked()) {
@@ -197,6 +208,49 @@ absl::StatusOr<ReceiptResult> Leases::ApplyToWaiting(QueueId queue, bool fenced,
   }
   RETURN_IF_ERROR(entry.visibility ? lifecycle_.Hide(*stored, *entry.visibility) : lifecycle_.CompleteWaiting(*stored));
   return ReceiptResult::kApplied;
+}
+
+absl::StatusOr<ReceiptResult> Leases::ApplyToExhausted(QueueId queue, bool fenced, const ReceiptsCommand::Entry& entry,
+                                                       const Lifecycle::StoredTask& task) {
+  if (task.record == nullptr || task.record->last_receipt_queue_id() != queue.value()) return ReceiptResult::kGone;
+  const bool dead = static_cast<State>(task.record->state()) == State::kDead;
+  if (!dead && !lifecycle_.Unfinished(task.id)) return ReceiptResult::kGone;
+  if (fenced) return ReceiptResult::kStale;
+  const bool latest = !entry.token.empty() && entry.token.value() == task.record->last_receipt_token();
+  if (!latest || entry.visibility || !dead_letter::CanRelocate(task)) return ReceiptResult::kGone;
+  if (dead) RETURN_IF_ERROR(lifecycle_.RunNow(task.id));
+  ASSIGN_OR_RETURN(const Lifecycle::StoredTask waiting, lifecycle_.Load(task.id));
+  RETURN_IF_ERROR(lifecycle_.CompleteWaiting(waiting));
+  return ReceiptResult::kApplied;
+}
+
+bool Leases::EnforceCancellation(TaskId task) {
+  Lease* lease = context_.state.FindLease(task);
+  if (lease == nullptr || !lease->pulled || !lease->cancel_requested) return false;
+  const Session* poller = sessions_.Find(lease->session);
+  sessions_.ForgetProgress(task);
+  lifecycle_.FinishCancelled(lease, WorkerNameOf(poller), /*reported=*/false);
+  context_.effects.needs_sync = true;
+  return true;
+}
+
+absl::Status Leases::Revoke(Lease* lease, bool force) {
+  if (!lease->pulled) {
+    return absl::FailedPreconditionError(
+        force ? "the task is running on a streaming worker; stop that worker to end its lease" : "the task is running");
+  }
+  if (lease->cancel_requested) {
+    return absl::FailedPreconditionError(
+        "the task is running, and its cancellation was requested; cancel it again to end its lease");
+  }
+  if (!force) {
+    return absl::FailedPreconditionError(
+        "the task is running; if its consumer has crashed, end the lease with penstock task retry --force");
+  }
+  const Session* poller = sessions_.Find(lease->session);
+  sessions_.ForgetProgress(lease->task);
+  lifecycle_.RevokeLease(lease, WorkerNameOf(poller), poller != nullptr && poller->sqs);
+  return absl::OkStatus();
 }
 
 void Leases::Expire(Lease* lease) {
@@ -211,8 +265,7 @@ void Leases::Expire(Lease* lease) {
     error = {"timeout", "the task exceeded its run timeout", ""};
   }
   sessions_.ForgetProgress(lease->task);
-  lifecycle_.ExpireLease(lease, poller != nullptr ? std::string_view(poller->worker_name) : "", error, sqs,
-                         sessions_.CountOutcome(*lease, &error));
+  lifecycle_.ExpireLease(lease, WorkerNameOf(poller), error, sqs, sessions_.CountOutcome(*lease, &error));
 }
 
 bool Leases::Tick() {

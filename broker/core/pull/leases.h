@@ -37,6 +37,10 @@ class Leases {
   void Apply(const ReceiptsCommand& command);
   // Applies end_pull_leases: requeues the leased tasks, so that the command deletes them with the waiting ones.
   void Prepare(const QueueCommand& command);
+  // Cancels the task now if it has a pull lease and its cancellation was already requested. False: nothing changed.
+  bool EnforceCancellation(TaskId task);
+  // Executes RetryTaskCommand for a running task. FailedPrecondition unless `force` can end its lease.
+  absl::Status Revoke(Lease* lease, bool force);
 
   // Expires a bounded number of leases. False: more are due.
   bool Tick();
@@ -58,6 +62,9 @@ class Leases {
   void Recall(TaskId task);
   absl::StatusOr<ReceiptResult> ApplyReceipt(QueueId queue, bool fenced, const ReceiptsCommand::Entry& entry);
   absl::StatusOr<ReceiptResult> ApplyToWaiting(QueueId queue, bool fenced, const ReceiptsCommand::Entry& entry);
+  // For a task that is finished or has left `queue`, possibly because the timeout of this receipt used up its attempts.
+  absl::StatusOr<ReceiptResult> ApplyToExhausted(QueueId queue, bool fenced, const ReceiptsCommand::Entry& entry,
+                                                 const Lifecycle::StoredTask& task);
 
   CoreContext& context_;
   Lifecycle& lifecycle_;

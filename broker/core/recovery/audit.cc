@@ -642,6 +642,8 @@ class Audit {
     });
     Each(Family::kMeta, 'o',
          [&](std::string_view key, std::string_view value) { Read<records::SignOutRecord>(key, value, "a sign-out"); });
+    Each(Family::kMeta, 'z',
+         [&](std::string_view key, std::string_view value) { Read<records::IdSaltRecord>(key, value, "an ID salt"); });
     Each(Family::kMeta, 'g', [&](std::string_view key, std::string_view value) {
       Read<records::SigningKeyRecord>(key, value, "the signing key");
     });

@@ -99,9 +99,9 @@ class Rebuilder {
     RETURN_IF_ERROR(SaveSources());
     // These hold as they are. Throttles: their buckets are full again, for what started before is not known. Bulk jobs
     // that ran go on: what they look at next is found by its place, which is still where it was. How the clocks stood.
-    // Statistics, the audit, sign-outs, and the key that signs links.
+    // Statistics, the audit, sign-outs, ID salts, and the key that signs links.
     // Circuits ('i') are left out and so closed, because they refer to fencing tokens that may be issued again.
-    for (const char kind : {'l', 'b', 'w', 'u', 'g', 'o', 'r', 'h'}) {
+    for (const char kind : {'l', 'b', 'w', 'u', 'g', 'o', 'r', 'h', 'z'}) {
       RETURN_IF_ERROR(EachOf(Family::kMeta, kind, [this](std::string_view key, std::string_view value) {
         new_.commit.Put(Family::kMeta, key, value);
         return absl::OkStatus();

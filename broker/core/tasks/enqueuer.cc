@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "broker/core/state/id_salts.h"
 #include "broker/core/state/queue_metadata.h"
 #include "common/name_hash.h"
 #include "common/status.h"
@@ -91,6 +92,9 @@ std::string Enqueuer::RequestKeyOfPrincipal(const EnqueueCommand& command) {
 void Enqueuer::Enqueue(const EnqueueCommand& command) {
   auto reply = Submit(command);
   if (!reply.ok()) return context_.ReplyTo(command.ticket, reply.status());
+  if (command.queue_version) {
+    for (const EnqueueResult& result : reply->results) reply->id_salts.push_back(IdSaltOf(context_, result.task));
+  }
   context_.ReplyTo(command.ticket, *std::move(reply));
 }
 

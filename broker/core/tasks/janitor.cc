@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "broker/core/dead_letter/sqs_rules.h"
 #include "broker/core/result_cache/entries.h"
 #include "broker/core/state/state_codec.h"
 #include "broker/core/tenancy/producers.h"
@@ -28,6 +29,18 @@ constexpr int kBlocksPerLook = 64;
 // accepted requests, so neither an outage nor a crash loop counts. Trimming several at once saves scans.
 constexpr size_t kKeptBucketsMax = 30;
 constexpr size_t kKeptBucketsAfterTrim = 20;
+
+// Keeps a dead message whose retention period has been raised, or was ignored by a broker of format 5.
+bool ExtendRetention(CoreContext& context, TaskId task, records::TaskRecord* record) {
+  const Time end = dead_letter::RetentionEnd(context.state, *record);
+  if (end <= context.now.wall) return false;
+  context.commit.Delete(Family::kIndex, context.keys.Retention(record->forget_time(), task));
+  context.commit.Put(Family::kIndex, context.keys.Retention(end, task), "");
+  record->set_forget_time(end);
+  context.Put(Family::kTasks, context.keys.TaskRecord(task), *record);
+  context.retention_added = std::min(context.retention_added, end);
+  return true;
+}
 
 }  // namespace
 
@@ -92,6 +105,7 @@ bool Janitor::ForgetTasks() {
   for (const auto& [time, task] : due) {
     auto record = GetRecord<records::TaskRecord>(context_.commit, Family::kTasks, context_.keys.TaskRecord(task));
     if (record.ok() && record->forget_time() == time) {
+      if (ExtendRetention(context_, task, &*record)) continue;
       lifecycle_.Forget(task, *record, Lifecycle::Forgetting::kRetentionEnded);
     } else {
       // Unreadable, or left over: out of the way, or every tick would find it.

@@ -71,6 +71,7 @@ void Lifecycle::EndAttempt(const Lease& lease, const AttemptEnd& end, records::T
   QueueState* queue = context_.state.FindQueue(lease.queue);
   context_.Promise(*queue);
   record->set_attempt(rule.uses_number ? lease.attempt : lease.attempt - 1u);
+  if (end.kind != AttemptEnd::kRecalled) record->clear_last_receipt_token();
   if (end.reported) record->set_last_token(lease.token.value());
   if (end.reported && rule.clears_suspicion) quarantine::ClearSuspicion(record);
   if (rule.outcome != v1::ATTEMPT_OUTCOME_UNSPECIFIED) AddAttempt(lease, end.worker, rule.outcome, end.error, record);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "broker/core/dead_letter/sqs_rules.h"
 #include "broker/core/tasks/lifecycle.h"
 #include "common/status.h"
 
@@ -22,8 +23,11 @@ void Lifecycle::ExpireLease(Lease* lease, std::string_view worker, const ErrorTe
   const RetryDecision retry = DecideRetry(*lease, terms.refund, &record);
   const StoredTask* stored = retry.task();
   if (retry.exhausted) {
-    const bool own_policy = stored != nullptr && stored->block != nullptr && !stored->extras().retry.empty();
-    if (!sqs || own_policy || !context_.state.FindQueue(lease->queue)->settings.dead_letter_queue.empty()) {
+    if (!dead_letter::HasUnlimitedReceives(*this, stored, *context_.state.FindQueue(lease->queue), sqs)) {
+      if (sqs) {
+        record.set_last_receipt_queue_id(lease->queue.value());
+        record.set_last_receipt_token(lease->token.value());
+      }
       return Exhaust(lease, stored, std::move(record));
     }
     // Unlimited receives: the task always has one attempt left.
@@ -36,6 +40,12 @@ void Lifecycle::ExpireLease(Lease* lease, std::string_view worker, const ErrorTe
     since = std::min(since, std::max<Time>(record.run_time(), stored->extras().run_time));
   }
   Return(lease, stored, std::move(record), since, TimerKind::kReturned);
+}
+
+void Lifecycle::RevokeLease(Lease* lease, std::string_view worker, bool sqs) {
+  records::TaskRecord record = RecordOf(*lease);
+  if (sqs && record.first_receive_time() == 0) record.set_first_receive_time(lease->start_time);
+  ReturnInPlace(lease, {AttemptEnd::kReleased, worker}, std::move(record));
 }
 
 void Lifecycle::Recall(Lease* lease) {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "broker/core/dead_letter/sqs_rules.h"
 #include "broker/core/quarantine/suspicion.h"
 #include "broker/core/result_cache/entries.h"
 #include "broker/core/state/lane_head.h"
@@ -105,7 +106,7 @@ void Lifecycle::Fail(Lease* lease, std::string_view worker, const ErrorText& err
   records::TaskRecord record = TakeRecord(*lease);
   EndAttempt(*lease, {.kind = AttemptEnd::kFailed, .worker = worker, .error = error, .reported = true}, &record);
   if (lease->cancel_requested) return EndWithRecord(lease, std::move(record), State::kCancelled, DeadReason::kNone);
-  if (rejected != DeadReason::kNone) return EndWithRecord(lease, std::move(record), State::kDead, rejected);
+  if (rejected != DeadReason::kNone) return Reject(lease, std::move(record), rejected);
   const RetryDecision retry = DecideRetry(*lease, terms.refund, &record);
   if (retry.exhausted) return Exhaust(lease, retry.task(), std::move(record));
   const Span wait = retry_after ? *retry_after : BackoffAfter(retry.policy, lease->task, retry.failures);
@@ -157,7 +158,7 @@ void Lifecycle::Lose(Lease* lease, std::string_view worker, bool suspicious) {
     EndWithRecord(lease, std::move(record), State::kCancelled, DeadReason::kNone);
   } else if (poison) {
     ++queue->times.quarantined;
-    EndWithRecord(lease, std::move(record), State::kDead, DeadReason::kQuarantined);
+    Reject(lease, std::move(record), DeadReason::kQuarantined);
   } else if (exhausted) {
     stored = LoadRunning(*lease, record);  // with the attempt, and without a callback
     Exhaust(lease, stored.ok() ? &*stored : nullptr, std::move(record));
@@ -311,6 +312,7 @@ void Lifecycle::PutFinalRecord(TaskId task, QueueState* queue, State state, Dead
   record->set_state(static_cast<uint32_t>(state));
   record->set_dead_reason(static_cast<uint32_t>(reason));
   record->set_end_time(context_.now.wall);
+  retention = std::max(retention, dead_letter::RetentionEnd(context_.state, *record) - context_.now.wall);
   record->set_forget_time(context_.now.wall + retention);
   PutRecord(task, *record);
   context_.commit.Put(Family::kIndex, context_.keys.Done(queue->id, state, context_.now.wall, task), "");

@@ -70,6 +70,21 @@ bothWays('a queue is paused, resumed, drained, changed, filled, purged and delet
   await assert.rejects(queue(), /not_found/);
 });
 
+bothWays('the lease of a crashed pull worker is ended', async (broker, tab, act) => {
+  const id = await broker.enqueue({ queue: 'q', type: 't' });
+  const lease = () => broker.call('WorkerService/Lease', { queues: ['q'], duration: '1200s' });
+  await lease();
+  await tab.open(`tasks/${id}`);
+  await tab.see('Lease ends');
+  await act('End lease');
+  await tab.see('Why this task is waiting');
+  await lease();
+  await broker.call('TaskService/CancelTask', { taskId: id });
+  await tab.see('Cancellation was requested');
+  await act('Cancel task', { says: 'The lease ends immediately' });
+  await broker.reaches('cancelled', id);
+});
+
 bothWays(
   'a task is changed, run, cancelled, rerun, redriven and deleted; a key is released',
   async (broker, tab, act) => {

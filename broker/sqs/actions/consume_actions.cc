@@ -103,22 +103,25 @@ ReceiptUse ToReceiptUse(const Source& source) {
   return use;
 }
 
+absl::Status InvalidReceipt(const ReceiptUse& use, bool in_batch) {
+  return Error(ErrorType::kReceiptHandleIsInvalid,
+               in_batch
+                   ? fmt::format("The input receipt handle \"{}\" is not a valid receipt handle.", Excerpt(use.handle))
+                   : "The input receipt handle is invalid.");
+}
+
 absl::Status AddReceipt(const ReceiptUse& use, bool in_batch, pull::ReceiptsCommand* command) {
   if (use.handle.empty()) return MissingParameter("ReceiptHandle");
   RETURN_IF_ERROR(CheckRange("VisibilityTimeout", use.visibility_seconds.value_or(0), 0, kVisibilitySecondsMax));
   const std::optional<Receipt> receipt = DecodeReceipt(command->queue, use.handle);
-  if (!receipt) {
-    return Error(
-        ErrorType::kReceiptHandleIsInvalid,
-        in_batch ? fmt::format("The input receipt handle \"{}\" is not a valid receipt handle.", Excerpt(use.handle))
-                 : "The input receipt handle is invalid.");
-  }
-  command->entries.push_back({receipt->task, receipt->token});
+  if (!receipt) return InvalidReceipt(use, in_batch);
+  command->entries.push_back({.task = receipt->task, .token = receipt->token, .id_salt = receipt->id_salt});
   if (use.visibility_seconds) command->entries.back().visibility = *use.visibility_seconds * kSecond;
   return absl::OkStatus();
 }
 
-absl::Status ReceiptStatus(const ReceiptUse& use, bool fifo, pull::ReceiptResult result) {
+absl::Status ReceiptStatus(const ReceiptUse& use, bool fifo, bool in_batch, pull::ReceiptResult result) {
+  if (result == pull::ReceiptResult::kForeign) return InvalidReceipt(use, in_batch);
   if (result == pull::ReceiptResult::kStale && fifo) {
     return InvalidParameter("ReceiptHandle", use.handle, "The receipt handle has expired");
   }
@@ -143,12 +146,12 @@ void UseReceipts(Api& api, Call& call, std::string_view queue, bool in_batch, Re
   command.queue = queue;
   command.fenced = IsFifo(queue);
   for (ReceiptUse& use : uses) use.status = AddReceipt(use, in_batch, &command);
-  auto on_reply = [&call, fifo = command.fenced, uses = std::move(uses),
+  auto on_reply = [&call, fifo = command.fenced, in_batch, uses = std::move(uses),
                    respond = std::move(respond)](const Reply& reply) mutable {
     if (!reply.status.ok()) return call.End(FromCore(reply.status));
     auto result = std::get<pull::ReceiptsReply>(reply.value).results.begin();
     for (ReceiptUse& use : uses) {
-      if (use.status.ok()) use.status = ReceiptStatus(use, fifo, *result++);
+      if (use.status.ok()) use.status = ReceiptStatus(use, fifo, in_batch, *result++);
     }
     call.End(respond(uses));
   };

@@ -15,7 +15,7 @@
 namespace penstock::broker::sqs {
 namespace {
 
-// How long an expired message remains as a dead task.
+// How long an expired message remains as a dead task. dead_letter::RetentionEnd keeps other dead tasks longer.
 constexpr Span kExpiredMessageRetention = kDay;
 
 absl::Status ApplyRedrivePolicy(const ApiLimits& limits, const QueueSettings& current, const QueueAttributes& changes,

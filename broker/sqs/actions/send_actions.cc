@@ -12,6 +12,7 @@
 #include "broker/sqs/messages/batch.h"
 #include "broker/sqs/messages/to_task.h"
 #include "common/crypto/digest.h"
+#include "common/task_uuid.h"
 #include "common/text.h"
 #include "fmt/format.h"
 
@@ -66,18 +67,19 @@ absl::Status PrepareSend(const Envelope& envelope, const sqs_api::SendMessageBat
   return absl::OkStatus();
 }
 
-void SetMessageId(bool fifo, TaskId task, auto* result) {
-  result->set_message_id(task.ToUuid());
+void SetMessageId(bool fifo, const EnqueueReply& reply, int index, auto* result) {
+  const TaskId task = reply.results[index].task;
+  result->set_message_id(SaltedUuid(task, reply.id_salts[index]));
   if (fifo) result->set_sequence_number(std::to_string(task.value()));
 }
 
 void SetMessageIds(bool fifo, const EnqueueReply& reply, sqs_api::SendMessageResult* response) {
-  SetMessageId(fifo, reply.results.front().task, response);
+  SetMessageId(fifo, reply, 0, response);
 }
 
 void SetMessageIds(bool fifo, const EnqueueReply& reply, sqs_api::SendMessageBatchResult* response) {
   const int count = std::min(response->successful_size(), static_cast<int>(reply.results.size()));
-  for (int i = 0; i < count; ++i) SetMessageId(fifo, reply.results[i].task, response->mutable_successful(i));
+  for (int i = 0; i < count; ++i) SetMessageId(fifo, reply, i, response->mutable_successful(i));
 }
 
 absl::StatusOr<Sized<EnqueueCommand>> ToEnqueueCommand(const ApiContext& context, const TaskSpecs& tasks) {

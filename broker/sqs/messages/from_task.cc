@@ -13,6 +13,7 @@
 #include "broker/sqs/messages/task_headers.h"
 #include "broker/sqs/messages/text.h"
 #include "common/crypto/digest.h"
+#include "common/task_uuid.h"
 #include "penstock/v1/task.pb.h"
 
 namespace penstock::broker::sqs {
@@ -99,8 +100,9 @@ absl::Status FromTask(const sqs_api::ReceiveMessageRequest& request, const pull:
   if (!spec.ParseFromArray(delivery.spec.data(), static_cast<int>(delivery.spec.size()))) {
     return absl::DataLossError("cannot parse the stored spec of task " + delivery.task.ToString());
   }
-  message->set_message_id(delivery.task.ToUuid());
-  message->set_receipt_handle(EncodeReceipt(NameInUrl(request.queue_url()), {delivery.task, delivery.token}));
+  message->set_message_id(SaltedUuid(delivery.task, task.id_salt));
+  message->set_receipt_handle(
+      EncodeReceipt(NameInUrl(request.queue_url()), {delivery.task, delivery.token, task.id_salt}));
   if (IsXmlText(spec.payload())) {
     message->set_body(std::move(*spec.mutable_payload()));
   } else {

@@ -2,7 +2,8 @@
 #define PENSTOCK_BROKER_SQS_MESSAGES_RECEIPT_H_
 
 // A receipt handle is URL-safe Base64 of three big-endian 64-bit numbers: the task id, the fencing token, and a hash
-// of both and the queue's name. The hash detects mistakes. It is not a signature, so the core checks the queue too.
+// of both and the queue's name, XORed with the task's ID salt. The hash detects mistakes. It is not a signature, so the
+// core checks the queue and the salt too.
 
 #include <optional>
 #include <string>
@@ -15,6 +16,7 @@ namespace penstock::broker::sqs {
 struct Receipt {
   TaskId task;
   FencingToken token;
+  uint64_t id_salt = 0;  // see core/state/id_salts.h
 };
 
 std::string EncodeReceipt(std::string_view queue, Receipt receipt);

@@ -146,11 +146,11 @@ class Dispatch(PullCase):
         self.assertEqual(moved["taskId"], task)
         self.assertEqual((self.finish(delivery), self.finish(moved)), (STALE, []))
 
-    def test_a_native_purge_or_delete_leaves_leased_tasks_running(self) -> None:
+    def test_a_native_purge_or_unforced_delete_leaves_leased_tasks_running(self) -> None:
         self.add()
         delivery = self.one()
         self.call("PurgeQueue", name="q")
-        self.refused("failed_precondition", self.call, "DeleteQueue", name="q", force=True)
+        self.refused("failed_precondition", self.call, "DeleteQueue", name="q")
         self.assertEqual(self.finish(delivery), [])
 
 

@@ -55,6 +55,24 @@ class SqsCase(Case):
         strings = {key: value if isinstance(value, str) else json.dumps(value) for key, value in attributes.items()}
         return str(self.sqs.create_queue(QueueName=name, Attributes=strings)["QueueUrl"])
 
+    def create_with_redrive(self, target: str, receives: int = 1, **attributes: Any) -> str:
+        policy = {"deadLetterTargetArn": self.arn(target), "maxReceiveCount": receives}
+        return self.create(fifo=target.endswith(".fifo"), RedrivePolicy=policy, **attributes)
+
+    def task(self, message: Message) -> dict[str, Any]:
+        return dict(self.b.web("GetTask", {"taskId": message["MessageId"]})["task"])
+
+    def lease(self, url: str) -> dict[str, Any]:
+        """Takes one task for 10 minutes, as a native pull worker."""
+        (delivery,) = self.b.web("Lease", {"queues": [name_of(url)], "duration": "600s", "wait": "60s"})["deliveries"]
+        return {key: delivery[key] for key in ("taskId", "fencingToken")}
+
+    def fail_natively(self, url: str, **fields: Any) -> None:
+        """Without `fields`, rejects the task."""
+        failure = {"error": {"message": "cannot decode"}} | (fields or {"reject": True})
+        outcomes = [self.lease(url) | {"failed": failure}]
+        self.assertEqual(self.b.web("Finish", {"queue": name_of(url), "outcomes": outcomes}), {})
+
     def attributes(self, url: str) -> dict[str, str]:
         return dict(self.sqs.get_queue_attributes(QueueUrl=url, AttributeNames=["All"])["Attributes"])
 

@@ -46,7 +46,7 @@ void Operator::ActOnTask(TaskId task) {
       return Send("cancel", CancelTaskCommand{Ticket(), task, context_.random.OneIn(2) ? "unwanted" : ""});
     case 2:
     case 3:
-      return Send("retry", RetryTaskCommand{Ticket(), task});
+      return Send("retry", RetryTaskCommand{Ticket(), task, /*force=*/true});
     case 4:
       context_.ledger.restarted.insert(task);
       return Send("retry from a step", RetryWorkflowCommand{Ticket(), task, "s0"});

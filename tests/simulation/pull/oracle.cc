@@ -181,7 +181,7 @@ void LeaseOracle::Apply(const pull::ReportCommand& command) {
 }
 
 ReceiptResult LeaseOracle::Predict(const pull::ReceiptsCommand& command) {
-  const auto& [task, token, visibility] = command.entries.at(0);
+  const auto& [task, token, visibility, id_salt] = command.entries.at(0);
   if (!messages_.contains(task)) return ReceiptResult::kGone;
   ModelMessage& message = messages_.at(task);
   const bool waits = message.token.empty();

@@ -1,6 +1,6 @@
 import { call } from '../api/connect';
 import { isUnfinished, isWaiting, stateOf, toDuration } from '../api/values';
-import type { GetWorkflowResponse, Task } from '../gen/api';
+import type { ExplainTaskResponse, GetWorkflowResponse, Task } from '../gen/api';
 import { queueHref, taskHref } from '../state/route';
 import { may, mayChange } from '../state/session';
 import { command, keepingEmpty } from '../text/command';
@@ -40,7 +40,15 @@ function editTask({ taskId = '', spec = {}, state, priority = 5, revision = 0, w
   };
 }
 
-function cancelText({ state }: Task, workflow: GetWorkflowResponse | undefined): string {
+function cancelText(
+  { state, cancelRequested }: Task,
+  workflow: GetWorkflowResponse | undefined,
+  leased: boolean,
+): string {
+  if (leased)
+    return cancelRequested
+      ? 'The lease ends immediately, even if the consumer is still working.'
+      : 'The task is cancelled when its lease ends. Cancel it again to end the lease immediately.';
   if (workflow?.ending)
     return 'The workflow is already ending. Cancelling it again also stops the steps that always run.';
   if (workflow?.graph) return 'Unfinished steps and their children are cancelled. Steps with "when: always" still run.';
@@ -48,7 +56,7 @@ function cancelText({ state }: Task, workflow: GetWorkflowResponse | undefined):
   return stateOf(state) === 'running' ? 'The handler is asked to stop.' : 'The task will not run.';
 }
 
-export function taskActions(task: Task, workflow?: GetWorkflowResponse): Action[] {
+export function taskActions(task: Task, workflow?: GetWorkflowResponse, why?: ExplainTaskResponse): Action[] {
   const { taskId = '', spec: { queue = '', type = '', parent } = {} } = task;
   const state = stateOf(task.state);
   const operates = mayChange('operate', queue);
@@ -59,6 +67,7 @@ export function taskActions(task: Task, workflow?: GetWorkflowResponse): Action[
   const revivesParent = parent ? ' If its parent workflow is dead, the workflow continues too.' : '';
   const concerns = () => `This affects 1 task of type ${type} in ${queue}.`;
   const dead = state === 'dead';
+  const leased = why?.reasons?.[0]?.code === 'CODE_LEASED';
 
   return [
     ...(workflow ? [signalWorkflow(task, workflow), retryWorkflow(task)] : []),
@@ -73,6 +82,19 @@ export function taskActions(task: Task, workflow?: GetWorkflowResponse): Action[
       line: () => command('task retry', [taskId]),
       async run() {
         await call('TaskService/RetryTask', { taskId });
+        return { text: 'The task is available.' };
+      },
+    },
+    {
+      offered: operates && leased && !task.cancelRequested,
+      verb: 'End lease',
+      title: `End the lease of ${taskId}`,
+      text: 'The task becomes available without using an attempt. If the consumer is still working, the task runs twice.',
+      danger: true,
+      concerns,
+      line: () => command('task retry', [taskId], { force: true }),
+      async run() {
+        await call('TaskService/RetryTask', { taskId, force: true });
         return { text: 'The task is available.' };
       },
     },
@@ -108,11 +130,13 @@ export function taskActions(task: Task, workflow?: GetWorkflowResponse): Action[
       },
     },
     {
-      offered: operates && (isWaiting(state) || state === 'blocked' || (state === 'running' && !task.cancelRequested)),
+      offered:
+        operates &&
+        (isWaiting(state) || state === 'blocked' || leased || (state === 'running' && !task.cancelRequested)),
       // Beside "Close", a bare "Cancel" would look like the way out of the dialog.
       verb: `Cancel ${noun.toLowerCase()}`,
       title: `Cancel ${taskId}`,
-      text: cancelText(task, workflow) + failsParent,
+      text: cancelText(task, workflow, leased) + failsParent,
       danger: true,
       fields: [{ name: 'reason', label: 'Reason', hint: 'Optional' }],
       concerns,

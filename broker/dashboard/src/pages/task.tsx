@@ -1,6 +1,6 @@
 import { taskActions } from '../actions/task';
 import { call } from '../api/connect';
-import { isFinal, isUnfinished, isWaiting, seconds, stateOf } from '../api/values';
+import { isFinal, isUnfinished, seconds, stateOf } from '../api/values';
 import type { ExplainTaskResponse, GetWorkflowResponse, Task, WaitReasonCode } from '../gen/api';
 import { Actions, Badge, Bar, Card, Copyable, Empty, Facts, Heading, Note, StateBadge } from '../parts/bits';
 import { TaskCache } from '../parts/cache';
@@ -44,7 +44,7 @@ async function readStory(taskId: string, { signal, before, fresh }: Turn<Story>)
   // Polling slows or stops once the task has finished, so the last steps must not come from the broker's response cache.
   const stepsSignal = !isUnfinished(state) ? undefined : signal;
   const [why, workflow] = await Promise.all([
-    isWaiting(state) || state === 'blocked' ? call('TaskService/ExplainTask', { taskId }, signal) : undefined,
+    isUnfinished(state) ? call('TaskService/ExplainTask', { taskId }, signal) : undefined,
     task.isWorkflow ? call('WorkflowService/GetWorkflow', { taskId }, stepsSignal) : undefined,
   ]);
   return { task, why, workflow };
@@ -100,7 +100,8 @@ function Waits({ task, why = {} }: Story) {
   );
 }
 
-function Runs({ task: { worker, progress, cancelRequested, stuck, waitingReason, lostRuns } }: { task: Task }) {
+function Runs({ task: { worker, progress, cancelRequested, stuck, waitingReason, lostRuns }, why }: Story) {
+  const lease = why?.reasons?.find(({ code }) => code === 'CODE_LEASED');
   return (
     <section class={`verdict ${stuck ? 'bad' : 'busy'}`} aria-label="Progress">
       <h2>
@@ -118,6 +119,11 @@ function Runs({ task: { worker, progress, cancelRequested, stuck, waitingReason,
             </span>
           </p>
         </>
+      )}
+      {lease?.endTime && (
+        <p>
+          Lease ends: <When time={lease.endTime} />
+        </p>
       )}
       {!!lostRuns && <p>Consecutive attempts lost to worker failures: {lostRuns}.</p>}
       {cancelRequested && <p>Cancellation was requested, but the handler has not stopped yet.</p>}
@@ -237,7 +243,7 @@ export function OneTask({ id }: { id: string }) {
   return (
     <>
       <Heading title={id} above={above} badges={badges}>
-        {task && <Actions of={taskActions(task, story.data?.workflow)} />}
+        {task && <Actions of={taskActions(task, story.data?.workflow, story.data?.why)} />}
       </Heading>
       {story.error?.code === 'not_found' ? (
         <div class="card">
@@ -257,9 +263,9 @@ export function OneTask({ id }: { id: string }) {
               {task.state === 'TASK_STATE_BLOCKED' ? (
                 <Blocked {...{ task, why, workflow }} />
               ) : (
-                why && <Waits task={task} why={why} />
+                why && task.state !== 'TASK_STATE_RUNNING' && <Waits task={task} why={why} />
               )}
-              {task.state === 'TASK_STATE_RUNNING' && <Runs task={task} />}
+              {task.state === 'TASK_STATE_RUNNING' && <Runs task={task} why={why} />}
               {task.state === 'TASK_STATE_DEAD' && <Dead task={task} />}
               {task.cancelReason && <Note tone="plain">{sentence(`Cancellation reason: ${task.cancelReason}`)}</Note>}
               {workflow && <WorkflowView task={task} workflow={workflow} />}
