@@ -98,8 +98,12 @@ TEST_F(QueueMetadataTest, AnUpdatedMessageFollowsTheRetentionUnlessItGetsItsOwnT
 
 TEST_F(QueueMetadataTest, DeadLetteringRestartsOnlyTheRetentionOfFifoMessages) {
   SetRetention("failed", 5 * kHour);
-  core_.Ask(SqsCore::ForMessage("", "standard"));
-  core_.Ask(SqsCore::ForMessage("key", "fifo"));
+  for (const char* key : {"", "key"}) {
+    EnqueueCommand send = SqsCore::ForMessage(key, "body");
+    send.tasks.front().life_timeout = 24 * kHour;
+    send.tasks.front().follows_retention = true;
+    core_.Ask(send);
+  }
   for (uint32_t i = 0; i < SqsCore::kMaxReceives; ++i) {
     ASSERT_EQ(core_.Receive("source", 10, kHour).size(), 2u);
     core_.Advance(kHour);
