@@ -107,7 +107,10 @@ test('a compensation is retried, and wrapping the final failure rejects the task
   });
   const { deadReason, error } = await client.wait(task.id);
   assert.deepEqual([effects, deadReason, error!.type], [['ship', 'refund', 'refund'], 'rejected', 'RangeError']);
-  assert.match(error!.message, /^not shipped .*the failure is final.*retry --from ship/);
+  assert.match(
+    error!.message,
+    /^not shipped .*the failure is final.*retry --from STEP` with the first step that the handler has undone/,
+  );
 });
 
 test("a failure that waits in allSettled is retried despite a sibling's later steps", async (t) => {
@@ -223,4 +226,33 @@ test("the promises of bodies and of other handlers stay native during a durable 
     step.run('a', async () => [isNative(), await (await start(t, isNative)).task.result()]),
   );
   assert.deepEqual(await task.result(), [true, true]);
+});
+
+test('a body that the handler aborts has failed before the next step starts, and does not run again', async (t) => {
+  let bodies = 0;
+  const { task, answer } = await start(t, async ({ step, id }) => {
+    const abort = new AbortController();
+    const slow = step.run('slow', () => (bodies++, setTimeout(1e6, 0, { signal: abort.signal })));
+    await Promise.race([slow, step.run('fast', () => until(() => bodies > 0))]);
+    abort.abort();
+    const stored = await step.run('next', async () =>
+      (await client.getWorkflow(id)).steps.find(({ name }) => name === 'slow'),
+    );
+    await step.waitForSignal('go');
+    return [stored?.state, stored?.handled];
+  });
+  await answer('go');
+  assert.deepEqual([await task.result(), bodies], [['failed', true], 1]);
+});
+
+test("every run can read the body of an error's response", async (t) => {
+  const bodies: unknown[] = [];
+  const { task, answer } = await start(t, async ({ step }) => {
+    const error = Object.assign(new Error('conflict'), { response: new Response('{"code":7}', { status: 409 }) });
+    bodies.push(await step.run('ship', fail(error)).catch(({ response }: typeof error) => response.json()));
+    await step.waitForSignal('go');
+  });
+  await answer('go');
+  await task.result();
+  assert.deepEqual(bodies, [{ code: 7 }, { code: 7 }]);
 });

@@ -36,6 +36,8 @@ export class Operation {
   released = false;
   /** A restored error is `inexact` if code could tell it from the original. */
   failure: { error: unknown; inexact?: boolean } | undefined;
+  /** The latest call of `action.apply`. */
+  applying: Promise<Step> | undefined;
   retryTimer: NodeJS.Timeout | undefined;
   /** The steps that its body or iterator has awaited. */
   readonly nested = new Set<Operation>();

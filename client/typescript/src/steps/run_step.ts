@@ -9,6 +9,7 @@ import { isInstance, nameOf, reportError } from '../worker/error_report';
 import { RejectError } from '../worker/outcomes';
 import type { Limits } from '../worker/protocol';
 import type { TaskContext } from '../worker/task_context';
+import { copyResponseBody } from './failures/response_body';
 import { restoreFailure, takeSnapshot } from './failures/snapshot';
 import type { Journal } from './journal';
 import { unsupported } from './legacy_history';
@@ -59,6 +60,7 @@ export class RunStep implements Action {
     } catch (error) {
       if (this.task.cancelReason !== undefined) throw new ApplicationError(error);
       operation.failure = { error };
+      await copyResponseBody(error);
       return store(this.describeFailure(error, attempt));
     }
     operation.failure = scope.addFollowUp = undefined;

@@ -11,6 +11,7 @@ import { taskStorage } from '../worker/current_task';
 import { isInstance } from '../worker/error_report';
 import type { TaskContext } from '../worker/task_context';
 import { ChildFailed, outcomeOfStepError, ownedBy, Suspended } from './errors';
+import { Aborts } from './failures/aborts';
 import { FailureLedger } from './failures/ledger';
 import { needsItems } from './fan_out';
 import { Journal } from './journal';
@@ -40,6 +41,7 @@ export class Scheduler {
   });
   private readonly gate = new ReplayGate();
   private readonly races = new Races();
+  private readonly aborts = new Aborts((operation) => !this.failures.hasUnread && !this.usage().needs(operation));
   private readonly open = new Set<Operation>();
   /** By ascending sequence. */
   private readonly ready: Operation[] = [];
@@ -168,6 +170,7 @@ export class Scheduler {
   }
 
   private async begin(operation: Operation, linesBefore: LogLine[]): Promise<void> {
+    const aborted = this.aborts.collect(this.open);
     try {
       await (this.loading ??= this.load());
       operation.step = this.journal.find(operation.name, operation.kind);
@@ -182,6 +185,7 @@ export class Scheduler {
     } else if (step.state === 'pending' ? step.retryDelay : !(step.kind === 'map' && needsItems(step))) {
       return this.update(operation, step);
     }
+    if (aborted !== undefined) operation.header.handled = [...operation.header.handled!, ...(await aborted)];
     return this.apply(operation);
   }
 
@@ -193,7 +197,7 @@ export class Scheduler {
         if (this.halt !== undefined) throw this.halt;
         if (this.task.cancelReason !== undefined) throw this.task.signal.reason;
       }
-      const step = await operation.action!.apply(operation);
+      const step = await (operation.applying = operation.action!.apply(operation));
       const polled = this.journal.steps.get(operation.name);
       this.update(operation, polled?.sequence ? polled : step);
     } catch (error) {
@@ -316,7 +320,7 @@ export class Scheduler {
     if (this.races.unrecorded.size > 0) await this.recordRaces();
     const value = await this.read(operation);
     // The promise graph can outlive the step, so it must not retain the result.
-    operation.action = undefined;
+    operation.action = operation.applying = undefined;
     this.ready.splice(this.ready.indexOf(operation), 1);
     if (operation.failure) this.failures.add(operation);
     if (this.stopped) return;

@@ -23,14 +23,18 @@ export class FailureLedger {
     return this.provisional.filter(({ node }) => !isUnread(node)).map(({ name }) => name);
   }
 
+  /** Whether a failure is on its way to the handler, so that it may be the reason why other steps are aborted. */
+  get hasUnread(): boolean {
+    return this.caught().length < this.provisional.length;
+  }
+
   /** Explains why a retry of the task would end with this error again, if that is so. */
   rejectionFor(thrown: unknown): string | undefined {
     const sources = this.sourcesOf(thrown);
     const reasons = sources.map((operation) => {
       const { name, kind, step } = operation;
       if (this.isFinal(operation)) {
-        const argument = /^[\w./:-]+$/.test(name) ? name : `'${name.replaceAll("'", "'\\''")}'`;
-        return `step ${name} failed and the handler continued, so the failure is final; use \`penstock workflow retry --from ${argument}\``;
+        return `step ${name} failed and the handler continued, so the failure is final; use \`penstock workflow retry --from STEP\` with the first step that the handler has undone`;
       }
       if (kind !== 'run' || step?.state !== 'failed' || step.attempts === 0) return undefined;
       return `step ${name} has used up its attempts; use \`penstock workflow retry\``;

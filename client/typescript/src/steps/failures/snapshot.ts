@@ -9,6 +9,7 @@ import { isError, orElse } from '../../worker/error_report';
 import { cutMiddle } from '../../worker/text';
 import type { Operation } from '../operation';
 import { classesOf, prototypesOf, restoreClass, type ClassId } from './classes';
+import { responseBodies, restoreResponseBody } from './response_body';
 
 const contentType = 'application/vnd.penstock.js-error+json';
 const credential =
@@ -41,6 +42,8 @@ type Member<Each> = [key: Each, value: Each, enumerable?: boolean];
 interface Entry {
   kind: keyof typeof containers;
   classes?: ClassId[];
+  /** Of a Response. */
+  body?: string;
   members: Member<Value>[];
 }
 
@@ -132,6 +135,8 @@ class Encoder {
     if (entry.kind === 'error' || (entry.kind === 'object' && this.indexes.size === 0))
       entry.classes = classesOf(value);
     else if (entry.kind === 'object') this.snapshot.lossy ||= prototypesOf(value).length > 0;
+    const body = responseBodies.get(value);
+    if (body !== undefined) entry.body = this.fit(body);
     this.room -= sizeOf(entry);
     this.indexes.set(value, this.indexes.size);
     return this.snapshot.table.push(entry) - 1;
@@ -170,7 +175,7 @@ export async function restoreFailure(step: Pick<Step, 'result' | 'error'>): Prom
     return value.length === 1 ? objects[value[0]] : parsers[value[0]](value[1]);
   };
   const failure = { error: decode(thrown), inexact: lossy };
-  for (const [index, { kind, classes = [], members }] of table.entries()) {
+  for (const [index, { kind, classes = [], members, body }] of table.entries()) {
     const target = objects[index]!;
     for (const [storedKey, storedValue, enumerable] of members) {
       const [key, value] = [decode(storedKey), decode(storedValue)];
@@ -178,6 +183,7 @@ export async function restoreFailure(step: Pick<Step, 'result' | 'error'>): Prom
       else if (kind === 'set') (target as Set<unknown>).add(value);
       else Object.defineProperty(target, key as PropertyKey, { value, enumerable, writable: true, configurable: true });
     }
+    if (body !== undefined) restoreResponseBody(target, body);
     await restoreClass(target, classes, () => (failure.inexact = true));
   }
   return failure;
