@@ -14,7 +14,10 @@ import (
 
 // The examples of docs/workflows.md.
 
-type Order struct{ Items []string }
+type Order struct {
+	ID    string
+	Items []string
+}
 
 var (
 	Checkout = penstock.Define[Order, string]("orders", "order.checkout")
@@ -104,13 +107,13 @@ func TestDocsApprovedOrderSleeps(t *testing.T) {
 }
 
 func fulfil(ctx context.Context, order Order) (string, error) {
+	if err := penstock.Defer(ctx, "refund", Refund.With(order.ID)); err != nil {
+		return "", err
+	}
 	receipt, err := penstock.Step(ctx, "charge", func(ctx context.Context) (string, error) {
 		return charge(ctx, order)
 	}, penstock.RunOptions{MaxAttempts: 3, Timeout: time.Minute})
 	if err != nil {
-		return "", err
-	}
-	if err := penstock.Defer(ctx, "refund", Refund.With(receipt)); err != nil {
 		return "", err
 	}
 	_, err = penstock.Call(ctx, "pack", Pack, order.Items[0])
@@ -120,9 +123,11 @@ func fulfil(ctx context.Context, order Order) (string, error) {
 func TestDocsSagaStepsRefundOnlyAfterAFailure(t *testing.T) {
 	for item, want := range map[string]string{"pen": `completed "receipt-1"`, "": "child_failed .*no stock"} {
 		queue := penstocktest.NewQueue(t, penstocktest.QueueOptions{Inline: true})
-		runDurable(t, queue, newOrderWorker(), want, func(ctx context.Context) (any, error) { return fulfil(ctx, Order{[]string{item}}) })
+		runDurable(t, queue, newOrderWorker(), want, func(ctx context.Context) (any, error) {
+			return fulfil(ctx, Order{ID: "order-1", Items: []string{item}})
+		})
 		if item == "" {
-			queue.AssertEnqueued(Refund.With("receipt-1"))
+			queue.AssertEnqueued(Refund.With("order-1"))
 		} else if got := queue.Enqueued(); len(got) != 2 {
 			t.Errorf("got %+v", got)
 		}
@@ -151,7 +156,7 @@ func TestDocsSelectStep(t *testing.T) {
 
 func TestDocsParallelSteps(t *testing.T) {
 	expectDurable(t, "completed 5", func(ctx context.Context) (any, error) {
-		order := Order{[]string{"ab", "", "cde"}}
+		order := Order{Items: []string{"ab", "", "cde"}}
 		var grams int
 		err := penstock.Parallel(ctx,
 			func(ctx context.Context) (err error) {

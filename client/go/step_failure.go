@@ -106,7 +106,7 @@ func explainFailure(returned error, failure *durable.Failure) error {
 	}
 	switch {
 	case failure.Handled:
-		return Reject(fmt.Errorf("%w; step %s failed and the handler continued, so the failure is final; use `penstock workflow retry --from %[2]s`", returned, failure.Step))
+		return Reject(fmt.Errorf("%w; step %s failed and the handler continued, so the failure is final; use `penstock workflow retry --from STEP` with the first step that the handler has undone", returned, failure.Step))
 	case failure.Exhausted:
 		return Reject(fmt.Errorf("%w; step %s has used up its attempts; use `penstock workflow retry`", returned, failure.Step))
 	}

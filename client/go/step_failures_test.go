@@ -65,7 +65,7 @@ func expectScript(t *testing.T, want, effects string, handle func(context.Contex
 }
 
 func TestAFinalStepFailureRejectsTheTaskButItsCompensationRetries(t *testing.T) {
-	expectScript(t, "rejected error: order: declined; step a failed .* --from a`", "abb", func(ctx context.Context, s *script) (any, error) {
+	expectScript(t, "rejected error: order: declined; step a failed .* --from STEP` with the first step that the handler has undone", "abb", func(ctx context.Context, s *script) (any, error) {
 		err := s.step(ctx, "a", s.once(errDeclined))
 		if err != errDeclined {
 			return "shipped", err

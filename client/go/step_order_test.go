@@ -163,3 +163,75 @@ func TestADeadlineAroundAWaitingStepCausesAWarning(t *testing.T) {
 		t.Errorf("logged %q", output.text.String())
 	}
 }
+
+// slowTimer fires after many short sleeps, so that a stalled process does not skip the time before it.
+func slowTimer() <-chan struct{} {
+	fired := make(chan struct{})
+	go func() {
+		defer close(fired)
+		for range 20 {
+			time.Sleep(20 * time.Millisecond)
+		}
+	}()
+	return fired
+}
+
+func TestATimerBeatsAStepAgainIfTheHandlerThenAwaitsIt(t *testing.T) {
+	expectScript(t, `completed "timer"`, "", func(ctx context.Context, s *script) (any, error) {
+		ended, release := make(chan error, 1), make(chan int)
+		go func() {
+			_, err := penstock.Step(ctx, "slow", func(context.Context) (int, error) { return <-release, nil })
+			ended <- err
+		}()
+		select {
+		case err := <-ended:
+			return "step", err
+		case <-slowTimer():
+		}
+		close(release)
+		return "timer", errors.Join(<-ended, s.once(errReplay))
+	})
+}
+
+func TestAStepThatLostARaceAndTakesASignalCausesAWarning(t *testing.T) {
+	t.Parallel()
+	warned := make(chan string, 9)
+	options := &slog.HandlerOptions{Level: slog.LevelWarn, ReplaceAttr: func(_ []string, attr slog.Attr) slog.Attr {
+		if strings.Contains(attr.Value.String(), "lost a race") {
+			warned <- attr.Value.String()
+		}
+		return attr
+	}}
+	worker := penstock.NewWorker(penstock.WorkerOptions{Logger: slog.New(slog.NewTextHandler(&logBook{}, options))})
+	s := &script{backend: penstocktest.Start(t)}
+	runDurable(t, s.backend, worker, "completed .*loser.*use Select.*", func(ctx context.Context) (any, error) {
+		if err := errors.Join(s.beat(ctx, startWait(ctx, "loser"), "a"), s.signal(ctx)); err != nil {
+			return nil, err
+		}
+		select {
+		case warning := <-warned:
+			return warning, nil
+		case <-time.After(20 * time.Second):
+			return "no warning", nil
+		}
+	})
+}
+
+func TestATimerBesideAWaitingStepCausesAWarning(t *testing.T) {
+	output := &logBook{}
+	worker := penstock.NewWorker(penstock.WorkerOptions{Logger: slog.New(slog.NewTextHandler(output, nil))})
+	durableTask.Handle(worker, func(ctx context.Context, _ *penstock.Task, _ penstock.None) (any, error) {
+		select {
+		case err := <-startWait(ctx, "approval"):
+			return nil, err
+		case <-time.After(time.Hour):
+			return "late", nil
+		}
+	})
+	queue := penstocktest.NewQueue(t, penstocktest.QueueOptions{Inline: true})
+	queue.Work(worker)
+	must(durableTask.Enqueue(t.Context(), queue.Client(), penstock.None{}))(t)
+	if !strings.Contains(output.text.String(), "time.After") {
+		t.Errorf("logged %q", output.text.String())
+	}
+}

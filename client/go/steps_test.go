@@ -119,7 +119,7 @@ func TestAWaitingStepDoesNotHideThePanicOfAnotherBranch(t *testing.T) {
 
 func TestAWrappedErrorOfAChildStepEndsTheParent(t *testing.T) {
 	expectDurable(t, `child_failed child failed: packing: step pack \(task \w+\) failed: error: no stock`, func(ctx context.Context) (any, error) {
-		_, err := packAll(ctx, Order{[]string{"", "a", ""}})
+		_, err := packAll(ctx, Order{Items: []string{"", "a", ""}})
 		return nil, fmt.Errorf("packing: %w", err)
 	})
 }
@@ -147,7 +147,7 @@ func TestAStepCallsAGraph(t *testing.T) {
 func TestStepPagesFitASmallMessageLimit(t *testing.T) {
 	broker := penstocktest.Start(t, penstocktest.Options{Arguments: []string{"--limits.message", "256KiB", "--limits.payload", "64KiB", "--limits.result", "64KiB"}})
 	runDurable(t, broker, newOrderWorker(), "completed 600000", func(ctx context.Context) (any, error) {
-		return packAll(ctx, Order{slices.Repeat([]string{strings.Repeat("x", 30_000)}, 20)})
+		return packAll(ctx, Order{Items: slices.Repeat([]string{strings.Repeat("x", 30_000)}, 20)})
 	})
 }
 

@@ -52,9 +52,12 @@ func (j *Journal) passGate(sequence uint32) (delay time.Duration, open bool) {
 		slices.ContainsFunc(j.open, func(c *Call) bool { return !c.parked && c.isActive() || c.hasDeadline })
 	if delay := step.Origin.Delay.AsDuration() + Grace - time.Since(j.history.seenTime); mayArrive && delay > 0 {
 		j.team.expireView()
+		if j.history.steps[j.markerName()] != nil { // no call announces that the timer has won again
+			return min(delay, recheckMax+time.Since(j.history.seenTime)/16), false
+		}
 		return delay, false
 	}
-	if !isStarted(step) { // no sign of changed code, so the other steps keep their order
+	if !isStarted(step) || step.Name == j.markerName() { // no sign of changed code, so the other steps keep their order
 		j.gate.expected = j.gate.expected[1:]
 		return 0, false
 	}

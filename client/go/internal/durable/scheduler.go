@@ -59,6 +59,9 @@ func (j *Journal) advance() time.Duration {
 	if j.interruptWaits() || j.holds > 0 {
 		return untilNotified
 	}
+	if j.polls.stray != nil {
+		return j.checkStraySignal()
+	}
 	if next := j.nextOutcome(); next != nil {
 		return j.deliver(next)
 	}
@@ -71,7 +74,7 @@ func (j *Journal) advance() time.Duration {
 		return delay
 	}
 	if j.requests > 0 || slices.ContainsFunc(j.open, (*Call).isArriving) || !slices.ContainsFunc(j.open, func(c *Call) bool { return c.parked }) {
-		return untilNotified
+		return j.watchRace()
 	}
 	if delay, settled := j.settle(j.start.Profile.mayUseGoroutines()); !settled {
 		return delay
@@ -79,13 +82,15 @@ func (j *Journal) advance() time.Duration {
 	if delay, open := j.passGate(j.history.known + 1); !open {
 		return delay
 	}
+	patience := j.patience() // first, because more waits count as used as time passes
 	waits := j.usedWaits()
 	if j.needsPoll(waits) {
 		return j.poll(waits)
 	}
-	patience := j.patience()
 	if patience <= 0 {
-		j.suspend(waits)
+		if !j.storeLostRace() {
+			j.suspend(waits)
+		}
 		return 0
 	}
 	if delay := j.untilPeriodicPoll(); delay > 0 {
@@ -136,13 +141,16 @@ func (j *Journal) deliver(c *Call) time.Duration {
 	}
 	step := c.step()
 	completed := step.State == pb.StepState_STEP_STATE_COMPLETED
-	if !completed || !c.hasResult() || c.member != j.team.lastServed {
+	if !completed || !c.hasResult() || c.member != j.team.lastServed || len(j.team.race.receivers) > 0 {
 		if delay, settled := j.settleForOutcome(completed); !settled {
 			return delay
 		}
 	}
 	if delay, open := j.passGate(step.Sequence); !open {
 		return delay
+	}
+	if j.storeLostRace() {
+		return 0
 	}
 	j.logsBeforeOutcome(step.Sequence)
 	j.noteWinner(c)

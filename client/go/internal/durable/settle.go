@@ -63,6 +63,7 @@ func (j *Journal) settle(search bool) (delay time.Duration, settled bool) {
 		return recheckDelay(t.changeTime), false
 	}
 	t.view = fullView
+	j.observeRace()
 	return 0, false
 }
 
@@ -121,7 +122,7 @@ func (j *Journal) observe(snapshot *goroutines.Snapshot) bool {
 		} else {
 			m.activeFor += min(now.Sub(m.observed), recheckMax) // a stall of the whole process does not count
 		}
-		m.state, m.site, m.observed = g.State, g.Site, now
+		m.state, m.site, m.selecting, m.observed = g.State, g.Site, g.Selecting, now
 		if m.activeFor < limit {
 			blocked = false
 		}

@@ -25,6 +25,7 @@ type Profile struct {
 	concurrent atomic.Bool // a goroutine that Parallel did not start has called a step
 	patience   sync.Map    // time.Duration by goroutines.Site, where a goroutine continued without a step
 	inexact    sync.Map    // the values of Failure.Inexact that have caused a warning
+	selects    sync.Map    // the goroutines.Site of each select statement that has caused one
 }
 
 func (p *Profile) mayUseGoroutines() bool { return p.concurrent.Load() || !p.sequential.Load() }
@@ -91,11 +92,28 @@ func (j *Journal) suspend(waits []*Call) {
 			j.host.Warn(c.Name, fmt.Sprintf("step %q took a signal of this name after it had lost a race; cancel the context of an unused wait, or use Select", loser))
 		}
 	}
+	j.warnAboutSelects(waits)
 	j.suspension = s
 	for _, c := range j.open {
 		if c.parked {
 			branchOf(c.ctx, j).suspend()
 			c.release(ErrSuspended)
+		}
+	}
+}
+
+// warnAboutSelects reports a select statement that may race a wait against a native timer, which its stack does not show.
+func (j *Journal) warnAboutSelects(waits []*Call) {
+	if slices.ContainsFunc(waits, func(c *Call) bool { return c.kind == pb.StepKind_STEP_KIND_SLEEP }) {
+		return
+	}
+	for _, c := range waits {
+		m := c.member.parent
+		if m == nil || !m.isOutside() || !m.selecting {
+			continue
+		}
+		if _, warned := j.start.Profile.selects.LoadOrStore(m.site, true); !warned {
+			j.host.Warn(c.Name, "the task is suspended in a select statement; if that has a timer such as time.After, it will not fire, so use Select with After")
 		}
 	}
 }

@@ -16,6 +16,7 @@ type team struct {
 	changes    int
 	changeTime time.Time
 	view       view
+	race       race
 }
 
 // A member is one goroutine of a team.
@@ -26,6 +27,7 @@ type member struct {
 	bornTime  time.Time
 	resumed   time.Time       // when its last step returned
 	firstSite goroutines.Site // of its first step
+	raceSite  goroutines.Site // of its parent when it lost a race
 
 	participant bool // it is managed, or has called a step
 	managed     bool // it runs the handler or a branch of Parallel
@@ -41,6 +43,7 @@ type member struct {
 	observed   time.Time
 	activeFor  time.Duration
 	hasBlocked bool
+	selecting  bool
 }
 
 func newTeam(start Start) team {
@@ -85,9 +88,10 @@ func (j *Journal) join(g goroutines.Goroutine) *member {
 
 func (j *Journal) teamChanged() {
 	j.team.changes++
+	j.team.race = race{}
 	j.team.changeTime = time.Now()
 	j.team.expireView()
-	if len(j.open) > 0 || j.suspension != nil {
+	if len(j.open) > 0 || j.suspension != nil || j.polls.stray != nil {
 		j.notify()
 	}
 }

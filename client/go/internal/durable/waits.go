@@ -17,6 +17,27 @@ type pollState struct {
 	waits   []string
 	// The waits that took a signal after they had lost a race, by the signal's name.
 	takenByLoser map[string]string
+	stray        *straySignal
+}
+
+// A straySignal has gone to the loser of a race, whose parent may or may not be waiting for it again.
+type straySignal struct {
+	step   string
+	parent *member
+	site   goroutines.Site
+}
+
+// checkStraySignal warns unless the parent has reacted, and returns the scheduler's next delay.
+func (j *Journal) checkStraySignal() time.Duration {
+	if delay, settled := j.settle(false); !settled {
+		return delay
+	}
+	if s := j.polls.stray; s.parent.isOutside() && s.parent.site == s.site {
+		j.host.Warn(s.step, "it took a signal after it had lost a race, and the handler has not reacted; cancel the context of an unused wait, or use Select")
+	}
+	j.polls.stray = nil
+	j.team.expireView()
+	return 0
 }
 
 func (c *Call) takesSignals() bool {
@@ -30,6 +51,9 @@ func (j *Journal) noteWinner(c *Call) {
 			j.polls.takenByLoser = map[string]string{}
 		}
 		j.polls.takenByLoser[step.Type] = c.Name
+		if loser := c.loser(); loser.isLeftBehind() {
+			j.polls.stray = &straySignal{c.Name, loser.parent, loser.parent.site}
+		}
 	}
 	for winner := c.member; winner.parent != nil; winner = winner.parent {
 		if winner.managed || winner.parent.state != goroutines.Receiving {
@@ -37,6 +61,9 @@ func (j *Journal) noteWinner(c *Call) {
 		}
 		for _, m := range j.team.members {
 			if m.parent == winner.parent && m.born == winner.born {
+				if !m.lost {
+					m.raceSite = m.parent.site
+				}
 				m.lost = m != winner
 			}
 		}
@@ -52,14 +79,21 @@ func (c *Call) loser() *member {
 	return m
 }
 
+// isLeftBehind reports whether a loser's parent receives from a channel at another place than that of the race.
+func (m *member) isLeftBehind() bool {
+	return m.parent.state == goroutines.Receiving && m.parent.site != m.raceSite
+}
+
 // usedWaits returns the parked calls that the handler may still use, the most certain ones first.
 func (j *Journal) usedWaits() (waits []*Call) {
 	listening := slices.ContainsFunc(j.team.outside(), func(m *member) bool { return m.participant && !m.isBusy() })
+	// A short wait for a channel, without a new race, is probably for I/O or a timer.
+	early := time.Since(j.team.changeTime) < loserPatience && !slices.ContainsFunc(j.open, func(c *Call) bool { return c.loser() == nil })
 	for _, c := range j.open {
 		if !c.parked || hasEnded(c.step()) {
 			continue
 		}
-		if loser := c.loser(); loser == nil || !c.takesSignals() || listening && loser.parent.call == nil {
+		if loser := c.loser(); loser == nil || !c.takesSignals() || listening && loser.parent.call == nil && (!early || !loser.isLeftBehind()) {
 			waits = append(waits, c)
 		}
 	}

@@ -35,6 +35,7 @@ type Goroutine struct {
 	ID, Parent ID
 	State      State
 	Site       Site
+	Selecting  bool   // it is blocked in a select statement
 	Internal   bool   // this library or an I/O package started it
 	FirstSeen  uint64 // the Generation of the first snapshot that had it
 }
@@ -81,7 +82,7 @@ func parse(trace string) Goroutine {
 	}
 	return Goroutine{
 		ID: parseID(header), Parent: parseID(creator), State: stateOf(status, caller),
-		Site: Site(site.Sum64()), Internal: hasPrefix(creator, ioPackages...),
+		Site: Site(site.Sum64()), Selecting: hasPrefix(status, "select"), Internal: hasPrefix(creator, ioPackages...),
 	}
 }
 
