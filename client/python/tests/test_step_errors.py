@@ -128,3 +128,15 @@ def test_a_failure_without_state_has_its_class_and_message() -> None:
     error, _ = failures.restore(pb.Step(error={"type": "subprocess:CalledProcessError", "message": "no courier"}))
     assert isinstance(error, subprocess.CalledProcessError)
     assert str(error) == "no courier"
+
+
+def test_the_body_of_a_urllib_error_can_be_read_in_every_run() -> None:
+    error = urllib.error.HTTPError("/a", 409, "conflict", email.message.Message(), io.BytesIO(b'{"code": 7}'))
+    assert json.load(replayed(error)) == json.load(error) == {"code": 7}
+
+
+def test_the_first_run_reads_all_of_a_urllib_body_that_is_too_large_to_store() -> None:
+    body = b"x" * 300_000
+    error = urllib.error.HTTPError("/a", 409, "conflict", email.message.Message(), io.BytesIO(body))
+    assert json.loads(failures.failure(error, 1 << 20).result.data)["truncated"]
+    assert error.read() == body

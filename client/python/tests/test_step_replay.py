@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import gc
 import queue
 import threading
 import time
+import traceback
 from collections.abc import Iterator
 from concurrent import futures
 from typing import Any
@@ -15,6 +17,7 @@ import pytest
 
 import penstock
 from penstock import After, Context, Handlers, OnSignal, Worker, default_client, errors
+from penstock._workflows import branches
 from penstock.testing import TestBroker, TestQueue
 from worker_support import PATIENCE, death_of, until
 
@@ -375,3 +378,59 @@ def test_the_test_queue_retries_steps_and_keeps_final_failures() -> None:
     with TestQueue(local), pytest.raises(errors.TaskDead, match="uncaught"):
         order.enqueue().wait()
     assert calls == ["retried"] * 3 + ["rejects"] + ["uncaught"] * 2
+
+
+@in_both_styles
+def test_a_timer_wins_again_if_the_handler_then_awaits_the_loser(style: str, worker: Worker) -> None:
+    in_time = []
+
+    @worker.task("threads")
+    def threads(context: Context) -> None:
+        release = threading.Event()
+        with futures.ThreadPoolExecutor(1) as pool:
+            slow = pool.submit(context.step.run, "slow", release.wait)
+            # Many short waits, so that a stalled process cannot miss the race.
+            in_time.append(any(futures.wait([slow], timeout=0.05).done for _ in range(10)))
+            release.set()
+        context.step.wait_for_signal("go")
+
+    @worker.task("coroutines")
+    async def coroutines(context: Context) -> None:
+        release = asyncio.Event()
+        slow = asyncio.create_task(context.astep.run("slow", release.wait))
+        for _ in range(10):
+            await asyncio.wait([slow], timeout=0.05)
+        in_time.append(slow.done())
+        release.set()
+        await slow
+        await context.astep.wait_for_signal("go")
+
+    with worker:
+        resume(start(style))
+    assert in_time == [False, False]
+
+
+def test_a_thread_that_stops_waiting_during_a_survey_counts_as_running() -> None:
+    with pytest.raises(TimeoutError) as raised:
+        futures.Future().result(0)
+    stack = [frame for frame, _ in traceback.walk_tb(raised.tb)]
+    assert branches.of_thread(stack) == branches.Activity("running")
+
+
+def test_no_garbage_is_collected_while_other_threads_are_inspected(worker: Worker, monkeypatch: Any) -> None:
+    collecting, of_thread = set(), branches.of_thread
+
+    def record(stack: Any) -> Any:
+        collecting.add(gc.isenabled())
+        return of_thread(stack)
+
+    @worker.task("threads")
+    def threads(context: Context) -> None:
+        with futures.ThreadPoolExecutor(1) as pool:
+            pool.submit(context.step.run, "a", int).result()
+
+    monkeypatch.setattr(branches, "of_thread", record)
+    with worker:
+        start("threads").wait(PATIENCE)
+    assert collecting == {False}
+    until(gc.isenabled)

@@ -149,7 +149,9 @@ def of_thread(stack: Stack) -> Activity:
     for frame in itertools.takewhile(_is_standard, reversed(stack)):
         place = module_of(frame), frame.f_code.co_name
         if place in ((_FUTURES, "result"), (_FUTURES, "exception"), ("threading", "join")):
-            activity.awaits = [frame.f_locals["self"]]
+            if (awaited := frame.f_locals["self"]) is None:  # `result` clears it when it returns
+                return Activity("running")
+            activity.awaits = [awaited]
         elif place in ((_FUTURES, "wait"), (_FUTURES, "as_completed")):
             variables = frame.f_locals
             activity.awaits = list(variables.get("not_done") or variables.get("pending") or ())

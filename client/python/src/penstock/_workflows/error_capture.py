@@ -20,6 +20,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from penstock._outcome import clean_middle
+from penstock._workflows.http_body import copy_body
 
 OMITTED = {"kind": "omitted"}
 TEXT_TYPES: dict[str, Any] = {
@@ -93,6 +94,9 @@ class _Writer:
             parts["args"] = [fields.pop("message"), list(fields.pop("exceptions"))]
         elif class_name(type(error)) == "pydantic_core._pydantic_core:ValidationError":
             parts["validation"] = [fields.pop("title", ""), error.errors()]
+        elif "urllib.error:HTTPError" in state["classes"]:
+            parts["body"] = copy_body(error)
+            self.truncated |= parts["body"] is None
         written = {name: self._value(part, depth) for name, part in parts.items()}
         return {**state, **written, "fields": self._named(fields.items(), depth - 1)}
 

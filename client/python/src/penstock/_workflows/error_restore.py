@@ -11,12 +11,14 @@ import contextlib
 import datetime
 import enum
 import inspect
+import io
 import sys
 import types
 from typing import Any
 
 from penstock._workflows.error_capture import DESCRIPTORS, TEXT_TYPES, blank, class_name, message_of
 from penstock._workflows.exceptions import StepFailed
+from penstock._workflows.http_body import attach_body
 
 _BUILTINS = {cls.__name__: cls for cls in (dict, tuple, set, frozenset, str, int, float)}
 _STAND_IN = "_penstock_stand_in"
@@ -40,6 +42,8 @@ class Restorer:
         if error is None:
             self.missing.append(name)
             error = _approximate(name, bases, args, fields, state["text"])
+        if "body" in state:
+            attach_body(error, io.BytesIO(self._value(state["body"]) or b""))
         cause = self._value(state.get("cause"))
         BaseException.__setattr__(error, "__context__", self._value(state.get("context")) or cause)
         if cause is not None:

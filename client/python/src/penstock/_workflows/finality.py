@@ -157,7 +157,7 @@ class Finality:
         if name in self.final:
             why = (
                 f"step {name} failed and the handler continued, so the failure is final; use `penstock workflow retry "
-                "--from STEP` with the first step that must run again"
+                "--from STEP` with the first step that the handler has undone"
             )
         else:
             why = f"step {name} has used up its attempts; use `penstock workflow retry` to run it again"

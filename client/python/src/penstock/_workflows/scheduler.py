@@ -25,9 +25,11 @@ from penstock._times import set_duration, to_timedelta
 from penstock._workflows.branches import Branch, is_done
 from penstock._workflows.call import Call, State, cancellations_of
 from penstock._workflows.failures import cancellation, cancelled_after
+from penstock._workflows.gc_pause import gc_pause
 from penstock._workflows.history import has_ended
 from penstock._workflows.journal import Journal
 from penstock._workflows.quiescence import Quiescence
+from penstock._workflows.races import Race, marker_name
 from penstock._workflows.survey import Survey
 from penstock._workflows.ticker import Ticker
 from penstock._workflows.waits import Waits
@@ -40,6 +42,8 @@ _LOCAL_BACKOFF_MAX = 1.0
 _POLL_INTERVAL_MIN = 0.05
 _POLL_INTERVAL_MAX = 1.0
 _UNWIND_TIME = 0.5
+# Steps that end sooner need no survey to find out who is waiting for them.
+_RACE_DELAY = 0.005
 _SLOT_WARNING_TIME = 60.0
 # With more open steps than this, a survey per outcome would dominate a replay.
 _FEW_CALLS = 64
@@ -64,6 +68,7 @@ class Scheduler:
         self._ticker = Ticker(self._lock, self._tick, context)
         self._quiescence = Quiescence()
         self._waits = Waits()
+        self._race = Race()
         self._calls: dict[str, Call] = {}
         self._states: Counter[State] = Counter()
         self._branches: dict[Branch, None] = {}  # that have called a step, apart from the handler's own
@@ -112,10 +117,12 @@ class Scheduler:
             call = self._calls[name] = Call(name, kind, branch, origin, cancellations_of(branch))
             self._states[call.state] += 1
             self._history.call(name)
+            self._race = Race()
             self._finality.on_called(call)
             if branch is not self._context._root:
                 self._branches[branch] = None
                 self._ticker.serves_threads |= not isinstance(branch, asyncio.Task)
+                self._wake()
         try:
             yield call
         finally:
@@ -123,6 +130,7 @@ class Scheduler:
                 del self._calls[name]
                 self._states[call.state] -= 1
                 self._has_abandoned |= call.state != "resumed"
+                self._race = Race()
                 self._progress_time = monotonic()
                 self._wake()
 
@@ -165,6 +173,8 @@ class Scheduler:
     def _is_sequential(self, call: Call, step: pb.Step) -> bool:
         if step.name != call.name or len(self._calls) > 1 or call.branch is not self._last_branch:
             return False
+        if self._race.has_waiters:
+            return False
         if self._branches and (step.state != pb.STEP_STATE_COMPLETED or isinstance(call.branch, asyncio.Task)):
             return False
         ready = not step.result_omitted and cancelled_after(step) is None
@@ -187,14 +197,21 @@ class Scheduler:
             self._unwind()
         elif self._states["waiting"] or self._states["starting"] or self._abandoned:
             self._ticker.request()
+        elif self._may_race and not self._race.is_observed:
+            self._ticker.request(_RACE_DELAY)
+
+    @property
+    def _may_race(self) -> bool:
+        return bool(self._branches) and 0 < len(self._calls) <= _FEW_CALLS
 
     def _tick(self) -> None:
         try:
-            if self.journal.has_ended:
-                self._unwind()
-                self._interrupt_stranded()
-            elif (delay := self._advance()) < math.inf:
-                self._ticker.request(delay)
+            with gc_pause:
+                if self.journal.has_ended:
+                    self._unwind()
+                    self._interrupt_stranded()
+                elif (delay := self._advance()) < math.inf:
+                    self._ticker.request(delay)
         except Exception as error:  # parked steps would wait forever
             _log.exception("cannot schedule the steps of a handler task=%s", self._context.id)
             self.journal.fail("", error)
@@ -205,9 +222,16 @@ class Scheduler:
             return math.inf
         if self._states["starting"]:
             return self._admit_starting()
+        step = self._history.peek() if self._states["waiting"] else None
+        if (
+            step is None
+            and self._may_race
+            and not self._race.is_observed
+            and isinstance(delay := self._settle(), float)
+        ):
+            return delay
         if not self._states["waiting"]:
             return math.inf
-        step = self._history.peek()
         return self._wait_for_broker() if step is None else self._pass_on(step)
 
     def _survey(self) -> Survey:
@@ -218,7 +242,19 @@ class Scheduler:
         survey = self._quiescence.observe(self._survey, thorough=thorough)
         if isinstance(survey, Survey):
             self._branches = {branch: None for branch in self._branches if not is_done(branch)}
+            if self._may_race:
+                self._race.observe(survey, self._calls.values())
         return survey
+
+    def _store_lost_race(self) -> bool:
+        """Returns whether it has sent a marker, which must be stored before the run continues."""
+        name = marker_name(self._history.received)
+        if not self._race.is_lost or name in self._history.steps:
+            return False
+        origin = pb.StepOrigin(after_sequence=self._history.received)
+        set_duration(origin.delay, monotonic() - self._context._began, "delay")
+        self.hold_until(self.journal.apply(pb.ApplyStepRequest(name=name, origin=origin, run={})))
+        return True
 
     def _in_state(self, state: State) -> list[Call]:
         return [call for call in self._calls.values() if call.state == state] if self._states[state] else []
@@ -266,6 +302,10 @@ class Scheduler:
         timed = bool(survey.native_timeouts())
         grace = _GRACE_WHILE_BUSY if survey.busy() & survey.awaited else _GRACE
         limit = to_timedelta(missing.origin.delay).total_seconds() + grace
+        marker = marker_name(self._history.received)
+        if marker not in self._history.called and (self._race.is_lost or self._stalled() >= limit):
+            self._history.called.add(marker)
+            return self._hold_for_replay(before)
         if self._stalled() < limit and (timed or not survey.is_alone()):
             return _POLL_INTERVAL_MIN
         self._history.stop_expecting()
@@ -289,7 +329,8 @@ class Scheduler:
             self._history.pop()
             self._history.drop_result(step)
             return 0
-        self._deliver(call, step, survey)
+        if not self._store_lost_race():
+            self._deliver(call, step, survey)
         return math.inf
 
     def _is_wide_gather(self, step: pb.Step) -> bool:
@@ -340,6 +381,8 @@ class Scheduler:
             self._last_poll = poll
             self._poll(listed, handled)
             return backoff
+        if suspending and self._store_lost_race():
+            return math.inf
         if suspending:
             self._suspend(usage.calls, usage.warning, survey)
             return _UNWIND_TIME if self._stranded else math.inf

@@ -26,6 +26,8 @@ _TIMEOUT_CALLBACKS = {"_on_timeout", "_handle_timeout", "_release_waiter", "_tim
 
 
 class Survey:
+    """Must be created and used inside `gc_pause`."""
+
     def __init__(self, context: Context, known: Collection[Branch], in_step: Collection[Branch], *, deep: bool) -> None:
         """`known` have called a step. `deep`: also follow the variables of the branches that are in a step."""
         self._context = context
@@ -111,14 +113,7 @@ class Survey:
 
     @functools.cached_property
     def _frames(self) -> dict[int, FrameType]:
-        # Before Python 3.12, a collection inside this call can deadlock on the interpreter's list of threads.
-        collecting = gc.isenabled()
-        gc.disable()
-        try:
-            frames = sys._current_frames()
-        finally:
-            if collecting:
-                gc.enable()
+        frames = sys._current_frames()
         frames.pop(threading.get_ident(), None)  # which would be a reference cycle
         return frames
 

@@ -1,0 +1,41 @@
+"""Notices that a native timer has beaten a step. See "Native timers" in docs/reference/step-protocol.md."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from penstock._workflows.branches import Branch, handler_frames
+from penstock._workflows.call import Call
+from penstock._workflows.survey import Survey
+
+
+def marker_name(after_sequence: int) -> str:
+    return f"(lost race after {after_sequence})"
+
+
+def _position(branch: Branch, survey: Survey) -> list[object]:
+    return [(frame.f_code, frame.f_lasti) for frame in handler_frames(survey.stack(branch))]
+
+
+class Race:
+    """Covers the time from one call or outcome to the next."""
+
+    def __init__(self) -> None:
+        self._waiters: dict[Branch, list[object]] = {}
+        self.is_observed = False
+        self.is_lost = False
+        """A branch that was waiting for a step has continued without it."""
+
+    @property
+    def has_waiters(self) -> bool:
+        return bool(self._waiters)
+
+    def observe(self, survey: Survey, calls: Iterable[Call]) -> None:
+        """Requires that all branches are blocked."""
+        self.is_observed = True
+        self.is_lost |= any(_position(branch, survey) != was for branch, was in self._waiters.items())
+        in_step = {call.branch for call in calls}
+        for branch in {each for step in in_step for each in survey.lineage(step)} - in_step:
+            activity = survey.activities[branch]
+            if (activity.awaits or activity.state == "message") and (position := _position(branch, survey)):
+                self._waiters[branch] = position
