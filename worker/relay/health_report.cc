@@ -1,9 +1,11 @@
 #include "worker/relay/health_report.h"
 
+#include "absl/strings/str_join.h"
 #include "common/json/reader.h"
+#include "common/json/syntax.h"
 #include "common/status.h"
 #include "common/status_details.h"
-#include "common/text.h"
+#include "fmt/format.h"
 #include "google/protobuf/util/json_util.h"
 #include "penstock/v1/source_service.pb.h"
 
@@ -11,16 +13,24 @@ namespace penstock::relay {
 namespace {
 
 v1::SourceState ReportedState(const SourceStats& stats) {
-  if (stats.up) return v1::SOURCE_STATE_UP;
+  if (stats.up) return stats.blockage.empty() ? v1::SOURCE_STATE_UP : v1::SOURCE_STATE_DOWN;
   if (stats.error.ok()) return v1::SOURCE_STATE_STARTING;
   if (IsBlind(stats.error)) return v1::SOURCE_STATE_BLIND;
   return IsContested(stats.error) ? v1::SOURCE_STATE_CONTESTED : v1::SOURCE_STATE_DOWN;
 }
 
-std::string_view ReportedMessage(const SourceStats& stats) {
-  if (!stats.up) return ToStd(stats.error.message());
-  if (!stats.warning.empty()) return stats.warning;
-  return stats.paused ? "messages are waiting because the broker does not accept them; see the relay's log" : "";
+std::string ReportedMessage(const SourceStats& stats) {
+  if (!stats.up) return std::string(stats.error.message());
+  if (!stats.blockage.empty()) return stats.blockage;
+  std::vector<std::string> warnings;
+  if (stats.paused) {
+    warnings.emplace_back("messages are waiting because the broker does not accept them; see the relay's log");
+  }
+  if (const uint64_t rows = stats.failed_rows.value_or(0); rows > 0) {
+    warnings.push_back(fmt::format("the outbox has rejected rows ({}); see their error column", rows));
+  }
+  if (!stats.warning.empty()) warnings.push_back(stats.warning);
+  return absl::StrJoin(warnings, ". Also, ");
 }
 
 }  // namespace
@@ -47,6 +57,18 @@ absl::StatusOr<std::string> SendHealthReport(Client& client, const HealthReport&
   v1::ReportSourceResponse response;
   RETURN_IF_ERROR(api_json::ReadMessage(*reply, &response));
   return response.owner();
+}
+
+std::optional<size_t> CountRelays(Client& client, const std::string& name, const std::string& queue) {
+  constexpr int kListedRelaysMax = 32;
+  const absl::StatusOr<std::string> reply =
+      client.Call("SourceService.ListSources", fmt::format(R"({{"name": {}}})", api_json::Quote(name)));
+  v1::ListSourcesResponse response;
+  if (!reply.ok() || !api_json::ReadMessage(*reply, &response).ok()) return std::nullopt;
+  for (const v1::Source& source : response.sources()) {
+    if (source.queue() == queue && source.relays_size() < kListedRelaysMax) return source.relays_size();
+  }
+  return std::nullopt;
 }
 
 bool CannotTrackSource(const absl::Status& status) {

@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_WORKER_RELAY_HEALTH_REPORT_H_
 #define PENSTOCK_WORKER_RELAY_HEALTH_REPORT_H_
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -20,6 +21,9 @@ struct HealthReport {
 
 // Calls SourceService.ReportSource, and returns the source's owner id.
 absl::StatusOr<std::string> SendHealthReport(Client& client, const HealthReport& report);
+
+// The number of relays that report a source. Absent if the broker cannot tell.
+std::optional<size_t> CountRelays(Client& client, const std::string& name, const std::string& queue);
 
 // Whether a report failed because the broker is too old or has too many sources. Neither stops the relay.
 bool CannotTrackSource(const absl::Status& status);

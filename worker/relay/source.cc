@@ -162,6 +162,11 @@ void SourceContext::SetWarning(std::string_view text) {
   if (!text.empty()) LogFor("relay").warn("source needs attention source={} warning={}", name_, text);
 }
 
+void SourceContext::SetBlockage(std::string_view text) {
+  MutexLock lock(mu_);
+  stats_.blockage = text;
+}
+
 void SourceContext::ReportGap(std::string_view text) {
   LogFor("relay").error("source has a gap source={} error={}", name_, text);
   {
@@ -204,7 +209,9 @@ void SourceContext::RunHeartbeats() {
   absl::Duration due = ElapsedNow();
   while (Sleep(absl::Milliseconds(250))) {
     const SourceStats now = stats();
-    if (ElapsedNow() < due && now.up == sent.up && now.error == sent.error && now.warning == sent.warning) continue;
+    const bool unchanged = now.up == sent.up && now.error == sent.error && now.warning == sent.warning &&
+                           now.blockage == sent.blockage && now.failed_rows == sent.failed_rows;
+    if (unchanged && ElapsedNow() < due) continue;
     sent = now;
     const absl::Status previous = std::exchange(status, SendReport());
     due = ElapsedNow() + (absl::IsUnavailable(status) ? absl::Seconds(1) : kHeartbeatInterval);
@@ -234,6 +241,11 @@ bool CanNeverFit(const absl::Status& status) {
   const std::string limit = LimitOf(status);
   if (limit == "limits.message" || MessageMaxIn(status)) return true;
   return limit == "max_waiting_bytes" && RetryAfterOf(status).value_or(absl::ZeroDuration()) == absl::ZeroDuration();
+}
+
+bool IsBackPressure(const absl::Status& status) {
+  return absl::IsResourceExhausted(status) &&
+         RetryAfterOf(status).value_or(absl::ZeroDuration()) != absl::ZeroDuration();
 }
 
 }  // namespace penstock::relay

@@ -40,6 +40,7 @@ struct SourceStats {
   std::optional<uint64_t> failed_rows = {};
   absl::Status error = {};  // OK while the source is starting or up
   std::string warning = {};
+  std::string blockage = {};
 };
 
 // A source's access to the broker, to its metrics and to the relay's shutdown. Thread-safe.
@@ -80,6 +81,9 @@ class SourceContext {
   void CountRejected(uint64_t messages);
   // The source works, but needs attention. Changes are logged. An empty text clears the warning.
   void SetWarning(std::string_view text);
+  // Some messages wait until an operator acts. The broker shows the source as down, but the relay stays ready because
+  // it relays the others. An empty text clears the blockage.
+  void SetBlockage(std::string_view text);
   // Messages may have been lost. Logs and counts the gap, and sends it to the broker, which shows it until an operator
   // acknowledges it. Call this before moving past the gap, so that a crash cannot hide it.
   void ReportGap(std::string_view text);
@@ -116,6 +120,8 @@ using SourceFunction = std::function<absl::Status(SourceContext&)>;
 
 // Whether an enqueue failed because it is too large for a request or even for the empty queue, so waiting cannot help.
 bool CanNeverFit(const absl::Status& status);
+// Whether an enqueue failed because of a limit that clears by itself, such as a full queue.
+bool IsBackPressure(const absl::Status& status);
 
 }  // namespace penstock::relay
 

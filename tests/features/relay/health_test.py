@@ -42,6 +42,32 @@ class Health(OutboxCase):
         self.b.advance(31)
         self.await_state("DOWN", "no relay is reporting", relays=0)
 
+    def test_an_outbox_is_down_while_rows_need_an_operator(self) -> None:
+        root = {"who": ["root"], "queues": ["*"], "rights": ["all"]}
+        self.on_disk(access=[root, {"who": ["relay"], "queues": ["q"], "rights": ["enqueue"]}])
+        self.token = "root"
+        self.configure("q")
+        self.call("DrainQueue", name="q")
+        self.db.commit(b"waits")
+        relay = self.relay(self.db.source(), token_file=self.file("relay"))
+        self.await_state("DOWN", "rows of queue q: ")
+        relay.await_ready()
+        self.call("ResumeQueue", name="q")
+        self.await_state("UP")
+        self.db.commit(b"denied", queue="typo")
+        self.await_state("DOWN", "lacks the enqueue permission for queue 'typo'")
+        self.db.run("UPDATE penstock_outbox SET queue = 'q'")
+        self.await_state("UP")
+        self.assert_relayed(b"waits", b"denied")
+
+    def test_rejected_rows_and_a_full_queue_are_both_warnings(self) -> None:
+        self.with_clock()
+        self.configure("q", maxWaiting=1)
+        self.db.commit(b"invalid", queue="no such name")
+        self.db.commit(b"fits", b"waits")
+        self.relay(self.db.source())
+        self.await_state("UP", "see the relay's log. Also, the outbox has rejected rows (1)")
+
     @slow
     def test_a_restarted_broker_learns_the_state_and_misses_a_dead_relay(self) -> None:
         self.on_disk()

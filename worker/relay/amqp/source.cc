@@ -15,6 +15,7 @@
 #include "worker/relay/amqp/ownership.h"
 #include "worker/relay/amqp/properties.h"
 #include "worker/relay/amqp/rejects_queue.h"
+#include "worker/relay/health_report.h"
 #include "worker/relay/messages/forwarder.h"
 
 namespace penstock::relay::amqp {
@@ -27,6 +28,8 @@ constexpr absl::Duration kIdleControlMax = absl::Seconds(30);
 // How long a consumer without the lock is assumed to be a relay that is being replaced.
 constexpr absl::Duration kHandoverMax = absl::Minutes(1);
 constexpr absl::Duration kClaimRetryInterval = absl::Minutes(1);
+// Longer than the interval between a relay's reports to the broker.
+constexpr absl::Duration kConsumerCheckInterval = absl::Seconds(6);
 
 struct Delivery {
   uint64_t tag = 0;
@@ -258,8 +261,20 @@ class QueueSource {
     ASSIGN_OR_RETURN(counts_, control_->Inspect(options_.queue));
     RETURN_IF_ERROR(CheckOwner());
     context_.SetLag(counts_.ready_messages + batch_.size() - acknowledged_, std::nullopt);
+    CheckConsumers();
     context_.SetWarning(Warning());
     return absl::OkStatus();
+  }
+
+  // AMQP tells only the number of consumers, so it is compared with the number of relays.
+  void CheckConsumers() {
+    if (counts_.consumers <= 1) {
+      checks_with_extra_consumers_ = 0;
+    } else if (ElapsedNow() >= check_consumers_at_ && context_.stats().up) {
+      const std::optional<size_t> relays = CountRelays(context_.client(), context_.name(), options_.mapping.queue);
+      checks_with_extra_consumers_ = relays && counts_.consumers > *relays ? checks_with_extra_consumers_ + 1 : 0;
+      check_consumers_at_ = ElapsedNow() + kConsumerCheckInterval;
+    }
   }
 
   // Reports whether a new message would become a task. An error makes the source reconnect.
@@ -297,6 +312,12 @@ class QueueSource {
           "x-single-active-consumer",
           options_.queue);
     }
+    if (checks_with_extra_consumers_ > 1) {  // one check can coincide with a restart
+      return fmt::format(
+          "another application or an older relay also consumes RabbitMQ queue {}; messages that another application "
+          "receives do not become tasks",
+          options_.queue);
+    }
     absl::Status problem = rejects_problem_;
     problem.Update(claim_problem_);
     problem.Update(lock_problem_);
@@ -318,6 +339,8 @@ class QueueSource {
   size_t held_ = 0;
   size_t held_by_consumer_ = 0;  // those that count toward the prefetch limit
   QueueCounts counts_;
+  size_t checks_with_extra_consumers_ = 0;  // consecutive
+  absl::Duration check_consumers_at_;
   absl::Status failure_;
   absl::Status rejects_problem_;
   absl::Status claim_problem_;

@@ -82,9 +82,7 @@ void Forwarder::ReportHealth() {
 
 void Forwarder::ReportWaiting(const absl::Status& cause) {
   context_.SetPaused(true);
-  if (!absl::IsResourceExhausted(cause) || RetryAfterOf(cause).value_or(absl::ZeroDuration()) == absl::ZeroDuration()) {
-    return context_.ReportError(cause);
-  }
+  if (!IsBackPressure(cause)) return context_.ReportError(cause);
   ReportHealth();  // back pressure is normal operation
   if (ElapsedNow() < log_pause_at_) return;
   log_pause_at_ = ElapsedNow() + absl::Minutes(1);

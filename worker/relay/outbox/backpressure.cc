@@ -19,10 +19,11 @@ std::vector<std::string> Backpressure::BeginPoll(absl::Duration now) {
   return excluded;
 }
 
-bool Backpressure::Pause(const std::string& queue, absl::Duration now) {
+bool Backpressure::Pause(const std::string& queue, absl::Duration now, std::string blockage) {
   paused_in_last_poll_ = true;
   Limit& limit = queues_[queue];
   limit.paused = true;
+  limit.blockage = std::move(blockage);
   limit.batch_rows = std::max<size_t>(limit.batch_rows / 2, 1);
   limit.backoff = std::clamp(limit.backoff * 2, absl::Milliseconds(10), absl::Seconds(1));
   limit.resume_at = now + limit.backoff;
@@ -36,11 +37,19 @@ void Backpressure::OnAccepted(const std::string& queue, size_t rows) {
   if (found == queues_.end()) return;
   found->second.backoff = absl::ZeroDuration();
   found->second.batch_rows = 2 * rows;
+  found->second.blockage.clear();
 }
 
 size_t Backpressure::BatchRows(const std::string& queue) const {
   const auto found = queues_.find(queue);
   return found == queues_.end() ? kBatchRowsMax : found->second.batch_rows;
+}
+
+std::string Backpressure::Blockage() const {
+  for (const auto& [queue, limit] : queues_) {
+    if (!limit.blockage.empty()) return limit.blockage;
+  }
+  return "";
 }
 
 }  // namespace penstock::relay::outbox

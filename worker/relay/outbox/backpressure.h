@@ -17,16 +17,20 @@ class Backpressure {
  public:
   // Returns the queues to leave out of this poll.
   std::vector<std::string> BeginPoll(absl::Duration now);
-  // Pauses the queue with exponential backoff. Returns whether to log the cause.
-  bool Pause(const std::string& queue, absl::Duration now);
+  // Pauses the queue with exponential backoff. `blockage` is empty if waiting is enough. Returns whether to log the
+  // cause.
+  bool Pause(const std::string& queue, absl::Duration now, std::string blockage);
   void OnAccepted(const std::string& queue, size_t rows);
 
   size_t BatchRows(const std::string& queue) const;
+  // The blockage of the first queue that has one, or empty.
+  std::string Blockage() const;
   bool active() const { return !queues_.empty(); }
 
  private:
   struct Limit {
     bool paused = false;
+    std::string blockage;
     size_t batch_rows = 1;
     absl::Duration backoff;
     absl::Duration resume_at;

@@ -21,6 +21,11 @@ constexpr size_t kKnownCursorsMax = 10'000;
 // Bounds the memory for their values.
 constexpr size_t kCursorsPerLoad = 64;
 
+// Monitor reports an unavailable broker.
+bool NeedsOperator(const absl::Status& cause) {
+  return !IsBackPressure(cause) && !absl::IsUnavailable(cause) && !absl::IsDeadlineExceeded(cause);
+}
+
 }  // namespace
 
 absl::Status Poller::Run(absl::Duration poll_interval) {
@@ -35,6 +40,7 @@ absl::Status Poller::Run(absl::Duration poll_interval) {
     if (ElapsedNow() >= monitor_at_) RETURN_IF_ERROR(Monitor());
     ASSIGN_OR_RETURN(const Progress progress, Poll());
     context_.SetPaused(backpressure_.active() || !owner_checked_);
+    context_.SetBlockage(backpressure_.Blockage());
     if (healthy_) context_.ReportUp();
     if (progress == Progress::kIdle) {
       wait = std::clamp(wait * 2, linger, poll_interval);
@@ -142,7 +148,7 @@ absl::Status Poller::LoadCursors(std::span<const std::string> queues) {
     const std::string& queue = queues[i];
     const absl::StatusOr<SourceCursor>& cursor = cursors[i];
     if (!cursor.ok()) {
-      Pause(queue, cursor.status());
+      Pause(queue, cursor.status(), /*made_progress=*/false);
       continue;
     }
     const std::optional<std::vector<RowKey>> keys = DecodeCursorValue(source_.row().identity, cursor->value);
@@ -207,7 +213,7 @@ absl::Status Poller::Send(std::vector<Batch> batches) {
       backpressure_.OnAccepted(result.queue, result.enqueued.size());
     }
     if (result.cursor_unknown) cursors_.erase(result.queue);
-    if (!result.pressure.ok()) Pause(result.queue, result.pressure);
+    if (!result.pressure.ok()) Pause(result.queue, result.pressure, /*made_progress=*/!result.cursor_unknown);
     enqueued_.insert(enqueued_.end(), result.enqueued.begin(), result.enqueued.end());
     rejected_.insert(rejected_.end(), result.rejected.begin(), result.rejected.end());
   }
@@ -228,8 +234,12 @@ absl::Status Poller::UpdateTable() {
   return absl::OkStatus();
 }
 
-void Poller::Pause(const std::string& queue, const absl::Status& cause) {
-  if (!backpressure_.Pause(queue, ElapsedNow())) return;
+void Poller::Pause(const std::string& queue, const absl::Status& cause, bool made_progress) {
+  std::string blockage;
+  if (!made_progress && NeedsOperator(cause)) {
+    blockage = fmt::format("the broker does not accept the rows of queue {}: {}", queue, ToStd(cause.message()));
+  }
+  if (!backpressure_.Pause(queue, ElapsedNow(), std::move(blockage))) return;
   LogFor("relay").warn("outbox rows are waiting for the broker source={} queue={} error={}", context_.name(), queue,
                        ToStd(cause.message()));
 }

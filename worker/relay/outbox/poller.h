@@ -54,7 +54,7 @@ class Poller {
   // Step 4.
   absl::Status Send(std::vector<Batch> batches);
   absl::Status UpdateTable();
-  void Pause(const std::string& queue, const absl::Status& cause);
+  void Pause(const std::string& queue, const absl::Status& cause, bool made_progress);
 
   Table& table_;
   SourceTable& source_;

@@ -57,7 +57,8 @@ absl::StatusOr<EntryId> LastSkippedId(const SeekTarget& target) {
       return PreviousId({std::max<int64_t>(absl::ToUnixMillis(target.time), 0), 0});
     case SeekTarget::Kind::kGroup:
       return absl::InvalidArgumentError(
-          "--group applies only to Kafka; use --position '(ID' with the last-delivered-id from XINFO GROUPS");
+          "--group applies only to Kafka; let the group finish its pending entries, then use --position '(ID' with its "
+          "last-delivered-id from XINFO GROUPS");
     case SeekTarget::Kind::kPosition:
       break;
   }

@@ -10,6 +10,7 @@ import queue_case
 from harness.broker import b64
 from harness.messages import Json
 from harness.tiers import main
+from harness.waiting import until
 from rabbitmq_server import RabbitMq
 from relay_case import Relay
 from server import PASSWORD
@@ -197,6 +198,15 @@ class Queue(queue_case.ConsumingCase):
         self.relay(self.source())
         self.expect(b"before", b"after")
         self.await_state("UP", "1 stay unacknowledged")
+
+    def test_a_consumer_that_is_no_relay_causes_a_warning(self) -> None:
+        self.on_disk()
+        for _ in range(2):
+            self.relay(self.source()).await_ready()
+        with self.server.channel() as channel:
+            channel.basic_consume(self.name, print)
+            self.await_state("UP", "also consumes")
+        until(lambda: "message" not in self.health())
 
     def test_a_consume_only_user_gets_a_warning(self) -> None:
         self.on_disk()
