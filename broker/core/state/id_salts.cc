@@ -3,6 +3,7 @@
 #include <iterator>
 #include <string_view>
 
+#include "broker/core/state/checkpoint.h"
 #include "common/status.h"
 
 namespace penstock::broker {
