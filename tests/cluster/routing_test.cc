@@ -101,9 +101,9 @@ TEST(DestinationTest, EveryMethodNamesWhatItIsAboutOrHasARule) {
       of_partition_0.insert(method.name.substr(method.name.rfind('.') + 1));
     }
   }
-  // The empty requests of the others name no queue.
-  EXPECT_THAT(of_partition_0,
-              ElementsAre("EnqueueMany", "FollowAudit", "GetDemand", "Lease", "ListAuditEntries", "Work"));
+  // The audit and the health of sources are in partition 0. The empty requests of the others name no queue.
+  EXPECT_THAT(of_partition_0, ElementsAre("AcknowledgeGaps", "DeleteSource", "EnqueueMany", "FollowAudit", "GetDemand",
+                                          "Lease", "ListAuditEntries", "ListSources", "ReportSource", "Work"));
 }
 
 TEST(MergingTest, EveryFanOutKeepsTheDataOfItsPartitions) {
