@@ -113,7 +113,8 @@ std::vector<ExceptionCodec> StandardCodecs() {
       MakeExceptionCodec<absl::BadStatusOrAccess>(
           [](const absl::BadStatusOrAccess& access) { return EncodeStatus(access.status()); },
           [](Text state, Text) { return absl::BadStatusOrAccess(DecodeStatus(state)); }),
-      MakeExceptionCodec<const char*>([](const char*) { return std::string(); },
+      // With clang and libstdc++, a pointer that was caught by reference after a rethrow must not be read.
+      MakeExceptionCodec<const char*>([](const char* const&) { return std::string(); },
                                       [](Text, Text what) { return InternLiteral(what); }),
       MakeExceptionCodec<int>([](int number) { return std::to_string(number); },
                               [](Text state, Text) { return std::stoi(state); }),

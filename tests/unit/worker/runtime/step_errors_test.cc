@@ -1,6 +1,7 @@
 #include <filesystem>
 #include <stdexcept>
 #include <system_error>
+#include <type_traits>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/cord.h"
@@ -50,7 +51,7 @@ Exception Replayed(const Exception& original) {
   EXPECT_EQ(error.message(), Thrown([&] { throw original; }).message());
   try {
     ADD_FAILURE() << error.Raise();
-  } catch (const Exception& restored) {
+  } catch (std::conditional_t<std::is_pointer_v<Exception>, Exception, const Exception&> restored) {
     return restored;
   }
   return original;
