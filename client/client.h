@@ -28,6 +28,7 @@
 #include "client/throttles.h"
 #include "client/workflow.h"
 #include "common/task_id.h"
+#include "common/warnings/ignore.h"
 #include "google/protobuf/message_lite.h"
 
 namespace penstock {
