@@ -104,6 +104,7 @@ TaskDelivery ToDelivery(v1::Delivery* in) {
   task.attempt = in->attempt();
   task.max_attempts = in->max_attempts();
   task.create_time = FromProto(in->create_time());
+  task.clock_offset = absl::Microseconds(in->clock_offset_micros());
   task.run_timeout = FromProto(in->run_timeout());
   v1::TaskSpec& spec = *in->mutable_spec();
   task.queue = std::move(*spec.mutable_queue());

@@ -68,6 +68,7 @@ struct TaskDelivery {
   std::string checkpoint;
   std::optional<TaskParent> parent = {};
   bool has_steps = false;  // an earlier run has stored steps
+  absl::Duration clock_offset = absl::ZeroDuration();
 };
 
 enum class CancelReason {
@@ -115,6 +116,8 @@ class TaskContext {
   const std::string& key() const { return task_.key; }
   const std::string& group() const { return task_.group; }
   absl::Time create_time() const { return task_.create_time; }
+  // The same in every attempt, even if the broker's system clock is stepped. Use it in ids, not as a time.
+  absl::Time stable_create_time() const { return task_.create_time - task_.clock_offset; }
   // The workflow that enqueued this task, if any.
   const std::optional<TaskParent>& parent() const { return task_.parent; }
   // When the attempt fails by timeout: so far from what the clock shows at the moment. Time counts on while somebody
