@@ -38,6 +38,8 @@ struct SourceCursor {
   // Input only. AdvanceCursor rejects a pending seek unless `seek_applied` is set.
   bool seek_applied = false;
   std::string seek_error = {};  // the reason for the rejection; at most 1,024 bytes of UTF-8
+
+  std::string value_before_reset = {};  // set by GetCursor, until the cursor changes again
 };
 
 struct AdvancedCursor {

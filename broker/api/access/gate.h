@@ -8,6 +8,7 @@
 #include <string>
 #include <string_view>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "broker/api/sign_out/revocation_list.h"
@@ -32,6 +33,8 @@ struct Caller {
   };
   std::optional<PassedOn> passed_on = std::nullopt;
   bool dashboard = false;  // a person, whose enqueues are audited
+  // Set if a JSON request has Base64 that is probably text: the task's queue, or empty if the request names none.
+  std::optional<std::string> untyped_binary_queue = std::nullopt;
 };
 
 // A caller that was let in. Where there is none (null), the broker has no access file, and everything is allowed.
@@ -61,6 +64,8 @@ class GateKeeper {
   // Updates the gates before it returns if the file has changed. Otherwise it costs one stat(2).
   virtual void Refresh() = 0;
   virtual void OnRefusal(const Caller& caller, std::string_view method, const absl::Status& status) = 0;
+  // A proxy has sent a call that only its own certificate authenticates.
+  virtual void OnProxyCertificate(const Credentials&) {}
 
  protected:
   ~GateKeeper() = default;
@@ -81,6 +86,8 @@ class Gate {
   // Before the first call. The keeper outlives all calls.
   void set_keeper(GateKeeper* keeper) { keeper_ = keeper; }
   void Refresh() const;
+  // Applies the header penstock-proxy-certificate. `header` returns a request header's value, or the empty string.
+  void CheckProxyCertificate(absl::FunctionRef<std::string_view(const char*)> header, Credentials* credentials) const;
   // Reports an Unauthenticated or PermissionDenied response to the metrics, the status and the log. Ignores others.
   void CountRefusal(const Caller& caller, std::string_view method, const absl::Status& status) const;
 

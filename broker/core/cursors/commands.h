@@ -34,6 +34,7 @@ struct Cursor {
   Time update_time = 0;  // wall time
   uint64_t task_count = 0;
   Seek seek = {};  // an advance sets only `error`; if that is empty, it applies the pending seek
+  std::string value_before_reset = {};
 };
 
 enum class Verb : uint8_t { kGet, kReset, kDelete, kSeek, kCancelSeek };
