@@ -32,6 +32,7 @@ struct ApiLimits {
   // A request may name only queues of this partition.
   Placement placement;
   uint8_t partition = 0;
+  bool in_memory = false;  // the broker has no data directory
 
   size_t name = 256;   // of a queue or type
   size_t key = 256;    // unique keys, header keys
