@@ -81,6 +81,8 @@ penstock_library(penstock_api
     admin/status_calls.cc
     admin/status_feed.cc
     admin/throttle_calls.cc
+    warnings/convert.cc
+    warnings/reporter.cc
   UNIT
     demand/demand_calls.cc
     stats/history.cc

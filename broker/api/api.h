@@ -17,6 +17,7 @@
 #include "broker/api/bulk/bulk_jobs.h"
 #include "broker/api/call_totals.h"
 #include "broker/api/shared_answers.h"
+#include "broker/api/warnings/reporter.h"
 #include "penstock/v1/admin_service.pb.h"
 
 namespace penstock::broker {
@@ -78,6 +79,7 @@ class Api {
   ReadPool reads;
   Allowance held_back;
   ApiContext context;
+  WarningReporter warnings{context};
   const BrokerFacts& facts;
   const v1::GetLimitsResponse limits_shown;
   BackupDoor* const backups;

@@ -73,6 +73,7 @@ penstock_library(penstock_core
     dispatch/cooldowns.cc
     tenancy/producers.cc
     tenancy/shared_limit.cc
+    warnings/warnings.cc
   UNIT
     dispatch/dispatcher_pull.cc
     pull/lease_table.cc

@@ -342,6 +342,8 @@ void BrokerCore::Parts::Apply(Command& command) {
                  [&](DeadTasksCommand& dead) { queue_admin.Apply(dead); },
                  [&](ListKeysCommand& list) { queue_admin.Apply(list); },
                  [&](ReleaseKeyCommand& release) { queue_admin.Apply(release); },
+                 [&](RaiseWarningCommand& warning) { queue_admin.Apply(warning); },
+                 [&](DismissWarningCommand& dismiss) { queue_admin.Apply(dismiss); },
                  [&](StatusCommand& status) { queries.Answer(status, applied.epoch, source_table); },
                  [&](ScheduleCommand& schedule) { schedules.Apply(schedule); },
                  [&](ListSchedulesCommand& list) { schedules.Answer(list); },

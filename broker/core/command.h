@@ -24,6 +24,7 @@
 #include "broker/model/queue_settings.h"
 #include "broker/model/task_terms.h"
 #include "broker/model/types.h"
+#include "broker/model/warnings.h"
 
 namespace penstock::v1 {
 class ApplyStepRequest;
@@ -330,6 +331,21 @@ struct QueueCommand {
   bool read_only() const { return verb == QueueVerb::kGet; }
 };
 
+struct RaiseWarningCommand {
+  Ticket ticket;
+  std::string queue;
+  Warning warning;  // the core sets its time
+  static bool read_only() { return false; }
+};
+
+struct DismissWarningCommand {
+  Ticket ticket;
+  std::string queue;
+  std::string code;
+  bool ignore = false;
+  static bool read_only() { return false; }
+};
+
 enum class DeadVerb : uint8_t { kRedrive, kPurge };
 
 struct DeadTasksCommand {
@@ -522,17 +538,16 @@ struct RetryWorkflowCommand {
 };
 
 // Every command must declare read_only(): true if it changes no stored data. A paused fork accepts only such commands.
-using Command =
-    std::variant<EnqueueCommand, SessionInput, OpenSessionCommand, SessionBroken, DrainWorkerCommand, GetTaskCommand,
-                 WatchTaskCommand, UnwatchCommand, CancelTaskCommand, RetryTaskCommand, UpdateTaskCommand,
-                 DeleteTaskCommand, MoveTaskCommand, ExplainTaskCommand, SubscribeCommand, PutRecordsCommand,
-                 ListLanesCommand, ListRunningCommand, RecentBlocksCommand, QueueCommand, DeadTasksCommand,
-                 ListKeysCommand, ReleaseKeyCommand, StatusCommand, ScheduleCommand, ListSchedulesCommand,
-                 ThrottleCommand, ListThrottlesCommand, FollowCoolingsCommand, CoolCommand, TakeStatsCommand,
-                 DemandCommand, GetStepsCommand, ListChildrenCommand, ApplyStepCommand, SignalCommand,
-                 RetryWorkflowCommand, OpenCallbackCommand, FinishCallbackCommand, pull::PollCommand,
-                 pull::AbandonCommand, pull::ReportCommand, pull::ReceiptsCommand, result_cache::GetCommand,
-                 result_cache::InvalidateCommand, cursors::CursorCommand, cursors::ListCommand, cursors::SourceCommand>;
+using Command = std::variant<
+    EnqueueCommand, SessionInput, OpenSessionCommand, SessionBroken, DrainWorkerCommand, GetTaskCommand,
+    WatchTaskCommand, UnwatchCommand, CancelTaskCommand, RetryTaskCommand, UpdateTaskCommand, DeleteTaskCommand,
+    MoveTaskCommand, ExplainTaskCommand, SubscribeCommand, PutRecordsCommand, ListLanesCommand, ListRunningCommand,
+    RecentBlocksCommand, QueueCommand, DeadTasksCommand, ListKeysCommand, ReleaseKeyCommand, StatusCommand,
+    ScheduleCommand, ListSchedulesCommand, ThrottleCommand, ListThrottlesCommand, FollowCoolingsCommand, CoolCommand,
+    TakeStatsCommand, DemandCommand, GetStepsCommand, ListChildrenCommand, ApplyStepCommand, SignalCommand,
+    RetryWorkflowCommand, OpenCallbackCommand, FinishCallbackCommand, pull::PollCommand, pull::AbandonCommand,
+    pull::ReportCommand, pull::ReceiptsCommand, result_cache::GetCommand, result_cache::InvalidateCommand,
+    cursors::CursorCommand, cursors::ListCommand, cursors::SourceCommand, RaiseWarningCommand, DismissWarningCommand>;
 
 }  // namespace penstock::broker
 

@@ -18,6 +18,7 @@
 #include "broker/model/task_stats.h"
 #include "broker/model/throttle.h"
 #include "broker/model/types.h"
+#include "broker/model/warnings.h"
 #include "broker/storage/history.h"
 #include "common/log_message.h"
 
@@ -219,6 +220,7 @@ struct QueueView {
   std::string name;
   QueueSettings settings;
   std::shared_ptr<const QueueMetadata> metadata = QueueMetadata::Empty();
+  std::shared_ptr<const QueueWarnings> warnings = nullptr;
   bool paused = false;  // as a whole, by an operator
   std::vector<PauseView> pauses;
   bool draining = false;
@@ -481,7 +483,7 @@ struct LogFact {
     kCircuitOpened,
     kCircuitClosed,
     kRecordUnreadable,
-    kSignalsUnread,
+    kWarning,
   };
   Kind kind;
   std::string text;

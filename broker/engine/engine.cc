@@ -186,8 +186,8 @@ void Engine::LogFacts(const std::vector<LogFact>& facts) {
       case LogFact::Kind::kScheduleFailed:
         log(spdlog::level::warn, "schedule failed");
         break;
-      case LogFact::Kind::kSignalsUnread:
-        log(spdlog::level::warn, "task completed with unread signals");
+      case LogFact::Kind::kWarning:
+        log(spdlog::level::warn, "queue warning");
         break;
       case LogFact::Kind::kRecordUnreadable:
         ++unreadable_records_;

@@ -142,6 +142,10 @@ std::string RenderQueue(CommandContext& context, const v1::Queue& queue) {
     facts.Add(pause.cooled() ? "cooldown" : "paused",
               fmt::format("{} {}", part.empty() ? "the entire queue" : part, EndText(pause, context.Now())));
   }
+  for (const v1::Warning& warning : queue.warnings()) {
+    facts.Add("warning", Paint(Printable(warning.code() + ": " + warning.message()), Style::kYellow, context.Color()));
+  }
+  if (!queue.ignored_warnings().empty()) facts.Add("ignores", Printable(absl::StrJoin(queue.ignored_warnings(), ", ")));
   facts.Add("created", RelativeAndExact(FromProto(queue.create_time()), context.Now()));
   facts.Add("tasks",
             fmt::format("{} available, {} scheduled, {} running, {} retryable{}, {} dead",
@@ -434,6 +438,8 @@ void AddQueueCommands(const CommandGroup& root) {
                      return fmt::format("queue {} is draining: new tasks are rejected and existing tasks still run",
                                         request.name());
                    });
+
+  AddQueueDismissCommand(group);
 
   auto [purge, purged] = group.Add("purge", "Delete all waiting tasks, keeping running, finished and dead tasks",
                                    "penstock queue purge mail\npenstock queue purge mail --yes", PurgeQueue);

@@ -10,6 +10,7 @@
 #include "broker/api/calls.h"
 #include "broker/api/fields.h"
 #include "broker/api/page_token.h"
+#include "broker/api/warnings/convert.h"
 #include "common/status.h"
 #include "fmt/format.h"
 
@@ -175,6 +176,8 @@ std::vector<Method> QueueMethods() {
           kChanges, Right::kAdminister, scope::Queue(), route::ByQueue(), ShowDeadTasks),
       Shared(Unary<v1::ListKeysRequest, v1::ListKeysResponse>(kAsks, Right::kRead, scope::Queue(), route::ByQueue(),
                                                               ListKeys)),
+      ByCore<v1::DismissWarningRequest, v1::DismissWarningResponse, QueueReply>(
+          kChanges, Right::kOperate, scope::Queue(), route::ByQueue(), ShowQueue),
       ByCore<v1::ReleaseKeyRequest, v1::ReleaseKeyResponse>(kChanges, Right::kOperate, scope::Queue(),
                                                             route::ByQueue()),
   };

@@ -13,6 +13,7 @@
 #include "broker/api/fields.h"
 #include "broker/api/page_token.h"
 #include "broker/api/tasks/convert.h"
+#include "broker/api/warnings/convert.h"
 
 namespace penstock::broker {
 namespace {
@@ -49,6 +50,7 @@ void FillStatus(const Api& api, const StatusReply& status, const StatusSizes& mo
     const Rates own = api.rates.OfQueue(queue.id);
     rates = {rates.enqueue + own.enqueue, rates.finish + own.finish};
   }
+  AddWarningNotices(queues, now, out->mutable_broker());
   out->set_queue_count(static_cast<int32_t>(queues.size()));
   out->mutable_totals()->set_enqueue_rate(rates.enqueue);
   out->mutable_totals()->set_finish_rate(rates.finish);

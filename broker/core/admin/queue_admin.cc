@@ -6,6 +6,7 @@
 #include "broker/core/events/event_queue.h"
 #include "broker/core/state/queue_metadata.h"
 #include "broker/core/tasks/waiting_bytes.h"
+#include "broker/core/warnings/warnings.h"
 #include "common/name_hash.h"
 #include "common/status.h"
 #include "common/status_details.h"
@@ -64,6 +65,7 @@ QueueView QueueAdmin::View(QueueState* of) {
   view.name = queue.name;
   view.settings = queue.settings;
   view.metadata = queue.metadata;
+  view.warnings = queue.warnings;
   view.paused = queue.paused();
   for (const auto& [part, until] : queue.pauses) view.pauses.push_back({part, until});
   view.draining = queue.draining;
@@ -242,6 +244,21 @@ void QueueAdmin::Apply(const ListKeysCommand& command) {
     reply.keys.push_back(view);
   }
   context_.ReplyTo(command.ticket, std::move(reply));
+}
+
+void QueueAdmin::Apply(const RaiseWarningCommand& command) {
+  const QueueState* queue = Find(command.ticket, command.queue);
+  if (queue == nullptr) return;
+  const Warning& warning = command.warning;
+  warnings::Raise(context_, *queue, warning.code, warning.subject, [&] { return warning.message; });
+  context_.ReplyTo(command.ticket, absl::OkStatus());
+}
+
+void QueueAdmin::Apply(const DismissWarningCommand& command) {
+  const QueueState* queue = Find(command.ticket, command.queue);
+  if (queue == nullptr) return;
+  warnings::Dismiss(context_, *queue, command.code, command.ignore);
+  Apply(QueueCommand{command.ticket, QueueVerb::kGet, command.queue, {}});
 }
 
 void QueueAdmin::Apply(const ReleaseKeyCommand& command) {

@@ -31,6 +31,8 @@ class QueueAdmin {
   void Apply(const DeadTasksCommand& command);
   void Apply(const ListKeysCommand& command);
   void Apply(const ReleaseKeyCommand& command);
+  void Apply(const RaiseWarningCommand& command);
+  void Apply(const DismissWarningCommand& command);
 
   // After a recovery.
   void Restore() { pauses_.Restore(); }

@@ -13,6 +13,7 @@
 #include "broker/core/flows/run_steps.h"
 #include "broker/core/flows/signals.h"
 #include "broker/core/flows/views.h"
+#include "broker/core/warnings/warnings.h"
 
 namespace penstock::broker::flows {
 namespace {
@@ -59,9 +60,14 @@ absl::Status CancelStoppedChildren(Env& env, Flow* flow) {
 
 void ReportUnreadSignals(Env& env, const Flow& flow) {
   if (flow.journal.signals().empty()) return;
-  env.context.Fact(LogFact::Kind::kSignalsUnread,
-                   FormatLogMessage("queue={} task={} signals={} first={}", flow.definition->spec.queue(),
-                                    flow.id.ToString(), flow.journal.signals_size(), flow.journal.signals(0).name()));
+  const QueueState* queue = env.context.state.FindQueue(flow.definition->spec.queue());
+  if (queue == nullptr) return;
+  warnings::Raise(env.context, *queue, "unread-signals", flow.definition->spec.type(), [&] {
+    return fmt::format(
+        "task {} completed without reading the signal {} ({} unread); wait for it, or enqueue a successor with the "
+        "same unique key",
+        flow.id.ToString(), flow.journal.signals(0).name(), flow.journal.signals_size());
+  });
 }
 
 }  // namespace

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "broker/core/state/queue_metadata.h"
+#include "broker/core/warnings/warnings.h"
 #include "broker/storage/task_records.h"
 #include "common/name_hash.h"
 
@@ -47,6 +48,7 @@ records::QueueRecord MakeQueueRecord(const QueueState& queue) {
   record.set_event_states(queue.settings.events.states);
   record.set_event_results(queue.settings.events.include_result);
   WriteMetadata(*queue.metadata, &record);
+  warnings::WriteRecord(queue, &record);
   record.set_draining(queue.draining);
   record.set_cache_generation(queue.cache_generation);
   record.set_create_time(queue.create_time);
@@ -93,6 +95,7 @@ void ReadQueueRecord(const records::QueueRecord& record, QueueState* queue) {
   queue->settings.dead_letter_queue = record.dead_letter_queue();
   queue->settings.events = {record.event_states(), record.event_results(), record.event_queue()};
   queue->metadata = ReadMetadata(record);
+  warnings::ReadRecord(record, queue);
   queue->draining = record.draining();
   queue->cache_generation = record.cache_generation();
   queue->create_time = record.create_time();

@@ -35,6 +35,7 @@
 #include "broker/model/task_stats.h"
 #include "broker/model/task_terms.h"
 #include "broker/model/types.h"
+#include "broker/model/warnings.h"
 #include "broker/storage/history.h"
 
 namespace penstock::internal::v1 {
@@ -85,6 +86,7 @@ struct QueueState {
   }
 
   std::shared_ptr<const QueueMetadata> metadata = QueueMetadata::Empty();
+  std::shared_ptr<const QueueWarnings> warnings = nullptr;
   uint64_t cache_generation = 0;  // see result_cache/README.md
 };
 
