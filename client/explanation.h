@@ -38,6 +38,8 @@ struct WaitReason {
     kQueueFull = 19,
     kCircuitOpen = 20,
     kLeased = 21,
+    kUniqueKeyHeld = 22,
+    kStuckHandler = 23,
   };
   Code code = Code::kUnknown;
   std::string text = {};

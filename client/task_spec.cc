@@ -439,7 +439,7 @@ FinishedTask ToFinishedTask(const v1::TaskEvent& event) {
 }
 
 // The library has the contract's numbers in words of its own; a reason that the contract gets is one of these, too.
-static_assert(static_cast<int>(WaitReason::Code::kLeased) == v1::WaitReason::Code_MAX);
+static_assert(static_cast<int>(WaitReason::Code::kStuckHandler) == v1::WaitReason::Code_MAX);
 
 TaskExplanation ToExplanation(const v1::ExplainTaskResponse& response) {
   TaskExplanation explanation;

@@ -120,6 +120,8 @@ struct TaskOutcome {
   CoolScope cool = CoolScope::kNone;
   bool child_failed = false;  // rejected
   bool keep_backoff = false;  // failed: `delay` cannot shorten the backoff
+  // Released: by a shutdown, not by the handler. Absent: true if the worker is draining.
+  std::optional<bool> interrupted = std::nullopt;
   // Completed: enqueued in the same commit, or the outcome counts as failed. Null: none, as mostly.
   std::shared_ptr<const std::vector<NewTask>> enqueue;
   // Snoozed: the steps on which the handler is suspended. Null: it is a plain snooze.

@@ -48,6 +48,10 @@ std::string CodeText(WaitReason::Code code) {
       return "reclaim";
     case WaitReason::Code::kLeased:
       return "leased";
+    case WaitReason::Code::kUniqueKeyHeld:
+      return "unique_key_held";
+    case WaitReason::Code::kStuckHandler:
+      return "stuck_handler";
     case WaitReason::Code::kPrefetched:
       return "prefetched";
     case WaitReason::Code::kSuspect:

@@ -543,6 +543,8 @@ class World {
         return ResolveKey(task, reason);
       case Code::kTurn:
       case Code::kLeased:
+      case Code::kUniqueKeyHeld:
+      case Code::kStuckHandler:
       case Code::kPrefetched:
       case Code::kBrokerStopping:
         FAIL() << reason.text;
