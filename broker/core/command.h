@@ -28,6 +28,7 @@
 
 namespace penstock::v1 {
 class ApplyStepRequest;
+class TaskError;
 }  // namespace penstock::v1
 
 namespace penstock::broker {
@@ -91,6 +92,8 @@ struct OpenSessionCommand {
   std::map<std::string, std::string> labels;
   std::vector<HeldTask> held_tasks;
   bool durable_steps = false;
+  bool local_dead_hook = false;
+  std::shared_ptr<const std::vector<std::string>> declared_schedules = nullptr;  // null: not reported
   static bool read_only() { return false; }
 };
 
@@ -103,6 +106,7 @@ struct ErrorText {
   std::string_view type;
   std::string_view message;
   std::string_view detail;
+  const v1::TaskError* reported = nullptr;  // for its base types; null if the broker created the error
 };
 
 enum class OutcomeKind : uint8_t { kCompleted, kFailed, kRejected, kSnoozed, kReleased, kCancelled };

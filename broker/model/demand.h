@@ -25,6 +25,7 @@ struct Count {
   uint64_t running = 0;
   uint64_t startable = 0;
   bool complete = false;
+  bool awaits_slot = false;  // a task is held back only by concurrency limits
 
   // Where the next step continues.
   std::string queue;

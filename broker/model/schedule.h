@@ -8,6 +8,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "broker/model/task_terms.h"
 #include "broker/model/types.h"
@@ -68,6 +69,14 @@ struct ScheduleChange {
   std::optional<bool> paused;  // of a new one
 };
 
+// The latest worker that declared a schedule in its code; see core/declarations/declared_schedules.h.
+struct ScheduleDeclarer {
+  SessionNumber session;
+  // Sorted samples of the hashes of their names.
+  std::vector<uint32_t> queues;
+  std::vector<uint32_t> types;
+};
+
 // A schedule as operators see it.
 struct ScheduleView {
   std::string name;
@@ -85,6 +94,7 @@ struct ScheduleView {
   uint64_t failed_total = 0;
   std::string error;  // of the last tick
   Time error_time = 0;
+  std::shared_ptr<const ScheduleDeclarer> declarer = nullptr;
 };
 
 inline TickSpec ToTickSpec(const ScheduleTimes& times, Time anchor) {

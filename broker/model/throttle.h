@@ -15,6 +15,7 @@
 #include "broker/model/breaker.h"
 #include "broker/model/meter.h"
 #include "broker/model/types.h"
+#include "broker/model/warnings.h"
 
 namespace penstock::broker {
 
@@ -93,6 +94,7 @@ struct ThrottleView {
   std::vector<MeterView> meters;
   bool more_meters = false;
   uint64_t open_circuits = 0;
+  std::vector<WarningOfQueue> warnings = {};
 };
 
 }  // namespace penstock::broker

@@ -26,6 +26,11 @@ struct Warning {
   bool IsCurrentAt(Time wall) const { return AgeAt(wall) < kLifetime; }
 };
 
+struct WarningOfQueue {
+  std::string queue;
+  Warning warning;
+};
+
 struct QueueWarnings {
   std::vector<Warning> raised;  // oldest first; may include expired ones
   std::set<std::string, std::less<>> ignored_codes;

@@ -79,7 +79,8 @@ struct CoreContext {
   // A queue was deleted, and before that, perhaps, in an earlier life of the core: its finished tasks are still to be
   // forgotten.
   bool queue_deleted = true;
-  bool has_producers = false;  // the store may have records of tenancy/producers.h
+  std::vector<std::string> deleted_configured_queues;  // oldest first; see admin/queue_warnings.h
+  bool has_producers = false;                          // the store may have records of tenancy/producers.h
 
   template <class Record>
   void Put(Family family, const std::string& key, const Record& record) {
