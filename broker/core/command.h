@@ -212,6 +212,8 @@ struct CancelTaskCommand {
   Ticket ticket;
   TaskId task;
   std::string reason;
+  uint64_t request = 0;  // a hash of the request ID; 0: none
+  bool bulk = false;     // never counts as a second cancellation
   static bool read_only() { return false; }
 };
 
@@ -219,6 +221,7 @@ struct RetryTaskCommand {
   Ticket ticket;
   TaskId task;
   bool force = false;  // also end a pull lease
+  bool bulk = false;   // skip a compensated workflow; see RetryReply
   static bool read_only() { return false; }
 };
 

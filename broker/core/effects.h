@@ -71,19 +71,24 @@ struct TaskReply {
 
 struct CancelReply {
   State state = State::kCancelled;
+  std::string warning = {};
 };
 
 struct RetryReply {
   Time run_time = 0;
+  std::string warning = {};
+  TaskId compensated = {};  // not empty: the bulk retry changed nothing because of this workflow
 };
 
 struct MoveReply {
   TaskId task;  // the one that was deleted
+  bool lost_unique_key = false;
 };
 
 struct UpdateReply {
   uint32_t revision = 0;
   Time run_time = 0;
+  std::string warning = {};
 };
 
 // A span that is guessed: nine times in ten it is from `low` to `high`. kNever: nobody can tell.
@@ -308,6 +313,7 @@ struct DeadTasksReply {
   uint64_t changed = 0;
   uint64_t remaining = 0;
   bool exhausted = false;
+  std::vector<TaskId> compensated = {};  // workflows that a redrive skipped
 };
 
 struct ScheduleReply {

@@ -20,6 +20,7 @@ inline constexpr size_t kPageBytes = 2 << 20;
 inline constexpr uint8_t kMaxDepth = 16;
 inline constexpr int kMaxUnreadSignals = 100;
 inline constexpr size_t kMaxSignalBytes = 64 << 10;
+inline constexpr int kMaxListedCompensated = 100;  // by one bulk retry
 
 // Reserved lines of a LabelText. Users cannot write them, because "~" is invalid in a label.
 // The only label of a graph's type. No worker has it, so the core takes these tasks.

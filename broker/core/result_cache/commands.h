@@ -19,6 +19,11 @@ struct Lookup {
   Span ttl = 0;
   Span stale_while_revalidate = 0;
   Span stale_if_error = 0;
+  uint64_t headers_hash = 0;  // of the task's application headers; 0: none
+  // The headers that the key covers: all with the default key, none with an explicit key, or those in `vary`.
+  enum class Covers : uint8_t { kAll, kNone, kListed };
+  Covers covers = Covers::kListed;
+  bool has_request_header = false;  // the name of a header suggests a new value for each request
 };
 
 // Answered by a CachedResult, or NotFound.

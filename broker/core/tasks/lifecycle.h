@@ -83,6 +83,8 @@ class Lifecycle {
   events::Emitter& emitter() { return emitter_; }
   using AdmitDeadLetter = std::function<absl::Status(const Place& place, uint64_t bytes)>;
   void set_admit_dead_letter(AdmitDeadLetter admit) { admit_dead_letter_ = std::move(admit); }
+  using HasWorker = std::function<bool(const QueueState& queue, TypeId type)>;
+  void set_has_worker(HasWorker has_worker) { has_worker_ = std::move(has_worker); }
 
   // NotFound: unknown, or finished and forgotten, or finished at its first attempt.
   absl::StatusOr<StoredTask> Load(TaskId task);
@@ -106,6 +108,8 @@ class Lifecycle {
   void AddLog(Lease* lease, const LogReport& report);
   // Keeps it for the task's next attempt, in place of what was kept before.
   void SaveCheckpoint(Lease* lease, std::string_view checkpoint);
+  // Gives a task that was just enqueued the checkpoint of the task that it replaces.
+  absl::Status InheritCheckpoint(const StoredTask& task, std::string_view checkpoint);
   // What its handler saved last, if it did.
   std::optional<std::string> LoadCheckpoint(TaskId task, const records::TaskRecord& record);
   bool HasCheckpoint(const Lease& lease) { return lease.exceptional && RecordOf(lease).has_checkpoint(); }
@@ -264,6 +268,8 @@ class Lifecycle {
   void EndWaiting(const StoredTask& task, State state, DeadReason reason, std::string_view cancel_reason = {});
   // A record for a task that has none yet, waiting as its block says.
   static records::TaskRecord NewRecord(const StoredTask& task);
+  // NewRecord, and the timer that a waiting task with a record needs. The caller stores the record.
+  absl::StatusOr<records::TaskRecord> NewRecordWithTimer(const StoredTask& task);
   // The record of a running task: the stored one, or a new one.
   records::TaskRecord RecordOf(const Lease& lease);
   // The same without a copy, for an attempt that ends.
@@ -386,6 +392,7 @@ class Lifecycle {
   Workflows* workflows_ = nullptr;
   records::AttemptRecord attempt_;  // AddAttempt keeps its strings from call to call
   AdmitDeadLetter admit_dead_letter_;
+  HasWorker has_worker_;
   events::Emitter emitter_{context_};
 };
 
