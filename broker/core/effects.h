@@ -390,6 +390,7 @@ struct LeasedTask {
   Time deadline = 0;
   Time first_receive_time = 0;  // by an SQS consumer
   uint64_t id_salt = 0;         // see state/id_salts.h
+  bool trusted_sender = false;  // the SQS endpoint set its sender header, if it has one
 };
 
 struct PollReply {

@@ -16,8 +16,10 @@ namespace penstock::broker {
 inline constexpr char kDeadLetterSourceHeader[] = "penstock-dead-letter-source";
 // The header that records the unique key which a dead-lettered or moved task has left behind.
 inline constexpr char kFormerUniqueKeyHeader[] = "penstock-unique-key";
+// The header in which the SQS endpoint names the principal that sent a message.
+inline constexpr char kSenderHeader[] = "penstock-sqs-sender";
 
-// What the SQS endpoint stores with a queue. The core does not interpret attributes and tags.
+// What the SQS endpoint stores with a queue.
 struct QueueMetadata {
   static constexpr size_t kTagsMax = 50;
 

@@ -17,7 +17,6 @@ inline constexpr char kEncodingAttribute[] = "penstock.encoding";
 
 // A JSON object with the data type of each attribute that is not a plain String.
 inline constexpr char kDataTypesHeader[] = "penstock-sqs-types";
-inline constexpr char kSenderHeader[] = "penstock-sqs-sender";
 inline constexpr char kTraceHeader[] = "penstock-sqs-trace";
 // Only if the unique key differs from the deduplication ID.
 inline constexpr char kDeduplicationIdHeader[] = "penstock-sqs-deduplication-id";
