@@ -18,6 +18,11 @@ T* MessageAs(google::protobuf::Message* message) {
 #endif
 }
 
+template <class T>
+const T* MessageAs(const google::protobuf::Message* message) {
+  return MessageAs<T>(const_cast<google::protobuf::Message*>(message));
+}
+
 // Creates a message whose fields are allocated on the arena, too.
 template <class T>
 T* NewOnArena(google::protobuf::Arena* arena) {

@@ -365,6 +365,7 @@ struct Delivery {
   std::string_view spec;
   std::shared_ptr<const void> keepalive;
   std::string checkpoint;
+  Span clock_offset = 0;  // included in create_time
 };
 
 enum class RefusalReason : uint8_t { kStaleLease = 1, kAlreadyFinished = 2, kInvalid = 3 };
