@@ -75,14 +75,14 @@
   when:
     - network: {w: hold requests}
     - {do: end, run: $run, outcome: done}
-    - scrape: {attempts_total work completed: 1}
+    - scrape: {busy_slots: 0}
     - network: {w: refuse}
     - scrape: {/healthz: 200, /readyz: 503, connected: 0, reconnects_total: 0}
     - network: {w: flow}
     - network: {w: accept}
   then:
     - {task: $task, until: {state: completed}}
-    - scrape: {/readyz: 200, connected: 1, reconnects_total: 1, handler_seconds_count work: 1}
+    - scrape: {/readyz: 200, connected: 1, reconnects_total: 1, attempts_total work completed: 1, handler_seconds_count work: 1}
 
 - rule: metrics count a lost lease, and not the handler's late result
   slow: true
