@@ -375,6 +375,7 @@ struct Refusal {
   FencingToken token;
   RefusalReason reason = RefusalReason::kStaleLease;
   std::string message = {};  // invalid: what is wrong
+  bool permanent = false;    // invalid: the task is not retried
 };
 
 // For the audit log.
