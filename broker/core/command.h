@@ -213,7 +213,6 @@ struct CancelTaskCommand {
   TaskId task;
   std::string reason;
   uint64_t request = 0;  // a hash of the request ID; 0: none
-  bool bulk = false;     // never counts as a second cancellation
   static bool read_only() { return false; }
 };
 
