@@ -38,8 +38,21 @@ absl::Status CheckPage(const v1::ApplyStepRequest::Map& page, const ApiLimits& l
   return CheckNumber(FieldPath(at, "max_failures"), page.max_failures(), 0, flows::kMaxChildren);
 }
 
-absl::Status CheckRun(const v1::ApplyStepRequest::Run& run, const ApiLimits& limits) {
+// Every replay adds a stored follow-up task again, so an invalid one would make the workflow impossible to complete.
+absl::Status CheckFollowUps(const FieldPath& at, const v1::ApplyStepRequest::Run& run, const ApiLimits& limits,
+                            Time now) {
   constexpr size_t kFollowUpBytes = 1 << 20;
+  RETURN_IF_ERROR(CheckCount(at, run.follow_ups_size(), limits.enqueued_by_completion));
+  size_t bytes = 0;
+  for (const v1::TaskSpec& task : run.follow_ups()) {
+    if (task.has_cache()) return BadField(at, "cannot use the cache; enqueue such a task with a client");
+    bytes += task.ByteSizeLong();
+  }
+  if (bytes > kFollowUpBytes) return BadField(at, "must be at most 1 MiB in total; enqueue them outside the step");
+  return ToTasks(at, run.follow_ups(), limits, now).status();
+}
+
+absl::Status CheckRun(const v1::ApplyStepRequest::Run& run, const ApiLimits& limits, Time now) {
   constexpr uint32_t kAttemptsMax = 1'000;
   const FieldPath at("run");
   // The state of an error is not the application's result, and must fit even if that limit is low.
@@ -47,11 +60,7 @@ absl::Status CheckRun(const v1::ApplyStepRequest::Run& run, const ApiLimits& lim
   RETURN_IF_ERROR(CheckValue(FieldPath(at, "result"), run.result(), result_bytes, limits));
   RETURN_IF_ERROR(ToRetryPolicyChange(FieldPath(at, "retry_policy"), run.retry_policy(), limits).status());
   RETURN_IF_ERROR(CheckNumber(FieldPath(at, "attempt"), run.attempt(), 0, kAttemptsMax));
-  size_t bytes = 0;
-  for (const v1::TaskSpec& task : run.follow_ups()) bytes += task.ByteSizeLong();
-  if (bytes > kFollowUpBytes) {
-    return BadField(FieldPath(at, "follow_ups"), "must be at most 1 MiB in total; enqueue them outside the step");
-  }
+  if (!run.follow_ups().empty()) RETURN_IF_ERROR(CheckFollowUps(FieldPath(at, "follow_ups"), run, limits, now));
   return CheckSpan(FieldPath(at, "duration"), run.duration(), 0, limits.postpone_max).status();
 }
 
@@ -92,7 +101,7 @@ absl::Status CheckOrigin(const v1::ApplyStepRequest& request, const ApiLimits& l
 absl::Status CheckAction(const v1::ApplyStepRequest& request, const ApiLimits& limits, Time now) {
   switch (request.action_case()) {
     case v1::ApplyStepRequest::kRun:
-      return CheckRun(request.run(), limits);
+      return CheckRun(request.run(), limits, now);
     case v1::ApplyStepRequest::kStart:
       return absl::OkStatus();
     case v1::ApplyStepRequest::kSelect:

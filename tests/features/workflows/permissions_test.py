@@ -97,6 +97,25 @@ class Permissions(WorkflowCase):
         self.call("DeleteTask", taskId=run.reject())
         self.refused("aborted", run.steps)
 
+    def test_selects_deferred_tasks_and_follow_ups_need_the_permissions_of_the_worker(self) -> None:
+        def select(task: Json) -> Json:
+            return {"select": {"cases": [{"name": "a", "sleep": "1s"}, {"name": "b", "call": task}]}}
+
+        run = self.handler()
+        other = child(queue="other")
+        run.token = "owner"
+        for task in (other, SENDS):
+            for action in (select(task), {"deferred": task}, {"run": {"followUps": [child(), task]}}):
+                with self.subTest(action):
+                    self.lacks("enqueue", "other", run.apply, "s", origin={}, **action)
+        run.token = "sender"
+        self.lacks("read-payloads", "other", run.apply, "s", origin={}, **select(other))
+        self.assertFalse(run.steps())
+        run.apply("undo", origin={}, deferred=other)
+        run.apply("mail", origin={}, run={"followUps": [other]})
+        run.token = "reader"
+        run.apply("s", origin={}, **select(other))
+
     def test_a_producer_signals_and_an_operator_cancels_children_in_any_queue(self) -> None:
         root = self.start(graph(step("w", signal="go"), step("a", "w", task=OTHER)), uniqueKey={"key": "u"})
         signal = {"queue": "q", "uniqueKey": "u", "name": "go", "requestId": "r"}

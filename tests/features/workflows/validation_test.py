@@ -102,6 +102,40 @@ class Validation(WorkflowCase):
         self.assertIn("snoozed.steps", run.report({"snoozed": {"steps": ["s"], "delay": "1s"}}))
         self.assertIn("requires reject", self.handler().report({"failed": {"childFailed": True}}))
 
+    def test_selects_deferred_tasks_and_follow_ups_are_checked(self) -> None:
+        def select(*cases: Json) -> Json:
+            return {"select": {"cases": list(cases)}}
+
+        def follow_ups(*tasks: Json) -> Json:
+            return {"run": {"followUps": list(tasks)}}
+
+        run = self.handler()
+        sleep = {"name": "a", "sleep": "1s"}
+        large = child(payload=b64("x" * 600_000))
+        actions: list[tuple[Json, str]] = [
+            (select(), "select.cases: must not be empty"),
+            (select(*(sleep | {"name": str(i)} for i in range(101))), "select.cases: must have at most 100"),
+            (select(sleep, sleep), "select.cases[1].name"),
+            (select(sleep | {"name": "a\n"}), "select.cases[0].name"),
+            (select({"name": "a"}), "select.cases[0]: needs one of"),
+            (select({"name": "a", "sleep": "-1s"}), "select.cases[0].sleep"),
+            (select({"name": "a", "signal": ""}), "select.cases[0].signal"),
+            (select({"name": "a", "call": child()}, {"name": "b", "call": CYCLE}), "cycle"),
+            ({"deferred": child(queue="")}, "deferred.queue"),
+            ({"deferred": CYCLE}, "cycle"),
+            (follow_ups(child(), child(queue="no spaces")), "run.follow_ups[1].queue"),
+            (follow_ups(CYCLE), "cycle"),
+            (follow_ups(child(cache={"ttl": "1s"})), "cannot use the cache"),
+            (follow_ups(large, large), "at most 1 MiB"),
+            (follow_ups(*[child()] * 1001), "at most 1000"),
+        ]
+        for action, expected in actions:
+            with self.subTest(expected):
+                self.assertIn(expected, self.refused("invalid_argument", run.apply, "s", origin={}, **action))
+        self.assertIn("origin", self.refused("invalid_argument", run.apply, "s", deferred=child()))
+        self.assertFalse(run.steps())
+        self.assertEqual(self.count("enqueuedTotal"), 1)
+
     def test_a_request_id_covers_the_graph(self) -> None:
         def request(names: str) -> Json:
             tasks = [graph(step("a", inputs=dict.fromkeys(names, "$input")), name=name) for name in ("one", "two")]
