@@ -1,6 +1,6 @@
 penstock_library(penstock_simulation
   SOURCES coverage.cc door_script.cc shrink.cc sim_broker.cc sim_bulk.cc sim_config.cc sim_files.cc sim_operator.cc sim_producer.cc
-          sim_schedules.cc sim_searches.cc sim_store.cc sim_tasks.cc sim_worker.cc sim_world.cc
+          sim_schedules.cc sim_searches.cc sim_store.cc sim_tasks.cc sim_worker.cc sim_world.cc sim_world_end.cc
   UNIT    resilience/cache_oracle.cc resilience/circuit_oracle.cc resilience/workload.cc
   DEPENDS penstock_recount penstock_engine penstock_core penstock_api penstock_histcheck_rules)
 
