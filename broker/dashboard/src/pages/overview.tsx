@@ -37,18 +37,17 @@ function circuitFinding({ openCircuits }: BrokerStatus): Finding[] {
   return [{ level: 'warn', subject: 'Circuit breakers', href: href('throttles'), text }];
 }
 
+function brokerFinding(level: Level, line: string): Finding {
+  const [, queue, message] = /^(?:partition \d+: )?queue (\S+): (.*) \[warning \S+\]$/s.exec(line) ?? [];
+  if (queue && message) return { level, subject: queue, href: queueHref(queue), text: sentence(message) };
+  const text = sentence(line);
+  if (/^(partition 0: )?source /.test(line)) return { level, subject: 'Sources', href: href('sources'), text };
+  return { level, subject: 'Broker', text };
+}
+
 function findingsOf({ broker, queues, workers }: Status): Finding[] {
-  const ofBroker =
-    (level: Level) =>
-    (text: string): Finding => ({
-      level,
-      text: sentence(text),
-      ...(/^(partition 0: )?source /.test(text)
-        ? { subject: 'Sources', href: href('sources') }
-        : { subject: 'Broker' }),
-    });
   const findings = [
-    ...(broker.problems ?? []).map(ofBroker('bad')),
+    ...(broker.problems ?? []).map((line) => brokerFinding('bad', line)),
     ...circuitFinding(broker),
     ...queues.toSorted((a, b) => seconds(b.stats?.oldestAge) - seconds(a.stats?.oldestAge)).flatMap(queueFinding),
     ...workers.flatMap((worker): Finding[] => {
@@ -57,7 +56,7 @@ function findingsOf({ broker, queues, workers }: Status): Finding[] {
         ? [{ level: 'warn', subject, href: href('workers', '', { find: subject }), text: sentence(text) }]
         : [];
     }),
-    ...(broker.notices ?? []).map(ofBroker('warn')),
+    ...(broker.notices ?? []).map((line) => brokerFinding('warn', line)),
   ];
   return findings.toSorted((a, b) => Number(b.level === 'bad') - Number(a.level === 'bad'));
 }

@@ -6,6 +6,7 @@ import { Actions, Card, Empty, Facts, Heading } from '../parts/bits';
 import { QueueCache } from '../parts/cache';
 import { Charts, Counts } from '../parts/figures';
 import { QueueBadges } from '../parts/queue_table';
+import { QueueWarnings } from '../parts/queue_warnings';
 import { Ago, When } from '../parts/time';
 import { WorkerTable } from '../parts/worker_table';
 import { lateSeconds, troublesOf } from '../rules/troubles';
@@ -72,6 +73,7 @@ function Settings({ queue }: { queue: Queue }) {
           ['Keep input', settings.keepInput ? 'yes' : 'no'],
           ['Durability', enumWords(settings.durability, 'DURABILITY')],
           ['Group weights', weights.sort().join(', ')],
+          ['Ignored warnings', queue.ignoredWarnings?.join(', ')],
         ]}
       />
     </Card>
@@ -119,6 +121,7 @@ export function OneQueue({ name, status }: { name: string; status: Status }) {
         <Actions of={[enqueue(queue), pauseQueue(queue), drainQueue(queue), purgeQueue(queue), deleteQueue(queue)]} />
       </Heading>
       <Troubles queue={queue} />
+      <QueueWarnings queue={queue} />
       <Counts queue={name} stats={stats} />
       <Charts queue={name} stats={stats} />
       <Lanes queue={queue} workers={workers.length} waiting={waitingOf(stats) > 0} />
