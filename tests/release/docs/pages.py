@@ -2,7 +2,7 @@
 """pages.py SOURCE_FOLDER BIN_FOLDER [PAGE...]: runs the examples in the manual and compares their output.
 
 Each page in docs/ runs in its own shell in an empty directory, after the block in docs/README.md that starts a broker and a worker.
-The manual's ports are replaced with free ones. Any failing command fails the page.
+The manual's ports are replaced with free ones. Any failing command or warning fails the page.
 
     an `sh` block                       is run; a line that ends in `# prints TEXT` must print exactly that
     a `console` block                   has commands after `$ `, each optionally followed by its output
@@ -175,6 +175,9 @@ def run_steps(title: str, steps: list[Step], source: pathlib.Path, bin_folder: p
         script = "".join(f"{{ {step.typed}}} > {outputs}/{number}.out\n" if step.shown else step.typed for number, step in enumerate(steps))
         if problem := run_shell(re.sub(rf"(?<=:)({'|'.join(PORTS)})\b", lambda port: ports[port[0]], script), work, installs):
             return [f"{title} {problem}"]
+        logs = "\n".join(path.read_text(errors="replace") for path in (folder / "log", *work.glob("*.log")))
+        if warnings := re.findall(r"^.*(?:\[warning [\w-]+\]|queue warning code=).*", logs, re.M):
+            return [f"{title} causes a warning: {warning}" for warning in warnings]
         printed = {number: (folder / f"{number}.out").read_text(errors="replace") for number, step in enumerate(steps) if step.shown}
     return [f"{title}:\n{steps[number].typed}-- prints:\n{text}\n-- and the page shows:\n{steps[number].shown}"
             for number, text in printed.items() if not fits(steps[number].shown, text)]
