@@ -82,6 +82,8 @@ penstock_library(penstock_core
     tasks/lifecycle_pull.cc
     result_cache/enqueue.cc
     result_cache/entries.cc
+    result_cache/key_warnings.cc
+    result_cache/variants.cc
     cursors/cursor_table.cc
     cursors/gaps.cc
     cursors/source_table.cc

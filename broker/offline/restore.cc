@@ -197,6 +197,9 @@ class Restore {
     CommitBatch batch;
     batch.Put(Family::kMeta, key, EncodeApplied(key, applied));
     RETURN_IF_ERROR(AddSourceGaps(&batch));
+    // The lost commits may include invalidations of the result cache.
+    const Keys keys(options_.partition);
+    batch.DeleteRange(Family::kIndex, keys.First('C'), keys.Past('C'));
     return store_->Commit(batch, /*sync=*/true);
   }
 

@@ -2,6 +2,8 @@
 
 #include <cstdlib>
 
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_split.h"
 #include "client/cli/arguments.h"
 #include "client/proto_time.h"
 #include "common/input.h"
@@ -166,7 +168,18 @@ void AddCacheFields(CLI::App& command, TaskArguments* out) {
   };
   CLI::Option* ttl =
       add("--cache-ttl DURATION", "cache.ttl", "Reuse the result of an equal task that completed within this time");
-  add("--cache-key KEY", "cache.key", "Cache the result under this key [a hash of type, group and payload]")
+  add("--cache-key KEY", "cache.key", "Cache the result under this key [a hash of type, group, payload and headers]")
+      ->needs(ttl);
+  const auto add_vary = [out](const std::string& names) {
+    v1::CacheVary& vary = *out->spec.mutable_cache()->mutable_vary();
+    for (const absl::string_view name : absl::StrSplit(names, ',', absl::SkipWhitespace())) {
+      vary.add_headers(std::string(absl::StripAsciiWhitespace(name)));
+    }
+  };
+  command.add_option("--cache-vary", "Cache one result per value of these comma-separated headers; use '' for none")
+      ->type_name("NAMES")
+      ->take_all()
+      ->each(add_vary)
       ->needs(ttl);
   add("--stale-while-revalidate DURATION", "cache.stale_while_revalidate",
       "For this long after the TTL, return the old result and refresh it")

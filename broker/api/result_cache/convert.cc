@@ -7,29 +7,69 @@
 #include <utility>
 
 #include "broker/api/workflows/specs.h"
+#include "broker/core/result_cache/variants.h"
 #include "common/coding.h"
 #include "common/crypto/digest.h"
+#include "common/name_hash.h"
 #include "common/status.h"
 
 namespace penstock::broker {
 namespace result_cache {
 namespace {
 
-constexpr size_t kDefaultKeyLength = 32;
+constexpr int kMaxVaryHeaders = 64;
 
 // Keys are stored, so this function must not change.
-std::string EffectiveKey(const v1::TaskSpec& spec) {
+std::string KeyWithoutHeaders(const v1::TaskSpec& spec) {
   if (!spec.cache().key().empty()) return spec.cache().key();
   std::string input;
   PutBytes(&input, spec.has_workflow() ? std::string() : spec.type());
   PutBytes(&input, workflows::CanonicalBytes(spec.workflow()));
   PutBytes(&input, spec.group());
   PutBytes(&input, spec.payload());
-  return HexSha256(input).substr(0, kDefaultKeyLength);
+  return HexSha256(input).substr(0, kKeyHashLength);
+}
+
+std::string EncodeHeaders(const HeaderValues& headers) {
+  std::string bytes;
+  for (const auto& [name, value] : headers) {
+    PutBytes(&bytes, name);
+    PutBytes(&bytes, value);
+  }
+  return bytes;
+}
+
+std::string EffectiveKey(const v1::TaskSpec& spec) {
+  std::string key = KeyWithoutHeaders(spec);
+  const HeaderValues headers = KeyHeaders(spec);
+  if (!headers.empty()) key.append(kVariantMark).append(HexSha256(EncodeHeaders(headers)), 0, kKeyHashLength);
+  return key;
 }
 
 absl::Status CheckCacheKey(const FieldPath& field, std::string_view key, const ApiLimits& limits) {
-  return CheckSize(field, key, 1, std::max(limits.key, kDefaultKeyLength));
+  return CheckSize(field, BaseKey(key), 1, std::max(limits.key, kKeyHashLength));
+}
+
+absl::Status CheckVary(const FieldPath& field, const v1::CacheVary& vary) {
+  constexpr size_t kMaxNameBytes = 8 << 10;
+  if (vary.headers_size() > kMaxVaryHeaders) return BadField(field, "can have at most 64 names");
+  for (int i = 0; i < vary.headers_size(); ++i) {
+    RETURN_IF_ERROR(CheckSize(field.At(i), vary.headers(i), 1, kMaxNameBytes));
+    // HTTP's syntax would select no header, so all callers would share one result.
+    if (vary.headers(i).find_first_of(",*") != std::string::npos) {
+      return BadField(field.At(i), "must be the name of one header; list each name separately");
+    }
+  }
+  return absl::OkStatus();
+}
+
+void DescribeHeaders(const v1::TaskSpec& spec, Lookup* lookup) {
+  const HeaderValues headers = ApplicationHeaders(spec);
+  if (!headers.empty()) lookup->headers_hash = NameHash(EncodeHeaders(headers));
+  lookup->has_request_header =
+      std::ranges::any_of(headers, [](const auto& header) { return IsRequestHeader(header.first); });
+  if (!spec.cache().has_vary())
+    lookup->covers = spec.cache().key().empty() ? Lookup::Covers::kAll : Lookup::Covers::kNone;
 }
 
 absl::StatusOr<Lookup> ToLookup(const FieldPath& task, const v1::TaskSpec& spec, const ApiLimits& limits) {
@@ -48,6 +88,8 @@ absl::StatusOr<Lookup> ToLookup(const FieldPath& task, const v1::TaskSpec& spec,
                            policy.stale_while_revalidate(), 0, limits.postpone_max, &lookup.stale_while_revalidate));
   RETURN_IF_ERROR(ReadSpan(FieldPath(at, "stale_if_error"), policy.has_stale_if_error(), policy.stale_if_error(), 0,
                            limits.postpone_max, &lookup.stale_if_error));
+  RETURN_IF_ERROR(CheckVary(FieldPath(at, "vary.headers"), policy.vary()));
+  DescribeHeaders(spec, &lookup);
   lookup.key = EffectiveKey(spec);
   RETURN_IF_ERROR(CheckCacheKey(FieldPath(at, "key"), lookup.key, limits));
   return lookup;
@@ -60,7 +102,7 @@ absl::StatusOr<std::string> KeyOfTask(const v1::InvalidateCacheRequest& request,
     return BadField(FieldPath(at, "queue"), "must be empty or equal to queue");
   }
   if (!spec.has_workflow()) RETURN_IF_ERROR(CheckName(FieldPath(at, "type"), spec.type(), limits.name));
-  std::string key = EffectiveKey(spec);
+  std::string key = KeyWithoutHeaders(spec);
   RETURN_IF_ERROR(CheckCacheKey(FieldPath(at, "cache.key"), key, limits));
   return key;
 }

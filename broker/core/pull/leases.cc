@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "broker/core/dead_letter/relocate.h"
+#include "broker/core/result_cache/entries.h"
 #include "broker/core/state/id_salts.h"
 #include "common/status.h"
 #include "common/status_details.h"
@@ -179,6 +180,8 @@ absl::StatusOr<ReceiptResult> Leases::ApplyReceipt(QueueId queue, bool fenced, c
   Session* poller = Touch(*lease);
   if (poller == nullptr || !poller->sqs) return ReceiptResult::kStale;
   if (!entry.visibility) {
+    lifecycle_.LoadDetails(lease);
+    if (lease->cached) result_cache::Entries(context_, lifecycle_).Abandon(*lease);  // an SQS consumer has no result
     TaskOutcome completed;
     completed.task = lease->task;
     completed.token = lease->token;

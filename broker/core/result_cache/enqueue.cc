@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "broker/core/result_cache/entries.h"
+#include "broker/core/result_cache/key_warnings.h"
 #include "common/name_hash.h"
 #include "common/status.h"
 #include "common/status_details.h"
@@ -32,7 +33,10 @@ class CachedEnqueue {
     for (const Decision& decision : decisions_) {
       if (decision.status == LookupStatus::kMiss) Start(decision, reply_.results[decision.lookup->index].task);
     }
-    for (const Decision& decision : decisions_) Answer(decision);
+    for (const Decision& decision : decisions_) {
+      Answer(decision);
+      Warn(decision);
+    }
     return std::move(reply_);
   }
 
@@ -133,7 +137,9 @@ class CachedEnqueue {
 
   void Start(const Decision& decision, TaskId task) {
     decision.key->pending = task;
-    entries_.Start(QueueOf(decision), decision.lookup->key, decision.key->record.scope(), task);
+    entries_.Start(QueueOf(decision), *decision.lookup, decision.key->record.scope(), task);
+    decision.key->record.clear_joined();
+    if (!decision.key->record.has_result()) decision.key->record.set_headers_hash(decision.lookup->headers_hash);
   }
 
   // Returns an empty ID if the queue rejects the task. The stale result is served regardless.
@@ -164,10 +170,19 @@ class CachedEnqueue {
     }
     const bool joined = decision.status == LookupStatus::kJoined;
     ++(joined ? counts.cache_joined : counts.cache_misses);
+    if (joined && !key.record.joined()) entries_.Join(QueueOf(decision), lookup.key);
     context_.effects.needs_leadership = true;
     const Span max_age = lookup.ttl + lookup.stale_if_error;
     if (AgeOf(key) < max_age) answer.fallback_max_age = max_age;
     reply_.results[lookup.index] = {key.pending, /*duplicate=*/joined};
+  }
+
+  void Warn(const Decision& decision) {
+    const Lookup& lookup = *decision.lookup;
+    const std::string_view type = command_.tasks[lookup.index].type;
+    WarnIfKeyIsShared(context_, QueueOf(decision), type, lookup, decision.key->record);
+    if (decision.status == LookupStatus::kMiss)
+      WarnIfHeadersDefeatCache(context_, entries_, QueueOf(decision), type, lookup);
   }
 
   CoreContext& context_;

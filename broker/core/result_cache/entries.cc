@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "broker/core/result_cache/variants.h"
+#include "broker/core/warnings/warnings.h"
 #include "common/status.h"
 #include "common/unavailable_result.h"
 #include "common/units.h"
@@ -18,6 +20,8 @@ constexpr size_t kMaxCopyBytes = 4 << 10;
 constexpr Span kReadGrace = kMinute;
 // How often the janitor checks whether a pending task has ended without a result.
 constexpr Span kPendingCheck = 10 * kMinute;
+// Bounds the work of an invalidation. For a key with more variants, the whole queue is invalidated.
+constexpr size_t kMaxInvalidatedVariants = 10'000;
 
 // Rounds up, as the API does.
 Span PolicySpan(const google::protobuf::Duration& duration) {
@@ -37,6 +41,15 @@ absl::StatusOr<v1::CachePolicy> LoadPolicy(Lifecycle& lifecycle, TaskId task) {
   return spec.cache();
 }
 
+// Format 5 stored tasks with headers under their base key. Only an unfinished task can still tell.
+bool IsUnderWrongKey(Lifecycle& lifecycle, const records::CacheRecord& record) {
+  if (record.has_headers_hash() || record.pending_task_id() == 0) return false;
+  const auto stored = lifecycle.Load(TaskId(record.pending_task_id()));
+  v1::TaskSpec spec;
+  return stored.ok() && stored->block != nullptr && ParseRecord(stored->spec(), &spec).ok() &&
+         !KeyHeaders(spec).empty();
+}
+
 }  // namespace
 
 std::optional<records::CacheRecord> Entries::Find(const QueueState& queue, std::string_view key) {
@@ -45,8 +58,21 @@ std::optional<records::CacheRecord> Entries::Find(const QueueState& queue, std::
     context_.Unreadable(record.status(), "a cache entry of queue " + queue.name);
   }
   if (!record.ok() || record->generation() != queue.cache_generation) return std::nullopt;
+  if (IsUnderWrongKey(lifecycle_, *record)) return std::nullopt;
   if (record->result().expire_time() <= context_.now.wall) record->clear_result();
   return *std::move(record);
+}
+
+absl::StatusOr<std::vector<std::string>> Entries::ListVariants(const QueueState& queue, std::string_view base,
+                                                               size_t limit) {
+  const size_t prefix_bytes = context_.keys.Cache(queue.id, "").size();
+  const std::string begin = context_.keys.Cache(queue.id, base).append(kVariantMark);
+  std::vector<std::string> keys;
+  RETURN_IF_ERROR(context_.commit.Scan(Family::kIndex, begin, begin + '~', [&](std::string_view key, std::string_view) {
+    keys.emplace_back(key.substr(prefix_bytes));
+    return keys.size() < limit;
+  }));
+  return keys;
 }
 
 TaskId Entries::Joinable(const records::CacheRecord& record) {
@@ -80,7 +106,13 @@ CachedResult Entries::Serve(const records::CacheRecord& record, bool include_res
   return cached;
 }
 
-void Entries::Start(const QueueState& queue, std::string_view key, uint64_t scope, TaskId task) {
+void Entries::Start(const QueueState& queue, const Lookup& lookup, uint64_t scope, TaskId task) {
+  const std::string_view key = lookup.key;
+  if (const std::string_view base = BaseKey(key); base != key) {
+    // This key has callers with headers, so a result of format 5 may belong to one of them.
+    const std::optional<records::CacheRecord> old = Find(queue, base);
+    if (old && !old->has_headers_hash()) context_.commit.Delete(Family::kIndex, context_.keys.Cache(queue.id, base));
+  }
   const std::string store_key = context_.keys.Cache(queue.id, key);
   const std::optional<records::CacheRecord> existing = Find(queue, key);
   if (!existing) context_.forgotten[BucketOf(context_.now.wall + kPendingCheck)].push_back(store_key);
@@ -88,7 +120,32 @@ void Entries::Start(const QueueState& queue, std::string_view key, uint64_t scop
   record.set_generation(queue.cache_generation);
   record.set_scope(scope);
   record.set_pending_task_id(task.value());
+  record.set_headers_hash(lookup.headers_hash);
+  record.clear_joined();
   context_.Put(Family::kIndex, store_key, record);
+}
+
+void Entries::Join(const QueueState& queue, std::string_view key) {
+  std::optional<records::CacheRecord> record = Find(queue, key);
+  if (!record || record->joined()) return;
+  record->set_joined(true);
+  context_.Put(Family::kIndex, context_.keys.Cache(queue.id, key), *record);
+}
+
+std::string Entries::WarnOfCancellation(const Lifecycle::StoredTask& task) {
+  QueueState* queue = context_.state.FindQueue(task.lane.queue);
+  v1::TaskSpec spec;
+  if (queue == nullptr || !task.extras().cached || !ParseRecord(task.spec(), &spec).ok()) return "";
+  const std::optional<records::CacheRecord> record = Find(*queue, spec.cache().effective_key());
+  if (!record || !record->joined() || record->pending_task_id() != task.id.value()) return "";
+  if (warnings::Ignores(*queue, "cancelled-shared-task")) return "";
+  std::string message = fmt::format(
+      "task {} was cancelled for all callers that share it through the cache; a caller that no longer needs the result "
+      "should only stop waiting",
+      task.id.ToString());
+  warnings::Raise(context_, *queue, "cancelled-shared-task", context_.state.TypeName(task.type),
+                  [&] { return message; });
+  return message;
 }
 
 void Entries::Fill(Lease* lease, std::string_view result, std::string_view content_type) {
@@ -115,6 +172,15 @@ void Entries::Fill(Lease* lease, std::string_view result, std::string_view conte
   const std::string store_key = context_.keys.Cache(queue.id, policy->effective_key());
   context_.Put(Family::kIndex, store_key, *record);
   context_.forgotten[BucketOf(stored.expire_time())].push_back(store_key);
+}
+
+void Entries::Abandon(const Lease& lease) {
+  const auto policy = LoadPolicy(lifecycle_, lease.task);
+  if (!policy.ok()) return context_.Unreadable(policy.status(), "task " + lease.task.ToString());
+  std::optional<records::CacheRecord> record = Find(*context_.state.FindQueue(lease.queue), policy->effective_key());
+  if (!record || record->pending_task_id() != lease.task.value()) return;
+  record->clear_pending_task_id();
+  context_.Put(Family::kIndex, context_.keys.Cache(lease.queue, policy->effective_key()), *record);
 }
 
 void Entries::Expire(std::string_view store_key) {
@@ -153,14 +219,28 @@ void Entries::Apply(const InvalidateCommand& command) {
   if (queue == nullptr) return context_.ReplyTo(command.ticket, InvalidateReply{false});
   ++queue->times.cache_invalidations;
   if (!command.key) {
-    ++queue->cache_generation;
-    PutQueueRecord(context_, *queue);
+    InvalidateAll(queue);
     return context_.ReplyTo(command.ticket, InvalidateReply{true});
   }
-  const std::optional<records::CacheRecord> record = Find(*queue, *command.key);
-  const bool found = record && (record->has_result() || !Joinable(*record).empty());
-  context_.commit.Delete(Family::kIndex, context_.keys.Cache(queue->id, *command.key));
+  const std::string_view base = BaseKey(*command.key);
+  auto keys = ListVariants(*queue, base, kMaxInvalidatedVariants + 1);
+  if (!keys.ok()) return context_.ReplyTo(command.ticket, keys.status());
+  bool found = keys->size() > kMaxInvalidatedVariants;
+  if (found) InvalidateAll(queue);
+  keys->emplace_back(base);
+  for (const std::string& key : *keys) {
+    if (!found) {
+      const std::optional<records::CacheRecord> record = Find(*queue, key);
+      found = record && (record->has_result() || !Joinable(*record).empty());
+    }
+    context_.commit.Delete(Family::kIndex, context_.keys.Cache(queue->id, key));
+  }
   context_.ReplyTo(command.ticket, InvalidateReply{found});
+}
+
+void Entries::InvalidateAll(QueueState* queue) {
+  ++queue->cache_generation;
+  PutQueueRecord(context_, *queue);
 }
 
 std::string Entries::Describe(TaskId task) {

@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "broker/core/result_cache/commands.h"
 #include "broker/core/state/core_context.h"
@@ -19,15 +20,23 @@ class Entries {
 
   // The key's record, without its result if that has expired. A corrupt record is reported, and counts as absent.
   std::optional<records::CacheRecord> Find(const QueueState& queue, std::string_view key);
+  // Up to `limit` keys of the variants of `base`.
+  absl::StatusOr<std::vector<std::string>> ListVariants(const QueueState& queue, std::string_view base, size_t limit);
   // The record's pending task if callers can still join it, or else an empty ID.
   TaskId Joinable(const records::CacheRecord& record);
   // REQUIRES: the record has a result.
   CachedResult Serve(const records::CacheRecord& record, bool include_result);
 
   // Makes `task` the key's pending task.
-  void Start(const QueueState& queue, std::string_view key, uint64_t scope, TaskId task);
+  void Start(const QueueState& queue, const Lookup& lookup, uint64_t scope, TaskId task);
+  // Notes that a second caller has the key's pending task.
+  void Join(const QueueState& queue, std::string_view key);
+  // Raises and returns a warning if several callers have this task, which is being cancelled.
+  std::string WarnOfCancellation(const Lifecycle::StoredTask& task);
   // Called before a cached task completes. Stores its result if it is still pending, and raises its retention.
   void Fill(Lease* lease, std::string_view result, std::string_view content_type);
+  // Prevents Fill from storing the result of this cached task.
+  void Abandon(const Lease& lease);
   // Deletes the record with this store key, unless it is still in use.
   void Expire(std::string_view store_key);
 
@@ -37,6 +46,8 @@ class Entries {
   std::string Describe(TaskId task);
 
  private:
+  void InvalidateAll(QueueState* queue);
+
   CoreContext& context_;
   Lifecycle& lifecycle_;
 };

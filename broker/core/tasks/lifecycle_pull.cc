@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "broker/core/dead_letter/sqs_rules.h"
+#include "broker/core/result_cache/entries.h"
 #include "broker/core/tasks/lifecycle.h"
 #include "common/status.h"
 
@@ -64,6 +65,7 @@ absl::Status Lifecycle::CompleteWaiting(const StoredTask& task) {
   Lease lease = Borrow(task, record);
   lease.start_time = context_.now.wall;
   EndAttempt(lease, {.kind = AttemptEnd::kCompleted, .reported = true}, &record);
+  if (lease.cached) result_cache::Entries(context_, *this).Abandon(lease);  // an SQS consumer has no result
   StoreCompletion(&lease, "", "", "", std::move(record));
   return absl::OkStatus();
 }

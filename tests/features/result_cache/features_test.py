@@ -54,7 +54,7 @@ class Features(CacheCase):
         self.assertFalse(hit["cache"]["cached"].get("resultIncluded"))
         self.assertEqual(self.result(hit["taskId"]), "x" * 5000)
 
-    def test_a_backup_has_the_results_runs_and_invalidations_of_its_time(self) -> None:
+    def test_a_restore_undoes_no_invalidation(self) -> None:
         backups = self.enterContext(tempfile.TemporaryDirectory())
         self.on_disk("--backup.dir", backups)
         pending = POLICY | {"key": "pending"}
@@ -73,10 +73,8 @@ class Features(CacheCase):
         subprocess.run(restore, check=True, stdout=subprocess.DEVNULL, timeout=LIMIT)
         self.b.start()
         self.look("miss", queue="cleared")
-        self.assertEqual(self.result(self.look("hit")["taskId"]), "saved")
-        self.look("joined", cache=pending)
-        self.assertEqual(self.take("c").complete(), self.look("hit", cache=pending)["taskId"])
-        self.call("InvalidateCache", queue="q", all=True)
+        self.take("c").complete()
+        self.look("miss", cache=pending)
         self.look("miss")
 
     def test_a_repair_empties_the_cache(self) -> None:

@@ -57,7 +57,7 @@ class Native(SharedSqsCase):
         self.delete(queue, message)
         self.assertEqual(self.b.web("WaitTask", {"taskId": workflow})["task"]["state"], "TASK_STATE_COMPLETED")
 
-    def test_only_deleting_the_message_fills_the_result_cache(self) -> None:
+    def test_deleting_the_message_caches_nothing(self) -> None:
         queue = name_of(self.create(VisibilityTimeout=600))
         request = {"task": {"queue": queue, "type": "t", "cache": {"ttl": "86400s"}}}
 
@@ -70,20 +70,17 @@ class Native(SharedSqsCase):
         self.change_visibility(queue, message, 0)
         self.assertEqual(look_up(), (task, "CACHE_STATUS_JOINED"))
         self.delete(queue, *self.await_messages(queue))
-        self.assertEqual(look_up(), (task, "CACHE_STATUS_HIT"))
+        self.assertEqual(look_up()[1], "CACHE_STATUS_MISS")
 
-        self.b.web("InvalidateCache", {"queue": queue, "all": True})
-        look_up()
         self.await_messages(queue)
         self.sqs.purge_queue(QueueUrl=queue)
-        task, status = look_up()
-        self.assertEqual(status, "CACHE_STATUS_MISS")
+        self.assertEqual(look_up()[1], "CACHE_STATUS_MISS")
 
         (message,) = self.await_messages(queue)
         self.b.advance(601)
         until(lambda: self.counts(queue) == (1, 0, 0))
         self.delete(queue, message)
-        self.assertEqual(look_up(), (task, "CACHE_STATUS_HIT"))
+        self.assertEqual(look_up()[1], "CACHE_STATUS_MISS")
 
     def test_pauses_throttles_and_demand_apply(self) -> None:
         queue = name_of(self.create(VisibilityTimeout=600))

@@ -147,6 +147,8 @@ v1::TaskSpec DrawTask(SimRandom& random) {
   if (random.OneIn(4)) {
     spec.clear_delay();
     spec.mutable_cache()->set_key(spec.type() + "/" + spec.group());
+    spec.mutable_cache()->mutable_vary()->add_headers("tenant");
+    if (spec.payload() < "2") (*spec.mutable_headers())["tenant"] = "ann";
     SetDuration(random.Between(1, 5) * kSecond, spec.mutable_cache()->mutable_ttl());
     SetDuration(random.Between(0, 5) * kSecond, spec.mutable_cache()->mutable_stale_while_revalidate());
   } else if (random.OneIn(3)) {
