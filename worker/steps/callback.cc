@@ -37,6 +37,16 @@ absl::StatusOr<v1::OpenCallbackResponse> Callback::Open(TaskContext& context, ab
   return transport->Send(request, context.stop_token());
 }
 
+std::optional<Outcome> Callback::FindOutcome(TaskContext& context) {
+  if (!context.task_.has_steps) return std::nullopt;
+  // The timeout matters only if the other worker was lost, and then it ends with this attempt.
+  const absl::StatusOr<v1::OpenCallbackResponse> opened = Open(context, absl::Hours(1));
+  if (!opened.ok()) return Outcome::Retry({"callback", std::string(opened.status().message()), ""});
+  if (opened->has_outcome()) return ReportedOutcome(opened->outcome());
+  if (opened->timed_out()) return Outcome::Retry({"callback timeout", "no callback arrived in time", ""});
+  return std::nullopt;
+}
+
 Outcome Callback::Run(TaskContext& context, absl::Duration timeout, const Start& start,
                       const OnMisconfigured& on_misconfigured) {
   const absl::StatusOr<v1::OpenCallbackResponse> opened = Open(context, timeout);

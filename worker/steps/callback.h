@@ -25,6 +25,8 @@ class Callback {
   // Calls `start` and suspends the task. In the run after the callback or the timeout, returns the outcome instead.
   static Outcome Run(TaskContext& context, absl::Duration timeout, const Start& start,
                      const OnMisconfigured& on_misconfigured);
+  // For a handler without callbacks: the outcome of a callback that another worker has opened, if it has ended.
+  static std::optional<Outcome> FindOutcome(TaskContext& context);
 
  private:
   static absl::StatusOr<v1::OpenCallbackResponse> Open(TaskContext& context, absl::Duration timeout);

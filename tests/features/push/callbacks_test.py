@@ -16,7 +16,18 @@ class Callbacks(PushCase):
     def setUp(self) -> None:
         super().setUp()
         self.with_clock()
-        self.start_worker({"t": {"url": self.endpoint.url, "callback": "1h"}}, lease="12h")
+        self.first_worker = self.start_worker({"t": {"url": self.endpoint.url, "callback": "1h"}}, lease="12h")
+
+    def test_a_worker_without_the_option_does_not_repeat_the_request(self) -> None:
+        task = self.send(b"1")
+        request = self.accept(task)
+        self.first_worker.terminate()
+        self.first_worker.wait()
+        self.assertEqual(self.call_back(request, b"late"), 200)
+        self.send(b"2")
+        self.push()
+        self.assertEqual(self.endpoint.next().respond(200).body, b"2")
+        self.assertEqual(self.output(task), b"late")
 
     def test_a_waiting_task_holds_no_slot_and_completes_once(self) -> None:
         task = self.send(retryPolicy=retries(1))

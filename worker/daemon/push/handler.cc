@@ -35,7 +35,10 @@ class Pusher {
   Outcome Handle(TaskContext& context, std::string_view payload) {
     absl::StatusOr<Request> request = BuildRequest(options_, context, payload);
     if (!request.ok()) return Outcome::Reject({"http request", std::string(request.status().message()), ""});
-    if (options_.callback == absl::ZeroDuration()) return Send(context, *request, "").value();
+    if (options_.callback == absl::ZeroDuration()) {
+      if (std::optional<Outcome> reported = steps::Callback::FindOutcome(context)) return *std::move(reported);
+      return Send(context, *request, "").value();
+    }
     return steps::Callback::Run(
         context, options_.callback, [&](const std::string& url) { return Send(context, *request, url); },
         [&](const absl::Status& status) { WarnOfConfiguration(context, status); });
