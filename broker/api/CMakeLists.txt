@@ -30,6 +30,7 @@ penstock_library(penstock_api
     bulk/bulk_calls.cc
     bulk/bulk_core.cc
     bulk/bulk_move.cc
+    bulk/key_order.cc
     bulk/bulk_job.cc
     bulk/bulk_jobs.cc
     bulk/task_selection.cc

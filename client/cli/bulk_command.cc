@@ -117,6 +117,10 @@ std::string RenderJob(const CommandContext& context, const v1::BulkJob& job) {
   facts.Add("started", RelativeAndExact(FromProto(job.create_time()), context.Now()));
   if (job.has_end_time()) facts.Add("ended", RelativeAndExact(FromProto(job.end_time()), context.Now()));
   facts.Add("counts", BulkCounts(job));
+  for (const std::string& warning : job.warnings()) facts.Add("warning", Printable(warning));
+  for (const std::string& id : job.compensated_workflow_ids()) {
+    facts.Add("skipped", fmt::format("compensated workflow {}; retry it with --from", Printable(id)));
+  }
   return facts.text;
 }
 

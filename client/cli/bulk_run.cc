@@ -72,6 +72,7 @@ absl::Status FailureOf(const v1::BulkJob& job) {
 absl::StatusOr<int> WaitAndReport(CommandContext& context, v1::BulkJob begun) {
   ASSIGN_OR_RETURN(const v1::BulkJob job, WaitUntilEnded(context, std::move(begun)));
   RETURN_IF_ERROR(PrintMessage(context, job, job.job_id(), [&] { return BulkLine(job); }));
+  NoteBulkWarnings(context, job);
   if (job.state() == v1::BULK_JOB_STATE_DONE) return kExitOk;
   context.Error(FailureOf(job));
   return kExitFailed;
@@ -96,6 +97,19 @@ absl::StatusOr<int> ReportBulkJob(CommandContext& context, const v1::BulkJob& jo
 absl::StatusOr<int> WaitForBulkJob(CommandContext& context, const std::string& id) {
   ASSIGN_OR_RETURN(const v1::GetBulkJobResponse response, Call(context, &BulkStub::GetBulkJob, id));
   return WaitAndReport(context, response.job());
+}
+
+void NoteBulkWarnings(CommandContext& context, const v1::BulkJob& job) {
+  for (const std::string& warning : job.warnings()) context.Note("warning: " + Printable(warning));
+  NoteCompensated(context, job.compensated_workflow_ids());
+}
+
+void NoteCompensated(CommandContext& context, const google::protobuf::RepeatedPtrField<std::string>& workflows) {
+  if (workflows.empty()) return;
+  context.Note(
+      "warning: skipped workflows whose compensation or cleanup has run; resume each with `penstock workflow retry ID "
+      "--from STEP`, naming the first step that must run again (at most 100 are listed):");
+  for (const std::string& id : workflows) context.Note("  " + Printable(id));
 }
 
 std::string BulkCounts(const v1::BulkJob& job) {

@@ -19,6 +19,10 @@ absl::StatusOr<int> WaitForBulkJob(CommandContext& context, const std::string& i
 // Waits without printing the job. It is an error if the job fails or is stopped.
 absl::StatusOr<v1::BulkJob> WaitUntilDone(CommandContext& context, const v1::BulkJob& started);
 
+// Print to stderr what a job or a redrive has skipped or changed as a side effect.
+void NoteBulkWarnings(CommandContext& context, const v1::BulkJob& job);
+void NoteCompensated(CommandContext& context, const google::protobuf::RepeatedPtrField<std::string>& workflows);
+
 // "333 cancelled, 2 skipped; 335 tasks fitted, 1,000 seen".
 std::string BulkCounts(const v1::BulkJob& job);
 // "running".

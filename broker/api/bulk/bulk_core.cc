@@ -4,6 +4,7 @@
 #include <cmath>
 #include <iterator>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "broker/api/fields.h"
@@ -15,6 +16,7 @@
 #include "broker/storage/keys.h"
 #include "broker/storage/records.h"
 #include "common/logging.h"
+#include "common/name_hash.h"
 #include "common/status.h"
 #include "common/status_details.h"
 #include "common/text.h"
@@ -27,6 +29,8 @@ namespace {
 constexpr size_t kWindow = 256;
 // A job that finds nothing to change stores how far it is this often.
 constexpr absl::Duration kKeepEvery = absl::Seconds(5);
+// A rerun that waits for room must store its progress before the request IDs of its tasks expire.
+constexpr absl::Duration kKeepRerunEvery = absl::Minutes(1);
 // After something other than the mailbox was full.
 constexpr absl::Duration kPause = absl::Milliseconds(100);
 constexpr absl::Duration kLookEvery = absl::Minutes(1);
@@ -36,12 +40,12 @@ constexpr size_t kEndedMax = 200;
 // For all finished dry runs together; the oldest selections expire first.
 constexpr size_t kCountedRangesMax = 2 * TaskSelection::kRangesMax;
 
-Command CommandFor(const v1::BulkJobSpec& spec, TaskId task) {
-  switch (spec.action()) {
+Command CommandFor(const v1::BulkJob& job, TaskId task) {
+  switch (job.spec().action()) {
     case v1::BULK_ACTION_CANCEL:
-      return CancelTaskCommand{{}, task, spec.reason()};
+      return CancelTaskCommand{{}, task, job.spec().reason(), NameHash(job.job_id())};
     case v1::BULK_ACTION_RETRY:
-      return RetryTaskCommand{{}, task};
+      return RetryTaskCommand{.ticket = {}, .task = task, .bulk = true};
     default:
       return DeleteTaskCommand{{}, task};
   }
@@ -52,6 +56,7 @@ Command CommandFor(const v1::BulkJobSpec& spec, TaskId task) {
 absl::StatusOr<std::vector<BulkFate>> ReadFates(const BulkInquiry& inquiry, TaskReader* reader) {
   if (reader == nullptr) return StoppingError();
   std::vector<BulkFate> fates;
+  std::set<std::string> keys;
   for (const std::optional<TaskSnapshot>& snapshot : inquiry.snapshots) {
     v1::Task task;
     const absl::Status status = reader->Read(*snapshot, inquiry.filter->parts(), &task);
@@ -62,6 +67,9 @@ absl::StatusOr<std::vector<BulkFate>> ReadFates(const BulkInquiry& inquiry, Task
     RETURN_IF_ERROR(status);
     ASSIGN_OR_RETURN(const bool fits, inquiry.filter->Fits(task, reader));
     fates.push_back(FateOf(inquiry.spec, &task, fits && task.spec().queue() == inquiry.filter->queue()));
+    const std::string& key = task.spec().key();
+    if (fates.back() == BulkFate::kToChange && !key.empty() && !keys.insert(key).second)
+      fates.back() = BulkFate::kToChangeInOrder;
   }
   return fates;
 }
@@ -319,7 +327,7 @@ absl::Duration BulkCore::Advance(const Now& now, const Job& job, BulkEffects* ef
       Keep(now, job, effects);
       break;
     case Step::kChange:
-      if (stopping_) {
+      if (stopping_ || (job->reruns() && now.elapsed - job->kept >= kKeepRerunEvery)) {
         if (job->in_flight == 0) Keep(now, job, effects);
         break;
       }
@@ -347,8 +355,8 @@ absl::Duration BulkCore::Change(const Now& now, const Job& job, BulkEffects* eff
     }
     return kLookEvery;
   }
-  // A move that is rejected and retried must not be overtaken.
-  const size_t window = job->moves() ? 1 : kWindow;
+  // A move that is rejected and retried must not be overtaken, nor may a rerun within its FIFO key.
+  const size_t window = job->moves() || (job->reruns() && job->page_repeats_key) ? 1 : kWindow;
   size_t count = std::min(job->pending.size(), window - std::min(window, job->in_flight));
   absl::Duration wait = kLookEvery;
   if (job->rate() > 0) {
@@ -377,9 +385,13 @@ absl::Duration BulkCore::Change(const Now& now, const Job& job, BulkEffects* eff
                                  }});
       continue;
     }
-    effects->posts.push_back({CommandFor(job->view.spec(), task), kSmallCommandBytes,
+    effects->posts.push_back({CommandFor(job->view, task), kSmallCommandBytes,
                               [this, job, task](const Now&, const Reply& reply, BulkEffects*) {
-                                return OnChanged(job, task, reply.status);
+                                const auto* retry = std::get_if<RetryReply>(&reply.value);
+                                if (retry == nullptr || retry->compensated.empty())
+                                  return OnChanged(job, task, reply.status);
+                                job->ListCompensated(retry->compensated);
+                                return OnChanged(job, task, absl::FailedPreconditionError("compensated"));
                               }});
   }
   return wait;
@@ -472,10 +484,18 @@ void BulkCore::OnPage(const Job& job, absl::StatusOr<TaskPage> page) {
   view.set_seen(view.seen() + page->seen);
   job->next = page->next;
   job->at_end = page->at_end;
+  const bool orders = job->reruns() || (job->moves() && !job->MovesWholeKeys());
+  job->page_repeats_key = orders && KeyOrder::Sort(&page->tasks);
   for (const v1::Task& task : page->tasks) {
     if (job->LimitReached()) break;
     const std::optional<TaskId> id = TaskId::Parse(task.task_id());
-    if (id && IsToChange(view.spec(), task)) job->CountMatch(*id);
+    if (!id || !IsToChange(view.spec(), task)) continue;
+    job->CountMatch(*id);
+    if (orders && !job->key_order.Add(*id, task)) {
+      job->Warn(
+          "some tasks of a FIFO key were enqueued out of order; to preserve the order, select the tasks first: confirm "
+          "at the prompt, or use --ids-from or StartSelectedBulkJob");
+    }
   }
   if (!job->pending.empty()) job->step = BulkJob::Step::kKeep;
 }
@@ -500,6 +520,7 @@ void BulkCore::OnEnded(const Now&, const Job& job, const absl::Status& status, B
   }
   job->step = BulkJob::Step::kEnded;
   job->selection.reset();
+  job->key_order = {};
   job->view.set_state(job->ending);
   (job->ending == v1::BULK_JOB_STATE_DONE      ? figures_.done
    : job->ending == v1::BULK_JOB_STATE_STOPPED ? figures_.stopped
@@ -589,12 +610,14 @@ void BulkCore::OnFates(const Job& job, const absl::StatusOr<std::vector<BulkFate
   job->inquiry.reset();
   const std::deque<TaskId> tasks = std::exchange(job->pending, {});
   const bool page_is_new = std::exchange(job->page_is_new, false);
+  job->page_repeats_key = std::count(fates->begin(), fates->end(), BulkFate::kToChangeInOrder) > 0;
   for (size_t i = 0; i < fates->size(); ++i) {
+    const bool to_change = (*fates)[i] == BulkFate::kToChangeInOrder || (*fates)[i] == BulkFate::kToChange;
     if (page_is_new) {
-      (*fates)[i] == BulkFate::kToChange ? job->CountMatch(tasks[i]) : job->view.set_skipped(job->view.skipped() + 1);
+      to_change ? job->CountMatch(tasks[i]) : job->view.set_skipped(job->view.skipped() + 1);
       continue;
     }
-    if ((*fates)[i] == BulkFate::kToChange) job->pending.push_back(tasks[i]);
+    if (to_change) job->pending.push_back(tasks[i]);
     if ((*fates)[i] == BulkFate::kChanged) job->view.set_changed(job->view.changed() + 1);
     if ((*fates)[i] == BulkFate::kSkipped) job->view.set_skipped(job->view.skipped() + 1);
   }

@@ -4,6 +4,7 @@
 #include <cmath>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "broker/api/bulk/bulk_calls.h"
 #include "broker/api/fields.h"
 #include "common/status.h"
@@ -75,6 +76,26 @@ void BulkJob::CountMatch(TaskId task) {
     counted.reset();
     failure = absl::OutOfRangeError(
         "too many tasks to select (over 1,000,000); narrow the filter or set a limit, and repeat the action");
+  }
+}
+
+bool BulkJob::MovesWholeKeys() const {
+  v1::TaskFilter conditions = view.spec().filter();
+  conditions.clear_queue();
+  conditions.clear_states();
+  conditions.clear_key();
+  return conditions.ByteSizeLong() == 0 && !selection_hash && view.spec().limit() == 0 &&
+         filter->MayFit(v1::TASK_STATE_AVAILABLE) && filter->MayFit(v1::TASK_STATE_RETRYABLE);
+}
+
+void BulkJob::Warn(const std::string& message) {
+  if (!absl::c_linear_search(view.warnings(), message)) view.add_warnings(message);
+}
+
+void BulkJob::ListCompensated(TaskId workflow) {
+  const auto& listed = view.compensated_workflow_ids();
+  if (listed.size() < flows::kMaxListedCompensated && !absl::c_linear_search(listed, workflow.ToString())) {
+    view.add_compensated_workflow_ids(workflow.ToString());
   }
 }
 

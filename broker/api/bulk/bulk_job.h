@@ -11,6 +11,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "broker/api/bulk/key_order.h"
 #include "broker/api/bulk/task_selection.h"
 #include "broker/api/page_token.h"
 #include "broker/api/tasks/task_filter.h"
@@ -54,6 +55,8 @@ struct BulkJob {
   std::deque<TaskId> pending;            // not yet posted, or refused
   std::shared_ptr<BulkInquiry> inquiry;  // kCheck: what was answered of them, before something was full
   size_t in_flight = 0;
+  KeyOrder key_order;
+  bool page_repeats_key = false;  // two pending tasks have the same FIFO key
 
   // A job on a selection takes its pages from there instead of from a walk.
   std::optional<uint64_t> selection_hash;
@@ -79,6 +82,9 @@ struct BulkJob {
   double rate() const { return view.spec().rate(); }
   bool LimitReached() const { return view.spec().limit() != 0 && view.matched() >= view.spec().limit(); }
   bool moves() const { return view.spec().action() == v1::BULK_ACTION_MOVE && !view.spec().dry_run(); }
+  bool reruns() const { return view.spec().action() == v1::BULK_ACTION_RERUN && !view.spec().dry_run(); }
+  // Whether a move covers every task that can be ahead of another in its FIFO key.
+  bool MovesWholeKeys() const;
   bool over() const { return step == Step::kEnded; }
   // Tasks of its next page: so many as it can change in about a second, so that what it does was read just before.
   uint32_t PageSize() const;
@@ -89,6 +95,9 @@ struct BulkJob {
   void TakeSelectedPage();
   // Counts a matching task, unless a dry run has met it before.
   void CountMatch(TaskId task);
+  // These add to the view, unless it already has the entry.
+  void Warn(const std::string& message);
+  void ListCompensated(TaskId workflow);
 
   records::BulkJobRecord ToRecord() const;
   // Stores the job, and its selection for as long as it runs.
@@ -107,7 +116,12 @@ void ToWallTime(Span offset, v1::BulkJob* job);
 bool IsToChange(const v1::BulkJobSpec& spec, const v1::Task& task);
 
 // What has become of a task that was pending when the broker went down.
-enum class BulkFate : uint8_t { kToChange, kChanged, kSkipped };
+enum class BulkFate : uint8_t {
+  kToChange,
+  kChanged,
+  kSkipped,
+  kToChangeInOrder,  // after an earlier pending task with the same FIFO key
+};
 // `task`: null: there is none any more.
 BulkFate FateOf(const v1::BulkJobSpec& spec, const v1::Task* task, bool fits);
 

@@ -9,19 +9,6 @@
 #include "fmt/format.h"
 
 namespace penstock::broker {
-namespace {
-
-// Whether the job covers every task that can be ahead of another in its FIFO key.
-bool MovesWholeKeys(const BulkJob& job) {
-  v1::TaskFilter conditions = job.view.spec().filter();
-  conditions.clear_queue();
-  conditions.clear_states();
-  conditions.clear_key();
-  return conditions.ByteSizeLong() == 0 && !job.selection_hash && job.view.spec().limit() == 0 &&
-         job.filter->MayFit(v1::TASK_STATE_AVAILABLE) && job.filter->MayFit(v1::TASK_STATE_RETRYABLE);
-}
-
-}  // namespace
 
 absl::Status BulkCore::CheckSoleMove(const BulkOrder& order) const {
   if (order.spec.action() != v1::BULK_ACTION_MOVE || order.spec.dry_run()) return absl::OkStatus();
@@ -59,9 +46,15 @@ void BulkCore::PostMove(const Job& job, TaskId task, BulkEffects* effects) {
     command.authorize = [grant = *job->grant](std::string_view target) { return grant.Check(Right::kEnqueue, target); };
   }
   // A walk does not list the tasks of a key in delivery order.
-  command.in_key_order = MovesWholeKeys(*job);
+  command.in_key_order = job->MovesWholeKeys();
   const auto on_reply = [this, job, task](const Now&, const Reply& reply, BulkEffects*) {
-    if (const auto* moved = std::get_if<MoveReply>(&reply.value); moved != nullptr && moved->task != task) {
+    const auto* moved = std::get_if<MoveReply>(&reply.value);
+    if (moved != nullptr && moved->lost_unique_key) {
+      job->Warn(
+          "some tasks moved without their unique keys, which other tasks hold in the target queue; cancel the "
+          "duplicates, which have the header penstock-unique-key");
+    }
+    if (moved != nullptr && moved->task != task) {
       if (std::erase(job->pending, moved->task) == 0) job->view.set_matched(job->view.matched() + 1);
       job->pending.push_front(task);
     }

@@ -114,6 +114,21 @@ TEST_F(BulkCoreTest, ReadersThatAreBusyAreAskedAgainAndTheEngineIsNot) {
   EXPECT_EQ(effects.checks.size(), 1u);
 }
 
+TEST_F(BulkCoreTest, ARerunThatWaitsForRoomStoresItsProgress) {
+  job_.mutable_spec()->set_action(v1::BULK_ACTION_RERUN);
+  Enter({11, 12});
+  Answer(Step(), 2).checks.at(0).heard(std::vector{BulkFate::kToChange, BulkFate::kToChange});
+  Answer(Step(), 1);
+  const BulkEffects effects = Step();
+  effects.reruns.at(0).heard(absl::OkStatus());
+  effects.reruns.at(1).heard(absl::ResourceExhaustedError("the queue is full"));
+  EXPECT_TRUE(Step().empty()) << "it pauses";
+  Pass(absl::Minutes(2));
+  records::BulkJobRecord record;
+  ASSERT_TRUE(record.ParseFromString(std::get<PutRecordsCommand>(Step().posts.at(0).command).records[0].body));
+  EXPECT_THAT(record.pending_task_ids(), ElementsAre(12));
+}
+
 TEST_F(BulkCoreTest, StoppingParksWhatWasNotLookedAtYet) {
   Enter({11});
   EXPECT_FALSE(core_.idle());
