@@ -95,6 +95,7 @@ penstock_library(penstock_core
     flows/child_task.cc
     flows/children.cc
     flows/cleanup.cc
+    flows/compensation.cc
     flows/deferred.cc
     flows/env.cc
     flows/explain.cc
@@ -114,6 +115,7 @@ penstock_library(penstock_core
     flows/run_steps.cc
     flows/select.cc
     flows/signals.cc
+    flows/step_warnings.cc
     flows/successor.cc
     flows/views.cc
     flows/work_list.cc

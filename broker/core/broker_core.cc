@@ -20,8 +20,11 @@
 #include "broker/core/dispatch/dispatcher.h"
 #include "broker/core/dispatch/sessions.h"
 #include "broker/core/flows/callbacks.h"
+#include "broker/core/flows/compensation.h"
 #include "broker/core/flows/explain.h"
 #include "broker/core/flows/flows.h"
+#include "broker/core/flows/signals.h"
+#include "broker/core/flows/step_warnings.h"
 #include "broker/core/flows/successor.h"
 #include "broker/core/pull/leases.h"
 #include "broker/core/pull/polls.h"
@@ -85,6 +88,9 @@ struct BrokerCore::Parts {
                   [this](TaskId task, const std::string& reason) { return CancelTask(task, reason).status(); }),
         checkpointer(context) {
     lifecycle.set_workflows(&workflows);
+    lifecycle.set_has_worker([this](const QueueState& queue, TypeId type) {
+      return dispatcher.FindWorkers(queue, type).fitting.connected > 0;
+    });
     sessions.set_find_callback_outcome(
         [this](const Lease& lease) { return flows::FindCallbackOutcome(workflows.env(), lease); });
     sessions.set_complete_with_follow_ups([this](Lease* lease, std::string_view worker, const TaskOutcome& outcome) {
@@ -112,6 +118,7 @@ struct BrokerCore::Parts {
   // Running: asked to end; waiting: cancelled.
   absl::StatusOr<State> CancelTask(TaskId task, const std::string& reason);
   void Retry(const RetryTaskCommand& command);
+  void Update(const UpdateTaskCommand& command);
   void Delete(const DeleteTaskCommand& command);
   void Watch(const WatchTaskCommand& command);
   void Subscribe(const SubscribeCommand& command);
@@ -293,84 +300,85 @@ void BrokerCore::Parts::Apply(Command& command) {
   if (!std::holds_alternative<EnqueueCommand>(command) && !std::holds_alternative<SessionInput>(command)) {
     enqueuer.CloseBlock();
   }
-  std::visit(Overloaded{
-                 [&](EnqueueCommand& enqueue) {
-                   if (!enqueue.following.empty()) return context.ReplyTo(enqueue.ticket, SubmitInOrder(enqueue));
-                   if (enqueue.cache_lookups.empty() && enqueue.cursor == nullptr) return enqueuer.Enqueue(enqueue);
-                   context.ReplyTo(enqueue.ticket, Submit(enqueue));
-                 },
-                 [&](cursors::CursorCommand& cursor) { context.ReplyTo(cursor.ticket, cursor_table.Apply(cursor)); },
-                 [&](cursors::ListCommand& list) {
-                   context.ReplyTo(list.ticket, list.sources ? source_table.List(list) : cursor_table.List(list));
-                 },
-                 [&](cursors::SourceCommand& source) { context.ReplyTo(source.ticket, source_table.Apply(source)); },
-                 [&](result_cache::GetCommand& get) { cache_entries.Apply(get); },
-                 [&](result_cache::InvalidateCommand& invalidate) { cache_entries.Apply(invalidate); },
-                 [&](SessionInput& input) { sessions.Input(input); },
-                 [&](OpenSessionCommand& open) { sessions.Open(open); },
-                 [&](SessionBroken& broken) { sessions.Broken(broken.stream); },
-                 [&](DrainWorkerCommand& drain) { sessions.Drain(drain); },
-                 [&](GetTaskCommand& get) {
-                   ShowRecord(get.task);
-                   context.ReplyTo(get.ticket, TaskReply{queries.Snapshot(get.task)});
-                 },
-                 [&](WatchTaskCommand& watch) { Watch(watch); },
-                 [&](UnwatchCommand& unwatch) { watchers.Remove(unwatch.ticket); },
-                 [&](CancelTaskCommand& cancel) { Cancel(cancel); },
-                 [&](RetryTaskCommand& retry) { Retry(retry); },
-                 [&](UpdateTaskCommand& update) { enqueuer.Update(update); },
-                 [&](DeleteTaskCommand& gone) { Delete(gone); },
-                 [&](MoveTaskCommand& move) {
-                   dead_letter::Mover(context, lifecycle, enqueuer, dispatcher.deliverer()).Apply(move);
-                 },
-                 [&](ExplainTaskCommand& explain) { explains.push_back(explain); },
-                 [&](SubscribeCommand& subscribe) { Subscribe(subscribe); },
-                 [&](PutRecordsCommand& put) { Put(put); },
-                 [&](ListLanesCommand& list) {
-                   lists.push_back({context.state.young().next_number(), list});
-                 },
-                 [&](ListRunningCommand& list) {
-                   lists.push_back({context.state.young().next_number(), list});
-                 },
-                 [&](RecentBlocksCommand& list) {
-                   lists.push_back({context.state.young().next_number(), list});
-                 },
-                 [&](QueueCommand& queue) {
-                   pull_leases.Prepare(queue);
-                   queue_admin.Apply(queue);
-                 },
-                 [&](DeadTasksCommand& dead) { queue_admin.Apply(dead); },
-                 [&](ListKeysCommand& list) { queue_admin.Apply(list); },
-                 [&](ReleaseKeyCommand& release) { queue_admin.Apply(release); },
-                 [&](RaiseWarningCommand& warning) { queue_admin.Apply(warning); },
-                 [&](DismissWarningCommand& dismiss) { queue_admin.Apply(dismiss); },
-                 [&](StatusCommand& status) { queries.Answer(status, applied.epoch, source_table); },
-                 [&](ScheduleCommand& schedule) { schedules.Apply(schedule); },
-                 [&](ListSchedulesCommand& list) { schedules.Answer(list); },
-                 [&](ThrottleCommand& throttle) { throttles.Apply(throttle); },
-                 [&](ListThrottlesCommand& list) { throttles.Answer(list); },
-                 [&](FollowCoolingsCommand& follow) { coolings.Apply(follow); },
-                 [&](CoolCommand& cool) { coolings.Apply(cool); },
-                 [&](TakeStatsCommand& take) { context.ReplyTo(take.ticket, context.stats.Take(context.now.wall)); },
-                 [&](GetStepsCommand& get) { workflows.Apply(get); },
-                 [&](ListChildrenCommand& list) { workflows.Apply(list); },
-                 [&](ApplyStepCommand& step) { workflows.Apply(step); },
-                 [&](SignalCommand& signal) { workflows.Apply(signal); },
-                 [&](RetryWorkflowCommand& retry) { workflows.Apply(retry); },
-                 [&](OpenCallbackCommand& callback) { workflows.Apply(callback); },
-                 [&](FinishCallbackCommand& callback) { workflows.Apply(callback); },
-                 [&](pull::PollCommand& poll) { polls.Apply(poll); },
-                 [&](pull::AbandonCommand& abandon) {
-                   abandon.tasks.empty() ? polls.Withdraw(abandon.poll) : pull_leases.Apply(abandon);
-                 },
-                 [&](pull::ReportCommand& report) { pull_leases.Apply(report); },
-                 [&](pull::ReceiptsCommand& receipts) { pull_leases.Apply(receipts); },
-                 [&](DemandCommand& step) {
-                   context.ReplyTo(step.ticket,
-                                   demand::Advance(context, dispatcher, *step.pool, std::move(step.count)));
-                 },
-             },
-             command);
+  std::visit(
+      Overloaded{
+          [&](EnqueueCommand& enqueue) {
+            if (!enqueue.following.empty()) return context.ReplyTo(enqueue.ticket, SubmitInOrder(enqueue));
+            if (enqueue.cache_lookups.empty() && enqueue.cursor == nullptr) return enqueuer.Enqueue(enqueue);
+            context.ReplyTo(enqueue.ticket, Submit(enqueue));
+          },
+          [&](cursors::CursorCommand& cursor) { context.ReplyTo(cursor.ticket, cursor_table.Apply(cursor)); },
+          [&](cursors::ListCommand& list) {
+            context.ReplyTo(list.ticket, list.sources ? source_table.List(list) : cursor_table.List(list));
+          },
+          [&](cursors::SourceCommand& source) { context.ReplyTo(source.ticket, source_table.Apply(source)); },
+          [&](result_cache::GetCommand& get) { cache_entries.Apply(get); },
+          [&](result_cache::InvalidateCommand& invalidate) { cache_entries.Apply(invalidate); },
+          [&](SessionInput& input) { sessions.Input(input); },
+          [&](OpenSessionCommand& open) { sessions.Open(open); },
+          [&](SessionBroken& broken) { sessions.Broken(broken.stream); },
+          [&](DrainWorkerCommand& drain) { sessions.Drain(drain); },
+          [&](GetTaskCommand& get) {
+            ShowRecord(get.task);
+            context.ReplyTo(get.ticket, TaskReply{queries.Snapshot(get.task)});
+          },
+          [&](WatchTaskCommand& watch) { Watch(watch); },
+          [&](UnwatchCommand& unwatch) { watchers.Remove(unwatch.ticket); },
+          [&](CancelTaskCommand& cancel) { Cancel(cancel); },
+          [&](RetryTaskCommand& retry) { Retry(retry); },
+          [&](UpdateTaskCommand& update) { Update(update); },
+          [&](DeleteTaskCommand& gone) { Delete(gone); },
+          [&](MoveTaskCommand& move) { dead_letter::Mover(context, lifecycle, enqueuer, dispatcher.deliverer()).Apply(move); },
+          [&](ExplainTaskCommand& explain) { explains.push_back(explain); },
+          [&](SubscribeCommand& subscribe) { Subscribe(subscribe); },
+          [&](PutRecordsCommand& put) { Put(put); },
+          [&](ListLanesCommand& list) {
+            lists.push_back({context.state.young().next_number(), list});
+          },
+          [&](ListRunningCommand& list) {
+            lists.push_back({context.state.young().next_number(), list});
+          },
+          [&](RecentBlocksCommand& list) {
+            lists.push_back({context.state.young().next_number(), list});
+          },
+          [&](QueueCommand& queue) {
+            pull_leases.Prepare(queue);
+            queue_admin.Apply(queue);
+          },
+          [&](DeadTasksCommand& dead) {
+            queue_admin.Apply(dead,
+                              [&](TaskId task) { return flows::FindCompensation(workflows.env(), task).workflow; });
+          },
+          [&](ListKeysCommand& list) { queue_admin.Apply(list); },
+          [&](ReleaseKeyCommand& release) { queue_admin.Apply(release); },
+          [&](RaiseWarningCommand& warning) { queue_admin.Apply(warning); },
+          [&](DismissWarningCommand& dismiss) { queue_admin.Apply(dismiss); },
+          [&](StatusCommand& status) { queries.Answer(status, applied.epoch, source_table); },
+          [&](ScheduleCommand& schedule) { schedules.Apply(schedule); },
+          [&](ListSchedulesCommand& list) { schedules.Answer(list); },
+          [&](ThrottleCommand& throttle) { throttles.Apply(throttle); },
+          [&](ListThrottlesCommand& list) { throttles.Answer(list); },
+          [&](FollowCoolingsCommand& follow) { coolings.Apply(follow); },
+          [&](CoolCommand& cool) { coolings.Apply(cool); },
+          [&](TakeStatsCommand& take) { context.ReplyTo(take.ticket, context.stats.Take(context.now.wall)); },
+          [&](GetStepsCommand& get) { workflows.Apply(get); },
+          [&](ListChildrenCommand& list) { workflows.Apply(list); },
+          [&](ApplyStepCommand& step) { workflows.Apply(step); },
+          [&](SignalCommand& signal) { workflows.Apply(signal); },
+          [&](RetryWorkflowCommand& retry) { workflows.Apply(retry); },
+          [&](OpenCallbackCommand& callback) { workflows.Apply(callback); },
+          [&](FinishCallbackCommand& callback) { workflows.Apply(callback); },
+          [&](pull::PollCommand& poll) { polls.Apply(poll); },
+          [&](pull::AbandonCommand& abandon) {
+            abandon.tasks.empty() ? polls.Withdraw(abandon.poll) : pull_leases.Apply(abandon);
+          },
+          [&](pull::ReportCommand& report) { pull_leases.Apply(report); },
+          [&](pull::ReceiptsCommand& receipts) { pull_leases.Apply(receipts); },
+          [&](DemandCommand& step) {
+            context.ReplyTo(step.ticket, demand::Advance(context, dispatcher, *step.pool, std::move(step.count)));
+          },
+      },
+      command);
 }
 
 absl::StatusOr<EnqueueReply> BrokerCore::Parts::Submit(const EnqueueCommand& command) {
@@ -411,19 +419,49 @@ absl::StatusOr<State> BrokerCore::Parts::CancelTask(TaskId task, const std::stri
 }
 
 void BrokerCore::Parts::Cancel(const CancelTaskCommand& command) {
-  absl::StatusOr<State> state = State::kCancelled;
-  if (!pull_leases.EnforceCancellation(command.task)) state = CancelTask(command.task, command.reason);
-  // A workflow without running children is cancelled by the time of the reply.
-  if (state.ok() && *state == State::kCancelled && workflows.Tick() && lifecycle.Unfinished(command.task))
-    state = State::kBlocked;
-  if (state.ok()) {
-    context.ReplyTo(command.ticket, CancelReply{*state});
-  } else {
-    context.ReplyTo(command.ticket, state.status());
+  flows::Env& env = workflows.env();
+  const auto task = lifecycle.Load(command.task);  // CancelTask reports an error
+  const bool has_steps = task.ok() && task->record && task->record->has_steps();
+  CancelReply reply;
+  const auto cancel = [&]() -> absl::StatusOr<TaskId> {
+    if (pull_leases.EnforceCancellation(command.task)) return command.task;
+    env.keep_cleanup = false;
+    const absl::Status status = CancelTask(command.task, command.reason).status();
+    env.keep_cleanup = true;
+    RETURN_IF_ERROR(status);
+    if (has_steps) reply.warning = flows::WarnIfCancellationSkipsCleanup(env, command.task);
+    if (reply.warning.empty() && task.ok() && task->block != nullptr)
+      reply.warning = cache_entries.WarnOfCancellation(*task);
+    return command.task;
+  };
+  // A second cancellation stops cleanup steps and ends a pull lease, so a retry of the first must do nothing.
+  const Lease* lease = context.state.FindLease(command.task);
+  const bool once =
+      command.request != 0 && (has_steps || (lease != nullptr && lease->pulled)) && lifecycle.Unfinished(command.task);
+  const auto cancelled = once ? flows::StoreOnce(env, {command.request, command.task.value()}, 0, cancel) : cancel();
+  if (!cancelled.ok()) return context.ReplyTo(command.ticket, cancelled.status());
+  if (context.state.FindLease(command.task) != nullptr) {
+    reply.state = State::kRunning;
+  } else if ((workflows.Tick() || once) && lifecycle.Unfinished(command.task)) {
+    reply.state = State::kBlocked;  // a workflow without running children is cancelled by now
+  }
+  context.ReplyTo(command.ticket, std::move(reply));
+}
+
+void BrokerCore::Parts::Update(const UpdateTaskCommand& command) {
+  const auto compensation =
+      command.redrive ? flows::FindCompensation(workflows.env(), command.task) : flows::Compensation();
+  enqueuer.Update(command);
+  if (auto* reply = std::get_if<UpdateReply>(&context.effects.replies.back().value)) {
+    reply->warning = flows::WarnOfResumption(workflows.env(), compensation);
   }
 }
 
 void BrokerCore::Parts::Retry(const RetryTaskCommand& command) {
+  const flows::Compensation compensation = flows::FindCompensation(workflows.env(), command.task);
+  if (command.bulk && !compensation.workflow.empty()) {
+    return context.ReplyTo(command.ticket, RetryReply{.compensated = compensation.workflow});
+  }
   Lease* lease = context.state.FindLease(command.task);
   absl::Status status = lease != nullptr ? pull_leases.Revoke(lease, command.force) : lifecycle.RunNow(command.task);
   if (!status.ok()) {
@@ -431,7 +469,7 @@ void BrokerCore::Parts::Retry(const RetryTaskCommand& command) {
     return;
   }
   context.effects.needs_sync = true;
-  context.ReplyTo(command.ticket, RetryReply{context.now.wall});
+  context.ReplyTo(command.ticket, RetryReply{context.now.wall, flows::WarnOfResumption(workflows.env(), compensation)});
 }
 
 void BrokerCore::Parts::Delete(const DeleteTaskCommand& command) {

@@ -14,6 +14,7 @@
 #include "client/cli/context.h"
 #include "client/cli/exit_code.h"
 #include "client/cli/output.h"
+#include "common/random.h"
 #include "common/status.h"
 
 namespace penstock::cli {
@@ -74,7 +75,11 @@ class CommandGroup {
       return context.ForEach(given.names, [&](const std::string& one) -> absl::Status {
         Request request = given.request;
         SetName(one, &request);
+        if constexpr (requires { request.request_id(); }) request.set_request_id(RandomHexId());
         ASSIGN_OR_RETURN(const Response response, Call(context, method, request));
+        if constexpr (requires { response.warning(); }) {
+          if (!response.warning().empty()) context.Note("warning: " + Printable(response.warning()));
+        }
         return PrintMessage(context, response, one, [&] { return say(request, response) + "\n"; });
       });
     };

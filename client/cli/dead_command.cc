@@ -1,5 +1,7 @@
 #include <algorithm>
+#include <type_traits>
 
+#include "client/cli/bulk_run.h"
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
 #include "client/cli/permissions.h"
@@ -89,9 +91,19 @@ absl::Status Repeat(CommandContext& context, const Choice& choice, uint64_t dead
   while (left > 0 && !sum.exhausted() && sum.remaining() > 0) {
     request.set_limit(static_cast<int>(std::min(left, kCallMax)));
     ASSIGN_OR_RETURN(Response response, Call(context, method, request));
+    // Each call looks at the oldest dead tasks, so the next one would find nothing either.
+    if ((response.*tasks)() == 0 && !response.exhausted()) {
+      return absl::FailedPreconditionError(
+          fmt::format("{} {}, but too many others precede the remaining ones; use penstock bulk with --state dead",
+                      CountOf((sum.*tasks)(), "dead task"), done));
+    }
     left -= std::min(left, (response.*tasks)());
     (response.*set_tasks)((sum.*tasks)() + (response.*tasks)());
     sum.Swap(&response);
+  }
+  // Skipped tasks stay dead, so the last call has seen them all.
+  if constexpr (std::is_same_v<Response, v1::RedriveDeadTasksResponse>) {
+    NoteCompensated(context, sum.compensated_workflow_ids());
   }
   return PrintMessage(context, sum, choice.queue(), [&] {
     return fmt::format("queue {}: {} {}, {} left\n", choice.queue(), CountOf((sum.*tasks)(), "dead task"), done,
@@ -121,6 +133,7 @@ absl::StatusOr<int> Redrive(CommandContext& context, const Choice& choice) {
       return absl::FailedPreconditionError(fmt::format("task {} is {}, not dead", id, StateWord(got.task().state())));
     }
     ASSIGN_OR_RETURN(const v1::RetryTaskResponse response, Call(context, &TaskStub::RetryTask, id));
+    if (!response.warning().empty()) context.Note("warning: " + Printable(response.warning()));
     return PrintMessage(context, response, id, [&] { return fmt::format("task {} is available again\n", id); });
   });
 }

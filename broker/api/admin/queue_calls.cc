@@ -46,6 +46,7 @@ void ShowDeadTasks(const Api&, const DeadTasksReply& reply, Response* response) 
     response->set_purged(reply.changed);
   } else {
     response->set_redriven(reply.changed);
+    for (const TaskId id : reply.compensated) response->add_compensated_workflow_ids(id.ToString());
   }
   response->set_remaining(reply.remaining);
   response->set_exhausted(reply.exhausted);

@@ -160,12 +160,18 @@ std::vector<Method> TaskMethods() {
           [](auto&, auto& reply, auto* out) { ToProto(reply, out); })),
       Stream<v1::SubscribeTasksRequest, v1::SubscribeTasksResponse>(kAsks, Right::kRead, scope::Queue(),
                                                                     route::ByQueue(), SubscribeTasks),
-      ByCore<v1::CancelTaskRequest, v1::CancelTaskResponse, CancelReply>(
-          kChanges, Right::kOperate, scope::Task(), route::ByTask(),
-          [](auto&, auto& reply, auto* out) { out->set_state(ToProto(reply.state)); }),
+      ByCore<v1::CancelTaskRequest, v1::CancelTaskResponse, CancelReply>(kChanges, Right::kOperate, scope::Task(),
+                                                                         route::ByTask(),
+                                                                         [](auto&, auto& reply, auto* out) {
+                                                                           out->set_state(ToProto(reply.state));
+                                                                           out->set_warning(reply.warning);
+                                                                         }),
       ByCore<v1::RetryTaskRequest, v1::RetryTaskResponse, RetryReply>(
           kChanges, Right::kOperate, scope::Task(), route::ByTask(),
-          [](auto&, auto& reply, auto* out) { SetTimestamp(reply.run_time, out->mutable_run_time()); }),
+          [](auto&, auto& reply, auto* out) {
+            SetTimestamp(reply.run_time, out->mutable_run_time());
+            out->set_warning(reply.warning);
+          }),
       Unary<v1::RerunTaskRequest, v1::RerunTaskResponse>(kChanges, Right::kEnqueue, scope::Task(), route::ByTask(),
                                                          RerunTask),
       Unary<v1::CreateResultLinkRequest, v1::CreateResultLinkResponse>(kChanges, Right::kReadPayloads, scope::Task(),

@@ -113,6 +113,11 @@ class TaskUpdater final : public std::enable_shared_from_this<TaskUpdater> {
     const auto* update = std::get_if<UpdateReply>(&reply.value);
     if (update == nullptr)
       return call_.End(absl::InternalError("internal error: unexpected response from the broker core"));
+    if (!update->warning.empty()) {
+      v1::Warning& warning = *response_.add_warnings();
+      warning.set_code("compensated-retry");
+      warning.set_message(update->warning);
+    }
     response_.set_revision(update->revision);
     SetTimestamp(update->run_time, response_.mutable_run_time());
     call_.End(absl::OkStatus());

@@ -1,6 +1,7 @@
 #include "broker/core/admin/queue_admin.h"
 
 #include <algorithm>
+#include <set>
 
 #include "broker/core/dead_letter/targets.h"
 #include "broker/core/events/event_queue.h"
@@ -311,7 +312,7 @@ absl::Status QueueAdmin::Delete(QueueState* queue, bool force) {
   return absl::OkStatus();
 }
 
-void QueueAdmin::Apply(const DeadTasksCommand& command) {
+void QueueAdmin::Apply(const DeadTasksCommand& command, absl::FunctionRef<TaskId(TaskId)> find_compensated) {
   QueueState* queue = Find(command.ticket, command.queue);
   if (queue == nullptr) return;
   const TypeId type = context_.state.FindBaseType(command.type);
@@ -321,6 +322,12 @@ void QueueAdmin::Apply(const DeadTasksCommand& command) {
   // Collected first: what is done to them changes the index that is scanned. With a type, others are passed over,
   // within a bound.
   std::vector<std::pair<TaskId, records::TaskRecord>> chosen;
+  std::set<TaskId> compensated;
+  const auto may_redrive = [&](TaskId task) {
+    const TaskId workflow = find_compensated(task);
+    if (!workflow.empty() && compensated.size() < flows::kMaxListedCompensated) compensated.insert(workflow);
+    return workflow.empty() && lifecycle_.MayRedrive(task);
+  };
   uint32_t looked_at = 0;
   bool exhausted = true;
   const std::string prefix = context_.keys.DonePrefix(queue->id, State::kDead);
@@ -338,7 +345,7 @@ void QueueAdmin::Apply(const DeadTasksCommand& command) {
     if (!record.ok()) {
       context_.Unreadable(record.status(), "task " + task.ToString());
     } else if (type.empty() || context_.state.BaseType(TypeId(record->type_id())) == type) {
-      if (command.verb == DeadVerb::kRedrive && !lifecycle_.MayRedrive(task)) return true;
+      if (command.verb == DeadVerb::kRedrive && !may_redrive(task)) return true;
       chosen.emplace_back(task, *std::move(record));
     }
     return true;
@@ -356,7 +363,8 @@ void QueueAdmin::Apply(const DeadTasksCommand& command) {
     }
   }
   context_.effects.needs_sync = true;
-  context_.ReplyTo(command.ticket, DeadTasksReply{changed, queue->counters.dead, exhausted});
+  context_.ReplyTo(command.ticket,
+                   DeadTasksReply{changed, queue->counters.dead, exhausted, {compensated.begin(), compensated.end()}});
 }
 
 }  // namespace penstock::broker

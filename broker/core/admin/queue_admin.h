@@ -28,7 +28,8 @@ class QueueAdmin {
         pauses_(context, dispatcher.meters()) {}
 
   void Apply(const QueueCommand& command);
-  void Apply(const DeadTasksCommand& command);
+  // `find_compensated` returns the workflow because of which a redrive must skip a task, or an empty ID.
+  void Apply(const DeadTasksCommand& command, absl::FunctionRef<TaskId(TaskId)> find_compensated);
   void Apply(const ListKeysCommand& command);
   void Apply(const ReleaseKeyCommand& command);
   void Apply(const RaiseWarningCommand& command);

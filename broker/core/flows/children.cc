@@ -5,6 +5,7 @@
 
 #include "broker/core/flows/json_values.h"
 #include "broker/core/flows/key_deadlock.h"
+#include "broker/core/flows/step_warnings.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
 
@@ -35,10 +36,11 @@ bool MayExceedLimit(Env& env, const Flow& flow, const StepRecord& map) {
 }
 
 // Lifecycle::Workflows::Revive updates the step.
-bool RedriveIfDead(Env& env, TaskId child) {
+bool RedriveIfDead(Env& env, const Flow& flow, TaskId child) {
   if (child.empty()) return false;
   env.Spend(4);
   auto stored = env.lifecycle.Load(child);
+  if (stored.ok()) WarnIfChildRepeatsSteps(env, flow, *stored);
   return stored.ok() && stored->block != nullptr && IsDead(*stored) && env.lifecycle.Redrive(*std::move(stored)).ok();
 }
 
@@ -77,7 +79,7 @@ absl::Status CheckChild(Env& env, const Flow& flow, const v1::TaskSpec& spec) {
 }
 
 void StartCall(Env& env, Flow* flow, StepRecord* step, const v1::TaskSpec& spec) {
-  if (RedriveIfDead(env, TaskId(step->task_id()))) return;
+  if (RedriveIfDead(env, *flow, TaskId(step->task_id()))) return;
   env.StartStep(flow, step);
   step->clear_task_id();
   ChildBuilder builder(*flow, *step, env.context.clock.offset);
@@ -93,7 +95,7 @@ absl::StatusOr<bool> StartNextChild(Env& env, Flow* flow, StepRecord* map, Child
   const bool is_new = index == map->children();
   ASSIGN_OR_RETURN(ChildPage * page, env.journals.ChangePage(flow, *map, index));
   map->clear_full_queue();
-  if (!is_new && (page->states[slot] != v1::STEP_STATE_FAILED || RedriveIfDead(env, page->ids[slot]))) {
+  if (!is_new && (page->states[slot] != v1::STEP_STATE_FAILED || RedriveIfDead(env, *flow, page->ids[slot]))) {
     env.Spend(1);
     map->set_next_offset(index + 1);
     return true;
@@ -194,7 +196,7 @@ void CancelChild(Env& env, const Flow& flow, TaskId child, std::string_view reas
   env.enqueuer.CloseBlock();
   env.keep_cleanup = !flow.journal.ending().forced();
   const absl::Status status = env.cancel(child, fmt::format("workflow {} {}", flow.id.ToString(), reason));
-  env.keep_cleanup = false;
+  env.keep_cleanup = true;
   // A child that has finished or was purged needs nothing.
   if (status.ok() || absl::IsNotFound(status) || absl::IsFailedPrecondition(status)) return;
   env.context.Unreadable(status, "task " + child.ToString());

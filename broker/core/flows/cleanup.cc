@@ -85,6 +85,7 @@ void ResetStep(Flow* flow, StepRecord* step) {
   fresh.set_name(step->name());
   fresh.set_kind(step->kind());
   fresh.set_type(step->type());
+  fresh.set_always(step->always());
   fresh.set_select_id(step->select_id());
   if (step->has_after_sequence()) fresh.set_after_sequence(step->after_sequence());
   fresh.set_origin_delay(step->origin_delay());

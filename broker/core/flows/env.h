@@ -33,8 +33,8 @@ struct Env {
   std::function<void(const Lease&, const ErrorText*)> count_outcome = {};
   Journals journals{context};
   WorkList work{context};
-  int64_t spent = 0;          // of CoreOptions::workflow_budget in this batch
-  bool keep_cleanup = false;  // the cancellation in progress never counts as a second one
+  int64_t spent = 0;         // of CoreOptions::workflow_budget in this batch
+  bool keep_cleanup = true;  // the cancellation in progress never counts as a second one
 
   Time now() const { return context.now.wall; }
   // One unit is a small task, or 512 bytes.
@@ -46,6 +46,9 @@ struct Env {
   absl::StatusOr<Flow*> Define(TaskId id);
   // Aborted unless `token` is that of the task's lease.
   absl::StatusOr<Lease*> CheckLease(TaskId task, FencingToken token);
+
+  // Raises a warning in the workflow's queue. Returns the message, or "" if the queue ignores the code.
+  std::string Warn(const Flow& flow, std::string_view code, const std::string& message);
 
   void StartStep(Flow* flow, StepRecord* step);
   void EndStep(Flow* flow, StepRecord* step, v1::StepState state);

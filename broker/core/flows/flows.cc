@@ -12,6 +12,7 @@
 #include "broker/core/flows/retry.h"
 #include "broker/core/flows/run_steps.h"
 #include "broker/core/flows/signals.h"
+#include "broker/core/flows/step_warnings.h"
 #include "broker/core/flows/views.h"
 #include "broker/core/warnings/warnings.h"
 
@@ -155,7 +156,9 @@ void Flows::AttemptEnded(TaskId task, records::TaskRecord* record) {
 
 void Flows::Deleted(TaskId task) {
   const auto flow = env_.journals.Load(task);
-  if (Check(task, flow.status())) DiscardJournal(env_, *flow);
+  if (!Check(task, flow.status())) return;
+  WarnIfDeletionSkipsCleanup(env_, **flow);
+  DiscardJournal(env_, *flow);
 }
 
 absl::Status Flows::Revive(const StoredTask& task) { return PrepareRedrive(env_, task); }
@@ -233,6 +236,7 @@ absl::Status Flows::AdvanceBlocked(Flow* flow, const StoredTask& task) {
 
 absl::Status Flows::Finish(Flow* flow, const StoredTask& task) {
   if (!flow->journal.has_ending()) return FinishGraph(env_, *flow, task);
+  if (flow->definition->graph) WarnIfTimeoutSkippedFailureStep(env_, *flow);
   const records::JournalRecord::Ending ending = flow->journal.ending();
   ASSIGN_OR_RETURN(const std::string result, env_.journals.ReadValue(*flow, ending.result()));
   return env_.lifecycle.EndBlocked(task, {.state = static_cast<State>(ending.state()),

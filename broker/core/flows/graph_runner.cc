@@ -9,6 +9,7 @@
 #include "broker/core/flows/graph_inputs.h"
 #include "broker/core/flows/json_values.h"
 #include "broker/core/flows/signals.h"
+#include "broker/core/flows/step_warnings.h"
 #include "broker/core/flows/views.h"
 #include "fmt/format.h"
 
@@ -174,6 +175,7 @@ class GraphPass {
 absl::Status AdvanceGraph(Env& env, Flow* flow) {
   if (flow->journal.steps().empty()) {
     AddGraphSteps(flow->definition->spec.workflow(), &flow->journal);
+    WarnOfUninheritedHeaders(env, *flow);
     flow->journal.set_start_time(env.now());
     env.journals.Changed(flow);
   }

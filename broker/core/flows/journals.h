@@ -82,6 +82,12 @@ struct Join {
   uint32_t count = 0;
 };
 
+// A step of a dead workflow that may have undone work that a retry would keep.
+struct Compensation {
+  TaskId workflow = {};  // empty: there is none
+  std::string step = {};
+};
+
 // A workflow in memory.
 struct Flow {
   TaskId id;
@@ -93,6 +99,8 @@ struct Flow {
   std::map<uint32_t, Join> joins;                            // of large fan-outs, by step id
   bool joining = false;                    // a join continues in a later batch, so this must stay in memory
   const StepRecord* retry_from = nullptr;  // during RetryWorkflow
+  // While it is dead: the result of searching it and its descendants, which each of its dead children needs.
+  std::optional<Compensation> compensation;
 
   // For Journals:
   bool stored = false;

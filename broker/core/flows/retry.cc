@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "broker/core/flows/cleanup.h"
+#include "broker/core/flows/compensation.h"
 #include "broker/core/flows/deferred.h"
 #include "broker/core/flows/run_steps.h"
 #include "fmt/format.h"
@@ -14,27 +15,10 @@ namespace {
 
 int NumberOf(const Flow& flow, const StepRecord& step) { return flow.definition->graph->numbers.at(step.name()); }
 
-// The steps that depend on any of the marked ones, directly or not.
-std::vector<int> Dependents(const Graph& graph, std::vector<bool> marked) {
-  std::vector<int> dependents;
-  for (const int number : graph.order) {
-    const std::vector<int>& dependencies = graph.dependencies[number];
-    if (std::none_of(dependencies.begin(), dependencies.end(), [&](int i) -> bool { return marked[i]; })) continue;
-    marked[number] = true;
-    dependents.push_back(number);
-  }
-  return dependents;
-}
-
-std::vector<int> Dependents(const Flow& flow, const StepRecord& step) {
+std::vector<int> DependentsOf(const Flow& flow, const StepRecord& step) {
   std::vector<bool> marked(flow.journal.steps().size());
   marked[NumberOf(flow, step)] = true;
   return Dependents(*flow.definition->graph, std::move(marked));
-}
-
-bool NeedsRetry(const Flow& flow, const StepRecord& step) {
-  if (step.state() != v1::STEP_STATE_FAILED) return step.state() == v1::STEP_STATE_CANCELLED;
-  return !flow.definition->graph || !flow.definition->spec.workflow().steps(NumberOf(flow, step)).allow_failure();
 }
 
 // Signals address a workflow by its unique key, which it released when it died.
@@ -93,7 +77,7 @@ bool TakesChildBack(const Flow& flow, const StepRecord& step, const StoredTask& 
   }
   // A handler may have caught the failure, and fail_fast has cancelled other steps because of it.
   if (flow.journal.has_ending() || !flow.definition->graph || workflow.fail_fast()) return false;
-  const std::vector<int> dependents = Dependents(flow, step);
+  const std::vector<int> dependents = DependentsOf(flow, step);
   return NeedsRetry(flow, step) && !step.broken() && std::all_of(dependents.begin(), dependents.end(), [&](int i) {
            return flow.journal.steps(i).start_time() == 0;
          });
@@ -112,7 +96,7 @@ absl::Status ReturnToParent(Env& env, TaskId child, const ParentLink& link) {
     step->clear_task_id();
   }
   if (HasEnded(*step)) {
-    for (const int number : Dependents(*flow, *step)) ResetStep(flow, flow->journal.mutable_steps(number));
+    for (const int number : DependentsOf(*flow, *step)) ResetStep(flow, flow->journal.mutable_steps(number));
   }
   env.StartStep(flow, step);
   env.work.Add(flow->id);
@@ -126,11 +110,27 @@ absl::StatusOr<TaskId> ChildAt(Env& env, const Flow& flow, const StepRecord& ste
   return page.states[index % kPageChildren] == v1::STEP_STATE_FAILED ? page.ids[index % kPageChildren] : TaskId();
 }
 
+}  // namespace
+
+std::vector<int> Dependents(const Graph& graph, std::vector<bool> marked) {
+  std::vector<int> dependents;
+  for (const int number : graph.order) {
+    const std::vector<int>& dependencies = graph.dependencies[number];
+    if (std::none_of(dependencies.begin(), dependencies.end(), [&](int i) -> bool { return marked[i]; })) continue;
+    marked[number] = true;
+    dependents.push_back(number);
+  }
+  return dependents;
+}
+
+bool NeedsRetry(const Flow& flow, const StepRecord& step) {
+  if (step.state() != v1::STEP_STATE_FAILED) return step.state() == v1::STEP_STATE_CANCELLED;
+  return !flow.definition->graph || !flow.definition->spec.workflow().steps(NumberOf(flow, step)).allow_failure();
+}
+
 bool ReturnsToParent(const StoredTask& task) {
   return task.block != nullptr && task.extras().parent.task != 0 && task.extras().parent.index != kDeferredIndex;
 }
-
-}  // namespace
 
 absl::Status CheckRedrive(Env& env, const StoredTask& task) {
   if (task.record && task.record->has_steps()) {
@@ -164,6 +164,7 @@ absl::Status PrepareRedrive(Env& env, const StoredTask& task) {
   }
   if (ReturnsToParent(task)) RETURN_IF_ERROR(ReturnToParent(env, task.id, task.extras().parent));
   if (flow == nullptr) return absl::OkStatus();
+  flow->compensation.reset();
   for (const int number : DependentsOfRetried(*flow)) ResetStep(flow, flow->journal.mutable_steps(number));
   for (StepRecord& step : *flow->journal.mutable_steps()) {
     // Reopening the later steps can remove the evidence.
@@ -189,13 +190,14 @@ absl::StatusOr<v1::RetryWorkflowResponse> RetryWorkflow(Env& env, const RetryWor
   }
   if (from != nullptr && IsCase(*from)) from = flow->FindStep(from->select_id());
   flow->retry_from = from;
+  const Compensation compensation = FindCompensation(env, task.id);
   const absl::Status redriven = env.lifecycle.Redrive(std::move(task));
   flow->retry_from = nullptr;
   RETURN_IF_ERROR(redriven);
   env.context.effects.needs_sync = true;
   auto& steps = *flow->journal.mutable_steps();
   if (from != nullptr && flow->definition->graph) {
-    for (const int number : Dependents(*flow, *from)) ResetStep(flow, &steps[number]);
+    for (const int number : DependentsOf(*flow, *from)) ResetStep(flow, &steps[number]);
     ResetStep(flow, from);
   } else {
     // The handler may take another path, so its later steps are removed.
@@ -206,7 +208,9 @@ absl::StatusOr<v1::RetryWorkflowResponse> RetryWorkflow(Env& env, const RetryWor
       steps.RemoveLast();
     }
   }
-  return v1::RetryWorkflowResponse();
+  v1::RetryWorkflowResponse response;
+  response.set_warning(WarnOfResumption(env, compensation));
+  return response;
 }
 
 }  // namespace penstock::broker::flows

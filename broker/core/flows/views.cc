@@ -73,6 +73,7 @@ void AddGraphSteps(const v1::Workflow& workflow, records::JournalRecord* journal
     journal->set_last_id(journal->last_id() + 1);
     step->set_id(journal->last_id());
     step->set_name(node.name());
+    step->set_always(node.when() == v1::WorkflowStep::WHEN_ALWAYS);
     step->set_state(v1::STEP_STATE_PENDING);
     step->set_type(node.has_task() ? TypeOf(node.task()) : node.signal());
     if (node.has_task()) {

@@ -46,6 +46,23 @@ void Lifecycle::NoteProvisionalStep(Lease* lease) {
   PutRecord(lease->task, record);
 }
 
+absl::StatusOr<records::TaskRecord> Lifecycle::NewRecordWithTimer(const StoredTask& task) {
+  records::TaskRecord record = NewRecord(task);
+  RETURN_IF_ERROR(LeaveLane(task));
+  Lane* lane = LaneFor(task.lane, task.group);
+  const bool scheduled = record.run_time() > context_.now.wall;
+  if (scheduled) {
+    timers_.CutFromRun(lane->id, record.run_time(), task.id);  // so that it keeps its position
+  } else {
+    record.set_run_time(FreeDue(task, *lane, record.run_time()));
+  }
+  record.set_state(static_cast<uint32_t>(scheduled ? State::kScheduled : State::kAvailable));
+  record.set_lane_id(lane->id.value());
+  timers_.Add(lane, record.run_time(), task.id, 1, scheduled ? TimerKind::kPostponed : TimerKind::kReturned);
+  CountStored(lane->queue, task);
+  return record;
+}
+
 absl::Status Lifecycle::NoteJournal(const StoredTask& task) {
   if (task.record && task.record->has_journal()) return absl::OkStatus();
   Lease* lease = context_.state.FindLease(task.id);
@@ -53,19 +70,7 @@ absl::Status Lifecycle::NoteJournal(const StoredTask& task) {
   if (lease != nullptr) {
     MakeExceptional(lease, &record);
   } else if (!task.record) {
-    // A waiting task with a record needs its own timer.
-    RETURN_IF_ERROR(LeaveLane(task));
-    Lane* lane = LaneFor(task.lane, task.group);
-    const bool scheduled = record.run_time() > context_.now.wall;
-    if (scheduled) {
-      timers_.CutFromRun(lane->id, record.run_time(), task.id);  // so that it keeps its position
-    } else {
-      record.set_run_time(FreeDue(task, *lane, record.run_time()));
-    }
-    record.set_state(static_cast<uint32_t>(scheduled ? State::kScheduled : State::kAvailable));
-    record.set_lane_id(lane->id.value());
-    timers_.Add(lane, record.run_time(), task.id, 1, scheduled ? TimerKind::kPostponed : TimerKind::kReturned);
-    CountStored(lane->queue, task);
+    ASSIGN_OR_RETURN(record, NewRecordWithTimer(task));
   }
   record.set_has_journal(true);
   PutRecord(task.id, record);

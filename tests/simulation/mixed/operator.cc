@@ -43,10 +43,11 @@ void Operator::ActOnTask(TaskId task) {
   switch (context_.random.Below(12)) {
     case 0:
     case 1:
-      return Send("cancel", CancelTaskCommand{Ticket(), task, context_.random.OneIn(2) ? "unwanted" : ""});
+      return Send("cancel",
+                  CancelTaskCommand{Ticket(), task, context_.random.OneIn(2) ? "unwanted" : "", task.value() % 2});
     case 2:
     case 3:
-      return Send("retry", RetryTaskCommand{Ticket(), task, /*force=*/true});
+      return Send("retry", RetryTaskCommand{Ticket(), task, /*force=*/true, /*bulk=*/task.value() % 2 == 1});
     case 4:
       context_.ledger.restarted.insert(task);
       return Send("retry from a step", RetryWorkflowCommand{Ticket(), task, "s0"});
