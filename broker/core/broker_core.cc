@@ -328,7 +328,7 @@ void BrokerCore::Parts::Apply(Command& command) {
           [&](RetryTaskCommand& retry) { Retry(retry); },
           [&](UpdateTaskCommand& update) { Update(update); },
           [&](DeleteTaskCommand& gone) { Delete(gone); },
-          [&](MoveTaskCommand& move) { dead_letter::Mover(context, lifecycle, enqueuer, dispatcher.deliverer()).Apply(move); },
+          [&](MoveTaskCommand& move) { dead_letter::Mover(workflows.env(), dispatcher.deliverer()).Apply(move); },
           [&](ExplainTaskCommand& explain) { explains.push_back(explain); },
           [&](SubscribeCommand& subscribe) { Subscribe(subscribe); },
           [&](PutRecordsCommand& put) { Put(put); },

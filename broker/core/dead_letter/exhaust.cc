@@ -6,12 +6,28 @@
 #include "broker/core/dead_letter/sqs_rules.h"
 #include "broker/core/quarantine/suspicion.h"
 #include "broker/core/tasks/lifecycle.h"
+#include "broker/core/warnings/warnings.h"
+#include "fmt/format.h"
 
 namespace penstock::broker {
+namespace {
+
+void WarnOfUnusableTarget(CoreContext& context, QueueState& source) {
+  const std::string& target = source.settings.dead_letter_queue;
+  warnings::Raise(context, source, "unusable-dead-letter-queue", target, [&] {
+    return fmt::format(
+        "failed tasks stay dead in this queue, because its dead-letter queue {} is missing, draining or at a limit; "
+        "fix that queue, and redrive them",
+        target);
+  });
+}
+
+}  // namespace
 
 void Lifecycle::Exhaust(Lease* lease, const StoredTask* stored, records::TaskRecord&& record, DeadReason reason) {
-  const QueueState* source = context_.state.FindQueue(lease->queue);
+  QueueState* source = context_.state.FindQueue(lease->queue);
   QueueState* target = context_.state.FindQueue(source->settings.dead_letter_queue);
+  if (target == nullptr && !source->settings.dead_letter_queue.empty()) WarnOfUnusableTarget(context_, *source);
   if (target != nullptr && stored != nullptr && dead_letter::CanRelocate(*stored)) {
     // The move would remove its life timeout, and the task would run again.
     if (LifeEnd(stored->extras(), stored->block->create_time(), &record, source) <= context_.now.wall) {
@@ -48,7 +64,18 @@ bool Lifecycle::DeadLetter(Lease* lease, const StoredTask& stored, QueueState* t
   Place place{target, RegisteredType(lease->type), lease->lane(), stored.group};
   place.lane.queue = target->id;
   place.lane.type = RegisteredType(place.lane.type);
-  if (!admit_dead_letter_(place, relocated.spec.size()).ok()) return false;
+  if (!admit_dead_letter_(place, relocated.spec.size()).ok()) {
+    WarnOfUnusableTarget(context_, *source);
+    return false;
+  }
+  if (watchers_.Watched(task) && !has_worker_(*target, place.type)) {
+    warnings::Raise(context_, *source, "awaited-dead-letter", context_.state.TypeName(place.type), [&] {
+      return fmt::format(
+          "a caller keeps waiting for task {}, which moved to the dead-letter queue {}, where no worker handles it; "
+          "start one, wait with a timeout, or remove dead_letter_queue",
+          task.ToString(), target->name);
+    });
+  }
 
   emitter_.Add(*source,
                {.task = task,
@@ -88,6 +115,16 @@ bool Lifecycle::DeadLetter(Lease* lease, const StoredTask& stored, QueueState* t
   context_.state.End(task, {.lease_removed = true}, nullptr, context_.sequence);
   NotifyWatchers(task, State::kAvailable, record->attempt());
   return true;
+}
+
+absl::Status Lifecycle::InheritCheckpoint(const StoredTask& task, std::string_view checkpoint) {
+  ASSIGN_OR_RETURN(records::TaskRecord record, NewRecordWithTimer(task));
+  record.set_has_checkpoint(true);
+  records::CheckpointRecord saved;
+  saved.set_checkpoint(std::string(checkpoint));
+  context_.Put(Family::kTasks, context_.keys.Checkpoint(task.id), saved);
+  PutRecord(task.id, record);
+  return absl::OkStatus();
 }
 
 bool Lifecycle::WasDeadLettered(TaskId task) {

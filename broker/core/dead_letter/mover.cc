@@ -5,11 +5,39 @@
 #include <vector>
 
 #include "broker/core/dead_letter/relocate.h"
+#include "broker/core/flows/child_task.h"
+#include "broker/core/flows/successor.h"
 #include "broker/model/labels.h"
 #include "common/status.h"
 #include "fmt/format.h"
+#include "google/protobuf/util/time_util.h"
 
 namespace penstock::broker::dead_letter {
+namespace {
+
+// The unique key that the copy of a task should have; empty: none. `spec` is relocated.
+std::string UniqueKeyAfterMove(const SlotExtras& extras, const v1::TaskSpec& spec, const QueueState& target) {
+  // SQS does not deduplicate moved messages.
+  if (extras.follows_retention || target.metadata->message_retention != 0) return "";
+  // The window of a dead-lettered task has continued in its source queue.
+  if (extras.unique_key.empty() && extras.unique_window != 0) return "";
+  const auto former = spec.headers().find(kFormerUniqueKeyHeader);
+  return former == spec.headers().end() ? "" : former->second;
+}
+
+void RestoreUniqueKey(const std::string& key, v1::TaskSpec* spec, Relocated* relocated) {
+  spec->mutable_headers()->erase(kFormerUniqueKeyHeader);
+  v1::UniqueKey& unique = *spec->mutable_unique_key();
+  unique.set_key(key);
+  if (relocated->terms.unique_waiting) unique.set_scope(v1::UNIQUE_SCOPE_WAITING);
+  if (const Span window = relocated->terms.unique_window; window != 0) {
+    *unique.mutable_window() = google::protobuf::util::TimeUtil::MicrosecondsToDuration(window);
+  }
+  relocated->spec.clear();
+  flows::AppendInOrder(*spec, &relocated->spec);
+}
+
+}  // namespace
 
 void Mover::Apply(const MoveTaskCommand& command) {
   const absl::StatusOr<MoveReply> moved = Move(command);
@@ -27,8 +55,7 @@ absl::StatusOr<MoveReply> Mover::Move(const MoveTaskCommand& command) {
     auto first = LoadMovable(FirstWaiting(lane).value_or(task.id));
     if (first.ok()) task = *std::move(first);
   }
-  RETURN_IF_ERROR(Replace(command, task));
-  return MoveReply{task.id};
+  return Replace(command, task);
 }
 
 absl::StatusOr<Lifecycle::StoredTask> Mover::LoadMovable(TaskId task) {
@@ -58,7 +85,7 @@ absl::StatusOr<const QueueState*> Mover::FindTarget(const MoveTaskCommand& comma
                   target == nullptr ? "does not exist; create it" : "is draining; resume it"));
 }
 
-absl::Status Mover::Replace(const MoveTaskCommand& command, const Lifecycle::StoredTask& task) {
+absl::StatusOr<MoveReply> Mover::Replace(const MoveTaskCommand& command, const Lifecycle::StoredTask& task) {
   v1::TaskSpec spec;
   RETURN_IF_ERROR(ParseRecord(task.spec(), &spec));
   const std::string name = command.target.empty() ? (*spec.mutable_headers())[kDeadLetterSourceHeader] : command.target;
@@ -76,11 +103,17 @@ absl::Status Mover::Replace(const MoveTaskCommand& command, const Lifecycle::Sto
   const Time due = task.record ? task.record->run_time() : task.extras().run_time;
   const bool scheduled = due > context_.now.wall && task.state_until_due() == State::kScheduled;
   if (!scheduled) spec.clear_start();
-  const Relocated relocated = Relocate(task, &spec, *target, keeps_timeout ? task.extras().life_timeout : retention);
+  Relocated relocated = Relocate(task, &spec, *target, keeps_timeout ? task.extras().life_timeout : retention);
   const std::string labels = LabelText(spec.worker_labels());
 
   std::vector<NewTask> copies(1);
   NewTask& copy = copies.front();
+  const std::string unique_key = UniqueKeyAfterMove(task.extras(), spec, *target);
+  if (!unique_key.empty() &&
+      absl::IsNotFound(context_.commit.Get(Family::kIndex, context_.keys.Unique(target->id, unique_key)).status())) {
+    RestoreUniqueKey(unique_key, &spec, &relocated);
+    copy.unique_key = unique_key;
+  }
   copy.terms() = relocated.terms;
   copy.queue = name;
   copy.type = spec.type();
@@ -90,9 +123,26 @@ absl::Status Mover::Replace(const MoveTaskCommand& command, const Lifecycle::Sto
   copy.labels = labels;
   copy.run_time = scheduled ? due : 0;
   copy.spec = relocated.spec;
-  RETURN_IF_ERROR(enqueuer_.Admit(copies, task.id));
+  RETURN_IF_ERROR(Exchange(task, copies));
+  return MoveReply{task.id, /*lost_unique_key=*/copy.unique_key != unique_key};
+}
+
+absl::Status Mover::Exchange(const Lifecycle::StoredTask& task, const std::vector<NewTask>& copies) {
+  const std::optional<std::string> checkpoint =
+      task.record ? lifecycle_.LoadCheckpoint(task.id, *task.record) : std::nullopt;
+  flows::UnreadSignals signals;
+  if (task.record && task.record->has_journal()) {
+    ASSIGN_OR_RETURN(signals, flows::CopySignals(env_, task.id));
+  }
+  RETURN_IF_ERROR(env_.enqueuer.Admit(copies, task.id));
   RETURN_IF_ERROR(lifecycle_.Delete(task.id));
-  enqueuer_.Add(copies);
+  const TaskId id = env_.enqueuer.Add(copies).front().task;
+  if (checkpoint) {
+    env_.enqueuer.CloseBlock();
+    ASSIGN_OR_RETURN(const Lifecycle::StoredTask copy, lifecycle_.Load(id));
+    RETURN_IF_ERROR(lifecycle_.InheritCheckpoint(copy, *checkpoint));
+  }
+  if (!signals.empty()) RETURN_IF_ERROR(flows::PassSignals(env_, id, signals));
   return absl::OkStatus();
 }
 

@@ -2,8 +2,10 @@
 #define PENSTOCK_BROKER_CORE_DEAD_LETTER_MOVER_H_
 
 #include <optional>
+#include <vector>
 
 #include "broker/core/dispatch/deliverer.h"
+#include "broker/core/flows/env.h"
 #include "broker/core/tasks/enqueuer.h"
 
 namespace penstock::broker::dead_letter {
@@ -15,8 +17,7 @@ namespace penstock::broker::dead_letter {
 //   InvalidArgument, PermissionDenied  the target is unusable
 class Mover {
  public:
-  Mover(CoreContext& context, Lifecycle& lifecycle, Enqueuer& enqueuer, Deliverer& deliverer)
-      : context_(context), lifecycle_(lifecycle), enqueuer_(enqueuer), deliverer_(deliverer) {}
+  Mover(flows::Env& env, Deliverer& deliverer) : env_(env), deliverer_(deliverer) {}
 
   void Apply(const MoveTaskCommand& command);
 
@@ -25,11 +26,13 @@ class Mover {
   absl::StatusOr<Lifecycle::StoredTask> LoadMovable(TaskId task);
   std::optional<TaskId> FirstWaiting(Lane* lane);
   absl::StatusOr<const QueueState*> FindTarget(const MoveTaskCommand& command, const std::string& name);
-  absl::Status Replace(const MoveTaskCommand& command, const Lifecycle::StoredTask& task);
+  absl::StatusOr<MoveReply> Replace(const MoveTaskCommand& command, const Lifecycle::StoredTask& task);
+  // Deletes the task, and enqueues its one copy with its checkpoint and unread signals.
+  absl::Status Exchange(const Lifecycle::StoredTask& task, const std::vector<NewTask>& copies);
 
-  CoreContext& context_;
-  Lifecycle& lifecycle_;
-  Enqueuer& enqueuer_;
+  flows::Env& env_;
+  CoreContext& context_ = env_.context;
+  Lifecycle& lifecycle_ = env_.lifecycle;
   Deliverer& deliverer_;
 };
 

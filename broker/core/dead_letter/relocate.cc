@@ -18,15 +18,14 @@ void SerializeWithSortedMaps(const v1::TaskSpec& spec, std::string* out) {
 }  // namespace
 
 bool CanRelocate(const Lifecycle::StoredTask& task) {
-  return task.block != nullptr && task.extras().parent.task == 0 && !(task.record && task.record->has_journal());
+  return task.block != nullptr && task.extras().parent.task == 0 && !(task.record && task.record->has_steps());
 }
 
 Relocated Relocate(const Lifecycle::StoredTask& task, v1::TaskSpec* spec, const QueueState& target, Span life_timeout) {
   Relocated relocated{task.extras(), {}};
   spec->set_queue(target.name);
 
-  relocated.terms.unique_window = 0;
-  relocated.terms.unique_waiting = false;
+  // The terms keep the scope of the unique key, for a move back.
   if (spec->has_unique_key()) (*spec->mutable_headers())[kFormerUniqueKeyHeader] = spec->unique_key().key();
   spec->clear_unique_key();
   relocated.terms.cached = false;

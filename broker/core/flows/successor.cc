@@ -12,8 +12,8 @@ namespace penstock::broker::flows {
 namespace {
 
 struct Inheritance {
-  size_t successor = 0;                                 // among the follow-up tasks
-  std::vector<records::JournalRecord::Signal> signals;  // with their data inline
+  size_t successor = 0;  // among the follow-up tasks
+  UnreadSignals signals;
 };
 
 absl::StatusOr<Inheritance> TakeInheritance(Env& env, TaskId id, const std::vector<NewTask>& follow_ups) {
@@ -32,17 +32,26 @@ absl::StatusOr<Inheritance> TakeInheritance(Env& env, TaskId id, const std::vect
   // Within a unique window, the successor is a duplicate.
   if (holder.ok() && holder->until() > env.now()) return inheritance;
   inheritance.successor = static_cast<size_t>(successor - follow_ups.begin());
-  for (records::JournalRecord::Signal signal : flow->journal.signals()) {
-    ASSIGN_OR_RETURN(std::string data, env.journals.ReadValue(*flow, signal.value()));
-    signal.mutable_value()->set_data(std::move(data));
-    inheritance.signals.push_back(std::move(signal));
-  }
+  ASSIGN_OR_RETURN(inheritance.signals, CopySignals(env, id));
   for (const auto& signal : flow->journal.signals()) DiscardValue(flow, signal.value());
   flow->journal.clear_signals();
   return inheritance;
 }
 
-absl::Status PassInheritance(Env& env, TaskId id, const Inheritance& inheritance) {
+}  // namespace
+
+absl::StatusOr<UnreadSignals> CopySignals(Env& env, TaskId id) {
+  ASSIGN_OR_RETURN(const Flow* flow, env.journals.Load(id));
+  UnreadSignals signals;
+  for (records::JournalRecord::Signal signal : flow->journal.signals()) {
+    ASSIGN_OR_RETURN(std::string data, env.journals.ReadValue(*flow, signal.value()));
+    signal.mutable_value()->set_data(std::move(data));
+    signals.push_back(std::move(signal));
+  }
+  return signals;
+}
+
+absl::Status PassSignals(Env& env, TaskId id, const UnreadSignals& signals) {
   env.enqueuer.CloseBlock();
   ASSIGN_OR_RETURN(const StoredTask task, env.lifecycle.LoadUnfinished(id));
   ASSIGN_OR_RETURN(Flow * flow, env.Define(task));
@@ -50,13 +59,11 @@ absl::Status PassInheritance(Env& env, TaskId id, const Inheritance& inheritance
   // The key may have had another holder, which has signals of its own.
   auto& unread = *flow->journal.mutable_signals();
   const int own = unread.size();
-  for (const auto& signal : inheritance.signals) AppendSignal(env, flow, signal);
+  for (const auto& signal : signals) AppendSignal(env, flow, signal);
   std::rotate(unread.pointer_begin(), unread.pointer_begin() + own, unread.pointer_end());
   env.work.Add(id);
   return absl::OkStatus();
 }
-
-}  // namespace
 
 void CompleteWithFollowUps(Env& env, Lease* lease, std::string_view worker, const TaskOutcome& outcome) {
   const auto inheritance = lease->exceptional ? TakeInheritance(env, outcome.task, *outcome.enqueue) : Inheritance();
@@ -64,7 +71,7 @@ void CompleteWithFollowUps(Env& env, Lease* lease, std::string_view worker, cons
   const std::vector<EnqueueResult> results = env.enqueuer.Add(*outcome.enqueue);
   absl::Status status = inheritance.status();
   if (inheritance.ok() && !inheritance->signals.empty()) {
-    status = PassInheritance(env, results[inheritance->successor].task, *inheritance);
+    status = PassSignals(env, results[inheritance->successor].task, inheritance->signals);
   }
   if (!status.ok()) env.context.Unreadable(status, "the unread signals of task " + outcome.task.ToString());
 }
