@@ -27,6 +27,8 @@ export interface Outcome {
   link?: { href: string; text: string };
   /** A text to copy. The dialog stays open to show it. */
   copy?: string;
+  /** A side effect that the user must see. The dialog stays open to show it. */
+  warning?: string;
   /** Where to go, since what the page showed is gone. */
   leaveTo?: string;
 }

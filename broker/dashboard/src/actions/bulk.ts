@@ -1,5 +1,5 @@
 // Actions on many tasks: those that the user selected, or those that match a filter when the dialog counts them.
-import { countBatch, isRunning, sizeOf, startBatch, waitForJob, type Batch } from '../api/bulk_jobs';
+import { countBatch, isRunning, sizeOf, startBatch, waitForJob, warningsOf, type Batch } from '../api/bulk_jobs';
 import { call } from '../api/connect';
 import { isUnfinished, num, stateOf, toTaskState, type State } from '../api/values';
 import type { BulkAction, BulkJob, Queue, Task, TaskFilter } from '../gen/api';
@@ -76,6 +76,7 @@ async function runBatches(verb: BulkVerb, { batches, values, requestId, report }
   const spec = { action, rate: rate && rate.tasks / rate.period, reason: values.reason };
   const expected = Math.min(sizeOf(batches), limit ?? Infinity);
   let done = 0;
+  const warnings: string[] = [];
   for (const [at, batch] of batches.entries()) {
     // The limit also tells the bulk jobs page how many tasks remain.
     const job = await startBatch(
@@ -86,12 +87,14 @@ async function runBatches(verb: BulkVerb, { batches, values, requestId, report }
     if (rate) continue;
     const progress = ({ changed }: BulkJob) =>
       report(`${count(done + num(changed))} of ${count(expected)} ${participle}`);
-    done += num((await waitForJob(job, progress)).changed);
+    const ended = await waitForJob(job, progress);
+    done += num(ended.changed);
+    warnings.push(...warningsOf(ended));
   }
   if (rate) return { text: 'Bulk job started.', link: { href: href('bulk'), text: 'View progress' } };
   const skipped =
     done < expected ? ` Skipped ${some(expected - done, 'task')} that could no longer be ${participle}.` : '';
-  return { text: `${some(done, 'task')} ${participle}.${skipped}` };
+  return { text: `${some(done, 'task')} ${participle}.${skipped}`, warning: warnings.join('; ') };
 }
 
 /** `queue` is absent if the tasks can be in several queues. */

@@ -28,14 +28,15 @@ function editTask({ taskId = '', spec = {}, state, priority = 5, revision = 0, w
       command('task update', [taskId], { ...keepingEmpty(changed(fields, values)), revision: String(revision), retry }),
     async run({ values }) {
       const edits = specChanges(requireChange(changed(fields, values)), values);
-      await call('TaskService/UpdateTask', {
+      const { warnings } = await call('TaskService/UpdateTask', {
         taskId,
         spec: edits,
         updateMask: Object.keys(edits).join(','),
         revision,
         retry,
       });
-      return { text: retry ? 'Task updated and retried.' : 'Task updated.' };
+      const warning = warnings?.map(({ message }) => message).join('; ');
+      return { text: retry ? 'Task updated and retried.' : 'Task updated.', warning };
     },
   };
 }
@@ -81,8 +82,8 @@ export function taskActions(task: Task, workflow?: GetWorkflowResponse, why?: Ex
       concerns,
       line: () => command('task retry', [taskId]),
       async run() {
-        await call('TaskService/RetryTask', { taskId });
-        return { text: 'The task is available.' };
+        const { warning } = await call('TaskService/RetryTask', { taskId });
+        return { text: 'The task is available.', warning };
       },
     },
     {
@@ -141,9 +142,11 @@ export function taskActions(task: Task, workflow?: GetWorkflowResponse, why?: Ex
       fields: [{ name: 'reason', label: 'Reason', hint: 'Optional' }],
       concerns,
       line: (values) => command('task cancel', [taskId], values),
-      async run({ values }) {
-        const after = await call('TaskService/CancelTask', { taskId, reason: values.reason });
-        return { text: isUnfinished(stateOf(after.state)) ? 'Cancellation requested.' : `${noun} cancelled.` };
+      async run({ values, requestId }) {
+        const after = await call('TaskService/CancelTask', { taskId, reason: values.reason, requestId });
+        const text = isUnfinished(stateOf(after.state)) ? 'Cancellation requested.' : `${noun} cancelled.`;
+        // The dialog has already explained a second cancellation.
+        return { text, warning: workflow?.ending ? undefined : after.warning };
       },
     },
     {

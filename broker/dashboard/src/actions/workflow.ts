@@ -45,11 +45,11 @@ export const retryWorkflow = ({ taskId = '', state, spec }: Task, fromStep?: str
   offered: mayChange('operate', spec?.queue) && state === 'TASK_STATE_DEAD',
   verb: 'Retry workflow',
   title: `Retry ${taskId}`,
-  text: 'Completed steps keep their results. Dead children are redriven, and missing ones are enqueued again.',
+  text: 'Completed steps keep their results. Dead children are redriven, and missing ones are enqueued again. If a compensation has undone a step, retry from that step instead.',
   line: () => command('workflow retry', [taskId], { from: fromStep }),
   async run() {
-    await call('WorkflowService/RetryWorkflow', { taskId, fromStep });
-    return { text: 'Workflow retried.' };
+    const { warning } = await call('WorkflowService/RetryWorkflow', { taskId, fromStep });
+    return { text: 'Workflow retried.', warning };
   },
 });
 

@@ -16,6 +16,11 @@ export const sizeOf = (batches: Batch[]): number => batches.reduce((sum, { size 
 
 export const isRunning = (job: BulkJob): boolean => job.state === 'BULK_JOB_STATE_RUNNING';
 
+export function warningsOf({ warnings = [], compensatedWorkflowIds: ids = [] }: BulkJob): string[] {
+  const skipped = `skipped workflows whose compensation or cleanup has run; retry each from the first step that must run again: ${ids.join(', ')}`;
+  return ids.length > 0 ? [...warnings, skipped] : warnings;
+}
+
 /** Throws if the job fails or is stopped. Aborting `signal` stops the job. */
 export async function waitForJob(
   started: BulkJob,

@@ -1,5 +1,5 @@
 import { stopJob } from '../actions/bulk';
-import { isRunning } from '../api/bulk_jobs';
+import { isRunning, warningsOf } from '../api/bulk_jobs';
 import { call } from '../api/connect';
 import { enumWords, num, stateOf } from '../api/values';
 import type { BulkJob, Queue } from '../gen/api';
@@ -46,7 +46,9 @@ const columns = (queues: Queue[]): Column<BulkJob>[] => [
   {
     title: 'Job',
     kind: 'text',
-    cell({ jobId, error, spec: { action, filter = {}, dryRun, limit, targetQueue: to, rate: perSecond } = {} }) {
+    cell(job) {
+      const { jobId, error, spec: { action, filter = {}, dryRun, limit, targetQueue: to, rate: perSecond } = {} } = job;
+      const warning = warningsOf(job).join('; ');
       const { queue, ...others } = toParams(filter);
       const terms = Object.entries({ ...others, to, limit, rate: perSecond && rate(perSecond) }).filter(
         ([, value]) => value,
@@ -59,6 +61,7 @@ const columns = (queues: Queue[]): Column<BulkJob>[] => [
           </a>
           <small class="clipped">{[jobId, ...terms.map((term) => term.join(' '))].join(' · ')}</small>
           {error && <small class="alarm">{error}</small>}
+          {warning && <small class="alarm">{warning}</small>}
         </>
       );
     },

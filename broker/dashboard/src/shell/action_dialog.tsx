@@ -181,7 +181,7 @@ function Asking({ action, onDone }: { action: Action; onDone: (outcome: Outcome)
 function Dialog({ action }: { action: Action }) {
   const [shown, show] = useState<Outcome>();
   const onDone = (outcome: Outcome) => {
-    if (outcome.copy) return show(outcome);
+    if (outcome.copy || outcome.warning) return show(outcome);
     lastOutcome.set(outcome);
     // The reader may have closed this dialog meanwhile, and gone elsewhere.
     if (openAction.value !== action) return;
@@ -190,10 +190,11 @@ function Dialog({ action }: { action: Action }) {
   };
   return (
     <Modal title={action.title} onClose={close}>
-      {shown?.copy ? (
+      {shown ? (
         <div class="stack">
           <p role="status">{shown.text}</p>
-          <Copyable text={shown.copy} />
+          {shown.warning && <p role="alert">Warning: {shown.warning}</p>}
+          {shown.copy && <Copyable text={shown.copy} />}
           <div class="buttons">
             <button type="button" onClick={close}>
               Close

@@ -277,6 +277,31 @@ test('a fan-out of 100,000 shows its progress and leads to its failed children',
   assert.equal(await tab.page.getByLabel('Parent workflow').inputValue(), taskId);
 });
 
+test('a redrive lists compensated workflows, and a retry warns', async (t) => {
+  const broker = await startBroker(t);
+  await broker.worker('w', ['imports'], { charge: 'true', refund: 'true' });
+  const task = graph([
+    { name: 'charge', task: once('charge') },
+    { name: 'approve', signal: 'approved', timeout: '0.001s', dependsOn: ['charge'] },
+    { name: 'refund', task: once('refund'), dependsOn: ['approve'], when: 'WHEN_FAILURE' },
+  ]);
+  const id = await broker.enqueue(task);
+  await broker.reaches('dead', id);
+  const tab = await openTab(t, broker.url);
+  for (const [page, verb, warning] of [
+    ['dead', 'Redrive', `must run again: ${id}`],
+    [`tasks/${id}`, 'Retry workflow', 'refund may have undone'],
+  ] as const) {
+    await tab.open(page);
+    await tab.button(verb).click();
+    await tab.dialog.locator('button.main').click();
+    await tab.see(new RegExp(warning), tab.dialog);
+    await tab.page.keyboard.press('Escape');
+  }
+  await tab.open('bulk');
+  await tab.see(new RegExp(`must run again: ${id}`));
+});
+
 test('workflow actions follow the permissions', async (t) => {
   const offered = {
     read: [[], []],
