@@ -122,5 +122,9 @@ penstock_library(penstock_core
     recovery/journal_audit.cc
     recovery/journal_parts.cc
     recovery/journal_repair.cc
+  UNIT
+    declarations/dead_hook.cc
+    declarations/declared_schedules.cc
+    declarations/fingerprint.cc
   DEPENDS penstock_storage penstock_records penstock_status_details absl::btree absl::flat_hash_map absl::flat_hash_set
           absl::node_hash_map absl::span)

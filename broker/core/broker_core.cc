@@ -16,6 +16,8 @@
 #include "broker/core/cursors/cursor_table.h"
 #include "broker/core/cursors/source_table.h"
 #include "broker/core/dead_letter/mover.h"
+#include "broker/core/declarations/dead_hook.h"
+#include "broker/core/declarations/declared_schedules.h"
 #include "broker/core/demand/count.h"
 #include "broker/core/dispatch/dispatcher.h"
 #include "broker/core/dispatch/sessions.h"
@@ -111,6 +113,7 @@ struct BrokerCore::Parts {
   }
 
   void Apply(Command& command);
+  void OpenSession(const OpenSessionCommand& command);
   // Enqueues the tasks of a command that has a cursor or cache lookups.
   absl::StatusOr<EnqueueReply> Submit(const EnqueueCommand& command);
   absl::StatusOr<EnqueueReply> SubmitInOrder(EnqueueCommand& command);
@@ -165,6 +168,7 @@ struct BrokerCore::Parts {
   result_cache::Entries cache_entries{context, lifecycle};
   cursors::CursorTable cursor_table{context};
   cursors::SourceTable source_table{context};
+  declarations::DeclaredSchedules declared_schedules{context, sessions, enqueuer, schedules};
 
   Applied applied;
   std::vector<ExplainTaskCommand> explains;  // of this step
@@ -218,6 +222,7 @@ absl::StatusOr<std::unique_ptr<BrokerCore>> BrokerCore::Recover(const CoreOption
     return std::unique_ptr<BrokerCore>(new BrokerCore(std::move(parts)));
   }
   parts->janitor.Restore();
+  parts->declared_schedules.Restore();
   RETURN_IF_ERROR(parts->workflows.Restore());
   if (epoch == 0) epoch = NextEpoch(parts->applied.epoch, now.wall, options.numbers_begin);
   if (epoch <= parts->applied.epoch) {
@@ -268,6 +273,7 @@ CoreBatch BrokerCore::Step(absl::Span<Command> commands, CoreNow now) {
   parts_->more_work = !parts_->AnswerLists();
   if (!parts_->schedules.Tick()) parts_->more_work = true;
   if (!parts_->sessions.Tick()) parts_->more_work = true;
+  parts_->declared_schedules.Tick();
   if (!parts_->pull_leases.Tick()) parts_->more_work = true;
   if (!parts_->moments.Tick()) parts_->more_work = true;
   parts_->AdvanceTimers();
@@ -314,9 +320,15 @@ void BrokerCore::Parts::Apply(Command& command) {
           [&](cursors::SourceCommand& source) { context.ReplyTo(source.ticket, source_table.Apply(source)); },
           [&](result_cache::GetCommand& get) { cache_entries.Apply(get); },
           [&](result_cache::InvalidateCommand& invalidate) { cache_entries.Apply(invalidate); },
-          [&](SessionInput& input) { sessions.Input(input); },
-          [&](OpenSessionCommand& open) { sessions.Open(open); },
-          [&](SessionBroken& broken) { sessions.Broken(broken.stream); },
+          [&](SessionInput& input) {
+            sessions.Input(input);
+            if (input.goodbye) declared_schedules.CheckSoon();
+          },
+          [&](OpenSessionCommand& open) { OpenSession(open); },
+          [&](SessionBroken& broken) {
+            sessions.Broken(broken.stream);
+            declared_schedules.CheckSoon();
+          },
           [&](DrainWorkerCommand& drain) { sessions.Drain(drain); },
           [&](GetTaskCommand& get) {
             ShowRecord(get.task);
@@ -354,7 +366,10 @@ void BrokerCore::Parts::Apply(Command& command) {
           [&](RaiseWarningCommand& warning) { queue_admin.Apply(warning); },
           [&](DismissWarningCommand& dismiss) { queue_admin.Apply(dismiss); },
           [&](StatusCommand& status) { queries.Answer(status, applied.epoch, source_table); },
-          [&](ScheduleCommand& schedule) { schedules.Apply(schedule); },
+          [&](ScheduleCommand& schedule) {
+            schedules.Apply(schedule);
+            if (!schedule.read_only()) declared_schedules.CheckSoon();
+          },
           [&](ListSchedulesCommand& list) { schedules.Answer(list); },
           [&](ThrottleCommand& throttle) { throttles.Apply(throttle); },
           [&](ListThrottlesCommand& list) { throttles.Answer(list); },
@@ -379,6 +394,14 @@ void BrokerCore::Parts::Apply(Command& command) {
           },
       },
       command);
+}
+
+void BrokerCore::Parts::OpenSession(const OpenSessionCommand& command) {
+  sessions.Open(command);
+  std::optional<SessionWelcome>& welcome = context.MessageFor(command.stream).welcome;
+  if (!welcome) return;
+  declared_schedules.AddWorker(command, &*welcome);
+  declarations::CheckDeadHook(context, command, &*welcome);
 }
 
 absl::StatusOr<EnqueueReply> BrokerCore::Parts::Submit(const EnqueueCommand& command) {

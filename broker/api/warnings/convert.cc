@@ -17,7 +17,16 @@ namespace {
 
 // Each has a row in docs/reference/warnings.md.
 constexpr auto kWarningCodes = std::to_array<std::string_view>({
+    "bypassed-throttle",
+    "ignored-sqs-encryption",
+    "ignored-sqs-policy",
+    "lost-tick",
     "partial-dead-hook",
+    "recreated-queue",
+    "reset-deduplication",
+    "reset-group-weights",
+    "revoked-permission",
+    "uncounted-backlog",
     "undeclared-schedule",
     "unread-signals",
 });

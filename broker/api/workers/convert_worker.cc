@@ -5,6 +5,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "broker/api/access/gate.h"
 #include "broker/api/fields.h"
+#include "broker/api/warnings/convert.h"
 #include "broker/api/workflows/permissions.h"
 #include "broker/api/workflows/validate.h"
 #include "common/ansi.h"
@@ -160,7 +161,7 @@ absl::Status ConvertOutcome(v1::TaskOutcome* from, const ApiLimits& limits, Time
       outcome->keep_backoff = failed->keep_backoff();
       CutError(failed->mutable_error(), limits.error_text);
       outcome->kind = failed->reject() ? OutcomeKind::kRejected : OutcomeKind::kFailed;
-      outcome->error = {failed->error().type(), failed->error().message(), failed->error().detail()};
+      outcome->error = {failed->error().type(), failed->error().message(), failed->error().detail(), &failed->error()};
       return absl::OkStatus();
     }
     case v1::TaskOutcome::kSnoozed: {
@@ -354,6 +355,18 @@ absl::StatusOr<Sized<OpenSessionCommand>> ToCommand(const v1::Hello& hello, cons
   command.concurrency = static_cast<uint32_t>(hello.concurrency());
   command.host = hello.host();
   command.durable_steps = hello.durable_steps();
+  command.local_dead_hook = hello.local_dead_hook();
+  if (hello.has_declared_schedules()) {
+    constexpr size_t kMaxDeclaredSchedules = 10'000;
+    const auto& names = hello.declared_schedules().names();
+    RETURN_IF_ERROR(CheckCount(FieldPath(at, "declared_schedules.names"), static_cast<size_t>(names.size()),
+                               kMaxDeclaredSchedules));
+    auto declared = std::make_shared<std::vector<std::string>>();
+    // CreateSchedule reports an invalid name.
+    for (const std::string& name : names)
+      declared->push_back(name.substr(0, std::min<size_t>(name.find('@'), limits.name)));
+    command.declared_schedules = std::move(declared);
+  }
   command.pid = hello.pid();
   command.version = hello.version();
   sized.bytes = sizeof(OpenSessionCommand) + hello.ByteSizeLong() + command.held_tasks.size() * sizeof(HeldTask);
@@ -405,6 +418,7 @@ void ToProto(const SessionWelcome& welcome, const ApiLimits& limits, const std::
   out->set_max_log_bytes(limits.log);
   out->set_max_checkpoint_bytes(limits.checkpoint);
   out->set_max_message_bytes(limits.message);
+  for (const auto& [queue, warning] : welcome.warnings) ShowWarning(queue, warning, out->add_warnings());
 }
 
 }  // namespace penstock::broker

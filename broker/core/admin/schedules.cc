@@ -1,9 +1,12 @@
 #include "broker/core/admin/schedules.h"
 
+#include <algorithm>
 #include <set>
 
 #include "broker/core/admin/records.h"
+#include "broker/core/declarations/fingerprint.h"
 #include "broker/core/state/checkpoint.h"
+#include "broker/core/warnings/warnings.h"
 #include "common/status.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
@@ -51,6 +54,7 @@ absl::Status Schedules::Restore(const StoreReader& store) {
     ReadRecord(progress, &view);
     schedule->newer_progress = IfNewer(progress);
     bytes_ += view.definition->task.bytes();
+    schedule->fingerprint = declarations::Fingerprint(*view.definition);
     auto ticks = Ticks::Make(ToTickSpec(view.definition->times, view.anchor));
     if (ticks.ok()) {
       schedule->ticks = *std::move(ticks);
@@ -193,6 +197,7 @@ absl::Status Schedules::Update(const ScheduleChange& change, Schedule* schedule)
   }
   bytes_ += definition->task.bytes() - view.definition->task.bytes();
   view.definition = std::move(definition);
+  schedule->fingerprint = declarations::Fingerprint(*view.definition);
   view.update_time = context_.now.wall;
   PutDefinition(*schedule);
   return absl::OkStatus();
@@ -206,6 +211,21 @@ void Schedules::Answer(const ListSchedulesCommand& command) {
   }
   reply.more = next != schedules_.end();
   context_.ReplyTo(command.ticket, std::move(reply));
+}
+
+void Schedules::ForEachActive(absl::FunctionRef<void(const ScheduleView&, uint64_t)> visit) const {
+  for (const auto& [name, schedule] : schedules_) {
+    if (schedule->view.next != kNever) visit(schedule->view, schedule->fingerprint);
+  }
+}
+
+void Schedules::SetDeclarer(std::string_view name, ScheduleDeclarer declarer) {
+  Schedule* schedule = Find(name);
+  auto& current = schedule->view.declarer;
+  const bool same_code = current != nullptr && current->queues == declarer.queues && current->types == declarer.types;
+  current = std::make_shared<const ScheduleDeclarer>(std::move(declarer));
+  // The next tick stores a new session, so that starting a pool does not rewrite each schedule once per worker.
+  if (!same_code) PutProgress(*schedule);
 }
 
 // --- ticks ---
@@ -227,6 +247,7 @@ void Schedules::OnClockSet(Span by) {
     ScheduleView& view = schedule->view;
     const ScheduleTimes& times = view.definition->times;
     if (!schedule->ticks) continue;
+    if (schedule->retry_time != 0) SetNext(schedule.get(), view.next, schedule->retry_time + by);
     if (times.cron.empty() && times.start == 0) {
       auto ticks = Ticks::Make(ToTickSpec(times, view.anchor + by));
       if (!ticks.ok()) continue;  // an interval has nothing that could fail
@@ -258,36 +279,51 @@ int Schedules::PassTick(Schedule* schedule) {
   Time tick = view.next;
   Time following = NextTick(*schedule, tick);
   int looked_at = 1;
+  const bool is_retry = schedule->retry_time != 0;
   // Only the last of several that have come needs a task.
-  while (catch_up != CatchUp::kAll && following <= now) {
+  while (!is_retry && catch_up != CatchUp::kAll && following <= now) {
     ++view.missed_total;
     tick = following;
     if (++looked_at > kMissedCounted) tick = ToMicros(schedule->ticks->Last(ToTime(tick), ToTime(now)));
     following = NextTick(*schedule, tick);
   }
+  Time deadline = catch_up == CatchUp::kAll ? kNever : following;
+  if (catch_up == CatchUp::kNone) deadline = std::min(deadline, tick + kOnTime);
+  const Time retry_time = now + std::clamp((now - tick) / 4, kSecond, kMinute);
   if (catch_up == CatchUp::kNone && now - tick > kOnTime) {
     ++view.missed_total;
-  } else {
-    Fire(schedule, tick);
+  } else if (!Fire(schedule, tick, retry_time < deadline)) {
+    SetNext(schedule, tick, retry_time);
+    return looked_at;
   }
   SetNext(schedule, following);
   return looked_at;
 }
 
-void Schedules::Fire(Schedule* schedule, Time tick) {
+bool Schedules::Fire(Schedule* schedule, Time tick, bool may_retry) {
   ScheduleView& view = schedule->view;
   auto task = MakeTask(schedule, tick);
-  if (task.ok()) return;
+  if (task.ok()) return true;
   if (absl::IsAlreadyExists(task.status())) {
     ++view.skipped_total;
     view.error.clear();
-    return;
+    return true;
   }
-  ++view.failed_total;
   view.error = std::string(task.status().message());
   view.error_time = context_.now.wall;
-  context_.Fact(LogFact::Kind::kScheduleFailed,
-                FormatLogMessage("schedule={} tick={} error={}", view.name, TimeText(tick), view.error));
+  if (schedule->retry_time == 0) {
+    context_.Fact(LogFact::Kind::kScheduleFailed,
+                  FormatLogMessage("schedule={} tick={} error={}", view.name, TimeText(tick), view.error));
+  }
+  if (may_retry && RetryAfterOf(task.status()).value_or(absl::ZeroDuration()) > absl::ZeroDuration()) return false;
+  ++view.failed_total;
+  if (const QueueState* queue = context_.state.FindQueue(view.definition->task.queue)) {
+    warnings::Raise(context_, *queue, "lost-tick", view.name, [&] {
+      return fmt::format("schedule {0} lost its tick of {1} ({2}); to make up for it, run `penstock schedule run {0}`",
+                         view.name, TimeText(tick), view.error);
+    });
+  }
+  return true;
 }
 
 absl::StatusOr<TaskId> Schedules::MakeTask(Schedule* schedule, Time tick) {
@@ -346,11 +382,12 @@ Time Schedules::NextTick(const Schedule& schedule, Time after) {
   return next ? ToMicros(*next) : kNever;
 }
 
-void Schedules::SetNext(Schedule* schedule, Time next) {
+void Schedules::SetNext(Schedule* schedule, Time next, Time retry_time) {
   ScheduleView& view = schedule->view;
-  if (view.next != kNever) due_.erase({view.next, view.name});
+  if (view.next != kNever) due_.erase({schedule->due(), view.name});
   view.next = next;
-  if (next != kNever) due_.emplace(next, view.name);
+  schedule->retry_time = retry_time;
+  if (next != kNever) due_.emplace(schedule->due(), view.name);
 }
 
 void Schedules::PutDefinition(const Schedule& schedule) {

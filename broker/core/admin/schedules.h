@@ -11,6 +11,7 @@
 
 #include "absl/container/btree_map.h"
 #include "absl/container/btree_set.h"
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "broker/core/state/core_context.h"
@@ -40,6 +41,12 @@ class Schedules {
   void Apply(const ScheduleCommand& command);
   void Answer(const ListSchedulesCommand& command);
 
+  size_t size() const { return schedules_.size(); }
+  // Visits the schedules that have a next tick, each with its declarations::Fingerprint.
+  void ForEachActive(absl::FunctionRef<void(const ScheduleView&, uint64_t fingerprint)> visit) const;
+  // REQUIRES: the schedule exists.
+  void SetDeclarer(std::string_view name, ScheduleDeclarer declarer);
+
   // False: there is more to do at this moment. Before anything looks at lanes.
   bool Tick() { return NextTick() > context_.WallNow() || PassTicks(); }
   // When Tick next has work, or kNever.
@@ -57,6 +64,10 @@ class Schedules {
     // What a later version stored of it; see IfNewer (storage/records.h).
     std::string newer_record;
     std::string newer_progress;
+    uint64_t fingerprint = 0;
+    Time retry_time = 0;  // of the next tick, which found its queue full; 0: it has not been tried
+
+    Time due() const { return retry_time != 0 ? retry_time : view.next; }
   };
 
   absl::Status Change(const ScheduleCommand& command, ScheduleReply* reply);
@@ -66,8 +77,8 @@ class Schedules {
   bool PassTicks();
   // Passes its next tick, with those before `now` that need no task of their own. Returns the ticks looked at.
   int PassTick(Schedule* schedule);
-  // The tick's task, unless the overlap policy says no.
-  void Fire(Schedule* schedule, Time tick);
+  // The tick's task, unless the overlap policy says no. False: it is to be retried, which requires `may_retry`.
+  bool Fire(Schedule* schedule, Time tick, bool may_retry);
   // AlreadyExists: the task before it is not finished, or its unique key is taken. Otherwise as the enqueue says.
   absl::StatusOr<TaskId> MakeTask(Schedule* schedule, Time tick);
 
@@ -77,7 +88,7 @@ class Schedules {
   // The first tick after `after`.
   static Time NextTick(const Schedule& schedule, Time after);
   // Its next tick is another one from now on. REQUIRES: it stands in due_ as `view` says.
-  void SetNext(Schedule* schedule, Time next);
+  void SetNext(Schedule* schedule, Time next, Time retry_time = 0);
   void PutDefinition(const Schedule& schedule);
   void PutProgress(const Schedule& schedule);
 
@@ -87,7 +98,7 @@ class Schedules {
   const CancelTask cancel_;
 
   absl::btree_map<std::string, std::unique_ptr<Schedule>, std::less<>> schedules_;
-  // Those that have a next tick, by its time and their name.
+  // Those that have a next tick, by Schedule::due and their name.
   absl::btree_set<std::pair<Time, std::string_view>> due_;
   size_t bytes_ = 0;  // of all tasks held
   tenancy::SharedLimit count_limit_{context_, context_.options.max_schedules};
