@@ -83,11 +83,19 @@ class CountStep {
     for (const Meters::Capacity& capacity : capacities) {
       const auto admitted = count_.admitted.find(capacity.meter);
       const uint64_t used = admitted == count_.admitted.end() ? 0 : admitted->second;
+      if (capacity.tasks == 0 && !count_.awaits_slot) count_.awaits_slot = AwaitsOnlySlots(place);
       if (used >= capacity.tasks) return 0;
       tasks = std::min(tasks, capacity.tasks - used);
     }
     for (const Meters::Capacity& capacity : capacities) count_.admitted[capacity.meter] += tasks;
     return tasks;
+  }
+
+  bool AwaitsOnlySlots(const TaskPlace& place) {
+    const std::vector<MeterVerdict> closed = dispatcher_.meters().CheckAll(place, 1);
+    return std::all_of(closed.begin(), closed.end(), [](const MeterVerdict& verdict) {
+      return verdict.state == MeterState::kFull && !verdict.by_circuit;
+    });
   }
 
   bool Handles(TypeId type) {
@@ -117,6 +125,8 @@ Count Advance(CoreContext& context, Dispatcher& dispatcher, const WorkerPool& po
   count.complete = context.options.paused || step.AddStartable() || count.startable >= kEnoughTasks;
   // Last, so that a task that starts between two steps is not missed.
   if (count.complete) step.AddRunning();
+  // Another pool fills the limit. Without a worker, this pool would never compete for a slot that becomes free.
+  if (count.complete && count.awaits_slot && count.running + count.startable == 0) count.startable = 1;
   return count;
 }
 

@@ -106,6 +106,14 @@ class Counts(DemandCase):
             self.start_one()
         self.assertEqual(self.demand("&queue=sharing"), (3, 0))
 
+    def test_a_pool_gets_one_worker_while_another_fills_their_limit(self) -> None:
+        self.throttle(maxRunning=1)
+        self.add(2)
+        self.start_one()
+        self.assertEqual(self.demand("&type=other"), (0, 0))
+        self.add(5, type="other")
+        self.assertEqual([self.demand("&type=t"), self.demand("&type=other")], [(1, 0), (0, 1)])
+
     def test_a_limit_per_group_uses_the_average_cost(self) -> None:
         self.throttle(maxRunning=10, per="THROTTLE_PER_GROUP")
         self.add(9, group="a", cost=5)
