@@ -85,6 +85,10 @@ std::string RenderThrottle(const CommandContext& context, const v1::Throttle& th
     facts.Add("error types", NamesText(breaker.error_types()));
     facts.Add("circuits", CircuitsText(throttle));
   }
+  for (const v1::Warning& warning : throttle.warnings()) {
+    const std::string text = fmt::format("{} in queue {}: {}", warning.code(), warning.queue(), warning.message());
+    facts.Add("warning", Paint(Printable(text), Style::kYellow, context.Color()));
+  }
   facts.Add("created", RelativeAndExact(FromProto(throttle.create_time()), now));
   facts.Add("updated", RelativeAndExact(FromProto(throttle.update_time()), now));
   if (throttle.meters().empty()) return facts.text;

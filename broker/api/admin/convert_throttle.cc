@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "broker/api/fields.h"
+#include "broker/api/warnings/convert.h"
 #include "common/status.h"
 #include "fmt/format.h"
 
@@ -184,6 +185,7 @@ void ToProto(const ThrottleView& throttle, v1::Throttle* out) {
   }
   if (definition.circuit_breaker) FillBreaker(*definition.circuit_breaker, out->mutable_circuit_breaker());
   out->set_open_circuits(throttle.open_circuits);
+  for (const auto& [queue, warning] : throttle.warnings) ShowWarning(queue, warning, out->add_warnings());
   out->set_note(definition.note);
   SetTimestamp(throttle.create_time, out->mutable_create_time());
   SetTimestamp(throttle.update_time, out->mutable_update_time());

@@ -1,10 +1,12 @@
 #include "broker/core/admin/throttles.h"
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 #include "absl/container/flat_hash_map.h"
 #include "broker/core/admin/records.h"
+#include "broker/core/admin/throttle_bypass.h"
 #include "broker/core/state/checkpoint.h"
 #include "common/name_hash.h"
 #include "common/status.h"
@@ -97,6 +99,7 @@ absl::Status Throttles::Change(const ThrottleCommand& command, ThrottleReply* re
       throttles_.erase(found);
       context_.commit.Delete(Family::kMeta, context_.keys.Throttle(command.name));
       rules_.Remove(id);
+      ClearThrottleBypasses(context_, command.name);
       meters_.circuits().Remove(id);
       meters_.Recount(id, true);
       context_.Fact(LogFact::Kind::kThrottleChanged, FormatLogMessage("deleted throttle={}", command.name));
@@ -104,6 +107,7 @@ absl::Status Throttles::Change(const ThrottleCommand& command, ThrottleReply* re
     }
   }
   reply->throttle = Describe(found->second, command.max_meters);
+  reply->throttle.warnings = ListThrottleBypasses(context_, command.name);
   return absl::OkStatus();
 }
 
@@ -122,6 +126,10 @@ absl::Status Throttles::Update(const ThrottleChange& change, std::string_view at
   const ThrottleDefinition& before = throttle->view.definition;
   const bool new_rate = definition.rate != before.rate || definition.per != before.per;
   if (!definition.circuit_breaker || definition.per != before.per) meters_.circuits().Remove(throttle->id);
+  const auto scope = [](const ThrottleDefinition& of) {
+    return std::tie(of.queues, of.types, of.groups, of.keys, of.per);
+  };
+  if (scope(definition) != scope(before)) ClearThrottleBypasses(context_, throttle->view.name);
   throttle->view.definition = std::move(definition);
   throttle->view.update_time = context_.now.wall;
   context_.Put(Family::kMeta, context_.keys.Throttle(throttle->view.name),

@@ -17,9 +17,16 @@ constexpr Span kIdleTimeout = kHour;
 constexpr size_t kCircuitsPerThrottle = 100'000;
 constexpr int kExpiriesPerStep = 1'024;
 
-bool CountsError(const Settings& settings, std::string_view type) {
+bool CountsError(const Settings& settings, const ErrorText& error) {
+  constexpr int kMaxBaseTypes = 32;
   const std::vector<std::string>& types = settings.error_types;
-  return types.empty() || std::find(types.begin(), types.end(), type) != types.end();
+  const auto is_listed = [&](std::string_view type) {
+    return std::find(types.begin(), types.end(), type) != types.end();
+  };
+  if (types.empty() || is_listed(error.type)) return true;
+  if (error.reported == nullptr) return false;
+  const auto& bases = error.reported->base_types();
+  return std::any_of(bases.begin(), bases.begin() + std::min(bases.size(), kMaxBaseTypes), is_listed);
 }
 
 }  // namespace
@@ -57,7 +64,7 @@ void Circuits::RemoveLeases(ThrottleId throttle) {
 
 RetryTerms Circuits::Count(const ThrottleRule& rule, const MeterKey& key, const Lease& lease, const ErrorText* error) {
   const bool failed = error != nullptr;
-  if (failed && (lease.cancel_requested || !CountsError(*rule.circuit_breaker, error->type))) return {};
+  if (failed && (lease.cancel_requested || !CountsError(*rule.circuit_breaker, *error))) return {};
   Circuit* circuit = FindMutable(key);
   if (circuit == nullptr && !failed) return {};
   if (circuit == nullptr) circuit = Add(key);

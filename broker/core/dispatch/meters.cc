@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdlib>
 
+#include "broker/core/admin/throttle_bypass.h"
 #include "common/name_hash.h"
 #include "common/units.h"
 #include "fmt/format.h"
@@ -298,8 +299,13 @@ bool Meters::Unpark(absl::FunctionRef<void(const Parked&)> visit) {
       continue;
     }
     meter.need = 1;
-    for (size_t i = 0; i < kUnparked && !meter.waiting.empty(); ++i) {
-      auto next = meter.waiting.upper_bound(meter.turn);
+    // Waiters take turns to probe a circuit, or urgent tasks that always fail would keep it open. One whose probe has
+    // succeeded keeps its turn.
+    const breaker::Circuit* circuit = circuits_.Find(key);
+    const bool probing = circuit != nullptr && !circuit->closed();
+    const bool keeps_turn = probing && circuit->successes > 0;
+    for (size_t i = 0; i < (probing ? 1 : kUnparked) && !meter.waiting.empty(); ++i) {
+      auto next = keeps_turn ? meter.waiting.lower_bound(meter.turn) : meter.waiting.upper_bound(meter.turn);
       if (next == meter.waiting.end()) next = meter.waiting.begin();
       const Parked waiter = *next;
       meter.waiting.erase(next);
@@ -359,6 +365,10 @@ bool Meters::Take(const TaskPlace& place, uint16_t cost, const Lease* lease) {
     }
     return true;
   });
+  if (lease == nullptr || rules_.empty()) return counted;
+  for (const ThrottleRule* rule : rules_.Of(place.queue, place.type)) {
+    if (MeterKey key; !rule->KeyOf(place, &key)) CheckThrottleBypass(context_, *rule, place);
+  }
   return counted;
 }
 

@@ -46,7 +46,7 @@ void StoreRun(Env& env, Flow* flow, StepRecord* step, const Lease& lease, const 
     step->set_failure_token(request.has_origin() ? lease.token.value() : 0);
     step->set_attempts(run.has_retry_policy() ? step->attempts() + 1 : 0);
     if (run.has_retry_policy()) {
-      const ErrorText error{run.error().type(), run.error().message(), ""};
+      const ErrorText error{run.error().type(), run.error().message(), "", &run.error()};
       env.count_outcome(lease, &error);
       flow->journal.clear_progress_token();
       if (ScheduleStepRetry(env, *flow, step, run.retry_policy())) return;

@@ -1,9 +1,11 @@
 #!/usr/bin/python3
 """Circuit breakers through the API, the CLI and the metrics of a real broker."""
 
+import itertools
+
 from breaker_case import FAILED, BreakerCase
 from harness.cli import CliCase
-from harness.messages import child, graph, step
+from harness.messages import child, graph, lease_of, step
 from harness.scrape import scrape
 from harness.tiers import main
 from harness.waiting import until
@@ -71,6 +73,38 @@ class Api(BreakerCase):
             self.assertEqual(self.open_circuits(), 1)
             self.b.advance(600)
         self.assertEqual(self.take("c").complete(), task)
+
+    def test_an_error_type_matches_its_subclasses(self) -> None:
+        self.with_clock()
+        self.create("q", circuitBreaker={"window": 1, "openFor": "3600s", "errorTypes": ["OSError"]})
+        for base, circuits in (("ValueError", 0), ("OSError", 1)):
+            error = {"type": "Derived", "baseTypes": [base, "Exception"]}
+            self.handler().end({"failed": {"error": error, "retryAfter": "3600s"}})
+            self.assertEqual(self.open_circuits(), circuits)
+        self.reset()
+        self.handler().apply("call", origin={}, run={"error": error, "retryPolicy": {"maxAttempts": 2}})
+        self.assertEqual(self.open_circuits(), 1)
+
+    def test_urgent_tasks_that_always_fail_do_not_delay_the_recovery(self) -> None:
+        self.with_clock()
+        self.create("q")
+        self.trip(priority=9)
+        healthy = {self.start(child(priority=1)) for _ in range(20)}
+        for _ in range(20):
+            self.start(child(priority=9))
+        worker = self.session("c", concurrency=16)
+        worker.say({"frameNumber": 1, "credit": 16})
+        next(frame for frame in worker if "acknowledgedFrame" in frame)
+        self.b.advance(3600)
+        probes = (task for frame in worker for task in frame.get("deliveries", []))
+        numbers = itertools.count(2)
+        worker.say({"frameNumber": next(numbers), "outcomes": [lease_of(next(probes)) | FAILED]})
+        until(lambda: self.count("running") == 0)
+        self.b.advance(3600)
+        for task in itertools.islice(probes, 4):
+            self.assertIn(task["taskId"], healthy)
+            worker.say({"frameNumber": next(numbers), "outcomes": [lease_of(task) | {"completed": {}}]})
+        until(lambda: self.open_circuits() == 0)
 
     def test_a_workflow_outlasts_an_outage_of_its_step(self) -> None:
         self.with_clock()

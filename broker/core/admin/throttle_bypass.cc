@@ -1,0 +1,47 @@
+#include "broker/core/admin/throttle_bypass.h"
+
+#include <string_view>
+
+#include "broker/core/warnings/warnings.h"
+#include "fmt/format.h"
+
+namespace penstock::broker {
+namespace {
+
+constexpr std::string_view kBypassedThrottle = "bypassed-throttle";
+
+}  // namespace
+
+void CheckThrottleBypass(CoreContext& context, const ThrottleRule& rule, const TaskPlace& place) {
+  if (!rule.Covers(place)) return;
+  const std::string_view type = context.state.TypeName(place.type);
+  if (type.starts_with("penstock.")) return;  // users cannot give events a group or key
+  warnings::Raise(context, *context.state.FindQueue(place.queue), kBypassedThrottle, rule.name, [&] {
+    return fmt::format(
+        "a task of type {0} bypassed throttle {1}, because it has no {2}; give such tasks a {2}, or "
+        "restrict the throttle to other queues or types",
+        type, rule.name, rule.per == ThrottlePer::kGroup ? "group" : "key");
+  });
+}
+
+std::vector<WarningOfQueue> ListThrottleBypasses(CoreContext& context, const std::string& throttle) {
+  constexpr size_t kMaxListed = 16;
+  std::vector<WarningOfQueue> found;
+  for (const auto& [name, queue] : context.state.queues()) {
+    if (queue->warnings == nullptr) continue;
+    for (const Warning& warning : queue->warnings->raised) {
+      if (warning.code == kBypassedThrottle && warning.subject == throttle && warning.IsCurrentAt(context.WallNow())) {
+        found.push_back({name, warning});
+      }
+    }
+    if (found.size() == kMaxListed) break;
+  }
+  return found;
+}
+
+void ClearThrottleBypasses(CoreContext& context, const std::string& throttle) {
+  for (const auto& [name, queue] : context.state.queues())
+    warnings::Clear(context, *queue, kBypassedThrottle, throttle);
+}
+
+}  // namespace penstock::broker
