@@ -123,6 +123,7 @@ penstock_library(penstock_core
     recovery/journal_parts.cc
     recovery/journal_repair.cc
   UNIT
+    admin/queue_warnings.cc
     admin/throttle_bypass.cc
     declarations/dead_hook.cc
     declarations/declared_schedules.cc

@@ -274,6 +274,11 @@ absl::Status UpdateQueue(CommandContext& context, const v1::UpdateQueueRequest& 
     return absl::InvalidArgumentError("nothing to update; specify a setting, for example --run-timeout 5m");
   }
   ASSIGN_OR_RETURN(const v1::UpdateQueueResponse response, Call(context, &AdminStub::UpdateQueue, request));
+  for (const v1::Warning& warning : response.queue().warnings()) {
+    const bool caused = (warning.code() == "reset-group-weights" && !settings->group_weights().empty()) ||
+                        (warning.code() == "uncounted-backlog" && settings->max_waiting_bytes() != 0);
+    if (caused) context.Note(fmt::format("{} [warning {}]", Printable(warning.message()), warning.code()));
+  }
   return PrintQueue(context, response.queue());
 }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "broker/core/admin/queue_warnings.h"
 #include "broker/core/dead_letter/targets.h"
 #include "broker/core/events/event_queue.h"
 #include "broker/core/state/queue_metadata.h"
@@ -98,11 +99,13 @@ absl::Status QueueAdmin::Change(const QueueCommand& command, QueueReply* reply) 
     RETURN_IF_ERROR(dead_letter::CheckTarget(context_.state, command));
     RETURN_IF_ERROR(events::CheckTarget(context_.state, command));
     ASSIGN_OR_RETURN(auto metadata, ChangeMetadata(QueueMetadata::Empty(), command, context_.WallNow()));
+    std::erase(context_.deleted_configured_queues, command.queue);
     ASSIGN_OR_RETURN(queue, enqueuer_.QueueFor(command.queue));
     queue->metadata = std::move(metadata);
     ApplySettings(command.settings, &queue->settings);
     SetWeights(queue);
     StartCountingBytes(context_, lifecycle_, queue, 0);
+    CheckSqsAttributes(context_, *queue);
     PutQueueRecord(context_, *queue);
     reply->queue = View(queue);
     return absl::OkStatus();
@@ -120,13 +123,14 @@ absl::Status QueueAdmin::Change(const QueueCommand& command, QueueReply* reply) 
       RETURN_IF_ERROR(CheckSettings(command.settings, queue->settings));
       RETURN_IF_ERROR(dead_letter::CheckTarget(context_.state, command));
       RETURN_IF_ERROR(events::CheckTarget(context_.state, command));
+      const std::shared_ptr<const QueueMetadata> metadata_before = queue->metadata;
       ASSIGN_OR_RETURN(queue->metadata, ChangeMetadata(queue->metadata, command, context_.WallNow()));
-      const uint64_t bytes_before = queue->settings.max_waiting_bytes;
-      const bool dropped_before = queue->settings.drop_oldest;
+      const QueueSettings before = queue->settings;
       ApplySettings(command.settings, &queue->settings);
-      if (queue->settings.drop_oldest != dropped_before) dispatcher_.RefreshDropOrder(*queue);
+      if (queue->settings.drop_oldest != before.drop_oldest) dispatcher_.RefreshDropOrder(*queue);
       SetWeights(queue);
-      StartCountingBytes(context_, lifecycle_, queue, bytes_before);
+      StartCountingBytes(context_, lifecycle_, queue, before.max_waiting_bytes);
+      CheckQueueUpdate(context_, *queue, before, *metadata_before);
       if (!queue->settings.dead_blocks_key) ReleaseDeadKeys(*queue);
       break;
     }
@@ -163,6 +167,11 @@ void QueueAdmin::Changed(const QueueState& queue) {
 
 void QueueAdmin::Tick() {
   for (const QueueState* queue : pauses_.EndDue()) Changed(*queue);
+  if (context_.now.wall < next_attribute_check_) return;
+  next_attribute_check_ = context_.now.wall + 24 * kHour;
+  for (const auto& [name, queue] : context_.state.queues()) {
+    if (!queue->metadata->attributes.empty()) CheckSqsAttributes(context_, *queue);
+  }
 }
 
 // The lanes leave at once, and with them the tasks; the janitor clears their blocks and records away afterwards.
@@ -308,6 +317,7 @@ absl::Status QueueAdmin::Delete(QueueState* queue, bool force) {
   dispatcher_.Forget(*queue);
   estimator_.Forget(queue->id);
   context_.stats.Close(queue);
+  RememberDeletedQueue(context_, *queue);
   context_.state.RemoveQueue(queue);
   return absl::OkStatus();
 }

@@ -62,6 +62,7 @@ class QueueAdmin {
   Dispatcher& dispatcher_;
   Estimator& estimator_;
   Pauses pauses_;
+  Time next_attribute_check_ = 0;  // renews the warnings about SQS attributes before they expire
 };
 
 }  // namespace penstock::broker

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/container/flat_hash_set.h"
+#include "broker/core/admin/queue_warnings.h"
 #include "broker/core/dispatch/dispatcher.h"
 #include "broker/core/events/event_queue.h"
 #include "broker/model/labels.h"
@@ -60,6 +61,7 @@ QueueState* Admission::CreateQueue(std::string_view name) {
   context_.Fact(LogFact::Kind::kQueueCreated, FormatLogMessage("queue={}", name));
   context_.state.Count(queue, Counter::kEnqueuedTotal, 0);
   PutQueueRecord(context_, *queue);
+  CheckRecreatedQueue(context_, *queue);
   return queue;
 }
 
