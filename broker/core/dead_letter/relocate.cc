@@ -21,9 +21,14 @@ bool CanRelocate(const Lifecycle::StoredTask& task) {
   return task.block != nullptr && task.extras().parent.task == 0 && !(task.record && task.record->has_steps());
 }
 
+bool HasTrustedSender(const Lifecycle::StoredTask& task) {
+  return task.extras().follows_retention || task.block->extras(task.id.slot()).follows_retention;
+}
+
 Relocated Relocate(const Lifecycle::StoredTask& task, v1::TaskSpec* spec, const QueueState& target, Span life_timeout) {
   Relocated relocated{task.extras(), {}};
   spec->set_queue(target.name);
+  if (!HasTrustedSender(task)) spec->mutable_headers()->erase(kSenderHeader);
 
   // The terms keep the scope of the unique key, for a move back.
   if (spec->has_unique_key()) (*spec->mutable_headers())[kFormerUniqueKeyHeader] = spec->unique_key().key();

@@ -11,6 +11,10 @@ namespace penstock::broker::dead_letter {
 // Workflows and their children stay in their queue: journals and parents refer to them, and wait for their end.
 bool CanRelocate(const Lifecycle::StoredTask& task);
 
+// Whether kSenderHeader comes from the SQS endpoint, and not from a native producer. Only that endpoint and Relocate
+// set follows_retention, and Relocate removes an untrusted header. REQUIRES: task.block is not null.
+bool HasTrustedSender(const Lifecycle::StoredTask& task);
+
 struct Relocated {
   TaskTerms terms;
   std::string spec;

@@ -21,6 +21,12 @@ Time FirstReceiveTime(const Lease& lease, const records::TaskRecord* record) {
   return record != nullptr && record->first_receive_time() != 0 ? record->first_receive_time() : lease.start_time;
 }
 
+bool HasTrustedSender(Lifecycle& lifecycle, const Session& poller, const Delivery& delivery) {
+  if (!poller.sqs || delivery.spec.find(kSenderHeader) == std::string_view::npos) return false;
+  const auto stored = lifecycle.Load(delivery.task);
+  return stored.ok() && stored->block != nullptr && dead_letter::HasTrustedSender(*stored);
+}
+
 std::string_view WorkerNameOf(const Session* poller) {
   return poller != nullptr ? std::string_view(poller->worker_name) : "";
 }
@@ -67,6 +73,7 @@ PollReply Leases::Begin(const Session& poller, const PollRequest& poll, std::vec
     reply.tasks.push_back({std::move(delivery), deadline,
                            FirstReceiveTime(*lease, context_.state.FindRecord(lease->task)),
                            IdSaltOf(context_, lease->task)});
+    reply.tasks.back().trusted_sender = HasTrustedSender(lifecycle_, poller, reply.tasks.back().delivery);
   }
   return reply;
 }
@@ -98,6 +105,7 @@ absl::StatusOr<PollReply> Leases::Replay(const Session& poller, const PollReques
     terms.poll = poll.ticket;
     reply.tasks.push_back({std::move(delivery), Renew(lease, terms, poll.duration), FirstReceiveTime(*lease, &record),
                            IdSaltOf(context_, task)});
+    reply.tasks.back().trusted_sender = dead_letter::HasTrustedSender(*stored);
   }
   return reply;
 }

@@ -112,8 +112,9 @@ absl::StatusOr<QueueCommand> MakeCreateCommand(const ApiLimits& limits, std::str
 }
 
 absl::StatusOr<QueueCommand> MakeUpdateCommand(const ApiLimits& limits, const QueueView& queue,
-                                               const QueueAttributes& changes) {
+                                               const QueueAttributes& changes, Time now) {
   ASSIGN_OR_RETURN(QueueMetadataChange metadata, ToMetadataChange(*queue.metadata, changes));
+  KeepFifoOrder(queue, now, &metadata);
   QueueCommand command = MakeQueueCommand(QueueVerb::kUpdate, queue.name);
   command.metadata = std::make_shared<const QueueMetadataChange>(std::move(metadata));
   RETURN_IF_ERROR(ApplyRedrivePolicy(limits, queue.settings, changes, &command.settings));

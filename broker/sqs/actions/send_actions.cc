@@ -92,6 +92,17 @@ absl::StatusOr<Sized<EnqueueCommand>> ToEnqueueCommand(const ApiContext& context
   return ToTasks(field, tasks, limits, context.WallNow());
 }
 
+// Leaves the specs unchanged, so that a retry of the request has the same content hash.
+void Postpone(const SendRules& rules, Time now, EnqueueCommand* command) {
+  const Span wait = rules.not_before - now;
+  // A longer wait than any delay means that the clock was set back.
+  if (wait <= rules.delay || wait > (kDelaySecondsMax + 1) * kSecond) return;
+  for (NewTask& task : command->tasks) {
+    task.delay = 0;
+    task.run_time = rules.not_before;
+  }
+}
+
 // One send. Callbacks hold copies of it.
 template <class Request, class Response>
 struct Sender {
@@ -120,6 +131,7 @@ struct Sender {
     if (!sized.ok()) return call.End(sized.status());
     EnqueueCommand& command = sized->command;
     for (NewTask& task : command.tasks) task.follows_retention = true;
+    if (rules.not_before != 0) Postpone(rules, context.WallNow(), &command);
     command.queue_version = rules.version;
     command.principal = principal;
     if (const std::string& id = request.context().invocation_id(); !id.empty()) command.request_id = HashId("q" + id);

@@ -75,7 +75,8 @@ void AddSystemAttributes(const sqs_api::ReceiveMessageRequest& request, const pu
     *attribute.mutable_name() = name;
     *attribute.mutable_value() = value;
   };
-  add("SenderId", HeaderOr(spec, kSenderHeader, request.context().account()));
+  const std::string_view account = request.context().account();
+  add("SenderId", task.trusted_sender ? HeaderOr(spec, kSenderHeader, account) : account);
   add("SentTimestamp", std::to_string(task.delivery.create_time / kMilli));
   add("ApproximateReceiveCount", std::to_string(task.delivery.attempt));
   add("ApproximateFirstReceiveTimestamp", std::to_string(task.first_receive_time / kMilli));

@@ -19,6 +19,8 @@ namespace penstock::broker::sqs {
 namespace {
 
 constexpr size_t kAttributeValueBytesMax = 20 << 10;
+// Stores SendRules::not_before. Clients can neither read nor set it, because it has no AttributeRule.
+constexpr char kNotBeforeAttribute[] = "penstock.NotBefore";
 
 struct AttributeRule {
   enum class Kind { kInteger, kBoolean, kChoice, kText, kPolicy, kRedrivePolicy, kRedriveAllowPolicy };
@@ -161,6 +163,7 @@ SendRules SendRules::Of(const QueueMetadata& metadata) {
   return {.version = metadata.version,
           .message_bytes_max = static_cast<size_t>(IntegerAttribute(attributes, "MaximumMessageSize")),
           .delay = DurationAttribute(attributes, "DelaySeconds"),
+          .not_before = ParseIntegerIn(AttributeOf(attributes, kNotBeforeAttribute), 0, INT64_MAX).value_or(0),
           .retention = DurationAttribute(attributes, "MessageRetentionPeriod"),
           .deduplicate_by_content = AttributeOf(attributes, "ContentBasedDeduplication") == "true",
           .deduplicate_per_group = AttributeOf(attributes, "DeduplicationScope") == "messageGroup"};
@@ -235,6 +238,18 @@ absl::StatusOr<QueueMetadataChange> ToMetadataChange(const QueueMetadata& curren
   for (const auto& [name, value] : changes)
     change.attributes[name] = value.empty() ? std::nullopt : std::optional(value);
   return change;
+}
+
+void KeepFifoOrder(const QueueView& queue, Time now, QueueMetadataChange* change) {
+  const auto delay = change->attributes.find("DelaySeconds");
+  if (!IsFifo(queue.name) || delay == change->attributes.end()) return;
+  const SendRules old = SendRules::Of(*queue.metadata);
+  if (queue.counters.scheduled == 0) {
+    change->attributes[kNotBeforeAttribute] = std::nullopt;
+  } else if (ParseIntegerIn(delay->second.value_or(""), 0, kDelaySecondsMax).value_or(0) * kSecond < old.delay) {
+    // The extra second covers sends that reach the core before this change does.
+    change->attributes[kNotBeforeAttribute] = std::to_string(std::max(old.not_before, now + old.delay + kSecond));
+  }
 }
 
 absl::Status CheckSameAttributes(const QueueView& queue, const QueueAttributes& wanted) {

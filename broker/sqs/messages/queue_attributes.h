@@ -37,6 +37,7 @@ struct SendRules {
   uint64_t version = 0;  // QueueMetadata::version
   size_t message_bytes_max = 0;
   Span delay = 0;
+  Time not_before = 0;  // see KeepFifoOrder
   Span retention = 0;
   bool deduplicate_by_content = false;
   bool deduplicate_per_group = false;
@@ -50,6 +51,8 @@ absl::StatusOr<std::string> NormalizeAttribute(std::string_view queue, const std
                                                const std::string& value);
 // Also checks the rules that involve several attributes.
 absl::StatusOr<QueueMetadataChange> ToMetadataChange(const QueueMetadata& current, QueueAttributes changes);
+// If `change` lowers the delay of a FIFO queue, makes new messages wait for those that were sent with the old delay.
+void KeepFifoOrder(const QueueView& queue, Time now, QueueMetadataChange* change);
 // Fails with QueueNameExists if one of `wanted` differs.
 absl::Status CheckSameAttributes(const QueueView& queue, const QueueAttributes& wanted);
 absl::Status DescribeQueue(const sqs_api::GetQueueAttributesRequest& request, const QueueView& queue, StringPairs* out);

@@ -22,6 +22,7 @@ penstock_sqs_check(moves json moves_test.py DEFAULT --skip-slow FULL_REQUIRES et
 penstock_sqs_check(native json native_test.py)
 penstock_sqs_check(failures json failures_test.py)
 penstock_sqs_check(ids json ids_test.py)
+penstock_sqs_check(attribute_effects json attribute_effects_test.py)
 penstock_sqs_check(data_upgrade json data_upgrade_test.py FULL_ONLY PROPERTIES FIXTURES_REQUIRED release_7bab2374)
 penstock_sqs_check(permissions json permissions_test.py)
 

@@ -56,6 +56,7 @@ class Permissions(SqsCase):
         create = (BIN / "penstock", "access", "token", "create")
         printed = {who: run(*create, who, "--file", path, "--sqs", key_file) for who in grants}
         self.start("--access.file", str(path), "--sqs.key-file", str(key_file), "--sqs.auto-create")
+        self.tokens = {who: keys.splitlines()[1].partition("=")[2] for who, keys in printed.items()}
         self.clients = {
             who: self.client(self.b.endpoint, aws.Credentials(*(line.partition("=")[2] for line in keys.splitlines())))
             for who, keys in printed.items()
@@ -88,6 +89,16 @@ class Permissions(SqsCase):
         )
         self.clients["enqueue"].send_message(QueueUrl="ours-new", MessageBody="x")
         self.assertEqual(self.receive("ours-new")[0]["Attributes"]["SenderId"], "enqueue")
+
+    def test_only_the_endpoint_sets_the_sender(self) -> None:
+        source = self.create_with_redrive("ours", name="ours-source")
+        self.clients["enqueue"].send_message(QueueUrl=source, MessageBody="x")
+        self.b.enqueue("ours-source", self.tokens["enqueue"], headers={"penstock-sqs-sender": "root"})
+        for url in (source, "ours"):
+            messages = self.await_messages(url, 2, VisibilityTimeout=600)
+            self.assertCountEqual([one["Attributes"]["SenderId"] for one in messages], ["enqueue", "000000000000"])
+            for message in messages:
+                self.change_visibility(url, message, 0)
 
     def test_other_queues_stay_hidden_and_unreachable(self) -> None:
         self.create(
