@@ -82,6 +82,7 @@ penstock_library(penstock_api
     admin/status_calls.cc
     admin/status_feed.cc
     admin/throttle_calls.cc
+    warnings/revoked_permissions.cc
     warnings/convert.cc
     warnings/reporter.cc
   UNIT

@@ -201,7 +201,7 @@ absl::Status Server::Parts::Start() {
   if (!options.access_file.empty()) {
     const auto apply = [this](const auto& reloaded) {
       for (const auto& partition : partitions) partition->api()->gate.SetPolicy(reloaded);
-      front().policy_audit.Update();
+      for (const auto& partition : partitions) partition->api()->policy_audit.Update();
     };
     access = std::make_unique<AccessWatch>(options.access_file, options.HasProxyUsers(), apply,
                                            [this] { CheckOpenCalls(); });

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "broker/api/warnings/revoked_permissions.h"
 #include "common/logging.h"
 #include "common/text.h"
 #include "fmt/format.h"
@@ -91,13 +92,20 @@ std::vector<v1::AuditEntry> AccessChanges(const AccessRecord& before, const Acce
   return entries;
 }
 
+bool AuditsChanges(const ApiContext& context, const AuditLog& log) { return context.partition == 0 && log.on(); }
+
+// A separate record keeps the last audited permissions while the audit log is off.
+std::string AccessRecordId(const ApiContext& context, const AuditLog& log) {
+  return AuditsChanges(context, log) ? "" : "unaudited";
+}
+
 }  // namespace
 
 void PolicyAudit::EnterEngine() {
-  if (context_.partition != 0 || !log_.on()) return;
   const std::unique_ptr<StoreReader> store = context_.door.Snapshot();
   if (store == nullptr) return;
-  const auto stored = GetRecord<AccessRecord>(*store, Family::kMeta, Keys(0).OfApi(ApiRecord::kAccess, ""));
+  const auto stored = GetRecord<AccessRecord>(
+      *store, Family::kMeta, Keys(context_.partition).OfApi(ApiRecord::kAccess, AccessRecordId(context_, log_)));
   const bool is_first = absl::IsNotFound(stored.status());
   if (!stored.ok() && !is_first) {
     LogFor("audit").error("cannot read the last audited permissions; recording all of them as new: {}",
@@ -128,13 +136,16 @@ void PolicyAudit::Update() {
   if (!before) return Store(current);
   std::vector<v1::AuditEntry> entries = AccessChanges(*before, current);
   if (entries.empty()) return;
+  CheckRevokedPermissions(context_, *before, current);
+  if (!AuditsChanges(context_, log_)) return Store(current);
   for (size_t i = 0; i + 1 < entries.size(); ++i) log_.Add(std::move(entries[i]), [] {});
   // After the entries: a crash in between repeats them instead of losing them.
   log_.Add(std::move(entries.back()), [this, current] { Store(current); });
 }
 
 void PolicyAudit::Store(const AccessRecord& record) {
-  Ask(context_.door, context_.tickets, PutRecordsCommand{{}, ApiRecord::kAccess, {{"", record.SerializeAsString()}}},
+  Ask(context_.door, context_.tickets,
+      PutRecordsCommand{{}, ApiRecord::kAccess, {{AccessRecordId(context_, log_), record.SerializeAsString()}}},
       kSmallCommandBytes + record.ByteSizeLong(), [](const Reply& reply) {
         // A paused fork stores nothing.
         if (reply.status.ok() || absl::IsFailedPrecondition(reply.status)) return;
