@@ -70,6 +70,7 @@ class GrpcClient : public Client {
       return CallBack(done, std::move(status));
     }
     AddTrace(CurrentTrace(), tasks[0].mutable_headers());
+    if (spool_ != nullptr) spool_->WarnIfOvertaking(tasks[0]);
     if (tasks[0].has_cache()) {
       done = [this, next = std::move(done)](absl::StatusOr<EnqueueResult> result) {
         if (result.ok()) cache_.WarnIfIgnored(*result);
@@ -95,6 +96,7 @@ class GrpcClient : public Client {
         return CallBack(done, Annotate(status, fmt::format("tasks[{}]", i)));
       }
       AddTrace(trace, specs[i].mutable_headers());
+      if (spool_ != nullptr) spool_->WarnIfOvertaking(specs[i]);
     }
     const auto cached = std::find_if(specs.begin(), specs.end(), [](const auto& spec) { return spec.has_cache(); });
     if (cached != specs.end()) {

@@ -41,6 +41,7 @@ penstock_library(penstock_api
     workers/convert_worker.cc
     workers/delivery_wire.cc
   UNIT
+    spool/enqueue.cc
     tasks/convert.cc
     tasks/rerun.cc
     tasks/result_links.cc

@@ -77,7 +77,9 @@ class UnaryCall final : public grpc::ServerUnaryReactor, private Call {
   void Start(ByteBuffer request) {
     if (method_.right == Right::kEnqueue && IsServedHere()) {
       const absl::Status refusal = api_.context.door.MayEnqueue(request.Length(), Patience());
-      if (!refusal.ok()) {
+      // In inspection mode, the error depends on whether the request delivers a spool.
+      const bool needs_request = absl::IsFailedPrecondition(refusal) && method_.name.ends_with(".EnqueueMany");
+      if (!refusal.ok() && !needs_request) {
         // How the broker is, is nothing that a stranger learns.
         const absl::Status admitted = api_.gate.Admit(caller().credentials, WallNow()).status();
         if (!admitted.ok()) api_.gate.CountRefusal(caller(), method_.name, admitted);

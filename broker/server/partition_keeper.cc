@@ -124,6 +124,7 @@ absl::Status PartitionKeeper::Prepare(std::shared_ptr<const AccessPolicy> access
   if (cluster_ == nullptr) api_options.limits.placement = Placement();
   api_options.access = std::move(access);
   api_options.cluster = cluster_.get();
+  api_options.limits.in_memory = partition_.folder() == nullptr;
   api_options.bulk.runs = partition_.paused().ok();
   api_options.record_stats = partition_.paused().ok();
   if (partition_.folder() != nullptr && !options_.backup.dir.empty() && partition_.paused().ok()) {
@@ -384,7 +385,8 @@ v1::BrokerStatus PartitionKeeper::Read() const {
     figures.mutable_problems()->MergeFrom(view->cluster.problems());
     // Followers reject invalid tokens without asking the leader.
     for (const std::string& notice : view->cluster.notices()) {
-      if (notice.find(AccessRefusals::kNoticePrefix) != std::string::npos) figures.add_notices(notice);
+      const bool is_warning = notice.find("[warning ") != std::string::npos;
+      if (is_warning || notice.find(AccessRefusals::kNoticePrefix) != std::string::npos) figures.add_notices(notice);
     }
   }
   const auto tell = [](std::string text, auto* to) {

@@ -12,9 +12,11 @@
 #include "client/fork_guard.h"
 #include "client/proto_time.h"
 #include "client/spool/handover.h"
+#include "client/spool/installation.h"
 #include "common/clock.h"
 #include "common/grpc/grpc_time.h"
 #include "common/random.h"
+#include "common/warnings/log.h"
 #include "fmt/format.h"
 
 namespace penstock::spool {
@@ -46,6 +48,7 @@ absl::StatusOr<std::unique_ptr<Spool>> Spool::Open(ClientOptions options, std::s
 
 Spool::Spool(const ClientOptions& options, std::shared_ptr<Route> route, Reporter report)
     : root_(options.spool_dir),
+      endpoint_(options.broker),
       timeout_(options.spool_timeout),
       report_(std::move(report)),
       calls_(options, std::move(route)),
@@ -70,9 +73,11 @@ absl::StatusOr<Spool::Response> Spool::Enqueue(v1::EnqueueManyRequest request, a
   timeout -= waited;
   ASSIGN_OR_RETURN(const bool has_pending, writer_.HasPending());
   if (!has_pending) {
+    request.mutable_spool();  // asks for the installation
     auto response = calls_.Ask(&v1::TaskService::Stub::EnqueueMany, request, GrpcCalls::IfAway::kRepeat, timeout);
     if (response.ok()) {
       if (response->results_size() != request.tasks_size()) return absl::InternalError("the broker returned no result");
+      NoteInstallation(response->installation());
       return Response(*std::move(response));
     }
     if (!IsBrokerDown(response.status())) return response.status();
@@ -81,11 +86,31 @@ absl::StatusOr<Spool::Response> Spool::Enqueue(v1::EnqueueManyRequest request, a
     const absl::Duration delay = FromProto(task.delay());
     if (delay > absl::ZeroDuration()) SetProto(start + delay, task.mutable_run_time());
   }
+  request.clear_spool();
+  request.set_spooled_for(endpoint_);
   RETURN_IF_ERROR(writer_.Append(request));
   return Response();
 }
 
-absl::StatusOr<int> Spool::Send(const v1::EnqueueManyRequest& request, absl::Duration connect_timeout) {
+void Spool::WarnIfOvertaking(const v1::TaskSpec& task) {
+  if (task.key().empty() || ForkGuard::InChild() || !writer_.HasOwnPending()) return;
+  LogWarning("spool", "overtaken-spool", task.queue(),
+             "a plain enqueue with a FIFO key overtakes spooled tasks; use EnqueueOrSpool for all tasks of the key");
+}
+
+void Spool::NoteInstallation(const std::string& id) {
+  {
+    MutexLock lock(mu_);
+    if (id.empty() || id == installation_) return;
+    installation_ = id;
+  }
+  if (const absl::Status status = RecordInstallation(root_, id); !status.ok()) report_(status);
+}
+
+absl::StatusOr<int> Spool::Send(v1::EnqueueManyRequest request, absl::Duration connect_timeout) {
+  ASSIGN_OR_RETURN(const std::string installation, ReadInstallation(root_));
+  request.mutable_spool()->set_installation(installation);
+  request.mutable_spool()->set_endpoint(endpoint_);
   v1::EnqueueManyResponse response;
   const auto attempt = [&](Way& way, grpc::ClientContext* context) {
     context->set_deadline(GrpcDeadline(kDeliveryResponseTimeout));
@@ -94,6 +119,7 @@ absl::StatusOr<int> Spool::Send(const v1::EnqueueManyRequest& request, absl::Dur
   };
   RETURN_IF_ERROR(calls_.Call(attempt, GrpcCalls::IfAway::kRepeat, connect_timeout));
   if (response.results_size() < request.tasks_size()) return absl::InternalError("the broker returned no result");
+  NoteInstallation(response.installation());
   return response.results_size();
 }
 
@@ -137,6 +163,20 @@ void Spool::DeliverUntilStopped() {
     MutexLock lock(mu_);
     if (!stopping_) stop_.WaitFor(mu_, kPassInterval);
   }
+  FlushBeforeClosing();
+}
+
+void Spool::FlushBeforeClosing() {
+  {
+    MutexLock lock(mu_);
+    stopping_ = false;  // it would end the flush
+  }
+  const absl::Status status = Flush(timeout_).status();
+  if (!writer_.HasOwnPending()) return;
+  LogWarning("spool", "unflushed-spool", root_.string(),
+             fmt::format("spooled tasks stay in {} until another client or `penstock spool flush` delivers them ({}); "
+                         "call FlushSpool if the disk does not outlive the process",
+                         root_.string(), ToStd(status.message())));
 }
 
 bool Spool::IsStopping() {

@@ -3,6 +3,7 @@
 
 #include <memory>
 #include <optional>
+#include <string>
 #include <thread>
 
 #include "client/grpc_calls.h"
@@ -25,7 +26,7 @@ class Spool {
                                                      Reporter report);
   ~Spool();
 
-  // Call at most once.
+  // Call at most once. The destructor then also flushes, for at most spool_timeout.
   void StartBackgroundDelivery();
 
   // Sets the request's id. A `timeout` of 0 means spool_timeout.
@@ -35,15 +36,20 @@ class Spool {
   // See Client::FlushSpool.
   absl::StatusOr<SpoolStatus> Flush(absl::Duration timeout);
   absl::StatusOr<SpoolStatus> GetStatus() const { return ReadStatus(root_); }
+  // Call for a task that is enqueued without the spool.
+  void WarnIfOvertaking(const v1::TaskSpec& task);
 
  private:
   Spool(const ClientOptions& options, std::shared_ptr<Route> route, Reporter report);
 
-  absl::StatusOr<int> Send(const v1::EnqueueManyRequest& request, absl::Duration connect_timeout);
+  absl::StatusOr<int> Send(v1::EnqueueManyRequest request, absl::Duration connect_timeout);
+  void NoteInstallation(const std::string& id);
+  void FlushBeforeClosing();
   void DeliverUntilStopped();
   bool IsStopping();
 
   const Path root_;
+  const std::string endpoint_;
   const absl::Duration timeout_;
   const Reporter report_;
   GrpcCalls calls_;
@@ -53,6 +59,7 @@ class Spool {
   Mutex mu_;
   CondVar stop_;
   bool stopping_ ABSL_GUARDED_BY(mu_) = false;
+  std::string installation_ ABSL_GUARDED_BY(mu_);  // of the last response
 };
 
 }  // namespace penstock::spool

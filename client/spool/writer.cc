@@ -31,6 +31,12 @@ absl::StatusOr<bool> Writer::HasPending() {
   return !newest_.text.empty();
 }
 
+bool Writer::HasOwnPending() {
+  MutexLock lock(mu_);
+  if (!last_written_.empty() && ::access((root_ / last_written_).c_str(), F_OK) != 0) last_written_.clear();
+  return !last_written_.empty();
+}
+
 absl::Status Writer::Append(const v1::EnqueueManyRequest& request) {
   const std::string data = EncodeFile(request);
   const uint64_t charge = FileName{.size = data.size()}.charged_bytes();
@@ -54,6 +60,7 @@ absl::Status Writer::Append(const v1::EnqueueManyRequest& request) {
     status.Update(RemoveFile(temporary));
     return status;
   }
+  last_written_ = name.text;
   newest_ = std::move(name);
   bytes_ += charge;
   if (reuses_left_ > 0) --reuses_left_;

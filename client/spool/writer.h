@@ -18,6 +18,8 @@ class Writer {
   absl::StatusOr<bool> HasPending();
   // The request is durable when this returns OK. Errors are those of files.h, or ResourceExhausted at the size limit.
   absl::Status Append(const v1::EnqueueManyRequest& request);
+  // Whether a file of this writer is pending.
+  bool HasOwnPending();
 
  private:
   // Lists the directory, unless the last listing can be reused.
@@ -27,7 +29,8 @@ class Writer {
   const uint64_t max_bytes_;
 
   Mutex mu_;
-  FileName newest_ ABSL_GUARDED_BY(mu_);  // empty if nothing is pending
+  FileName newest_ ABSL_GUARDED_BY(mu_);           // empty if nothing is pending
+  std::string last_written_ ABSL_GUARDED_BY(mu_);  // cleared once that file is gone
   uint64_t bytes_ ABSL_GUARDED_BY(mu_) = 0;
   size_t reuses_left_ ABSL_GUARDED_BY(mu_) = 0;
 };

@@ -15,6 +15,9 @@ namespace penstock {
 namespace {
 
 constexpr auto kLibraryWarningCodes = std::to_array<std::string_view>({
+    "changed-installation",
+    "overtaken-spool",
+    "unflushed-spool",
     "unknown-fields",
     "upsert-resets-setting",
 });

@@ -25,7 +25,7 @@ from kit.driver import Json
 from kit.messages import Api, to_plain
 from kit.problem import LIMIT, Problem
 from kit.relay import Relay
-from kit.spool import ENQUEUE_MANY, CliProducer, Gate, LibraryProducer, encode_request, seal, write_file
+from kit.spool import ENQUEUE_MANY, CliProducer, DiskBroker, Gate, LibraryProducer, encode_request, seal, write_file
 from kit.values import Names
 
 Producer = LibraryProducer | CliProducer
@@ -54,7 +54,7 @@ def inject(syscalls: str, fault: str, path: Path | None = None) -> list[str]:
 
 class SpoolCase(unittest.TestCase):
     api: Api
-    broker: Broker | Cluster
+    broker: Broker | DiskBroker | Cluster
     programs: Path
     driver: list[str]
 
@@ -78,6 +78,14 @@ class SpoolCase(unittest.TestCase):
         closed = self.enterContext(socket.socket())
         closed.bind(("127.0.0.1", 0))
         return self.start(prefix, endpoint=f"127.0.0.1:{closed.getsockname()[1]}", spool_timeout=0.02, **options)
+
+    def scratch(self) -> Path:
+        return Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def disk_broker(self, data_dir: Path, *arguments: str) -> DiskBroker:
+        broker = DiskBroker(self.programs / "penstock-broker", self.api, data_dir, *arguments)
+        self.addCleanup(broker.close)
+        return broker
 
     def gate(self) -> Gate:
         gate = Gate(self.broker.endpoint)
@@ -147,6 +155,74 @@ class Smoke(SpoolCase):
         self.plant("c", "d")
         self.recover(producer)
         self.assertEqual(self.stored(), list("abcd"))
+
+
+class TestBrokers(SpoolCase):
+    def use_test_broker(self) -> None:
+        self.broker = Broker(self.programs / "penstock-broker", self.api, [])
+        self.addCleanup(self.broker.close)
+
+    def test_a_file_for_another_endpoint_stays(self) -> None:
+        old_files = self.plant_many(2)
+        producer = self.start_offline()
+        self.spool(producer, "real")
+        self.stop(producer)
+        self.use_test_broker()
+        with self.assertRaisesRegex(Refused, "was spooled for 127.0.0.1"):
+            self.flush(self.start())
+        self.assertEqual((self.stored(), len(self.pending())), (old_files, 1))
+
+    def test_the_spool_of_a_persistent_broker_stays(self) -> None:
+        producer = self.start()
+        self.enqueue(producer, "direct")
+        self.stop(producer)
+        self.plant("a")
+        self.use_test_broker()
+        producer = self.start()
+        with self.assertRaisesRegex(Refused, "a persistent broker uses"):
+            self.flush(producer)
+        (self.dir / "installation").unlink()
+        self.recover(producer)
+        self.assertEqual(self.stored(), ["a"])
+
+
+class BrokerStates(SpoolCase):
+    def test_files_stay_while_their_queue_is_draining(self) -> None:
+        self.broker.call("AdminService.DrainQueue", {"name": self.queue})
+        self.plant("a")
+        producer = self.start()
+        with self.assertRaisesRegex(Refused, "^DEADLINE_EXCEEDED"):
+            producer.call("spool.flush", timeout=0.5)
+        self.broker.call("AdminService.ResumeQueue", {"name": self.queue})
+        self.flush(producer)
+        self.assertEqual(self.stored(), ["a"])
+
+    def test_another_installation_causes_a_warning(self) -> None:
+        self.plant("a")
+        self.recover()
+        self.plant("b")
+        self.broker = self.disk_broker(self.scratch())
+        producer = self.start()
+        self.flush(producer)
+        producer.await_log("[warning changed-installation]")
+
+    def test_files_wait_during_an_inspection_and_the_id_survives_it(self) -> None:
+        data = self.scratch()
+        self.broker = self.disk_broker(data)
+        self.plant("a")
+        self.recover()
+        installation = (self.dir / "installation").read_text()
+        self.broker.close()
+        self.broker = self.disk_broker(data, "--paused-fork")
+        self.plant("b")
+        producer = self.start()
+        with self.assertRaisesRegex(Refused, "^DEADLINE_EXCEEDED"):
+            producer.call("spool.flush", timeout=0.5)
+        self.stop(producer)
+        self.broker.close()
+        self.broker = self.disk_broker(data)
+        self.recover()
+        self.assertEqual((self.stored(), (self.dir / "installation").read_text()), (["a", "b"], installation))
 
 
 class Protocol(SpoolCase):
@@ -225,17 +301,15 @@ class Protocol(SpoolCase):
         self.assertIn(field_1000, gate.requests[0])
 
     def test_rejected_files_are_set_aside_and_can_be_returned(self) -> None:
-        self.broker.call("AdminService.DrainQueue", {"name": self.queue})
-        files = [self.plant("a", priority=99), self.plant("x" * (5 << 20)), self.plant("b")]
-        self.plant("c", queue=self.queue + "-other")
-        producer = self.start()
-        self.flush(producer, failed=3)
-        codes = [self.reason(file).partition(":")[0] for file in files]
-        self.assertEqual((codes[0], codes[2]), ("INVALID_ARGUMENT", "FAILED_PRECONDITION"))
-        self.broker.call("AdminService.ResumeQueue", {"name": self.queue})
+        files = [self.plant("a", priority=99), self.plant("x" * (5 << 20)), self.plant("b" * (2 << 20))]
+        self.plant("c")
+        self.recover(failed=3)
+        self.assertRegex(self.reason(files[0]), "^INVALID_ARGUMENT")
+        self.assertEqual(self.stored(), ["c"])
+        self.broker = self.disk_broker(self.scratch(), "--limits.payload", "2MiB")
         (self.dir / "failed" / files[2].name).rename(files[2])
-        self.flush(producer, failed=2)
-        self.assertEqual(self.stored(), ["b"])
+        self.recover(failed=2)
+        self.assertEqual([len(payload) for payload in self.stored()], [2 << 20])
 
     def test_files_stay_after_authentication_errors(self) -> None:
         files = [self.plant("a"), self.plant("b")]
@@ -284,13 +358,10 @@ class BatchProtocol(SpoolCase):
         self.assertEqual(self.stored(), payloads)
 
     def test_only_the_rejected_files_are_set_aside(self) -> None:
-        draining = self.queue + "-draining"
-        self.broker.call("AdminService.CreateQueue", {"queue": {"name": draining}})
-        self.broker.call("AdminService.DrainQueue", {"name": draining})
         payloads, files = self.plant_many(3), []
         faults: list[tuple[str, Json]] = [
             ("x", {"priority": 99}),
-            ("xy", {"queue": draining}),
+            ("xy", {"queue": "not a name"}),
             ("x", {"encode": bytes}),
             ("", {}),
         ]
@@ -300,7 +371,7 @@ class BatchProtocol(SpoolCase):
             payloads += ["a", "b" * 200, *self.plant_many(2)]
         self.recover(failed=4)
         codes = [self.reason(file).partition(":")[0] for file in files]
-        self.assertEqual(codes, ["INVALID_ARGUMENT", "FAILED_PRECONDITION", "DATA_LOSS", "INVALID_ARGUMENT"])
+        self.assertEqual(codes, ["INVALID_ARGUMENT", "INVALID_ARGUMENT", "DATA_LOSS", "INVALID_ARGUMENT"])
         self.assertEqual(self.stored(), payloads)
 
     def test_no_file_overtakes_one_whose_queue_is_full(self) -> None:
@@ -324,7 +395,7 @@ class BatchProtocol(SpoolCase):
     def test_a_call_that_is_too_large_costs_no_file(self) -> None:
         payloads = self.plant_many(5)
         gate = self.gate()
-        limit = self.pending()[0].stat().st_size
+        limit = self.pending()[0].stat().st_size + 20  # one request with its SpoolContext, but not two
         gate.before = lambda: failing("RESOURCE_EXHAUSTED")() if len(gate.requests[-1]) > limit else None
         self.flush(self.start(endpoint=gate.endpoint))
         self.assertEqual(self.stored(), payloads)
@@ -562,8 +633,7 @@ class AccessControl(SpoolCase):
         tokens["team"] = {"who": "team"}
         token = self.access.write({"rules": rules, "tokens": tokens})
         self.token_file = names.fill("$token_file")
-        self.broker = Broker(self.programs / "penstock-broker", self.api, ["--access.file", str(self.access.file)])
-        self.addCleanup(self.broker.close)
+        self.broker = self.disk_broker(self.scratch(), "--access.file", str(self.access.file))
         self.broker.use_token(token)
         super().setUp()
 
@@ -672,11 +742,29 @@ class Library(SpoolCase):
         gate = self.gate()
         attempted = threading.Event()
         gate.before, gate.after = attempted.set, failing("UNAVAILABLE")
-        producer = self.start(endpoint=gate.endpoint)
+        producer = self.start(endpoint=gate.endpoint, spool_timeout=0.1)
         producer.call("spool.status")
         self.assertTrue(attempted.wait(LIMIT))
         producer.call("close")
         self.assertEqual((self.pending(), self.lock.exists()), ([file], False))
+
+    def test_closing_flushes(self) -> None:
+        producer = self.start()
+        self.enqueue(producer, "a")
+        self.plant("b")
+        producer.call("close")
+        self.assertEqual((self.stored(), self.pending()), (["a", "b"], []))
+
+    def test_overtaking_or_leaving_own_files_causes_warnings(self) -> None:
+        set_age(self.lock, -10)
+        self.plant("a")
+        producer = self.start(spool_timeout=0.02)
+        self.spool(producer, "b")
+        producer.call("enqueue", task=self.task("c", key="k"))
+        producer.await_log("[warning overtaken-spool]")
+        set_age(self.lock, -10)
+        producer.call("close")
+        producer.await_log("[warning unflushed-spool]")
 
     def test_the_spool_is_opt_in(self) -> None:
         producer = LibraryProducer(self.driver, {"endpoint": self.broker.endpoint})
@@ -726,20 +814,22 @@ def main() -> int:
     parser.add_argument("-k", action="append", default=[], metavar="TEXT", help="run only cases with TEXT in the name")
     parser.add_argument("driver", nargs="*", help="the command that starts the driver, after --")
     options = parser.parse_args()
-    classes: list[type[SpoolCase]] = [Smoke, Backlog]
+    classes: list[type[SpoolCase]] = [Smoke, Backlog, TestBrokers]
     if options.slow:
         classes += [Protocol, BatchProtocol, Handover, Corruption, FullDisk, Kill, SeveralProcesses, AccessControl]
-        classes += [Failover, Library if options.driver else Cli]
+        classes += [BrokerStates, Failover, Library if options.driver else Cli]
     loader = unittest.TestLoader()
     loader.testNamePatterns = [f"*{text}*" for text in options.k] or None
     SpoolCase.programs, SpoolCase.driver = options.bin, options.driver
     SpoolCase.api = Api(Path(__file__).resolve().parents[2] / "proto")
-    SpoolCase.broker = Broker(options.broker or options.bin / "penstock-broker", SpoolCase.api, [])
+    data = tempfile.TemporaryDirectory()
+    SpoolCase.broker = DiskBroker(options.broker or options.bin / "penstock-broker", SpoolCase.api, Path(data.name))
     try:
         suite = unittest.TestSuite(map(loader.loadTestsFromTestCase, classes))
         result = unittest.TextTestRunner(warnings="ignore").run(suite)
     finally:
         SpoolCase.broker.close()
+        data.cleanup()
     return 0 if result.wasSuccessful() and result.testsRun else 1
 
 

@@ -7,6 +7,7 @@
 #include "broker/api/fields.h"
 #include "broker/api/result_cache/convert.h"
 #include "broker/api/search/search_calls.h"
+#include "broker/api/spool/enqueue.h"
 #include "broker/api/tasks/task_reader.h"
 #include "broker/api/tasks/task_walk.h"
 #include "broker/api/workflows/permissions.h"
@@ -23,8 +24,12 @@ void ShowResult(const Api&, const EnqueueReply& reply, v1::EnqueueResponse* resp
   }
 }
 
-void ShowResults(const Api&, const EnqueueReply& reply, v1::EnqueueManyResponse* response) {
-  ToProto(reply, response->mutable_results());
+void EnqueueMany(Api& api, const v1::EnqueueManyRequest& request, v1::EnqueueManyResponse* response, Call& call) {
+  if (request.has_spool()) return spool::Enqueue(api, request, response, call);
+  AskThen<EnqueueReply>(api, call, request, [response, &call](const EnqueueReply& reply) {
+    ToProto(reply, response->mutable_results());
+    call.End(absl::OkStatus());
+  });
 }
 
 // Asks the core for a task, then calls `read` in the pool with what it said and a reader of the store as it then was.
@@ -137,8 +142,8 @@ std::vector<Method> TaskMethods() {
   return {
       Unaudited(ByCore<v1::EnqueueRequest, v1::EnqueueResponse, EnqueueReply>(
           kChanges, Right::kEnqueue, scope::Of<ClaimEnqueue>(), route::ByQueue(), ShowResult)),
-      Unaudited(ByCore<v1::EnqueueManyRequest, v1::EnqueueManyResponse, EnqueueReply>(
-          kChanges, Right::kEnqueue, scope::Of<ClaimEnqueueMany>(), route::ByQueue(), ShowResults)),
+      Unaudited(Unary<v1::EnqueueManyRequest, v1::EnqueueManyResponse>(
+          kChanges, Right::kEnqueue, scope::Of<ClaimEnqueueMany>(), route::ByQueue(), EnqueueMany)),
       Unaudited(BothWays<v1::EnqueueStreamRequest, v1::EnqueueStreamResponse>(
           kChanges, Right::kEnqueue, scope::Of<kClaimQueuesOfTasks>(), route::ByPartitionField())),
       Shared(Unary<v1::GetTaskRequest, v1::GetTaskResponse>(kAsks, Right::kRead, scope::Of<ClaimGetTask>(),

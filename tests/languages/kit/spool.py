@@ -4,8 +4,10 @@ import base64
 import hashlib
 import json
 import os
+import re
 import secrets
 import subprocess
+import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -13,7 +15,7 @@ from typing import Any
 
 import grpc
 
-from kit.caller import Refused
+from kit.caller import Caller, Refused
 from kit.driver import Driver, Json
 from kit.messages import Api, fill
 from kit.problem import LIMIT, Problem
@@ -38,6 +40,27 @@ def write_file(directory: Path, sequence: int, content: Callable[[str], bytes]) 
     name = f"{sequence:020}-{request_id}-{len(data)}.task"
     (directory / "tmp" / name).write_bytes(data)
     return (directory / "tmp" / name).rename(directory / name)
+
+
+class DiskBroker:
+    """A broker with a data directory. Unlike an in-memory broker, it accepts files that name another endpoint."""
+
+    def __init__(self, program: Path, api: Api, data_dir: Path, *arguments: str) -> None:
+        flags = ["--grpc.address", "127.0.0.1:0", "--http.address", "", "--disk.watermark", "0", "--disk.ballast", "0"]
+        command = [str(program), "--data-dir", str(data_dir), *flags, *arguments]
+        self._process = subprocess.Popen(command, stderr=subprocess.PIPE, text=True)
+        log = self._process.stderr
+        assert log is not None
+        ready = next(filter(None, (re.search(r"ready grpc=(\d+)", line) for line in log)))
+        threading.Thread(target=log.read, daemon=True).start()
+        self.endpoint = f"127.0.0.1:{ready[1]}"
+        self._caller = Caller(api, self.endpoint)
+        self.call, self.use_token = self._caller.call, self._caller.use_token
+
+    def close(self) -> None:
+        self._caller.close()
+        self._process.terminate()
+        self._process.wait(LIMIT)
 
 
 class LibraryProducer:
