@@ -13,6 +13,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
+#include "common/config/redaction.h"
 #include "common/config/value_text.h"
 #include "common/status.h"
 #include "common/text.h"
@@ -315,6 +316,9 @@ void OptionSet::ReadMap(const YamlNode& map, const std::string& section, const s
 void OptionSet::ReadValue(const YamlNode& value, const std::string& name, Option& option, ConfigErrors* errors) {
   auto refuse = [&](std::string problem) { errors->Add({value.Where(), name, std::move(problem)}); };
   if (option.subtree_ != nullptr) {
+    if (const YamlNode* redacted = FindRedacted(value)) {
+      errors->Add({redacted->Where(), name, "--print-config has redacted this value; copy it from the original file"});
+    }
     *option.subtree_ = value;
     option.origin_ = value.Where();
     return;

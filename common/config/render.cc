@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "common/config/redaction.h"
 #include "fmt/format.h"
 
 namespace penstock {
@@ -60,7 +61,7 @@ std::string RenderEffective(const OptionSet& options) {
           out += fmt::format("{:{}}{}: {}  # {}\n", "", indent, name, option.Yaml(), option.origin());
         } else if (option.subtree()->kind != YamlNode::Kind::kNull) {
           out += fmt::format("{:{}}{}:  # {}\n", "", indent, name, option.origin());
-          out += EmitYaml(*option.subtree(), static_cast<int>(indent) + 2);
+          out += EmitYaml(RedactSecrets(*option.subtree()), static_cast<int>(indent) + 2);
         }
       });
   return out;
