@@ -139,7 +139,10 @@ void ToWallTime(Span offset, Effects* effects) {
   const Shifter shifter(offset);
   for (Reply& reply : effects->replies) std::visit(shifter, reply.value);
   for (SessionMessage& message : effects->session_messages) {
-    for (Delivery& delivery : message.deliveries) shifter.Shift(&delivery.create_time);
+    for (Delivery& delivery : message.deliveries) {
+      shifter.Shift(&delivery.create_time);
+      delivery.clock_offset = offset;
+    }
   }
   for (WatchEvent& event : effects->watch_events) shifter.Shift(&event.snapshot);
   for (TaskEvent& event : effects->task_events) shifter.Shift(&event.time);

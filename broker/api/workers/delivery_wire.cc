@@ -10,7 +10,7 @@ namespace {
 
 using Wire = v1::Delivery;
 
-// Of a delivery everything but spec and checkpoint: eight tags, five varints, an id, two times.
+// Of a delivery everything but spec and checkpoint: nine tags, six varints, an id, two times.
 constexpr size_t kFixedBytesMax = 128;
 // Tags and lengths of the delivery, its spec and its checkpoint.
 constexpr size_t kFramingBytesMax = 24;
@@ -30,6 +30,7 @@ void Write(const Delivery& delivery, WireWriter* out) {
   writer.Time(Wire::kCreateTimeFieldNumber, delivery.create_time);
   writer.Time(Wire::kRunTimeoutFieldNumber, delivery.run_timeout);
   if (delivery.has_steps) writer.Number(Wire::kHasStepsFieldNumber, 1);
+  writer.Number(Wire::kClockOffsetMicrosFieldNumber, static_cast<uint64_t>(delivery.clock_offset));
   const std::string_view written(fixed, static_cast<size_t>(writer.at() - fixed));
   size_t size = written.size() + WireWriter::SizeOfBytes(Wire::kSpecFieldNumber, delivery.spec.size());
   if (!delivery.checkpoint.empty()) {

@@ -118,5 +118,29 @@ TEST_F(ClockTest, AWorkerKeepsItsTaskAndItsTimeouts) {
   worker.Stop();
 }
 
+TEST_F(ClockTest, TheStableCreateTimeIsTheSameInEveryAttempt) {
+  WorkerOptions options;
+  options.broker = broker_->address();
+  options.queues = {"q"};
+  Worker worker(options);
+  absl::Time shown;
+  absl::Time stable;
+  worker.RegisterRaw("t", [&](TaskContext& context, std::string_view) {
+    if (context.attempt() == 1) {
+      shown = context.create_time();
+      stable = context.stable_create_time();
+      SetWallClockBy(-kStep);
+    }
+    EXPECT_EQ(context.stable_create_time(), stable);
+    // The broker follows the step after a few seconds.
+    if (context.create_time() != shown) return Outcome::Done("stepped");
+    return Outcome::RetryAfter(absl::Milliseconds(500), {"waiting", "for the step", ""});
+  });
+  ASSERT_TRUE(worker.Start().ok());
+  const TaskId id = client_->Enqueue("q", "t", std::string(), {.max_attempts = 100}).value();
+  EXPECT_EQ(client_->Wait<std::string>(id, kLong).value(), "stepped");
+  worker.Stop();
+}
+
 }  // namespace
 }  // namespace penstock

@@ -104,7 +104,7 @@ class Delivery(PushCase):
         self.output(paused)
 
     def test_a_short_retry_after_sets_the_cooldown_but_keeps_the_backoff(self) -> None:
-        self.start_worker({"t": {"url": self.endpoint.url}}, lease="12h")
+        self.start_worker({"t": {"url": self.endpoint.url, "cool": "type"}}, lease="12h")
         task = self.send(retryPolicy=retries(2, "3000s"))
         self.endpoint.next().respond(503, retry_after=1000)
         until(lambda: self.state(task) == "retryable")
@@ -130,8 +130,25 @@ class Delivery(PushCase):
             request = self.deliver(type=name, headers=trace | {"penstock-url": url})
             self.assertEqual([header for header in trace if header in request.headers], expected, name)
 
+    def test_status_503_pauses_the_type_only_for_two_tasks_in_a_row(self) -> None:
+        self.start_worker({"t": {"url": self.endpoint.url}, "other": {"url": self.endpoint.url}})
+
+        def fail_one_task() -> None:
+            task = self.send(retryPolicy=retries(2, "3000s"))
+            self.endpoint.next().respond(503, retry_after=3000)
+            until(lambda: self.state(task) == "retryable")
+
+        fail_one_task()
+        self.deliver()
+        fail_one_task()
+        fail_one_task()
+        paused = self.send()
+        self.deliver(type="other")
+        self.assertEqual(self.state(paused), "available")
+
     def test_without_retry_after_the_cooldown_is_the_backoff(self) -> None:
-        self.start_worker({"t": {"url": self.endpoint.url}, "other": {"url": self.endpoint.url}}, lease="12h")
+        http = {"url": self.endpoint.url, "cool": "type"}
+        self.start_worker({"t": http, "other": http}, lease="12h")
         task = self.send(retryPolicy=retries(3, "1000s") | {"maxBackoff": "9000s", "multiplier": 9})
         self.endpoint.next().respond(503)
         until(lambda: self.state(task) == "retryable")

@@ -55,10 +55,22 @@ class Pusher {
     }
     absl::StatusOr<Response> response = Post(request, context.stop_token());
     if (!response.ok()) return FailureOf(request.url, response.status());
+    const bool outage = TrackOutage(context, *response) || options_.cool_after_any_503;
     if (response->status == 202 && !callback_url.empty()) return std::nullopt;
     if (response->status < 300) return CompletionOf(*std::move(response), context);
     if (response->status == 401 || response->status == 403) credentials_.OnRejected(request.credentials);
-    return FailureOf(options_, request, *response);
+    return FailureOf(options_, request, *response, outage);
+  }
+
+  // Returns whether two different tasks in a row got status 503. Without Retry-After, only a first attempt counts,
+  // because the cooldown would grow with the backoff of tasks that always fail.
+  bool TrackOutage(const TaskContext& context, const Response& response) {
+    MutexLock lock(mu_);
+    const std::optional<TaskId> previous = std::exchange(last_503_, std::nullopt);
+    if (response.status != 503) return false;
+    last_503_ = context.id();
+    return previous && *previous != context.id() &&
+           (context.attempt() == 1 || ParseRetryAfter(response.retry_after, WallNow()).has_value());
   }
 
   // `status` must not quote a secret.
@@ -97,6 +109,7 @@ class Pusher {
   const Options options_;
   CredentialSource credentials_{options_};
   Mutex mu_;
+  std::optional<TaskId> last_503_ ABSL_GUARDED_BY(mu_);                 // set if that was the last response
   absl::Duration next_warning_ ABSL_GUARDED_BY(mu_);                    // by ElapsedNow
   std::vector<std::unique_ptr<HttpClient>> idle_ ABSL_GUARDED_BY(mu_);  // at most one per slot
 };

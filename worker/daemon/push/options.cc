@@ -123,6 +123,7 @@ class OptionsReader {
     }
     Require(options_.callback == absl::ZeroDuration() || options_.callback >= absl::Seconds(1),
             "callback must be at least 1s, or 0 for none");
+    options_.cool_after_any_503 = IsSet("cool");
     // One customer's endpoint must not pause the others.
     if (url_.empty() && !IsSet("cool")) options_.cool = CoolScope::kTask;
   }

@@ -27,6 +27,7 @@ struct Options {
   absl::Duration callback;  // zero: 202 completes the task
   std::vector<int> reject_statuses;
   CoolScope cool = CoolScope::kType;
+  bool cool_after_any_503 = false;  // `cool` was set explicitly
 
   std::vector<std::pair<std::string, std::string>> headers;
   std::vector<std::string> forward_headers;

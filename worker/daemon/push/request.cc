@@ -68,8 +68,9 @@ bool IsPlainFileName(const std::string& name) {
 }
 
 absl::Status AddWebhookHeaders(const Options& options, const TaskContext& context, Request* request) {
-  // A new or restored broker reuses task IDs.
-  const std::string id = fmt::format("msg_{}_{}", context.id().ToString(), absl::ToUnixMicros(context.create_time()));
+  // Another installation can have the same task IDs.
+  const std::string id =
+      fmt::format("msg_{}_{}", context.id().ToString(), absl::ToUnixMicros(context.stable_create_time()));
   const int64_t timestamp = absl::ToUnixSeconds(WallNow());
   request->headers.push_back(HeaderLine("webhook-id", id));
   request->headers.push_back(HeaderLine("webhook-timestamp", std::to_string(timestamp)));

@@ -53,7 +53,7 @@ Outcome CompletionOf(Response response, TaskContext& context) {
   return Outcome::Done(std::move(response.body), std::move(response.content_type));
 }
 
-Outcome FailureOf(const Options& options, const Request& request, const Response& response) {
+Outcome FailureOf(const Options& options, const Request& request, const Response& response, bool outage) {
   HandlerError error = {fmt::format("http {}", response.status),
                         fmt::format("{} responded with status {}", request.url.Origin(), response.status), ""};
   if (response.status / 100 == 3 && !response.location.empty()) {
@@ -66,7 +66,7 @@ Outcome FailureOf(const Options& options, const Request& request, const Response
   const std::vector<int>& rejected = options.reject_statuses;
   if (std::find(rejected.begin(), rejected.end(), response.status) != rejected.end())
     return Outcome::Reject(std::move(error));
-  const bool overloaded = response.status == 429 || response.status == 503;
+  const bool overloaded = response.status == 429 || (response.status == 503 && outage);
   // Without a delay, the broker uses the task's backoff, also for the cooldown.
   const absl::Duration delay = ParseRetryAfter(response.retry_after, WallNow()).value_or(-absl::InfiniteDuration());
   return Outcome::RetryAfterAtLeast(delay, std::move(error), overloaded ? options.cool : CoolScope::kTask);

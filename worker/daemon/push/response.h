@@ -19,8 +19,8 @@ std::optional<absl::Duration> ParseRetryAfter(const std::string& text, absl::Tim
 
 // For a 2xx status. The endpoint has done its work, so no problem with the body may cause another attempt.
 Outcome CompletionOf(Response response, TaskContext& context);
-// For any other status.
-Outcome FailureOf(const Options& options, const Request& request, const Response& response);
+// For any other status. `outage`: a status 503 concerns the endpoint, and not only this task.
+Outcome FailureOf(const Options& options, const Request& request, const Response& response, bool outage);
 // For an error of HttpClient::Post.
 Outcome FailureOf(const Url& url, const absl::Status& status);
 

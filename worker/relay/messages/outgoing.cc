@@ -7,7 +7,7 @@
 namespace penstock::relay::messages {
 
 std::string MessageIdOf(const TaskContext& task) {
-  return fmt::format("{}-{}", task.id().ToString(), absl::ToUnixMillis(task.create_time()));
+  return fmt::format("{}-{}", task.id().ToString(), absl::ToUnixMillis(task.stable_create_time()));
 }
 
 Headers OutgoingHeaders(const TaskContext& task, const std::vector<std::string>& listed) {
