@@ -52,10 +52,15 @@ std::optional<SeekTarget> ToSeekTarget(const v1::SeekTarget& target) {
 }
 
 SourceCursor ToSourceCursor(const v1::SourceCursor& cursor) {
-  return {cursor.queue(),       cursor.name(),
-          cursor.version(),     cursor.value(),
-          cursor.description(), FromProto(cursor.update_time()),
-          cursor.task_count(),  ToSeekTarget(cursor.seek().target())};
+  return {.queue = cursor.queue(),
+          .name = cursor.name(),
+          .version = cursor.version(),
+          .value = cursor.value(),
+          .description = cursor.description(),
+          .update_time = FromProto(cursor.update_time()),
+          .task_count = cursor.task_count(),
+          .seek = ToSeekTarget(cursor.seek().target()),
+          .value_before_reset = cursor.value_before_reset()};
 }
 
 }  // namespace

@@ -28,7 +28,11 @@ void SuperviseSource(const SourceFunction& run, SourceContext& context) {
 
 absl::Status Relay::Init() {
   ASSIGN_OR_RETURN(client_, Client::Connect(options_.client));
-  for (const auto& [name, entry] : options_.sources) sources_.emplace_back(name, entry.kind, entry.queue, *client_);
+  std::map<std::string, std::string> queues;
+  for (const auto& [name, entry] : options_.sources) queues[name] = entry.queue;
+  for (const auto& [name, entry] : options_.sources) {
+    sources_.emplace_back(name, entry.kind, entry.queue, *client_, queues);
+  }
   if (options_.handlers.empty()) return absl::OkStatus();
   worker_ = std::make_unique<Worker>(options_.worker);
   for (const auto& [type, entry] : options_.handlers) {

@@ -48,11 +48,13 @@ std::string ToReportText(std::string_view text) {
   return result;
 }
 
-SourceContext::SourceContext(std::string name, std::string kind, std::string queue, Client& client)
+SourceContext::SourceContext(std::string name, std::string kind, std::string queue, Client& client,
+                             std::map<std::string, std::string> configured)
     : name_(std::move(name)),
       kind_(std::move(kind)),
       queue_(std::move(queue)),
       client_(client),
+      configured_(std::move(configured)),
       progress_at_(ElapsedNow()) {}
 
 absl::StatusOr<SourceCursor> SourceContext::ReadCursor(const std::string& queue) const {
@@ -60,6 +62,11 @@ absl::StatusOr<SourceCursor> SourceContext::ReadCursor(const std::string& queue)
   if (!absl::IsPermissionDenied(cursor.status())) return cursor;
   // Any permission allows this call, so the broker's message names one that would not be enough.
   return LacksEnqueue(queue);
+}
+
+bool SourceContext::IsConfigured(const SourceCursor& cursor) const {
+  const auto found = configured_.find(cursor.name);
+  return found != configured_.end() && (found->second.empty() || found->second == cursor.queue);
 }
 
 absl::StatusOr<std::string> SourceContext::Owner() {

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -46,14 +47,18 @@ struct SourceStats {
 // A source's access to the broker, to its metrics and to the relay's shutdown. Thread-safe.
 class SourceContext {
  public:
-  // `kind` is the connector's key. `queue` is empty for an outbox.
-  SourceContext(std::string name, std::string kind, std::string queue, Client& client);
+  // `kind` is the connector's key. `queue` is empty for an outbox. `configured` has the queue of each of the relay's
+  // sources, by name.
+  SourceContext(std::string name, std::string kind, std::string queue, Client& client,
+                std::map<std::string, std::string> configured);
 
   // Also the name of the source's cursor.
   const std::string& name() const { return name_; }
   // Fails fast: a call does not wait for an unavailable broker or a full queue.
   Client& client() const { return client_; }
   absl::StatusOr<SourceCursor> ReadCursor(const std::string& queue) const;
+  // Whether the cursor belongs to one of this relay's sources.
+  bool IsConfigured(const SourceCursor& cursor) const;
 
   // 24 hexadecimal digits that identify the installation and this source. They are equal for all its relays, and stable
   // across restarts, failovers and restores. Only the first successful call contacts the broker. Empty if the broker
@@ -101,6 +106,7 @@ class SourceContext {
   const std::string kind_;
   const std::string queue_;
   Client& client_;
+  const std::map<std::string, std::string> configured_;
 
   Mutex report_mu_;  // keeps reports in order; acquired before mu_
   mutable Mutex mu_;

@@ -22,6 +22,7 @@ void ShowCursor(const cursors::Cursor& cursor, v1::SourceCursor* out) {
   out->set_name(cursor.name);
   out->set_version(cursor.version);
   out->set_value(cursor.value);
+  out->set_value_before_reset(cursor.value_before_reset);
   out->set_description(cursor.description);
   SetTimestamp(cursor.update_time, out->mutable_update_time());
   out->set_task_count(cursor.task_count);

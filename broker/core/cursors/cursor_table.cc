@@ -16,10 +16,15 @@ constexpr int kWriteBits = 40;
 
 Cursor ToCursor(const records::CursorRecord& record) {
   const records::CursorRecord::Seek& seek = record.seek();
-  return {record.queue(),       record.name(),
-          record.version(),     record.value(),
-          record.description(), record.update_time(),
-          record.task_count(),  Seek{seek.version(), seek.target(), seek.pending(), seek.error(), seek.description()}};
+  return {record.queue(),
+          record.name(),
+          record.version(),
+          record.value(),
+          record.description(),
+          record.update_time(),
+          record.task_count(),
+          Seek{seek.version(), seek.target(), seek.pending(), seek.error(), seek.description()},
+          record.value_before_reset()};
 }
 
 // Call after setting the record's description.
@@ -36,6 +41,7 @@ absl::Status CursorTable::Restore(const StoreReader& store) {
   const auto load = [this](std::string_view key, std::string_view value) -> absl::Status {
     ASSIGN_OR_RETURN(records::CursorRecord record, OpenRecord<records::CursorRecord>(key, value));
     record.clear_value();
+    record.clear_value_before_reset();
     if (record.has_seek()) record.mutable_seek()->clear_target();
     // A move would keep the value's buffer.
     records_[CursorId(record.name(), record.queue())] = record;
@@ -80,9 +86,10 @@ absl::StatusOr<Page> CursorTable::Apply(const CursorCommand& command) {
     return Page();
   }
   if (command.verb == Verb::kReset) {
+    const std::string previous = command.value.empty() ? LastValue(found->first) : "";
     found->second.set_description("reset");
     found->second.clear_seek();
-    Write(command.value, &found->second);
+    Write(command.value, &found->second, /*seek_target=*/"", previous);
   }
   if (command.verb == Verb::kCancelSeek) {
     if (!found->second.seek().pending()) {
@@ -128,6 +135,15 @@ absl::StatusOr<Page> CursorTable::Read(const CursorCommand& command) {
   return page;
 }
 
+std::string CursorTable::LastValue(const std::string& id) {
+  const auto record = GetRecord<records::CursorRecord>(context_.commit, Family::kIndex, context_.keys.Cursor(id));
+  if (!record.ok()) {
+    context_.Unreadable(record.status(), "cursor " + id);
+    return "";  // a reset is how an operator replaces an unreadable cursor
+  }
+  return record->value().empty() ? record->value_before_reset() : record->value();
+}
+
 Page CursorTable::List(const ListCommand& command) const {
   Page page;
   const std::string prefix = command.name.empty() ? std::string() : CursorId(command.name, "");
@@ -152,12 +168,14 @@ absl::Status CursorTable::CheckLimit(const std::string& queue) {
                   context_.options.max_cursors));
 }
 
-void CursorTable::Write(const std::string& value, records::CursorRecord* record, const std::string& seek_target) {
+void CursorTable::Write(const std::string& value, records::CursorRecord* record, const std::string& seek_target,
+                        const std::string& value_before_reset) {
   record->set_version((context_.epoch << kWriteBits) + ++writes_);
   record->set_update_time(context_.WallNow());
   if (!seek_target.empty()) record->mutable_seek()->set_version(record->version());
   records::CursorRecord stored = *record;
   stored.set_value(value);
+  stored.set_value_before_reset(value_before_reset);
   if (!seek_target.empty()) stored.mutable_seek()->set_target(seek_target);
   context_.Put(Family::kIndex, context_.keys.Cursor(CursorId(stored.name(), stored.queue())), stored);
   context_.effects.needs_sync = true;

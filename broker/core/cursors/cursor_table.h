@@ -32,7 +32,9 @@ class CursorTable {
   absl::StatusOr<Page> Read(const CursorCommand& command);
   absl::Status CheckLimit(const std::string& queue);
   // Stores the record with this value and a new version.
-  void Write(const std::string& value, records::CursorRecord* record, const std::string& seek_target = "");
+  void Write(const std::string& value, records::CursorRecord* record, const std::string& seek_target = "",
+             const std::string& value_before_reset = "");
+  std::string LastValue(const std::string& id);
 
   CoreContext& context_;
   std::map<std::string, records::CursorRecord> records_;  // by CursorId; without values and seek targets

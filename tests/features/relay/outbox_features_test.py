@@ -70,6 +70,30 @@ class Features(OutboxCase):
         second.await_log("belongs to the source 'shop'")
         self.assertEqual(second.probe("/readyz"), 503)
 
+    def test_a_reset_does_not_repeat_the_last_batch(self) -> None:
+        self.on_disk()
+        self.db.run(self.db.block_deletes)
+        self.db.commit(b"once")
+        relay = self.relay(self.db.source())
+        self.assertEqual(self.payloads(1), [b"once"])
+        relay.stop()
+        for _ in range(2):
+            self.call("ResetCursor", queue="q", name="shop")
+        self.crash()
+        self.db.run(self.db.allow_deletes)
+        self.db.commit(b"later")
+        relay.start()
+        self.assert_relayed(b"later")
+
+    def test_a_rejected_row_with_a_fifo_key_causes_a_warning(self) -> None:
+        self.on_disk()
+        self.db.commit(b"unordered", options='{"priority": 99}')
+        relay = self.relay(self.db.source())
+        relay.await_log("rejected outbox rows")
+        self.assertNotIn("[warning", relay.log)
+        self.db.commit(b"ordered", options='{"key": "k", "priority": 99}')
+        relay.await_log("row 2 of outbox shop .*warning overtaken-outbox-row")
+
     def test_another_database_needs_a_cursor_reset(self) -> None:
         self.on_disk()
         self.db.commit(b"old")

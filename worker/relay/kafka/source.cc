@@ -106,6 +106,7 @@ class TopicSource {
       if (!cursor_.seek()) {
         if (!positions) return cursor_.Unusable("the cursor is malformed");
         if (!stored_.empty()) return absl::OkStatus();
+        if (options_.start_group.empty()) RETURN_IF_ERROR(cursor_.CheckNotRenamed());
       }
       const absl::Status status = MoveCursor();
       if (!absl::IsAborted(status)) RETURN_IF_ERROR(status);

@@ -5,7 +5,9 @@
 
 #include "common/logging.h"
 #include "common/status.h"
+#include "common/warnings/log.h"
 #include "fmt/format.h"
+#include "worker/relay/health_report.h"
 
 namespace penstock::relay::messages {
 namespace {
@@ -40,6 +42,8 @@ absl::Status Cursor::Load() {
   if (!seek_ && stored.value.empty() && stored.description == kNotStarted) return Unusable(kNotStartedProblem);
   version_ = stored.version;
   position_ = stored.value.empty() ? "" : stored.value.substr(identity_.size() + 1);
+  const std::string& previous = stored.value_before_reset;
+  position_before_reset_ = previous.starts_with(identity_ + "\n") ? previous.substr(identity_.size() + 1) : "";
   return absl::OkStatus();
 }
 
@@ -69,6 +73,35 @@ absl::Status Cursor::RejectSeek(std::string_view why) {
   version_ = advanced.version;
   seek_.reset();
   return initial ? Unusable(kNotStartedProblem) : absl::OkStatus();
+}
+
+absl::StatusOr<std::vector<SourceCursor>> Cursor::FindPredecessors() const {
+  std::vector<SourceCursor> found;
+  if (version_ != 0) return found;
+  ASSIGN_OR_RETURN(const std::vector<SourceCursor> all, context_.client().ListCursors(""));
+  for (const SourceCursor& listed : all) {
+    if (context_.IsConfigured(listed)) continue;
+    ASSIGN_OR_RETURN(SourceCursor cursor, context_.client().GetCursor(listed.queue, listed.name));
+    if (cursor.value.starts_with(identity_ + "\n")) found.push_back(std::move(cursor));
+  }
+  return found;
+}
+
+absl::Status Cursor::CheckNotRenamed() const {
+  ASSIGN_OR_RETURN(const std::vector<SourceCursor> predecessors, FindPredecessors());
+  for (const SourceCursor& old : predecessors) {
+    const std::string problem = fmt::format(
+        "source {0} of queue {1} has also read {2}. If {3} replaces it, a new start repeats or skips messages; "
+        "continue "
+        "at its position ({5}) with `penstock source seek {3} --queue {4}`",
+        old.name, old.queue, identity_, context_.name(), queue_, old.description);
+    if (CountRelays(context_.client(), old.name, old.queue) == 0U) {
+      return absl::FailedPreconditionError(
+          fmt::format("{}, or start over with `penstock source delete {} --queue {}`", problem, old.name, old.queue));
+    }
+    LogWarning("relay", "renamed-source", context_.name(), problem);
+  }
+  return absl::OkStatus();
 }
 
 absl::Status Cursor::Unusable(std::string_view why) const {

@@ -22,6 +22,8 @@ class Cursor {
   absl::Status Load();
   // Empty for a new source, and after a reset.
   const std::string& position() const { return position_; }
+  // Empty unless the last change was a reset.
+  const std::string& position_before_reset() const { return position_before_reset_; }
   // Increases with each write. 0 if the cursor does not exist.
   uint64_t version() const { return version_; }
   // Aborted: the cursor has changed, possibly through an earlier attempt. Load it, and continue from its position.
@@ -34,6 +36,11 @@ class Cursor {
   // call and Load fail until the next seek or reset.
   absl::Status RejectSeek(std::string_view why);
 
+  // For a new source: the cursors with this identity that the relay's configuration lacks, as after a rename.
+  absl::StatusOr<std::vector<SourceCursor>> FindPredecessors() const;
+  // Call before starting at the configured position. Fails if that would abandon the position of a stopped source.
+  absl::Status CheckNotRenamed() const;
+
   // The error for a position that the source cannot continue from.
   absl::Status Unusable(std::string_view why) const;
 
@@ -43,6 +50,7 @@ class Cursor {
   const std::string identity_;
   uint64_t version_ = 0;
   std::string position_;
+  std::string position_before_reset_;
   std::optional<SeekTarget> seek_;
   SourceCursor before_seek_;  // valid while seek_ is set
 };

@@ -9,6 +9,7 @@
 #include "common/names.h"
 #include "common/status.h"
 #include "common/status_details.h"
+#include "common/warnings/log.h"
 #include "fmt/format.h"
 #include "worker/relay/outbox/cursor_value.h"
 
@@ -24,6 +25,12 @@ constexpr size_t kCursorsPerLoad = 64;
 // Monitor reports an unavailable broker.
 bool NeedsOperator(const absl::Status& cause) {
   return !IsBackPressure(cause) && !absl::IsUnavailable(cause) && !absl::IsDeadlineExceeded(cause);
+}
+
+// A reset releases the cursor of another database. For this database, it must not repeat the last batch.
+std::optional<std::vector<RowKey>> LastBatch(std::string_view identity, const SourceCursor& cursor) {
+  if (!cursor.value.empty()) return DecodeCursorValue(identity, cursor.value);
+  return DecodeCursorValue(identity, cursor.value_before_reset).value_or(std::vector<RowKey>());
 }
 
 }  // namespace
@@ -151,7 +158,7 @@ absl::Status Poller::LoadCursors(std::span<const std::string> queues) {
       Pause(queue, cursor.status(), /*made_progress=*/false);
       continue;
     }
-    const std::optional<std::vector<RowKey>> keys = DecodeCursorValue(source_.row().identity, cursor->value);
+    const std::optional<std::vector<RowKey>> keys = LastBatch(source_.row().identity, *cursor);
     if (!keys) {
       return absl::FailedPreconditionError(
           fmt::format("cursor {0} of queue {1} belongs to another source; give each outbox its own name, or run "
@@ -177,7 +184,7 @@ absl::StatusOr<std::vector<Batch>> Poller::ReadBatches(const std::vector<int64_t
   for (Row& row : rows) {
     absl::StatusOr<NewTask> task = converter.ToTask(row);
     if (!task.ok()) {
-      rejected_.push_back({row.key, std::string(task.status().message())});
+      rejected_.push_back({row.key, std::string(task.status().message()), MayHaveFifoKey(row)});
       continue;
     }
     const auto cursor = cursors_.find(row.queue);
@@ -224,6 +231,12 @@ absl::Status Poller::UpdateTable() {
   RETURN_IF_ERROR(
       source_.CommitProgress(std::exchange(task_counts_, {}), table_.DeleteStatements(std::exchange(enqueued_, {}))));
   if (rejected_.empty()) return absl::OkStatus();
+  if (const auto row = std::ranges::find_if(rejected_, &RowError::ordered); row != rejected_.end()) {
+    LogWarning("relay", "overtaken-outbox-row", context_.name(),
+               fmt::format("row {} of outbox {} was rejected, so later rows with its FIFO key overtake it; check their "
+                           "tasks before you correct and retry the row",
+                           row->key.id, context_.name()));
+  }
   const size_t count = rejected_.size();
   const int64_t id = rejected_.front().key.id;
   RETURN_IF_ERROR(table_.SetErrors(std::exchange(rejected_, {})));

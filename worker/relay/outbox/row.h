@@ -21,6 +21,7 @@ struct RowKey {
 struct RowError {
   RowKey key;
   std::string message;
+  bool ordered = false;  // the row may have a FIFO key
 };
 
 struct Row {
@@ -33,6 +34,9 @@ struct Row {
   bool too_large = false;  // payload and options were not read
   absl::Duration age;      // by the database's clock
 };
+
+// For a row whose options may be unread or invalid.
+inline bool MayHaveFifoKey(const Row& row) { return row.too_large || row.options.find("\"key\"") != std::string::npos; }
 
 // Parses options only once for consecutive rows with equal options.
 class RowConverter {

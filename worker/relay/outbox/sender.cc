@@ -37,7 +37,7 @@ bool SmallerBatchMayPass(const absl::Status& status) {
 }
 
 RowError TakeInvalidRow(size_t index, const absl::Status& error, Batch* batch) {
-  RowError row = {batch->keys[index], std::string(error.message())};
+  RowError row = {batch->keys[index], std::string(error.message()), !batch->tasks[index].options.key.empty()};
   if (row.message.starts_with("tasks[")) row.message.replace(0, row.message.find(']') + 1, "task");
   batch->keys.erase(batch->keys.begin() + static_cast<ptrdiff_t>(index));
   batch->tasks.erase(batch->tasks.begin() + static_cast<ptrdiff_t>(index));

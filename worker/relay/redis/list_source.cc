@@ -118,6 +118,7 @@ class ListSource {
                       "delete the Redis key {}",
                       options_.list, reply[1].text, keys_.owner));
     }
+    if (!std::exchange(predecessors_checked_, true)) RETURN_IF_ERROR(ReportStrandedItems());
     if (reply[0].text == "mismatch") {
       RETURN_IF_ERROR(ReportRollback(position, reply[1].number));
       return Progress::kBusy;
@@ -127,6 +128,20 @@ class ListSource {
   }
 
  private:
+  absl::Status ReportStrandedItems() {
+    ASSIGN_OR_RETURN(const std::vector<SourceCursor> predecessors, cursor_.FindPredecessors());
+    for (const SourceCursor& old : predecessors) {
+      if (old.name == context_.name()) continue;
+      const std::string key = keys_.inflight.substr(0, keys_.inflight.size() - context_.name().size()) + old.name;
+      ASSIGN_OR_RETURN(const Reply length, connection_.Call({"LLEN", key}));
+      if (length.number == 0) continue;
+      context_.ReportGap(
+          fmt::format("source {} left {} items in the Redis list {}, and last enqueued {}; move the others back to {}",
+                      old.name, length.number, key, old.description, options_.list));
+    }
+    return absl::OkStatus();
+  }
+
   absl::StatusOr<Progress> Forward(const Reply& reply) {
     const std::string& id = reply[1].text;
     const size_t first = reply[2].number;
@@ -162,7 +177,11 @@ class ListSource {
     RETURN_IF_ERROR(cursor_.Load());
     RETURN_IF_ERROR(cursor_.RejectSeek("a Redis list cannot seek, because relayed items are removed from it"));
     ListPosition position;
-    if (cursor_.position().empty()) return position;
+    if (cursor_.position().empty()) {
+      // A reset must not repeat the items in flight.
+      std::istringstream previous(cursor_.position_before_reset());
+      return previous >> position.batch >> position.done ? position : ListPosition();
+    }
     std::istringstream stored(cursor_.position());
     if (!(stored >> position.batch >> position.done)) return cursor_.Unusable("the cursor is malformed");
     position.total.reset();
@@ -239,6 +258,7 @@ class ListSource {
   messages::Forwarder forwarder_;
   bool counting_ = false;  // the last Take used the owner key
   std::string owner_warning_;
+  bool predecessors_checked_ = false;
 };
 
 }  // namespace

@@ -141,6 +141,7 @@ class StreamSource {
       RETURN_IF_ERROR(cursor_.RejectSeek(ToStd(status.message())));
     }
     if (cursor_.position().empty()) {
+      RETURN_IF_ERROR(cursor_.CheckNotRenamed());
       return MoveTo({.kind = options_.start == "latest" ? SeekTarget::Kind::kLatest : SeekTarget::Kind::kEarliest});
     }
     position_ = StreamPosition();

@@ -55,6 +55,16 @@ class Mock(KafkaCase):
         self.expect_in_any_order(b"3", b"67", b"69")
         self.assert_empty()
 
+    def test_a_renamed_source_waits_for_a_position(self) -> None:
+        self.create_topic(1)
+        self.on_disk()
+        old = self.relay(self.source() | {"name": "old"})
+        old.await_ready()
+        old.stop()
+        self.relay(self.source())
+        self.await_state("DOWN", "source old of queue q has also read")
+        self.assertEqual(self.seek(latest=True), "")
+
     def test_another_installation_does_not_join_the_group(self) -> None:
         self.create_topic(4)
         self.on_disk()

@@ -53,6 +53,29 @@ class Stream(queue_case.QueueCase, source_case.CursorSourceCase):
         self.assertEqual((json.loads(payload_of(spec)), spec["key"]), ({"user": "7", "plan": 'a"b'}, "7"))
         self.assertIn(b"not UTF-8", payload_of(self.consume(1, "mail.rejects")[0]))
 
+    def test_a_renamed_source_waits_for_a_position(self) -> None:
+        self.on_disk()
+        old = self.relay(self.source(name="old"))
+        self.add("1-1")
+        self.expect(b"1-1")
+        until(lambda: self.call("ListSources", name="old"))
+        old.stop()
+        self.relay(self.source())
+        self.await_state("DOWN", "source old of queue q has also read")
+        self.assertEqual(self.seek(position="(1-1"), "")
+        self.expect_nothing_else()
+
+    def test_a_second_source_warns_only_if_the_first_is_in_another_relay(self) -> None:
+        self.on_disk()
+        first = self.relay(self.source())
+        self.expect_nothing_else()
+        first.stop()
+        both = self.relay(self.source(), self.source(name="b", queue="b"))
+        self.expect(b"last", queue="b")
+        self.assertNotIn("has also read", both.log)
+        self.relay(self.source(name="c", queue="c")).await_log("warning renamed-source")
+        self.expect(b"last", queue="c")
+
     def test_a_missing_stream_is_logged(self) -> None:
         self.on_disk()
         self.relay(self.source()).await_log(f"waiting for the stream to be created: Redis has no key {self.name}")
@@ -305,6 +328,26 @@ class List(queue_case.ConsumingCase, source_case.CursorSourceCase):
 
     def await_removed(self) -> None:
         until(lambda: not self.server.client.exists(f"{self.name}:inflight:s"))
+
+    def test_a_reset_does_not_repeat_the_items_in_flight(self) -> None:
+        self.on_disk()
+        self.configure("q", maxWaiting=1)
+        self.send(*numbers(3))
+        self.relay(self.source()).await_log("queue q is full")
+        self.reset()
+        self.expect(*numbers(3))
+        self.expect_nothing_else()
+
+    def test_a_rename_reports_the_items_in_flight(self) -> None:
+        self.on_disk()
+        self.configure("q", maxWaiting=1)
+        self.send(*numbers(3))
+        old = self.relay(self.source(name="old"))
+        old.await_log("queue q is full")
+        old.stop()
+        self.delete_claim()
+        self.relay(self.source())
+        self.await_gap(f"3 items in the Redis list {self.name}:inflight:old")
 
     def test_guide(self) -> None:
         self.on_disk()
