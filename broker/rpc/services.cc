@@ -52,6 +52,11 @@ Caller CallerOf(const CallbackServerContext& context, const Api& api) {
       }
     }
   }
+  const auto header = [&metadata](const char* name) {
+    const auto found = metadata.find(name);
+    return found == metadata.end() ? std::string_view() : std::string_view(found->second.data(), found->second.size());
+  };
+  api.gate.CheckProxyCertificate(header, &caller.credentials);
   return caller;
 }
 

@@ -15,6 +15,13 @@
 #include "fmt/format.h"
 
 namespace penstock::broker {
+namespace {
+
+constexpr char kUnlinkedAccessFile[] =
+    "the access file was replaced, but the broker still sees the old one, so revoked tokens keep working; mount the "
+    "file's directory instead of the file, and restart the broker [warning stale-access-file]";
+
+}  // namespace
 
 AccessWatch::FileVersion AccessWatch::ReadVersion() const {
   struct stat file = {};
@@ -27,7 +34,23 @@ absl::Status AccessWatch::Load() {
   return LoadLocked();
 }
 
+// A bind mount of a single file keeps the old inode.
+void AccessWatch::CheckUnlinked() {
+  const auto is_unlinked = [this] {
+    struct stat file = {};
+    return stat(file_.c_str(), &file) == 0 && file.st_nlink == 0;
+  };
+  bool unlinked = is_unlinked();
+  if (unlinked) unlinked = is_unlinked();  // the first call may have raced with a rename
+  {
+    MutexLock lock(mu_);
+    if (std::exchange(unlinked_, unlinked) || !unlinked) return;
+  }
+  LogFor("access").warn("{}", kUnlinkedAccessFile);
+}
+
 void AccessWatch::Poll() {
+  CheckUnlinked();
   {
     MutexLock lock(load_mu_);
     ReloadLocked();
@@ -96,6 +119,33 @@ void AccessWatch::OnRefusal(const Caller& caller, std::string_view method, const
   // This is how the dashboard learns that it has to show the sign-in page.
   if (caller.dashboard && key.reason == "no_token") return;
   refusals_.Add(std::move(key), caller.address, method, ToStd(status.message()), ElapsedNow());
+}
+
+void AccessWatch::OnProxyCertificate(const Credentials& credentials) {
+  std::string notice;
+  {
+    MutexLock lock(mu_);
+    if (ElapsedNow() < proxy_notice_end_) return;
+    const absl::StatusOr<Grant> grant = policy_->Admit(credentials, WallNow());
+    const absl::StatusOr<Grant> anonymous = policy_->Admit({}, WallNow());
+    if (!grant.ok() || grant->rules->size() == (anonymous.ok() ? anonymous->rules->size() : 0)) return;
+    notice = fmt::format(
+        "callers without a token get the permissions of {} through a proxy; make the proxy send the header "
+        "`penstock-proxy-certificate: ignore`, or `share` if you intend this [warning shared-proxy-certificate]",
+        grant->name);
+    proxy_notice_ = notice;
+    proxy_notice_end_ = ElapsedNow() + absl::Hours(1);
+  }
+  LogFor("access").warn("{}", notice);
+}
+
+std::vector<std::string> AccessWatch::Notices() const {
+  std::vector<std::string> notices;
+  if (std::string rejected = refusals_.Notice(ElapsedNow()); !rejected.empty()) notices.push_back(std::move(rejected));
+  MutexLock lock(mu_);
+  if (unlinked_) notices.emplace_back(kUnlinkedAccessFile);
+  if (ElapsedNow() < proxy_notice_end_) notices.push_back(proxy_notice_);
+  return notices;
 }
 
 std::shared_ptr<const AccessPolicy> AccessWatch::policy() const {

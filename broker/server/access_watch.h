@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "broker/api/access/gate.h"
 #include "broker/server/access_refusals.h"
@@ -36,11 +37,14 @@ class AccessWatch final : public GateKeeper {
   void Poll();
   void Refresh() override;
   void OnRefusal(const Caller& caller, std::string_view method, const absl::Status& status) override;
+  void OnProxyCertificate(const Credentials& credentials) override;
 
   std::shared_ptr<const AccessPolicy> policy() const;
   const AccessRefusals& refusals() const { return refusals_; }
   // Empty: the file is in effect.
   std::string problem() const;
+  // Recent rejections, and signs that callers have more permissions than the operator intends.
+  std::vector<std::string> Notices() const;
   // Names tokens that expire soon and have no successor; empty: there are none.
   static std::string NoticeOf(const AccessPolicy& policy, absl::Time now);
 
@@ -48,6 +52,7 @@ class AccessWatch final : public GateKeeper {
   using FileVersion = std::array<int64_t, 4>;
 
   FileVersion ReadVersion() const;
+  void CheckUnlinked();
   absl::Status LoadLocked() ABSL_EXCLUSIVE_LOCKS_REQUIRED(load_mu_);
   void ReloadLocked() ABSL_EXCLUSIVE_LOCKS_REQUIRED(load_mu_);
   AccessRefusals::Key Classify(const Credentials& credentials) const;
@@ -66,6 +71,9 @@ class AccessWatch final : public GateKeeper {
   std::shared_ptr<const AccessPolicy> policy_ ABSL_GUARDED_BY(mu_);
   std::deque<KnownToken> revoked_ ABSL_GUARDED_BY(mu_);  // the most recent ones, to name their owners
   std::string problem_ ABSL_GUARDED_BY(mu_);
+  bool unlinked_ ABSL_GUARDED_BY(mu_) = false;
+  std::string proxy_notice_ ABSL_GUARDED_BY(mu_);
+  absl::Duration proxy_notice_end_ ABSL_GUARDED_BY(mu_) = -absl::InfiniteDuration();  // by ElapsedNow
 };
 
 }  // namespace penstock::broker

@@ -141,7 +141,7 @@ struct Server::Parts final : public PartitionKeeper::Host {
   std::vector<std::string> Problems() const override;
   health::LocalState ClusterState() const override {
     health::LocalState state = cluster_watch->state();
-    if (access != nullptr) state.notice = access->refusals().Notice(ElapsedNow());
+    if (access != nullptr) state.notices = access->Notices();
     return state;
   }
   // What grpc.health.v1 says.
@@ -402,7 +402,7 @@ v1::BrokerStatus Server::Parts::ReadProcess() const {
   }
   if (access != nullptr) {
     tell(AccessWatch::NoticeOf(*front().gate.policy(), WallNow()));
-    tell(access->refusals().Notice(ElapsedNow()));
+    for (std::string& notice : access->Notices()) tell(std::move(notice));
   }
   return figures;
 }

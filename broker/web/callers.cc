@@ -22,6 +22,7 @@ Caller Callers::Identify(const HttpRequest& request) const {
   if (api_.gate.controlled()) {
     caller.credentials = ReadCredentials(request);
     caller.credentials.certificate_names = request.certificate_names;
+    api_.gate.CheckProxyCertificate([&request](const char* name) { return request.Header(name); }, &caller.credentials);
   }
   caller.dashboard = request.IsFromDashboard() || request.Header("sec-fetch-site") == "same-origin" ||
                      caller.credentials.cookie_expiry != 0;

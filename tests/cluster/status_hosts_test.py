@@ -17,9 +17,10 @@ class Hosts(StatusCase):
         cluster.start()
         cluster.begin()
 
-    def test_three_machines_are_safe(self):
+    def test_three_addresses_of_one_machine_cause_only_a_notice(self):
         self.place("123", "123")
-        self.assertNotIn("note:", self.await_status(0, "etcd-c"))
+        status = self.await_status(0, "etcd-c", "note: the brokers a, b, c run on one machine")
+        self.assertEqual(status.count("note:"), 1)
 
     def test_a_single_etcd_member(self):
         self.place("123", "1")

@@ -21,6 +21,20 @@ void Gate::Refresh() const {
   if (keeper_ != nullptr) keeper_->Refresh();
 }
 
+void Gate::CheckProxyCertificate(absl::FunctionRef<std::string_view(const char*)> header,
+                                 Credentials* credentials) const {
+  if (credentials->certificate_names.empty()) return;
+  const std::string_view choice = header("penstock-proxy-certificate");
+  if (!choice.empty()) {
+    if (choice != "share") credentials->certificate_names.clear();
+    return;
+  }
+  if (keeper_ == nullptr || !credentials->token_hash.empty() || !credentials->proxy_user.empty()) return;
+  for (const char* name : {"x-forwarded-for", "x-forwarded-proto", "x-real-ip", "forwarded", "via"}) {
+    if (!header(name).empty()) return keeper_->OnProxyCertificate(*credentials);
+  }
+}
+
 void Gate::CountRefusal(const Caller& caller, std::string_view method, const absl::Status& status) const {
   if (keeper_ == nullptr || (!absl::IsUnauthenticated(status) && !absl::IsPermissionDenied(status))) return;
   keeper_->OnRefusal(caller, method.substr(method.rfind('.') + 1), status);

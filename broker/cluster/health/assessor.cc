@@ -4,7 +4,9 @@
 
 #include "broker/cluster/health/etcd_checks.h"
 #include "broker/cluster/health/redundancy.h"
+#include "broker/engine/partition_clock.h"
 #include "common/http/listen_address.h"
+#include "common/warnings/log.h"
 #include "fmt/format.h"
 #include "fmt/ranges.h"
 
@@ -32,6 +34,12 @@ bool IsOnLoopback(const MemberParts& parts, const etcd::Snapshot& snapshot) {
   const std::vector<BrokerCard>& brokers = parts.replica.watch().found().brokers;
   return local_broker(parts.card) && std::all_of(brokers.begin(), brokers.end(), local_broker) &&
          std::all_of(snapshot.members.begin(), snapshot.members.end(), local_member);
+}
+
+// Containers share the boot id of their machine.
+uint64_t OwnBootId() {
+  static const uint64_t kBootId = ReadBoot();
+  return kBootId;
 }
 
 }  // namespace
@@ -75,7 +83,13 @@ void Assessor::AddRedundancy(bool on_loopback, Span now, v1::Cluster* cluster) c
     };
     const bool in_sync = (card.id == parts_.card.id || parts_.peers.IsLevel(card.id, now)) &&
                          std::any_of(cluster->brokers().begin(), cluster->brokers().end(), is_usable);
-    brokers.push_back({card.name, AddressOf(card.address).host, in_sync});
+    const auto report = reports_.find(card.id);
+    const uint64_t reported_boot = report == reports_.end() ? 0 : report->second.boot();
+    brokers.push_back(
+        {card.name, AddressOf(card.address).host, in_sync, card.id == parts_.card.id ? OwnBootId() : reported_boot});
+  }
+  for (const std::string& notice : FindSharedMachines(brokers)) {
+    if (IsWarningDue("shared-machine", "")) cluster->add_notices(notice);
   }
   // Two brokers and one etcd member on one machine are a development setup, which claims no redundancy.
   const bool is_minimal = on_loopback && cluster->etcd_members_size() == 1 && brokers.size() == 2 &&
@@ -140,7 +154,8 @@ void Assessor::AddLeadersAssessment(Span now, v1::Cluster* cluster) {
 void Assessor::FillReport(wire::FromFollower::Report* report) const {
   const LocalState local = local_();
   report->set_settings(*local.settings);
-  if (!local.notice.empty()) report->add_notices(local.notice);
+  report->set_boot(OwnBootId());
+  for (const std::string& notice : local.notices) report->add_notices(notice);
   for (const std::string& problem : etcd_problems_) report->add_etcd_problems(problem);
 }
 

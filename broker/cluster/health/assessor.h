@@ -23,7 +23,7 @@ namespace penstock::broker::health {
 struct LocalState {
   std::shared_ptr<const etcd::Snapshot> etcd;
   std::shared_ptr<const std::string> settings;  // a serialized wire::Settings
-  std::string notice = {};                      // what a follower reports for the cluster's status; empty: nothing
+  std::vector<std::string> notices = {};        // what a follower reports for the cluster's status
 };
 
 // Decides whether a partition has a leader and survives the failure of any one machine. Followers report their

@@ -1,6 +1,7 @@
 #include "broker/cluster/health/redundancy.h"
 
 #include <map>
+#include <set>
 
 #include "absl/strings/ascii.h"
 #include "common/http/listen_address.h"
@@ -43,6 +44,24 @@ std::vector<std::string> CheckRedundancy(const std::vector<BrokerPlacement>& bro
                     names.size() >= copies ? "it may hold all replicas of a commit" : "too few remain if it fails"));
   }
   return problems;
+}
+
+std::vector<std::string> FindSharedMachines(const std::vector<BrokerPlacement>& brokers) {
+  std::map<uint64_t, std::set<std::string>> names;
+  std::map<uint64_t, std::set<std::string>> hosts;
+  for (const BrokerPlacement& broker : brokers) {
+    names[broker.boot].insert(broker.name);
+    hosts[broker.boot].insert(FailureDomain(broker.host));
+  }
+  std::vector<std::string> notices;
+  for (const auto& [boot, addresses] : hosts) {
+    if (boot == 0 || addresses.size() == 1) continue;
+    notices.push_back(
+        fmt::format("the brokers {} run on one machine despite their different addresses, so they fail together; move "
+                    "them to separate machines [warning shared-machine]",
+                    fmt::join(names[boot], ", ")));
+  }
+  return notices;
 }
 
 }  // namespace penstock::broker::health

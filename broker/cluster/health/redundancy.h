@@ -11,6 +11,7 @@ struct BrokerPlacement {
   std::string name;
   std::string host;
   bool in_sync = false;
+  uint64_t boot = 0;  // 0: unknown
 };
 
 // Equal for hosts that are known to be one machine. Names are not resolved.
@@ -20,6 +21,9 @@ std::string FailureDomain(const std::string& host);
 // `on_loopback`: each broker counts as a machine.
 std::vector<std::string> CheckRedundancy(const std::vector<BrokerPlacement>& brokers, uint32_t copies,
                                          bool on_loopback);
+
+// Notices about brokers that have different addresses, but run on one kernel.
+std::vector<std::string> FindSharedMachines(const std::vector<BrokerPlacement>& brokers);
 
 }  // namespace penstock::broker::health
 

@@ -1,0 +1,63 @@
+#!/usr/bin/python3
+"""Deployments in which callers get more permissions than the access file suggests."""
+
+import json
+import os
+import ssl
+import subprocess
+import tempfile
+from contextlib import closing
+from http.client import HTTPSConnection
+from pathlib import Path
+
+import grpc
+
+from harness.broker import Case, GrpcStream, path_of
+from harness.paths import BIN
+from harness.tiers import main
+from harness.waiting import LIMIT, until
+
+CHOICE = "penstock-proxy-certificate"
+
+
+class Access(Case):
+    def test_the_certificate_of_a_proxy(self) -> None:
+        tls = Path(self.enterContext(tempfile.TemporaryDirectory())) / "tls"
+        subprocess.run([BIN / "penstock", "tls", "init", tls, "--client", "proxy"], check=True, capture_output=True)
+        options = (f"--tls.cert={tls}/broker.pem", f"--tls.key={tls}/broker.key", f"--tls.client-ca={tls}/ca.pem")
+        broker = self.broker(*options, access=[{"who": ["cert:proxy", "ann"], "queues": ["*"], "rights": ["read"]}])
+        context = ssl.create_default_context(cafile=tls / "ca.pem")
+        context.load_cert_chain(tls / "proxy.pem", tls / "proxy.key")
+
+        def status(headers: dict[str, str]) -> str:
+            with closing(HTTPSConnection("127.0.0.1", broker.web_port, context=context, timeout=LIMIT)) as connection:
+                connection.request("GET", path_of("GetStatus"), headers={"x-forwarded-for": "192.0.2.1"} | headers)
+                return connection.getresponse().read().decode()
+
+        token = {"authorization": "Bearer ann"}
+        self.assertIn("unauthenticated", status({CHOICE: "ignore"}))
+        for headers in ({CHOICE: "share"}, {CHOICE: "ignore"} | token, token):
+            self.assertNotIn("[warning", str(json.loads(status(headers))["broker"]))
+        until(lambda: "permissions of cert:proxy through a proxy" in status({}))
+
+        files = [(tls / name).read_bytes() for name in ("ca.pem", "proxy.key", "proxy.pem")]
+        target, credentials = f"127.0.0.1:{broker.grpc_port}", grpc.ssl_channel_credentials(*files)
+        channel = self.enterContext(grpc.secure_channel(target, credentials, [("grpc.enable_http_proxy", 0)]))
+        with GrpcStream(channel, "ListQueues", None, [(CHOICE, "ignore")]) as call:
+            call.say({})
+            call.say(None)
+            self.refused("unauthenticated", next, call)
+
+    def test_a_replaced_access_file_that_the_broker_cannot_see(self) -> None:
+        path = Path(self.enterContext(tempfile.TemporaryDirectory())) / "access.yaml"
+        path.write_text('rules: [{who: [anonymous], queues: ["*"], rights: [read]}]')
+        # Like a bind mount, this path keeps the inode.
+        mounted = f"/proc/{os.getpid()}/fd/{self.enterContext(path.open()).fileno()}"
+        broker = self.broker("--access.file", mounted, dev=True)
+        self.assertNotIn("stale-access-file", str(broker.web("GetStatus")))
+        path.unlink()
+        until(lambda: "stale-access-file" in str(broker.web("GetStatus")))
+
+
+if __name__ == "__main__":
+    main()
