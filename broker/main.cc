@@ -5,12 +5,14 @@
 #include <sys/resource.h>
 
 #include <iostream>
+#include <memory>
 #include <string>
 #include <thread>
 #include <utility>
 #include <vector>
 
 #include "broker/dev_main.h"
+#include "broker/offline/active_directory.h"
 #include "broker/offline_main.h"
 #include "broker/options/memory_defaults.h"
 #include "broker/options/options.h"
@@ -98,7 +100,11 @@ int main(int argc, char** argv) {
         "lower limits.memory memory_limit={}",
         *limits.memory_bytes);
   }
-  auto server = offline.paused_fork ? Server::StartPausedFork(options) : Server::Start(options);
+  auto server = [&]() -> absl::StatusOr<std::unique_ptr<Server>> {
+    if (offline.paused_fork) return Server::StartPausedFork(options);
+    if (absl::Status status = penstock::broker::CheckActive(options.data_dir); !status.ok()) return status;
+    return Server::Start(options);
+  }();
   if (!server.ok()) {
     const std::string reason = fmt::format("cannot start: {}", penstock::ToStd(server.status().message()));
     penstock::LogFor("server").critical("{}", reason);

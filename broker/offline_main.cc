@@ -4,6 +4,7 @@
 
 #include "absl/strings/numbers.h"
 #include "broker/cluster/leave.h"
+#include "broker/offline/active_directory.h"
 #include "broker/offline/repair.h"
 #include "broker/offline/restore.h"
 #include "broker/offline/verify.h"
@@ -13,6 +14,7 @@
 #include "common/grpc/grpc_log.h"
 #include "common/logging.h"
 #include "common/status.h"
+#include "common/warnings/log.h"
 #include "fmt/format.h"
 #include "fmt/ostream.h"
 
@@ -29,6 +31,8 @@ std::string WrongFlags(const OfflineFlags& flags) {
   }
   const bool of_restore = !flags.backup.empty() || !flags.until.empty() || !flags.logs.empty();
   if (of_restore && flags.restore.empty()) return "--backup, --until and --logs require --restore";
+  if (flags.new_installation && flags.restore.empty()) return "--new-installation requires --restore";
+  if (flags.activate && flags.restore.empty() && !flags.verify) return "--activate requires --restore or --verify";
   if (!flags.output.empty() && flags.output != "text" && flags.output != "json") {
     return fmt::format("--output: '{}' is not one of text, json", flags.output);
   }
@@ -54,6 +58,7 @@ absl::StatusOr<int> Verify(const OfflineFlags& flags, const BrokerOptions& optio
     Print(flags, *report, out);
     damaged |= report->damaged();
   }
+  if (flags.activate && !damaged) RETURN_IF_ERROR(MarkActive(options.data_dir));
   return damaged ? kExitDamaged : 0;
 }
 
@@ -64,7 +69,9 @@ absl::StatusOr<int> Repair(const OfflineFlags& flags, const BrokerOptions& optio
 }
 
 absl::StatusOr<int> Restore(const OfflineFlags& flags, const BrokerOptions& options, std::ostream& out) {
+  if (flags.activate) RETURN_IF_ERROR(MarkRestoring(options.data_dir));
   RestoreRequest request;
+  request.new_installation = flags.new_installation;
   request.repository = flags.restore;
   request.data_dir = options.data_dir;
   request.keep_logs_seconds = static_cast<uint64_t>(absl::ToInt64Seconds(options.backup.keep_logs));
@@ -87,6 +94,11 @@ absl::StatusOr<int> Restore(const OfflineFlags& flags, const BrokerOptions& opti
   }
   ASSIGN_OR_RETURN(const RestoreReport report, RestoreBackup(request, CoreOptions()));
   Print(flags, report, out);
+  if (report.has_sources && !flags.new_installation && flags.logs.empty()) {
+    LogWarning("backup", "shared-installation", "",
+               "relays treat the restored broker as the original, so it can take messages from the original's sources; "
+               "if the original keeps running, restore again with --new-installation");
+  }
   return report.verified.damaged() ? kExitDamaged : 0;
 }
 
@@ -126,6 +138,14 @@ std::vector<ProgramFlag> DeclareOfflineFlags(OfflineFlags* out) {
       {"--logs", "DIR",
        "With --restore: also replay the logs in this directory, usually db/ in the lost data directory.", nullptr,
        &out->logs},
+      {"--new-installation", "",
+       "With --restore: create an independent copy, for example for staging. It does not own the original's sources "
+       "and backups, and rejects its signed URLs and cookies.",
+       &out->new_installation, nullptr},
+      {"--activate", "",
+       "With --verify: if data_dir is intact, prevent brokers from starting on its sibling directories. With "
+       "--restore: prevent them from starting on data_dir until then.",
+       &out->activate, nullptr},
       {"--paused-fork", "",
        "Serve a stopped broker's data directory in read-only inspection mode: no tasks are dispatched, no timers fire, "
        "and nothing is written.",

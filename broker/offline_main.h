@@ -20,6 +20,8 @@ struct OfflineFlags {
   bool leave_cluster = false;
   bool ignore_etcd = false;
   bool accept_loss = false;
+  bool activate = false;
+  bool new_installation = false;
   std::string to;
   std::string restore;  // the folder of backups; empty: no restore
   std::string backup;

@@ -200,16 +200,19 @@ class Restore {
     // The lost commits may include invalidations of the result cache.
     const Keys keys(options_.partition);
     batch.DeleteRange(Family::kIndex, keys.First('C'), keys.Past('C'));
+    // The owner ids of sources derive from this key.
+    if (request_.new_installation) batch.Delete(Family::kMeta, keys.OfApi(ApiRecord::kSigningKey, ""));
     return store_->Commit(batch, /*sync=*/true);
   }
 
   // A RabbitMQ source has no cursor, so its relay cannot notice a restore.
-  absl::Status AddSourceGaps(CommitBatch* batch) const {
+  absl::Status AddSourceGaps(CommitBatch* batch) {
     const bool latest = request_.until && !request_.until->sequence && !request_.until->time;
     if (latest && !request_.logs.empty()) return absl::OkStatus();  // no commit was lost
     const std::string message =
         fmt::format("the broker was restored, so messages relayed after {} are lost", FormatMicros(report_.wall_time));
     const auto add = [&](std::string_view key, std::string_view value) -> absl::Status {
+      report_.has_sources = true;
       absl::StatusOr<records::SourceRecord> record = OpenRecord<records::SourceRecord>(key, value);
       if (!record.ok() || record->kind() != "amqp") return absl::OkStatus();  // VerifyFolder reports corruption
       cursors::AddGap(message, report_.wall_time, &*record);
@@ -251,7 +254,7 @@ absl::StatusOr<RestoreReport> RestoreBackup(const RestoreRequest& request, const
   ASSIGN_OR_RETURN(const std::unique_ptr<BackupRepository> repository,
                    BackupRepository::OpenExisting(request.repository));
   const std::vector<BackupSummary> backups = repository->List();
-  const std::string instance = backups.empty() ? "" : backups.back().note.instance;
+  const std::string instance = backups.empty() || request.new_installation ? "" : backups.back().note.instance;
   absl::StatusOr<RestoreReport> report;
   RETURN_IF_ERROR(DataDir::FillNew(request.data_dir, instance, [&](DataDir& folder) {
     report = Restore(request, options, *repository, folder).Run();

@@ -32,6 +32,7 @@ struct RestoreRequest {
   std::string data_dir;           // new
   // What is replayed stays in the new folder's logs for so long, for a restore of that one: RocksDbStoreOptions.
   uint64_t keep_logs_seconds = 0;
+  bool new_installation = false;  // replaces the instance id and the signing key
 };
 
 struct RestoreReport {
@@ -42,6 +43,7 @@ struct RestoreReport {
   Time wall_time = 0;     // that of `applied`, as people read it
   uint64_t epoch = 0;     // above which the broker begins
   VerifyReport verified;
+  bool has_sources = false;
 };
 
 // Makes the new data folder and checks all of it; no broker takes it before that. An error is a sentence; what was made

@@ -128,6 +128,17 @@ class Traps(unittest.TestCase):
         pod = pod_templates(self.objects)["Deployment/penstock-worker-mail"]["spec"]
         self.assertEqual(pod["terminationGracePeriodSeconds"], 315)
 
+    def test_a_restore_activates_its_directory(self) -> None:
+        def restore_pod(option: str) -> Json:
+            templates = pod_templates(render(*EVERYTHING, f"restore.{option}=true"))
+            return next(dict(pod["spec"]) for name, pod in templates.items() if "-restore-" in name)
+
+        command = restore_pod("newInstallation")["initContainers"][0]["command"]
+        self.assertLessEqual({"--activate", "--new-installation"}, set(command))
+        existing = restore_pod("existing")
+        self.assertNotIn("initContainers", existing)
+        self.assertIn("--activate", existing["containers"][0]["command"])
+
     def test_large_numbers_are_not_in_scientific_notation(self) -> None:
         values: Json = {"broker": {"config": {"limits": {"lanes": 21600000}}}, "restore": {"until": 123456789}}
         values |= {"workers": {"mail": {"drainSeconds": 2000000, "config": {"prefetch": 3000000}}}}

@@ -13,6 +13,7 @@ metadata: {{- include "penstock.podMetadata" (list . "restore" .Values.jobs.pod)
 spec:
   {{- include "penstock.podSpec" (list . $pod) | nindent 2 }}
   restartPolicy: Never
+  {{- if not $restore.existing }}
   initContainers:
     {{- range $partition := len $partitions | add1 | int | until }}
     {{- $subdirectory := eq $partition 0 | ternary "" (print "/partitions/" $partition) }}
@@ -23,6 +24,12 @@ spec:
         - --config=/etc/penstock/broker.yaml
         - --restore=/backup/penstock/{{ $restore.set }}{{ with $partition }}@{{ . }}{{ end }}
         - --data-dir={{ $directory }}{{ $subdirectory }}
+        {{- if eq $partition 0 }}
+        - --activate
+        {{- end }}
+        {{- if $restore.newInstallation }}
+        - --new-installation
+        {{- end }}
         {{- with $restore.backup }}
         - --backup={{ int . }}
         {{- end }}
@@ -37,10 +44,11 @@ spec:
         - {name: data, mountPath: /var/lib/penstock}
         - {name: backups, mountPath: /backup}
     {{- end }}
+  {{- end }}
   containers:
     - name: verify
       {{- include "penstock.container" (list . .Values.broker) | nindent 6 }}
-      command: [penstock-broker, --config=/etc/penstock/broker.yaml, --verify]
+      command: [penstock-broker, --config=/etc/penstock/broker.yaml, --verify, --activate]
       volumeMounts:
         - {name: config, mountPath: /etc/penstock, readOnly: true}
         - {name: data, mountPath: /var/lib/penstock}
