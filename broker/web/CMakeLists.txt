@@ -11,7 +11,7 @@ penstock_embed(ApiDescriptorFiles ${CMAKE_CURRENT_BINARY_DIR}/api_descriptors.cc
 # What the broker serves with them.
 penstock_library(penstock_web
   SOURCES callbacks.cc callers.cc connect_api.cc dashboard.cc header_fields.cc openapi.cc origin_guard.cc resources.cc results.cc routes.cc
-          session_cookies.cc sign_in.cc web_site.cc
+          session_cookies.cc sign_in.cc untyped_binary.cc web_site.cc
   UNIT    ${CMAKE_CURRENT_BINARY_DIR}/api_descriptors.cc
   DEPENDS penstock_api penstock_web_server
   PRIVATE_DEPENDS penstock_dashboard penstock_storage penstock_records PkgConfig::PENSTOCK_XXHASH)

@@ -31,6 +31,7 @@ class ConnectCall : public std::enable_shared_from_this<ConnectCall> {
   // Without its body.
   const HttpRequest& http() const { return exchange_->request; }
   const MessagePointer& request() const { return request_; }
+  bool is_json() const { return json_; }
   // Time left until the caller's deadline.
   absl::Duration Patience() const;
   // The caller has left, or its deadline has passed; then it was told so.

@@ -10,6 +10,7 @@
 #include "broker/api/access/guard.h"
 #include "broker/api/tasks/result_links.h"
 #include "broker/web/header_fields.h"
+#include "broker/web/untyped_binary.h"
 #include "common/protobuf_compat.h"
 #include "common/status.h"
 #include "common/text.h"
@@ -48,7 +49,8 @@ class UnaryOverConnect final : public Call {
 
   Caller caller() const override { return caller_; }
   bool has_conditions() const override {
-    return caller_.read_only || caller_.dashboard || caller_.max_age > absl::ZeroDuration();
+    return caller_.read_only || caller_.dashboard || caller_.max_age > absl::ZeroDuration() ||
+           caller_.untyped_binary_queue.has_value();
   }
   absl::Duration Patience() const override { return call_->Patience(); }
   bool IsGone() const override { return call_->IsGone() || (leases_tasks_ && call_->HasDisconnected()); }
@@ -96,6 +98,9 @@ void ServeOverConnect(const Method& method, Api& api, const web::Callers& caller
   Caller caller = callers.Identify(call->http());
   if (method.run != nullptr) {
     caller.max_age = MaxAgeOf(call->http());
+    if (method.changes && call->is_json() && !caller.dashboard) {
+      caller.untyped_binary_queue = web::FindUntypedBinary(*call->request());
+    }
     auto* const unary = new UnaryOverConnect(call, std::move(caller), method,
                                              HasWebUrl(method) ? callers.RequestedUrl(call->http()) : "");
     return Run(method, api, *call->request(), unary->response(), *unary);

@@ -1,0 +1,6 @@
+foreach(name access base64 print_config restore)
+  penstock_check(operations_${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py FILTER unittest BUILDS programs
+    REQUIRES python-grpc)
+endforeach()
+penstock_check(operations_cluster COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cluster_test.py FULL_ONLY FILTER unittest BUILDS programs
+  REQUIRES python-grpc etcd COST 30)

@@ -1,0 +1,23 @@
+#!/usr/bin/python3
+"""Checks that depend on the caller, through a follower."""
+
+from harness.task_cluster import TWO_PARTITIONS, TaskCluster
+from harness.tiers import main
+from harness.waiting import until
+
+
+class Follower(TaskCluster):
+    def installation(self, queue: str) -> str:
+        return str(self.call("EnqueueMany", tasks=[{"queue": queue, "type": "t"}], spool={}).get("installation", ""))
+
+    def test_the_base64_warning_and_the_installation_id(self) -> None:
+        self.begin(*TWO_PARTITIONS)
+        self.lead("a", "b")
+        self.use("c")
+        self.b.enqueue("apart", payload="order-42")
+        until(lambda: "untyped-binary" in str(self.call("GetQueue", name="apart")))
+        self.assertEqual(until(lambda: self.installation("q")), until(lambda: self.installation("apart")))
+
+
+if __name__ == "__main__":
+    main()
