@@ -2,7 +2,6 @@ package penstock
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 )
@@ -34,9 +33,9 @@ func newBatchCall(handler *handler, tasks int) *batchCall {
 func (b *batchCall) bottom(place int) (run Handler, ended func()) {
 	var once sync.Once
 	run = func(ctx context.Context, task *Task) (Payload, error) {
-		input, err := b.handler.prepare(task.Payload)
+		input, err := b.handler.prepare(task)
 		if err != nil {
-			return Payload{}, Reject(fmt.Errorf("the payload %w", err))
+			return Payload{}, err
 		}
 		task.setContext(ctx)
 		self := &member{ctx: ctx, task: task, input: input, err: errGoexit} // unless it returns

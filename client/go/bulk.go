@@ -53,6 +53,10 @@ type BulkJob struct {
 
 	// InitialBacklog is the number of tasks that were waiting when a move started.
 	InitialBacklog int
+	// CompensatedWorkflowIDs are workflows that a retry has skipped, because a compensation has undone their steps.
+	CompensatedWorkflowIDs []string
+	// Warnings describe side effects of the job.
+	Warnings []string
 }
 
 // Ended says whether the job is done, stopped or failed.

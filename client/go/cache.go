@@ -3,15 +3,17 @@ package penstock
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/shape"
+	"penstock.internal/penstock/internal/warning"
 )
 
 // A CachePolicy says how long the broker reuses a task's result. Each duration is at most 365 days.
 type CachePolicy struct {
-	// Key identifies the result within the queue. Default: a hash of the type, group and payload.
+	// Key identifies the result within the queue. Default: a hash of the type, group, payload and headers; see CacheVary.
 	Key string
 	// TTL is how long a result is fresh, counted from the task's completion. Required.
 	TTL time.Duration
@@ -40,6 +42,18 @@ func CacheKey(key string) TaskOption {
 			return errors.New("the option CacheKey must follow the option Cache")
 		}
 		spec.Cache.Key = key
+		return nil
+	})
+}
+
+// CacheVary names the headers on which the result of an earlier option Cache depends, which may be none. Default: all
+// except trace context, or none if the policy has a Key.
+func CacheVary(headers ...string) TaskOption {
+	return checked("cache", func(spec *pb.TaskSpec) error {
+		if spec.Cache == nil {
+			return errors.New("the option CacheVary must follow the option Cache")
+		}
+		spec.Cache.Vary = &pb.CacheVary{Headers: slices.Clone(headers)}
 		return nil
 	})
 }
@@ -89,9 +103,7 @@ type CacheStats struct {
 
 func (c *Client) readLookup(queue string, response *pb.CacheLookup) *CacheLookup {
 	if response == nil {
-		c.cacheWarning.Do(func() {
-			c.logger.Warn("penstock: the broker has no result cache, so tasks run uncached; upgrade the broker", "queue", queue)
-		})
+		c.warnings.Raise(warning.OldBroker, "cache", "the broker has no result cache, so tasks run uncached; upgrade the broker", "queue", queue)
 		return nil
 	}
 	lookup := &CacheLookup{queue: queue, response: response}

@@ -110,3 +110,21 @@ func TestCacheIsRejectedInAFollowUpTask(t *testing.T) {
 	}
 	must(0, task.EnqueueTask(BuildReport.With("", penstock.NoCache())))(t)
 }
+
+func TestCacheKeysIncludeHeaders(t *testing.T) {
+	onBothBackends(t, func(t *testing.T, backend testBackend) {
+		worker := penstock.NewWorker(penstock.WorkerOptions{})
+		BuildReport.Handle(worker, func(context.Context, *penstock.Task, string) (Report, error) { return Report{}, nil })
+		backend.Work(worker)
+		fetch := func(header, value string, options ...penstock.TaskOption) string {
+			return must(BuildReport.Fetch(t.Context(), backend.Client(), "may", append(options, penstock.Header(header, value))...))(t).ID
+		}
+		acme, plain := fetch("tenant", "acme"), fetch("traceparent", "1")
+		if fetch("tenant", "initech") == acme || fetch("tenant", "acme", penstock.CacheVary("Tenant")) != acme || fetch("tenant", "acme", penstock.CacheVary()) != plain {
+			t.Error("the headers selected the wrong results")
+		}
+		if must(BuildReport.Invalidate(t.Context(), backend.Client(), "may"))(t); fetch("tenant", "acme") == acme {
+			t.Error("a variant survived the invalidation")
+		}
+	})
+}

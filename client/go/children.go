@@ -63,9 +63,21 @@ type MapOptions struct {
 // Map enqueues one child per item, up to a million. It returns ErrSuspended until all children have ended, and then their
 // results in input order or a *ChildError. Among the results, a tolerated failure is a zero value with a *ChildError.
 //
-// Items and results are streamed in pages. Until the last page is stored, every run must produce the same items. An iterator
-// that fails must cancel ctx before it returns; otherwise the items so far count as the whole input.
+// Items and results are streamed in pages. Until the last page is stored, every run must produce the same items. If reading
+// the items can fail, use MapSeq2.
 func Map[In, Out any](ctx context.Context, name string, child Definition[In, Out], items iter.Seq[In], options ...MapOptions) (iter.Seq2[Out, error], error) {
+	return MapSeq2(ctx, name, child, func(yield func(In, error) bool) {
+		for in := range items {
+			if !yield(in, nil) {
+				return
+			}
+		}
+	}, options...)
+}
+
+// MapSeq2 is Map for an iterator that can fail, such as a database cursor. Its first error fails the attempt, even if the
+// handler ignores it. The next attempt continues after the stored items.
+func MapSeq2[In, Out any](ctx context.Context, name string, child Definition[In, Out], items iter.Seq2[In, error], options ...MapOptions) (iter.Seq2[Out, error], error) {
 	settings := last(options)
 	var results iter.Seq2[*pb.StepChild, error]
 	err := awaitStep(ctx, name, pb.StepKind_STEP_KIND_MAP, func(scope stepScope) error {
@@ -75,7 +87,14 @@ func Map[In, Out any](ctx context.Context, name string, child Definition[In, Out
 		fanOut := durable.FanOut{MaxFailures: uint32(settings.MaxFailures)}
 		scope.task.worker.tell(func(core *session.Core) { fanOut.MessageLimit = core.MessageLimit() })
 		fanOut.Items = func(yield func(durable.Item, error) bool) {
-			for in := range items {
+			for in, err := range items {
+				if err != nil {
+					if scope.journal.Admit(ctx) == nil && ctx.Err() == nil {
+						scope.journal.FailAttempt(err)
+					}
+					yield(durable.Item{}, err)
+					return
+				}
 				if !yield(scope.mapItem(ctx, name, child.With(in, settings.TaskOptions...))) {
 					return
 				}
@@ -131,6 +150,7 @@ func (s stepScope) childSpec(ctx context.Context, step string, task NewTask) (*p
 			}
 			spec.Payload = slices.Clone(spec.Payload) // an iterator may reuse its buffer
 			continueTrace(ctx, s.task, spec)
+			s.task.checkInheritance(spec.Headers, s.task.Group)
 			specs = append(specs, spec)
 		}
 		return make([]Enqueued, len(tasks)), nil

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"log/slog"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,6 +25,7 @@ import (
 	"penstock.internal/penstock/internal/rpc"
 	"penstock.internal/penstock/internal/shape"
 	"penstock.internal/penstock/internal/spool"
+	"penstock.internal/penstock/internal/warning"
 )
 
 // ClientOptions of a client. The zero value suits a service beside its broker.
@@ -69,8 +71,8 @@ type Client struct {
 	closed  sync.Once
 	logger  *slog.Logger
 
-	spool        *spool.Spool // nil without SpoolDir
-	cacheWarning sync.Once
+	spool    *spool.Spool // nil without SpoolDir
+	warnings warning.Log
 
 	middleware atomic.Pointer[[]EnqueueMiddleware]
 	backend    bridge.Backend // replaces all connections in a client of penstocktest.Queue
@@ -103,13 +105,14 @@ func newClient(options ClientOptions, getenv environment) (*Client, error) {
 	}
 	closing, end := context.WithCancel(context.Background())
 	client := &Client{
-		logger:  orDefault(options.Logger, slog.Default()),
-		closing: closing,
-		close:   end,
-		options: connection,
-		caller:  rpc.NewCaller(connection, channel),
-		stream:  enqueue.NewStream(channel, connection, options.InFlightBytes),
-		waits:   waits{options: connection, connections: []*waitConnection{{channel: channel}}},
+		logger:   orDefault(options.Logger, slog.Default()),
+		warnings: warning.Log{Logger: options.Logger},
+		closing:  closing,
+		close:    end,
+		options:  connection,
+		caller:   rpc.NewCaller(connection, channel),
+		stream:   enqueue.NewStream(channel, connection, options.InFlightBytes),
+		waits:    waits{options: connection, connections: []*waitConnection{{channel: channel}}},
 	}
 	if err := client.openSpool(options); err != nil {
 		_ = client.Close() // nothing has connected yet
@@ -118,7 +121,8 @@ func newClient(options ClientOptions, getenv environment) (*Client, error) {
 	return client, nil
 }
 
-// Close ends the client. Calls that are under way fail with ErrClosed. Spooled tasks stay on disk; see FlushSpool.
+// Close ends the client. Calls that are under way fail with ErrClosed. It delivers spooled tasks for at most
+// SpoolTimeout; see FlushSpool.
 func (c *Client) Close() error {
 	var err error
 	c.closed.Do(func() {
@@ -191,6 +195,9 @@ func (c *Client) enqueueTasks(ctx context.Context, tasks []NewTask, send transpo
 			return nil, ofTask(err, i)
 		}
 		specs[i] = spec
+		if key := spec.Cache.GetKey(); key != "" && slices.ContainsFunc(task.Options, func(o TaskOption) bool { return o.fixedKey == key }) {
+			c.warnings.Raise(warning.FixedCacheKey, spec.Type, "the definition has a fixed cache key, so all inputs share one result; remove the key, or pass CacheKey with each call")
+		}
 	}
 	return c.enqueue(ctx, specs, send)
 }
@@ -198,7 +205,7 @@ func (c *Client) enqueueTasks(ctx context.Context, tasks []NewTask, send transpo
 func (c *Client) enqueue(ctx context.Context, specs []*pb.TaskSpec, send transport) (enqueued []Enqueued, err error) {
 	if hook.Enqueue != nil {
 		headers, end := hook.Enqueue(ctx, hook.Message{Queue: specs[0].Queue, Type: orDefault(specs[0].Type, specs[0].Workflow.GetName()), Count: len(specs)})
-		addHeaders(specs, headers)
+		addHeaders(specs, headers, &c.warnings)
 		defer func() {
 			id := ""
 			if len(enqueued) == 1 {
@@ -211,6 +218,9 @@ func (c *Client) enqueue(ctx context.Context, specs []*pb.TaskSpec, send transpo
 }
 
 func (c *Client) sendOnStream(ctx context.Context, specs []*pb.TaskSpec) ([]Enqueued, error) {
+	if c.spool != nil {
+		c.spool.CheckOrder(specs)
+	}
 	bytes, err := encodeTasks(specs)
 	if err != nil {
 		return nil, err
@@ -350,13 +360,14 @@ func (c *Client) ResultLink(ctx context.Context, id string, lifetime time.Durati
 // Cancel cancels a task with a reason, which may be empty. True: it waited, and never starts. False: it runs and was
 // asked to stop, or it is a workflow whose children have to end first.
 func (c *Client) Cancel(ctx context.Context, id, reason string) (bool, error) {
-	response, err := ask[pb.CancelTaskResponse](ctx, c, "TaskService/CancelTask", &pb.CancelTaskRequest{TaskId: id, Reason: reason})
+	response, err := ask[pb.CancelTaskResponse](ctx, c, "TaskService/CancelTask", &pb.CancelTaskRequest{TaskId: id, Reason: reason, RequestId: rand.Text()})
 	return err == nil && response.State == pb.TaskState_TASK_STATE_CANCELLED, err
 }
 
 // Retry lets a scheduled or retryable task run now, and a dead one run again.
 func (c *Client) Retry(ctx context.Context, id string) error {
-	_, err := ask[pb.RetryTaskResponse](ctx, c, "TaskService/RetryTask", &pb.RetryTaskRequest{TaskId: id})
+	response, err := ask[pb.RetryTaskResponse](ctx, c, "TaskService/RetryTask", &pb.RetryTaskRequest{TaskId: id})
+	c.warnAboutRetry(id, response.GetWarning())
 	return err
 }
 
@@ -398,6 +409,7 @@ func (c *Client) Update(ctx context.Context, id string, changes ...TaskOption) (
 	if err != nil {
 		return 0, err
 	}
+	logBrokerWarnings(&c.warnings, response.Warnings)
 	return int(response.Revision), nil
 }
 

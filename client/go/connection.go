@@ -189,6 +189,7 @@ func (w *Worker) write(stream grpc.ClientStream, end <-chan error) error {
 		var request *pb.WorkRequest
 		if now := w.now(); w.core.WantsFrame(now) {
 			request = w.core.Frame(now)
+			w.wakeKeeper()
 		} else if w.goodbye {
 			w.goodbye, w.gone = false, true
 			request = &pb.WorkRequest{Goodbye: true}
@@ -214,7 +215,10 @@ func (w *Worker) hello(sessionID string) *pb.Hello {
 		WorkerName: shorten(w.options.Name), Queues: w.options.Queues, Concurrency: int32(w.options.Concurrency),
 		Lease: durationpb.New(w.options.Lease), Host: shorten(host), Pid: int32(os.Getpid()),
 		Version: shorten(orDefault(w.options.Version, "penstock-go "+Version)), LateAcknowledgements: true, Labels: w.options.Labels,
-		DurableSteps: true,
+		DurableSteps: true, DeclaredSchedules: &pb.DeclaredSchedules{}, LocalDeadHook: w.options.Hooks.OnDead != nil,
+	}
+	for _, schedule := range w.periodic {
+		hello.DeclaredSchedules.Names = append(hello.DeclaredSchedules.Names, schedule.Name)
 	}
 	for _, name := range w.types() {
 		hello.Types = append(hello.Types, &pb.HandledType{Type: name, MaxConcurrency: int32(w.handlers[name].options.MaxConcurrency)})
@@ -241,18 +245,19 @@ func (w *Worker) take(response *pb.WorkResponse) {
 		w.connected = true
 		w.welcomes++
 		w.options.Logger.Info("penstock: connected", "broker", w.route.Turn().Address, "queues", w.options.Queues, "resumed", welcome.Resumed, "lost", len(cancels))
+		logBrokerWarnings(w.warnings, welcome.Warnings)
 	}
 	for _, delivery := range response.Deliveries {
 		_, cancels = w.core.OnDelivery(delivery, now, cancels)
-	}
-	if response.AcknowledgedFrame != 0 {
-		w.core.OnAcknowledged(response.AcknowledgedFrame)
 	}
 	for _, refusal := range response.Refusals {
 		if refusal.Reason == pb.Refusal_REASON_INVALID {
 			w.options.Logger.Error("penstock: the broker rejected a report", "task", refusal.TaskId, "problem", refusal.Message)
 		}
 		cancels = w.core.OnRefusal(refusal, cancels)
+	}
+	if response.AcknowledgedFrame != 0 {
+		w.core.OnAcknowledged(response.AcknowledgedFrame)
 	}
 	for _, id := range response.CancelledTaskIds {
 		cancels = w.core.OnCancelled(id, cancels)

@@ -13,12 +13,14 @@ import (
 // A taskContext is that of a handler. It becomes a real one when somebody asks it for more than its task and deadline:
 // many handlers are over before.
 type taskContext struct {
-	base     context.Context // of the worker
-	deadline time.Time       // zero: none
-	task     *Task
-	start    durable.Start
-	failure  error                           // that the handler returned; guarded by the worker's lock
-	journal  atomic.Pointer[durable.Journal] // nil until the first step
+	base      context.Context // of the worker
+	deadline  time.Time       // zero: none
+	task      *Task
+	start     durable.Start
+	failure   error                           // that the handler returned; guarded by the worker's lock
+	lastHook  chan struct{}                   // closed when it has returned; guarded likewise
+	journal   atomic.Pointer[durable.Journal] // nil until the first step
+	cleanedUp atomic.Bool                     // the handler did I/O after its suspension
 
 	mu     sync.Mutex
 	cause  error // why it has ended
@@ -36,6 +38,7 @@ func newTaskContext(base context.Context, run *session.Run) *taskContext {
 }
 
 func (c *taskContext) become() context.Context {
+	c.noteUse()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.real == nil {

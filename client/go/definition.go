@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"penstock.internal/penstock/internal/exactjson"
+	"penstock.internal/penstock/internal/pb"
 )
 
 // A Definition holds the queue, type, default options, input type and result type of a task. Producers, handlers,
@@ -30,6 +31,9 @@ func Define[In, Out any](queue, taskType string, options ...TaskOption) Definiti
 	}
 	if err != nil {
 		panic(fmt.Errorf("penstock.Define(%q, %q): %w", queue, taskType, err))
+	}
+	if in := reflect.TypeFor[In](); spec.Cache.GetKey() != "" && in.Size() > 0 {
+		task.Options = append(task.Options, TaskOption{field: "cache", set: func(*pb.TaskSpec) error { return nil }, fixedKey: spec.Cache.Key})
 	}
 	return Definition[In, Out]{task}
 }

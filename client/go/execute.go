@@ -27,13 +27,18 @@ func (w *Worker) after(now time.Duration) {
 	if w.core.WantsFrame(now) {
 		w.signal()
 	}
+	w.wakeKeeper()
+	w.notify()
+}
+
+// wakeKeeper requires the lock.
+func (w *Worker) wakeKeeper() {
 	if w.core.NextDeadline() < w.wakesAt {
 		select {
 		case w.keeper <- struct{}{}:
 		default:
 		}
 	}
-	w.notify()
 }
 
 // tell changes the core on a handler's or the user's behalf.

@@ -98,6 +98,19 @@ func typeOf(err error) string {
 	return "error"
 }
 
+// wrappedTypes names the other types in an error's tree, which circuit breakers also match.
+func wrappedTypes(err error) (names []string) {
+	const namesMax, nameBytesMax = 32, 256
+	own := typeOf(err)
+	for i, tree := 0, []error{err}; i < min(len(tree), wrapDepthMax) && len(names) < namesMax; i++ {
+		if name := typeOf(tree[i]); name != own && name != "error" && len(name) <= nameBytesMax && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+		tree = append(tree, errstate.Unwrap(tree[i])...)
+	}
+	return names
+}
+
 // errorFields adds an error of bounded size, and its stack if it is a panic, to the fields of a log record.
 func errorFields(err error, fields ...any) []any {
 	if text, ok := errorText(err); ok && session.Abridge(text) == text {

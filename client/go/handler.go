@@ -25,6 +25,8 @@ type HandlerOptions struct {
 	// handlers that surely end when their context does: none runs beside its task's next attempt then. Default: the
 	// attempt has failed at its timeout, whatever the handler still does.
 	EndGrace time.Duration
+	// UnknownFields applies to the fields of a JSON payload that the input type lacks. Default: WarnUnknownFields.
+	UnknownFields UnknownFields
 }
 
 // BatchOptions of one type's batch handler.
@@ -36,14 +38,17 @@ type BatchOptions struct {
 	// MaxConcurrency is as in HandlerOptions, and counts tasks. For the worker to gather the next batch while one runs,
 	// make it twice MaxSize.
 	MaxConcurrency int
+	// UnknownFields is as in HandlerOptions.
+	UnknownFields UnknownFields
 }
 
 type handler struct {
 	options session.TypeOptions
 	profile durable.Profile
+	unknown UnknownFields
 	single  Handler
 	batch   func(ctx context.Context, members []*member)
-	prepare func(payload Payload) (any, error) // of a batch
+	prepare func(task *Task) (any, error) // of a batch
 }
 
 // Handle runs tasks of a type with a function. In is what the payload is: a struct or any other value of JSON, a generated
@@ -56,18 +61,19 @@ type handler struct {
 // context.Cause says which. A panic is a failed attempt.
 func Handle[In, Out any](worker *Worker, taskType string, handle func(ctx context.Context, task *Task, in In) (Out, error), options ...HandlerOptions) {
 	run := func(ctx context.Context, task *Task) (Payload, error) {
-		in, err := decodeInput[In](task.Payload)
+		in, err := readInput[In](task)
 		if err != nil {
-			return Payload{}, Reject(fmt.Errorf("the payload %w", err))
+			return Payload{}, err
 		}
 		task.setContext(ctx)
 		out, err := handle(ctx, task, in)
+		task.handlerReturned()
 		if err != nil {
 			return Payload{}, err
 		}
 		return encodeResult(out)
 	}
-	made := &handler{single: run}
+	made := &handler{single: run, unknown: last(options).UnknownFields}
 	if len(options) > 0 {
 		last := options[len(options)-1]
 		made.options = session.TypeOptions{MaxConcurrency: last.MaxConcurrency, EndGrace: last.EndGrace}
@@ -108,7 +114,8 @@ type BatchTask[In, Out any] struct {
 func HandleBatch[In, Out any](worker *Worker, taskType string, handle func(ctx context.Context, tasks []*BatchTask[In, Out]) error, options BatchOptions) {
 	worker.register(taskType, &handler{
 		options: session.TypeOptions{MaxConcurrency: options.MaxConcurrency, BatchSize: options.MaxSize, BatchWait: options.MaxWait},
-		prepare: func(payload Payload) (any, error) { return decodeInput[In](payload) },
+		prepare: func(task *Task) (any, error) { return readInput[In](task) },
+		unknown: options.UnknownFields,
 		batch: func(ctx context.Context, members []*member) {
 			tasks := make([]*BatchTask[In, Out], len(members))
 			for i, member := range members {

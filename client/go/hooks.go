@@ -18,9 +18,8 @@ type Hooks struct {
 	OnStop func(ctx context.Context)
 	// OnFailed runs on its own goroutine after each failed attempt, including rejections and run timeouts.
 	OnFailed func(ctx context.Context, task *Task, err error)
-	// OnDead runs after OnFailed if the task was rejected or has no attempt left. It cannot run when the broker decides
-	// that a task is dead: it expired, was dropped or quarantined, exceeded its life timeout, or its last attempt was lost
-	// with the worker or had a follow-up task rejected. Client.Subscribe reports those too.
+	// OnDead runs once the broker has confirmed that an attempt of this worker made its task dead. Worker.OnDeadEvent also
+	// sees the tasks that die elsewhere, for example by expiring.
 	OnDead func(ctx context.Context, task *Task, err error)
 }
 
@@ -39,26 +38,66 @@ func (w *Worker) onStop(ctx context.Context) {
 	}
 }
 
-// onFailure starts the hooks of a failed attempt. Under the lock.
+// onFailure starts the hook of a failed attempt. Under the lock.
 func (w *Worker) onFailure(run *session.Run, failure *pb.TaskOutcome_Failed) {
-	hooks := w.options.Hooks
+	if hook := w.options.Hooks.OnFailed; hook != nil {
+		w.startHook("OnFailed", run, failure, hook)
+	}
+}
+
+// onSettled starts the hook of a dead task. Under the lock.
+func (w *Worker) onSettled(run *session.Run, outcome *pb.TaskOutcome, verdict session.Verdict) {
+	hook, failure := w.options.Hooks.OnDead, outcome.GetFailed()
+	if hook == nil || verdict == session.Discarded {
+		return
+	}
 	lastAttempt := run.IsLastAttempt()
 	if journal := run.Value.(*taskContext).journal.Load(); journal != nil && journal.Progressed() {
 		lastAttempt = run.Delivery.MaxAttempts == 1
 	}
-	dead := hooks.OnDead != nil && (failure.Reject || lastAttempt)
-	if hooks.OnFailed == nil && !dead {
-		return
+	fatal := failure != nil && (failure.Reject || lastAttempt)
+	switch {
+	case fatal && verdict != session.Unknown:
+		w.startHook("OnDead", run, failure, hook)
+	case fatal, outcome.GetReleased().GetInterrupted() && run.Delivery.MaxAttempts == 1:
+		w.startHook("OnDead", run, failure, func(ctx context.Context, task *Task, err error) {
+			if w.diedOfAttempt(ctx, task) {
+				hook(ctx, task, err)
+			}
+		})
 	}
-	err := run.Value.(*taskContext).failure
-	if run.TimedOut() {
+}
+
+// diedOfAttempt asks the broker.
+func (w *Worker) diedOfAttempt(ctx context.Context, task *Task) bool {
+	response := &pb.GetTaskResponse{}
+	if err := (stepHost{task, ctx}).Call("TaskService/GetTask", &pb.GetTaskRequest{TaskId: task.ID}, response); err != nil {
+		w.options.Logger.Error("penstock: cannot confirm that a task is dead, so OnDead does not run; use OnDeadEvent", "task", task.ID, "error", err)
+	}
+	return response.Task.GetState() == pb.TaskState_TASK_STATE_DEAD && int(response.Task.Attempt) <= task.Attempt
+}
+
+// startHook calls a hook after the run's previous one. The failure is nil after an interruption. Under the lock.
+func (w *Worker) startHook(name string, run *session.Run, failure *pb.TaskOutcome_Failed, call func(context.Context, *Task, error)) {
+	own := run.Value.(*taskContext)
+	err := own.failure
+	switch {
+	case failure == nil:
+		err = ErrWorkerStops
+	case run.TimedOut():
 		err = ErrRunTimeout
-	} else if err == nil {
+	case err == nil:
 		err = errors.New(failure.Error.Message)
 	}
+	previous, done := own.lastHook, make(chan struct{})
+	own.lastHook = done
 	w.hooks++
 	go func() {
 		defer w.tell(func(*session.Core) { w.hooks-- })
+		defer close(done)
+		if previous != nil {
+			<-previous
+		}
 		if text, ok := errorText(err); !ok {
 			err = errors.New(text)
 		}
@@ -68,12 +107,7 @@ func (w *Worker) onFailure(run *session.Run, failure *pb.TaskOutcome_Failed) {
 		if hook.Extract != nil {
 			ctx = hook.Extract(ctx, task.Headers)
 		}
-		if hooks.OnFailed != nil {
-			w.callHook(ctx, "OnFailed", func() { hooks.OnFailed(ctx, task, err) })
-		}
-		if dead {
-			w.callHook(ctx, "OnDead", func() { hooks.OnDead(ctx, task, err) })
-		}
+		w.callHook(ctx, name, func() { call(ctx, task, err) })
 	}()
 }
 

@@ -83,12 +83,17 @@ func (r offlineRunner) BatchSize(spec *pb.TaskSpec) int {
 
 func (r offlineRunner) Run(deliveries []*pb.Delivery) *pb.WorkRequest {
 	w := NewWorker(r.worker.options)
-	w.handlers, w.middleware, w.backend = r.worker.handlers, r.worker.middleware, r.backend
+	w.handlers, w.middleware, w.backend, w.warnings = r.worker.handlers, r.worker.middleware, r.backend, r.worker.warnings
 	w.work(w.startOffline(r.ctx, deliveries), 0)
 	w.mu.Lock()
-	w.waitUntil(session.Never, func() bool { return w.core.Running() == 0 && w.hooks == 0 })
+	w.waitUntil(session.Never, func() bool { return w.core.Running() == 0 })
 	w.mu.Unlock()
-	return w.takeReports()
+	reports := w.takeReports()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.core.OnAcknowledged(reports.FrameNumber)
+	w.waitUntil(session.Never, func() bool { return w.hooks == 0 })
+	return reports
 }
 
 func (r offlineRunner) Stop() { r.worker.onStop(r.ctx) }
@@ -113,7 +118,7 @@ func (testSupport) FollowUps(task *Task) []*pb.TaskSpec {
 func (w *Worker) startOffline(ctx context.Context, deliveries []*pb.Delivery) []*session.Run {
 	w.base = ctx
 	w.core = session.New(session.Options{
-		Concurrency: len(deliveries), Lease: year, Offline: true, OnFailure: w.onFailure,
+		Concurrency: len(deliveries), Lease: year, Offline: true, OnFailure: w.onFailure, OnSettled: w.onSettled,
 		Types: map[string]session.TypeOptions{deliveries[0].Spec.Type: {BatchSize: len(deliveries)}},
 	})
 	w.core.OnWelcome(&pb.Welcome{}, 0)

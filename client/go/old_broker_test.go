@@ -25,7 +25,7 @@ func TestBreakerFailsOnABrokerThatIgnoresIt(t *testing.T) {
 
 func TestCacheWarnsOnceOnABrokerThatIgnoresIt(t *testing.T) {
 	client, output := testSupport{}.NewClient(oldBroker{}), &strings.Builder{}
-	client.logger = slog.New(slog.NewTextHandler(output, nil))
+	client.warnings.Logger = slog.New(slog.NewTextHandler(output, nil))
 	for range 2 {
 		enqueued, err := client.EnqueueTask(t.Context(), NewTask{"q", "t", nil, []TaskOption{Cache(CachePolicy{TTL: time.Hour})}})
 		if err != nil || enqueued != (Enqueued{ID: "1"}) {

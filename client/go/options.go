@@ -19,6 +19,7 @@ type TaskOption struct {
 	field    string // of TaskSpec, for Client.Update
 	set      func(*pb.TaskSpec) error
 	revision *uint32 // of IfRevision alone
+	fixedKey string  // the cache key of a Definition that has an input
 }
 
 func option(field string, set func(*pb.TaskSpec)) TaskOption {
@@ -195,9 +196,14 @@ func makeSpec(queue, taskType string, payload any, options []TaskOption) (*pb.Ta
 	if err := setPayload(spec, payload); err != nil {
 		return nil, err
 	}
+	var shares bool
+	var ownHeaders map[string]string
 	for _, option := range options {
 		if option.field == "queue" || option.field == "payload" || option.field == "revision" {
 			return nil, invalid(option.field, "ToQueue, NewPayload and IfRevision apply only to Client.Update")
+		}
+		if option.field == middlewareStart {
+			shares, ownHeaders = true, maps.Clone(spec.Headers)
 		}
 		if option.set == nil {
 			return nil, invalid("options", "must not contain an empty TaskOption")
@@ -205,6 +211,9 @@ func makeSpec(queue, taskType string, payload any, options []TaskOption) (*pb.Ta
 		if err := option.set(spec); err != nil {
 			return nil, invalid(option.field, "%v", err)
 		}
+	}
+	if shares {
+		shareAddedHeaders(spec, ownHeaders)
 	}
 	return spec, nil
 }

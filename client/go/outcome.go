@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"penstock.internal/penstock/internal/pb"
+	"penstock.internal/penstock/internal/session"
 )
 
 // What a handler returns decides what becomes of its task. No error: it is completed. An error: the task runs again after
@@ -101,7 +102,7 @@ func outcomeOf(result Payload, err error) *pb.TaskOutcome {
 		}}}
 	}
 	text, _ := errorText(err)
-	failed := &pb.TaskOutcome_Failed{Error: &pb.TaskError{Type: typeOf(err), Message: text}}
+	failed := &pb.TaskOutcome_Failed{Error: &pb.TaskError{Type: typeOf(err), Message: text, BaseTypes: wrappedTypes(err)}}
 	if panicked := findError[*panicError](err); panicked != nil {
 		failed.Error.Detail = panicked.stack
 	}
@@ -127,7 +128,7 @@ func outcomeOf(result Payload, err error) *pb.TaskOutcome {
 		case suspend:
 			return &pb.TaskOutcome{Outcome: &pb.TaskOutcome_Snoozed_{Snoozed: &pb.TaskOutcome_Snoozed{Steps: decided.steps}}}
 		case release:
-			return &pb.TaskOutcome{Outcome: &pb.TaskOutcome_Released_{Released: &pb.TaskOutcome_Released{}}}
+			return session.Released(false)
 		}
 	}
 	return &pb.TaskOutcome{Outcome: &pb.TaskOutcome_Failed_{Failed: failed}}

@@ -2,10 +2,12 @@ package penstock
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"reflect"
 	"strings"
 
+	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
 	"penstock.internal/penstock/internal/exactjson"
@@ -77,7 +79,7 @@ func decodeInput[T any](payload Payload) (T, error) {
 	// A handler that takes a pointer to a struct gets an empty struct, not nil.
 	of := reflect.TypeFor[T]()
 	if of.Kind() == reflect.Pointer && of.Elem().Kind() == reflect.Struct || of.Kind() == reflect.Struct && len(payload.Bytes) == 0 {
-		payload.Bytes = []byte("{}")
+		payload = Payload{Bytes: []byte("{}")}
 	}
 	if value, err := decode[T](payload); err == nil {
 		return value, nil
@@ -102,7 +104,7 @@ func decodeInto(payload Payload, into any) error {
 		*into = payload
 		return nil
 	case proto.Message:
-		if err := proto.Unmarshal(payload.Bytes, into); err != nil {
+		if err := decodeMessage(payload, into); err != nil {
 			return fmt.Errorf("is not a valid %s: %w%s", into.ProtoReflect().Descriptor().FullName(), err, whatItIs(payload, protobufType))
 		}
 		return nil
@@ -114,10 +116,39 @@ func decodeInto(payload Payload, into any) error {
 		}
 		return fmt.Errorf("is empty; expected JSON for %v", reflect.TypeOf(into).Elem())
 	}
+	if declaresProtobuf(payload.ContentType) {
+		return fmt.Errorf("is not valid JSON for %v%s", reflect.TypeOf(into).Elem(), whatItIs(payload, jsonType))
+	}
 	if err := exactjson.Unmarshal(payload.Bytes, into); err != nil {
 		return fmt.Errorf("is not valid JSON for %v: %w%s", reflect.TypeOf(into).Elem(), err, whatItIs(payload, jsonType))
 	}
 	return nil
+}
+
+// decodeMessage follows the content type, because many JSON values and texts are also valid Protobuf.
+func decodeMessage(payload Payload, into proto.Message) error {
+	switch {
+	case len(payload.Bytes) == 0:
+	case declaresJSON(payload.ContentType):
+		return protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(payload.Bytes, into)
+	case strings.HasPrefix(mediaType(payload.ContentType), "text/"):
+		return errors.New("expected Protobuf or JSON")
+	}
+	return proto.Unmarshal(payload.Bytes, into)
+}
+
+func mediaType(contentType string) string {
+	name, _, _ := strings.Cut(contentType, ";")
+	return strings.ToLower(strings.TrimSpace(name))
+}
+
+func declaresJSON(contentType string) bool {
+	name := mediaType(contentType)
+	return strings.HasSuffix(name, "/json") || strings.HasSuffix(name, "+json")
+}
+
+func declaresProtobuf(contentType string) bool {
+	return contentType != jsonType && strings.HasSuffix(mediaType(contentType), "protobuf")
 }
 
 // needsUnavailable reports whether a result is unavailable and the caller wants its value.

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"penstock.internal/penstock/internal/session"
 )
 
 // Periodic declares a schedule that the worker upserts once after it starts. The default name is QUEUE/TYPE. However many
@@ -52,6 +54,21 @@ func checkSchedule(schedule NewSchedule) error {
 		return invalid("task", "remove Delay, RunAt and ExpireAt; the schedule decides when the task runs")
 	}
 	return cmp.Or(checkIndirectSpec(message.Task), checkName("name", schedule.Name, 256))
+}
+
+// declarePeriodic starts the upserts, and briefly waits for them. The broker's welcome can then warn about a renamed schedule.
+func (w *Worker) declarePeriodic(ctx context.Context, settings ClientOptions, getenv environment) {
+	if len(w.periodic) == 0 {
+		return
+	}
+	pending, done := context.WithCancel(ctx)
+	w.parts.Go(func() {
+		defer done()
+		if err := w.upsertPeriodic(ctx, settings, getenv); err != nil {
+			w.tell(func(*session.Core) { w.fail(err) })
+		}
+	})
+	pause(pending, time.Second)
 }
 
 // upsertPeriodic retries until every schedule is stored or denied, one is invalid, or the context ends.

@@ -115,6 +115,18 @@ type Queue struct {
 	CreateTime time.Time
 	Stats      QueueStats
 	Pauses     []QueuePause
+
+	Warnings        []Warning // of the last 3 days
+	IgnoredWarnings []string  // codes
+}
+
+// A Warning reports a use of a queue or throttle that probably has an unintended effect.
+type Warning struct {
+	Queue   string
+	Code    string
+	Subject string
+	Message string
+	Time    time.Time
 }
 
 // A HeldKey is a FIFO key that a task holds: the others of the key wait for that one.

@@ -117,6 +117,7 @@ func (s Schedules) Create(ctx context.Context, schedule NewSchedule) (*Schedule,
 	if err != nil {
 		return nil, err
 	}
+	s.client.checkScheduledTask(made.Name, made.Task)
 	response, err := ask[pb.CreateScheduleResponse](ctx, s.client, "ScheduleService/CreateSchedule", &pb.CreateScheduleRequest{Schedule: made})
 	return scheduleOf(response.GetSchedule(), err)
 }
@@ -133,6 +134,7 @@ func (s Schedules) Update(ctx context.Context, name string, change ScheduleChang
 		if request.Task, err = change.Task.spec(); err != nil {
 			return nil, err
 		}
+		s.client.checkScheduledTask(name, request.Task)
 		request.StartWithin, request.Task.StartWithin = orDefault(request.StartWithin, request.Task.StartWithin), nil
 	}
 	response, err := ask[pb.UpdateScheduleResponse](ctx, s.client, "ScheduleService/UpdateSchedule", request)

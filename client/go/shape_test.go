@@ -31,11 +31,11 @@ func TestTheStructsHaveAllFieldsOfTheAPI(t *testing.T) {
 		{StepInfo{}, &pb.Step{}, "next_offset fingerprint result result_omitted sequence origin retry_delay follow_ups results"}, // only for workers
 		{RetryPolicy{}, &pb.RetryPolicy{}, ""},
 		{UniqueKey{}, &pb.UniqueKey{}, ""},
-		{TaskFailure{}, &pb.TaskError{}, ""},
+		{TaskFailure{}, &pb.TaskError{}, "base_types"}, // not stored
 		{Attempt{}, &pb.Attempt{}, ""},
 		{Progress{}, &pb.Progress{}, ""},
 		{Enqueued{}, &pb.EnqueueResult{}, ""},
-		{CachePolicy{}, &pb.CachePolicy{}, ""},
+		{CachePolicy{}, &pb.CachePolicy{}, "vary"},             // the option CacheVary
 		{CacheLookup{}, &pb.CacheLookup{}, "fallback_max_age"}, // Fetch uses the omitted fields
 		{CachedResult{}, &pb.CachedResult{}, "result_included result result_content_type"},
 		{CacheStats{}, &pb.CacheStats{}, ""},

@@ -112,3 +112,20 @@ func TestSpoolReportsAnEmptyFileAndStopsCountingIt(t *testing.T) {
 	}
 	eventually(func() bool { return book.has(name) })
 }
+
+func TestSpoolWarnsWhenItIsOvertakenOrLeftBehind(t *testing.T) {
+	broker, book, dir := penstocktest.Start(t), &logBook{}, t.TempDir()
+	broker.Stop()
+	client := newSpoolClient(t, broker, penstock.ClientOptions{SpoolDir: dir, SpoolTimeout: time.Millisecond, FailFast: true, Logger: book.logger()})
+	must(SendWelcome.EnqueueOrSpool(t.Context(), client, Welcome{}))(t)
+	if _, err := SendWelcome.Enqueue(t.Context(), client, Welcome{}, penstock.Key("k")); err == nil {
+		t.Error("enqueued without a broker")
+	}
+	must(0, client.Close())(t)
+	book.expectWarnings(t, "overtaken-spool unflushed-spool")
+	broker.Restart()
+	must(0, newSpoolClient(t, broker, penstock.ClientOptions{SpoolDir: dir, SpoolTimeout: time.Minute}).Close())(t)
+	if files := must(filepath.Glob(filepath.Join(dir, "*.task")))(t); len(files) > 0 {
+		t.Errorf("Close left %v", files)
+	}
+}

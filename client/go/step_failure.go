@@ -40,9 +40,10 @@ type stepFailure struct {
 	// CancelledAfter is the age of the run when the body ended, if the handler had cancelled it.
 	CancelledAfter time.Duration `json:"cancelled_after,omitempty"`
 
-	err     error
-	thrown  any // the value of a panic
-	inexact string
+	err      error
+	thrown   any // the value of a panic
+	inexact  string
+	released <-chan struct{} // after a timeout, closed when the next attempt may start
 }
 
 func (f *stepFailure) encode(run *pb.ApplyStepRequest_Run, worker *Worker) error {
@@ -57,7 +58,7 @@ func (f *stepFailure) encode(run *pb.ApplyStepRequest_Run, worker *Worker) error
 	text, _ := errorText(f.err)
 	run.Error = &pb.TaskError{Type: "error", Message: session.Abridge(text)}
 	if !wrapsEndlessly(f.err, 0) {
-		catch(func() { run.Error.Type = typeOf(f.err) })
+		catch(func() { run.Error.Type, run.Error.BaseTypes = typeOf(f.err), wrappedTypes(f.err) })
 	}
 	data, err := json.Marshal(f)
 	run.Result = &pb.StepValue{Data: data, ContentType: failureContentType}

@@ -13,6 +13,7 @@ import (
 	"penstock.internal/penstock/internal/durable"
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/shape"
+	"penstock.internal/penstock/internal/warning"
 )
 
 // ErrStepTimeout is the error of a step that exceeded RunOptions.Timeout. It wraps context.DeadlineExceeded.
@@ -53,7 +54,12 @@ func Step[T any](ctx context.Context, name string, body func(ctx context.Context
 	if err != nil {
 		return zero, err
 	}
-	return decodeStepValue[T](name, value)
+	result, err := decodeStepValue[T](name, value)
+	if task := TaskFrom(ctx); err == nil && task.run.Delivery.HasSteps {
+		unknown := inspect[T](Payload{value.GetData(), value.GetContentType()}).Unknown
+		err = task.checkUnknown("the stored result of step "+name, unknown)
+	}
+	return result, err
 }
 
 type stepBody func(context.Context) (any, error)
@@ -135,6 +141,9 @@ func (s stepScope) runAttempts(ctx context.Context, body stepBody, options RunOp
 		if step.State != pb.StepState_STEP_STATE_PENDING {
 			return failure, s.addFollowUps(followUps)
 		}
+		if failure != nil && failure.released != nil {
+			<-failure.released
+		}
 	}
 }
 
@@ -178,7 +187,7 @@ func (s stepScope) runBody(ctx context.Context, body stepBody, timeout time.Dura
 	case <-running.Done:
 	case <-expired:
 		<-ctx.Done()
-		return nil, nil, &stepFailure{err: ErrStepTimeout}
+		return nil, nil, &stepFailure{err: ErrStepTimeout, released: s.watchBody(running)}
 	}
 	switch {
 	case failure.err == nil:
@@ -189,6 +198,20 @@ func (s stepScope) runBody(ctx context.Context, body stepBody, timeout time.Dura
 		failure = &stepFailure{err: ErrStepTimeout}
 	}
 	return nil, nil, failure
+}
+
+// watchBody returns a channel that is closed when a timed-out body has returned, or has been reported as stuck.
+func (s stepScope) watchBody(body *durable.Body) <-chan struct{} {
+	released := make(chan struct{})
+	go func() {
+		defer close(released)
+		select {
+		case <-body.Done:
+		case <-time.After(durable.Grace):
+			s.task.warn(warning.StuckStep, fmt.Sprintf("step %q: its body is still running after its timeout, so it overlaps retries and later steps; return when its context ends", s.Name))
+		}
+	}()
+	return released
 }
 
 func (s stepScope) addFollowUps(specs []*pb.TaskSpec) error {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -15,6 +14,7 @@ import (
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/rpc"
 	"penstock.internal/penstock/internal/session"
+	"penstock.internal/penstock/internal/warning"
 )
 
 const (
@@ -127,14 +127,24 @@ func (s stepScope) checkContext(ctx context.Context) error {
 }
 
 // settleSteps waits for the steps in flight, and returns the error that decides the outcome of the run.
-func settleSteps(run context.Context, journal *durable.Journal, returned error) error {
-	ending := journal.Close(returned == nil, func(ofStep error) bool { return includesError(returned, ofStep) })
+func settleSteps(run *taskContext, journal *durable.Journal, returned error) error {
+	decided := findError[*decision](returned)
+	final := returned == nil || decided != nil && decided.kind == reject
+	ending := journal.Close(final, func(ofStep error) bool { return includesError(returned, ofStep) })
+	for _, body := range journal.RunningBodies() {
+		run.task.worker.tell(func(core *session.Core) { core.AddStrayBodies(run.task.ID, 1) })
+		go func() {
+			<-body.Done
+			run.task.worker.tell(func(core *session.Core) { core.AddStrayBodies(run.task.ID, -1) })
+		}()
+	}
 	switch {
 	case journal.Err() != nil:
 		return journal.Err()
 	case ending.Rerun:
 		return Snooze(0)
 	case ending.Awaited != nil:
+		run.checkSuspension(returned)
 		return &decision{kind: suspend, steps: ending.Awaited}
 	case ending.Failure != nil && run.Err() == nil:
 		return explainFailure(returned, ending.Failure)
@@ -151,9 +161,8 @@ type stepHost struct {
 
 func (h stepHost) Log(at time.Time, text string) { h.task.sendLog(at, text) }
 
-func (h stepHost) Warn(step, problem string) {
-	text := fmt.Sprintf("penstock: step %q: %s", step, problem)
-	orDefault(h.task.worker.options.Logger, slog.Default()).Warn(text, "task", h.task.ID, "type", h.task.Type)
+func (h stepHost) Warn(code warning.Code, step, problem string) {
+	h.task.warn(code, fmt.Sprintf("step %q: %s", step, problem))
 }
 
 func (h stepHost) Call(method string, request, response proto.Message) error {
@@ -180,12 +189,14 @@ func (h stepHost) Abort(err error) error {
 	switch code := status.Code(err); {
 	case h.run.Err() != nil:
 		return context.Cause(h.run)
+	case err == ErrSuspended:
+		return &decision{err: err, kind: snooze}
 	case code == codes.Aborted:
 		stale := &pb.Refusal{TaskId: h.task.ID, FencingToken: h.task.FencingToken, Reason: pb.Refusal_REASON_STALE_LEASE}
 		w.tell(func(core *session.Core) { w.cancel(core.OnRefusal(stale, nil)) })
 		return ErrLeaseLost
 	case code == codes.Unimplemented && w.backend == nil:
-		w.options.Logger.Warn("penstock: the broker does not support these durable steps; snoozing the task until the broker is upgraded", "task", h.task.ID, "type", h.task.Type, "error", err)
+		h.task.warn(warning.OldBroker, "the broker does not support these durable steps; snoozing the task until the broker is upgraded: "+status.Convert(err).Message())
 		return &decision{err: ErrSuspended, kind: snooze, delay: oldBrokerDelay}
 	case code == codes.InvalidArgument, code == codes.FailedPrecondition, code == codes.Unimplemented, rpc.MessageLimit(err) > 0:
 		return Reject(fromStatus(err))

@@ -65,6 +65,7 @@ type Throttle struct {
 	Meters        []ThrottleMeter // at most 100; not in lists
 	MoreMeters    bool
 	OpenCircuits  int // open or half-open
+	Warnings      []Warning
 }
 
 // A ThrottleMeter is what a throttle counts apart.

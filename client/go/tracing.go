@@ -10,6 +10,7 @@ import (
 	"penstock.internal/penstock/internal/hook"
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/session"
+	"penstock.internal/penstock/internal/warning"
 )
 
 // The broker's limit for the names and values of a task's headers.
@@ -17,7 +18,7 @@ const headerBytesMax = 8 << 10
 
 // addHeaders adds trace headers to tasks. The caller's headers take precedence, and a trace header that does not fit is
 // dropped, because tracing must not fail an enqueue.
-func addHeaders(specs []*pb.TaskSpec, headers map[string]string) {
+func addHeaders(specs []*pb.TaskSpec, headers map[string]string, warnings *warning.Log) {
 	if len(headers) == 0 {
 		return
 	}
@@ -35,6 +36,8 @@ func addHeaders(specs []*pb.TaskSpec, headers map[string]string) {
 			if _, set := spec.Headers[name]; !set && len(name)+len(value) <= room && utf8.ValidString(value) {
 				spec.Headers[name] = value
 				room -= len(name) + len(value)
+			} else if !set && name == "baggage" && warnings != nil {
+				warnings.Raise(warning.DroppedBaggage, spec.Type, "the task has no baggage, because its headers would exceed 8 KiB; shorten the baggage or the other headers")
 			}
 		}
 	}
@@ -54,7 +57,11 @@ func continueTrace(ctx context.Context, parent *Task, spec *pb.TaskSpec) {
 	if hook.Inject != nil {
 		maps.Copy(headers, hook.Inject(ctx))
 	}
-	addHeaders([]*pb.TaskSpec{spec}, headers)
+	var warnings *warning.Log
+	if parent.worker != nil {
+		warnings = parent.worker.warnings
+	}
+	addHeaders([]*pb.TaskSpec{spec}, headers, warnings)
 }
 
 // spanFailure is nil unless the attempt failed. A snooze is not a failure.

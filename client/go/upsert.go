@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"penstock.internal/penstock/internal/shape"
 )
 
 // upsert alternates between update and create until one applies, within the client's timeout.
@@ -39,7 +41,17 @@ func (t Throttles) Upsert(ctx context.Context, throttle Throttle) (*Throttle, er
 		CircuitBreaker: throttle.CircuitBreaker, NoCircuitBreaker: throttle.CircuitBreaker == nil,
 	}
 	return upsert(ctx, t.client,
-		func(ctx context.Context) (*Throttle, error) { return t.Update(ctx, throttle.Name, change) },
+		func(ctx context.Context) (*Throttle, error) {
+			before, err := t.Get(ctx, throttle.Name)
+			if err != nil && !errors.Is(err, ErrDenied) {
+				return nil, err
+			}
+			after, err := t.Update(ctx, throttle.Name, change)
+			if before != nil && err == nil {
+				t.client.warnAboutResets("throttle", throttle.Name, throttle, before.settings(), *after)
+			}
+			return after, err
+		},
 		func(ctx context.Context) (*Throttle, error) { return t.Create(ctx, throttle) })
 }
 
@@ -70,7 +82,20 @@ func (s Schedules) Upsert(ctx context.Context, schedule NewSchedule) (*Schedule,
 		change.Times = nil
 		return s.Update(ctx, schedule.Name, change)
 	}
-	return upsert(ctx, s.client, update, func(ctx context.Context) (*Schedule, error) { return s.Create(ctx, schedule) })
+	checkedUpdate := func(ctx context.Context) (*Schedule, error) {
+		before, err := s.Get(ctx, schedule.Name)
+		if err != nil && !errors.Is(err, ErrDenied) {
+			return nil, err
+		}
+		after, err := update(ctx)
+		if before != nil && err == nil {
+			var given Schedule
+			shape.Read(message, &given)
+			s.client.warnAboutResets("schedule", schedule.Name, given, before.settings(), *after)
+		}
+		return after, err
+	}
+	return upsert(ctx, s.client, checkedUpdate, func(ctx context.Context) (*Schedule, error) { return s.Create(ctx, schedule) })
 }
 
 // normalized returns the times with the broker's defaults and precision.

@@ -19,6 +19,7 @@ import (
 	"penstock.internal/penstock/internal/metrics"
 	"penstock.internal/penstock/internal/rpc"
 	"penstock.internal/penstock/internal/session"
+	"penstock.internal/penstock/internal/warning"
 )
 
 // WorkerOptions of a worker.
@@ -74,6 +75,7 @@ type Worker struct {
 	token      func() Token // not in options, where package fmt would print it
 	connection rpc.Options
 	route      *rpc.Route
+	warnings   *warning.Log
 	handlers   map[string]*handler
 	middleware []Middleware
 	queues     []string // of its Definitions
@@ -122,7 +124,7 @@ func NewWorker(options WorkerOptions) *Worker {
 	return &Worker{
 		options: options, token: func() Token { return token }, handlers: map[string]*handler{}, start: time.Now(),
 		wake: make(chan struct{}, 1), keeper: make(chan struct{}, 1), ended: make(chan struct{}),
-		slots: orDefault(options.Concurrency, defaultConcurrency), stopHealth: func() {},
+		slots: orDefault(options.Concurrency, defaultConcurrency), stopHealth: func() {}, warnings: &warning.Log{Logger: options.Logger},
 	}
 }
 
@@ -231,7 +233,7 @@ func (w *Worker) prepare() (session.Options, error) {
 	}
 	return session.Options{
 		Concurrency: o.Concurrency, Prefetch: prefetch, PrefetchMax: most, KeepPrefetched: o.Prefetch != 0,
-		Lease: o.Lease, Types: types, OnFailure: w.onFailure,
+		Lease: o.Lease, Types: types, OnFailure: w.onFailure, OnSettled: w.onSettled,
 	}, w.checkPeriodic()
 }
 
@@ -300,7 +302,7 @@ func (w *Worker) startWith(ctx context.Context, getenv environment) error {
 	if err != nil {
 		return err
 	}
-	settings := ClientOptions{Endpoint: w.options.Endpoint, TLS: w.options.TLS, Token: w.token(), TokenFile: w.options.TokenFile}
+	settings := ClientOptions{Endpoint: w.options.Endpoint, TLS: w.options.TLS, Token: w.token(), TokenFile: w.options.TokenFile, Logger: w.options.Logger}
 	connection, err := connectionOf(settings, getenv)
 	if err != nil {
 		return err
@@ -335,14 +337,10 @@ func (w *Worker) startWith(ctx context.Context, getenv environment) error {
 	w.closing = cancel
 	w.parts.Add(2)
 	go w.keep(closing)
-	go w.connect(closing)
-	if len(w.periodic) > 0 {
-		w.parts.Go(func() {
-			if err := w.upsertPeriodic(closing, settings, getenv); err != nil {
-				w.tell(func(*session.Core) { w.fail(err) })
-			}
-		})
-	}
+	go func() {
+		w.declarePeriodic(closing, settings, getenv)
+		w.connect(closing)
+	}()
 	return nil
 }
 

@@ -107,7 +107,8 @@ func (c *Client) GetWorkflow(ctx context.Context, id string) (*WorkflowInfo, err
 // ones run again. The call is not idempotent, so it fails with ErrUnavailable if its response is lost.
 func (c *Client) RetryWorkflow(ctx context.Context, id, fromStep string) error {
 	request := &pb.RetryWorkflowRequest{TaskId: id, FromStep: fromStep}
-	_, err := askUnless[pb.RetryWorkflowResponse](ctx, c, "WorkflowService/RetryWorkflow", request, true)
+	response, err := askUnless[pb.RetryWorkflowResponse](ctx, c, "WorkflowService/RetryWorkflow", request, true)
+	c.warnAboutRetry(id, response.GetWarning())
 	return err
 }
 

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -14,10 +16,32 @@ import (
 	"penstock.internal/penstock/internal/pb"
 )
 
-// cacheKeyOf hashes the same fields as the broker, but to a different value.
-func cacheKeyOf(spec *pb.TaskSpec) string {
+// baseKeyOf hashes the same fields as the broker, but to a different value.
+func baseKeyOf(spec *pb.TaskSpec) string {
 	hash := sha256.Sum256(fmt.Appendf(nil, "%q %q %s", spec.Type, spec.Group, spec.Payload))
 	return cmp.Or(spec.Cache.GetKey(), fmt.Sprintf("%x", hash))
+}
+
+const variantMark = "#vary-"
+
+// cacheKeyOf adds the headers on which the result depends.
+func cacheKeyOf(spec *pb.TaskSpec) string {
+	selected := maps.Clone(spec.Headers)
+	maps.DeleteFunc(selected, func(name, _ string) bool {
+		if vary := spec.Cache.GetVary(); vary != nil {
+			return !slices.ContainsFunc(vary.Headers, func(listed string) bool { return strings.EqualFold(listed, name) })
+		}
+		return spec.Cache.GetKey() != "" || !bridge.IsApplicationHeader(name)
+	})
+	if len(selected) == 0 {
+		return baseKeyOf(spec)
+	}
+	return fmt.Sprintf("%s%s%.16x", baseKeyOf(spec), variantMark, sha256.Sum256(fmt.Appendf(nil, "%q", selected)))
+}
+
+func withoutVariant(key string) string {
+	base, _, _ := strings.Cut(key, variantMark)
+	return base
 }
 
 func (t *task) inCache() bool {
@@ -55,10 +79,10 @@ func (s *store) invalidateCache(request *pb.InvalidateCacheRequest) (found bool)
 	defer s.mu.Unlock()
 	key := request.GetKey()
 	if spec := request.GetTask(); spec != nil {
-		key = cacheKeyOf(spec)
+		key = baseKeyOf(spec)
 	}
 	for _, t := range s.tasks {
-		if t.Spec.Queue == request.Queue && (request.GetAll() || t.inCache() && t.cacheKey == key) {
+		if t.Spec.Queue == request.Queue && (request.GetAll() || t.inCache() && withoutVariant(t.cacheKey) == withoutVariant(key)) {
 			t.cacheKey, found = "", true
 		}
 	}

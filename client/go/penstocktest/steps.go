@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"penstock.internal/penstock"
 	"penstock.internal/penstock/internal/bridge"
@@ -135,6 +136,8 @@ func (s *store) applyStep(t *task, request *pb.ApplyStepRequest) error {
 		one.Kind, one.State = pb.StepKind_STEP_KIND_RUN, stepPending
 	case *pb.ApplyStepRequest_Run_:
 		one.storeRun(action.Run)
+		one.EndTime = s.now()
+		one.StartTime = timestamppb.New(one.EndTime.AsTime().Add(-action.Run.Duration.AsDuration()))
 	case *pb.ApplyStepRequest_Select_:
 		one.Kind = pb.StepKind_STEP_KIND_SELECT
 		return s.addCases(t, one, action.Select.Cases)

@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"time"
 
 	"penstock.internal/penstock"
@@ -76,7 +77,12 @@ func optionsOf(spec object, update bool) []penstock.TaskOption {
 		case "unique_key":
 			add(penstock.UniqueAs(get(spec, name, penstock.UniqueKey{})))
 		case "cache":
-			add(penstock.Cache(get(spec, name, penstock.CachePolicy{})))
+			policy := maps.Clone(spec[name].(object))
+			delete(policy, "vary")
+			add(penstock.Cache(get(object{name: policy}, name, penstock.CachePolicy{})))
+			if vary, ok := spec[name].(object)["vary"].(object); ok {
+				add(penstock.CacheVary(get(vary, "headers", []string{})...))
+			}
 		case "result_retention":
 			add(penstock.Retention(get(spec, name, time.Duration(0))))
 		case "keep_input":

@@ -2,6 +2,8 @@ package durable
 
 import (
 	"errors"
+	"maps"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -26,16 +28,26 @@ type Body struct {
 // StartBody runs code as a Body.
 func (j *Journal) StartBody(code func()) *Body {
 	b := &Body{Done: make(chan struct{}), journal: j}
+	registered := make(chan struct{})
 	go func() {
 		defer close(b.Done)
 		id := goroutines.Self().ID
 		j.mu.Lock()
 		defer j.mu.Unlock()
 		j.bodies[id] = b
+		close(registered)
 		defer delete(j.bodies, id)
 		j.unlocked(code)
 	}()
+	<-registered
 	return b
+}
+
+// RunningBodies returns the bodies that have not returned. After Close, these have outlasted their timeouts.
+func (j *Journal) RunningBodies() []*Body {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return slices.Collect(maps.Values(j.bodies))
 }
 
 // FollowUps returns the tasks that the body has added.

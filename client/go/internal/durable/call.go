@@ -29,6 +29,7 @@ type Call struct {
 	origin  *pb.StepOrigin
 	handled []*Failure // to list in the next request
 	resume  chan error
+	began   time.Time
 	retryAt time.Time // the end of a backoff
 
 	hasDeadline bool // the handler has put a timeout around the call
@@ -61,7 +62,7 @@ func (j *Journal) Begin(ctx context.Context, name string, kind pb.StepKind, hasD
 	// A timer may have been running since this goroutine's own last outcome, so the delay counts from there.
 	origin := &pb.StepOrigin{AfterSequence: j.history.seen, Delay: durationpb.New(time.Since(m.resumed))}
 	c := &Call{Name: name, journal: j, ctx: ctx, kind: kind, member: m, outer: m.call, origin: origin, resume: make(chan error, 1)}
-	c.hasDeadline = hasDeadline
+	c.hasDeadline, c.began = hasDeadline, time.Now()
 	j.used[name], j.open, m.call = true, append(j.open, c), c
 	j.inFlight.Add(1)
 	var err error
@@ -75,6 +76,10 @@ func (j *Journal) Begin(ctx context.Context, name string, kind pb.StepKind, hasD
 		return nil, err
 	}
 	c.retryAt = j.history.readTime.Add(c.Stored.GetRetryDelay().AsDuration())
+	j.checkUnread(c)
+	if c.Stored == nil {
+		j.added = append(j.added, name)
+	}
 	j.logsBeforeStep(c.Stored != nil)
 	j.notify()
 	return c, nil
@@ -101,6 +106,7 @@ func (c *Call) Prepare() error {
 		return nil
 	}
 	c.checkPath()
+	c.checkChoice()
 	if err := j.Err(); err != nil {
 		return err
 	}

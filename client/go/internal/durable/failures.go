@@ -5,6 +5,7 @@ import (
 
 	"penstock.internal/penstock/internal/goroutines"
 	"penstock.internal/penstock/internal/pb"
+	"penstock.internal/penstock/internal/warning"
 )
 
 // A Failure is the error of a step, as the handler received it.
@@ -80,9 +81,7 @@ func (j *Journal) visibleFailures(m *member) []*Failure {
 func (j *Journal) markHandled(failures []*Failure) {
 	for _, f := range failures {
 		if !f.Handled && f.Inexact != "" {
-			if _, warned := j.start.Profile.inexact.LoadOrStore(f.Inexact, true); !warned {
-				j.host.Warn(f.Step, f.advice())
-			}
+			j.host.Warn(warning.InexactError, f.Step, f.advice())
 		}
 		f.Handled, f.visible = true, nil
 	}

@@ -48,6 +48,9 @@ func (j *Journal) passGate(sequence uint32) (delay time.Duration, open bool) {
 	if delay, settled := j.settle(true); !settled {
 		return delay, false
 	}
+	if j.hadChoice && isStarted(step) && !isMarker(step) && j.isIdle(nil) && j.rerun() {
+		return 0, false
+	}
 	mayArrive := j.team.unmanaged || len(j.team.outside()) > 0 ||
 		slices.ContainsFunc(j.open, func(c *Call) bool { return !c.parked && c.isActive() || c.hasDeadline })
 	if delay := step.Origin.Delay.AsDuration() + Grace - time.Since(j.history.seenTime); mayArrive && delay > 0 {
@@ -62,7 +65,7 @@ func (j *Journal) passGate(sequence uint32) (delay time.Duration, open bool) {
 		return 0, false
 	}
 	if j.gate.restored || j.team.unmanaged {
-		j.host.Warn(step.Name, "the replay did not call this stored step in its original order; unless the code has changed, the handler is not deterministic")
+		j.warnAboutDivergence(step)
 	}
 	j.gate.expired = true
 	return 0, true

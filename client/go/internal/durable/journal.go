@@ -17,6 +17,7 @@ import (
 
 	"penstock.internal/penstock/internal/goroutines"
 	"penstock.internal/penstock/internal/pb"
+	"penstock.internal/penstock/internal/warning"
 )
 
 // Grace bounds the waits for something that the handler is expected to do.
@@ -27,11 +28,12 @@ type Host interface {
 	// Call retries an RPC while the run lasts, and returns a gRPC status.
 	Call(method string, request, response proto.Message) error
 	// Abort converts the status that ends the run into the error that decides its outcome. It is called at most once.
+	// ErrSuspended instead of a status asks for another run.
 	Abort(err error) error
 	// Log adds text to the task's log.
 	Log(at time.Time, text string)
 	// Warn reports a problem of the handler's code.
-	Warn(step, problem string)
+	Warn(code warning.Code, step, problem string)
 }
 
 // A Start describes how a run began.
@@ -51,6 +53,7 @@ type Journal struct {
 	load       func() error
 	legacy     *legacyBroker // set by load
 	progressed atomic.Bool
+	unwinding  atomic.Bool
 	inFlight   sync.WaitGroup
 	abortOnce  sync.Once
 	aborted    atomic.Pointer[error]
@@ -64,6 +67,7 @@ type Journal struct {
 	logs       heldLogs
 	suspension *suspension
 	used       map[string]bool
+	added      []string // the names that no earlier run has used
 	open       []*Call
 	bodies     map[goroutines.ID]*Body
 	failures   []*Failure
@@ -71,6 +75,7 @@ type Journal struct {
 	requests   int  // ApplyStep calls in flight
 	holds      int  // reasons to deliver nothing for now
 	abandoned  bool // a wait has returned without its outcome
+	hadChoice  bool // a select statement may have decided the path
 	closed     bool
 }
 
@@ -173,6 +178,14 @@ func (j *Journal) Reject(step, problem string) error {
 	return j.abort(status.Errorf(codes.InvalidArgument, "step %q: %s", step, problem))
 }
 
+// FailAttempt aborts the run with an error that the handler must not act on, because a replay would not see it again.
+func (j *Journal) FailAttempt(err error) {
+	j.abortOnce.Do(func() {
+		j.aborted.Store(&err)
+		j.notify()
+	})
+}
+
 // Err returns the error that aborted the run, if any. It decides the outcome even if the handler ignores it.
 func (j *Journal) Err() error {
 	if err := j.aborted.Load(); err != nil {
@@ -205,20 +218,22 @@ type Ending struct {
 }
 
 // Close ends the waits, lets the bodies finish, and interprets what the handler returned. matches reports whether that
-// includes a given error. Check Err afterwards.
-func (j *Journal) Close(succeeded bool, matches func(error) bool) Ending {
+// includes a given error, and final says whether it ends the task. Check Err afterwards.
+func (j *Journal) Close(final bool, matches func(error) bool) Ending {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.closed = true
+	j.EndUnwinding()
 	j.notify()
 	failure := j.returnedFailure(matches)
 	j.unlocked(j.inFlight.Wait)
 	defer j.endReplayLogs()
+	j.checkRenames()
 	if s := j.suspension; s != nil && (failure == nil || failure.Handled || s.refusedStep) {
 		return j.finishSuspension(matches(ErrSuspended))
 	}
-	if succeeded {
-		j.rejectIfDiverged(j.history.seen)
+	if final {
+		j.checkEnd()
 	}
 	return Ending{Failure: failure}
 }

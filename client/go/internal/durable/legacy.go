@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"penstock.internal/penstock/internal/pb"
+	"penstock.internal/penstock/internal/warning"
 )
 
 // A legacyBroker emulates the history for a broker that has none. Its methods run without the journal's lock.
@@ -71,7 +72,7 @@ func (l *legacyBroker) apply(request *pb.ApplyStepRequest, response *pb.ApplySte
 		response.Step = &pb.Step{Name: request.Name, State: pb.StepState_STEP_STATE_FAILED, Error: run.Error}
 	default:
 		if len(run.GetFollowUps()) > 0 {
-			j.host.Warn(request.Name, "the broker cannot store follow-up tasks with a step, so a replay loses them; upgrade it, or enqueue them outside the body")
+			j.host.Warn(warning.OldBroker, request.Name, "the broker cannot store follow-up tasks with a step, so a replay loses them; upgrade it, or enqueue them outside the body")
 		}
 		if err := j.call("ApplyStep", request, response); err != nil {
 			return err

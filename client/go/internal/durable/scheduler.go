@@ -149,9 +149,15 @@ func (j *Journal) deliver(c *Call) time.Duration {
 	if delay, open := j.passGate(step.Sequence); !open {
 		return delay
 	}
+	if delay := j.replayDelay(c); delay > 0 {
+		j.team.expireView()
+		return delay
+	}
 	if j.storeLostRace() {
 		return 0
 	}
+	j.checkTimers(c)
+	j.noteUnread(c)
 	j.logsBeforeOutcome(step.Sequence)
 	j.noteWinner(c)
 	j.history.seen, j.history.seenTime = max(j.history.seen, step.Sequence), time.Now()

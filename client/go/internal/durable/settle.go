@@ -70,7 +70,7 @@ func (j *Journal) settle(search bool) (delay time.Duration, settled bool) {
 // settleForOutcome is settle, but avoids the snapshot in a large team unless a failure needs the members' states.
 func (j *Journal) settleForOutcome(completed bool) (delay time.Duration, settled bool) {
 	t := &j.team
-	if completed && t.unmanaged && len(t.members) >= largeTeam && t.root.hasBlocked {
+	if completed && t.unmanaged && len(j.open) >= largeTeam && t.root.hasBlocked && len(t.race.receivers) == 0 {
 		if t.view != noView {
 			return 0, true
 		}
@@ -122,7 +122,7 @@ func (j *Journal) observe(snapshot *goroutines.Snapshot) bool {
 		} else {
 			m.activeFor += min(now.Sub(m.observed), recheckMax) // a stall of the whole process does not count
 		}
-		m.state, m.site, m.selecting, m.observed = g.State, g.Site, g.Selecting, now
+		m.state, m.site, m.selecting, m.sleeping, m.observed = g.State, g.Site, g.Selecting, g.Sleeping, now
 		if m.activeFor < limit {
 			blocked = false
 		}

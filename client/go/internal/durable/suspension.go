@@ -11,6 +11,7 @@ import (
 
 	"penstock.internal/penstock/internal/goroutines"
 	"penstock.internal/penstock/internal/pb"
+	"penstock.internal/penstock/internal/warning"
 )
 
 // ErrSuspended is penstock.ErrSuspended.
@@ -24,8 +25,8 @@ type Profile struct {
 	sequential atomic.Bool // a snapshot found no other goroutine at a suspension
 	concurrent atomic.Bool // a goroutine that Parallel did not start has called a step
 	patience   sync.Map    // time.Duration by goroutines.Site, where a goroutine continued without a step
-	inexact    sync.Map    // the values of Failure.Inexact that have caused a warning
-	selects    sync.Map    // the goroutines.Site of each select statement that has caused one
+	selected   sync.Map    // by member.firstSite: whether the parent waits in a select statement
+	reruns     rerunCounts
 }
 
 func (p *Profile) mayUseGoroutines() bool { return p.concurrent.Load() || !p.sequential.Load() }
@@ -86,14 +87,16 @@ func (j *Journal) suspend(waits []*Call) {
 	for _, c := range waits {
 		s.awaited = append(s.awaited, c.Name)
 		if c.hasDeadline && c.kind != pb.StepKind_STEP_KIND_RUN {
-			j.host.Warn(c.Name, "the deadline of its context cannot end the wait of a suspended task; use Select with After, or SignalOptions.Timeout")
+			j.host.Warn(warning.NativeTimer, c.Name, "the deadline of its context cannot end the wait of a suspended task; use Select with After, or SignalOptions.Timeout")
 		}
 		if loser, ok := j.polls.takenByLoser[c.step().Type]; ok && c.takesSignals() {
-			j.host.Warn(c.Name, fmt.Sprintf("step %q took a signal of this name after it had lost a race; cancel the context of an unused wait, or use Select", loser))
+			j.host.Warn(warning.AbandonedWait, c.Name, fmt.Sprintf("step %q took a signal of this name after it had lost a race; cancel the context of an unused wait, or use Select", loser))
 		}
 	}
 	j.warnAboutSelects(waits)
+	j.warnAboutOmittedWaits(waits)
 	j.suspension = s
+	j.unwinding.Store(true)
 	for _, c := range j.open {
 		if c.parked {
 			branchOf(c.ctx, j).suspend()
@@ -102,6 +105,12 @@ func (j *Journal) suspend(waits []*Call) {
 	}
 }
 
+// IsUnwinding reports whether the handler has received ErrSuspended and has yet to return. It takes no lock.
+func (j *Journal) IsUnwinding() bool { return j.unwinding.Load() }
+
+// EndUnwinding records that the handler has returned.
+func (j *Journal) EndUnwinding() { j.unwinding.Store(false) }
+
 // warnAboutSelects reports a select statement that may race a wait against a native timer, which its stack does not show.
 func (j *Journal) warnAboutSelects(waits []*Call) {
 	if slices.ContainsFunc(waits, func(c *Call) bool { return c.kind == pb.StepKind_STEP_KIND_SLEEP }) {
@@ -109,11 +118,8 @@ func (j *Journal) warnAboutSelects(waits []*Call) {
 	}
 	for _, c := range waits {
 		m := c.member.parent
-		if m == nil || !m.isOutside() || !m.selecting {
-			continue
-		}
-		if _, warned := j.start.Profile.selects.LoadOrStore(m.site, true); !warned {
-			j.host.Warn(c.Name, "the task is suspended in a select statement; if that has a timer such as time.After, it will not fire, so use Select with After")
+		if m != nil && m.isOutside() && m.selecting {
+			j.host.Warn(warning.NativeTimer, c.Name, "the task is suspended in a select statement; if that has a timer such as time.After, it will not fire, so use Select with After")
 		}
 	}
 }
@@ -142,7 +148,7 @@ func (j *Journal) Admit(ctx context.Context) error {
 // noteLatecomer handles a goroutine whose first step comes after the suspension.
 func (j *Journal) noteLatecomer() {
 	if s := j.suspension; s != nil && j.closed {
-		j.host.Warn(s.awaited[0], "a goroutine called its first step after this wait had suspended the task; start it with Parallel")
+		j.host.Warn(warning.BusyBranch, s.awaited[0], "a goroutine called its first step after this wait had suspended the task; start it with Parallel")
 	} else if s != nil {
 		s.latecomer = true
 	}

@@ -25,9 +25,10 @@ type member struct {
 	call      *Call
 	born      uint32 // history.seen when it appeared
 	bornTime  time.Time
-	resumed   time.Time       // when its last step returned
-	firstSite goroutines.Site // of its first step
-	raceSite  goroutines.Site // of its parent when it lost a race
+	resumed   time.Time        // when its last step returned
+	firstSite goroutines.Site  // of its first step
+	raceSite  goroutines.Site  // of its parent when it lost a race
+	unread    map[*member]bool // children that received outcomes while it was not waiting for them
 
 	participant bool // it is managed, or has called a step
 	managed     bool // it runs the handler or a branch of Parallel
@@ -36,6 +37,8 @@ type member struct {
 	exited      bool
 	recovered   bool // it is a branch that has returned no error
 	lost        bool // it appears to have lost a race
+	raced       bool // its parent was in a select statement during one of its steps
+	grouped     bool
 
 	// As last observed outside the library.
 	state      goroutines.State
@@ -44,6 +47,7 @@ type member struct {
 	activeFor  time.Duration
 	hasBlocked bool
 	selecting  bool
+	sleeping   bool
 }
 
 func newTeam(start Start) team {
@@ -78,6 +82,7 @@ func (j *Journal) join(g goroutines.Goroutine) *member {
 	}
 	if !m.participant {
 		m.participant, m.exited, m.firstSite, t.unmanaged = true, false, g.Site, true
+		m.grouped = g.Grouped
 		j.start.Profile.concurrent.Store(true)
 		j.noteLatecomer()
 	}

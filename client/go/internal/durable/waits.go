@@ -7,6 +7,7 @@ import (
 
 	"penstock.internal/penstock/internal/goroutines"
 	"penstock.internal/penstock/internal/pb"
+	"penstock.internal/penstock/internal/warning"
 )
 
 // pollState describes the last poll.
@@ -25,6 +26,8 @@ type straySignal struct {
 	step   string
 	parent *member
 	site   goroutines.Site
+	steps  int // that the handler had called
+	exited bool
 }
 
 // checkStraySignal warns unless the parent has reacted, and returns the scheduler's next delay.
@@ -32,8 +35,9 @@ func (j *Journal) checkStraySignal() time.Duration {
 	if delay, settled := j.settle(false); !settled {
 		return delay
 	}
-	if s := j.polls.stray; s.parent.isOutside() && s.parent.site == s.site {
-		j.host.Warn(s.step, "it took a signal after it had lost a race, and the handler has not reacted; cancel the context of an unused wait, or use Select")
+	s := j.polls.stray
+	if moved := s.parent.exited != s.exited || s.parent.isOutside() && s.parent.site != s.site; !moved && len(j.used) == s.steps {
+		j.host.Warn(warning.AbandonedWait, s.step, "it took a signal after it had lost a race, and the handler has not reacted; cancel the context of an unused wait, or use Select")
 	}
 	j.polls.stray = nil
 	j.team.expireView()
@@ -44,17 +48,42 @@ func (c *Call) takesSignals() bool {
 	return c.kind == pb.StepKind_STEP_KIND_SIGNAL || c.kind == pb.StepKind_STEP_KIND_SELECT
 }
 
-// noteWinner recognizes a race: goroutines that started together, while their parent receives from a channel.
-func (j *Journal) noteWinner(c *Call) {
-	if step := c.step(); c.kind == pb.StepKind_STEP_KIND_SIGNAL && !step.TimedOut && c.loser() != nil {
+// noteSignal starts to watch the handler if a signal goes to a wait that was part of a race.
+func (j *Journal) noteSignal(c *Call) {
+	step, m := c.step(), c.member
+	for m != nil && !m.lost && !m.raced {
+		m = m.parent
+	}
+	if m == nil || !c.takesSignals() || step.TimedOut || step.TaskId != "" {
+		return
+	}
+	if m.lost && c.kind == pb.StepKind_STEP_KIND_SIGNAL {
 		if j.polls.takenByLoser == nil {
 			j.polls.takenByLoser = map[string]string{}
 		}
 		j.polls.takenByLoser[step.Type] = c.Name
-		if loser := c.loser(); loser.isLeftBehind() {
-			j.polls.stray = &straySignal{c.Name, loser.parent, loser.parent.site}
+	}
+	// A parent that collects all results in a loop shows no reaction.
+	collecting := m.parent.isOutside() && m.parent.site == m.raceSite &&
+		!slices.ContainsFunc(j.open, func(o *Call) bool { return o.member.parent == m.parent && o.member.born > m.born })
+	if !collecting {
+		j.polls.stray = &straySignal{c.Name, m.parent, m.parent.site, len(j.used), m.parent.exited}
+	}
+}
+
+// warnAboutOmittedWaits reports a supposed loser whose signal will not wake the task. It may be a listener instead.
+func (j *Journal) warnAboutOmittedWaits(waits []*Call) {
+	for _, c := range j.open {
+		sameSignal := func(o *Call) bool { return o.kind == c.kind && o.step().GetType() == c.step().GetType() }
+		if c.takesSignals() && !hasEnded(c.step()) && !slices.ContainsFunc(waits, sameSignal) {
+			j.host.Warn(warning.AbandonedWait, c.Name, "it appears to have lost a race, so its signal will not wake the task; cancel the context of an unused wait, and run a listener with Parallel")
 		}
 	}
+}
+
+// noteWinner recognizes a race: goroutines that started together, while their parent receives from a channel.
+func (j *Journal) noteWinner(c *Call) {
+	j.noteSignal(c)
 	for winner := c.member; winner.parent != nil; winner = winner.parent {
 		if winner.managed || winner.parent.state != goroutines.Receiving {
 			continue

@@ -85,7 +85,7 @@ func (e *encoder) add(err error) int {
 	e.budget -= len(n.Text)
 	e.Nodes, e.errs = append(e.Nodes, n), append(e.errs, err)
 	n.recordMethods(err)
-	for _, inner := range unwrap(err) {
+	for _, inner := range Unwrap(err) {
 		if inner != nil {
 			n.Wraps = append(n.Wraps, e.add(inner))
 		}

@@ -87,7 +87,8 @@ func Same(a, b error) bool {
 	return reflect.DeepEqual(a, b)
 }
 
-func unwrap(err error) []error {
+// Unwrap returns the errors that one wraps directly.
+func Unwrap(err error) []error {
 	return try(func() []error {
 		if group, ok := err.(interface{ Unwrap() []error }); ok {
 			return group.Unwrap()
@@ -106,7 +107,7 @@ func Contains(err, target error) bool {
 		if Same(queue[i], target) || isCopy(queue[i], target) {
 			return true
 		}
-		queue = append(queue, unwrap(queue[i])...)
+		queue = append(queue, Unwrap(queue[i])...)
 	}
 	return false
 }

@@ -2,7 +2,7 @@
 package goroutines
 
 import (
-	"hash/maphash"
+	"hash/crc32"
 	"reflect"
 	"runtime"
 	"slices"
@@ -13,7 +13,7 @@ import (
 // An ID identifies a goroutine. The runtime never reuses one, and 0 means none.
 type ID uint64
 
-// A Site identifies a call stack within the process.
+// A Site identifies a call stack within one build of a program.
 type Site uint64
 
 // A State is what a goroutine is doing.
@@ -36,12 +36,13 @@ type Goroutine struct {
 	State      State
 	Site       Site
 	Selecting  bool   // it is blocked in a select statement
+	Sleeping   bool   // in time.Sleep
+	Grouped    bool   // a WaitGroup or an errgroup started it
 	Internal   bool   // this library or an I/O package started it
 	FirstSeen  uint64 // the Generation of the first snapshot that had it
 }
 
 var (
-	seed   = maphash.MakeSeed()
 	module = strings.TrimSuffix(reflect.TypeFor[ID]().PkgPath(), "/internal/goroutines")
 	// These packages use channels and locks for I/O, not to wait for the application.
 	ioPackages = []string{module + ".", module + "/internal/", "net.", "net/", "os.", "os/", "log.", "log/", "database/sql.", "google.golang.org/grpc"}
@@ -69,20 +70,20 @@ func parse(trace string) Goroutine {
 	frames, creator, _ := strings.Cut(frames, "\ncreated by ")
 	creator, _, _ = strings.Cut(creator, "\n")
 	_, status, _ := strings.Cut(header, "[")
-	var site maphash.Hash
-	site.SetSeed(seed)
+	var site uint32
 	caller := ""
 	for line := range strings.Lines(frames) {
 		if line[0] == '\t' {
 			position, _, _ := strings.Cut(line, " fp=")
-			site.WriteString(position)
+			site = crc32.Update(site, crc32.IEEETable, []byte(position))
 		} else if caller == "" && !hasPrefix(line, primitives...) {
 			caller = line
 		}
 	}
 	return Goroutine{
 		ID: parseID(header), Parent: parseID(creator), State: stateOf(status, caller),
-		Site: Site(site.Sum64()), Selecting: hasPrefix(status, "select"), Internal: hasPrefix(creator, ioPackages...),
+		Site: Site(site), Selecting: hasPrefix(status, "select") && !hasPrefix(caller, ioPackages...), Internal: hasPrefix(creator, ioPackages...),
+		Sleeping: hasPrefix(status, "sleep"), Grouped: hasPrefix(creator, "sync.(*WaitGroup)", "golang.org/x/sync/errgroup."),
 	}
 }
 

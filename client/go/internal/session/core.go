@@ -64,6 +64,8 @@ type Options struct {
 	// OnEnd, if set, is called once for each started attempt. The outcome is nil if the lease was lost. It must not call
 	// the core.
 	OnEnd func(taskType string, outcome *pb.TaskOutcome, started time.Duration)
+	// OnSettled, if set, is called once for each outcome of a handler, when its verdict is known. It must not call the core.
+	OnSettled func(*Run, *pb.TaskOutcome, Verdict)
 }
 
 // A Core belongs to its owner's lock.
@@ -103,6 +105,8 @@ type Core struct {
 	startsDue    time.Duration
 	shortRuns    int // in a row, the last ones
 	stuckChanged bool
+	strayBodies  map[string]int // by task
+	flushAt      time.Duration  // when to ask for the acknowledgement of outcomes
 	pending      []*outcome
 	unconfirmed  []sentFrame
 	nextFrame    uint64
@@ -127,7 +131,7 @@ func New(options Options) *Core {
 		options: options, limits: DefaultLimits, lease: options.Lease, limited: map[string]*typeCredit{},
 		prefetch: prefetch{least: options.Prefetch, most: options.PrefetchMax, value: options.Prefetch},
 		runs:     map[string]*Run{}, givenUp: map[*Run]struct{}{}, queue: newRunQueue(options.Types), nextFrame: 1,
-		progress: map[string]*pb.ProgressReport{}, logs: map[string]*pb.LogReport{},
+		progress: map[string]*pb.ProgressReport{}, logs: map[string]*pb.LogReport{}, strayBodies: map[string]int{}, flushAt: Never,
 	}
 	for name, options := range options.Types {
 		if options.MaxConcurrency > 0 {
@@ -187,7 +191,12 @@ func (c *Core) OnWelcome(welcome *pb.Welcome, now time.Duration) []Cancel {
 		cancels = c.OnSessionLost()
 	}
 	for _, id := range welcome.LostTaskIds {
-		c.pending = slices.DeleteFunc(c.pending, func(o *outcome) bool { return o.message.TaskId == id })
+		c.pending = slices.DeleteFunc(c.pending, func(o *outcome) bool {
+			if o.message.TaskId == id {
+				c.settle(o, Unknown)
+			}
+			return o.message.TaskId == id
+		})
 		delete(c.progress, id)
 		cancels = c.lose(id, cancels)
 	}
@@ -196,6 +205,7 @@ func (c *Core) OnWelcome(welcome *pb.Welcome, now time.Duration) []Cancel {
 	for _, o := range c.pending {
 		if c.fit(o) { // the limits may be lower now
 			c.noteFailure(o)
+			c.noteEnd(o.run, o.message)
 		}
 		if len(o.checkpoint) > 0 {
 			c.progress[o.message.TaskId] = &pb.ProgressReport{TaskId: o.message.TaskId, FencingToken: o.message.FencingToken, Checkpoint: o.checkpoint}
@@ -207,6 +217,7 @@ func (c *Core) OnWelcome(welcome *pb.Welcome, now time.Duration) []Cancel {
 			c.progress[id] = proto.Clone(run.report).(*pb.ProgressReport)
 		}
 	}
+	c.stuckChanged = c.stuckChanged || len(c.strayBodies) > 0
 	for run := range c.givenUp {
 		c.stuckChanged = c.stuckChanged || run.stuck
 	}
@@ -228,7 +239,8 @@ func (c *Core) OnSessionLost() []Cancel {
 	for _, id := range slices.Sorted(maps.Keys(c.runs)) {
 		cancels = c.lose(id, cancels)
 	}
-	c.pending, c.unconfirmed, c.starts = nil, nil, nil
+	c.abandonOutcomes()
+	c.starts = nil
 	clear(c.progress)
 	clear(c.logs)
 	c.nextFrame, c.acknowledged = 1, 0 // another session counts anew
@@ -249,7 +261,7 @@ func (c *Core) OnDelivery(delivery *pb.Delivery, now time.Duration, cancels []Ca
 	run := &Run{Delivery: delivery, arrived: now, index: -1}
 	// Credit cannot be revoked, so unwanted tasks may still arrive.
 	if c.draining || c.prefetch.suspended && c.waiting >= c.freeSlots() {
-		c.report(run, released(), now)
+		c.report(run, Released(false), now)
 		run.state = gone
 		return run, cancels
 	}
@@ -269,13 +281,20 @@ func (c *Core) OnDelivery(delivery *pb.Delivery, now time.Duration, cancels []Ca
 func (c *Core) OnAcknowledged(frame uint64) {
 	c.acknowledged = max(c.acknowledged, frame)
 	for len(c.unconfirmed) > 0 && c.unconfirmed[0].number <= frame {
+		for _, o := range c.unconfirmed[0].outcomes {
+			c.settle(o, Accepted)
+		}
 		c.unconfirmed[0].outcomes = nil
 		c.unconfirmed = c.unconfirmed[1:]
+	}
+	if len(c.unconfirmed) == 0 {
+		c.flushAt = Never
 	}
 }
 
 // OnRefusal drops a task whose lease is stale or whose start was rejected.
 func (c *Core) OnRefusal(refusal *pb.Refusal, cancels []Cancel) []Cancel {
+	c.noteRefusal(refusal)
 	run := c.runs[refusal.TaskId]
 	if run != nil && run.Delivery.FencingToken == refusal.FencingToken && (run.state == starting || refusal.Reason == pb.Refusal_REASON_STALE_LEASE) {
 		return c.lose(refusal.TaskId, cancels)
@@ -374,7 +393,7 @@ func (c *Core) handBackSurplus(now time.Duration) {
 		c.prefetch.value, c.prefetch.suspended = 0, true
 	}
 	for _, run := range c.queue.surplus(c.mayWait()) {
-		c.report(run, released(), now)
+		c.report(run, Released(false), now)
 		c.drop(run, false)
 	}
 }
@@ -383,7 +402,7 @@ func (c *Core) handBackSurplus(now time.Duration) {
 func (c *Core) NextDeadline() time.Duration {
 	next := Never
 	if c.connected {
-		next = c.lastSent + c.lease/3
+		next = min(c.lastSent+c.lease/3, c.flushAt)
 		if len(c.starts) > 0 {
 			next = min(next, c.startsDue)
 		}
@@ -408,7 +427,7 @@ func (c *Core) Drain() {
 	c.draining = true
 	for _, id := range slices.Sorted(maps.Keys(c.runs)) {
 		if run := c.runs[id]; run.state != running {
-			c.report(run, released(), 0)
+			c.report(run, Released(false), 0)
 			c.drop(run, false)
 		}
 	}
@@ -432,11 +451,11 @@ func (c *Core) HandBackRunning() {
 		if run.reason == TimedOut {
 			c.report(run, timedOut(run), run.started+run.Delivery.RunTimeout.AsDuration())
 		} else {
-			c.report(run, released(), 0)
+			c.report(run, Released(run.state == running), 0)
 			last := c.pending[len(c.pending)-1] // as one that never began: its run does not count
 			last.message.RunDuration, last.started = nil, false
 		}
-		c.drop(run, false)
+		c.drop(run, true)
 	}
 }
 

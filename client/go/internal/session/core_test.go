@@ -226,7 +226,7 @@ func TestWithAnEndGraceTheHandlerMayStillSayDone(t *testing.T) {
 	s.now = time.Minute
 	s.expect("whom to cancel", reasons(s.core.OnTime(s.now)), "a:timeout b:timeout")
 	s.finish("a", done())
-	s.finish("b", released())
+	s.finish("b", Released(false))
 	s.expect("told", s.frame(), "credit=2 completed:a failed:b #1")
 }
 
@@ -252,7 +252,7 @@ func TestADrainHandsBackWhatHasNotBegun(t *testing.T) {
 	s.expect("goes back", s.frame(), "released:c #2 draining")
 	s.expect("a shutdown cancels", reasons(s.core.CancelRunning()), "a:shutdown")
 	s.core.HandBackRunning()
-	s.expect("and hands back", s.frame(), "released:a #3 draining")
+	s.expect("and hands back", s.frame(), "released:a #3 stuck=[a] draining")
 	s.core.OnAcknowledged(3)
 	if !s.core.Idle() || s.core.Running() != 1 {
 		t.Error("nothing is held, but the handler still runs")

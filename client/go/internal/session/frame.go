@@ -21,7 +21,7 @@ func (c *Core) freeCredit() int {
 
 // WantsFrame says that something is to be told, or that the lease wants renewing.
 func (c *Core) WantsFrame(now time.Duration) bool {
-	return c.connected && (c.flushDue || c.hasNews(now))
+	return c.connected && (c.flushDue || now >= c.flushAt || c.hasNews(now))
 }
 
 func (c *Core) hasNews(now time.Duration) bool {
@@ -61,8 +61,8 @@ func sortedIDs[T any](reports map[string]T) []string {
 // Frame returns the next request, which is within the broker's message limit.
 func (c *Core) Frame(now time.Duration) *pb.WorkRequest {
 	request := &pb.WorkRequest{}
-	if c.flushDue && !c.hasNews(now) {
-		c.flushDue = false
+	if (c.flushDue || now >= c.flushAt) && !c.hasNews(now) {
+		c.flushDue, c.flushAt = false, Never
 		return request
 	}
 	space := &frameSpace{used: partBytes, limit: c.limits.Message}
@@ -73,6 +73,7 @@ func (c *Core) Frame(now time.Duration) *pb.WorkRequest {
 		if c.limits.Message == DefaultLimits.Message {
 			space.limit = max(128<<10, max(c.limits.Checkpoint, c.limits.LogLine)+2*progressTextMax)
 		}
+		c.takeStuck(request, space) // first, so that it is never later than an outcome
 		c.takeCredit(request, space, now)
 		c.takeStarts(request, space)
 		if len(c.round.progress)+len(c.round.logs) == 0 {
@@ -82,10 +83,12 @@ func (c *Core) Frame(now time.Duration) *pb.WorkRequest {
 		if c.takeProgress(request, space) && c.takeLogs(request, space) {
 			c.takeOutcomes(request, space)
 		}
-		c.takeStuck(request, space)
 	}
 	request.Draining, c.drainingTold = c.draining, c.draining
 	c.flushDue = c.lastStartFrame > c.acknowledged
+	if len(c.unconfirmed) > 0 && c.options.OnSettled != nil && !c.options.Offline {
+		c.flushAt = now + flushDelay
+	}
 	return request
 }
 
@@ -128,6 +131,11 @@ func (c *Core) takeStuck(request *pb.WorkRequest, space *frameSpace) {
 			size += 2 + len(run.Delivery.TaskId)
 		}
 	}
+	for id := range c.strayBodies {
+		if size < space.limit/2 {
+			ids, size = append(ids, id), size+2+len(id)
+		}
+	}
 	if space.take(size, true) {
 		slices.Sort(ids)
 		c.stuckChanged, request.StuckChanged, request.StuckTaskIds = false, true, ids
@@ -138,6 +146,7 @@ func (c *Core) takeOutcomes(request *pb.WorkRequest, space *frameSpace) {
 	count := 0
 	for ; count < c.round.outcomes && space.take(c.pending[count].size, count == 0); count++ {
 		request.Outcomes = append(request.Outcomes, c.pending[count].message)
+		c.pending[count].sent, c.pending[count].resent = true, c.pending[count].sent
 		if c.outcomeAlone { // an old broker's limit may be unknown
 			space.used = space.limit
 		}

@@ -84,7 +84,8 @@ func (c *Core) OnFinish(run *Run, message *pb.TaskOutcome, now time.Duration) {
 		case TimedOut:
 			message = timedOut(run)
 		case Shutdown:
-			message = released()
+			// A snooze or release is the handler's own request for another run.
+			message = Released(message.GetSnoozed() == nil && message.GetReleased() == nil)
 		default:
 			message = cancelled()
 		}
@@ -96,13 +97,23 @@ func (c *Core) OnFinish(run *Run, message *pb.TaskOutcome, now time.Duration) {
 	c.freeSlot(run)
 }
 
+// AddStrayBodies counts the step bodies that outlast a task's handler. The broker treats them like stuck handlers.
+func (c *Core) AddStrayBodies(id string, count int) {
+	if c.strayBodies[id] += count; c.strayBodies[id] == 0 {
+		delete(c.strayBodies, id)
+	}
+	c.stuckChanged = true
+}
+
 // report puts an outcome on its way.
 func (c *Core) report(run *Run, message *pb.TaskOutcome, now time.Duration) {
 	setDuration(message, run, now)
-	o := &outcome{run: run, message: message, started: run.state == running}
+	o := &outcome{run: run, message: message, started: run.state == running, ran: run.state == running}
 	c.fit(o)
 	c.noteFailure(o)
-	c.noteEnd(run, message)
+	if o.ran && !isCompleted(message) { // which counts once it is settled
+		c.noteEnd(run, message)
+	}
 	id := run.Delivery.TaskId
 	// Of what was told of its progress only a checkpoint still counts, if there may be another attempt.
 	if isCompleted(message) {
@@ -130,7 +141,7 @@ func (c *Core) noteFailure(o *outcome) {
 }
 
 func (c *Core) noteEnd(run *Run, message *pb.TaskOutcome) {
-	if run.state == running && c.options.OnEnd != nil {
+	if c.options.OnEnd != nil {
 		c.options.OnEnd(run.Delivery.Spec.GetType(), message, run.started)
 	}
 }

@@ -126,6 +126,10 @@ type outcome struct {
 	message *pb.TaskOutcome
 	size    int
 	started bool
+	ran     bool // its handler was called
+	sent    bool
+	resent  bool // so a refusal may follow from its first copy
+	verdict Verdict
 	// What the next attempt has to receive: told again should the connection break before the outcome is acknowledged.
 	checkpoint []byte
 }
@@ -144,6 +148,9 @@ func sizeOf(message *pb.TaskOutcome) int {
 	}
 	if failure := message.GetFailed().GetError(); failure != nil {
 		size += len(failure.Type) + len(failure.Message) + len(failure.Detail)
+		for _, name := range failure.BaseTypes {
+			size += 1 + protowire.SizeBytes(len(name))
+		}
 	}
 	return size
 }
@@ -154,8 +161,9 @@ func failed(kind, message, detail string) *pb.TaskOutcome {
 	}}}
 }
 
-func released() *pb.TaskOutcome {
-	return &pb.TaskOutcome{Outcome: &pb.TaskOutcome_Released_{Released: &pb.TaskOutcome_Released{}}}
+// Released returns a task to its queue. interrupted says that a shutdown has cut its handler short.
+func Released(interrupted bool) *pb.TaskOutcome {
+	return &pb.TaskOutcome{Outcome: &pb.TaskOutcome_Released_{Released: &pb.TaskOutcome_Released{Interrupted: &interrupted}}}
 }
 
 func cancelled() *pb.TaskOutcome {

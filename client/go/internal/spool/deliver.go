@@ -145,6 +145,10 @@ func (s *Spool) deliver(ctx context.Context, files []file) (int, error) {
 	if err != nil {
 		return 1, diskStatus(s.setAside(name, err))
 	}
+	first.Spool = &pb.SpoolContext{Endpoint: s.options.Endpoint}
+	if first.Spool.Installation, err = s.readInstallation(); err != nil {
+		return 0, diskStatus(err)
+	}
 	sent := s.readBatch(first, files)
 	response, err := s.sendGracefully(ctx, sent.request)
 	switch {

@@ -30,7 +30,7 @@ func (s *Spool) Enqueue(ctx context.Context, tasks []*pb.TaskSpec) (*pb.EnqueueM
 	}
 	start, id := time.Now(), make([]byte, 16)
 	rand.Read(id)
-	request := &pb.EnqueueManyRequest{RequestId: hex.EncodeToString(id), Tasks: tasks}
+	request := &pb.EnqueueManyRequest{RequestId: hex.EncodeToString(id), Tasks: tasks, Spool: &pb.SpoolContext{}}
 	if err := s.awaitHandover(ctx); err != nil {
 		return nil, err
 	}
@@ -48,13 +48,18 @@ func (s *Spool) Enqueue(ctx context.Context, tasks []*pb.TaskSpec) (*pb.EnqueueM
 			task.Start = &pb.TaskSpec_RunTime{RunTime: timestamppb.New(start.Add(delay))}
 		}
 	}
+	request.Spool, request.SpooledFor = nil, s.options.Endpoint
 	return nil, s.write(request)
 }
 
 func (s *Spool) send(ctx context.Context, request *pb.EnqueueManyRequest, timeout time.Duration) (*pb.EnqueueManyResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return s.options.Send(ctx, request)
+	response, err := s.options.Send(ctx, request)
+	if err == nil {
+		s.recordInstallation(response.Installation)
+	}
+	return response, err
 }
 
 func isUnreachable(err error) bool {
@@ -106,6 +111,7 @@ func (s *Spool) write(request *pb.EnqueueManyRequest) error {
 	if err := writeAtomically(s.path(temporaryDir, added.name), s.path(added.name), content); err != nil {
 		return diskStatus(err)
 	}
+	s.written.Store(&added.name)
 	s.backlog = backlog{added, s.backlog.bytes + roundUp(size), max(s.backlog.reuses-1, 0)}
 	return nil
 }

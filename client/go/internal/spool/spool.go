@@ -6,10 +6,13 @@ import (
 	"context"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"penstock.internal/penstock/internal/pb"
+	"penstock.internal/penstock/internal/warning"
 )
 
 const (
@@ -23,6 +26,8 @@ type Options struct {
 	MaxBytes int64
 	Timeout  time.Duration // before a request is spooled
 	Logger   *slog.Logger
+	Warnings *warning.Log
+	Endpoint string // the comma-separated addresses of the client
 	Send     func(context.Context, *pb.EnqueueManyRequest) (*pb.EnqueueManyResponse, error)
 }
 
@@ -31,6 +36,9 @@ type Spool struct {
 	options Options
 	stop    context.CancelFunc
 	drainer sync.WaitGroup
+
+	written      atomic.Pointer[string] // the name of this client's newest file, until it is found to be gone
+	installation atomic.Value           // the string of the latest response
 
 	mu      sync.Mutex // serializes writes
 	backlog backlog
@@ -56,10 +64,30 @@ func Open(options Options) (_ *Spool, err error) {
 	return s, nil
 }
 
-// Close stops the background delivery and releases its lock.
+// Close stops the background delivery, and flushes for at most Options.Timeout.
 func (s *Spool) Close() {
 	s.stop()
 	s.drainer.Wait()
+	ctx, cancel := context.WithTimeout(context.Background(), s.options.Timeout)
+	defer cancel()
+	if err := s.Flush(ctx); err != nil && s.hasOwnFiles() {
+		message := "spooled tasks stay in " + s.options.Dir + " until another client or `penstock spool flush` delivers them; call FlushSpool before Close if the disk does not outlive the process"
+		s.options.Warnings.Raise(warning.UnflushedSpool, s.options.Dir, message, "reason", describe(err))
+	}
+}
+
+// CheckOrder precedes an enqueue that bypasses the spool.
+func (s *Spool) CheckOrder(tasks []*pb.TaskSpec) {
+	if at := slices.IndexFunc(tasks, func(task *pb.TaskSpec) bool { return task.Key != "" }); at >= 0 && s.hasOwnFiles() {
+		s.options.Warnings.Raise(warning.OvertakenSpool, tasks[at].Queue, "a plain enqueue with a FIFO key overtakes spooled tasks; use EnqueueOrSpool for all tasks of the key")
+	}
+}
+
+func (s *Spool) hasOwnFiles() bool {
+	if name := s.written.Load(); name != nil && isMissing(s.path(*name)) {
+		s.written.CompareAndSwap(name, nil)
+	}
+	return s.written.Load() != nil
 }
 
 func (s *Spool) path(elements ...string) string {

@@ -1,0 +1,43 @@
+package penstock
+
+import (
+	"fmt"
+	"time"
+
+	"penstock.internal/penstock/internal/pb"
+	"penstock.internal/penstock/internal/warning"
+)
+
+// IgnoreWarning states that what a warning describes is intended. It applies to the whole process, and only to the given
+// subjects, such as task types, if there are any. Like Define, it panics on a programming error: an unknown code.
+//
+//	penstock.IgnoreWarning("native-timer", "order.checkout")
+func IgnoreWarning(code string, subjects ...string) {
+	if len(subjects) == 0 {
+		subjects = []string{""}
+	}
+	for _, subject := range subjects {
+		if !warning.Ignore(warning.Code(code), subject) {
+			panic(fmt.Errorf("penstock.IgnoreWarning: unknown code %q; use the one at the end of the warning", code))
+		}
+	}
+}
+
+// warn writes to the logs of the worker and the task. The caller must not hold the worker's lock.
+func (t *Task) warn(code warning.Code, message string) {
+	if line := t.worker.warnings.Raise(code, t.Type, message, "task", t.ID); line != "" {
+		t.sendLog(time.Now(), line)
+	}
+}
+
+func logBrokerWarnings(log *warning.Log, warnings []*pb.Warning) {
+	for _, one := range warnings {
+		log.Raise(warning.Code(one.Code), orDefault(one.Subject, one.Queue), one.Message, "queue", one.Queue)
+	}
+}
+
+func (c *Client) warnAboutRetry(id, message string) {
+	if message != "" {
+		c.warnings.Raise(warning.CompensatedRetry, id, message)
+	}
+}
