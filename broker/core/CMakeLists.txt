@@ -83,6 +83,7 @@ penstock_library(penstock_core
     result_cache/enqueue.cc
     result_cache/entries.cc
     result_cache/key_warnings.cc
+    result_cache/restore_warning.cc
     result_cache/variants.cc
     cursors/cursor_table.cc
     cursors/gaps.cc

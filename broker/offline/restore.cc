@@ -6,6 +6,7 @@
 
 #include "absl/strings/numbers.h"
 #include "broker/core/cursors/gaps.h"
+#include "broker/core/result_cache/restore_warning.h"
 #include "broker/core/state/checkpoint.h"
 #include "broker/core/state/clock_note.h"
 #include "broker/core/state/epochs.h"
@@ -197,18 +198,24 @@ class Restore {
     CommitBatch batch;
     batch.Put(Family::kMeta, key, EncodeApplied(key, applied));
     RETURN_IF_ERROR(AddSourceGaps(&batch));
-    // The lost commits may include invalidations of the result cache.
-    const Keys keys(options_.partition);
-    batch.DeleteRange(Family::kIndex, keys.First('C'), keys.Past('C'));
-    // The owner ids of sources derive from this key.
-    if (request_.new_installation) batch.Delete(Family::kMeta, keys.OfApi(ApiRecord::kSigningKey, ""));
+    if (MayHaveLostCommits()) {
+      RETURN_IF_ERROR(result_cache::WarnOfRestore(*store_, Keys(options_.partition), ToMicros(WallNow()), &batch));
+    }
+    if (request_.new_installation) {
+      // The owner ids of sources derive from this key.
+      batch.Delete(Family::kMeta, Keys(options_.partition).OfApi(ApiRecord::kSigningKey, ""));
+    }
     return store_->Commit(batch, /*sync=*/true);
+  }
+
+  bool MayHaveLostCommits() const {
+    const bool latest = request_.until && !request_.until->sequence && !request_.until->time;
+    return !latest || request_.logs.empty();
   }
 
   // A RabbitMQ source has no cursor, so its relay cannot notice a restore.
   absl::Status AddSourceGaps(CommitBatch* batch) {
-    const bool latest = request_.until && !request_.until->sequence && !request_.until->time;
-    if (latest && !request_.logs.empty()) return absl::OkStatus();  // no commit was lost
+    if (!MayHaveLostCommits()) return absl::OkStatus();
     const std::string message =
         fmt::format("the broker was restored, so messages relayed after {} are lost", FormatMicros(report_.wall_time));
     const auto add = [&](std::string_view key, std::string_view value) -> absl::Status {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "broker/core/result_cache/restore_warning.h"
 #include "broker/core/result_cache/variants.h"
 #include "broker/core/warnings/warnings.h"
 #include "common/status.h"
@@ -240,6 +241,7 @@ void Entries::Apply(const InvalidateCommand& command) {
 
 void Entries::InvalidateAll(QueueState* queue) {
   ++queue->cache_generation;
+  warnings::Clear(context_, *queue, kRestoredCacheWarning, "");
   PutQueueRecord(context_, *queue);
 }
 
