@@ -8,6 +8,8 @@ from collections.abc import Iterator
 
 import pytest
 
+from penstock import _warnings
+
 pytest_plugins = ["check_plugin", "services"]
 
 
@@ -30,3 +32,11 @@ def _no_token_of_the_user(monkeypatch: pytest.MonkeyPatch) -> None:
     for name in list(os.environ):
         if name.startswith(("PENSTOCK_TOKEN", "PENSTOCK_TLS")):
             monkeypatch.delenv(name)
+
+
+@pytest.fixture(autouse=True)
+def _no_earlier_warnings(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("PENSTOCK_IGNORE_WARNINGS", raising=False)
+    _warnings.ignored.clear()
+    _warnings._by_subject.reset()
+    _warnings._by_task.reset()

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from penstock.testing import TestBroker
+from worker_support import warnings_in
 
 ROOT = Path(__file__).parent.parent
 EXAMPLES = {
@@ -24,6 +25,7 @@ def test_examples_run_and_print_what_they_say(
     page: str,
     penstock_broker: TestBroker,
     capfd: pytest.CaptureFixture[str],
+    caplog: pytest.LogCaptureFixture,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     module = types.ModuleType("__main__" if page == "README.md" else "example")
@@ -33,6 +35,7 @@ def test_examples_run_and_print_what_they_say(
         expected = re.findall(r"print\(.*\)  # (.*)$", block, re.MULTILINE)
         exec(compile(block, page, "exec", dont_inherit=True), vars(module))
         assert capfd.readouterr().out.splitlines() == expected, block
+    assert not warnings_in(caplog)
 
 
 def test_there_are_examples() -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import re
 import subprocess
 import sys
 import textwrap
@@ -10,6 +11,8 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
+
+import pytest
 
 from penstock import default_client
 
@@ -30,6 +33,10 @@ def death_of(task: str) -> tuple[int, str]:
     assert info.state == "dead"
     assert info.error is not None
     return info.attempt, f"{info.error.type}: {info.error.message}\n{info.error.detail}"
+
+
+def warnings_in(caplog: pytest.LogCaptureFixture) -> list[str]:
+    return re.findall(r"\[warning ([a-z-]+)\]$", "\n".join(caplog.messages), re.MULTILINE)
 
 
 def is_running(pid: int) -> bool:

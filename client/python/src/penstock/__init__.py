@@ -81,6 +81,7 @@ from penstock._tls import Tls
 from penstock._transactional.enqueue import aenqueue_in, enqueue_in
 from penstock._transactional.row import OutboxRow, outbox_row
 from penstock._version import __version__
+from penstock._warnings import ignore_warning
 from penstock._worker import Worker
 from penstock._worker_core import CancelReason
 from penstock._workflows.builder import Workflow
@@ -202,6 +203,7 @@ __all__ = [
     "default_client",
     "enqueue_in",
     "errors",
+    "ignore_warning",
     "on_enqueue",
     "outbox_row",
     "register_codec",

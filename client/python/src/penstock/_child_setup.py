@@ -9,7 +9,7 @@ import pickle
 import sys
 from collections.abc import Iterable
 
-from penstock import _django_connections
+from penstock import _django_connections, _warnings
 from penstock._current import log_to_stderr
 from penstock._hooks import Hooks
 from penstock._references import refer, resolve
@@ -29,10 +29,12 @@ class ChildSetup:
         ]
         self._start = [refer("on_start", hook) for hook in hooks.start]
         self._stop = [refer("on_stop", hook) for hook in hooks.stop]
+        self._ignored_warnings = set(_warnings.ignored)
         self._log_level = logging.root.level if logging.root.handlers else None
         self._django = _Django() if _django_connections.is_set_up() else None
 
     def apply(self) -> Hooks:
+        _warnings.ignored.update(self._ignored_warnings)
         # Without a settings module, one of the application's modules may call settings.configure(), which works once.
         if self._django is not None and self._django.module:
             self._django.apply()

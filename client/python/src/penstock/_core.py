@@ -41,7 +41,6 @@ class Core:
         self.connection = self.connect()
         self._reset(in_flight_bytes)
         self.spool: Spool | None = None
-        self.warned_of_cache = False
         _cores.add(self)
 
     def _reset(self, in_flight_bytes: int) -> None:

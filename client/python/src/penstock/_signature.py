@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import functools
 import inspect
-import logging
 import types
 import typing
 from collections.abc import Callable
@@ -20,12 +19,12 @@ from penstock._context import Context
 from penstock._decorators import POSITIONAL, CallShape, call_shape, signature_of
 from penstock._names import nearest
 from penstock._options import OPTION_NAMES
+from penstock._warnings import warn
 from penstock.errors import PayloadError
 
 if typing.TYPE_CHECKING:
     from penstock._periodic import Declaration
 
-_log = logging.getLogger("penstock.worker")
 _EMPTY = inspect.Parameter.empty
 # These are understood even if they are imported only under TYPE_CHECKING.
 _OWN_NAMES = {"Context": Context, "penstock": types.SimpleNamespace(Context=Context)}
@@ -38,7 +37,6 @@ class ReturnType:
         self._name = getattr(function, "__qualname__", repr(function))
         self._definition = _definition_of(function)
         self._batch = batch
-        self._warned = False
         try:
             self._returns = signature_of(function).return_annotation
         except ValueError:  # a built-in function without a signature
@@ -77,9 +75,9 @@ class ReturnType:
         except (TypeError, RecursionError) as error:
             # The work is done, so an inaccurate annotation does not fail the task.
             data = dumps(to_plain(value, "result", lossy=True), "result")
-            if not self._warned:
-                self._warned = True
-                _log.warning("%s: the result is stored, but cannot be read back unchanged: %s", self._name, error)
+            field = getattr(error, "field", "result")
+            problem = f"the result is stored, but {field} cannot be read back unchanged; correct the return annotation"
+            warn("lossy-result", self._name, f"{self._name}: {problem}", "penstock.worker")
             return data, _payload.JSON
 
 

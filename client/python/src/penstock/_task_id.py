@@ -97,5 +97,5 @@ def make_id(kind: type[Made], enqueued: Any, client: Any, result: Any, queue: st
     if enqueued.HasField("cache"):
         made._lookup, made._queue = enqueued.cache, queue
     elif options and options.get("cache"):
-        results.warn_unsupported(client._core)
+        results.warn_unsupported()
     return made

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Callable, Generator
 from typing import TYPE_CHECKING, Any
 
@@ -10,28 +9,25 @@ from penstock import _payload
 from penstock._cache import operations
 from penstock._cache.models import Fetched
 from penstock._clock import monotonic
-from penstock._core import Core
 from penstock._frames import nobody
 from penstock._models import TaskInfo
 from penstock._new_task import NewTask
 from penstock._proto import task_service_pb2 as pb
 from penstock._status import of_one_task
 from penstock._waits import result_of
+from penstock._warnings import warn
 from penstock.errors import DeadlineExceeded, Error, NotFound
 
 if TYPE_CHECKING:
     from penstock._async_client import AsyncClient
     from penstock._client import Client
 
-_log = logging.getLogger("penstock")
 
 Steps = Generator[Callable[[], Any], Any, Fetched[Any]]
 
 
-def warn_unsupported(core: Core) -> None:
-    if not core.warned_of_cache:
-        core.warned_of_cache = True
-        _log.warning("the broker has no result cache, so every call runs its task; upgrade the broker")
+def warn_unsupported() -> None:
+    warn("old-broker", "cache", "the broker has no result cache, so every call runs its task; upgrade the broker")
 
 
 def fetch(client: Client | AsyncClient, task: NewTask, deadline: float) -> Steps:
@@ -44,7 +40,7 @@ def fetch(client: Client | AsyncClient, task: NewTask, deadline: float) -> Steps
         raise of_one_task(error) from None
     part.done([enqueued])
     if task.options.get("cache") and not enqueued.HasField("cache"):
-        warn_unsupported(client._core)
+        warn_unsupported()
     return (yield from resolve(client, part.queues[0], enqueued.task_id, enqueued.cache, task._result, deadline))
 
 

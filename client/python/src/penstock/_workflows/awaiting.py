@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
 from collections.abc import AsyncIterable, Awaitable, Callable, Coroutine, Iterable, Iterator
 from concurrent.futures import Future
 from typing import Any, TypeVar
@@ -47,6 +48,13 @@ class Awaiting(Runtime):
         await asyncio.sleep(0)
 
     async def _outcome(self, call: Call) -> pb.Step:
+        try:
+            return await self._outcome_or_signal(call)
+        except asyncio.CancelledError:
+            self._scheduler.retract(call)
+            raise
+
+    async def _outcome_or_signal(self, call: Call) -> pb.Step:
         try:
             return await super()._outcome(call)
         except asyncio.CancelledError:
@@ -122,6 +130,17 @@ def _retrieve_exception(task: asyncio.Task[Any]) -> None:
     """Otherwise asyncio logs an error for each task that nobody awaits any more."""
     if not task.cancelled():
         task.exception()
+
+
+def _is_not_suspension(record: logging.LogRecord) -> bool:
+    """A suspension also ends the tasks and futures around a step, to which the library has no reference."""
+    error = record.exc_info[1] if record.exc_info else None
+    if isinstance(error, BaseExceptionGroup):
+        return error.split(Suspended)[1] is not None
+    return not isinstance(error, Suspended)
+
+
+logging.getLogger("asyncio").addFilter(_is_not_suspension)
 
 
 async def _as_async(items: Iterable[T]) -> AsyncIterable[T]:

@@ -36,6 +36,8 @@ class Activity:
     branch may be about to feed. native: its frames do not show whether it is running."""
     awaits: list[Branch] = field(default_factory=list)
     timeout: float | None = None
+    races: bool = False
+    """It continues with the first of `awaits` that ends."""
 
 
 def module_of(frame: FrameType) -> str:
@@ -94,14 +96,14 @@ def of_task(task: Any, stack: Stack, others: Iterable[Branch]) -> Activity:
         variables = frame.f_locals
         owner = variables.get("self")
         if name == "_wait" and "fs" in variables:
-            return Activity("passive", list(variables["fs"]))
+            return Activity("passive", list(variables["fs"]), races=variables["return_when"] == asyncio.FIRST_COMPLETED)
         if name in ("wait_for", "_cancel_and_wait") and isinstance(variables.get("fut"), asyncio.Future):
             return Activity("passive", [variables["fut"]])
         if name in ("__aexit__", "_aexit") and hasattr(owner, "_tasks"):
             return Activity("passive", list(variables["self"]._tasks))
         if name == "_wait_for_one":
             pending = getattr(owner, "_todo", None) or _completing_into(variables.get("done"), task, others)
-            return Activity("passive", list(pending))
+            return Activity("passive", list(pending), races=True)
         if name == "acquire":
             return Activity("passive")
     innermost = module_of(stack[-1]) if stack else "asyncio."
@@ -155,6 +157,7 @@ def of_thread(stack: Stack) -> Activity:
         elif place in ((_FUTURES, "wait"), (_FUTURES, "as_completed")):
             variables = frame.f_locals
             activity.awaits = list(variables.get("not_done") or variables.get("pending") or ())
+            activity.races = variables.get("return_when") in (None, asyncio.FIRST_COMPLETED)
         elif place == (_FUTURES, "result_iterator"):
             activity.awaits += frame.f_locals["fs"]
         elif place == (POOL, "shutdown"):

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from concurrent.futures import Future
+from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import Literal
 
 from penstock._proto import workflow_service_pb2 as pb
 from penstock._workflows.branches import Branch
+
+enclosing_step: ContextVar[str | None] = ContextVar("penstock.step", default=None)
 
 State = Literal["active", "starting", "body", "waiting", "resumed"]
 """active: in the library, or waiting for a response. starting: the scheduler has yet to find the failures that the step
@@ -28,6 +31,8 @@ class Call:
     poll: Future[None] | None = None
     """The latest poll that has listed the step."""
     retry_time: float | None = None
+    received_before: int | None = None
+    """The handler's place in the history before it was passed the outcome."""
 
     @property
     def takes_signal(self) -> bool:

@@ -31,6 +31,10 @@ class History:
         self.seen = 0
         """Like `received`, but includes skipped outcomes."""
         self.suspended: int | None = None
+        self.loaded = 0
+        """The highest sequence at the start of the run."""
+        self.acted_on: set[int] = set()
+        """The sequences to which an earlier run has responded with a step."""
         self._queue: list[tuple[int, str]] = []
         self._expected: list[pb.Step] = []  # the earliest origin is last
         self._complete = 0  # every outcome up to this sequence is known
@@ -44,6 +48,8 @@ class History:
             self._add(step)
         self._note(response.history, complete=True)
         self._expected = [step for step in self.steps.values() if step.HasField("origin")]
+        self.loaded = response.history.last_sequence
+        self.acted_on = {step.origin.after_sequence for step in self._expected} - {0}
         self.unordered = [step.name for step in response.steps if not step.HasField("origin")]
         self._expected.sort(key=lambda step: -step.origin.after_sequence)
         if response.HasField("suspended_sequence"):

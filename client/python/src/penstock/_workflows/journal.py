@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
@@ -11,6 +10,8 @@ from typing import Any, NoReturn
 from penstock._context import Context
 from penstock._outcome import Cancelled, Outcome, Reject
 from penstock._proto import workflow_service_pb2 as pb
+from penstock._warnings import warn_task
+from penstock._workflows.audit import Audit
 from penstock._workflows.exceptions import Suspended
 from penstock._workflows.finality import Finality
 from penstock._workflows.history import History, has_ended, with_result
@@ -18,7 +19,6 @@ from penstock._workflows.legacy import LegacyBroker, Receive
 from penstock._workflows.replay_log import ReplayLog
 from penstock.errors import Aborted, FailedPrecondition, InvalidArgument, Unimplemented
 
-_log = logging.getLogger("penstock.worker")
 _OLD_BROKER_SNOOZE = 30.0
 
 
@@ -30,6 +30,7 @@ class Journal:
         self.history = History()
         self.finality = Finality()
         self.log = ReplayLog(context, self.history)
+        self.audit = Audit(context, self.history)
         self.in_flight = 0
         self.applied = 0
         self.closed = False
@@ -40,7 +41,6 @@ class Journal:
         self._on_change = on_change
         self._loaded: Future[None] | None = None
         self._legacy: LegacyBroker | None = None
-        self._warnings: set[str] = set()
         self._required_path: list[tuple[str, set[str], str]] = []
 
     # Requests. If one fails, it ends the run and its future has the value None, so call `check` afterwards.
@@ -118,13 +118,12 @@ class Journal:
 
     def _snooze_for_upgrade(self, feature: str) -> None:
         self.halt(Outcome("snooze", delay=_OLD_BROKER_SNOOZE))
-        self.warn(f"the broker does not support {feature}; upgrade it. Snoozing for {_OLD_BROKER_SNOOZE:g} s")
+        self.warn(
+            "old-broker", f"the broker does not support {feature}; upgrade it. Snoozing for {_OLD_BROKER_SNOOZE:g} s"
+        )
 
-    def warn(self, message: str) -> None:
-        if message not in self._warnings:
-            self._warnings.add(message)
-            _log.warning("durable handler task=%s: %s", self.context.id, message)
-            self.context._reporter.log(self.context._run, message)
+    def warn(self, code: str, message: str) -> None:
+        warn_task(code, self.context, message)
 
     # Errors that a replay cannot reproduce exactly.
 
@@ -134,10 +133,13 @@ class Journal:
 
     def verify_path(self) -> None:
         """Ends the run if the handler has responded to such an error with other steps than before."""
+        with self.lock:
+            self.audit.check_abandoned()
         if self.unstored_failure is not None:
             self.warn(
+                "unstored-step-error",
                 f"step {self.unstored_failure!r}: the error of its items is not stored, so a replay may take another "
-                "path; load the items with step.run"
+                "path; load the items with step.run",
             )
         for name, successors, problem in self._required_path:
             if successors and successors.isdisjoint(self.history.called):
@@ -200,6 +202,9 @@ class Journal:
             self.log.flush()
             if outcome.kind == "done":
                 self.verify_path()
+                self.audit.check_unread()
+            if not self.context.cancelled:
+                self.audit.check_renamed()
             if self.outcome is None or (self.outcome.steps and self.finality.overrides_suspension(raised)):
                 return self.finality.judge(outcome, raised)
             return self.outcome

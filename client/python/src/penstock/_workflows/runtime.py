@@ -24,13 +24,13 @@ from penstock._signature import ReturnType
 from penstock._times import Seconds, set_duration, to_seconds, to_timedelta
 from penstock._workflows import failures, run_options
 from penstock._workflows.branches import Branch
-from penstock._workflows.call import Call
+from penstock._workflows.call import Call, enclosing_step
 from penstock._workflows.children import child_task
 from penstock._workflows.exceptions import ChildFailed, UndecodableValue
 from penstock._workflows.fan_out import FanOut
 from penstock._workflows.history import has_ended
 from penstock._workflows.models import Signal
-from penstock._workflows.scheduler import Scheduler, enclosing_step
+from penstock._workflows.scheduler import Scheduler
 from penstock._workflows.selection import Cases, Selected, fill_select, value_type
 from penstock.errors import InvalidArgument, PayloadError
 
@@ -281,6 +281,8 @@ class Runtime(ABC):
         if (admission := self._scheduler.admit(call)) is not None:
             await self._wait(admission, grace)
         journal.verify_path()
+        if step is None:
+            journal.audit.on_new(call)
         self._check(call.kind)
         return None
 

@@ -14,22 +14,25 @@ import threading
 from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import Future
-from contextvars import ContextVar
 from typing import Any
 
 from penstock._clock import monotonic
 from penstock._context import Context
 from penstock._outcome import Outcome
+from penstock._payload import JSON
 from penstock._proto import workflow_service_pb2 as pb
 from penstock._times import set_duration, to_timedelta
 from penstock._workflows.branches import Branch, is_done
-from penstock._workflows.call import Call, State, cancellations_of
+from penstock._workflows.call import Call, State, cancellations_of, enclosing_step
+from penstock._workflows.cleanup import find_cleanup
 from penstock._workflows.failures import cancellation, cancelled_after
 from penstock._workflows.gc_pause import gc_pause
 from penstock._workflows.history import has_ended
 from penstock._workflows.journal import Journal
+from penstock._workflows.loop_timers import timers_of
 from penstock._workflows.quiescence import Quiescence
 from penstock._workflows.races import Race, marker_name
+from penstock._workflows.rivals import CLOSE, Timeline, rivals_of
 from penstock._workflows.survey import Survey
 from penstock._workflows.ticker import Ticker
 from penstock._workflows.waits import Waits
@@ -47,9 +50,10 @@ _RACE_DELAY = 0.005
 _SLOT_WARNING_TIME = 60.0
 # With more open steps than this, a survey per outcome would dominate a replay.
 _FEW_CALLS = 64
+# That survey is needed all the same if a native timer is due within this time.
+_NEAR_TIMER = 10.0
 
 _creation = threading.Lock()
-enclosing_step: ContextVar[str | None] = ContextVar("penstock.step", default=None)
 
 
 def scheduler_of(context: Context) -> Scheduler:
@@ -69,6 +73,7 @@ class Scheduler:
         self._quiescence = Quiescence()
         self._waits = Waits()
         self._race = Race()
+        self._timeline = Timeline()
         self._calls: dict[str, Call] = {}
         self._states: Counter[State] = Counter()
         self._branches: dict[Branch, None] = {}  # that have called a step, apart from the handler's own
@@ -129,7 +134,9 @@ class Scheduler:
             with self._lock:
                 del self._calls[name]
                 self._states[call.state] -= 1
-                self._has_abandoned |= call.state != "resumed"
+                if call.state != "resumed" and not self.journal.has_ended:
+                    self._has_abandoned = True
+                    self.journal.audit.abandoned.append(name)
                 self._race = Race()
                 self._progress_time = monotonic()
                 self._wake()
@@ -173,7 +180,7 @@ class Scheduler:
     def _is_sequential(self, call: Call, step: pb.Step) -> bool:
         if step.name != call.name or len(self._calls) > 1 or call.branch is not self._last_branch:
             return False
-        if self._race.has_waiters:
+        if self._race.has_waiters or (self._timeline.has_rivals and call.branch is not self._context._root):
             return False
         if self._branches and (step.state != pb.STEP_STATE_COMPLETED or isinstance(call.branch, asyncio.Task)):
             return False
@@ -184,6 +191,13 @@ class Scheduler:
         """Stores the cancellation of a `run` step as its failure, unless it already has an outcome."""
         with self._lock:
             self._abandoned.append(call)
+
+    def retract(self, call: Call) -> None:
+        """A cancellation can overtake an outcome on its way to the task, which then has not received it."""
+        with self._lock:
+            if call.received_before is not None:
+                self._history.received = call.received_before
+                self.set_state(call, "active")
 
     def hold_until(self, read: Future[Any]) -> None:
         """Delivers nothing while a branch reads results, since a replay may take another time for that."""
@@ -202,7 +216,7 @@ class Scheduler:
 
     @property
     def _may_race(self) -> bool:
-        return bool(self._branches) and 0 < len(self._calls) <= _FEW_CALLS
+        return bool(self._branches and self._calls)
 
     def _tick(self) -> None:
         try:
@@ -227,6 +241,7 @@ class Scheduler:
             step is None
             and self._may_race
             and not self._race.is_observed
+            and not self._is_wide(0)
             and isinstance(delay := self._settle(), float)
         ):
             return delay
@@ -253,7 +268,8 @@ class Scheduler:
             return False
         origin = pb.StepOrigin(after_sequence=self._history.received)
         set_duration(origin.delay, monotonic() - self._context._began, "delay")
-        self.hold_until(self.journal.apply(pb.ApplyStepRequest(name=name, origin=origin, run={})))
+        run = pb.ApplyStepRequest.Run(result=pb.StepValue(data=self._race.place, content_type=JSON))
+        self.hold_until(self.journal.apply(pb.ApplyStepRequest(name=name, origin=origin, run=run)))
         return True
 
     def _in_state(self, state: State) -> list[Call]:
@@ -302,14 +318,23 @@ class Scheduler:
         timed = bool(survey.native_timeouts())
         grace = _GRACE_WHILE_BUSY if survey.busy() & survey.awaited else _GRACE
         limit = to_timedelta(missing.origin.delay).total_seconds() + grace
-        marker = marker_name(self._history.received)
-        if marker not in self._history.called and (self._race.is_lost or self._stalled() >= limit):
-            self._history.called.add(marker)
+        marker = self._history.steps.get(marker_name(self._history.received))
+        if marker is not None and marker.name not in self._history.called:
+            if not self._has_reached(marker):
+                left = to_timedelta(marker.origin.delay).total_seconds()
+                may_move = survey.busy() or any(timeout < left for timeout in survey.native_timeouts())
+                if self._stalled() < left + grace and (may_move or not self._race.is_lost):
+                    return min(_RACE_DELAY + self._stalled() / 20, _POLL_INTERVAL_MIN)
+                self.journal.audit.on_uncertain_race(next(iter(self._calls)))
+            self._history.called.add(marker.name)
             return self._hold_for_replay(before)
         if self._stalled() < limit and (timed or not survey.is_alone()):
             return _POLL_INTERVAL_MIN
         self._history.stop_expecting()
         return 0
+
+    def _has_reached(self, marker: pb.Step) -> bool:
+        return marker.result.data == self._race.place if marker.result.data else self._race.is_lost
 
     def _pass_on(self, step: pb.Step) -> float:
         call = self._calls.get(step.name)
@@ -329,21 +354,48 @@ class Scheduler:
             self._history.pop()
             self._history.drop_result(step)
             return 0
+        if survey is not None and self._has_outlasted_timer(call, step, survey):
+            return _RACE_DELAY
         if not self._store_lost_race():
             self._deliver(call, step, survey)
+        elif step.sequence in self._history.acted_on:
+            self.journal.audit.on_uncertain_race(step.name)
         return math.inf
 
+    def _has_outlasted_timer(self, call: Call, step: pb.Step, survey: Survey) -> bool:
+        """Whether a replayed step took longer than a timer that is too short to have left a marker."""
+        if step.sequence > self._history.loaded or marker_name(self._history.received) in self._history.steps:
+            return False
+        left = min(self._timeline.wait_for(step) / 2, CLOSE) - self._stalled()
+        if left > 0 and any(each is not None and each < left for each in rivals_of(call.branch, survey).values()):
+            self.journal.audit.on_uncertain_race(step.name)
+            return True
+        return False
+
+    def _is_wide(self, waited: float) -> bool:
+        """Whether there are many steps, whose branches the loop's turns have settled and no timer is about to wake."""
+        root = self._context._root
+        if len(self._calls) <= _FEW_CALLS or not isinstance(root, asyncio.Task) or self._ticker.serves_threads:
+            return False
+        return all(timer.seconds_left > waited + _NEAR_TIMER for timer in timers_of(self._context, root.get_loop()))
+
     def _is_wide_gather(self, step: pb.Step) -> bool:
-        """Whether the loop's turns have settled all branches, and no decision depends on which awaits which."""
-        on_loop = isinstance(self._context._root, asyncio.Task) and not self._ticker.serves_threads
-        wide = on_loop and len(self._calls) > _FEW_CALLS and step.state == pb.STEP_STATE_COMPLETED
-        return wide and self._waits.has_awaited(self._calls.get(step.name))
+        """Whether no decision depends on which branch awaits which."""
+        if step.state != pb.STEP_STATE_COMPLETED or self._race.has_waiters:
+            return False
+        waited = step.end_time.seconds - step.start_time.seconds
+        return self._waits.has_awaited(self._calls.get(step.name)) and self._is_wide(waited)
 
     def _deliver(self, call: Call, step: pb.Step, survey: Survey | None) -> None:
         history, log = self._history, self.journal.log
         if survey is not None:
             self._waits.note(survey)
+        rivals = rivals_of(call.branch, survey) if survey is not None else {}
+        if self._timeline.advance(step, rivals, replayed=step.sequence <= history.loaded):
+            self.journal.audit.on_uncertain_race(step.name)
         if step.state != pb.STEP_STATE_COMPLETED:
+            if survey is not None and not self._waits.has_lost(call.branch, survey):
+                self.journal.audit.on_failed(call, survey)
             if step.handled or (step.kind == pb.STEP_KIND_RUN and not step.HasField("origin")):
                 self._finality.final.add(step.name)
             else:
@@ -351,6 +403,7 @@ class Scheduler:
         log.on_waiting()
         history.pop()
         history.drop_result(step)
+        call.received_before = history.received
         history.received = max(history.received, step.sequence)
         log.on_received()
         self._last_branch, self._has_abandoned, self._received_time = call.branch, False, monotonic()
@@ -388,8 +441,9 @@ class Scheduler:
             return _UNWIND_TIME if self._stranded else math.inf
         if not working and self._stalled() > _SLOT_WARNING_TIME:
             self.journal.warn(
+                "busy-branch",
                 "a step is waiting, but the handler keeps its worker slot because it is blocked on something else; "
-                "await the step's task or future, or use step.select"
+                "await the step's task or future, or use step.select",
             )
         return min(backoff, interval, next_poll)
 
@@ -411,9 +465,15 @@ class Scheduler:
 
     # The end of the run.
 
-    def _suspend(self, calls: list[Call], warning: str, survey: Survey) -> None:
+    def _suspend(self, calls: list[Call], warning: tuple[str, str] | None, survey: Survey) -> None:
         if warning:
-            self.journal.warn(warning)
+            self.journal.warn(*warning)
+        if (place := find_cleanup(survey)) is not None:
+            self.journal.warn(
+                "cleanup-at-suspension",
+                f"a suspension in {place} runs the enclosing `finally` or `with` cleanup before the workflow has "
+                "ended; release the resource in a step, and register it with step.defer for failures",
+            )
         self.journal.log.on_suspended()
         self._stranded = {branch: survey.position(branch) for branch in survey.in_state("message") & survey.awaited}
         self._progress_time = monotonic()

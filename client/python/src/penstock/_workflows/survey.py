@@ -20,9 +20,7 @@ from penstock._current import running
 from penstock._workflows import branches
 from penstock._workflows.branches import Activity, Branch, Stack
 from penstock._workflows.exceptions import Suspended
-
-# The timer callbacks of asyncio's timeout, as_completed, wait and wait_for, and of anyio's cancel scopes.
-_TIMEOUT_CALLBACKS = {"_on_timeout", "_handle_timeout", "_release_waiter", "_timeout"}
+from penstock._workflows.loop_timers import LoopTimer, timers_of
 
 
 class Survey:
@@ -62,7 +60,7 @@ class Survey:
             if (branch := pending.pop()) not in self.activities:
                 activity = self.activities[branch] = self._inspect(branch)
                 if activity.state == "message" and (senders := branches.reporting_to(self.stack(branch), self._known)):
-                    activity.state, activity.awaits = "passive", senders
+                    activity.state, activity.awaits, activity.races = "passive", senders, True
                 reached.append(branch)
                 for child in activity.awaits:
                     self.awaiters[child].append(branch)
@@ -163,12 +161,12 @@ class Survey:
         """At most how many seconds each timeout around a wait has left."""
         waiting = (each for branch, each in self.activities.items() if each.awaits or branch in self.awaited)
         found = [each.timeout for each in waiting if each.timeout is not None]
-        for loop in {each.get_loop() for each in self.awaited if isinstance(each, asyncio.Task)}:
-            for timer in list(getattr(loop, "_scheduled", ())):
-                is_timeout = getattr(timer._callback, "__name__", "") in _TIMEOUT_CALLBACKS
-                if is_timeout and timer._context.get(running) is self._context:
-                    found.append(timer.when() - loop.time())
-        return found
+        return found + [timer.seconds_left for timer in self.loop_timers if timer.is_timeout]
+
+    @functools.cached_property
+    def loop_timers(self) -> list[LoopTimer]:
+        loops = {each.get_loop() for each in self.awaited if isinstance(each, asyncio.Task)}
+        return [timer for loop in loops for timer in timers_of(self._context, loop)]
 
     def is_alone(self) -> bool:
         """Whether no other task or thread can be working for the handler, even without a reference from it."""

@@ -16,16 +16,19 @@ _NATIVE_WAIT_MAX = 10.0
 _DOUBT = 2.0
 
 _TIMEOUT_WARNING = (
+    "native-timer",
     f"a native timeout around a waiting step is ignored after {_NATIVE_WAIT_MAX:g} s, because it does not outlast a "
-    "suspension; use step.select with penstock.After"
+    "suspension; use step.select with penstock.After",
 )
 _BUSY_WARNING = (
+    "busy-branch",
     "suspending although a branch is busy outside a step, so that branch starts again only when the task wakes; move "
-    "its I/O into step.run, and replace its timers with step.sleep"
+    "its I/O into step.run, and replace its timers with step.sleep",
 )
 _POOL_WARNING = (
+    "busy-branch",
     "leaving a thread pool waits for a signal that has lost a race or timed out; use step.select, or "
-    "pool.shutdown(wait=False) instead of `with`"
+    "pool.shutdown(wait=False) instead of `with`",
 )
 
 
@@ -34,7 +37,7 @@ class Usage(NamedTuple):
     """Those that are certainly in use come first."""
     patience: float
     """For how many seconds without progress the handler keeps running."""
-    warning: str = ""
+    warning: tuple[str, str] | None = None
     """What a suspension after that time loses."""
 
 
@@ -48,7 +51,7 @@ class Waits:
     def has_awaited(self, call: Call | None) -> bool:
         return call is not None and call.branch in self._once_awaited
 
-    def _has_lost(self, branch: Branch, survey: Survey) -> bool:
+    def has_lost(self, branch: Branch, survey: Survey) -> bool:
         """Whether the handler has stopped awaiting the branch, as after a race."""
         return any(self._was_dropped(each, survey) and each not in survey.awaited for each in survey.lineage(branch))
 
@@ -64,7 +67,7 @@ class Waits:
             if call.branch in survey.awaited:
                 used.append(call)
             else:
-                (lost if self._has_lost(call.branch, survey) else background).append(call)
+                (lost if self.has_lost(call.branch, survey) else background).append(call)
         # Any branch may be the one that sends the message, or that occupies the pool.
         unclear = bool(survey.in_state("message") & survey.awaited) or (survey.has_queued and not used)
         calls = used + background + [call for call in lost if unclear or not call.takes_signal]
@@ -76,8 +79,8 @@ class Waits:
             return Usage(calls, _NATIVE_WAIT_MAX + _DOUBT, _TIMEOUT_WARNING)
         if busy & survey.awaited:
             return Usage(calls, _NATIVE_WAIT_MAX, _BUSY_WARNING)
-        if not all(self._has_lost(branch, survey) for branch in busy):
+        if not all(self.has_lost(branch, survey) for branch in busy):
             return Usage(calls, _DOUBT if used else _NATIVE_WAIT_MAX, _BUSY_WARNING)
         if used and all(call.takes_signal and self._was_dropped(call.branch, survey) for call in used):
             return Usage(calls, 0, _POOL_WARNING)
-        return Usage(calls, 0 if used else _DOUBT, _TIMEOUT_WARNING if timeouts else "")
+        return Usage(calls, 0 if used else _DOUBT, _TIMEOUT_WARNING if timeouts else None)
