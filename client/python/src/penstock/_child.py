@@ -20,7 +20,7 @@ from penstock._calls import Done
 from penstock._child_setup import ChildSetup
 from penstock._context import Context
 from penstock._event_loop import EventLoop
-from penstock._handlers import Handler
+from penstock._handlers import Handler, UnknownFields
 from penstock._hooks import Hooks
 from penstock._outcome import Cancelled, Limits, Outcome
 from penstock._proto import worker_service_pb2 as pb
@@ -40,6 +40,7 @@ State = Literal["ran", "skipped", "broken"]
 class HandlerReference(NamedTuple):
     function: bytes
     fields: bool
+    unknown_fields: UnknownFields
     middleware: list[bytes]
 
 
@@ -123,7 +124,9 @@ class _Child:
             hooks.run_start(self._loop)
             self._hooks = hooks
         function = resolve(reference.function)
-        handler = Handler(type_, function, Signature(function, fields=reference.fields))
+        handler = Handler(
+            type_, function, Signature(function, fields=reference.fields), unknown_fields=reference.unknown_fields
+        )
         self._handlers[type_] = BoundHandler(handler, [resolve(each) for each in reference.middleware], Hooks())
 
     def close(self) -> None:

@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Literal
+from typing import Any, Literal, get_args
 
+from penstock._codecs.hazards import dropped_fields
 from penstock._context import Context
 from penstock._options import POSITIONAL_HEADER, check_name
 from penstock._outcome import Reject
 from penstock._signature import Signature as Signature
+from penstock._warnings import warn_task
 from penstock.errors import InvalidArgument, PayloadError
 
 Where = Literal["thread", "loop", "process"]
+UnknownFields = Literal["warn", "ignore", "reject"]
+
+_NAMED_FIELDS_MAX = 10
 
 
 class _WrongPayload(Reject):
@@ -32,10 +37,15 @@ class Handler:
         batch_size: int = 0,
         batch_wait: float = 0.0,
         kill_grace: float = 5.0,
+        unknown_fields: UnknownFields = "warn",
     ) -> None:
         check_name(type, "type")
         if max_concurrency < 0:
             raise InvalidArgument(f"{type}: max_concurrency must be 1 or more", field="max_concurrency")
+        if unknown_fields not in get_args(UnknownFields):
+            problem = f"must be warn, ignore or reject, got {unknown_fields!r}"
+            raise InvalidArgument(f"{type}: unknown_fields {problem}", field="unknown_fields")
+        self.unknown_fields = unknown_fields
         self.type = type
         self.function = function
         self.signature = signature
@@ -47,11 +57,26 @@ class Handler:
         self.kill_grace = kill_grace
 
     def arguments(self, context: Context) -> tuple[tuple[Any, ...], dict[str, Any]]:
+        dropped: list[str] = []
+        token = dropped_fields.set(dropped)
         try:
             positional, named = self.signature.read(context.payload, context.content_type)
         except PayloadError as error:
             raise _WrongPayload(str(error)) from None
+        finally:
+            dropped_fields.reset(token)
+        if dropped:
+            self._on_unknown_fields(context, dropped)
         if self.signature.decorated:
             count = context._delivery.spec.headers.get(POSITIONAL_HEADER, "")
             positional = self.signature.take_positional(named, int(count) if count.isdecimal() else 0)
         return ((context, *positional), named) if self.signature.wants_context else (positional, named)
+
+    def _on_unknown_fields(self, context: Context, fields: list[str]) -> None:
+        names = ", ".join(f"{name!r:.100}" for name in sorted(set(fields))[:_NAMED_FIELDS_MAX])
+        if self.unknown_fields == "reject":
+            raise _WrongPayload(f"the payload has unknown fields: {names}")
+        # The consumer of an event declares only the fields that it needs.
+        if self.unknown_fields == "warn" and not self.type.startswith("penstock.task."):
+            remedy = 'declare them, or set unknown_fields="ignore" or "reject"'
+            warn_task("unknown-fields", context, f"the handler drops the unknown fields {names}; {remedy}")

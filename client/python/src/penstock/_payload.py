@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import sys
 from contextlib import suppress
 from typing import Any
 
@@ -80,6 +81,16 @@ def _is_json(content_type: str) -> bool:
 _decode = json.JSONDecoder().raw_decode
 
 
+def _parse_integer(text: str) -> int:
+    """`int` rejects long numbers because its time is quadratic. Halving them is not."""
+    if len(text) <= sys.int_info.str_digits_check_threshold:
+        return int(text)
+    if text.startswith("-"):
+        return -_parse_integer(text[1:])
+    half = len(text) // 2
+    return int(_parse_integer(text[:-half]) * 10**half + _parse_integer(text[-half:]))
+
+
 def decode_json(data: bytes, what: str = "payload") -> Any:
     try:
         text = data.decode()
@@ -88,6 +99,6 @@ def decode_json(data: bytes, what: str = "payload") -> Any:
         except ValueError:
             end = -1
         # json.loads has more patience, with spaces around the value for instance, and takes three times as long.
-        return value if end == len(text) else json.loads(text)
+        return value if end == len(text) else json.loads(text, parse_int=_parse_integer)
     except (ValueError, RecursionError) as error:
         raise PayloadError(f"{what} is not JSON: {error}", field=what) from None

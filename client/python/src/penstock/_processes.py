@@ -79,6 +79,7 @@ class Processes:
             each.type: _child.HandlerReference(
                 refer(each.type, each.function),
                 each.signature.fields,
+                each.unknown_fields,
                 [refer("middleware", middleware) for middleware in each.middleware],
             )
             for each in handlers

@@ -14,7 +14,7 @@ from typing import Any, Concatenate, ParamSpec, TypeVar, Unpack, overload
 from penstock._binding import BoundHandler, Middleware
 from penstock._client import Client
 from penstock._context import Context
-from penstock._handlers import Handler, Signature, Where
+from penstock._handlers import Handler, Signature, UnknownFields, Where
 from penstock._hooks import Failure, Hooks
 from penstock._names import suggest_names
 from penstock._options import EnqueueOptions, check_name
@@ -84,7 +84,7 @@ class Handlers:
     @overload
     def task(
         self, type: str = ..., *, queue: str | None = ..., max_concurrency: int = ..., processes: bool = ...,
-        kill_grace: float = ..., **options: Unpack[EnqueueOptions],
+        kill_grace: float = ..., unknown_fields: UnknownFields = ..., **options: Unpack[EnqueueOptions],
     ) -> _TaskDecorator: ...  # fmt: skip
 
     @overload
@@ -104,12 +104,14 @@ class Handlers:
         max_concurrency: int = 0,
         processes: bool = False,
         kill_grace: float = 5.0,
+        unknown_fields: UnknownFields = "warn",
         **options: Unpack[EnqueueOptions],
     ) -> Any:
         """Makes a function a task: the worker runs it, and `function.enqueue(...)` enqueues it with its own arguments.
 
         The payload is a JSON object with the arguments by their names. Without a type its name is that of module and
-        function. `processes`: it runs in a process of its own. The other options are those of its enqueues.
+        function. `processes`: it runs in a process of its own. `unknown_fields`: what to do with a payload field that
+        the function does not declare. The other options are those of its enqueues.
         """
 
         def decorate(function: Callable[..., Any]) -> Task[Any, Any]:
@@ -118,7 +120,7 @@ class Handlers:
             task: Task[Any, Any] = Task(
                 name, function, signature, lambda: queue or self._queue_of_tasks(), self._client, options
             )
-            self._add(name, function, signature, max_concurrency, processes, kill_grace)
+            self._add(name, function, signature, max_concurrency, processes, kill_grace, unknown_fields)
             if queue:
                 self._named_queues.add(check_name(queue, "queue"))
             return task
@@ -126,19 +128,39 @@ class Handlers:
         return decorate(type) if callable(type) else decorate
 
     def handler(
-        self, type: str, *, max_concurrency: int = 0, processes: bool = False, kill_grace: float = 5.0
+        self,
+        type: str,
+        *,
+        max_concurrency: int = 0,
+        processes: bool = False,
+        kill_grace: float = 5.0,
+        unknown_fields: UnknownFields = "warn",
     ) -> Callable[[F], F]:
         """Makes a function handle tasks that others enqueue. Its parameter gets the payload, as its annotation says:
         a dataclass, a Protobuf message, bytes, or any type of JSON."""
 
         def decorate(function: F) -> F:
-            self._add(type, function, Signature(function, fields=False), max_concurrency, processes, kill_grace)
+            self._add(
+                type,
+                function,
+                Signature(function, fields=False),
+                max_concurrency,
+                processes,
+                kill_grace,
+                unknown_fields,
+            )
             return function
 
         return decorate
 
     def batch(
-        self, type: str, *, max_size: int = 100, max_wait: float = 0.01, max_concurrency: int = 0
+        self,
+        type: str,
+        *,
+        max_size: int = 100,
+        max_wait: float = 0.01,
+        max_concurrency: int = 0,
+        unknown_fields: UnknownFields = "warn",
     ) -> Callable[[F], F]:
         """Makes a function handle several tasks at once: it gets a list of payloads, and returns None or a list with a
         result or an exception for each. With a first parameter `contexts: list[Context]` it gets those too.
@@ -160,6 +182,7 @@ class Handlers:
                     max_concurrency=max_concurrency,
                     batch_size=max_size,
                     batch_wait=max_wait,
+                    unknown_fields=unknown_fields,
                 )
             )
             return function
@@ -256,12 +279,21 @@ class Handlers:
         max_concurrency: int,
         processes: bool,
         kill_grace: float,
+        unknown_fields: UnknownFields,
     ) -> None:
         if processes and signature.is_async:
             raise TypeError(f"{type}: processes=True requires a regular function, not a coroutine function")
         where: Where = "process" if processes else "loop" if signature.is_async else "thread"
         self._put(
-            Handler(type, function, signature, where=where, max_concurrency=max_concurrency, kill_grace=kill_grace)
+            Handler(
+                type,
+                function,
+                signature,
+                where=where,
+                max_concurrency=max_concurrency,
+                kill_grace=kill_grace,
+                unknown_fields=unknown_fields,
+            )
         )
 
     def _put(self, handler: Handler) -> None:

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from typing import Any
 
 from penstock import _payload
+from penstock._codecs import hazards
 from penstock._codecs.base import Codec, reject
 from penstock._codecs.resolve import codec_for, codec_or_any
 from penstock._codecs.unions import Nullable
@@ -227,6 +228,8 @@ class Signature(ReturnType):
             codec = self._codecs.get(name, self._other_fields)
             if codec is not None:
                 arguments[name] = item if type(item) is codec.native else codec.decode(item, f"payload.{name}")
+            else:
+                hazards.note_dropped("payload", [name])
         return (), arguments
 
     def _read_payload(self, data: bytes, content_type: str) -> Any:

@@ -26,7 +26,7 @@ P = ParamSpec("P")
 R = TypeVar("R")
 
 _OPTIONS = OPTION_NAMES | STEP_OPTIONS | {"queue", "step_name"}
-_DECORATOR_OPTIONS = OPTION_NAMES | {"queue", "type", "max_concurrency", "processes", "kill_grace"}
+_DECORATOR_OPTIONS = OPTION_NAMES | {"queue", "type", "max_concurrency", "processes", "kill_grace", "unknown_fields"}
 _CELERY_METHODS = {"delay": "enqueue(...)", "apply_async": "options(...).enqueue(...)", "s": "with_args(...)"}
 
 

@@ -43,7 +43,10 @@ def mismatch(value: Any, place: str, expected: str) -> NoReturn:
 
 
 def describe(value: Any) -> str:
-    return "null" if value is None else f"{type(value).__name__} {value!r:.60}"
+    try:
+        return "null" if value is None else f"{type(value).__name__} {value!r:.60}"
+    except ValueError:  # it contains an integer with more digits than Python prints
+        return type(value).__name__
 
 
 def equal(first: Any, second: Any) -> bool:

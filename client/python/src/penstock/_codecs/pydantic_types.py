@@ -9,6 +9,7 @@ import pydantic
 import pydantic_core
 
 from penstock._codecs.base import Codec, equal, reject, require_same
+from penstock._codecs.pydantic_hazards import compare
 from penstock._codecs.untyped import to_plain
 from penstock._payload import decode_json
 from penstock.errors import PayloadError
@@ -67,7 +68,9 @@ class Pydantic(Codec):
             data = pydantic_core.to_json(value)
         except ValueError as error:
             reject(place, str(error))
-        return self._validate(data, place)
+        received = self._validate(data, place)
+        compare(value, received)
+        return received
 
     def _validate(self, data: bytes, place: str) -> Any:
         try:

@@ -8,6 +8,7 @@ import typing
 from collections.abc import Mapping
 from typing import Any, get_args, get_origin
 
+from penstock._codecs import hazards
 from penstock._codecs.base import ANY, Codec, Resolver, mismatch, reject, require_same
 from penstock._codecs.unions import Nullable
 from penstock._codecs.untyped import to_plain
@@ -86,13 +87,16 @@ class _Record(Codec):
         return encoded
 
     def _decode_fields(self, value: Any, place: str) -> dict[str, Any]:
-        """Unknown fields are ignored, so that producers can be upgraded before workers."""
+        """Unknown fields are dropped, so that producers can be upgraded before workers."""
         self._check(value, place)
-        return {
+        decoded = {
             name: value[name] if type(value[name]) is codec.native else codec.decode(value[name], f"{place}.{name}")
             for name, codec in self._fields.items()
             if name in value
         }
+        if len(decoded) < len(value):
+            hazards.note_dropped(self._kind.__name__, value.keys() - decoded.keys())
+        return decoded
 
 
 class TypedDictionary(_Record):

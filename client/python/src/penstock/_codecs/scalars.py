@@ -15,6 +15,7 @@ import zoneinfo
 from collections.abc import Callable, Iterable
 from typing import Any
 
+from penstock._codecs import hazards
 from penstock._codecs.base import Codec, describe, mismatch, reject
 from penstock._codecs.untyped import to_plain
 
@@ -132,6 +133,11 @@ def _write_time(value: datetime.time) -> str:
     return value.isoformat()
 
 
+def _read_timedelta(kind: type[datetime.timedelta], seconds: float) -> datetime.timedelta:
+    hazards.check_seconds(seconds)
+    return kind(seconds=seconds)
+
+
 def _write_timedelta(value: datetime.timedelta) -> float:
     if datetime.timedelta(seconds=value.total_seconds()) != value:
         raise ValueError("it is too long to keep its microseconds")
@@ -171,7 +177,9 @@ def scalar_codec(kind: Any) -> Codec | None:
     if issubclass(kind, _AS_STRING):
         return Scalar(kind, f"a {kind.__name__}", (str,), kind, str)
     if issubclass(kind, datetime.timedelta):
-        return Scalar(kind, "a number of seconds", _NUMBER, lambda value: kind(seconds=value), _write_timedelta)
+        return Scalar(
+            kind, "a number of seconds", _NUMBER, lambda value: _read_timedelta(kind, value), _write_timedelta
+        )
     for base, expected, write in _ISO_8601:
         if base in kind.__mro__:
             return Scalar(base, expected, (str,), kind.fromisoformat, write)

@@ -6,6 +6,7 @@ import dataclasses
 import datetime
 from typing import Annotated, Any, get_origin
 
+from penstock._codecs import hazards
 from penstock._codecs.base import Codec, Resolver, describe, reject, require_same
 from penstock._codecs.untyped import to_plain
 from penstock.errors import PayloadError
@@ -75,10 +76,14 @@ class OneOf(Codec):
             keys = value.keys()
             codecs.sort(key=lambda codec: (len(keys - self._fields[codec]), keys != self._fields[codec]))
         errors = []
+        dropped = hazards.dropped_fields.get()
+        count = len(dropped or ())
         for codec in codecs:
             try:
                 return codec, codec.decode(value, place)
             except PayloadError as error:
+                if dropped:
+                    del dropped[count:]
                 errors.append(error)
         raise _deepest(errors)
 

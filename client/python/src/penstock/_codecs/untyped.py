@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import datetime
 import enum
 import json
 import math
@@ -15,6 +16,7 @@ from typing import Any
 from google.protobuf.message import Message
 
 import penstock._codecs  # `resolve` imports this module, so it is looked up at call time
+from penstock._codecs import hazards
 from penstock._codecs.base import reject
 
 _MAX_DEPTH = 100
@@ -103,6 +105,8 @@ def _by_class(value: Any, place: str = "") -> Any:
             return resolve.codec_for(kind).encode(value, place)
         except (TypeError, RecursionError):  # The receiver may use another class, so the annotations are not binding.
             return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
+    if isinstance(value, datetime.datetime) and value.tzinfo is None:
+        hazards.warn_of_naive_datetime()
     if isinstance(value, enum.Enum):
         return value.value
     if isinstance(value, set | frozenset | deque):
