@@ -42,6 +42,7 @@ from penstock._codecs.resolve import register_codec
 from penstock._connection import Endpoint
 from penstock._context import Context
 from penstock._current import TaskLogFilter, current_task
+from penstock._dead_events import DeadEvent
 from penstock._defaults import default_client
 from penstock._health import Health
 from penstock._hooks import Failure
@@ -122,6 +123,7 @@ __all__ = [
     "CircuitBreaker",
     "Client",
     "Context",
+    "DeadEvent",
     "DeadReason",
     "Endpoint",
     "EnqueueOptions",

@@ -33,7 +33,8 @@ from penstock._workflows.transport import ReplyReader
 # The child sends it to its own main thread, to interrupt a handler that blocks.
 _INTERRUPT = getattr(signal, "SIGUSR1", signal.SIGINT)
 
-# "skipped": the attempt was cancelled before its handler began. "broken": the child's setup failed.
+# "skipped": the attempt was cancelled before its handler began. "broken": the child's setup failed, or the function
+# of a step is still running after its timeout.
 State = Literal["ran", "skipped", "broken"]
 
 
@@ -116,7 +117,7 @@ class _Child:
             self._running = None
         except Cancelled:  # just before or after the handler
             self._running = None
-        return outcome, "ran"
+        return outcome, "broken" if context._detached and context._scheduler is not None else "ran"
 
     def _load(self, type_: str, reference: HandlerReference) -> None:
         if self._hooks is None:

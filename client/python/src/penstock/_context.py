@@ -7,6 +7,7 @@ import datetime
 import logging
 import threading
 from collections.abc import Callable, Mapping
+from concurrent.futures import Future
 from typing import TYPE_CHECKING, Any, Protocol, Unpack, cast
 
 from penstock import _payload
@@ -57,6 +58,7 @@ class Context:
         "_blocked_loop",
         "_callbacks",
         "_delivery",
+        "_detached",
         "_reason",
         "_reporter",
         "_root",
@@ -81,6 +83,7 @@ class Context:
         self._tasks: list[bytes] | None = None
         self._task_bytes = 0
         self._attempts_reset = False
+        self._detached: set[Future[Any]] | None = None
         self._scheduler: Scheduler | None = None
         self._root: Any = None  # the thread or asyncio task that runs the handler
         self.payload: bytes = delivery.spec.payload
@@ -212,6 +215,13 @@ class Context:
             except BaseException:  # even sys.exit must not end the thread of the session
                 _log.exception("an on_cancel callback failed task=%s", self.id)
         return True
+
+    def _track(self, work: Future[Any]) -> None:
+        """Records code that a timeout cannot stop, and that may therefore outlive the handler."""
+        if self._detached is None:
+            self._detached = set()
+        self._detached.add(work)
+        work.add_done_callback(self._detached.discard)
 
     def on_cancel(self, callback: Callable[[], None]) -> None:
         """Calls it, on another thread, when the handler should end: to close a connection that the handler waits for."""

@@ -23,6 +23,14 @@ _THREADS_MAX = 32
 _STOP_WAIT = 2.0
 
 
+class _ThreadPool(_django_connections.ThreadPool):
+    def submit(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> concurrent.futures.Future[Any]:
+        work, caller = super().submit(fn, *args, **kwargs), running.get()
+        for context in [caller] if isinstance(caller, Context) else caller or ():
+            context._track(work)
+        return work
+
+
 class EventLoop:
     """The application's loop, or one on a thread that starts at the first use. Any thread may call it."""
 
@@ -42,9 +50,7 @@ class EventLoop:
                 self._loop = asyncio.new_event_loop()
                 if isinstance(self._loop, asyncio.BaseEventLoop):
                     vars(self._loop)["time"] = monotonic  # timers also fire while a test freezes the clock
-                self._loop.set_default_executor(
-                    _django_connections.ThreadPool(_THREADS_MAX, thread_name_prefix="asyncio")
-                )
+                self._loop.set_default_executor(_ThreadPool(_THREADS_MAX, thread_name_prefix="asyncio"))
                 self._thread = threading.Thread(
                     target=_run, args=(self._loop, self._closing), name="penstock-loop", daemon=True
                 )

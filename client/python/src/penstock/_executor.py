@@ -262,6 +262,8 @@ class Executor:
     def _ended(self, runs: list[Run], outcomes: list[Outcome]) -> Ended:
         ended = [(runs[0], outcomes[0])] if len(runs) == 1 else list(zip(runs, outcomes, strict=True))
         for run, outcome in ended:
+            if run.context._detached and (outcome.kind != "done" or run.context._scheduler is not None):
+                self._report_detached(run)
             if outcome.surprise or _log.isEnabledFor(self._log_level):
                 token = running.set(run.context)
                 try:
@@ -270,6 +272,16 @@ class Executor:
                     traceback.print_exc()
                 running.reset(token)
         return ended
+
+    def _report_detached(self, run: Run) -> None:
+        def report(*, ended: bool) -> None:
+            with self._lock:
+                self._core.on_left_running(run.id, ended=ended)
+                self._told(monotonic())
+
+        for work in run.context._detached.copy():
+            report(ended=False)
+            work.add_done_callback(lambda _: report(ended=True))
 
     # The event loop.
 

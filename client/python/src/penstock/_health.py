@@ -10,7 +10,7 @@ class Health:
     """A snapshot from `Worker.health`."""
 
     live: bool = False
-    """The worker is started and has not ended with an error. A broker outage does not affect this."""
+    """The worker is starting or started, and has not ended with an error. A broker outage does not affect this."""
     ready: bool = False
     """The worker is live and connected, and is not draining."""
     connected: bool = False

@@ -7,10 +7,11 @@ them then. Sizes are checked when a frame is built, since the limit can change w
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from penstock._outcome import REPORT_OVERHEAD, Kind, Limits, Outcome
+from penstock._metrics import Attempts
+from penstock._outcome import REPORT_OVERHEAD, Limits, Outcome
 from penstock._proto import worker_service_pb2 as pb
 from penstock._wire import OutcomeWriter
 
@@ -25,12 +26,13 @@ _FAILURES = ("retry", "reject")
 class _Report:
     """One outcome that the broker has not acknowledged."""
 
-    __slots__ = ("checkpoint", "data", "duration", "id", "outcome", "run", "token")
+    __slots__ = ("checkpoint", "data", "duration", "id", "outcome", "run", "token", "uncounted")
 
     def __init__(self, run: Run, outcome: Outcome, duration: float, data: bytes, for_hooks: bool) -> None:
         self.id = run.id
         self.token = run.token
         self.outcome = outcome
+        self.uncounted: Attempts | None = None  # a completion counts once the broker has accepted it
         self.duration = duration  # 0: it never started
         self.data = data  # a serialized TaskOutcome, as a field of WorkRequest
         self.run = run if for_hooks else None
@@ -38,8 +40,16 @@ class _Report:
         self.checkpoint = None if outcome.kind == "done" else run.checkpoint
 
 
+def _count(reports: Iterable[_Report], kind: str = "") -> None:
+    for report in reports:
+        if report.uncounted is not None:
+            report.uncounted.record(kind or report.outcome.kind, report.duration)
+            report.uncounted = None
+
+
 class Outbox:
-    def __init__(self, limits: Limits, collect_failures: bool) -> None:
+    def __init__(self, limits: Limits, attempts: Mapping[str, Attempts], collect_failures: bool) -> None:
+        self._attempts = attempts
         self._limits = limits
         self._collect_failures = collect_failures
         self._writer = OutcomeWriter()
@@ -58,8 +68,7 @@ class Outbox:
         self._size_max = 0
         self._is_empty = True
 
-    def add(self, run: Run, outcome: Outcome, duration: float) -> Kind:
-        """Returns the kind of outcome that the broker gets under its current limits."""
+    def add(self, run: Run, outcome: Outcome, duration: float) -> None:
         if len(outcome.result) > self._limits.result:
             outcome = self._too_large(run.id, "the result", len(outcome.result), "result")
         if self.progress:
@@ -70,8 +79,11 @@ class Outbox:
         if not self._collect_failures:
             outcome.error = None  # its traceback keeps the handler's variables alive
         data = self._writer.write(run.id, run.token, outcome, duration, self._limits)
-        self.pending.append(_Report(run, outcome, duration, data, self._collect_failures))
-        return "reject" if len(data) > self._limits.message - 2 * _OVERHEAD else outcome.kind
+        self.pending.append(report := _Report(run, outcome, duration, data, self._collect_failures))
+        if outcome.kind == "done":
+            report.uncounted = self._attempts[run.type]
+        elif duration:
+            self._attempts[run.type].record(outcome.kind, duration)
 
     def _too_large(self, task: str, what: str, size: int, limit: str) -> Outcome:
         message = (
@@ -96,6 +108,11 @@ class Outbox:
         """A handler or a hook waits for an acknowledgement, so the broker must not delay it."""
         return bool(self._unacknowledged) and self._unacknowledged[0][0] <= self._awaited_frame
 
+    def hasten_acknowledgement(self) -> Callable[[], bool]:
+        """Returns a test for whether all frames that have been sent so far are acknowledged."""
+        last = self._awaited_frame = self._next_frame - 1
+        return lambda: not self._unacknowledged or self._unacknowledged[0][0] > last
+
     # From the broker.
 
     def on_acknowledged(self, frame: int) -> None:
@@ -103,24 +120,27 @@ class Outbox:
             self._on_recorded(self._unacknowledged.popleft()[1])
 
     def _on_recorded(self, reports: list[_Report]) -> None:
+        _count(reports)
         if self._collect_failures:
             self.failures += [
                 (each.run, each.outcome) for each in reports if each.run and each.outcome.kind in _FAILURES
             ]
 
     def on_refused(self, refusal: pb.Refusal) -> None:
-        """Corrects what the hooks will see of an outcome that the broker did not accept as it was sent."""
-        for report in self._sent() if self._collect_failures else ():
+        """Corrects what hooks and metrics see of an outcome that the broker did not accept as it was sent."""
+        for report in self._sent():
             if (report.id, report.token) != (refusal.task_id, refusal.fencing_token):
                 continue
             if refusal.reason == pb.Refusal.REASON_STALE_LEASE:
                 report.run = None
+                _count([report], "lost")
             elif refusal.reason == pb.Refusal.REASON_INVALID and report.outcome.tasks:
-                report.outcome = Outcome("retry", error_type="enqueue refused", message=refusal.message)
+                report.outcome = Outcome("reject", error_type="enqueue refused", message=refusal.message)
 
     def on_resumed(self, lost: set[str]) -> None:
         """Unacknowledged outcomes are resent first. One whose lease has ended arrived before the disconnect."""
         self._on_recorded([report for report in self._sent() if report.id in lost])
+        _count((report for report in self.pending if report.id in lost), "lost")
         self.pending = deque(report for report in (*self._sent(), *self.pending) if report.id not in lost)
         self._unacknowledged.clear()
         for task in lost:
@@ -134,6 +154,7 @@ class Outbox:
         self.logs.pop(task, None)
 
     def on_session_lost(self) -> None:
+        _count((*self._sent(), *self.pending), "lost")
         self.pending.clear()
         self._unacknowledged.clear()
         self.progress.clear()

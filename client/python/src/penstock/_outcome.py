@@ -18,6 +18,8 @@ SNOOZE_MAX = 365 * 86_400.0
 COOL_MAX = 3_600.0
 # What a frame with one checkpoint needs besides: the progress text and the scalar fields.
 REPORT_OVERHEAD = 2 << 10
+_BASE_TYPES_MAX = 32
+_TYPE_MAX = 128
 
 
 @dataclass(slots=True)
@@ -46,6 +48,7 @@ class Outcome:
     """As the worker reports it."""
 
     __slots__ = (
+        "base_types",
         "child_failed",
         "content_type",
         "cool",
@@ -53,6 +56,7 @@ class Outcome:
         "detail",
         "error",
         "error_type",
+        "interrupted",
         "kind",
         "message",
         "result",
@@ -75,8 +79,11 @@ class Outcome:
         cool: CoolScope | None = None,
         surprise: bool = False,
         steps: list[str] | None = None,
+        interrupted: bool = False,
     ) -> None:
         self.kind = kind
+        self.interrupted = interrupted  # a release that a shutdown forced on a started handler
+        self.base_types: tuple[str, ...] = ()
         self.result = result
         self.content_type = content_type
         self.tasks = tasks  # to enqueue with the completion
@@ -169,6 +176,12 @@ class Cancelled(Decision):
 
     `Context.check` raises it when the handler should stop.
     """
+
+
+def base_types_of(error: BaseException) -> tuple[str, ...]:
+    """The names by which a circuit breaker can select the error."""
+    kinds = [kind for kind in type(error).__mro__ if issubclass(kind, BaseException)]
+    return tuple(clean(kind.__qualname__, _TYPE_MAX) for kind in kinds[:_BASE_TYPES_MAX])
 
 
 def clean(text: str, size_max: int) -> str:

@@ -50,6 +50,10 @@ class Periodic:
                     raise InvalidArgument(f"name: two periodic tasks are named {name}; pass name= to one", field="name")
                 _admin.create_schedule(name, task, False, declaration.settings)
 
+    @property
+    def names(self) -> list[str]:
+        return list(self._schedules)
+
     def __bool__(self) -> bool:
         return bool(self._schedules)
 

@@ -14,6 +14,7 @@ from typing import Any, Concatenate, ParamSpec, TypeVar, Unpack, overload
 from penstock._binding import BoundHandler, Middleware
 from penstock._client import Client
 from penstock._context import Context
+from penstock._dead_events import DEAD_EVENT, DeadEvent, handler_for
 from penstock._handlers import Handler, Signature, UnknownFields, Where
 from penstock._hooks import Failure, Hooks
 from penstock._names import suggest_names
@@ -27,6 +28,7 @@ R = TypeVar("R")
 F = TypeVar("F", bound=Callable[..., Any])
 M = TypeVar("M", bound=Middleware)
 LifecycleHook = TypeVar("LifecycleHook", bound=Callable[[], object])
+EventHook = TypeVar("EventHook", bound=Callable[[DeadEvent], object])
 FailureHook = TypeVar("FailureHook", bound=Callable[[Context, Failure], object])
 
 _log = logging.getLogger("penstock.worker")
@@ -70,6 +72,7 @@ class Handlers:
         self._middleware: list[Middleware] = []
         self._included: list[Handlers] = []
         self._named_queues = {queue} if queue else set()
+        self._event_queues: set[str] = set()
         self._hooks = Hooks()
         _live[next(_serial)] = self
 
@@ -216,8 +219,22 @@ class Handlers:
 
     def on_dead(self, hook: FailureHook) -> FailureHook:
         """Like `on_failed`, for a rejection or the failure of a last attempt. It is not called if the broker ends the
-        task by itself, as after a worker's crash or an expiry."""
+        task by itself, as after a worker's crash or an expiry; `on_dead_event` is."""
         return self._register("on_dead", self._hooks.dead, hook, "context", "failure")
+
+    def on_dead_event(self, queue: str, *queues: str) -> Callable[[EventHook], EventHook]:
+        """Calls `hook(event)` for every dead task that is reported to these event queues, which the worker then serves.
+
+        The hook runs as a task, so an exception retries it. A worker can have one such hook.
+        """
+        names = [check_name(each, "queue") for each in (queue, *queues)]
+
+        def decorate(hook: EventHook) -> EventHook:
+            self.handler(DEAD_EVENT)(handler_for(hook))
+            self._event_queues.update(names)
+            return hook
+
+        return decorate
 
     def _register(self, role: str, functions: list[Any], function: F, *parameters: str) -> F:
         self._check_open(role)

@@ -29,6 +29,7 @@ from penstock._outcome import Limits, clean
 from penstock._proto import worker_service_pb2 as pb
 from penstock._times import to_timedelta
 from penstock._version import __version__
+from penstock._warnings import warn
 from penstock._worker_core import Cancel, Run, WorkerCore
 from penstock._workflows.transport import call_broker
 from penstock.errors import (
@@ -49,6 +50,8 @@ _AFTER_CANCEL = 1.0
 _FLUSH = 5.0
 _GOODBYE = 2.0
 _WAIT_SLICE = 0.1
+_SCRAPE_WAIT = 0.25
+_PREDECESSOR_WAIT = 2.0
 # How long it waits for a welcome. A connection that lives says nothing of who is behind it.
 _WELCOME = 30.0
 # The configuration of the worker or the broker has to change before a hello can succeed.
@@ -66,6 +69,8 @@ class SessionOptions:
     lease: float
     drain_grace: float
     labels: Mapping[str, str] = field(default_factory=dict)
+    schedules: list[str] = field(default_factory=list)
+    has_dead_hook: bool = False
 
 
 class _Requests:
@@ -101,6 +106,8 @@ class Session:
         self._welcomed = False
         self._ever_welcomed = False
         self._reconnects = 0
+        self._scrapes = 0
+        self._predecessor: threading.Thread | None = None
         self._connection_lost = False  # not set when the connection is closed for a fork
         self._interrupted = False
         self._away_reasons: dict[str, str] = {}  # by address: each is logged once, not at each attempt
@@ -122,12 +129,16 @@ class Session:
         self._hooks = hooks
         self.executor = executor
 
-    def start(self) -> None:
+    def start(self, after: threading.Thread | None = None) -> None:
+        """The first hello waits briefly for `after`."""
+        self._predecessor = after
         self._thread.start()
 
     # The stream.
 
     def _serve(self) -> None:
+        if self._predecessor is not None:
+            self._predecessor.join(_PREDECESSOR_WAIT)
         while not self._closing and self.refused is None:
             while not self._connection.begin():
                 self._connection.wait_for_fork()
@@ -205,6 +216,8 @@ class Session:
             late_acknowledgements=True,
             durable_steps=True,
             labels=options.labels,
+            declared_schedules=pb.DeclaredSchedules(names=options.schedules),
+            local_dead_hook=options.has_dead_hook,
         )
         hello.lease.seconds, hello.lease.nanos = int(options.lease), int(options.lease % 1 * 1e9)
         if self._id:
@@ -295,6 +308,8 @@ class Session:
         self._connection_lost = False
         self._away_reasons.clear()
         _log.info("connected broker=%s resumed=%s lost=%d", self._address, welcome.resumed, count)
+        for warning in welcome.warnings:
+            warn(warning.code, warning.subject, warning.message, _log.name)
         return cancels
 
     def _on_end(self, error: Error | None, forked: bool) -> float:
@@ -354,7 +369,7 @@ class Session:
             self._writer_waits = False
             self._writer.notify()
         self._plan(now)
-        if self.core.draining:
+        if self.core.draining or self._scrapes:
             self._changed.notify_all()
 
     def _plan(self, now: float) -> None:
@@ -399,6 +414,12 @@ class Session:
     def metrics(self) -> Snapshot:
         health = self.health()
         with self.lock:
+            # The caller may already have seen the result of a task whose completion is not acknowledged yet.
+            is_current = self.core.outbox.hasten_acknowledgement()
+            self.told(monotonic())
+            self._scrapes += 1
+            self._wait_until(_SCRAPE_WAIT, lambda: is_current() or not self._welcomed)
+            self._scrapes -= 1
             attempts = {type_: self.core.attempts[type_].copy() for type_ in sorted(self._options.types)}
             return Snapshot(self._options.concurrency, health, self.core.draining, self._reconnects, attempts)
 

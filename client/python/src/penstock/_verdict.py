@@ -9,7 +9,18 @@ from typing import Any
 
 from penstock._context import Context
 from penstock._handlers import Handler, _WrongPayload
-from penstock._outcome import Cancelled, Decision, Outcome, Reject, Release, Result, Retry, Snooze, clean_middle
+from penstock._outcome import (
+    Cancelled,
+    Decision,
+    Outcome,
+    Reject,
+    Release,
+    Result,
+    Retry,
+    Snooze,
+    base_types_of,
+    clean_middle,
+)
 from penstock._workflows.exceptions import ChildFailed, Suspended, UndecodableValue
 
 _CONTENT_TYPE_MAX = 128
@@ -54,7 +65,7 @@ def of_error(raised: BaseException) -> Outcome:
         error_type=type(error).__qualname__,
         message=_message(error),
     )
-    outcome.error = raised
+    outcome.error, outcome.base_types = raised, base_types_of(error)
     if isinstance(error, _WrongPayload | UndecodableValue):
         outcome.error_type, outcome.surprise = "payload", True
     elif isinstance(error, ChildFailed):
@@ -67,7 +78,7 @@ def of_error(raised: BaseException) -> Outcome:
         if isinstance(error, Retry):
             outcome.delay, outcome.cool = error.delay, error.cool
         if (cause := error.__cause__) is not None:
-            outcome.error_type = type(cause).__qualname__
+            outcome.error_type, outcome.base_types = type(cause).__qualname__, base_types_of(cause)
             outcome.message = outcome.message or _message(cause)
             outcome.detail = _trace(cause)
         if error is not raised:
@@ -85,7 +96,9 @@ def settle(context: Context, outcome: Outcome, raised: BaseException | None = No
     reason = context.cancel_reason
     if reason is None or outcome.finished_work:
         return outcome
-    return Outcome("release" if reason == "shutdown" else "cancelled")
+    if reason != "shutdown":
+        return Outcome("cancelled")
+    return outcome if outcome.kind in ("release", "snooze") else Outcome("release", interrupted=True)
 
 
 def _decisive(group: BaseExceptionGroup[BaseException]) -> BaseException:

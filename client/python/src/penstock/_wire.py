@@ -47,6 +47,7 @@ def _fill(report: pb.TaskOutcome, outcome: Outcome, limits: Limits) -> None:
     elif outcome.kind in ("retry", "reject"):
         error = report.failed.error
         error.type = clean(outcome.error_type, _ERROR_TYPE_MAX)
+        error.base_types.extend(outcome.base_types)
         room = min(limits.error_text, limits.message // 2)
         # A long message leaves up to half of the room to the traceback.
         error.message = clean_middle(outcome.message, room - len(clean(outcome.detail, room // 2).encode()))
@@ -60,7 +61,7 @@ def _fill(report: pb.TaskOutcome, outcome: Outcome, limits: Limits) -> None:
     elif outcome.kind == "snooze":
         _set_delay(report.snoozed.delay, report.snoozed, outcome)
     elif outcome.kind == "release":
-        report.released.SetInParent()
+        report.released.interrupted = outcome.interrupted
     else:
         report.cancelled.SetInParent()
 

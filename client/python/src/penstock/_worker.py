@@ -178,8 +178,10 @@ class Worker(Handlers):
             if settings.processes and each.where == "thread" and not each.is_batch:
                 each.where = "process"
         core_options = settings.core_options(handlers.values())
-        options = settings.session_options(handlers.values(), self.queues or self._all_queues())
         periodic = Periodic(handlers.values())
+        queues = self.queues or self._all_queues()
+        event_queues = sorted({queue for node in self._tree() for queue in node._event_queues}.difference(queues))
+        options = settings.session_options(handlers.values(), [*queues, *event_queues], periodic.names)
         core = WorkerCore(core_options)
         endpoint = default_endpoint() if self._endpoint is None else self._endpoint
         # What is set up here is shut down in reverse order, also if a later step fails.
@@ -205,9 +207,8 @@ class Worker(Handlers):
                 core, session.lock, handlers, session, session.told, event_loop, processes, settings.task_log_level
             )
             session.attach(executor, failure_hooks)
-            if periodic:
-                self._upsert(stack, periodic, session)
-            session.start()
+            # The broker recognizes a renamed schedule at the hello only if the new one exists.
+            session.start(after=self._upsert(stack, periodic, session) if periodic else None)
             stack.callback(session.stop)
             self._shutdown = stack.pop_all()
 
@@ -226,7 +227,7 @@ class Worker(Handlers):
 
             stack.enter_context(closing(Probe(self._settings.health_address, self.health, self.metrics)))
 
-    def _upsert(self, stack: ExitStack, periodic: Periodic, session: Session) -> None:
+    def _upsert(self, stack: ExitStack, periodic: Periodic, session: Session) -> threading.Thread:
         def upsert() -> None:
             try:
                 periodic.upsert(client)
@@ -238,6 +239,7 @@ class Worker(Handlers):
         thread = threading.Thread(target=upsert, name="penstock-periodic", daemon=True)
         thread.start()
         stack.callback(thread.join, _UPSERT_WAIT)
+        return thread
 
     def _run_stop_hooks(self, hooks: Hooks, loop: EventLoop) -> None:
         health = self.health()
@@ -253,7 +255,7 @@ class Worker(Handlers):
 
     def health(self) -> Health:
         """Returns the state of the connection and the numbers of running and stuck handlers."""
-        return Health() if self._session is None else self._session.health()
+        return Health(live=not self._stopped.is_set()) if self._session is None else self._session.health()
 
     def metrics(self) -> str:
         """Returns the worker's metrics in the Prometheus text format."""

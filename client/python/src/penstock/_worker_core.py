@@ -102,9 +102,9 @@ class WorkerCore:
     def __init__(self, options: CoreOptions) -> None:
         self._options = options
         self.limits = Limits()
-        self.outbox = Outbox(self.limits, options.collect_failures)
         self.attempts: defaultdict[str, Attempts] = defaultdict(Attempts)
         """By task type. The session adds the running attempts that are lost or handed back."""
+        self.outbox = Outbox(self.limits, self.attempts, options.collect_failures)
         self._lease = options.lease
         self.connected = False
         self.draining = False
@@ -120,6 +120,7 @@ class WorkerCore:
         self.tasks: dict[str, Run] = {}
         self._given_up: set[Run] = set()
         self._hung: set[Run] = set()  # given up, and stuck for longer than the grace
+        self._left_running: list[str] = []  # a task id for each thread or coroutine that has outlived its handler
         self.too_many_stuck = False
         self.slots = options.concurrency
         """Including those that replace the slots of stuck handlers."""
@@ -171,7 +172,7 @@ class WorkerCore:
         for run in self.tasks.values():
             if run.percent or run.text or run.checkpoint is not None:
                 self.outbox.progress[run.id] = (run.token, run.percent, run.text, run.checkpoint)
-        self._stuck_changed = any(run.stuck for run in self._given_up)
+        self._stuck_changed = bool(self.stuck or self._left_running)
         for task in cancelled:
             cancels += self.on_cancelled(task)
         return cancels
@@ -335,11 +336,18 @@ class WorkerCore:
             self._stuck_changed |= run.stuck
             self._credit_due = True
 
+    def on_left_running(self, task: str, *, ended: bool) -> None:
+        """The broker treats such code like a stuck handler, but here it takes no slot."""
+        if ended:
+            self._left_running.remove(task)
+        else:
+            self._left_running.append(task)
+        self._stuck_changed = True
+
     def _report(self, run: Run, outcome: Outcome, now: float) -> None:
         if run.started:
             duration = now - run.start
-            kind = self.outbox.add(run, outcome, duration if duration > 1e-6 else 1e-6)
-            self.attempts[run.type].record(kind, duration)
+            self.outbox.add(run, outcome, duration if duration > 1e-6 else 1e-6)
         else:
             self.outbox.add(run, outcome, 0.0)
 
@@ -491,8 +499,9 @@ class WorkerCore:
                 self._report(run, _timed_out(run), run.start + _timeout_of(run))
             else:
                 run.started = False  # reported as one that never started: its run does not count
-                self._report(run, Outcome("release"), 0.0)
+                self._report(run, Outcome("release", interrupted=True), 0.0)
                 run.started = True
+            run.stuck = True
             self._drop(run)
 
     @property
@@ -566,7 +575,7 @@ class WorkerCore:
         if self._stuck_changed:
             self._stuck_changed = False
             request.stuck_changed = True
-            request.stuck_task_ids.extend(sorted(run.id for run in self.stuck))
+            request.stuck_task_ids.extend(sorted([run.id for run in self.stuck] + self._left_running))
         request.draining = self.draining
         self._draining_told = self.draining
         frame = self.outbox.fill(request, size_max or self._frame_bytes, awaited=bool(announced))

@@ -66,7 +66,9 @@ class Settings:
             end_graces={each.type: each.kill_grace + 1 for each in handlers if each.where == "process"},
         )
 
-    def session_options(self, handlers: Collection[BoundHandler], queues: list[str]) -> SessionOptions:
+    def session_options(
+        self, handlers: Collection[BoundHandler], queues: list[str], schedules: list[str]
+    ) -> SessionOptions:
         if not queues:
             raise InvalidArgument(
                 "queues: the worker has no queues; use Worker(queues=[...]) or --queues", field="queues"
@@ -83,4 +85,6 @@ class Settings:
             lease=self.lease,
             drain_grace=self.drain_grace,
             labels=self.labels,
+            schedules=schedules,
+            has_dead_hook=any(each.hooks.dead for each in handlers),
         )

@@ -88,6 +88,10 @@ class Awaiting(Runtime):
         finally:
             if late := task.cancel():
                 await asyncio.wait([task], timeout=_CLEANUP_TIME)
+        if not task.done():
+            ended: Future[None] = Future()
+            task.add_done_callback(lambda _: ended.set_result(None))
+            self._leave_running(name, ended)
         if late:
             raise timed_out(name, seconds)
         return task.result()

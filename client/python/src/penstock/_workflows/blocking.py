@@ -71,6 +71,7 @@ class Blocking(Runtime):
         thread.start()
         thread.join(seconds)
         if not result.done():
+            self._leave_running(name, result)
             raise timed_out(name, seconds)
         return result.result()
 

@@ -6,7 +6,7 @@ import json
 from typing import Any
 
 from penstock import _payload
-from penstock._outcome import clean, clean_middle
+from penstock._outcome import base_types_of, clean, clean_middle
 from penstock._proto import task_pb2
 from penstock._proto import workflow_service_pb2 as pb
 from penstock._workflows.error_capture import capture, class_name, message_of
@@ -20,7 +20,9 @@ _STATE_MAX = 256 << 10
 
 
 def failure(error: Exception, size_max: int) -> pb.ApplyStepRequest.Run:
-    return _run(class_name(type(error)), message_of(error), capture(error, min(size_max, _STATE_MAX)))
+    run = _run(class_name(type(error)), message_of(error), capture(error, min(size_max, _STATE_MAX)))
+    run.error.base_types.extend(base_types_of(error))
+    return run
 
 
 def cancellation(after: float) -> pb.ApplyStepRequest.Run:

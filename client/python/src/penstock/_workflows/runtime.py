@@ -71,6 +71,7 @@ class Runtime(ABC):
     def __init__(self, scheduler: Scheduler) -> None:
         self._scheduler = scheduler
         self._journal = scheduler.journal
+        self._timed_out: dict[str, Future[Any]] = {}
 
     @abstractmethod
     def _branch(self) -> Branch: ...
@@ -137,6 +138,12 @@ class Runtime(ABC):
                 await self._wait(self._scheduler.park(call, backoff))
                 journal.check()
             journal.context.check()
+            if call.name in self._timed_out and not self._timed_out[call.name].done():
+                journal.warn(
+                    "stuck-step",
+                    f"step {call.name!r} is retried while its timed-out function still runs; give the function's "
+                    "blocking calls their own timeouts",
+                )
             run, error = await self._attempt(call, function, returns, policy.timeout)
             if error is not None and policy.retries is not None and _is_retryable(error):
                 run.retry_policy.CopyFrom(policy.retries)
@@ -171,6 +178,11 @@ class Runtime(ABC):
                     run.result.data, run.result.content_type = returns.encode_result(value)
         set_duration(run.duration, monotonic() - start, "duration")
         return run, error
+
+    def _leave_running(self, name: str, function: Future[Any]) -> None:
+        self._timed_out[name] = function
+        with self._journal.lock:
+            self._journal.context._track(function)
 
     async def sleep(self, name: str, duration: Seconds) -> None:
         def fill(request: pb.ApplyStepRequest) -> None:
