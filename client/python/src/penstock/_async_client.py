@@ -147,7 +147,7 @@ class AsyncClient:
         task, spool = new_task(queue, type, payload, options), self._core.require_spool()
         if _intercept.current is not None:
             return await self.enqueue(task)
-        part = self._core.part(task.queue, task.type, task.payload, task.options, nobody)
+        part = self._core.part(task.queue, task.type, task.payload, task.options, nobody, may_spool=True)
         enqueued = await asyncio.to_thread(spool.enqueue, part)
         if enqueued is None:
             return None

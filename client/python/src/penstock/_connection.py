@@ -101,6 +101,10 @@ class Connection:
         with self._lock:
             return self._link_to(address)
 
+    @property
+    def endpoint(self) -> str:
+        return ",".join(self._route.addresses) if self._followed is None else default_endpoint()
+
     def _follow(self, endpoint: str) -> None:
         route, credentials = Route(read_addresses(endpoint)), credentials_for(self._tls)
         with self._lock:

@@ -75,7 +75,9 @@ class Core:
     def deadline(self, timeout: Seconds | None) -> float:
         return monotonic() + (self.timeout if timeout is None else to_seconds(timeout, "timeout"))
 
-    def part(self, queue: str, type: str, payload: Any, options: EnqueueOptions, done: Any) -> Part:
+    def part(
+        self, queue: str, type: str, payload: Any, options: EnqueueOptions, done: Any, *, may_spool: bool = False
+    ) -> Part:
         deadline = self.deadline(options.get("timeout") if options else None)
         span = _tracing.EnqueueSpan(queue, 1) if _tracing.enabled else None
         try:
@@ -84,6 +86,8 @@ class Core:
             if span:
                 span.end(error)
             raise
+        if self.spool is not None and not may_spool:
+            self.spool.check_order(data)
         # The field `tasks` of EnqueueManyRequest.
         return Part(b"\x12" + varint(len(data)) + data, (queue,), deadline, span.before(done) if span else done)
 
@@ -99,6 +103,8 @@ class Core:
                 queue, data = _outgoing.write(task.queue, task.type, task.payload, task.options, headers)
                 parts += (b"\x12", varint(len(data)), data)
                 queues.append(queue)
+                if self.spool is not None:
+                    self.spool.check_order(data)
         except Exception as error:
             if span:
                 span.end(error)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import uuid
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Generic, Literal, TypedDict, TypeVar
 
@@ -18,6 +19,7 @@ from penstock._proto import task_service_pb2 as pb
 from penstock._proto import workflow_service_pb2 as workflow_pb
 from penstock._streams import Stream
 from penstock._times import Seconds, to_datetime
+from penstock._warnings import warn
 from penstock.errors import InvalidArgument, NotFound, PermissionDenied, Unimplemented
 
 T = TypeVar("T")
@@ -147,12 +149,17 @@ def explain(task: str) -> Operation[models.Explanation]:
 
 
 def cancel(task: str, reason: str) -> Operation[bool]:
-    request = pb.CancelTaskRequest(task_id=task, reason=reason)
+    request = pb.CancelTaskRequest(task_id=task, reason=reason, request_id=uuid.uuid4().hex)
     return Operation(_CANCEL, request, lambda response: bool(response.state == task_pb.TASK_STATE_CANCELLED))
 
 
 def retry(task: str) -> Operation[None]:
-    return Operation(_RETRY, pb.RetryTaskRequest(task_id=task), nothing)
+    return Operation(_RETRY, pb.RetryTaskRequest(task_id=task), lambda response: warn_of_retry(task, response))
+
+
+def warn_of_retry(task: str, response: Any) -> None:
+    if response.warning:
+        warn("compensated-retry", task, response.warning)
 
 
 def rerun(task: str, request_id: str) -> Operation[str]:
@@ -174,11 +181,13 @@ def update(task: str, revision: int | None, options: Mapping[str, Any]) -> Opera
     fill_spec(request.spec, changes)
     # None, and an empty value, take away what the task had.
     mask.extend(sorted({_FIELDS.get(name, name) for name in changes} - {"timeout"} - set(mask)))
-    return Operation(
-        _UPDATE,
-        request,
-        lambda response: models.Changed(revision=response.revision, run_time=to_datetime(response.run_time)),
-    )
+    return Operation(_UPDATE, request, _changed)
+
+
+def _changed(response: pb.UpdateTaskResponse) -> models.Changed:
+    for warning in response.warnings:
+        warn(warning.code, warning.subject, warning.message)
+    return models.Changed(revision=response.revision, run_time=to_datetime(response.run_time))
 
 
 _FIELDS = dict.fromkeys(

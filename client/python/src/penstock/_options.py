@@ -80,7 +80,7 @@ class EnqueueOptions(TypedDict, total=False):
 
 
 # Where an option stands in a TaskSpec, if not in a field of its name.
-_PLACES = {
+PLACES = {
     "max_attempts": ("retry_policy", "max_attempts"),
     "backoff": ("retry_policy", "backoff"),
     "initial_backoff": ("retry_policy", "initial_backoff"),
@@ -145,8 +145,8 @@ def fill_spec(spec: task_pb.TaskSpec, options: Mapping[str, Any]) -> None:
                 spec.unique_key.scope = task_pb.UNIQUE_SCOPE_WAITING
         elif name == "cache":
             fill_cache(spec, value)
-        elif name in _PLACES:
-            part, own_name = _PLACES[name]
+        elif name in PLACES:
+            part, own_name = PLACES[name]
             assign(getattr(spec, part), own_name, value, name)
         else:
             assign(spec, name, value)

@@ -19,6 +19,7 @@ from penstock._proto import task_pb2 as task_pb
 from penstock._signature import Signature
 from penstock._task_id import AsyncTaskId, TaskId
 from penstock._transactional.enqueue import aenqueue_in, enqueue_in
+from penstock._warnings import warn
 from penstock._workflows.graph import STEP_OPTIONS, StepOptions
 from penstock.errors import InvalidArgument
 
@@ -57,6 +58,13 @@ class Task(Generic[P, R]):
         self._client = client
         self._options = _reusable(options)
         fill_spec(task_pb.TaskSpec(), self._options)
+        if signature.parameters and (cache := options.get("cache")) and cache.get("key"):
+            warn(
+                "fixed-cache-key",
+                type,
+                f"the definition of {type} has a cache key, so calls with different arguments get the same result; "
+                "remove the key, or set it per call with options(cache=...)",
+            )
 
     def __repr__(self) -> str:
         return f"<penstock.Task {self.type}>"

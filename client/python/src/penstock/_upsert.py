@@ -9,10 +9,11 @@ from typing import Any
 
 from penstock import _admin as admin
 from penstock import _admin_models as models
+from penstock import _upsert_resets as resets
 from penstock._new_task import NewTask, require_new_task
 from penstock._operations import Operation, T
 from penstock._times import to_seconds
-from penstock.errors import AlreadyExists, InvalidArgument, NotFound
+from penstock.errors import AlreadyExists, InvalidArgument, NotFound, PermissionDenied
 
 Steps = Generator[Operation[Any], Any, T]
 """Yields calls. The client sends back the result of each, or throws in its error."""
@@ -59,7 +60,11 @@ def throttle(name: str, settings: Mapping[str, Any]) -> Steps[models.Throttle]:
     # An empty list means "all" in a create request, but "unchanged" in an update request.
     given = {key: value for key, value in settings.items() if value or value in (0, {})}
     update = admin.update_throttle(name, _THROTTLE_DEFAULTS | given)
-    return _upsert(lambda: _call(update), create)
+
+    def compare(old: Any, new: Any) -> None:
+        resets.of_throttle(old.throttle, new.throttle, settings)
+
+    return _upsert(lambda: _replace(admin.get_throttle(name), update, compare), create)
 
 
 def schedule(name: str, task: NewTask, settings: Mapping[str, Any]) -> Steps[models.Schedule]:
@@ -67,12 +72,29 @@ def schedule(name: str, task: NewTask, settings: Mapping[str, Any]) -> Steps[mod
     definition = _SCHEDULE_DEFAULTS | {key: value for key, value in settings.items() if value is not None}
     if "cron" not in definition and "interval" not in definition:
         raise InvalidArgument("times: a schedule needs cron or interval", field="times")
-    return _upsert(lambda: _update_schedule(name, task, definition), create)
+    return _upsert(lambda: _update_schedule(name, task, definition, settings), create)
 
 
 def _call(operation: Operation[T]) -> Steps[T]:
     result: T = yield operation
     return result
+
+
+def _replace(get: Operation[Any], update: Operation[T], compare: Callable[[Any, Any], None]) -> Steps[T]:
+    """Passes the responses from before and after the update to `compare`."""
+    old = None
+    with contextlib.suppress(PermissionDenied):  # the update decides whether the caller has enough permissions
+        old = yield _unread(get)
+    new = yield _unread(update)
+    if old is not None:
+        compare(old, new)
+    return update.read(new)
+
+
+def _unread(operation: Operation[Any]) -> Operation[Any]:
+    operation = copy.copy(operation)
+    operation.read = lambda response: response
+    return operation
 
 
 def _upsert(update: Callable[[], Steps[T]], create: Operation[T]) -> Steps[T]:
@@ -85,9 +107,14 @@ def _upsert(update: Callable[[], Steps[T]], create: Operation[T]) -> Steps[T]:
             return (yield from _call(create))
 
 
-def _update_schedule(name: str, task: NewTask, definition: Mapping[str, Any]) -> Steps[models.Schedule]:
+def _update_schedule(
+    name: str, task: NewTask, definition: Mapping[str, Any], given: Mapping[str, Any]
+) -> Steps[models.Schedule]:
+    def compare(old: Any, new: Any) -> None:
+        resets.of_schedule(old.schedule, new.schedule, task, given)
+
     try:
-        return (yield from _call(admin.update_schedule(name, task, definition)))
+        return (yield from _replace(admin.get_schedule(name), admin.update_schedule(name, task, definition), compare))
     except InvalidArgument as error:
         # The broker rejects times that have no tick left, even if the schedule already has them.
         if error.field != "times.end_time":

@@ -20,6 +20,8 @@ _CODES = (
     "busy-branch",
     "changed-installation",
     "cleanup-at-suspension",
+    "compensated-retry",
+    "dropped-headers",
     "fixed-cache-key",
     "implausible-duration",
     "lossy-result",

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, TypedDict
 
 from penstock._codecs.untyped import to_plain
@@ -26,7 +26,9 @@ class CachePolicy(TypedDict, total=False):
     stale_if_error: Seconds | None
     """How long after the TTL the result may replace that of a failing task."""
     key: str | None
-    """Identifies the result within the queue. Default: a hash of the type, the group and the payload."""
+    """Identifies the result within the queue. Default: a hash of the type, the group, the payload and `vary`."""
+    vary: Sequence[str] | None
+    """The headers on which the result depends. Default: all except trace context, or none with `key`."""
 
 
 def fill_cache(spec: task_pb.TaskSpec, policy: object) -> None:
@@ -37,6 +39,10 @@ def fill_cache(spec: task_pb.TaskSpec, policy: object) -> None:
         raise InvalidArgument("cache.ttl: is required; set how long a result is fresh", field="cache.ttl")
     for name, value in policy.items():
         if value is None:
+            continue
+        if name == "vary":
+            spec.cache.vary.SetInParent()
+            assign(spec.cache.vary, "headers", value, "cache.vary")
             continue
         field, minimum = f"cache.{name}", 0.001 if name == "ttl" else 0
         if name != "key" and not minimum <= to_seconds(value, field) <= _DURATION_MAX:

@@ -17,6 +17,7 @@ from google.protobuf.message import DecodeError
 
 from penstock._clock import wall_time
 from penstock._proto import task_service_pb2 as pb
+from penstock._spool.installation import Installation
 from penstock.errors import DataLoss, Error, FailedPrecondition, ResourceExhausted
 
 _log = logging.getLogger("penstock.spool")
@@ -48,6 +49,8 @@ class Directory:
     def __init__(self, path: Path, max_bytes: int) -> None:
         self.path = path
         self.max_bytes = max_bytes
+        self.installation = Installation(path)
+        self._last_written = ""
         self._lock = threading.Lock()
         # A summary of the last listing and of this client's later writes.
         self._newest = ""
@@ -81,6 +84,14 @@ class Directory:
     def has_pending(self) -> bool:
         return self._newest_exists() or bool(self.pending())
 
+    def has_own_pending(self) -> bool:
+        """Whether a file that this client has written is still there. Costs nothing once they are delivered."""
+        if (name := self._last_written) and not os.path.exists(self.path / name):
+            with self._lock:
+                if self._last_written == name:
+                    self._last_written = ""
+        return bool(self._last_written)
+
     def _newest_exists(self) -> bool:
         newest = self._newest
         return bool(newest) and (self.path / newest).exists()
@@ -102,6 +113,7 @@ class Directory:
                 temporary.unlink(missing_ok=True)
                 raise
             self._newest, self._bytes = name, self._bytes + size
+            self._last_written = name
             _sync(self.path)
 
     def _check_room(self, size: int) -> None:

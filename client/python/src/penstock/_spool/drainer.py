@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import atexit
+import contextlib
 import logging
 import os
 import threading
@@ -13,10 +14,12 @@ from penstock._clock import monotonic
 from penstock._connection import Connection
 from penstock._enqueue import ENQUEUE_MANY
 from penstock._gevent import start_daemon
+from penstock._proto import task_service_pb2 as pb
 from penstock._spool.batch import Batch
 from penstock._spool.directory import Directory
 from penstock._spool.handover import Handover
 from penstock._spool.lock import DrainLock
+from penstock._warnings import warn
 from penstock.errors import Cancelled, DataLoss, DeadlineExceeded, Error, ResourceExhausted, Unavailable
 
 _log = logging.getLogger("penstock.spool")
@@ -33,7 +36,8 @@ _REJECTIONS = ("INVALID_ARGUMENT", "FAILED_PRECONDITION", "NOT_FOUND", "ALREADY_
 class Drainer:
     """Belongs to one process."""
 
-    def __init__(self, directory: Directory, connection: Connection) -> None:
+    def __init__(self, directory: Directory, connection: Connection, final_flush: float) -> None:
+        self._final_flush = final_flush
         self._directory = directory
         self._calls = Calls(connection, fail_fast=True)  # the next pass is the retry
         self._lock = DrainLock(directory.path)
@@ -55,17 +59,29 @@ class Drainer:
             _log.warning("this process does not deliver the spool %s: %s", self._directory.path, error)
 
     def close(self, *, wait: bool) -> None:
-        """With `wait`, a delivery in flight may finish. Otherwise the next client sends its files again."""
+        """With `wait`, it first delivers for a short time. The next client sends the remaining files."""
         atexit.unregister(self._stop)
         self._stop(_STOP_GRACE if wait else 0)
 
     def _stop(self, grace: float) -> None:
         if self._pid != os.getpid():  # a forked child inherits exit handlers
             return
+        if grace and not self._stopped.is_set() and _intercept.current is None:
+            # The warning below reports a failure. From Python 3.12 on, a call at exit may fail to start a thread.
+            with contextlib.suppress(Error, RuntimeError):
+                self.flush(monotonic() + self._final_flush)
         self._stopped.set()
         if self._in_pass.acquire(timeout=grace):
             self._in_pass.release()
         self._lock.release()
+        if self._directory.has_own_pending():
+            warn(
+                "unflushed-spool",
+                str(self._directory.path),
+                f"spooled tasks stay in {self._directory.path} until another client or `penstock spool flush` delivers "
+                "them; flush before closing if the disk does not outlive the process",
+                _log.name,
+            )
 
     def _run(self) -> None:
         last_code = None
@@ -141,11 +157,15 @@ class Drainer:
         except DataLoss as corruption:
             self._directory.set_aside(names[0], corruption)
             return 1
+        spool = pb.SpoolContext(
+            endpoint=self._calls.connection.endpoint, installation=self._directory.installation.read()
+        )
+        request = batch.request + pb.EnqueueManyRequest(spool=spool).SerializeToString()
         # An invalid connection setting also raises InvalidArgument, but says nothing about the file.
         from_broker: list[Error] = []
         try:
             response = self._calls.ask(
-                ENQUEUE_MANY, batch.request, deadline, on_failure=lambda failure, _: from_broker.append(failure)
+                ENQUEUE_MANY, request, deadline, on_failure=lambda failure, _: from_broker.append(failure)
             )
         except Error as error:
             if len(batch) > 1 and not isinstance(error, Unavailable | DeadlineExceeded):
@@ -154,6 +174,7 @@ class Drainer:
                 raise
             self._directory.set_aside(names[0], error)
             return 1
+        self._directory.installation.note(response.installation)
         count = batch.accepted(len(response.results))
         self._directory.remove(names[:count])
         return count

@@ -12,12 +12,14 @@ from penstock._clock import monotonic, wall_time
 from penstock._enqueue import ENQUEUE_MANY
 from penstock._frames import Part
 from penstock._proto import task_service_pb2 as pb
+from penstock._proto.task_pb2 import TaskSpec
 from penstock._spool.directory import BLOCK_BYTES, Directory, SpoolStatus
 from penstock._spool.drainer import Drainer
 from penstock._spool.handover import await_handover
 from penstock._status import of_one_task
 from penstock._times import Seconds, to_seconds
 from penstock._token import FilePath
+from penstock._warnings import warn
 from penstock.errors import Cancelled, DeadlineExceeded, Error, InvalidArgument, Unavailable
 
 
@@ -54,7 +56,7 @@ class Spool:
         self._calls = calls
         self._directory = directory
         self._timeout = timeout
-        self.drainer = Drainer(directory, calls.connection)
+        self.drainer = Drainer(directory, calls.connection, timeout)
 
     def for_child(self, calls: Calls) -> Spool:
         """A copy with new locks. Its drainer starts on first use, because most forked children never enqueue."""
@@ -84,15 +86,31 @@ class Spool:
         deadline = min(part.deadline, monotonic() + self._timeout)
         await_handover(self._directory.path, (monotonic() + deadline) / 2)
         if not self._directory.has_pending():
+            request.spool.SetInParent()
             try:
-                return self._calls.ask(ENQUEUE_MANY, request.SerializeToString(), deadline).results[0]
+                response = self._calls.ask(ENQUEUE_MANY, request.SerializeToString(), deadline)
             except (Unavailable, DeadlineExceeded):
-                pass  # The file keeps the request id, in case the broker has stored the task.
+                request.ClearField("spool")  # The file keeps the request id, in case the broker has stored the task.
+            else:
+                self._directory.installation.note(response.installation)
+                return response.results[0]
+        request.spooled_for = self._calls.connection.endpoint
         for task in request.tasks:
             if (delay := task.delay.ToNanoseconds()) > 0:
                 task.run_time.FromNanoseconds(int(started * 1e9) + delay)
         self._directory.append(request)
         return None
+
+    def check_order(self, spec: bytes) -> None:
+        """For a task that bypasses the spool."""
+        if self._directory.has_own_pending() and _intercept.current is None and (task := TaskSpec.FromString(spec)).key:
+            warn(
+                "overtaken-spool",
+                task.queue,
+                f"a plain enqueue into {task.queue} with a FIFO key overtakes spooled tasks; use enqueue_or_spool for "
+                "all tasks of the key",
+                "penstock.spool",
+            )
 
     def status(self) -> SpoolStatus:
         try:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import importlib
+import inspect
 import re
 from contextlib import closing
 from typing import Any
@@ -41,6 +42,14 @@ class Writer:
         with closing(self._tx.cursor()) as cursor:
             return cursor.execute(self._statement(), tuple(row))
 
+    def has_committed(self) -> bool:
+        """After `insert`: whether the driver shows that no transaction is open."""
+        if self.django_connection is not None:
+            return bool(self.django_connection.autocommit and not self.django_connection.in_atomic_block)
+        if self._driver == "sqlalchemy":
+            return _sqlalchemy_autocommits(self._tx)
+        return _is_idle(getattr(self._tx, "connection", self._tx))
+
     def _statement(self) -> str:
         quote = "`" if self._driver in _MYSQL or getattr(self.django_connection, "vendor", "") == "mysql" else '"'
         table = ".".join(f"{quote}{part}{quote}" for part in self._table.split("."))
@@ -54,6 +63,25 @@ class Writer:
             sql.column(field, sql.LargeBinary if field == "payload" else sql.Text) for field in OutboxRow._fields
         ]
         return sql.table(name, *columns, schema=schema or None)
+
+
+def _is_idle(connection: Any) -> bool:
+    if hasattr(connection, "is_in_transaction"):  # asyncpg
+        return not connection.is_in_transaction()
+    if hasattr(connection, "in_transaction"):  # sqlite3
+        return not connection.in_transaction
+    if hasattr(connection, "server_status"):  # PyMySQL, whose lowest bit is SERVER_STATUS_IN_TRANS
+        return not connection.server_status & 1
+    return getattr(getattr(connection, "info", None), "transaction_status", None) == 0  # libpq's PQTRANS_IDLE
+
+
+def _sqlalchemy_autocommits(tx: Any) -> bool:
+    tx = getattr(tx, "sync_session", None) or getattr(tx, "sync_connection", tx)
+    if hasattr(tx, "get_bind"):  # a session
+        if tx.bind is None or inspect.iscoroutinefunction(tx.connection):
+            return False
+        tx = tx.connection()
+    return _is_idle(tx.connection.driver_connection)
 
 
 def _driver_class(tx: object) -> type:

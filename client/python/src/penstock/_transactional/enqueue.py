@@ -11,6 +11,7 @@ from penstock._new_task import NewTask, require_new_task
 from penstock._proto import task_pb2 as task_pb
 from penstock._transactional.drivers import Writer
 from penstock._transactional.row import OutboxRow, to_row, to_spec
+from penstock._warnings import warn
 
 
 def enqueue_in(tx: object, task: NewTask[Any], *, table: str = "penstock_outbox") -> str:
@@ -25,6 +26,7 @@ def enqueue_in(tx: object, task: NewTask[Any], *, table: str = "penstock_outbox"
     with _traced(require_new_task(task)) as (row, spec):
         if test_queue is None:
             writer.insert(row)
+            _check_transaction(writer, task)
         elif writer.django_connection is None:
             test_queue.enqueue([spec])
         else:
@@ -42,9 +44,20 @@ async def aenqueue_in(tx: object, task: NewTask[Any], *, table: str = "penstock_
     with _traced(require_new_task(task)) as (row, spec):
         if test_queue is None:
             await writer.insert(row)
+            _check_transaction(writer, task)
         else:
             await test_queue.aenqueue([spec])
     return row.uid
+
+
+def _check_transaction(writer: Writer, task: NewTask[Any]) -> None:
+    if writer.has_committed():
+        warn(
+            "autocommit-outbox",
+            task.type,
+            f"the outbox row of {task.type} was committed on its own, because no transaction is open; call enqueue_in "
+            "inside the transaction that changes your data",
+        )
 
 
 @contextmanager

@@ -40,6 +40,7 @@ class Store(MemorySteps):
         self._lines: dict[tuple[str, str], dict[str, pb.Task]] = defaultdict(dict)  # by queue and FIFO key
         self._delayed: dict[str, datetime.timedelta] = {}  # the offset at which a task is due
         self._unique: dict[tuple[str, str], tuple[pb.Task, datetime.timedelta]] = {}  # with the offset of the enqueue
+        self._successors: dict[tuple[str, str], pb.Task] = {}  # that wait for the holder of their unique key
         self._deliveries = 0
 
     # Only `advance` makes a task due, so that a slow machine does not change the result of a test.
@@ -59,7 +60,8 @@ class Store(MemorySteps):
 
     def _make_available(self, task: pb.Task) -> None:
         task.state = pb.TASK_STATE_AVAILABLE
-        self._available[task.priority][task.task_id] = self._line(task)[task.task_id] = task
+        if self._successors.get(_unique_key(task.spec)) is not task:
+            self._available[task.priority][task.task_id] = self._line(task)[task.task_id] = task
 
     def _line(self, task: pb.Task) -> dict[str, pb.Task]:
         """The tasks with the same FIFO key. Each keeps its place from when it is first due until it is finished."""
@@ -89,19 +91,22 @@ class Store(MemorySteps):
 
     def _add(self, spec: pb.TaskSpec) -> service_pb.EnqueueResult:
         delay = to_datetime(spec.run_time) - self._now() if spec.HasField("run_time") else spec.delay.ToTimedelta()
-        task = self._duplicate_of(spec)
-        if task is not None:
+        key, holder = _unique_key(spec), self._duplicate_of(spec)
+        if holder is not None:
             debounce = spec.unique_key.conflict == pb.UNIQUE_CONFLICT_DEBOUNCE
-            replaced = (debounce or spec.unique_key.conflict == pb.UNIQUE_CONFLICT_REPLACE) and not task.attempts
-            if replaced:
+            if not debounce and spec.unique_key.conflict != pb.UNIQUE_CONFLICT_REPLACE:
+                return service_pb.EnqueueResult(task_id=holder.task_id, duplicate=True)
+            if not (task := self._successors.get(key, holder)).attempts:
                 self._replace(task, spec, delay if debounce else None)
-            return service_pb.EnqueueResult(task_id=task.task_id, duplicate=True, replaced=replaced)
+                return service_pb.EnqueueResult(task_id=task.task_id, duplicate=True, replaced=True)
         task = pb.Task(task_id=f"{len(self._tasks) + 1:013}")
         task.create_time.FromDatetime(self._now())
         _set_spec(task, spec)
         self._tasks[task.task_id] = task
-        if spec.unique_key.key:
-            self._unique[spec.queue, spec.unique_key.key] = (task, self._offset)
+        if holder is not None and not holder.HasField("end_time"):
+            self._successors[key] = task
+        elif spec.unique_key.key:
+            self._unique[key] = (task, self._offset)
         self._schedule(task, delay)
         result = service_pb.EnqueueResult(task_id=task.task_id)
         if spec.HasField("cache"):
@@ -131,7 +136,7 @@ class Store(MemorySteps):
             holds_key = not task.attempts
         else:
             holds_key = not task.HasField("end_time")
-        return task if holds_key else None
+        return task if holds_key or _unique_key(spec) in self._successors else None
 
     # Reading.
 
@@ -217,6 +222,11 @@ class Store(MemorySteps):
         task.state = state
         task.end_time.FromDatetime(self._now())
         del self._line(task)[task.task_id]
+        if (key := _unique_key(task.spec)) in self._successors and self._unique[key][0] is task:
+            successor = self._successors.pop(key)
+            self._unique[key] = (successor, self._offset)
+            if successor.state == pb.TASK_STATE_AVAILABLE:
+                self._make_available(successor)
 
     def progress(self, run: Any, percent: float, text: str) -> None:
         run.progress.percent, run.progress.text = percent, text
@@ -227,6 +237,10 @@ class Store(MemorySteps):
     def checkpoint(self, run: Any, data: bytes) -> None:
         Limits().check_checkpoint(data)
         run.checkpoint = data
+
+
+def _unique_key(spec: pb.TaskSpec) -> tuple[str, str]:
+    return spec.queue, spec.unique_key.key
 
 
 def _set_spec(task: pb.Task, spec: pb.TaskSpec) -> None:

@@ -1,0 +1,93 @@
+"""Caches, upserts, outboxes, spools and unique keys lose or mix up nothing silently."""
+
+from __future__ import annotations
+
+import contextlib
+import sqlite3
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import penstock
+from penstock import Client, Handlers, NewTask, default_client, errors
+from penstock.testing import TestBroker, TestQueue
+from worker_support import warnings_in
+
+Log = pytest.LogCaptureFixture
+
+
+@pytest.mark.parametrize(("vary", "runs"), [(None, 3), (["tenant"], 2), ([], 1)])
+def test_vary_selects_the_headers_of_a_cache_key(vary: Any, runs: int, penstock_broker: TestBroker) -> None:
+    calls = [{"tenant": tenant, "request": str(index)} for index, tenant in enumerate("aab")]
+    tasks = {default_client().enqueue("q", "t", headers=each, cache={"ttl": 60, "vary": vary}) for each in calls}
+    assert len(tasks) == runs
+
+
+def test_a_fixed_cache_key_is_reported_if_the_task_has_parameters(caplog: Log) -> None:
+    Handlers("q").task("rates", cache={"ttl": 1, "key": "k"})(lambda: None)
+    assert not warnings_in(caplog)
+    Handlers("q").task("profile", cache={"ttl": 1, "key": "k"})(lambda user: user)
+    assert warnings_in(caplog) == ["fixed-cache-key"]
+
+
+def test_an_upsert_reports_only_the_omitted_settings_that_it_resets(penstock_broker: TestBroker, caplog: Log) -> None:
+    throttles, schedules, task = default_client().throttles, default_client().schedules, NewTask("q", "t")
+    throttles.upsert("limit", queues=["q"], max_running=1, rate={"tasks": 5, "period": 1})
+    throttles.upsert("limit", queues=["q"], max_running=None, rate={"tasks": 9, "period": 1})
+    schedules.upsert("tick", task, cron="@daily")
+    schedules.upsert("tick", task, interval=3600)
+    assert not warnings_in(caplog)
+    throttles.update("limit", max_running=2, rate={"tasks": 9, "period": 1, "burst": 3})
+    throttles.upsert("limit", queues=["q"], rate={"tasks": 9, "period": 1})
+    schedules.upsert("tick", NewTask("q", "t", priority=0, max_attempts=1), interval=3600, overlap="skip")
+    schedules.upsert("tick", task, interval=3600)
+    assert "throttle limit has reset max_running, rate.burst;" in caplog.text
+    assert "schedule tick has reset max_attempts, overlap, priority;" in caplog.text
+
+
+def test_an_outbox_row_outside_a_transaction_is_reported(caplog: Log) -> None:
+    with contextlib.closing(sqlite3.connect(":memory:", isolation_level=None)) as database:
+        database.execute("CREATE TABLE penstock_outbox (uid, queue, type, payload, options)")
+        database.execute("BEGIN")
+        penstock.enqueue_in(database, NewTask("q", "t"))
+        database.execute("COMMIT")
+        assert not warnings_in(caplog)
+        penstock.enqueue_in(database.cursor(), NewTask("q", "t"))
+    assert warnings_in(caplog) == ["autocommit-outbox"]
+
+
+def test_overtaken_and_unflushed_spools_are_reported(tmp_path: Path, caplog: Log) -> None:
+    with Client(spool_dir=tmp_path, spool_timeout=0.01, fail_fast=True) as client:
+        for key in (None, "k"):
+            client.enqueue_or_spool("q", "t", key="k")
+            assert not warnings_in(caplog)
+            with pytest.raises(errors.Unavailable):
+                client.enqueue("q", "t", key=key)
+    assert warnings_in(caplog) == ["overtaken-spool", "unflushed-spool"]
+
+
+def test_closing_a_client_delivers_its_spool(penstock_broker: TestBroker, tmp_path: Path, monkeypatch: Any) -> None:
+    monkeypatch.setattr("penstock._spool.drainer.Drainer._run", lambda self: None)
+    penstock_broker.stop()
+    with Client(spool_dir=tmp_path, spool_timeout=60, fail_fast=True) as client:
+        assert client.enqueue_or_spool("q", "t") is None
+        penstock_broker.start()
+    assert [task.type for task in default_client().list("q")] == ["t"]
+
+
+@pytest.mark.parametrize("conflict", ["replace", "debounce"])
+def test_the_test_queue_runs_the_newest_payload_after_the_holder(conflict: Any) -> None:
+    handlers, seen = Handlers("q"), list[int]()
+
+    @handlers.task(unique_key="k", unique_conflict=conflict)
+    def index(version: int) -> None:
+        seen.append(version)
+        if seen == [1]:
+            assert index.enqueue(2) == index.enqueue(3)
+            raise penstock.Retry
+
+    with TestQueue(handlers) as tasks:
+        index.enqueue(1)
+        tasks.run_until_idle()
+    assert seen == [1, 1, 3]
