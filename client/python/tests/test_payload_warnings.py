@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import datetime
 from dataclasses import dataclass
-from typing import Any
+from typing import Annotated, Any
 
 import pydantic
 import pytest
@@ -108,3 +108,10 @@ def test_an_integer_can_have_any_length() -> None:
     assert run(b'{"cents": %s}' % digits) == 123
     with pytest.raises(errors.TaskDead, match="by_user: must be an object"):
         run(b'{"by_user": %s}' % digits)
+
+
+def test_a_validator_that_would_not_run_is_reported(caplog: Log) -> None:
+    @Handlers("q").task
+    def greet(name: Annotated[str, pydantic.AfterValidator(str.title)]) -> None: ...
+
+    assert warnings_in(caplog) == ["ignored-validator"]

@@ -10,9 +10,10 @@ from typing import Any
 import pytest
 
 import penstock
-from penstock import Client, Handlers, NewTask, default_client, errors
+from penstock import Client, Handlers, NewTask, Worker, default_client, errors
+from penstock._tracing import with_headers
 from penstock.testing import TestBroker, TestQueue
-from worker_support import warnings_in
+from worker_support import PATIENCE, warnings_in
 
 Log = pytest.LogCaptureFixture
 
@@ -91,3 +92,22 @@ def test_the_test_queue_runs_the_newest_payload_after_the_holder(conflict: Any) 
         index.enqueue(1)
         tasks.run_until_idle()
     assert seen == [1, 1, 3]
+
+
+def test_dropped_baggage_is_reported(caplog: Log) -> None:
+    assert with_headers({}, {"baggage": "x" * 9000}) == {"headers": {}}
+    assert warnings_in(caplog) == ["dropped-trace-header"]
+
+
+def test_retrying_a_compensated_graph_is_skipped_or_reported(penstock_broker: TestBroker, caplog: Log) -> None:
+    worker, client, flow = Worker(queues=["q"]), default_client(), penstock.Workflow("order")
+    succeed, fail = worker.task("succeed")(lambda: None), worker.task("fail", max_attempts=1)(lambda: 1 / 0)
+    charge = flow.add(succeed.options(step_name="charge"))
+    ship = flow.add(fail.options(step_name="ship", depends_on=[charge]))
+    flow.add(succeed.options(step_name="refund", depends_on=[ship], when="failure"))
+    with worker:
+        client.wait_task(task := flow.enqueue(), PATIENCE)
+    job = client.bulk.start("retry", "q", states=["dead"])
+    assert client.bulk.wait(job.job_id).compensated_workflow_ids == [task]
+    client.retry_workflow(task)
+    assert warnings_in(caplog) == ["compensated-retry"]

@@ -15,6 +15,7 @@ import uvloop
 
 import penstock
 from penstock import Context, Worker
+from penstock._workflows.history import History
 from penstock._workflows.races import Race
 from penstock._workflows.scheduler import Scheduler
 from penstock.testing import TestBroker
@@ -66,7 +67,6 @@ def test_timers_never_lose_a_replay_silently(
     style: str, timeout: float, width: int, worker: Worker, caplog: Log
 ) -> None:
     seen = race_timers(worker, style, timeout, width)
-    print("SEEN", style, timeout, seen, warnings_in(caplog))
     assert seen == [(False, False)] * 2 or warnings_in(caplog) == ["native-timer"]
 
 
@@ -85,6 +85,36 @@ def test_a_timeout_that_wins_only_in_a_replay_is_reported(worker: Worker, caplog
             async with asyncio.timeout(timeouts.pop()):
                 await context.astep.run("quick", int)
         await context.astep.wait_for_signal("go")
+
+    with worker:
+        resume(start("t"))
+    assert warnings_in(caplog) == ["native-timer"]
+
+
+@pytest.mark.parametrize("returns", [False, True])
+def test_a_wait_that_ends_early_only_in_a_replay_is_reported(
+    returns: bool, worker: Worker, caplog: Log, monkeypatch: Any
+) -> None:
+    observe, timer = Race.observe, asyncio.Event()
+
+    def expire(self: Race, *arguments: Any) -> None:
+        observe(self, *arguments)
+        timer.set()
+
+    @worker.task("t")
+    async def handler(context: Context) -> None:
+        quick = asyncio.create_task(context.astep.run("quick", int))
+        if context.checkpoint:
+            with monkeypatch.context() as patch:
+                patch.setattr(Race, "observe", expire)
+                patch.setattr(History, "peek", lambda self: None)
+                await timer.wait()
+            if not returns:
+                await context.astep.run("fallback", int)
+        else:
+            await quick
+            context.save_checkpoint(True)
+            await context.astep.wait_for_signal("go")
 
     with worker:
         resume(start("t"))

@@ -56,7 +56,12 @@ def test_a_thread_that_outlives_its_handler_holds_the_fifo_key(type_: str, worke
     @worker.task("to_thread")
     async def to_thread() -> None:
         started = threading.Event()
-        write = asyncio.create_task(asyncio.to_thread(lambda: (started.set(), release.wait(PATIENCE))))
+
+        def block() -> None:
+            started.set()
+            release.wait(PATIENCE)
+
+        write = asyncio.create_task(asyncio.to_thread(block))
         await asyncio.to_thread(started.wait)
         await asyncio.wait_for(write, 0)
 
@@ -125,7 +130,7 @@ def test_a_worker_is_live_during_its_start_hooks(worker: Worker) -> None:
 
 
 @pytest.mark.parametrize(
-    ("reason", "kind"), [("ALREADY_FINISHED", "done"), ("STALE_LEASE", "lost"), ("INVALID", "reject")]
+    ("reason", "kind"), [("ALREADY_FINISHED", "done"), ("STALE_LEASE", "lost"), ("INVALID", "retry")]
 )
 def test_only_an_accepted_completion_counts_as_completed(reason: str, kind: str) -> None:
     core = make()

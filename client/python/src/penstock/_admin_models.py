@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Literal, TypedDict
 
@@ -253,3 +253,6 @@ class BulkJob:
     changed: int
     skipped: int
     error: str
+    compensated_workflow_ids: list[str] = field(default_factory=list)
+    """The first 100 workflows that a retry has skipped, because their compensation has run."""
+    warnings: list[str] = field(default_factory=list)

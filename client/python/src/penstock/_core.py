@@ -5,7 +5,7 @@ from __future__ import annotations
 import weakref
 from typing import Any
 
-from penstock import _at_exit, _fork, _outgoing, _tracing
+from penstock import _at_exit, _django_connections, _fork, _outgoing, _tracing
 from penstock._calls import Calls
 from penstock._clock import monotonic
 from penstock._connection import Connection, Endpoint
@@ -18,6 +18,7 @@ from penstock._times import Seconds, to_seconds
 from penstock._tls import TlsOption
 from penstock._token import Token
 from penstock._waits import Waits
+from penstock._warnings import warn
 from penstock.errors import FailedPrecondition, InvalidArgument
 
 
@@ -88,6 +89,7 @@ class Core:
             raise
         if self.spool is not None and not may_spool:
             self.spool.check_order(data)
+        _check_transaction(type)
         # The field `tasks` of EnqueueManyRequest.
         return Part(b"\x12" + varint(len(data)) + data, (queue,), deadline, span.before(done) if span else done)
 
@@ -112,6 +114,7 @@ class Core:
                 place = f"tasks[{len(queues)}]"
                 raise type(error)(f"{place}.{error}", field=f"{place}.{error.field}") from None
             raise
+        _check_transaction(tasks[0].type)
         return Part(b"".join(parts), queues, self.deadline(timeout), span.before(done) if span else done)
 
     def watched_enqueuer(self) -> Enqueuer:
@@ -151,6 +154,16 @@ class Core:
         self._reset(self._enqueuer.in_flight_bytes)
         if self.spool is not None:
             self.spool = self.spool.for_child(self._calls)
+
+
+def _check_transaction(type_: str) -> None:
+    if _django_connections.in_atomic_block():
+        warn(
+            "enqueue-in-transaction",
+            type_,
+            f"{type_} was enqueued inside transaction.atomic(), so it can run before the commit or despite a rollback; "
+            "use enqueue_on_commit, transaction.on_commit or enqueue_in",
+        )
 
 
 _cores: weakref.WeakSet[Core] = weakref.WeakSet()

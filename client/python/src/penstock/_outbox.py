@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from penstock._metrics import Attempts
-from penstock._outcome import REPORT_OVERHEAD, Limits, Outcome
+from penstock._outcome import REPORT_OVERHEAD, Kind, Limits, Outcome
 from penstock._proto import worker_service_pb2 as pb
 from penstock._wire import OutcomeWriter
 
@@ -135,7 +135,8 @@ class Outbox:
                 report.run = None
                 _count([report], "lost")
             elif refusal.reason == pb.Refusal.REASON_INVALID and report.outcome.tasks:
-                report.outcome = Outcome("reject", error_type="enqueue refused", message=refusal.message)
+                kind: Kind = "reject" if refusal.permanent else "retry"
+                report.outcome = Outcome(kind, error_type="enqueue refused", message=refusal.message)
 
     def on_resumed(self, lost: set[str]) -> None:
         """Unacknowledged outcomes are resent first. One whose lease has ended arrived before the disconnect."""

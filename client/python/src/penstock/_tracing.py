@@ -5,12 +5,12 @@ The context travels in the task's headers. Spans have the names and attributes o
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
 from penstock._outcome import clean_middle
+from penstock._warnings import warn
 
 if TYPE_CHECKING:
     from penstock._context import Context
@@ -27,7 +27,6 @@ else:
 
 Done = Callable[[Any], None]
 
-_log = logging.getLogger("penstock")
 _MAX_HEADER_BYTES = 8 << 10
 
 
@@ -89,7 +88,8 @@ def with_headers(options: EnqueueOptions, trace_headers: Mapping[str, str]) -> E
             headers[name] = trace_headers[name]
             room -= size
         else:
-            _log.debug("dropped the trace header %s: a task's headers are limited to 8 KiB", name)
+            problem = f"the trace header {name} was dropped, because a task's headers are limited to 8 KiB"
+            warn("dropped-trace-header", name, f"{problem}; move large values into the payload")
     return {**options, "headers": headers}
 
 

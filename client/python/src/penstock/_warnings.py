@@ -16,14 +16,19 @@ if TYPE_CHECKING:
     from penstock._context import Context
 
 _CODES = (
+    "abandoned-wait",
     "autocommit-outbox",
     "busy-branch",
     "changed-installation",
     "cleanup-at-suspension",
     "compensated-retry",
     "dropped-headers",
+    "dropped-trace-header",
+    "enqueue-in-transaction",
     "fixed-cache-key",
+    "ignored-validator",
     "implausible-duration",
+    "inexact-error",
     "lossy-result",
     "naive-datetime",
     "native-timer",
@@ -36,7 +41,6 @@ _CODES = (
     "unflushed-spool",
     "unknown-fields",
     "unread-step-error",
-    "unstored-step-error",
     "upsert-resets-setting",
 )
 _INTERVAL = 3_600.0

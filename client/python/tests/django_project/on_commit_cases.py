@@ -126,3 +126,13 @@ def test_async_code_is_told_what_to_use() -> None:
 
     with pytest.raises(SynchronousOnlyOperation, match="aenqueue"):
         asyncio.run(view())
+
+
+def test_a_plain_enqueue_in_a_transaction_is_reported(enqueued: Types, caplog: Any, tmp_path: Any) -> None:
+    task = NewTask("q", tmp_path.name)  # a new type, since warnings are rate-limited
+    with atomic():
+        enqueue_on_commit(task)
+    assert "[warning" not in caplog.text
+    with atomic():
+        penstock.default_client().enqueue(task)
+    assert "[warning enqueue-in-transaction]" in caplog.text

@@ -31,3 +31,14 @@ def test_a_row_follows_the_savepoints_of_its_own_database() -> None:
 def test_a_test_queue_receives_a_task_at_its_commit(penstock_queue: TestQueue) -> None:
     write()
     assert [task.type for task in penstock_queue.tasks] == ["other", "committed"]
+
+
+@pytest.mark.django_db(transaction=True)
+def test_a_row_outside_a_transaction_is_reported(caplog: pytest.LogCaptureFixture) -> None:
+    with connection.cursor() as cursor:
+        cursor.execute("CREATE TEMPORARY TABLE alone (uid, queue, type, payload, options)")
+    with atomic():
+        enqueue_in(connection, NewTask("q", "t"), table="alone")
+    assert "[warning" not in caplog.text
+    enqueue_in(connection, NewTask("q", "t"), table="alone")
+    assert "[warning autocommit-outbox]" in caplog.text

@@ -3,16 +3,21 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable
+from collections.abc import Sequence
 from typing import Annotated, Any
 
 from penstock._codecs.base import Codec, reject
 from penstock._codecs.untyped import to_plain
+from penstock._warnings import warn
 
 _NAMES = ("gt", "ge", "lt", "le", "min_length", "max_length", "pattern")
 
 
-def constrain(codec: Codec, metadata: Iterable[Any]) -> Codec:
+def constrain(codec: Codec, metadata: Sequence[Any]) -> Codec:
+    for kind in map(type, metadata):
+        if kind.__module__ == "pydantic.functional_validators" and kind.__name__.endswith("Validator"):
+            problem = f"an annotation's {kind.__name__} does not run outside a Pydantic model"
+            warn("ignored-validator", kind.__name__, f"{problem}; make the value a field of a model")
     limits = {
         name: limit
         for item in metadata

@@ -33,7 +33,7 @@ def warn_of_naive_datetime() -> None:
     _warn(
         "naive-datetime",
         "a datetime without a time zone is sent as a string, which JavaScript reads as local time and Go rejects; give "
-        "it a time zone, or annotate its parameter",
+        "it a time zone, or annotate it as a datetime",
     )
 
 

@@ -22,7 +22,7 @@ class Audit:
         self._history = history
         self._new: dict[tuple[int, int], str] = {}  # by kind and origin
         self._failed: dict[Branch, str] = {}
-        self.abandoned: list[str] = []
+        self._overtaken: list[tuple[list[str], str, int]] = []
 
     def on_uncertain_race(self, name: str) -> None:
         warn_task(
@@ -32,12 +32,19 @@ class Audit:
             "step.select or the step's timeout, and move I/O into step.run",
         )
 
-    def check_abandoned(self) -> None:
-        """A timeout may expire in a replay before the stored outcome arrives."""
-        while self.abandoned:
-            step = self._history.steps.get(self.abandoned.pop())
-            if step is not None and step.sequence in self._history.acted_on:
-                self.on_uncertain_race(step.name)
+    def on_overtaken(self, names: list[str], by: str = "") -> None:
+        """The handler has continued without the outcomes of these steps, perhaps by calling another."""
+        self._overtaken.append((names, by, self._history.received))
+
+    def check_overtaken(self) -> None:
+        """A timeout may expire in a replay before the stored outcome arrives. Requires the loaded history."""
+        steps = self._history.steps
+        while self._overtaken:
+            names, by, received = self._overtaken.pop()
+            if by not in steps or steps[by].origin.after_sequence > received:
+                for name in names:
+                    if name in steps and steps[name].sequence in self._history.acted_on:
+                        self.on_uncertain_race(name)
 
     def on_new(self, call: Call) -> None:
         self._new.setdefault((call.kind, call.origin.after_sequence), call.name)

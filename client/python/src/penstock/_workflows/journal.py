@@ -134,10 +134,10 @@ class Journal:
     def verify_path(self) -> None:
         """Ends the run if the handler has responded to such an error with other steps than before."""
         with self.lock:
-            self.audit.check_abandoned()
+            self.audit.check_overtaken()
         if self.unstored_failure is not None:
             self.warn(
-                "unstored-step-error",
+                "inexact-error",
                 f"step {self.unstored_failure!r}: the error of its items is not stored, so a replay may take another "
                 "path; load the items with step.run",
             )

@@ -8,7 +8,7 @@ from typing import Any
 from penstock import _payload
 from penstock._calls import Method
 from penstock._convert import read
-from penstock._operations import GET_WORKFLOW, Operation, nothing
+from penstock._operations import GET_WORKFLOW, Operation, warn_of_retry
 from penstock._proto import workflow_service_pb2 as pb
 from penstock._workflows.models import WorkflowInfo
 
@@ -28,4 +28,5 @@ def get(task: str) -> Operation[WorkflowInfo]:
 
 
 def retry(task: str, from_step: str | None) -> Operation[None]:
-    return Operation(_RETRY, pb.RetryWorkflowRequest(task_id=task, from_step=from_step), nothing)
+    request = pb.RetryWorkflowRequest(task_id=task, from_step=from_step)
+    return Operation(_RETRY, request, lambda response: warn_of_retry(task, response))

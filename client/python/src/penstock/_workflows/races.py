@@ -37,6 +37,9 @@ class Race:
     def has_waiters(self) -> bool:
         return bool(self._waiters)
 
+    def was_waiting(self, branch: Branch) -> bool:
+        return branch in self._waiters
+
     def observe(self, survey: Survey, calls: Iterable[Call]) -> None:
         """Requires that all branches are blocked."""
         self.is_observed = True

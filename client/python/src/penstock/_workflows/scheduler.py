@@ -104,6 +104,8 @@ class Scheduler:
     def close(self) -> Future[None]:
         """Starts no further step. The future finishes when the steps in flight are stored."""
         with self._lock:
+            if not self.journal.has_ended:
+                self.journal.audit.on_overtaken([call.name for call in self._calls.values() if call.state != "resumed"])
             self.journal.closed = True
             self._unwind()
         return self._drained
@@ -119,6 +121,8 @@ class Scheduler:
             self._progress_time = monotonic()
             origin = pb.StepOrigin(after_sequence=self._history.received)
             set_duration(origin.delay, self._progress_time - self._received_time, "delay")
+            if self._race.was_waiting(branch):
+                self.journal.audit.on_overtaken(list(self._calls), name)
             call = self._calls[name] = Call(name, kind, branch, origin, cancellations_of(branch))
             self._states[call.state] += 1
             self._history.call(name)
@@ -136,7 +140,7 @@ class Scheduler:
                 self._states[call.state] -= 1
                 if call.state != "resumed" and not self.journal.has_ended:
                     self._has_abandoned = True
-                    self.journal.audit.abandoned.append(name)
+                    self.journal.audit.on_overtaken([name])
                 self._race = Race()
                 self._progress_time = monotonic()
                 self._wake()

@@ -26,7 +26,7 @@ _BUSY_WARNING = (
     "its I/O into step.run, and replace its timers with step.sleep",
 )
 _POOL_WARNING = (
-    "busy-branch",
+    "abandoned-wait",
     "leaving a thread pool waits for a signal that has lost a race or timed out; use step.select, or "
     "pool.shutdown(wait=False) instead of `with`",
 )
