@@ -155,7 +155,13 @@ def test_invalidation_and_fallback_follow_the_middleware(monkeypatch: pytest.Mon
 
 
 def test_an_old_broker_is_reported(monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture) -> None:
-    Script(monkeypatch, enqueued(None), enqueued(None), throttle_pb.UpdateThrottleResponse())
+    Script(
+        monkeypatch,
+        enqueued(None),
+        enqueued(None),
+        throttle_pb.GetThrottleResponse(),
+        throttle_pb.UpdateThrottleResponse(),
+    )
     client = penstock.Client()
     assert [first_day.using(client).enqueue(2030, month).cache for month in (5, 6)] == [None, None]
     assert caplog.text.count("no result cache") == 1

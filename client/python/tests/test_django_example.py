@@ -64,10 +64,18 @@ def mail(monkeypatch: pytest.MonkeyPatch) -> Iterator[MailServer]:
 
 
 @pytest.fixture
-def python(start_program: Start, postgres: Postgres, monkeypatch: pytest.MonkeyPatch) -> Start:
+def python(start_program: Start, postgres: Postgres, monkeypatch: pytest.MonkeyPatch) -> Iterator[Start]:
     monkeypatch.setenv("DATABASE_URL", postgres.url)
     monkeypatch.setenv("SECRET_KEY", "test")
-    return lambda *arguments: start_program(sys.executable, *arguments, cwd=EXAMPLE)
+    programs = []
+
+    def start(*arguments: str) -> Program:
+        programs.append(start_program(sys.executable, *arguments, cwd=EXAMPLE))
+        return programs[-1]
+
+    yield start
+    for program in programs:
+        assert "[warning " not in program.log.read_text()
 
 
 @pytest.fixture

@@ -39,10 +39,14 @@ sys.exit(status != 0)
 
 @pytest.mark.full
 def test_a_fork_during_a_write_blocks_and_duplicates_nothing(
-    start_program: Start, penstock_broker: TestBroker, refusing_endpoint: str, tmp_path: Path
+    start_program: Start, penstock_broker: TestBroker, tmp_path: Path
 ) -> None:
     """After PrimeIntellect-ai/prime#856."""
-    assert start_program(sys.executable, "-c", FORK_DURING_A_WRITE, refusing_endpoint, str(tmp_path)).finish() == 0
+    penstock_broker.stop()
+    assert (
+        start_program(sys.executable, "-c", FORK_DURING_A_WRITE, penstock_broker.endpoint, str(tmp_path)).finish() == 0
+    )
+    penstock_broker.start()
     assert not (tmp_path / "drain.lock").exists()
     client = penstock_broker.client(spool_dir=tmp_path)
     assert client.flush_spool(TIMEOUT) == EMPTY

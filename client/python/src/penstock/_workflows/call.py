@@ -7,6 +7,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import Literal
 
+from penstock._clock import monotonic
 from penstock._proto import workflow_service_pb2 as pb
 from penstock._workflows.branches import Branch
 
@@ -25,6 +26,7 @@ class Call:
     origin: pb.StepOrigin
     cancellations: int
     """How many cancellations of its task were pending at the call."""
+    time: float = field(default_factory=monotonic)
     state: State = "active"
     resumption: Future[pb.Step | None] = field(default_factory=Future)
     request: Future[None] | None = None

@@ -13,6 +13,11 @@ def has_ended(step: pb.Step) -> bool:
     return step.state not in (pb.STEP_STATE_PENDING, pb.STEP_STATE_RUNNING)
 
 
+def origin_time(step: pb.Step) -> float:
+    """When the handler received the outcome before this step, in seconds on the broker's clock."""
+    return (step.start_time.ToNanoseconds() - step.origin.delay.ToNanoseconds()) / 1e9
+
+
 def with_result(step: pb.Step, result: pb.StepValue | None) -> pb.Step:
     """Returns a copy, because a message frees memory only together with the response that it came with."""
     fields = {field.name: value for field, value in step.ListFields()}
@@ -33,8 +38,8 @@ class History:
         self.suspended: int | None = None
         self.loaded = 0
         """The highest sequence at the start of the run."""
-        self.acted_on: set[int] = set()
-        """The sequences to which an earlier run has responded with a step."""
+        self.acted_on: dict[int, float] = {}
+        """The sequences to which an earlier run has responded with a step, and when it received them."""
         self._queue: list[tuple[int, str]] = []
         self._expected: list[pb.Step] = []  # the earliest origin is last
         self._complete = 0  # every outcome up to this sequence is known
@@ -49,7 +54,11 @@ class History:
         self._note(response.history, complete=True)
         self._expected = [step for step in self.steps.values() if step.HasField("origin")]
         self.loaded = response.history.last_sequence
-        self.acted_on = {step.origin.after_sequence for step in self._expected} - {0}
+        self.acted_on = {
+            step.origin.after_sequence: origin_time(step)
+            for step in reversed(self._expected)
+            if step.origin.after_sequence
+        }
         self.unordered = [step.name for step in response.steps if not step.HasField("origin")]
         self._expected.sort(key=lambda step: -step.origin.after_sequence)
         if response.HasField("suspended_sequence"):

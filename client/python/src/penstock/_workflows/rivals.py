@@ -8,10 +8,13 @@ from __future__ import annotations
 
 from penstock._proto import workflow_service_pb2 as pb
 from penstock._workflows.branches import Branch
+from penstock._workflows.history import History, origin_time
 from penstock._workflows.survey import Survey
 
 CLOSE = 0.05
 """A race that is decided by fewer seconds may end differently in another run."""
+# A longer time until the handler responded is a gap between two runs.
+_LATENCY_MAX = 2.0
 
 Rivals = dict[object, float | None]
 """For each wait, at most how many seconds it has left. None for I/O."""
@@ -39,7 +42,8 @@ def rivals_of(branch: Branch, survey: Survey) -> Rivals:
 class Timeline:
     """Compares the timers of a replay with the times that the broker has stored."""
 
-    def __init__(self) -> None:
+    def __init__(self, history: History) -> None:
+        self._history = history
         self._deadlines: dict[object, float] = {}
         self._last_end = 0.0
 
@@ -48,16 +52,18 @@ class Timeline:
         return bool(self._deadlines)
 
     def wait_for(self, step: pb.Step) -> float:
-        """For how many seconds the handler originally waited for this outcome after the previous one."""
+        """For at least how many seconds the handler originally waited for this outcome after the previous one."""
         return max(_end_of(step) - max(step.start_time.ToNanoseconds() / 1e9, self._last_end), 0)
 
-    def advance(self, step: pb.Step, rivals: Rivals, *, replayed: bool) -> bool:
+    def advance(self, step: pb.Step, rivals: Rivals) -> bool:
         """Records a delivery. Returns whether a rival may be first in another run."""
-        start, end = _end_of(step) - self.wait_for(step), _end_of(step)
+        start, end = max(origin_time(step), self._last_end), _end_of(step)
         self._last_end = max(self._last_end, end)
+        received = min(max(self._history.acted_on.get(step.sequence, end), end), end + _LATENCY_MAX)
+        replayed = step.sequence <= self._history.loaded
         deadlines = [self._deadlines.setdefault(wait, start + (left or 0)) for wait, left in rivals.items()]
         is_close = any(left is None or left < CLOSE for left in rivals.values())
-        return is_close or (replayed and any(deadline < end + CLOSE for deadline in deadlines))
+        return is_close or (replayed and any(deadline < received + CLOSE for deadline in deadlines))
 
 
 def _end_of(step: pb.Step) -> float:

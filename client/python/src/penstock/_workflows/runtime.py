@@ -337,6 +337,9 @@ class Runtime(ABC):
     async def _apply(self, call: Call, request: pb.ApplyStepRequest, grace: float = 0) -> pb.Step:
         journal = self._journal
         request.name = call.name
+        if call.request is None:  # so that the delay ends at the step's start_time
+            waited = int((monotonic() - call.time) * 1e9) - request.run.duration.ToNanoseconds()
+            call.origin.delay.FromNanoseconds(call.origin.delay.ToNanoseconds() + max(waited, 0))
         request.origin.CopyFrom(call.origin)
         with journal.lock:
             if not request.HasField("run"):

@@ -73,7 +73,7 @@ class Scheduler:
         self._quiescence = Quiescence()
         self._waits = Waits()
         self._race = Race()
-        self._timeline = Timeline()
+        self._timeline = Timeline(self._history)
         self._calls: dict[str, Call] = {}
         self._states: Counter[State] = Counter()
         self._branches: dict[Branch, None] = {}  # that have called a step, apart from the handler's own
@@ -395,7 +395,7 @@ class Scheduler:
         if survey is not None:
             self._waits.note(survey)
         rivals = rivals_of(call.branch, survey) if survey is not None else {}
-        if self._timeline.advance(step, rivals, replayed=step.sequence <= history.loaded):
+        if self._timeline.advance(step, rivals):
             self.journal.audit.on_uncertain_race(step.name)
         if step.state != pb.STEP_STATE_COMPLETED:
             if survey is not None and not self._waits.has_lost(call.branch, survey):
