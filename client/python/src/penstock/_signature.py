@@ -76,8 +76,9 @@ class ReturnType:
         except (TypeError, RecursionError) as error:
             # The work is done, so an inaccurate annotation does not fail the task.
             data = dumps(to_plain(value, "result", lossy=True), "result")
-            field = getattr(error, "field", "result")
-            problem = f"the result is stored, but {field} cannot be read back unchanged; correct the return annotation"
+            expectation, got, _ = str(error).partition(", got ")  # the rest, and other messages, show the value
+            detail = expectation if got else getattr(error, "field", "result")
+            problem = f"the result is stored, but cannot be read back unchanged ({detail}); correct its annotation"
             warn("lossy-result", self._name, f"{self._name}: {problem}", "penstock.worker")
             return data, _payload.JSON
 
