@@ -7,10 +7,10 @@ penstock_library(penstock_client
           grpc_cursors.cc grpc_throttles.cc grpc_workflows.cc fork_guard.cc generic_call.cc nested_settings.cc task_streams.cc upsert.cc wait_calls.cc
           cache/calls.cc outbox/enqueue.cc spool/delivery.cc spool/files.cc spool/format.cc spool/handover.cc
           spool/installation.cc spool/spool.cc spool/writer.cc
-  COLD    fake_bulk.cc fake_client.cc fake_queues.cc fake_schedules.cc fake_throttles.cc
+  COLD    fake_bulk.cc fake_client.cc fake_queues.cc fake_schedules.cc fake_throttles.cc reset_settings.cc
   DEPENDS penstock_task_spec penstock_grpc
   PRIVATE_DEPENDS penstock_api_json penstock_crypto)
-penstock_public(client HEADERS client/client.h client/fake_client.h client/outbox/enqueue.h client/trace_context.h)
+penstock_public(client HEADERS client/client.h client/fake_client.h client/json.h client/outbox/enqueue.h client/trace_context.h)
 
 if(PENSTOCK_BUILD_PROGRAMS)
   add_subdirectory(cli)

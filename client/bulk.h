@@ -47,6 +47,9 @@ struct BulkJobInfo {
   uint64_t changed = 0;    // of those, that were changed
   uint64_t skipped = 0;    // of those, that could not be: they had begun to run, or were finished, meanwhile
   std::string error = {};  // why it failed
+  // Workflows that a retry has skipped, because a compensation has undone their steps.
+  std::vector<TaskId> compensated_workflows = {};
+  std::vector<std::string> warnings = {};
 
   bool ended() const { return state != BulkJobState::kRunning && state != BulkJobState::kUnknown; }
 };

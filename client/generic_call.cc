@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_replace.h"
 #include "absl/strings/strip.h"
+#include "client/grpc_workflows.h"
 #include "common/json/reader.h"
 #include "common/json/syntax.h"
 #include "common/status_details.h"
@@ -66,6 +67,15 @@ absl::Status ParseJsonRequest(const std::string& json, google::protobuf::Message
   return InvalidField("request", ToStd(status.message()));
 }
 
+// An older broker would ignore the workflow filters, and apply the job to more tasks.
+absl::Status CheckBulkFilter(GrpcCalls& calls, const google::protobuf::Message& request) {
+  const auto* start = dynamic_cast<const v1::StartBulkJobRequest*>(&request);
+  if (start == nullptr) return absl::OkStatus();
+  const v1::TaskFilter& filter = start->spec().filter();
+  return grpc_workflows::CheckFilterSupport(
+      calls, {.queue = filter.queue(), .workflows = filter.workflows() || !filter.parent().empty()});
+}
+
 }  // namespace
 
 absl::StatusOr<std::string> GenericCall(GrpcCalls& calls, const std::string& method_name,
@@ -73,6 +83,7 @@ absl::StatusOr<std::string> GenericCall(GrpcCalls& calls, const std::string& met
   ASSIGN_OR_RETURN(const google::protobuf::MethodDescriptor* method, FindUnaryMethod(method_name));
   const auto request = NewMessage(method->input_type());
   RETURN_IF_ERROR(ParseJsonRequest(request_json, request.get()));
+  RETURN_IF_ERROR(CheckBulkFilter(calls, *request));
 
   const auto response = NewMessage(method->output_type());
   const std::string path = fmt::format("/{}/{}", method->service()->full_name(), method->name());

@@ -46,6 +46,9 @@ BulkJobInfo ToBulkJobInfo(const v1::BulkJob& job) {
   info.changed = job.changed();
   info.skipped = job.skipped();
   info.error = job.error();
+  for (const std::string& id : job.compensated_workflow_ids())
+    info.compensated_workflows.push_back(TaskId::Parse(id).value_or(TaskId()));
+  info.warnings.assign(job.warnings().begin(), job.warnings().end());
   return info;
 }
 

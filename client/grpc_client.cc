@@ -147,11 +147,16 @@ class GrpcClient : public Client {
     v1::CancelTaskRequest request;
     request.set_task_id(id.ToString());
     request.set_reason(reason);
+    request.set_request_id(RandomHexId());  // a second cancellation would stop a graph's cleanup
     ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::CancelTask, request));
     return response.state() == v1::TASK_STATE_CANCELLED;
   }
 
-  absl::Status RetryTask(TaskId id) override { return calls_.Ask(&Stub::RetryTask, id.ToString()).status(); }
+  absl::Status RetryTask(TaskId id) override {
+    ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::RetryTask, id.ToString()));
+    grpc_workflows::LogRetryWarning(id, response.warning());
+    return absl::OkStatus();
+  }
 
   absl::StatusOr<std::string> ResultLink(TaskId id, absl::Duration lifetime) override {
     v1::CreateResultLinkRequest request;

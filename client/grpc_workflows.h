@@ -13,6 +13,8 @@ absl::StatusOr<TaskId> Signal(GrpcCalls& calls, const SignalTarget& target, cons
                               const std::string& request_id);
 absl::StatusOr<WorkflowInfo> Get(GrpcCalls& calls, TaskId id);
 absl::Status Retry(GrpcCalls& calls, TaskId id, const std::string& from_step);
+// Logs the warning in the response to a retry, if there is one.
+void LogRetryWarning(TaskId id, const std::string& warning);
 
 // Unimplemented if the broker would ignore the filter's `parent` or `workflows`, and so match too many tasks.
 absl::Status CheckFilterSupport(GrpcCalls& calls, const TaskFilter& filter);

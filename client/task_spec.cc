@@ -144,6 +144,13 @@ absl::Status FillCachePolicy(const CacheOptions& cache, v1::CachePolicy* policy)
   RETURN_IF_ERROR(CheckSpan("cache.stale_while_revalidate", cache.stale_while_revalidate, kZero, kYear));
   RETURN_IF_ERROR(CheckSpan("cache.stale_if_error", cache.stale_if_error, kZero, kYear));
   policy->set_key(cache.key);
+  if (cache.vary) {
+    v1::CacheVary* const vary = policy->mutable_vary();
+    for (const std::string& header : *cache.vary) {
+      RETURN_IF_ERROR(CheckText("cache.vary", header, 256));
+      vary->add_headers(header);
+    }
+  }
   SetProto(cache.ttl, policy->mutable_ttl());
   if (cache.stale_while_revalidate != kZero) {
     SetProto(cache.stale_while_revalidate, policy->mutable_stale_while_revalidate());
@@ -153,8 +160,10 @@ absl::Status FillCachePolicy(const CacheOptions& cache, v1::CachePolicy* policy)
 }
 
 CacheOptions ToCacheOptions(const v1::CachePolicy& policy) {
-  return {policy.key(), FromProto(policy.ttl()), FromProto(policy.stale_while_revalidate()),
-          FromProto(policy.stale_if_error())};
+  CacheOptions cache{policy.key(), FromProto(policy.ttl()), FromProto(policy.stale_while_revalidate()),
+                     FromProto(policy.stale_if_error())};
+  if (policy.has_vary()) cache.vary.emplace(policy.vary().headers().begin(), policy.vary().headers().end());
+  return cache;
 }
 
 // --- the options that are one field each ---

@@ -6,6 +6,7 @@
 #include "client/messages.h"
 #include "client/nested_settings.h"
 #include "client/queues.h"
+#include "client/reset_settings.h"
 #include "client/schedules.h"
 #include "client/throttles.h"
 #include "common/status.h"
@@ -23,6 +24,16 @@ auto UpdateOrCreate(const Update& update, const Create& create) {
     result = create();
     if (!absl::IsAlreadyExists(result.status()) || round == kRounds) return result;
   }
+}
+
+// An upsert that replaces the whole definition. It also works for a caller who may not read the old one.
+template <class Resources, class Definition, class Update>
+auto ReplaceOrCreate(Resources& resources, const Definition& definition, const Update& update) {
+  auto before = resources.Get(definition.name);
+  if (absl::IsUnavailable(before.status()) || absl::IsDeadlineExceeded(before.status())) return before;
+  auto after = UpdateOrCreate(update, [&] { return resources.Create(definition); });
+  if (before.ok() && after.ok()) WarnAboutResets(*before, *after);
+  return after;
 }
 
 // The broker rounds up to microseconds, and reports the default time zone by name.
@@ -52,7 +63,7 @@ absl::StatusOr<ScheduleInfo> ScheduleClient::Upsert(const NewSchedule& schedule)
     if (ComparableTimes(stored->times) != ComparableTimes(schedule.times)) return updated;
     return Update(schedule.name, without_times);
   };
-  return UpdateOrCreate(update, [&] { return Create(schedule); });
+  return ReplaceOrCreate(*this, schedule, update);
 }
 
 absl::StatusOr<QueueInfo> QueueClient::Upsert(const std::string& name, const QueueSettings& settings) {
@@ -78,7 +89,7 @@ absl::StatusOr<ThrottleInfo> ThrottleClient::Upsert(const NewThrottle& throttle)
                                  .keys = throttle.keys,
                                  .circuit_breaker = throttle.circuit_breaker,
                                  .no_circuit_breaker = !throttle.circuit_breaker.has_value()};
-  return UpdateOrCreate([&] { return Update(throttle.name, change); }, [&] { return Create(throttle); });
+  return ReplaceOrCreate(*this, throttle, [&] { return Update(throttle.name, change); });
 }
 
 }  // namespace penstock

@@ -6,13 +6,12 @@
 
 #include <algorithm>
 #include <charconv>
-#include <cmath>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
-#include "common/utf8.h"
+#include "client/json.h"
 #include "nlohmann/json.hpp"
 #include "worker/outcome.h"
 
@@ -100,32 +99,11 @@ inline std::string DecodeJsonPayload(std::string_view payload, nlohmann::json* v
   return problem;
 }
 
-// Returns "/path: problem" for the first value that JSON cannot represent, or an empty string.
-inline std::string FindUnencodable(const nlohmann::json& value, bool check_strings) {
-  if (value.is_number_float() && !std::isfinite(value.get<double>())) return ": JSON has no NaN or infinity";
-  if (value.is_binary() || value.is_discarded()) return std::string(": JSON has no ") + value.type_name() + " values";
-  if (check_strings && value.is_string() && !IsUtf8(value.get_ref<const std::string&>())) {
-    return ": the string is not UTF-8; encode binary data as Base64";
-  }
-  if (!value.is_structured()) return "";
-  for (auto item = value.begin(); item != value.end(); ++item) {
-    if (check_strings && value.is_object() && !IsUtf8(item.key())) return ": a key is not UTF-8";
-    if (std::string problem = FindUnencodable(*item, check_strings); !problem.empty()) {
-      return problem.insert(0, "/" + (value.is_object() ? item.key() : std::to_string(item - value.begin())));
-    }
-  }
-  return "";
-}
-
 // Rejects the task if its result cannot be encoded, because a retry would repeat finished work.
 inline Outcome EncodeJsonResult(const nlohmann::json& result) {
-  try {
-    if (FindUnencodable(result, /*check_strings=*/false).empty())
-      return Outcome::Done(result.dump(), "application/json");
-  } catch (const nlohmann::json::type_error&) {
-    // dump() checks the strings, but does not name the field.
-  }
-  return Outcome::Reject({"result", "result" + FindUnencodable(result, /*check_strings=*/true), ""});
+  absl::StatusOr<std::string> text = EncodeJson(result, "result");
+  if (text.ok()) return Outcome::Done(*std::move(text), "application/json");
+  return Outcome::Reject({"result", std::string(text.status().message()), ""});
 }
 
 }  // namespace penstock::internal

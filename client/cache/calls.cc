@@ -6,9 +6,9 @@
 #include "client/task_spec.h"
 #include "client/trace_context.h"
 #include "common/clock.h"
-#include "common/logging.h"
 #include "common/random.h"
 #include "common/unavailable_result.h"
+#include "common/warnings/log.h"
 
 namespace penstock::cache_client {
 
@@ -81,8 +81,8 @@ absl::StatusOr<bool> Calls::Invalidate(const v1::InvalidateCacheRequest& request
 }
 
 void Calls::WarnIfIgnored(const EnqueueResult& result) {
-  if (result.cache || warned_.exchange(true)) return;
-  LogFor("client").warn("the broker has no result cache, so tasks run uncached; upgrade it");
+  if (result.cache) return;
+  LogWarning("client", "old-broker", "cache", "the broker has no result cache, so tasks run uncached; upgrade it");
 }
 
 }  // namespace penstock::cache_client

@@ -1,8 +1,6 @@
 #ifndef PENSTOCK_CLIENT_CACHE_CALLS_H_
 #define PENSTOCK_CLIENT_CACHE_CALLS_H_
 
-#include <atomic>
-
 #include "client/grpc_calls.h"
 #include "client/wait_calls.h"
 
@@ -30,7 +28,6 @@ class Calls {
 
   GrpcCalls& calls_;
   WaitCalls& waits_;
-  std::atomic<bool> warned_ = false;
 };
 
 }  // namespace penstock::cache_client

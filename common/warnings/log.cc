@@ -20,6 +20,15 @@ constexpr auto kLibraryWarningCodes = std::to_array<std::string_view>({
     "unflushed-spool",
     "unknown-fields",
     "upsert-resets-setting",
+    "busy-branch",
+    "compensated-retry",
+    "inexact-error",
+    "native-timer",
+    "old-broker",
+    "renamed-step",
+    "stuck-step",
+    "unread-step-error",
+    "unstored-follow-up",
 });
 
 WarningFilter FilterFromEnvironment() {
