@@ -1,12 +1,13 @@
 # What the runtime decides and the threads that run handlers; no gRPC here, so that their ThreadSanitizer build stays free of it.
 penstock_library(penstock_worker_core
-  SOURCES crew.cc executor.cc fencing.cc handler_run.cc monitoring/metrics.cc outcome.cc report_text.cc run_queue.cc worker_core.cc
+  SOURCES crew.cc executor.cc fencing.cc handler_run.cc monitoring/metrics.cc outcome.cc report_text.cc run_queue.cc
+          unknown_fields.cc worker_core.cc
           steps/body.cc steps/callback.cc steps/connection.cc steps/failures.cc steps/history.cc steps/journal.cc steps/late_steps.cc
           steps/map.cc steps/observer.cc steps/parallel.cc steps/races.cc
           steps/replay_log.cc steps/run.cc steps/scheduler.cc steps/status.cc
           steps/step_call.cc steps/threads.cc steps/waits.cc
-          COLD steps/body_error.cc steps/error_codec.cc steps/old_broker.cc
-  DEPENDS penstock_task_spec absl::flat_hash_map
+          COLD exception_types.cc steps/race_markers.cc steps/body_error.cc steps/error_codec.cc steps/old_broker.cc
+  DEPENDS penstock_task_spec absl::flat_hash_map absl::node_hash_map
   PRIVATE_DEPENDS ZLIB::ZLIB)
 penstock_library(penstock_worker
   SOURCES broker_session.cc frame_convert.cc options.cc steps/grpc_transport.cc worker.cc

@@ -13,6 +13,7 @@
 #include "common/random.h"
 #include "common/status.h"
 #include "common/text.h"
+#include "common/warnings/log.h"
 #include "fmt/format.h"
 #include "worker/frame_convert.h"
 
@@ -137,14 +138,14 @@ void BrokerSession::Connect() {
   core_.OnHello(ElapsedNow());
 }
 
-void BrokerSession::WriteNext() {
+void BrokerSession::WriteNext(bool flush) {
   if (reactor_ == nullptr || ended_ || !welcomed_ || writing_) return;
   const absl::Duration now = ElapsedNow();
   if (core_.WantsFrame(now)) {
     request_.Clear();
     FillRequest(core_.BuildFrame(now, kFrameBytes), core_.limits().result, &request_);
     flushed_ = false;
-  } else if (core_.has_announced_starts() && !flushed_) {
+  } else if ((flush || core_.has_announced_starts()) && !flushed_) {
     // The broker holds back acknowledgements unless the latest request is empty.
     request_.Clear();
     flushed_ = true;
@@ -218,14 +219,21 @@ void BrokerSession::TakeWelcome(const v1::Welcome& welcome, std::vector<WorkerCo
   if (std::exchange(ever_welcomed_, true)) ++reconnects_;
   away_reasons_.clear();
   LogFor("worker").info("connected broker={} resumed={} lost={}", attempt_->broker(), welcome.resumed(), lost_count);
+  for (const v1::Warning& warning : welcome.warnings()) {
+    LogWarning("worker", warning.code(), warning.subject().empty() ? warning.queue() : warning.subject(),
+               warning.message());
+  }
   keeper_due_.Signal();
 }
 
 void BrokerSession::TakeRefusal(const v1::Refusal& refusal, std::vector<WorkerCore::Cancel>* cancels) {
+  const TaskId task = TaskId::Parse(refusal.task_id()).value_or(TaskId());
   if (refusal.reason() == v1::Refusal::REASON_INVALID) {
     LogFor("worker").error("report rejected task={} problem=\"{}\"", refusal.task_id(), refusal.message());
+    core_.OnRefused(task, refusal.fencing_token(), monitoring::AttemptOutcome::kFailed);
+  } else if (refusal.reason() == v1::Refusal::REASON_STALE_LEASE) {
+    core_.OnRefused(task, refusal.fencing_token(), monitoring::AttemptOutcome::kLost);
   }
-  const TaskId task = TaskId::Parse(refusal.task_id()).value_or(TaskId());
   const bool start_refused = core_.AwaitsAcknowledgement(task, refusal.fencing_token());
   if (refusal.reason() != v1::Refusal::REASON_STALE_LEASE && !start_refused) return;
   if (auto cancel = core_.OnStale(task, refusal.fencing_token(), ElapsedNow())) cancels->push_back(*cancel);
@@ -333,7 +341,7 @@ void BrokerSession::Keep() {
       if (core_.draining()) changed_.SignalAll();
       if (reactor_ == nullptr && now >= reconnect_at_ && refused_.ok()) Connect();
       if (reactor_ != nullptr && core_.GiveUpHello(now)) reactor_->GiveUp();
-      WriteNext();
+      WriteNext(/*flush=*/!core_.settled());  // so that the metrics count the last completions
     }
     CancelAll(cancels);
   }

@@ -59,7 +59,8 @@ class BrokerSession : public Executor::Observer, public std::enable_shared_from_
   class Reactor;
 
   void Connect() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
-  void WriteNext() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  // `flush`: asks for the acknowledgements that the broker holds back.
+  void WriteNext(bool flush = false) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void OnRead(Reactor* reactor, v1::WorkResponse* response);
   void TakeWelcome(const v1::Welcome& welcome, std::vector<WorkerCore::Cancel>* cancels)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);

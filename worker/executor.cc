@@ -15,6 +15,7 @@
 #include "common/logging.h"
 #include "common/mutex.h"
 #include "common/status.h"
+#include "common/warnings/log.h"
 #include "google/protobuf/message_lite.h"
 #include "worker/crew.h"
 #include "worker/follow_ups.h"
@@ -31,10 +32,8 @@ namespace {
 // before 2.41 and Debian's 2.36-9+deb12u15 sometimes loses a signal (its bug 25847), and then nobody would be called.
 constexpr absl::Duration kWaitInOneGo = absl::Seconds(10);
 
-// What becomes of a run that was told to end and did not complete its task. Its failure says nothing about the task: it
-// must not use up an attempt, still less kill it.
-Outcome EndedEarly(CancelReason reason) {
-  return reason == CancelReason::kShutdown ? Outcome::Release() : Outcome::Cancelled();
+bool AsksToRunAgain(const Outcome& outcome) {
+  return outcome.kind() == Outcome::Kind::kRelease || outcome.kind() == Outcome::Kind::kSnooze;
 }
 
 // After these a handler has next to no time: it runs beside another, or the process ends.
@@ -126,6 +125,12 @@ void TaskContext::Log(std::string line) {
   sink_.OnLog(task_.id, task_.fencing_token, std::move(line));
 }
 
+void TaskContext::Warn(std::string_view code, const std::string& message) const {
+  std::optional<std::string> line =
+      LogWarning("worker", code, task_.type, "task " + task_.id.ToString() + ": " + message);
+  if (line) sink_.OnLog(task_.id, task_.fencing_token, *std::move(line));
+}
+
 absl::Status TaskContext::SaveCheckpoint(std::string checkpoint) {
   return sink_.OnCheckpoint(task_.id, task_.fencing_token, std::move(checkpoint));
 }
@@ -153,9 +158,9 @@ absl::Status TaskContext::EnqueueSpec(v1::TaskSpec spec) {
   if (steps::Journal* const journal = JournalOf(*shared_)) {
     if (steps::Body* const body = steps::Body::Current(*journal)) return body->AddFollowUp(std::move(spec));
     if (steps::Body::MayBeHelper(*journal)) {
-      journal->connection.Warn(
-          "a replay loses the follow-up task " + spec.type() +
-          " if a step's body started the thread that enqueued it; enqueue it on the body's thread");
+      Warn("unstored-follow-up",
+           "a replay loses the follow-up task " + spec.type() +
+               " if a step's body started the thread that enqueued it; enqueue it on the body's thread");
     }
   }
   MutexLock lock(shared_->mu);
@@ -429,8 +434,11 @@ void Executor::Shared::Run(std::vector<TaskDelivery>& tasks, Runs& runs, std::ve
       MutexLock lock(runs[i]->mu);
       if (outcomes[i].kind() == Outcome::Kind::kDone) {
         outcomes[i].follow_ups_ = std::move(runs[i]->follow_ups);
+      } else if (runs[i]->reason == CancelReason::kShutdown) {
+        // The failure of a run that was told to end says nothing about its task.
+        outcomes[i] = AsksToRunAgain(outcomes[i]) ? Outcome::Release() : Outcome::Interrupted();
       } else if (runs[i]->reason != CancelReason::kNone) {
-        outcomes[i] = EndedEarly(runs[i]->reason);
+        outcomes[i] = Outcome::Cancelled();
       }
     }
     ended_runs->push_back({tasks[i].id, tasks[i].fencing_token, std::move(outcomes[i]), ran});

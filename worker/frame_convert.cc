@@ -68,6 +68,8 @@ void SetOutcome(const WorkerCore::OutcomeReport& report, size_t result_max, v1::
       out->mutable_failed()->mutable_error()->set_type(outcome.error().type);
       out->mutable_failed()->mutable_error()->set_message(outcome.error().message);
       out->mutable_failed()->mutable_error()->set_detail(outcome.error().detail);
+      for (const std::string& type : outcome.error().base_types)
+        out->mutable_failed()->mutable_error()->add_base_types(type);
       out->mutable_failed()->set_reject(outcome.kind() == Outcome::Kind::kReject);
       out->mutable_failed()->set_child_failed(outcome.child_failed());
       if (outcome.delay() != -absl::InfiniteDuration()) {
@@ -87,7 +89,7 @@ void SetOutcome(const WorkerCore::OutcomeReport& report, size_t result_max, v1::
       out->mutable_snoozed()->set_cool(CoolOf(outcome));
       return;
     case Outcome::Kind::kRelease:
-      out->mutable_released();
+      out->mutable_released()->set_interrupted(outcome.interrupted());
       return;
     case Outcome::Kind::kCancelled:
       out->mutable_cancelled();

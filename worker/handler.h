@@ -9,6 +9,7 @@
 #include "absl/time/time.h"
 #include "worker/outcome.h"
 #include "worker/task_context.h"
+#include "worker/unknown_fields.h"
 
 namespace penstock {
 
@@ -49,6 +50,8 @@ struct HandlerOptions {
   // surely end when they are cancelled: none runs beside its task's next attempt then. 0: the attempt has failed at its
   // timeout, whatever the handler still does.
   absl::Duration end_grace = {};
+  // For Protobuf handlers. JSON and raw handlers receive the whole payload.
+  UnknownFields unknown_fields = UnknownFields::kWarn;
 };
 
 // A batch runs on one thread, and each of its tasks takes a slot, until the handler returns. So a worker with a
@@ -62,6 +65,7 @@ struct BatchOptions {
   absl::Duration max_wait = absl::Milliseconds(10);
   // As in HandlerOptions.
   int max_concurrency = 0;
+  UnknownFields unknown_fields = UnknownFields::kWarn;
 };
 
 }  // namespace penstock

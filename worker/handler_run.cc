@@ -2,9 +2,7 @@
 
 #include <cxxabi.h>
 
-#include <cstdlib>
 #include <exception>
-#include <memory>
 #include <optional>
 #include <string>
 #include <typeinfo>
@@ -12,6 +10,7 @@
 
 #include "fmt/format.h"
 #include "worker/exception_message.h"
+#include "worker/exception_types.h"
 
 namespace penstock {
 namespace {
@@ -21,9 +20,7 @@ bool IsStepStatus(const absl::Status& status) { return IsSuspended(status) || Ch
 // The failed attempt that the exception being handled makes of a task. REQUIRES: called from a catch block.
 Outcome OutcomeOfThrown() {
   const std::type_info* const type = abi::__cxa_current_exception_type();
-  const std::unique_ptr<char, void (*)(void*)> readable(
-      type != nullptr ? abi::__cxa_demangle(type->name(), nullptr, nullptr, nullptr) : nullptr, std::free);
-  const std::string name = readable != nullptr ? readable.get() : type != nullptr ? type->name() : "unknown exception";
+  const std::string name = type != nullptr ? internal::ReadableTypeName(*type) : "unknown exception";
   try {
     throw;
   } catch (const absl::BadStatusOrAccess& access) {
@@ -33,7 +30,8 @@ Outcome OutcomeOfThrown() {
     if (IsStepStatus(status)) return Outcome::FromStatus(status);
     return Outcome::Retry({name, status.ToString(), ""});
   } catch (...) {
-    return Outcome::Retry({name, internal::ExceptionMessage(std::current_exception()), ""});
+    return Outcome::Retry({name, internal::ExceptionMessage(std::current_exception()), "",
+                           internal::ExceptionTypes(std::current_exception())});
   }
 }
 

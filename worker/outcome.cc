@@ -37,6 +37,9 @@ void Outcome::CleanTexts(size_t type_max, size_t text_max) {
   if (!content_type_.empty()) CleanText(content_type_.size(), &content_type_);
   if (kind_ != Kind::kRetry && kind_ != Kind::kReject) return;
   CleanText(type_max, &error_.type);
+  constexpr size_t kBaseTypesMax = 32;
+  error_.base_types.resize(std::min(error_.base_types.size(), kBaseTypesMax));
+  for (std::string& type : error_.base_types) CleanText(type_max, &type);
   // The limit is for both together, and neither may displace the other.
   CleanErrorText(text_max - std::min(error_.detail.size(), text_max / 2), &error_.message);
   CleanErrorText(text_max - error_.message.size(), &error_.detail);

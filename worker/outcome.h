@@ -20,7 +20,8 @@ namespace penstock {
 struct HandlerError {
   std::string type;  // a short name, for instance "timeout" or an exception's type
   std::string message;
-  std::string detail;  // a stack, or the tail of standard error
+  std::string detail;                        // a stack, or the tail of standard error
+  std::vector<std::string> base_types = {};  // circuit breakers match these like `type`
 };
 
 // What is left alone for a while beside the task itself, because what it needs is overloaded. Tasks that run go on.
@@ -112,6 +113,8 @@ class Outcome {
   const std::vector<std::string>& awaited_steps() const { return awaited_steps_; }
   // Whether the task is rejected because a child failed.
   bool child_failed() const { return child_failed_; }
+  // Whether a shutdown caused the release, without the handler asking for it.
+  bool interrupted() const { return interrupted_; }
 
  private:
   friend class Executor;
@@ -119,6 +122,11 @@ class Outcome {
   friend class steps::Callback;
   friend class steps::Journal;
   explicit Outcome(Kind kind) : kind_(kind) {}
+  static Outcome Interrupted() {
+    Outcome outcome = Release();
+    outcome.interrupted_ = true;
+    return outcome;
+  }
   // The broker reads texts of limited size, in UTF-8.
   void CleanTexts(size_t type_max, size_t text_max);
 
@@ -131,6 +139,7 @@ class Outcome {
   std::shared_ptr<const FollowUps> follow_ups_;
   std::vector<std::string> awaited_steps_;
   bool child_failed_ = false;
+  bool interrupted_ = false;
   bool keep_backoff_ = false;
 };
 

@@ -128,7 +128,8 @@ class TaskContext {
 
   // The handler should end soon; what it returns then counts only if it is Done and nobody else has the task.
   // Otherwise, exceptions included, a task that the worker's end stopped goes back without using up an attempt, one
-  // that somebody cancelled is cancelled, and one whose time is over has failed already.
+  // that somebody cancelled is cancelled, and one whose time is over has failed already. With max_attempts 1, a
+  // shutdown makes the task dead unless the handler returns Release or Snooze.
   bool cancelled() const { return cancel_reason() != CancelReason::kNone; }
   CancelReason cancel_reason() const;
   // The same for code that takes a std::stop_token, or wants to be called back (std::stop_callback).
@@ -140,6 +141,8 @@ class TaskContext {
   void Progress(double percent, std::string text = {});
   // Kept with the task: lines of at most 4 KiB, 64 KiB in all, if the broker's limits are not changed.
   void Log(std::string line);
+  // For the runtime: writes a rate-limited warning about this task's type to the worker's log and the task's.
+  void Warn(std::string_view code, const std::string& message) const;
 
   // What an attempt before this one saved last; empty: nothing.
   const std::string& checkpoint() const { return task_.checkpoint; }

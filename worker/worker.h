@@ -5,11 +5,13 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "common/warnings/ignore.h"
 #include "worker/handler.h"
 #include "worker/health.h"
 #include "worker/options.h"
@@ -45,10 +47,11 @@ class Worker {
   void Register(std::string type, Handler handler, HandlerOptions options = {}) {
     RegisterRaw(
         std::move(type),
-        [handler = std::move(handler)](TaskContext& context, std::string_view payload) -> Outcome {
+        [handler = std::move(handler), options](TaskContext& context, std::string_view payload) -> Outcome {
           Request request;
-          if (!ParseMessage(payload, &request)) {
-            return Outcome::Reject({"payload", "the payload is not a " + std::string(request.GetTypeName()), ""});
+          if (std::string problem = ParseMessage(context, payload, options.unknown_fields, &request);
+              !problem.empty()) {
+            return Outcome::Reject({"payload", std::move(problem), ""});
           }
           OutcomeOr<Response> response = handler(context, std::as_const(request));
           return std::move(response).ToOutcome(&Worker::DoneWith<Response>);
@@ -67,16 +70,16 @@ class Worker {
     RegisterRawBatch(std::move(type),
                      BatchOf<Request, Response>(
                          std::move(handler),
-                         [](std::string_view payload, Request* request) -> std::string {
-                           if (ParseMessage(payload, request)) return "";
-                           return "the payload is not a " + std::string(request->GetTypeName());
+                         [options](const RawBatchTask& task, Request* request) {
+                           return ParseMessage(task.context, task.payload, options.unknown_fields, request);
                          },
                          &Worker::DoneWith<Response>),
                      options);
   }
 
   // What RegisterBatch and RegisterBatchJson are made of. `parse(payload, Request*)` returns what is wrong with a
-  // payload, or nothing; `done(response)` makes an outcome of what the handler returned.
+  // payload, or nothing; `done(response)` makes an outcome of what the handler returned. `parse` may take the
+  // RawBatchTask instead of its payload.
   template <class Request, class Response, class Handler, class Parse, class Done>
   static RawBatchHandler BatchOf(Handler handler, Parse parse, Done done);
 
@@ -108,11 +111,18 @@ class Worker {
   std::string metrics() const;
 
  private:
+  // Returns the problem, or an empty string.
   template <class Request>
-  static bool ParseMessage(std::string_view payload, Request* request) {
+  static std::string ParseMessage(const TaskContext& context, std::string_view payload, UnknownFields policy,
+                                  Request* request) {
     // Other languages send these for "no arguments". Neither is valid Protobuf.
     if (payload == "null" || payload == "{}") payload = "";
-    return request->ParseFromArray(payload.data(), static_cast<int>(payload.size()));
+    if (!request->ParseFromArray(payload.data(), static_cast<int>(payload.size()))) {
+      return "the payload is not a " + std::string(request->GetTypeName());
+    }
+    if constexpr (requires { request->GetReflection(); })
+      return internal::CheckUnknownFields(context, *request, policy);
+    return "";
   }
   template <class Response>
   static Outcome DoneWith(const Response& response) {
@@ -139,7 +149,12 @@ RawBatchHandler Worker::BatchOf(Handler handler, Parse parse, Done done) {
     requests.reserve(tasks.size());
     for (size_t i = 0; i < tasks.size(); ++i) {
       Request request;
-      const std::string problem = parse(tasks[i].payload, &request);
+      std::string problem;
+      if constexpr (std::is_invocable_v<const Parse&, std::string_view, Request*>) {
+        problem = parse(tasks[i].payload, &request);
+      } else {
+        problem = parse(tasks[i], &request);
+      }
       outcomes.push_back(Outcome::Reject({"payload", problem, ""}));  // the handler decides about the others
       if (!problem.empty()) continue;
       requests.push_back(std::move(request));

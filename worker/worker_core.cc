@@ -39,11 +39,16 @@ size_t SizeOf(const Outcome& outcome) {
   constexpr size_t kTagAndLength = 5;
   const HandlerError& error = outcome.error();
   const FollowUps* const follow_ups = outcome.follow_ups();
-  size_t step_bytes = 0;
-  for (const std::string& step : outcome.awaited_steps()) step_bytes += kTagAndLength + step.size();
-  return 2 * kPartBytes + step_bytes + outcome.result().size() + outcome.content_type().size() + error.type.size() +
+  size_t list_bytes = 0;
+  for (const std::string& type : error.base_types) list_bytes += kTagAndLength + type.size();
+  for (const std::string& step : outcome.awaited_steps()) list_bytes += kTagAndLength + step.size();
+  return 2 * kPartBytes + list_bytes + outcome.result().size() + outcome.content_type().size() + error.type.size() +
          error.message.size() + error.detail.size() +
          (follow_ups == nullptr ? 0 : follow_ups->bytes + kTagAndLength * follow_ups->tasks.size());
+}
+
+void CountCompletion(WorkerCore::OutcomeReport& report, monitoring::AttemptOutcome counted) {
+  if (auto* stats = std::exchange(report.uncounted, nullptr)) stats->Record(counted, report.run_duration);
 }
 
 }  // namespace
@@ -89,6 +94,13 @@ std::vector<WorkerCore::Cancel> WorkerCore::OnWelcome(bool resumed, absl::Durati
   outstanding_credit_ = 0;
   outstanding_types_.clear();
   draining_told_ = false;
+  // Of the tasks that a resumed session no longer holds, one whose completion was sent has most likely completed.
+  for (auto& [frame, reports] : unacknowledged_) {
+    for (OutcomeReport& report : reports) {
+      if (resumed && std::ranges::count(lost, report.task) > 0)
+        CountCompletion(report, monitoring::AttemptOutcome::kCompleted);
+    }
+  }
   // What was sent and not acknowledged is sent again, before anything newer.
   for (auto it = unacknowledged_.rbegin(); it != unacknowledged_.rend(); ++it) {
     pending_.insert(pending_.begin(), std::make_move_iterator(it->second.begin()),
@@ -98,6 +110,9 @@ std::vector<WorkerCore::Cancel> WorkerCore::OnWelcome(bool resumed, absl::Durati
   std::vector<Cancel> cancels;
   if (!resumed) cancels = OnSessionLost(now);
   for (TaskId id : lost) {
+    for (OutcomeReport& report : pending_) {
+      if (report.task == id) CountCompletion(report, monitoring::AttemptOutcome::kLost);
+    }
     std::erase_if(pending_, [&](const OutcomeReport& report) { return report.task == id; });
     progress_.erase(id);
     if (auto cancel = Lose(id, now)) cancels.push_back(*cancel);
@@ -131,6 +146,10 @@ std::vector<WorkerCore::Cancel> WorkerCore::OnSessionLost(absl::Duration now) {
   std::vector<Cancel> cancels;
   for (TaskId id : gone) {
     if (auto cancel = Lose(id, now)) cancels.push_back(*cancel);
+  }
+  for (OutcomeReport& report : pending_) CountCompletion(report, monitoring::AttemptOutcome::kLost);
+  for (auto& [frame, reports] : unacknowledged_) {
+    for (OutcomeReport& report : reports) CountCompletion(report, monitoring::AttemptOutcome::kLost);
   }
   pending_.clear();
   unacknowledged_.clear();
@@ -174,8 +193,20 @@ bool WorkerCore::OnDelivery(const TaskDelivery& task, absl::Duration now, std::v
 }
 
 void WorkerCore::OnAcknowledged(uint64_t frame) {
-  while (!unacknowledged_.empty() && unacknowledged_.front().first <= frame) unacknowledged_.pop_front();
+  while (!unacknowledged_.empty() && unacknowledged_.front().first <= frame) {
+    for (OutcomeReport& report : unacknowledged_.front().second)
+      CountCompletion(report, monitoring::AttemptOutcome::kCompleted);
+    unacknowledged_.pop_front();
+  }
   std::erase_if(announced_, [frame](const auto& start) { return start.second != 0 && start.second <= frame; });
+}
+
+void WorkerCore::OnRefused(TaskId id, uint64_t token, monitoring::AttemptOutcome counted) {
+  for (auto& [frame, reports] : unacknowledged_) {
+    for (OutcomeReport& report : reports) {
+      if (report.task == id && report.token == token) CountCompletion(report, counted);
+    }
+  }
 }
 
 std::optional<WorkerCore::Cancel> WorkerCore::OnStale(TaskId id, uint64_t token, absl::Duration now) {
@@ -262,14 +293,17 @@ void WorkerCore::Report(TaskId id, Task& task, Outcome outcome, absl::Duration n
   outcome.CleanTexts(kErrorTypeMax, limits_.error_text);
   const absl::Duration run_duration =
       task.started ? std::max(now - task.start, absl::Microseconds(1)) : absl::ZeroDuration();
-  if (task.started) attempts_[task.type].Record(Classify(outcome), run_duration);
+  monitoring::AttemptStats* stats = task.started ? &attempts_[task.type] : nullptr;
+  if (const auto counted = Classify(outcome); stats != nullptr && counted != monitoring::AttemptOutcome::kCompleted) {
+    std::exchange(stats, nullptr)->Record(counted, run_duration);
+  }
   // Of what was told of its progress only a checkpoint still counts, if there may be another attempt.
   const bool done = outcome.kind() == Outcome::Kind::kDone;
   if (const auto told = progress_.find(id); told != progress_.end() && (done || !told->second.checkpoint)) {
     progress_.erase(told);
   }
   pending_.push_back(
-      {id, task.token, std::move(outcome), run_duration, done ? std::string() : std::move(task.checkpoint)});
+      {id, task.token, std::move(outcome), run_duration, done ? std::string() : std::move(task.checkpoint), stats});
 }
 
 void WorkerCore::Drop(TaskId id, bool stuck) {
@@ -456,10 +490,10 @@ void WorkerCore::HandBackRunning(absl::Duration now) {
     if (task.timed_out) {
       Report(run.task, task, TimedOut(task), task.start + task.run_timeout);
     } else {
-      Report(run.task, task, Outcome::Release(), now);
+      Report(run.task, task, Outcome::Interrupted(), now);
       pending_.back().run_duration = absl::ZeroDuration();  // as one that never started: its run does not count
     }
-    Drop(run.task, false);
+    Drop(run.task, true);
   }
 }
 

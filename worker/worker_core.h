@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
+#include "absl/container/node_hash_map.h"
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "common/task_id.h"
@@ -58,6 +59,7 @@ class WorkerCore {
     absl::Duration run_duration;  // zero: it never started
     // What the next attempt has to receive: told again should the connection break before the outcome is acknowledged.
     std::string checkpoint = {};
+    monitoring::AttemptStats* uncounted = nullptr;  // a completion counts once the broker has accepted it
   };
   struct ProgressReport {
     TaskId task;
@@ -128,6 +130,8 @@ class WorkerCore {
   // taken from us in between: `cancels` gets its old handler.
   bool OnDelivery(const TaskDelivery& task, absl::Duration now, std::vector<Cancel>* cancels);
   void OnAcknowledged(uint64_t frame);
+  // The broker has rejected a report. If that was a completion, it counts as `counted`.
+  void OnRefused(TaskId task, uint64_t token, monitoring::AttemptOutcome counted);
   // The lease is not ours any more. Returns whom to cancel.
   std::optional<Cancel> OnStale(TaskId task, uint64_t token, absl::Duration now);
   std::optional<Cancel> OnCancelled(TaskId task);
@@ -186,7 +190,7 @@ class WorkerCore {
   // Besides, no task is ours any more. Handlers that were given up may still run.
   bool idle() const { return tasks_.empty() && settled(); }
   // Attempts that started and ended, by task type.
-  const absl::flat_hash_map<std::string, monitoring::AttemptStats>& attempts() const { return attempts_; }
+  const absl::node_hash_map<std::string, monitoring::AttemptStats>& attempts() const { return attempts_; }
 
  private:
   struct Task {
@@ -288,7 +292,7 @@ class WorkerCore {
   uint64_t next_frame_ = 1;
   std::map<TaskId, ProgressReport> progress_;  // the newest of each task
   std::map<TaskId, LogReport> logs_;
-  absl::flat_hash_map<std::string, monitoring::AttemptStats> attempts_;
+  absl::node_hash_map<std::string, monitoring::AttemptStats> attempts_;
 };
 
 }  // namespace penstock

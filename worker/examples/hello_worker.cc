@@ -16,7 +16,7 @@ int main(int argc, char** argv) {
     if (name.empty()) return penstock::Outcome::Reject({"no name", "the payload must be a name", ""});
     context.Progress(50, "clearing throat");
     // Ends early when the task is cancelled or the worker stops: long handlers look at this now and then.
-    if (context.WaitForCancel(absl::Milliseconds(200))) return penstock::Outcome::Release();
+    if (context.WaitForCancel(absl::Milliseconds(200))) return penstock::Outcome::Cancelled();
     return penstock::Outcome::Done("Hello, " + std::string(name) + "!", "text/plain");
   });
 

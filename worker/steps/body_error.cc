@@ -4,6 +4,7 @@
 #include <stdexcept>
 
 #include "worker/exception_message.h"
+#include "worker/exception_types.h"
 #include "worker/outcome.h"
 #include "worker/report_text.h"
 #include "worker/steps/error_codec.h"
@@ -56,6 +57,7 @@ BodyError BodyError::Restore(const v1::Step& step) {
 
 void BodyError::Store(size_t bytes_max, v1::ApplyStepRequest::Run* run) {
   run->mutable_error()->set_type(thrown_ ? kExceptionType : absl::StatusCodeToString(status_.code()));
+  for (std::string& type : internal::ExceptionTypes(thrown_)) run->mutable_error()->add_base_types(std::move(type));
   run->mutable_error()->set_message(message());
   CleanErrorText(kErrorMessageBytesMax, run->mutable_error()->mutable_message());
   std::string lost;

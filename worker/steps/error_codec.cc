@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <any>
-#include <cstdlib>
 #include <filesystem>
 #include <future>
 #include <ios>
@@ -20,6 +19,7 @@
 #include "common/mutex.h"
 #include "common/text.h"
 #include "worker/exception_message.h"
+#include "worker/exception_types.h"
 #include "worker/steps/exceptions.h"
 
 namespace penstock::steps {
@@ -27,9 +27,7 @@ namespace {
 
 // The name of a class, without what depends on the build or on how it was thrown.
 std::string ClassName(const std::type_info& type) {
-  const std::unique_ptr<char, void (*)(void*)> readable(abi::__cxa_demangle(type.name(), nullptr, nullptr, nullptr),
-                                                        std::free);
-  std::string name = readable != nullptr ? readable.get() : type.name();
+  std::string name = internal::ReadableTypeName(type);
   for (const std::string_view wrapper : {"std::_Nested_exception<", "std::__nested<", "penstock::steps::Restored<"}) {
     if (!name.starts_with(wrapper)) continue;
     name = name.substr(wrapper.size(), name.size() - wrapper.size() - 1);
@@ -188,16 +186,6 @@ ExceptionRecord RecordException(const std::exception_ptr& thrown) {
   return record;
 }
 
-std::exception_ptr CauseOf(const std::exception_ptr& thrown) {
-  try {
-    std::rethrow_exception(thrown);
-  } catch (const std::nested_exception& nested) {
-    return nested.nested_ptr();
-  } catch (...) {
-    return nullptr;
-  }
-}
-
 // Inside a catch block if `nested`.
 std::exception_ptr RestoreException(const ExceptionRecord& record, bool nested, std::string* lost) {
   const auto entries = CodecRegistry::Get().entries();
@@ -246,7 +234,7 @@ absl::Status DecodeStatus(std::string_view bytes) {
 
 std::string EncodeException(const std::exception_ptr& thrown, std::string* lost) {
   if (thrown == nullptr) return "";
-  std::string bytes = EncodeException(CauseOf(thrown), lost);
+  std::string bytes = EncodeException(internal::CauseOf(thrown), lost);
   const ExceptionRecord record = RecordException(thrown);
   if (record.codec != record.type) *lost = record.type;
   for (const std::string* field : {&record.type, &record.what, &record.codec, &record.state}) PutBytes(&bytes, *field);

@@ -189,4 +189,16 @@ TEST_F(StepThreadsTest, OlderBrokerSnoozesNewFeatures) {
             absl::Seconds(30));
 }
 
+TEST_F(StepThreadsTest, ExceptionReportsItsBaseClassesAndCauses) {
+  const Outcome outcome = RunOnce([](TaskContext& context) {
+    try {
+      return context.Step("read", [] { throw std::out_of_range("row"); });
+    } catch (...) {
+      std::throw_with_nested(std::range_error("import"));
+    }
+  });
+  EXPECT_THAT(outcome.error().base_types,
+              ::testing::IsSupersetOf({"std::range_error", "std::runtime_error", "std::logic_error"}));
+}
+
 }  // namespace penstock::steps::threads_test

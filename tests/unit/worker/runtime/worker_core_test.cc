@@ -657,5 +657,31 @@ TEST_F(WorkerCoreTest, HandlerThatLostItsLeaseIsStuckAfterItsRunTimeout) {
   EXPECT_EQ(Frame().credit, 0) << "the slot was already replaced";
 }
 
+TEST_F(WorkerCoreTest, CountsOnlyAcceptedCompletions) {
+  for (const uint32_t n : {1, 2}) {
+    Run(n);
+    core_.OnFinish(Task(n), 100 + n, Outcome::Done(), kStart);
+  }
+  const uint64_t frame = Frame().number;
+  core_.OnRefused(Task(2), 102, monitoring::AttemptOutcome::kFailed);
+  core_.OnAcknowledged(frame);
+  Run(3);
+  core_.OnFinish(Task(3), 103, Outcome::Done(), kStart);
+  core_.OnSessionLost(kStart);
+  EXPECT_THAT(core_.attempts().at("t").outcomes, ElementsAre(1, 1, 0, 0, 0, 1));
+}
+
+TEST_F(WorkerCoreTest, ShutdownReportsAnAbandonedHandlerAsInterruptedAndStuck) {
+  Run(1);
+  Deliver(Delivery(2));
+  core_.Drain();
+  core_.HandBackRunning(kStart);
+  const WorkerCore::Frame frame = Frame();
+  ASSERT_THAT(frame.outcomes, SizeIs(2));
+  EXPECT_FALSE(frame.outcomes[0]->outcome.interrupted());
+  EXPECT_TRUE(frame.outcomes[1]->outcome.interrupted());
+  EXPECT_THAT(frame.stuck, ElementsAre(Task(1)));
+}
+
 }  // namespace
 }  // namespace penstock::worker_core_test

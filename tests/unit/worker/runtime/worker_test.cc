@@ -247,7 +247,7 @@ TEST_F(WorkerTest, HandlerThatIgnoresItsTimeoutFailsTheAttemptAndIsShownAsStuck)
   release.Open();
 }
 
-TEST_F(WorkerTest, TimedOutTaskRunsAgainBesideItsStuckHandler) {
+TEST_F(WorkerTest, TimedOutTaskRunsAgainOnceItsStuckHandlerReturns) {
   Gate release;
   Worker worker(Options());
   worker.RegisterRaw("slow", [&](TaskContext& context, std::string_view) {
@@ -257,8 +257,10 @@ TEST_F(WorkerTest, TimedOutTaskRunsAgainBesideItsStuckHandler) {
   ASSERT_TRUE(worker.Start().ok());
   const TaskId id =
       Enqueue("slow", "", {.run_timeout = absl::Milliseconds(50), .initial_backoff = absl::Milliseconds(1)});
-  EXPECT_EQ(client_->Wait<std::string>(id, kLong).value(), "attempt 2");
+  while (!client_->GetTask(id).value().stuck) absl::SleepFor(absl::Milliseconds(2));
+  EXPECT_EQ(client_->GetTask(id).value().attempt, 1);
   release.Open();
+  EXPECT_EQ(client_->Wait<std::string>(id, kLong).value(), "attempt 2");
 }
 
 TEST_F(WorkerTest, ErrorThatIsNoTextHarmsNoOtherTask) {
