@@ -9,6 +9,7 @@
 
 #include "common/clock.h"
 #include "common/text.h"
+#include "common/warnings/log.h"
 #include "fmt/format.h"
 #include "worker/daemon/environment.h"
 #include "worker/daemon/error_lines.h"
@@ -52,10 +53,16 @@ std::string Describe(const ProgramEnd& end, const CommandOptions& options) {
   return reason;
 }
 
+// Each affected task has lost data, so only the worker's log is rate-limited.
+void WarnForEveryTask(TaskContext& context, std::string_view code, const std::string& message) {
+  LogWarning("worker", code, context.type(), "task " + context.id().ToString() + ": " + message);
+  context.Log(message);
+}
+
 void SaveCheckpoint(std::optional<std::string> checkpoint, TaskContext& context) {
   if (!checkpoint) return;
   if (const absl::Status saved = context.SaveCheckpoint(*std::move(checkpoint)); !saved.ok()) {
-    context.Log(fmt::format("checkpoint not saved: {}", ToStd(saved.message())));
+    WarnForEveryTask(context, "unsaved-checkpoint", fmt::format("checkpoint not saved: {}", ToStd(saved.message())));
   }
 }
 
@@ -111,12 +118,10 @@ Outcome RunCommand(const CommandOptions& options, TaskContext& context, std::str
   const int status = program.end().wait_status;
   lines.Flush();
   const bool ended_well = WIFEXITED(status) && WEXITSTATUS(status) == 0;
-  if (!ended_well) SaveCheckpoint(files.NewCheckpoint(true), context);
-
   // Many programs end with 0 at SIGTERM, however far they are: that is no completion, unless they ended before it.
-  if (told_to_end != absl::InfiniteDuration() && context.cancelled()) {
-    return context.cancel_reason() == CancelReason::kShutdown ? Outcome::Release() : Outcome::Cancelled();
-  }
+  const bool stopped = told_to_end != absl::InfiniteDuration() && context.cancelled();
+  if (!ended_well || stopped) SaveCheckpoint(files.NewCheckpoint(true), context);
+  if (stopped) return Outcome::Cancelled();
   if (too_large) {
     return Outcome::Reject(
         {"result too large",
@@ -126,7 +131,8 @@ Outcome RunCommand(const CommandOptions& options, TaskContext& context, std::str
   }
   if (ended_well) {
     if (program.end().output_cut) {
-      context.Log(
+      WarnForEveryTask(
+          context, "incomplete-result",
           "the result may be incomplete: a background process still had the standard output open, and was killed; wait "
           "for that process, or redirect its output");
     }

@@ -76,9 +76,14 @@ std::vector<std::string> VariablesOfRun(const CommandOptions& options, const Tas
   }
   variables["PENSTOCK_TAGS"] = fmt::format("{}", fmt::join(context.tags(), "\n"));
   const auto add_header = [&](const std::string& name, const std::string& value) {
-    if (name.size() + 1 + value.size() <= kVariableBytesMax) variables.emplace(name, value);
+    return name.size() + 1 + value.size() <= kVariableBytesMax && variables.emplace(name, value).first->second == value;
   };
-  for (const auto& [header, value] : context.headers()) add_header("PENSTOCK_HEADER_" + VariableName(header), value);
+  for (const auto& [header, value] : context.headers()) {
+    if (add_header("PENSTOCK_HEADER_" + VariableName(header), value)) continue;
+    context.Warn("omitted-header",
+                 "the program's environment lacks the header " + header +
+                     ", which is too large or shares its variable's name; read it from PENSTOCK_TASK_FILE");
+  }
   // Where OpenTelemetry's libraries and tools look for the trace that a program belongs to.
   for (const char* header : {"traceparent", "tracestate", "baggage"}) {
     const auto found = context.headers().find(header);

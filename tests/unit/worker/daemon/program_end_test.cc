@@ -163,5 +163,14 @@ TEST(ProcessesBelowTest, ChildrenThatProcHidesAreFound) {
   EXPECT_EQ(WEXITSTATUS(status), 0);
 }
 
+TEST_F(CommandTest, ShutdownKeepsTheCheckpointOfAProgramThatExitsWithZero) {
+  Submit(
+      Shell("trap 'printf 7 > $PENSTOCK_CHECKPOINT_FILE; exit 0' TERM; echo ready >&2; while :; do sleep 0.01; done"));
+  recorder_->ready.get_future().wait();
+  executor_->Cancel(TaskId(0, 1, 7), 99, CancelReason::kShutdown);
+  EXPECT_TRUE(recorder_->finished.get_future().get().interrupted());
+  EXPECT_EQ(recorder_->checkpoints, std::vector<std::string>{"7"});
+}
+
 }  // namespace
 }  // namespace penstock

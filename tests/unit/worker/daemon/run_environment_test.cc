@@ -7,6 +7,7 @@
 
 #include <filesystem>
 
+#include "common/warnings/log.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "nlohmann/json.hpp"
@@ -126,6 +127,14 @@ TEST(AllowProgramsTest, OpenFilesAreAllowedAsFarAsProgramsNeedThem) {
   EXPECT_EQ(now.rlim_max, before.rlim_max);
   EXPECT_EQ(AllowPrograms(1 << 30), before.rlim_max > 1 << 30) << "more than the machine allows";
   setrlimit(RLIMIT_NOFILE, &before);
+}
+
+TEST_F(CommandTest, HeadersThatShareAVariableWarn) {
+  ResetWarningsForTest();
+  headers_ = {{"tenant-id", "a"}, {"tenant_id", "b"}};
+  Run(Shell("true"));
+  ASSERT_EQ(recorder_->log.size(), 1U);
+  EXPECT_TRUE(recorder_->log[0].ends_with("[warning omitted-header]"));
 }
 
 }  // namespace
