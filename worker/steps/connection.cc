@@ -2,7 +2,6 @@
 
 #include <utility>
 
-#include "common/logging.h"
 #include "common/status.h"
 
 namespace penstock::steps {
@@ -74,8 +73,8 @@ absl::Status Connection::RejectIf(const std::string& step, const absl::Status& p
 }
 
 absl::Status Connection::SnoozeUntilUpgrade(const std::string& step) {
-  Warn("the broker does not support durable steps such as " + step + "; snoozing for " +
-       absl::FormatDuration(kOldBrokerSnooze) + " until it is upgraded");
+  Warn("old-broker", "the broker does not support durable steps such as " + step + "; snoozing for " +
+                         absl::FormatDuration(kOldBrokerSnooze) + " until it is upgraded");
   return Halt(SuspendedStatus(), Outcome::Snooze(kOldBrokerSnooze));
 }
 
@@ -104,10 +103,5 @@ std::optional<Outcome> Connection::halt_outcome() {
 }
 
 void Connection::Log(std::string line) { sink_.OnLog(context_.id(), context_.fencing_token(), std::move(line)); }
-
-void Connection::Warn(const std::string& text) {
-  LogFor("worker").warn("{} task={}", text, context_.id().ToString());
-  Log(text);
-}
 
 }  // namespace penstock::steps

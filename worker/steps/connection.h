@@ -5,6 +5,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 
 #include "absl/status/statusor.h"
 #include "common/mutex.h"
@@ -40,7 +41,7 @@ class Connection {
 
   // Writes to the task's log, or to that and the worker's.
   void Log(std::string line);
-  void Warn(const std::string& text);
+  void Warn(std::string_view code, const std::string& text) { context_.Warn(code, text); }
 
   bool broker_is_old() const { return old_broker_ != nullptr; }
   size_t message_bytes_max() const { return transport_.message_bytes_max(); }

@@ -51,13 +51,14 @@ bool History::WasCalled(const std::string& name) const {
   return found != entries_.end() && found->second.called;
 }
 
-History::Entry& History::Claim(const std::string& name, v1::StepKind kind) {
+History::Entry& History::Claim(const std::string& name, v1::StepKind kind, uint32_t seen) {
   const auto [position, is_new] = entries_.try_emplace(name);
   Entry& entry = position->second;
   entry.called = true;
   if (is_new) {
     entry.step.set_kind(kind);
     entry.step.set_state(v1::STEP_STATE_PENDING);
+    if (!uncalled_.empty()) added_.try_emplace({seen, kind}, name);
   } else {
     uncalled_.erase({entry.step.origin().after_sequence(), name});
   }
@@ -70,6 +71,14 @@ std::optional<absl::Duration> History::UncalledDelay(uint32_t first, uint32_t la
     longest = std::max(longest.value_or(absl::ZeroDuration()), step->second);
   }
   return longest;
+}
+
+std::optional<std::pair<std::string, std::string>> History::FindReplacement() const {
+  for (const auto& [origin, delay] : uncalled_) {
+    const auto added = added_.find({origin.first, entries_.at(origin.second).step.kind()});
+    if (added != added_.end()) return std::pair(added->second, origin.second);
+  }
+  return std::nullopt;
 }
 
 }  // namespace penstock::steps

@@ -33,7 +33,9 @@ class History {
   bool Contains(const std::string& name) const { return entries_.contains(name); }
   bool WasCalled(const std::string& name) const;
   // Notes that the handler has called a step. A new step is pending. The entry stays valid.
-  Entry& Claim(const std::string& name, v1::StepKind kind);
+  Entry& Claim(const std::string& name, v1::StepKind kind, uint32_t seen);
+  // A new step, and a stored one of the same kind and origin that this run has not called.
+  std::optional<std::pair<std::string, std::string>> FindReplacement() const;
 
   // Considers the steps that an earlier run called after an outcome from `first` to `last`, and this run has not.
   // Returns their longest origin.delay, or std::nullopt if there is no such step.
@@ -49,6 +51,7 @@ class History {
 
   std::unordered_map<std::string, Entry> entries_;
   std::map<std::pair<uint32_t, std::string>, absl::Duration> uncalled_;  // by origin.after_sequence and name
+  std::map<std::pair<uint32_t, v1::StepKind>, std::string> added_;       // new steps, while stored ones were uncalled
   std::set<uint32_t> beyond_gap_;
   uint32_t known_ = 0;
   uint32_t last_ = 0;

@@ -30,6 +30,7 @@ absl::Status Journal::Load(const std::string& step) {
   if (!stored.ok()) return stored.status();
   log.OnLoad(*stored);
   MutexLock lock(mu);
+  races.Load(&*stored, connection.broker_is_old());
   history.Load(*std::move(stored));
   return absl::OkStatus();
 }
@@ -47,10 +48,17 @@ absl::Status Journal::Apply(const std::string& step, v1::ApplyStepRequest& reque
   history.Record(*std::move(response));
   for (const std::string& name : request.handled()) {
     const Failure* const failure = failures.MarkFinal(name);
-    if (failure == nullptr || failure->loss.empty()) continue;
-    const std::string warning = "the failure of step " + name + " is final, but " + failure->loss;
-    Unlocked(mu, [&] { connection.Warn(warning); });
+    if (failure == nullptr) continue;
+    if (!failure->loss.empty())
+      QueueWarning("inexact-error", "the failure of step " + name + " is final, but " + failure->loss);
+    if (failure->maybe_unread) {
+      QueueWarning("unread-step-error",
+                   "the failure of step " + name +
+                       " is final and will not be retried, because another thread may have read it before starting a "
+                       "step; use Parallel, or give the step its own max_attempts");
+    }
   }
+  SendWarnings();
   return absl::OkStatus();
 }
 
@@ -82,6 +90,20 @@ absl::Status Journal::RejectDivergence() {
                                              "the replay took another path after this step's failure: " + lossy.loss));
 }
 
+absl::Status Journal::FailRace() {
+  return connection.Fail(
+      absl::AbortedError("the replay took another path at a race with a native timer; use Select or the step's "
+                         "timeout, and do not change such code while workflows are running"));
+}
+
+void Journal::QueueWarning(const char* code, std::string text) { warnings_.emplace(code, std::move(text)); }
+
+void Journal::SendWarnings() {
+  for (const auto& warning : std::exchange(warnings_, {})) {
+    Unlocked(mu, [&] { connection.Warn(warning.first, warning.second); });
+  }
+}
+
 Outcome Journal::Finish(Outcome outcome) {
   {
     MutexLock lock(mu);
@@ -89,6 +111,7 @@ Outcome Journal::Finish(Outcome outcome) {
     Changed();
     while (calls > 0) changed.Wait(mu);
     if (!connection.halt_outcome()) outcome = Decide(std::move(outcome));
+    SendWarnings();
   }
   if (std::optional<Outcome> halt = connection.halt_outcome()) outcome = *std::move(halt);
   log.OnEnd(!outcome.awaited_steps().empty());
@@ -103,6 +126,11 @@ Outcome Journal::Decide(Outcome outcome) {
   // Any other error may be the handler's translation of the suspension.
   const bool overrides_suspension = failed && (handler.joined_failure || outcome.child_failed() ||
                                                failures.any_unhandled() || (cause != nullptr && !handler.suspended));
+  if (const auto renamed = failed ? std::nullopt : history.FindReplacement()) {
+    QueueWarning("renamed-step", "step " + renamed->first + " started in place of the stored step " + renamed->second +
+                                     ", so its work may be repeated; keep step names until started workflows have "
+                                     "ended, and put clocks and random values inside steps");
+  }
   if (!awaited.empty() && !overrides_suspension) return Suspend(outcome);
   if (const std::string explanation = cause != nullptr ? ExplainPermanent(*cause) : ""; !explanation.empty()) {
     Outcome rejection = Outcome::Reject(outcome.error());
@@ -112,6 +140,9 @@ Outcome Journal::Decide(Outcome outcome) {
   }
   if (lossy_sequence != 0 && outcome.kind() != Outcome::Kind::kRetry && history.UncalledDelay(lossy_sequence, seen)) {
     return Outcome::FromStatus(RejectDivergence());
+  }
+  if (outcome.kind() == Outcome::Kind::kDone && races.IsDoubted(seen) && history.UncalledDelay(seen, UINT32_MAX)) {
+    return Outcome::FromStatus(FailRace());
   }
   return outcome;
 }
@@ -126,7 +157,8 @@ Outcome Journal::Suspend(const Outcome& outcome) {
   }
   std::string warning;
   if (!late.empty()) {
-    warning = "step " + late.begin()->first + " did not start, because the task was already suspended on step " + first;
+    warning = "step " + late.begin()->first + " did not start, because the task was already suspended on step " +
+              first + "; use Parallel";
     late.insert(expected.begin(), expected.end());
     if (late.size() > expected.size() && late.size() <= kLateStepsMax) {
       RememberLateSteps(connection.context().id(), late);
@@ -136,7 +168,7 @@ Outcome Journal::Suspend(const Outcome& outcome) {
     warning = "the handler has returned, but its task stays suspended on step " + first +
               "; use Select, or cancel the loser of a race with WithStopToken";
   }
-  if (!warning.empty()) Unlocked(mu, [&] { connection.Warn(warning); });
+  if (!warning.empty()) QueueWarning("busy-branch", warning);
   Outcome suspension(Outcome::Kind::kSnooze);
   suspension.awaited_steps_ = awaited;
   return suspension;
@@ -147,7 +179,7 @@ ThreadScope::ThreadScope(Journal& journal, pid_t creator) : journal_(journal) {
   thread_ = &journal_.CurrentThread();
   thread_->creator = creator;
   if (creator != 0) journal_.threads.try_emplace(creator, Participant{.id = creator});
-  thread_->computing = false;
+  thread_->running_since = absl::InfiniteDuration();
   thread_->joined_failure = false;
   outer_ = std::exchange(thread_->place, Participant::Place::kTransit);
   if (outer_ == Participant::Place::kStep) {
@@ -158,7 +190,6 @@ ThreadScope::ThreadScope(Journal& journal, pid_t creator) : journal_(journal) {
   if (enclosing_ != nullptr) ++enclosing_->inner_calls;
   journal_.native |= !thread_->managed;
   ++journal_.calls;
-  journal_.race = {};
   journal_.changed_at = ElapsedNow();
   journal_.Changed();
 }
@@ -168,7 +199,6 @@ ThreadScope::~ThreadScope() {
   thread_->place = outer_;
   if (enclosing_ != nullptr) --enclosing_->inner_calls;
   --journal_.calls;
-  journal_.race = {};
   journal_.changed_at = ElapsedNow();
   journal_.Changed();
 }

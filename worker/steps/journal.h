@@ -24,9 +24,6 @@
 
 namespace penstock::steps {
 
-// How much longer than in an earlier run the handler may take to repeat something.
-inline constexpr absl::Duration kReplayGrace = absl::Seconds(2);
-
 // A step that the handler has called and that has not returned. Guarded by Journal::mu.
 struct OpenStep {
   enum class Phase { kStarting, kInBody, kParked, kReleased };
@@ -69,6 +66,11 @@ class Journal {
   absl::Status Interruption() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu);
   // Rejects the task, because the replay has left the stored path after `lossy`.
   absl::Status RejectDivergence() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu);
+  // Fails the attempt, because a native timer has led the replay off the stored path.
+  absl::Status FailRace();
+  // For callers that must keep the lock. SendWarnings releases it.
+  void QueueWarning(const char* code, std::string text) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu);
+  void SendWarnings() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu);
 
   // The outcome of the run, given the handler's. Waits for the steps that are still open.
   Outcome Finish(Outcome outcome) ABSL_LOCKS_EXCLUDED(mu);
@@ -104,7 +106,7 @@ class Journal {
 
   // The scheduler's state.
   OpenStep* driver ABSL_GUARDED_BY(mu) = nullptr;
-  Race race ABSL_GUARDED_BY(mu);
+  Races races ABSL_GUARDED_BY(mu);
   bool gate_expired ABSL_GUARDED_BY(mu) = false;
   std::optional<std::string> last_poll ABSL_GUARDED_BY(mu);  // reset by other requests
   absl::Duration polled_at ABSL_GUARDED_BY(mu) = ElapsedNow();
@@ -119,6 +121,7 @@ class Journal {
   Outcome Decide(Outcome outcome) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu);
   Outcome Suspend(const Outcome& outcome) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu);
 
+  std::map<std::string, std::string> warnings_ ABSL_GUARDED_BY(mu);  // by code
   Mutex load_mu_;  // held during ReadSteps, so that concurrent steps share one call
   std::optional<absl::Status> loaded_ ABSL_GUARDED_BY(load_mu_);
 };

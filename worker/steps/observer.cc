@@ -18,16 +18,28 @@ std::vector<ThreadSample> SampleThreads(const std::vector<pid_t>& ids) {
 
 Activity Classify(Journal& journal, pid_t id, Activity activity) ABSL_EXCLUSIVE_LOCKS_REQUIRED(journal.mu) {
   Participant& thread = journal.threads.at(id);
-  thread.computing =
-      activity == Activity::kRunning && (thread.computing || ElapsedNow() > journal.changed_at + kReactionMax);
-  if (thread.computing) return Activity::kPaused;
+  const absl::Duration now = ElapsedNow();
+  thread.running_since =
+      activity == Activity::kRunning ? std::min(thread.running_since, now) : absl::InfiniteDuration();
+  if (now > thread.running_since + kReactionMax) return Activity::kPaused;
   if (activity == Activity::kGone && !thread.managed) journal.threads.erase(id);
   return activity;
+}
+
+NativeWaits CombineWaits(const std::vector<ThreadSample>& samples) {
+  NativeWaits all;
+  for (const ThreadSample& sample : samples) {
+    all.deadline = std::min(all.deadline, sample.waits.deadline);
+    all.opaque |= sample.waits.opaque || sample.activity == Activity::kRunning;
+    all.locking |= sample.waits.locking;
+  }
+  return all;
 }
 
 }  // namespace
 
 Activity HandlerObserver::Observe(Journal& journal) {
+  waits_ = {};
   std::vector<pid_t> ids;
   for (const auto& [id, thread] : journal.threads) {
     if (thread.place == Participant::Place::kTransit) return Activity::kRunning;
@@ -41,6 +53,7 @@ Activity HandlerObserver::Observe(Journal& journal) {
   Activity highest = Activity::kWaiting;
   for (size_t i = 0; i < ids.size(); ++i) highest = std::max(highest, Classify(journal, ids[i], samples[i].activity));
   if (highest == Activity::kRunning) return highest;
+  waits_ = CombineWaits(samples);
 
   if (std::exchange(blocked_version_, version) != version) blocked_at_ = ElapsedNow();
   // The first threads are older than the journal.

@@ -13,8 +13,11 @@ class HandlerObserver {
   // The highest activity of the handler's threads outside steps, and at least kWaiting. Releases the lock meanwhile,
   // and returns kRunning if the journal has changed.
   Activity Observe(Journal& journal) ABSL_EXCLUSIVE_LOCKS_REQUIRED(journal.mu);
+  // As of the last Observe that did not return kRunning.
+  const NativeWaits& waits() const { return waits_; }
 
  private:
+  NativeWaits waits_;
   // When the known threads were first seen blocked, at this version of the journal. Later threads are not theirs.
   absl::Duration blocked_at_;
   uint64_t blocked_version_ = 0;

@@ -19,11 +19,10 @@ struct Participant {
   Place place = Place::kHandler;
   // The handler's thread or one of its branches. The library knows who receives the results of such a thread.
   bool managed = false;
-  bool served = false;  // it has received an outcome
   bool suspended = false;
   bool joined_failure = false;  // its latest call was a Parallel with a failed branch
-  // It has run for so long that the others no longer wait for it to block.
-  bool computing = false;
+  // Since when it has been running outside steps whenever it was observed.
+  absl::Duration running_since = absl::InfiniteDuration();
 };
 
 }  // namespace penstock::steps

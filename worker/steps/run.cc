@@ -20,12 +20,22 @@ namespace {
 
 using RunRecord = v1::ApplyStepRequest::Run;
 
-// Requests a stop at a deadline, unless it is destroyed first.
+// A body that honors its stop token has returned within this time.
+constexpr absl::Duration kStopGrace = absl::Seconds(1);
+
+// Requests a stop at a deadline, unless it is destroyed first. The body may refer to its caller's stack, so the step
+// cannot end without it.
 class StopTimer {
  public:
-  StopTimer(std::stop_source& source, absl::Duration deadline)
-      : thread_([this, &source, deadline] {
-          if (WaitUntil(deadline)) source.request_stop();
+  StopTimer(StepCall& call, std::stop_source& source, absl::Duration deadline)
+      : thread_([this, &call, &source, deadline] {
+          if (!WaitUntil(deadline)) return;
+          source.request_stop();
+          if (!WaitUntil(ElapsedNow() + kStopGrace)) return;
+          call.journal().connection.Warn("stuck-step",
+                                         "step " + call.name() +
+                                             " has timed out, but cannot fail until its body returns; let the body "
+                                             "take a std::stop_token, and return once a stop is requested");
         }) {}
   ~StopTimer() {
     {
@@ -73,7 +83,7 @@ std::optional<BodyError> CallBody(StepCall& call, const BodyFunction& function, 
   std::optional<BodyError> error;
   try {
     std::optional<StopTimer> timer;
-    if (timeout != absl::InfiniteDuration()) timer.emplace(source, deadline);
+    if (timeout != absl::InfiniteDuration()) timer.emplace(call, source, deadline);
     const Body::Scope scope(&body);
     value = function(source.get_token());
     if (!value.ok()) error.emplace(value.status());
@@ -118,8 +128,8 @@ absl::StatusOr<StepValue> CompleteRun(StepCall& call, v1::ApplyStepRequest& requ
   if (!connection.context().cancelled()) RETURN_IF_ERROR(connection.halt_status());
   RETURN_IF_ERROR(call.RejectIf(RequireUtf8("content_type", request.run().result().content_type())));
   if (connection.broker_is_old() && !request.run().follow_ups().empty()) {
-    connection.Warn("the broker is too old to store the follow-up tasks of step " + call.name() +
-                    ", so a replay loses them; upgrade it, or enqueue them after the step");
+    connection.Warn("old-broker", "the broker is too old to store the follow-up tasks of step " + call.name() +
+                                      ", so a replay loses them; upgrade it, or enqueue them after the step");
   }
   RETURN_IF_ERROR(call.Apply(request));
   RETURN_IF_ERROR(call.AwaitOutcome());

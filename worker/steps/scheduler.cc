@@ -4,7 +4,6 @@
 #include <utility>
 #include <vector>
 
-#include "client/proto_time.h"
 #include "worker/steps/observer.h"
 
 namespace penstock::steps {
@@ -13,9 +12,8 @@ namespace {
 constexpr absl::Duration kPollInterval = absl::Seconds(1);
 // A longer backoff suspends the task.
 constexpr absl::Duration kLocalBackoffMax = absl::Seconds(1);
-// How long a paused thread delays the next outcome, because it may be polling futures, and how long a suspension.
+// How long a paused thread delays the next outcome, because it may be polling futures.
 constexpr absl::Duration kPauseBeforeOutcome = absl::Milliseconds(50);
-constexpr absl::Duration kPauseBeforeSuspension = absl::Seconds(5);
 // Threads do not report that they block, so the scheduler looks at them at growing intervals.
 constexpr absl::Duration kLookIntervalMin = absl::Microseconds(100);
 constexpr absl::Duration kLookIntervalMax = absl::Milliseconds(50);
@@ -81,18 +79,27 @@ OpenStep* NextInHistory(Journal& journal) ABSL_EXCLUSIVE_LOCKS_REQUIRED(journal.
   return next;
 }
 
-std::string MarkerName(uint32_t after_sequence) { return "(lost race after " + std::to_string(after_sequence) + ")"; }
+Races::Moment MomentOf(Journal& journal, const NativeWaits& waits, const v1::Step* outcome)
+    ABSL_EXCLUSIVE_LOCKS_REQUIRED(journal.mu) {
+  return {outcome, journal.seen, waits, journal.started_at, journal.changed_at, ElapsedNow()};
+}
+
+bool Proceeds(Journal& journal, Races::Verdict verdict, const OpenStep& step)
+    ABSL_EXCLUSIVE_LOCKS_REQUIRED(journal.mu) {
+  if (verdict == Races::Verdict::kUnsure) {
+    journal.QueueWarning("native-timer", "runs may disagree on whether step " + step.name +
+                                             " beat a native timer, a polling loop or work outside steps; use Select "
+                                             "or the step's timeout, and move other work into steps");
+  }
+  return verdict != Races::Verdict::kHold;
+}
 
 // Returns true if it has released the lock to store a marker.
-bool StoreLostRace(Journal& journal) ABSL_EXCLUSIVE_LOCKS_REQUIRED(journal.mu) {
-  if (journal.race.has_waiters()) journal.race.Observe(journal.threads);
-  if (!journal.race.lost() || journal.history.Contains(MarkerName(journal.seen))) return false;
-  v1::ApplyStepRequest request;
-  request.set_name(MarkerName(journal.seen));
-  request.mutable_origin()->set_after_sequence(journal.seen);
-  SetProto(ElapsedNow() - journal.started_at, request.mutable_origin()->mutable_delay());
-  request.mutable_run();
-  journal.Apply(request.name(), request).IgnoreError();  // an error has halted the run
+bool StoreRaceMarker(Journal& journal, const Races::Moment& moment, const OpenStep& step)
+    ABSL_EXCLUSIVE_LOCKS_REQUIRED(journal.mu) {
+  v1::ApplyStepRequest marker;
+  if (Proceeds(journal, journal.races.Record(moment, &marker), step)) return false;
+  journal.Apply(marker.name(), marker).IgnoreError();  // an error has halted the run
   return true;
 }
 
@@ -102,12 +109,6 @@ bool HasCaughtUp(Journal& journal, uint32_t sequence) ABSL_EXCLUSIVE_LOCKS_REQUI
   const std::optional<absl::Duration> delay = journal.history.UncalledDelay(0, sequence);
   if (!delay) return true;
   const bool overdue = ElapsedNow() > journal.changed_at + *delay + kReplayGrace;
-  if (const std::string marker = MarkerName(journal.seen);
-      journal.history.Contains(marker) && !journal.history.WasCalled(marker)) {
-    journal.race.Observe(journal.threads);
-    if (journal.race.lost() || overdue) journal.history.Claim(marker, v1::STEP_KIND_RUN);
-    return false;
-  }
   // Without a delay, the calls came from managed threads. If those are all in steps, the code has changed.
   const auto in_step = [](const auto& entry) { return entry.second.place == Participant::Place::kStep; };
   if (*delay == absl::ZeroDuration() && std::all_of(journal.threads.begin(), journal.threads.end(), in_step))
@@ -136,11 +137,17 @@ void Deliver(Journal& journal, HandlerObserver& observer, OpenStep& step) ABSL_E
   if (!HasCaughtUp(journal, sequence - 1)) return;
   const bool continues_sequence = step.thread->id == journal.seen_by && sequence == journal.seen + 1 &&
                                   stored.state() == v1::STEP_STATE_COMPLETED && !step.stop.stop_possible() &&
-                                  !journal.failures.any_open() && !journal.race.has_waiters();
-  if (!continues_sequence && !HasReacted(journal, observer.Observe(journal))) return;
-  if (StoreLostRace(journal)) return;
+                                  !journal.failures.any_open();
+  const bool may_race = journal.native && journal.threads.size() > 1;
+  if (!continues_sequence || may_race) {
+    const Activity activity = observer.Observe(journal);
+    if (continues_sequence ? activity == Activity::kRunning : !HasReacted(journal, activity)) return;
+  }
+  const Races::Moment moment = MomentOf(journal, may_race ? observer.waits() : NativeWaits(), &stored);
+  if (may_race && (!Proceeds(journal, journal.races.Replay(moment), step) || StoreRaceMarker(journal, moment, step)))
+    return;
+  journal.races.OnDelivery(moment);
   journal.seen = std::max(journal.seen, sequence);
-  step.thread->served = true;
   journal.seen_at = ElapsedNow();
   journal.seen_by = step.thread->id;
   if (!step.thread->managed) journal.last_race = journal.seen;
@@ -194,7 +201,7 @@ void SuspendRun(Journal& journal, Activity activity) ABSL_EXCLUSIVE_LOCKS_REQUIR
   const std::string warning = "suspending on step " + journal.awaited.front() +
                               " while a thread of the handler is busy or in a timed wait; native timers do not survive "
                               "a suspension, so use Select or the timeout of WaitForSignal";
-  Unlocked(journal.mu, [&] { journal.connection.Warn(warning); });
+  journal.QueueWarning("native-timer", warning);
 }
 
 void PollOrSuspend(Journal& journal, HandlerObserver& observer) ABSL_EXCLUSIVE_LOCKS_REQUIRED(journal.mu) {
@@ -203,8 +210,10 @@ void PollOrSuspend(Journal& journal, HandlerObserver& observer) ABSL_EXCLUSIVE_L
   const auto is_starting = [](const OpenStep* step) { return step->phase == OpenStep::Phase::kStarting; };
   if (std::any_of(journal.open.begin(), journal.open.end(), is_starting)) return;
   const Activity activity = observer.Observe(journal);
-  if (journal.native && activity == Activity::kPaused) journal.race.Observe(journal.threads);
   if (!HasReacted(journal, activity)) return;
+  const bool may_race = journal.native && journal.threads.size() > 1;
+  const Races::Moment moment = MomentOf(journal, observer.waits(), nullptr);
+  if (may_race && !Proceeds(journal, journal.races.Replay(moment), *journal.driver)) return;
   const bool idle = IsIdle(journal, activity);
 
   v1::ApplyStepRequest request;
@@ -216,7 +225,7 @@ void PollOrSuspend(Journal& journal, HandlerObserver& observer) ABSL_EXCLUSIVE_L
                         std::any_of(journal.open.begin(), journal.open.end(), lacks_sequence) ||
                         (journal.history.signal_available() && !request.poll().waits().empty());
   if (!has_news || journal.last_poll == poll) {
-    if (idle && StoreLostRace(journal)) return;
+    if (idle && may_race && StoreRaceMarker(journal, moment, *journal.driver)) return;
     if (idle) return SuspendRun(journal, activity);
     if (ElapsedNow() < journal.polled_at + kPollInterval) return;
   }
@@ -255,6 +264,7 @@ absl::Status Park(Journal& journal, OpenStep& step) {
     journal.driver = successor == journal.open.rend() ? nullptr : *successor;
     journal.Changed();
   }
+  journal.SendWarnings();
   return step.verdict;
 }
 

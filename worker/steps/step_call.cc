@@ -18,8 +18,6 @@ namespace penstock::steps {
 namespace {
 
 constexpr size_t kNameBytesMax = 256;
-// How long the first body of a thread waits to see whether its creator puts a timeout on it.
-constexpr absl::Duration kCreatorPatience = absl::Milliseconds(20);
 
 // The broker checks the name too, but only after the step's body has run.
 absl::Status CheckStepName(const std::string& name) {
@@ -99,7 +97,7 @@ absl::Status StepCall::Claim() {
     return RejectIf(absl::InvalidArgumentError("the name is used twice in one run; give each step a unique name"));
   }
   stored_ = journal_.history.Contains(name());
-  open_.entry = &journal_.history.Claim(name(), open_.kind);
+  open_.entry = &journal_.history.Claim(name(), open_.kind, journal_.seen);
   position_ = journal_.open.insert(journal_.open.end(), &open_);
   step_ = open_.entry->step;
   journal_.native |= stop().stop_possible();
@@ -107,7 +105,9 @@ absl::Status StepCall::Claim() {
 
   open_.origin.set_after_sequence(journal_.seen);
   // A missing delay tells replays that the call comes from a thread that they know.
-  const absl::Duration delay = ElapsedNow() - journal_.seen_at;
+  // A replay skips the time of earlier steps, so a timer that began before them takes longer.
+  const absl::Duration now = ElapsedNow();
+  const absl::Duration delay = now - (journal_.races.EarlierTimerIsDue(now) ? journal_.started_at : journal_.seen_at);
   if (journal_.native || (journal_.threads.size() > 1 && delay > kReplayGrace / 4)) {
     SetProto(std::max(delay, absl::Milliseconds(1)), open_.origin.mutable_delay());
   }
@@ -117,18 +117,24 @@ absl::Status StepCall::Claim() {
       "its kind changed from {} to {}; give the new step another name", KindName(step_.kind()), KindName(open_.kind))));
 }
 
-// Earlier runs may have called other steps in place of this new one: because they had cancelled it, or because they had
-// caught another exception.
+// Earlier runs may have called other steps in place of this new one: because they had cancelled it, had caught
+// another exception, or had seen another winner of a race with a native timer.
 absl::Status StepCall::FollowStoredPath() {
   const uint32_t lossy = journal_.lossy_sequence;
-  if (lossy == 0 && (!stop().stop_possible() || journal_.gate_expired)) return absl::OkStatus();
+  const uint32_t seen = journal_.seen;
   const absl::Duration start = ElapsedNow();
-  while (const std::optional<absl::Duration> delay = journal_.history.UncalledDelay(lossy, journal_.seen)) {
+  // In a stalled replay, even a long timer can beat a stored outcome.
+  const bool stalled = journal_.native && open_.thread->managed && start > journal_.seen_at + 2 * kReplayGrace;
+  const bool raced = lossy == 0 && (stalled || journal_.races.IsDoubted(seen));
+  if (lossy == 0 && !raced && (!stop().stop_possible() || journal_.gate_expired)) return absl::OkStatus();
+  while (const std::optional<absl::Duration> delay =
+             journal_.history.UncalledDelay(raced ? seen : lossy, raced ? UINT32_MAX : seen)) {
     if (stop().stop_requested()) break;
     const bool alone = *delay == absl::ZeroDuration() && journal_.threads.size() == 1;
     const absl::Duration left = start + *delay + kReplayGrace - ElapsedNow();
     if (alone || left <= absl::ZeroDuration()) {
       if (lossy != 0) return journal_.RejectDivergence();
+      if (raced) return journal_.FailRace();
       journal_.gate_expired = !alone;
       break;
     }
@@ -179,11 +185,6 @@ absl::Status StepCall::EnterBody() {
   open_.phase = OpenStep::Phase::kInBody;
   open_.thread->place = Participant::Place::kStep;
   journal_.Changed();
-  if (open_.thread->managed) return absl::OkStatus();
-  const absl::Duration deadline = ElapsedNow() + kCreatorPatience;
-  while (!journal_.race.Observe(journal_.threads) && !open_.thread->served && ElapsedNow() < deadline) {
-    open_.wake.WaitFor(journal_.mu, kCreatorPatience / 10);
-  }
   return absl::OkStatus();
 }
 

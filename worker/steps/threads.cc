@@ -9,9 +9,12 @@
 #include <cerrno>
 #include <cstdio>
 #include <cstdlib>
+#include <ctime>
 #include <string>
 #include <string_view>
 #include <vector>
+
+#include "common/clock.h"
 
 namespace penstock::steps {
 namespace {
@@ -34,6 +37,23 @@ const char* TextAfter(const std::string& text, std::string_view label) {
 
 bool ThreadExists(pid_t thread) { return syscall(SYS_tgkill, getpid(), thread, 0) == 0 || errno != ESRCH; }
 
+constexpr ThreadSample kOpaquePause = {.activity = Activity::kPaused, .waits = {.opaque = true}};
+
+// Reads the timeout argument of a futex call through /proc, which is safe even if its thread has exited.
+ThreadSample SampleTimedWait(unsigned long operation, unsigned long address) {
+  if ((static_cast<int>(operation) & FUTEX_CMD_MASK) != FUTEX_WAIT_BITSET) return kOpaquePause;  // a relative timeout
+  const int memory = open("/proc/self/mem", O_RDONLY | O_CLOEXEC);
+  if (memory < 0) return kOpaquePause;
+  timespec until = {};
+  const ssize_t size = pread(memory, &until, sizeof until, static_cast<off_t>(address));
+  close(memory);
+  if (size != sizeof until) return kOpaquePause;
+  timespec now = {};
+  clock_gettime((operation & FUTEX_CLOCK_REALTIME) != 0 ? CLOCK_REALTIME : CLOCK_MONOTONIC, &now);
+  const absl::Duration left = absl::DurationFromTimespec(until) - absl::DurationFromTimespec(now);
+  return {.activity = Activity::kPaused, .waits = {.deadline = ElapsedNow() + left}};
+}
+
 ThreadSample SampleSleeper(pid_t thread) {
   const std::string call = ReadThreadFile(thread, "syscall");
   if (call.starts_with("running") || call.starts_with("-1")) return {Activity::kRunning};
@@ -43,11 +63,14 @@ ThreadSample SampleSleeper(pid_t thread) {
   unsigned long value = 0;
   unsigned long timeout = 0;
   if (std::sscanf(call.c_str(), "%ld %*x %lx %lx %lx", &number, &operation, &value, &timeout) != 4) {
-    return {Activity::kPaused};
+    return kOpaquePause;
   }
-  const bool locks_mutex = operation == FUTEX_WAIT_PRIVATE && value == 2;
-  if (number != SYS_futex || locks_mutex) return {Activity::kPaused};
-  return {.activity = timeout == 0 ? Activity::kWaiting : Activity::kPaused, .timed = timeout != 0};
+  if (number != SYS_futex) return kOpaquePause;
+  if (operation == FUTEX_WAIT_PRIVATE && value == 2) return {.activity = Activity::kPaused, .waits = {.locking = true}};
+  if (timeout == 0) return {Activity::kWaiting};
+  const ThreadSample sample = SampleTimedWait(operation, timeout);
+  // The argument was valid only if the thread is still in the call.
+  return ReadThreadFile(thread, "syscall") == call ? sample : ThreadSample{Activity::kRunning};
 }
 
 // Oldest first.
@@ -71,7 +94,7 @@ pid_t CurrentThreadId() {
 
 ThreadSample SampleThread(pid_t thread) {
   const std::string status = ReadThreadFile(thread, "status");
-  if (status.empty()) return {ThreadExists(thread) ? Activity::kPaused : Activity::kGone};
+  if (status.empty()) return ThreadExists(thread) ? kOpaquePause : ThreadSample{Activity::kGone};
   if (*TextAfter(status, "\nState:\t") != 'S') return {Activity::kRunning};
   const ThreadSample sample = SampleSleeper(thread);
   if (sample.activity != Activity::kWaiting) return sample;

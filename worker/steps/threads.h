@@ -18,11 +18,22 @@ enum class Activity {
   kRunning,
 };
 
+// What paused threads wait for.
+struct NativeWaits {
+  absl::Duration deadline = absl::InfiniteDuration();  // of the earliest timed wait, by ElapsedNow
+  bool opaque = false;                                 // a sleep, I/O or a computation, whose end is unknown
+  bool locking = false;                                // a contended mutex
+
+  bool timed() const { return deadline != absl::InfiniteDuration(); }
+  // Whether a thread can continue without an outcome.
+  bool racing() const { return timed() || opaque; }
+};
+
 struct ThreadSample {
   Activity activity = Activity::kRunning;
   uint64_t switches = 0;  // of a waiting thread; changes whenever it has run
-  bool timed = false;     // it waits for another thread, with a timeout
-  bool operator==(const ThreadSample&) const = default;
+  NativeWaits waits = {};
+  bool operator==(const ThreadSample& other) const { return activity == other.activity && switches == other.switches; }
 };
 
 pid_t CurrentThreadId();

@@ -15,14 +15,14 @@ penstock_test(worker_session_test
   DEPENDS penstock_worker
   LABELS quick)
 penstock_test(worker_test
-  SOURCES worker_test.cc
+  SOURCES hazards_test.cc worker_test.cc
   DEPENDS penstock_client penstock_test_broker penstock_worker
   LABELS quick)
 penstock_test(worker_steps_test
-  SOURCES steps_test.cc
+  SOURCES step_races_test.cc steps_test.cc
   DEPENDS penstock_client penstock_test_broker penstock_worker
   LABELS quick)
 penstock_test(worker_step_threads_test
-  SOURCES step_errors_test.cc step_threads_test.cc
+  SOURCES races_test.cc step_errors_test.cc step_threads_test.cc
   DEPENDS penstock_worker_core
   LABELS quick tsan)

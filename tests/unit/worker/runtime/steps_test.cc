@@ -1,88 +1,9 @@
 // Durable handlers against a TestBroker. tests/features/replay covers the order of concurrent steps.
 
-#include <atomic>
-#include <future>
-#include <latch>
-#include <thread>
-
-#include "absl/time/clock.h"
-#include "broker/test_broker.h"
-#include "client/client.h"
-#include "common/clock.h"
-#include "common/status.h"
-#include "gmock/gmock.h"
-#include "gtest/gtest.h"
-#include "worker/steps/threads.h"
-#include "worker/worker.h"
+#include "absl/cleanup/cleanup.h"
+#include "tests/unit/worker/runtime/steps_fixture.h"
 
 namespace penstock::steps_test {
-
-using ::testing::ElementsAre;
-using ::testing::HasSubstr;
-
-constexpr absl::Duration kPatience = absl::Seconds(60);
-
-void Until(const std::function<bool()>& condition) {
-  const absl::Duration deadline = ElapsedNow() + kPatience;
-  while (!condition()) {
-    ASSERT_LT(ElapsedNow(), deadline);
-    absl::SleepFor(absl::Milliseconds(2));
-  }
-}
-
-absl::Status NoCourier() { return absl::UnavailableError("no courier"); }
-
-class DurableStepsTest : public ::testing::Test {
- protected:
-  void Start(const std::function<absl::Status(TaskContext&)>& handler) {
-    worker_.RegisterRaw("flow", [this, handler](TaskContext& context, std::string_view) {
-      ++runs_;
-      return Outcome::FromStatus(handler(context));
-    });
-    worker_.RegisterRaw("child", [this](TaskContext&, std::string_view payload) {
-      ++children_;
-      return Outcome::FromStatus(payload == "fail" ? absl::NotFoundError("no stock") : absl::OkStatus());
-    });
-    ASSERT_TRUE(worker_.Start().ok());
-    id_ = client_->Enqueue("q", "flow", "", {.max_attempts = 3, .initial_backoff = absl::Milliseconds(1)}).value();
-  }
-  void UntilBlocked(int runs = 1) {
-    Until([&] { return runs_ >= runs && client_->GetTask(id_).value().state == TaskState::kBlocked; });
-  }
-  void Wake(int runs = 1) {
-    UntilBlocked(runs);
-    ASSERT_TRUE(client_->SignalTask(id_, "go", {.data = "ann"}).ok());
-  }
-  // The error's message, or "completed".
-  std::string End() {
-    const TaskInfo task = client_->WaitTask(id_, kPatience).value();
-    return task.state == TaskState::kCompleted
-               ? "completed"
-               : task.attempts.back().error_type + ": " + task.attempts.back().error_message;
-  }
-  StepInfo Stored(TaskId task, const std::string& name) {
-    const WorkflowInfo workflow = client_->GetWorkflow(task).value();
-    for (const StepInfo& step : workflow.steps) {
-      if (step.name == name) return step;
-    }
-    return {};
-  }
-  std::vector<std::string> Logged() {
-    std::vector<std::string> lines;
-    const TaskLog log = client_->ListTaskLogLines(id_).value();
-    for (const auto& line : log.lines) lines.push_back(line.text);
-    return lines;
-  }
-  absl::Status FailOnce() { return ++bodies_ == 1 ? NoCourier() : absl::OkStatus(); }
-
-  std::atomic<int> runs_ = 0;
-  std::atomic<int> bodies_ = 0;
-  std::atomic<int> children_ = 0;
-  TaskId id_;
-  const std::unique_ptr<TestBroker> broker_ = TestBroker::Start({.time_runs = true}).value();
-  const std::shared_ptr<Client> client_ = Client::Connect(broker_->address()).value();
-  Worker worker_{{.broker = broker_->address(), .queues = {"q"}, .concurrency = 4}};
-};
 
 TEST_F(DurableStepsTest, SagaRetriesItsCompensationButNotTheHandledStep) {
   Start([&](TaskContext& context) {
@@ -239,62 +160,35 @@ TEST_F(DurableStepsTest, BodyCanWaitForAnInnerStep) {
   EXPECT_EQ(End(), "completed");
 }
 
-TEST_F(DurableStepsTest, NativeTimeoutAroundAWaitWinsAgainInAReplay) {
+TEST_F(DurableStepsTest, BodyThatIgnoresItsTimeoutWarns) {
   Start([&](TaskContext& context) {
-    std::stop_source stop;
-    auto early = std::async(std::launch::async, [&] {
-      return context.WithStopToken(stop.get_token()).WaitForSignal("early", {.signal = "go"});
-    });
-    EXPECT_EQ(early.wait_for(std::chrono::milliseconds(100)), std::future_status::timeout);
-    stop.request_stop();
+    return context.Step("slow", {.max_attempts = 1, .timeout = absl::Milliseconds(1)},
+                        [&] { Until([&] { return !client_->ListTaskLogLines(context.id()).value().lines.empty(); }); });
+  });
+  EXPECT_THAT(End(), HasSubstr("timed out"));
+  EXPECT_THAT(Logged(), ElementsAre(HasSubstr("[warning stuck-step]")));
+}
+
+TEST_F(DurableStepsTest, RenamedStepWarns) {
+  Start([&](TaskContext& context) {
+    RETURN_IF_ERROR(context.Step(runs_ == 1 ? "charge" : "pay", [] {}));
     return context.WaitForSignal("go").status();
   });
   Wake();
   EXPECT_EQ(End(), "completed");
+  EXPECT_THAT(Logged(), ElementsAre(HasSubstr("step pay started in place of the stored step charge")));
 }
 
-TEST_F(DurableStepsTest, NativeTimeoutWinsAgainIfTheHandlerThenJoinsTheLoser) {
+TEST_F(DurableStepsTest, SuspensionStartsNoCompensation) {
   Start([&](TaskContext& context) {
-    std::latch release(1);
-    auto slow = std::async(std::launch::async, [&, handler = steps::CurrentThreadId()] {
-      Until([&] { return bodies_ > 0 || steps::SampleThread(handler).activity == steps::Activity::kPaused; });
-      return context.Step("slow", [&] {
-        ++bodies_;
-        release.wait();
-      });
-    });
-    do {
-      EXPECT_EQ(slow.wait_for(std::chrono::milliseconds(500)), std::future_status::timeout);
-    } while (bodies_ == 0);
-    release.count_down();
-    RETURN_IF_ERROR(slow.get());
-    return context.WaitForSignal("go").status();
+    const absl::Cleanup release = [&] { context.Step("release", [&] { ++bodies_; }).IgnoreError(); };
+    if (!context.WaitForSignal("go").ok()) return context.Step("refund", [] { ADD_FAILURE(); });
+    return context.Step("use", [&] { EXPECT_EQ(bodies_, 0); });
   });
   Wake();
   EXPECT_EQ(End(), "completed");
-}
-
-TEST_F(DurableStepsTest, LongNativeTimeoutAroundAWaitWarnsInDepth) {
-  Start([&](TaskContext& context) {
-    auto reply = std::async(std::launch::async, [&] { return context.WaitForSignal("go").status(); });
-    reply.wait_for(std::chrono::hours(1));
-    return reply.get();
-  });
-  Wake();
-  EXPECT_EQ(End(), "completed");
-  EXPECT_THAT(Logged(), ElementsAre(HasSubstr("use Select")));
-}
-
-TEST_F(DurableStepsTest, UncancelledLoserYieldsTheSignalAndWarns) {
-  Start([&](TaskContext& context) {
-    const auto loser = std::async(std::launch::async, [&] { return context.WaitForSignal("loser", {.signal = "go"}); });
-    return context.WaitForSignal("go").status();
-  });
-  Until([&] { return Stored(id_, "loser").state == StepState::kRunning; });
-  Wake();
-  Until([&] { return !Logged().empty(); });
-  EXPECT_THAT(Logged(), ElementsAre(HasSubstr("WithStopToken")));
-  EXPECT_EQ(Stored(id_, "go").state, StepState::kCompleted);
+  EXPECT_EQ(bodies_, 1);
+  EXPECT_THAT(Logged(), ElementsAre());
 }
 
 }  // namespace penstock::steps_test

@@ -1,0 +1,118 @@
+// What the C++ library rejects or warns about, against a TestBroker.
+
+#include <cmath>
+#include <latch>
+
+#include "broker/test_broker.h"
+#include "client/client.h"
+#include "client/json.h"
+#include "common/warnings/filter.h"
+#include "common/warnings/log.h"
+#include "gmock/gmock.h"
+#include "google/protobuf/struct.pb.h"
+#include "gtest/gtest.h"
+#include "worker/worker.h"
+
+namespace penstock::hazards_test {
+
+using google::protobuf::ListValue;
+using ::testing::HasSubstr;
+
+class HazardsTest : public ::testing::Test {
+ protected:
+  HazardsTest() { ResetWarningsForTest(); }
+
+  // Returns the task's log and error.
+  std::string Process(const std::string& type, const ListValue& payload) {
+    const TaskId id = client_->Enqueue("q", type, payload).value();
+    const TaskInfo task = client_->WaitTask(id, absl::Minutes(1)).value();
+    std::string text = task.state == TaskState::kDead ? "dead: " + task.attempts.back().error_message : "";
+    const TaskLog log = client_->ListTaskLogLines(id).value();
+    for (const TaskLogLine& line : log.lines) text += line.text;
+    return text;
+  }
+
+  const std::unique_ptr<TestBroker> broker_ = TestBroker::Start().value();
+  const std::shared_ptr<Client> client_ = Client::Connect(broker_->address()).value();
+  Worker worker_{{.broker = broker_->address(), .queues = {"q"}}};
+};
+
+TEST_F(HazardsTest, UnknownFieldsFollowTheHandlersOption) {
+  const auto echo = [](TaskContext&, const ListValue& request) { return request; };
+  for (const char* type : {"warn", "muted"}) worker_.Register<ListValue, ListValue>(type, echo);
+  worker_.Register<ListValue, ListValue>("ignore", echo, {.unknown_fields = UnknownFields::kIgnore});
+  worker_.RegisterBatch<ListValue, ListValue>("reject", [](auto tasks) { return std::vector<ListValue>(tasks.size()); },
+                                              {.unknown_fields = UnknownFields::kReject});
+  ASSERT_TRUE(worker_.Start().ok());
+  ASSERT_TRUE(IgnoreWarning("unknown-fields", "muted").ok());
+  EXPECT_TRUE(absl::IsInvalidArgument(IgnoreWarning("unknown-field")));
+  ListValue payload;
+  auto& nested = (*payload.add_values()->mutable_struct_value()->mutable_fields())["refund"];
+  for (const char* type : {"warn", "reject"}) EXPECT_EQ(Process(type, payload), "");
+
+  google::protobuf::Value::GetReflection()->MutableUnknownFields(&nested)->AddVarint(77, 5);
+  EXPECT_THAT(Process("warn", payload),
+              ::testing::ContainsRegex("77 of google.protobuf.Value.*warning unknown-fields"));
+  for (const char* type : {"warn", "muted", "ignore"}) EXPECT_EQ(Process(type, payload), "");
+  EXPECT_THAT(Process("reject", payload), HasSubstr("dead: the payload has fields"));
+}
+
+TEST_F(HazardsTest, UpsertWarnsOnlyIfItResetsASetting) {
+  const NewSchedule daily{.name = "daily", .times = {.cron = "@daily"}, .task = {"q", "t"}};
+  NewSchedule tuned = daily;
+  tuned.task.options.max_attempts = 3;
+  for (const NewSchedule& schedule : {daily, tuned, tuned}) ASSERT_TRUE(client_->Schedules().Upsert(schedule).ok());
+  for (const uint32_t limit : {1, 2}) {
+    ASSERT_TRUE(client_->Throttles().Upsert({.name = "api", .types = {"t"}, .max_running = limit}).ok());
+  }
+  for (const char* name : {"daily", "api"}) EXPECT_TRUE(IsWarningDue("upsert-resets-setting", name));
+  ASSERT_TRUE(client_->Schedules().Upsert(daily).ok());
+  ASSERT_TRUE(client_->Throttles().Upsert({.name = "api", .max_running = 2}).ok());
+  for (const char* name : {"daily", "api"}) EXPECT_FALSE(IsWarningDue("upsert-resets-setting", name));
+}
+
+TEST_F(HazardsTest, VarySelectsTheHeadersOfACacheKey) {
+  const auto enqueue = [&](const char* tenant, const char* request, const std::vector<std::string>& vary) {
+    return client_
+        ->Enqueue("q", "t", "",
+                  {.headers = {{"tenant", tenant}, {"request", request}},
+                   .cache = CacheOptions{.ttl = absl::Hours(1), .vary = vary}})
+        .value();
+  };
+  EXPECT_EQ(enqueue("a", "1", {"tenant"}), enqueue("a", "2", {"tenant"}));
+  EXPECT_NE(enqueue("a", "1", {"tenant"}), enqueue("b", "1", {"tenant"}));
+  EXPECT_EQ(enqueue("a", "1", {}), enqueue("b", "2", {}));
+}
+
+TEST_F(HazardsTest, ShutdownDoesNotRequeueASingleAttempt) {
+  std::latch started(1);
+  Worker worker({.broker = broker_->address(), .queues = {"q"}, .drain_grace = absl::ZeroDuration()});
+  worker.RegisterRaw("charge", [&](TaskContext& context, std::string_view) {
+    started.count_down();
+    context.WaitForCancel(absl::Minutes(1));
+    return Outcome::Cancelled();
+  });
+  ASSERT_TRUE(worker.Start().ok());
+  const TaskId id = client_->Enqueue("q", "charge", "", {.max_attempts = 1}).value();
+  started.wait();
+  worker.Stop();
+  EXPECT_EQ(client_->GetTask(id).value().state, TaskState::kDead);
+}
+
+TEST(EncodeJsonTest, NamesAFieldWithNan) {
+  EXPECT_EQ(EncodeJson({{"amount", 1.5}}).value(), R"({"amount":1.5})");
+  EXPECT_EQ(EncodeJson({{"amount", NAN}}).status().message(), "payload/amount: JSON has no NaN or infinity");
+}
+
+TEST(WarningFilterTest, LimitsRepetitionsAndSubjects) {
+  WarningFilter filter("off, some:a:b");
+  EXPECT_FALSE(filter.Admit("off", "x", {}));
+  EXPECT_FALSE(filter.Admit("some", "a:b", {}));
+  size_t admitted = 0;
+  for (int i = 0; i < 1'100; ++i) admitted += filter.Admit("some", std::to_string(i), {}) ? 1 : 0;
+  EXPECT_EQ(admitted, WarningFilter::kMaxSubjects + 1);
+  EXPECT_FALSE(filter.Admit("some", "0", absl::Minutes(59)));
+  EXPECT_TRUE(filter.Admit("some", "0", absl::Hours(1)));
+}
+
+}  // namespace penstock::hazards_test
