@@ -51,6 +51,7 @@ penstock_library(penstock_api
     tasks/task_reader.cc
     tasks/task_walk.cc
     tasks/task_watch.cc
+    tasks/header_update.cc
     tasks/update_task.cc
     tasks/wait_task.cc
     tasks/watch_task.cc

@@ -78,6 +78,9 @@ absl::StatusOr<int> UpdateTasks(CommandContext& context, const TaskUpdate& argum
       if (!request.has_revision()) request.set_revision(response.task().revision());
     }
     ASSIGN_OR_RETURN(const v1::UpdateTaskResponse response, Call(context, &TaskStub::UpdateTask, request));
+    for (const v1::Warning& warning : response.warnings()) {
+      context.Note(fmt::format("{} [warning {}]", warning.message(), warning.code()));
+    }
     return PrintMessage(context, response, id, [&] {
       const absl::Time due = FromProto(response.run_time());
       return fmt::format("task {} updated (revision {}), {}\n", id, response.revision(),

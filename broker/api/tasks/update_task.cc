@@ -7,8 +7,10 @@
 
 #include "broker/api/calls.h"
 #include "broker/api/fields.h"
+#include "broker/api/tasks/header_update.h"
 #include "broker/api/tasks/task_walk.h"
 #include "broker/api/tasks/task_watch.h"
+#include "broker/api/warnings/convert.h"
 #include "broker/api/workflows/permissions.h"
 #include "broker/api/workflows/specs.h"
 #include "common/status.h"
@@ -42,8 +44,8 @@ bool IsStart(std::string_view field) { return field == "run_time" || field == "d
 // task was changed in between, it begins again, unless the caller named a revision. Lives until it has answered.
 class TaskUpdater final : public std::enable_shared_from_this<TaskUpdater> {
  public:
-  TaskUpdater(ApiContext& context, const v1::UpdateTaskRequest& request, v1::UpdateTaskResponse* response, Call& call)
-      : context_(context), request_(request), response_(*response), call_(call) {}
+  TaskUpdater(Api& api, const v1::UpdateTaskRequest& request, v1::UpdateTaskResponse* response, Call& call)
+      : context_(api.context), warnings_(api.warnings), request_(request), response_(*response), call_(call) {}
 
   absl::Status Start() {
     ASSIGN_OR_RETURN(task_, CheckTaskId(FieldPath("task_id"), request_.task_id()));
@@ -82,6 +84,7 @@ class TaskUpdater final : public std::enable_shared_from_this<TaskUpdater> {
                                             task.revision(), request_.revision()));
     }
     if (task.spec().has_workflow() || task.spec().has_parent()) RETURN_IF_ERROR(CheckWorkflowChange(task.spec()));
+    if (Changes("headers")) WarnOfDroppedHeaders(task.spec());
     ASSIGN_OR_RETURN(Sized<UpdateTaskCommand> sized, ToCommand(request_, fields_, std::move(*task.mutable_spec()),
                                                                context_.limits, context_.WallNow()));
     sized.command.task = task_;
@@ -92,6 +95,19 @@ class TaskUpdater final : public std::enable_shared_from_this<TaskUpdater> {
   }
 
   bool Changes(std::string_view field) const { return std::count(fields_.begin(), fields_.end(), field) > 0; }
+
+  void WarnOfDroppedHeaders(const v1::TaskSpec& stored) {
+    response_.clear_warnings();
+    const size_t dropped = CountDroppedHeaders(request_, stored);
+    if (dropped == 0) return;
+    std::string message = fmt::format(
+        "an update of task {} replaced its headers and removed {} that it omitted; pass all headers that the task "
+        "needs, "
+        "or name single ones in the update mask as headers.NAME",
+        task_.ToString(), dropped);
+    ShowWarning(stored.queue(), {"dropped-headers", stored.type(), std::move(message), context_.WallNow()},
+                response_.add_warnings());
+  }
 
   // The checks that depend on the stored spec of a graph or a child.
   absl::Status CheckWorkflowChange(v1::TaskSpec spec) const {
@@ -113,6 +129,9 @@ class TaskUpdater final : public std::enable_shared_from_this<TaskUpdater> {
     const auto* update = std::get_if<UpdateReply>(&reply.value);
     if (update == nullptr)
       return call_.End(absl::InternalError("internal error: unexpected response from the broker core"));
+    for (const v1::Warning& warning : response_.warnings()) {
+      warnings_.Raise(warning.queue(), warning.code(), warning.subject(), warning.message());
+    }
     if (!update->warning.empty()) {
       v1::Warning& warning = *response_.add_warnings();
       warning.set_code("compensated-retry");
@@ -124,6 +143,7 @@ class TaskUpdater final : public std::enable_shared_from_this<TaskUpdater> {
   }
 
   ApiContext& context_;
+  WarningReporter& warnings_;
   const v1::UpdateTaskRequest& request_;
   v1::UpdateTaskResponse& response_;
   Call& call_;
@@ -138,7 +158,8 @@ absl::StatusOr<std::vector<std::string>> ChangedFields(const v1::UpdateTaskReque
   std::vector<std::string> fields;
   const FieldPath mask("update_mask");
   for (int i = 0; i < request.update_mask().paths_size(); ++i) {
-    const std::string& path = request.update_mask().paths(i);
+    std::string path = request.update_mask().paths(i);
+    if (path.starts_with(kHeaderPathPrefix)) path = "headers";
     if (std::find(Changeable().begin(), Changeable().end(), path) == Changeable().end()) {
       return BadField(FieldPath(mask, "paths", i), fmt::format("'{}' cannot be changed; updatable fields: {}",
                                                                CutEnd(path, 128), fmt::join(Changeable(), ", ")));
@@ -170,6 +191,8 @@ absl::StatusOr<Sized<UpdateTaskCommand>> ToCommand(const v1::UpdateTaskRequest& 
   for (const std::string& field : fields) {
     if (IsStart(field)) {
       starts_anew = true;
+    } else if (field == "headers") {
+      UpdateHeaders(request, &spec);
     } else {
       mask.add_paths(field);
     }
@@ -205,7 +228,7 @@ absl::StatusOr<Sized<UpdateTaskCommand>> ToCommand(const v1::UpdateTaskRequest& 
 }
 
 void UpdateTask(Api& api, const v1::UpdateTaskRequest& request, v1::UpdateTaskResponse* response, Call& call) {
-  const absl::Status status = std::make_shared<TaskUpdater>(api.context, request, response, call)->Start();
+  const absl::Status status = std::make_shared<TaskUpdater>(api, request, response, call)->Start();
   if (!status.ok()) call.End(status);
 }
 
