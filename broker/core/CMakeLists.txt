@@ -80,6 +80,9 @@ penstock_library(penstock_core
     pull/leases.cc
     pull/polls.cc
     tasks/lifecycle_pull.cc
+    tasks/lifecycle_parked.cc
+    tasks/lifecycle_unique.cc
+    stuck/holds.cc
     result_cache/enqueue.cc
     result_cache/entries.cc
     result_cache/key_warnings.cc

@@ -64,7 +64,7 @@ constexpr TaskField kTaskFields[] = {
      kNewOnly, 0, v1::UNIQUE_SCOPE_WAITING},
     {"--on-conflict keep|replace|debounce", "unique_key.conflict",
      "Choose what happens if the unique key is taken. keep: skip the enqueue; replace: overwrite the existing task "
-     "unless it was dispatched; debounce: overwrite it and also use the new start time",
+     "or follow a started task; debounce: overwrite it and also use the new start time",
      "", kNewOnly},
     TaskField{"--key KEY", "key", "Run the queue's tasks with this FIFO key one at a time, in order", "", kNewOnly}
         .ShownAs("key"),

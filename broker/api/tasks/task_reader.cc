@@ -134,7 +134,7 @@ absl::Status TaskReader::ShowRecord(TaskId task, const records::TaskRecord& reco
   out->set_state(ToProto(state));
   Show(record.create_time(), out->mutable_create_time());
   Show(record.run_time(), out->mutable_run_time());
-  if (record.run_time() >= flows::kIndefinite) out->clear_run_time();
+  if (record.run_time() >= flows::kIndefinite || record.run_time() == record.parked_until()) out->clear_run_time();
   if (record.has_journal() || !record.workflow_summary().empty()) out->set_is_workflow(true);
   out->set_attempt(static_cast<int32_t>(record.attempt()));
   out->set_lost_runs(record.lost_runs());

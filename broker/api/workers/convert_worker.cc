@@ -174,6 +174,7 @@ absl::Status ConvertOutcome(v1::TaskOutcome* from, const ApiLimits& limits, Time
     }
     case v1::TaskOutcome::kReleased:
       outcome->kind = OutcomeKind::kReleased;
+      if (from->released().has_interrupted()) outcome->interrupted = from->released().interrupted();
       return absl::OkStatus();
     case v1::TaskOutcome::kCancelled:
       outcome->kind = OutcomeKind::kCancelled;
@@ -399,6 +400,7 @@ void ToProto(const Refusal& refusal, v1::Refusal* out) {
   out->set_task_id(refusal.task.ToString());
   out->set_fencing_token(refusal.token.value());
   out->set_reason(static_cast<v1::Refusal::Reason>(refusal.reason));
+  out->set_permanent(refusal.permanent);
   out->set_message(refusal.reason == RefusalReason::kStaleLease        ? "this session no longer holds the lease"
                    : refusal.reason == RefusalReason::kAlreadyFinished ? "already finished under this lease"
                                                                        : refusal.message);

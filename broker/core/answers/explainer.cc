@@ -41,6 +41,8 @@ bool EndsByItself(const WaitReason& reason) {
     case Code::kBrokerStopping:
     case Code::kSuspect:
     case Code::kCircuitOpen:
+    case Code::kUniqueKeyHeld:
+    case Code::kStuckHandler:
       return false;
     case Code::kKeyHeld:
       return reason.until != kNever;
@@ -65,6 +67,23 @@ bool CanIsolate(CoreState& state, const Dispatcher& dispatcher, const Dispatcher
     if (IsolationOf(type) != Isolation::kAlone) return leases.suspects == 0;
     return leases.count == 0 && !dispatcher.sessions().MayBeDown(session);
   });
+}
+
+void AddStuckHandler(const stuck::Hold* hold, Time now, std::vector<WaitReason>* reasons) {
+  const auto is_stuck = [](const WaitReason& reason) { return reason.code == Code::kStuckHandler; };
+  if (hold == nullptr || std::any_of(reasons->begin(), reasons->end(), is_stuck)) return;
+  std::string text = fmt::format(
+      "the handler of task {} is stuck on worker w{} after its attempt ended; the broker waits up to {} for it to "
+      "return",
+      hold->task.ToString(), hold->session.value(),
+      penstock::FormatDuration(ToDuration(std::max<Span>(hold->until - now, 0))));
+  reasons->push_back({Code::kStuckHandler, std::move(text), {hold->task}, "", hold->until});
+}
+
+void AddObstacle(const Lifecycle::Obstacle& obstacle, Time now, std::vector<WaitReason>* reasons) {
+  if (obstacle.hold != nullptr) return AddStuckHandler(obstacle.hold, now, reasons);
+  std::string text = fmt::format("it runs after task {}, which holds its unique key", obstacle.task.ToString());
+  reasons->push_back({Code::kUniqueKeyHeld, std::move(text), {obstacle.task}, "", 0});
 }
 
 // Describes the error of the task's last attempt, if it had one.
@@ -214,9 +233,12 @@ std::vector<WaitReason> Explainer::Reasons(const Lifecycle::StoredTask& task, La
   }
   const Dispatcher::WorkersFor workers = dispatcher_.FindWorkers(queue, task.type);
   if (!context_.state.IsGraph(task.type)) AddWorkers(task, queue, workers, &reasons);
+  const std::optional<Lifecycle::Obstacle> obstacle = lifecycle_.ObstacleOf(task);
+  if (obstacle) AddObstacle(*obstacle, context_.now.wall, &reasons);
+  AddStuckHandler(lifecycle_.stuck_table().FindByKey(lane->key), context_.now.wall, &reasons);
   AddKey(task, lane, tasks_before, &reasons);
   AddMeters(task, *lane, &reasons);
-  if (due > context_.now.wall) {
+  if (due > context_.now.wall && !(obstacle && task.parked())) {
     const bool retry = task.record && task.record->state() == static_cast<uint32_t>(State::kRetryable);
     reasons.push_back(Reason(
         Code::kNotDue,
@@ -386,6 +408,7 @@ void Explainer::AddMeters(const Lifecycle::StoredTask& task, const Lane& lane, s
       reason.tasks.resize(std::min(reason.tasks.size(), kTasksShown));
     } else if (closed.state == MeterState::kFull) {
       reason.tasks = meters.RunningOf(closed.key, kTasksShown);
+      AddStuckHandler(meters.FindStuck(closed.key), context_.now.wall, reasons);
     }
     reasons->push_back(std::move(reason));
   }

@@ -101,7 +101,7 @@ absl::StatusOr<MoveReply> Mover::Replace(const MoveTaskCommand& command, const L
   const Span retention = target->metadata->message_retention;
   const bool keeps_timeout = retention == 0 && !task.extras().follows_retention;
   const Time due = task.record ? task.record->run_time() : task.extras().run_time;
-  const bool scheduled = due > context_.now.wall && task.state_until_due() == State::kScheduled;
+  const bool scheduled = due > context_.now.wall && task.state_until_due() == State::kScheduled && !task.parked();
   if (!scheduled) spec.clear_start();
   Relocated relocated = Relocate(task, &spec, *target, keeps_timeout ? task.extras().life_timeout : retention);
   const std::string labels = LabelText(spec.worker_labels());

@@ -51,6 +51,7 @@ void Deliverer::DropEmptyRuns(Lane* lane) {
 
 std::optional<Deliverer::Head> Deliverer::HeadOf(Lane* lane) {
   if (lane->key.fifo || lane->fresh_count == 0) DropEmptyRuns(lane);
+  if (lane->key.fifo && lifecycle_.stuck_table().FindByKey(lane->key) != nullptr) return std::nullopt;
   while (lane->key.fifo && NextHold(*lane) != nullptr) {
     const KeyHold hold = *NextHold(*lane);
     if (auto stored = DueHolder(lane)) return Head{stored->type, stored->priority, hold.due};
@@ -357,6 +358,7 @@ void Deliverer::TakeGraph(Lane* lane) {
   const SlotExtras& extras = task->extras();
   const Lifecycle::Deadline deadline = Lifecycle::DeadlineOf(extras, task->block->create_time(), task->record.get());
   if (deadline.time <= context_.now.wall) return lifecycle_.Expire(*task, false, deadline.reason);
+  if (lifecycle_.ParkIfObstructed(*task)) return;
   if (extras.unique_waiting) lifecycle_.ReleaseKeyOfWaiting(lane->queue->id, task->id, extras);
   // A start counts in rate limits, but a blocked task occupies no concurrency.
   const TaskPlace place = PlaceOf(*lane, task->type);
@@ -376,6 +378,7 @@ bool Deliverer::DeliverStored(Lane* lane, Lifecycle::StoredTask&& stored, Time d
     lifecycle_.Expire(stored, false, deadline.reason);
     return false;
   }
+  if (record != nullptr && lifecycle_.ParkIfObstructed(stored)) return false;
   Lend(lane, session, message, {stored.id, stored.type, stored.priority, due, stored.block, &stored});
   if (stored.record) context_.state.KeepRecord(stored.id, std::move(stored.record));
   return true;

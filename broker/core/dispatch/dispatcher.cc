@@ -142,7 +142,7 @@ void Dispatcher::Refresh(Lane* lane) {
     ready_.Remove(lane);
   }
   // Behind the task that has a FIFO key older ones may wait, whether that one is ready or not.
-  if (lane->hold() != nullptr) {
+  if (lane->hold() != nullptr || lifecycle_.stuck_table().FindByKey(lane->key) != nullptr) {
     HoldBack(lane);
   } else {
     held_back_.Remove(*lane);

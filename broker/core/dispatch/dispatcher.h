@@ -72,6 +72,7 @@ class Dispatcher : public SessionObserver {
   void RefreshDropOrder(const QueueState& queue);
   // The queue was deleted.
   void Forget(const QueueState& queue) {
+    sessions_->stuck_holds().EndInQueue(queue.id);
     ready_.Forget(queue.id);
     drop_order_.Forget(queue.id);
     held_back_.Forget(queue.id);

@@ -387,6 +387,28 @@ void Meters::GiveBack(const TaskPlace& place, uint16_t cost, const Lease* lease)
   });
 }
 
+void Meters::CountStuck(const stuck::Hold& hold, ThrottleId only) {
+  ForEachCounting(hold.place, [&](const ThrottleRule& rule, const MeterKey& key) {
+    if (rule.max_running == 0 || (!only.empty() && rule.id != only)) return true;
+    Meter& meter = At(key);
+    meter.running += hold.cost;
+    meter.load->running += hold.cost;
+    return true;
+  });
+}
+
+const stuck::Hold* Meters::FindStuck(const MeterKey& key) {
+  for (const auto& [task, hold] : lifecycle_.stuck_table().all()) {
+    bool counted = false;
+    ForEachCounting(hold.place, [&](const ThrottleRule&, const MeterKey& other) {
+      counted = other == key;
+      return !counted;
+    });
+    if (counted) return &hold;
+  }
+  return nullptr;
+}
+
 breaker::RetryTerms Meters::CountOutcome(const Lease& lease, const ErrorText* error) {
   breaker::RetryTerms all;
   if (error == nullptr && circuits_.empty()) return all;
@@ -499,6 +521,7 @@ void Meters::Recount(ThrottleId throttle, bool new_rate) {
   }
   circuits_.RemoveLeases(throttle);
   if (rule == nullptr || (rule->max_running == 0 && !rule->circuit_breaker)) return;
+  for (const auto& [task, hold] : lifecycle_.stuck_table().all()) CountStuck(hold, throttle);
   context_.state.ForEachLease([&](const Lease& lease) {
     const auto rules = rules_.Of(lease.queue, lease.type);
     if (std::find(rules.begin(), rules.end(), rule) == rules.end()) return;

@@ -94,6 +94,10 @@ class Meters {
   // a graph, which no worker runs and which therefore cannot be a probe.
   bool Take(const TaskPlace& place, uint16_t cost, const Lease* lease = nullptr);
   void GiveBack(const TaskPlace& place, uint16_t cost, const Lease* lease = nullptr);
+  // Counts a stuck handler in concurrency limits until GiveBack. `only`: the throttle, or empty for all.
+  void CountStuck(const stuck::Hold& hold, ThrottleId only = {});
+  // A stuck handler that the meter counts, or null.
+  const stuck::Hold* FindStuck(const MeterKey& key);
   // Reports an outcome to the circuit breakers, before the lease ends. `error` is null for a success.
   breaker::RetryTerms CountOutcome(const Lease& lease, const ErrorText* error);
   // Whether a circuit of the place is open or half-open.

@@ -1,6 +1,7 @@
 #include "broker/core/dispatch/sessions.h"
 
 #include <algorithm>
+#include <iterator>
 
 #include "absl/container/flat_hash_set.h"
 #include "broker/core/tasks/backoff.h"
@@ -88,6 +89,7 @@ void Sessions::Record(const Session& session) {
   record.set_pull(session.pull);
   record.set_sqs(session.sqs);
   record.set_durable_steps(session.pull && session.durable_steps);
+  stuck_holds_.WriteRecord(session.number, &record);
   context_.Put(Family::kMeta, context_.keys.Session(session.number), record);
   context_.effects.needs_sync = true;
 }
@@ -113,6 +115,7 @@ void Sessions::Restore(const records::SessionRecord& record, SessionNumber numbe
   session->durable_steps = record.durable_steps();
   Session* added = session.get();
   sessions_[number] = std::move(session);
+  stuck_holds_.ReadRecord(number, record);
   if (added->pull) return;
   added->awaited = true;
   by_id_[added->id] = added;
@@ -192,6 +195,7 @@ void Sessions::Resume(Session* session, const OpenSessionCommand& command) {
   session->labels = command.labels;
   session->durable_steps = command.durable_steps;
   session->stuck_tasks.clear();
+  session->stuck_known = false;
   session->credit = 0;
   session->type_credits.clear();
   for (const HandledType& type : session->types) {
@@ -221,7 +225,7 @@ void Sessions::Resume(Session* session, const OpenSessionCommand& command) {
   }
   for (TaskId task : not_held) {
     ForgetProgress(task);
-    lifecycle_.Release(context_.state.FindLease(task), session->worker_name, false);
+    TakeBack(session, context_.state.FindLease(task));
   }
   for (const HeldTask& task : command.held_tasks) {
     const Lease* lease = context_.state.FindLease(task.task);
@@ -316,6 +320,9 @@ void Sessions::ApplyOutcome(Session* session, const TaskOutcome& reported, Sessi
     const Span duration = outcome.delay ? *outcome.delay : CooldownByBackoff(context_, lifecycle_, *lease);
     observer_.HandlerCools(*lease, outcome.cool, context_.now.wall + duration, &message);
   }
+  if (lease->stuck && std::binary_search(session->stuck_tasks.begin(), session->stuck_tasks.end(), lease->task)) {
+    stuck_holds_.Begin(lease);
+  }
   switch (outcome.kind) {
     case OutcomeKind::kCompleted:
       if (lease->metered) observer_.CountOutcome(*lease, nullptr);
@@ -350,13 +357,17 @@ void Sessions::ApplyOutcome(Session* session, const TaskOutcome& reported, Sessi
       }
       break;
     case OutcomeKind::kReleased:
-      lifecycle_.Release(lease, session->worker_name, true);
+      if (outcome.interrupted.value_or(session->draining)) {
+        lifecycle_.Interrupt(lease, session->worker_name, true);
+      } else {
+        lifecycle_.Release(lease, session->worker_name, true);
+      }
       break;
     case OutcomeKind::kCancelled:
       if (lease->cancel_requested) {
         lifecycle_.FinishCancelled(lease, session->worker_name, true);
       } else {
-        lifecycle_.Release(lease, session->worker_name, true);  // nobody asked for it: somebody else shall run it
+        lifecycle_.Interrupt(lease, session->worker_name, true);  // nobody asked for it
       }
       break;
   }
@@ -365,15 +376,12 @@ void Sessions::ApplyOutcome(Session* session, const TaskOutcome& reported, Sessi
 void Sessions::CompleteAndEnqueue(Lease* lease, const Session& session, const TaskOutcome& outcome,
                                   SessionMessage& message) {
   // Not whether they could only expire: that may come of a report that was long on its way, and the work is done.
-  const absl::Status status = enqueuer_.Admit(*outcome.enqueue, outcome.task);
+  const absl::Status status = enqueuer_.AdmitFollowUps(*outcome.enqueue, outcome.task);
   if (status.ok()) return complete_with_follow_ups_(lease, session.worker_name, outcome);
   const std::string problem(status.message());
-  message.refusals.push_back({outcome.task, outcome.token, RefusalReason::kInvalid, problem});
-  // A failure would discard the result of a callback, which has been acknowledged.
-  if (lease->exceptional && find_callback_outcome_(*lease) != nullptr) {
-    return lifecycle_.Snooze(lease, session.worker_name, kSecond);
-  }
-  lifecycle_.Fail(lease, session.worker_name, {"enqueue refused", problem, ""}, std::nullopt);
+  message.refusals.push_back({outcome.task, outcome.token, RefusalReason::kInvalid, problem, /*permanent=*/true});
+  // A retry would repeat the handler's work, only to be refused again.
+  lifecycle_.Fail(lease, session.worker_name, {"enqueue refused", problem, ""}, std::nullopt, DeadReason::kRejected);
 }
 
 void Sessions::ApplyProgress(Session* session, const ProgressReport& report, SessionMessage& message) {
@@ -441,17 +449,10 @@ void Sessions::Input(const SessionInput& input) {
     for (const TaskOutcome& outcome : input.outcomes) context_.state.ExpectBlock(BlockId(outcome.task.block()));
     for (const TaskOutcome& outcome : input.outcomes) context_.state.ExpectEnd(outcome.task);
   }
+  if (input.stuck_changed || !session->stuck_known) SetStuckTasks(session, input.stuck_tasks);
+  if (input.draining || input.goodbye) session->draining = true;
   for (const TaskOutcome& outcome : input.outcomes) ApplyOutcome(session, outcome, message);
   if (input.frame_number != 0) message.acknowledged_frame = input.frame_number;
-  if (input.stuck_changed) {
-    session->stuck_tasks = input.stuck_tasks;
-    for (TaskId task : input.stuck_tasks) {
-      // The task may have gone to another worker since.
-      Lease* lease = context_.state.FindLease(task);
-      if (lease != nullptr && lease->session == session->number) lease->stuck = true;
-    }
-  }
-  if (input.draining) session->draining = true;
   if (input.goodbye) {
     message.end = absl::OkStatus();
     End(session, true);
@@ -466,6 +467,26 @@ void Sessions::Input(const SessionInput& input) {
   if (input.credit > 0 || !input.type_credits.empty() || !input.outcomes.empty() || input.draining) {
     observer_.SessionChanged(session);
   }
+}
+
+void Sessions::SetStuckTasks(Session* session, std::vector<TaskId> tasks) {
+  std::sort(tasks.begin(), tasks.end());
+  // An entry that was listed before may belong to an earlier attempt.
+  std::vector<TaskId> added;
+  std::set_difference(tasks.begin(), tasks.end(), session->stuck_tasks.begin(), session->stuck_tasks.end(),
+                      std::back_inserter(added));
+  for (const TaskId task : added) {
+    // The task may have gone to another worker since.
+    Lease* lease = context_.state.FindLease(task);
+    if (lease != nullptr && lease->session == session->number) lease->stuck = true;
+  }
+  stuck_holds_.KeepOnly(session->number, tasks);
+  session->stuck_tasks = std::move(tasks);
+  session->stuck_known = true;
+}
+
+void Sessions::TakeBack(Session* session, Lease* lease) {
+  if (!ApplyCallbackOutcome(session, *lease)) lifecycle_.Interrupt(lease, session->worker_name, false);
 }
 
 void Sessions::Broken(Ticket stream) {
@@ -484,6 +505,7 @@ void Sessions::Broken(Ticket stream) {
 }
 
 void Sessions::End(Session* session, bool goodbye) {
+  SetStuckTasks(session, {});
   uint32_t returned = 0;
   while (true) {
     const uint32_t index = context_.state.LeasesOf(session->number).first;
@@ -491,7 +513,7 @@ void Sessions::End(Session* session, bool goodbye) {
     Lease* lease = &context_.state.LeaseAt(index);
     ForgetProgress(lease->task);
     if (goodbye) {
-      lifecycle_.Release(lease, session->worker_name, false);
+      TakeBack(session, lease);
     } else if (!ApplyCallbackOutcome(session, *lease)) {
       if (!lease->started && lease->exceptional) {
         const Span delivered = context_.now.elapsed - (context_.now.wall - lease->start_time);
@@ -514,6 +536,9 @@ void Sessions::End(Session* session, bool goodbye) {
 }
 
 bool Sessions::Tick() {
+  stuck_holds_.Tick([this](SessionNumber number) {
+    if (const Session* session = Find(number)) Record(*session);
+  });
   for (int budget = 16; !deadlines_.empty() && deadlines_.begin()->first <= context_.now.elapsed; --budget) {
     if (budget == 0) return false;
     const SessionNumber number = deadlines_.begin()->second;

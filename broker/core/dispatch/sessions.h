@@ -12,6 +12,7 @@
 #include "absl/container/btree_set.h"
 #include "absl/container/flat_hash_map.h"
 #include "broker/core/state/core_context.h"
+#include "broker/core/stuck/holds.h"
 #include "broker/core/tasks/enqueuer.h"
 #include "broker/core/tasks/lifecycle.h"
 #include "broker/core/tasks/watchers.h"
@@ -37,14 +38,15 @@ struct Session {
   Time connect_time = 0;
   std::string newer_record;  // see IfNewer (storage/records.h)
 
-  bool durable_steps = false;  // known while it is connected
-  Ticket stream;               // empty: not connected
-  Span last_heard = 0;         // elapsed
-  Span deadline = 0;           // elapsed: when its tasks go to others
-  Span noted_deadline = 0;     // its entry among the deadlines, at or before `deadline`; 0: none
-  bool draining = false;       // it said so, or an operator did
-  bool awaited = false;        // not heard of since the broker started
-  std::vector<TaskId> stuck_tasks;
+  bool durable_steps = false;       // known while it is connected
+  Ticket stream;                    // empty: not connected
+  Span last_heard = 0;              // elapsed
+  Span deadline = 0;                // elapsed: when its tasks go to others
+  Span noted_deadline = 0;          // its entry among the deadlines, at or before `deadline`; 0: none
+  bool draining = false;            // it said so, or an operator did
+  bool awaited = false;             // not heard of since the broker started
+  std::vector<TaskId> stuck_tasks;  // sorted
+  bool stuck_known = false;         // the stream's first request, which lists any stuck tasks, has arrived
 
   // For the dispatcher:
   uint64_t credit = 0;
@@ -84,8 +86,13 @@ class SessionObserver {
 class Sessions {
  public:
   Sessions(CoreContext& context, Enqueuer& enqueuer, Lifecycle& lifecycle, Watchers& watchers,
-           SessionObserver& observer)
-      : context_(context), enqueuer_(enqueuer), lifecycle_(lifecycle), watchers_(watchers), observer_(observer) {}
+           SessionObserver& observer, Meters& meters)
+      : context_(context),
+        enqueuer_(enqueuer),
+        lifecycle_(lifecycle),
+        watchers_(watchers),
+        observer_(observer),
+        stuck_holds_(context, lifecycle, meters) {}
 
   // Returns the outcome that a callback has reported for the running attempt, or null. It replaces the worker's.
   using FindCallbackOutcome = std::function<std::shared_ptr<TaskOutcome>(const Lease&)>;
@@ -113,6 +120,8 @@ class Sessions {
   bool Tick();
   // Elapsed time of the next deadline, or kNever.
   Span next_deadline() const { return deadlines_.empty() ? kNever : deadlines_.begin()->first; }
+
+  stuck::Holds& stuck_holds() { return stuck_holds_; }
 
   Session* Find(SessionNumber number);
   const absl::btree_map<SessionNumber, std::unique_ptr<Session>>& all() const { return sessions_; }
@@ -144,13 +153,16 @@ class Sessions {
   void ForgetDeadline(const Session& session);
   void Resume(Session* session, const OpenSessionCommand& command);
   void End(Session* session, bool goodbye);
+  // The worker no longer has the task, and has reported no outcome.
+  void TakeBack(Session* session, Lease* lease);
+  void SetStuckTasks(Session* session, std::vector<TaskId> tasks);
   // The lease if it is the session's current one; otherwise null, and the refusal is noted.
   Lease* CurrentLease(const Session& session, TaskId task, FencingToken token, SessionMessage& message);
   // The worker has begun to run it.
   void Start(Lease* lease, Time start_time);
   // It was started: how long it had waited.
   static void NoteWait(const Lease& lease, QueueTimes* times, stats::Tally* tally);
-  // A completion that brings tasks: both, or neither; then it is a failure.
+  // A completion that brings tasks: both, or neither; then the task is rejected.
   void CompleteAndEnqueue(Lease* lease, const Session& session, const TaskOutcome& outcome, SessionMessage& message);
 
  public:
@@ -175,6 +187,7 @@ class Sessions {
   Lifecycle& lifecycle_;
   Watchers& watchers_;
   SessionObserver& observer_;
+  stuck::Holds stuck_holds_;
   FindCallbackOutcome find_callback_outcome_;
   CompleteWithFollowUps complete_with_follow_ups_;
   absl::btree_map<SessionNumber, std::unique_ptr<Session>> sessions_;

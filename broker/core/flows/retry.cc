@@ -21,18 +21,6 @@ std::vector<int> DependentsOf(const Flow& flow, const StepRecord& step) {
   return Dependents(*flow.definition->graph, std::move(marked));
 }
 
-// Signals address a workflow by its unique key, which it released when it died.
-absl::Status RetakeUniqueKey(Env& env, const StoredTask& task) {
-  const SlotExtras& extras = task.extras();
-  if (extras.unique_key.empty() || extras.unique_window != 0 || extras.unique_waiting) return absl::OkStatus();
-  const std::string key = env.context.keys.Unique(task.lane.queue, extras.unique_key);
-  if (absl::Status read = env.context.commit.Get(Family::kIndex, key).status(); !absl::IsNotFound(read)) return read;
-  records::UniqueRecord record;
-  record.set_task_id(task.id.value());
-  env.context.Put(Family::kIndex, key, record);
-  return absl::OkStatus();
-}
-
 std::vector<int> DependentsOfRetried(const Flow& flow) {
   std::vector<bool> marked;
   for (const StepRecord& step : flow.journal.steps()) marked.push_back(NeedsRetry(flow, step));
@@ -170,9 +158,6 @@ absl::Status PrepareRedrive(Env& env, const StoredTask& task) {
     // Reopening the later steps can remove the evidence.
     if (!IsCase(step)) step.set_handled(WasHandled(*flow, step));
     if (NeedsRetry(*flow, step) && !WasHandled(*flow, step)) ReopenStep(env, flow, &step);
-  }
-  if (const absl::Status status = RetakeUniqueKey(env, task); !status.ok()) {
-    env.context.Unreadable(status, "the unique key of task " + task.id.ToString());
   }
   flow->journal.set_start_time(env.now());
   env.journals.Changed(flow);

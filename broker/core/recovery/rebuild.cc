@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "broker/core/quarantine/suspicion.h"
 #include "broker/core/recovery/journal_repair.h"
 #include "broker/core/state/checkpoint.h"
 #include "broker/core/state/core_context.h"
@@ -458,6 +459,24 @@ class Rebuilder {
     return Fate::kAlone;
   }
 
+  // A workflow is requeued instead, because it must end its children.
+  bool HasUsedItsOnlyStart(const Lease& lease, const Facts& facts) {
+    if (!lease.started || (facts.record ? facts.record->has_journal() : !facts.belongings.empty())) return false;
+    return facts.extras().retry.On(new_.state.FindQueue(facts.lane.queue)->settings.retry_policy).max_attempts == 1;
+  }
+
+  Fate SaveInterrupted(const Lease& lease, const Facts& facts) {
+    records::TaskRecord& record = *facts.record;
+    quarantine::EndIsolation(&record);
+    record.clear_slot();
+    record.set_state(static_cast<uint32_t>(State::kDead));
+    record.set_dead_reason(static_cast<uint32_t>(DeadReason::kAttemptsUsedUp));
+    record.set_attempt(lease.attempt);
+    record.set_end_time(time_seen_);
+    record.set_forget_time(time_seen_ + new_.state.FindQueue(facts.lane.queue)->settings.dead_retention);
+    return SaveDead(facts, "it was running, and max_attempts is 1");
+  }
+
   // `expiry`: when the first task of its block dies of waiting.
   Fate RebuildSlot(const Block& its_block, Facts facts, Time* expiry) {
     const TaskBlock& block = *its_block;
@@ -499,6 +518,10 @@ class Rebuilder {
     if (WasPurged(task, had_record ? LaneId(facts.record->lane_id()) : entry.lane)) return Fate::kOver;
 
     NeedNames(facts);
+    if (const Lease* lease = known_.state.FindLease(task); lease != nullptr && HasUsedItsOnlyStart(*lease, facts)) {
+      if (!had_record) facts.record = std::make_unique<records::TaskRecord>(MakeRecord(block, slot, State::kDead));
+      return SaveInterrupted(*lease, facts);
+    }
     Lane* lane = LaneOf(facts.lane, facts.group);
     NoteUnique(facts);
     const records::TaskRecord* record = had_record ? &*facts.record : nullptr;
@@ -535,9 +558,10 @@ class Rebuilder {
                            : facts.blocked()                    ? TimerKind::kBlocked
                                                                 : TimerKind::kReturned;
     timers_.Add(lane, facts.record->run_time(), task, 1, kind);
-    // A signal gives a task a record before its turn.
-    const bool only_signalled = facts.record->has_journal() && !Lifecycle::WasHandedOut(*facts.record);
-    if ((had_record && !only_signalled) || running || facts.record->has_steps()) {
+    // A signal or a predecessor gives a task a record before its turn.
+    const bool before_turn =
+        (facts.record->has_journal() || facts.record->predecessor_id() != 0) && !Lifecycle::WasHandedOut(*facts.record);
+    if ((had_record && !before_turn) || running || facts.record->has_steps()) {
       HoldKey(lane, task, facts.record->run_time());
     }
     Saved(task, facts.lane.queue, facts.state(), note);

@@ -123,20 +123,34 @@ Place Admission::ForcePlace(const NewTask& task) {
 // Queues and types that were made for a command that is refused later stay, empty: names cost little, a half-made
 // enqueue would cost the promise.
 absl::Status Admission::Admit(const std::vector<NewTask>& tasks, TaskId ending) {
+  RETURN_IF_ERROR(LookAtTasks(tasks, ending, /*backpressure=*/true));
+  RETURN_IF_ERROR(CheckLanes());
+  return CheckRoom(ending, /*backpressure=*/true);
+}
+
+absl::Status Admission::AdmitFollowUps(const std::vector<NewTask>& tasks, TaskId completed) {
+  RETURN_IF_ERROR(LookAtTasks(tasks, completed, /*backpressure=*/false));
+  return CheckRoom(completed, /*backpressure=*/false);
+}
+
+absl::Status Admission::LookAtTasks(const std::vector<NewTask>& tasks, TaskId ending, bool backpressure) {
   candidates_.clear();
   needs_.clear();
-  keys_.clear();
+  if (!keys_.empty()) {
+    keys_.clear();
+    added_keys_.clear();
+  }
   holders_may_change_ = !ending.empty();
   ending_ = ending;
   candidates_.reserve(tasks.size());
   for (const NewTask& task : tasks) {
     ASSIGN_OR_RETURN(const Place place, FindPlace(task));
-    RETURN_IF_ERROR(CheckTakesTasks(*place.queue));
+    if (place.queue->draining && backpressure) return CheckTakesTasks(*place.queue);
     Candidate& candidate = candidates_.emplace_back();
     candidate.place = place;
     candidate.bytes = task.spec.size();
     if (!task.unique_key.empty()) RETURN_IF_ERROR(LookAtKey(task, ending, &candidate));
-    if (task.labels == flows::kGraphLabel && !candidate.holder) RETURN_IF_ERROR(CheckStepQueues(task));
+    if (task.labels == flows::kGraphLabel && backpressure && !candidate.holder) RETURN_IF_ERROR(CheckStepQueues(task));
     // Follow-up tasks are exempt, because rejecting them would fail a completion.
     if (place.queue->settings.events.enabled() && ending.empty() && !candidate.holder) {
       RETURN_IF_ERROR(events::CheckRoom(context_.state, place.queue));
@@ -147,8 +161,7 @@ absl::Status Admission::Admit(const std::vector<NewTask>& tasks, TaskId ending) 
     ++need->tasks;
     need->bytes += candidate.bytes;
   }
-  RETURN_IF_ERROR(CheckLanes());
-  return CheckRoom(ending);
+  return absl::OkStatus();
 }
 
 absl::Status Admission::CheckStepQueues(const NewTask& graph) {
@@ -174,32 +187,46 @@ absl::Status Admission::LookAtKey(const NewTask& task, TaskId ending, Candidate*
   candidate->unique_key = context_.keys.Unique(candidate->place.queue->id, task.unique_key);
   candidate->key_repeats = !keys_.insert(candidate->unique_key).second;
   candidate->keeps_holder = task.unique_conflict == UniqueConflict::kKeep;
-  auto record = FindRecord(candidate->unique_key, ending);
-  if (record.ok()) {
-    candidate->holder = TaskId(record->task_id());
-    candidate->held_for_a_time = record->until() != 0;
-  } else if (!absl::IsNotFound(record.status())) {
+  const auto found = FindHolder(*candidate, ending);
+  if (!found.ok()) {
     // A key whose record is damaged may be taken: it must not be given away again.
-    return Annotate(record.status(), fmt::format("the unique key {} of queue {}", task.unique_key, task.queue));
+    return Annotate(found.status(), fmt::format("the unique key {} of queue {}", task.unique_key, task.queue));
   }
+  static_cast<KeyLookup&>(*candidate) = *found;
+  candidate->adds_task = !found->holder && added_keys_.insert(candidate->unique_key).second;
   return absl::OkStatus();
 }
 
-absl::StatusOr<records::UniqueRecord> Admission::FindRecord(const std::string& unique_key, TaskId ending) const {
-  ASSIGN_OR_RETURN(records::UniqueRecord record,
-                   GetRecord<records::UniqueRecord>(context_.commit, Family::kIndex, unique_key));
-  const TaskId holder(record.task_id());
-  const bool held = record.until() == 0 ? holder != ending : record.until() > context_.now.wall;
-  if (!held || lifecycle_.WasPurged(holder)) return absl::NotFoundError("its holder has released it");
-  return record;
+absl::StatusOr<Admission::KeyLookup> Admission::FindHolder(const Candidate& candidate, TaskId ending) const {
+  const auto record = GetRecord<records::UniqueRecord>(context_.commit, Family::kIndex, candidate.unique_key);
+  if (absl::IsNotFound(record.status())) return KeyLookup();
+  RETURN_IF_ERROR(record.status());
+  if (!lifecycle_.IsHeld(*record)) return KeyLookup();
+  const TaskId holder(record->task_id());
+  const bool has_window = record->until() != 0;
+  if (holder == ending || !candidate.keeps_holder) {
+    if (const auto successor = lifecycle_.SuccessorOf(*record)) return KeyLookup{successor->id};
+  }
+  if (candidate.keeps_holder && (has_window || holder != ending)) return KeyLookup{holder, has_window};
+  if (holder == ending) return KeyLookup();
+
+  block_.Close();  // it may contain the holder
+  const auto stored = lifecycle_.Load(holder);
+  if (absl::IsNotFound(stored.status())) return KeyLookup();
+  RETURN_IF_ERROR(stored.status());
+  if (lifecycle_.MayBeReplaced(*stored)) return KeyLookup{holder};
+  // A window outlasts a holder that has finished, or has lost its key to a dead-letter route.
+  const bool active = lifecycle_.Unfinished(holder) && stored->block != nullptr && !stored->extras().unique_key.empty();
+  return KeyLookup{.holder = std::nullopt, .is_successor = active};
 }
 
-std::optional<TaskId> Admission::HolderOf(const Candidate& candidate) const {
-  if (!candidate.key_repeats && !holders_may_change_) return candidate.holder;
+Admission::KeyLookup Admission::HolderOf(const Candidate& candidate) const {
+  if (!candidate.key_repeats && !holders_may_change_) return static_cast<const KeyLookup&>(candidate);
   // A workflow that only waits for its children to end passes its key to its successor.
   const bool has_stopped = !ending_.empty() && context_.state.FindLease(ending_) == nullptr;
-  const auto record = FindRecord(candidate.unique_key, has_stopped ? ending_ : TaskId());
-  return record.ok() ? std::optional(TaskId(record->task_id())) : std::nullopt;
+  const auto found = FindHolder(candidate, has_stopped ? ending_ : TaskId());
+  if (!found.ok()) context_.Unreadable(found.status(), "a unique key");
+  return found.value_or(KeyLookup());
 }
 
 // --- lanes ---
@@ -241,11 +268,18 @@ bool Admission::Need::full() const {
          Excess(waiting_bytes, bytes, queue->settings.max_waiting_bytes) > 0;
 }
 
-absl::Status Admission::CheckRoom(TaskId ending) {
+absl::Status Admission::CheckRoom(TaskId ending, bool backpressure) {
   if (std::none_of(needs_.begin(), needs_.end(), [](const Need& need) { return need.full(); })) return absl::OkStatus();
   block_.Close();  // its tasks are in no lane yet
   MeasureExactly(ending);
-  for (Need& need : needs_) RETURN_IF_ERROR(Judge(&need, /*may_drop=*/true));
+  for (Need& need : needs_) {
+    const auto refused = need.queue->times.refused;
+    absl::Status status = Judge(&need, /*may_drop=*/true);
+    if (status.ok()) continue;
+    if (backpressure) return status;
+    need.queue->times.refused = refused;
+    need.drop_tasks = need.drop_bytes = 0;
+  }
   return absl::OkStatus();
 }
 
@@ -264,7 +298,7 @@ void Admission::MeasureExactly(TaskId ending) {
   for (const Candidate& candidate : candidates_) {
     Need* need = NeedOf(candidate.place.queue);
     if (need == nullptr) continue;
-    if (!candidate.holder && !candidate.key_repeats) {
+    if (candidate.adds_task) {
       ++need->tasks;
       need->bytes += candidate.bytes;
       continue;

@@ -26,18 +26,26 @@ class Admission {
   Admission(CoreContext& context, Lifecycle& lifecycle, Dispatcher& dispatcher, OpenBlock& block)
       : context_(context), lifecycle_(lifecycle), dispatcher_(dispatcher), block_(block) {}
 
-  struct Candidate {
-    Place place;
-    uint64_t bytes = 0;            // of its spec
-    std::string unique_key;        // in the store; empty: it has none
-    std::optional<TaskId> holder;  // who has that key
+  // What a new task finds under its unique key.
+  struct KeyLookup {
+    std::optional<TaskId> holder;  // the task that it duplicates or replaces, which may be a successor
     bool held_for_a_time = false;  // also once the holder has ended
-    bool key_repeats = false;      // an earlier task of the call asks for the same key
-    bool keeps_holder = true;      // it does not replace the holder
+    bool is_successor = false;     // it is a new task, but another keeps the key until it has finished
+  };
+
+  struct Candidate : KeyLookup {
+    Place place;
+    uint64_t bytes = 0;        // of its spec
+    std::string unique_key;    // in the store; empty: it has none
+    bool adds_task = true;     // it duplicates neither a stored task nor an earlier one of the call
+    bool key_repeats = false;  // an earlier task of the call asks for the same key
+    bool keeps_holder = true;  // it does not replace the holder
   };
 
   // Whether all can be taken once `ending` is over (empty: none ends), and has given up its unique key and its room.
   absl::Status Admit(const std::vector<NewTask>& tasks, TaskId ending);
+  // Like Admit, but without backpressure, because the handler's work is done. Only permanent errors remain.
+  absl::Status AdmitFollowUps(const std::vector<NewTask>& tasks, TaskId completed);
   // Whether a task that waits can become `task`, and its place then.
   absl::StatusOr<Place> AdmitChange(const Lifecycle::StoredTask& stored, const NewTask& task);
   // Whether a dead-letter queue has room for a task, without dropping others.
@@ -47,7 +55,7 @@ class Admission {
   // happened since but the end of `ending`.
   const std::vector<Candidate>& MakeRoom();
   // Who has the unique key of a candidate, after all that was done since it was looked at.
-  std::optional<TaskId> HolderOf(const Candidate& candidate) const;
+  KeyLookup HolderOf(const Candidate& candidate) const;
 
   // The queue, made if need be. ResourceExhausted: too many queues.
   absl::StatusOr<QueueState*> QueueFor(std::string_view name);
@@ -83,10 +91,12 @@ class Admission {
   // Every queue that a graph's steps name accepts a task now.
   absl::Status CheckStepQueues(const NewTask& graph);
   absl::Status LookAtKey(const NewTask& task, TaskId ending, Candidate* candidate);
-  // NotFound: the unique key is free, or will be once `ending` is over.
-  absl::StatusOr<records::UniqueRecord> FindRecord(const std::string& unique_key, TaskId ending) const;
+  // Treats `ending` as finished.
+  absl::StatusOr<KeyLookup> FindHolder(const Candidate& candidate, TaskId ending) const;
+  // Fills candidates_ and needs_.
+  absl::Status LookAtTasks(const std::vector<NewTask>& tasks, TaskId ending, bool backpressure);
   absl::Status CheckLanes();
-  absl::Status CheckRoom(TaskId ending);
+  absl::Status CheckRoom(TaskId ending, bool backpressure);
   Need* NeedOf(const QueueState* queue);
   // Duplicates need no room, and tasks in the place of others only what they are larger.
   void MeasureExactly(TaskId ending);
@@ -100,7 +110,8 @@ class Admission {
 
   std::vector<Candidate> candidates_;
   std::vector<Need> needs_;
-  absl::flat_hash_set<std::string> keys_;  // unique keys that were asked for
+  absl::flat_hash_set<std::string> keys_;        // unique keys that were asked for
+  absl::flat_hash_set<std::string> added_keys_;  // those of them that get a new task
   bool holders_may_change_ = false;
   TaskId ending_;
   // Waiting tasks that have unique keys of the candidates, and how many bytes more these need without them.

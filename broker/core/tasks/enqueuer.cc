@@ -33,6 +33,7 @@ std::string SpecInPlace(std::string_view before, std::string_view replacing, boo
 
 // When a task that waits may run.
 Time StartOf(const Lifecycle::StoredTask& stored) {
+  if (stored.parked()) return 0;
   return stored.record ? stored.record->run_time() : stored.extras().run_time;
 }
 
@@ -152,10 +153,13 @@ std::vector<EnqueueResult> Enqueuer::Add(const std::vector<NewTask>& tasks) {
 EnqueueResult Enqueuer::Add(const NewTask& task, const Admission::Candidate& candidate) {
   QueueState* queue = candidate.place.queue;
   context_.Promise(*queue);
+  bool is_successor = false;
   if (!candidate.unique_key.empty()) {
-    if (const std::optional<TaskId> holder = admission_.HolderOf(candidate)) {
+    const Admission::KeyLookup found = admission_.HolderOf(candidate);
+    if (const std::optional<TaskId> holder = found.holder) {
       return {*holder, true, !candidate.keeps_holder && Replace(*holder, task, candidate.place)};
     }
+    is_successor = found.is_successor;
   }
   const TaskId id = block_.Add(task, candidate.place);
   context_.state.Count(queue, Counter::kEnqueuedTotal, 1);
@@ -163,14 +167,13 @@ EnqueueResult Enqueuer::Add(const NewTask& task, const Admission::Candidate& can
     ++queue->entering;
     context_.state.CountBytes(queue, id, static_cast<int64_t>(task.spec.size()));
   }
-  if (!candidate.unique_key.empty()) {
-    records::UniqueRecord record;
-    record.set_task_id(id.value());
-    if (task.unique_window > 0) {
-      record.set_until(context_.now.wall + task.unique_window);
-      context_.forgotten[BucketOf(record.until())].push_back(candidate.unique_key);
-    }
-    context_.Put(Family::kIndex, candidate.unique_key, record);
+  if (candidate.unique_key.empty()) return {id, false};
+  if (is_successor) {
+    block_.Close();
+    const absl::Status status = lifecycle_.MakeSuccessor(candidate.unique_key, id);
+    if (!status.ok()) context_.Unreadable(status, "the unique key of task " + id.ToString());
+  } else {
+    lifecycle_.TakeUniqueKey(candidate.unique_key, id, task.unique_window);
   }
   return {id, false};
 }
@@ -182,13 +185,13 @@ TaskId Enqueuer::AddChild(const NewTask& task, const Place& place) {
 }
 
 bool Enqueuer::Replace(TaskId holder, const NewTask& task, const Place& place) {
-  block_.Close();  // it may be in there
+  block_.Close();  // the task is added to its lane after those of the block
   const auto stored = lifecycle_.Load(holder);
   if (!stored.ok() || !lifecycle_.MayBeReplaced(*stored)) return false;
-  const bool keeps_start = task.unique_conflict == UniqueConflict::kReplace;
+  const bool keeps_start = task.unique_conflict == UniqueConflict::kReplace && StartOf(*stored) < task.expire_time;
   const Time run_time = task.delay > 0 ? context_.now.wall + task.delay : task.run_time;
   // It could only die.
-  if (task.expire_time <= std::max(context_.now.wall, keeps_start ? StartOf(*stored) : run_time)) return false;
+  if (task.expire_time <= std::max(context_.now.wall, keeps_start ? Time{0} : run_time)) return false;
   const std::string spec = SpecInPlace(stored->spec(), task.spec, keeps_start);
   NewTask changed = task;
   changed.spec = spec;

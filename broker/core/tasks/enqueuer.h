@@ -36,6 +36,9 @@ class Enqueuer {
   // Tasks that come in the place of another, in two steps: see Admission::Admit. Nothing but the end of `ending` may
   // happen between them.
   absl::Status Admit(const std::vector<NewTask>& tasks, TaskId ending) { return admission_.Admit(tasks, ending); }
+  absl::Status AdmitFollowUps(const std::vector<NewTask>& tasks, TaskId completed) {
+    return admission_.AdmitFollowUps(tasks, completed);
+  }
   std::vector<EnqueueResult> Add(const std::vector<NewTask>& tasks);
 
   // Enqueues a workflow's child, even if its queue is full or draining.

@@ -195,10 +195,11 @@ void Lifecycle::PutRecord(TaskId task, const records::TaskRecord& record) {
 }
 
 void Lifecycle::ReleaseUniqueKey(QueueId queue, TaskId task, std::string_view unique_key, Span window) {
-  if (unique_key.empty() || window != 0) return;
+  if (unique_key.empty()) return;
   const std::string key = context_.keys.Unique(queue, unique_key);
   auto record = GetRecord<records::UniqueRecord>(context_.commit, Family::kIndex, key);
-  if (record.ok() && record->task_id() == task.value()) context_.commit.Delete(Family::kIndex, key);
+  if (!record.ok() || record->task_id() != task.value()) return;
+  if (!PassUniqueKey(key, *record) && window == 0) context_.commit.Delete(Family::kIndex, key);
 }
 
 void Lifecycle::ReleaseUniqueKeyOf(const StoredTask& task) {

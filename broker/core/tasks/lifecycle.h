@@ -12,6 +12,7 @@
 #include "absl/status/statusor.h"
 #include "broker/core/events/emitter.h"
 #include "broker/core/state/core_context.h"
+#include "broker/core/stuck/table.h"
 #include "broker/core/tasks/attempt_end.h"
 #include "broker/core/tasks/place.h"
 #include "broker/core/tasks/timers.h"
@@ -45,6 +46,10 @@ class Lifecycle {
     }
     // Also true once it is due, until it is delivered.
     bool blocked() const { return record && static_cast<State>(record->state()) == State::kBlocked; }
+    // Its run time is only the next check for an obstacle; see lifecycle_parked.cc.
+    bool parked() const {
+      return record && record->parked_until() != 0 && record->parked_until() == record->run_time();
+    }
     // What it counts in QueueState::waiting_bytes while it waits.
     uint64_t waiting_bytes() const { return block == nullptr || blocked() ? 0 : spec().size(); }
     // Its state until it is due.
@@ -99,6 +104,8 @@ class Lifecycle {
   // Given back unfinished; not an attempt. `reported`: by its worker, under this lease; otherwise the broker takes it
   // back.
   void Release(Lease* lease, std::string_view worker, bool reported);
+  // Like Release, but the handler did not ask for it, so a task that may start only once does not run again.
+  void Interrupt(Lease* lease, std::string_view worker, bool reported);
   // Its worker is gone. `suspicious`: a task may be the cause, as opposed to a restart of the broker.
   void Lose(Lease* lease, std::string_view worker, bool suspicious);
   void FinishCancelled(Lease* lease, std::string_view worker, bool reported);
@@ -184,6 +191,27 @@ class Lifecycle {
   // Scheduled or retryable, and due now; or dead, and redriven. FailedPrecondition for other states.
   absl::Status RunNow(TaskId task);
 
+  // --- unique keys; `key` is from Keys::Unique ---
+  void TakeUniqueKey(const std::string& key, TaskId task, Span window);
+  bool IsHeld(const records::UniqueRecord& unique);
+  // The waiting task that takes the key when its holder has finished.
+  std::optional<StoredTask> SuccessorOf(const records::UniqueRecord& unique);
+  // REQUIRES: the task is new, and its block is closed.
+  absl::Status MakeSuccessor(const std::string& key, TaskId id);
+
+  // --- parked tasks ---
+  struct Obstacle {
+    TaskId task;                        // the waiting task itself, or its predecessor
+    const stuck::Hold* hold = nullptr;  // null: the predecessor is unfinished
+  };
+  std::optional<Obstacle> ObstacleOf(const StoredTask& task);
+  // For a task that has left its lane to be delivered. True: it waits again instead.
+  bool ParkIfObstructed(const StoredTask& task);
+  void WakeAfterStuckHandler(TaskId task);
+  stuck::Table& stuck_table() { return stuck_table_; }
+  // Has no effect on a task that no longer has a record. REQUIRES: it is not running.
+  void AddLogAfterAttempt(TaskId task, std::string_view line);
+
   // --- of pull leases (core/pull/) ---
   // Uses an attempt, without backoff. dead_letter/sqs_rules.h says when attempts are unlimited.
   void ExpireLease(Lease* lease, std::string_view worker, const ErrorText& error, bool sqs, breaker::RetryTerms terms);
@@ -264,6 +292,17 @@ class Lifecycle {
   // When a task with a timer of its own may be due, from `due` on.
   static Time FreeDue(const StoredTask& task, const Lane& lane, Time due);
   void MoveUniqueKey(const StoredTask& task, QueueId to);
+  // Reports an unreadable record, and treats it as absent.
+  std::optional<records::UniqueRecord> ReadUniqueKey(QueueId queue, std::string_view unique_key);
+  // False: there is no successor, and nothing has changed.
+  bool PassUniqueKey(const std::string& key, const records::UniqueRecord& unique);
+  void RetakeUniqueKey(const StoredTask& task);
+  // Has no effect unless the task is parked.
+  void Unpark(TaskId id);
+  // Stores the record of a task that is in no lane and has no lease, and lets it wait until `due`.
+  void Requeue(const StoredTask& task, State state, Time due, records::TaskRecord* record);
+  // Also stores the record.
+  void AppendLog(TaskId task, uint32_t attempt, const std::vector<LogText>& lines, records::TaskRecord* record);
   // Ends a task that has left its lane, as dead or cancelled.
   void EndWaiting(const StoredTask& task, State state, DeadReason reason, std::string_view cancel_reason = {});
   // A record for a task that has none yet, waiting as its block says.
@@ -394,6 +433,9 @@ class Lifecycle {
   AdmitDeadLetter admit_dead_letter_;
   HasWorker has_worker_;
   events::Emitter emitter_{context_};
+  stuck::Table stuck_table_;
+  // Parked successors by predecessor. After a restart, they wait until the hold would have expired.
+  absl::flat_hash_map<TaskId, TaskId> successors_of_stuck_;
 };
 
 }  // namespace penstock::broker

@@ -127,6 +127,17 @@ void Lifecycle::Release(Lease* lease, std::string_view worker, bool reported) {
   ReturnInPlace(lease, {.kind = AttemptEnd::kReleased, .worker = worker, .reported = reported}, RecordOf(*lease));
 }
 
+void Lifecycle::Interrupt(Lease* lease, std::string_view worker, bool reported) {
+  if (!lease->started || lease->cancel_requested) return Release(lease, worker, reported);
+  records::TaskRecord record = RecordOf(*lease);
+  auto stored = LoadRunning(*lease, record);
+  if (PolicyOf(*lease, stored.ok() ? &*stored : nullptr).max_attempts != 1) return Release(lease, worker, reported);
+  const ErrorText error{"interrupted", "the worker stopped the handler before it ended, and max_attempts is 1", ""};
+  EndAttempt(*lease, {AttemptEnd::kLostWithoutRetry, worker, error, reported}, &record);
+  stored = LoadRunning(*lease, record);  // with the attempt, and without a callback
+  Exhaust(lease, stored.ok() ? &*stored : nullptr, std::move(record));
+}
+
 void Lifecycle::ReturnInPlace(Lease* lease, const AttemptEnd& end, records::TaskRecord&& record) {
   EndAttempt(*lease, end, &record);
   Time since = record.run_time();
@@ -196,24 +207,35 @@ void Lifecycle::RequestCancel(Lease* lease, std::string_view reason) {
 void Lifecycle::AddLog(Lease* lease, const LogReport& report) {
   records::TaskRecord record = RecordOf(*lease);
   MakeExceptional(lease, &record);
+  AppendLog(lease->task, lease->attempt, report.lines, &record);
+}
+
+void Lifecycle::AddLogAfterAttempt(TaskId task, std::string_view line) {
+  auto record = GetRecord<records::TaskRecord>(context_.commit, Family::kTasks, context_.keys.TaskRecord(task));
+  if (record.ok()) return AppendLog(task, std::max(record->attempt(), 1u), {{0, line}}, &*record);
+  if (!absl::IsNotFound(record.status())) context_.Unreadable(record.status(), "task " + task.ToString());
+}
+
+void Lifecycle::AppendLog(TaskId task, uint32_t attempt, const std::vector<LogText>& lines,
+                          records::TaskRecord* record) {
   records::LogRecord log;
-  log.set_attempt(lease->attempt);
-  for (const LogText& line : report.lines) {
+  log.set_attempt(attempt);
+  for (const LogText& line : lines) {
     const uint64_t cost = line.text.size() + 16;
-    if (record.log_bytes() + cost > context_.options.max_log_bytes_per_task) {
-      record.set_log_truncated(true);
+    if (record->log_bytes() + cost > context_.options.max_log_bytes_per_task) {
+      record->set_log_truncated(true);
       break;
     }
-    record.set_log_bytes(record.log_bytes() + cost);
+    record->set_log_bytes(record->log_bytes() + cost);
     auto* stored = log.add_lines();
     stored->set_time(line.time != 0 ? line.time : context_.WallNow());
     stored->set_text(std::string(line.text));
   }
   if (log.lines_size() > 0) {
-    context_.Put(Family::kTasks, context_.keys.Log(lease->task, record.log_records()), log);
-    record.set_log_records(record.log_records() + 1);
+    context_.Put(Family::kTasks, context_.keys.Log(task, record->log_records()), log);
+    record->set_log_records(record->log_records() + 1);
   }
-  PutRecord(lease->task, record);
+  PutRecord(task, *record);
 }
 
 void Lifecycle::SaveCheckpoint(Lease* lease, std::string_view checkpoint) {

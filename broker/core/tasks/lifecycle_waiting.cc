@@ -142,6 +142,19 @@ void Lifecycle::CountStored(QueueState* queue, const StoredTask& task) {
   context_.state.CountBytes(queue, task.id, static_cast<int64_t>(task.spec().size()));
 }
 
+void Lifecycle::Requeue(const StoredTask& task, State state, Time due, records::TaskRecord* record) {
+  Lane* lane = LaneFor(LaneOf(*record), task.group);
+  due = FreeDue(task, *lane, due);
+  record->set_state(static_cast<uint32_t>(state));
+  record->set_lane_id(lane->id.value());
+  record->set_run_time(due);
+  PutRecord(task.id, *record);
+  timers_.Add(lane, due, task.id, 1, KindOf(state));
+  CountStored(lane->queue, task);
+  MoveHold(lane, task.id, due);
+  NotifyWatchers(task.id, state, record->attempt());
+}
+
 absl::Status Lifecycle::RunNow(TaskId task) {
   ASSIGN_OR_RETURN(StoredTask stored, LoadUnfinished(task));
   QueueState* queue = context_.state.FindQueue(stored.lane.queue);
@@ -170,16 +183,7 @@ absl::Status Lifecycle::RunNow(TaskId task) {
                          stored.record->run_time() > context_.now.wall)) {
     BeginLife(stored, &record);
   }
-  Lane* lane = LaneFor(stored.lane, stored.group);
-  const Time due = FreeDue(stored, *lane, context_.now.wall);
-  record.set_state(static_cast<uint32_t>(State::kAvailable));
-  record.set_lane_id(lane->id.value());
-  record.set_run_time(due);
-  PutRecord(task, record);
-  timers_.Add(lane, due, task, 1, TimerKind::kReturned);
-  CountStored(lane->queue, stored);
-  MoveHold(lane, task, due);
-  NotifyWatchers(task, State::kAvailable, record.attempt());
+  Requeue(stored, State::kAvailable, context_.now.wall, &record);
   return absl::OkStatus();
 }
 
@@ -194,22 +198,15 @@ absl::Status Lifecycle::Redrive(StoredTask task) {
   context_.commit.Delete(Family::kIndex, context_.keys.Retention(record.forget_time(), task.id));
   context_.state.Count(queue, Counter::kDead, -1);
   quarantine::ClearSuspicion(&record);
-  Lane* lane = LaneFor(LaneOf(record), task.group);
-  const Time due = FreeDue(task, *lane, context_.now.wall);
-  record.set_state(static_cast<uint32_t>(State::kAvailable));
-  record.set_lane_id(lane->id.value());
-  record.set_run_time(due);
+  record.clear_predecessor_id();
   record.set_attempt_base(record.attempt());
   record.set_redriven(true);
   record.clear_end_time();
   record.clear_forget_time();
   record.clear_dead_reason();
   BeginLife(task, &record);
-  PutRecord(task.id, record);
-  timers_.Add(lane, due, task.id, 1, TimerKind::kReturned);
-  CountStored(lane->queue, task);
-  MoveHold(lane, task.id, due);
-  NotifyWatchers(task.id, State::kAvailable, record.attempt());
+  Requeue(task, State::kAvailable, context_.now.wall, &record);
+  RetakeUniqueKey(task);
   return absl::OkStatus();
 }
 

@@ -103,7 +103,7 @@ bool Moments::LookAtLane(Lane* lane, int* budget) {
 void Moments::LookAt(TaskId task) {
   if (context_.state.FindLease(task) != nullptr) return;
   auto stored = lifecycle_.Load(task);
-  if (!stored.ok() || stored->block == nullptr || stored->blocked()) return;
+  if (!stored.ok() || stored->block == nullptr || stored->blocked() || stored->parked()) return;
   const std::optional<Time> run_time = RunTimeOf(stored->spec());
   if (!run_time) return;
   const Time before = stored->record ? Time{stored->record->run_time()} : stored->extras().run_time;

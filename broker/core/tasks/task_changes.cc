@@ -49,8 +49,7 @@ absl::Status Lifecycle::CheckKeyIsFree(const StoredTask& task, const QueueState&
   if (absl::IsNotFound(record.status())) return absl::OkStatus();
   RETURN_IF_ERROR(record.status());
   const TaskId holder(record->task_id());
-  const bool held = record->until() == 0 || record->until() > context_.now.wall;
-  if (!held || holder == task.id || WasPurged(holder)) return absl::OkStatus();
+  if (holder == task.id || !IsHeld(*record)) return absl::OkStatus();
   return absl::FailedPreconditionError(fmt::format("task {} already holds the unique key {} in queue {}",
                                                    holder.ToString(), task.extras().unique_key, to.name));
 }
@@ -61,8 +60,9 @@ void Lifecycle::MoveUniqueKey(const StoredTask& task, QueueId to) {
   const std::string before = context_.keys.Unique(task.lane.queue, extras.unique_key);
   auto record = GetRecord<records::UniqueRecord>(context_.commit, Family::kIndex, before);
   if (!record.ok() || record->task_id() != task.id.value()) return;  // it has given it up
+  if (!PassUniqueKey(before, *record)) context_.commit.Delete(Family::kIndex, before);
   if (record->until() != 0 && record->until() <= context_.now.wall) return;
-  context_.commit.Delete(Family::kIndex, before);
+  record->clear_successor_id();
   const std::string key = context_.keys.Unique(to, extras.unique_key);
   context_.Put(Family::kIndex, key, *record);
   if (record->until() != 0) context_.forgotten[BucketOf(record->until())].push_back(key);
@@ -79,6 +79,9 @@ absl::StatusOr<UpdateReply> Lifecycle::Change(const StoredTask& stored, const Ta
   context_.Promise(*to);
   MoveUniqueKey(stored, to->id);
   records::TaskRecord record = stored.record ? *stored.record : NewRecord(stored);
+  if (to != from) record.clear_predecessor_id();
+  if (stored.parked()) record.set_run_time(now);
+  record.clear_parked_until();
   Lane* lane = LaneFor(place.lane, place.group);
   const Time due = FreeDue(stored, *lane, change.run_time ? std::max(*change.run_time, now) : Time{record.run_time()});
   if (stored.lane == place.lane) {

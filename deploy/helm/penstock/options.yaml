@@ -89,6 +89,7 @@ broker:
   - sessions.lease_default
   - sessions.lease_max
   - sessions.reclaim_window
+  - sessions.stuck_hold
   - sqs.account
   - sqs.auto_create
   - sqs.connections

@@ -68,6 +68,8 @@
     - {do: work, concurrency: 1, max_stuck: 2}
     - {do: enqueue, task: {run_timeout: 0.5, retry_policy: {max_attempts: 2, initial_backoff: 0.001, max_backoff: 0.001}}, ok: {task_id: !as task}}
     - {event: run, attempt: 1, run: !as one}
+    - {task: $task, until: {attempts: !with [{error: {type: timeout}}]}}
+    - broker: advance 30  # sessions.stuck_hold
     - {event: run, attempt: 2, run: !as two}
     - {call: AdminService.ListWorkers, until: {workers: !with [{name: $name, stuck_task_ids: [$task, $task]}]}}
   when:

@@ -110,7 +110,8 @@ class Rules {
       if (previous != nullptr && previous->accepted()) {
         const std::string& kind = previous->outcome->kind;
         if (kind == "failed" || kind == "rejected") least = most;
-        if (kind == "snoozed" || kind == "released" || kind == "cancelled") most = least;
+        if ((kind == "snoozed" || kind == "released" || kind == "cancelled") && !previous->may_be_interrupted())
+          most = least;
       }
       const bool lost = previous != nullptr && previous->outcome == nullptr && !previous->given_back;
       if ((lost && previous->started) || (previous != nullptr && previous->refused())) least = most;
@@ -159,6 +160,10 @@ class Rules {
     const auto starts_anew = [](const Event& asked) {
       return (asked.op == Op::kAsk && !asked.keep_start) || asked.conflict == "debounce";
     };
+    // A replacement that would expire first takes its own start.
+    const auto may_start_anew = [&](const Event& asked) {
+      return starts_anew(asked) || (asked.conflict == "replace" && asked.expire_time != kNever);
+    };
     const Event* own = task.enqueue == nullptr ? nullptr : task.enqueue->asked;
     if (lease.content == nullptr || starts_anew(*lease.content)) return lease.content;
     if (lease.content == own) {
@@ -166,7 +171,7 @@ class Rules {
       return task.enqueue->ok() || !task.enqueue->may_replace() ? own : nullptr;
     }
     const bool anew = std::any_of(task.contents.begin(), task.contents.end(), [&](const Content& content) {
-      return content.asked != own && starts_anew(*content.asked);
+      return content.asked != own && may_start_anew(*content.asked);
     });
     return anew ? nullptr : own;
   }
@@ -350,7 +355,7 @@ class Rules {
       accepted = accepted || lease.accepted("completed");
       // Without an outcome its worker may have been lost, which is an attempt, too.
       died = died || lease.outcome == nullptr || !lease.accepted() || lease.outcome->kind == "rejected" ||
-             lease.outcome->kind == "failed";
+             lease.outcome->kind == "failed" || lease.may_be_interrupted();
       completed = completed || (lease.outcome != nullptr && lease.outcome->kind == "completed" && !lease.refused());
     }
     for (const Content& content : task.contents) {

@@ -70,7 +70,8 @@ class Judge {
         sent = sent || (lease.outcome != nullptr && lease.outcome->kind == "completed");
         accepted = accepted || lease.accepted("completed");
         failed += lease.accepted("failed") || lease.accepted("rejected");
-        failed_most += !lease.accepted() || lease.outcome->kind == "failed" || lease.outcome->kind == "rejected";
+        failed_most += !lease.accepted() || lease.outcome->kind == "failed" || lease.outcome->kind == "rejected" ||
+                       lease.may_be_interrupted();
       }
       completed += accepted || (task.end != nullptr && task.end->state == "completed");
       completed_most += sent;

@@ -47,6 +47,11 @@ struct Lease {
   // What it was to enqueue was refused, and so it counts as failed.
   bool refused() const { return answer != nullptr && answer->phase == Phase::kFail; }
   bool accepted(const char* kind) const { return accepted() && outcome->kind == kind; }
+  // The broker may have ended it as a lost run of a task that starts only once.
+  bool may_be_interrupted() const {
+    return outcome != nullptr && (outcome->kind == "released" || outcome->kind == "cancelled") &&
+           deliver->attempt >= deliver->max_attempts;
+  }
 };
 
 // One task of an enqueue call; or of a schedule, then `asked` is what made that as it was.
@@ -60,6 +65,8 @@ struct Enqueue {
   bool fresh() const { return ok() && !answer->dup; }
   // Another task may have become what this one was to be.
   bool may_replace() const { return !asked->unique.empty() && !asked->conflict.empty(); }
+  // Its task may have waited for the holder of its unique key, and so have lost its turn.
+  bool may_be_successor() const { return may_replace(); }
 };
 
 // What an operator or a client asked for.

@@ -44,7 +44,7 @@ class Judge {
     // Expired, it was dead before it first ran: redriven, it takes its turn anew.
     auto came_back = [&](const Enqueue* enqueue) {
       const Task& task = in_.tasks[enqueue->task];
-      return !task.asks.empty() || task.changed() || in_.Redriven(task, 0);
+      return !task.asks.empty() || task.changed() || enqueue->may_be_successor() || in_.Redriven(task, 0);
     };
     for (auto& [key, enqueues] : keys) {
       // In the order of their starts: none was acknowledged before one that started earlier was asked for.

@@ -14,7 +14,8 @@ bool InOneLine(const Event& a, const Event& b) {
   return !a.key.empty() || (a.type == b.type && a.priority == b.priority && a.group == b.group && a.labels == b.labels);
 }
 
-bool Delayed(const Event& asked) { return asked.run_time > 0 || asked.delay > 0; }
+// A successor waits for the holder of its unique key.
+bool Delayed(const Event& asked) { return asked.run_time > 0 || asked.delay > 0 || !asked.conflict.empty(); }
 
 // One answer to the question how many tasks are before one that is available.
 class Judge {

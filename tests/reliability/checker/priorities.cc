@@ -79,7 +79,7 @@ class Judge {
   // Nothing but its turn kept the task from its first delivery.
   bool SurelyWaited(const Task& task) const {
     if (task.leases.empty() || task.enqueue == nullptr || !task.enqueue->fresh() || !task.asks.empty()) return false;
-    if (task.changed() || !in_.throttles.empty()) return false;
+    if (task.changed() || task.enqueue->may_be_successor() || !in_.throttles.empty()) return false;
     const Event& asked = *task.enqueue->asked;
     // One with a FIFO key waits for its turn among those of its key, one with labels for a worker that has them.
     return asked.run_time <= 0 && asked.delay <= 0 && asked.key.empty() && asked.labels.empty() && !cooled_ &&

@@ -18,7 +18,7 @@ class Judge {
         for (const Enqueue* enqueue : enqueues) {
           if (!enqueue->ok()) continue;
           if (enqueue->answer->dup) {
-            CheckDuplicate(*enqueue, queue);
+            CheckDuplicate(*enqueue);
           } else {
             CheckFresh(*enqueue, enqueues, queue);
           }
@@ -28,7 +28,7 @@ class Judge {
   }
 
  private:
-  void CheckDuplicate(const Enqueue& enqueue, const Queue& queue) {
+  void CheckDuplicate(const Enqueue& enqueue) {
     const Task& task = in_.tasks[enqueue.task];
     const Enqueue* first = task.enqueue;
     if (first == nullptr) return;  // its answer was lost
@@ -39,23 +39,11 @@ class Judge {
     if (SurelyFree(*first, task, enqueue.asked->t)) {
       return in_.Report("unique", "answered to be a task that had given up its key", {enqueue.asked, enqueue.answer});
     }
-    // It waited, and no worker had had it: what asks to take its place does, unless that would have ended before it
-    // began.
-    const Event& asked = *enqueue.asked;
-    const auto start_of = [](const Event& event) {
-      return std::max(event.run_time, event.delay > 0 ? event.t + event.delay : 0);
-    };
-    int64_t start = start_of(asked);
-    if (asked.conflict == "replace") {  // it begins when the one in its place would have
-      for (const Content& content : task.contents) start = std::max(start, start_of(*content.asked));
-    }
-    const bool too_short =
-        asked.expire_time <= start || (!task.leases.empty() && asked.expire_time <= task.leases.front().deliver->t);
-    if (enqueue.may_replace() && !too_short && !enqueue.answer->replaced && first->answer->t < enqueue.asked->t &&
-        task.asks.empty() && !task.shaky && in_.SurelyUntouched(task, enqueue.answer) &&
-        !in_.Asked(queue.asks, {"purge", "delete", "redrive"}, first->asked->t)) {
-      in_.Report("unique", "a task that waited was not replaced",
-                 {first->asked, enqueue.asked, enqueue.answer, task.leases.front().deliver});
+    const int64_t expiry = enqueue.asked->expire_time;
+    const bool expired =
+        expiry <= std::max(enqueue.answer->t, enqueue.asked->run_time) || (in_.clock_was_wrong && expiry != kNever);
+    if (enqueue.may_replace() && !expired && !enqueue.answer->replaced) {
+      in_.Report("unique", "a replacement was dropped", {first->asked, enqueue.asked, enqueue.answer});
     }
   }
 
@@ -76,6 +64,9 @@ class Judge {
         in_.Asked(task.asks, {"delete_task", "bulk_delete"}, 0, t) || task.moved()) {
       return false;
     }
+    // Only a task that still waits is replaced, and a successor has no key if it ends before the holder.
+    const bool waits = in_.SurelyUntouched(task, another.answer) && !in_.Redriven(task, 0);
+    if (!waits && (another.may_replace() || (enqueue.asked->window > 0 && MayHaveSuccessors(enqueue)))) return false;
     if (enqueue.asked->window > 0) return t < enqueue.asked->t + enqueue.asked->window;
     if (queue.drops || in_.Asked(task.asks, {"cancel", "bulk_cancel"}, 0, t)) return false;
     const bool may_die = std::any_of(task.contents.begin(), task.contents.end(), [&](const Content& content) {
@@ -95,9 +86,15 @@ class Judge {
     });
   }
 
+  // A successor extends or ends the holder's window, and starts its own when it takes the key.
+  bool MayHaveSuccessors(const Enqueue& enqueue) {
+    const auto& same_key = in_.queues[enqueue.asked->q].unique[enqueue.asked->unique];
+    return std::any_of(same_key.begin(), same_key.end(), [](const Enqueue* other) { return other->may_replace(); });
+  }
+
   // Whether it surely had given up its key by `t`.
   bool SurelyFree(const Enqueue& enqueue, const Task& task, int64_t t) {
-    if (enqueue.asked->window > 0) return t > enqueue.answer->t + enqueue.asked->window;
+    if (enqueue.asked->window > 0) return t > enqueue.answer->t + enqueue.asked->window && !MayHaveSuccessors(enqueue);
     const bool deleted = std::any_of(task.asks.begin(), task.asks.end(), [&](const Ask* ask) {
       return ask->ok() && ask->asked->kind == "delete_task" && ask->told->t < t;
     });

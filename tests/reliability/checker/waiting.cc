@@ -17,7 +17,7 @@ struct Wait {
   // Nothing but its turn keeps it, and it waits since its enqueue.
   bool plain() const {
     const Event& asked = *enqueue->asked;
-    return asked.key.empty() && asked.run_time <= 0 && asked.delay <= 0;
+    return asked.key.empty() && asked.run_time <= 0 && asked.delay <= 0 && !enqueue->may_be_successor();
   }
 };
 

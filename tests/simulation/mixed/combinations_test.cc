@@ -158,7 +158,7 @@ TEST_F(CombinationTest, TaskThatTimesOutInItsLastAttemptIsNotDeadLettered) {
   EXPECT_EQ(Get(task).record.dead_reason(), v1::DEAD_REASON_TIMED_OUT);
 }
 
-TEST_F(CombinationTest, CallbackResultSurvivesARefusedFollowUpTask) {
+TEST_F(CombinationTest, CallbackCompletesWithAFollowUpTaskInADrainingQueue) {
   const TaskId task = Enqueue();
   auto input = std::make_shared<SessionInput>();
   TaskOutcome& outcome = input->outcomes.emplace_back();
@@ -171,11 +171,6 @@ TEST_F(CombinationTest, CallbackResultSurvivesARefusedFollowUpTask) {
   follow_up.queue = "q";
   follow_up.type = "t";
   outcome.enqueue = std::make_shared<std::vector<NewTask>>(1, follow_up);
-  EXPECT_EQ(std::get<pull::ReportReply>(Do(pull::ReportCommand{{}, "q", {}, input}).value).refusals.size(), 1u);
-
-  driver_.Advance(kMinute);
-  outcome.token = Poll(/*sqs=*/false).token;
-  outcome.enqueue = nullptr;
   Do(pull::ReportCommand{{}, "q", {}, input});
   EXPECT_EQ(Get(task).result, "rendered");
 }

@@ -144,9 +144,20 @@ void CheckSuspicion(Context& context, TaskId id, const CensusTask& task) {
   const bool expired = std::any_of(task.attempts.begin(), task.attempts.end(), [](const auto& attempt) {
     return attempt.outcome() == v1::ATTEMPT_OUTCOME_FAILED && attempt.error_type() != "handler";
   });
-  const bool handler_returned = task.state == State::kCompleted || (task.state == State::kRetryable && !expired) ||
+  const bool handler_returned = task.state == State::kCompleted ||
+                                (task.state == State::kRetryable && !expired && record.parked_until() == 0) ||
                                 (task.state == State::kBlocked && !record.ending());
   context.Expect(!handler_returned || record.lost_runs() == 0, "quarantine", id, "an outcome did not clear its losses");
+}
+
+void CheckOverlap(Context& context, const Census& census, TaskId id, const CensusTask& task) {
+  const records::TaskRecord& record = task.record;
+  if (record.parked_until() != 0) context.Count(record.handed_out() ? "retry parked" : "successor parked");
+  const CensusTask* predecessor = census.Find(TaskId(record.predecessor_id()));
+  if (predecessor == nullptr || task.attempts.empty() || predecessor->record.redriven()) return;
+  // A predecessor that was changed may have left the queue, and one that is ending has no handler any more.
+  if (predecessor->record.revision() != 0 || predecessor->record.ending()) return;
+  context.Expect(IsFinal(predecessor->state), "unique", id, "it ran before its predecessor had finished");
 }
 
 void CheckCache(Context& context, const Census& census) {
@@ -180,6 +191,7 @@ void CheckInvariants(Context& context, const Census& census) {
     CheckCleanup(context, id, task);
     CheckCallback(context, id, task);
     CheckDeadLetterRoute(context, id, task);
+    CheckOverlap(context, census, id, task);
     CheckSuspicion(context, id, task);
   }
 }

@@ -52,10 +52,13 @@ void StreamWorker::Crash() {
   Disconnect();
   session_.clear();
   running_.clear();
+  stuck_.clear();
 }
 
 void StreamWorker::Send(SessionInput input) {
   input.stream = stream_;
+  input.stuck_changed = true;
+  for (const auto& [token, task] : stuck_) input.stuck_tasks.push_back(task);
   context_.world.Send(stream_, std::move(input));
 }
 
@@ -87,6 +90,10 @@ void StreamWorker::Run(const Delivery& delivery) {
   handler->Start([this, token](SessionInput input, std::function<void()> accepted) {
     // The broker requeues the task when the session resumes without it.
     if (running_.erase(token) == 0 || stream_.empty()) return;
+    if (input.outcomes[0].kind != OutcomeKind::kCompleted && context_.Misbehaves(6)) {
+      stuck_[token] = input.outcomes[0].task;
+      context_.After(context_.random.About(kSecond), [this, token] { stuck_.erase(token); });
+    }
     input.credit = 1;
     input.frame_number = context_.world.NextNumber();
     unacknowledged_[token] = {input.frame_number, std::move(accepted)};

@@ -35,6 +35,7 @@ class StreamWorker final : public SimStreamClient {
   Ticket stream_;
   std::string session_;
   std::map<FencingToken, TaskId> running_;
+  std::map<FencingToken, TaskId> stuck_;  // handlers that outlast their outcome
   struct SentOutcome {
     uint64_t frame = 0;
     std::function<void()> accepted;
