@@ -24,7 +24,8 @@ HOOKS = {
     "events": r"emitter_\.\w+|EmitEvent",
     "dead-letter routes": r"DeadLetter|admit_dead_letter_",
     "throttles and breakers": r"context_\.settle|RefundAttempt",
-    "unique keys": r"(?:Release|Drop|Move)UniqueKey\w*",
+    "unique keys": r"(?:Release|Drop|Move|Pass|Retake)UniqueKey\w*",
+    "parked tasks": r"Unpark",
     "FIFO keys": r"ReleaseKey|MoveHold|context_\.state\.(?:Put|Remove)Hold",
 }
 CALL = re.compile(rf"(?<![\w:])({'|'.join(HOOKS.values())})\(")
@@ -83,7 +84,7 @@ def failure(program: Path, removed: int) -> str | None:
     """The first test that fails without this hook. The limits end a run that loops."""
     limits = ["prlimit", "--core=0", f"--data={1 << 30}", "--cpu=120"]
     done = subprocess.run(
-        [*limits, str(program), "--gtest_fail_fast", "--gtest_filter=CombinationTest.*:*.Standalone"],
+        [*limits, str(program), "--gtest_fail_fast", "--gtest_filter=-*.InCluster:*.TheSeed*"],
         env={"PATH": os.environ["PATH"], "PENSTOCK_REMOVED_HOOK": str(removed)},
         capture_output=True,
         errors="replace",

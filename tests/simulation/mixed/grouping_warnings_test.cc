@@ -1,0 +1,29 @@
+#include "tests/simulation/mixed/session_fixture.h"
+
+namespace penstock::broker::mixed {
+namespace {
+
+using GroupingWarningTest = SessionFixture;
+
+TEST_F(GroupingWarningTest, FifoKeyWithSeveralGroups) {
+  Enqueue("key: 'k' group: 'a'");
+  Enqueue("key: 'k' group: 'a'");
+  Enqueue("key: 'other' group: 'b'");
+  EXPECT_EQ(WarningCodes(), "");
+  Enqueue("key: 'k' group: 'b'");
+  EXPECT_EQ(WarningCodes(), "shared-fifo-key");
+}
+
+TEST_F(GroupingWarningTest, CooldownOfAMissingGroup) {
+  Do(QueueCommand{{}, QueueVerb::kCreate, "q", {}});
+  for (const char* options : {"group: 'a'", ""}) {
+    EXPECT_EQ(WarningCodes(), "");
+    SessionInput input = Outcome(Enqueue(options), OutcomeKind::kSnoozed);
+    input.outcomes[0].cool = CoolScope::kGroup;
+    Send(input);
+  }
+  EXPECT_EQ(WarningCodes(), "ineffective-cooldown");
+}
+
+}  // namespace
+}  // namespace penstock::broker::mixed
