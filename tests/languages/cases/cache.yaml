@@ -207,3 +207,10 @@
   then:
     - {do: fetch, task: *kept, ok: {result: old}}
     - {do: fetch, task: *removed, ok: {result: new}}
+
+- rule: tasks with different headers do not share a cached result
+  given:
+    - {do: enqueue, task: &acme {cache: {ttl: 3600}, headers: {tenant: acme}}, ok: {task_id: !as first}}
+  then:
+    - {do: enqueue, task: {cache: {ttl: 3600}, headers: {tenant: globex}}, ok: {cache: {status: miss}}}
+    - {do: enqueue, task: *acme, ok: {task_id: $first}}

@@ -78,3 +78,28 @@
   then:
     - {do: wait, task_id: $task, ok: {state: dead, attempt: 1}}
     - {none: {event: run}}
+
+- rule: a single attempt that a shutdown interrupts is dead
+  given:
+    - {do: work, drain_grace: 0.1}
+    - {do: enqueue, task: {retry_policy: {max_attempts: 1}}, ok: {task_id: !as task}}
+    - {event: run, run: !as run}
+  when:
+    - {do: stop, later: stop}
+    - {event: cancelled, run: $run, reason: shutdown}
+    - {do: end, run: $run, outcome: raise, error: {message: stopped}}
+    - {answer: stop}
+  then:
+    - {do: wait, task_id: $task, ok: {state: dead, error: {type: interrupted}}}
+
+- rule: a single attempt that snoozes during a drain runs again
+  given:
+    - {do: work, drain_grace: 60}
+    - {do: enqueue, task: {retry_policy: {max_attempts: 1}}, ok: {task_id: !as task}}
+    - {event: run, run: !as run}
+  when:
+    - {do: drain}
+    - {do: end, run: $run, outcome: snooze, delay: 0.001}
+    - {do: work, worker: other}
+  then:
+    - {event: run, worker: other, task_id: $task, attempt: 1}

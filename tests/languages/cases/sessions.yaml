@@ -201,7 +201,7 @@
 - rule: a worker that stops hands back what does not end, without using up an attempt
   given:
     - {do: work, drain_grace: 0.1}
-    - {do: enqueue, task: {retry_policy: {max_attempts: 1}}, ok: {task_id: !as task}}
+    - {do: enqueue, task: {retry_policy: {max_attempts: 2}}, ok: {task_id: !as task}}
     - {event: run, run: !as run}
   when:
     - {do: stop, later: stop}
@@ -457,7 +457,7 @@
 - rule: a worker that stops leaves a handler behind that does not end, and hands its task back
   given:
     - {do: work, drain_grace: 0.1}
-    - {do: enqueue, task: {retry_policy: {max_attempts: 1}}, ok: {task_id: !as task}}
+    - {do: enqueue, task: {retry_policy: {max_attempts: 2}}, ok: {task_id: !as task}}
     - {event: run, run: !as run}
   when:
     - {do: stop}
