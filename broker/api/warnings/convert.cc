@@ -17,23 +17,35 @@ namespace {
 
 // Each has a row in docs/reference/warnings.md.
 constexpr auto kWarningCodes = std::to_array<std::string_view>({
+    "awaited-dead-letter",
     "bypassed-throttle",
+    "cancelled-shared-task",
+    "compensated-retry",
     "dropped-headers",
     "ignored-sqs-encryption",
     "ignored-sqs-policy",
     "ineffective-cooldown",
     "lost-tick",
     "partial-dead-hook",
+    "per-request-cache-key",
     "recreated-queue",
     "reset-deduplication",
     "reset-group-weights",
+    "restarted-workflow",
+    "restored-cache",
     "revoked-permission",
+    "shared-cache-key",
     "shared-fifo-key",
     "shared-unique-key",
+    "skipped-cleanup",
+    "skipped-failure-step",
     "stuck-handler",
     "uncounted-backlog",
     "undeclared-schedule",
+    "uninherited-headers",
     "unread-signals",
+    "untyped-binary",
+    "unusable-dead-letter-queue",
 });
 
 }  // namespace
