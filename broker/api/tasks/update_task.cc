@@ -84,7 +84,9 @@ class TaskUpdater final : public std::enable_shared_from_this<TaskUpdater> {
                                             task.revision(), request_.revision()));
     }
     if (task.spec().has_workflow() || task.spec().has_parent()) RETURN_IF_ERROR(CheckWorkflowChange(task.spec()));
+    response_.clear_warnings();
     if (Changes("headers")) WarnOfDroppedHeaders(task.spec());
+    if (Changes("retry_policy")) WarnOfResetRetryPolicy(task.spec());
     ASSIGN_OR_RETURN(Sized<UpdateTaskCommand> sized, ToCommand(request_, fields_, std::move(*task.mutable_spec()),
                                                                context_.limits, context_.WallNow()));
     sized.command.task = task_;
@@ -97,7 +99,6 @@ class TaskUpdater final : public std::enable_shared_from_this<TaskUpdater> {
   bool Changes(std::string_view field) const { return std::count(fields_.begin(), fields_.end(), field) > 0; }
 
   void WarnOfDroppedHeaders(const v1::TaskSpec& stored) {
-    response_.clear_warnings();
     const size_t dropped = CountDroppedHeaders(request_, stored);
     if (dropped == 0) return;
     std::string message = fmt::format(
@@ -105,7 +106,28 @@ class TaskUpdater final : public std::enable_shared_from_this<TaskUpdater> {
         "needs, "
         "or name single ones in the update mask as headers.NAME",
         task_.ToString(), dropped);
-    ShowWarning(stored.queue(), {"dropped-headers", stored.type(), std::move(message), context_.WallNow()},
+    AddWarning(stored, "dropped-headers", std::move(message));
+  }
+
+  void WarnOfResetRetryPolicy(const v1::TaskSpec& stored) {
+    const v1::RetryPolicy& given = request_.spec().retry_policy();
+    if (given.ByteSizeLong() == 0) return;  // an explicit reset
+    std::vector<const google::protobuf::FieldDescriptor*> settings;
+    v1::RetryPolicy::GetReflection()->ListFields(stored.retry_policy(), &settings);
+    std::vector<std::string> omitted;
+    for (const auto* setting : settings) {
+      if (!v1::RetryPolicy::GetReflection()->HasField(given, setting)) omitted.emplace_back(setting->name());
+    }
+    if (omitted.empty()) return;
+    AddWarning(
+        stored, "reset-retry-policy",
+        fmt::format(
+            "an update of task {} reset {} to the queue's retry policy; pass every retry setting that the task needs",
+            task_.ToString(), fmt::join(omitted, ", ")));
+  }
+
+  void AddWarning(const v1::TaskSpec& stored, const char* code, std::string message) {
+    ShowWarning(stored.queue(), {code, stored.type(), std::move(message), context_.WallNow()},
                 response_.add_warnings());
   }
 

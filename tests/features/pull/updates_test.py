@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The headers that a worker receives after an update."""
+"""Updates of fields that are replaced as a whole."""
 
 from harness.tiers import main
 from harness.waiting import until
@@ -31,6 +31,17 @@ class HeaderUpdates(PullCase):
     def test_clearing_removes_all_without_a_warning(self) -> None:
         self.assertEqual(self.update_headers("headers"), [])
         self.assertFalse(self.one()["spec"].get("headers"))
+
+
+class RetryPolicyUpdates(PullCase):
+    def test_an_omitted_setting_raises_a_warning(self) -> None:
+        self.with_clock()
+        task = self.add(retryPolicy={"maxAttempts": 1})
+        complete = self.call("UpdateTask", taskId=task, spec={"retryPolicy": {"maxAttempts": 1, "jitter": 0}})
+        self.assertFalse(complete.get("warnings"))
+        [warning] = self.call("UpdateTask", taskId=task, spec={"retryPolicy": {"jitter": 0}})["warnings"]
+        self.assertEqual(warning["code"], "reset-retry-policy")
+        self.assertIn("reset max_attempts to", warning["message"])
 
 
 if __name__ == "__main__":
