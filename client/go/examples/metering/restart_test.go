@@ -4,6 +4,7 @@ import (
 	"database/sql"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"os/exec"
@@ -57,11 +58,16 @@ func (s *system) postgres(action string) string {
 
 func (s *system) start(role string) (process *exec.Cmd, url string) {
 	process = s.command(os.Args[0], role)
+	log := &strings.Builder{}
+	process.Stderr = io.MultiWriter(process.Stderr, log)
 	output := must(process.StdoutPipe())
 	check(process.Start())
 	s.t.Cleanup(func() {
 		if process.ProcessState == nil {
 			s.kill(process)
+		}
+		if strings.Contains(log.String(), "[warning ") {
+			s.t.Errorf("the %s logged a warning", role)
 		}
 	})
 	must(fmt.Fscanf(output, "listening on %s\n", &url))
@@ -202,4 +208,7 @@ func TestTotalsStayExactThroughRestarts(t *testing.T) {
 	s.expectExactTotals("a graceful shutdown")
 	check(api.Process.Signal(syscall.SIGTERM))
 	check(api.Wait())
+	if warnings := must(s.broker.Client().Queues().Get(t.Context(), "usage")).Warnings; len(warnings) > 0 {
+		t.Errorf("the queue has warnings: %+v", warnings)
+	}
 }
