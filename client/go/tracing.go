@@ -36,8 +36,8 @@ func addHeaders(specs []*pb.TaskSpec, headers map[string]string, warnings *warni
 			if _, set := spec.Headers[name]; !set && len(name)+len(value) <= room && utf8.ValidString(value) {
 				spec.Headers[name] = value
 				room -= len(name) + len(value)
-			} else if !set && name == "baggage" && warnings != nil {
-				warnings.Raise(warning.DroppedBaggage, spec.Type, "the task has no baggage, because its headers would exceed 8 KiB; shorten the baggage or the other headers")
+			} else if !set && warnings != nil {
+				warnings.Raise(warning.DroppedTraceHeader, spec.Type, "the task has no "+name+", because its headers would exceed 8 KiB; shorten the baggage or the other headers")
 			}
 		}
 	}

@@ -170,5 +170,5 @@ func TestDroppedBaggageCausesAWarning(t *testing.T) {
 	runDurable(t, queue, penstock.NewWorker(penstock.WorkerOptions{Logger: book.logger()}), "completed 1", func(ctx context.Context) (any, error) {
 		return 1, penstock.TaskFrom(ctx).EnqueueTask(Pack.With("", penstock.Delay(time.Hour), penstock.Header("h", strings.Repeat("x", 8190))))
 	}, penstock.Header("baggage", "tenant=acme"))
-	book.expectWarnings(t, "dropped-baggage")
+	book.expectWarnings(t, "dropped-trace-header")
 }

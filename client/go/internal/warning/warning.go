@@ -28,7 +28,7 @@ var (
 	ChangedInstallation = define("changed-installation")
 	CleanupAtSuspension = define("cleanup-at-suspension")
 	CompensatedRetry    = define("compensated-retry")
-	DroppedBaggage      = define("dropped-baggage")
+	DroppedTraceHeader  = define("dropped-trace-header")
 	FixedCacheKey       = define("fixed-cache-key")
 	IgnoredSuspension   = define("ignored-suspension")
 	ImplausibleDuration = define("implausible-duration")
