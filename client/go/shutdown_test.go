@@ -83,11 +83,11 @@ func TestRegisteringInTheStartHookFailsTheStart(t *testing.T) {
 	}
 }
 
-func TestStopReleasesLastAttemptsThatHangOrPanic(t *testing.T) {
+func TestStopReleasesTasksThatHangOrPanic(t *testing.T) {
 	t.Parallel()
 	broker := penstocktest.Start(t)
 	client := broker.Client()
-	job := penstock.Define[bool, bool]("mail", "x", penstock.MaxAttempts(1))
+	job := penstock.Define[bool, bool]("mail", "x", penstock.MaxAttempts(2))
 	worker := penstock.NewWorker(penstock.WorkerOptions{DrainGrace: time.Millisecond, Hooks: penstock.Hooks{
 		OnFailed: func(_ context.Context, _ *penstock.Task, err error) { t.Errorf("an attempt failed: %v", err) },
 	}})
