@@ -109,11 +109,14 @@ class OnDisk(WorkflowCase):
         if self.state(root) == "scheduled":
             self.call("RetryTask", taskId=root)
         self.blocked(root)
-        for conflict in ("keep", "replace", "debounce"):
-            task = {"queue": "q", "uniqueKey": {"key": "u", "conflict": conflict}, **CHAIN}
-            self.assertEqual(self.call("Enqueue", task=task)["result"], {"taskId": root, "duplicate": True})
+        self.assertEqual(self.start(CHAIN, uniqueKey={"key": "u"}), root)
+        successor = self.start(CHAIN, uniqueKey={"key": "u", "conflict": "replace"})
+        self.assertEqual(self.start(WAITS, uniqueKey={"key": "u", "conflict": "debounce"}), successor)
         self.assertEqual(self.call("SignalTask", queue="q", uniqueKey="u", name="go")["taskId"], root)
         self.ends(root, "completed")
+        self.blocked(successor)
+        self.assertEqual(self.call("SignalTask", queue="q", uniqueKey="u", name="go")["taskId"], successor)
+        self.ends(successor, "completed")
         self.refused("not_found", self.call, "SignalTask", queue="q", uniqueKey="u", name="go")
         self.assertNotEqual(self.start(WAITS, uniqueKey={"key": "u"}), root)
 
