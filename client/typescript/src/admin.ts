@@ -21,6 +21,8 @@ import { checkConditions, checkOptions, isRecord, type AnyShape } from './option
 import { Pages, type PageOptions } from './pages';
 import type { Links } from './links';
 import { keepUnnamed } from './nested_settings';
+import { checkScheduledTask } from './propagation/losses';
+import { checkQueueResets, checkScheduleResets, checkThrottleResets, ifReadable } from './resets';
 import { elapsed } from './rpc/pause';
 import * as shapes from './shapes';
 import { toMillis, type Span } from './span';
@@ -28,6 +30,7 @@ import { protoName, specOf } from './task_spec';
 import type { CallSettings } from './task_types';
 import { hasCode, sameTimes, sharedDeadline, upsert } from './upsert';
 import type { Method } from './wire';
+import type { Logger } from './worker/logger';
 import { checkFilterSupport } from './workflows/support';
 
 /** Pages of anything that the API lists. */
@@ -66,6 +69,7 @@ const throttleStatus = [
   'meters',
   'moreMeters',
   'openCircuits',
+  'warnings',
 ];
 
 /** As `checkOptions`, but a modified copy of what `get` returned may keep its read-only `status` fields. */
@@ -132,7 +136,10 @@ export class Queues {
       queue: { name, settings },
       updateMask: { paths: given.map((field) => `settings.${protoName(field)}`) },
     };
-    return toQueue((await this.#ask(api.adminServiceUpdateQueue, request, remaining())).queue!);
+    const before = (change.groupWeights ?? change.events) && (await ifReadable(this.get(name, remaining())));
+    const after = toQueue((await this.#ask(api.adminServiceUpdateQueue, request, remaining())).queue!);
+    if (before) checkQueueResets(name, before.settings!, after.settings!, change);
+    return after;
   }
 
   /** Creates the queue, or changes the given settings of an existing one. */
@@ -237,6 +244,16 @@ export class Schedules {
    * their ticks. `paused` applies only to a new schedule.
    */
   async upsert(name: string, schedule: NewSchedule, options?: CallSettings): Promise<Schedule> {
+    return this.declare(name, schedule, options);
+  }
+
+  /** @internal */
+  async declare(
+    name: string,
+    schedule: NewSchedule,
+    options?: CallSettings,
+    periodic?: { logger: Logger },
+  ): Promise<Schedule> {
     checkResource(schedule, shapes.newSchedule, scheduleStatus);
     for (const field of ['times', 'task'] as const) if (!schedule[field]) throw invalidField(field, 'is required');
     const {
@@ -245,10 +262,11 @@ export class Schedules {
       startWithin = task.startWithin ?? 0,
       catchUp = 'one',
       overlap = 'allow',
-      note = '',
+      // A periodic declaration has no note, so a stored one is an operator's.
+      note = periodic ? undefined : '',
     } = schedule;
     const change = { task, startWithin, catchUp, overlap, note };
-    const update = async (remaining: () => CallSettings): Promise<Schedule> => {
+    const replace = async (remaining: () => CallSettings): Promise<Schedule> => {
       try {
         return await this.update(name, { ...change, times }, remaining());
       } catch (error) {
@@ -257,6 +275,12 @@ export class Schedules {
         if (!sameTimes(times, (await this.get(name, remaining())).times ?? {})) throw error;
         return this.update(name, change, remaining());
       }
+    };
+    const update = async (remaining: () => CallSettings): Promise<Schedule> => {
+      const before = await ifReadable(this.get(name, remaining()));
+      const after = await replace(remaining);
+      if (before) checkScheduleResets(before, after, schedule, periodic?.logger);
+      return after;
     };
     return upsert(this.#links.settings(options), update, (remaining) => this.create(name, schedule, remaining()));
   }
@@ -302,6 +326,7 @@ export class Schedules {
     if (task === undefined) return { ...rest, name };
     // A task definition may have `startWithin`, which the API keeps on the schedule.
     const { startWithin, ...spec } = specOf(task, this.#links.codecs);
+    if (this.#links.middleware.length > 0) checkScheduledTask(name, task);
     return { ...rest, name, task: spec, startWithin: rest.startWithin ?? startWithin };
   }
 
@@ -354,19 +379,22 @@ export class Throttles {
     return storedThrottle(change, await this.#ask(api.throttleServiceUpdateThrottle, request, options));
   }
 
-  /** Creates the throttle or replaces its definition; omitted settings are removed. An unchanged rate keeps its buckets. */
-  async upsert(name: string, throttle: NewThrottle, options?: CallSettings): Promise<Throttle> {
+  /** Creates the throttle or replaces its definition; omitted and null settings are removed. An unchanged rate keeps its buckets. */
+  async upsert(name: string, throttle: ThrottleChange, options?: CallSettings): Promise<Throttle> {
     checkResource(throttle, shapes.throttle, throttleStatus);
     const { per = 'all', note = '', maxRunning = null, rate = null, circuitBreaker = null } = throttle;
     const change: ThrottleChange = { per, note, maxRunning, rate, circuitBreaker };
     for (const list of ['queues', 'types', 'groups', 'keys'] as const) {
       change[list] = throttle[list]?.length === 0 ? null : (throttle[list] ?? null);
     }
-    return upsert(
-      this.#links.settings(options),
-      (remaining) => this.update(name, change, remaining()),
-      (remaining) => this.create(name, throttle, remaining()),
-    );
+    const update = async (remaining: () => CallSettings): Promise<Throttle> => {
+      const before = await ifReadable(this.get(name, remaining()));
+      const after = await this.update(name, change, remaining());
+      if (before) checkThrottleResets(before, after, throttle);
+      return after;
+    };
+    const initial = Object.fromEntries(Object.entries(throttle).filter(([, value]) => value !== null));
+    return upsert(this.#links.settings(options), update, (remaining) => this.create(name, initial, remaining()));
   }
 
   async get(name: string, options?: CallSettings): Promise<Throttle> {

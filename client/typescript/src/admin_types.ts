@@ -273,4 +273,6 @@ export interface BulkJob {
   changed: number;
   skipped: number;
   error: string;
+  /** The workflows that a retry has skipped, because their compensation has run. */
+  compensatedWorkflowIds?: string[];
 }

@@ -1,4 +1,5 @@
 import { Bulk, Queues, Schedules, Throttles } from './admin';
+import { checkFixedKey } from './cache/policy';
 import { resolveCached, toLookup, type ResultSource } from './cache/results';
 import type { CacheKeys, CacheLookup, Fetched } from './cache/types';
 import { enqueueThrough, type EnqueueMiddleware } from './enqueue_middleware';
@@ -74,6 +75,7 @@ import type {
 import { performance } from './timers';
 import { traceSend } from './tracing';
 import { Waits } from './waits';
+import { relayWarnings, warn } from './warnings';
 import { checkFilterSupport, unsupported } from './workflows/support';
 import type { SignalTarget, WorkflowStatus } from './workflows/types';
 import { Workflow, type WorkflowRunOptions } from './workflows/workflow';
@@ -171,7 +173,6 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   private readonly feeds: Feeds;
   private readonly middleware: EnqueueMiddleware[] = [];
   private readonly spool: Spool | undefined;
-  private warnedOfCache = false;
 
   constructor(options: ClientOptions = {}) {
     checkOptions(options, clientOptions);
@@ -194,6 +195,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     const links: Links = {
       calls: this.calls,
       codecs: this.codecs,
+      middleware: this.middleware,
       settings: (call, known) => this.settings(call, known),
     };
     this.queues = new Queues(links);
@@ -350,6 +352,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
       const { input, timeout, signal, ...rest } = options;
       const task = workflow.toTask(rest);
       task.payload = input;
+      if (task.cache?.key) checkFixedKey(task.type, input, rest.cache);
       // An older broker sees only a task without a type.
       const fail = (error: Error): void =>
         reject(error instanceof PenstockError && error.field === 'type' ? unsupported(error) : error);
@@ -386,7 +389,12 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   /** Retries a dead workflow and keeps its completed steps. `fromStep` also runs that step and all after it again. */
   async retryWorkflow(taskId: string, options: CallSettings & { fromStep?: string } = {}): Promise<void> {
     const settings = { ...this.settings(options, { ...shapes.call, fromStep: true }), once: true };
-    await this.calls.ask(workflowServiceRetryWorkflow, { taskId, fromStep: options.fromStep }, settings);
+    const { warning } = await this.calls.ask(
+      workflowServiceRetryWorkflow,
+      { taskId, fromStep: options.fromStep },
+      settings,
+    );
+    if (warning !== '') warn('compensated-retry', taskId, warning);
   }
 
   /** The typed result of a defined task. Rejects with `INVALID_ARGUMENT` if the task has another type. */
@@ -473,14 +481,15 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
 
   /** Cancels a task: true if it is cancelled, false if it or its children still run and were asked to stop. */
   async cancel(taskId: string, options: CallSettings & { reason?: string } = {}): Promise<boolean> {
-    const request = { taskId, reason: options.reason };
+    const request = { taskId, reason: options.reason, requestId: randomUUID() };
     const settings = this.settings(options, { ...shapes.call, reason: true });
     return (await this.calls.ask(taskServiceCancelTask, request, settings)).state === 'cancelled';
   }
 
   /** Runs a scheduled or retryable task now, or a dead one again. */
   async retry(taskId: string, options?: CallSettings): Promise<void> {
-    await this.calls.ask(taskServiceRetryTask, { taskId }, this.settings(options));
+    const { warning } = await this.calls.ask(taskServiceRetryTask, { taskId }, this.settings(options));
+    if (warning !== '') warn('compensated-retry', taskId, warning);
   }
 
   /** Enqueues the input of a finished task once more, and returns the new task. */
@@ -511,6 +520,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     const paths = [...named, ...(clear ?? [])].map(protoName);
     const request = { taskId, spec, revision, updateMask: { paths } };
     const response = await this.calls.ask(taskServiceUpdateTask, request, this.settings(options));
+    relayWarnings(response.warnings);
     return { revision: response.revision, runTime: response.runTime! };
   }
 
@@ -561,12 +571,12 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     return (await this.calls.ask(found, request, settings)) as Response;
   }
 
-  /** Disconnects. Calls that are under way fail with `CANCELLED`. */
+  /** Disconnects. Calls that are under way fail with `CANCELLED`. Spooled tasks get `spoolTimeout` to be delivered. */
   close(): Promise<void> {
     this.feeds.close();
     this.streams.close();
     this.waits.close();
-    return this.spool?.drainer.close() ?? Promise.resolve();
+    return this.spool?.close() ?? Promise.resolve();
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -595,6 +605,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
    * @internal
    */
   protected async sendUnary(task: TaskSpecInit, options?: CallSettings): Promise<EnqueueResult | undefined> {
+    this.spool?.checkOrder([task]);
     return (await this.calls.ask(taskServiceEnqueue, { requestId: randomUUID(), task }, this.settings(options))).result;
   }
 
@@ -625,9 +636,8 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   private enqueued<Result>(result: EnqueueResult, spec?: TaskSpecInit): EnqueuedTask<Result> {
     const { taskId, duplicate, replaced, cache } = result;
     if (cache === undefined) {
-      if (spec?.cache !== undefined && !this.warnedOfCache) {
-        this.warnedOfCache = true;
-        console.error('penstock: the broker has no result cache, so every call runs its task; upgrade the broker');
+      if (spec?.cache !== undefined) {
+        warn('old-broker', 'cache', 'the broker has no result cache, so every call runs its task; upgrade the broker');
       }
       return new EnqueuedTask<Result>(this, taskId, duplicate, replaced);
     }
@@ -728,6 +738,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     resolve: (results: readonly EnqueueResult[], first: number) => void,
   ): void {
     checkNotExiting();
+    this.spool?.checkOrder(specs);
     const timeout = this.timeoutOf(options);
     const signal = options?.signal;
     const stream = this.streams.for(specs);

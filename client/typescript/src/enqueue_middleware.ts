@@ -1,10 +1,12 @@
 import type { EnqueuedTask } from './client';
 import { invalidField, shown } from './errors';
+import { withStepHeaders } from './propagation/graphs';
+import { recordAdditions } from './propagation/losses';
 import type { NewTask } from './task_types';
 
 /**
  * Wraps every call that takes a task. It passes the tasks, or changed copies, to `next` and returns that result. A task
- * that was spooled, or passed to `enqueueIn` or `invalidateCache`, has an empty `id` there.
+ * that was spooled, or passed to `enqueueIn` or `invalidateCache`, has an empty `id` there. So does any task in a worker.
  */
 export type EnqueueMiddleware = (
   tasks: readonly Readonly<NewTask>[],
@@ -12,7 +14,19 @@ export type EnqueueMiddleware = (
 ) => Promise<EnqueuedTask[]>;
 
 /** Calls `send` through the middleware, the first one outermost. */
-export async function enqueueThrough(
+export function enqueueThrough(
+  middleware: readonly EnqueueMiddleware[],
+  tasks: readonly NewTask[],
+  send: (tasks: readonly NewTask[]) => Promise<EnqueuedTask[]>,
+): Promise<EnqueuedTask[]> {
+  if (middleware.length === 0) return enter(middleware, tasks, send);
+  return enter(middleware, tasks, (final) => {
+    recordAdditions(tasks[0], final[0]);
+    return send(final.map((task, at) => withStepHeaders(tasks[at]!, task)));
+  });
+}
+
+async function enter(
   [outer, ...inner]: readonly EnqueueMiddleware[],
   tasks: readonly NewTask[],
   send: (tasks: readonly NewTask[]) => Promise<EnqueuedTask[]>,
@@ -25,7 +39,7 @@ export async function enqueueThrough(
   };
   const enqueued = await outer(tasks, async (changed) => {
     check(changed, 'pass all tasks to next()');
-    return enqueueThrough(inner, changed, send);
+    return enter(inner, changed, send);
   });
   check(enqueued, 'return the result of next()');
   return enqueued;

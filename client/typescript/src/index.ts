@@ -17,6 +17,7 @@ export { after, onSignal } from './steps/select';
 export type * from './steps/types';
 export { defineTask, type PreparedTask, type TaskArguments, type TaskDefinition } from './task_definition';
 export type * from './task_types';
+export { ignoreWarning, type WarningCode } from './warnings';
 export * from './worker/index';
 export type * from './workflows/types';
 export {

@@ -1,3 +1,4 @@
+import type { EnqueueMiddleware } from './enqueue_middleware';
 import type { AnyShape } from './options';
 import type { Codecs } from './payload';
 import type { CallOptions, Calls } from './rpc/calls';
@@ -7,6 +8,7 @@ import type { CallSettings } from './task_types';
 export interface Links {
   calls: Calls;
   codecs: Codecs | undefined;
+  middleware: readonly EnqueueMiddleware[];
   /** Rejects options that `known` lacks; by default all but `timeout` and `signal`. */
   settings: (options: CallSettings | undefined, known?: AnyShape) => CallOptions;
 }

@@ -25,6 +25,7 @@ const cache: Shape<NonNullable<tasks.TaskSpec['cache']>> = {
   staleWhileRevalidate: true,
   staleIfError: true,
   key: true,
+  vary: true,
   effectiveKey: true,
 };
 

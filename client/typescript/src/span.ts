@@ -1,4 +1,5 @@
 import { invalidField, shown } from './errors';
+import { warn } from './warnings';
 
 /**
  * A length of time: a number of milliseconds, or a text of numbers with units, such as `'500ms'`, `'30s'`, `'1m'`,
@@ -10,6 +11,7 @@ export type Span = number | string;
 export type Moment = Date | string;
 
 const units: Record<string, number> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+const plausibleDelayMax = 20 * 365 * 86_400_000;
 const text = /^(?:\d+(?:\.\d+)?(?:ms|s|m|h|d))+$/;
 
 /** The milliseconds of a span; `field` names it in an error. */
@@ -30,7 +32,20 @@ export function toMillis(span: Span, field: string): number {
 /** The milliseconds of a delay. A negative delay means now. */
 export function toDelay(delay: Span, field = 'delay'): number {
   if (typeof delay === 'string' && delay.startsWith('-') && text.test(delay.slice(1))) return 0;
-  return Math.max(0, toMillis(delay, field));
+  const millis = Math.max(0, toMillis(delay, field));
+  if (typeof delay === 'number' && millis > plausibleDelayMax) {
+    warn(
+      'implausible-duration',
+      field,
+      `${field} is more than 20 years; pass a duration in milliseconds, not a timestamp, or a string such as '9000d'`,
+    );
+  }
+  return millis;
+}
+
+/** Whether `Date` would read this string in the machine's time zone. */
+export function isNaiveTime(value: unknown): boolean {
+  return typeof value === 'string' && /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d(\.\d+)?)?$/.test(value);
 }
 
 /** A span for people: `90s`, `2h`, `1.5s`. */

@@ -1,4 +1,5 @@
 // A task's queue, type, default options and TypeScript types, declared once for producers and workers.
+import { checkFixedKey } from './cache/policy';
 import { brand } from './identity';
 import { checkOptions, isRecord } from './options';
 import * as shapes from './shapes';
@@ -46,6 +47,7 @@ export class TaskDefinition<Payload extends TaskArguments = void, Result = unkno
     const task: NewTask = { queue: this.queue, type: this.type, payload, ...this.options };
     if (this.workflow !== undefined) task.workflow = this.workflow;
     if (options !== undefined) override(task, options);
+    if (this.options.cache?.key) checkFixedKey(this.type, payload, options?.cache);
     return task as PreparedTask<Result>;
   }
 }

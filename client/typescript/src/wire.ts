@@ -2,7 +2,8 @@
 import { types } from 'node:util';
 import { invalidField, shown } from './errors';
 import { isRecord } from './options';
-import { toMillis, type Moment, type Span } from './span';
+import { isNaiveTime, toMillis, type Moment, type Span } from './span';
+import { warn } from './warnings';
 
 export type { Moment, Span } from './span';
 
@@ -218,6 +219,13 @@ export class Writer {
       throw invalidField(
         field,
         `must be a valid Date, or a string such as '2030-01-31T12:00:00Z', got ${shown(value)}`,
+      );
+    }
+    if (isNaiveTime(value)) {
+      warn(
+        'naive-datetime',
+        field,
+        `${field} has no UTC offset, so it is read in this machine's time zone; add an offset or pass a Date`,
       );
     }
     const seconds = Math.floor(millis / 1000);

@@ -72,7 +72,7 @@ test('a failed attempt falls back to the old result, unless that was invalidated
 test('an old broker is reported', async (t) => {
   const log = t.mock.method(console, 'error', () => undefined);
   const plain = { result: { taskId: 'new' } };
-  const client = scripted(t, [plain, completed, plain, completed, { throttle: {} }]);
+  const client = scripted(t, [plain, completed, plain, completed, { throttle: {} }, { throttle: {} }]);
   await client.fetch(task);
   await client.fetch(task);
   assert.equal(log.mock.callCount(), 1);

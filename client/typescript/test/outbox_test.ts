@@ -108,7 +108,7 @@ test('a query that may not have run is rejected', async () => {
 });
 
 test('a lazy query runs once, and only an empty result causes a warning', async (t) => {
-  const warn = t.mock.method(console, 'warn', () => undefined);
+  const warn = t.mock.method(console, 'error', () => undefined);
   const then = t.mock.fn((resolve: (rows: unknown[]) => void) => resolve([]));
   await client.enqueueIn(() => ({ then, execute: noInsert }), task);
   await client.enqueueIn(() => ({ changes: 1 }), task);

@@ -91,6 +91,7 @@ for (const { name, code } of examples) {
     });
     const [exitCode, signal] = await new Promise<unknown[]>((resolve) => child.on('close', (...end) => resolve(end)));
     assert.deepEqual([exitCode, signal], [0, null], complaints);
+    assert.doesNotMatch(complaints + printed, /\[warning /);
     for (const [, expected] of code.matchAll(/^console\.log\(.*\/\/ (.*)$/gm))
       assert.ok(printed.includes(expected!), printed);
   });

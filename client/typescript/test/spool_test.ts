@@ -8,7 +8,7 @@ import { after, test } from 'node:test';
 import { promisify } from 'node:util';
 import { Client } from '../src/index';
 import { TestQueue } from '../src/testing';
-import { broker, client, useBroker } from './worker_setup';
+import { broker, client, standardError, useBroker, warningsIn } from './worker_setup';
 
 useBroker();
 const root = mkdtempSync(join(tmpdir(), 'penstock-spool-'));
@@ -35,7 +35,10 @@ test('pending files do not keep a process alive', async (t) => {
   const spoolDir = join(root, 'exit');
   await broker.stop();
   const program = join(__dirname, 'programs/spool_only.js');
-  await promisify(execFile)(process.execPath, [program, broker.endpoint, spoolDir], { timeout: 120_000 });
+  const { stderr } = await promisify(execFile)(process.execPath, [program, broker.endpoint, spoolDir], {
+    timeout: 120_000,
+  });
+  assert.match(stderr, /\[warning unflushed-spool\]/);
   await broker.restart();
   const successor = new Client({ endpoint: broker.endpoint, spoolDir });
   t.after(() => successor.close());
@@ -54,4 +57,20 @@ test('TestQueue records the task without a spool', async () => {
   const queue = new TestQueue();
   assert.ok(await queue.client.enqueueOrSpool({ queue: 'mail', type: 'welcome' }));
   queue.assertEnqueued('welcome');
+});
+
+test('overtaking or leaving a spooled task warns, and close delivers it if it can', async (t) => {
+  const lines = standardError(t);
+  const options = { endpoint: broker.endpoint, spoolDir: join(root, 'close'), failFast: true };
+  const producer = new Client({ ...options, spoolTimeout: 10 });
+  await broker.stop();
+  await producer.enqueueOrSpool({ queue: 'close', type: 't', key: 'k' });
+  await assert.rejects(producer.enqueue('close', 't'));
+  assert.deepEqual(warningsIn(lines), []);
+  await assert.rejects(producer.enqueue('close', 't', null, { key: 'k' }));
+  await producer.close();
+  await broker.restart();
+  await new Client({ ...options, spoolTimeout: '1m' }).close();
+  assert.equal((await client.list({ queue: 'close' })).items.length, 1);
+  assert.deepEqual(warningsIn(lines), ['overtaken-spool', 'unflushed-spool']);
 });

@@ -46,6 +46,6 @@ test('a snapshot is bounded and has no credentials', async () => {
 });
 
 test('a failure without a snapshot keeps its name and message', async () => {
-  const { error } = await restoreFailure({ error: { type: 'Unheard', message: 'no', detail: '' } });
+  const { error } = await restoreFailure({ error: { type: 'Unheard', message: 'no', detail: '', baseTypes: [] } });
   assert.equal(String(error), 'Unheard: no');
 });

@@ -12,6 +12,7 @@ import { build } from 'esbuild';
 import pg from 'pg';
 import { Client } from '../src/index';
 import { TestBroker } from '../src/testing';
+import { standardError, warningsIn } from './worker_setup';
 
 const directory = mkdtempSync(join(tmpdir(), 'penstock-uploads-'));
 const children: ChildProcess[] = [];
@@ -168,4 +169,20 @@ test('an upload whose task is cancelled fails, and both programs stop gracefully
     assert.deepEqual(await once(child, 'exit'), [0, null], log);
   }
   await expectEvent('"state":"pending"');
+});
+
+test('the example raises no warning, but enqueueIn outside a transaction does', limit, async (t) => {
+  assert.doesNotMatch(log, /\[warning /);
+  assert.doesNotMatch(JSON.stringify(await client.call('AdminService.ListQueues')), /"warnings"/);
+  const lines = standardError(t);
+  const connection = await connect();
+  t.after(() => connection.end());
+  await connection.query(
+    'BEGIN; CREATE TABLE penstock_outbox (uid text, queue text, type text, payload bytea, options text)',
+  );
+  await client.enqueueIn(connection, { queue: 'q', type: 't' });
+  assert.deepEqual(warningsIn(lines), []);
+  await connection.query('COMMIT');
+  await client.enqueueIn(connection, { queue: 'q', type: 't' });
+  assert.deepEqual(warningsIn(lines), ['autocommit-outbox']);
 });

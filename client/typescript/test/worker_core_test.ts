@@ -10,6 +10,7 @@ import {
 } from '../src/gen/messages';
 import { Reader, Writer } from '../src/wire';
 import { Claims } from '../src/worker/claims';
+import { Completions } from '../src/worker/completions';
 import { WorkerCore, type Cancel } from '../src/worker/core';
 import { outcomeDone, outcomeOther, type CoreOptions } from '../src/worker/protocol';
 
@@ -18,6 +19,7 @@ const lease = 30_000;
 /** A worker whose main thread is this test. */
 class Rig {
   readonly claims = Claims.make(64);
+  readonly completions = Completions.create(['work']);
   readonly core: WorkerCore;
   readonly cancels: Cancel[] = [];
   private token = 0;
@@ -36,6 +38,7 @@ class Rig {
         ...options,
       },
       this.claims,
+      this.completions,
     );
     this.core.onWelcome(false, lease, [], [], 0);
   }

@@ -193,6 +193,9 @@ describe('worker processes', { concurrency: 3 }, () => {
     });
     assert.equal((await client.log(id)).lines.length, 2);
     assert.equal((await client.queues.get('follow-ups')).stats!.enqueuedTotal, 1);
+    assert.equal((await client.list({ queue: 'follow-ups', group: 'acme' })).items.length, 1);
+    const stuck = String(await run('stuckStep'));
+    await until(() => hasEnded(stuck));
     const pid = await run('pid');
     assert.notEqual(pid, child.pid);
     child.kill('SIGTERM');

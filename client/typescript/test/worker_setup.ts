@@ -48,3 +48,13 @@ export function latch<Value = undefined>(): Promise<Value> & { open: (value?: Va
 
 export const forever = (): Promise<never> => new Promise(() => undefined);
 export const noBackoff = { retryPolicy: { initialBackoff: 1, maxBackoff: 1 } };
+
+export const warningsIn = (lines: string[]): string[] =>
+  lines.flatMap((line) => /\[warning (.*)\]$/.exec(line)?.[1] ?? []);
+
+/** Collects what clients log. */
+export function standardError(t: TestContext): string[] {
+  const lines: string[] = [];
+  t.mock.method(console, 'error', (line: string) => void lines.push(line));
+  return lines;
+}

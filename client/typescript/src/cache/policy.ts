@@ -1,14 +1,17 @@
 // The task option `cache`.
 import { invalidField, shown } from '../errors';
 import type { CachePolicyInit } from '../gen/messages';
+import { isRecord } from '../options';
 import { toMillis } from '../span';
+import { warn } from '../warnings';
 import type { CachePolicy } from './types';
 
 const durationMax = 365 * 86_400_000;
 
 export function toCachePolicy(policy: CachePolicy): CachePolicyInit {
   if (policy.ttl === undefined) throw invalidField('cache.ttl', 'is required; set how long a result is fresh');
-  const init: CachePolicyInit = { key: policy.key };
+  const headers = variedHeaders(policy);
+  const init: CachePolicyInit = { key: policy.key, vary: headers && { headers } };
   for (const name of ['ttl', 'staleWhileRevalidate', 'staleIfError'] as const) {
     const span = policy[name];
     if (span === undefined) continue;
@@ -20,4 +23,21 @@ export function toCachePolicy(policy: CachePolicy): CachePolicyInit {
     init[name] = millis;
   }
   return init;
+}
+
+export function variedHeaders({ vary }: CachePolicy): readonly string[] | undefined {
+  if (vary === undefined) return undefined;
+  const names: unknown = isRecord(vary) && 'headers' in vary ? vary.headers : vary;
+  if (Array.isArray(names) && names.every((name) => typeof name === 'string')) return names;
+  throw invalidField('cache.vary', `must be an array of header names, got ${shown(vary)}`);
+}
+
+/** Checks one use of a definition that has a cache key. `override` is the call's own policy. */
+export function checkFixedKey(type: string, payload: unknown, override: CachePolicy | null | undefined): void {
+  if (override === null || override?.key !== undefined || Object.keys(payload ?? {}).length === 0) return;
+  warn(
+    'fixed-cache-key',
+    type,
+    `the definition of ${type} has a cache key, so all payloads get the same result; remove the key, or pass one with each task`,
+  );
 }

@@ -8,8 +8,13 @@ export interface CachePolicy {
   staleWhileRevalidate?: Span | undefined;
   /** How long after the TTL the result may replace that of a failing task. */
   staleIfError?: Span | undefined;
-  /** Identifies the result within the queue. Default: a hash of the type, the group and the payload. */
+  /** Identifies the result within the queue. Default: a hash of the type, the group, the payload and the headers. */
   key?: string | undefined;
+  /**
+   * The names of the headers on which the result depends. Default: all except trace context, or none with `key`.
+   * A policy that was read from the broker has the form `{ headers }`.
+   */
+  vary?: readonly string[] | { headers: readonly string[] } | undefined;
 }
 
 /** What an enqueue found in the cache. Durations are in milliseconds. */

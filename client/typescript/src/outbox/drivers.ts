@@ -1,6 +1,7 @@
 // Inserts outbox rows through the application's database driver, without depending on any.
 import { invalidField, shown } from '../errors';
 import { checkOptions } from '../options';
+import { warn } from '../warnings';
 import { hasMethod, ormInserter, type Insert } from './orms';
 import { mysql, postgres, statement, valuesOf } from './statement';
 import type { MysqlConnection, OutboxOptions, PgClient, Transaction } from './types';
@@ -9,7 +10,8 @@ const tableName = /^([A-Za-z_]\w{0,62}\.)?[A-Za-z_]\w{0,55}$/;
 const expected =
   'must be a client of pg, a connection of mysql2/promise, a transaction of Prisma, Drizzle, Knex, Kysely or TypeORM, ' +
   'or a function that inserts the row';
-let warned = false;
+/** SERVER_STATUS_IN_TRANS of the MySQL protocol. */
+const inTransaction = 1;
 
 export function inserterFor(tx: Transaction, options: OutboxOptions): Insert {
   checkOptions(options, ['table']);
@@ -23,7 +25,21 @@ export function inserterFor(tx: Transaction, options: OutboxOptions): Insert {
   const adapter = ormInserter(tx, table);
   if (adapter !== undefined) return adapter;
   const insert = typeof tx === 'function' ? functionInserter(tx, options) : driverInserter(tx, table);
-  return (row) => confirm(insert(row));
+  return async (row) => {
+    if (!wasAutocommitted(tx, await confirm(insert(row), row.type))) return;
+    warn(
+      'autocommit-outbox',
+      row.type,
+      `enqueueIn committed a task of type ${row.type} on its own, so no rollback can remove it; begin a transaction on the connection first`,
+    );
+  };
+}
+
+/** Older versions of pg and other drivers do not report their transaction's status. */
+function wasAutocommitted(tx: object, result: unknown): boolean {
+  if ((tx as { getTransactionStatus?: () => unknown }).getTransactionStatus?.() === 'I') return true;
+  const status = (result as { serverStatus?: unknown }[] | undefined)?.[0]?.serverStatus;
+  return typeof status === 'number' && (status & inTransaction) === 0;
 }
 
 function functionInserter(insert: Insert, { table }: OutboxOptions): Insert {
@@ -47,7 +63,7 @@ function driverInserter(tx: object, table: string): Insert {
 }
 
 /** Most ORMs run a query only when it is awaited or executed, so a function that returns may have inserted nothing. */
-async function confirm(returned: unknown): Promise<void> {
+async function confirm(returned: unknown, type: string): Promise<unknown> {
   const result = await returned;
   if (['execute', 'run', 'toSQL'].some((method) => hasMethod(result, method)) || typeof result === 'function') {
     throw invalidField('tx', 'returned a query without running it; call its execute() or run(), and return the result');
@@ -56,11 +72,13 @@ async function confirm(returned: unknown): Promise<void> {
   if (!hasMethod(returned, 'then') && Number((result as { changes?: unknown } | undefined)?.changes) !== 1) {
     throw invalidField('tx', "returned no promise, so the insert may not have run; return the query's promise");
   }
-  if (result === undefined && !warned) {
-    warned = true;
-    console.warn(
-      "penstock: enqueueIn cannot confirm the insert, because its function resolved with undefined; return the query's " +
-        'result. Most ORMs never run a query that is neither awaited nor returned.',
+  if (result === undefined) {
+    warn(
+      'unconfirmed-outbox',
+      type,
+      "enqueueIn cannot confirm the insert, because its function resolved with undefined; return the query's " +
+        'result. Most ORMs never run a query that is neither awaited nor returned',
     );
   }
+  return result;
 }

@@ -1,5 +1,6 @@
 // The sandbox processes of a worker. They start on demand, so there is at most one in use for each slot.
 import type { Logger } from '../worker/logger';
+import { Release } from '../worker/outcomes';
 import type { ContextLinks } from '../worker/protocol';
 import type { Registry } from '../worker/registry';
 import type { SandboxSettings } from '../worker/settings';
@@ -46,7 +47,7 @@ export class SandboxPool {
     // Keep the process: if loading takes longer than the run timeout, no attempt could ever start otherwise.
     this.busy.delete(child);
     this.idle.add(child);
-    throw task.signal.reason;
+    throw new Release();
   }
 
   async close(): Promise<void> {
@@ -70,7 +71,7 @@ export class SandboxPool {
       .finally(() => task.signal.removeEventListener('abort', cancel));
     this.busy.delete(child);
     const { residentBytes } = finished;
-    if (task.signal.aborted) {
+    if (task.signal.aborted || finished.hasStuckStep) {
       // Programs that the handler has started must not outlive the cancellation.
       child.kill();
     } else if (child.tasks >= maxTasks || residentBytes > maxMemory) {

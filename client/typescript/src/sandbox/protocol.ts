@@ -24,6 +24,8 @@ export interface Finished {
   bytes: Uint8Array;
   outcomeKind: number;
   error: ErrorReport | undefined;
+  /** The body of a step still runs after its timeout. */
+  hasStuckStep: boolean;
   residentBytes: number;
 }
 

@@ -31,7 +31,7 @@ async function sendStep(request: StepRequest): Promise<Buffer> {
   throw new PenstockError(response.code, response.message);
 }
 
-export async function serveSandbox(registry: Registry, { codecs, logger }: Settings): Promise<void> {
+export async function serveSandbox(registry: Registry, { codecs, enqueueMiddleware, logger }: Settings): Promise<void> {
   const executor = new Executor(registry, codecs);
   let current: TaskContext | undefined;
   const run = ({ delivery, index, limits }: Extract<ToChild, { kind: 'run' }>): void => {
@@ -39,7 +39,9 @@ export async function serveSandbox(registry: Registry, { codecs, logger }: Setti
       tell: (report) => send({ kind: 'report', report }),
       limits,
       codecs,
-      steps: { send: sendStep, logger },
+      enqueueMiddleware,
+      logger,
+      steps: { send: sendStep },
     };
     current = new TaskContext(delivery, index, links);
     executor.run(current, (task, returned, value) => {
@@ -52,6 +54,7 @@ export async function serveSandbox(registry: Registry, { codecs, logger }: Setti
         bytes: w.written(),
         outcomeKind: kind,
         error: error && reportError(error),
+        hasStuckStep: Boolean(task.scheduler?.stuckBodies.size),
         residentBytes: process.memoryUsage.rss(),
       });
     });

@@ -1,4 +1,5 @@
 // Combines consecutive spool files in one call, in which each keeps its request id.
+import { encodeEnqueueManyRequest, type SpoolContextInit } from '../gen/messages';
 import { Writer } from '../wire';
 import { sizeOf, type Directory } from './directory';
 import { inGroups } from './files';
@@ -12,8 +13,9 @@ export class Batch {
   private readonly writer = new Writer();
   private readonly taskTotals: number[];
 
-  constructor(first: StoredRequest) {
+  constructor(first: StoredRequest, spool: SpoolContextInit) {
     this.writer.copy(first.bytes);
+    encodeEnqueueManyRequest(this.writer, { spool });
     this.taskTotals = [first.tasks];
   }
 

@@ -1,5 +1,5 @@
 // The files of a spool.
-import { accessSync, constants, readFile } from 'node:fs';
+import { accessSync, constants, existsSync, readFile } from 'node:fs';
 import { readdir, rename, stat, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -18,6 +18,8 @@ const readSmallFile = promisify(readFile);
 export class Directory {
   /** A summary of the last listing and of this client's later writes. */
   private known = { newest: '', bytes: 0, reuses: 0 };
+  /** The newest file that this client has written, until it is known to be gone. */
+  private written: string | undefined;
   private lastWrite: Promise<unknown> = Promise.resolve();
 
   constructor(
@@ -53,6 +55,11 @@ export class Directory {
 
   async hasPending(): Promise<boolean> {
     return (await this.newestExists()) || (await list(this.path)).length > 0;
+  }
+
+  hasOwnPending(): boolean {
+    if (this.written !== undefined && !existsSync(join(this.path, this.written))) this.written = undefined;
+    return this.written !== undefined;
   }
 
   append(requestId: string, data: Buffer): Promise<void> {
@@ -114,7 +121,7 @@ export class Directory {
       await unlessGone(unlink(temporary));
       throw error;
     }
-    this.known.newest = name;
+    this.known.newest = this.written = name;
     this.known.bytes += rounded(data.length);
     await syncDirectory(this.path);
   }

@@ -9,6 +9,7 @@ import { Batch } from './batch';
 import type { Directory } from './directory';
 import { enqueueSerialized, fromFile } from './format';
 import { Handover } from './handover';
+import type { Installation } from './installation';
 import { DrainLock } from './lock';
 
 const passInterval = 1000;
@@ -23,7 +24,7 @@ const transient = [...unreachable, 'RESOURCE_EXHAUSTED'];
 
 /** Keeps the process alive only during a pass. */
 export class Drainer {
-  closed = false;
+  private closed = false;
   private readonly lock: DrainLock;
   private readonly stops = new Stops();
   private timer: NodeJS.Timeout | undefined;
@@ -33,6 +34,7 @@ export class Drainer {
 
   constructor(
     private readonly directory: Directory,
+    private readonly installation: Installation,
     private readonly connection: ChannelOptions,
   ) {
     this.lock = new DrainLock(directory.path);
@@ -138,11 +140,15 @@ export class Drainer {
       await this.directory.setAside(name, 'DATA_LOSS: the file is corrupt');
       return 1;
     }
-    const batch = new Batch(first);
+    const batch = new Batch(first, {
+      endpoint: this.installation.endpoint,
+      installation: await this.installation.read(),
+    });
     await batch.extend(this.directory, names.slice(1));
     let count: number;
     try {
-      const { results } = await calls.ask(enqueueSerialized, batch.request, { timeout: callTimeout });
+      const { results, installation } = await calls.ask(enqueueSerialized, batch.request, { timeout: callTimeout });
+      await this.installation.record(installation);
       count = batch.accepted(results.length);
     } catch (error) {
       if (!(error instanceof PenstockError) || unreachable.includes(error.code)) throw error;

@@ -3,18 +3,25 @@ import { randomBytes } from 'node:crypto';
 import { resolve } from 'node:path';
 import { invalidField, PenstockError, shown } from '../errors';
 import { checkNotExiting, setPending } from '../exit_warning';
-import { encodeEnqueueManyRequest, type EnqueueResult, type TaskSpecInit } from '../gen/messages';
+import {
+  encodeEnqueueManyRequest,
+  type EnqueueManyRequestInit,
+  type EnqueueResult,
+  type TaskSpecInit,
+} from '../gen/messages';
 import type { CallOptions, Calls } from '../rpc/calls';
 import type { ChannelOptions } from '../rpc/channel';
 import { elapsed } from '../rpc/pause';
 import { toMillis } from '../span';
 import { checkSpec } from '../task_spec';
 import { hasCode } from '../upsert';
+import { warn } from '../warnings';
 import { Writer } from '../wire';
 import { blockBytes, Directory } from './directory';
 import { Drainer } from './drainer';
 import { enqueueSerialized, toFile } from './format';
 import { awaitHandover } from './handover';
+import { Installation } from './installation';
 import type { SpoolOptions, SpoolStatus } from './types';
 
 /** Validates the client's options. Returns undefined if they ask for no spool. */
@@ -35,12 +42,16 @@ export function openSpool(options: SpoolOptions, calls: Calls, connection: Chann
     throw invalidField('spoolTimeout', `must be from 1 ms to 1 min, got ${shown(spoolTimeout)}`);
   }
   const directory = new Directory(resolve(spoolDir), spoolMaxBytes);
-  return new Spool(directory, new Drainer(directory, connection), calls, timeout);
+  const installation = new Installation(directory.path, connection.endpoints.map(({ text }) => text).join(','));
+  return new Spool(directory, installation, new Drainer(directory, installation, connection), calls, timeout);
 }
 
 export class Spool {
+  private closing: Promise<void> | undefined;
+
   constructor(
     private readonly directory: Directory,
+    private readonly installation: Installation,
     readonly drainer: Drainer,
     private readonly calls: Calls,
     private readonly timeout: number,
@@ -50,14 +61,15 @@ export class Spool {
   async enqueue(spec: TaskSpecInit, { timeout, signal }: CallOptions): Promise<EnqueueResult | undefined> {
     checkNotExiting();
     signal?.throwIfAborted();
-    if (this.drainer.closed) throw new PenstockError('CANCELLED', 'the client was closed; nothing was sent');
+    if (this.closing) throw new PenstockError('CANCELLED', 'the client was closed; nothing was sent');
     checkSpec(spec, Infinity);
     // Both forms are serialized now, because the caller may reuse the payload's buffer.
     const id = randomBytes(16).toString('hex');
-    const request = serialize(id, spec);
+    const request = serialize({ requestId: id, tasks: [spec], spool: {} });
     const delay = toMillis(spec.delay ?? 0, 'delay');
     const runTime = new Date(Date.now() + delay);
-    const stored = delay > 0 ? serialize(id, { ...spec, delay: undefined, runTime }) : request;
+    const tasks = [delay > 0 ? { ...spec, delay: undefined, runTime } : spec];
+    const stored = serialize({ requestId: id, tasks, spooledFor: this.installation.endpoint });
     setPending(spec, true);
     try {
       const deadline = elapsed() + Math.min(timeout, this.timeout);
@@ -67,6 +79,7 @@ export class Spool {
         if (result !== undefined) return result;
       }
       await this.onDisk(this.directory.append(id, toFile(stored)));
+      process.off('exit', this.checkFlushed).on('exit', this.checkFlushed);
       return undefined;
     } finally {
       setPending(spec, false);
@@ -77,9 +90,44 @@ export class Spool {
     return this.onDisk(this.directory.status());
   }
 
+  /** Checks tasks that bypass the spool. */
+  checkOrder(specs: readonly TaskSpecInit[]): void {
+    const keyed = specs.find(({ key }) => key);
+    if (keyed === undefined || !this.directory.hasOwnPending()) return;
+    warn(
+      'overtaken-spool',
+      keyed.queue!,
+      'a plain enqueue with a FIFO key overtakes spooled tasks; use enqueueOrSpool for all tasks of the key',
+    );
+  }
+
+  close(): Promise<void> {
+    return (this.closing ??= this.flushAndClose());
+  }
+
+  private async flushAndClose(): Promise<void> {
+    // After a failed flush the files remain, which checkFlushed reports.
+    await Promise.allSettled([this.drainer.flush({ timeout: this.timeout, signal: undefined })]);
+    await this.drainer.close();
+    process.off('exit', this.checkFlushed);
+    this.checkFlushed();
+  }
+
+  private readonly checkFlushed = (): void => {
+    if (!this.directory.hasOwnPending()) return;
+    const { path } = this.directory;
+    warn(
+      'unflushed-spool',
+      path,
+      `spooled tasks stay in ${path} until another client or \`penstock spool flush\` delivers them; flush before closing if the disk does not outlive the process`,
+    );
+  };
+
   private async send(request: Buffer, options: CallOptions): Promise<EnqueueResult | undefined> {
     try {
-      return (await this.calls.ask(enqueueSerialized, request, options)).results[0];
+      const { results, installation } = await this.calls.ask(enqueueSerialized, request, options);
+      await this.installation.record(installation);
+      return results[0];
     } catch (error) {
       if (hasCode(error, 'UNAVAILABLE') || hasCode(error, 'DEADLINE_EXCEEDED')) return undefined;
       throw error;
@@ -95,8 +143,8 @@ export class Spool {
   }
 }
 
-function serialize(requestId: string, spec: TaskSpecInit): Buffer {
+function serialize(request: EnqueueManyRequestInit): Buffer {
   const writer = new Writer();
-  encodeEnqueueManyRequest(writer, { requestId, tasks: [spec] });
+  encodeEnqueueManyRequest(writer, request);
   return writer.written();
 }

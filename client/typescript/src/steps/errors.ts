@@ -56,6 +56,7 @@ export function outcomeOfStepError(task: TaskContext, name: string, error: unkno
   if (code === 'INVALID_ARGUMENT' || code === 'FAILED_PRECONDITION') return new RejectError(message, { cause: error });
   if (code !== 'UNIMPLEMENTED') return new PenstockError(code, message, { cause: error });
   task.warn(
+    'old-broker',
     `the broker is too old for these durable steps (${message}), so the task is snoozed for 30 s; upgrade the broker`,
   );
   return new Snooze('30s');

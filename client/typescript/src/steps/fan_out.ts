@@ -2,6 +2,7 @@
 import { invalidField, shown } from '../errors';
 import { encodeApplyStepRequestMap, type Step, type TaskSpecInit } from '../gen/messages';
 import { Writer } from '../wire';
+import type { PreparedChild } from './children';
 import { crc32 } from './crc32';
 import type { Journal } from './journal';
 import { ApplicationError, type Operation } from './operation';
@@ -17,6 +18,8 @@ export interface FanOutOptions {
   maxFailures: number | undefined;
   messageBytesMax: number;
   specOf: (item: unknown) => TaskSpecInit;
+  /** Applies enqueue middleware. Its changes may differ between runs, so they are not part of the fingerprint. */
+  prepare: ((item: unknown) => PreparedChild) | undefined;
 }
 
 export class FanOut {
@@ -38,7 +41,8 @@ export class FanOut {
       typeof items === 'object' && items !== null && (Symbol.iterator in items || Symbol.asyncIterator in items);
     if (!iterable)
       throw invalidField('items', `must be an array, an iterable or an async iterable, got ${shown(items)}`);
-    const accepted = Symbol.asyncIterator in items ? await this.addAsync(items) : await this.addSync(items);
+    const accepted =
+      Symbol.asyncIterator in items || this.options.prepare ? await this.addAsync(items) : await this.addSync(items);
     if (!accepted) return this.step!;
     if (this.index < (this.step?.children ?? 0)) throw changedItems();
     await this.flush(true);
@@ -54,22 +58,23 @@ export class FanOut {
     return true;
   }
 
-  private async addAsync(items: AsyncIterable<unknown>): Promise<boolean> {
+  private async addAsync(items: Items<unknown>): Promise<boolean> {
     for await (const item of guardedAsync(items)) {
-      if (!this.encode(item) && !(await this.flush(false))) return false;
+      const prepared = this.isStored ? undefined : this.options.prepare?.(item);
+      if (!this.encode(item, prepared && (await prepared())) && !(await this.flush(false))) return false;
       this.append();
     }
     return true;
   }
 
   /** Returns whether the item fits into the current page. */
-  private encode(item: unknown): boolean {
+  private encode(item: unknown, final?: TaskSpecInit): boolean {
     const spec = this.options.specOf(item);
     this.fingerprint = crc32(spec.payload ?? '', this.fingerprint);
     if (this.index + 1 === this.step?.children && this.fingerprint !== this.step.fingerprint) throw changedItems();
     if (this.isStored) return true;
     this.item.pos = 0;
-    encodeApplyStepRequestMap(this.item, { tasks: [spec], fingerprints: [this.fingerprint] });
+    encodeApplyStepRequestMap(this.item, { tasks: [final ?? spec], fingerprints: [this.fingerprint] });
     const room = Math.min(pageBytesMax, this.options.messageBytesMax) - overheadBytes - this.page.pos;
     return this.pageTasks === 0 || (this.pageTasks < pageTasksMax && this.item.pos <= room);
   }
@@ -115,7 +120,7 @@ function* guarded(items: Iterable<unknown>): Iterable<unknown> {
   }
 }
 
-async function* guardedAsync(items: AsyncIterable<unknown>): AsyncIterable<unknown> {
+async function* guardedAsync(items: Items<unknown>): AsyncIterable<unknown> {
   try {
     yield* items;
   } catch (cause) {

@@ -6,6 +6,8 @@ import * as shapes from '../shapes';
 import { showMillis, toMillis, type Span } from '../span';
 import type { RetryPolicy } from '../task_types';
 import { Writer } from '../wire';
+import { isInstance, orElse } from '../worker/error_report';
+import { RejectError, Release, RetryError, Snooze } from '../worker/outcomes';
 import type { StepOptions } from './types';
 
 const day = 86_400_000;
@@ -41,4 +43,17 @@ export function toRunSettings(options: StepOptions): RunSettings {
     retryPolicy: Object.values(policy).some((value) => value !== undefined) ? policy : undefined,
     timeout: millisIn('timeout', options.timeout, 1, 365 * day),
   };
+}
+
+/** Whether a body asks to run again later without using an attempt. */
+export function isPostponement(thrown: unknown): boolean {
+  return isInstance(thrown, Snooze) || isInstance(thrown, Release);
+}
+
+/** The policy for the next attempt of a body. Without one, the handler sees the error at once. */
+export function retryPolicyAfter(thrown: unknown, policy: RetryPolicy | undefined): RetryPolicy | undefined {
+  if (policy === undefined || isInstance(thrown, RejectError) || isPostponement(thrown)) return undefined;
+  if (!isInstance(thrown, RetryError)) return policy;
+  const delay = orElse(() => Math.min(Math.max(toMillis(thrown.delay!, 'delay'), 1), 30 * day), undefined);
+  return delay === undefined ? policy : { ...policy, initialBackoff: delay, maxBackoff: delay, jitter: 0 };
 }

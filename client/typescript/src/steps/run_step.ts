@@ -3,10 +3,9 @@ import { invalidField, PenstockError, shown } from '../errors';
 import * as api from '../gen/messages';
 import { decodeValue, encodeValue } from '../payload';
 import { showMillis } from '../span';
-import { clearTimeout, performance, setTimeout } from '../timers';
+import { clearTimeout, performance, setTimeout, settlesWithin } from '../timers';
 import { noBytes, Reader } from '../wire';
-import { isInstance, nameOf, reportError } from '../worker/error_report';
-import { RejectError } from '../worker/outcomes';
+import { baseTypesOf, nameOf, reportError } from '../worker/error_report';
 import type { Limits } from '../worker/protocol';
 import type { TaskContext } from '../worker/task_context';
 import { copyResponseBody } from './failures/response_body';
@@ -14,11 +13,13 @@ import { restoreFailure, takeSnapshot } from './failures/snapshot';
 import type { Journal } from './journal';
 import { unsupported } from './legacy_history';
 import { ApplicationError, type Action, type Operation } from './operation';
-import { toRunSettings, type RunSettings } from './run_options';
+import { retryPolicyAfter, toRunSettings, type RunSettings } from './run_options';
 import { scopes, type Scope } from './scope';
 import type { StepAttempt, StepOptions } from './types';
 
 const followUpBytesMax = 1 << 20;
+/** How long a body has after its timeout to react to its signal. */
+const stuckGrace = 1000;
 const snapshotBytesMax = 256 << 10;
 
 export type Body = (attempt?: StepAttempt) => unknown;
@@ -29,6 +30,8 @@ export class RunStep implements Action {
   private readonly caller = scopes.getStore() ?? {};
   /** What this run has stored. */
   private outcome: Pick<api.Step, 'result' | 'followUps'> | undefined;
+  /** Resolves when the body that last timed out has ended, or counts as stuck. */
+  private previousBody: Promise<void> | undefined;
 
   constructor(
     private readonly task: TaskContext,
@@ -48,6 +51,7 @@ export class RunStep implements Action {
     if (handled.length > 0 || operation.spontaneous) await this.journal.apply({ name, origin, handled, start: {} });
     operation.header = { name, origin };
     operation.spontaneous = false;
+    if (this.previousBody !== undefined) await this.previousBody;
     const attempt = (operation.step?.attempts ?? 0) + 1;
     const start = performance.now();
     const store = (run: api.ApplyStepRequestRunInit): Promise<api.Step> =>
@@ -57,6 +61,7 @@ export class RunStep implements Action {
     let value: unknown;
     try {
       value = await this.callBody(name, scope, attempt);
+      if (scope.pendingFollowUps !== undefined) await Promise.all(scope.pendingFollowUps);
     } catch (error) {
       if (this.task.cancelReason !== undefined) throw new ApplicationError(error);
       operation.failure = { error };
@@ -66,6 +71,7 @@ export class RunStep implements Action {
     operation.failure = scope.addFollowUp = undefined;
     if (this.journal.legacy && followUps.length > 0)
       this.task.warn(
+        'old-broker',
         `a replay loses the follow-up tasks of step ${name}; enqueue them outside it, or upgrade the broker`,
       );
     return store((this.outcome = { result: this.encodeResult(value), followUps }));
@@ -95,12 +101,14 @@ export class RunStep implements Action {
     let timer: NodeJS.Timeout | undefined;
     try {
       const value = await new Promise((resolve, reject) => {
+        const running = Promise.resolve(scopes.run(scope, body, { attempt, signal: abort.signal }));
+        running.then(resolve, reject);
         timer = setTimeout(() => {
+          this.previousBody = this.watchTimedOut(name, running);
           const error = expired();
           reject(error);
           abort.abort(error);
-        }, timeout);
-        Promise.resolve(scopes.run(scope, body, { attempt, signal: abort.signal })).then(resolve, reject);
+        }, deadline - performance.now());
       });
       // A body that blocks the event loop ends before the timer fires.
       if (performance.now() > deadline) throw expired();
@@ -111,10 +119,21 @@ export class RunStep implements Action {
     }
   }
 
+  private async watchTimedOut(name: string, body: Promise<unknown>): Promise<void> {
+    const { stuckBodies } = this.task.scheduler!;
+    stuckBodies.add(body);
+    const ended = Promise.allSettled([body]).then(() => stuckBodies.delete(body));
+    if (await settlesWithin(ended, stuckGrace)) return;
+    this.task.warn(
+      'stuck-step',
+      `the body of step ${name} still runs after its timeout, so it can overlap a retry or later steps; pass its signal to whatever it waits for`,
+    );
+  }
+
   private describeFailure(thrown: unknown, attempt: number): api.ApplyStepRequestRunInit {
-    const retryPolicy = isInstance(thrown, RejectError) ? undefined : this.settings?.retryPolicy;
+    const retryPolicy = retryPolicyAfter(thrown, this.settings?.retryPolicy);
     return {
-      error: { type: nameOf(thrown), message: reportError(thrown).message },
+      error: { type: nameOf(thrown), message: reportError(thrown).message, baseTypes: baseTypesOf(thrown) },
       result: takeSnapshot(thrown, Math.min(snapshotBytesMax, this.limits.result / 2)),
       retryPolicy,
       attempt: retryPolicy && attempt,

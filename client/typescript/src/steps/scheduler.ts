@@ -14,6 +14,7 @@ import { ChildFailed, outcomeOfStepError, ownedBy, Suspended } from './errors';
 import { Aborts } from './failures/aborts';
 import { FailureLedger } from './failures/ledger';
 import { needsItems } from './fan_out';
+import { checkAwaited, checkRenames, checkSignalUse } from './hazards';
 import { Journal } from './journal';
 import { ApplicationError, hasEnded, Operation, type Action, type Origin } from './operation';
 import { destinationOf, type PromiseNode } from './promises/graph';
@@ -39,6 +40,10 @@ export class Scheduler {
     onSettled: () => this.open.size > 0 && this.schedule(),
     onInput: (combinator, pass) => this.onRaceInput(combinator, pass),
   });
+  /** The bodies that still run after their timeout. */
+  readonly stuckBodies = new Set<Promise<unknown>>();
+  /** The new steps that this run has started while stored ones were uncalled. */
+  private readonly inserted: Operation[] = [];
   private readonly gate = new ReplayGate();
   private readonly races = new Races();
   private readonly aborts = new Aborts((operation) => !this.failures.hasUnread && !this.usage().needs(operation));
@@ -108,7 +113,8 @@ export class Scheduler {
   }
 
   reportLate(action: string): void {
-    if (this.onFinished !== undefined) this.task.warn(`the handler ${action} after its run had ended; ${remedy}`);
+    if (this.onFinished !== undefined)
+      this.task.warn('late-step', `the handler ${action} after its run had ended; ${remedy}`);
   }
 
   /** Waits for the step bodies and requests in flight, and returns the outcome of the run. */
@@ -119,6 +125,14 @@ export class Scheduler {
     });
     this.tracker.stop();
     if (returned) this.checkPath();
+    if (returned && this.halt === undefined) checkAwaited(this.task, this.open);
+    if ((returned || this.suspended) && this.inserted.length > 0) {
+      checkRenames(
+        this.task,
+        this.inserted,
+        [...this.journal.steps.values()].filter(({ name }) => !this.gate.wasCalled(name)),
+      );
+    }
     for (const operation of this.open) {
       clearTimeout(operation.retryTimer);
       if (!returned || this.halt !== undefined) continue;
@@ -130,6 +144,10 @@ export class Scheduler {
     if (this.halt !== undefined) return [false, this.halt];
     const missed = this.failures.all.find(({ node }) => !node.subscribed);
     return returned && missed ? [false, missed.failure!.error] : [returned, value];
+  }
+
+  get suspended(): boolean {
+    return this.halt instanceof Suspended;
   }
 
   private get stopped(): boolean {
@@ -181,6 +199,7 @@ export class Scheduler {
     const { step } = operation;
     if (step === undefined) {
       this.log.flush(linesBefore);
+      if (!this.gate.isComplete) this.inserted.push(operation);
       this.checkPath();
     } else if (step.state === 'pending' ? step.retryDelay : !(step.kind === 'map' && needsItems(step))) {
       return this.update(operation, step);
@@ -248,10 +267,21 @@ export class Scheduler {
     const { name, sequence, failure } = this.lastFailed;
     this.lastFailed = undefined;
     if (sequence === 0)
-      this.task.warn(`the iterator of step ${name} threw, which a replay may not repeat; load the items in step.run`);
-    if (!failure!.inexact) return;
+      this.task.warn(
+        'failed-iterator',
+        `the iterator of step ${name} threw, which a replay may not repeat; load the items in step.run`,
+      );
+    // Only a restored error differs from the original.
+    if (failure!.inexact === undefined) return;
     const next = [...this.journal.steps.values()].filter(({ origin }) => origin?.afterSequence === sequence);
     if (next.every(({ state }) => state === 'pending') || next.some((step) => this.gate.wasCalled(step.name))) return;
+    if (!failure!.inexact) {
+      // The handler may also have been changed, which is allowed.
+      return this.task.warn(
+        'replay-diverged',
+        `after the error of step ${name}, the replay did not continue with step ${next[0]!.name}, so both branches may run; compare error.code or the class, not the error's identity`,
+      );
+    }
     const problem = `its error could not be restored exactly, and the replay did not continue with step ${next[0]!.name}; branch on a plain property such as error.code, and retry the workflow`;
     this.stop(name, new PenstockError('FAILED_PRECONDITION', problem));
   }
@@ -324,6 +354,7 @@ export class Scheduler {
     this.ready.splice(this.ready.indexOf(operation), 1);
     if (operation.failure) this.failures.add(operation);
     if (this.stopped) return;
+    checkSignalUse(this.task, operation);
     this.open.delete(operation);
     operation.phase = 'delivered';
     if (operation.sequence > 0) this.settleLog();
@@ -406,7 +437,7 @@ export class Scheduler {
     const caught = this.failures.caught();
     if (caught.length > 0 || this.races.unrecorded.size > 0) return void this.poll(key, receivers, caught);
     if (hasOtherWork && this.task.cancelReason === undefined)
-      this.task.warn(`the task is suspended although its handler also awaits a timer or I/O; ${remedy}`);
+      this.task.warn('busy-branch', `the task is suspended although its handler also awaits a timer or I/O; ${remedy}`);
     this.settleLog();
     this.halt = ownedBy(this.task, new Suspended(listed.map(({ name }) => name)));
     this.endIfIdle();

@@ -10,6 +10,8 @@ export interface Scope {
   operation?: Operation;
   /** Takes the encoded follow-up tasks of a body. */
   addFollowUp?: ((spec: Buffer) => void) | undefined;
+  /** Those that pass through enqueue middleware. */
+  pendingFollowUps?: Promise<unknown>[];
 }
 
 /** Empty in a handler's own code. */

@@ -3,6 +3,7 @@ import { invalidField, shown } from '../errors';
 import type * as api from '../gen/messages';
 import { checkOptions, isRecord } from '../options';
 import { decodeValue } from '../payload';
+import { checkDescendant } from '../propagation/losses';
 import * as shapes from '../shapes';
 import { toDelay, type Span } from '../span';
 import type { PreparedTask } from '../task_definition';
@@ -14,6 +15,7 @@ import type { ContextLinks } from '../worker/protocol';
 import type { TaskContext } from '../worker/task_context';
 import { checkStepName, childTask, type ChildTarget } from '../workflows/child';
 import type { ChildOptions } from '../workflows/types';
+import { prepareChild, type PreparedChild } from './children';
 import { ChildFailed } from './errors';
 import { FanOut } from './fan_out';
 import type { Journal } from './journal';
@@ -57,22 +59,34 @@ export class TaskSteps {
   }
 
   call(name: string, ...child: Child): Promise<unknown> {
-    return this.start(name, 'call', () =>
-      this.action({ call: this.childSpec(...child) }, (step) => this.resultOf(step, step.type)),
-    );
+    return this.start(name, 'call', () => {
+      const spec = this.childSpec(...child);
+      return this.action(
+        async () => ({ call: await spec() }),
+        (step) => this.resultOf(step, step.type),
+      );
+    });
   }
 
   defer(name: string, ...child: Child): Promise<void> {
-    return this.start(name, 'defer', () => this.action({ deferred: this.childSpec(...child) }, () => undefined));
+    return this.start(name, 'defer', () => {
+      const spec = this.childSpec(...child);
+      return this.action(
+        async () => ({ deferred: await spec() }),
+        () => undefined,
+      );
+    });
   }
 
   select(name: string, given: Record<string, SelectCase>): Promise<unknown> {
     return this.start(name, 'select', () => {
       if (!isRecord(given)) throw invalidField('cases', `must be an object of named cases, got ${shown(given)}`);
       const cases = Object.entries(given).map((entry) => this.caseOf(...entry));
-      return this.action({ select: { cases } }, async (step) => {
-        const child = cases.find((each) => each.name === step.winner)?.call;
-        const value = await this.resultOf(step, child?.workflow?.name ?? child?.type);
+      const request = async (): Promise<api.ApplyStepRequestInit> => ({
+        select: { cases: await Promise.all(cases.map(async (each) => ({ ...each, call: await each.spec?.() }))) },
+      });
+      return this.action(request, async (step) => {
+        const value = await this.resultOf(step, cases.find((each) => each.name === step.winner)?.type);
         return { case: step.winner, value, sender: step.sender };
       });
     });
@@ -85,9 +99,15 @@ export class TaskSteps {
       const child = childTask(target, undefined, rest, this.task.queue);
       const { codecs, limits } = this.links;
       const specOfItem = (payload: unknown): api.TaskSpecInit => specOf({ ...child, payload }, codecs);
-      const settings = { maxFailures, messageBytesMax: limits.message, specOf: specOfItem };
+      if (this.links.enqueueMiddleware === undefined) checkDescendant(this.task, child, 'child');
+      const prepare =
+        this.task.descendants &&
+        ((payload: unknown): PreparedChild => prepareChild(this.task, this.links, { ...child, payload }));
+      const settings = { maxFailures, messageBytesMax: limits.message, specOf: specOfItem, prepare };
+      // The caller may reuse its array before the items are read.
+      const source = Array.isArray(items) ? items.slice() : items;
       const apply = ({ step, header }: Operation): Promise<api.Step> =>
-        new FanOut(this.journal, step?.state === 'pending' ? undefined : step, { ...settings, header }).send(items);
+        new FanOut(this.journal, step?.state === 'pending' ? undefined : step, { ...settings, header }).send(source);
       return { apply, read: completed };
     });
     return mapResults(() => this.pages(ended));
@@ -103,27 +123,32 @@ export class TaskSteps {
 
   /** A step that one request creates, and that the broker ends. */
   private action<Value>(
-    request: api.ApplyStepRequestInit,
+    request: api.ApplyStepRequestInit | (() => Promise<api.ApplyStepRequestInit>),
     read: (step: api.Step) => Value | Promise<Value>,
   ): Action<Value> {
     return {
-      apply: ({ header }) => this.journal.apply({ ...header, ...request }),
+      apply: async ({ header }) =>
+        this.journal.apply({ ...header, ...(await (typeof request === 'function' ? request() : request)) }),
       read: (step) => read(completed(step)),
     };
   }
 
-  private childSpec(...[target, payload, options]: Child): api.TaskSpecInit {
+  private childSpec(...[target, payload, options]: Child): PreparedChild {
     if (typeof target !== 'string' && (payload !== undefined || options !== undefined)) {
       throw invalidField('options', 'pass the payload and options to definition.with(payload, options)');
     }
     const child = typeof target === 'string' ? childTask(target, payload, options ?? {}, this.task.queue) : target;
-    return specOf(child, this.links.codecs);
+    return prepareChild(this.task, this.links, child);
   }
 
-  private caseOf(name: string, given: SelectCase): api.ApplyStepRequestSelectCaseInit {
+  private caseOf(
+    name: string,
+    given: SelectCase,
+  ): api.ApplyStepRequestSelectCaseInit & { type?: string; spec?: PreparedChild } {
     const field = `cases.${name}`;
     const keys = isRecord(given) ? Object.keys(given) : [];
-    if (keys.includes('type')) return { name, call: this.childSpec(given as PreparedTask) };
+    if (keys.includes('type'))
+      return { name, type: (given as PreparedTask).type, spec: this.childSpec(given as PreparedTask) };
     if (keys.length === 1 && 'signal' in given) return { name, signal: given.signal };
     if (keys.length === 1 && 'after' in given) return { name, sleep: toDelay(given.after, field) };
     throw invalidField(

@@ -90,6 +90,7 @@ export function fakeTask<Types extends TaskMap<Types> = AnyTasks>(options: FakeT
     tell,
     limits: defaultLimits,
     codecs,
+    enqueueMiddleware: [],
   });
   return Object.assign(task, { recorded, run: <Result>(code: () => Result) => taskStorage.run(task, code) });
 }

@@ -70,12 +70,19 @@ export class InlineRun {
     const tell = (report: ToThread): void => {
       if (report.kind === 'checkpoint') stored[report.index]!.checkpoint = Buffer.from(report.checkpoint);
     };
-    const links: ContextLinks = { tell, limits: defaultLimits, codecs: this.settings.codecs };
+    const { codecs, enqueueMiddleware, logger } = this.settings;
+    const links: ContextLinks = { tell, limits: defaultLimits, codecs, enqueueMiddleware, logger };
     const tasks = stored.map((task, index) => {
       task.state = 'running';
       task.attempt++;
       return new TaskContext(
-        { ...task, fencingToken: ++lastFencingToken, runTimeout: task.spec.runTimeout, hasSteps: false },
+        {
+          ...task,
+          fencingToken: ++lastFencingToken,
+          runTimeout: task.spec.runTimeout,
+          hasSteps: false,
+          clockOffsetMicros: 0,
+        },
         index,
         links,
       );

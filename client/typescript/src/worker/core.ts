@@ -7,6 +7,7 @@ import { decodeTaskStart, encodeTaskOutcome, type HeldTaskInit } from '../gen/me
 import { backoff } from '../rpc/pause';
 import { Reader, Writer, type Wide } from '../wire';
 import type { Claims } from './claims';
+import type { Completions, Fate } from './completions';
 import { Confirmations } from './confirmations';
 import { Outbox, partBytes, type Lease } from './outbox';
 import { timeoutMessage, type CancelReason } from './outcomes';
@@ -65,7 +66,8 @@ export interface Cancel {
   reason: CancelReason;
 }
 
-const released = Uint8Array.of(50, 0);
+const released = Uint8Array.of(50, 2, 8, 0);
+const interrupted = Uint8Array.of(50, 2, 8, 1);
 const cancelled = Uint8Array.of(58, 0);
 
 export class WorkerCore {
@@ -77,9 +79,7 @@ export class WorkerCore {
   wantsNewStream = false;
   /** For the main thread; the session takes them out. */
   readonly messages: ToMain[] = [];
-  private readonly outbox = new Outbox((taskId, text) =>
-    this.messages.push({ kind: 'notice', text, fields: { taskId } }),
-  );
+  private readonly outbox: Outbox;
   /** Last attempts whose handlers run only once the broker has recorded their start. */
   private readonly unconfirmed = new Confirmations<Run>();
   private readonly prefetch: Prefetch;
@@ -102,6 +102,9 @@ export class WorkerCore {
   private started = 0;
   private givenUp = 0;
   private stuckChanged = false;
+  private everStuck = false;
+  /** The ids of tasks whose run has ended while a timed-out step body continues. */
+  private readonly stuckSteps: string[] = [];
   private starts: Run[] = [];
   private startsDue = 0;
   private shortRunsInRow = 0;
@@ -114,7 +117,12 @@ export class WorkerCore {
   constructor(
     private readonly options: CoreOptions,
     private readonly claims: Claims,
+    private readonly completions: Completions,
   ) {
+    this.outbox = new Outbox(
+      (taskId, text) => this.messages.push({ kind: 'notice', text, fields: { taskId } }),
+      completions,
+    );
     this.lease = options.lease;
     this.prefetch = new Prefetch(options.prefetch, options.prefetchMost);
     this.freePlaces = Array.from({ length: claims.size }, (_, index) => claims.size - 1 - index);
@@ -142,6 +150,10 @@ export class WorkerCore {
 
   get hasTimedOutHandlers(): boolean {
     return this.runs.some((run) => run?.stuck);
+  }
+
+  get stuck(): number {
+    return this.runs.filter((run) => run?.replaced).length;
   }
 
   /** Some attempt is still within its run timeout. */
@@ -194,7 +206,8 @@ export class WorkerCore {
     for (const run of this.tasks.values()) {
       if (run.percent !== 0 || run.text !== '' || run.checkpoint !== undefined) this.tellProgress(run, run.checkpoint);
     }
-    this.stuckChanged = this.hasTimedOutHandlers;
+    // The last change of the list may have been lost with the stream.
+    this.stuckChanged ||= this.everStuck;
     for (const id of toCancel) this.onCancelled(id, cancels);
     this.confirmStarts(helloFrame, now);
     return cancels;
@@ -277,7 +290,13 @@ export class WorkerCore {
     this.settleDeaths(frame, true);
   }
 
+  onRefused(id: string, token: Wide, fate: Fate): void {
+    const outcome = this.outbox.outcomes().find((each) => each.id === id && tokenOf(each.lease) === token);
+    if (outcome !== undefined) this.outbox.count(outcome, fate);
+  }
+
   onStale(id: string, token: Wide, cancels: Cancel[]): void {
+    this.onRefused(id, token, 'lost');
     this.denyDeath(id);
     const run = this.tasks.get(id);
     if (run !== undefined && tokenOf(run.lease) === token) this.lose(id, cancels);
@@ -314,6 +333,7 @@ export class WorkerCore {
       this.report(run, bytes, from, to, kind === outcomeDone, duration);
       this.tasks.delete(run.id);
     } else {
+      if (kind === outcomeDone) this.completions.add(run.type, 'lost', now - run.start!);
       if (!run.replaced) this.givenUp--;
       this.stuckChanged ||= run.stuck;
       this.creditDue = true;
@@ -332,6 +352,12 @@ export class WorkerCore {
     if (this.isLimited(run.type)) add(this.heldTypes, run.type, -1);
     this.stalled = false;
     this.creditDue = true;
+  }
+
+  onStuckStep(id: string, running: boolean): void {
+    if (running) this.stuckSteps.push(id);
+    else this.stuckSteps.splice(this.stuckSteps.indexOf(id), 1);
+    this.stuckChanged = true;
   }
 
   /** The main thread has found that a task in its queue was taken back. */
@@ -422,11 +448,13 @@ export class WorkerCore {
     return [...this.tasks.values()].map(({ index }) => ({ index, reason: 'shutdown' }));
   }
 
-  /** Running tasks that have not ended go back, as if they had never begun. */
+  /** Running tasks that have not ended go back without using an attempt. */
   handBackRunning(): void {
     for (const run of [...this.tasks.values()]) {
-      this.report(run, released, 0, released.length, false, 0);
-      this.giveUp(run, false);
+      const called = !this.unconfirmed.has(run);
+      const outcome = called ? interrupted : released;
+      this.report(run, outcome, 0, outcome.length, false, 0);
+      this.giveUp(run, called);
     }
   }
 
@@ -460,10 +488,10 @@ export class WorkerCore {
     }
     if (credit > 0 || !this.draining) this.writeTypeCredits(w);
     if (this.stuckChanged) {
-      for (const run of this.runs) {
-        if (!run?.stuck) continue;
+      this.everStuck = true;
+      for (const id of [...this.runs.flatMap((run) => (run?.stuck ? run.id : [])), ...this.stuckSteps]) {
         w.tag(82);
-        w.string(run.id, 'taskId');
+        w.string(id, 'taskId');
       }
       w.tag(88);
       w.varint(1);
@@ -613,7 +641,11 @@ export class WorkerCore {
   private report(run: Run, bytes: Uint8Array, from: number, to: number, done: boolean, duration: number): void {
     run.ours = false;
     const checkpoint = done ? undefined : run.checkpoint;
-    this.outbox.addOutcome({ id: run.id, lease: run.lease, bytes, from, to, duration, checkpoint }, done);
+    const uncounted = done ? run.type : undefined;
+    this.outbox.addOutcome(
+      { id: run.id, uncounted, sent: false, lease: run.lease, bytes, from, to, duration, checkpoint },
+      done,
+    );
   }
 
   private tellProgress(run: Run, checkpoint: Uint8Array | undefined): void {

@@ -6,6 +6,7 @@ import { cut, cutMiddle } from './text';
 
 const typeBytesMax = 256;
 const fieldBytesMax = 256;
+const baseTypesMax = 32;
 const fieldsMax = 16;
 /** Bounds long and circular chains of causes. */
 const errorsMax = 8;
@@ -56,6 +57,23 @@ function typeOf(error: Error): string {
   if (error instanceof PenstockError) return error.code;
   const className = error.constructor.name;
   return ['', 'Error', 'DOMException'].includes(className) ? error.name : className;
+}
+
+/** The other names by which a circuit breaker may match an error: its base classes, and those of its causes. */
+export function baseTypesOf(thrown: unknown): string[] {
+  const names = new Set<string>();
+  const collect = (): void => {
+    for (let error = thrown, count = 0; isError(error) && count < errorsMax; error = error.cause, count++) {
+      names.add(typeOf(error)).add(error.name);
+      for (let type: unknown = error.constructor; typeof type === 'function'; type = Object.getPrototypeOf(type))
+        names.add(type.name);
+    }
+  };
+  orElse(collect, undefined);
+  return [...names]
+    .filter((name) => typeof name === 'string' && name !== '')
+    .slice(0, baseTypesMax)
+    .map((name) => cut(name, typeBytesMax));
 }
 
 /** The `name` of an error, which may differ from the name of its class. */

@@ -41,6 +41,12 @@ export class Executor {
       if (ended) return task.scheduler?.reportLate('continued');
       ended = true;
       if (task.scheduler?.journal.loaded) this.durableTypes.add(task.type);
+      if (task.scheduler?.suspended && this.registry.handlers.get(task.type)!.releasesAfterWait) {
+        task.warn(
+          'cleanup-at-suspension',
+          'a suspension skips the finally block around a waiting step, so what it releases stays held; acquire and release inside step.run or in middleware, or use step.defer',
+        );
+      }
       settleAfterSteps(settle, task, returned, value);
     };
     const fail = (task.interrupt = (error: unknown): void => end(error, false));
@@ -94,19 +100,32 @@ export class Executor {
 
   /** A retry would not make an unreadable payload readable, so its task is rejected. */
   private payloadOf(task: TaskContext): unknown {
+    const { check, normalize } = this.registry.handlers.get(task.type)!;
+    const codec = this.codecs?.[task.type]?.payload;
+    let payload: unknown;
     try {
-      const payload = decodeValue(task.payloadBytes, task.contentType, this.codecs?.[task.type]?.payload);
-      return payload ?? this.registry.handlers.get(task.type)!.normalize(payload);
+      payload = decodeValue(task.payloadBytes, task.contentType, codec);
     } catch (error) {
       throw new RejectError(`the payload cannot be read: ${reportError(error).message}`, { cause: error });
     }
+    check.apply(payload, task);
+    return payload ?? normalize(payload);
   }
 }
 
 function settleAfterSteps(settle: Settle, task: TaskContext, returned: boolean, value: unknown): void {
   const { scheduler } = task;
-  if (scheduler === undefined) settle(task, returned, value);
-  else void scheduler.finish(returned, value).then((outcome) => settle(task, ...outcome));
+  if (scheduler === undefined) settleAfterFollowUps(settle, task, returned, value);
+  else void scheduler.finish(returned, value).then((outcome) => settleAfterFollowUps(settle, task, ...outcome));
+}
+
+function settleAfterFollowUps(settle: Settle, task: TaskContext, returned: boolean, value: unknown): void {
+  const pending = task.pendingFollowUps?.splice(0);
+  if (!returned || !pending?.length) return settle(task, returned, value);
+  Promise.all(pending).then(
+    () => settleAfterFollowUps(settle, task, true, value),
+    (error: unknown) => settle(task, false, error),
+  );
 }
 
 /** Rejects when the handler is abandoned, so that the middleware and the span around it end too. */
@@ -164,9 +183,21 @@ function callThrough(middleware: readonly Middleware[], task: TaskContext, handl
     const wrap = middleware[layer];
     if (wrap === undefined) return handler();
     let inner: Promise<unknown> | undefined;
-    const result: unknown = wrap(task, () => (inner = Promise.resolve().then(() => enter(layer + 1))));
-    // Middleware in the style of Express calls next() and returns nothing. The handler still decides the outcome.
-    return result === undefined ? inner : result;
+    let failed = false;
+    const next = async (): Promise<unknown> => {
+      try {
+        return await enter(layer + 1);
+      } catch (error) {
+        failed = true;
+        throw error;
+      }
+    };
+    const result: unknown = wrap(task, () => (inner = Promise.resolve().then(next)));
+    // Middleware in the style of Express or Koa returns nothing. The handler still decides the outcome, unless the
+    // middleware has caught its error.
+    if (result === undefined || result === inner) return inner;
+    if (!isThenable(result)) return result;
+    return Promise.resolve(result).then((value) => (value === undefined && !failed ? inner : value));
   };
   return enter(0);
 }

@@ -40,9 +40,14 @@ export interface HandlerOptions<Payload = unknown> {
   periodic?: Periodic<Payload> | readonly Periodic<Payload>[];
   /** Runs the handler and its middleware in a child process; see the worker's option `sandbox`. */
   sandboxed?: boolean;
+  /**
+   * What happens if a payload has a field that the handler does not read. `warn`, the default, applies only if a field
+   * that it reads is also missing. `reject` makes the task dead.
+   */
+  unknownFields?: 'warn' | 'ignore' | 'reject';
 }
 
-export interface BatchOptions<Payload = unknown> extends Omit<HandlerOptions<Payload>, 'sandboxed'> {
+export interface BatchOptions<Payload = unknown> extends Omit<HandlerOptions<Payload>, 'sandboxed' | 'unknownFields'> {
   /** Tasks that the handler gets at most. Default: the worker's concurrency. */
   maxSize?: number;
   /** How long a task waits for company. Default 10 ms, at most 10 s. */

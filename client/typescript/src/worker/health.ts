@@ -1,8 +1,7 @@
 import { once } from 'node:events';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import type { MessagePort } from 'node:worker_threads';
 import type { Logger } from './logger';
-import { metricsContentType } from './metrics';
+import type { FromProbes, ProbeData } from './probe_server';
 
 export interface WorkerHealth {
   /** `failed` also applies while the worker drains because of an error. */
@@ -15,33 +14,21 @@ export interface WorkerHealth {
   stuck: number;
 }
 
-/** A restart does not help while the broker is down, so only readiness depends on the connection. */
-const probes = new Map<string, (health: WorkerHealth) => boolean>([
-  ['/healthz', ({ state }) => state !== 'failed'],
-  ['/readyz', ({ state, connected }) => state === 'running' && connected],
-]);
-
 /**
- * Serves the HTTP probes and metrics, and returns the function that stops serving them.
+ * Supplies the probe server at the other end of `port`. Resolves once it listens.
  * @internal
  */
-export async function serveProbes(
-  address: { host: string; port: number },
-  read: () => WorkerHealth,
-  metrics: () => string,
-  logger: Logger,
-): Promise<() => void> {
-  const server = createServer((request, response) => {
-    const path = request.url!.split('?')[0]!;
-    if (path === '/metrics') return void response.writeHead(200, { 'content-type': metricsContentType }).end(metrics());
-    const passes = probes.get(path);
-    if (passes === undefined) return void response.writeHead(404).end('use /healthz, /readyz or /metrics\n');
-    const health = read();
-    response.writeHead(passes(health) ? 200 : 503, { 'content-type': 'application/json' }).end(JSON.stringify(health));
+export async function supplyProbes(port: MessagePort, read: () => ProbeData, logger: Logger): Promise<void> {
+  const first = once(port, 'message') as Promise<[FromProbes]>;
+  let listening = false;
+  port.on('message', (message: FromProbes) => {
+    if (message.kind === 'read') port.postMessage(read());
+    else if (message.kind === 'listening') {
+      const { host, port } = message;
+      listening = true;
+      logger.info({ host, port }, `serving /healthz, /readyz and /metrics on ${host}:${port}`);
+    } else if (listening) logger.error({ err: message.error }, 'the health probe failed');
   });
-  await once(server.listen(address), 'listening');
-  server.on('error', (err) => logger.error({ err }, 'the health probe failed'));
-  const { port } = server.address() as AddressInfo;
-  logger.info({ host: address.host, port }, `serving /healthz, /readyz and /metrics on ${address.host}:${port}`);
-  return () => server.close().closeAllConnections();
+  const [message] = await first;
+  if (message.kind === 'error') throw message.error;
 }

@@ -1,4 +1,5 @@
 export { currentTask } from './current_task';
+export type { DeadEvent } from './dead_events';
 export type { BatchHandler, BatchOptions, Handler, HandlerOptions, Middleware, Periodic } from './handlers';
 export type { WorkerHealth } from './health';
 export type { WorkerHooks } from './hooks';

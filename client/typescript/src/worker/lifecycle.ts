@@ -1,7 +1,7 @@
 // One run of a worker: starts its parts, passes messages between them, and stops them in order.
 import { once } from 'node:events';
 import { hostname } from 'node:os';
-import { Worker as Thread } from 'node:worker_threads';
+import { MessageChannel, Worker as Thread } from 'node:worker_threads';
 import { Client } from '../client';
 import { PenstockError } from '../errors';
 import { sessionCode } from '../gen/session_code';
@@ -9,12 +9,14 @@ import { SandboxPool } from '../sandbox/pool';
 import { StepConnection } from '../steps/connection';
 import { settlesWithin } from '../timers';
 import { version } from '../version';
+import { relayWarnings } from '../warnings';
 import { Claims, clockOrigin } from './claims';
 import { reportError, toError } from './error_report';
 import { Executor } from './executor';
-import { serveProbes, type WorkerHealth } from './health';
+import { supplyProbes, type WorkerHealth } from './health';
 import { Metrics } from './metrics';
 import { upsertSchedule } from './periodic';
+import type { ProbeData, ProbeOptions } from './probe_server';
 import type { CoreOptions, SessionOptions, ToMain, ToThread } from './protocol';
 import type { Registry } from './registry';
 import { Reporter } from './reporter';
@@ -31,6 +33,7 @@ export class Lifecycle {
   private connected = false;
   private failure: PenstockError | undefined;
   private thread: Thread | undefined;
+  private sessionEnded: Promise<void> | undefined;
   private scheduling: Promise<void> | undefined;
   private steps: StepConnection | undefined;
   private readonly stopping = new AbortController();
@@ -49,6 +52,7 @@ export class Lifecycle {
     const core = this.coreOptions();
     const claims = Claims.make(2 * (core.concurrency + core.prefetchMost) + maxStuck);
     const hello = this.hello(core);
+    this.metrics = new Metrics(settings.concurrency, registry.handlers.keys());
     this.session = {
       endpoints,
       tls,
@@ -57,13 +61,13 @@ export class Lifecycle {
       hello,
       core,
       claims: claims.memory,
+      completions: this.metrics.completions.memory,
       clockOrigin: clockOrigin(),
       exitWhenBlocked: ownsProcess,
     };
     const executor = new Executor(registry, settings.codecs);
     this.pool = new SandboxPool(settings.sandbox, logger);
     this.reporter = new Reporter(logger, settings.options.logger !== undefined, registry.hooks, executor);
-    this.metrics = new Metrics(settings.concurrency, registry.handlers.keys());
     this.runner = new Runner({
       concurrency: settings.concurrency,
       maxStuck,
@@ -73,7 +77,9 @@ export class Lifecycle {
       pool: this.pool,
       reporter: this.reporter,
       metrics: this.metrics,
-      steps: { send: (request, signal) => (this.steps ??= new StepConnection(settings)).send(request, signal), logger },
+      steps: { send: (request, signal) => (this.steps ??= new StepConnection(settings)).send(request, signal) },
+      enqueueMiddleware: settings.enqueueMiddleware,
+      logger,
       claims,
       post: (message, move) => this.post(message, move),
       onTooManyStuck: () => {
@@ -90,14 +96,11 @@ export class Lifecycle {
 
   /** Settles when the worker has stopped. An error is also logged, because nobody may be waiting for it. */
   async run(): Promise<void> {
-    const { logger, healthAddress } = this.settings;
+    const { logger } = this.settings;
     const { hasSandboxed } = this.registry;
     this.logBanner();
-    let closeProbes: (() => void) | undefined;
-    await this.step('cannot listen on healthAddress', async () => {
-      const metrics = (): string => this.metrics.text(this.health);
-      closeProbes = healthAddress && (await serveProbes(healthAddress, () => this.health, metrics, logger));
-    });
+    await this.step('cannot listen on healthAddress', () => this.serveProbes());
+    const probeThread = this.thread;
     if (await this.runStartHooks()) {
       if (hasSandboxed) await this.step('cannot start a sandbox process', () => this.pool.start(this.registry));
       if (this.state === 'starting') await this.step("the worker's thread failed", () => this.runSession());
@@ -111,7 +114,7 @@ export class Lifecycle {
       await this.reporter.drain(hooksTimeout);
       await this.runStopHooks();
     }
-    closeProbes?.();
+    await probeThread?.terminate();
     this.state = 'stopped';
     if (this.failure) throw this.failure;
     logger.info({}, 'the worker has stopped');
@@ -192,17 +195,34 @@ export class Lifecycle {
     }
   }
 
+  private async serveProbes(): Promise<void> {
+    const { healthAddress: address, logger } = this.settings;
+    if (address === undefined) return;
+    const { port1, port2 } = new MessageChannel();
+    const read = (): ProbeData => ({ health: this.health, metrics: this.metrics.text(this.health) });
+    this.sessionEnded = this.startThread({ address, main: port2 });
+    await Promise.race([supplyProbes(port1, read, logger), this.sessionEnded]);
+  }
+
   private runSession(): Promise<void> {
+    this.sessionEnded ??= this.startThread();
+    this.state = 'running';
+    this.post({ kind: 'start' });
+    return this.sessionEnded;
+  }
+
+  /** Resolves when the session has ended. A thread that serves probes outlives it. */
+  private startThread(probes?: ProbeOptions): Promise<void> {
     // Without the program's own options and preloaded modules, which are not meant for it.
     const thread = new Thread(sessionCode, {
       eval: true,
-      workerData: this.session,
+      workerData: { ...this.session, probes },
+      transferList: probes ? [probes.main] : [],
       env: {},
       execArgv: [],
       name: 'penstock',
     });
     this.thread = thread;
-    this.state = 'running';
     return new Promise((resolve, reject) => {
       thread.on('error', reject).on('exit', () => resolve());
       thread.on('message', (message: ToMain) => {
@@ -233,6 +253,7 @@ export class Lifecycle {
         return this.post({ kind: 'pong' });
       case 'connected':
         runner.limits = message.limits;
+        relayWarnings(message.warnings, logger);
         this.scheduling ??= this.upsertSchedules().catch((error: unknown) => this.fail(error as PenstockError));
         if (this.connected) return;
         this.connected = true;
@@ -260,6 +281,7 @@ export class Lifecycle {
     try {
       for (const [name, schedule] of this.registry.schedules)
         await upsertSchedule(client, name, schedule, logger, this.ended.signal);
+      this.post({ kind: 'scheduled' });
     } finally {
       await client.close();
     }
@@ -304,6 +326,8 @@ export class Lifecycle {
       // Fewer messages. The session flushes an acknowledgement that something waits for.
       lateAcknowledgements: true,
       durableSteps: true,
+      declaredSchedules: { names: [...this.registry.schedules.keys()] },
+      localDeadHook: this.registry.hooks.lists.dead.length > 0,
     };
   }
 }

@@ -1,5 +1,7 @@
 // Counts a worker's attempts, and renders its metrics in the Prometheus text format.
 import type { AttemptOutcome } from '../task_types';
+import { bounds, bucketOf, noAttempts, type Attempts } from './attempts';
+import { Completions } from './completions';
 import type { WorkerHealth } from './health';
 
 export const metricsContentType = 'text/plain; version=0.0.4; charset=utf-8';
@@ -7,45 +9,40 @@ export const metricsContentType = 'text/plain; version=0.0.4; charset=utf-8';
 /** In the order of TaskOutcome's fields, from `firstOutcomeField`. */
 const outcomes = ['completed', 'failed', 'snoozed', 'released', 'cancelled', 'lost'] as const;
 const firstOutcomeField = 3;
-const bounds = [0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 1800, Infinity];
 
 /** The outcome that an encoded TaskOutcome with this first byte reports. */
 export function outcomeOfTag(tag: number): AttemptOutcome {
   return outcomes[(tag >> 3) - firstOutcomeField]!;
 }
 
-class Attempts {
-  readonly outcomes = { completed: 0, failed: 0, snoozed: 0, released: 0, cancelled: 0, lost: 0 };
-  /** Not cumulative. */
-  readonly buckets = bounds.map(() => 0);
-  seconds = 0;
-}
-
 export class Metrics {
   connections = 0;
+  readonly completions: Completions;
   private readonly attempts: Map<string, Attempts>;
 
   constructor(
     private readonly slots: number,
     types: Iterable<string>,
   ) {
-    this.attempts = new Map([...types].sort().map((type) => [type, new Attempts()]));
+    this.attempts = new Map([...types].sort().map((type) => [type, noAttempts()]));
+    this.completions = Completions.create([...this.attempts.keys()]);
   }
 
   record(type: string, outcome: AttemptOutcome, milliseconds: number): void {
+    // The session counts it once the broker has responded.
+    if (outcome === 'completed') return;
     const attempts = this.attempts.get(type)!;
-    const seconds = milliseconds / 1000;
-    let bucket = 0;
-    while (seconds > bounds[bucket]!) bucket++;
     attempts.outcomes[outcome]++;
-    attempts.buckets[bucket]!++;
-    attempts.seconds += seconds;
+    attempts.buckets[bucketOf(milliseconds)]!++;
+    attempts.seconds += milliseconds / 1000;
   }
 
   text({ state, connected, running, stuck }: WorkerHealth): string {
     const draining = state === 'draining' || state === 'stopped' || state === 'failed';
     const reconnects = Math.max(this.connections - 1, 0);
-    const types = [...this.attempts].map(([type, attempts]) => [`type=${JSON.stringify(type)}`, attempts] as const);
+    const types = [...this.attempts].map(
+      ([type, attempts]) => [`type=${JSON.stringify(type)}`, this.completions.plus(type, attempts)] as const,
+    );
     return [
       scalar('slots', 'gauge', 'Tasks that the worker can run at once.', this.slots),
       scalar('busy_slots', 'gauge', 'Slots in use by running handlers.', running),

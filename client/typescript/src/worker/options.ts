@@ -1,3 +1,4 @@
+import type { EnqueueMiddleware } from '../enqueue_middleware';
 import type { Codecs } from '../payload';
 import type { TlsOptions } from '../rpc/endpoint';
 import type { TokenOptions } from '../rpc/token';
@@ -24,6 +25,8 @@ export interface WorkerOptions extends TokenOptions {
   prefetch?: number;
   /** Codecs of types of tasks that are neither JSON nor bytes. */
   codecs?: Codecs;
+  /** Wraps each follow-up task, child and deferred task, like the middleware of `client.use`. */
+  enqueueMiddleware?: readonly EnqueueMiddleware[];
   /** Gets what an operator may want to know: a lost connection, a failed attempt. Default: `console.error`. */
   log?: (line: string) => void;
   /** A structured logger, such as pino, instead of `log`. It also gets the start and each completed task, as `info`. */

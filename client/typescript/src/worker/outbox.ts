@@ -2,6 +2,7 @@
 // handlers said before, which goes first.
 import { encodeTaskOutcome } from '../gen/messages';
 import { Writer } from '../wire';
+import type { Completions, Fate } from './completions';
 import { Confirmations } from './confirmations';
 import { cut } from './text';
 
@@ -29,6 +30,9 @@ export type Lease = Uint8Array;
 export interface Outcome {
   id: string;
   lease: Lease;
+  /** The task's type, while this is a completion that the metrics have not counted. */
+  uncounted: string | undefined;
+  sent: boolean;
   /** The field of TaskOutcome that says how it ended, encoded. */
   bytes: Uint8Array;
   from: number;
@@ -60,7 +64,10 @@ export class Outbox {
   private readonly logs = new Map<string, Log>();
   private nextFrame = 1;
 
-  constructor(private readonly warn: (taskId: string, text: string) => void) {}
+  constructor(
+    private readonly warn: (taskId: string, text: string) => void,
+    private readonly completions: Completions,
+  ) {}
 
   /** The number that the next numbered frame gets. */
   get frameNumber(): number {
@@ -102,7 +109,19 @@ export class Outbox {
   }
 
   acknowledged(frame: number): void {
-    while (this.unacknowledged.length > 0 && this.unacknowledged[0]!.number <= frame) this.unacknowledged.shift();
+    while (this.unacknowledged.length > 0 && this.unacknowledged[0]!.number <= frame) {
+      for (const outcome of this.unacknowledged.shift()!.outcomes) this.count(outcome, 'completed');
+    }
+  }
+
+  count(outcome: Outcome, fate: Fate): void {
+    if (outcome.uncounted !== undefined) this.completions.add(outcome.uncounted, fate, outcome.duration);
+    outcome.uncounted = undefined;
+  }
+
+  /** A new leader does not say whether a completion arrived. If it was sent, usually only its acknowledgement is lost. */
+  private countUnanswered(outcome: Outcome): void {
+    this.count(outcome, outcome.sent ? 'completed' : 'lost');
   }
 
   /** On a new stream all is told again, before anything newer. */
@@ -123,11 +142,14 @@ export class Outbox {
   forget(id: string, outcomesToo: boolean): void {
     this.progress.delete(id);
     this.logs.delete(id);
-    if (outcomesToo) this.pending = this.pending.filter((outcome) => outcome.id !== id);
+    if (!outcomesToo) return;
+    for (const outcome of this.pending) if (outcome.id === id) this.countUnanswered(outcome);
+    this.pending = this.pending.filter((outcome) => outcome.id !== id);
   }
 
   /** Another session counts anew. */
   clear(): void {
+    for (const outcome of this.outcomes()) this.countUnanswered(outcome);
     this.pending = [];
     this.unacknowledged = [];
     this.progress.clear();
@@ -149,6 +171,7 @@ export class Outbox {
         this.rejectIfOversized(outcome, limit);
         if (!fits(outcome.to - outcome.from)) break;
         writeOutcome(w, outcome);
+        outcome.sent = true;
         if (this.deaths.size > 0) this.deaths.sent(outcome.id, this.nextFrame);
         count++;
       }
@@ -169,6 +192,7 @@ export class Outbox {
     if (message === undefined) return;
     const w = new Writer();
     encodeTaskOutcome(w, { failed: { reject: true, error: { type: 'RejectError', message } } });
+    this.count(outcome, 'failed');
     Object.assign(outcome, { bytes: w.buffer, from: 0, to: w.pos });
     this.warn(outcome.id, `task ${outcome.id} failed: ${message}`);
   }

@@ -4,7 +4,7 @@ import { encodeValue } from '../payload';
 import { toDelay } from '../span';
 import { ChildFailed, Suspended } from '../steps/errors';
 import type { Writer } from '../wire';
-import { formatReport, isError, isInstance, reportError, toError } from './error_report';
+import { baseTypesOf, formatReport, isError, isInstance, reportError, toError } from './error_report';
 import { oversizeProblem } from './outbox';
 import { RejectError, Release, RetryError, Snooze } from './outcomes';
 import { outcomeDead, outcomeDone, outcomeFailed, outcomeOther, type ContextLinks, type Limits } from './protocol';
@@ -97,12 +97,13 @@ function writeFailure(w: Writer, task: TaskContext, thrown: unknown, limits: Lim
 }
 
 function writeThrown(w: Writer, task: TaskContext, thrown: unknown, limits: Limits): Verdict {
+  const decision = decisionIn(thrown);
   if (task.cancelReason !== undefined) {
     const released = task.cancelReason === 'shutdown' || task.cancelReason === 'lease_lost';
-    encodeTaskOutcome(w, released ? { released: {} } : { cancelled: {} });
+    const interrupted = !(decision instanceof Release || decision instanceof Snooze);
+    encodeTaskOutcome(w, released ? { released: { interrupted } } : { cancelled: {} });
     return { kind: outcomeOther };
   }
-  const decision = decisionIn(thrown);
   const rejection = task.scheduler?.failures.rejectionFor(thrown);
   if (isInstance(thrown, Suspended)) {
     encodeTaskOutcome(w, { snoozed: { steps: thrown.steps } });
@@ -111,7 +112,7 @@ function writeThrown(w: Writer, task: TaskContext, thrown: unknown, limits: Limi
   } else if (rejection !== undefined) {
     return writeFailed(w, task, thrown, { reject: true }, limits, rejection);
   } else if (decision instanceof Release) {
-    encodeTaskOutcome(w, { released: {} });
+    encodeTaskOutcome(w, { released: { interrupted: false } });
   } else if (decision instanceof Snooze) {
     encodeTaskOutcome(w, { snoozed: { delay: toDelay(decision.delay ?? 0), cool: decision.cool } });
   } else if (decision instanceof RetryError) {
@@ -148,7 +149,7 @@ function writeFailed(
   const room = bytesMax - Buffer.byteLength(message);
   const deliberate = (isInstance(thrown, RejectError) || isInstance(thrown, RetryError)) && report.cause === undefined;
   const detail = deliberate || !isError(thrown) || room <= 64 ? '' : cutMiddle(formatReport(report), room);
-  encodeTaskOutcome(w, { failed: { ...failed, error: { type, message, detail } } });
+  encodeTaskOutcome(w, { failed: { ...failed, error: { type, message, detail, baseTypes: baseTypesOf(thrown) } } });
   const kind = failed.reject || task.isLastAttempt ? outcomeDead : outcomeFailed;
   return { kind, error: isError(thrown) ? thrown : toError(report) };
 }

@@ -51,7 +51,7 @@ export async function upsertSchedule(
   const fields = { schedule: name };
   for (let tries = 0; !signal.aborted; tries++) {
     try {
-      await client.schedules.upsert(name, schedule, { signal });
+      await client.schedules.declare(name, schedule, { signal }, { logger });
       return logger.info(fields, `the periodic task ${name} is scheduled`);
     } catch (error) {
       if (signal.aborted) return;

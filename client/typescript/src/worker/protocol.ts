@@ -1,13 +1,16 @@
 // What the main thread and the thread that talks to the broker tell each other.
+import type { EnqueueMiddleware } from '../enqueue_middleware';
 import type { ErrorCode } from '../errors';
-import type { HelloInit } from '../gen/messages';
+import type { HelloInit, Warning } from '../gen/messages';
 import type { Bounds } from '../rpc/pause';
 import type { Endpoint, TlsOptions } from '../rpc/endpoint';
 import type { TokenSource } from '../rpc/token';
 import type { Codecs } from '../payload';
 import type { ClaimsMemory } from './claims';
+import type { CompletionsMemory } from './completions';
 import type { Logger } from './logger';
 import type { CancelReason } from './outcomes';
+import type { ProbeOptions } from './probe_server';
 
 /** How a handler ended, as far as the session cares. */
 export const outcomeDone = 0;
@@ -41,6 +44,8 @@ export interface SessionOptions {
   /** End the process if a timed-out handler blocks the event loop. */
   exitWhenBlocked: boolean;
   claims: ClaimsMemory;
+  probes?: ProbeOptions | undefined;
+  completions: CompletionsMemory;
   /** Of the main thread. Times in Claims count from it. */
   clockOrigin: number;
 }
@@ -85,7 +90,7 @@ export type ToMain =
   /** Tasks in the main thread's queue were taken back. */
   | { kind: 'takenBack' }
   | { kind: 'cancel'; index: number; reason: CancelReason }
-  | { kind: 'connected'; broker: string; limits: Limits }
+  | { kind: 'connected'; broker: string; limits: Limits; warnings: Warning[] }
   | { kind: 'disconnected' | 'rejected'; broker: string; reason: string }
   | { kind: 'notice'; text: string; fields?: Record<string, unknown> }
   | { kind: 'draining' }
@@ -101,6 +106,11 @@ export type ToThread =
   | { kind: 'log'; index: number; time: number; line: string }
   /** The handler has outlived its run timeout and ignored its signal. */
   | { kind: 'stuck'; index: number }
+  /** A timed-out step body of this task outlives its run, or has ended. */
+  | { kind: 'stuckStep'; id: string; running: boolean }
+  | { kind: 'start' }
+  /** The worker's schedules exist now, so another Hello can find those that they replace. */
+  | { kind: 'scheduled' }
   | { kind: 'pong' }
   | { kind: 'interrupt' }
   | { kind: 'stop' };
@@ -114,7 +124,6 @@ export interface StepRequest {
 
 export interface StepLinks {
   send: (request: StepRequest, signal: AbortSignal) => Promise<Buffer>;
-  logger: Logger;
 }
 
 /** What the context of a task needs of its worker. */
@@ -122,6 +131,8 @@ export interface ContextLinks {
   tell: (message: ToThread) => void;
   limits: Limits;
   codecs: Codecs | undefined;
+  enqueueMiddleware?: readonly EnqueueMiddleware[] | undefined;
+  logger?: Logger;
   /** Absent in tests without a broker. */
   steps?: StepLinks;
 }

@@ -1,6 +1,8 @@
 // What an application has registered with a worker.
 import type { NewSchedule } from '../admin_types';
 import { invalidField, shown } from '../errors';
+import { releasesAfterWait } from '../inspection/cleanup';
+import { PayloadCheck } from '../inspection/payload_check';
 import { payloadNormalizer } from '../no_arguments';
 import { checkOptions } from '../options';
 import { toMillis } from '../span';
@@ -21,7 +23,9 @@ export interface Registered {
   concurrency: number | undefined;
   /** Turns an empty or null payload into what the handler expects. */
   normalize: (payload: unknown) => unknown;
+  check: PayloadCheck;
   handler?: Handler;
+  releasesAfterWait?: boolean;
   sandboxed?: boolean | undefined;
   batch?: BatchHandler;
   maxSize?: number | undefined;
@@ -50,13 +54,15 @@ export class Registry {
   }
 
   add(target: Target, handler: Handler, options: HandlerOptions): void {
-    checkOptions(options, ['concurrency', 'periodic', 'sandboxed']);
+    checkOptions(options, ['concurrency', 'periodic', 'sandboxed', 'unknownFields']);
     checkFunction(handler, 'handler');
     const { sandboxed = false } = options;
     if (typeof sandboxed !== 'boolean') throw invalidField('sandboxed', `must be a boolean, got ${shown(sandboxed)}`);
     this.register(target, options, {
       handler,
       sandboxed,
+      check: new PayloadCheck(handler, options.unknownFields),
+      releasesAfterWait: releasesAfterWait(handler),
       normalize: payloadNormalizer(handler, typeof target !== 'string'),
     });
   }
@@ -69,7 +75,7 @@ export class Registry {
     const maxWait = toMillis(options.maxWait ?? 10, 'maxWait');
     if (maxWait < 0 || maxWait > 10_000) throw invalidField('maxWait', 'must be 0 to 10 s');
     const normalize = (payload: unknown): unknown => (typeof target === 'string' ? payload : {});
-    this.register(target, options, { batch, maxSize, maxWait, normalize });
+    this.register(target, options, { batch, maxSize, maxWait, normalize, check: new PayloadCheck(batch, 'ignore') });
   }
 
   use(middleware: Middleware): void {
@@ -100,6 +106,6 @@ export class Registry {
   }
 }
 
-function checkFunction(value: unknown, field: string): void {
+export function checkFunction(value: unknown, field: string): void {
   if (typeof value !== 'function') throw invalidField(field, `must be a function, got ${shown(value)}`);
 }

@@ -1,4 +1,5 @@
 // Runs handlers on the main thread: takes tasks that the session's thread has got, and tells it what became of them.
+import type { EnqueueMiddleware } from '../enqueue_middleware';
 import { decodeDelivery, type Delivery } from '../gen/messages';
 import type { Codecs } from '../payload';
 import type { SandboxPool } from '../sandbox/pool';
@@ -8,10 +9,19 @@ import { Reader, Writer } from '../wire';
 import type { Claims } from './claims';
 import { toError } from './error_report';
 import type { Executor, Settle } from './executor';
+import type { Logger } from './logger';
 import { outcomeOfTag, type Metrics } from './metrics';
 import { timeoutVerdict, writeOutcome, type Verdict } from './outcome_bytes';
-import type { CancelReason } from './outcomes';
-import { defaultLimits, outcomeOther, type ContextLinks, type StepLinks, type ToMain, type ToThread } from './protocol';
+import { Release, type CancelReason } from './outcomes';
+import {
+  defaultLimits,
+  outcomeDone,
+  outcomeOther,
+  type ContextLinks,
+  type StepLinks,
+  type ToMain,
+  type ToThread,
+} from './protocol';
 import { batchSize, type Registered } from './registry';
 import type { Reporter } from './reporter';
 import { TaskContext } from './task_context';
@@ -49,6 +59,8 @@ export interface RunnerOptions {
   metrics: Metrics;
   codecs: Codecs | undefined;
   steps: StepLinks;
+  enqueueMiddleware: readonly EnqueueMiddleware[] | undefined;
+  logger: Logger;
   claims: Claims;
   post: (message: ToThread, move?: ArrayBuffer[]) => void;
   onTooManyStuck: () => void;
@@ -79,7 +91,8 @@ export class Runner {
 
   constructor(private readonly options: RunnerOptions) {
     this.slots = options.concurrency;
-    this.links = { tell: options.post, limits: defaultLimits, codecs: options.codecs, steps: options.steps };
+    const { post: tell, codecs, steps, enqueueMiddleware, logger } = options;
+    this.links = { tell, limits: defaultLimits, codecs, steps, enqueueMiddleware, logger };
   }
 
   set limits(limits: ContextLinks['limits']) {
@@ -220,7 +233,7 @@ export class Runner {
   /** Ends an attempt that was cancelled between taking its slot and the start of its handler. */
   private endIfCancelled(task: TaskContext): boolean {
     if (task.cancelReason === undefined) return false;
-    this.settle(task, false, undefined);
+    this.settle(task, false, new Release());
     return true;
   }
 
@@ -249,6 +262,7 @@ export class Runner {
   private end(task: TaskContext, verdict: Verdict, start: number): void {
     const { index } = task;
     task.end();
+    if (task.scheduler?.stuckBodies.size) void this.reportStuckSteps(task.id, task.scheduler.stuckBodies);
     // A handler that blocked the event loop ends before the message about its timeout is read.
     if (!this.options.claims.finish(index)) this.abandon(task, 'timeout');
     const abandoned = this.abandoned.size === 0 ? undefined : this.abandoned.get(task);
@@ -258,11 +272,23 @@ export class Runner {
     else this.running--;
     this.soon();
     if (abandoned === undefined) {
-      this.count(task, task.cancelReason === 'lease_lost' ? 'lost' : outcomeOfTag(this.writer.buffer[start]!));
+      this.count(
+        task,
+        task.cancelReason === 'lease_lost' && verdict.kind !== outcomeDone
+          ? 'lost'
+          : outcomeOfTag(this.writer.buffer[start]!),
+      );
       return this.options.reporter.onVerdict(task, verdict);
     }
     clearTimeout(abandoned.timer);
     this.abandoned.delete(task);
+  }
+
+  /** Precedes the outcome, so that the broker holds the task's key, throttles and retry. */
+  private async reportStuckSteps(id: string, bodies: Iterable<Promise<unknown>>): Promise<void> {
+    this.options.post({ kind: 'stuckStep', id, running: true });
+    await Promise.allSettled(bodies);
+    this.options.post({ kind: 'stuckStep', id, running: false });
   }
 
   private count(task: TaskContext, outcome: AttemptOutcome): void {

@@ -14,8 +14,11 @@ import { messageWriter, sealMessage, type Stream } from '../rpc/stream';
 import { Token } from '../rpc/token';
 import { noBytes, Reader } from '../wire';
 import { Claims, clockOrigin } from './claims';
+import { Completions } from './completions';
 import { WorkerCore, type Cancel, type Delivery } from './core';
 import { forceExit } from './forced_exit';
+import type { WorkerHealth } from './health';
+import { serveProbes } from './probe_server';
 import type { PlainError, SessionOptions, ToMain, ToThread } from './protocol';
 
 /** Longer waits take several timers, because Node fires one of more than 24.8 days at once. */
@@ -27,6 +30,8 @@ const afterCancel = 1000;
 /** At the end: for the last outcomes to be acknowledged (the broker may be away), and for the goodbye to be answered. */
 const flushTime = 5000;
 const goodbyeTime = 2000;
+/** Metrics count a completion once it is acknowledged, so an idle worker asks for late acknowledgements after this time. */
+const acknowledgementDelay = 100;
 
 /** The longest backoff of a rejected worker that has tasks, which the broker keeps only for its session grace period. */
 const pauseWithTasks = 500;
@@ -47,6 +52,9 @@ class Session {
   private sessionId = '';
   private timer: NodeJS.Timeout | undefined;
   private reconnectTimer: NodeJS.Timeout | undefined;
+  private readonly acknowledgementTimer = setTimeout(() => {
+    if (this.welcomed && !this.ended && !this.core.settled) this.stream?.send(sealMessage(messageWriter()));
+  }, acknowledgementDelay).unref();
   private timerAt = Infinity;
   private flushing = false;
   private askedToDrain = false;
@@ -75,12 +83,19 @@ class Session {
     private readonly tell: (message: ToMain, move?: ArrayBuffer[]) => void,
   ) {
     this.claims = new Claims(options.claims);
-    this.core = new WorkerCore(options.core, this.claims);
+    this.core = new WorkerCore(options.core, this.claims, new Completions(options.completions));
     const { endpoints, tls, token, core } = options;
     this.channel = new Channel({ endpoints, tls, token: token && new Token(token), reconnect: core.reconnect });
     this.channel.hold();
     if (options.exitWhenBlocked) setInterval(() => this.watchEventLoop(), afterCancel).unref();
     void this.connect();
+  }
+
+  /** Undefined unless an attempt is within its run timeout, and so may keep the event loop busy. */
+  healthWhileBusy(): WorkerHealth | undefined {
+    if (!this.core.hasTimeLeft(now())) return undefined;
+    const { draining, running, stuck } = this.core;
+    return { state: draining ? 'draining' : 'running', connected: this.welcomed, running, stuck };
   }
 
   onMain(message: ToThread): void {
@@ -110,6 +125,12 @@ class Session {
         break;
       case 'stuck':
         core.onStuck(message.index);
+        break;
+      case 'stuckStep':
+        core.onStuckStep(message.id, message.running);
+        break;
+      case 'scheduled':
+        core.wantsNewStream = true;
         break;
       case 'pong':
         this.pingTime = undefined;
@@ -260,12 +281,13 @@ class Session {
     };
     const { resumed, lease, lostTaskIds, cancelledTaskIds } = welcome;
     cancels.push(...this.core.onWelcome(resumed, lease ?? 30_000, lostTaskIds, cancelledTaskIds, time));
-    this.tell({ kind: 'connected', broker: this.address, limits: this.core.limits });
+    this.tell({ kind: 'connected', broker: this.address, limits: this.core.limits, warnings: welcome.warnings });
   }
 
   private onRefusal(refusal: Refusal, cancels: Cancel[]): void {
     if (refusal.reason === 'stale_lease') this.core.onStale(refusal.taskId, refusal.fencingToken, cancels);
     if (refusal.reason === 'invalid') {
+      this.core.onRefused(refusal.taskId, refusal.fencingToken, 'failed');
       this.tell({
         kind: 'notice',
         text: `the broker rejected a report for task ${refusal.taskId}: ${refusal.message}`,
@@ -330,7 +352,7 @@ class Session {
     // An empty request flushes late acknowledgements, but only as long as it is the latest request.
     if (sent && (this.core.awaitsAcknowledgement || this.lastFrame !== Infinity)) {
       this.stream?.send(sealMessage(messageWriter()));
-    }
+    } else if (sent) this.acknowledgementTimer.refresh();
     this.passOnMessages();
     if (this.begins > 0) {
       this.tell({ kind: 'begin', count: this.begins });
@@ -423,6 +445,7 @@ class Session {
     this.ended = true;
     clearTimeout(this.timer);
     clearTimeout(this.reconnectTimer);
+    this.core.onSessionLost();
     this.tell({ kind: 'ended', error });
     this.channel.close();
     parentPort!.close();
@@ -466,5 +489,10 @@ function readDelivery(reader: Reader, end: number): Delivery {
 }
 
 const port = parentPort!;
-const session = new Session(workerData as SessionOptions, (message, move) => port.postMessage(message, move));
-port.on('message', (message: ToThread) => session.onMain(message));
+const sessionOptions = workerData as SessionOptions;
+let session: Session | undefined;
+if (sessionOptions.probes) serveProbes(sessionOptions.probes, () => session?.healthWhileBusy());
+port.on('message', (message: ToThread) => {
+  if (message.kind === 'start') session = new Session(sessionOptions, (each, move) => port.postMessage(each, move));
+  else session?.onMain(message);
+});

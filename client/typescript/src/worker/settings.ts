@@ -21,7 +21,10 @@ export interface SandboxSettings {
   killGrace: number;
 }
 
-export interface Settings extends Pick<WorkerOptions, 'queues' | 'labels' | 'prefetch' | 'codecs'> {
+export interface Settings extends Pick<
+  WorkerOptions,
+  'queues' | 'labels' | 'prefetch' | 'codecs' | 'enqueueMiddleware'
+> {
   /** As the application gave them. */
   options: WorkerOptions;
   endpoints: Endpoint[];
@@ -52,6 +55,7 @@ const shape: Shape<WorkerOptions> = {
   prefetch: true,
   maxStuck: true,
   codecs: true,
+  enqueueMiddleware: true,
   log: true,
   logger: true,
   healthAddress: true,
@@ -66,7 +70,7 @@ export function checkCount(value: number | undefined, field: string, min: number
 
 export function toSettings(options: WorkerOptions): Settings {
   checkOptions(options, shape);
-  const { queues, labels, prefetch, codecs, concurrency = 10, maxStuck = concurrency } = options;
+  const { queues, labels, prefetch, codecs, enqueueMiddleware, concurrency = 10, maxStuck = concurrency } = options;
   if (queues !== undefined && (!Array.isArray(queues) || queues.length === 0)) {
     throw invalidField('queues', `must be an array of at least one name, got ${shown(queues)}`);
   }
@@ -76,12 +80,19 @@ export function toSettings(options: WorkerOptions): Settings {
   checkCount(maxStuck, 'maxStuck', 0, 10_000);
   checkCount(prefetch, 'prefetch', 0);
   checkCodecs(codecs);
+  if (
+    enqueueMiddleware !== undefined &&
+    !(Array.isArray(enqueueMiddleware) && enqueueMiddleware.every((each) => typeof each === 'function'))
+  ) {
+    throw invalidField('enqueueMiddleware', `must be an array of functions, got ${shown(enqueueMiddleware)}`);
+  }
   return {
     options: { ...options },
     queues,
     labels,
     prefetch,
     codecs,
+    enqueueMiddleware,
     concurrency,
     maxStuck,
     endpoints: toEndpoints(options.endpoint),

@@ -1,6 +1,10 @@
 import { invalidField, PenstockError, shown } from '../errors';
 import { encodeTaskSpec, type Delivery, type TaskSpecInit } from '../gen/messages';
 import { brand } from '../identity';
+import { checkOptions } from '../options';
+import { Descendants } from '../propagation/descendants';
+import { checkDescendant } from '../propagation/losses';
+import * as shapes from '../shapes';
 import type { Scheduler } from '../steps/scheduler';
 import { scopes, type Scope } from '../steps/scope';
 import { TaskSteps } from '../steps/task_steps';
@@ -11,6 +15,7 @@ import { performance } from '../timers';
 import type { AnyTasks, PayloadOf, TaskMap, TaskOptions, TaskParent } from '../task_types';
 import { injectTrace } from '../tracing';
 import { hasCode } from '../upsert';
+import { warn, type WarningCode } from '../warnings';
 import { Writer } from '../wire';
 import type { CancelReason } from './outcomes';
 import type { ContextLinks, StepRequest } from './protocol';
@@ -55,6 +60,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   #followUpCount = 0;
   #ended = false;
   #steps: TaskSteps | undefined;
+  #descendants: Descendants | undefined;
   #createdStep = false;
   #cancelListeners: Set<() => void> | undefined;
   /**
@@ -67,6 +73,11 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
    * @internal
    */
   interrupt: ((reason: Error) => void) | undefined;
+  /**
+   * The follow-up tasks that pass through enqueue middleware.
+   * @internal
+   */
+  pendingFollowUps: Promise<unknown>[] | undefined;
 
   /** @internal */
   constructor(delivery: Delivery, index: number, links: ContextLinks, begin = performance.now()) {
@@ -215,11 +226,31 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
       throw invalidField('options', 'pass the payload and options to definition.with(payload, options)');
     }
     const { codecs } = this.#links;
-    const spec = typeof first === 'string' ? toSpec(first, type!, payload, options, codecs) : specOf(first, codecs);
-    checkSpec(spec, followUpPayloadMax);
-    if (spec.cache) throw invalidField('cache', 'is not allowed in a follow-up task; pass { cache: null }');
-    injectTrace(spec);
-    this.addFollowUp(spec);
+    const { descendants } = this;
+    if (descendants === undefined) {
+      const spec = toFollowUp(
+        typeof first === 'string' ? toSpec(first, type!, payload, options, codecs) : specOf(first, codecs),
+      );
+      if (this.#links.enqueueMiddleware === undefined) checkDescendant(this, spec, 'follow-up');
+      return this.addFollowUp(spec);
+    }
+    checkOptions(options ?? {}, shapes.taskOptions);
+    const body = this.#body?.addFollowUp && this.#body;
+    const prepared = descendants.prepare(
+      typeof first === 'string' ? { ...options, queue: first, type: type!, payload } : first,
+      (final) => toFollowUp(specOf(final, codecs)),
+      (spec) => scopes.run(body ?? {}, () => this.addFollowUp(spec)),
+    );
+    ((body ?? this).pendingFollowUps ??= []).push(prepared);
+  }
+
+  /**
+   * Undefined without enqueue middleware.
+   * @internal
+   */
+  get descendants(): Descendants | undefined {
+    const { enqueueMiddleware } = this.#links;
+    return enqueueMiddleware?.length ? (this.#descendants ??= new Descendants(enqueueMiddleware)) : undefined;
   }
 
   /** @internal */
@@ -306,10 +337,10 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   }
 
   /** @internal */
-  warn(problem: string): void {
+  warn(code: WarningCode, problem: string): void {
     const { id: taskId, queue, type } = this;
-    this.#links.steps?.logger.warn({ taskId, queue, type }, `task ${taskId} (${type}): ${problem}`);
-    if (!this.#ended) this.#logLine(problem)();
+    const line = warn(code, type, `task ${taskId} (${type}): ${problem}`, this.#links.logger, { taskId, queue, type });
+    if (line !== undefined && !this.#ended) this.#logLine(line)();
   }
 
   /** @internal */
@@ -344,6 +375,13 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
     this.#abort?.abort(this.#cancelled);
     this.#cancelListeners?.forEach((listener) => listener());
   }
+}
+
+function toFollowUp(spec: TaskSpecInit): TaskSpecInit {
+  checkSpec(spec, followUpPayloadMax);
+  if (spec.cache) throw invalidField('cache', 'is not allowed in a follow-up task; pass { cache: null }');
+  injectTrace(spec);
+  return spec;
 }
 
 function writeFollowUp(w: Writer, spec: TaskSpecInit): void {

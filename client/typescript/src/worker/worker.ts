@@ -3,7 +3,9 @@ import { invalidField, PenstockError } from '../errors';
 import { brand } from '../identity';
 import { serveSandbox } from '../sandbox/serve';
 import type { TaskArguments, TaskDefinition } from '../task_definition';
+import { checkName } from '../task_spec';
 import type { AnyTasks, Given, PayloadOf, ResultOf, TaskMap } from '../task_types';
+import { deadEventType, toDeadEvent, type DeadEvent } from './dead_events';
 import type { BatchHandler, BatchOptions, Handler, HandlerFor, HandlerOptions, Middleware } from './handlers';
 import type { WorkerHealth } from './health';
 import type { WorkerHooks } from './hooks';
@@ -11,7 +13,7 @@ import { importingName, launcherName, type CommandSettings, type Launcher } from
 import { Lifecycle } from './lifecycle';
 import { Metrics } from './metrics';
 import type { WorkerOptions } from './options';
-import { Registry, type Target } from './registry';
+import { checkFunction, Registry, type Target } from './registry';
 import { defaultName, toSettings, type Settings } from './settings';
 import { onShutdownSignals } from './signals';
 
@@ -71,6 +73,19 @@ export class Worker<Types extends TaskMap<Types> = AnyTasks> {
   ): this;
   handleBatch(target: Target, handler: unknown, options: object = {}): this {
     this.beforeStart('handlers').addBatch(target, handler as BatchHandler, options);
+    return this;
+  }
+
+  /** Handles the `dead` events in an event queue. Unlike the `dead` hook, it sees every dead task, at least once. */
+  handleDeadEvents(queue: string, handler: Handler<DeadEvent, unknown, Types>): this {
+    checkName(queue, 'queue');
+    checkFunction(handler, 'handler');
+    if (this.#settings.queues?.includes(queue) === false)
+      throw invalidField('queue', `add '${queue}' to the worker's option queues`);
+    const handle: Handler = async (payload, task) => {
+      await handler(toDeadEvent(payload), task);
+    };
+    this.beforeStart('handlers').add({ queue, type: deadEventType, options: {} }, handle, {});
     return this;
   }
 

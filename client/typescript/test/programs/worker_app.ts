@@ -15,7 +15,12 @@ const block = (): unknown => Atomics.wait(new Int32Array(new SharedArrayBuffer(4
 const tenant = new AsyncLocalStorage<string | undefined>();
 let started = false;
 
-export const worker = new Worker({ queues: ['default'], drainGrace: 0, ...JSON.parse(WORKER_OPTIONS) });
+export const worker = new Worker({
+  queues: ['default'],
+  drainGrace: 0,
+  enqueueMiddleware: [(tasks, next) => next(tasks.map((task) => ({ ...task, group: tenant.getStore() })))],
+  ...JSON.parse(WORKER_OPTIONS),
+});
 worker.on('start', () => (started = true)).on('stop', () => say(`stopped ${process.pid}`));
 worker.on('dead', (_, error) => say(`dead: ${error.name}`));
 worker.on('failed', (_, error) => say(`reject=${error instanceof RejectError} retry=${error instanceof RetryError}`));
@@ -41,6 +46,8 @@ const sandboxed: Record<string, (payload: string, task: TaskContext) => unknown>
     await handled;
     return 'survived';
   },
+  stuckStep: (_, { step }) =>
+    step.run('a', () => new Promise(() => undefined), { timeout: 1 }).catch(() => process.pid),
   exit: () => process.exit(3),
   uncaught: () => new Promise(() => setImmediate(() => JSON.parse('{'))),
   throw: () => Promise.reject(new RangeError('too far')),

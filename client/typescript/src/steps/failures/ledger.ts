@@ -3,6 +3,7 @@ import { isError, orElse } from '../../worker/error_report';
 import type { Journal } from '../journal';
 import type { Operation } from '../operation';
 import { isUnread } from '../promises/graph';
+import { isPostponement } from '../run_options';
 
 const wrappersMax = 2000;
 
@@ -36,7 +37,7 @@ export class FailureLedger {
       if (this.isFinal(operation)) {
         return `step ${name} failed and the handler continued, so the failure is final; use \`penstock workflow retry --from STEP\` with the first step that the handler has undone`;
       }
-      if (kind !== 'run' || step?.state !== 'failed' || step.attempts === 0) return undefined;
+      if (kind !== 'run' || step?.state !== 'failed' || step.attempts === 0 || isPostponement(thrown)) return undefined;
       return `step ${name} has used up its attempts; use \`penstock workflow retry\``;
     });
     return reasons.includes(undefined) ? undefined : reasons[0];

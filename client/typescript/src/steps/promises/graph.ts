@@ -16,6 +16,8 @@ export class PromiseNode {
   kind: 'step' | 'async' | 'combinator' | undefined;
   /** For the result of `then`: its arguments. */
   callbacks: [onFulfilled: unknown, onRejected: unknown] | undefined;
+  /** For the result of `then` in the executor of a `new Promise`: probably that promise. */
+  enclosing: PromiseNode | undefined;
   /** Whether it was awaited, chained or passed to a combinator, and whether that happened after it had settled. */
   subscribed = false;
   read = false;
@@ -101,6 +103,12 @@ export function destinationOf(start: PromiseNode): 'open' | 'lost' | 'nowhere' {
     else if (node !== start && node.consumers.length === 0 && !onlyCatches) return 'open';
   }
   return lost ? 'lost' : 'nowhere';
+}
+
+/** Whether a pending promise leads only to callbacks of a `new Promise` that has already settled. */
+export function lostHandMadeRace(start: PromiseNode): boolean {
+  const ends = [...reachable(start, ({ consumers }) => consumers)].filter(({ consumers }) => consumers.length === 0);
+  return ends.every(({ enclosing }) => enclosing?.pending === false);
 }
 
 /** Whether no code has caught this rejection: it has reached nobody, or only a combinator that is still waiting. */

@@ -103,6 +103,7 @@ class TrackedPromise<Value> extends Promise<Value> {
     const consumer = node.tracker.track(derived);
     consumer.markCreated(true);
     consumer.callbacks = [onFulfilled, onRejected];
+    consumer.enclosing = enclosingPromise();
     node.feed(consumer);
     return derived;
   }
@@ -144,6 +145,13 @@ function combinatorOf(input: PromiseNode): PromiseNode | undefined {
     node !== input && node.kind !== 'async' && node.pending && !node.subscribed;
   candidates.length = candidates.findLastIndex(isResult) + 1;
   return candidates.at(-1);
+}
+
+function enclosingPromise(): PromiseNode | undefined {
+  const candidate = candidates.findLast(
+    ({ kind, pending, subscribed }) => kind === undefined && pending && !subscribed,
+  );
+  return candidate && String(new Error().stack).includes('at new Promise') ? candidate : undefined;
 }
 
 function currentTracker(): Tracker | undefined {

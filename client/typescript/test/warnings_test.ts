@@ -1,0 +1,106 @@
+// The client's warnings, and the ways to answer them.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { defineTask, ignoreWarning, Workflow } from '../src/index';
+import { client, makeWorker, standardError, useBroker, warningsIn } from './worker_setup';
+
+useBroker();
+
+const withFixedKey = (type: string) => defineTask<{ user?: string }>('q', type, { cache: { ttl: '1m', key: type } });
+
+test('a warning appears once per subject, unless it is ignored', (t) => {
+  const lines = standardError(t);
+  ignoreWarning('fixed-cache-key', 'b');
+  process.env['PENSTOCK_IGNORE_WARNINGS'] = 'other, fixed-cache-key:c';
+  for (const type of 'aabcd') withFixedKey(type).with({ user: 'ann' });
+  assert.deepEqual(
+    lines.map((line) => /definition of (\w)/.exec(line)?.[1]),
+    ['a', 'd'],
+  );
+  assert.throws(() => ignoreWarning('typo' as never), { field: 'code' });
+});
+
+test('a fixed cache key warns only if it is used with arguments', async (t) => {
+  const lines = standardError(t);
+  withFixedKey('e').with({});
+  withFixedKey('e').with({ user: 'ann' }, { cache: { key: 'ann' } });
+  withFixedKey('e').with({ user: 'ann' }, { cache: null });
+  assert.deepEqual(warningsIn(lines), []);
+  const flow = new Workflow('flow', { queue: 'q', cache: { ttl: '1m', key: 'flow' } });
+  flow.sleep('nap', 0);
+  await client.enqueueWorkflow(flow, { input: { user: 'ann' } as never });
+  assert.deepEqual(warningsIn(lines), ['fixed-cache-key']);
+});
+
+test('a time without an offset and a timestamp as a delay warn', async (t) => {
+  const lines = standardError(t);
+  await client.enqueue('q', 'a', null, { runTime: '2090-01-31T12:00:00Z' });
+  await client.enqueue('q', 'a', null, { delay: '9000d' });
+  assert.deepEqual(warningsIn(lines), []);
+  await client.enqueue('q', 'a', null, { runTime: '2090-01-31T12:00:00' });
+  await client.enqueue('q', 'a', null, { delay: Date.now() });
+  assert.deepEqual(warningsIn(lines), ['naive-datetime', 'implausible-duration']);
+});
+
+test('an upsert warns about the settings that it resets without naming them', async (t) => {
+  const lines = standardError(t);
+  const task = { queue: 'q', type: 'a' };
+  const schedule = { times: { interval: '1h' }, task };
+  const operate = async () => {
+    await client.schedules.upsert('s', { ...schedule, overlap: 'skip', task: { ...task, priority: 9 } });
+    await client.throttles.upsert('t', { maxRunning: 1, rate: { tasks: 1, period: '1s' }, circuitBreaker: null });
+    await client.queues.upsert('weighted', { groupWeights: { a: 2, b: 3 } });
+  };
+  await operate();
+  await client.schedules.upsert('s', { ...schedule, overlap: 'allow', task: { ...task, priority: 5 } });
+  await client.throttles.upsert('t', { maxRunning: 2, rate: null });
+  await client.queues.upsert('weighted', { groupWeights: {} });
+  await operate();
+  assert.deepEqual(warningsIn(lines), []);
+  await client.schedules.upsert('s', schedule);
+  await client.throttles.upsert('t', { maxRunning: 2 });
+  await client.queues.upsert('weighted', { groupWeights: { a: 2 } });
+  assert.deepEqual(
+    lines.map((line) => /has reset (.*), which/.exec(line)?.[1]),
+    ['overlap, task.priority', 'rate', 'part of groupWeights'],
+  );
+});
+
+test('the cache separates tasks by the headers that vary selects', async () => {
+  const statuses = async (type: string, vary?: string[]) => {
+    const all = [];
+    for (const [tenant, request] of [
+      ['a', '1'],
+      ['a', '2'],
+      ['b', '1'],
+    ] as const) {
+      all.push(
+        (await client.enqueue('q', type, 1, { headers: { tenant, request }, cache: { ttl: '1h', vary } })).cache
+          ?.status,
+      );
+    }
+    return all.join();
+  };
+  assert.equal(await statuses('all'), 'miss,miss,miss');
+  assert.equal(await statuses('some', ['tenant']), 'miss,joined,miss');
+  assert.equal(await statuses('none', []), 'miss,joined,joined');
+  await assert.rejects(statuses('invalid', 'tenant' as never), { field: 'cache.vary' });
+});
+
+test("the broker's warnings about an update and a retry are logged", async (t) => {
+  const lines = standardError(t);
+  const { id } = await client.enqueue('q', 'a', null, { headers: { tenant: 'acme' } });
+  await client.update(id, { headers: { other: '1' } });
+  const { worker, queue } = makeWorker(t);
+  worker
+    .handle('ok', () => 0)
+    .handle('fail', () => assert.fail())
+    .start();
+  const flow = new Workflow('order', { queue });
+  const ship = flow.add('ship', 'fail', flow.add('charge', 'ok'), { maxAttempts: 1 });
+  flow.add('refund', 'ok', null, { dependsOn: [ship], when: 'failure' });
+  const order = await client.enqueueWorkflow(flow);
+  await client.wait(order.id);
+  await client.retryWorkflow(order.id);
+  assert.deepEqual(warningsIn(lines), ['dropped-headers', 'compensated-retry']);
+});

@@ -1,0 +1,121 @@
+// What a worker tells the broker and its monitoring about interruptions, stuck handlers and declarations.
+import { execFileSync } from 'node:child_process';
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { once } from 'node:events';
+import { Release, type DeadEvent } from '../src/index';
+import { client, forever, latch, makeWorker, until, useBroker, warningsIn } from './worker_setup';
+
+useBroker('--sessions.stuck-hold', '10m');
+
+test('a shutdown ends a single attempt, unless its handler releases the task', async (t) => {
+  const { worker, queue } = makeWorker(t);
+  let started = 0;
+  worker
+    .handle('a', async (reaction, { signal }) => {
+      started++;
+      await (reaction === 'ignore' ? forever() : once(signal, 'abort'));
+      throw reaction === 'release' ? new Release() : signal.reason;
+    })
+    .start();
+  const tasks = await client.enqueueMany(
+    ['ignore', 'throw', 'release'].map((payload) => ({ queue, type: 'a', payload, maxAttempts: 1 })),
+  );
+  await until(() => started === 3);
+  await worker.stop();
+  assert.deepEqual(await Promise.all(tasks.map(async ({ id }) => (await client.get(id)).state)), [
+    'dead',
+    'dead',
+    'available',
+  ]);
+});
+
+for (const type of ['handler', 'step']) {
+  test(`a timed-out ${type} holds its FIFO key until it returns`, async (t) => {
+    const { worker, queue } = makeWorker(t);
+    const end = latch();
+    worker.handle('handler', () => end).handle('step', (_, { step }) => step.run('a', () => end, { timeout: 1 }));
+    worker.handle('next', () => 0).start();
+    const first = await client.enqueue(queue, type, null, {
+      key: 'k',
+      maxAttempts: 1,
+      runTimeout: type === 'step' ? '1h' : '1s',
+    });
+    const next = await client.enqueue(queue, 'next', null, { key: 'k' });
+    await client.wait(first.id);
+    assert.match(JSON.stringify(await client.explain(next.id)), /stuck_handler/);
+    end.open();
+    await next.result();
+  });
+}
+
+test('a dead hook warns without events, and an event handler sees an expiry', async (t) => {
+  const { worker, queue, lines } = makeWorker(t);
+  assert.throws(() => worker.handleDeadEvents('events', String), { field: 'queue' });
+  await client.queues.create(queue);
+  worker.on('dead', String).handle('a', String).start();
+  await until(() => warningsIn(lines).includes('partial-dead-hook'));
+  await client.queues.create('events');
+  await client.queues.update(queue, { events: { queue: 'events', states: ['dead'] } });
+  const event = latch<DeadEvent>();
+  makeWorker(t, { queues: undefined }).worker.handleDeadEvents('events', event.open).start();
+  const { id } = await client.enqueue(queue, 'unhandled', null, { startWithin: 1 });
+  const { taskId, type, reason } = await event;
+  assert.deepEqual([taskId, type, reason], [id, 'unhandled', 'expired']);
+});
+
+test("a periodic declaration keeps an operator's note, and warns about resets and renames", async (t) => {
+  const deploy = async (name: string, done: (warnings: string[]) => unknown) => {
+    const { worker, lines } = makeWorker(t, { queues: ['periodic'] });
+    worker.handle('a', String, { periodic: { interval: '1h', name } }).start();
+    await until(() => done(warningsIn(lines)));
+    await worker.stop();
+  };
+  await deploy('old', async () => (await client.schedules.list()).items.length);
+  await client.schedules.update('old', { overlap: 'skip', note: 'slow' });
+  await deploy('old', (warnings) => warnings.includes('upsert-resets-setting'));
+  assert.equal((await client.schedules.get('old')).note, 'slow');
+  await deploy('new', (warnings) => warnings.includes('undeclared-schedule'));
+});
+
+test('a circuit breaker matches the base class of a cause', async (t) => {
+  const { worker, queue } = makeWorker(t);
+  class TooLarge extends RangeError {
+    override name = 'TooLarge';
+  }
+  await client.throttles.create('breaker', {
+    queues: [queue],
+    circuitBreaker: { window: 2, errorTypes: ['RangeError'], openFor: '1m' },
+  });
+  worker.handle('a', () => Promise.reject(new Error('no', { cause: new TooLarge() }))).start();
+  await client.enqueueMany([1, 2].map(() => ({ queue, type: 'a' })));
+  await until(async () => (await client.throttles.get('breaker')).openCircuits);
+});
+
+test('a completion that the broker rejects counts as failed', async (t) => {
+  const { worker, queue } = makeWorker(t);
+  worker.handle('a', (length, task) => task.enqueue('other', 'b', null, { key: 'k'.repeat(length) })).start();
+  await client.enqueueMany([1, 1000].map((payload) => ({ queue, type: 'a', payload, maxAttempts: 1 })));
+  await until(() => /"completed"\} 1\n.*"failed"\} 1\n/.test(worker.metrics()));
+});
+
+test('the liveness probe passes while a handler blocks the event loop', async (t) => {
+  let port: unknown;
+  const logger = { info: (fields: Record<string, unknown>) => (port ??= fields['port']), warn: String, error: String };
+  const { worker, queue } = makeWorker(t, { logger, healthAddress: '127.0.0.1:0' });
+  worker
+    .handle('a', () => {
+      const probe = `http.get('http://127.0.0.1:${Number(port)}/healthz', (r) => process.exit(r.statusCode - 200))`;
+      execFileSync(process.execPath, ['-e', probe], { timeout: 120_000 });
+    })
+    .start();
+  await client.fetch({ queue, type: 'a', maxAttempts: 1 });
+});
+
+test('async middleware that returns nothing keeps the result, and can still catch an error', async (t) => {
+  const { worker, queue } = makeWorker(t);
+  worker.use(async (_, next) => void (await next().catch(String)));
+  worker.handle('a', (value) => value || assert.fail()).start();
+  assert.equal((await client.fetch({ queue, type: 'a', payload: 7 })).value, 7);
+  assert.equal((await client.fetch({ queue, type: 'a', payload: 0 })).value, undefined);
+});
