@@ -13,10 +13,18 @@ penstock_replay_check(threads REQUIRES python-venv PROPERTIES RESOURCE_LOCK pyth
 penstock_replay_check(typescript REQUIRES node>=20 npm PROPERTIES RESOURCE_LOCK typescript)
 penstock_replay_check(go REQUIRES go>=1.25 PROPERTIES RESOURCE_LOCK go)
 
-penstock_check(replay_old_release COMMAND python3 ${here}/old_release_test.py FULL_ONLY FILTER unittest
-  BUILDS programs REQUIRES python-venv COST 60 PROPERTIES FIXTURES_REQUIRED release_7bab2374 RESOURCE_LOCK python)
-
 penstock_program(replay_interpreter SOURCES interpreters/interpreter.cc DEPENDS penstock_worker)
 target_include_directories(replay_interpreter SYSTEM PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})
 penstock_unoptimised(replay_interpreter)
 penstock_replay_check(cpp BUILDS replay_interpreter)
+
+function(penstock_old_release_check language class)
+  penstock_check(replay_old_release_${language} COMMAND python3 ${here}/old_release_test.py ${class} FULL_ONLY
+    FILTER unittest BUILDS programs ${ARGN} PROPERTIES FIXTURES_REQUIRED release_7bab2374)
+endfunction()
+
+penstock_old_release_check(python Python REQUIRES python-venv COST 60 PROPERTIES RESOURCE_LOCK python)
+penstock_old_release_check(typescript TypeScript REQUIRES node>=20 npm COST 30 PROPERTIES RESOURCE_LOCK typescript)
+penstock_old_release_check(go Go REQUIRES go>=1.25 COST 30 PROPERTIES RESOURCE_LOCK go)
+# Its first run on a machine builds the old C++ libraries.
+penstock_old_release_check(cpp Cpp BUILDS replay_interpreter COST 300 TIMEOUT 5400 PROPERTIES RESOURCE_LOCK old_release_build)

@@ -53,6 +53,20 @@ def old_programs(commit: str) -> Path:
     return entry / "bin"
 
 
+def old_worker_build(commit: str) -> Path:
+    """Returns a Ninja build directory with the release's penstock-worker and its C++ libraries."""
+    programs = old_programs(commit)
+    if (programs / "penstock-worker").exists() and (programs.parent / "build.ninja").exists():
+        return programs.parent
+    source = _cache_entry(commit) / "worker"
+    source.mkdir(parents=True, exist_ok=True)
+    with (source / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not (source / "build/bin/penstock-worker").exists():
+            _compile(commit, source, lock.fileno(), "penstock-worker")
+    return source / "build"
+
+
 def extract(commit: str, directory: Path, *paths: str) -> None:
     """Copies the release's sources. They get the commit's time, so an interrupted build can continue."""
     archive = subprocess.check_output([*_GIT, "archive", _resolve(commit), *paths])
@@ -78,13 +92,17 @@ def _cache_entry(commit: str) -> Path:
 
 def _build(commit: str, entry: Path, lock: int) -> None:
     source = entry / "source"
-    extract(commit, source)
-    jobs = os.environ.get("PENSTOCK_JOBS", "2")
-    for arguments in (["-B", "build", *CMAKE_OPTIONS], ["--build", "build", "--parallel", jobs, "--target", *PROGRAMS]):
-        # A build that outlives this process keeps the lock.
-        subprocess.run(["cmake", *arguments], cwd=source, check=True, pass_fds=[lock])
+    _compile(commit, source, lock, *PROGRAMS)
     (source / "build/bin").rename(entry / "bin")
     shutil.rmtree(source)
+
+
+def _compile(commit: str, source: Path, lock: int, *targets: str) -> None:
+    extract(commit, source)
+    jobs = os.environ.get("PENSTOCK_JOBS", "2")
+    for arguments in (["-B", "build", *CMAKE_OPTIONS], ["--build", "build", "--parallel", jobs, "--target", *targets]):
+        # A build that outlives this process keeps the lock.
+        subprocess.run(["cmake", *arguments], cwd=source, check=True, pass_fds=[lock])
 
 
 def old_programs_or_exit(commit: str) -> Path:

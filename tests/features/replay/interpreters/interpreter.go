@@ -20,12 +20,12 @@ import (
 )
 
 type node struct {
-	Op, Name, Signal, Contains, Scope       string
-	Attempts, Ms, Times, Style              int
-	Rethrow                                 bool
-	Labels                                  []string
-	Steps, Then, Else, Body, Catch, Finally []node
-	Branches                                [][]node
+	Op, Name, Signal, Contains, Scope, Message string
+	Attempts, Ms, Times, Style                 int
+	Rethrow                                    bool
+	Labels                                     []string
+	Steps, Then, Else, Body, Catch, Finally    []node
+	Branches                                   [][]node
 }
 
 func (n node) duration() time.Duration { return time.Duration(n.Ms) * time.Millisecond }
@@ -102,7 +102,11 @@ func runStep(ctx context.Context, n node, scope, trace string) (entry string, er
 		value, err = penstock.Step(ctx, name, func(ctx context.Context) (string, error) {
 			got, err := ask(ctx, effect(ctx, name, trace))
 			return got.Value, err
-		}, penstock.RunOptions{MaxAttempts: n.Attempts, Retry: penstock.RetryPolicy{InitialBackoff: n.duration()}})
+		},
+			// begin newer API
+			penstock.RunOptions{MaxAttempts: n.Attempts, Retry: penstock.RetryPolicy{InitialBackoff: n.duration()}},
+		// end newer API
+		)
 	case "sleep":
 		err = penstock.Sleep(ctx, name, n.duration())
 	case "signal":
@@ -112,14 +116,15 @@ func runStep(ctx context.Context, n node, scope, trace string) (entry string, er
 		}
 	case "call":
 		value, err = penstock.Call(ctx, name, child, effect(ctx, name, trace))
-	case "defer":
-		err = penstock.Defer(ctx, name, child.With(effect(ctx, name, trace)))
 	case "timer":
 		select {
 		case <-time.After(n.duration()):
 		case <-ctx.Done():
 			err = ctx.Err()
 		}
+	// begin newer API
+	case "defer":
+		err = penstock.Defer(ctx, name, child.With(effect(ctx, name, trace)))
 	case "select":
 		cases := penstock.Cases{}
 		for _, one := range n.Steps {
@@ -131,6 +136,7 @@ func runStep(ctx context.Context, n node, scope, trace string) (entry string, er
 		if winner, err = penstock.Select(ctx, name, cases); err == nil {
 			name, err = winner.Case, winner.Decode(&value)
 		}
+		// end newer API
 	default:
 		log.Fatal("unknown op ", n.Op)
 	}
@@ -181,7 +187,11 @@ func runNode(ctx context.Context, n node, scope string, trace *string) (err erro
 
 func runTry(ctx context.Context, n node, scope string, trace *string) error {
 	err := runBlock(ctx, n.Body, scope, trace)
-	if label, detail := labelOf(err); slices.Contains(n.Labels, label) {
+	label, detail := labelOf(err)
+	if err != nil && err.Error() == n.Message {
+		label, detail = n.Labels[0], ":"+n.Message
+	}
+	if slices.Contains(n.Labels, label) {
 		*trace += "caught=" + label + detail + ";"
 		if next := runBlock(ctx, n.Catch, scope, trace); next != nil || !n.Rethrow {
 			err = next
@@ -200,9 +210,11 @@ func runParallel(ctx context.Context, n node, scope string, trace *string) error
 		branches = append(branches, func(ctx context.Context) error { return runBlock(ctx, block, scope, &traces[i]) })
 	}
 	run := penstock.Parallel
+	// begin newer API: in 7bab2374, a waiting step returns an error, which cancels the group's other steps.
 	if n.Style%2 == 1 {
 		run = runGroup
 	}
+	// end newer API
 	if err := run(ctx, branches...); err != nil {
 		return err
 	}

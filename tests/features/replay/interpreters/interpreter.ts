@@ -1,16 +1,11 @@
 // The TypeScript interpreter of ../README.md.
 import { createInterface } from 'node:readline';
 import { setTimeout } from 'node:timers/promises';
-import {
-  after,
-  ChildFailed,
-  defineTask,
-  onSignal,
-  RejectError,
-  Worker,
-  type SelectCase,
-  type TaskContext,
-} from '../../../../client/typescript/src/index';
+import { ChildFailed, defineTask, RejectError, Worker } from '../../../../client/typescript/src/index';
+import type { SelectCase, TaskContext } from '../../../../client/typescript/src/index';
+// begin newer API
+import { after, onSignal } from '../../../../client/typescript/src/index';
+// end newer API
 
 /** Has the fields of all kinds of nodes. */
 interface Node extends Record<'steps' | 'body' | 'then' | 'else' | 'catch' | 'finally', Node[]> {
@@ -19,6 +14,7 @@ interface Node extends Record<'steps' | 'body' | 'then' | 'else' | 'catch' | 'fi
   signal: string;
   contains: string;
   scope: string;
+  message?: string;
   attempts?: number;
   ms?: number;
   times: number;
@@ -134,7 +130,7 @@ class Branch {
     try {
       await this.block(node.body, scope);
     } catch (error) {
-      const label = labelOf(error);
+      const label = (error as Error).message === node.message ? node.labels[0]! : labelOf(error);
       if (!node.labels.includes(label)) throw error;
       this.trace += label === 'Child' ? 'caught=Child;' : `caught=${label}:${(error as Error).message};`;
       await this.block(node.catch, scope);
