@@ -5,6 +5,7 @@
 
 #include "broker/core/state/id_salts.h"
 #include "broker/core/state/queue_metadata.h"
+#include "broker/core/warnings/warnings.h"
 #include "common/name_hash.h"
 #include "common/status.h"
 #include "common/status_details.h"
@@ -49,6 +50,20 @@ absl::Status CheckQueueVersion(CoreState& state, const EnqueueCommand& command) 
   const QueueState* queue = state.FindQueue(name);
   if (queue == nullptr) return absl::NotFoundError(fmt::format("queue {} not found", name));
   return CheckMetadataVersion(*queue->metadata, *command.queue_version);
+}
+
+void WarnIfGroupsDiffer(CoreContext& context, Lifecycle& lifecycle, TaskId holder, const Place& place) {
+  if (place.group == 0) return;
+  // The group of a holder that has completed, or is still in the open block, is unknown.
+  const auto stored = lifecycle.Load(holder);
+  if (!stored.ok() || stored->group == 0 || stored->group == place.group) return;
+  const std::string_view type = context.state.TypeName(place.type);
+  warnings::Raise(context, *place.queue, "cross-group-duplicate", type, [&] {
+    return fmt::format(
+        "a task of type {} has the unique key of task {} of another group, so only one of them runs and both get its "
+        "result; include the group in the key",
+        type, holder.ToString());
+  });
 }
 
 void AddRuns(const std::vector<EnqueueResult>& results, records::RequestRecord* record) {
@@ -157,6 +172,7 @@ EnqueueResult Enqueuer::Add(const NewTask& task, const Admission::Candidate& can
   if (!candidate.unique_key.empty()) {
     const Admission::KeyLookup found = admission_.HolderOf(candidate);
     if (const std::optional<TaskId> holder = found.holder) {
+      WarnIfGroupsDiffer(context_, lifecycle_, *holder, candidate.place);
       return {*holder, true, !candidate.keeps_holder && Replace(*holder, task, candidate.place)};
     }
     is_successor = found.is_successor;

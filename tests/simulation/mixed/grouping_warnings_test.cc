@@ -14,6 +14,14 @@ TEST_F(GroupingWarningTest, FifoKeyWithSeveralGroups) {
   EXPECT_EQ(WarningCodes(), "shared-fifo-key");
 }
 
+TEST_F(GroupingWarningTest, UniqueKeyWithSeveralGroups) {
+  Enqueue("unique_key { key: 'u' } group: 'a'");
+  Enqueue("unique_key { key: 'u' } group: 'a'");
+  EXPECT_EQ(WarningCodes(), "");
+  Enqueue("unique_key { key: 'u' } group: 'b'");
+  EXPECT_EQ(WarningCodes(), "cross-group-duplicate");
+}
+
 TEST_F(GroupingWarningTest, CooldownOfAMissingGroup) {
   Do(QueueCommand{{}, QueueVerb::kCreate, "q", {}});
   for (const char* options : {"group: 'a'", ""}) {
