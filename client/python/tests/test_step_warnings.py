@@ -8,10 +8,13 @@ import gc
 import threading
 from collections.abc import Iterator
 from concurrent import futures
+from contextvars import ContextVar
 from typing import Any
 
 import pytest
 import uvloop
+from django.utils import timezone
+from prometheus_client import Summary
 
 import penstock
 from penstock import Context, Worker
@@ -253,9 +256,45 @@ def with_intent(context: Context) -> None:
         release()
 
 
-@pytest.mark.parametrize("handler", [with_finally, with_manager, with_local_cleanup, with_intent])
+tenant: ContextVar[str] = ContextVar("tenant")
+durations = Summary("durations", "", registry=None)
+
+
+@contextlib.contextmanager
+def acting_as(name: str) -> Iterator[None]:
+    token = tenant.set(name)
+    try:
+        yield
+    finally:
+        tenant.reset(token)
+
+
+def with_scopes(context: Context) -> None:
+    try:
+        with acting_as("acme"), timezone.override("UTC"), durations.time():
+            context.step.wait_for_signal("go")
+    finally:
+        print("leaving", str(context.id), len(context.headers))
+
+
+class Device:
+    def reset(self) -> None: ...
+
+
+def with_reset(context: Context) -> None:
+    device = Device()
+    try:
+        context.step.wait_for_signal("go")
+    finally:
+        device.reset()
+
+
+HARMFUL = [with_finally, with_manager, with_reset]
+
+
+@pytest.mark.parametrize("handler", [*HARMFUL, with_local_cleanup, with_intent, with_scopes])
 def test_cleanup_at_a_suspension_is_reported(handler: Any, worker: Worker, caplog: Log) -> None:
     worker.task("t")(handler)
     with worker:
         resume(start("t"))
-    assert warnings_in(caplog) == ["cleanup-at-suspension"] * (handler in (with_finally, with_manager))
+    assert warnings_in(caplog) == ["cleanup-at-suspension"] * (handler in HARMFUL)

@@ -8,7 +8,8 @@ import functools
 import inspect
 import linecache
 from collections import ChainMap
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+from contextvars import ContextVar
 from types import BuiltinFunctionType, CodeType, FrameType, FunctionType, ModuleType
 from typing import Any
 
@@ -18,12 +19,14 @@ from penstock._workflows.survey import Survey
 # The context managers of these packages, and these calls, release only what the next run sets up again.
 _LOCAL_PACKAGES = {
     "_io", "_pytest", "_thread", "aiohttp", "anyio", "asyncio", "concurrent", "decimal", "httpx", "io", "opentelemetry",
-    "pathlib", "penstock", "requests", "sentry_sdk", "structlog", "threading", "warnings",
+    "pathlib", "penstock", "prometheus_client", "requests", "sentry_sdk", "structlog", "threading", "warnings",
 }  # fmt: skip
+_LOCAL_MODULES = {"django.utils.timezone", "django.utils.translation"}
 _LOCAL_MANAGERS = {"aclosing", "closing", "nullcontext", "suppress"}
 _LOCAL_CALLS = {
-    "aclose", "cancel", "close", "debug", "done", "error", "exception", "gather", "info", "join", "log", "monotonic",
-    "perf_counter", "shutdown", "time", "warning",
+    "aclose", "cancel", "close", "debug", "done", "error", "exception", "format", "gather", "info", "int", "join",
+    "labels", "len", "log", "monotonic", "now", "observe", "perf_counter", "print", "repr", "round", "shutdown", "str",
+    "time", "total_seconds", "warning",
 }  # fmt: skip
 
 
@@ -49,13 +52,14 @@ def _has_cleanup(frame: FrameType) -> bool:
         return False
     if (blocks := _blocks_in(code.co_filename)) is None:
         return True
+    scope = ChainMap(dict(frame.f_locals), frame.f_globals, frame.f_builtins)
     for block in blocks:
         if block.lineno < code.co_firstlineno or not block.body[0].lineno <= line <= block.end_lineno:
             continue
         if isinstance(block, ast.With | ast.AsyncWith):
-            if not all(_is_local(item.context_expr, frame) for item in block.items):
+            if not all(_is_local(item.context_expr, scope) for item in block.items):
                 return True
-        elif any(map(_has_effect, _exits_of(block, line))):
+        elif any(_has_effect(each, scope) for each in _exits_of(block, line)):
             return True
     return False
 
@@ -96,13 +100,13 @@ def _exits_of(block: Any, line: int) -> Iterator[list[ast.stmt]]:
         yield block.finalbody
 
 
-def _has_effect(statements: list[ast.stmt]) -> bool:
+def _has_effect(statements: list[ast.stmt], scope: Mapping[str, Any]) -> bool:
     for statement in statements:
         nodes = list(ast.walk(statement))
         if any(_name_of(node) in ("step", "astep", "steps") for node in nodes):
             return False  # a step raises the suspension again
         for node in nodes:
-            if isinstance(node, ast.Call) and _name_of(node.func) not in _LOCAL_CALLS:
+            if isinstance(node, ast.Call) and not _is_local_call(node.func, scope):
                 return True
             if isinstance(node, ast.Subscript | ast.Attribute) and not isinstance(node.ctx, ast.Load):
                 return True
@@ -113,14 +117,42 @@ def _name_of(node: ast.AST) -> str:
     return str(getattr(node, "attr", getattr(node, "id", "")))
 
 
-def _is_local(manager: ast.expr, frame: FrameType) -> bool:
-    first, *attributes = ast.unparse(manager).partition("(")[0].split(".")
-    value = ChainMap(dict(frame.f_locals), frame.f_globals, frame.f_builtins).get(first)
+def _is_local_call(function: ast.expr, scope: Mapping[str, Any]) -> bool:
+    return _name_of(function) in _LOCAL_CALLS or _resolve(function, scope) is ContextVar.reset
+
+
+def _resolve(expression: ast.expr, scope: Mapping[str, Any]) -> Any:
+    first, *attributes = ast.unparse(expression).partition("(")[0].split(".")
+    value = scope.get(first)
     for name in attributes:
         value = getattr(value, name, None) if type(value) is ModuleType else inspect.getattr_static(value, name, None)
+    return value
+
+
+def _is_local(manager: ast.expr, scope: Mapping[str, Any]) -> bool:
+    value = _resolve(manager, scope)
     kind: Any = value if issubclass(type(value), type | FunctionType | BuiltinFunctionType) else type(value)
-    package = str(getattr(kind, "__module__", "")).partition(".")[0]
-    code = getattr(inspect.unwrap(getattr(kind, "__exit__", getattr(kind, "__aexit__", kind))), "__code__", None)
-    if code is not None and "Suspended" in code.co_names:
+    module = str(getattr(kind, "__module__", ""))
+    if module.partition(".")[0] in _LOCAL_PACKAGES or module in _LOCAL_MODULES:
         return True
-    return package in _LOCAL_PACKAGES or (package == "contextlib" and kind.__name__ in _LOCAL_MANAGERS)
+    if module == "contextlib":
+        return kind.__name__ in _LOCAL_MANAGERS
+    function = inspect.unwrap(getattr(kind, "__exit__", getattr(kind, "__aexit__", kind)))
+    return isinstance(function, FunctionType) and (
+        "Suspended" in function.__code__.co_names or _is_local_generator(function)
+    )
+
+
+def _is_local_generator(function: FunctionType) -> bool:
+    """Whether the function of a `@contextmanager` has only local cleanup, such as resetting a context variable."""
+    code = function.__code__
+    blocks = (
+        _blocks_in(code.co_filename) if code.co_flags & (inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR) else None
+    )
+    lines = {line for _, _, line in code.co_lines()}
+    return blocks is not None and not any(
+        isinstance(block, ast.With | ast.AsyncWith)
+        or any(_has_effect(each, function.__globals__) for each in _exits_of(block, block.lineno))
+        for block in blocks
+        if block.lineno in lines
+    )
