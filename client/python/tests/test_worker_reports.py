@@ -45,6 +45,21 @@ def test_a_shutdown_repeats_a_single_attempt_only_on_request(reaction: str, work
     assert default_client().get(task).state == ("available" if reaction == "releases" else "dead")
 
 
+@pytest.mark.parametrize(("count", "size"), [(1001, 0), (3, 900_000)])
+def test_too_many_follow_ups_do_not_repeat_the_handler(count: int, size: int, worker: Worker) -> None:
+    runs = []
+
+    @worker.task(max_attempts=2, initial_backoff=0.001)
+    def notify(context: Context) -> None:
+        runs.append(context.attempt)
+        for _ in range(count):
+            context.enqueue("mail", "send", bytes(size))
+
+    with worker, pytest.raises(penstock.errors.TaskDead, match="can enqueue at most"):
+        notify.enqueue().wait(PATIENCE)
+    assert runs == [1]
+
+
 @pytest.mark.parametrize("type_", ["step", "to_thread"])
 def test_a_thread_that_outlives_its_handler_holds_the_fifo_key(type_: str, worker: Worker, caplog: Log) -> None:
     client, release = default_client(), threading.Event()

@@ -16,11 +16,10 @@ from penstock._convert import read
 from penstock._models import TaskParent
 from penstock._new_task import NewTask, explain_queue_option, new_task
 from penstock._options import POSITIONAL_HEADER, EnqueueOptions
-from penstock._outcome import Cancelled, Limits
+from penstock._outcome import Cancelled, Limits, TooManyFollowUps
 from penstock._outgoing import write_follow_up
 from penstock._times import Seconds, to_datetime, to_seconds
 from penstock._worker_core import CancelReason
-from penstock.errors import ResourceExhausted
 
 if TYPE_CHECKING:
     from penstock._workflows.scheduler import Scheduler
@@ -278,11 +277,11 @@ class Context:
         if self._tasks is None:
             self._tasks = []
         if len(self._tasks) >= _TASKS_MAX:
-            raise ResourceExhausted(
+            raise TooManyFollowUps(
                 f"a handler can enqueue at most {_TASKS_MAX:,} tasks; let one of them enqueue the rest, or use a client"
             )
         if self._task_bytes + len(spec) > _TASK_BYTES_MAX:
-            raise ResourceExhausted(
+            raise TooManyFollowUps(
                 f"a handler can enqueue at most {_TASK_BYTES_MAX:,} bytes of tasks; store large data elsewhere, or use a "
                 "client"
             )

@@ -7,7 +7,7 @@ from typing import Any, Literal, get_args
 
 from penstock._names import suggest_names
 from penstock._times import Seconds, to_seconds
-from penstock.errors import InvalidArgument
+from penstock.errors import InvalidArgument, ResourceExhausted
 
 CoolScope = Literal["queue", "type", "group", "key"]
 
@@ -176,6 +176,10 @@ class Cancelled(Decision):
 
     `Context.check` raises it when the handler should stop.
     """
+
+
+class TooManyFollowUps(ResourceExhausted):
+    """Rejects the task unless the handler catches it, because a retry would repeat the work and fail again."""
 
 
 def base_types_of(error: BaseException) -> tuple[str, ...]:

@@ -18,11 +18,13 @@ from penstock._outcome import (
     Result,
     Retry,
     Snooze,
+    TooManyFollowUps,
     base_types_of,
     clean_middle,
 )
 from penstock._workflows.exceptions import ChildFailed, Suspended, UndecodableValue
 
+_REJECTIONS = (Reject, TooManyFollowUps, UndecodableValue)
 _CONTENT_TYPE_MAX = 128
 # For each frame and each message in a traceback, so that no message displaces the frames.
 _TRACE_PART_MAX = 2 << 10
@@ -61,7 +63,7 @@ def of_error(raised: BaseException) -> Outcome:
     if isinstance(error, Cancelled):
         return Outcome("cancelled")
     outcome = Outcome(
-        "reject" if isinstance(error, Reject | UndecodableValue) else "retry",
+        "reject" if isinstance(error, _REJECTIONS) else "retry",
         error_type=type(error).__qualname__,
         message=_message(error),
     )
@@ -106,7 +108,7 @@ def _decisive(group: BaseExceptionGroup[BaseException]) -> BaseException:
     return min(
         _leaves(group),
         key=lambda each: (
-            not isinstance(each, Reject | UndecodableValue),
+            not isinstance(each, _REJECTIONS),
             not isinstance(each, Retry),
             isinstance(each, Decision | Suspended),
         ),
