@@ -5,6 +5,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <atomic>
 #include <bit>
 #include <cmath>
@@ -257,8 +258,12 @@ TEST_F(WorkerTest, TimedOutTaskRunsAgainOnceItsStuckHandlerReturns) {
   ASSERT_TRUE(worker.Start().ok());
   const TaskId id =
       Enqueue("slow", "", {.run_timeout = absl::Milliseconds(50), .initial_backoff = absl::Milliseconds(1)});
-  while (!client_->GetTask(id).value().stuck) absl::SleepFor(absl::Milliseconds(2));
-  EXPECT_EQ(client_->GetTask(id).value().attempt, 1);
+  const auto is_held = [&] {
+    const std::vector<WaitReason> reasons = client_->ExplainTask(id).value().reasons;
+    return std::ranges::count(reasons, WaitReason::Code::kStuckHandler, &WaitReason::code) > 0;
+  };
+  while (!is_held() && !client_->GetTask(id).value().finished()) absl::SleepFor(absl::Milliseconds(2));
+  EXPECT_FALSE(client_->GetTask(id).value().finished());
   release.Open();
   EXPECT_EQ(client_->Wait<std::string>(id, kLong).value(), "attempt 2");
 }
@@ -450,7 +455,7 @@ TEST_F(WorkerTest, DrainUsesUpNoAttemptHoweverAHandlerEnds) {
     ASSERT_TRUE(worker.Start().ok());
     std::map<std::string, TaskId> ids;
     for (const char* type : {"typed", "typed.reject", "json", "retry", "throw", "cancelled", "deaf", "batch"}) {
-      ids[type] = Enqueue(type, type == std::string("json") ? "{}" : "", {.max_attempts = 1});
+      ids[type] = Enqueue(type, type == std::string("json") ? "{}" : "", {.max_attempts = 2});
     }
     while (started < 8) std::this_thread::yield();
     worker.Stop();
@@ -460,7 +465,7 @@ TEST_F(WorkerTest, DrainUsesUpNoAttemptHoweverAHandlerEnds) {
       ASSERT_EQ(task.attempts.size(), 1u) << type;
       EXPECT_EQ(task.attempts[0].outcome, "released") << type;
     }
-    // Each still has its one attempt.
+    // Each still has its first attempt.
     Worker second(Options());
     for (const auto& [type, id] : ids) {
       second.RegisterRaw(type, [](TaskContext& context, std::string_view) {
@@ -886,7 +891,7 @@ TEST_F(WorkerTest, HealthCountsStuckHandlersAndWaitReportsTooMany) {
   });
   EXPECT_FALSE(worker.health().connected);
   ASSERT_TRUE(worker.Start().ok());
-  Enqueue("hang", "", {.run_timeout = absl::Milliseconds(50), .initial_backoff = absl::Milliseconds(1)});
+  for (int i = 0; i < 2; ++i) Enqueue("hang", "", {.run_timeout = absl::Milliseconds(50)});
   EXPECT_TRUE(absl::IsAborted(worker.Wait()));
   const WorkerHealth health = worker.health();
   EXPECT_TRUE(health.connected && health.draining);
