@@ -2,10 +2,12 @@
 #define PENSTOCK_WORKER_FOLLOW_UPS_H_
 
 #include <cstddef>
+#include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
+#include "absl/strings/cord.h"
 #include "fmt/format.h"
 #include "penstock/v1/task.pb.h"
 
@@ -16,6 +18,15 @@ namespace penstock {
 inline constexpr size_t kFollowUpsMax = 1'000;
 inline constexpr size_t kFollowUpBytesMax = 2 << 20;
 
+inline constexpr char kFollowUpLimitPayload[] = "penstock.dev/FollowUpLimit";
+
+// A ResourceExhausted status that rejects the task, because a retry would repeat its work and exceed the limit again.
+inline absl::Status FollowUpLimitError(const std::string& message) {
+  absl::Status status = absl::ResourceExhaustedError(message);
+  status.SetPayload(kFollowUpLimitPayload, absl::Cord());
+  return status;
+}
+
 // Tasks that a handler enqueues with its completion, as they go on the wire. Not thread-safe.
 struct FollowUps {
   std::vector<v1::TaskSpec> tasks;
@@ -24,12 +35,12 @@ struct FollowUps {
   // ResourceExhausted says which limit the task would go over; then it is not added.
   absl::Status Add(v1::TaskSpec task) {
     if (tasks.size() >= kFollowUpsMax) {
-      return absl::ResourceExhaustedError(fmt::format(
+      return FollowUpLimitError(fmt::format(
           "a handler can enqueue at most {} tasks; let one of them enqueue the rest, or use a client", kFollowUpsMax));
     }
     const size_t size = task.ByteSizeLong();
     if (bytes + size > kFollowUpBytesMax) {
-      return absl::ResourceExhaustedError(fmt::format(
+      return FollowUpLimitError(fmt::format(
           "a handler can enqueue at most {} bytes of tasks, would enqueue {}; store large data elsewhere and "
           "enqueue a reference, or use a client",
           kFollowUpBytesMax, bytes + size));

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "worker/follow_ups.h"
 #include "worker/report_text.h"
 #include "worker/steps/status.h"
 
@@ -15,6 +16,7 @@ Outcome Outcome::FromStatus(const absl::Status& status) {
     return outcome;
   }
   HandlerError error{absl::StatusCodeToString(status.code()), std::string(status.message()), ""};
+  if (status.GetPayload(kFollowUpLimitPayload)) return Reject(std::move(error));
   switch (status.code()) {
     case absl::StatusCode::kOk:
       return Done();

@@ -30,7 +30,7 @@ bool Body::MayBeHelper(Journal& journal) {
 absl::Status Body::AddFollowUp(v1::TaskSpec task) {
   MutexLock lock(mu_);
   if (follow_ups_.bytes + task.ByteSizeLong() > kStepFollowUpBytesMax) {
-    return absl::ResourceExhaustedError("a step can enqueue at most 1 MiB of tasks; enqueue them after the step");
+    return FollowUpLimitError("a step can enqueue at most 1 MiB of tasks; enqueue them after the step");
   }
   return follow_ups_.Add(std::move(task));
 }

@@ -339,6 +339,7 @@ TEST(ExecutorTest, WhatAHandlerEnqueuesIsCheckedAndBounded) {
     }
     for (int i = 0; i < 1'000; ++i) EXPECT_TRUE(context.Enqueue("q", "t", "").ok());
     EXPECT_TRUE(absl::IsResourceExhausted(context.Enqueue("q", "t", "")));
+    EXPECT_EQ(Outcome::FromStatus(context.Enqueue("q", "t", "")).kind(), Outcome::Kind::kReject);
     return Outcome::Done();
   });
   it.executor.Submit({Delivery(1, "t", "wrong"), Delivery(2, "t", "bytes"), Delivery(3)});
