@@ -94,6 +94,10 @@ absl::StatusOr<int> Restore(const OfflineFlags& flags, const BrokerOptions& opti
   }
   ASSIGN_OR_RETURN(const RestoreReport report, RestoreBackup(request, CoreOptions()));
   Print(flags, report, out);
+  if (flags.new_installation && flags.output != "json") {
+    out << "\nThe copy has the original's tasks and schedules. Purge or pause them before workers connect, or they run "
+           "in both installations.\n";
+  }
   if (report.has_sources && !flags.new_installation && flags.logs.empty()) {
     LogWarning("backup", "shared-installation", "",
                "relays treat the restored broker as the original, so it can take messages from the original's sources; "
