@@ -88,6 +88,9 @@ test('of thousands of rows a hundred are drawn, and all can be reached', async (
 
   await tab.link(/^Dead tasks/).click();
   await tab.see('Loaded 5,000 of 6,000');
+  await tab.button('Redrive', tab.row('expired')).click();
+  await tab.see('not loaded yet are left out', tab.dialog);
+  await tab.page.keyboard.press('Escape');
   await tab.button('Load more').click();
   await tab.see('6,000', tab.row('expired'));
 });

@@ -66,8 +66,16 @@ test('actions apply to a selection, or to all matching tasks, across queues and 
   await tab.button('Delete all').click();
   await tab.see('60 in a, 60 in b');
   await tab.fill({ 'To confirm': 'delete' });
+  const mayLeave = () => tab.page.evaluate(() => dispatchEvent(new Event('beforeunload', { cancelable: true })));
+  const whileRunning: boolean[] = [];
+  await tab.page.route('**/StartSelectedBulkJob', async (route) => {
+    await tab.see('Keep this tab open', tab.dialog);
+    whileRunning.push(await mayLeave());
+    await route.fallback();
+  });
   await tab.confirm();
   await tab.see('No matching tasks');
+  assert.deepEqual([...whileRunning, await mayLeave()], [false, false, true]);
   for (const queue of 'ab') await broker.has(queue, { available: 1 });
 });
 

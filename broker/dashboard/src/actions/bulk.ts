@@ -97,6 +97,19 @@ async function runBatches(verb: BulkVerb, { batches, values, requestId, report }
   return { text: `${some(done, 'task')} ${participle}.${skipped}`, warning: warnings.join('; ') };
 }
 
+/** The page starts each queue's job when the previous one has ended, so closing it would skip the remaining queues. */
+async function runAcrossQueues(verb: BulkVerb, run: Run): Promise<Outcome> {
+  const askFirst = (event: Event) => event.preventDefault();
+  const report = (progress: string) => run.report(`${progress}. Keep this tab open until all queues are done.`);
+  addEventListener('beforeunload', askFirst);
+  try {
+    report('Working');
+    return await runBatches(verb, { ...run, report });
+  } finally {
+    removeEventListener('beforeunload', askFirst);
+  }
+}
+
 /** `queue` is absent if the tasks can be in several queues. */
 function baseAction(verb: BulkVerb, states: State[], queue: string | undefined): Omit<Action, 'offered'> {
   const label = verb === 'retry' && states.join() === 'dead' ? 'Redrive' : verb.charAt(0).toUpperCase() + verb.slice(1);
@@ -121,7 +134,7 @@ function baseAction(verb: BulkVerb, states: State[], queue: string | undefined):
       return `${part}${some(total, 'task')} will be ${kinds[verb].participle}.`;
     },
     line: (values, batches) => bulkCommand(verb, batches, values),
-    run: (run) => runBatches(verb, run),
+    run: (run) => (run.batches.length > 1 ? runAcrossQueues(verb, run) : runBatches(verb, run)),
   };
 }
 

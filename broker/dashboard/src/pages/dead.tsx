@@ -23,16 +23,17 @@ const deadIn = (queue: string | undefined): TaskFilter => ({ queue, states: ['TA
 const titleOf = ({ message, errorType, reasons }: DeadGroup) => message || errorType || reasons.join(', ');
 const groupHref = ({ key }: DeadGroup) => href('dead', '', { queue: route.value.params.queue, group: key });
 
-const groupActions = (group: DeadGroup): Action[] =>
+const groupActions = (group: DeadGroup, partial: boolean): Action[] =>
   verbs.map((verb) => {
     const action = selectionAction(verb, group.tasks);
+    const others = partial ? ' Dead tasks that are not loaded yet are left out, even if they have this error.' : '';
     return {
       ...action,
-      text: `This applies only to the ${group.type} tasks listed under "${titleOf(group)}". ${action.text}`,
+      text: `This applies only to the ${group.type} tasks listed under "${titleOf(group)}".${others} ${action.text}`,
     };
   });
 
-const columns: Column<DeadGroup>[] = [
+const columns = (partial: boolean): Column<DeadGroup>[] => [
   {
     title: 'Error',
     kind: 'text',
@@ -52,13 +53,13 @@ const columns: Column<DeadGroup>[] = [
   { title: 'Type', cell: ({ type }) => type },
   { title: 'Tasks', kind: 'number', cell: (group) => <Count value={group.tasks.length} href={groupHref(group)} /> },
   { title: 'Last failure', cell: ({ lastEnd }) => lastEnd && <Ago time={lastEnd} /> },
-  { title: 'Actions', kind: 'buttons', cell: (group) => <Actions of={groupActions(group)} /> },
+  { title: 'Actions', kind: 'buttons', cell: (group) => <Actions of={groupActions(group, partial)} /> },
 ];
 
-function Members({ group }: { group: DeadGroup | undefined }) {
+function Members({ group, partial }: { group: DeadGroup | undefined; partial: boolean }) {
   const selection = useSelection(group?.tasks);
   if (!group) return <Empty title="No tasks in this group" />;
-  const actions = groupActions(group).map((action) => ({ ...action, verb: `${action.verb} group` }));
+  const actions = groupActions(group, partial).map((action) => ({ ...action, verb: `${action.verb} group` }));
   return <TaskTable tasks={group.tasks} summary={some(group.tasks.length, 'task')} {...{ selection, actions }} />;
 }
 
@@ -114,9 +115,9 @@ export function Dead({ status }: { status: Status }) {
         <Loading of={list}>
           {() =>
             groupKey ? (
-              <Members key={groupKey} group={group} />
+              <Members key={groupKey} group={group} partial={!!list.more} />
             ) : groups.length > 0 ? (
-              <Table label="Dead tasks by error" columns={columns} rows={groups} id={({ key }) => key} />
+              <Table label="Dead tasks by error" columns={columns(!!list.more)} rows={groups} id={({ key }) => key} />
             ) : (
               <Empty title="No dead tasks">
                 The dead-letter queue holds tasks that exhausted their retries, were rejected or expired.
