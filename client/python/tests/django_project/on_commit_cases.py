@@ -2,13 +2,14 @@
 
 import asyncio
 import contextvars
+import socket
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
 import pytest
 from django.core.exceptions import SynchronousOnlyOperation
-from django.db.transaction import atomic, set_rollback
+from django.db.transaction import atomic, on_commit, set_rollback
 
 import penstock
 from notes.models import Note
@@ -136,3 +137,39 @@ def test_a_plain_enqueue_in_a_transaction_is_reported(enqueued: Types, caplog: A
     with atomic():
         penstock.default_client().enqueue(task)
     assert "[warning enqueue-in-transaction]" in caplog.text
+
+
+@real_commits
+def test_a_failed_enqueue_skips_no_later_callback(penstock_broker: TestBroker, monkeypatch: Any, caplog: Any) -> None:
+    monkeypatch.setattr("penstock.django._on_commit._TIMEOUT_IN_OUTAGE", 30)
+    calls = []
+
+    @atomic
+    def view() -> None:
+        for client in down, penstock_broker.client(), down:
+            enqueue_on_commit(read.using(client).with_args())
+        with atomic():
+            set_rollback(True)  # replaces Django's list of callbacks
+        on_commit(lambda: calls.append("last"))
+
+    with socket.socket() as refusing:
+        refusing.bind(("127.0.0.1", 0))
+        down = penstock.Client(f"127.0.0.1:{refusing.getsockname()[1]}", fail_fast=True)
+        with down, pytest.raises(penstock.errors.Unavailable):
+            view()
+    assert (len(list(penstock_broker.client().list("notes"))), calls) == (1, ["last"])
+    assert caplog.text.count("enqueue failed after the commit") == 2
+    create_note(read.with_args())  # the next commit does not inherit the error
+
+
+@real_commits
+def test_a_failed_callback_skips_no_later_task(penstock_broker: TestBroker) -> None:
+    @atomic
+    def view() -> None:
+        enqueue_on_commit(read.with_args())
+        on_commit(lambda: 1 / 0)
+        enqueue_on_commit(read.with_args())
+
+    with pytest.raises(ZeroDivisionError):
+        view()
+    assert len(list(penstock_broker.client().list("notes"))) == 2

@@ -32,7 +32,7 @@ def enqueue_in(tx: object, task: NewTask[Any], *, table: str = "penstock_outbox"
         else:
             from penstock.django._on_commit import after_commit
 
-            after_commit([writer.django_connection], lambda: test_queue.enqueue([spec]))
+            after_commit([writer.django_connection], lambda _: test_queue.enqueue([spec]))
     return row.uid
 
 

@@ -17,9 +17,14 @@ from penstock import _intercept
 from penstock._client import Client
 from penstock._defaults import default_client
 from penstock._new_task import NewTask
-from penstock.errors import Error, TaskDead
+from penstock.errors import DeadlineExceeded, Error, ResourceExhausted, TaskDead, Unavailable
 
 _log = logging.getLogger("penstock.django")
+# Once an enqueue has waited in vain, the other tasks of its commit do not each wait for the whole timeout.
+_TIMEOUT_IN_OUTAGE = 1.0
+
+Enqueue = Callable[[bool], object]
+"""Its argument says whether an earlier enqueue of the commit found the broker down or busy."""
 
 
 @async_unsafe("Django has no transactions in async code; use `await task.aenqueue(...)` instead of enqueue_on_commit")
@@ -39,13 +44,32 @@ def enqueue_on_commit(task: NewTask[Any], *, using: str | None = None, robust: b
     after_commit(databases, enqueue)
 
 
-def after_commit(databases: Iterable[BaseDatabaseWrapper], enqueue: Callable[[], object]) -> None:
+def after_commit(databases: Iterable[BaseDatabaseWrapper], enqueue: Enqueue) -> None:
     pending = {database.alias for database in databases if in_transaction(database)}
     if not pending:
-        enqueue()
+        enqueue(False)
     context = contextvars.copy_context()  # for the caller's trace and enqueue middleware
     for alias in pending:
-        connections[alias].on_commit(OnCommit(alias, pending, lambda: context.run(enqueue)))
+        database = connections[alias]
+        database.on_commit(OnCommit(alias, pending, lambda in_outage: context.run(enqueue, in_outage)))
+        vars(database).setdefault("run_and_clear_commit_hooks", functools.partial(_run_commit_hooks, database))
+
+
+def _run_commit_hooks(database: BaseDatabaseWrapper) -> None:
+    """Raises a failed enqueue after the last callback. Django drops those after an error, and has no hook for the end."""
+    database.validate_no_atomic_block()
+    errors: list[Exception] = []
+    callbacks = [entry[1] for entry in database.run_on_commit if isinstance(entry[1], OnCommit)]
+    for callback in callbacks:
+        callback.errors = errors
+    try:
+        type(database).run_and_clear_commit_hooks(database)
+    except Exception:  # from a callback of the application
+        for callback in callbacks:
+            callback()
+        raise
+    if errors:
+        raise errors[0]
 
 
 def in_transaction(database: BaseDatabaseWrapper) -> bool:
@@ -60,27 +84,43 @@ def in_transaction(database: BaseDatabaseWrapper) -> bool:
 class OnCommit:
     """The callback for one database. The last of a task's callbacks enqueues it; repeated calls do nothing."""
 
-    def __init__(self, alias: str, pending: set[str], enqueue: Callable[[], object]) -> None:
+    def __init__(self, alias: str, pending: set[str], enqueue: Enqueue) -> None:
         self._alias = alias
         self._pending = pending
         self._enqueue = enqueue
         self.interceptor = _intercept.current
+        self.errors: list[Exception] | None = None  # shared by the callbacks of a real commit
 
     def __call__(self) -> None:
         if self._alias in self._pending:
             self._pending.remove(self._alias)
             if not self._pending:
-                self._enqueue()
+                self._run()
+
+    def _run(self) -> None:
+        in_outage = any(
+            isinstance(each, Unavailable | DeadlineExceeded | ResourceExhausted) for each in self.errors or ()
+        )
+        try:
+            self._enqueue(in_outage)
+        except Exception as error:
+            if self.errors is None:
+                raise
+            self.errors.append(error)
 
 
-def _enqueue(client: Client | None, task: NewTask[Any], robust: bool) -> None:
+def _enqueue(client: Client | None, task: NewTask[Any], robust: bool, in_outage: bool) -> None:
     try:
         client = client or default_client()
-        if client._core.spool is None:
-            client.enqueue(task)
-        else:
+        if client._core.spool is not None:
             client.enqueue_or_spool(task)
-    except Error as error:
-        if not robust or isinstance(error, TaskDead):  # an inline task of a test
-            raise
+        elif in_outage:
+            client.enqueue(task, timeout=min(_TIMEOUT_IN_OUTAGE, client._core.timeout))
+        else:
+            client.enqueue(task)
+    except TaskDead:  # an inline task of a test
+        raise
+    except Exception as error:
         _log.error("enqueue failed after the commit queue=%s type=%s: %s", task.queue, task.type, error)
+        if not (robust and isinstance(error, Error)):
+            raise
