@@ -26,12 +26,17 @@ from penstock._outcome import Outcome, clean_middle
 from penstock._processes import Processes
 from penstock._run_queue import RunQueue
 from penstock._verdict import of_error, settle
+from penstock._warnings import warn_task
 from penstock._worker_core import CancelReason, Run, WorkerCore
 
 _log = logging.getLogger("penstock.worker")
 
 # After so long without a turn the threads that run are stuck in their handlers.
 _LOOK = 0.005
+_EXCEEDED = (
+    "more handlers run than max_concurrency allows, because one is stuck after its timeout; add timeouts to blocking "
+    "calls, or use processes=True"
+)
 # Bytes of an error in one log record.
 _LOGGED_MAX = 16 << 10
 _VERBS = {"done": "completed", "retry": "failed", "reject": "rejected", "snooze": "snoozed", "release": "released"}
@@ -210,6 +215,9 @@ class Executor:
         for run in runs:
             self._core.on_start(run, now)
             run.context = Context(run.delivery, self._reporter, run)
+            if run.type in self._core.type_limits and self._core.exceeds_limit(run.type):
+                # Deferred, because the task's log needs the lock.
+                _timer.call_at(now, functools.partial(warn_task, "exceeded-concurrency", run.context, _EXCEEDED))
         self._busy += len(runs)
         return runs
 
@@ -276,7 +284,7 @@ class Executor:
     def _report_detached(self, run: Run) -> None:
         def report(*, ended: bool) -> None:
             with self._lock:
-                self._core.on_left_running(run.id, ended=ended)
+                self._core.on_left_running(run, ended=ended)
                 self._told(monotonic())
 
         for work in run.context._detached.copy():

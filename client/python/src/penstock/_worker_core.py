@@ -101,6 +101,7 @@ Cancel = tuple[Run, CancelReason]
 class WorkerCore:
     def __init__(self, options: CoreOptions) -> None:
         self._options = options
+        self.type_limits = options.type_limits
         self.limits = Limits()
         self.attempts: defaultdict[str, Attempts] = defaultdict(Attempts)
         """By task type. The session adds the running attempts that are lost or handed back."""
@@ -120,7 +121,7 @@ class WorkerCore:
         self.tasks: dict[str, Run] = {}
         self._given_up: set[Run] = set()
         self._hung: set[Run] = set()  # given up, and stuck for longer than the grace
-        self._left_running: list[str] = []  # a task id for each thread or coroutine that has outlived its handler
+        self._left_running: list[Run] = []  # once for each thread or coroutine that has outlived its handler
         self.too_many_stuck = False
         self.slots = options.concurrency
         """Including those that replace the slots of stuck handlers."""
@@ -294,6 +295,13 @@ class WorkerCore:
             self._starts.append(run)
         return True
 
+    def exceeds_limit(self, type_: str) -> bool:
+        """Whether more handlers of a limited type run than it allows, because stuck ones have lost their slots."""
+        if not (self._hung or self._left_running):
+            return False
+        runs = {*self.tasks.values(), *self._given_up, *self._left_running}
+        return sum(run.started and run.type == type_ for run in runs) > self.type_limits[type_]
+
     @property
     def starts_may_wait(self) -> bool:
         """Handlers may begin before the broker has heard of it. Otherwise a start is sent first: a task that kills its
@@ -336,12 +344,12 @@ class WorkerCore:
             self._stuck_changed |= run.stuck
             self._credit_due = True
 
-    def on_left_running(self, task: str, *, ended: bool) -> None:
+    def on_left_running(self, run: Run, *, ended: bool) -> None:
         """The broker treats such code like a stuck handler, but here it takes no slot."""
         if ended:
-            self._left_running.remove(task)
+            self._left_running.remove(run)
         else:
-            self._left_running.append(task)
+            self._left_running.append(run)
         self._stuck_changed = True
 
     def _report(self, run: Run, outcome: Outcome, now: float) -> None:
@@ -575,7 +583,7 @@ class WorkerCore:
         if self._stuck_changed:
             self._stuck_changed = False
             request.stuck_changed = True
-            request.stuck_task_ids.extend(sorted([run.id for run in self.stuck] + self._left_running))
+            request.stuck_task_ids.extend(sorted(run.id for run in self.stuck + self._left_running))
         request.draining = self.draining
         self._draining_told = self.draining
         frame = self.outbox.fill(request, size_max or self._frame_bytes, awaited=bool(announced))

@@ -29,6 +29,7 @@ from penstock._workflows.children import child_task
 from penstock._workflows.exceptions import ChildFailed, UndecodableValue
 from penstock._workflows.fan_out import FanOut
 from penstock._workflows.history import has_ended
+from penstock._workflows.interruption import warn_if_interrupted
 from penstock._workflows.models import Signal
 from penstock._workflows.scheduler import Scheduler
 from penstock._workflows.selection import Cases, Selected, fill_select, value_type
@@ -133,6 +134,7 @@ class Runtime(ABC):
         if self._scheduler.needs_start():
             step = await self._apply(call, pb.ApplyStepRequest(start=pb.ApplyStepRequest.Start()))
         error = None
+        is_single = policy.retries is not None and policy.retries.max_attempts == 1
         while not has_ended(step):
             if backoff := to_timedelta(step.retry_delay).total_seconds():
                 await self._wait(self._scheduler.park(call, backoff))
@@ -144,7 +146,8 @@ class Runtime(ABC):
                     f"step {call.name!r} is retried while its timed-out function still runs; give the function's "
                     "blocking calls their own timeouts",
                 )
-            run, error = await self._attempt(call, function, returns, policy.timeout)
+            with warn_if_interrupted(journal.context, call.name) if is_single else contextlib.nullcontext():
+                run, error = await self._attempt(call, function, returns, policy.timeout)
             if error is not None and policy.retries is not None and _is_retryable(error):
                 run.retry_policy.CopyFrom(policy.retries)
                 run.attempt = step.attempts + 1
