@@ -16,9 +16,11 @@ from penstock._proto import task_pb2 as task_pb
 from penstock._proto import task_service_pb2 as pb
 from penstock._proto import throttle_service_pb2 as throttle_pb
 from penstock.testing import FakeContext, TestBroker, TestQueue
+from worker_support import warnings_in
 
 reports = penstock.Handlers("reports")
 MAY = datetime.date(2030, 5, 1)
+UNSET = object()
 
 
 @reports.task("cache.first_day", cache={"ttl": 3600})
@@ -218,3 +220,72 @@ def test_a_follow_up_task_must_turn_the_cache_off() -> None:
     with pytest.raises(errors.InvalidArgument, match="cache=None"):
         FakeContext().enqueue(first_day.with_args(2030, 5))
     FakeContext().enqueue(first_day.with_args(2030, 5), cache=None)
+
+
+@reports.task("cache.sales", cache={"ttl": 3600})
+def sales(region: str = "emea", since: datetime.date = MAY, unset: Any = UNSET, top: float = float("inf")) -> None: ...
+
+
+SPELLINGS: list[dict[str, Any]] = [{}, {"region": "emea"}, {"since": MAY}, {"region": "emea", "since": MAY}]
+
+
+def test_an_invalidation_covers_omitted_and_explicit_defaults(penstock_broker: TestBroker) -> None:
+    other = sales.enqueue("apac")
+    for invalidated in SPELLINGS:
+        assert not any(sales.enqueue(**each).duplicate for each in SPELLINGS)
+        assert sales.invalidate(**invalidated)
+    assert not any(sales.enqueue(**each).duplicate for each in SPELLINGS)
+    assert sales.enqueue("apac") == other
+    assert asyncio.run(sales.ainvalidate("apac", MAY))
+    assert sales.enqueue().duplicate
+
+
+def test_middleware_may_require_an_optional_argument(penstock_broker: TestBroker, monkeypatch: Any) -> None:
+    def route(task: NewTask) -> NewTask:
+        task.options["group"] = task.payload.pop("region")
+        return task
+
+    monkeypatch.setattr("penstock._outgoing._middleware", [route])
+    sales.enqueue("emea", MAY)
+    assert sales.invalidate("emea")
+
+
+def test_too_many_defaults_are_reported(penstock_broker: TestBroker, caplog: pytest.LogCaptureFixture) -> None:
+    @penstock.Handlers("q").task(cache={"ttl": 60})
+    def wide(a: int = 0, b: int = 0, c: int = 0, d: int = 0, e: int = 0, f: int = 0, g: int = 0) -> None: ...
+
+    wide.enqueue(1, 0, 0, 0, 0, 0, 0)
+    assert wide.invalidate(1)
+    assert warnings_in(caplog) == []
+    wide.invalidate()
+    assert warnings_in(caplog) == ["partial-invalidation"]
+
+
+@pytest.mark.parametrize("method", ["enqueue", "fetch"])
+@pytest.mark.parametrize(
+    ("headers", "policy", "varies"),
+    [
+        ({"tenant": "a"}, {}, True),
+        ({"baggage": "sentry-a=1, tenant=a"}, {}, True),
+        ({"Tenant": "a"}, {"key": "k", "vary": ["tenant"]}, True),
+        ({"tenant": "a"}, {"key": "k"}, False),
+        ({"tenant": "a"}, {"vary": []}, False),
+        ({"X-B3-Sampled": "1", "traceparent": "t", "baggage": "sentry-a=1"}, {}, False),
+    ],
+)
+def test_a_broker_that_ignores_headers_is_reported(
+    method: str, headers: Any, policy: Any, varies: bool, penstock_broker: TestBroker, monkeypatch: Any, caplog: Any
+) -> None:
+    def add_headers(task: NewTask) -> NewTask:
+        task.options["headers"] = headers
+        return task
+
+    monkeypatch.setattr("penstock._outgoing._middleware", [add_headers])
+    client, task = penstock_broker.client(), first_day.options(cache=policy).with_args(2030, 5)
+    assert ("#vary-" in str(client.enqueue_many([NewTask("reports", "plain"), task])[1].cache)) == varies
+    with TestQueue():
+        client.enqueue(task)
+    assert warnings_in(caplog) == []
+    Script(monkeypatch, enqueued(pb.CacheLookup(status=pb.CACHE_STATUS_HIT, key="k", cached=OLD)))
+    getattr(client, method)(task)
+    assert warnings_in(caplog) == ["old-broker"] * varies

@@ -105,7 +105,7 @@ class AsyncClient:
         future, done = waiter()
         part = self._core.part(queue, type, payload, options, done)
         await self._send(part)
-        return make_id(AsyncTaskId, (await future)[0], self, result, part.queues[0], options)
+        return make_id(AsyncTaskId, (await future)[0], self, result, part, options)
 
     async def enqueue_many(
         self, tasks: Iterable[NewTask[T]], *, timeout: Seconds | None = None
@@ -118,8 +118,8 @@ class AsyncClient:
         part = self._core.part_of_many(tasks, timeout, done)
         await self._send(part)
         return [
-            make_id(AsyncTaskId, enqueued, self, task._result, queue, task.options)
-            for task, queue, enqueued in zip(tasks, part.queues, await future, strict=True)
+            make_id(AsyncTaskId, enqueued, self, task._result, part, task.options, index)
+            for index, (task, enqueued) in enumerate(zip(tasks, await future, strict=True))
         ]
 
     async def _send(self, part: Part) -> None:
@@ -151,7 +151,7 @@ class AsyncClient:
         enqueued = await asyncio.to_thread(spool.enqueue, part)
         if enqueued is None:
             return None
-        return make_id(AsyncTaskId, enqueued, self, task._result, part.queues[0], task.options)
+        return make_id(AsyncTaskId, enqueued, self, task._result, part, task.options)
 
     async def flush_spool(self, timeout: Seconds | None = None) -> SpoolStatus:
         """Delivers all spooled tasks, or raises `errors.DeadlineExceeded`. Check `failed` in the result."""
@@ -171,7 +171,8 @@ class AsyncClient:
 
         Returns whether there was a result or an unfinished task. With `all`, returns whether the queue exists.
         """
-        return await self._do(cache_operations.invalidate(target, key, all))
+        found = [await self._do(each) for each in cache_operations.invalidate(target, key, all)]
+        return any(found)
 
     async def wait(self, task: str, timeout: Seconds = 30.0, *, type: Any = Any) -> Any:
         """The task's result, once it is completed. Errors as `Client.wait`."""
@@ -254,7 +255,7 @@ class AsyncClient:
     async def rerun(self, task: str) -> AsyncTaskId[Any]:
         """Enqueues the input of a finished task once more, if it was kept (`keep_input`)."""
         made = await self._do(operations.rerun(task, uuid.uuid4().hex))
-        return make_id(AsyncTaskId, pb.EnqueueResult(task_id=made), self, Any, "", {})
+        return make_id(AsyncTaskId, pb.EnqueueResult(task_id=made), self, Any, None, {})
 
     async def update(self, task: str, *, revision: int | None = None, **changes: Unpack[TaskChange]) -> models.Changed:
         """Changes a task that waits; what is not named stays, and None takes away what it had."""

@@ -120,7 +120,7 @@ class Client:
     def _enqueue(self, queue: str, type: str, payload: Any, options: EnqueueOptions, result: Any) -> TaskId[Any]:
         waiter = Waiter()
         part = self._core.part(queue, type, payload, options, waiter)
-        return make_id(TaskId, self._core.enqueuer.ask(part, waiter)[0], self, result, part.queues[0], options)
+        return make_id(TaskId, self._core.enqueuer.ask(part, waiter)[0], self, result, part, options)
 
     def enqueue_many(self, tasks: Iterable[NewTask[T]], *, timeout: Seconds | None = None) -> list[TaskId[T]]:
         """Enqueues up to 10,000 tasks: all or none."""
@@ -131,8 +131,8 @@ class Client:
         part = self._core.part_of_many(tasks, timeout, waiter)
         results = self._core.enqueuer.ask(part, waiter)
         return [
-            make_id(TaskId, enqueued, self, task._result, queue, task.options)
-            for task, queue, enqueued in zip(tasks, part.queues, results, strict=True)
+            make_id(TaskId, enqueued, self, task._result, part, task.options, index)
+            for index, (task, enqueued) in enumerate(zip(tasks, results, strict=True))
         ]
 
     @overload
@@ -159,13 +159,13 @@ class Client:
         future.set_running_or_notify_cancel()  # it cannot be called back
 
         def done(answer: Any) -> None:
+            part.done = nobody  # a reference cycle would keep the future from logging an unread error
             if isinstance(answer, Exception):
                 future.set_exception(answer)
             else:
-                future.set_result(make_id(TaskId, answer[0], self, result, queue, options))
+                future.set_result(make_id(TaskId, answer[0], self, result, part, options))
 
         part = self._core.part(queue, type, payload, options, done)
-        queue = part.queues[0]  # middleware may have changed it
         self._core.submit(part)
         return future
 
@@ -192,7 +192,7 @@ class Client:
         enqueued = spool.enqueue(part)
         if enqueued is None:
             return None
-        return make_id(TaskId, enqueued, self, task._result, part.queues[0], task.options)
+        return make_id(TaskId, enqueued, self, task._result, part, task.options)
 
     def flush_spool(self, timeout: Seconds | None = None) -> SpoolStatus:
         """Delivers all spooled tasks, or raises `errors.DeadlineExceeded`. Check `failed` in the result."""
@@ -214,7 +214,8 @@ class Client:
 
         Returns whether there was a result or an unfinished task. With `all`, returns whether the queue exists.
         """
-        return self._do(cache_operations.invalidate(target, key, all))
+        found = [self._do(each) for each in cache_operations.invalidate(target, key, all)]
+        return any(found)
 
     # Waiting and looking.
 
@@ -295,7 +296,7 @@ class Client:
     def rerun(self, task: str) -> TaskId[Any]:
         """Enqueues the input of a finished task once more, if it was kept (`keep_input`)."""
         made = self._do(operations.rerun(task, uuid.uuid4().hex))
-        return make_id(TaskId, pb.EnqueueResult(task_id=made), self, Any, "", {})
+        return make_id(TaskId, pb.EnqueueResult(task_id=made), self, Any, None, {})
 
     def update(self, task: str, *, revision: int | None = None, **changes: Unpack[TaskChange]) -> models.Changed:
         """Changes a task that waits; what is not named stays, and None takes away what it had."""

@@ -13,6 +13,8 @@ import copy
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from penstock._proto import task_pb2 as task_pb
+from penstock._proto import task_service_pb2 as pb
 from penstock._status import is_in_doubt
 from penstock.errors import Error
 
@@ -32,7 +34,7 @@ _OF_ALL = ("CANCELLED", "DEADLINE_EXCEEDED", "UNAUTHENTICATED", "UNAVAILABLE")
 class Part:
     """One call: tasks that are stored together or not at all."""
 
-    __slots__ = ("count", "data", "deadline", "done", "queues")
+    __slots__ = ("_specs", "count", "data", "deadline", "done", "queues")
 
     def __init__(self, data: bytes, queues: Sequence[str], deadline: float, done: Callable[[Any], None]) -> None:
         self.data = data  # the field `tasks` of EnqueueManyRequest, on the wire
@@ -40,6 +42,12 @@ class Part:
         self.count = len(queues)
         self.deadline = deadline
         self.done = done  # gets the results, or an Error
+
+    def spec(self, index: int) -> task_pb.TaskSpec:
+        """A task as it was sent, after the enqueue middleware."""
+        if not hasattr(self, "_specs"):
+            self._specs = pb.EnqueueManyRequest.FromString(self.data).tasks
+        return self._specs[index]
 
 
 class Frame:

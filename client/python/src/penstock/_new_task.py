@@ -12,6 +12,7 @@ if TYPE_CHECKING:
     import typing_extensions
 
     from penstock._client import Client
+    from penstock._signature import Signature
 
     R = typing_extensions.TypeVar("R", covariant=True, default=Any)
 else:
@@ -22,7 +23,7 @@ F = TypeVar("F", bound=Callable[..., Any])
 class NewTask(Generic[R]):
     """A task for `enqueue`, `enqueue_many`, `Context.enqueue` or a schedule. `Task.with_args` returns a typed one."""
 
-    __slots__ = ("_client", "_result", "options", "payload", "queue", "type")
+    __slots__ = ("_client", "_result", "_signature", "options", "payload", "queue", "type")
 
     def __init__(self, queue: str, type: str, payload: Any = None, **options: Unpack[EnqueueOptions]) -> None:
         if options:
@@ -33,6 +34,7 @@ class NewTask(Generic[R]):
         self.options = options
         self._result: Any = Any
         self._client: Client | None = None
+        self._signature: Signature | None = None
 
     def __repr__(self) -> str:
         options = "".join(f", {name}={value!r}" for name, value in self.options.items())

@@ -190,6 +190,17 @@ class Signature(ReturnType):
                     reject(f"payload.{name}", "it contains itself or is nested too deeply")
         return payload
 
+    def encode_defaults(self) -> dict[str, Any]:
+        """Returns the JSON form of each default that a caller can also pass. A sentinel object has none."""
+        defaults: dict[str, Any] = {}
+        for each in self.parameters:
+            if each.default is not _EMPTY:
+                with contextlib.suppress(PayloadError):
+                    field = _payload.copy_json(self.encode({each.name: each.default}), cached=True)
+                    dumps(field, "payload")  # rejects infinity
+                    defaults |= field
+        return defaults
+
     def _check_call(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
         for name in kwargs if self._other_fields is None else ():
             if name not in self._codecs:

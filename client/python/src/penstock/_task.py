@@ -128,7 +128,7 @@ class Task(Generic[P, R]):
         """
         payload = _payload.copy_json(self._signature.write(args, kwargs), cached=bool(self._options.get("cache")))
         task: NewTask[R] = NewTask(self._queue(), self.type, payload, **self._options_for(args))
-        task._result, task._client = self._signature.result, self._client
+        task._result, task._client, task._signature = self._signature.result, self._client, self._signature
         return task
 
     def enqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> TaskId[R]:

@@ -7,7 +7,9 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 from penstock import _call_sequence
 from penstock._cache import results
 from penstock._cache.models import CacheLookup
+from penstock._cache.variants import check_key
 from penstock._convert import read
+from penstock._frames import Part
 from penstock._options import EnqueueOptions
 
 if TYPE_CHECKING:
@@ -86,7 +88,15 @@ class AsyncTaskId(EnqueuedTask, Generic[R]):
 Made = TypeVar("Made", TaskId[Any], AsyncTaskId[Any])
 
 
-def make_id(kind: type[Made], enqueued: Any, client: Any, result: Any, queue: str, options: EnqueueOptions) -> Made:
+def make_id(
+    kind: type[Made],
+    enqueued: Any,
+    client: Any,
+    result: Any,
+    part: Part | None,
+    options: EnqueueOptions,
+    index: int = 0,
+) -> Made:
     """Of a task_service.proto EnqueueResult."""
     made = kind(enqueued.task_id)
     made.duplicate = enqueued.duplicate
@@ -94,8 +104,9 @@ def make_id(kind: type[Made], enqueued: Any, client: Any, result: Any, queue: st
     made._client = client
     made._result = result
     made._lookup = None
-    if enqueued.HasField("cache"):
-        made._lookup, made._queue = enqueued.cache, queue
+    if enqueued.HasField("cache") and part is not None:
+        made._lookup, made._queue = enqueued.cache, part.queues[index]
+        check_key(enqueued.cache.key, part, index)
     elif options and options.get("cache"):
         results.warn_unsupported()
     return made

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import uuid
 
 from penstock import _outgoing
 from penstock._cache.policy import CachePolicy
+from penstock._cache.spellings import other_spellings
 from penstock._calls import Method
 from penstock._convert import assign
 from penstock._frames import Part
@@ -30,22 +32,36 @@ def get_fallback(queue: str, lookup: pb.CacheLookup) -> Operation[pb.CachedResul
     return Operation(_GET, request, lambda response: response.cached)
 
 
-def invalidate(target: NewTask | str, key: str | None, all: bool) -> Operation[bool]:
+def invalidate(target: NewTask | str, key: str | None, all: bool) -> list[Operation[bool]]:
     if [not isinstance(target, str), key is not None, bool(all)].count(True) != 1:
         raise InvalidArgument("target: pass a task, a queue with key=..., or a queue with all=True", field="target")
-    request = pb.InvalidateCacheRequest()
     if isinstance(target, str):
-        request.queue = target
+        request = pb.InvalidateCacheRequest(queue=target)
         if key is None:
             assign(request, "all", all)
         else:
             assign(request, "key", key)
+        requests = [request]
     else:
-        task = require_new_task(target)
-        # Middleware and the option itself affect the key. The TTL does not.
-        options = task.options.copy()
-        policy = options["cache"] = (options.get("cache") or CachePolicy()).copy()
-        policy.setdefault("ttl", 1)
-        request.queue, spec = _outgoing.write(task.queue, task.type, task.payload, options, None)
+        requests = _invalidations_of(require_new_task(target))
+    return [Operation(_INVALIDATE, request, lambda response: bool(response.found)) for request in requests]
+
+
+def _invalidations_of(task: NewTask) -> list[pb.InvalidateCacheRequest]:
+    # Middleware and the option itself affect the key. The TTL does not.
+    options = task.options.copy()
+    policy = options["cache"] = (options.get("cache") or CachePolicy()).copy()
+    policy.setdefault("ttl", 1)
+
+    def request_for(payload: object) -> pb.InvalidateCacheRequest:
+        request = pb.InvalidateCacheRequest()
+        request.queue, spec = _outgoing.write(task.queue, task.type, payload, options, None)
         request.task.MergeFromString(spec)
-    return Operation(_INVALIDATE, request, lambda response: bool(response.found))
+        return request
+
+    others = [] if policy.get("key") else other_spellings(task)  # before middleware can change the payload
+    requests = [request_for(task.payload)]
+    for payload in others:
+        with contextlib.suppress(Exception):  # a spelling that middleware rejects cannot have been enqueued
+            requests.append(request_for(payload))
+    return requests

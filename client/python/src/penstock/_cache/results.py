@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from penstock import _payload
 from penstock._cache import operations
 from penstock._cache.models import Fetched
+from penstock._cache.variants import check_key
 from penstock._clock import monotonic
 from penstock._frames import nobody
 from penstock._models import TaskInfo
@@ -39,7 +40,9 @@ def fetch(client: Client | AsyncClient, task: NewTask, deadline: float) -> Steps
         part.done(error)
         raise of_one_task(error) from None
     part.done([enqueued])
-    if task.options.get("cache") and not enqueued.HasField("cache"):
+    if enqueued.HasField("cache"):
+        check_key(enqueued.cache.key, part)
+    elif task.options.get("cache"):
         warn_unsupported()
     return (yield from resolve(client, part.queues[0], enqueued.task_id, enqueued.cache, task._result, deadline))
 

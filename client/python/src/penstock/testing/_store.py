@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from itertools import islice
 from typing import Any
 
+from penstock._cache.variants import VARIANT_MARK, has_key_headers
 from penstock._context import Context
 from penstock._outcome import Limits, Outcome
 from penstock._proto import task_pb2 as pb
@@ -111,6 +112,8 @@ class Store(MemorySteps):
         result = service_pb.EnqueueResult(task_id=task.task_id)
         if spec.HasField("cache"):
             result.cache.status, result.cache.key = service_pb.CACHE_STATUS_MISS, spec.cache.key or task.task_id
+            if has_key_headers(spec):
+                result.cache.key += VARIANT_MARK + task.task_id
         return result
 
     def _replace(self, task: pb.Task, spec: pb.TaskSpec, delay: datetime.timedelta | None) -> None:
