@@ -106,8 +106,9 @@ func checkName(field, name string, most int) error {
 	return nil
 }
 
+// overLimit rejects the task if its handler returns the error, because a retry would reach the same limit.
 func overLimit(format string, args ...any) *Error {
-	return &Error{Message: fmt.Sprintf(format, args...), code: codes.ResourceExhausted, kind: ErrLimit}
+	return &Error{Message: fmt.Sprintf(format, args...), code: codes.ResourceExhausted, kind: ErrLimit, cause: Reject(ErrLimit)}
 }
 
 // fromStatus makes an *Error of what gRPC or the broker said.

@@ -208,3 +208,19 @@ func TestAStepBodySurvivesABrokerRestart(t *testing.T) {
 		})
 	})
 }
+
+func TestTooManyFollowUpsRejectTheTask(t *testing.T) {
+	for _, size := range []int{0, 100_000} {
+		flood := func(ctx context.Context) (any, error) {
+			for {
+				if err := penstock.TaskFrom(ctx).Enqueue("q", "t", make([]byte, size)); err != nil {
+					return nil, fmt.Errorf("flood: %w", err)
+				}
+			}
+		}
+		inStep := func(ctx context.Context) (any, error) { return penstock.Step(ctx, "a", flood) }
+		for _, handle := range []func(context.Context) (any, error){flood, inStep} {
+			runDurable(t, penstocktest.Start(t), newOrderWorker(), "rejected .*can enqueue at most.*", handle, penstock.MaxAttempts(2))
+		}
+	}
+}

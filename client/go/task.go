@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
+	"penstock.internal/penstock/internal/durable"
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/session"
 )
@@ -153,6 +154,7 @@ const (
 
 // Enqueue enqueues a task together with the completion of this one: both happen, or neither. It counts only if the handler
 // returns no error. Inside the body of a Step, the task is stored with the step, and dropped if the body fails.
+// Returning the error about too many or too large follow-up tasks rejects this task.
 func (t *Task) Enqueue(queue, taskType string, payload any, options ...TaskOption) error {
 	return t.EnqueueTask(NewTask{queue, taskType, payload, options})
 }
@@ -198,7 +200,9 @@ func (t *Task) addFollowUp(ctx context.Context, task NewTask) error {
 	continueTrace(ctx, t, spec)
 	t.checkInheritance(spec.Headers, spec.Group)
 	if t.run != nil && t.context().journal.Load() != nil {
-		if captured, err := t.journal().CaptureFollowUp(spec); err != nil {
+		if captured, err := t.journal().CaptureFollowUp(spec); err == durable.ErrTooManyFollowUps {
+			return invalidBecause("task", Reject(err))
+		} else if err != nil {
 			return invalidBecause("task", err)
 		} else if captured {
 			return nil

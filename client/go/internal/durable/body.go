@@ -16,6 +16,9 @@ const Nested = "steps cannot be nested; move it out of the other step's body"
 
 const followUpsMax, followUpBytesMax = 1000, 1 << 20
 
+// ErrTooManyFollowUps reports that a body has reached one of those limits.
+var ErrTooManyFollowUps = errors.New("a step can enqueue at most 1,000 tasks and 1 MiB; use Map or a Client")
+
 // A Body is one attempt of a step's code. It has its own goroutine, which identifies its log lines and follow-up tasks.
 type Body struct {
 	Done chan struct{}
@@ -102,7 +105,7 @@ func (j *Journal) CaptureFollowUp(spec *pb.TaskSpec) (bool, error) {
 	}
 	bytes := b.bytes + proto.Size(spec) + taskOverhead
 	if len(b.followUps) == followUpsMax || bytes > followUpBytesMax {
-		return false, errors.New("a step can enqueue at most 1,000 tasks and 1 MiB; use Map or a Client")
+		return false, ErrTooManyFollowUps
 	}
 	b.followUps, b.bytes = append(b.followUps, spec), bytes
 	return true, nil
