@@ -117,6 +117,10 @@ func TestWarningsOfSteps(t *testing.T) {
 			group.Wait()
 			return errors.Join(a, b, err, s.step(ctx, "d", nil), s.once(errReplay))
 		}},
+		{"a compensation that waits", "", func(ctx context.Context, s *script) error {
+			err := fmt.Errorf("paying: %w", s.step(ctx, "pay", context.DeadlineExceeded))
+			return errors.Join(err, nap(ctx))
+		}},
 		{"an added step", "", func(ctx context.Context, s *script) (err error) {
 			if s.run > 1 {
 				err = s.step(ctx, "new", nil)

@@ -144,7 +144,7 @@ func settleSteps(run *taskContext, journal *durable.Journal, returned error) err
 	case ending.Rerun:
 		return Snooze(0)
 	case ending.Awaited != nil:
-		run.checkSuspension(returned)
+		run.checkSuspension(returned, ending.Handled)
 		return &decision{kind: suspend, steps: ending.Awaited}
 	case ending.Failure != nil && run.Err() == nil:
 		return explainFailure(returned, ending.Failure)

@@ -215,6 +215,7 @@ type Ending struct {
 	Awaited []string // the task is suspended on these steps
 	Rerun   bool     // the suspension was premature
 	Failure *Failure // the handler returned this failure
+	Handled []error  // with Awaited: the failures after which the handler had called another step
 }
 
 // Close ends the waits, lets the bodies finish, and interprets what the handler returned. matches reports whether that

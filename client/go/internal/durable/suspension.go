@@ -191,8 +191,14 @@ func (j *Journal) finishSuspension(returned bool) Ending {
 	if s.latecomer && !s.searched {
 		return Ending{Rerun: true}
 	}
+	ending := Ending{Awaited: s.awaited}
+	for _, f := range j.failures {
+		if f.Handled {
+			ending.Handled = append(ending.Handled, f.Err)
+		}
+	}
 	if len(j.unhandled) > 0 && j.apply(pollRequest(j.history.seen, nil), slices.Clone(j.unhandled)) != nil {
 		return Ending{}
 	}
-	return Ending{Awaited: s.awaited}
+	return ending
 }
