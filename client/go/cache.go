@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
+	"penstock.internal/penstock/internal/bridge"
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/shape"
 	"penstock.internal/penstock/internal/warning"
@@ -101,12 +103,15 @@ type CacheStats struct {
 	Invalidations int
 }
 
-func (c *Client) readLookup(queue string, response *pb.CacheLookup) *CacheLookup {
+func (c *Client) readLookup(spec *pb.TaskSpec, response *pb.CacheLookup) *CacheLookup {
 	if response == nil {
-		c.warnings.Raise(warning.OldBroker, "cache", "the broker has no result cache, so tasks run uncached; upgrade the broker", "queue", queue)
+		c.warnings.Raise(warning.OldBroker, "cache", "the broker has no result cache, so tasks run uncached; upgrade the broker", "queue", spec.Queue)
 		return nil
 	}
-	lookup := &CacheLookup{queue: queue, response: response}
+	if !strings.Contains(response.Key, bridge.VariantMark) && len(bridge.KeyHeaders(spec)) > 0 {
+		c.warnings.Raise(warning.OldBroker, "cache-vary", "the broker ignores headers in cache keys, so calls with different headers share a result, even between tenants; upgrade the broker, or move the values into the payload or key and pass CacheVary()", "type", spec.Type)
+	}
+	lookup := &CacheLookup{queue: spec.Queue, response: response}
 	shape.Read(response, lookup)
 	return lookup
 }

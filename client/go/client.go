@@ -246,7 +246,7 @@ func (c *Client) readResults(specs []*pb.TaskSpec, results []*pb.EnqueueResult) 
 	for i, result := range results {
 		enqueued[i] = Enqueued{ID: result.GetTaskId(), Duplicate: result.GetDuplicate(), Replaced: result.GetReplaced()}
 		if specs[i].Cache != nil {
-			enqueued[i].Cache = c.readLookup(specs[i].Queue, result.GetCache())
+			enqueued[i].Cache = c.readLookup(specs[i], result.GetCache())
 		}
 	}
 	return enqueued, nil

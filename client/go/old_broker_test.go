@@ -36,3 +36,30 @@ func TestCacheWarnsOnceOnABrokerThatIgnoresIt(t *testing.T) {
 		t.Errorf("logged %q", output.String())
 	}
 }
+
+func TestCacheWarnsIfTheBrokerIgnoresKeyHeaders(t *testing.T) {
+	tenant := Header("Tenant", "acme")
+	for i, test := range []struct {
+		key     string
+		options []TaskOption
+		warns   bool
+	}{
+		{"k", []TaskOption{tenant}, true},
+		{"k", []TaskOption{tenant, CacheKey("k"), CacheVary("tenant")}, true},
+		{"k", []TaskOption{Header("baggage", "sentry-a=1, tenant=acme")}, true},
+		{"k#vary-1", []TaskOption{tenant}, false},
+		{"k", []TaskOption{tenant, CacheKey("k")}, false},
+		{"k", []TaskOption{tenant, CacheVary()}, false},
+		{"k", []TaskOption{Header("traceparent", "1"), Header("X-Instana-T", "1"), Header("baggage", "sentry-a=1, ")}, false},
+	} {
+		client, output := testSupport{}.NewClient(oldBroker{}), &strings.Builder{}
+		client.warnings.Logger = slog.New(slog.NewTextHandler(output, nil))
+		spec, err := NewTask{"q", "t", nil, append([]TaskOption{Cache(CachePolicy{TTL: time.Hour})}, test.options...)}.spec()
+		if err == nil {
+			_, err = client.readResults([]*pb.TaskSpec{spec}, []*pb.EnqueueResult{{Cache: &pb.CacheLookup{Key: test.key}}})
+		}
+		if err != nil || strings.Contains(output.String(), "cache-vary") != test.warns {
+			t.Errorf("case %d: logged %q, %v", i, output.String(), err)
+		}
+	}
+}

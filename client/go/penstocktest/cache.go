@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -22,25 +21,17 @@ func baseKeyOf(spec *pb.TaskSpec) string {
 	return cmp.Or(spec.Cache.GetKey(), fmt.Sprintf("%x", hash))
 }
 
-const variantMark = "#vary-"
-
 // cacheKeyOf adds the headers on which the result depends.
 func cacheKeyOf(spec *pb.TaskSpec) string {
-	selected := maps.Clone(spec.Headers)
-	maps.DeleteFunc(selected, func(name, _ string) bool {
-		if vary := spec.Cache.GetVary(); vary != nil {
-			return !slices.ContainsFunc(vary.Headers, func(listed string) bool { return strings.EqualFold(listed, name) })
-		}
-		return spec.Cache.GetKey() != "" || !bridge.IsApplicationHeader(name)
-	})
+	selected := bridge.KeyHeaders(spec)
 	if len(selected) == 0 {
 		return baseKeyOf(spec)
 	}
-	return fmt.Sprintf("%s%s%.16x", baseKeyOf(spec), variantMark, sha256.Sum256(fmt.Appendf(nil, "%q", selected)))
+	return fmt.Sprintf("%s%s%.16x", baseKeyOf(spec), bridge.VariantMark, sha256.Sum256(fmt.Appendf(nil, "%q", selected)))
 }
 
 func withoutVariant(key string) string {
-	base, _, _ := strings.Cut(key, variantMark)
+	base, _, _ := strings.Cut(key, bridge.VariantMark)
 	return base
 }
 

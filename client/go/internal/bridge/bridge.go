@@ -2,9 +2,6 @@
 package bridge
 
 import (
-	"slices"
-	"strings"
-
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
@@ -33,11 +30,4 @@ type Runner interface {
 // Unsupported is the error for a feature that needs a broker.
 func Unsupported(feature string) error {
 	return status.Errorf(codes.Unimplemented, "penstocktest.Queue does not model %s; use penstocktest.Start for a real broker", feature)
-}
-
-// IsApplicationHeader excludes trace context and Penstock's own headers.
-func IsApplicationHeader(name string) bool {
-	name = strings.ToLower(name)
-	return !slices.Contains([]string{"traceparent", "tracestate", "b3", "sentry-trace"}, name) &&
-		!slices.ContainsFunc([]string{"x-b3-", "x-datadog-", "penstock-"}, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }
