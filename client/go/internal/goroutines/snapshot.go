@@ -34,11 +34,17 @@ func Generation() uint64 { return latest.Load().generation }
 // Take returns a snapshot that began after the call. A snapshot stops the world, so concurrent callers share one.
 func Take() *Snapshot {
 	stale := started.Load()
-	taking.Lock()
+	contended := !taking.TryLock()
+	if contended {
+		taking.Lock()
+	}
 	defer taking.Unlock()
 	previous := latest.Load()
 	if previous.generation > stale {
 		return previous
+	}
+	if contended { // back-to-back snapshots would starve all other goroutines
+		time.Sleep(min(previous.cost, 20*time.Millisecond))
 	}
 	runtime.Gosched()
 	next := &Snapshot{ByID: make(map[ID]Goroutine, len(previous.ByID)), Children: map[ID][]ID{}, generation: started.Add(1)}
