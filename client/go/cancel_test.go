@@ -1,0 +1,62 @@
+package penstock_test
+
+import (
+	"net"
+	"testing"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/emptypb"
+
+	"penstock.internal/penstock"
+	"penstock.internal/penstock/penstocktest"
+)
+
+// lossyClient loses the response to its first call, after the broker has applied it.
+func lossyClient(t *testing.T, broker *penstocktest.Broker) *penstock.Client {
+	upstream := must(grpc.NewClient(broker.Endpoint, grpc.WithTransportCredentials(insecure.NewCredentials())))(t)
+	loss := make(chan error, 1)
+	loss <- status.Error(codes.Unavailable, "lost")
+	close(loss)
+	proxy := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
+		var request, response emptypb.Empty // which keep unknown fields
+		method, _ := grpc.MethodFromServerStream(stream)
+		if err := stream.RecvMsg(&request); err != nil {
+			return err
+		}
+		if err := upstream.Invoke(stream.Context(), method, &request, &response); err != nil {
+			return err
+		}
+		if err := <-loss; err != nil {
+			return err
+		}
+		return stream.SendMsg(&response)
+	}))
+	listener := must(net.Listen("tcp", "127.0.0.1:0"))(t)
+	served := async(func() error { return proxy.Serve(listener) })
+	t.Cleanup(func() { proxy.Stop(); must(0, <-served)(t); must(0, upstream.Close())(t) })
+	client := must(penstock.NewClient(penstock.ClientOptions{Endpoint: listener.Addr().String()}))(t)
+	t.Cleanup(func() { must(0, client.Close())(t) })
+	return client
+}
+
+func TestARetriedCancellationIsNotASecondOne(t *testing.T) {
+	broker, ctx := penstocktest.Start(t), t.Context()
+	client, lossy := broker.Client(), lossyClient(t, broker)
+	flow := &penstock.Workflow{Name: "graph"}
+	pack := flow.Add("pack", Pack.With(""))
+	flow.Add("cleanup", Refund.With(""), penstock.StepOptions{DependsOn: []string{pack}, When: penstock.Always})
+	id := must(penstock.DefineWorkflow[none, none]("orders", flow).Enqueue(ctx, client, none{}))(t)
+	cleanup := func() string { return must(client.GetWorkflow(ctx, id))(t).Steps[1].State }
+	must(lossy.Cancel(ctx, id, ""))(t)
+	eventually(func() bool { return cleanup() != "pending" })
+	if state := cleanup(); state != "running" {
+		t.Fatalf("the cleanup is %s", state)
+	}
+	must(lossy.Cancel(ctx, id, ""))(t)
+	if state := must(client.Wait(ctx, id))(t).State; state != penstock.Cancelled {
+		t.Errorf("the workflow is %s", state)
+	}
+}
