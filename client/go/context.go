@@ -21,6 +21,7 @@ type taskContext struct {
 	lastHook  chan struct{}                   // closed when it has returned; guarded likewise
 	journal   atomic.Pointer[durable.Journal] // nil until the first step
 	cleanedUp atomic.Bool                     // the handler did I/O after its suspension
+	overLimit bool                            // it started beyond the MaxConcurrency of its type
 
 	mu     sync.Mutex
 	cause  error // why it has ended

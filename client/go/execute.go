@@ -10,6 +10,7 @@ import (
 	"penstock.internal/penstock/internal/hook"
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/session"
+	"penstock.internal/penstock/internal/warning"
 )
 
 func (w *Worker) now() time.Duration { return time.Since(w.start) }
@@ -115,6 +116,7 @@ func (w *Worker) next(now time.Duration) []*session.Run {
 	if len(starts) == 0 {
 		return nil
 	}
+	starts[0].Value.(*taskContext).overLimit = w.core.ExceedsLimit(starts[0].Delivery.Spec.Type)
 	w.begin(now)
 	return starts
 }
@@ -176,6 +178,9 @@ func (w *Worker) execute(one *session.Run, run Handler, leaveBatch func()) (*pb.
 	defer own.release()
 	task := newTask(w, one)
 	own.task = task
+	if own.overLimit {
+		task.warn(warning.ExceededConcurrency, "more handlers of this type are running than its MaxConcurrency allows, because stuck ones no longer count; return when the context ends")
+	}
 	ctx := context.Context(own)
 	endSpan := func(*hook.Failure) {}
 	if hook.Run != nil {

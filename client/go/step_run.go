@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"runtime"
 	"runtime/debug"
+	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -110,6 +111,9 @@ func (s stepScope) runAttempts(ctx context.Context, body stepBody, options RunOp
 	if err != nil {
 		return nil, err
 	}
+	if policy.GetMaxAttempts() == 1 && s.task.MaxAttempts != 1 {
+		defer s.watchShutdown()()
+	}
 	for step := s.Stored; ; {
 		if err := s.AwaitRetry(); err != nil {
 			return nil, err
@@ -145,6 +149,18 @@ func (s stepScope) runAttempts(ctx context.Context, body stepBody, options RunOp
 			<-failure.released
 		}
 	}
+}
+
+// watchShutdown warns as soon as a shutdown interrupts the step, because its body may never return.
+func (s stepScope) watchShutdown() (stop func()) {
+	run := s.task.context()
+	check := sync.OnceFunc(func() {
+		if context.Cause(run) == ErrWorkerStops {
+			s.task.warn(warning.InterruptedStep, fmt.Sprintf("step %q: a shutdown interrupted it, so it may run again despite MaxAttempts 1; to run it at most once, call a child task with MaxAttempts(1)", s.Name))
+		}
+	})
+	unregister := context.AfterFunc(run, check)
+	return func() { unregister(); check() }
 }
 
 // policyFor returns the policy under which an error is retried, or nil.

@@ -172,3 +172,69 @@ func TestDroppedBaggageCausesAWarning(t *testing.T) {
 	}, penstock.Header("baggage", "tenant=acme"))
 	book.expectWarnings(t, "dropped-trace-header")
 }
+
+func TestAClientLogsTheWarningsOfUpdatesAndRetries(t *testing.T) {
+	broker, book, ctx := penstocktest.Start(t), &logBook{}, t.Context()
+	client := newSpoolClient(t, broker, penstock.ClientOptions{Logger: book.logger()})
+	id := must(client.Enqueue(ctx, "q", "t", nil, penstock.Header("tenant", "acme")))(t)
+	must(client.Update(ctx, id, penstock.Headers(map[string]string{"other": "1"})))(t)
+	worker, fail := newOrderWorker(), penstock.Define[none, none]("orders", "fail", penstock.MaxAttempts(1))
+	fail.Handle(worker, func(context.Context, *penstock.Task, none) (none, error) { return none{}, errDeclined })
+	broker.Work(worker)
+	flow := &penstock.Workflow{Name: "graph"}
+	ship := flow.Add("ship", fail.Task(), penstock.StepOptions{DependsOn: []string{flow.Add("pack", Pack.With("pen"))}})
+	flow.Add("refund", Refund.With("r"), penstock.StepOptions{DependsOn: []string{ship}, When: penstock.OnFailure})
+	compensated := func() string {
+		return must(client.Wait(ctx, must(penstock.DefineWorkflow[none, none]("orders", flow).Enqueue(ctx, client, none{}))(t)))(t).ID
+	}
+	must(0, client.RetryWorkflow(ctx, compensated(), "pack"))(t)
+	book.expectWarnings(t, "dropped-headers")
+	must(0, client.RetryWorkflow(ctx, compensated(), ""))(t)
+	must(0, client.Retry(ctx, compensated()))(t)
+	book.expectWarnings(t, "dropped-headers compensated-retry compensated-retry")
+}
+
+func TestAStuckHandlerCausesAWarningOnceItsTypeExceedsItsLimit(t *testing.T) {
+	t.Parallel()
+	broker, book, ctx := penstocktest.Start(t), &logBook{}, t.Context()
+	client, job, started := broker.Client(), penstock.Define[none, none]("q", "t"), make(chan none, 3)
+	worker := penstock.NewWorker(penstock.WorkerOptions{Logger: book.logger()})
+	job.Handle(worker, func(context.Context, *penstock.Task, none) (none, error) {
+		started <- none{}
+		return <-ctx.Done(), nil
+	}, penstock.HandlerOptions{MaxConcurrency: 2})
+	broker.Work(worker)
+	must(job.Enqueue(ctx, client, none{}, penstock.RunTimeout(time.Millisecond), penstock.MaxAttempts(1)))(t)
+	<-started
+	eventually(func() bool { return worker.Health().Stuck == 1 })
+	for _, codes := range []string{"", "exceeded-concurrency"} {
+		must(job.Enqueue(ctx, client, none{}))(t)
+		<-started
+		book.expectWarnings(t, codes)
+	}
+}
+
+func TestAShutdownWarnsIfItMayRepeatASingleAttemptStep(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct {
+		stepAttempts, taskAttempts int
+		hangs                      bool
+		codes                      string
+	}{{1, 2, false, "interrupted-step"}, {1, 2, true, "interrupted-step"}, {0, 2, false, ""}, {1, 1, false, ""}} {
+		broker, book, started := penstocktest.Start(t), &logBook{}, make(chan none)
+		worker := penstock.NewWorker(penstock.WorkerOptions{Logger: book.logger(), DrainGrace: time.Millisecond})
+		durableTask.Handle(worker, func(ctx context.Context, _ *penstock.Task, _ none) (any, error) {
+			return penstock.Step(ctx, "charge", func(ctx context.Context) (none, error) {
+				if close(started); test.hangs {
+					ctx = t.Context()
+				}
+				return <-ctx.Done(), ctx.Err()
+			}, penstock.RunOptions{MaxAttempts: test.stepAttempts})
+		})
+		broker.Work(worker)
+		must(durableTask.Enqueue(t.Context(), broker.Client(), none{}, penstock.MaxAttempts(test.taskAttempts)))(t)
+		<-started
+		worker.Stop()
+		book.expectWarnings(t, test.codes)
+	}
+}

@@ -53,6 +53,25 @@ func (c *Core) begin(runs []*Run, now time.Duration) {
 	}
 }
 
+// ExceedsLimit reports whether more handlers of a type are running than it allows, which only stuck ones can cause.
+func (c *Core) ExceedsLimit(taskType string) bool {
+	if c.stuck == 0 || c.limited[taskType] == nil {
+		return false
+	}
+	count := 0
+	for run := range c.givenUp {
+		if run.Delivery.Spec.GetType() == taskType {
+			count++
+		}
+	}
+	for _, run := range c.runs {
+		if run.state == running && run.Delivery.Spec.GetType() == taskType {
+			count++
+		}
+	}
+	return count > c.limited[taskType].max
+}
+
 // OnFinish takes what a handler said when it returned: its slot is free.
 func (c *Core) OnFinish(run *Run, message *pb.TaskOutcome, now time.Duration) {
 	c.prefetch.onFinish(now, now-run.started)

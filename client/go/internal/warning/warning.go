@@ -14,7 +14,7 @@ import (
 // A Code identifies a kind of warning in all libraries.
 type Code string
 
-var known = map[Code]bool{"undeclared-schedule": true, "partial-dead-hook": true, "dropped-headers": true} // the broker's
+var known = map[Code]bool{"undeclared-schedule": true, "partial-dead-hook": true, "dropped-headers": true, "reset-retry-policy": true} // the broker's
 
 func define(code Code) Code {
 	known[code] = true
@@ -29,10 +29,12 @@ var (
 	CleanupAtSuspension = define("cleanup-at-suspension")
 	CompensatedRetry    = define("compensated-retry")
 	DroppedTraceHeader  = define("dropped-trace-header")
+	ExceededConcurrency = define("exceeded-concurrency")
 	FixedCacheKey       = define("fixed-cache-key")
 	IgnoredSuspension   = define("ignored-suspension")
 	ImplausibleDuration = define("implausible-duration")
 	InexactError        = define("inexact-error")
+	InterruptedStep     = define("interrupted-step")
 	NativeTimer         = define("native-timer")
 	OldBroker           = define("old-broker")
 	OvertakenSpool      = define("overtaken-spool")
