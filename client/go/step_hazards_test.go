@@ -49,6 +49,15 @@ func TestAReplayThatSelectsAnotherStepStartsOver(t *testing.T) {
 func TestSeveralTimersBeatManyStepsAgain(t *testing.T) {
 	const count = 40
 	expectScript(t, `completed "both"`, "", func(ctx context.Context, s *script) (any, error) {
+		timer := func() <-chan struct{} {
+			if s.run == 1 {
+				return slowTimer()
+			}
+			// Under load, a slowTimer could take longer than in the first run, which no real timer does.
+			fired := make(chan struct{})
+			time.AfterFunc(200*time.Millisecond, func() { close(fired) })
+			return fired
+		}
 		ended, release := make(chan error, count), make(chan int)
 		for i := range count {
 			go func() {
@@ -59,12 +68,12 @@ func TestSeveralTimersBeatManyStepsAgain(t *testing.T) {
 		select {
 		case err := <-ended:
 			return "none", err
-		case <-slowTimer():
+		case <-timer():
 		}
 		select {
 		case err := <-ended:
 			return "one", err
-		case <-slowTimer():
+		case <-timer():
 		}
 		close(release)
 		return "both", errors.Join(<-ended, s.once(errReplay))
