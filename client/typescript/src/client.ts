@@ -1,5 +1,5 @@
 import { Bulk, Queues, Schedules, Throttles } from './admin';
-import { checkFixedKey } from './cache/policy';
+import { checkFixedKey, checkVariant } from './cache/policy';
 import { resolveCached, toLookup, type ResultSource } from './cache/results';
 import type { CacheKeys, CacheLookup, Fetched } from './cache/types';
 import { enqueueThrough, type EnqueueMiddleware } from './enqueue_middleware';
@@ -628,6 +628,14 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     return (await this.calls.ask(taskServiceInvalidateCache, request, this.settings(options))).found;
   }
 
+  /**
+   * A test queue has no cache keys to check.
+   * @internal
+   */
+  protected checkVariant(spec: TaskSpecInit, key: string): void {
+    checkVariant(spec, key);
+  }
+
   private requireSpool(): Spool {
     if (this.spool !== undefined) return this.spool;
     throw new PenstockError('FAILED_PRECONDITION', 'this client has no spool; create it with the option spoolDir');
@@ -641,6 +649,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
       }
       return new EnqueuedTask<Result>(this, taskId, duplicate, replaced);
     }
+    if (spec?.headers) this.checkVariant(spec, cache.key);
     const fallback = { queue: spec?.queue, key: cache.key, maxAge: cache.fallbackMaxAge };
     const codec = this.codecs?.[spec?.type ?? spec?.workflow?.name ?? '']?.result;
     const fetch = (options: CallSettings): Promise<Fetched> => {

@@ -79,6 +79,20 @@ test('an old broker is reported', async (t) => {
   await assert.rejects(client.throttles.upsert('crm', { circuitBreaker: {} }), /without its circuit breaker/);
 });
 
+test('a broker that ignores headers in cache keys is reported', async (t) => {
+  const log = t.mock.method(console, 'error', () => undefined);
+  const keys = ['hash', 'hash#vary-0', 'hash'];
+  const client = scripted(
+    t,
+    keys.flatMap((key) => [{ result: { taskId: 'new', cache: { status: 'miss', key } } }, completed]),
+  );
+  await client.fetch({ ...task, headers: { tracestate: 'a=b' } });
+  for (const expected of [0, 1]) {
+    await client.fetch({ ...task, headers: { tenant: 'acme' } });
+    assert.equal(log.mock.callCount(), expected);
+  }
+});
+
 test('TestQueue runs every call, and a call can change or remove the policy', async () => {
   const worker = new Worker({ endpoint: broker.endpoint }).handle(subtract, ({ a, b }) => a - b);
   const queue = new TestQueue({ worker, inline: true });

@@ -119,3 +119,32 @@ test('async middleware that returns nothing keeps the result, and can still catc
   assert.equal((await client.fetch({ queue, type: 'a', payload: 7 })).value, 7);
   assert.equal((await client.fetch({ queue, type: 'a', payload: 0 })).value, undefined);
 });
+
+test('too many follow-up tasks reject the task instead of repeating its work', async (t) => {
+  const { worker, queue } = makeWorker(t);
+  worker.handle('a', (_, task) => Array.from({ length: 1001 }, () => task.enqueue(queue, 'b'))).start();
+  await assert.rejects(client.fetch({ queue, type: 'a', maxAttempts: 2 }), /rejected.*at most 1000/);
+});
+
+test("a start beside a stuck handler warns about the type's concurrency", async (t) => {
+  const { worker, queue, lines } = makeWorker(t);
+  const end = latch();
+  worker.handle('a', (hangs) => (hangs ? end : end.open()), { concurrency: 1 }).start();
+  await client.enqueue(queue, 'a', true, { runTimeout: '1s', maxAttempts: 1 });
+  await client.fetch({ queue, type: 'a' });
+  assert.deepEqual(warningsIn(lines), ['exceeded-concurrency']);
+});
+
+test('a shutdown warns if it interrupts a step with a single attempt', async (t) => {
+  const { worker, queue, lines } = makeWorker(t);
+  const started = latch();
+  worker
+    .handle('a', (_, { step }) =>
+      step.run('a', ({ signal }) => (started.open(), once(signal, 'abort')), { maxAttempts: 1 }),
+    )
+    .start();
+  await client.enqueue(queue, 'a');
+  await started;
+  await worker.stop();
+  assert.deepEqual(warningsIn(lines), ['interrupted-step']);
+});

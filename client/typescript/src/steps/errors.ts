@@ -1,7 +1,7 @@
 import { PenstockError } from '../errors';
 import { brand } from '../identity';
 import type { TaskError } from '../task_types';
-import { isInstance, reportError } from '../worker/error_report';
+import { exceedsFollowUpLimit, isInstance, reportError } from '../worker/error_report';
 import { RejectError, Snooze } from '../worker/outcomes';
 import type { TaskContext } from '../worker/task_context';
 
@@ -53,7 +53,8 @@ export function belongsToOtherTask(thrown: unknown, task: TaskContext): boolean 
 export function outcomeOfStepError(task: TaskContext, name: string, error: unknown): Error {
   const code = isInstance(error, PenstockError) ? error.code : 'INVALID_ARGUMENT';
   const message = `step ${name}: ${reportError(error).message}`;
-  if (code === 'INVALID_ARGUMENT' || code === 'FAILED_PRECONDITION') return new RejectError(message, { cause: error });
+  if (code === 'INVALID_ARGUMENT' || code === 'FAILED_PRECONDITION' || exceedsFollowUpLimit(error))
+    return new RejectError(message, { cause: error });
   if (code !== 'UNIMPLEMENTED') return new PenstockError(code, message, { cause: error });
   task.warn(
     'old-broker',

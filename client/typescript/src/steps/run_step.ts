@@ -59,6 +59,7 @@ export class RunStep implements Action {
     const followUps: api.TaskSpec[] = [];
     const scope: Scope = { operation, addFollowUp: collectInto(followUps) };
     let value: unknown;
+    const unwatch = this.settings?.retryPolicy?.maxAttempts === 1 ? this.watchShutdown(name) : undefined;
     try {
       value = await this.callBody(name, scope, attempt);
       if (scope.pendingFollowUps !== undefined) await Promise.all(scope.pendingFollowUps);
@@ -66,7 +67,9 @@ export class RunStep implements Action {
       if (this.task.cancelReason !== undefined) throw new ApplicationError(error);
       operation.failure = { error };
       await copyResponseBody(error);
-      return store(this.describeFailure(error, attempt));
+      return await store(this.describeFailure(error, attempt));
+    } finally {
+      unwatch?.();
     }
     operation.failure = scope.addFollowUp = undefined;
     if (this.journal.legacy && followUps.length > 0)
@@ -119,6 +122,16 @@ export class RunStep implements Action {
     }
   }
 
+  private watchShutdown(name: string): () => void {
+    return this.task.onCancel(() => {
+      if (this.task.cancelReason !== 'shutdown') return;
+      this.task.warn(
+        'interrupted-step',
+        `a shutdown interrupted step ${name}, so it may run again despite maxAttempts: 1; use a child task with maxAttempts: 1`,
+      );
+    });
+  }
+
   private async watchTimedOut(name: string, body: Promise<unknown>): Promise<void> {
     const { stuckBodies } = this.task.scheduler!;
     stuckBodies.add(body);
@@ -155,7 +168,11 @@ function collectInto(followUps: api.TaskSpec[]): Scope['addFollowUp'] {
   let bytes = 0;
   return (spec) => {
     if (bytes + spec.length > followUpBytesMax)
-      throw new PenstockError('RESOURCE_EXHAUSTED', 'a step can enqueue at most 1 MiB of tasks; use a client for more');
+      throw new PenstockError(
+        'RESOURCE_EXHAUSTED',
+        'a step can enqueue at most 1 MiB of tasks; use a client for more',
+        { limit: 'followUps' },
+      );
     bytes += spec.length;
     followUps.push(api.decodeTaskSpec(new Reader(spec), spec.length));
   };

@@ -178,7 +178,17 @@ export class TestQueue<Types extends TaskMap<Types> = AnyTasks> {
       throw notModeled('calls other than enqueue, enqueueMany, get, wait and result');
     };
     const unmodeled = { settings: other, watch: other, subscribe: other };
-    return { add, sendUnary, sendOrSpool: sendUnary, sendToOutbox, invalidate, finished, get, ...unmodeled };
+    return {
+      add,
+      sendUnary,
+      sendOrSpool: sendUnary,
+      sendToOutbox,
+      invalidate,
+      checkVariant: () => undefined,
+      finished,
+      get,
+      ...unmodeled,
+    };
   }
 }
 

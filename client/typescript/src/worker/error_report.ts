@@ -46,6 +46,11 @@ export function isError(value: unknown): value is Error {
   return orElse(() => Object.prototype.toString.call(value) === '[object DOMException]', false);
 }
 
+/** A retry would repeat the handler's work and fail in the same way. */
+export function exceedsFollowUpLimit(thrown: unknown): boolean {
+  return isInstance(thrown, PenstockError) && thrown.limit === 'followUps';
+}
+
 function textOf(read: () => unknown): string {
   return orElse(() => {
     const value = read();

@@ -4,7 +4,15 @@ import { encodeValue } from '../payload';
 import { toDelay } from '../span';
 import { ChildFailed, Suspended } from '../steps/errors';
 import type { Writer } from '../wire';
-import { baseTypesOf, formatReport, isError, isInstance, reportError, toError } from './error_report';
+import {
+  baseTypesOf,
+  exceedsFollowUpLimit,
+  formatReport,
+  isError,
+  isInstance,
+  reportError,
+  toError,
+} from './error_report';
 import { oversizeProblem } from './outbox';
 import { RejectError, Release, RetryError, Snooze } from './outcomes';
 import { outcomeDead, outcomeDone, outcomeFailed, outcomeOther, type ContextLinks, type Limits } from './protocol';
@@ -119,7 +127,7 @@ function writeThrown(w: Writer, task: TaskContext, thrown: unknown, limits: Limi
     const retryAfter = decision.delay === undefined || decision.delay === null ? undefined : toDelay(decision.delay);
     return writeFailed(w, task, thrown, { retryAfter, cool: decision.cool }, limits);
   } else {
-    return writeFailed(w, task, thrown, { reject: decision !== undefined }, limits);
+    return writeFailed(w, task, thrown, { reject: decision !== undefined || exceedsFollowUpLimit(thrown) }, limits);
   }
   return { kind: outcomeOther };
 }

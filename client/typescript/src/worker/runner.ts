@@ -227,7 +227,19 @@ export class Runner {
       return undefined;
     }
     this.running++;
-    return (this.contexts[index] = new TaskContext(delivery, index, this.links, time));
+    const task = (this.contexts[index] = new TaskContext(delivery, index, this.links, time));
+    if (this.stuck > 0) this.checkConcurrency(task);
+    return task;
+  }
+
+  private checkConcurrency(task: TaskContext): void {
+    const { concurrency } = this.options.handlers.get(task.type)!;
+    if (concurrency === undefined || this.contexts.filter((each) => each?.type === task.type).length <= concurrency)
+      return;
+    task.warn(
+      'exceeded-concurrency',
+      `with its stuck handlers, this type exceeds its concurrency of ${concurrency}; pass task.signal to whatever the handler waits for, or use the option sandboxed`,
+    );
   }
 
   /** Ends an attempt that was cancelled between taking its slot and the start of its handler. */

@@ -267,7 +267,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
       writeFollowUp(w, spec);
       if (this.#followUpCount === followUpsMax || w.pos > followUpBytesMax) {
         const problem = `a handler can enqueue at most ${followUpsMax} tasks of 2 MiB in total; use a client for more`;
-        throw new PenstockError('RESOURCE_EXHAUSTED', problem);
+        throw new PenstockError('RESOURCE_EXHAUSTED', problem, { limit: 'followUps' });
       }
     } catch (error) {
       w.pos = start;
