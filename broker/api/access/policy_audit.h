@@ -12,7 +12,7 @@
 namespace penstock::broker {
 
 // Audits changes of the access file. The last audited permissions and tokens are stored, so that the leader also
-// finds changes that were made while it was down or a follower. Only partition 0 does this. Any thread.
+// finds changes that were made while it was down or a follower. Only partition 0 writes audit entries. Any thread.
 class PolicyAudit {
  public:
   PolicyAudit(ApiContext& context, const Gate& gate, AuditLog& log) : context_(context), gate_(gate), log_(log) {}
