@@ -72,8 +72,9 @@ class GrpcClient : public Client {
     AddTrace(CurrentTrace(), tasks[0].mutable_headers());
     if (spool_ != nullptr) spool_->WarnIfOvertaking(tasks[0]);
     if (tasks[0].has_cache()) {
-      done = [this, next = std::move(done)](absl::StatusOr<EnqueueResult> result) {
-        if (result.ok()) cache_.WarnIfIgnored(*result);
+      done = [varies = cache_client::VariesByHeader(tasks[0]),
+              next = std::move(done)](absl::StatusOr<EnqueueResult> result) {
+        if (result.ok()) cache_client::WarnIfIgnored(*result, varies);
         next(std::move(result));
       };
     }
@@ -101,8 +102,9 @@ class GrpcClient : public Client {
     const auto cached = std::find_if(specs.begin(), specs.end(), [](const auto& spec) { return spec.has_cache(); });
     if (cached != specs.end()) {
       const auto index = static_cast<size_t>(cached - specs.begin());
-      done = [this, index, next = std::move(done)](absl::StatusOr<std::vector<EnqueueResult>> results) {
-        if (results.ok() && index < results->size()) cache_.WarnIfIgnored((*results)[index]);
+      done = [varies = cache_client::VariesByHeader(*cached), index,
+              next = std::move(done)](absl::StatusOr<std::vector<EnqueueResult>> results) {
+        if (results.ok() && index < results->size()) cache_client::WarnIfIgnored((*results)[index], varies);
         next(std::move(results));
       };
     }
@@ -225,11 +227,12 @@ class GrpcClient : public Client {
     v1::EnqueueManyRequest request;
     RETURN_IF_ERROR(FillTaskSpec(std::move(task), request.add_tasks()));
     AddTrace(CurrentTrace(), request.mutable_tasks(0)->mutable_headers());
+    const bool varies = cached && cache_client::VariesByHeader(request.tasks(0));
     const absl::StatusOr<spool::Spool::Response> sent = spool_->Enqueue(std::move(request), timeout);
     if (!sent.ok()) return OfOneTask(sent.status());
     std::optional<EnqueueResult> result;
     if (const spool::Spool::Response& response = *sent) result = ToEnqueueResult(response->results(0));
-    if (result && cached) cache_.WarnIfIgnored(*result);
+    if (result && cached) cache_client::WarnIfIgnored(*result, varies);
     return result;
   }
 

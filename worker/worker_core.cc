@@ -4,6 +4,7 @@
 #include <iterator>
 
 #include "common/status_details.h"
+#include "common/warnings/log.h"
 #include "fmt/format.h"
 #include "worker/follow_ups.h"
 
@@ -400,6 +401,12 @@ std::vector<WorkerCore::LeaseKey> WorkerCore::ReplaceStuck(absl::Duration now) {
     if (replaced_ >= options_.max_stuck) {
       too_many_stuck_ = true;
       continue;
+    }
+    if (options_.type_limits.contains(run.type)) {
+      LogWarning("worker", "exceeded-concurrency", run.type,
+                 "a stuck handler of " + run.type +
+                     " no longer counts towards its max_concurrency, so more may run at once; make the handler stop at "
+                     "its timeout");
     }
     run.replaced = true;
     ++replaced_;

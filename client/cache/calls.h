@@ -9,6 +9,11 @@ namespace penstock::cache_client {
 // Errors are those of Client::Wait.
 absl::StatusOr<FetchResult> ToFetchResult(absl::StatusOr<TaskInfo> task);
 
+// Whether a header of the task belongs in its cache key.
+bool VariesByHeader(const v1::TaskSpec& task);
+// Takes the result of a task with the cache option, and warns if the broker ignored that option or the headers.
+void WarnIfIgnored(const EnqueueResult& result, bool varies_by_header);
+
 // The client's side of the result cache. Thread-safe.
 class Calls {
  public:
@@ -17,8 +22,6 @@ class Calls {
   // See Client::Fetch. REQUIRES: the task has the cache option.
   absl::StatusOr<FetchResult> Fetch(NewTask task, absl::Duration timeout);
   absl::StatusOr<bool> Invalidate(const v1::InvalidateCacheRequest& request);
-  // Takes the result of a task with the cache option, and logs once if the broker ignored that option.
-  void WarnIfIgnored(const EnqueueResult& result);
 
  private:
   absl::StatusOr<FetchResult> Resolve(const std::string& queue, TaskId id, const v1::CacheLookup& lookup,

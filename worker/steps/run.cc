@@ -137,6 +137,14 @@ absl::StatusOr<StepValue> CompleteRun(StepCall& call, v1::ApplyStepRequest& requ
   return TakeResult(call, *request.mutable_run());
 }
 
+void WarnIfInterrupted(StepCall& call) {
+  const TaskContext& context = call.journal().connection.context();
+  if (context.cancel_reason() != CancelReason::kShutdown) return;
+  context.Warn("interrupted-step",
+               "a shutdown interrupted step " + call.name() +
+                   ", so it may run again despite max_attempts 1; use a child task with max_attempts 1");
+}
+
 // Runs the body until it succeeds or has no attempt left. `policy` may be null.
 absl::StatusOr<StepValue> ExecuteRun(StepCall& call, const BodyFunction& function, absl::Duration timeout,
                                      const v1::RetryPolicy* policy) {
@@ -149,7 +157,13 @@ absl::StatusOr<StepValue> ExecuteRun(StepCall& call, const BodyFunction& functio
     if (!call.stop().stop_requested()) {
       RETURN_IF_ERROR(call.EnterBody());
       const absl::Duration start = ElapsedNow();
+      // Warns at the cancellation, because the body may never return.
+      std::optional<std::stop_callback<std::function<void()>>> on_shutdown;
+      if (policy != nullptr && policy->max_attempts() == 1) {
+        on_shutdown.emplace(connection.context().stop_token(), [&call] { WarnIfInterrupted(call); });
+      }
       failure = CallBody(call, function, timeout, run);
+      on_shutdown.reset();
       SetProto(ElapsedNow() - start, run->mutable_duration());
       if (!failure) return CompleteRun(call, request);
     }

@@ -7,26 +7,10 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "common/cache_headers.h"
 
 namespace penstock::broker::result_cache {
 namespace {
-
-// A missing entry only causes cache misses, but a wrong one shares results. "*" ends a prefix.
-// clang-format off
-constexpr std::string_view kIgnoredHeaders[] = {
-    "traceparent", "tracestate", "b3", "x-b3-*", "uber-trace-id", "ot-tracer-*", "grpc-trace-bin", "x-amzn-trace-id",
-    "x-cloud-trace-context", "x-datadog-*", "dd-pathway-ctx*", "sentry-trace", "newrelic", "elastic-apm-traceparent",
-    "x-instana-*", "x-dynatrace", "sw8", "sw8-x",
-    "penstock-positional", "penstock-schedule", "penstock-tick", "penstock-rerun-of", "penstock-origin",
-    "penstock-dead-letter-source", "penstock-unique-key", "penstock-sqs-trace", "penstock-sqs-deduplication-id"};
-// clang-format on
-
-bool IsIgnoredHeader(const std::string& name) {
-  const std::string lower = absl::AsciiStrToLower(name);
-  return std::ranges::any_of(kIgnoredHeaders, [&](std::string_view pattern) {
-    return pattern.ends_with('*') ? lower.starts_with(pattern.substr(0, pattern.size() - 1)) : lower == pattern;
-  });
-}
 
 // Propagators write the members of baggage in any order, and Sentry adds its trace context to them.
 void AddHeaderValue(const std::string& name, const std::string& value, HeaderValues* out) {
@@ -49,7 +33,7 @@ void AddHeaderValue(const std::string& name, const std::string& value, HeaderVal
 HeaderValues ApplicationHeaders(const v1::TaskSpec& spec) {
   HeaderValues headers;
   for (const auto& [name, value] : spec.headers()) {
-    if (!IsIgnoredHeader(name)) AddHeaderValue(name, value, &headers);
+    if (!IsIgnoredByCache(name)) AddHeaderValue(name, value, &headers);
   }
   return headers;
 }

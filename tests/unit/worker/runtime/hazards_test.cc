@@ -2,8 +2,10 @@
 
 #include <cmath>
 #include <latch>
+#include <thread>
 
 #include "broker/test_broker.h"
+#include "client/cache/calls.h"
 #include "client/client.h"
 #include "client/json.h"
 #include "common/warnings/filter.h"
@@ -88,15 +90,33 @@ TEST_F(HazardsTest, ShutdownDoesNotRequeueASingleAttempt) {
   std::latch started(1);
   Worker worker({.broker = broker_->address(), .queues = {"q"}, .drain_grace = absl::ZeroDuration()});
   worker.RegisterRaw("charge", [&](TaskContext& context, std::string_view) {
-    started.count_down();
-    context.WaitForCancel(absl::Minutes(1));
-    return Outcome::Cancelled();
+    return Outcome::FromStatus(context.Step("charge", {.max_attempts = 1}, [&] {
+      started.count_down();
+      context.WaitForCancel(absl::Minutes(1));
+      while (IsWarningDue("interrupted-step", "charge")) std::this_thread::yield();
+      return absl::CancelledError("stopped");
+    }));
   });
   ASSERT_TRUE(worker.Start().ok());
   const TaskId id = client_->Enqueue("q", "charge", "", {.max_attempts = 1}).value();
   started.wait();
   worker.Stop();
   EXPECT_EQ(client_->GetTask(id).value().state, TaskState::kDead);
+  EXPECT_FALSE(IsWarningDue("interrupted-step", "charge"));
+}
+
+TEST(CacheWarningTest, WarnsIfTheKeyLacksAnApplicationHeader) {
+  ResetWarningsForTest();
+  v1::TaskSpec task;
+  const auto warns = [&](const char* header, const char* key) {
+    (*task.mutable_headers())[header] = "sentry-id=1";
+    cache_client::WarnIfIgnored({.cache = CacheInfo{.key = key}}, cache_client::VariesByHeader(task));
+    return !IsWarningDue("old-broker", "cache-vary");
+  };
+  EXPECT_FALSE(warns("traceparent", "k"));
+  EXPECT_FALSE(warns("baggage", "k"));
+  EXPECT_FALSE(warns("tenant", "k#vary-1"));
+  EXPECT_TRUE(warns("tenant", "k"));
 }
 
 TEST(EncodeJsonTest, NamesAFieldWithNan) {

@@ -2,6 +2,7 @@
 
 #include <cmath>
 
+#include "common/warnings/log.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 
@@ -681,6 +682,16 @@ TEST_F(WorkerCoreTest, ShutdownReportsAnAbandonedHandlerAsInterruptedAndStuck) {
   EXPECT_FALSE(frame.outcomes[0]->outcome.interrupted());
   EXPECT_TRUE(frame.outcomes[1]->outcome.interrupted());
   EXPECT_THAT(frame.stuck, ElementsAre(Task(1)));
+}
+
+TEST_F(WorkerCoreTest, ReplacingAStuckHandlerOfALimitedTypeWarns) {
+  ResetWarningsForTest();
+  Deliver(Delivery(1, "limited"));
+  core_.OnStart(Task(1), 101, kStart);
+  core_.OnTime(kStart + absl::Minutes(1));
+  EXPECT_TRUE(IsWarningDue("exceeded-concurrency", "limited"));
+  core_.ReplaceStuck(kStart + absl::Minutes(2));
+  EXPECT_FALSE(IsWarningDue("exceeded-concurrency", "limited"));
 }
 
 }  // namespace
