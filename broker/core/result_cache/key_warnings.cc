@@ -14,7 +14,7 @@ void WarnIfKeyIsShared(CoreContext& context, QueueState& queue, std::string_view
   warnings::Raise(context, queue, "shared-cache-key", type, [&] {
     return fmt::format(
         "callers of {} with different headers share one result, because an explicit cache key ignores headers; set the "
-        "cache option vary to the headers that matter, or to an empty list",
+        "cache option vary to all headers on which the result depends, such as a tenant's",
         type);
   });
 }
@@ -23,7 +23,7 @@ void WarnIfHeadersDefeatCache(CoreContext& context, Entries& entries, QueueState
                               const Lookup& lookup) {
   if (lookup.covers != Lookup::Covers::kAll || lookup.headers_hash == 0) return;
   // Tenants cause many variants too, but they also get hits.
-  constexpr size_t kManyVariants = 100;
+  constexpr size_t kManyVariants = 1'000;
   const QueueTimes& counts = queue.times;
   const bool only_misses = counts.cache_hits + counts.cache_stale + counts.cache_joined == 0;
   if (!lookup.has_request_header && (!only_misses || counts.cache_misses % kManyVariants != 0)) return;
@@ -34,7 +34,7 @@ void WarnIfHeadersDefeatCache(CoreContext& context, Entries& entries, QueueState
   warnings::Raise(context, queue, "per-request-cache-key", type, [&] {
     return fmt::format(
         "equal tasks of type {} miss the cache, because a header differs in each request; set the cache option vary to "
-        "the headers that matter, or to an empty list",
+        "all headers on which the result depends, such as a tenant's",
         type);
   });
 }

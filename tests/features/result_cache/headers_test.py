@@ -80,7 +80,7 @@ class Headers(CacheCase, CliCase):
         self.assertEqual(self.warnings(), ["shared-cache-key"])
 
     def test_a_header_that_defeats_the_cache_warns(self) -> None:
-        for name, calls in ("x-request-id", 2), ("nonce", 100):
+        for name, calls in ("x-request-id", 2), ("nonce", 1000):
             tasks = [child(queue=name, cache=DEFAULT, headers={name: str(i)}) for i in range(calls)]
             self.call("EnqueueMany", tasks=tasks[1:])
             self.assertEqual(self.warnings(name), [])

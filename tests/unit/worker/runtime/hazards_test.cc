@@ -105,6 +105,28 @@ TEST_F(HazardsTest, ShutdownDoesNotRequeueASingleAttempt) {
   EXPECT_FALSE(IsWarningDue("interrupted-step", "charge"));
 }
 
+TEST_F(HazardsTest, BulkRetrySkipsACompensatedGraphAndSingleRetryWarns) {
+  worker_.Register<ListValue, ListValue>("ok", [](TaskContext&, const ListValue& request) { return request; });
+  worker_.Register<ListValue, ListValue>("fail", [](TaskContext&, const ListValue&) -> absl::StatusOr<ListValue> {
+    return absl::InvalidArgumentError("no address");
+  });
+  ASSERT_TRUE(worker_.Start().ok());
+  Workflow order{.name = "order"};
+  order.Add("charge", {.type = "ok"}).Add("ship", {.type = "fail"}, {.depends_on = {"charge"}});
+  order.Add("refund", {.type = "ok"}, {.depends_on = {"ship"}, .when = StepCondition::kFailure});
+  const TaskId id = client_->Enqueue(order.ToTask("q")).value().id;
+  ASSERT_EQ(client_->WaitTask(id, absl::Minutes(1)).value().state, TaskState::kDead);
+
+  BulkJobInfo job = client_->Bulk().Start({.action = BulkAction::kRetry, .filter = {.queue = "q"}}).value();
+  while (!job.ended()) job = client_->Bulk().Get(job.id).value();
+  EXPECT_EQ(job.changed, 0);
+  EXPECT_EQ(job.compensated_workflows, std::vector{id});
+
+  ASSERT_TRUE(IsWarningDue("compensated-retry", id.ToString()));
+  ASSERT_TRUE(client_->RetryTask(id).ok());
+  EXPECT_FALSE(IsWarningDue("compensated-retry", id.ToString()));
+}
+
 TEST(CacheWarningTest, WarnsIfTheKeyLacksAnApplicationHeader) {
   ResetWarningsForTest();
   v1::TaskSpec task;
