@@ -84,6 +84,7 @@ absl::Status TaskReader::ReadParts(const TaskSnapshot& snapshot, const TaskParts
     }
   }
   if (snapshot.place == Place::kRunning) FillRunning(snapshot, parts, out);
+  out->set_stuck(snapshot.stuck);
   if (ended) FillEnd(snapshot, parts, out);
   if (out->state() == v1::TASK_STATE_AVAILABLE) out->set_waiting_reason(snapshot.waiting_reason);
   return absl::OkStatus();

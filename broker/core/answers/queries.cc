@@ -48,6 +48,7 @@ TaskSnapshot Queries::Snapshot(TaskId task) {
   }
   TaskSnapshot snapshot;
   snapshot.task = task;
+  snapshot.stuck = lifecycle_.stuck_table().Find(task) != nullptr;
   const BlockState* block = context_.state.FindBlock(BlockId(task.block()));
   if (block != nullptr && block->is_finished(task.slot())) {
     snapshot.place = TaskSnapshot::Place::kFinished;

@@ -33,6 +33,7 @@ class StuckHandlerTest : public SessionFixture {
     Advance(10 * kSecond);
     Restart({}, {stuck});
     ExpectWaitsFor(waiting, WaitReason::Code::kStuckHandler, stuck);
+    EXPECT_TRUE(std::get<TaskReply>(Do(GetTaskCommand{{}, stuck}).value).snapshot.stuck);
     EXPECT_EQ(Delivered(), Tasks{});
     ReportStuck({});
     EXPECT_EQ(Delivered(), Tasks{waiting});
