@@ -7,8 +7,25 @@
 #include "broker/core/warnings/warnings.h"
 #include "common/status.h"
 #include "fmt/format.h"
+#include "penstock/v1/task.pb.h"
 
 namespace penstock::broker {
+namespace {
+
+// The broker does not remember whether a newer task has had the key since.
+void WarnIfReplaceable(CoreContext& context, const Lifecycle::StoredTask& task) {
+  v1::TaskSpec spec;
+  if (!ParseRecord(task.spec(), &spec).ok() || spec.unique_key().conflict() <= v1::UNIQUE_CONFLICT_KEEP) return;
+  const std::string_view type = context.state.TypeName(task.type);
+  warnings::Raise(context, *context.state.FindQueue(task.lane.queue), "stale-redrive", type, [&] {
+    return fmt::format(
+        "the redriven task {} ({}) uses replace or debounce, so its payload may be older than one that has run since; "
+        "enqueue the current payload again",
+        task.id.ToString(), type);
+  });
+}
+
+}  // namespace
 
 std::optional<records::UniqueRecord> Lifecycle::ReadUniqueKey(QueueId queue, std::string_view unique_key) {
   auto record =
@@ -65,7 +82,9 @@ bool Lifecycle::PassUniqueKey(const std::string& key, const records::UniqueRecor
 void Lifecycle::RetakeUniqueKey(const StoredTask& task) {
   if (task.block == nullptr) return;
   const SlotExtras& extras = task.extras();
-  if (extras.unique_key.empty() || extras.unique_window != 0 || extras.unique_waiting) return;
+  if (extras.unique_key.empty()) return;
+  WarnIfReplaceable(context_, task);
+  if (extras.unique_window != 0 || extras.unique_waiting) return;
   const auto unique = ReadUniqueKey(task.lane.queue, extras.unique_key);
   if (!unique || !IsHeld(*unique)) {
     return TakeUniqueKey(context_.keys.Unique(task.lane.queue, extras.unique_key), task.id, 0);

@@ -123,6 +123,14 @@ TEST_F(UniqueKeyTest, SuccessorNeedsRoom) {
   EXPECT_TRUE(absl::IsResourceExhausted(Apply(MakeEnqueue(kReplace)).replies.at(0).status));
 }
 
+TEST_F(UniqueKeyTest, RedriveOfAReplacedPayloadWarns) {
+  const TaskId task = StartHolder(kReplace);
+  Send(Outcome(task, OutcomeKind::kRejected));
+  Complete(Replace());
+  Do(RetryTaskCommand{{}, task});
+  EXPECT_EQ(WarningCodes(), "stale-redrive");
+}
+
 TEST_F(UniqueKeyTest, RedrivenTaskTakesAFreeKeyAndWarnsOfATakenOne) {
   const TaskId task = StartHolder();
   Send(Outcome(task, OutcomeKind::kRejected));
