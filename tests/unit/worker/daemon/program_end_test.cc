@@ -7,6 +7,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "absl/strings/str_cat.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "tests/unit/worker/daemon/command_fixture.h"
@@ -100,7 +101,7 @@ TEST_F(ProgramEndTest, FloodCanBeCancelled) {
   for (const char* to : {">&2", ""}) {
     recorder_ = std::make_shared<Recorder>();
     const std::string flood = std::string("yes ") + to + " & ";
-    CommandOptions options = Shell("trap '' TERM; echo ready >&2; " + flood + flood + flood + "wait");
+    CommandOptions options = Shell(absl::StrCat("trap '' TERM; echo ready >&2; ", flood, flood, flood, "wait"));
     options.kill_grace = absl::Milliseconds(10);
     options.result_max = uint64_t{1} << 40;
     EXPECT_EQ(Cancel(options, CancelReason::kCancelled).kind(), Outcome::Kind::kCancelled);
