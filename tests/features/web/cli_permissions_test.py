@@ -145,6 +145,7 @@ queue get mail
 queue watch mail --timeout 500ms
 queue update mail --max-attempts 3
 queue pause mail
+queue dismiss mail unread-signals
 queue drain mail
 queue resume mail
 queue purge mail --yes

@@ -75,7 +75,7 @@ class AnyWorker(CliCase):
             error = {"type": text, "message": text, "detail": text}
             self.b.finish(self.queue, {"failed": {"reject": True, "error": error}})
             stored = self.cli_json("task", "get", task)["attempts"][0]["error"]
-            self.assertEqual(stored, dict.fromkeys(error, "card é[1m"))
+            self.assertEqual({field: stored[field] for field in error}, dict.fromkeys(error, "card é[1m"))
         found = self.cli_json("dead", "list", "--queue", self.queue, "--error", "card é")["items"]
         self.assertEqual(len(found), len(texts))
 

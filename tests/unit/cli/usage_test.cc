@@ -159,6 +159,7 @@ TEST_F(UsageTest, EveryCommandPrintsJsonAndYaml) {
       {"queue update", {"mail", "--result-retention", "7d"}},
       {"queue pause", {"mail"}},
       {"queue resume", {"mail"}},
+      {"queue dismiss", {"mail", "unread-signals"}},
       {"queue drain", {"mail"}},
       {"queue purge", {"mail", "--yes"}},
       {"queue delete", {"mail", "--force", "--yes"}},

@@ -40,6 +40,8 @@ items:
       blocked: "0"
       oldest_age: "125s"
     pauses: []
+    warnings: []
+    ignored_warnings: []
     create_time: "2027-01-03T18:13:20Z"
   - name: reports
     settings:
@@ -81,5 +83,7 @@ items:
       suspects: "0"
       blocked: "0"
     pauses: []
+    warnings: []
+    ignored_warnings: []
     create_time: "2027-01-14T04:13:20Z"
 next_page_token: ""
