@@ -78,14 +78,14 @@ TEST_F(ProgramsTest, TermHandsBackACommandThatIgnoresItAndLeavesNothingRunning) 
   StartBroker();
   auto client = Connect();
   auto worker = StartWorker(Deaf(), "drain_grace: 0s\n");
-  const TaskId id = client->Enqueue("q", "deaf", "", {.max_attempts = 1}).value();
+  const TaskId id = client->Enqueue("q", "deaf", "", {.max_attempts = 2}).value();
   const std::vector<pid_t> started = ReadPids(pids());
   worker->Signal(SIGTERM);
   EXPECT_EQ(worker->Wait(), 0) << worker->output();
   EXPECT_EQ(client->GetTask(id)->state, TaskState::kAvailable);
   for (const pid_t pid : started) EXPECT_FALSE(Runs(pid)) << "it was handed back while process " << pid << " ran";
   auto second = StartWorker("  - type: deaf\n    command: [/bin/sh, -c, \"echo $PENSTOCK_ATTEMPT\"]\n");
-  EXPECT_EQ(client->Wait<std::string>(id, kLong).value(), "1\n") << "it still has its one attempt";
+  EXPECT_EQ(client->Wait<std::string>(id, kLong).value(), "1\n") << "the shutdown used no attempt";
 }
 
 TEST_F(ProgramsTest, AttemptIsOverWhenItsProgramIsAndNoneOutlivesItsWorker) {
