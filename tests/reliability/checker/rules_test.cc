@@ -104,11 +104,12 @@ TEST(UniqueTest, AReplacementIsTheOneThatRuns) {
       << "a worker had had it";
   const std::string kept = first + Second("conflict=replace", "task=T dup=true");
   EXPECT_THAT(Broken(kept + Given(60, 59, 5, "T", "pT")), ElementsAre("unique")) << "it waited, and was not replaced";
-  EXPECT_THAT(Broken(first + Given(20, 19, 5, "T", "pT") + Second("conflict=replace", "task=T dup=true")), IsEmpty());
+  EXPECT_THAT(Broken(first + Given(20, 19, 5, "T", "pT") + Second("conflict=replace", "task=T dup=true")),
+              ElementsAre("unique"));
   const std::string late = kConfig + Enqueued(10, 1, "T", "unique=k delay=70");
   EXPECT_THAT(Broken(late + Second("conflict=replace expire_time=70", "task=T dup=true") + Given(85, 84, 5, "T", "pT")),
-              IsEmpty())
-      << "it would have expired before its start";
+              ElementsAre("unique"))
+      << "a replacement that would expire first takes its own start";
   EXPECT_THAT(Broken(first + Second("conflict=debounce run_time=80 expire_time=70", "task=T dup=true") +
                      Given(60, 59, 5, "T", "pT")),
               IsEmpty())
