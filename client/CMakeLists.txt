@@ -10,7 +10,9 @@ penstock_library(penstock_client
   COLD    fake_bulk.cc fake_client.cc fake_queues.cc fake_schedules.cc fake_throttles.cc reset_settings.cc
   DEPENDS penstock_task_spec penstock_grpc
   PRIVATE_DEPENDS penstock_api_json penstock_crypto)
-penstock_public(client HEADERS client/client.h client/fake_client.h client/json.h client/outbox/enqueue.h client/trace_context.h)
+penstock_public(client
+  HEADERS client/client.h client/fake_client.h client/json.h client/outbox/enqueue.h client/trace_context.h
+          common/status_details.h)
 
 if(PENSTOCK_BUILD_PROGRAMS)
   add_subdirectory(cli)
