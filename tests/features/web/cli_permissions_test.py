@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Every CLI command works with only the permissions that docs/reference/cli.md lists for it."""
+"""Every CLI command works with only the permissions that docs/operations/access.md lists for it."""
 
 import os
 import pty
@@ -21,9 +21,9 @@ SECRET = "private-text"
 
 def documented_principals() -> dict[str, str]:
     """Maps each command to a principal that is named after its permissions."""
-    page = (Path(__file__).parents[3] / "docs/reference/cli.md").read_text()
+    page = (Path(__file__).parents[3] / "docs/operations/access.md").read_text()
     principals = {}
-    for row in page.split("| Permission | Commands |\n")[1].split("\n\n")[0].splitlines()[1:]:
+    for row in page.split("| Permission | Commands | SQS actions |\n")[1].split("\n\n")[0].splitlines()[1:]:
         permissions, commands = (re.findall("`(.*?)`", cell) for cell in row.split("|")[1:3])
         name = ("global." if "all queues" in row else "") + (".".join(permissions) or "none")
         principals |= dict.fromkeys(commands, name)
