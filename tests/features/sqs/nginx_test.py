@@ -39,9 +39,7 @@ http {{
   }}
 }}
 """
-[LOCATION] = re.findall(
-    r"```nginx\n(.*?)```", (HERE / "../../../docs/operations/sqs-endpoint.md").read_text(), re.DOTALL
-)
+[LOCATION] = re.findall(r"```nginx\n(.*?)```", (HERE / "../../../docs/guides/sqs.md").read_text(), re.DOTALL)
 
 
 class Nginx(SqsCase):
