@@ -177,7 +177,7 @@ class ThrottleRate(TypedDict, total=False):
 
 
 class CircuitBreaker(TypedDict, total=False):
-    """Stops dispatch while too many attempts fail: docs/guides/circuit-breakers.md. `{}` selects all defaults."""
+    """Stops dispatch while too many attempts fail: docs/guides/throttles.md. `{}` selects all defaults."""
 
     failure_percent: int
     window: int
