@@ -32,7 +32,11 @@ type Book struct{ Pages int }
 
 func TestTheReadmeHasTheseExamples(t *testing.T) {
 	var readme, source []byte
-	for _, page := range append(must(filepath.Glob("docs/*.md"))(t), "README.md") {
+	pages := append(must(filepath.Glob("docs/*.md"))(t), "README.md")
+	for _, guide := range []string{"cache", "migrate"} {
+		pages = append(pages, "../../docs/guides/"+guide+".md")
+	}
+	for _, page := range pages {
 		readme = append(readme, must(os.ReadFile(page))(t)...)
 	}
 	for _, file := range []string{"readme_test.go", "docs_test.go", "docs_workflows_test.go", "cache_test.go", "spool_test.go", "breaker_test.go", "outbox_test.go"} {

@@ -1,4 +1,4 @@
-"""Every Python example in README.md, docs/ and the migration guide runs, and prints what its comments say."""
+"""Every Python example in README.md, docs/ and the shared guides runs, and prints what its comments say."""
 
 from __future__ import annotations
 
@@ -13,9 +13,10 @@ from penstock.testing import TestBroker
 from worker_support import warnings_in
 
 ROOT = Path(__file__).parent.parent
+GUIDES = [ROOT.parents[1] / f"docs/guides/{name}.md" for name in ("cache", "migrate")]
 EXAMPLES = {
     page.name: re.findall(r"^```python\n(.*?)^```$", page.read_text(encoding="utf-8"), re.MULTILINE | re.DOTALL)
-    for page in [ROOT / "README.md", *sorted(ROOT.glob("docs/*.md")), ROOT.parents[1] / "docs/guides/migrate.md"]
+    for page in [ROOT / "README.md", *sorted(ROOT.glob("docs/*.md")), *GUIDES]
 }
 PAGES = [page for page, blocks in EXAMPLES.items() if blocks]
 

@@ -1,4 +1,4 @@
-// Every example of README.md, docs/ and the migration guide is checked by TypeScript, runs, and prints what it says.
+// Every example of README.md, docs/ and the shared guides is checked by TypeScript, runs, and prints what it says.
 import assert from 'node:assert/strict';
 import { execFile, spawn } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -30,7 +30,7 @@ await client.close();
 
 const pages = [
   'README.md',
-  '../../docs/guides/migrate.md',
+  ...['cache', 'migrate'].map((guide) => `../../docs/guides/${guide}.md`),
   ...readdirSync(join(root, 'docs')).map((page) => `docs/${page}`),
 ];
 const examples = pages.flatMap((page) => {
