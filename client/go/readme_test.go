@@ -33,7 +33,7 @@ type Book struct{ Pages int }
 func TestTheReadmeHasTheseExamples(t *testing.T) {
 	var readme, source []byte
 	pages := append(must(filepath.Glob("docs/*.md"))(t), "README.md")
-	for _, guide := range []string{"cache", "spool", "migrate"} {
+	for _, guide := range []string{"cache", "spool", "outbox", "migrate"} {
 		pages = append(pages, "../../docs/guides/"+guide+".md")
 	}
 	for _, page := range pages {

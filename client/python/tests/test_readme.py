@@ -13,7 +13,7 @@ from penstock.testing import TestBroker
 from worker_support import warnings_in
 
 ROOT = Path(__file__).parent.parent
-GUIDES = [ROOT.parents[1] / f"docs/guides/{name}.md" for name in ("cache", "spool", "migrate")]
+GUIDES = [ROOT.parents[1] / f"docs/guides/{name}.md" for name in ("cache", "spool", "outbox", "migrate")]
 EXAMPLES = {
     page.name: re.findall(r"^```python\n(.*?)^```$", page.read_text(encoding="utf-8"), re.MULTILINE | re.DOTALL)
     for page in [ROOT / "README.md", *sorted(ROOT.glob("docs/*.md")), *GUIDES]

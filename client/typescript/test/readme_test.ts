@@ -30,7 +30,7 @@ await client.close();
 
 const pages = [
   'README.md',
-  ...['cache', 'spool', 'migrate'].map((guide) => `../../docs/guides/${guide}.md`),
+  ...['cache', 'spool', 'outbox', 'migrate'].map((guide) => `../../docs/guides/${guide}.md`),
   ...readdirSync(join(root, 'docs')).map((page) => `docs/${page}`),
 ];
 const examples = pages.flatMap((page) => {

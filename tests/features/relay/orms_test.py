@@ -63,7 +63,7 @@ class Orms(RelayCase):
         cls.project = Path(cls.enterClassContext(tempfile.TemporaryDirectory(prefix="penstock_orms_")))
         cls.execute(LIBRARY / "check", "driver")
         cls.execute("npm", "install", "--prefix=.", "--no-audit", "--no-fund", "--ignore-scripts", *PACKAGES)
-        page = (LIBRARY / "docs/outbox.md").read_text()
+        page = (LIBRARY.parents[1] / "docs/guides/outbox.md").read_text()
         (cls.project / "recipes").mkdir()
         for name, code in re.findall(r"```typescript\n// (\S+)\n(.*?)```", page, re.DOTALL):
             (cls.project / "recipes" / name).write_text(code)
