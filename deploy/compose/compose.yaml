@@ -1,4 +1,4 @@
-# A broker, a worker, Prometheus and Grafana for local development. See docs/operations/docker-compose.md.
+# A broker, a worker, Prometheus and Grafana for local development. See docs/operations/docker.md.
 # There is no TLS or authentication, so every port is published on the loopback interface only.
 name: penstock
 

@@ -38,12 +38,11 @@ NOT_TYPED = {
     "api.md": {"sudo apt install": "needs root; deploy/test installs these packages"},
     "cluster-machines.md": {("deploy/", "export ", "penstock "): "needs several machines; cluster_machines does it"},
     "kubernetes.md": {("kubectl ", "helm ", "umask ", "openssl "): "needs Kubernetes; helm_install does it"},
-    "docker.md": {"docker ": "needs Docker; artifacts_image runs the image with runc"},
+    "docker.md": {("cd ", "docker "): "needs Docker; artifacts_image and monitoring_compose run the image with runc"},
     "backups.md": {"sudo ": "needs root and systemd"},
     "cluster.md": {("deploy/", "export ", "penstock "): "needs ports of its own; cluster_run_book and cluster_faults do it"},
     "partitions.md": {("deploy/", "export ", "penstock "): "needs ports of its own; cluster_partitions does it"},
     "performance.md": {("tests/bench/", "tests/cluster/"): "measurements of many minutes"},
-    "docker-compose.md": {("cd ", "docker "): "needs a Docker engine; monitoring_compose runs the services and the task"},
     "reliability.md": {"deploy/test": "starts other tests"},
     "cpp.md": {("cp -r client/examples/greetings", "cmake ", "greetings/build/", "kill $!"): "a build; install_consumer_test does it"},
 }

@@ -148,7 +148,7 @@ class Compose(unittest.TestCase):
 
         workers = [self.start_container("worker", address) for address in ADDRESSES["worker"]]
         self.assertFalse(self.passes_broker_check(workers[0]), "no broker runs in this container")
-        page = (ROOT / "docs/operations/docker-compose.md").read_text().replace("\\\n", "")
+        page = (ROOT / "docs/operations/docker.md").read_text().replace("\\\n", "")
         [example] = re.findall(r"^\$ docker compose exec broker (.+)", page, re.M)
         self.assertIn("/tmp/report.html", broker.run(*shlex.split(example)))
 
