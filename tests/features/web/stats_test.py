@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""docs/operations/statistics.md, with a real standalone broker."""
+"""docs/operations/monitoring.md, with a real standalone broker."""
 
 import json
 import signal

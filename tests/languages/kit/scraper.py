@@ -8,7 +8,7 @@ from pathlib import Path
 
 from kit.problem import LIMIT, Problem
 
-_MANUAL = Path(__file__).resolve().parents[3] / "docs/operations/worker-monitoring.md"
+_MANUAL = Path(__file__).resolve().parents[3] / "docs/operations/monitoring.md"
 _CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 _SAMPLE = re.compile(r'penstock_worker_(\w+)(?:\{type="([^"]+)"(?:,(?:outcome|le)="([^"]+)")?\})? (\S+)')
 _OUTCOMES = ("completed", "failed", "snoozed", "released", "cancelled", "lost")
