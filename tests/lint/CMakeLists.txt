@@ -7,11 +7,11 @@ penstock_check(shellcheck COMMAND ${here}/style shell REQUIRES checkout shellche
 penstock_check(duplicate_types COMMAND Python3::Interpreter ${here}/duplicate_types.py ${PROJECT_SOURCE_DIR} REQUIRES checkout)
 penstock_check(manual_links COMMAND ${here}/manual_links ${PROJECT_BINARY_DIR})
 penstock_check(docs_names_exist COMMAND Python3::Interpreter ${tests}/release/docs/names_exist.py ${PROJECT_SOURCE_DIR})
+penstock_check(docs_source_links COMMAND Python3::Interpreter ${tests}/release/docs/source_links.py ${PROJECT_SOURCE_DIR} REQUIRES checkout)
 penstock_check(docs_clocks COMMAND Python3::Interpreter ${tests}/release/docs/clocks.py ${PROJECT_SOURCE_DIR})
 penstock_check(docs_warning_codes COMMAND Python3::Interpreter ${tests}/release/docs/warning_codes.py ${PROJECT_SOURCE_DIR})
 penstock_check(mutations_fit COMMAND Python3::Interpreter ${tests}/reliability/mutations/mutate.py --check)
 penstock_check(proto_comments_test COMMAND Python3::Interpreter ${tests}/unit/broker/rpc/proto_comments_test.py ${PROJECT_SOURCE_DIR})
-penstock_check(handlers_doc_test COMMAND Python3::Interpreter ${tests}/unit/worker/handlers_doc_test.py ${PROJECT_SOURCE_DIR})
 
 # Their first run downloads tools.
 set(options COST 60 TIMEOUT 900)

@@ -117,4 +117,5 @@ def main():
     sys.exit(1 if wrong or rows < 50 else 0)
 
 
-main()
+if __name__ == "__main__":
+    main()
