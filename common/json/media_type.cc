@@ -26,4 +26,16 @@ bool IsTextMediaType(std::string_view content_type) {
   return absl::StartsWithIgnoreCase(WithoutParameters(content_type), "text/") && !IsJsonMediaType(content_type);
 }
 
+bool IsProtobufMediaType(std::string_view content_type) {
+  const absl::string_view type = WithoutParameters(content_type);
+  return absl::EndsWithIgnoreCase(type, "protobuf") || absl::EndsWithIgnoreCase(type, "+proto") ||
+         absl::EndsWithIgnoreCase(type, "/proto");
+}
+
+bool IsBinaryEncoding(std::string_view content_type) {
+  const absl::string_view type = WithoutParameters(content_type);
+  return IsProtobufMediaType(content_type) || absl::EndsWithIgnoreCase(type, "msgpack") ||
+         absl::EndsWithIgnoreCase(type, "cbor") || absl::EndsWithIgnoreCase(type, "avro");
+}
+
 }  // namespace penstock::api_json

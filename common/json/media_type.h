@@ -15,6 +15,10 @@ bool IsJsonMediaType(std::string_view content_type);
 bool MentionsJson(std::string_view content_type);
 // Whether the content type is text/* and does not declare JSON.
 bool IsTextMediaType(std::string_view content_type);
+// Whether the subtype is proto, or ends in protobuf or +proto.
+bool IsProtobufMediaType(std::string_view content_type);
+// Whether the content type declares Protobuf, MessagePack, CBOR or Avro, whose bytes may happen to be valid JSON.
+bool IsBinaryEncoding(std::string_view content_type);
 
 }  // namespace penstock::api_json
 

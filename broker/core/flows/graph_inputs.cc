@@ -7,6 +7,7 @@
 #include "broker/core/flows/input_fields.h"
 #include "broker/core/flows/json_values.h"
 #include "broker/core/flows/views.h"
+#include "common/json/media_type.h"
 #include "common/json/syntax.h"
 #include "common/unavailable_result.h"
 #include "common/workflow_sources.h"
@@ -67,6 +68,19 @@ std::string SourceName(const std::string& source) {
   return source.starts_with('$') ? source : "the result of step " + source;
 }
 
+absl::StatusOr<std::string_view> FindInputField(const Flow& flow, std::string_view source, InputFields* fields) {
+  const std::string& content_type = flow.definition->spec.content_type();
+  if (!api_json::IsBinaryEncoding(content_type)) return fields->Find(source);
+  return absl::InvalidArgumentError(
+      fmt::format("cannot read {}: $input is {}; pass a JSON object", Abbreviate(source), content_type));
+}
+
+// Whether a step's own content type would label JSON as a binary encoding, or the reverse.
+bool WouldMislabel(std::string_view step_type, std::string_view source_type) {
+  return (api_json::IsBinaryEncoding(step_type) && api_json::IsJsonMediaType(source_type)) ||
+         (api_json::IsJsonMediaType(step_type) && api_json::IsBinaryEncoding(source_type));
+}
+
 }  // namespace
 
 const StepRecord* FirstFailure(const Flow& flow) {
@@ -106,7 +120,8 @@ absl::StatusOr<v1::StepValue> ReadSource(Env& env, const Flow& flow, const std::
   } else if (workflow_sources::IsInputField(source)) {
     const std::string& input = flow.definition->spec.payload();
     env.Spend(0, input.size());
-    ASSIGN_OR_RETURN(*value.mutable_data(), InputFields(input).Find(source));
+    InputFields fields(input);
+    ASSIGN_OR_RETURN(*value.mutable_data(), FindInputField(flow, source, &fields));
   } else if (source == kErrorSource) {
     value.set_data(ErrorAsJson(FirstFailure(flow)));
   } else if (const StepRecord& step = flow.journal.steps(flow.definition->graph->numbers.at(source));
@@ -155,7 +170,7 @@ absl::Status StepInput::Read(Env& env, const Flow& flow) {
       }
       v1::StepValue value;
       if (workflow_sources::IsInputField(source)) {
-        ASSIGN_OR_RETURN(*value.mutable_data(), input_fields.Find(source));
+        ASSIGN_OR_RETURN(*value.mutable_data(), FindInputField(flow, source, &input_fields));
       } else {
         ASSIGN_OR_RETURN(value, ReadSource(env, flow, source, max_bytes_));
       }
@@ -172,7 +187,8 @@ absl::Status StepInput::Read(Env& env, const Flow& flow) {
     pieces_.push_back(std::move(*value.mutable_data()));
     content_type = value.content_type();
   }
-  if (spec_.content_type().empty()) spec_.set_content_type(content_type);
+  if (spec_.content_type().empty() || WouldMislabel(spec_.content_type(), content_type))
+    spec_.set_content_type(content_type);
   return absl::OkStatus();
 }
 

@@ -11,6 +11,7 @@
 #include "broker/core/flows/signals.h"
 #include "broker/core/flows/step_warnings.h"
 #include "broker/core/flows/views.h"
+#include "common/json/media_type.h"
 #include "fmt/format.h"
 
 namespace penstock::broker::flows {
@@ -123,6 +124,9 @@ class GraphPass {
     const CoreOptions& options = env_.context.options;
     ASSIGN_OR_RETURN(v1::StepValue items, ReadSource(env_, *flow_, node.for_each(),
                                                      std::max(options.max_payload_bytes, options.max_result_bytes)));
+    if (api_json::IsBinaryEncoding(items.content_type()))
+      return absl::InvalidArgumentError(
+          fmt::format("for_each needs a JSON array, but {} gave {}", node.for_each(), items.content_type()));
     // Go writes an empty slice as null.
     if (items.data() == "null") items.set_data("[]");
     if (!IsJson(items.data(), '['))

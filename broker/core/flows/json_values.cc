@@ -3,6 +3,7 @@
 #include "common/json/media_type.h"
 #include "common/json/syntax.h"
 #include "common/utf8.h"
+#include "fmt/format.h"
 
 namespace penstock::broker::flows {
 
@@ -15,6 +16,10 @@ absl::Status AppendAsJson(std::string_view data, std::string_view content_type, 
   const bool text = api_json::IsTextMediaType(content_type);
   if (data.empty() && !text) {
     *out += "null";
+  } else if (api_json::IsBinaryEncoding(content_type)) {
+    return absl::InvalidArgumentError(fmt::format(
+        "it is {}, which cannot be part of a JSON value; encode it as JSON, or pass a single result with `input`",
+        content_type));
   } else if (!text && IsJson(data)) {
     *out += api_json::Trim(data);
   } else if (api_json::IsJsonMediaType(content_type)) {

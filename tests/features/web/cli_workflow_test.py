@@ -63,6 +63,48 @@ class Basics(WorkflowCase):
         self.assertNotIn("BLOCKED", self.cli("queue", "list")[0])
 
 
+class ContentTypes(WorkflowCase):
+    PROTOBUF = "application/x-protobuf"
+
+    def first_step(self, step: str, data: str, content_type: str) -> Any:
+        self.write(f"a: {{type: t, {step}}}", "hold: {signal: never}")
+        workflow = self.start(data, "--content-type", content_type)
+        until(lambda: self.steps(workflow)["a"]["state"] != "STEP_STATE_PENDING")
+        return workflow, self.steps(workflow)["a"]
+
+    def test_binary_encodings_are_not_read_as_json_or_text(self) -> None:
+        # Each Protobuf message here has one string field. The first two bytes are its tag and length.
+        for step, data, content_type in (
+            ("inputs: {x: $input}", "\n\x03ada", self.PROTOBUF),
+            ("inputs: {x: $input}", "1", "application/vnd.msgpack"),  # the number 49
+            ("for_each: $input", "\n\t[1,2,3,4]", "Application/Protobuf; proto=Name"),
+            ("input: $input.id", '\n\t{"id":12}', self.PROTOBUF),
+            ("inputs: {x: $input.id}", '\n\t{"id":12}', self.PROTOBUF),
+        ):
+            with self.subTest(step=step, content_type=content_type):
+                _, found = self.first_step(step, data, content_type)
+                self.assertEqual(found["state"], "STEP_STATE_FAILED")
+                self.assertIn(content_type, found["error"]["message"])
+
+    def test_protobuf_results_of_a_fan_out_are_not_joined_as_text(self) -> None:
+        self.write("a: {type: t, for_each: $input}", "b: {type: t, input: a}")
+        workflow = self.start("[1]")
+        self.b.finish(self.queue, {"completed": {"result": b64("\n\x03ada"), "contentType": self.PROTOBUF}})
+        until(lambda: self.steps(workflow)["b"]["state"] != "STEP_STATE_PENDING")
+        self.assertIn(f"result 0 of step a: it is {self.PROTOBUF}", str(self.steps(workflow)["b"]))
+
+    def test_a_step_does_not_mislabel_its_source(self) -> None:
+        for step, source_type, expected in (
+            (f"for_each: $input, content_type: {self.PROTOBUF}", "application/json", "application/json"),
+            ("input: $input, content_type: application/json", self.PROTOBUF, self.PROTOBUF),
+            (f"input: $input, content_type: {self.PROTOBUF}", "application/octet-stream", self.PROTOBUF),
+        ):
+            with self.subTest(step=step):
+                workflow, _ = self.first_step(step, "[100000017]", source_type)
+                (child,) = self.names("task", "list", "--parent", workflow)
+                self.assertEqual(self.cli_json("task", "get", child)["spec"]["content_type"], expected)
+
+
 class Commands(WorkflowCase):
     @slow
     def test_wait_reports_the_reason_and_prints_the_result(self) -> None:
