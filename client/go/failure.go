@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"runtime"
 	"runtime/debug"
 	"slices"
 
@@ -22,6 +23,14 @@ type panicError struct {
 
 func (e *panicError) Error() string { return e.message }
 
+// A thrownError is a panic with an error, as from a Must helper. The error still decides the task's outcome.
+type thrownError struct {
+	*panicError
+	thrown error
+}
+
+func (e *thrownError) Unwrap() []error { return []error{e.panicError, e.thrown} }
+
 // errGoexit is what runtime.Goexit in a handler becomes.
 var errGoexit = &panicError{message: "the handler ended its goroutine without returning (runtime.Goexit)"}
 
@@ -29,7 +38,11 @@ var errGoexit = &panicError{message: "the handler ended its goroutine without re
 func protect(call func() error) (err error) {
 	defer func() {
 		if thrown := recover(); thrown != nil {
-			err = &panicError{panicText(thrown), string(debug.Stack())}
+			panicked := &panicError{panicText(thrown), string(debug.Stack())}
+			err = panicked
+			if cause, ok := thrown.(error); ok && !wrapsEndlessly(cause, 0) && findError[runtime.Error](cause) == nil {
+				err = &thrownError{panicked, cause}
+			}
 		}
 	}()
 	return call()
@@ -89,7 +102,7 @@ func typeOf(err error) string {
 	for ; err != nil; err = errors.Unwrap(err) {
 		switch name := errstate.TypeOf(err); name {
 		case "*errors.errorString", "*fmt.wrapError", "*fmt.wrapErrors", "*errors.joinError", "*penstock.decision":
-		case "*penstock.panicError":
+		case "*penstock.panicError", "*penstock.thrownError":
 			return "panic"
 		default:
 			return name

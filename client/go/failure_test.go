@@ -137,3 +137,26 @@ func TestTheFirstSignalDoesNotExitAWorkerThatAlreadyDrains(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+func TestPanickingWithAnErrorKeepsItsOutcome(t *testing.T) {
+	queue := penstocktest.NewQueue(t, penstocktest.QueueOptions{Inline: true})
+	worker := penstock.NewWorker(penstock.WorkerOptions{Queues: []string{"q"}, Logger: slog.New(slog.DiscardHandler)})
+	runs := 0
+	body := func(context.Context) (none, error) {
+		runs++
+		panic(fmt.Errorf("must: %w", penstock.Reject(errors.New("no such user"))))
+	}
+	penstock.Handle(worker, "plain", func(ctx context.Context, _ *penstock.Task, _ none) (none, error) { return body(ctx) })
+	penstock.Handle(worker, "step", func(ctx context.Context, _ *penstock.Task, _ none) (none, error) {
+		return penstock.Step(ctx, "load", body, penstock.RunOptions{MaxAttempts: 2})
+	})
+	queue.Work(worker)
+	for _, taskType := range []string{"plain", "step"} {
+		runs = 0
+		id := must(queue.Client().EnqueueMany(t.Context(), []penstock.NewTask{{Queue: "q", Type: taskType}}))(t)[0].ID
+		ended := must(queue.Client().Get(t.Context(), id))(t)
+		if got := fmt.Sprint(ended.DeadReason, " ", runs); got != "rejected 1" {
+			t.Errorf("%s: got %q, %v", taskType, got, ended.LastError())
+		}
+	}
+}

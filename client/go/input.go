@@ -51,7 +51,7 @@ func inspect[T any](payload Payload) (found exactjson.Findings) {
 	if of := reflect.TypeFor[T](); of.Kind() != reflect.Pointer || !of.Implements(reflect.TypeFor[proto.Message]()) {
 		return exactjson.Inspect(payload.Bytes, of)
 	}
-	if declaresJSON(payload.ContentType) { // binary fields have numbers, which survive a rename
+	if isJSON(payload) { // binary fields have numbers, which survive a rename
 		value := any(*new(T)).(proto.Message)
 		if err := protojson.Unmarshal(payload.Bytes, value.ProtoReflect().Type().New().Interface()); err != nil {
 			_, name, _ := strings.Cut(err.Error(), "unknown field ")

@@ -2,9 +2,11 @@ package penstock
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/encoding/protojson"
@@ -116,7 +118,7 @@ func decodeInto(payload Payload, into any) error {
 		}
 		return fmt.Errorf("is empty; expected JSON for %v", reflect.TypeOf(into).Elem())
 	}
-	if declaresProtobuf(payload.ContentType) {
+	if declaresBinary(payload.ContentType) {
 		return fmt.Errorf("is not valid JSON for %v%s", reflect.TypeOf(into).Elem(), whatItIs(payload, jsonType))
 	}
 	if err := exactjson.Unmarshal(payload.Bytes, into); err != nil {
@@ -128,13 +130,25 @@ func decodeInto(payload Payload, into any) error {
 // decodeMessage follows the content type, because many JSON values and texts are also valid Protobuf.
 func decodeMessage(payload Payload, into proto.Message) error {
 	switch {
-	case len(payload.Bytes) == 0:
-	case declaresJSON(payload.ContentType):
-		return protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(payload.Bytes, into)
-	case strings.HasPrefix(mediaType(payload.ContentType), "text/"):
+	case len(payload.Bytes) == 0 || declaresProtobuf(payload.ContentType):
+		return proto.Unmarshal(payload.Bytes, into)
+	case declaresBinary(payload.ContentType):
 		return errors.New("expected Protobuf or JSON")
+	case isJSON(payload):
+		return protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(payload.Bytes, into)
 	}
-	return proto.Unmarshal(payload.Bytes, into)
+	err := proto.Unmarshal(payload.Bytes, into)
+	if err == nil && len(into.ProtoReflect().GetUnknown()) == 0 {
+		return nil
+	}
+	if declaresJSON(payload.ContentType) || strings.HasPrefix(mediaType(payload.ContentType), "text/") || json.Valid(payload.Bytes) {
+		return errors.New("expected Protobuf, or valid JSON with the content type application/json")
+	}
+	return err
+}
+
+func isJSON(payload Payload) bool {
+	return declaresJSON(payload.ContentType) && json.Valid(payload.Bytes)
 }
 
 func mediaType(contentType string) string {
@@ -143,12 +157,21 @@ func mediaType(contentType string) string {
 }
 
 func declaresJSON(contentType string) bool {
-	name := mediaType(contentType)
-	return strings.HasSuffix(name, "/json") || strings.HasSuffix(name, "+json")
+	return hasTypeSuffix(contentType, "/json", "+json")
 }
 
 func declaresProtobuf(contentType string) bool {
-	return contentType != jsonType && strings.HasSuffix(mediaType(contentType), "protobuf")
+	return contentType == protobufType || hasTypeSuffix(contentType, "protobuf", "+proto", "/proto")
+}
+
+// declaresBinary recognizes encodings whose bytes may happen to be valid JSON.
+func declaresBinary(contentType string) bool {
+	return contentType != jsonType && (declaresProtobuf(contentType) || hasTypeSuffix(contentType, "msgpack", "cbor", "avro"))
+}
+
+func hasTypeSuffix(contentType string, suffixes ...string) bool {
+	name := mediaType(contentType)
+	return slices.ContainsFunc(suffixes, func(suffix string) bool { return strings.HasSuffix(name, suffix) })
 }
 
 // needsUnavailable reports whether a result is unavailable and the caller wants its value.

@@ -46,14 +46,18 @@ type stepFailure struct {
 	released <-chan struct{} // after a timeout, closed when the next attempt may start
 }
 
+// cause is the error that the body returned or panicked with.
+func (f *stepFailure) cause() error {
+	if thrown, ok := f.thrown.(error); ok {
+		return thrown
+	}
+	return f.err
+}
+
 func (f *stepFailure) encode(run *pb.ApplyStepRequest_Run, worker *Worker) error {
 	limit := failureBytesMax
 	worker.tell(func(core *session.Core) { limit = min(limit, core.ResultLimit()/2) })
-	stored := f.err
-	if thrown, ok := f.thrown.(error); ok {
-		stored = thrown
-	}
-	f.State, f.Panicked = errstate.Capture(stored, limit), f.thrown != nil
+	f.State, f.Panicked = errstate.Capture(f.cause(), limit), f.thrown != nil
 	f.inexact, _ = f.Restore()
 	text, _ := errorText(f.err)
 	run.Error = &pb.TaskError{Type: "error", Message: session.Abridge(text)}

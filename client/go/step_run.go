@@ -131,7 +131,7 @@ func (s stepScope) runAttempts(ctx context.Context, body stepBody, options RunOp
 		default:
 			if ctx.Err() != nil {
 				failure.CancelledAfter = time.Since(s.task.context().start.Time)
-			} else if run.RetryPolicy = policyFor(failure.err, policy); run.RetryPolicy != nil {
+			} else if run.RetryPolicy = policyFor(failure.cause(), policy); run.RetryPolicy != nil {
 				run.Attempt, failure.Retried = step.GetAttempts()+1, true
 			}
 			err = failure.encode(run, s.task.worker)

@@ -54,6 +54,15 @@ func TestPayloadsAreDecodedByContentTypeAndCheckedForUnknownFields(t *testing.T)
 		{"message", json, "100000017", "", "^dead"},
 		{"wrapper", "Application/JSON; charset=utf-8", "100000017", "", "^completed 100000017"},
 		{"wrapper", "text/plain", "100000017", "", "^dead"},
+		{"wrapper", "", "100000017", "", "^dead.*content type"},
+		{"wrapper", "application/octet-stream", "100000017", "", "^dead"},
+		{"wrapper", "", "\x08\x07\x10\x01", "", "^completed 7"},
+		{"wrapper", json, "\x08\x07", "", "^completed 7"},
+		{"wrapper", "text/plain", "\x08\x07", "", "^completed 7"},
+		{"wrapper", json, "\x10\x07", "", "^dead"},
+		{"wrapper", "application/msgpack", "\x08\x07", "", "^dead"},
+		{"number", "application/grpc+proto", "81", "", "^dead"},
+		{"number", "application/cbor", "1", "", "^dead"},
 		{"number", "application/x-protobuf", "81", "", "^dead"},
 	} {
 		book, queue := &logBook{}, penstocktest.NewQueue(t, penstocktest.QueueOptions{Inline: true})
