@@ -6,9 +6,11 @@ import asyncio
 import datetime
 from collections import OrderedDict
 from dataclasses import dataclass
-from typing import Any
+from typing import Annotated, Any
 
+import pydantic
 import pytest
+from google.protobuf.struct_pb2 import Struct
 
 import penstock
 from penstock import Fetched, NewTask, errors
@@ -90,6 +92,45 @@ def test_nested_dicts_and_sets_are_sorted_unless_they_are_ordered(keys: str, ids
             b'{"extra":[["x",0,8],{"z":1,"y":1}],'
             b'"query":{"columns":{"z":"2030-05-01","y":"2030-05-01"},"filters":[{"a":1,"b":1}],"ids":[0,8]}}'
         )
+
+
+class Filter(pydantic.BaseModel):
+    ids: set[int] = pydantic.Field(alias="IDs")
+    groups: dict[int, list[frozenset[int]]]
+    order: list[int]
+
+
+def cached_payload(payload: Any) -> bytes:
+    return task_pb.TaskSpec.FromString(NewTask("reports", "t", payload, cache={"ttl": 1}).write()).payload
+
+
+@pytest.mark.parametrize("ids", [[0, 8], [8, 0]])
+def test_sets_in_models_are_sorted(ids: list[int]) -> None:
+    model = Filter(IDs=set(ids), groups={1: [frozenset(ids)]}, order=[2, 1])
+    assert cached_payload(model) == b'{"IDs":[0,8],"groups":{"1":[[0,8]]},"order":[2,1]}'
+
+
+@pytest.mark.parametrize("ids", [[0, 8], [8, 0]])
+def test_sets_of_sets_are_sorted(ids: list[int]) -> None:
+    assert cached_payload({frozenset(ids), frozenset([4])}) == b"[[0,8],[4]]"
+
+
+def test_a_serializer_keeps_the_order_that_it_needs() -> None:
+    class Counted(pydantic.BaseModel):
+        ids: Annotated[
+            set[int],
+            pydantic.PlainSerializer(lambda ids: [len(ids), *ids]),
+            pydantic.BeforeValidator(lambda ids: ids[1:] if isinstance(ids, list) else ids),
+        ]
+
+    assert cached_payload(Counted(ids={0})) == b'{"ids":[1,0]}'
+
+
+def test_the_order_of_a_protobuf_map_does_not_change_the_key() -> None:
+    forward, backward = Struct(), Struct()
+    forward.update({str(key): 1 for key in range(100)})
+    backward.update({str(key): 1 for key in reversed(range(100))})
+    assert cached_payload(forward) == cached_payload(backward)
 
 
 @reports.task("cache.table", cache={"ttl": 3600})

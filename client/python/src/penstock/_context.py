@@ -252,7 +252,7 @@ class Context:
     def read_checkpoint(self, type: Any = Any, default: Any = None) -> Any:
         """The same as the value that was saved, or the default if there is none."""
         data = self.checkpoint
-        return _payload.decode(data, _payload.JSON, type, "checkpoint") if data else default
+        return _payload.decode_checkpoint(data, type) if data else default
 
     def save_checkpoint(self, value: Any) -> None:
         """Keeps how far the task is for its next attempt, whatever ends this one: bytes, or what JSON can hold.

@@ -7,8 +7,9 @@ import sys
 from contextlib import suppress
 from typing import Any
 
-from google.protobuf.message import DecodeError, Message
+from google.protobuf.message import Message
 
+from penstock._codecs import protobuf
 from penstock._codecs.base import Codec
 from penstock._codecs.resolve import codec_for
 from penstock._codecs.untyped import dumps, to_plain
@@ -19,13 +20,17 @@ PROTOBUF = "application/x-protobuf"
 BYTES = "application/octet-stream"
 UNAVAILABLE = "application/vnd.penstock.unavailable"  # the task completed, but its result was lost
 BINARY = (bytes, bytearray, memoryview, Message)
+_PROTOBUF_SUFFIXES = ("protobuf", "+proto", "/proto")
+_BINARY_SUFFIXES = (*_PROTOBUF_SUFFIXES, "msgpack", "cbor", "avro")
 
 
 def encode(value: Any, what: str = "payload") -> tuple[bytes, str]:
     """The bytes, and their content type."""
     if type(value) is dict or not isinstance(value, BINARY):
         return dumps(value, what), JSON
-    return (value.SerializeToString(), PROTOBUF) if isinstance(value, Message) else (bytes(value), BYTES)
+    if isinstance(value, Message):  # cache keys and the fingerprints of maps are hashes of these bytes
+        return value.SerializeToString(deterministic=True), PROTOBUF
+    return bytes(value), BYTES
 
 
 def copy_json(value: Any, *, cached: bool) -> Any:
@@ -43,10 +48,7 @@ def decode(data: bytes, content_type: str, wanted: Any = Any, what: str = "paylo
     if wanted is bytes:
         return data
     if isinstance(wanted, type) and issubclass(wanted, Message):
-        try:
-            return wanted.FromString(data)
-        except DecodeError:
-            raise PayloadError(f"{what} is not a {wanted.DESCRIPTOR.full_name}", field=what) from None
+        return _decode_message(data, content_type, wanted, what)
     if content_type != JSON and not _is_json(content_type) and _is_json(content_type.lower()):
         # Handlers rely on receiving data of a type such as Application/JSON raw if it cannot be decoded.
         with suppress(PayloadError):
@@ -57,6 +59,7 @@ def decode(data: bytes, content_type: str, wanted: Any = Any, what: str = "paylo
         if _is_json(content_type):
             return decode_json(data, what)
         return data.decode(errors="replace") if content_type.startswith("text/") else data
+    reject_binary_encoding(data, content_type, what)
     if wanted is str and data and not _is_json(content_type):
         try:
             return data.decode()
@@ -66,6 +69,46 @@ def decode(data: bytes, content_type: str, wanted: Any = Any, what: str = "paylo
     if content_type == BYTES and codec.matches(data) and not codec.matches([]):  # such as `bytes | None`
         return data
     return codec.decode(decode_json(data, what) if data else None, what)
+
+
+def reject_binary_encoding(data: bytes, content_type: str, what: str) -> None:
+    """The bytes of such an encoding may happen to be valid JSON or text."""
+    if content_type != JSON and data and _media_type(content_type).endswith(_BINARY_SUFFIXES):
+        raise PayloadError(f"{what} is {content_type}; expected JSON or text", field=what)
+
+
+def _decode_message(data: bytes, content_type: str, kind: type[Message], what: str) -> Message:
+    media_type = _media_type(content_type)
+    declared = not data or media_type.endswith(_PROTOBUF_SUFFIXES)
+    if not declared and media_type.endswith(_BINARY_SUFFIXES):
+        raise protobuf.mismatch(kind, what, f"it is {content_type}")
+    if _is_json(media_type) and _parses_as_json(data):
+        return protobuf.from_json(decode_json(data), kind, what)
+    message = protobuf.from_binary(data, kind)
+    if message is not None and (declared or not protobuf.has_unknown_fields(message)):
+        return message
+    # Many JSON values and texts also parse as a message with only unknown fields.
+    if message is None or _is_json(media_type) or media_type.startswith("text/") or _parses_as_json(data):
+        raise protobuf.mismatch(kind, what, f"expected Protobuf, or valid JSON with the content type {JSON}")
+    return message
+
+
+def _parses_as_json(data: bytes) -> bool:
+    try:
+        decode_json(data)
+    except PayloadError:
+        return False
+    return True
+
+
+def _media_type(content_type: str) -> str:
+    return content_type.partition(";")[0].strip().lower()
+
+
+def decode_checkpoint(data: bytes, wanted: Any) -> Any:
+    """A checkpoint has no content type, so it is read as `encode` writes the wanted type."""
+    is_message = isinstance(wanted, type) and issubclass(wanted, Message)
+    return decode(data, PROTOBUF if is_message else JSON, wanted, "checkpoint")
 
 
 def decode_result(task_id: str, data: bytes, content_type: str, wanted: Any) -> Any:

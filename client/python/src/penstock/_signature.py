@@ -230,6 +230,7 @@ class Signature(ReturnType):
         """Returns the positional and keyword arguments. Raises PayloadError if the payload does not match."""
         if not self.fields:
             return (self._read_payload(data, content_type),) if self.parameters else (), {}
+        _payload.reject_binary_encoding(data, content_type, "payload")
         value = _payload.decode_json(data) if data else None
         if not isinstance(value, dict):
             value = {} if value is None else reject("payload", "must be an object with the handler's parameters")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import inspect
 from typing import Any, get_origin
 
@@ -10,6 +11,7 @@ import pydantic_core
 
 from penstock._codecs.base import Codec, equal, reject, require_same
 from penstock._codecs.pydantic_hazards import compare
+from penstock._codecs.pydantic_sets import sort_sets
 from penstock._codecs.untyped import to_plain
 from penstock._payload import decode_json
 from penstock.errors import PayloadError
@@ -57,10 +59,19 @@ class Pydantic(Codec):
                 received = self._validate(data, place)
                 if not (self._is_model and _same_model(value, received)):
                     require_same(value, received, place, _REMEDY)
-                return decode_json(data)
+                return self._with_sorted_sets(value, data, received)
             except PayloadError as error:
                 errors.append(error)
         raise errors[-1]
+
+    def _with_sorted_sets(self, value: Any, data: bytes, received: Any) -> Any:
+        plain = decode_json(data)
+        if b"[" not in data or not sort_sets(value, plain):
+            return plain
+        with contextlib.suppress(PayloadError):  # a custom serializer may give the order a meaning
+            if equal(received, self._validate(pydantic_core.to_json(plain), "")):
+                return plain
+        return decode_json(data)
 
     def decode(self, value: Any, place: str) -> Any:
         # Strict models accept a date as a string only from JSON text.

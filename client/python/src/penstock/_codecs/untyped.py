@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import datetime
 import enum
@@ -84,7 +85,16 @@ def to_list(items: Iterable[Any]) -> list[Any]:
     """Sorts a set, whose order would otherwise vary between processes and change the cache key."""
     if not isinstance(items, set | frozenset):
         return list(items)
-    return sorted(items) if set(map(type, items)) in ({int}, {str}) else sorted(items, key=repr)
+    return sorted(items) if set(map(type, items)) in ({int}, {str}) else sorted(items, key=_sort_key)
+
+
+def _sort_key(item: Any) -> str:
+    """The repr of a nested set, or one with an address, differs between equal values."""
+    text = repr(item)
+    if "frozenset(" in text or " at 0x" in text:
+        with contextlib.suppress(TypeError):  # the item's codec decides whether it can be encoded
+            return repr(to_plain(item, "", sort=True))
+    return text
 
 
 def key_text(key: Any, place: str) -> str:
