@@ -1,6 +1,7 @@
 // How values become the bytes of payloads and results, and values again.
 import { isUtf8 } from 'node:buffer';
 import { types } from 'node:util';
+import { declaresJson, decodeWith, encodeWith } from './codecs';
 import { invalidField, PenstockError, shown } from './errors';
 import { brand } from './identity';
 import { fromJson } from './json/decode';
@@ -13,6 +14,9 @@ export interface Codec<T = unknown> {
   contentType: string;
   encode(value: T): Uint8Array;
   decode(bytes: Uint8Array): T;
+  /** Converts parsed data whose content type declares JSON, such as an item of a graph's fan-out. */
+  // eslint-disable-next-line @typescript-eslint/no-explicit-any
+  fromJson?(value: any): T;
 }
 
 // eslint-disable-next-line @typescript-eslint/no-explicit-any
@@ -40,12 +44,11 @@ export interface Encoded {
 }
 
 const json = 'application/json';
-const declaresJson = /^[^;]*[/+]json\s*(;|$)/i;
 // Handlers also rely on receiving types such as application/json-rpc decoded.
 const jsonVariant = /^application\/([^;]*\+)?json\b/;
 
 export function encodeValue(value: unknown, codec: AnyCodec | undefined, field: string, sortKeys = false): Encoded {
-  if (codec !== undefined) return { bytes: codec.encode(value), contentType: codec.contentType };
+  if (codec !== undefined) return { bytes: encodeWith(codec, value, sortKeys), contentType: codec.contentType };
   if (value === undefined) return { bytes: undefined, contentType: undefined };
   if (value instanceof Raw) return value;
   if (ArrayBuffer.isView(value) && types.isUint8Array(value))
@@ -60,7 +63,7 @@ export function decodeValue(
   codec: AnyCodec | undefined,
   field = 'payload',
 ): unknown {
-  if (codec !== undefined) return codec.decode(bytes);
+  if (codec !== undefined) return decodeWith(codec, bytes, contentType, field);
   const otherType = contentType !== json && contentType !== '' && !jsonVariant.test(contentType);
   if (otherType && !declaresJson.test(contentType)) return rawValue(bytes, contentType);
   if (bytes.length === 0) return undefined;

@@ -4,6 +4,7 @@ import { encodeValue } from '../payload';
 import { toDelay } from '../span';
 import { ChildFailed, Suspended } from '../steps/errors';
 import type { Writer } from '../wire';
+import { decisionIn } from './decisions';
 import {
   baseTypesOf,
   exceedsFollowUpLimit,
@@ -113,10 +114,17 @@ function writeThrown(w: Writer, task: TaskContext, thrown: unknown, limits: Limi
     return { kind: outcomeOther };
   }
   const rejection = task.scheduler?.failures.rejectionFor(thrown);
-  if (isInstance(thrown, Suspended)) {
-    encodeTaskOutcome(w, { snoozed: { steps: thrown.steps } });
+  if (decision instanceof Suspended) {
+    encodeTaskOutcome(w, { snoozed: { steps: decision.steps } });
   } else if (decision instanceof ChildFailed) {
-    return writeFailed(w, task, decision, { reject: true, childFailed: true }, limits, rejection);
+    return writeFailed(
+      w,
+      task,
+      isInstance(thrown, AggregateError) ? decision : thrown,
+      { reject: true, childFailed: true },
+      limits,
+      rejection,
+    );
   } else if (rejection !== undefined) {
     return writeFailed(w, task, thrown, { reject: true }, limits, rejection);
   } else if (decision instanceof Release) {
@@ -130,15 +138,6 @@ function writeThrown(w: Writer, task: TaskContext, thrown: unknown, limits: Limi
     return writeFailed(w, task, thrown, { reject: decision !== undefined || exceedsFollowUpLimit(thrown) }, limits);
   }
   return { kind: outcomeOther };
-}
-
-/** The outcome that a handler asked for. An AggregateError asks for one if all of its errors ask for the same kind. */
-function decisionIn(thrown: unknown): unknown {
-  const errors: unknown[] = isInstance(thrown, AggregateError) ? thrown.errors : [thrown];
-  const agree = [Release, Snooze, RetryError, RejectError].some((type) =>
-    errors.every((each) => isInstance<Error>(each, type)),
-  );
-  return agree ? errors[0] : undefined;
 }
 
 function writeFailed(
