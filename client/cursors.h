@@ -1,7 +1,7 @@
 #ifndef PENSTOCK_CLIENT_CURSORS_H_
 #define PENSTOCK_CLIENT_CURSORS_H_
 
-// Source cursors, for exactly-once enqueueing from an external source. See docs/guides/source-cursors.md.
+// Source cursors, for exactly-once enqueueing from an external source. See docs/guides/sources.md.
 
 #include <cstdint>
 #include <optional>

@@ -25,7 +25,7 @@ struct ThrottleRate {
   uint32_t burst = 0;
 };
 
-// Stops dispatch while too many attempts fail. See docs/guides/circuit-breakers.md.
+// Stops dispatch while too many attempts fail. See docs/guides/throttles.md.
 struct CircuitBreaker {
   uint32_t failure_percent = 50;
   uint32_t window = 20;  // attempts

@@ -1,7 +1,7 @@
 #ifndef PENSTOCK_BROKER_MODEL_BREAKER_H_
 #define PENSTOCK_BROKER_MODEL_BREAKER_H_
 
-// Value types of circuit breakers (docs/guides/circuit-breakers.md).
+// Value types of circuit breakers (docs/guides/throttles.md).
 
 #include <cstdint>
 #include <string>

@@ -1,7 +1,7 @@
 #ifndef PENSTOCK_BROKER_CORE_QUARANTINE_SUSPICION_H_
 #define PENSTOCK_BROKER_CORE_QUARANTINE_SUSPICION_H_
 
-// When a task becomes a suspect, and when it is quarantined. See docs/guides/poison-tasks.md.
+// When a task becomes a suspect, and when it is quarantined. See docs/guides/dead-letter-queues.md.
 
 #include <cstdint>
 
