@@ -123,32 +123,6 @@ test('an AggregateError of rejections rejects the task', async (t) => {
   assert.equal((await client.wait((await client.enqueue(queue, 'any', 1, noBackoff)).id)).deadReason, 'rejected');
 });
 
-test('a wrapped error keeps its outcome, in a handler and in a step', async (t) => {
-  const { worker, queue } = makeWorker(t);
-  const wrap = (cause: unknown) => new Error('while loading', { cause });
-  const rejection = new RejectError('no');
-  const cases: [Error, number][] = [
-    [wrap(wrap(rejection)), 1],
-    [new AggregateError([wrap(rejection), rejection]), 1],
-    [new AggregateError([wrap(rejection), new Error('busy')]), 2],
-    [new RetryError('again', { cause: rejection }), 2],
-  ];
-  let runs = 0;
-  const fail = (n: number) => (runs++, Promise.reject(cases[n]![0]));
-  const options = { ...noBackoff, maxAttempts: 2 };
-  worker.handle('plain', fail);
-  worker.handle('step', (n, task) => task.step.run('load', () => fail(n), options));
-  worker.handle('snooze', () => (runs++ === 0 ? Promise.reject(wrap(new Snooze('1ms'))) : 'done')).start();
-  assert.equal(await (await client.enqueue(queue, 'snooze', 1, { maxAttempts: 1 })).result(), 'done');
-  for (const type of ['plain', 'step']) {
-    for (const [n, [, expected]] of cases.entries()) {
-      runs = 0;
-      await client.wait((await client.enqueue(queue, type, n, options)).id);
-      assert.equal(runs, expected, `${type} ${n}`);
-    }
-  }
-});
-
 test('the middleware of a batch exits in reverse order, and may end a task alone', async (t) => {
   const { worker, queue } = makeWorker(t);
   const events: string[] = [];

@@ -4,24 +4,27 @@ from __future__ import annotations
 
 import os
 import traceback
+from collections.abc import Iterator
 from typing import Any
 
 from penstock._context import Context
-from penstock._decisions import REJECTIONS, decisive
 from penstock._handlers import Handler, _WrongPayload
 from penstock._outcome import (
     Cancelled,
     Decision,
     Outcome,
+    Reject,
     Release,
     Result,
     Retry,
     Snooze,
+    TooManyFollowUps,
     base_types_of,
     clean_middle,
 )
 from penstock._workflows.exceptions import ChildFailed, Suspended, UndecodableValue
 
+_REJECTIONS = (Reject, TooManyFollowUps, UndecodableValue)
 _CONTENT_TYPE_MAX = 128
 # For each frame and each message in a traceback, so that no message displaces the frames.
 _TRACE_PART_MAX = 2 << 10
@@ -52,7 +55,7 @@ def of_invalid_result(error: BaseException) -> Outcome:
 
 
 def of_error(raised: BaseException) -> Outcome:
-    error = decisive(raised)
+    error = _decisive(raised) if isinstance(raised, BaseExceptionGroup) else raised
     if isinstance(error, Snooze):
         return Outcome("snooze", delay=error.delay, cool=error.cool)
     if isinstance(error, Release):
@@ -60,7 +63,7 @@ def of_error(raised: BaseException) -> Outcome:
     if isinstance(error, Cancelled):
         return Outcome("cancelled")
     outcome = Outcome(
-        "reject" if isinstance(error, REJECTIONS) else "retry",
+        "reject" if isinstance(error, _REJECTIONS) else "retry",
         error_type=type(error).__qualname__,
         message=_message(error),
     )
@@ -98,6 +101,27 @@ def settle(context: Context, outcome: Outcome, raised: BaseException | None = No
     if reason != "shutdown":
         return Outcome("cancelled")
     return outcome if outcome.kind in ("release", "snooze") else Outcome("release", interrupted=True)
+
+
+def _decisive(group: BaseExceptionGroup[BaseException]) -> BaseException:
+    """The member that decides for a group: a Reject, else a Retry, else an ordinary exception, else the first."""
+    return min(
+        _leaves(group),
+        key=lambda each: (
+            not isinstance(each, _REJECTIONS),
+            not isinstance(each, Retry),
+            isinstance(each, Decision | Suspended),
+        ),
+    )
+
+
+def _leaves(error: BaseException) -> Iterator[BaseException]:
+    stack = [error]
+    while stack:
+        if isinstance(error := stack.pop(), BaseExceptionGroup):
+            stack += reversed(error.exceptions)
+        else:
+            yield error
 
 
 def _message(error: BaseException) -> str:

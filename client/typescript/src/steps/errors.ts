@@ -1,7 +1,6 @@
 import { PenstockError } from '../errors';
 import { brand } from '../identity';
 import type { TaskError } from '../task_types';
-import { decisionIn } from '../worker/decisions';
 import { exceedsFollowUpLimit, isInstance, reportError } from '../worker/error_report';
 import { RejectError, Snooze } from '../worker/outcomes';
 import type { TaskContext } from '../worker/task_context';
@@ -47,7 +46,7 @@ export function ownedBy(task: TaskContext, error: Error): Error {
 
 /** Whether a step of another task of the batch threw this. */
 export function belongsToOtherTask(thrown: unknown, task: TaskContext): boolean {
-  return (owners.get((decisionIn(thrown) ?? thrown) as object) ?? task) !== task;
+  return (owners.get(thrown as object) ?? task) !== task;
 }
 
 /** How the run ends after an invalid step or a failed request. */

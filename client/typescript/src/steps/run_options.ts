@@ -6,7 +6,6 @@ import * as shapes from '../shapes';
 import { showMillis, toMillis, type Span } from '../span';
 import type { RetryPolicy } from '../task_types';
 import { Writer } from '../wire';
-import { decisionIn } from '../worker/decisions';
 import { isInstance, orElse } from '../worker/error_report';
 import { RejectError, Release, RetryError, Snooze } from '../worker/outcomes';
 import type { StepOptions } from './types';
@@ -48,15 +47,13 @@ export function toRunSettings(options: StepOptions): RunSettings {
 
 /** Whether a body asks to run again later without using an attempt. */
 export function isPostponement(thrown: unknown): boolean {
-  const decision = decisionIn(thrown);
-  return isInstance(decision, Snooze) || isInstance(decision, Release);
+  return isInstance(thrown, Snooze) || isInstance(thrown, Release);
 }
 
 /** The policy for the next attempt of a body. Without one, the handler sees the error at once. */
 export function retryPolicyAfter(thrown: unknown, policy: RetryPolicy | undefined): RetryPolicy | undefined {
-  const decision = decisionIn(thrown);
-  if (policy === undefined || isInstance(decision, RejectError) || isPostponement(decision)) return undefined;
-  if (!isInstance(decision, RetryError)) return policy;
-  const delay = orElse(() => Math.min(Math.max(toMillis(decision.delay!, 'delay'), 1), 30 * day), undefined);
+  if (policy === undefined || isInstance(thrown, RejectError) || isPostponement(thrown)) return undefined;
+  if (!isInstance(thrown, RetryError)) return policy;
+  const delay = orElse(() => Math.min(Math.max(toMillis(thrown.delay!, 'delay'), 1), 30 * day), undefined);
   return delay === undefined ? policy : { ...policy, initialBackoff: delay, maxBackoff: delay, jitter: 0 };
 }

@@ -4,7 +4,6 @@ import { encodeValue } from '../payload';
 import { toDelay } from '../span';
 import { ChildFailed, Suspended } from '../steps/errors';
 import type { Writer } from '../wire';
-import { decisionIn } from './decisions';
 import {
   baseTypesOf,
   exceedsFollowUpLimit,
@@ -114,17 +113,10 @@ function writeThrown(w: Writer, task: TaskContext, thrown: unknown, limits: Limi
     return { kind: outcomeOther };
   }
   const rejection = task.scheduler?.failures.rejectionFor(thrown);
-  if (decision instanceof Suspended) {
-    encodeTaskOutcome(w, { snoozed: { steps: decision.steps } });
+  if (isInstance(thrown, Suspended)) {
+    encodeTaskOutcome(w, { snoozed: { steps: thrown.steps } });
   } else if (decision instanceof ChildFailed) {
-    return writeFailed(
-      w,
-      task,
-      isInstance(thrown, AggregateError) ? decision : thrown,
-      { reject: true, childFailed: true },
-      limits,
-      rejection,
-    );
+    return writeFailed(w, task, decision, { reject: true, childFailed: true }, limits, rejection);
   } else if (rejection !== undefined) {
     return writeFailed(w, task, thrown, { reject: true }, limits, rejection);
   } else if (decision instanceof Release) {
@@ -138,6 +130,15 @@ function writeThrown(w: Writer, task: TaskContext, thrown: unknown, limits: Limi
     return writeFailed(w, task, thrown, { reject: decision !== undefined || exceedsFollowUpLimit(thrown) }, limits);
   }
   return { kind: outcomeOther };
+}
+
+/** The outcome that a handler asked for. An AggregateError asks for one if all of its errors ask for the same kind. */
+function decisionIn(thrown: unknown): unknown {
+  const errors: unknown[] = isInstance(thrown, AggregateError) ? thrown.errors : [thrown];
+  const agree = [Release, Snooze, RetryError, RejectError].some((type) =>
+    errors.every((each) => isInstance<Error>(each, type)),
+  );
+  return agree ? errors[0] : undefined;
 }
 
 function writeFailed(

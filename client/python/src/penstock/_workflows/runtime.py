@@ -15,7 +15,6 @@ from typing import Any, NoReturn, TypeVar
 from penstock import _django_connections, _payload
 from penstock._clock import monotonic
 from penstock._convert import read
-from penstock._decisions import decisive
 from penstock._models import TaskError
 from penstock._new_task import NewTask
 from penstock._outcome import Decision, Result, Retry
@@ -65,8 +64,7 @@ def timed_out(name: str, seconds: float) -> TimeoutError:
     return TimeoutError(f"step {name} timed out after {seconds:g} s")
 
 
-def _is_retryable(raised: BaseException) -> bool:
-    error = decisive(raised)
+def _is_retryable(error: BaseException) -> bool:
     return isinstance(error, Retry) or not isinstance(error, Decision | UndecodableValue)
 
 
