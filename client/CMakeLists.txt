@@ -1,17 +1,20 @@
 # Between the library's structs and the API's messages; without gRPC, for the worker runtime makes tasks, too.
 penstock_library(penstock_task_spec
-  SOURCES task_spec.cc trace_context.cc workflow_spec.cc
+  SOURCES middleware/apply.cc task_spec.cc trace_context.cc workflow_spec.cc
+          typed/codec.cc typed/json_document.cc typed/options.cc typed/protobuf.cc
   DEPENDS penstock_status_details)
 penstock_library(penstock_client
-  SOURCES backoff.cc client.cc enqueue_stream.cc grpc_bulk.cc grpc_calls.cc grpc_client.cc grpc_queues.cc grpc_schedules.cc
+  SOURCES async_failures.cc backoff.cc client.cc enqueue_stream.cc grpc_bulk.cc grpc_calls.cc grpc_client.cc grpc_queues.cc grpc_schedules.cc
           grpc_cursors.cc grpc_throttles.cc grpc_workflows.cc fork_guard.cc generic_call.cc nested_settings.cc task_streams.cc upsert.cc wait_calls.cc
-          cache/calls.cc outbox/enqueue.cc spool/delivery.cc spool/files.cc spool/format.cc spool/handover.cc
+          cache/calls.cc outbox/enqueue.cc pending_enqueues.cc spool/delivery.cc spool/files.cc spool/format.cc spool/handover.cc
           spool/installation.cc spool/spool.cc spool/writer.cc
   COLD    fake_bulk.cc fake_client.cc fake_queues.cc fake_schedules.cc fake_throttles.cc reset_settings.cc
   DEPENDS penstock_task_spec penstock_grpc
   PRIVATE_DEPENDS penstock_api_json penstock_crypto)
 penstock_public(client
   HEADERS client/client.h client/fake_client.h client/json.h client/outbox/enqueue.h client/trace_context.h
+          client/typed/task_definition.h
+  common/log_sink.h
           common/status_details.h)
 
 if(PENSTOCK_BUILD_PROGRAMS)

@@ -6,6 +6,7 @@
 #include <iterator>
 
 #include "absl/time/clock.h"
+#include "client/async_failures.h"
 #include "client/cache/calls.h"
 #include "client/callback_scope.h"
 #include "client/spool/format.h"
@@ -65,13 +66,17 @@ std::future<absl::StatusOr<TaskInfo>> Client::WaitFuture(TaskId id, absl::Durati
 
 absl::StatusOr<EnqueueResult> Client::Enqueue(NewTask task) {
   RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
+  const internal::AsyncFailures::BlockingScope blocking;
   return EnqueueFuture(std::move(task)).get();
 }
 
 absl::StatusOr<std::vector<EnqueueResult>> Client::EnqueueMany(std::vector<NewTask> tasks) {
   RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
+  const internal::AsyncFailures::BlockingScope blocking;
   return EnqueueManyFuture(std::move(tasks)).get();
 }
+
+absl::Status Client::Flush(absl::Duration) { return absl::UnimplementedError("this client does not support Flush"); }
 
 absl::StatusOr<std::string> Client::ResultLink(TaskId, absl::Duration) {
   return absl::UnimplementedError("this client does not support signed URLs");
@@ -136,8 +141,10 @@ absl::StatusOr<TaskId> Client::Enqueue(const std::string& queue, const std::stri
 
 absl::StatusOr<TaskId> Client::Enqueue(const std::string& queue, const std::string& type,
                                        const google::protobuf::MessageLite& payload, EnqueueOptions options) {
-  if (options.content_type.empty()) options.content_type = "application/x-protobuf";
-  return Enqueue(queue, type, payload.SerializeAsString(), std::move(options));
+  NewTask task{queue, type, "", std::move(options)};
+  internal::SetPayload(internal::EncodeMessage(payload), &task);
+  ASSIGN_OR_RETURN(const EnqueueResult result, Enqueue(std::move(task)));
+  return result.id;
 }
 
 absl::StatusOr<std::string> Client::ResultOf(absl::StatusOr<TaskInfo> task) {
@@ -188,6 +195,9 @@ absl::Status ClientOptions::Validate() const {
   if (spool_max_bytes < spool::kBlockBytes) return InvalidField("spool_max_bytes", "must be at least 4096");
   if (spool_timeout < absl::Milliseconds(1) || spool_timeout > absl::Minutes(1)) {
     return InvalidField("spool_timeout", "must be 1 ms to 1 min");
+  }
+  if (close_timeout < absl::ZeroDuration() || close_timeout > absl::Hours(24)) {
+    return InvalidField("close_timeout", "must be 0 to 24 h");
   }
   if (cert_file.empty() != key_file.empty())
     return InvalidField("cert_file", "set both cert_file and key_file, or neither");

@@ -26,6 +26,7 @@
 #include "client/task_change.h"
 #include "client/task_filter.h"
 #include "client/throttles.h"
+#include "client/typed/codec.h"
 #include "client/workflow.h"
 #include "common/task_id.h"
 #include "common/warnings/ignore.h"
@@ -73,7 +74,8 @@ class Client {
     options.broker = broker;
     return Connect(options);
   }
-  // Fails calls that are under way with Cancelled.
+  // Flushes for up to ClientOptions::close_timeout, and fails the remaining calls with Cancelled. Logs an error if
+  // enqueues were cancelled or failed in that time.
   virtual ~Client() = default;
 
   // Enqueues a task; when it returns OK the task is safe. With a unique key that another task holds: that task's id.
@@ -81,6 +83,14 @@ class Client {
                                  EnqueueOptions options = {});
   absl::StatusOr<TaskId> Enqueue(const std::string& queue, const std::string& type,
                                  const google::protobuf::MessageLite& payload, EnqueueOptions options = {});
+  // Sends an nlohmann::json as application/json. A JSON string is sent as bytes, without quotes.
+  template <internal::JsonDocument Json>
+  absl::StatusOr<TaskId> Enqueue(const std::string& queue, const std::string& type, const Json& payload,
+                                 EnqueueOptions options = {}) {
+    const auto result = Enqueue(internal::WithPayload({queue, type, "", std::move(options)}, payload));
+    if (!result.ok()) return result.status();
+    return result->id;
+  }
   // The same, telling duplicates.
   absl::StatusOr<EnqueueResult> Enqueue(NewTask task);
   // Returns as soon as the task is on its way. Blocks while ClientOptions::in_flight_bytes are on their way already, at
@@ -92,10 +102,13 @@ class Client {
   // As EnqueueAsync.
   virtual void EnqueueManyAsync(std::vector<NewTask> tasks, EnqueueManyCallback done) = 0;
   std::future<absl::StatusOr<std::vector<EnqueueResult>>> EnqueueManyFuture(std::vector<NewTask> tasks);
+  // Waits for all earlier asynchronous enqueues and their callbacks. DeadlineExceeded: some are still in flight.
+  // Otherwise returns their first error since the previous Flush of any thread; an enqueue that timed out is Unknown.
+  virtual absl::Status Flush(absl::Duration timeout);
 
-  // Waits until the task is completed and returns its result: a Protobuf message, or std::string for the bytes.
+  // Waits until the task is completed and returns its result: any type with a ValueCodec, or std::string for bytes.
   // Survives restarts of the broker. Aborted: the task is dead, with its last error. Cancelled. NotFound.
-  // DeadlineExceeded: not finished yet.
+  // DeadlineExceeded: not finished yet. DataLoss: the result is not a Result.
   template <class Result>
   absl::StatusOr<Result> Wait(TaskId id, absl::Duration timeout);
   // Waits until the task is finished, however it ended, or the timeout has passed; then as GetTask.
@@ -230,18 +243,25 @@ class Client {
   static absl::StatusOr<std::string> ResultOf(absl::StatusOr<TaskInfo> task);
 };
 
+namespace internal {
+
+template <class Result>
+StatusOrVoid<Result> DecodeTaskResult(absl::StatusOr<TaskInfo> task) {
+  if (!task.ok()) return task.status();
+  const std::string content_type = task->result_content_type;
+  absl::StatusOr<std::string> bytes = Client::ResultOf(std::move(task));
+  if (!bytes.ok()) return bytes.status();
+  return DecodeResult<Result>(*bytes, content_type);
+}
+
+}  // namespace internal
+
 template <class Result>
 absl::StatusOr<Result> Client::Wait(TaskId id, absl::Duration timeout) {
-  absl::StatusOr<std::string> bytes = ResultOf(WaitTask(id, timeout));
   if constexpr (std::is_same_v<Result, std::string>) {
-    return bytes;
+    return ResultOf(WaitTask(id, timeout));
   } else {
-    if (!bytes.ok()) return bytes.status();
-    Result result;
-    if (!result.ParseFromString(*bytes)) {
-      return absl::DataLossError("the task's result is not a " + std::string(result.GetTypeName()));
-    }
-    return result;
+    return internal::DecodeTaskResult<Result>(WaitTask(id, timeout));
   }
 }
 

@@ -5,10 +5,12 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "client/default_endpoint.h"
+#include "client/enqueue_middleware.h"
 
 namespace penstock {
 
@@ -38,9 +40,9 @@ struct ClientOptions {
   absl::Duration reconnect_max = absl::Seconds(5);
   // PEM files, reread at each reconnect. ca_file verifies the broker's certificate; empty: the system's roots do.
   // cert_file and key_file, both or neither, are the client certificate.
-  std::string ca_file;
-  std::string cert_file;
-  std::string key_file;
+  std::string ca_file = {};
+  std::string cert_file = {};
+  std::string key_file = {};
   // For a broker with an access file: the token, or a file that holds it and may be replaced at any time. With neither,
   // PENSTOCK_TOKEN_FILE counts, then PENSTOCK_TOKEN.
   std::string token = {};
@@ -55,6 +57,10 @@ struct ClientOptions {
   uint64_t spool_max_bytes = 1 << 30;
   // How long EnqueueOrSpool waits for a broker, regardless of when_unavailable. From 1 ms to 1 min.
   absl::Duration spool_timeout = absl::Seconds(1);
+  // How long the destructor waits for enqueues in flight before it cancels them. From 0 to 24 h.
+  absl::Duration close_timeout = absl::Seconds(2);
+  // Applied in order to each task of an enqueue, Fetch, InvalidateCacheFor or AdvanceCursor.
+  std::vector<EnqueueMiddleware> enqueue_middleware = {};
 
   // InvalidArgument names the first field that is wrong.
   absl::Status Validate() const;

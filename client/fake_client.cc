@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "client/callback_scope.h"
+#include "client/middleware/apply.h"
 #include "client/task_spec.h"
 #include "client/trace_context.h"
 #include "common/clock.h"
@@ -128,16 +129,25 @@ EnqueueResult FakeClient::AddLocked(NewTask task) {
 }
 
 void FakeClient::EnqueueAsync(NewTask task, EnqueueCallback done) {
-  const auto results = Add({std::move(task)});
+  failures_.Watch(1, done);
+  const absl::Status applied = enqueue_chain::Apply(middleware_, task);
+  const auto results = applied.ok() ? Add({std::move(task)}) : applied;
   CallbackScope scope;
   if (!results.ok()) return done(results.status());
   done(results->front());
 }
 
 void FakeClient::EnqueueManyAsync(std::vector<NewTask> tasks, EnqueueManyCallback done) {
-  auto results = Add(std::move(tasks));
+  failures_.Watch(tasks.size(), done);
+  const absl::Status applied = enqueue_chain::ApplyToAll(middleware_, tasks);
+  auto results = applied.ok() ? Add(std::move(tasks)) : applied;
   CallbackScope scope;
   done(std::move(results));
+}
+
+absl::Status FakeClient::Flush(absl::Duration) {
+  RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
+  return failures_.Take();
 }
 
 void FakeClient::Complete(TaskId id, std::string result) { (void)End(id, TaskState::kCompleted, std::move(result)); }

@@ -4,8 +4,10 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
+#include "client/async_failures.h"
 #include "client/client.h"
 #include "client/fake_bulk.h"
 #include "client/fake_queues.h"
@@ -24,6 +26,9 @@ namespace penstock {
 //   ASSERT_EQ(client.EnqueuedOfType("mail.welcome").size(), 1);
 class FakeClient : public Client {
  public:
+  FakeClient() = default;
+  // As ClientOptions::enqueue_middleware.
+  explicit FakeClient(std::vector<EnqueueMiddleware> enqueue_middleware) : middleware_(std::move(enqueue_middleware)) {}
   // Fails what waits with Cancelled.
   ~FakeClient() override;
 
@@ -43,6 +48,7 @@ class FakeClient : public Client {
 
   void EnqueueAsync(NewTask task, EnqueueCallback done) override;
   void EnqueueManyAsync(std::vector<NewTask> tasks, EnqueueManyCallback done) override;
+  absl::Status Flush(absl::Duration timeout) override;
   absl::StatusOr<TaskInfo> WaitTask(TaskId id, absl::Duration timeout) override;
   // Calls `done` when the test ends the task, however long that takes; at once if it is finished or the timeout is 0.
   void WaitAsync(TaskId id, absl::Duration timeout, WaitCallback done) override;
@@ -101,6 +107,8 @@ class FakeClient : public Client {
   // it is to be cancelled, and is unknown or finished.
   absl::Status End(TaskId id, TaskState state, std::string text);
 
+  const std::vector<EnqueueMiddleware> middleware_;
+  internal::AsyncFailures failures_;
   FakeThrottles throttles_;
   FakeBulk bulk_{[this](const TaskFilter& filter) { return Find(filter); },
                  [this](const BulkJobSpec& spec, TaskId id) {

@@ -30,6 +30,8 @@ class GrpcCalls {
 
   GrpcCalls(const ClientOptions& options, std::shared_ptr<Route> route) : options_(options), route_(std::move(route)) {}
 
+  const ClientOptions& options() const { return options_; }
+
   // calls.Ask(&v1::AdminService::Stub::GetQueue, request): the response, or an error.
   template <class Stub, class Request, class Response>
   absl::StatusOr<Response> Ask(grpc::Status (Stub::*method)(grpc::ClientContext*, const Request&, Response*),

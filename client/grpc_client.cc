@@ -4,6 +4,8 @@
 #include <string>
 #include <utility>
 
+#include "absl/cleanup/cleanup.h"
+#include "client/async_failures.h"
 #include "client/cache/calls.h"
 #include "client/callback_scope.h"
 #include "client/enqueue_stream.h"
@@ -12,6 +14,8 @@
 #include "client/grpc_calls.h"
 #include "client/grpc_cursors.h"
 #include "client/grpc_workflows.h"
+#include "client/middleware/apply.h"
+#include "client/pending_enqueues.h"
 #include "client/proto_time.h"
 #include "client/spool/spool.h"
 #include "client/task_spec.h"
@@ -58,12 +62,23 @@ class GrpcClient : public Client {
       : options_(options), route_(std::move(route)), spool_(opened_spool.release()) {}
   ~GrpcClient() override {
     if (ForkGuard::InChild()) return;
+    pending_->StartClosing();
+    // A callback of another client must not wait for responses that its own thread delivers.
+    if (!CallbackScope::Inside()) pending_->Await(options_.close_timeout);
     // A callback of one may call the other.
     stream_->Stop();
     waits_->Stop();
+    pending_->LogLosses();
   }
 
   void EnqueueAsync(NewTask task, EnqueueCallback done) override {
+    failures_.Watch(1, done);
+    if (absl::Status status = ApplyMiddleware(task); !status.ok()) return CallBack(done, std::move(status));
+    Send(std::move(task), std::move(done));
+  }
+
+  // Enqueues a task that has passed the middleware.
+  void Send(NewTask task, EnqueueCallback done) {
     const absl::Duration deadline = DeadlineOf(task.options.timeout);
     std::vector<v1::TaskSpec> tasks(1);
     if (absl::Status status = FillTaskSpec(std::move(task), &tasks[0]); !status.ok()) {
@@ -78,17 +93,21 @@ class GrpcClient : public Client {
         next(std::move(result));
       };
     }
-    stream_->Add(std::move(tasks), deadline,
-                 [done = std::move(done)](absl::StatusOr<std::vector<EnqueueResult>> results) {
-                   if (!results.ok()) return done(OfOneTask(results.status()));
-                   if (results->size() != 1) return done(absl::InternalError("the broker returned no result"));
-                   done(results->front());
-                 });
+    AddToStream(std::move(tasks), deadline,
+                [done = std::move(done)](absl::StatusOr<std::vector<EnqueueResult>> results) {
+                  if (!results.ok()) return done(OfOneTask(results.status()));
+                  if (results->size() != 1) return done(absl::InternalError("the broker returned no result"));
+                  done(results->front());
+                });
   }
 
   void EnqueueManyAsync(std::vector<NewTask> tasks, EnqueueManyCallback done) override {
+    failures_.Watch(tasks.size(), done);
     if (tasks.empty()) return CallBack(done, std::vector<EnqueueResult>());
     if (tasks.size() > 10'000) return CallBack(done, InvalidField("tasks", "must be at most 10,000"));
+    if (absl::Status status = enqueue_chain::ApplyToAll(options_.enqueue_middleware, tasks); !status.ok()) {
+      return CallBack(done, std::move(status));
+    }
     const absl::Duration deadline = DeadlineOf(tasks[0].options.timeout);
     std::vector<v1::TaskSpec> specs(tasks.size());
     const TraceContext trace = CurrentTrace();
@@ -108,7 +127,15 @@ class GrpcClient : public Client {
         next(std::move(results));
       };
     }
-    stream_->Add(std::move(specs), deadline, std::move(done));
+    AddToStream(std::move(specs), deadline, std::move(done));
+  }
+
+  absl::Status Flush(absl::Duration timeout) override {
+    if (ForkGuard::InChild()) return ForkGuard::Error();
+    RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
+    const size_t left = pending_->Await(timeout);
+    if (left == 0) return failures_.Take();
+    return absl::DeadlineExceededError(fmt::format("the flush timed out; tasks still in flight: {}", left));
   }
 
   void WaitAsync(TaskId id, absl::Duration timeout, WaitCallback done) override {
@@ -222,6 +249,7 @@ class GrpcClient : public Client {
 
   absl::StatusOr<std::optional<EnqueueResult>> EnqueueOrSpool(NewTask task) override {
     if (spool_ == nullptr) return SpoolDisabled();
+    RETURN_IF_ERROR(ApplyMiddleware(task));
     const absl::Duration timeout = task.options.timeout;
     const bool cached = task.options.cache.has_value();
     v1::EnqueueManyRequest request;
@@ -247,8 +275,9 @@ class GrpcClient : public Client {
   }
 
   absl::StatusOr<FetchResult> Fetch(NewTask task, absl::Duration timeout) override {
+    RETURN_IF_ERROR(ApplyMiddleware(task));
     if (task.options.timeout <= absl::ZeroDuration()) task.options.timeout = std::min(timeout, options_.timeout);
-    if (!task.options.cache) return Client::Fetch(std::move(task), timeout);
+    if (!task.options.cache) return FetchUncached(std::move(task), timeout);
     absl::StatusOr<FetchResult> fetched = cache_.Fetch(std::move(task), timeout);
     if (!fetched.ok()) return OfOneTask(fetched.status(), "task.");
     return fetched;
@@ -261,10 +290,12 @@ class GrpcClient : public Client {
     return cache_.Invalidate(request);
   }
 
-  absl::StatusOr<bool> InvalidateCacheFor(const NewTask& task) override {
+  absl::StatusOr<bool> InvalidateCacheFor(const NewTask& original) override {
+    NewTask task = original;
+    RETURN_IF_ERROR(ApplyMiddleware(task));  // its changes select another key
     v1::InvalidateCacheRequest request;
     request.set_queue(task.queue);
-    RETURN_IF_ERROR(FillTaskSpec(task, request.mutable_task()));
+    RETURN_IF_ERROR(FillTaskSpec(std::move(task), request.mutable_task()));
     return cache_.Invalidate(request);
   }
 
@@ -284,6 +315,7 @@ class GrpcClient : public Client {
   }
 
   absl::StatusOr<AdvancedCursor> AdvanceCursor(const SourceCursor& cursor, std::vector<NewTask> tasks) override {
+    RETURN_IF_ERROR(enqueue_chain::ApplyToAll(options_.enqueue_middleware, tasks));
     return grpc_cursors::Advance(calls_, cursor, std::move(tasks));
   }
 
@@ -292,6 +324,31 @@ class GrpcClient : public Client {
 
   absl::Duration DeadlineOf(absl::Duration timeout) const {
     return ElapsedNow() + (timeout > absl::ZeroDuration() ? timeout : options_.timeout);
+  }
+
+  absl::Status ApplyMiddleware(NewTask& task) const { return enqueue_chain::Apply(options_.enqueue_middleware, task); }
+
+  template <class Done>
+  void AddToStream(std::vector<v1::TaskSpec> tasks, absl::Duration deadline, Done done) {
+    const PendingEnqueues::Ticket ticket = pending_->Begin(tasks.size());
+    stream_->Add(
+        std::move(tasks), deadline,
+        [pending = pending_.get(), ticket, done = std::move(done)](absl::StatusOr<std::vector<EnqueueResult>> results) {
+          const absl::Cleanup end = [&] { pending->End(ticket); };
+          pending->OnResult(ticket, results.status());
+          done(std::move(results));
+        });
+  }
+
+  // Client::Fetch would apply the middleware again.
+  absl::StatusOr<FetchResult> FetchUncached(NewTask task, absl::Duration timeout) {
+    RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
+    const absl::Duration deadline = ElapsedNow() + timeout;
+    const auto promise = std::make_shared<std::promise<absl::StatusOr<EnqueueResult>>>();
+    auto future = promise->get_future();
+    Send(std::move(task), [promise](absl::StatusOr<EnqueueResult> result) { promise->set_value(std::move(result)); });
+    ASSIGN_OR_RETURN(const EnqueueResult enqueued, future.get());
+    return cache_client::ToFetchResult(WaitTask(enqueued.id, deadline - ElapsedNow()));
   }
 
   const ForkGuard fork_guard_;
@@ -305,6 +362,8 @@ class GrpcClient : public Client {
   const std::unique_ptr<ThrottleClient> throttles_ = MakeGrpcThrottles(calls_);
   const ParentOwned<WaitCalls> waits_{new WaitCalls(options_, route_)};
   cache_client::Calls cache_{calls_, *waits_};
+  internal::AsyncFailures failures_;
+  const ParentOwned<PendingEnqueues> pending_{new PendingEnqueues};
   const ParentOwned<EnqueueStream> stream_{new EnqueueStream(options_, route_, {})};
 };
 

@@ -2,6 +2,7 @@
 
 #include "client/grpc_calls.h"
 #include "client/messages.h"
+#include "client/middleware/apply.h"
 #include "client/proto_time.h"
 #include "client/task_spec.h"
 #include "common/status_details.h"
@@ -100,12 +101,14 @@ class GrpcSchedules final : public ScheduleClient {
   explicit GrpcSchedules(GrpcCalls& calls) : calls_(calls) {}
 
   absl::StatusOr<ScheduleInfo> Create(NewSchedule schedule) override {
+    WarnIfSkipped(schedule.name, schedule.task);
     ASSIGN_OR_RETURN(const v1::CreateScheduleRequest request, ToRequest(std::move(schedule)));
     ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::CreateSchedule, request));
     return ToScheduleInfo(response.schedule());
   }
 
   absl::StatusOr<ScheduleInfo> Update(const std::string& name, ScheduleChange change) override {
+    if (change.task) WarnIfSkipped(name, *change.task);
     ASSIGN_OR_RETURN(const v1::UpdateScheduleRequest request, ToRequest(name, std::move(change)));
     ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::UpdateSchedule, request));
     return ToScheduleInfo(response.schedule());
@@ -150,6 +153,14 @@ class GrpcSchedules final : public ScheduleClient {
 
  private:
   using Stub = v1::ScheduleService::Stub;
+
+  void WarnIfSkipped(const std::string& name, const NewTask& task) const {
+    if (calls_.options().enqueue_middleware.empty()) return;
+    enqueue_chain::WarnIfSkipped(
+        task, name,
+        "the tasks of schedule " + name +
+            " bypass the client's middleware, so they lack its group or headers; set those in the schedule's task");
+  }
 
   GrpcCalls& calls_;
 };

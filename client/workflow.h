@@ -14,6 +14,7 @@
 
 #include "absl/time/time.h"
 #include "client/task.h"
+#include "client/typed/codec.h"
 
 namespace penstock {
 
@@ -73,6 +74,17 @@ struct Workflow {
   NewTask ToTask(std::string queue = {}, std::string input = {}, EnqueueOptions options = {}) const {
     return {std::move(queue), name, std::move(input), std::move(options), std::make_shared<const Workflow>(*this)};
   }
+  // Encodes the input with its ValueCodec.
+  template <internal::NeedsEncoding Input>
+  NewTask ToTask(std::string queue, const Input& input, EnqueueOptions options = {}) const {
+    return internal::WithPayload(ToTask(std::move(queue), std::string(), std::move(options)), input);
+  }
+  // Takes the queue, input and options from TaskDefinition::With. The definition's type must be the graph's name.
+  template <class Response>
+  TypedTask<Response> ToTask(TypedTask<Response> task) const {
+    task.workflow = std::make_shared<const Workflow>(*this);
+    return task;
+  }
 };
 
 enum class StepKind { kUnknown, kRun, kSleep, kSignal, kCall, kMap, kCallback, kSelect, kDefer };
@@ -117,8 +129,8 @@ struct WorkflowInfo {
 
 // The recipient of a signal: a task, or the holder of a unique key.
 struct UniqueKeyHolder {
-  std::string queue;
-  std::string unique_key;
+  std::string queue = {};
+  std::string unique_key = {};
 };
 using SignalTarget = std::variant<TaskId, UniqueKeyHolder>;
 

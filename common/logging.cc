@@ -1,13 +1,19 @@
 #include "common/logging.h"
 
 #include <algorithm>
+#include <array>
+#include <atomic>
 #include <map>
 #include <memory>
+#include <mutex>
+#include <utility>
 
+#include "absl/cleanup/cleanup.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_split.h"
 #include "common/json/syntax.h"
+#include "common/log_sink.h"
 #include "common/mutex.h"
 #include "common/status.h"
 #include "fmt/format.h"
@@ -39,6 +45,51 @@ struct Registry {
 Registry& TheRegistry() {
   static Registry& registry = *new Registry;
   return registry;
+}
+
+// The application's sink; see log_sink.h.
+class CustomLogSink {
+ public:
+  static CustomLogSink& Get() {
+    static auto* const instance = new CustomLogSink;
+    return *instance;
+  }
+
+  using Sink = std::function<void(const LogEntry&)>;
+
+  void Set(Sink sink) {
+    std::shared_ptr<Sink> other = sink ? std::make_shared<Sink>(std::move(sink)) : nullptr;
+    const std::lock_guard lock(mu_);
+    sink_.swap(other);
+    installed_ = sink_ != nullptr;
+  }
+
+  // Returns false if the entry belongs in the default log.
+  bool Send(const LogEntry& entry) {
+    if (!installed_) return false;
+    const std::lock_guard lock(mu_);
+    const std::shared_ptr<Sink> sink = sink_;
+    if (sink == nullptr || std::exchange(sending_, true)) return false;
+    const absl::Cleanup sent = [this] { sending_ = false; };
+    try {
+      (*sink)(entry);
+      return true;
+    } catch (...) {
+      return false;
+    }
+  }
+
+ private:
+  std::atomic<bool> installed_ = false;
+  std::recursive_mutex mu_;  // a sink may log, or replace itself
+  std::shared_ptr<Sink> sink_;
+  bool sending_ = false;
+};
+
+LogLevel ToLogLevel(Level level) {
+  if (level <= spdlog::level::debug) return LogLevel::kDebug;
+  if (level == spdlog::level::info) return LogLevel::kInfo;
+  return level == spdlog::level::warn ? LogLevel::kWarning : LogLevel::kError;
 }
 
 // The fields of the message that this thread is writing. spdlog's records have no room for them.
@@ -154,7 +205,19 @@ absl::Status SetUpLogging(const LogOptions& options) {
   return absl::OkStatus();
 }
 
+void SetLogSink(std::function<void(const LogEntry&)> sink) { CustomLogSink::Get().Set(std::move(sink)); }
+
+void SetLogLevel(LogLevel level) {
+  constexpr std::array kThresholds = {spdlog::level::debug, spdlog::level::info, spdlog::level::warn,
+                                      spdlog::level::err, spdlog::level::off};
+  Registry& registry = TheRegistry();
+  MutexLock lock(registry.mu);
+  registry.levels = {kThresholds.at(static_cast<size_t>(level)), {}};
+  for (auto& [name, logger] : registry.loggers) logger->set_level(registry.levels.general);
+}
+
 void FieldLogger::Write(Level severity, std::string_view text, const std::vector<LogField>& fields) {
+  if (!should_log(severity) || CustomLogSink::Get().Send({ToLogLevel(severity), name(), text})) return;
   g_log_fields = &fields;
   spdlog::logger::log(severity, spdlog::string_view_t(text.data(), text.size()));
   g_log_fields = nullptr;

@@ -1,7 +1,7 @@
 # What the runtime decides and the threads that run handlers; no gRPC here, so that their ThreadSanitizer build stays free of it.
 penstock_library(penstock_worker_core
   SOURCES crew.cc executor.cc fencing.cc handler_run.cc monitoring/metrics.cc outcome.cc report_text.cc run_queue.cc
-          unknown_fields.cc worker_core.cc
+          typed/handlers.cc hooks/attempt.cc hooks/runner.cc unknown_fields.cc worker_core.cc
           steps/body.cc steps/callback.cc steps/connection.cc steps/failures.cc steps/history.cc steps/journal.cc steps/late_steps.cc
           steps/map.cc steps/observer.cc steps/parallel.cc steps/races.cc
           steps/replay_log.cc steps/run.cc steps/scheduler.cc steps/status.cc
@@ -10,8 +10,9 @@ penstock_library(penstock_worker_core
   DEPENDS penstock_task_spec absl::flat_hash_map absl::node_hash_map
   PRIVATE_DEPENDS ZLIB::ZLIB)
 penstock_library(penstock_worker
-  SOURCES broker_session.cc frame_convert.cc options.cc steps/grpc_transport.cc worker.cc
-  DEPENDS penstock_worker_core penstock_grpc)
+  SOURCES broker_session.cc frame_convert.cc hooks/dead_event.cc options.cc periodic/upserter.cc steps/grpc_transport.cc
+          stop_signals.cc worker.cc
+  DEPENDS penstock_worker_core penstock_grpc penstock_client)
 penstock_public(worker
   HEADERS worker/worker.h worker/fencing.h worker/json_handler.h worker/plugin.h worker/plugin_cpp.h)
 

@@ -93,8 +93,11 @@ class BrokerSession::Reactor : public grpc::ClientBidiReactor<v1::WorkRequest, v
 };
 
 BrokerSession::BrokerSession(const WorkerOptions& options, WorkerCore::Options core_options,
-                             std::map<std::string, int> types)
-    : options_(options), types_(std::move(types)), core_(std::move(core_options)) {}
+                             std::map<std::string, int> types, Declarations declarations)
+    : options_(options),
+      types_(std::move(types)),
+      declarations_(std::move(declarations)),
+      core_(std::move(core_options)) {}
 
 BrokerSession::~BrokerSession() = default;
 
@@ -133,6 +136,8 @@ void BrokerSession::Connect() {
   reactor_ = new Reactor(shared_from_this(), *route_, attempt_);
   request_.Clear();
   FillHello(options_, types_, session_id_, core_.Held(), request_.mutable_hello());
+  v1::DeclaredSchedules* const declared = request_.mutable_hello()->mutable_declared_schedules();
+  for (const std::string& name : declarations_.schedules) declared->add_names(name);
   writing_ = true;
   reactor_->StartWrite(&request_);
   core_.OnHello(ElapsedNow());
@@ -143,7 +148,11 @@ void BrokerSession::WriteNext(bool flush) {
   const absl::Duration now = ElapsedNow();
   if (core_.WantsFrame(now)) {
     request_.Clear();
-    FillRequest(core_.BuildFrame(now, kFrameBytes), core_.limits().result, &request_);
+    const WorkerCore::Frame frame = core_.BuildFrame(now, kFrameBytes);
+    FillRequest(frame, core_.limits().result, &request_);
+    for (size_t i = 0; i < frame.outcomes.size(); ++i) {
+      if (const auto& hooks = frame.outcomes[i]->hooks) hooks->OnSent(request_.outcomes(static_cast<int>(i)));
+    }
     flushed_ = false;
   } else if ((flush || core_.has_announced_starts()) && !flushed_) {
     // The broker holds back acknowledgements unless the latest request is empty.
@@ -228,6 +237,7 @@ void BrokerSession::TakeWelcome(const v1::Welcome& welcome, std::vector<WorkerCo
 
 void BrokerSession::TakeRefusal(const v1::Refusal& refusal, std::vector<WorkerCore::Cancel>* cancels) {
   const TaskId task = TaskId::Parse(refusal.task_id()).value_or(TaskId());
+  if (auto* hooks = core_.HooksOfSent(task, refusal.fencing_token())) hooks->OnRefused(refusal);
   if (refusal.reason() == v1::Refusal::REASON_INVALID) {
     LogFor("worker").error("report rejected task={} problem=\"{}\"", refusal.task_id(), refusal.message());
     core_.OnRefused(task, refusal.fencing_token(), monitoring::AttemptOutcome::kFailed);
@@ -374,6 +384,13 @@ void BrokerSession::AwaitRecordedStarts(std::span<const TaskDelivery> tasks) {
 std::vector<bool> BrokerSession::OnTurn(std::span<Executor::Ended> ended, std::span<const TaskDelivery> next) {
   std::vector<bool> start;
   start.reserve(next.size());
+  std::vector<std::shared_ptr<worker_hooks::Attempt>> hooks;  // these copy the payloads, so not under the lock
+  if (declarations_.failure_hooks != nullptr) {
+    for (const TaskDelivery& task : next) {
+      hooks.push_back(
+          std::make_shared<worker_hooks::Attempt>(declarations_.hook_runner, declarations_.failure_hooks, task));
+    }
+  }
   MutexLock lock(mu_);
   absl::Duration now = ElapsedNow();
   for (Executor::Ended& run : ended) core_.OnFinish(run.task, run.token, std::move(run.outcome), now, run.ran);
@@ -382,6 +399,9 @@ std::vector<bool> BrokerSession::OnTurn(std::span<Executor::Ended> ended, std::s
     now = ElapsedNow();
   }
   for (const TaskDelivery& task : next) start.push_back(core_.OnStart(task.id, task.fencing_token, now));
+  for (size_t i = 0; i < hooks.size(); ++i) {
+    if (start[i]) core_.SetHooks(next[i].id, next[i].fencing_token, std::move(hooks[i]));
+  }
   if (!next.empty() && core_.NextDeadline() < keeper_wakes_at_) keeper_due_.Signal();
   WriteNext();
   if (!ended.empty() && core_.draining()) changed_.SignalAll();
@@ -412,7 +432,20 @@ void BrokerSession::OnLeaseLost(TaskId task, uint64_t token) {
   core_.OnStale(task, token, ElapsedNow());  // the caller cancels its own run
 }
 
+void BrokerSession::OnAttemptsReset(TaskId task, uint64_t token) {
+  if (declarations_.failure_hooks == nullptr) return;
+  MutexLock lock(mu_);
+  if (auto* hooks = core_.HooksOfRunning(task, token)) hooks->OnAttemptsReset();
+}
+
 // --- the end ---
+
+void BrokerSession::Abort(const absl::Status& error) {
+  LogFor("worker").error("{}; draining", ToStd(error.message()));
+  MutexLock lock(mu_);
+  stuck_error_.Update(error);
+  DrainLocked();
+}
 
 void BrokerSession::Drain() {
   MutexLock lock(mu_);
@@ -504,6 +537,12 @@ absl::Status BrokerSession::Wait() {
   MutexLock lock(mu_);
   while (!stopping_ && refused_.ok() && stuck_error_.ok() && !(asked_to_drain_ && core_.idle())) changed_.Wait(mu_);
   return refused_.ok() ? stuck_error_ : refused_;
+}
+
+bool BrokerSession::PollIdle() {
+  MutexLock lock(mu_);
+  WriteNext(/*flush=*/!core_.settled());
+  return core_.idle() && core_.running() == 0;
 }
 
 WorkerHealth BrokerSession::health() const {

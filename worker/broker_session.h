@@ -29,13 +29,22 @@ namespace penstock {
 // executor's Clear and ReplaceSlot. At most one write is under way, and what gathers meanwhile goes in the next frame.
 class BrokerSession : public Executor::Observer, public std::enable_shared_from_this<BrokerSession> {
  public:
-  BrokerSession(const WorkerOptions& options, WorkerCore::Options core_options, std::map<std::string, int> types);
+  struct Declarations {
+    std::vector<std::string> schedules;
+    std::shared_ptr<worker_hooks::Runner> hook_runner;
+    std::shared_ptr<const worker_hooks::FailureHooks> failure_hooks;  // null: none
+  };
+
+  BrokerSession(const WorkerOptions& options, WorkerCore::Options core_options, std::map<std::string, int> types,
+                Declarations declarations);
   ~BrokerSession() override;
 
   // InvalidArgument: a TLS file cannot be read.
   absl::Status Start(Executor* executor);
   // Hands nothing more to the executor, and takes nothing.
   void Drain();
+  // Drains, and makes Wait return the error.
+  void Abort(const absl::Status& error);
   // See Worker::Stop; the executor is stopped by the caller afterwards.
   void Stop(absl::Duration grace);
   // Makes a current or later Stop skip its waits for handlers and for the broker.
@@ -43,6 +52,8 @@ class BrokerSession : public Executor::Observer, public std::enable_shared_from_
   // See Worker::Wait.
   absl::Status Wait();
   WorkerHealth health() const;
+  // Whether no task is held and all outcomes are acknowledged. Requests the missing acknowledgements.
+  bool PollIdle();
   // Sets neither the slots nor the types without attempts.
   monitoring::WorkerMetrics metrics() const;
 
@@ -54,6 +65,8 @@ class BrokerSession : public Executor::Observer, public std::enable_shared_from_
   steps::Transport* callback_transport() override { return step_transport_.get(); }
   size_t result_bytes_max() const override { return result_bytes_max_; }
   void OnLeaseLost(TaskId task, uint64_t token) override;
+  void OnAttemptsReset(TaskId task, uint64_t token) override;
+  std::span<const EnqueueMiddleware> enqueue_middleware() const override { return options_.enqueue_middleware; }
 
  private:
   class Reactor;
@@ -85,6 +98,7 @@ class BrokerSession : public Executor::Observer, public std::enable_shared_from_
 
   const WorkerOptions options_;
   const std::map<std::string, int> types_;
+  const Declarations declarations_;
   Executor* executor_ = nullptr;
   std::shared_ptr<Route> route_;
   std::unique_ptr<steps::GrpcTransport> step_transport_;
@@ -106,7 +120,7 @@ class BrokerSession : public Executor::Observer, public std::enable_shared_from_
   bool interrupted_ ABSL_GUARDED_BY(mu_) = false;
   bool writing_ ABSL_GUARDED_BY(mu_) = false;
   bool flushed_ ABSL_GUARDED_BY(mu_) = false;      // the last request was empty
-  absl::Status stuck_error_ ABSL_GUARDED_BY(mu_);  // too many handlers are stuck
+  absl::Status stuck_error_ ABSL_GUARDED_BY(mu_);  // too many handlers are stuck, or Abort was called
   absl::Status refused_ ABSL_GUARDED_BY(mu_);      // rejected before its first session
   // Why each broker is not connected, as gRPC says it; logged once.
   std::map<std::string, std::string> away_reasons_ ABSL_GUARDED_BY(mu_);

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "absl/container/flat_hash_map.h"
+#include "client/middleware/apply.h"
 #include "client/task_spec.h"
 #include "client/trace_context.h"
 #include "common/cgroup/limits.h"
@@ -140,6 +141,7 @@ absl::Status TaskContext::Enqueue(std::string queue, std::string type, std::stri
 }
 
 absl::Status TaskContext::Enqueue(NewTask task) {
+  RETURN_IF_ERROR(enqueue_chain::ApplyInHandler(sink_.enqueue_middleware(), {type(), headers(), group()}, task));
   v1::TaskSpec spec;
   RETURN_IF_ERROR(FillTaskSpec(std::move(task), &spec));
   return EnqueueSpec(std::move(spec));
@@ -147,8 +149,9 @@ absl::Status TaskContext::Enqueue(NewTask task) {
 
 absl::Status TaskContext::Enqueue(std::string queue, std::string type, const google::protobuf::MessageLite& payload,
                                   EnqueueOptions options) {
-  if (options.content_type.empty()) options.content_type = "application/x-protobuf";
-  return Enqueue(std::move(queue), std::move(type), payload.SerializeAsString(), std::move(options));
+  NewTask task{std::move(queue), std::move(type), "", std::move(options)};
+  internal::SetPayload(internal::EncodeMessage(payload), &task);
+  return Enqueue(std::move(task));
 }
 
 absl::Status TaskContext::EnqueueSpec(v1::TaskSpec spec) {

@@ -143,6 +143,7 @@ void FillHello(const WorkerOptions& options, const std::map<std::string, int>& t
   hello->set_version(options.version.empty() ? fmt::format("penstock {}", kVersion) : options.version);
   hello->set_late_acknowledgements(true);
   hello->set_durable_steps(options.durable_steps);
+  hello->set_local_dead_hook(options.hooks.on_dead != nullptr);
   if (session_id.empty()) return;
   hello->set_session_id(session_id);
   for (const WorkerCore::HeldTask& task : held_tasks) {

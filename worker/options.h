@@ -9,6 +9,8 @@
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "client/default_endpoint.h"
+#include "client/enqueue_middleware.h"
+#include "worker/hooks/hooks.h"
 
 namespace penstock {
 
@@ -17,7 +19,7 @@ struct WorkerOptions {
   std::string broker = DefaultEndpoint();
   // Shown to operators, 1 to 256 bytes. Default: the program's name @ the machine's.
   std::string name = {};
-  // The queues that tasks are taken from: 1 to 1,000. They need not exist. Required.
+  // The queues that tasks are taken from: 1 to 1,000. They need not exist. Default: those of its task definitions.
   std::vector<std::string> queues = {};
   // What this worker is or has, for instance {{"gpu", "yes"}}: a task that asks for labels
   // (EnqueueOptions::worker_labels) comes here only if all of its labels are among these, with the same values. Tasks
@@ -56,6 +58,10 @@ struct WorkerOptions {
   int max_stuck = -1;
   // Whether handlers may use durable steps. If false, tasks that have stored a step go to other workers.
   bool durable_steps = true;
+  // Applied in order to follow-up tasks, and to the children of Call, Map, Select and Defer. An error for a child ends
+  // the attempt as if the handler had returned it.
+  std::vector<EnqueueMiddleware> enqueue_middleware = {};
+  WorkerHooks hooks = {};
 
   // InvalidArgument names the first field that is wrong.
   absl::Status Validate() const;

@@ -18,9 +18,9 @@ namespace penstock {
 
 // Why an attempt failed. Kept with the task; sizes as in proto/penstock/v1/task.proto.
 struct HandlerError {
-  std::string type;  // a short name, for instance "timeout" or an exception's type
-  std::string message;
-  std::string detail;                        // a stack, or the tail of standard error
+  std::string type = {};  // a short name, for instance "timeout" or an exception's type
+  std::string message = {};
+  std::string detail = {};                   // a stack, or the tail of standard error
   std::vector<std::string> base_types = {};  // circuit breakers match these like `type`
 };
 

@@ -9,6 +9,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <stop_token>
 #include <string>
 #include <string_view>
@@ -19,6 +20,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "client/enqueue_middleware.h"
 #include "client/task.h"
 #include "client/workflow.h"
 #include "common/task_id.h"
@@ -51,21 +53,21 @@ struct StopScope {
 
 // A task as it was delivered.
 struct TaskDelivery {
-  TaskId id;
+  TaskId id = {};
   uint64_t fencing_token = 0;
   int attempt = 1;
   int max_attempts = 1;
-  absl::Time create_time;
-  absl::Duration run_timeout;
-  std::string queue;
-  std::string type;
-  std::string payload;
-  std::string content_type;
-  std::map<std::string, std::string> headers;
-  std::vector<std::string> tags;
-  std::string key;
-  std::string group;
-  std::string checkpoint;
+  absl::Time create_time = {};
+  absl::Duration run_timeout = {};
+  std::string queue = {};
+  std::string type = {};
+  std::string payload = {};
+  std::string content_type = {};
+  std::map<std::string, std::string> headers = {};
+  std::vector<std::string> tags = {};
+  std::string key = {};
+  std::string group = {};
+  std::string checkpoint = {};
   std::optional<TaskParent> parent = {};
   bool has_steps = false;  // an earlier run has stored steps
   absl::Duration clock_offset = absl::ZeroDuration();
@@ -95,6 +97,9 @@ class TaskContext {
     virtual steps::Transport* callback_transport() { return nullptr; }
     virtual size_t result_bytes_max() const { return SIZE_MAX; }
     virtual void OnLeaseLost(TaskId /*task*/, uint64_t /*token*/) {}
+    // A new step has reset the task's count of attempts.
+    virtual void OnAttemptsReset(TaskId /*task*/, uint64_t /*token*/) {}
+    virtual std::span<const EnqueueMiddleware> enqueue_middleware() const { return {}; }
   };
   struct Shared;  // with the runtime
 
@@ -161,13 +166,18 @@ class TaskContext {
                                      EnqueueOptions options = {});
   [[nodiscard]] absl::Status Enqueue(std::string queue, std::string type, const google::protobuf::MessageLite& payload,
                                      EnqueueOptions options = {});
+  template <internal::JsonDocument Json>
+  [[nodiscard]] absl::Status Enqueue(std::string queue, std::string type, const Json& payload,
+                                     EnqueueOptions options = {}) {
+    return Enqueue(internal::WithPayload({std::move(queue), std::move(type), "", std::move(options)}, payload));
+  }
   [[nodiscard]] absl::Status Enqueue(NewTask task);
   // The same for the runtime's own, who have it in the API's form.
   [[nodiscard]] absl::Status EnqueueSpec(v1::TaskSpec spec);
 
   // Durable steps; see docs/guides/cpp-workflows.md. A woken or retried handler runs from the top, and its stored steps
   // return at once. Names must be unique in a run. A step that has to wait returns a status for which IsSuspended is
-  // true; return it from the handler. T is std::string, a Protobuf message, or another type with a StepCodec.
+  // true; return it from the handler. T is std::string, a Protobuf message, or another type with a ValueCodec.
 
   // Runs `body` unless its outcome is stored, and returns once the outcome is on disk. An error becomes final when the
   // handler continues with another step. Returns absl::StatusOr<T> if the body returns that or T, else absl::Status.
@@ -189,6 +199,12 @@ class TaskContext {
   [[nodiscard]] absl::StatusOr<T> Call(const std::string& name, NewTask child) {
     return steps::Decode<T>(name, CallChild(name, std::move(child)));
   }
+  // Call for a task from TaskDefinition::With. Returns absl::StatusOr<Response>, or absl::Status if Response is void.
+  template <class T = void, class Response>
+  [[nodiscard]] internal::StatusOrVoid<Response> Call(const std::string& name, TypedTask<Response> child) {
+    static_assert(std::is_void_v<T> || std::is_same_v<T, Response>, "the child's definition has another Response");
+    return steps::DecodeResponse<Response>(name, CallChild(name, std::move(child)));
+  }
   // Enqueues up to 1,000,000 children page by page, and waits for all of them. Every run must produce the same payloads
   // in the same order. Once all children are stored, `next` is no longer called.
   [[nodiscard]] absl::StatusOr<MapResults> Map(const std::string& name, const TaskSource& next,
@@ -197,6 +213,16 @@ class TaskContext {
   template <class Range, std::invocable<decltype(*std::begin(std::declval<Range&>()))> MakeChild>
   [[nodiscard]] absl::StatusOr<MapResults> Map(const std::string& name, Range&& items, MakeChild make_child,
                                                MapOptions options = {});
+  // Map with one child per request in a range.
+  template <class Request, class Response, class Range = std::vector<Request>>
+  [[nodiscard]] absl::StatusOr<TypedMapResults<Response>> Map(const std::string& name,
+                                                              const TaskDefinition<Request, Response>& definition,
+                                                              Range&& requests, MapOptions options = {}) {
+    const auto make_child = [&](const auto& request) -> NewTask { return definition.With(request); };
+    auto results = Map(name, requests, make_child, options);
+    if (!results.ok()) return results.status();
+    return TypedMapResults<Response>(*std::move(results));
+  }
   // Runs each branch on its own thread, so that one can wait while the others continue. Returns when all have returned:
   // the first error if there is one, otherwise a suspension if any branch has to wait.
   [[nodiscard]] absl::Status Parallel(const std::vector<std::function<absl::Status()>>& branches);

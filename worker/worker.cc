@@ -1,10 +1,5 @@
 #include "worker/worker.h"
 
-#include <errno.h>
-#include <fcntl.h>
-#include <signal.h>
-#include <unistd.h>
-
 #include <algorithm>
 #include <atomic>
 #include <map>
@@ -12,31 +7,58 @@
 #include <utility>
 #include <vector>
 
+#include "absl/cleanup/cleanup.h"
+#include "common/clock.h"
 #include "common/logging.h"
 #include "common/names.h"
 #include "common/status.h"
 #include "common/status_details.h"
+#include "common/warnings/log.h"
 #include "fmt/format.h"
 #include "worker/broker_session.h"
+#include "worker/exception_message.h"
 #include "worker/executor.h"
 #include "worker/handler_run.h"
+#include "worker/hooks/dead_event.h"
 #include "worker/monitoring/metrics.h"
+#include "worker/periodic/upserter.h"
+#include "worker/stop_signals.h"
+#include "worker/worker_peer.h"
 
 namespace penstock {
 
-struct Worker::Parts {
+// Everything that the application specifies. Test helpers copy it.
+struct WorkerDefinition {
   WorkerOptions options;
+  bool has_explicit_queues = false;
   std::map<std::string, RawHandler> handlers;
   std::map<std::string, Executor::Batch> batches;
   std::map<std::string, int> type_limits;  // of both; 0: none
   std::map<std::string, absl::Duration> end_graces;
   std::vector<Middleware> middleware;
+  std::vector<NewSchedule> periodic;
   absl::Status registration;  // the first mistake
+};
+
+struct Worker::Parts : WorkerDefinition {
+  internal::WorkerPeer::ObserverWrapper wrap_observer;  // only in tests
   std::shared_ptr<BrokerSession> session;
   std::unique_ptr<Executor> executor;
   // Set last by Start; the session and the executor live from then on.
   std::atomic<bool> started = false;
   bool owns_process = false;
+  std::shared_ptr<worker_hooks::Runner> hook_runner;
+  std::unique_ptr<periodic::Upserter> upserter;  // null without periodic tasks
+  std::atomic<bool> starting = false;
+  std::stop_source cancel_start;
+  Mutex finish_mu;
+  bool finished ABSL_GUARDED_BY(finish_mu) = false;
+
+  BrokerSession::Declarations Declarations() const;
+  absl::Status RunStartHook() const;
+  void RunStopHook() const {
+    if (options.hooks.on_stop) hook_runner->Call("on_stop", options.hooks.on_stop);
+  }
 
   // Whether the type may be registered.
   bool Admit(const std::string& type, int max_concurrency);
@@ -52,38 +74,30 @@ namespace {
 // As many as the broker's limits.tasks_per_worker gives one worker by default.
 constexpr int kTasksMax = 1'000;
 
-// Signals reach Run through a pipe, whichever thread they hit: the program may have made threads before, with any
-// signal mask, and programs that handlers start must not inherit a changed one.
-std::atomic<int> signal_pipe = -1;
-std::atomic<int> signal_count = 0;
-std::atomic<bool> second_signal_exits = false;
-std::atomic<pid_t> signal_owner = 0;
+// Start waits this long for the periodic tasks, so that the broker's welcome can warn about a renamed schedule.
+constexpr absl::Duration kUpsertWait = absl::Seconds(1);
+// Failure hooks get at least this long after the drain.
+constexpr absl::Duration kHookGrace = absl::Seconds(5);
 
-void OnSignal(int number) {
-  if (getpid() != signal_owner) {
-    // A handler has forked. The child's signal must end the child, not drain the worker through the shared pipe.
-    signal(number, SIG_DFL);
-    raise(number);
-    return;
-  }
-  const int saved = errno;
-  if (signal_count.fetch_add(1) > 0 && second_signal_exits) _exit(128 + number);
-  const char byte = static_cast<char>(number);
-  [[maybe_unused]] const ssize_t written = write(signal_pipe.load(), &byte, 1);
-  errno = saved;
-}
-
-// Returns the number of the next signal, or 0 once the worker has stopped.
-int ReadSignal(int descriptor) {
-  unsigned char byte = 0;
-  while (read(descriptor, &byte, 1) < 0 && errno == EINTR) {
-  }
-  return byte;
+// For the worker's own calls. Stop waits for them, so their timeout is short.
+ClientOptions ToClientOptions(const WorkerOptions& options) {
+  return {.broker = options.broker,
+          .timeout = absl::Seconds(4),
+          .ca_file = options.ca_file,
+          .cert_file = options.cert_file,
+          .key_file = options.key_file,
+          .token = options.token,
+          .token_file = options.token_file,
+          .server_name = options.server_name,
+          .tls = options.tls};
 }
 
 }  // namespace
 
-Worker::Worker(WorkerOptions options) : parts_(std::make_unique<Parts>()) { parts_->options = std::move(options); }
+Worker::Worker(WorkerOptions options) : parts_(std::make_unique<Parts>()) {
+  parts_->has_explicit_queues = !options.queues.empty();
+  parts_->options = std::move(options);
+}
 
 Worker::~Worker() { Stop(); }
 
@@ -123,7 +137,56 @@ void Worker::RegisterRawBatch(std::string type, RawBatchHandler handler, BatchOp
   parts_->batches[std::move(type)] = {std::move(handler), options};
 }
 
+void Worker::DeclareQueue(const std::string& queue, const std::string& type) {
+  std::vector<std::string>& queues = parts_->options.queues;
+  if (parts_->started || queue.empty() || std::find(queues.begin(), queues.end(), queue) != queues.end()) return;
+  if (!parts_->has_explicit_queues) return queues.push_back(queue);
+  LogWarning(
+      "worker", "unserved-queue", type,
+      fmt::format(
+          "this worker does not receive {} from its queue {}; add that queue to the option queues, or omit the option",
+          type, queue));
+}
+
 void Worker::Use(Middleware middleware) { parts_->middleware.push_back(std::move(middleware)); }
+
+void Worker::Periodic(NewSchedule schedule) {
+  if (schedule.name.empty()) schedule.name = schedule.task.queue + "/" + schedule.task.type;
+  if (parts_->starting || parts_->started) {
+    return LogFor("worker").error("a periodic task is ignored; declare it before Start schedule={}", schedule.name);
+  }
+  parts_->periodic.push_back(std::move(schedule));
+}
+
+void Worker::OnDeadEvent(const std::string& queue, DeadEventHook hook) {
+  if (parts_->starting || parts_->started)
+    return LogFor("worker").error("OnDeadEvent is ignored; call it before Start");
+  RegisterRaw(worker_hooks::kDeadEventType, worker_hooks::DeadEventHandler(std::move(hook)));
+  std::vector<std::string>& queues = parts_->options.queues;
+  if (std::find(queues.begin(), queues.end(), queue) == queues.end()) queues.push_back(queue);
+}
+
+BrokerSession::Declarations Worker::Parts::Declarations() const {
+  BrokerSession::Declarations declarations;
+  for (const NewSchedule& schedule : periodic) declarations.schedules.push_back(schedule.name);
+  if (!options.hooks.on_failed && !options.hooks.on_dead) return declarations;
+  const auto get_task = [connection = ToClientOptions(options)](TaskId id) -> absl::StatusOr<TaskInfo> {
+    ASSIGN_OR_RETURN(const std::unique_ptr<Client> client, Client::Connect(connection));
+    return client->GetTask(id);
+  };
+  declarations.hook_runner = hook_runner;
+  declarations.failure_hooks = std::make_shared<worker_hooks::FailureHooks>(
+      worker_hooks::FailureHooks{options.hooks.on_failed, options.hooks.on_dead, get_task});
+  return declarations;
+}
+
+absl::Status Worker::Parts::RunStartHook() const {
+  try {
+    return options.hooks.on_start ? options.hooks.on_start(cancel_start.get_token()) : absl::OkStatus();
+  } catch (...) {
+    return absl::UnknownError(internal::ExceptionMessage(std::current_exception()));
+  }
+}
 
 absl::Status Worker::Start() {
   if (parts_->started) return absl::FailedPreconditionError("the worker has already been started");
@@ -133,6 +196,24 @@ absl::Status Worker::Start() {
     return InvalidField("types", "register 1 to 1,000 handlers");
   }
   const WorkerOptions& options = parts_->options;
+  RETURN_IF_ERROR(periodic::Validate(parts_->periodic));
+  parts_->starting = true;
+  const absl::Cleanup end_start = [this] { parts_->starting = false; };
+  if (const absl::Status status = parts_->RunStartHook(); !status.ok()) {
+    const bool stopped = absl::IsCancelled(status) && parts_->cancel_start.stop_requested();
+    return stopped ? absl::OkStatus() : Annotate(status, "the on_start hook failed");
+  }
+  parts_->hook_runner = std::make_shared<worker_hooks::Runner>(options.concurrency);
+  absl::Cleanup undo_start = [this] {
+    parts_->upserter.reset();
+    parts_->RunStopHook();
+  };
+  RETURN_IF_ERROR(parts_->registration);  // on_start may have registered handlers
+  if (parts_->cancel_start.stop_requested()) return absl::OkStatus();
+  if (!parts_->periodic.empty()) {
+    ASSIGN_OR_RETURN(parts_->upserter, periodic::Upserter::Start(ToClientOptions(options), parts_->periodic));
+    parts_->upserter->Await(kUpsertWait);
+  }
   WorkerCore::Options core;
   core.concurrency = options.concurrency;
   core.prefetch = options.prefetch >= 0 ? options.prefetch : std::min(options.concurrency, 64);
@@ -164,23 +245,40 @@ absl::Status Worker::Start() {
   core.lease = options.lease;
   core.reconnect_min = options.reconnect_min;
   core.reconnect_max = options.reconnect_max;
-  auto session = std::make_shared<BrokerSession>(options, std::move(core), parts_->type_limits);
-  auto executor = std::make_unique<Executor>(options.concurrency, std::move(handlers), session, std::move(batches));
+  auto session = std::make_shared<BrokerSession>(options, std::move(core), parts_->type_limits, parts_->Declarations());
+  std::shared_ptr<Executor::Observer> observer = session;
+  if (parts_->wrap_observer) observer = parts_->wrap_observer(session);
+  auto executor = std::make_unique<Executor>(options.concurrency, std::move(handlers), observer, std::move(batches));
   RETURN_IF_ERROR(session->Start(executor.get()));
   parts_->session = std::move(session);
   parts_->executor = std::move(executor);
+  if (parts_->upserter != nullptr) {
+    parts_->upserter->SetErrorHandler([this](const absl::Status& error) { parts_->session->Abort(error); });
+  }
+  std::move(undo_start).Cancel();
   parts_->started = true;
+  if (parts_->cancel_start.stop_requested()) Stop();
   return absl::OkStatus();
 }
 
 void Worker::Drain() {
+  if (parts_->starting) parts_->cancel_start.request_stop();
   if (parts_->started) parts_->session->Drain();
 }
 
 void Worker::Stop() {
+  if (parts_->starting) parts_->cancel_start.request_stop();
   if (!parts_->started) return;
+  const absl::Duration deadline = ElapsedNow() + parts_->options.drain_grace;
   parts_->session->Stop(parts_->options.drain_grace);
   parts_->executor->Stop();
+  // A hook cannot wait for itself. Run or the destructor does the rest.
+  if (parts_->hook_runner->InsideHook()) return;
+  MutexLock lock(parts_->finish_mu);
+  if (std::exchange(parts_->finished, true)) return;
+  if (parts_->upserter != nullptr) parts_->upserter->Stop();
+  parts_->hook_runner->Close(std::max(deadline - ElapsedNow(), kHookGrace));
+  parts_->RunStopHook();
 }
 
 absl::Status Worker::Wait() { return parts_->started ? parts_->session->Wait() : absl::OkStatus(); }
@@ -202,48 +300,52 @@ absl::Status Worker::RunAsMain() {
 }
 
 absl::Status Worker::Run() {
-  int ends[2];
-  if (pipe2(ends, O_CLOEXEC) != 0) return absl::ErrnoToStatus(errno, "cannot create the signal pipe");
-  int none = -1;
-  if (!signal_pipe.compare_exchange_strong(none, ends[1])) {
-    close(ends[0]);
-    close(ends[1]);
-    return absl::FailedPreconditionError("another worker of this process is in Run; use Start, Wait and Stop");
-  }
-  signal_count = 0;
-  second_signal_exits = parts_->owns_process;
-  signal_owner = getpid();
-  struct sigaction action = {}, before_term = {}, before_int = {};
-  action.sa_handler = OnSignal;
-  sigemptyset(&action.sa_mask);
-  action.sa_flags = SA_RESTART;
-  sigaction(SIGTERM, &action, &before_term);
-  sigaction(SIGINT, &action, &before_int);
-  absl::Status status = Start();
+  StopSignals signals;
+  RETURN_IF_ERROR(signals.Install(parts_->owns_process));
+  // A start hook runs on the waiter's thread, so that a signal can interrupt it.
+  const bool start_later = parts_->options.hooks.on_start && !parts_->started;
+  absl::Status status = start_later ? absl::OkStatus() : Start();
   if (status.ok()) {
     std::thread waiter([&] {
-      status = Wait();
+      if (start_later) status = Start();
+      if (status.ok()) status = Wait();
       Stop();
-      const char byte = 0;
-      [[maybe_unused]] const ssize_t written = write(ends[1], &byte, 1);
+      signals.Wake();
     });
     bool interrupted = false;
-    if (const int number = ReadSignal(ends[0]); number != 0) {
+    if (const int number = signals.Next(); number != 0) {
       LogFor("worker").info("signal {}; draining running={}", number, running());
+      parts_->cancel_start.request_stop();
       std::thread stopper([this] { Stop(); });
-      interrupted = ReadSignal(ends[0]) != 0;
-      if (interrupted) parts_->session->Interrupt();
+      interrupted = signals.Next() != 0;
+      if (interrupted && parts_->started) {
+        parts_->session->Interrupt();
+        parts_->hook_runner->Interrupt();
+      }
       stopper.join();
     }
     waiter.join();
     if (interrupted) status = absl::CancelledError("a second signal interrupted the graceful shutdown");
   }
-  sigaction(SIGTERM, &before_term, nullptr);
-  sigaction(SIGINT, &before_int, nullptr);
-  signal_pipe = -1;
-  close(ends[0]);
-  close(ends[1]);
   return status;
+}
+
+std::unique_ptr<Worker> internal::WorkerPeer::Copy(const Worker& worker, ObserverWrapper wrap) {
+  auto copy = std::make_unique<Worker>(worker.parts_->options);
+  static_cast<WorkerDefinition&>(*copy->parts_) = *worker.parts_;
+  copy->parts_->wrap_observer = std::move(wrap);
+  return copy;
+}
+
+WorkerOptions& internal::WorkerPeer::options(Worker& worker) { return worker.parts_->options; }
+
+Executor& internal::WorkerPeer::executor(Worker& worker) { return *worker.parts_->executor; }
+
+bool internal::WorkerPeer::IsIdle(const Worker& worker) {
+  const Worker::Parts& parts = *worker.parts_;
+  if (parts.upserter != nullptr && !parts.upserter->Await(absl::ZeroDuration())) return false;
+  // In this order, because an acknowledgement can post a hook.
+  return parts.session->PollIdle() && parts.hook_runner->idle();
 }
 
 }  // namespace penstock

@@ -11,14 +11,20 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "client/schedules.h"
 #include "common/warnings/ignore.h"
 #include "worker/handler.h"
 #include "worker/health.h"
 #include "worker/options.h"
 #include "worker/outcome.h"
 #include "worker/task_context.h"
+#include "worker/typed/handlers.h"
 
 namespace penstock {
+
+namespace internal {
+class WorkerPeer;
+}  // namespace internal
 
 // Takes tasks from a broker and runs registered handlers. Leases, retries, reconnecting and shutting down are its
 // business: a handler just does its work and returns, and looks at its context's cancelled() if it takes long.
@@ -40,23 +46,13 @@ class Worker {
   // Bytes in, outcome out. A type twice, or a wrong name, is an error of Start.
   void RegisterRaw(std::string type, RawHandler handler, HandlerOptions options = {});
 
-  // A Protobuf message in and out: `handler` is called with (TaskContext&, const Request&) and returns
+  // Any types with a ValueCodec: `handler` is called with (TaskContext&, const Request&) and returns
   // absl::StatusOr<Response> or OutcomeOr<Response>. A payload that is no Request is rejected; Outcome::FromStatus says
   // what statuses mean.
   template <class Request, class Response, class Handler>
   void Register(std::string type, Handler handler, HandlerOptions options = {}) {
-    RegisterRaw(
-        std::move(type),
-        [handler = std::move(handler), options](TaskContext& context, std::string_view payload) -> Outcome {
-          Request request;
-          if (std::string problem = ParseMessage(context, payload, options.unknown_fields, &request);
-              !problem.empty()) {
-            return Outcome::Reject({"payload", std::move(problem), ""});
-          }
-          OutcomeOr<Response> response = handler(context, std::as_const(request));
-          return std::move(response).ToOutcome(&Worker::DoneWith<Response>);
-        },
-        options);
+    RegisterRaw(std::move(type), internal::AdaptHandler<Request, Response>(std::move(handler), options.unknown_fields),
+                options);
   }
 
   // The same for handlers that take several tasks at once (worker/handler.h).
@@ -68,22 +64,26 @@ class Worker {
   template <class Request, class Response, class Handler>
   void RegisterBatch(std::string type, Handler handler, BatchOptions options = {}) {
     RegisterRawBatch(std::move(type),
-                     BatchOf<Request, Response>(
-                         std::move(handler),
-                         [options](const RawBatchTask& task, Request* request) {
-                           return ParseMessage(task.context, task.payload, options.unknown_fields, request);
-                         },
-                         &Worker::DoneWith<Response>),
+                     internal::AdaptBatchHandler<Request, Response>(std::move(handler), options.unknown_fields),
                      options);
   }
 
-  // What RegisterBatch and RegisterBatchJson are made of. `parse(payload, Request*)` returns what is wrong with a
+  // Adapts a batch handler with its own payload format. `parse(payload, Request*)` returns what is wrong with a
   // payload, or nothing; `done(response)` makes an outcome of what the handler returned. `parse` may take the
   // RawBatchTask instead of its payload.
   template <class Request, class Response, class Handler, class Parse, class Done>
   static RawBatchHandler BatchOf(Handler handler, Parse parse, Done done);
 
   void Use(Middleware middleware);
+
+  // Declares a schedule that the worker upserts once when it starts. The default name is QUEUE/TYPE. However many
+  // workers declare it, each tick creates one task. Workers never delete schedules. Start rejects a malformed
+  // declaration. If only the broker detects the mistake, the worker drains, and Run and Wait return the error.
+  void Periodic(NewSchedule schedule);
+
+  // Handles the dead events in an event queue (QueueSettings::events), and adds that queue to the worker's. The hook
+  // runs at least once for every dead task, whatever the reason, and is retried if it returns an error.
+  void OnDeadEvent(const std::string& queue, DeadEventHook hook);
 
   // Works until SIGTERM or SIGINT, then drains and returns. A second signal cancels the handlers and returns Cancelled
   // without waiting for them. Other errors are those of Start and Wait.
@@ -111,27 +111,12 @@ class Worker {
   std::string metrics() const;
 
  private:
-  // Returns the problem, or an empty string.
-  template <class Request>
-  static std::string ParseMessage(const TaskContext& context, std::string_view payload, UnknownFields policy,
-                                  Request* request) {
-    // Other languages send these for "no arguments". Neither is valid Protobuf.
-    if (payload == "null" || payload == "{}") payload = "";
-    if (!request->ParseFromArray(payload.data(), static_cast<int>(payload.size()))) {
-      return "the payload is not a " + std::string(request->GetTypeName());
-    }
-    if constexpr (requires { request->GetReflection(); })
-      return internal::CheckUnknownFields(context, *request, policy);
-    return "";
-  }
-  template <class Response>
-  static Outcome DoneWith(const Response& response) {
-    if (!response.IsInitialized()) {
-      return Outcome::Reject(
-          {"result", "the result lacks required fields: " + response.InitializationErrorString(), ""});
-    }
-    return Outcome::Done(response.SerializeAsString(), "application/x-protobuf");
-  }
+  friend class internal::WorkerPeer;
+  template <class Request, class Response>
+  friend class TaskDefinition;
+
+  // Serves a definition's queue if the options list none, and warns if they list only others.
+  void DeclareQueue(const std::string& queue, const std::string& type);
 
   struct Parts;
   std::unique_ptr<Parts> parts_;
@@ -139,43 +124,21 @@ class Worker {
 
 template <class Request, class Response, class Handler, class Parse, class Done>
 RawBatchHandler Worker::BatchOf(Handler handler, Parse parse, Done done) {
-  return [handler = std::move(handler), parse = std::move(parse),
-          done = std::move(done)](std::span<const RawBatchTask> tasks) {
-    std::vector<Outcome> outcomes;
-    std::vector<Request> requests;
-    std::vector<BatchTask<Request>> readable;
-    std::vector<size_t> places;  // of these among all
-    outcomes.reserve(tasks.size());
-    requests.reserve(tasks.size());
-    for (size_t i = 0; i < tasks.size(); ++i) {
-      Request request;
-      std::string problem;
-      if constexpr (std::is_invocable_v<const Parse&, std::string_view, Request*>) {
-        problem = parse(tasks[i].payload, &request);
-      } else {
-        problem = parse(tasks[i], &request);
-      }
-      outcomes.push_back(Outcome::Reject({"payload", problem, ""}));  // the handler decides about the others
-      if (!problem.empty()) continue;
-      requests.push_back(std::move(request));
-      places.push_back(i);
+  auto decode = [parse = std::move(parse)](const RawBatchTask& task) -> absl::StatusOr<Request> {
+    Request request;
+    std::string problem;
+    if constexpr (std::is_invocable_v<const Parse&, std::string_view, Request*>) {
+      problem = parse(task.payload, &request);
+    } else {
+      problem = parse(task, &request);
     }
-    for (size_t i = 0; i < places.size(); ++i) readable.push_back({tasks[places[i]].context, requests[i]});
-    if (readable.empty()) return outcomes;
-    auto responses = handler(std::span<const BatchTask<Request>>(readable));
-    for (size_t i = 0; i < places.size(); ++i) {
-      Outcome& outcome = outcomes[places[i]];
-      if (responses.size() != places.size()) {
-        outcome = Outcome::Retry({"batch",
-                                  "the batch handler returned " + std::to_string(responses.size()) + " outcomes for " +
-                                      std::to_string(places.size()) + " tasks; return one per task",
-                                  ""});
-      } else {
-        outcome = OutcomeOr<Response>(std::move(responses[i])).ToOutcome(done);
-      }
-    }
-    return outcomes;
+    if (!problem.empty()) return absl::InvalidArgumentError(problem);
+    return request;
   };
+  auto finish = [done = std::move(done)](auto result) {
+    return OutcomeOr<Response>(std::move(result)).ToOutcome(done);
+  };
+  return internal::DecodeBatch<Request>(std::move(handler), std::move(decode), std::move(finish));
 }
 
 }  // namespace penstock

@@ -195,8 +195,10 @@ bool WorkerCore::OnDelivery(const TaskDelivery& task, absl::Duration now, std::v
 
 void WorkerCore::OnAcknowledged(uint64_t frame) {
   while (!unacknowledged_.empty() && unacknowledged_.front().first <= frame) {
-    for (OutcomeReport& report : unacknowledged_.front().second)
+    for (OutcomeReport& report : unacknowledged_.front().second) {
       CountCompletion(report, monitoring::AttemptOutcome::kCompleted);
+      if (report.hooks != nullptr) report.hooks->OnAcknowledged();
+    }
     unacknowledged_.pop_front();
   }
   std::erase_if(announced_, [frame](const auto& start) { return start.second != 0 && start.second <= frame; });
@@ -264,6 +266,24 @@ bool WorkerCore::OnStart(TaskId id, uint64_t token, absl::Duration now) {
   return true;
 }
 
+void WorkerCore::SetHooks(TaskId id, uint64_t token, std::shared_ptr<worker_hooks::Attempt> hooks) {
+  if (Task* task = Find(id, token)) task->hooks = std::move(hooks);
+}
+
+worker_hooks::Attempt* WorkerCore::HooksOfRunning(TaskId id, uint64_t token) {
+  const Task* task = Find(id, token);
+  return task == nullptr ? nullptr : task->hooks.get();
+}
+
+worker_hooks::Attempt* WorkerCore::HooksOfSent(TaskId id, uint64_t token) {
+  for (const auto& [frame, reports] : unacknowledged_) {
+    for (const OutcomeReport& report : reports) {
+      if (report.task == id && report.token == token) return report.hooks.get();
+    }
+  }
+  return nullptr;
+}
+
 void WorkerCore::OnFinish(TaskId id, uint64_t token, Outcome outcome, absl::Duration now, absl::Duration ran) {
   prefetch_.OnFinish(now);
   if (Task* task = Find(id, token)) {
@@ -292,6 +312,7 @@ void WorkerCore::OnFinish(TaskId id, uint64_t token, Outcome outcome, absl::Dura
 
 void WorkerCore::Report(TaskId id, Task& task, Outcome outcome, absl::Duration now) {
   outcome.CleanTexts(kErrorTypeMax, limits_.error_text);
+  if (task.hooks != nullptr) task.hooks->OnOutcome(outcome);
   const absl::Duration run_duration =
       task.started ? std::max(now - task.start, absl::Microseconds(1)) : absl::ZeroDuration();
   monitoring::AttemptStats* stats = task.started ? &attempts_[task.type] : nullptr;
@@ -303,8 +324,8 @@ void WorkerCore::Report(TaskId id, Task& task, Outcome outcome, absl::Duration n
   if (const auto told = progress_.find(id); told != progress_.end() && (done || !told->second.checkpoint)) {
     progress_.erase(told);
   }
-  pending_.push_back(
-      {id, task.token, std::move(outcome), run_duration, done ? std::string() : std::move(task.checkpoint), stats});
+  pending_.push_back({id, task.token, std::move(outcome), run_duration,
+                      done ? std::string() : std::move(task.checkpoint), stats, std::move(task.hooks)});
 }
 
 void WorkerCore::Drop(TaskId id, bool stuck) {

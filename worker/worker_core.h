@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -15,6 +16,7 @@
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "common/task_id.h"
+#include "worker/hooks/attempt.h"
 #include "worker/monitoring/metrics.h"
 #include "worker/options.h"
 #include "worker/outcome.h"
@@ -60,6 +62,7 @@ class WorkerCore {
     // What the next attempt has to receive: told again should the connection break before the outcome is acknowledged.
     std::string checkpoint = {};
     monitoring::AttemptStats* uncounted = nullptr;  // a completion counts once the broker has accepted it
+    std::shared_ptr<worker_hooks::Attempt> hooks = {};
   };
   struct ProgressReport {
     TaskId task;
@@ -145,6 +148,11 @@ class WorkerCore {
   bool has_announced_starts() const { return !announced_.empty(); }
   // False: it shall not start (handed back, lost).
   bool OnStart(TaskId task, uint64_t token, absl::Duration now);
+  // After OnStart. The core releases `hooks` when the outcome is acknowledged or can no longer be sent.
+  void SetHooks(TaskId task, uint64_t token, std::shared_ptr<worker_hooks::Attempt> hooks);
+  // The hooks of an attempt that is running, or whose outcome is unacknowledged. Null: there are none.
+  worker_hooks::Attempt* HooksOfRunning(TaskId task, uint64_t token);
+  worker_hooks::Attempt* HooksOfSent(TaskId task, uint64_t token);
   // The handler returned: its slot is free.
   // `ran`: the handler's own time, without its thread's waits for the runtime's locks. Its group is charged with it.
   void OnFinish(TaskId task, uint64_t token, Outcome outcome, absl::Duration now,
@@ -208,6 +216,7 @@ class WorkerCore {
     double percent = 0;
     std::string text;
     std::string checkpoint;
+    std::shared_ptr<worker_hooks::Attempt> hooks;
   };
   struct Waiting {
     TaskId task;

@@ -28,6 +28,7 @@ CommandContext::~CommandContext() = default;
 
 ClientOptions CommandContext::MakeClientOptions() const {
   ClientOptions options;
+  options.close_timeout = absl::ZeroDuration();  // commands wait for their own enqueues
   options.broker = globals.endpoint;
   options.timeout = globals.timeout.value_or(kCallTimeout);
   options.ca_file = globals.tls_ca;

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "client/middleware/apply.h"
 #include "client/proto_time.h"
 #include "client/task_spec.h"
 #include "client/trace_context.h"
@@ -79,6 +80,12 @@ absl::StatusOr<std::string> EnqueueIn(const Transaction& tx, NewTask task) {
   if (!tx.execute) return InvalidField("execute", "is required");
   Insert insert;
   ASSIGN_OR_RETURN(insert.statement, Statement(tx.dialect, tx.table));
+  RETURN_IF_ERROR(enqueue_chain::Apply(tx.enqueue_middleware, task));
+  if (tx.enqueue_middleware.empty()) {
+    enqueue_chain::WarnIfSkipped(task, task.type,
+                                 "an outbox row bypasses the client's middleware, so it lacks its group or headers; "
+                                 "set Transaction::enqueue_middleware");
+  }
   v1::TaskSpec spec;
   RETURN_IF_ERROR(FillTaskSpec(std::move(task), &spec));
   if (spec.has_cache()) return InvalidField("cache", "is not allowed in an outbox row; omit it");

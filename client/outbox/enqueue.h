@@ -5,9 +5,11 @@
 
 #include <functional>
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "client/enqueue_middleware.h"
 #include "client/task.h"
 
 namespace penstock::outbox {
@@ -29,6 +31,7 @@ struct Transaction {
   Dialect dialect = Dialect::kPostgres;
   std::function<absl::Status(const Insert&)> execute = {};  // runs the statement in the open transaction
   std::string table = "penstock_outbox";                    // NAME or SCHEMA.NAME
+  std::vector<EnqueueMiddleware> enqueue_middleware = {};   // as in ClientOptions
 };
 
 // Inserts the task into the outbox table. If the transaction commits, penstock-relay enqueues it exactly once. Returns

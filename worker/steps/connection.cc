@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "client/middleware/apply.h"
 #include "common/status.h"
 
 namespace penstock::steps {
@@ -60,6 +61,12 @@ absl::Status Connection::OnCallFailed(const std::string& step, const absl::Statu
   RETURN_IF_ERROR(CheckCancelled());
   if (absl::IsInvalidArgument(status) || absl::IsFailedPrecondition(status)) return RejectIf(step, status);
   return Fail(Annotate(status, "step " + step));
+}
+
+absl::Status Connection::ApplyMiddleware(NewTask& child) {
+  const absl::Status status =
+      enqueue_chain::ApplyInHandler(sink_.enqueue_middleware(), {context_.type(), context_.headers()}, child);
+  return status.ok() ? status : Halt(status, Outcome::FromStatus(status));
 }
 
 absl::Status Connection::Fail(const absl::Status& error) {

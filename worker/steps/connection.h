@@ -29,6 +29,10 @@ class Connection {
   absl::StatusOr<v1::ReadStepResultsResponse> ReadChildren(const std::string& step, uint32_t offset);
   absl::StatusOr<v1::ApplyStepResponse> Apply(const std::string& step, v1::ApplyStepRequest& request);
 
+  // An error halts the run.
+  absl::Status ApplyMiddleware(NewTask& child);
+  void OnAttemptsReset() { sink_.OnAttemptsReset(context_.id(), context_.fencing_token()); }
+
   // These halt the run, and return the status for the handler.
   absl::Status Fail(const absl::Status& error);
   absl::Status RejectIf(const std::string& step, const absl::Status& problem);

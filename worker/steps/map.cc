@@ -19,7 +19,7 @@ constexpr size_t kPageBytesMax = 2 << 20;
 constexpr size_t kTaskOverheadBytes = 16;  // its tag, length and fingerprint
 
 // Sends the children that the step lacks. Stops early if a queue is full.
-absl::Status SendChildren(StepCall& call, const std::string& parent_queue, const TaskSource& next, MapOptions options) {
+absl::Status SendChildren(StepCall& call, const TaskSource& next, MapOptions options) {
   Connection& connection = call.journal().connection;
   const v1::Step stored = call.step();
   const auto reject_changed_items = [&] {
@@ -49,7 +49,7 @@ absl::Status SendChildren(StepCall& call, const std::string& parent_queue, const
     if (count + 1 == stored.children() && fingerprint != stored.fingerprint()) return reject_changed_items();
     if (count < stored.next_offset()) continue;
     v1::TaskSpec spec;
-    if (const absl::Status status = FillChild(*std::move(task), parent_queue, &spec); !status.ok()) {
+    if (const absl::Status status = FillChild(*std::move(task), connection, &spec); !status.ok()) {
       return call.RejectIf(Annotate(status, fmt::format("item {}", count)));
     }
     const size_t bytes = spec.ByteSizeLong() + kTaskOverheadBytes;
@@ -86,7 +86,7 @@ absl::StatusOr<MapResults> TaskContext::Map(const std::string& name, const TaskS
   RETURN_IF_ERROR(call.Begin());
   v1::Step& step = call.step();
   if (steps::IsPending(step) || (step.state() == v1::STEP_STATE_RUNNING && !step.sealed())) {
-    RETURN_IF_ERROR(steps::SendChildren(call, queue(), next, options));
+    RETURN_IF_ERROR(steps::SendChildren(call, next, options));
   }
   RETURN_IF_ERROR(call.AwaitSuccess());
   MapResults results(*journal, name, step.children(), step.failed());

@@ -168,6 +168,7 @@ absl::Status StepCall::Apply(v1::ApplyStepRequest& request) {
   open_.phase = OpenStep::Phase::kStarting;
   open_.thread->place = Participant::Place::kStep;
   RETURN_IF_ERROR(journal_.Apply(name(), request));
+  if (IsPending(step_) && !request.has_start() && !request.run().has_error()) journal_.connection.OnAttemptsReset();
   open_.has_result = request.has_run();
   step_ = open_.entry->step;
   return absl::OkStatus();
@@ -238,8 +239,9 @@ absl::Status ChildFailedStatus(const std::string& step, const std::string& task_
   return ChildFailedStatus({step, TaskId::Parse(task_id).value_or(TaskId()), error.type(), error.message()});
 }
 
-absl::Status FillChild(NewTask task, const std::string& parent_queue, v1::TaskSpec* spec) {
-  if (task.queue.empty()) task.queue = parent_queue;
+absl::Status FillChild(NewTask task, Connection& connection, v1::TaskSpec* spec) {
+  if (task.queue.empty()) task.queue = connection.context().queue();
+  RETURN_IF_ERROR(connection.ApplyMiddleware(task));
   RETURN_IF_ERROR(FillTaskSpec(std::move(task), spec));
   AddTrace(CurrentTrace(), spec->mutable_headers());
   return absl::OkStatus();

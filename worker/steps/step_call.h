@@ -59,7 +59,7 @@ class StepCall {
 };
 
 absl::Status ChildFailedStatus(const std::string& step, const std::string& task_id, const v1::TaskError& error);
-absl::Status FillChild(NewTask task, const std::string& parent_queue, v1::TaskSpec* spec);
+absl::Status FillChild(NewTask task, Connection& connection, v1::TaskSpec* spec);
 StepValue TakeValue(v1::StepValue* value);
 // FailedPrecondition, which rejects the task, if the child's result is unavailable.
 absl::StatusOr<StepValue> TakeChildValue(const std::string& step, v1::StepValue* value);

@@ -29,11 +29,11 @@ void SetWaitTime(absl::Duration time, google::protobuf::Duration* out) {
   SetProto(std::max(time, absl::ZeroDuration()), out);
 }
 
-absl::Status FillCase(SelectCase source, const std::string& parent_queue, v1::ApplyStepRequest::Select::Case* out) {
+absl::Status FillCase(SelectCase source, Connection& connection, v1::ApplyStepRequest::Select::Case* out) {
   RETURN_IF_ERROR(RequireUtf8("case", source.name));
   out->set_name(source.name);
   if (auto* child = std::get_if<NewTask>(&source.event)) {
-    return Annotate(FillChild(std::move(*child), parent_queue, out->mutable_call()), "case " + source.name);
+    return Annotate(FillChild(std::move(*child), connection, out->mutable_call()), "case " + source.name);
   }
   if (const auto* wait = std::get_if<SelectCase::OnSignal>(&source.event)) {
     out->set_signal(wait->signal);
@@ -74,7 +74,7 @@ absl::StatusOr<StepValue> TaskContext::CallChild(const std::string& name, NewTas
   ASSIGN_OR_RETURN(steps::Journal* const journal, OpenJournal());
   steps::StepCall call(*journal, name, v1::STEP_KIND_CALL, step_stop_);
   RETURN_IF_ERROR(steps::CreateAndAwait(call, [&](v1::ApplyStepRequest* request) {
-    return steps::FillChild(std::move(child), queue(), request->mutable_call());
+    return steps::FillChild(std::move(child), journal->connection, request->mutable_call());
   }));
   return steps::TakeChildValue(name, call.step().mutable_result());
 }
@@ -88,7 +88,8 @@ absl::StatusOr<SelectResult> TaskContext::Select(const std::string& name, std::v
   steps::StepCall call(*journal, name, v1::STEP_KIND_SELECT, step_stop_, std::move(signal_cases));
   const auto fill = [&](v1::ApplyStepRequest* request) {
     v1::ApplyStepRequest::Select* const select = request->mutable_select();
-    for (SelectCase& each : cases) RETURN_IF_ERROR(steps::FillCase(std::move(each), queue(), select->add_cases()));
+    for (SelectCase& each : cases)
+      RETURN_IF_ERROR(steps::FillCase(std::move(each), journal->connection, select->add_cases()));
     return absl::OkStatus();
   };
   RETURN_IF_ERROR(steps::CreateAndAwait(call, fill));
@@ -100,7 +101,7 @@ absl::Status TaskContext::Defer(const std::string& name, NewTask task) {
   ASSIGN_OR_RETURN(steps::Journal* const journal, OpenJournal());
   steps::StepCall call(*journal, name, v1::STEP_KIND_DEFER, {.creator = step_stop_.creator});
   return steps::CreateAndAwait(call, [&](v1::ApplyStepRequest* request) {
-    return steps::FillChild(std::move(task), queue(), request->mutable_deferred());
+    return steps::FillChild(std::move(task), journal->connection, request->mutable_deferred());
   });
 }
 

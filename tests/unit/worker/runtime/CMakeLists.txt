@@ -18,6 +18,10 @@ penstock_test(worker_test
   SOURCES hazards_test.cc worker_test.cc
   DEPENDS penstock_client penstock_test_broker penstock_worker
   LABELS quick)
+penstock_test(worker_library_test
+  SOURCES enqueue_middleware_test.cc flush_test.cc hooks_test.cc log_sink_test.cc periodic_test.cc
+  DEPENDS penstock_client penstock_test_broker penstock_worker
+  LABELS quick)
 penstock_test(worker_steps_test
   SOURCES step_races_test.cc steps_test.cc
   DEPENDS penstock_client penstock_test_broker penstock_worker

@@ -1,0 +1,101 @@
+#include "client/middleware/apply.h"
+
+#include <algorithm>
+#include <atomic>
+#include <iterator>
+#include <memory>
+#include <utility>
+
+#include "client/workflow.h"
+#include "common/cache_headers.h"
+#include "common/status.h"
+#include "common/status_details.h"
+#include "common/warnings/log.h"
+#include "fmt/format.h"
+
+namespace penstock::enqueue_chain {
+namespace {
+
+using Headers = std::map<std::string, std::string>;
+
+constexpr std::string_view kSkipped = "skipped-middleware";
+
+// What middleware has added to tasks in this process.
+std::atomic<bool> g_adds_group = false;
+std::atomic<bool> g_adds_headers = false;
+
+// Excludes trace context and Penstock's own headers.
+bool IsApplicationHeader(const Headers::value_type& header) {
+  return header.first != "baggage" && !header.first.starts_with("penstock-") && !IsIgnoredByCache(header.first);
+}
+
+auto CountApplicationHeaders(const Headers& headers) {
+  return std::count_if(headers.begin(), headers.end(), IsApplicationHeader);
+}
+
+// A step's own values take precedence.
+void AddStepHeaders(const Headers& headers, NewTask& task) {
+  if (task.workflow == nullptr) return;
+  auto graph = std::make_shared<Workflow>(*task.workflow);  // the caller shares the original
+  for (WorkflowStep& step : graph->steps) {
+    if (auto* child = std::get_if<NewTask>(&step.action)) {
+      child->options.headers.insert(headers.begin(), headers.end());
+      AddStepHeaders(headers, *child);
+    }
+  }
+  task.workflow = std::move(graph);
+}
+
+}  // namespace
+
+absl::Status Apply(Chain chain, NewTask& task) {
+  if (chain.empty()) return absl::OkStatus();
+  const Headers before = task.options.headers;
+  const bool had_group = !task.options.group.empty();
+  for (const EnqueueMiddleware& middleware : chain) {
+    if (!middleware) return InvalidField("enqueue_middleware", "must not contain an empty function");
+    RETURN_IF_ERROR(middleware(task));
+  }
+  const Headers& after = task.options.headers;
+  if (!g_adds_group && !had_group && !task.options.group.empty()) g_adds_group = true;
+  if (!g_adds_headers && CountApplicationHeaders(after) > CountApplicationHeaders(before)) g_adds_headers = true;
+  if (task.workflow != nullptr) {
+    Headers added;
+    std::set_difference(after.begin(), after.end(), before.begin(), before.end(), std::inserter(added, added.end()));
+    if (!added.empty()) AddStepHeaders(added, task);
+  }
+  return absl::OkStatus();
+}
+
+absl::Status ApplyToAll(Chain chain, std::span<NewTask> tasks) {
+  for (size_t i = 0; i < tasks.size(); ++i) {
+    if (const absl::Status status = Apply(chain, tasks[i]); !status.ok()) {
+      return Annotate(status, fmt::format("tasks[{}]", i));
+    }
+  }
+  return absl::OkStatus();
+}
+
+void WarnIfSkipped(const NewTask& task, std::string_view subject, std::string_view message) {
+  if ((g_adds_group && task.options.group.empty()) || (g_adds_headers && task.options.headers.empty())) {
+    LogWarning("client", kSkipped, subject, message);
+  }
+}
+
+absl::Status ApplyInHandler(Chain chain, const Parent& parent, NewTask& task) {
+  if (!chain.empty()) return Apply(chain, task);
+  std::string lost = g_adds_group && !parent.group.empty() && task.options.group.empty() ? "group" : "";
+  for (const auto& header : parent.headers) {
+    if (!task.options.headers.contains(header.first) && IsApplicationHeader(header)) lost = "header " + header.first;
+  }
+  if (!lost.empty() && IsWarningDue(kSkipped, parent.type)) {
+    LogWarning(
+        "worker", kSkipped, parent.type,
+        fmt::format("a follow-up task or child of {} lacks its parent's {}, because a client's middleware does not "
+                    "apply to it; set WorkerOptions::enqueue_middleware, or call IgnoreWarning if none is needed",
+                    parent.type, lost));
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace penstock::enqueue_chain

@@ -1,0 +1,50 @@
+#include "tests/unit/worker/runtime/library_fixture.h"
+
+namespace penstock::library_test {
+
+class PeriodicTest : public LibraryTest {
+ protected:
+  std::unique_ptr<Worker> Declare(const std::vector<NewSchedule>& schedules) {
+    auto worker = std::make_unique<Worker>(options_);
+    worker->RegisterRaw("t", [this](TaskContext& context, std::string_view) {
+      events_.Add(context.headers().at(kScheduleHeader));
+      return Outcome::Done();
+    });
+    for (const NewSchedule& schedule : schedules) worker->Periodic(schedule);
+    return worker;
+  }
+
+  NewSchedule schedule_ = {.times = {.cron = "* * * * * *"}, .task = {"q", "t"}};
+};
+
+TEST_F(PeriodicTest, IsStoredAfterAnOutageAndReportedOnceUndeclared) {
+  broker_->Stop();
+  auto worker = Declare({schedule_});
+  ASSERT_TRUE(worker->Start().ok());
+  ASSERT_TRUE(log_.Await("cannot store a periodic task; retrying"));
+  broker_->Resume();
+  ASSERT_TRUE(events_.Await("q/t"));
+  worker = Declare({});
+  ASSERT_TRUE(worker->Start().ok());
+  EXPECT_TRUE(log_.Await("penstock schedule delete q/t"));
+  EXPECT_TRUE(client_->Schedules().Get("q/t").ok());
+}
+
+TEST_F(PeriodicTest, WorkerStopsDuringAnOutage) {
+  broker_->Stop();
+  const auto worker = Declare({schedule_});
+  ASSERT_TRUE(worker->Start().ok());
+  worker->Stop();
+  EXPECT_TRUE(worker->Wait().ok());
+}
+
+TEST_F(PeriodicTest, MistakesFailTheWorker) {
+  EXPECT_THAT(Declare({schedule_, schedule_})->Start().ToString(), HasSubstr("declared twice"));
+  for (const ScheduleTimes& times : {ScheduleTimes{}, {.cron = "daily"}, {.interval = absl::Milliseconds(5)}}) {
+    EXPECT_THAT(Declare({{.times = times, .task = {"q", "t"}}})->Start().ToString(), HasSubstr("task q/t: times"));
+  }
+  schedule_.times.time_zone = "Nowhere/Town";
+  EXPECT_THAT(Declare({schedule_})->Run().ToString(), HasSubstr("time_zone"));
+}
+
+}  // namespace penstock::library_test
