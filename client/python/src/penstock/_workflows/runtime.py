@@ -17,7 +17,7 @@ from penstock._clock import monotonic
 from penstock._convert import read
 from penstock._models import TaskError
 from penstock._new_task import NewTask
-from penstock._outcome import Decision, Result, Retry
+from penstock._outcome import Decision, Reject, Result, Retry
 from penstock._outgoing import write_follow_up
 from penstock._proto import workflow_service_pb2 as pb
 from penstock._signature import ReturnType
@@ -65,6 +65,8 @@ def timed_out(name: str, seconds: float) -> TimeoutError:
 
 
 def _is_retryable(error: BaseException) -> bool:
+    if isinstance(error, BaseExceptionGroup):
+        return error.subgroup((Reject, UndecodableValue)) is None and any(map(_is_retryable, error.exceptions))
     return isinstance(error, Retry) or not isinstance(error, Decision | UndecodableValue)
 
 
