@@ -8,6 +8,8 @@
 #include <span>
 #include <utility>
 
+#include "absl/status/statusor.h"
+
 namespace penstock::internal {
 namespace {
 
@@ -44,6 +46,19 @@ std::vector<std::string> ExceptionTypes(std::exception_ptr thrown) {
     }
   }
   return names;
+}
+
+absl::Status ThrownStatus(const std::exception_ptr& thrown) {
+  if (thrown == nullptr) return absl::OkStatus();
+  try {
+    std::rethrow_exception(thrown);
+  } catch (const absl::BadStatusOrAccess& access) {
+    return access.status();
+  } catch (const absl::Status& status) {
+    return status;
+  } catch (...) {
+    return absl::OkStatus();
+  }
 }
 
 std::exception_ptr CauseOf(const std::exception_ptr& thrown) {

@@ -15,24 +15,13 @@
 namespace penstock {
 namespace {
 
-bool IsStepStatus(const absl::Status& status) { return IsSuspended(status) || ChildFailureOf(status).has_value(); }
-
 // The failed attempt that the exception being handled makes of a task. REQUIRES: called from a catch block.
 Outcome OutcomeOfThrown() {
   const std::type_info* const type = abi::__cxa_current_exception_type();
   const std::string name = type != nullptr ? internal::ReadableTypeName(*type) : "unknown exception";
-  try {
-    throw;
-  } catch (const absl::BadStatusOrAccess& access) {
-    if (IsStepStatus(access.status())) return Outcome::FromStatus(access.status());
-    return Outcome::Retry({name, access.what(), ""});
-  } catch (const absl::Status& status) {
-    if (IsStepStatus(status)) return Outcome::FromStatus(status);
-    return Outcome::Retry({name, status.ToString(), ""});
-  } catch (...) {
-    return Outcome::Retry({name, internal::ExceptionMessage(std::current_exception()), "",
-                           internal::ExceptionTypes(std::current_exception())});
-  }
+  const std::exception_ptr thrown = std::current_exception();
+  if (const absl::Status status = internal::ThrownStatus(thrown); !status.ok()) return Outcome::FromStatus(status);
+  return Outcome::Retry({name, internal::ExceptionMessage(thrown), "", internal::ExceptionTypes(thrown)});
 }
 
 // Calls the handler. What it throws goes through.

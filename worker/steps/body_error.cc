@@ -34,6 +34,7 @@ BodyError BodyError::Caught() {
   BodyError error;
   error.thrown_ = std::current_exception();
   if (error.thrown_ == nullptr) throw;  // not a C++ exception
+  error.status_ = internal::ThrownStatus(error.thrown_);
   return error;
 }
 
@@ -45,6 +46,7 @@ BodyError BodyError::Restore(const v1::Step& step) {
   } else if (state.content_type() == kExceptionState) {
     std::string lost;
     error.thrown_ = DecodeException(state.data(), &lost);
+    error.status_ = internal::ThrownStatus(error.thrown_);
     error.SetLostClass(lost);
   } else if (step.error().type() == kExceptionType) {
     error.thrown_ = std::make_exception_ptr(std::runtime_error(step.error().message()));
@@ -56,7 +58,7 @@ BodyError BodyError::Restore(const v1::Step& step) {
 }
 
 void BodyError::Store(size_t bytes_max, v1::ApplyStepRequest::Run* run) {
-  run->mutable_error()->set_type(thrown_ ? kExceptionType : absl::StatusCodeToString(status_.code()));
+  run->mutable_error()->set_type(status_.ok() ? kExceptionType : absl::StatusCodeToString(status_.code()));
   for (std::string& type : internal::ExceptionTypes(thrown_)) run->mutable_error()->add_base_types(std::move(type));
   run->mutable_error()->set_message(message());
   CleanErrorText(kErrorMessageBytesMax, run->mutable_error()->mutable_message());
@@ -81,16 +83,12 @@ absl::Status BodyError::Raise() const {
   return status_;
 }
 
-bool BodyError::retryable() const { return thrown_ || Outcome::FromStatus(status_).kind() != Outcome::Kind::kReject; }
+bool BodyError::retryable() const {
+  return status_.ok() || Outcome::FromStatus(status_).kind() != Outcome::Kind::kReject;
+}
 
 std::string BodyError::message() const {
-  try {
-    return std::string(Raise().message());
-  } catch (const absl::Status& status) {
-    return status.ToString();
-  } catch (...) {
-    return internal::ExceptionMessage(thrown_);
-  }
+  return status_.ok() ? internal::ExceptionMessage(thrown_) : std::string(status_.message());
 }
 
 }  // namespace penstock::steps

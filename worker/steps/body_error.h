@@ -33,7 +33,7 @@ class BodyError {
   BodyError() = default;
   void SetLostClass(const std::string& name);
 
-  absl::Status status_;
+  absl::Status status_;  // returned or thrown; OK for other exceptions
   std::exception_ptr thrown_;
   std::string loss_;
 };
