@@ -11,4 +11,4 @@ add_executable(greet_worker greet_worker.cc)
 target_link_libraries(greet_worker PRIVATE penstock::worker)
 
 add_executable(greet_test greet_test.cc)
-target_link_libraries(greet_test PRIVATE penstock::client penstock::test_broker penstock::worker)
+target_link_libraries(greet_test PRIVATE penstock::testing)

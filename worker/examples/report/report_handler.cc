@@ -1,7 +1,6 @@
 #include "worker/examples/report/report_handler.h"
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -17,6 +16,7 @@
 #include "worker/examples/report/report_files.h"
 #include "worker/examples/report/report_html.h"
 #include "worker/examples/report/report_model.h"
+#include "worker/examples/report/report_result.h"
 #include "worker/examples/report/text_decoder.h"
 
 namespace penstock::report {
@@ -56,7 +56,7 @@ class Generation {
     task_->Log(fmt::format("wrote {} ({})", ToUtf8(path), FormatSize(page.size())));
     task_->Progress(100, fmt::format("{}, {} failed", ShowCount(report.totals.tests, "test", "tests"),
                                      FormatCount(report.totals.broken())));
-    return Outcome::Done(Result(report, path), "application/json");
+    return Outcome::Done(nlohmann::json(Result(report, path)).dump(), "application/json");
   }
 
  private:
@@ -139,18 +139,21 @@ class Generation {
                     fmt::format("reading {} ({} of {})", document, FormatSize(bytes_read_), FormatSize(bytes_in_all_)));
   }
 
-  static std::string Result(const Report& report, const std::string& path) {
+  static ReportResult Result(const Report& report, const std::string& path) {
     const Totals& totals = report.totals;
-    nlohmann::ordered_json result = {
-        {"path", PathText(path)},      {"title", report.title},
-        {"tests", totals.tests},       {"passed", totals.passed},
-        {"failures", totals.failures}, {"errors", totals.errors},
-        {"skipped", totals.skipped},   {"seconds", absl::ToDoubleSeconds(totals.time)},
-        {"pass_rate", nullptr},        {"suites", report.suites.size() + report.suites_left_out},
-        {"flaky", report.flaky},       {"expected_failures", report.expected_failures},
-        {"warnings", report.warnings}};
-    if (totals.pass_rate() >= 0) result["pass_rate"] = totals.pass_rate();
-    return result.dump();
+    return {.path = PathText(path),
+            .title = report.title,
+            .tests = totals.tests,
+            .passed = totals.passed,
+            .failures = totals.failures,
+            .errors = totals.errors,
+            .skipped = totals.skipped,
+            .suites = report.suites.size() + report.suites_left_out,
+            .seconds = absl::ToDoubleSeconds(totals.time),
+            .pass_rate = totals.pass_rate() >= 0 ? nlohmann::json(totals.pass_rate()) : nullptr,
+            .flaky = report.flaky,
+            .expected_failures = report.expected_failures,
+            .warnings = report.warnings};
   }
 
   const ReportOptions& options_;
