@@ -4,7 +4,6 @@ penstock_program(hello_worker
 penstock_program(fenced_store
   SOURCES COLD fenced_store.cc
   DEPENDS penstock_worker PkgConfig::PENSTOCK_SQLITE)
-# What docs/guides/cpp.md shows.
 penstock_program(handlers_example
   SOURCES COLD handlers.cc
   DEPENDS penstock_worker)

@@ -1,5 +1,4 @@
-// handlers_example BROKER: a handler for everything that handlers can do. docs/guides/cpp.md explains each; a test
-// compares its snippets with this file.
+// handlers_example BROKER: a handler for everything that handlers can do.
 //
 //   handlers_example 127.0.0.1:7420 &
 //   penstock enqueue mail mail.import '{"pages": 3}' --wait

@@ -1,18 +1,17 @@
 #!/usr/bin/python3
-"""Programs and plug-ins as workflow steps, the demo's workflow, and the C++ example."""
+"""Programs and plug-ins as workflow steps, and the demo's workflow."""
 
 import base64
 import json
 import re
 import subprocess
-import unittest
 from pathlib import Path
 from typing import Any
 
 from harness.broker import b64
 from harness.cli import CliCase
 from harness.paths import BIN, BUILD
-from harness.tiers import main, slow
+from harness.tiers import main
 from harness.waiting import LIMIT, until
 
 PLUGIN = {"plugin": str(BUILD / "lib/penstock/plugins/penstock-report.so")}
@@ -129,24 +128,6 @@ class Demo(WorkerCase):
         self.b.web("RetryWorkflow", workflow)
         self.b.web("WaitTask", workflow | {"timeout": "200s"})
         self.assertIn("3 tests in", (self.out / "The-whole-run.html").read_text())
-
-
-@slow
-class CppExample(unittest.TestCase):
-    def test_durable_handlers_and_graphs_run_on_the_test_brokers_clock(self) -> None:
-        self.assertEqual(
-            subprocess.check_output(BIN / "workflows_example", text=True, timeout=LIMIT).splitlines(),
-            [
-                'approved: {"grams":600}',
-                'approved: {"refunded":"receipt-2"}',
-                'timed out: {"refunded":"receipt-3"}',
-                'no courier: {"refunded":"order-4"}',
-                "reminders on day 1: 0",
-                "reminders on day 2: 1",
-                'graph: {"weights":[300,null]}',
-                'scheduled: {"weights":[null]}',
-            ],
-        )
 
 
 if __name__ == "__main__":

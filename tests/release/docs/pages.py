@@ -44,7 +44,6 @@ NOT_TYPED = {
     "partitions.md": {("deploy/", "export ", "penstock "): "needs ports of its own; cluster_partitions does it"},
     "performance.md": {("tests/bench/", "tests/cluster/"): "measurements of many minutes"},
     "reliability.md": {"deploy/test": "starts other tests"},
-    "cpp.md": {("cp -r client/examples/greetings", "cmake ", "greetings/build/", "kill $!"): "a build; install_consumer_test does it"},
 }
 # A command with one of these programs is left out where that is missing, and the test says so: a fresh Debian has none of them.
 OPTIONAL_PROGRAMS = ("grpcurl", "jq", "curl", "sqlite3")

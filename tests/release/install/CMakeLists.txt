@@ -12,6 +12,12 @@ if(NOT PENSTOCK_SANITIZE)
   penstock_check(find_package_test
     COMMAND Python3::Interpreter ${here}/find_package_test.py "${folder}/pre fix" ${folder}/found ${CMAKE_CXX_COMPILER}
     BUILDS installable COST 40 TIMEOUT 900 PROPERTIES FIXTURES_REQUIRED installed)
+  penstock_check(guides_installed
+    COMMAND Python3::Interpreter ${here}/guides_test.py find_package "${folder}/pre fix" ${folder}/guides ${CMAKE_CXX_COMPILER}
+    BUILDS installable COST 40 TIMEOUT 900 PROPERTIES FIXTURES_REQUIRED installed)
+  penstock_check(guides_fetched
+    COMMAND Python3::Interpreter ${here}/guides_test.py FetchContent "${folder}/pre fix" ${folder}/fetched ${CMAKE_CXX_COMPILER}
+    FULL_ONLY BUILDS installable REQUIRES git COST 90 PROCESSORS 2 PROPERTIES FIXTURES_REQUIRED installed)
   penstock_check(installed_demo_test COMMAND Python3::Interpreter ${here}/installed_demo_test.py
     BUILDS installable FILTER unittest COST 5 PROPERTIES FIXTURES_REQUIRED installed)
   penstock_check(uninstall_test COMMAND Python3::Interpreter ${here}/uninstall_test.py ${PROJECT_BINARY_DIR} ${folder}

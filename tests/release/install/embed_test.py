@@ -1,27 +1,19 @@
 #!/usr/bin/env python3
 """embed_test.py BUILD_FOLDER FOLDER COMPILER: other projects build Penstock with themselves, as docs/guides/cpp.md says, and get its libraries alone. Of Penstock
 only a part is compiled once more; the other libraries are taken from BUILD_FOLDER. Works in FOLDER."""
-import os
 import pathlib
 import re
 import shutil
 import sys
 
-from outside import SOURCE, Project, block, run, says
+from outside import SOURCE, Project, block, fetch_content, run, says
 
 build, folder, compiler = pathlib.Path(sys.argv[1]), pathlib.Path(sys.argv[2]), sys.argv[3]
 shutil.rmtree(folder, ignore_errors=True)
-(folder / "penstock").mkdir(parents=True)
-
-# A repository with what is here, whether it is committed or not.
-git = {**os.environ, "GIT_DIR": str(folder / "penstock/.git"), "GIT_WORK_TREE": str(SOURCE)}
-run("git", "init", "--quiet", "--initial-branch=main", env=git)
-run("git", "add", "--all", env=git, cwd=SOURCE)
-run("git", "-c", "user.name=test", "-c", "user.email=test@localhost", "commit", "--quiet", "--message=test", env=git)
 
 # What the README says, between two looks at what the project knows.
 links = "".join(re.findall(r"^target_link_libraries.*\n", block("docs/guides/cpp.md", "cmake", "find_package(Penstock"), re.M))
-fetch = block("docs/guides/cpp.md", "cmake", "FetchContent").replace("/path/to/penstock", f"file://{folder}/penstock")
+fetch = fetch_content(folder / "penstock")
 mail = Project(folder / "mail", compiler)
 shutil.copytree(SOURCE / "tests/release/install/mail", mail.folder)
 (mail.folder / "build").mkdir()
@@ -37,15 +29,9 @@ new = re.search(r"-- new: (.*)\.", mail.configure())[1].split(";")
 leaked = [name for name in new if re.match(r"(?!CMAKE_PROJECT_VERSION)CMAKE_|BUILD_|CLI11|GTest|NLOHMANN|Python3", name)]
 programs = ["service", "worker", "letter"]
 mail.build("penstock_common", "retry", *(f"CMakeFiles/{name}.dir/{name}.cc.o" for name in [*programs, "outbox"]))
+run("ar", "rcs", "liboutbox.a", "CMakeFiles/outbox.dir/outbox.cc.o", cwd=mail.folder / "build")
 for program in programs:
-    *_, link = run("ninja", "-C", mail.folder / "build", "-t", "commands", program).splitlines()
-    for library in re.findall(r"_deps/penstock-build/(\S+\.a)", link):
-        place = mail.folder / "build/_deps/penstock-build" / library
-        if not place.exists():
-            shutil.copy(build / library, place)
-    if "liboutbox.a" in link:
-        run("ar", "rcs", "liboutbox.a", "CMakeFiles/outbox.dir/outbox.cc.o", cwd=mail.folder / "build")
-    run("sh", "-c", link, cwd=mail.folder / "build")
+    mail.link(program, build)
     run(mail.folder / "build" / program)
 
 targets = re.findall(r"^([\w-]+): phony$", run("cmake", "--build", mail.folder / "build", "--target", "help"), re.M)

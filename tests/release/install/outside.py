@@ -52,6 +52,16 @@ fi"""}.items():
     return run("bash", "-e", "-c", text, cwd=project, env={**os.environ, "PATH": f"{tools}:{os.environ['PATH']}"})
 
 
+def fetch_content(repository):
+    """Commits the working tree to a new REPOSITORY, and returns the guide's CMake code that fetches it."""
+    repository.mkdir(parents=True)
+    git = {**os.environ, "GIT_DIR": str(repository / ".git"), "GIT_WORK_TREE": str(SOURCE)}
+    run("git", "init", "--quiet", "--initial-branch=main", env=git)
+    run("git", "add", "--all", env=git, cwd=SOURCE)
+    run("git", "-c", "user.name=test", "-c", "user.email=test@localhost", "commit", "--quiet", "--message=test", env=git)
+    return block("docs/guides/cpp.md", "cmake", "FetchContent").replace("/path/to/penstock", f"file://{repository}")
+
+
 class Project:
     """Another project in FOLDER, built in FOLDER/build."""
 
@@ -67,3 +77,12 @@ class Project:
 
     def build(self, *targets):
         return run("cmake", "--build", self.folder / "build", "--target", *(targets or ["all"]), env=self.environment)
+
+    def link(self, program, prebuilt):
+        """Links PROGRAM. Fetched libraries that this project has not built come from the build directory PREBUILT."""
+        *_, command = run("ninja", "-C", self.folder / "build", "-t", "commands", program).splitlines()
+        for library in re.findall(r"_deps/penstock-build/(\S+\.a)", command):
+            place = self.folder / "build/_deps/penstock-build" / library
+            if not place.exists():
+                shutil.copy(prebuilt / library, place)
+        run("sh", "-c", command, cwd=self.folder / "build")

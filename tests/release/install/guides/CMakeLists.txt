@@ -1,0 +1,16 @@
+# guides_test.py generates the sources, and penstock.cmake, which finds or fetches Penstock.
+cmake_minimum_required(VERSION 3.25)
+project(Guides LANGUAGES CXX)
+include(penstock.cmake)
+
+# Compilers hide the warnings of system headers.
+set(CMAKE_NO_SYSTEM_FROM_IMPORTED ON)
+add_compile_options(-Wall -Wextra -Werror)
+file(GLOB sources *.cc)
+foreach(source IN LISTS sources)
+  cmake_path(GET source STEM program)
+  add_executable(${program} ${source})
+  target_link_libraries(${program} PRIVATE penstock::client penstock::worker)
+endforeach()
+target_link_libraries(tasks PRIVATE penstock::testing)
+target_link_libraries(workflows PRIVATE penstock::testing)
