@@ -4,17 +4,25 @@
 // What a service says of a task, and is told of it. Fields, defaults and limits: proto/penstock/v1/task.proto.
 
 #include <cstdint>
+#include <iosfwd>
 #include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "client/cache/types.h"
 #include "common/task_id.h"
 
 namespace penstock {
+
+// A template, so that an application's own operator takes precedence.
+template <class Traits>
+std::basic_ostream<char, Traits>& operator<<(std::basic_ostream<char, Traits>& out, TaskId id) {
+  return out << id.ToString();
+}
 
 // What becomes of a task whose unique key another one has.
 enum class UniqueConflict {
@@ -67,7 +75,15 @@ struct NewTask {
   std::string payload = {};
   EnqueueOptions options = {};
   std::shared_ptr<const Workflow> workflow = {};  // runs in place of a handler; see Workflow::ToTask
+  absl::Status payload_status = {};               // why encoding failed; any call that takes the task returns it
 };
+
+template <class Request, class Response>
+class TaskDefinition;  // client/typed/task_definition.h
+
+// A task whose result is a Response; see TaskDefinition::With.
+template <class Response>
+struct TypedTask : NewTask {};
 
 // The position of a child in its workflow.
 struct TaskParent {

@@ -324,6 +324,7 @@ absl::Status FillTaskSpec(NewTask task, v1::TaskSpec* spec) {
 }
 
 absl::Status FillChildSpec(NewTask task, v1::TaskSpec* spec) {
+  RETURN_IF_ERROR(task.payload_status);
   EnqueueOptions& options = task.options;
   if (!task.queue.empty()) RETURN_IF_ERROR(CheckName("queue", task.queue));
   if (task.workflow == nullptr) {

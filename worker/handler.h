@@ -50,7 +50,7 @@ struct HandlerOptions {
   // surely end when they are cancelled: none runs beside its task's next attempt then. 0: the attempt has failed at its
   // timeout, whatever the handler still does.
   absl::Duration end_grace = {};
-  // For Protobuf handlers. JSON and raw handlers receive the whole payload.
+  // For messages and JSON structs. Other handlers receive the whole payload.
   UnknownFields unknown_fields = UnknownFields::kWarn;
 };
 

@@ -39,15 +39,20 @@ void CollectUnknownFields(const google::protobuf::Message& message, std::set<std
 }  // namespace
 
 std::string CheckUnknownFields(const TaskContext& context, const google::protobuf::Message& request,
-                               UnknownFields policy) {
+                               UnknownFields policy, const std::string& skipped_json) {
   if (policy == UnknownFields::kIgnore) return "";
   std::set<std::string> names;
+  if (!skipped_json.empty()) names.insert(skipped_json);
   CollectUnknownFields(request, &names);
-  if (names.empty() || (policy == UnknownFields::kWarn && !IsWarningDue("unknown-fields", context.type()))) return "";
+  return names.empty() ? "" : ReportUnknownFields(context, policy, fmt::format("{}", fmt::join(names, ", ")));
+}
+
+std::string ReportUnknownFields(const TaskContext& context, UnknownFields policy, const std::string& names) {
+  if (policy == UnknownFields::kWarn && !IsWarningDue("unknown-fields", context.type())) return "";
   std::string problem = fmt::format(
       "the payload has fields that the handler of {} does not know ({}); update the handler, or set its option "
       "unknown_fields",
-      context.type(), fmt::join(names, ", "));
+      context.type(), names);
   if (policy == UnknownFields::kReject) return problem;
   context.Warn("unknown-fields", problem);
   return "";

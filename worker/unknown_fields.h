@@ -11,14 +11,16 @@ class Message;
 
 namespace penstock {
 
-// What happens if a Protobuf payload has fields that the handler's message type lacks.
+// What happens if a payload has fields that the handler's message or struct lacks.
 enum class UnknownFields { kWarn, kIgnore, kReject };
 
 namespace internal {
 
-// Returns why the task is rejected, or an empty string.
+// Returns why the task is rejected, or an empty string. `skipped_json` describes what the JSON parser skipped.
 std::string CheckUnknownFields(const TaskContext& context, const google::protobuf::Message& request,
-                               UnknownFields policy);
+                               UnknownFields policy, const std::string& skipped_json);
+// Warns about the named fields, or returns why the task is rejected.
+std::string ReportUnknownFields(const TaskContext& context, UnknownFields policy, const std::string& names);
 
 }  // namespace internal
 }  // namespace penstock

@@ -1,23 +1,26 @@
 #ifndef PENSTOCK_WORKER_STEPS_CODEC_H_
 #define PENSTOCK_WORKER_STEPS_CODEC_H_
 
-#include <concepts>
 #include <string>
 #include <utility>
 
 #include "absl/status/statusor.h"
 #include "client/task.h"
-
-namespace google::protobuf {
-class MessageLite;
-}
+#include "client/typed/codec.h"
 
 namespace penstock {
 
-// Encodes and decodes the results of steps and the values of signals. worker/json_handler.h adds nlohmann::json.
-// Specialize it for your own types.
+// Encodes and decodes the results of steps and the values of signals. Specialize ValueCodec instead to use a type in
+// task definitions as well.
 template <class T>
-struct StepCodec;
+struct StepCodec {
+  static absl::StatusOr<StepValue> Encode(const T& value) {
+    absl::StatusOr<StepValue> encoded = ValueCodec<T>::Encode(value);
+    if (!encoded.ok()) return internal::NameValue("result", encoded.status());
+    return encoded;
+  }
+  static absl::StatusOr<T> Decode(const StepValue& value) { return DecodeValue<T>(value.data, value.content_type); }
+};
 
 template <>
 struct StepCodec<StepValue> {
@@ -29,22 +32,6 @@ template <>
 struct StepCodec<std::string> {
   static absl::StatusOr<StepValue> Encode(std::string bytes) { return StepValue{std::move(bytes)}; }
   static absl::StatusOr<std::string> Decode(StepValue value) { return std::move(value.data); }
-};
-
-template <std::derived_from<google::protobuf::MessageLite> Message>
-struct StepCodec<Message> {
-  static absl::StatusOr<StepValue> Encode(const Message& message) {
-    if (!message.IsInitialized()) {
-      return absl::InvalidArgumentError("the result lacks required fields: " + message.InitializationErrorString());
-    }
-    return StepValue{message.SerializeAsString(), "application/x-protobuf"};
-  }
-  static absl::StatusOr<Message> Decode(const StepValue& value) {
-    Message message;
-    // Other languages send these for "no value". Neither is valid Protobuf.
-    if (value.data == "null" || value.data == "{}" || message.ParseFromString(value.data)) return message;
-    return absl::InvalidArgumentError("the value is not a " + std::string(message.GetTypeName()));
-  }
 };
 
 namespace steps {
@@ -65,6 +52,18 @@ template <class T>
 absl::StatusOr<T> Decode(const std::string& step, absl::StatusOr<StepValue> value) {
   if (!value.ok()) return value.status();
   return NameStepInError<T>(step, StepCodec<T>::Decode(*std::move(value)));
+}
+
+// Decodes the result of a child that has a TaskDefinition, with the codec that its handler used.
+template <class Response>
+internal::StatusOrVoid<Response> DecodeResponse([[maybe_unused]] const std::string& step,
+                                                const absl::StatusOr<StepValue>& value) {
+  if constexpr (std::is_void_v<Response>) {
+    return value.status();
+  } else {
+    if (!value.ok()) return value.status();
+    return NameStepInError<Response>(step, DecodeValue<Response>(value->data, value->content_type));
+  }
 }
 
 // The T of a step body that returns T or absl::StatusOr<T>.

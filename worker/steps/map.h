@@ -45,6 +45,8 @@ class MapResults {
 
  private:
   friend class TaskContext;
+  template <class Response>
+  friend class TypedMapResults;
   MapResults(steps::Journal& journal, std::string step, uint32_t children, uint32_t failures)
       : journal_(&journal), step_(std::move(step)), size_(children), failed_(failures) {}
 
@@ -55,6 +57,31 @@ class MapResults {
   uint32_t size_;
   uint32_t failed_;
   std::vector<absl::StatusOr<StepValue>> values_;  // all results of a small fan-out, or none
+};
+
+// The results of TaskContext::Map with a TaskDefinition. Valid until the handler returns.
+template <class Response>
+class TypedMapResults {
+ public:
+  explicit TypedMapResults(MapResults results) : results_(std::move(results)) {}
+
+  uint32_t size() const { return results_.size(); }
+  uint32_t failed() const { return results_.failed(); }
+
+  // Like MapResults::ForEach. `visit` takes absl::StatusOr<Response>, or absl::Status if Response is void.
+  template <class Visit>
+  absl::Status ForEach(Visit visit) const {
+    return results_.ForEachValue([&](const absl::StatusOr<StepValue>& value) -> absl::Status {
+      auto result = steps::DecodeResponse<Response>(results_.step_, value);
+      if constexpr (!std::is_void_v<Response>) {
+        if (value.ok() && !result.ok()) return result.status();
+      }
+      return visit(std::move(result));
+    });
+  }
+
+ private:
+  MapResults results_;
 };
 
 }  // namespace penstock

@@ -1,0 +1,117 @@
+#ifndef PENSTOCK_CLIENT_TYPED_JSON_VALUE_H_
+#define PENSTOCK_CLIENT_TYPED_JSON_VALUE_H_
+
+// The codec of numbers, containers, and structs with to_json and from_json. Applications include client/json.h.
+
+#include <algorithm>
+#include <cmath>
+#include <exception>
+#include <string>
+#include <string_view>
+
+#include "client/typed/codec.h"
+#include "nlohmann/json.hpp"
+
+namespace penstock::internal {
+
+// Returns the path of the first field of `sent` that has a value and is missing in `kept`, or an empty string.
+template <class Json>
+std::string FindDropped(const Json& sent, const Json& kept) {
+  if (sent.is_object() && kept.is_object()) {
+    for (auto item = sent.begin(); item != sent.end(); ++item) {
+      if (item->empty()) continue;  // to_json may omit null and empty containers
+      const auto other = kept.find(item.key());
+      if (other == kept.end()) return "/" + item.key();
+      if (std::string path = FindDropped(*item, *other); !path.empty()) return path.insert(0, "/" + item.key());
+    }
+  } else if (sent.is_array() && kept.is_array() && sent.size() == kept.size()) {
+    for (size_t i = 0; i < sent.size(); ++i) {
+      if (std::string path = FindDropped(sent[i], kept[i]); !path.empty())
+        return path.insert(0, "/" + std::to_string(i));
+    }
+  }
+  return "";
+}
+
+// nlohmann::json silently truncates numbers that do not fit their C++ type. Returns "/path: problem" for the first
+// such number, or an empty string. Other differences, as in a set that sorts its items, are not errors.
+template <class Json>
+std::string FindNarrowed(const Json& sent, const Json& kept) {
+  if (sent.is_number() && kept.is_number()) {
+    const auto before = sent.template get<long double>();
+    const auto after = kept.template get<long double>();
+    const bool narrowed = kept.is_number_float() ? std::isinf(after) : IsNarrowedInteger(before, after);
+    return narrowed ? ": " + sent.dump() + " does not fit the C++ type" : "";
+  }
+  if (sent.is_object() && kept.is_object()) {
+    for (auto item = sent.begin(); item != sent.end(); ++item) {
+      const auto other = kept.find(item.key());
+      if (other == kept.end()) continue;
+      if (std::string problem = FindNarrowed(*item, *other); !problem.empty())
+        return problem.insert(0, "/" + item.key());
+    }
+  } else if (sent.is_array() && kept.is_array() && sent.size() == kept.size()) {
+    for (size_t i = 0; i < sent.size(); ++i) {
+      std::string problem = FindNarrowed(sent[i], kept[i]);
+      if (problem.empty()) continue;
+      const auto matches = [&](const Json& other) { return other == sent[i] && FindNarrowed(sent[i], other).empty(); };
+      if (std::any_of(kept.begin(), kept.end(), matches)) return "";  // reordered, so positions cannot be compared
+      return problem.insert(0, "/" + std::to_string(i));
+    }
+  }
+  return "";
+}
+
+template <class T>
+concept WritesJson = std::is_constructible_v<nlohmann::json, const T&>;
+template <class T>
+concept ReadsJson = requires(const nlohmann::json& json) {
+  json.template get<T>();
+};
+// A pointer or a view would outlive the document that it was read from.
+template <class T>
+concept JsonValue = !std::is_pointer_v<T> && !std::is_same_v<T, std::string_view> && (WritesJson<T> || ReadsJson<T>);
+
+template <JsonValue T>
+struct FallbackCodec<T> {
+  static absl::StatusOr<StepValue> Encode(const T& value) {
+    try {
+      return ValueCodec<nlohmann::json>::Encode(nlohmann::json(value));
+    } catch (const std::exception& error) {
+      return absl::InvalidArgumentError(std::string("the value has no JSON form: ") + error.what());
+    }
+  }
+
+  // `unknown` receives the path of a field that T lacks. This and the check of numbers need to_json.
+  static absl::StatusOr<T> Decode(std::string_view data, std::string_view content_type,
+                                  std::string* unknown = nullptr) {
+    const absl::StatusOr<nlohmann::json> json = ParseJson<nlohmann::json>(data, content_type);
+    if (!json.ok()) return json.status();
+    absl::StatusOr<T> value = Convert(*json, unknown);
+    if (!value.ok() && json->is_null()) {
+      // "No arguments" suits a struct whose fields all have defaults.
+      if (absl::StatusOr<T> defaults = Convert(nlohmann::json::object(), nullptr); defaults.ok()) return defaults;
+    }
+    return value;
+  }
+
+ private:
+  static absl::StatusOr<T> Convert(const nlohmann::json& json, [[maybe_unused]] std::string* unknown) {
+    try {
+      T value = json.get<T>();
+      if constexpr (WritesJson<T>) {
+        const nlohmann::json kept(value);
+        const std::string problem = FindNarrowed(json, kept);
+        if (!problem.empty()) return absl::InvalidArgumentError("value" + problem);
+        if (unknown != nullptr) *unknown = FindDropped(json, kept);
+      }
+      return value;
+    } catch (const std::exception& error) {
+      return absl::InvalidArgumentError(std::string("the value does not match the C++ type: ") + error.what());
+    }
+  }
+};
+
+}  // namespace penstock::internal
+
+#endif  // PENSTOCK_CLIENT_TYPED_JSON_VALUE_H_

@@ -1,0 +1,77 @@
+#include "client/typed/options.h"
+
+#include <tuple>
+#include <utility>
+
+#include "common/warnings/log.h"
+
+namespace penstock::internal {
+namespace {
+
+// The binding stops compiling when EnqueueOptions gains a field, so none can be forgotten.
+template <class Options>
+auto TieOptions(Options& options) {
+  auto& [unique_key, unique_window, unique_while_waiting, unique_conflict, key, group, cost, max_attempts, priority,
+         delay, run_time, expire_time, start_within, life_timeout, run_timeout, initial_backoff, backoff_multiplier,
+         max_backoff, backoff_jitter, backoff, result_retention, keep_input, headers, tags, worker_labels, content_type,
+         cache, timeout] = options;
+  return std::tie(unique_key, unique_window, unique_while_waiting, unique_conflict, key, group, cost, max_attempts,
+                  priority, delay, run_time, expire_time, start_within, life_timeout, run_timeout, initial_backoff,
+                  backoff_multiplier, max_backoff, backoff_jitter, backoff, result_retention, keep_input, headers, tags,
+                  worker_labels, content_type, cache, timeout);
+}
+
+template <class T, class Option>
+void OverrideOption(const T& value, const T& unset, Option& option) {
+  if (value != unset) option = value;
+}
+
+template <class T, class Option>
+void OverrideOption(const std::optional<T>& value, const std::optional<T>&, Option& option) {
+  if (value) option = *value;
+}
+
+template <class T>
+void OverrideOption(const std::map<T, T>& entries, const std::map<T, T>&, std::map<T, T>& option) {
+  for (const auto& [key, value] : entries) option[key] = value;
+}
+
+template <class Overrides>
+void ApplyOverrides(const Overrides& overrides, EnqueueOptions* options) {
+  const Overrides unset;
+  // These pairs exclude each other.
+  if (overrides.run_time) options->delay = absl::ZeroDuration();
+  if (overrides.delay != unset.delay) options->run_time.reset();
+  if (overrides.expire_time) options->start_within = absl::ZeroDuration();
+  if (overrides.start_within != unset.start_within) options->expire_time.reset();
+
+  const auto values = TieOptions(overrides);
+  const auto initial = TieOptions(unset);
+  const auto targets = TieOptions(*options);
+  [&]<size_t... kIndex>(std::index_sequence<kIndex...>) {
+    (OverrideOption(std::get<kIndex>(values), std::get<kIndex>(initial), std::get<kIndex>(targets)), ...);
+  }
+  (std::make_index_sequence<std::tuple_size_v<decltype(values)>>());
+}
+
+}  // namespace
+
+const EnqueueOverrides& NoOverrides() {
+  static const auto* const kOverrides = new EnqueueOverrides();
+  return *kOverrides;
+}
+
+void OverrideOptions(const EnqueueOverrides& overrides, EnqueueOptions* options) {
+  if (&overrides != &NoOverrides()) ApplyOverrides(overrides, options);
+}
+
+void OverrideOptions(const EnqueueOptions& overrides, EnqueueOptions* options) { ApplyOverrides(overrides, options); }
+
+void WarnIfCacheKeyIsFixed(const NewTask& task) {
+  if (!task.options.cache || task.options.cache->key.empty() || task.payload.empty()) return;
+  LogWarning("client", "fixed-cache-key", task.type,
+             "the definition of " + task.type +
+                 " has a fixed cache key, so different requests share one result; omit the key, or set it per call");
+}
+
+}  // namespace penstock::internal
