@@ -18,7 +18,7 @@ set(PENSTOCK_DOC_DIR ${CMAKE_INSTALL_DATADIR}/doc/penstock)
 
 # The libraries. penstock::test_broker brings the whole broker and what it links to, which few need: a component of its own.
 penstock_linked(exported penstock_client penstock_worker)
-penstock_linked(exported_for_tests penstock_test_broker)
+penstock_linked(exported_for_tests penstock_test_broker penstock_testing)
 penstock_linked(exported_for_http penstock_health_server)
 list(REMOVE_ITEM exported_for_http ${exported})
 list(REMOVE_ITEM exported_for_tests ${exported} ${exported_for_http})

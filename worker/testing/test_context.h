@@ -1,0 +1,132 @@
+#ifndef PENSTOCK_WORKER_TESTING_TEST_CONTEXT_H_
+#define PENSTOCK_WORKER_TESTING_TEST_CONTEXT_H_
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/time/time.h"
+#include "worker/outcome.h"
+#include "worker/task_context.h"
+
+namespace penstock {
+
+struct TestContextOptions {
+  // The task that the context describes. Its queue and type default to "test". Its delay, run time and result retention
+  // are ignored.
+  NewTask task = {};
+  // From 1 to the task's max_attempts.
+  int attempt = 1;
+  // The checkpoint of an earlier run.
+  std::string checkpoint = {};
+  // The real time that Run may take.
+  absl::Duration timeout = absl::Seconds(30);
+};
+
+// Calls a handler function once with a real TaskContext, and records what it reports.
+//
+//   auto test = penstock::TestContext::Create({.attempt = 2, .checkpoint = "page 3"}).value();
+//   absl::StatusOr<Report> report = test->Run(GenerateReport, request);
+//   EXPECT_EQ(test->progress().back().percent, 100);
+//
+// Step bodies run. A step that has to wait returns its suspension; use TestQueue to test replays and children.
+// Link to penstock::testing. Thread-safe.
+class TestContext {
+ public:
+  struct Progress {
+    double percent = 0;
+    std::string text = {};
+
+    bool operator==(const Progress&) const = default;
+  };
+
+  // InvalidArgument: an option is invalid.
+  static absl::StatusOr<std::unique_ptr<TestContext>> Create(TestContextOptions options = {});
+  ~TestContext();
+  TestContext(const TestContext&) = delete;
+  TestContext& operator=(const TestContext&) = delete;
+
+  // Calls handler(TaskContext&, args...) on a worker thread, and returns its result or rethrows its exception.
+  // OutcomeOr<Response> becomes std::optional<Response>; see outcome() if that is empty.
+  //
+  // Throws std::runtime_error on a second call and after the timeout. If the handler then ignores its cancellation, the
+  // process aborts, because the handler still uses the caller's stack.
+  template <class Handler, class... Args>
+  auto Run(Handler&& handler, Args&&... args) {
+    using Result = std::invoke_result_t<Handler, TaskContext&, Args...>;
+    if constexpr (std::is_void_v<Result>) {
+      RunAttempt([&](TaskContext& context) {
+        std::invoke(std::forward<Handler>(handler), context, std::forward<Args>(args)...);
+        return Outcome::Done();
+      });
+    } else {
+      std::optional<decltype(Split(std::declval<Result>()).second)> result;
+      RunAttempt([&](TaskContext& context) {
+        auto parts = Split(std::invoke(std::forward<Handler>(handler), context, std::forward<Args>(args)...));
+        result.emplace(std::move(parts.second));
+        return std::move(parts.first);
+      });
+      return std::move(result).value();  // NOLINT(bugprone-unchecked-optional-access): RunAttempt sets it or throws
+    }
+  }
+
+  // Cancels the handler's context, before or during Run.
+  void Cancel(CancelReason reason = CancelReason::kCancelled);
+  // Buffers a signal for WaitForSignal. Errors are those of Client::SignalTask.
+  absl::Status Signal(const std::string& name, StepValue value = {});
+
+  // What the handler has reported so far, oldest first.
+  std::vector<Progress> progress() const;
+  std::vector<std::string> logs() const;
+  std::vector<std::string> checkpoints() const;
+
+  // What the worker reported to the broker, without the encoded response of a typed handler. Throws before Run.
+  Outcome outcome() const;
+  // The task in the broker. It shows, for example, whether a failure was the last attempt.
+  TaskInfo task() const;
+  // The follow-up tasks that the broker stored, with their payloads. There are none unless the task completed.
+  std::vector<TaskInfo> follow_ups() const;
+  std::vector<StepInfo> steps() const;
+
+ private:
+  class Attempt;
+  explicit TestContext(std::unique_ptr<Attempt> attempt);
+
+  void RunAttempt(const std::function<Outcome(TaskContext&)>& handler);
+
+  // Splits a handler's result into the outcome for the worker and the value for the test.
+  static std::pair<Outcome, Outcome> Split(const Outcome& outcome) { return {outcome, outcome}; }
+  static std::pair<Outcome, absl::Status> Split(const absl::Status& status) {
+    return {Outcome::FromStatus(status), status};
+  }
+  template <class Response>
+  static std::pair<Outcome, Response> Split(Response response) {
+    return {Outcome::Done(), std::move(response)};
+  }
+  template <class Response>
+  static std::pair<Outcome, absl::StatusOr<Response>> Split(absl::StatusOr<Response> response) {
+    Outcome outcome = Outcome::FromStatus(response.status());
+    return {std::move(outcome), std::move(response)};
+  }
+  template <class Response>
+  static std::pair<Outcome, std::optional<Response>> Split(OutcomeOr<Response> result) {
+    std::optional<Response> response;
+    Outcome outcome = std::move(result).ToOutcome([&response](Response& value) {
+      response.emplace(std::move(value));
+      return Outcome::Done();
+    });
+    return {std::move(outcome), std::move(response)};
+  }
+
+  const std::unique_ptr<Attempt> attempt_;
+};
+
+}  // namespace penstock
+
+#endif  // PENSTOCK_WORKER_TESTING_TEST_CONTEXT_H_
