@@ -1,0 +1,117 @@
+#include "client/typed/codec.h"
+
+#include <set>
+#include <sstream>
+
+#include "client/json.h"
+#include "common/warnings/log.h"
+#include "gmock/gmock.h"
+#include "google/protobuf/struct.pb.h"
+#include "google/protobuf/wrappers.pb.h"
+#include "gtest/gtest.h"
+#include "penstock/v1/task.pb.h"
+
+namespace penstock::codec_test {
+namespace {
+
+using google::protobuf::Int64Value;
+using ::testing::HasSubstr;
+
+constexpr char kJson[] = "application/json";
+
+struct Line {
+  int quantity = 1;
+  uint16_t port = 0;
+};
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Line, quantity, port)
+
+template <class T>
+std::string ErrorOf(std::string_view data, std::string_view content_type = kJson) {
+  return std::string(DecodeValue<T>(data, content_type).status().message());
+}
+
+TEST(ValueCodec, ReadsJsonAsProto3Json) {
+  EXPECT_EQ(DecodeValue<Int64Value>("100000017", kJson).value().value(), 100000017);
+  EXPECT_EQ(DecodeValue<Int64Value>("9007199254740993", "Application/JSON; charset=utf-8").value().value(),
+            9007199254740993);
+  EXPECT_EQ(DecodeValue<v1::RetryPolicy>(R"({"max_attempts": 3})", kJson).value().max_attempts(), 3);
+  EXPECT_TRUE(DecodeValue<google::protobuf::Value>("{}", kJson).value().has_struct_value());
+  EXPECT_THAT(ErrorOf<v1::RetryPolicy>(R"({"attempts": 3})"), HasSubstr("attempts"));
+  EXPECT_THAT(ErrorOf<std::vector<Int64Value>>("", ""), HasSubstr("empty"));
+}
+
+TEST(ValueCodec, RejectsJsonOfAnotherShapeEvenIfUnknownFieldsAreAllowed) {
+  std::string skipped;
+  for (const char* json :
+       {"100000017", "[]", "[1]", R"([{"maxAttempts": 1}])", R"("x")", "true", R"({"maxAttempts": "x"})",
+        R"({"maxAttempts": 1.5})", R"({"maxAttempts": [1]})", R"({"maxAttempts": {"a": 1}})", "{bad"}) {
+    v1::RetryPolicy policy;
+    EXPECT_FALSE(internal::DecodeMessage(json, kJson, &policy, &skipped).ok()) << json;
+  }
+  for (const char* json : {"1.5", "[1]", R"("x")", R"({"id": 7})"}) {
+    Int64Value number;
+    EXPECT_FALSE(internal::DecodeMessage(json, kJson, &number, &skipped).ok()) << json;
+  }
+}
+
+TEST(ValueCodec, RejectsOtherFormatsThatWouldParse) {
+  EXPECT_THAT(ErrorOf<Int64Value>("100000017", ""), HasSubstr("looks like JSON"));
+  EXPECT_THAT(ErrorOf<Int64Value>("hi", "text/plain"), HasSubstr("text/plain"));
+  EXPECT_THAT(ErrorOf<Int64Value>("\x08\x07", "application/cbor"), HasSubstr("application/cbor"));
+  EXPECT_THAT(ErrorOf<nlohmann::json>("81", "application/x-protobuf"), HasSubstr("application/x-protobuf"));
+  Int64Value number;
+  google::protobuf::MessageLite* const lite = &number;
+  EXPECT_THAT(internal::DecodeMessage("100000017", kJson, lite).ToString(), HasSubstr("lite messages"));
+  ASSERT_TRUE(internal::DecodeMessage("\x08\x07", "", lite).ok());
+  EXPECT_EQ(number.value(), 7);
+}
+
+TEST(ValueCodec, ReadsWhatReleasedProgramsSend) {
+  for (const char* type : {"", "application/octet-stream", "application/vnd.acme", "text/plain", kJson}) {
+    EXPECT_EQ(DecodeValue<Int64Value>("\x08\x07", type).value().value(), 7) << type;
+    EXPECT_EQ(DecodeValue<Int64Value>("\x08\x07\x10\x01", type).value().value(), 7) << type;
+    EXPECT_EQ(DecodeValue<nlohmann::json>("7", type).value(), 7) << type;
+    for (const char* nothing : {"", "null", "{}"}) EXPECT_EQ(ErrorOf<Int64Value>(nothing, type), "") << type;
+  }
+  EXPECT_FALSE(IsWarningDue("mislabeled-protobuf", "google.protobuf.Int64Value"));
+  EXPECT_NE(ErrorOf<Int64Value>("\x10\x01", kJson), "");
+}
+
+TEST(ValueCodec, EncodesEqualMessagesEqually) {
+  for (const char* type : {"", kJson}) {
+    std::set<std::string> encodings;
+    for (int i = 0; i < 20; ++i) {
+      v1::TaskSpec message;
+      for (int key = 0; key < 20; ++key) (*message.mutable_headers())[std::to_string((key + i) % 20)] = "v";
+      encodings.insert(EncodeValue(message, type).value().data);
+    }
+    EXPECT_EQ(encodings.size(), 1) << type;
+  }
+}
+
+TEST(ValueCodec, RejectsNumbersThatDoNotFit) {
+  for (const char* json : {"1.5", "4294967297", "1e30"}) EXPECT_THAT(ErrorOf<int>(json), HasSubstr("does not fit"));
+  EXPECT_THAT(ErrorOf<std::vector<uint64_t>>("[1, -1]"), HasSubstr("value/1: -1"));
+  EXPECT_THAT(ErrorOf<Line>(R"({"port": 70000})"), HasSubstr("value/port"));
+  EXPECT_THAT(ErrorOf<Line>(R"({"quantity": "x"})"), HasSubstr("must be number"));
+  EXPECT_EQ(ErrorOf<int>("2.0"), "");
+  EXPECT_EQ(ErrorOf<float>("0.1"), "");
+  EXPECT_EQ(ErrorOf<std::set<int>>("[512, 256]"), "");
+  EXPECT_EQ(DecodeValue<Line>("", "").value().quantity, 1);
+}
+
+TEST(ValueCodec, QuotesStringsOnlyInJson) {
+  EXPECT_EQ(EncodeValue<std::string>("a", kJson).value().data, R"("a")");
+  EXPECT_EQ(DecodeValue<std::string>(R"("a")", kJson).value(), "a");
+  EXPECT_EQ(DecodeValue<std::string>(R"("a")", "").value(), R"("a")");
+  EXPECT_THAT(ErrorOf<std::string>("[]"), HasSubstr("not a string"));
+}
+
+TEST(TaskIdStream, WritesTheTextForm) {
+  std::ostringstream out;
+  out << TaskId(12345);
+  EXPECT_EQ(out.str(), TaskId(12345).ToString());
+}
+
+}  // namespace
+}  // namespace penstock::codec_test

@@ -1,0 +1,230 @@
+#include "client/typed/task_definition.h"
+
+#include <atomic>
+#include <future>
+#include <set>
+
+#include "broker/test_broker.h"
+#include "client/outbox/enqueue.h"
+#include "common/status.h"
+#include "common/warnings/log.h"
+#include "gmock/gmock.h"
+#include "google/protobuf/wrappers.pb.h"
+#include "gtest/gtest.h"
+#include "penstock/v1/task.pb.h"
+#include "tests/support/temp_folder.h"
+#include "worker/json_handler.h"
+
+namespace penstock::definition_test {
+namespace {
+
+using google::protobuf::Int64Value;
+using nlohmann::json;
+using ::testing::HasSubstr;
+
+constexpr absl::Duration kLong = absl::Seconds(60);
+const TaskDefinition<int, int> kDouble("q", "double");
+
+struct Order {
+  int quantity = 1;
+};
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Order, quantity)
+
+class TypedTasks : public ::testing::Test {
+ protected:
+  TypedTasks() {
+    kDouble.Handle(worker_, [](TaskContext&, int n) { return 2 * n; });
+  }
+  int Doubled(TaskId id) { return kDouble.Wait(*client_, id, kLong).value(); }
+
+  std::unique_ptr<TestBroker> broker_ = TestBroker::Start({.time_runs = true}).value();
+  std::unique_ptr<Client> client_ = Client::Connect(broker_->address()).value();
+  std::atomic<int> runs_ = 0;
+  std::promise<int> noted_;
+  Worker worker_{{.broker = broker_->address(), .concurrency = 4}};
+};
+
+TEST(TaskDefinitionOptions, OverrideOnlyWhatIsSet) {
+  const TaskDefinition<int> task(
+      "q", "t", {.max_attempts = 3, .priority = 9, .delay = kLong, .headers = {{"a", "1"}, {"b", "1"}}});
+  const EnqueueOptions options =
+      task.With(1, {.priority = 0, .run_time = absl::UnixEpoch(), .headers = {{"b", "2"}}}).options;
+  EXPECT_EQ(options.max_attempts, 3);
+  EXPECT_EQ(options.priority, 0);
+  EXPECT_EQ(task.With(1, {.delay = absl::ZeroDuration()}).options.delay, absl::ZeroDuration());
+  EXPECT_EQ(task.With(1, {.group = "g", .cost = 2, .tags = {"a", "b"}}).options.delay, kLong);
+  EXPECT_EQ(options.delay, absl::ZeroDuration());
+  EXPECT_EQ(options.headers, (std::map<std::string, std::string>{{"a", "1"}, {"b", "2"}}));
+}
+
+TEST(TaskDefinitionOptions, WarnIfAllRequestsShareACacheKey) {
+  ResetWarningsForTest();
+  const EnqueueOptions fixed{.cache = CacheOptions{.key = "k", .ttl = kLong}};
+  (void)TaskDefinition<NoPayload>("q", "t", fixed).With({});
+  (void)TaskDefinition<int>("q", "t").With(1, fixed);
+  EXPECT_TRUE(IsWarningDue("fixed-cache-key", "t"));
+  (void)TaskDefinition<int>("q", "t", fixed).With(1);
+  EXPECT_FALSE(IsWarningDue("fixed-cache-key", "t"));
+}
+
+TEST_F(TypedTasks, WorkWithEveryKindOfEnqueue) {
+  ASSERT_TRUE(worker_.Start().ok());
+  EXPECT_EQ(Doubled(kDouble.Enqueue(*client_, 1).value()), 2);
+  EXPECT_EQ(kDouble.Fetch(*client_, 2, kLong).value(), 4);
+  const TaskId id = client_->EnqueueFuture(kDouble.With(3)).get().value().id;
+  EXPECT_EQ(kDouble.ResultOf(client_->WaitFuture(id, kLong).get()).value(), 6);
+  EXPECT_EQ(Doubled(client_->EnqueueMany({kDouble.With(0), kDouble.With(4)}).value()[1].id), 8);
+  ASSERT_TRUE(
+      client_->Schedules().Create({.name = "s", .times = {.interval = absl::Hours(24)}, .task = kDouble.With(5)}).ok());
+  EXPECT_EQ(Doubled(client_->Schedules().RunNow("s").value()), 10);
+  EXPECT_TRUE(absl::IsDataLoss(client_->Wait<v1::RetryPolicy>(id, kLong).status()));
+
+  outbox::Insert row;
+  const auto insert = [&](const outbox::Insert& values) {
+    row = values;
+    return absl::OkStatus();
+  };
+  ASSERT_TRUE(outbox::EnqueueIn({.execute = insert}, kDouble.With(6)).ok());
+  EXPECT_EQ(row.payload, "6");
+  EXPECT_THAT(row.options, HasSubstr("application/json"));
+}
+
+TEST_F(TypedTasks, KeepTheirTypeInTheSpool) {
+  const testing::TempFolder directory;
+  ClientOptions options;
+  options.broker = broker_->address();
+  options.spool_dir = directory.path();
+  options.spool_timeout = absl::Milliseconds(1);
+  broker_->Stop();
+  const auto producer = Client::Connect(options).value();
+  const TaskDefinition<std::string> name("q", "name", {.content_type = "application/json"});
+  EXPECT_FALSE(producer->EnqueueOrSpool(name.With("ada")).value().has_value());
+  broker_->Resume();
+  ASSERT_TRUE(producer->FlushSpool(kLong).ok());
+  name.Handle(worker_, [&](TaskContext&, const std::string& text) { noted_.set_value(text.size()); });
+  ASSERT_TRUE(worker_.Start().ok());
+  EXPECT_EQ(noted_.get_future().get(), 3);
+}
+
+TEST_F(TypedTasks, ReportEncodingErrorsAndEnqueueNothing) {
+  const NewTask bad = TaskDefinition<std::vector<double>>("q", "t").With({1, NAN});
+  Workflow flow{.name = "flow"};
+  for (const absl::Status& status :
+       {client_->Enqueue(bad).status(), client_->EnqueueMany({kDouble.With(1), bad}).status(),
+        client_->Fetch(bad, kLong).status(),
+        client_->Schedules().Upsert({.name = "s", .times = {.interval = kLong}, .task = bad}).status(),
+        client_->Enqueue(flow.Add("a", bad).ToTask("q")).status()}) {
+    EXPECT_THAT(status.ToString(), HasSubstr("payload/1: JSON has no NaN"));
+  }
+  EXPECT_TRUE(absl::IsNotFound(client_->ListTasks({.queue = "q"}).status()));
+}
+
+TEST_F(TypedTasks, JsonNeedsNoDefinition) {
+  RegisterJson(worker_, "echo", [](TaskContext&, const json& value) -> absl::StatusOr<json> { return value; });
+  ASSERT_TRUE(worker_.Start().ok());
+  const json object = {{"a", 1}};
+  for (const json& payload : {object, json(object.dump())}) {
+    EXPECT_EQ(client_->Wait<json>(client_->Enqueue("q", "echo", payload).value(), kLong).value(), object);
+  }
+}
+
+TEST_F(TypedTasks, EqualMessagesShareACacheEntry) {
+  const TaskDefinition<v1::TaskSpec> task("q", "t", {.cache = CacheOptions{.ttl = kLong}});
+  std::set<TaskId> ids;
+  for (int i = 0; i < 20; ++i) {
+    v1::TaskSpec request;
+    for (int key = 0; key < 20; ++key) (*request.mutable_headers())[std::to_string((key + i) % 20)] = "v";
+    ids.insert(task.Enqueue(*client_, request).value());
+    ids.insert(client_->Enqueue("q", "t", request, task.options()).value());
+  }
+  EXPECT_EQ(ids.size(), 1);
+}
+
+TEST_F(TypedTasks, GraphsPassMessagesAsJson) {
+  const TaskDefinition<Int64Value, Int64Value> echo("q", "echo", {.content_type = "application/json"});
+  echo.Handle(worker_, [](TaskContext&, const Int64Value& customer) { return customer; });
+  ASSERT_TRUE(worker_.Start().ok());
+  Workflow flow{.name = "all", .output = "each"};
+  flow.Add("each", echo.AsStep(), {.for_each = "$input"});
+  const TaskDefinition<std::vector<Int64Value>, std::vector<Int64Value>> all("q", "all");
+  auto results = all.ResultOf(client_->Fetch(flow.ToTask("q", std::vector{100000017, 100000018}), kLong)).value();
+  results = all.ResultOf(client_->Fetch(flow.ToTask(all.With(results)), kLong)).value();
+  ASSERT_EQ(results.size(), 2);
+  EXPECT_EQ(results[0].value(), 100000017);
+  EXPECT_EQ(results[1].value(), 100000018);
+}
+
+TEST_F(TypedTasks, UnknownJsonFieldsFollowTheHandlersOption) {
+  const auto handler = [](TaskContext&, const v1::RetryPolicy& policy) { return policy.max_attempts(); };
+  worker_.Register<v1::RetryPolicy, int>("warn", handler);
+  worker_.Register<v1::RetryPolicy, int>("reject", handler, {.unknown_fields = UnknownFields::kReject});
+  ASSERT_TRUE(worker_.Start().ok());
+  const json payload = {{"maxAttempts", 3}, {"surprise", 1}};
+  EXPECT_EQ(client_->Wait<int>(client_->Enqueue("q", "warn", payload).value(), kLong).value(), 3);
+  EXPECT_FALSE(IsWarningDue("unknown-fields", "warn"));
+  EXPECT_THAT(client_->Wait<int>(client_->Enqueue("q", "reject", payload).value(), kLong).status().ToString(),
+              HasSubstr("surprise"));
+}
+
+TEST_F(TypedTasks, StructsDetectAMisspelledField) {
+  const TaskDefinition<Order, bool> check("q", "check");
+  check.HandleBatch(worker_, [](auto tasks) { return std::vector<bool>(tasks.size(), true); },
+                    {.unknown_fields = UnknownFields::kReject});
+  ASSERT_TRUE(worker_.Start().ok());
+  EXPECT_TRUE(check.Fetch(*client_, {.quantity = 2}, kLong).value());
+  const TaskId id = client_->Enqueue("q", "check", json{{"qty", 2}}).value();
+  EXPECT_THAT(check.Wait(*client_, id, kLong).status().ToString(), HasSubstr("/qty"));
+}
+
+TEST_F(TypedTasks, WarnIfTheWorkerListsOnlyOtherQueues) {
+  ResetWarningsForTest();
+  Worker worker({.broker = broker_->address(), .queues = {"other"}});
+  kDouble.Handle(worker, [](TaskContext&, auto n) { return n; });
+  EXPECT_FALSE(IsWarningDue("unserved-queue", "double"));
+}
+
+TEST_F(TypedTasks, BatchesRejectOnlyTheWrongPayload) {
+  const TaskDefinition<int, int> negate("q", "negate");
+  negate.HandleBatch(worker_,
+                     [](std::span<const BatchTask<int>> tasks) {
+                       std::vector<int> results;
+                       for (const auto& task : tasks) results.push_back(-task.request);
+                       return results;
+                     },
+                     {.max_size = 3, .max_wait = absl::Seconds(10)});
+  const auto tasks = client_->EnqueueMany({negate.With(1), {"q", "negate", "1.5"}, negate.With(3)}).value();
+  ASSERT_TRUE(worker_.Start().ok());
+  EXPECT_EQ(negate.Wait(*client_, tasks[0].id, kLong).value(), -1);
+  EXPECT_THAT(negate.Wait(*client_, tasks[1].id, kLong).status().ToString(), HasSubstr("payload: 1.5 does not fit"));
+  EXPECT_EQ(negate.Wait(*client_, tasks[2].id, kLong).value(), -3);
+}
+
+TEST_F(TypedTasks, WorkInDurableHandlers) {
+  const TaskDefinition<NoPayload> parent("q", "parent");
+  const TaskDefinition<NoPayload> nothing("q", "nothing");
+  const TaskDefinition<int> note("q", "note");
+  nothing.Handle(worker_, [](TaskContext&, NoPayload) {});
+  note.Handle(worker_, [&](TaskContext&, int n) { noted_.set_value(n); });
+  parent.Handle(worker_, [=, this](TaskContext& context, NoPayload) -> absl::Status {
+    ASSIGN_OR_RETURN(const auto items, context.Step("items", [&] { return std::vector<int>(2, ++runs_); }));
+    ASSIGN_OR_RETURN(const auto signal, context.WaitForSignal<Int64Value>("go"));
+    RETURN_IF_ERROR(context.Call("nothing", nothing.With({})));
+    ASSIGN_OR_RETURN(int sum,
+                     context.Call("one", kDouble.With(static_cast<int>(signal.value_or(Int64Value()).value()))));
+    ASSIGN_OR_RETURN(const auto results, context.Map("many", kDouble, items));
+    RETURN_IF_ERROR(results.ForEach([&](const absl::StatusOr<int>& result) {
+      sum += result.value_or(0);
+      return result.status();
+    }));
+    return context.Enqueue(note.With(sum));
+  });
+  ASSERT_TRUE(worker_.Start().ok());
+  const TaskId id = parent.Enqueue(*client_, {}).value();
+  ASSERT_TRUE(client_->SignalTask(id, "go", EncodeValue(100000017).value()).ok());
+  ASSERT_EQ(parent.Wait(*client_, id, kLong), absl::OkStatus());
+  EXPECT_EQ(noted_.get_future().get(), 200000038);
+  EXPECT_EQ(runs_, 1);
+}
+
+}  // namespace
+}  // namespace penstock::definition_test
