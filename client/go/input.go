@@ -45,7 +45,7 @@ func inspect[T any](payload Payload) (found exactjson.Findings) {
 		return found
 	}
 	switch any((*T)(nil)).(type) {
-	case *any, *None, *[]byte, *Payload, proto.Message:
+	case *any, *string, *None, *[]byte, *Payload, proto.Message:
 		return found
 	}
 	if of := reflect.TypeFor[T](); of.Kind() != reflect.Pointer || !of.Implements(reflect.TypeFor[proto.Message]()) {

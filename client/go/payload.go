@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
@@ -19,6 +20,7 @@ const (
 	jsonType     = "application/json"
 	protobufType = "application/x-protobuf"
 	bytesType    = "application/octet-stream"
+	textType     = "text/plain; charset=utf-8" // a string from C++ or the HTTP API
 
 	unavailableType = "application/vnd.penstock.unavailable" // the task completed, but its result was lost
 )
@@ -102,6 +104,11 @@ func decodeInto(payload Payload, into any) error {
 	case *[]byte:
 		*into = payload.Bytes
 		return nil
+	case *string:
+		if payload.ContentType == textType && utf8.Valid(payload.Bytes) {
+			*into = string(payload.Bytes)
+			return nil
+		}
 	case *Payload:
 		*into = payload
 		return nil

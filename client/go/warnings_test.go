@@ -41,7 +41,7 @@ func TestPayloadsAreDecodedByContentTypeAndCheckedForUnknownFields(t *testing.T)
 	}
 	t.Setenv("PENSTOCK_IGNORE_WARNINGS", "other, unknown-fields:by-variable")
 	penstock.IgnoreWarning("unknown-fields", "by-call")
-	const json = "application/json"
+	const json, text = "application/json", "text/plain; charset=utf-8"
 	for _, test := range []struct{ taskType, contentType, payload, codes, want string }{
 		{"warn", json, ` {"T\u006f": "\\\"}\\", "extra": [{"x": {}}, -1e3], "books": null, "timeout": 5000000000} `, "", `^completed.*\[\]$`},
 		{"warn", json, `{"books":{"secret":[{"pages":1,"isbn":2},{"isbn":3}]},"amount":5}`, "unknown-fields", `^completed.*fields \["Books.isbn" "amount"\]`},
@@ -62,6 +62,11 @@ func TestPayloadsAreDecodedByContentTypeAndCheckedForUnknownFields(t *testing.T)
 		{"wrapper", json, "\x10\x07", "", "^dead"},
 		{"wrapper", "application/msgpack", "\x08\x07", "", "^dead"},
 		{"number", "application/grpc+proto", "81", "", "^dead"},
+		{"string", text, "12", "", `^completed "12"`},
+		{"string", text, "", "", `^completed ""`},
+		{"string", text, "null", "", `^completed "null"`},
+		{"string", text, `"q"`, "", `^completed "\\"q\\""`},
+		{"string", text, `{"a`, "", `^completed "{\\"a"`},
 		{"number", "application/cbor", "1", "", "^dead"},
 		{"number", "application/x-protobuf", "81", "", "^dead"},
 	} {
@@ -73,6 +78,7 @@ func TestPayloadsAreDecodedByContentTypeAndCheckedForUnknownFields(t *testing.T)
 		penstock.Handle(worker, "ignore", identity[input], penstock.HandlerOptions{UnknownFields: penstock.IgnoreUnknownFields})
 		penstock.HandleBatch(worker, "reject", func(context.Context, []*penstock.BatchTask[*input, none]) error { return nil }, penstock.BatchOptions{UnknownFields: penstock.RejectUnknownFields})
 		penstock.Handle(worker, "message", identity[*apipb.Mixin])
+		penstock.Handle(worker, "string", identity[string])
 		penstock.Handle(worker, "number", identity[int])
 		penstock.Handle(worker, "wrapper", func(_ context.Context, _ *penstock.Task, in *wrapperspb.Int64Value) (int64, error) {
 			return in.Value, nil

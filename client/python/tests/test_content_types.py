@@ -38,6 +38,7 @@ def fields(id: int) -> None: ...
         (b'{"name": "a", "other": 1}', JSON, Mixin(name="a")),
         (b"null", JSON, Int64Value()),
         (b"", "text/plain", Int64Value()),
+        *[(text.encode(), "text/plain; charset=utf-8", text) for text in ("", "12", '"q"', "null")],
         *[(b"\x08\x07", each, Int64Value(value=7)) for each in ("", BYTES, "application/vnd.acme", JSON, "text/plain")],
         (b"\x08\x07\x10\x01", "", Int64Value.FromString(b"\x08\x07\x10\x01")),
         (b'\n\t{"id":12}', "", Mixin(name='{"id":12}')),

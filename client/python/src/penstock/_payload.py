@@ -60,7 +60,7 @@ def decode(data: bytes, content_type: str, wanted: Any = Any, what: str = "paylo
             return decode_json(data, what)
         return data.decode(errors="replace") if content_type.startswith("text/") else data
     reject_binary_encoding(data, content_type, what)
-    if wanted is str and data and not _is_json(content_type):
+    if wanted is str and (data or content_type.startswith("text/")) and not _is_json(content_type):
         try:
             return data.decode()
         except UnicodeDecodeError:
