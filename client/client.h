@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <functional>
 #include <future>
+#include <iterator>
 #include <memory>
 #include <optional>
 #include <string>
@@ -38,6 +39,18 @@ using EnqueueCallback = std::function<void(absl::StatusOr<EnqueueResult>)>;
 using EnqueueManyCallback = std::function<void(absl::StatusOr<std::vector<EnqueueResult>>)>;
 using WaitCallback = std::function<void(absl::StatusOr<TaskInfo>)>;
 using WatchCallback = std::function<void(absl::StatusOr<TaskInfo>)>;
+
+namespace internal {
+
+template <class Response>
+std::vector<NewTask> ToNewTasks(std::vector<TypedTask<Response>> tasks) {
+  return {std::make_move_iterator(tasks.begin()), std::make_move_iterator(tasks.end())};
+}
+
+template <class T>
+concept SignalValue = !std::is_convertible_v<T, StepValue>;
+
+}  // namespace internal
 
 // How a service hands over work and learns what became of it.
 //
@@ -102,6 +115,19 @@ class Client {
   // As EnqueueAsync.
   virtual void EnqueueManyAsync(std::vector<NewTask> tasks, EnqueueManyCallback done) = 0;
   std::future<absl::StatusOr<std::vector<EnqueueResult>>> EnqueueManyFuture(std::vector<NewTask> tasks);
+  // Overloads for a vector of tasks from TaskDefinition::With.
+  template <class Response>
+  absl::StatusOr<std::vector<EnqueueResult>> EnqueueMany(std::vector<TypedTask<Response>> tasks) {
+    return EnqueueMany(internal::ToNewTasks(std::move(tasks)));
+  }
+  template <class Response>
+  void EnqueueManyAsync(std::vector<TypedTask<Response>> tasks, EnqueueManyCallback done) {
+    EnqueueManyAsync(internal::ToNewTasks(std::move(tasks)), std::move(done));
+  }
+  template <class Response>
+  std::future<absl::StatusOr<std::vector<EnqueueResult>>> EnqueueManyFuture(std::vector<TypedTask<Response>> tasks) {
+    return EnqueueManyFuture(internal::ToNewTasks(std::move(tasks)));
+  }
   // Waits for all earlier asynchronous enqueues and their callbacks. DeadlineExceeded: some are still in flight.
   // Otherwise returns their first error since the previous Flush of any thread; an enqueue that timed out is Unknown.
   virtual absl::Status Flush(absl::Duration timeout);
@@ -198,6 +224,15 @@ class Client {
   // its graph has no such signal. ResourceExhausted: it has 100 unread signals.
   virtual absl::StatusOr<TaskId> SignalTask(const SignalTarget& target, const std::string& name, StepValue value = {},
                                             const std::string& request_id = "");
+  // Encodes the value with its ValueCodec.
+  template <internal::SignalValue T>
+  absl::StatusOr<TaskId> SignalTask(const SignalTarget& target, const std::string& name, const T& value,
+                                    const std::string& request_id = "") {
+    using Value = std::conditional_t<internal::NeedsEncoding<const T>, T, std::string>;
+    absl::StatusOr<StepValue> encoded = penstock::EncodeValue<Value>(value);
+    if (!encoded.ok()) return encoded.status();
+    return SignalTask(target, name, *std::move(encoded), request_id);
+  }
   // Returns the steps of a graph or a durable handler. NotFound.
   virtual absl::StatusOr<WorkflowInfo> GetWorkflow(TaskId id);
   // Retries a dead workflow, and keeps its completed steps except for `from_step` and all after it. NotFound.

@@ -15,6 +15,7 @@ absl::Status FillTask(NewTask task, v1::TaskSpec* out) {
     return InvalidField("task.delay", "must not be set, because the schedule determines when the task runs");
   if (task.options.timeout != absl::ZeroDuration())
     return InvalidField("task.timeout", "is not supported in schedules");
+  RETURN_IF_ERROR(RejectCachedDefinition(task));
   return FillTaskSpec(std::move(task), out);
 }
 

@@ -69,6 +69,17 @@ struct EnqueueOptions {
 
 struct Workflow;  // client/workflow.h
 
+namespace internal {
+
+// What a TaskDefinition knows about its task, for checks at the enqueue.
+struct TaskTraits {
+  bool has_definition = false;
+  bool needs_input = false;    // the request must come from a graph
+  bool binary_result = false;  // the result is binary Protobuf
+};
+
+}  // namespace internal
+
 struct NewTask {
   std::string queue = {};
   std::string type = {};
@@ -76,6 +87,7 @@ struct NewTask {
   EnqueueOptions options = {};
   std::shared_ptr<const Workflow> workflow = {};  // runs in place of a handler; see Workflow::ToTask
   absl::Status payload_status = {};               // why encoding failed; any call that takes the task returns it
+  internal::TaskTraits traits = {};
 };
 
 template <class Request, class Response>

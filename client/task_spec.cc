@@ -320,7 +320,18 @@ TaskRetryPolicy ToRetryPolicy(const v1::RetryPolicy& policy) {
 
 absl::Status FillTaskSpec(NewTask task, v1::TaskSpec* spec) {
   if (task.queue.empty()) return CheckName("queue", task.queue);
+  if (task.traits.needs_input && task.payload.empty()) {
+    return InvalidField("payload", task.type + " has no request, because AsStep is only for graphs; use With(request)");
+  }
   return FillChildSpec(std::move(task), spec);
+}
+
+absl::Status RejectCachedDefinition(const NewTask& task) {
+  if (!task.traits.has_definition || !task.options.cache) return absl::OkStatus();
+  return InvalidField(
+      "cache",
+      "is not allowed in a child, follow-up task, schedule or outbox row; call WithoutCache() on the definition of " +
+          task.type);
 }
 
 absl::Status FillChildSpec(NewTask task, v1::TaskSpec* spec) {

@@ -1,6 +1,7 @@
 #include "client/workflow_spec.h"
 
 #include <algorithm>
+#include <map>
 #include <utility>
 
 #include "absl/strings/strip.h"
@@ -55,11 +56,48 @@ absl::Status FillStepOptions(const StepOptions& options, v1::WorkflowStep* out) 
   return absl::OkStatus();
 }
 
+absl::Status FillStepTask(const WorkflowStep& step, NewTask task, v1::TaskSpec* out) {
+  RETURN_IF_ERROR(RejectCachedDefinition(task));
+  if (task.traits.has_definition && task.payload.empty()) {
+    const bool has_source =
+        !step.options.input.empty() || !step.options.inputs.empty() || !step.options.for_each.empty();
+    if (task.traits.needs_input && !has_source) {
+      return InvalidField(
+          "payload",
+          fmt::format("step {} has no request; set input, inputs or for_each, or use With(request)", step.name));
+    }
+    // The label of With("") would make the quotes of a JSON source part of the string.
+    if (has_source && task.options.content_type == internal::kTextContentType) task.options.content_type.clear();
+  }
+  return FillChildSpec(std::move(task), out);
+}
+
+// The broker would detect a binary result in a JSON value only after the step has run.
+absl::Status CheckBinaryResults(const Workflow& workflow) {
+  std::map<std::string_view, bool> needs_json = {{workflow.output, false}};  // for each source in use
+  for (const WorkflowStep& step : workflow.steps) {
+    needs_json.emplace(step.options.input, false);
+    needs_json[step.options.for_each] = true;
+    for (const auto& [field, source] : step.options.inputs) needs_json[source] = true;
+  }
+  needs_json.erase("");
+  for (const WorkflowStep& step : workflow.steps) {
+    const auto* task = std::get_if<NewTask>(&step.action);
+    if (task == nullptr || task->workflow != nullptr || !task->traits.binary_result) continue;
+    const auto use = needs_json.find(step.name);
+    if (use == needs_json.end() || (!use->second && step.options.for_each.empty())) continue;
+    return InvalidField("workflow", fmt::format("step {} returns binary Protobuf, but inputs, for_each and fan-in need "
+                                                "JSON; set content_type to application/json in the definition of {}",
+                                                step.name, task->type));
+  }
+  return absl::OkStatus();
+}
+
 absl::Status FillWorkflowStep(const WorkflowStep& step, v1::WorkflowStep* out) {
   RETURN_IF_ERROR(RequireUtf8("name", step.name));
   out->set_name(step.name);
   if (const auto* task = std::get_if<NewTask>(&step.action)) {
-    RETURN_IF_ERROR(PrefixField("task", FillChildSpec(*task, out->mutable_task())));
+    RETURN_IF_ERROR(PrefixField("task", FillStepTask(step, *task, out->mutable_task())));
   } else if (const auto* wait = std::get_if<SignalOptions>(&step.action)) {
     RETURN_IF_ERROR(RequireUtf8("signal", wait->signal));
     out->set_signal(wait->signal.empty() ? step.name : wait->signal);
@@ -107,6 +145,7 @@ absl::Status FillWorkflow(const Workflow& workflow, v1::Workflow* out) {
   }
   RETURN_IF_ERROR(RequireUtf8("workflow.name", workflow.name));
   RETURN_IF_ERROR(RequireUtf8("workflow.output", workflow.output));
+  RETURN_IF_ERROR(CheckBinaryResults(workflow));
   out->Clear();
   out->set_name(workflow.name);
   out->set_output(workflow.output);

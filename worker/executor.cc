@@ -143,6 +143,7 @@ absl::Status TaskContext::Enqueue(std::string queue, std::string type, std::stri
 absl::Status TaskContext::Enqueue(NewTask task) {
   RETURN_IF_ERROR(enqueue_chain::ApplyInHandler(sink_.enqueue_middleware(), {type(), headers(), group()}, task));
   v1::TaskSpec spec;
+  RETURN_IF_ERROR(RejectCachedDefinition(task));
   RETURN_IF_ERROR(FillTaskSpec(std::move(task), &spec));
   return EnqueueSpec(std::move(spec));
 }

@@ -87,6 +87,7 @@ absl::StatusOr<std::string> EnqueueIn(const Transaction& tx, NewTask task) {
                                  "set Transaction::enqueue_middleware");
   }
   v1::TaskSpec spec;
+  RETURN_IF_ERROR(RejectCachedDefinition(task));
   RETURN_IF_ERROR(FillTaskSpec(std::move(task), &spec));
   if (spec.has_cache()) return InvalidField("cache", "is not allowed in an outbox row; omit it");
   if (spec.tags_size() > 15) return InvalidField("tags", "must be at most 15, because the row's uid becomes a tag");

@@ -7,7 +7,9 @@
 namespace penstock {
 
 absl::StatusOr<StepValue> ValueCodec<std::string>::Encode(const std::string& value, std::string_view content_type) {
-  if (!api_json::IsJsonMediaType(content_type)) return StepValue{value};
+  if (!api_json::IsJsonMediaType(content_type)) {
+    return StepValue{value, std::string(IsUtf8(value) ? internal::kTextContentType : "")};
+  }
   if (!IsUtf8(value)) return absl::InvalidArgumentError("the value is not UTF-8, which JSON requires");
   return StepValue{api_json::Quote(value), std::string(internal::kJsonContentType)};
 }

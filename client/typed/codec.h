@@ -22,6 +22,7 @@ struct NoPayload {};
 namespace internal {
 
 inline constexpr std::string_view kJsonContentType = "application/json";
+inline constexpr std::string_view kTextContentType = "text/plain; charset=utf-8";
 inline constexpr std::string_view kProtobufContentType = "application/x-protobuf";
 
 // client/json.h specializes this instead of ValueCodec, so that it never conflicts with an application's codec.
@@ -44,7 +45,8 @@ struct FallbackCodec {
 template <class T>
 struct ValueCodec : internal::FallbackCodec<T> {};
 
-// Bytes, or a JSON string if the content type declares JSON.
+// Bytes, or a JSON string if the content type declares JSON. UTF-8 is labeled as text, so "12" stays a string in
+// graphs.
 template <>
 struct ValueCodec<std::string> {
   static absl::StatusOr<StepValue> Encode(const std::string& value, std::string_view content_type = {});

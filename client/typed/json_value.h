@@ -14,27 +14,54 @@
 
 namespace penstock::internal {
 
-// Returns the path of the first field of `sent` that has a value and is missing in `kept`, or an empty string.
+// Whether `text` is a string that spells `value`, as "12" does 12.
+template <class Json>
+bool Spells(const Json& text, const Json& value) {
+  return text.is_string() && !value.is_string() &&
+         Json::parse(text.template get_ref<const std::string&>(), nullptr, /*allow_exceptions=*/false) == value;
+}
+
+// Whether `sent` became a scalar of another kind and value, as true does in an int, or a number in an enum with names.
+template <class Json>
+bool ChangesKind(const Json& sent, const Json& kept) {
+  if (sent.is_null() || kept.is_null() || kept.is_structured()) return false;
+  return std::string_view(sent.type_name()) != kept.type_name() && !Spells(sent, kept) && !Spells(kept, sent);
+}
+
+// Whether a string changed. That may be an unknown name that became the first enumerator, or only a normalized date.
+template <class Json>
+bool ChangesString(const Json& sent, const Json& kept) {
+  const auto text = [](const Json& value) {
+    return value.is_null() ? std::string_view() : std::string_view(value.template get_ref<const std::string&>());
+  };
+  return (sent.is_string() || sent.is_null()) && (kept.is_string() || kept.is_null()) && text(sent) != text(kept);
+}
+
+// Returns the path of the first value of `sent` that `kept` lacks or has as another string, or an empty string.
 template <class Json>
 std::string FindDropped(const Json& sent, const Json& kept) {
+  if (ChangesString(sent, kept)) return ": the C++ type changes this value";
   if (sent.is_object() && kept.is_object()) {
     for (auto item = sent.begin(); item != sent.end(); ++item) {
-      if (item->empty()) continue;  // to_json may omit null and empty containers
       const auto other = kept.find(item.key());
+      if (other == kept.end() && item->empty()) continue;  // to_json may omit null and empty containers
       if (other == kept.end()) return "/" + item.key();
       if (std::string path = FindDropped(*item, *other); !path.empty()) return path.insert(0, "/" + item.key());
     }
   } else if (sent.is_array() && kept.is_array() && sent.size() == kept.size()) {
     for (size_t i = 0; i < sent.size(); ++i) {
-      if (std::string path = FindDropped(sent[i], kept[i]); !path.empty())
-        return path.insert(0, "/" + std::to_string(i));
+      std::string path = FindDropped(sent[i], kept[i]);
+      if (path.empty()) continue;
+      if (std::find(kept.begin(), kept.end(), sent[i]) != kept.end()) return "";  // reordered
+      return path.insert(0, "/" + std::to_string(i));
     }
   }
   return "";
 }
 
 // nlohmann::json silently truncates numbers that do not fit their C++ type. Returns "/path: problem" for the first
-// such number, or an empty string. Other differences, as in a set that sorts its items, are not errors.
+// such number or change of kind, or an empty string. Other differences, as in a set that sorts its items, are not
+// errors.
 template <class Json>
 std::string FindNarrowed(const Json& sent, const Json& kept) {
   if (sent.is_number() && kept.is_number()) {
@@ -43,6 +70,7 @@ std::string FindNarrowed(const Json& sent, const Json& kept) {
     const bool narrowed = kept.is_number_float() ? std::isinf(after) : IsNarrowedInteger(before, after);
     return narrowed ? ": " + sent.dump() + " does not fit the C++ type" : "";
   }
+  if (ChangesKind(sent, kept)) return std::string(": must be ") + kept.type_name() + ", but is " + sent.type_name();
   if (sent.is_object() && kept.is_object()) {
     for (auto item = sent.begin(); item != sent.end(); ++item) {
       const auto other = kept.find(item.key());
@@ -82,7 +110,7 @@ struct FallbackCodec<T> {
     }
   }
 
-  // `unknown` receives the path of a field that T lacks. This and the check of numbers need to_json.
+  // `unknown` receives the path of a field that T lacks or changes. This and the check of numbers need to_json.
   static absl::StatusOr<T> Decode(std::string_view data, std::string_view content_type,
                                   std::string* unknown = nullptr) {
     const absl::StatusOr<nlohmann::json> json = ParseJson<nlohmann::json>(data, content_type);
@@ -103,7 +131,10 @@ struct FallbackCodec<T> {
         const nlohmann::json kept(value);
         const std::string problem = FindNarrowed(json, kept);
         if (!problem.empty()) return absl::InvalidArgumentError("value" + problem);
-        if (unknown != nullptr) *unknown = FindDropped(json, kept);
+        if (unknown != nullptr) {
+          *unknown = FindDropped(json, kept);
+          if (unknown->starts_with(':')) unknown->insert(0, "/");
+        }
       }
       return value;
     } catch (const std::exception& error) {

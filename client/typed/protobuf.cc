@@ -32,8 +32,23 @@ absl::Status MessageMismatch(const protobuf::MessageLite& message, const std::st
                                     (cause.empty() ? "" : ": " + cause));
 }
 
-bool DeclaresJson(std::string_view content_type) {
-  return !content_type.empty() && api_json::IsJsonMediaType(content_type);
+// Describes the first string field of a binary message that is not UTF-8, or returns an empty string.
+std::string FindInvalidString(std::string_view data, const protobuf::Descriptor& type, int depth = 0) {
+  constexpr int kDepthMax = 16;  // each level copies its data
+  protobuf::UnknownFieldSet values;
+  if (depth > kDepthMax || !values.ParseFromArray(data.data(), static_cast<int>(data.size()))) return "";
+  for (int i = 0; i < values.field_count(); ++i) {
+    const protobuf::UnknownField& value = values.field(i);
+    const protobuf::FieldDescriptor* field = type.FindFieldByNumber(value.number());
+    if (field == nullptr || value.type() != protobuf::UnknownField::TYPE_LENGTH_DELIMITED) continue;
+    if (field->type() == protobuf::FieldDescriptor::TYPE_STRING && !IsUtf8(value.length_delimited())) {
+      return "the string " + std::string(field->full_name()) + " is not UTF-8; use a bytes field for binary data";
+    }
+    if (field->message_type() == nullptr) continue;
+    std::string problem = FindInvalidString(value.length_delimited(), *field->message_type(), depth + 1);
+    if (!problem.empty()) return problem;
+  }
+  return "";
 }
 
 bool IsPlainText(std::string_view data) {
@@ -73,8 +88,11 @@ absl::Status DecodeByContentType(std::string_view data, std::string_view content
       !(message->GetTypeName() == "google.protobuf.Value" && DeclaresJson(content_type)))
     data = "";
   const auto parse_binary = [&] { return message->ParseFromArray(data.data(), static_cast<int>(data.size())); };
+  const auto parse_error = [&] {
+    return MessageMismatch(*message, full != nullptr ? FindInvalidString(data, *full->GetDescriptor()) : "");
+  };
   if (content_type == kProtobufContentType || data.empty()) {
-    return parse_binary() ? absl::OkStatus() : MessageMismatch(*message);
+    return parse_binary() ? absl::OkStatus() : parse_error();
   }
   if (api_json::IsBinaryEncoding(content_type) && !api_json::IsProtobufMediaType(content_type)) {
     return MessageMismatch(*message, "its content type is " + std::string(content_type));
@@ -104,10 +122,14 @@ absl::Status DecodeByContentType(std::string_view data, std::string_view content
         *message,
         "it looks like JSON; set its content type to application/json, or to application/x-protobuf if it is binary");
   }
-  return parsed ? absl::OkStatus() : MessageMismatch(*message);
+  return parsed ? absl::OkStatus() : parse_error();
 }
 
 }  // namespace
+
+bool DeclaresJson(std::string_view content_type) {
+  return !content_type.empty() && api_json::IsJsonMediaType(content_type);
+}
 
 absl::StatusOr<StepValue> EncodeMessage(const protobuf::MessageLite& message, std::string_view content_type) {
   if (DeclaresJson(content_type)) return absl::InvalidArgumentError(kLiteLacksJson);
@@ -131,6 +153,8 @@ absl::StatusOr<StepValue> EncodeMessage(const protobuf::Message& message, std::s
   if (!DeclaresJson(content_type)) return EncodeMessage(lite);
   // MessageToJsonString would write maps in random order.
   ASSIGN_OR_RETURN(const StepValue binary, EncodeMessage(lite));
+  const std::string problem = FindInvalidString(binary.data, *message.GetDescriptor());
+  if (!problem.empty()) return absl::InvalidArgumentError("the value has no JSON form: " + problem);
   const std::string prefix = "type.googleapis.com";
   const std::unique_ptr<protobuf::util::TypeResolver> resolver(
       protobuf::util::NewTypeResolverForDescriptorPool(prefix, message.GetDescriptor()->file()->pool()));

@@ -25,6 +25,8 @@ concept AnyMessage = std::derived_from<T, google::protobuf::MessageLite>;
 template <class T>
 concept FullMessage = std::derived_from<T, google::protobuf::Message>;
 
+bool DeclaresJson(std::string_view content_type);
+
 // Writes proto3 JSON if `content_type` declares JSON, and otherwise the binary format. Equal messages yield equal
 // bytes, on which cache keys and replayed fan-outs depend.
 absl::StatusOr<StepValue> EncodeMessage(const google::protobuf::Message& message, std::string_view content_type = {});

@@ -44,11 +44,18 @@ class TaskDefinition {
   const std::string& type() const { return type_; }
   const EnqueueOptions& options() const { return options_; }
 
+  // Returns a copy without the option `cache`, which children, follow-up tasks, schedules and outbox rows cannot use.
+  [[nodiscard]] TaskDefinition WithoutCache() const {
+    TaskDefinition copy = *this;
+    copy.options_.cache.reset();
+    return copy;
+  }
+
   // Returns a task for any call that takes a NewTask. If the request cannot be encoded, that call returns the error.
   template <class Overrides = EnqueueOverrides>
-  [[nodiscard]] TypedTask<Response> With(const Argument& request,
+  [[nodiscard]] TypedTask<Response> With(const Argument& request = NoRequest(),
                                          const Overrides& overrides = internal::NoOverrides()) const {
-    TypedTask<Response> task{{queue_, type_, {}, options_}};
+    TypedTask<Response> task{EmptyTask()};
     internal::OverrideOptions(overrides, &task.options);
     internal::SetPayload(penstock::EncodeValue<Request>(request, task.options.content_type), &task);
     if (options_.cache && !overrides.cache) internal::WarnIfCacheKeyIsFixed(task);
@@ -58,7 +65,8 @@ class TaskDefinition {
   // Returns a task without a payload, for a graph step that gets one from `input`, `inputs` or `for_each`.
   template <class Overrides = EnqueueOverrides>
   [[nodiscard]] NewTask AsStep(const Overrides& overrides = internal::NoOverrides()) const {
-    NewTask task{queue_, type_, {}, options_};
+    NewTask task = EmptyTask();
+    task.traits.needs_input = !std::is_same_v<Request, NoPayload>;
     task.options.content_type.clear();  // the source's content type applies
     internal::OverrideOptions(overrides, &task.options);
     return task;
@@ -66,7 +74,7 @@ class TaskDefinition {
 
   // Errors are those of Client::Enqueue.
   template <class Overrides = EnqueueOverrides>
-  absl::StatusOr<TaskId> Enqueue(Client& client, const Argument& request,
+  absl::StatusOr<TaskId> Enqueue(Client& client, const Argument& request = NoRequest(),
                                  const Overrides& overrides = internal::NoOverrides()) const {
     const absl::StatusOr<EnqueueResult> result = client.Enqueue(With(request, overrides));
     if (!result.ok()) return result.status();
@@ -84,6 +92,7 @@ class TaskDefinition {
                const Overrides& overrides = internal::NoOverrides()) const {
     return ResultOf(client.Fetch(With(request, overrides), timeout));
   }
+  Result Fetch(Client& client, absl::Duration timeout) const { return Fetch(client, NoRequest(), timeout); }
 
   // Decodes the outcome of Client::WaitTask, WaitAsync or WaitFuture.
   Result ResultOf(absl::StatusOr<TaskInfo> task) const { return internal::DecodeTaskResult<Response>(std::move(task)); }
@@ -110,6 +119,18 @@ class TaskDefinition {
   }
 
  private:
+  static Request NoRequest() {
+    static_assert(std::is_same_v<Request, NoPayload>, "this task needs a request; only NoPayload may be omitted");
+    return {};
+  }
+
+  NewTask EmptyTask() const {
+    NewTask task{queue_, type_, {}, options_};
+    task.traits.has_definition = true;
+    task.traits.binary_result = internal::AnyMessage<Response> && !internal::DeclaresJson(options_.content_type);
+    return task;
+  }
+
   std::string queue_;
   std::string type_;
   EnqueueOptions options_;

@@ -5,6 +5,7 @@
 #include <functional>
 #include <optional>
 #include <string>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -16,7 +17,18 @@ namespace penstock {
 
 namespace steps {
 class Journal;
+
+// Calls a visitor that returns absl::Status or void.
+template <class Visit, class Result>
+absl::Status VisitResult(Visit& visit, Result result) {
+  if constexpr (std::is_void_v<std::invoke_result_t<Visit&, Result>>) {
+    visit(std::move(result));
+    return absl::OkStatus();
+  } else {
+    return visit(std::move(result));
+  }
 }
+}  // namespace steps
 
 // Returns the next child of a fan-out, or std::nullopt after the last.
 using TaskSource = std::function<absl::StatusOr<std::optional<NewTask>>()>;
@@ -31,15 +43,15 @@ class MapResults {
   uint32_t size() const { return size_; }
   uint32_t failed() const { return failed_; }
 
-  // Reads the results page by page, and calls `absl::Status visit(absl::StatusOr<T>)` with each, in input order. A
-  // tolerated failure arrives as a status; see ChildFailureOf. Stops at the first error that `visit` returns.
+  // Reads the results page by page, and calls `visit(absl::StatusOr<T>)` with each, in input order. A
+  // tolerated failure arrives as a status; see ChildFailureOf. Stops at the first error that `visit` returns, if any.
   template <class T = std::string, class Visit>
   absl::Status ForEach(Visit visit) const {
     return ForEachValue([&](absl::StatusOr<StepValue> value) -> absl::Status {
       const bool completed = value.ok();
       absl::StatusOr<T> result = steps::Decode<T>(step_, std::move(value));
       if (completed && !result.ok()) return result.status();
-      return visit(std::move(result));
+      return steps::VisitResult(visit, std::move(result));
     });
   }
 
@@ -76,7 +88,7 @@ class TypedMapResults {
       if constexpr (!std::is_void_v<Response>) {
         if (value.ok() && !result.ok()) return result.status();
       }
-      return visit(std::move(result));
+      return steps::VisitResult(visit, std::move(result));
     });
   }
 

@@ -242,6 +242,7 @@ absl::Status ChildFailedStatus(const std::string& step, const std::string& task_
 absl::Status FillChild(NewTask task, Connection& connection, v1::TaskSpec* spec) {
   if (task.queue.empty()) task.queue = connection.context().queue();
   RETURN_IF_ERROR(connection.ApplyMiddleware(task));
+  RETURN_IF_ERROR(RejectCachedDefinition(task));
   RETURN_IF_ERROR(FillTaskSpec(std::move(task), spec));
   AddTrace(CurrentTrace(), spec->mutable_headers());
   return absl::OkStatus();

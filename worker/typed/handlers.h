@@ -1,8 +1,9 @@
 #ifndef PENSTOCK_WORKER_TYPED_HANDLERS_H_
 #define PENSTOCK_WORKER_TYPED_HANDLERS_H_
 
-// Adapts typed handlers to raw ones.
+// Adapts typed handlers to raw ones. Copies of a raw handler share the typed one, which may therefore be move-only.
 
+#include <memory>
 #include <span>
 #include <string>
 #include <string_view>
@@ -93,15 +94,15 @@ RawHandler AdaptHandler([[maybe_unused]] Handler handler, [[maybe_unused]] Unkno
     static_assert(sizeof(Handler) == 0, "the handler must return the task's Response, a status or an Outcome");
     return {};
   } else {
-    return [handler = std::move(handler), policy, content_type = std::move(content_type)](
-               TaskContext& context, std::string_view payload) -> Outcome {
+    return [handler = std::make_shared<const Handler>(std::move(handler)), policy,
+            content_type = std::move(content_type)](TaskContext& context, std::string_view payload) -> Outcome {
       const absl::StatusOr<Request> request = DecodeRequest<Request>(context, payload, policy);
       if (!request.ok()) return RejectPayload(request.status());
       if constexpr (std::is_void_v<std::invoke_result_t<const Handler&, TaskContext&, const Request&>>) {
-        handler(context, *request);
+        (*handler)(context, *request);
         return Outcome::Done();
       } else {
-        return ToHandlerOutcome<Response>(handler(context, *request), content_type);
+        return ToHandlerOutcome<Response>((*handler)(context, *request), content_type);
       }
     };
   }
@@ -111,7 +112,7 @@ RawHandler AdaptHandler([[maybe_unused]] Handler handler, [[maybe_unused]] Unkno
 // each of the handler's results to an outcome.
 template <class Request, class Handler, class Decode, class Finish>
 RawBatchHandler DecodeBatch(Handler handler, Decode decode, Finish finish) {
-  return [handler = std::move(handler), decode = std::move(decode),
+  return [handler = std::make_shared<const Handler>(std::move(handler)), decode = std::move(decode),
           finish = std::move(finish)](std::span<const RawBatchTask> tasks) {
     std::vector<absl::StatusOr<Request>> requests;
     std::vector<BatchTask<Request>> valid;
@@ -125,7 +126,7 @@ RawBatchHandler DecodeBatch(Handler handler, Decode decode, Finish finish) {
     for (const auto& request : requests)
       outcomes.push_back(request.ok() ? Outcome::Release() : RejectPayload(request.status()));
     if (valid.empty()) return outcomes;
-    auto results = handler(std::span<const BatchTask<Request>>(valid));
+    auto results = (*handler)(std::span<const BatchTask<Request>>(valid));
     for (size_t i = 0, next = 0; i < tasks.size(); ++i) {
       if (!requests[i].ok()) continue;
       outcomes[i] = results.size() == valid.size() ? finish(std::move(results[next++]))

@@ -25,6 +25,16 @@ struct Line {
 };
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Line, quantity, port)
 
+enum class Currency { kUsd, kEur };
+NLOHMANN_JSON_SERIALIZE_ENUM(Currency, {{Currency::kUsd, "usd"}, {Currency::kEur, "eur"}})
+
+template <class T>
+std::string UnknownIn(std::string_view data) {
+  std::string unknown;
+  EXPECT_EQ(ValueCodec<T>::Decode(data, kJson, &unknown).status(), absl::OkStatus());
+  return unknown;
+}
+
 template <class T>
 std::string ErrorOf(std::string_view data, std::string_view content_type = kJson) {
   return std::string(DecodeValue<T>(data, content_type).status().message());
@@ -105,6 +115,34 @@ TEST(ValueCodec, QuotesStringsOnlyInJson) {
   EXPECT_EQ(DecodeValue<std::string>(R"("a")", kJson).value(), "a");
   EXPECT_EQ(DecodeValue<std::string>(R"("a")", "").value(), R"("a")");
   EXPECT_THAT(ErrorOf<std::string>("[]"), HasSubstr("not a string"));
+}
+
+TEST(ValueCodec, LabelsOnlyUtf8AsText) {
+  EXPECT_EQ(EncodeValue<std::string>("12").value().content_type, "text/plain; charset=utf-8");
+  EXPECT_EQ(EncodeValue<std::string>("\xff").value().content_type, "");
+}
+
+TEST(ValueCodec, RejectsAChangedKind) {
+  EXPECT_EQ(ErrorOf<Line>(R"({"quantity": true})"), "value/quantity: must be number, but is boolean");
+  for (const char* json : {"1", "true", "[]", "{}"}) EXPECT_THAT(ErrorOf<Currency>(json), HasSubstr("must be string"));
+  EXPECT_FALSE(internal::ChangesKind<nlohmann::json>("12", 12));
+}
+
+TEST(ValueCodec, ReportsAChangedStringAsUnknown) {
+  using Currencies = std::map<std::string, Currency>;
+  EXPECT_THAT(UnknownIn<Currencies>(R"({"cur": "chf"})"), HasSubstr("/cur:"));
+  EXPECT_THAT(UnknownIn<Currencies>(R"({"cur": null})"), HasSubstr("/cur:"));
+  EXPECT_THAT(UnknownIn<std::vector<Currency>>(R"(["usd", "chf"])"), HasSubstr("/1:"));
+  EXPECT_EQ(UnknownIn<Currencies>(R"({"cur": "eur"})"), "");
+  EXPECT_EQ(UnknownIn<std::set<std::string>>(R"(["b", "a"])"), "");
+}
+
+TEST(ValueCodec, NamesAProtobufStringThatIsNotUtf8) {
+  v1::TaskSpec message;
+  message.mutable_workflow()->set_name("\xff");
+  const StepValue binary = EncodeValue(message).value();
+  EXPECT_THAT(ErrorOf<v1::TaskSpec>(binary.data, binary.content_type), HasSubstr("Workflow.name is not UTF-8"));
+  EXPECT_THAT(EncodeValue(message, kJson).status().ToString(), HasSubstr("Workflow.name is not UTF-8"));
 }
 
 TEST(TaskIdStream, WritesTheTextForm) {

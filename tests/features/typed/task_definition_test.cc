@@ -36,6 +36,9 @@ class TypedTasks : public ::testing::Test {
     kDouble.Handle(worker_, [](TaskContext&, int n) { return 2 * n; });
   }
   int Doubled(TaskId id) { return kDouble.Wait(*client_, id, kLong).value(); }
+  std::string EnqueueStatus(const Workflow& flow) {
+    return client_->Enqueue(flow.ToTask("q", "[]")).status().ToString();
+  }
 
   std::unique_ptr<TestBroker> broker_ = TestBroker::Start({.time_runs = true}).value();
   std::unique_ptr<Client> client_ = Client::Connect(broker_->address()).value();
@@ -74,6 +77,12 @@ TEST_F(TypedTasks, WorkWithEveryKindOfEnqueue) {
   const TaskId id = client_->EnqueueFuture(kDouble.With(3)).get().value().id;
   EXPECT_EQ(kDouble.ResultOf(client_->WaitFuture(id, kLong).get()).value(), 6);
   EXPECT_EQ(Doubled(client_->EnqueueMany({kDouble.With(0), kDouble.With(4)}).value()[1].id), 8);
+  const std::vector<TypedTask<int>> tasks = {kDouble.With(7)};
+  EXPECT_EQ(Doubled(client_->EnqueueMany(tasks).value()[0].id), 14);
+  EXPECT_EQ(Doubled(client_->EnqueueManyFuture(tasks).get().value()[0].id), 14);
+  client_->EnqueueManyAsync(tasks, [&](const auto& results) { noted_.set_value(results.value().size()); });
+  EXPECT_EQ(noted_.get_future().get(), 1);
+  EXPECT_TRUE(client_->EnqueueMany({}).ok());
   ASSERT_TRUE(
       client_->Schedules().Create({.name = "s", .times = {.interval = absl::Hours(24)}, .task = kDouble.With(5)}).ok());
   EXPECT_EQ(Doubled(client_->Schedules().RunNow("s").value()), 10);
@@ -154,6 +163,96 @@ TEST_F(TypedTasks, GraphsPassMessagesAsJson) {
   EXPECT_EQ(results[1].value(), 100000018);
 }
 
+TEST_F(TypedTasks, GraphsKeepStrings) {
+  const TaskDefinition<std::string, std::string> echo("q", "echo");
+  echo.Handle(worker_, [](TaskContext&, const std::string& text) { return text; });
+  ASSERT_TRUE(worker_.Start().ok());
+  const json texts = {"12", "\"q\"", "", "true", "null"};
+  for (const NewTask& step : std::vector<NewTask>{echo.AsStep(), echo.With("")}) {
+    Workflow flow{.name = "all", .output = "each"};
+    flow.Add("each", step, {.for_each = "$input"});
+    EXPECT_EQ(client_->Fetch(flow.ToTask("q", texts), kLong).value().result, texts.dump());
+  }
+}
+
+TEST_F(TypedTasks, StepsNeedARequest) {
+  EXPECT_THAT(EnqueueStatus(Workflow{"flow"}.Add("twice", kDouble.AsStep())), HasSubstr("step twice has no request"));
+  EXPECT_THAT(client_->Enqueue(kDouble.AsStep()).status().ToString(), HasSubstr("double has no request"));
+  EXPECT_EQ(EnqueueStatus(Workflow{"flow"}.Add("a", TaskDefinition<NoPayload>("q", "t").AsStep())), "OK");
+}
+
+TEST_F(TypedTasks, GraphsRejectBinaryResultsWhereJsonIsNeeded) {
+  const TaskDefinition<int, Int64Value> count("q", "count");
+  Workflow flow{.name = "flow"};
+  flow.Add("one", count.With(1)).Add("each", count.AsStep(), {.for_each = "$input"});
+  const auto with_reader = [&](const StepOptions& options) {
+    return EnqueueStatus(Workflow(flow).Add("read", {.type = "read"}, options));
+  };
+  EXPECT_EQ(with_reader({.depends_on = {"each"}, .input = "one"}), "OK");
+  EXPECT_THAT(with_reader({.inputs = {{"n", "one"}}}), HasSubstr("step one returns binary"));
+  EXPECT_THAT(with_reader({.for_each = "one"}), HasSubstr("step one returns binary"));
+  EXPECT_THAT(with_reader({.input = "each"}), HasSubstr("step each returns binary"));
+  flow.output = "each";
+  EXPECT_THAT(EnqueueStatus(flow), HasSubstr("step each returns binary"));
+}
+
+TEST_F(TypedTasks, CachedDefinitionsWorkEverywhereWithoutTheirCache) {
+  const TaskDefinition<int, int> cached("q", "double", {.cache = CacheOptions{.ttl = kLong}});
+  const auto uncached = cached.WithoutCache();
+  const auto names_remedy = HasSubstr("WithoutCache()");
+  const auto schedule = [&](const NewTask& task) {
+    return client_->Schedules().Create({.name = "s", .times = {.interval = kLong}, .task = task}).status().ToString();
+  };
+  EXPECT_THAT(schedule(cached.With(1)), names_remedy);
+  EXPECT_EQ(schedule(uncached.With(1)), "OK");
+  EXPECT_THAT(EnqueueStatus(Workflow{"flow"}.Add("a", cached.AsStep(), {.for_each = "$input"})), names_remedy);
+  EXPECT_EQ(EnqueueStatus(Workflow{"flow"}.Add("a", uncached.AsStep(), {.for_each = "$input"})), "OK");
+
+  const TaskDefinition<bool, int> parent("q", "parent", {.max_attempts = 1});
+  parent.Handle(worker_, [=](TaskContext& context, bool use_cache) -> absl::StatusOr<int> {
+    ASSIGN_OR_RETURN(int sum, context.Call("one", (use_cache ? cached : uncached).With(1)));
+    ASSIGN_OR_RETURN(const auto results, context.Map("many", uncached, {2, 3}));
+    RETURN_IF_ERROR(results.ForEach([&](const absl::StatusOr<int>& result) { sum += result.value(); }));
+    EXPECT_THAT(context.Enqueue(cached.With(1)).ToString(), names_remedy);
+    RETURN_IF_ERROR(context.Enqueue(uncached.With(1)));
+    return sum;
+  });
+  ASSERT_TRUE(worker_.Start().ok());
+  EXPECT_THAT(parent.Fetch(*client_, true, kLong).status().ToString(), names_remedy);
+  EXPECT_EQ(parent.Fetch(*client_, false, kLong).value(), 12);
+}
+
+TEST_F(TypedTasks, HandlersMayBeMoveOnly) {
+  const TaskDefinition<NoPayload, int> single("q", "single");
+  const TaskDefinition<NoPayload, int> batch("q", "batch");
+  single.Handle(worker_, [n = std::make_unique<int>(1)](TaskContext&, NoPayload) { return *n; });
+  batch.HandleBatch(worker_, [n = std::make_unique<int>(2)](auto tasks) { return std::vector<int>(tasks.size(), *n); });
+  ASSERT_TRUE(worker_.Start().ok());
+  EXPECT_EQ(single.Fetch(*client_, kLong).value(), 1);
+  EXPECT_EQ(batch.Fetch(*client_, kLong).value(), 2);
+}
+
+TEST_F(TypedTasks, SignalsTakeValuesAndBraces) {
+  const TaskDefinition<NoPayload, std::string> join("q", "join");
+  join.Handle(worker_, [](TaskContext& context, NoPayload) -> absl::StatusOr<std::string> {
+    std::string all;
+    for (const char* name : {"a", "b", "c", "d", "e"}) {
+      ASSIGN_OR_RETURN(const auto value, context.WaitForSignal(name));
+      all += value.value_or("timeout") + ";";
+    }
+    return all;
+  });
+  const TaskId id = join.Enqueue(*client_, {}).value();
+  EXPECT_TRUE(absl::IsInvalidArgument(client_->SignalTask(id, "a", NAN).status()));
+  ASSERT_TRUE(client_->SignalTask(id, "a", Order{2}).ok());
+  ASSERT_TRUE(client_->SignalTask(id, "b", "text").ok());
+  ASSERT_TRUE(client_->SignalTask(id, "c", {"bytes"}).ok());
+  ASSERT_TRUE(client_->SignalTask(id, "d", {}).ok());
+  ASSERT_TRUE(client_->SignalTask(id, "e", json::array()).ok());
+  ASSERT_TRUE(worker_.Start().ok());
+  EXPECT_EQ(join.Wait(*client_, id, kLong).value(), R"({"quantity":2};text;bytes;;[];)");
+}
+
 TEST_F(TypedTasks, UnknownJsonFieldsFollowTheHandlersOption) {
   const auto handler = [](TaskContext&, const v1::RetryPolicy& policy) { return policy.max_attempts(); };
   worker_.Register<v1::RetryPolicy, int>("warn", handler);
@@ -208,7 +307,7 @@ TEST_F(TypedTasks, WorkInDurableHandlers) {
   parent.Handle(worker_, [=, this](TaskContext& context, NoPayload) -> absl::Status {
     ASSIGN_OR_RETURN(const auto items, context.Step("items", [&] { return std::vector<int>(2, ++runs_); }));
     ASSIGN_OR_RETURN(const auto signal, context.WaitForSignal<Int64Value>("go"));
-    RETURN_IF_ERROR(context.Call("nothing", nothing.With({})));
+    RETURN_IF_ERROR(context.Call("nothing", nothing.With()));
     ASSIGN_OR_RETURN(int sum,
                      context.Call("one", kDouble.With(static_cast<int>(signal.value_or(Int64Value()).value()))));
     ASSIGN_OR_RETURN(const auto results, context.Map("many", kDouble, items));
@@ -219,8 +318,8 @@ TEST_F(TypedTasks, WorkInDurableHandlers) {
     return context.Enqueue(note.With(sum));
   });
   ASSERT_TRUE(worker_.Start().ok());
-  const TaskId id = parent.Enqueue(*client_, {}).value();
-  ASSERT_TRUE(client_->SignalTask(id, "go", EncodeValue(100000017).value()).ok());
+  const TaskId id = parent.Enqueue(*client_).value();
+  ASSERT_TRUE(client_->SignalTask(id, "go", 100000017).ok());
   ASSERT_EQ(parent.Wait(*client_, id, kLong), absl::OkStatus());
   EXPECT_EQ(noted_.get_future().get(), 200000038);
   EXPECT_EQ(runs_, 1);
