@@ -2,6 +2,9 @@
 #define PENSTOCK_CLIENT_ASYNC_FAILURES_H_
 
 #include <cstddef>
+#include <cstdint>
+#include <map>
+#include <thread>
 #include <utility>
 
 #include "absl/status/status.h"
@@ -25,22 +28,42 @@ class AsyncFailures {
   template <class Callback>
   void Watch(size_t tasks, Callback& done) {
     if (std::exchange(blocking_, false)) return;
-    done = [this, tasks, next = std::move(done)](auto result) {
-      if (!result.ok()) Add(tasks, result.status());
+    done = [this, caller = CurrentThread(), tasks, next = std::move(done)](auto result) {
+      if (!result.ok()) Add(caller, tasks, result.status());
       next(std::move(result));
     };
   }
 
-  // Returns the first error since the previous call, with the number of affected tasks.
+  // Returns the first error and the number of failed tasks. Covers the failures that no call has returned, and those of
+  // this thread's enqueues that only other threads have taken.
   absl::Status Take();
+  // Logs the failures that Take has not returned, if they affect more than `logged` tasks.
+  void LogUnreported(size_t logged);
 
  private:
-  void Add(size_t tasks, const absl::Status& error);
+  struct Caller {
+    std::thread::id id;
+    uint64_t serial = 0;  // distinguishes threads that reuse an id
+  };
+  struct Tally {
+    size_t tasks = 0;
+    absl::Status first = {};
+
+    void Add(const Tally& other);
+  };
+  struct ThreadFailures {
+    uint64_t serial = 0;
+    Tally unreported = {};
+    Tally taken_by_others = {};
+  };
+
+  static Caller CurrentThread();
+  void Add(Caller caller, size_t tasks, const absl::Status& error);
 
   static inline thread_local bool blocking_ = false;
   Mutex mu_;
-  size_t tasks_ ABSL_GUARDED_BY(mu_) = 0;
-  absl::Status first_ ABSL_GUARDED_BY(mu_);
+  Tally unreported_ ABSL_GUARDED_BY(mu_);
+  std::map<std::thread::id, ThreadFailures> threads_ ABSL_GUARDED_BY(mu_);
 };
 
 }  // namespace penstock::internal

@@ -10,8 +10,9 @@ namespace penstock {
 // bring. So what would block looks here first. Scopes may nest.
 class CallbackScope {
  public:
-  CallbackScope() { ++depth_; }
-  ~CallbackScope() { --depth_; }
+  // `owner` is the object that waits for this callback when it stops.
+  explicit CallbackScope(const void* owner = nullptr) : owner_(owner), outer_(innermost_) { innermost_ = this; }
+  ~CallbackScope() { innermost_ = outer_; }
   CallbackScope(const CallbackScope&) = delete;
   CallbackScope& operator=(const CallbackScope&) = delete;
 
@@ -22,10 +23,18 @@ class CallbackScope {
         "blocking calls are not allowed in a client callback, whose thread delivers responses; use EnqueueAsync, "
         "EnqueueManyAsync or WaitAsync instead, or make the call on another thread");
   }
-  static bool Inside() { return depth_ > 0; }
+  static bool Inside() { return innermost_ != nullptr; }
+  static bool InsideOf(const void* owner) {
+    for (const CallbackScope* scope = innermost_; scope != nullptr; scope = scope->outer_) {
+      if (scope->owner_ == owner) return true;
+    }
+    return false;
+  }
 
  private:
-  static inline thread_local int depth_ = 0;
+  static inline thread_local const CallbackScope* innermost_ = nullptr;
+  const void* const owner_;
+  const CallbackScope* const outer_;
 };
 
 }  // namespace penstock

@@ -13,6 +13,7 @@
 #include "client/task_spec.h"
 #include "common/clock.h"
 #include "common/grpc/grpc_threads.h"
+#include "common/logging.h"
 #include "common/random.h"
 #include "common/units.h"
 #include "fmt/format.h"
@@ -35,6 +36,7 @@ constexpr size_t kFrameOverhead = 32;
 constexpr int kEndsAlone = 5;
 // How often calls whose time is up are looked for.
 constexpr absl::Duration kKeep = absl::Milliseconds(100);
+constexpr absl::Duration kBlockedCallback = absl::Seconds(1);
 
 absl::Status Gone() { return absl::CancelledError("the client was destroyed; the outcome is unknown"); }
 
@@ -92,7 +94,7 @@ void EnqueueStream::Stop() {
 
 void EnqueueStream::Deliver(Answers& answers) {
   first_.room_.SignalAll();
-  CallbackScope scope;
+  CallbackScope scope(&first_);
   for (auto& [done, result] : answers) done(std::move(result));
   // With what the callbacks hold, before Stop returns.
   answers.clear();
@@ -136,6 +138,10 @@ std::optional<absl::Status> EnqueueStream::Judge(const Call& call) {
 }
 
 void EnqueueStream::Take(std::vector<v1::TaskSpec> tasks, Call call) {
+  if (reader_.load() == std::this_thread::get_id()) {
+    reader_enqueued_ = true;
+    reader_enqueued_at_ = ElapsedNow();
+  }
   budget_.OnCall();
   Append(std::move(tasks), std::move(call));
   MaybeConnect();
@@ -284,7 +290,10 @@ void EnqueueStream::OnReadDone(bool ok) {
       WriteNext();
     }
   }
+  reader_ = std::this_thread::get_id();
   Deliver(answers);
+  reader_ = std::thread::id();
+  reader_enqueued_ = false;
   StartRead(&response_);
 }
 
@@ -554,8 +563,19 @@ void EnqueueStream::FailOverdue(absl::Duration now, Answers* answers) {
   bytes_ -= dropped_bytes;
 }
 
+void EnqueueStream::LogIfBlocked() {
+  if (!reader_enqueued_) return;
+  {
+    MutexLock lock(mu_);
+    if (ElapsedNow() < reader_enqueued_at_ + kBlockedCallback || !reader_enqueued_.exchange(false)) return;
+  }
+  LogFor("enqueue").error(
+      "a callback is blocking the client's enqueues; do not wait for a future in a callback, use EnqueueAsync instead");
+}
+
 void EnqueueStream::Keep() {
   while (true) {
+    LogIfBlocked();
     Answers answers;
     KeepGrpcAwake();
     {

@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_CLIENT_ENQUEUE_STREAM_H_
 #define PENSTOCK_CLIENT_ENQUEUE_STREAM_H_
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <limits>
@@ -147,6 +148,8 @@ class EnqueueStream : private grpc::ClientBidiReactor<v1::EnqueueStreamRequest, 
   void FailOverdue(absl::Duration now, Answers* answers) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   // Connects again, sends what was to wait, fails calls whose time is up.
   void Keep();
+  // Logs a callback that seems to wait for its own enqueue, whose response cannot be read until it returns.
+  void LogIfBlocked();
   // Without the lock. Calls that wait for room look again.
   void Deliver(Answers& answers);
 
@@ -181,6 +184,9 @@ class EnqueueStream : private grpc::ClientBidiReactor<v1::EnqueueStreamRequest, 
   RetryBudget budget_ ABSL_GUARDED_BY(mu_);
   absl::Status last_error_ ABSL_GUARDED_BY(mu_);
   bool stopping_ ABSL_GUARDED_BY(mu_) = false;
+  std::atomic<std::thread::id> reader_;  // the thread that runs the callbacks of a response
+  std::atomic<bool> reader_enqueued_ = false;
+  absl::Duration reader_enqueued_at_ ABSL_GUARDED_BY(mu_);
   std::thread keeper_;
   // Of the first stream. The others use its members until they are destroyed.
   Placement placement_ ABSL_GUARDED_BY(mu_);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <string>
+#include <thread>
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
@@ -56,23 +57,38 @@ absl::Status SpoolDisabled() { return absl::FailedPreconditionError("this client
 
 void LogSpoolError(const absl::Status& error) { LogFor("spool").error("{}", ToStd(error.message())); }
 
+void CloseCalls(absl::Duration timeout, internal::AsyncFailures& failures, PendingEnqueues& pending,
+                EnqueueStream& stream, WaitCalls& waits) {
+  pending.StartClosing();
+  // A callback of another client must not wait for responses that its own thread delivers.
+  if (!CallbackScope::Inside()) pending.Await(timeout);
+  // A callback of one may call the other.
+  stream.Stop();
+  waits.Stop();
+  const size_t logged = pending.LogLosses();
+  // A program that disables the final flush checks its own enqueues.
+  if (timeout > absl::ZeroDuration()) failures.LogUnreported(logged);
+}
+
 class GrpcClient : public Client {
  public:
   GrpcClient(const ClientOptions& options, std::shared_ptr<Route> route, std::unique_ptr<spool::Spool> opened_spool)
       : options_(options), route_(std::move(route)), spool_(opened_spool.release()) {}
   ~GrpcClient() override {
     if (ForkGuard::InChild()) return;
-    pending_->StartClosing();
-    // A callback of another client must not wait for responses that its own thread delivers.
-    if (!CallbackScope::Inside()) pending_->Await(options_.close_timeout);
-    // A callback of one may call the other.
-    stream_->Stop();
-    waits_->Stop();
-    pending_->LogLosses();
+    if (!CallbackScope::InsideOf(stream_.get()) && !CallbackScope::InsideOf(waits_.get())) {
+      CloseCalls(options_.close_timeout, *failures_, *pending_, *stream_, *waits_);
+      return;
+    }
+    // Closing waits for the callback that is destroying the client.
+    std::thread([timeout = options_.close_timeout, spool = std::move(spool_), failures = std::move(failures_),
+                 pending = std::move(pending_), stream = std::move(stream_), waits = std::move(waits_)] {
+      CloseCalls(timeout, *failures, *pending, *stream, *waits);
+    }).detach();
   }
 
   void EnqueueAsync(NewTask task, EnqueueCallback done) override {
-    failures_.Watch(1, done);
+    failures_->Watch(1, done);
     if (absl::Status status = ApplyMiddleware(task); !status.ok()) return CallBack(done, std::move(status));
     Send(std::move(task), std::move(done));
   }
@@ -102,7 +118,7 @@ class GrpcClient : public Client {
   }
 
   void EnqueueManyAsync(std::vector<NewTask> tasks, EnqueueManyCallback done) override {
-    failures_.Watch(tasks.size(), done);
+    failures_->Watch(tasks.size(), done);
     if (tasks.empty()) return CallBack(done, std::vector<EnqueueResult>());
     if (tasks.size() > 10'000) return CallBack(done, InvalidField("tasks", "must be at most 10,000"));
     if (absl::Status status = enqueue_chain::ApplyToAll(options_.enqueue_middleware, tasks); !status.ok()) {
@@ -134,7 +150,7 @@ class GrpcClient : public Client {
     if (ForkGuard::InChild()) return ForkGuard::Error();
     RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
     const size_t left = pending_->Await(timeout);
-    if (left == 0) return failures_.Take();
+    if (left == 0) return failures_->Take();
     return absl::DeadlineExceededError(fmt::format("the flush timed out; tasks still in flight: {}", left));
   }
 
@@ -354,17 +370,17 @@ class GrpcClient : public Client {
   const ForkGuard fork_guard_;
   const ClientOptions options_;
   const std::shared_ptr<Route> route_;
-  const ParentOwned<spool::Spool> spool_;  // null without spool_dir
+  ParentOwned<spool::Spool> spool_;  // null without spool_dir
   GrpcCalls calls_{options_, route_};
   const std::unique_ptr<BulkClient> bulk_ = MakeGrpcBulk(calls_);
   const std::unique_ptr<QueueClient> queues_ = MakeGrpcQueues(calls_);
   const std::unique_ptr<ScheduleClient> schedules_ = MakeGrpcSchedules(calls_);
   const std::unique_ptr<ThrottleClient> throttles_ = MakeGrpcThrottles(calls_);
-  const ParentOwned<WaitCalls> waits_{new WaitCalls(options_, route_)};
+  ParentOwned<WaitCalls> waits_{new WaitCalls(options_, route_)};
   cache_client::Calls cache_{calls_, *waits_};
-  internal::AsyncFailures failures_;
-  const ParentOwned<PendingEnqueues> pending_{new PendingEnqueues};
-  const ParentOwned<EnqueueStream> stream_{new EnqueueStream(options_, route_, {})};
+  ParentOwned<internal::AsyncFailures> failures_{new internal::AsyncFailures};
+  ParentOwned<PendingEnqueues> pending_{new PendingEnqueues};
+  ParentOwned<EnqueueStream> stream_{new EnqueueStream(options_, route_, {})};
 };
 
 }  // namespace

@@ -48,13 +48,14 @@ void PendingEnqueues::StartClosing() {
   closing_ = true;
 }
 
-void PendingEnqueues::LogLosses() {
+size_t PendingEnqueues::LogLosses() {
   MutexLock lock(mu_);
-  if (lost_ == 0) return;
+  if (lost_ == 0) return 0;
   LogFor("enqueue").error(
       "the client was destroyed with unconfirmed enqueues, which may be lost; call Flush first, or raise close_timeout "
       "tasks={} reason=\"{}\"",
       lost_, first_loss_.ToString());
+  return lost_;
 }
 
 }  // namespace penstock

@@ -28,8 +28,8 @@ class PendingEnqueues {
   size_t Await(absl::Duration timeout);
 
   void StartClosing();
-  // Logs the enqueues that have failed since StartClosing.
-  void LogLosses();
+  // Logs the enqueues that have failed since StartClosing, and returns the number of their tasks.
+  size_t LogLosses();
 
  private:
   Mutex mu_;

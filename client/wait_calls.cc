@@ -151,7 +151,7 @@ void WaitCalls::Finish(Waits::iterator wait, absl::StatusOr<TaskInfo> result) {
   // Moved out, so that what it holds is released before the wait counts as ended.
   Done done = std::move(wait->done);
   {
-    CallbackScope scope;
+    CallbackScope scope(this);
     done(std::move(result));
     done = nullptr;
   }

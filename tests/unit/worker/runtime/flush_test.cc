@@ -1,4 +1,6 @@
 #include <atomic>
+#include <future>
+#include <thread>
 
 #include "client/fake_client.h"
 #include "tests/unit/worker/runtime/library_fixture.h"
@@ -68,6 +70,62 @@ TEST_F(FlushTest, DestructorLogsWhatItCancels) {
   client_.reset();
   EXPECT_TRUE(absl::IsCancelled(future.get().status()));
   EXPECT_THAT(log_.With("unconfirmed enqueues"), ElementsAre(HasSubstr("tasks=3")));
+}
+
+TEST_F(FlushTest, AnotherThreadDoesNotTakeAwayAFailure) {
+  client_->EnqueueFuture({"", "t"});
+  std::thread([&] {
+    EXPECT_FALSE(client_->Flush(kLong).ok());
+    EXPECT_TRUE(client_->Flush(kLong).ok());
+  }).join();
+  EXPECT_THAT(client_->Flush(kLong).ToString(), HasSubstr("failed to enqueue: 1;"));
+  EXPECT_TRUE(client_->Flush(kLong).ok());
+}
+
+TEST_F(FlushTest, DestructorLogsUnreportedFailuresIfItFlushes) {
+  for (const absl::Duration timeout : {absl::ZeroDuration(), kLong}) {
+    const auto client = Client::Connect({.broker = broker_->address(), .close_timeout = timeout}).value();
+    client->EnqueueFuture({"", "t"});
+    EXPECT_FALSE(client->Flush(kLong).ok());
+    client->EnqueueFuture({"", "t"}).wait();
+  }
+  EXPECT_THAT(log_.With("no Flush"), ElementsAre(HasSubstr("tasks=1 ")));
+}
+
+TEST_F(FlushTest, CallbackMayDestroyItsClient) {
+  const TaskId id = client_->Enqueue("q", "t", "").value();
+  for (const bool in_wait : {false, true}) {
+    std::shared_ptr<Client> client = Client::Connect({.broker = broker_->address(), .close_timeout = kLong}).value();
+    auto abandoned = client->WaitFuture(id, 2 * kLong);
+    client->EnqueueFuture({"", "t"}).wait();
+    if (in_wait) client->EnqueueFuture({"", "t"}).wait();
+    std::promise<void> released;
+    std::future<absl::StatusOr<EnqueueResult>> last;
+    auto done = [client, &last, sole_owner = released.get_future().share()](const auto&) {
+      sole_owner.wait();
+      last = client->EnqueueFuture({"q", "t"});
+    };
+    if (in_wait) {
+      client->WaitAsync(id, absl::ZeroDuration(), std::move(done));
+    } else {
+      client->EnqueueAsync({"q", "t"}, std::move(done));
+    }
+    client.reset();
+    released.set_value();
+    ASSERT_TRUE(log_.Await(in_wait ? "reported tasks=2" : "reported tasks=1"));  // the last step of closing
+    EXPECT_TRUE(last.get().ok());
+    EXPECT_TRUE(absl::IsCancelled(abandoned.get().status()));
+  }
+}
+
+TEST_F(FlushTest, LogsACallbackThatBlocksItsOwnEnqueue) {
+  std::future<absl::StatusOr<EnqueueResult>> inner;
+  client_->EnqueueAsync({"q", "t"}, [&](const auto&) {
+    inner = client_->EnqueueFuture({"q", "t"});
+    EXPECT_TRUE(log_.Await("a callback is blocking"));
+  });
+  ASSERT_TRUE(client_->Flush(absl::InfiniteDuration()).ok());
+  EXPECT_TRUE(inner.get().ok());
 }
 
 }  // namespace penstock::library_test
