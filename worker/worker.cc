@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "absl/cleanup/cleanup.h"
+#include "client/middleware/apply.h"
 #include "common/clock.h"
 #include "common/logging.h"
 #include "common/names.h"
@@ -210,6 +211,9 @@ absl::Status Worker::Start() {
   };
   RETURN_IF_ERROR(parts_->registration);  // on_start may have registered handlers
   if (parts_->cancel_start.stop_requested()) return absl::OkStatus();
+  if (!options.enqueue_middleware.empty()) {
+    for (const NewSchedule& schedule : parts_->periodic) enqueue_chain::WatchPeriodicTask(schedule.name, schedule.task);
+  }
   if (!parts_->periodic.empty()) {
     ASSIGN_OR_RETURN(parts_->upserter, periodic::Upserter::Start(ToClientOptions(options), parts_->periodic));
     parts_->upserter->Await(kUpsertWait);

@@ -4,10 +4,12 @@
 #include <atomic>
 #include <iterator>
 #include <memory>
+#include <set>
 #include <utility>
 
 #include "client/workflow.h"
 #include "common/cache_headers.h"
+#include "common/mutex.h"
 #include "common/status.h"
 #include "common/status_details.h"
 #include "common/warnings/log.h"
@@ -20,9 +22,53 @@ using Headers = std::map<std::string, std::string>;
 
 constexpr std::string_view kSkipped = "skipped-middleware";
 
-// What middleware has added to tasks in this process.
-std::atomic<bool> g_adds_group = false;
-std::atomic<bool> g_adds_headers = false;
+// Records whether middleware has added an option to a task in this process. Thread-safe.
+class AddedOption {
+ public:
+  bool seen() const { return seen_; }
+
+  void MarkSeen() {
+    seen_ = true;
+    WarnAboutSchedules();
+  }
+
+  void AddLackingSchedule(const std::string& name) {
+    {
+      MutexLock lock(mu_);
+      schedules_.insert(name);
+    }
+    if (seen_) WarnAboutSchedules();
+  }
+
+ private:
+  void WarnAboutSchedules() {
+    std::set<std::string> names;
+    {
+      MutexLock lock(mu_);
+      names.swap(schedules_);
+    }
+    for (const std::string& name : names) {
+      LogWarning("worker", kSkipped, name,
+                 fmt::format("periodic task {} bypasses the worker's enqueue middleware, so it lacks the group or "
+                             "headers of other tasks; set those in the schedule's task",
+                             name));
+    }
+  }
+
+  std::atomic<bool> seen_ = false;
+  Mutex mu_;
+  std::set<std::string> schedules_ ABSL_GUARDED_BY(mu_);
+};
+
+struct AddedOptions {
+  AddedOption group;
+  AddedOption headers;
+};
+
+AddedOptions& Added() {
+  static auto* const options = new AddedOptions;
+  return *options;
+}
 
 // Excludes trace context and Penstock's own headers.
 bool IsApplicationHeader(const Headers::value_type& header) {
@@ -57,8 +103,10 @@ absl::Status Apply(Chain chain, NewTask& task) {
     RETURN_IF_ERROR(middleware(task));
   }
   const Headers& after = task.options.headers;
-  if (!g_adds_group && !had_group && !task.options.group.empty()) g_adds_group = true;
-  if (!g_adds_headers && CountApplicationHeaders(after) > CountApplicationHeaders(before)) g_adds_headers = true;
+  if (!Added().group.seen() && !had_group && !task.options.group.empty()) Added().group.MarkSeen();
+  if (!Added().headers.seen() && CountApplicationHeaders(after) > CountApplicationHeaders(before)) {
+    Added().headers.MarkSeen();
+  }
   if (task.workflow != nullptr) {
     Headers added;
     std::set_difference(after.begin(), after.end(), before.begin(), before.end(), std::inserter(added, added.end()));
@@ -77,14 +125,20 @@ absl::Status ApplyToAll(Chain chain, std::span<NewTask> tasks) {
 }
 
 void WarnIfSkipped(const NewTask& task, std::string_view subject, std::string_view message) {
-  if ((g_adds_group && task.options.group.empty()) || (g_adds_headers && task.options.headers.empty())) {
+  if ((Added().group.seen() && task.options.group.empty()) ||
+      (Added().headers.seen() && task.options.headers.empty())) {
     LogWarning("client", kSkipped, subject, message);
   }
 }
 
+void WatchPeriodicTask(const std::string& schedule, const NewTask& task) {
+  if (task.options.group.empty()) Added().group.AddLackingSchedule(schedule);
+  if (task.options.headers.empty()) Added().headers.AddLackingSchedule(schedule);
+}
+
 absl::Status ApplyInHandler(Chain chain, const Parent& parent, NewTask& task) {
   if (!chain.empty()) return Apply(chain, task);
-  std::string lost = g_adds_group && !parent.group.empty() && task.options.group.empty() ? "group" : "";
+  std::string lost = Added().group.seen() && !parent.group.empty() && task.options.group.empty() ? "group" : "";
   for (const auto& header : parent.headers) {
     if (!task.options.headers.contains(header.first) && IsApplicationHeader(header)) lost = "header " + header.first;
   }

@@ -22,6 +22,8 @@ absl::Status ApplyToAll(Chain chain, std::span<NewTask> tasks);
 
 // Warns if the task lacks a group or headers, although middleware in this process has added those to other tasks.
 void WarnIfSkipped(const NewTask& task, std::string_view subject, std::string_view message);
+// Like WarnIfSkipped, but also warns when middleware first adds those later. A worker starts before its first enqueue.
+void WatchPeriodicTask(const std::string& schedule, const NewTask& task);
 
 struct Parent {
   std::string_view type;

@@ -26,7 +26,8 @@ def shell(task_type: str, script: str, **options: str) -> dict[str, Any]:
 class WorkerCase(CliCase):
     def start_worker(self, queue: str, *handlers: dict[str, Any]) -> None:
         config = self.b.folder / f"{queue}.yaml"
-        config.write_text(json.dumps({"queues": [queue], "handlers": handlers, "log": {"level": "error"}}))
+        log = {"level": "info", "file": str(self.b.folder / f"{queue}.log")}
+        config.write_text(json.dumps({"queues": [queue], "handlers": handlers, "log": log}))
         worker = subprocess.Popen([BIN / "penstock-worker", "--config", config], env=self.environment())
         self.addCleanup(worker.wait)
         self.addCleanup(worker.terminate)
@@ -89,6 +90,13 @@ class GraphSteps(WorkerCase):
         self.result(self.b.enqueue(self.queue, payload=b64(follow_up), retryPolicy={"maxAttempts": 1}))
         listed = until(lambda: self.b.web("ListTasks", {"filter": {"queue": self.queue, "type": "graph"}}).get("tasks"))
         self.assertEqual(self.result(listed[0]["taskId"]), 7)
+
+    def test_a_follow_up_without_its_parents_headers_logs_no_middleware_warning(self) -> None:
+        self.start_worker(self.queue, shell("t", 'cat >"$PENSTOCK_ENQUEUE_FILE"; echo 1'))
+        follow_up = json.dumps({"queue": self.queue, "type": "other"})
+        self.result(self.b.enqueue(self.queue, payload=b64(follow_up), headers={"tenant": "a"}))
+        self.doCleanups()  # stops the worker, which flushes its log
+        self.assertNotIn("skipped-middleware", (self.b.folder / f"{self.queue}.log").read_text())
 
 
 class Demo(WorkerCase):

@@ -131,6 +131,23 @@ TEST_F(EnqueueMiddlewareTest, WarnsAboutTasksThatBypassIt) {
               ElementsAre(HasSubstr("header mark"), HasSubstr("schedule daily"), HasSubstr("outbox row")));
 }
 
+TEST_F(EnqueueMiddlewareTest, WarnsAboutAPeriodicTaskDeclaredBeforeTheFirstEnqueue) {
+  options_.enqueue_middleware = {[](NewTask& task) {
+    task.options.group = "tenant";
+    return absl::OkStatus();
+  }};
+  Worker worker(options_);
+  worker.RegisterRaw("t", Succeed);
+  NewTask task = {"q", "t", "", {.headers = {{"mark", "mine"}}}};
+  worker.Periodic({.name = "bare", .times = {.cron = "@daily"}, .task = task});
+  task.options.group = "system";
+  worker.Periodic({.name = "complete", .times = {.cron = "@daily"}, .task = task});
+  ASSERT_TRUE(worker.Start().ok());
+  client_ = Client::Connect({.broker = broker_->address(), .enqueue_middleware = options_.enqueue_middleware}).value();
+  Finish(Leaf(""));
+  EXPECT_THAT(log_.With("skipped-middleware"), ElementsAre(HasSubstr("periodic task bare")));
+}
+
 TEST_F(EnqueueMiddlewareTest, PropagatesTheSpansOfATracingLibrary) {
   const std::string trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-";
   static thread_local std::string current_span;
