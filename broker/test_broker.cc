@@ -3,6 +3,7 @@
 #include <cstdlib>
 #include <utility>
 
+#include "broker/api/api_limits.h"
 #include "broker/server/memory_broker.h"
 #include "common/logging.h"
 #include "common/status.h"
@@ -20,6 +21,12 @@ absl::StatusOr<std::unique_ptr<TestBroker>> TestBroker::Start(const TestBrokerOp
   of_broker.grpc.address = "127.0.0.1:0";
   of_broker.http.address = "";
   of_broker.core.session_grace = broker::ToMicros(options.session_grace);
+  if (options.keep_tasks) {
+    const broker::ApiLimits limits;
+    of_broker.core.queue_defaults.keep_input = true;
+    of_broker.core.queue_defaults.result_retention = limits.postpone_max;
+    of_broker.core.queue_defaults.dead_retention = limits.dead_retention_max;
+  }
   auto parts = std::make_unique<Parts>(std::move(of_broker), options.time_runs);
   RETURN_IF_ERROR(parts->broker.Start());
   return std::unique_ptr<TestBroker>(new TestBroker(std::move(parts)));

@@ -15,6 +15,8 @@ struct TestBrokerOptions {
   // How long the broker waits for a worker whose connection broke, before others get its tasks. At once by default,
   // for where time stands still the wait would not end.
   absl::Duration session_grace = absl::ZeroDuration();
+  // Queues default to keep_input and to the longest retention: 365 days, or 3,650 days for dead tasks.
+  bool keep_tasks = false;
 };
 
 // For tests of code that enqueues or runs tasks: the real broker in the test's own process, on a store in memory, on a

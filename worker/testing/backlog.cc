@@ -85,8 +85,14 @@ absl::StatusOr<Backlog> ExplainTasks(Client& client, absl::Time now, const std::
     if (task.state == TaskState::kRunning) return Backlog{.busy = DescribeBusy(task)};
     unfinished.insert(task.id);
   }
+  // In this order, only the first delayed task needs an explanation.
+  std::vector<const TaskInfo*> by_time;
+  by_time.reserve(tasks.size());
+  for (const TaskInfo& task : tasks) by_time.push_back(&task);
+  std::ranges::sort(by_time, {}, &TaskInfo::run_time);
   Backlog backlog;
-  for (const TaskInfo& task : tasks) {
+  for (const TaskInfo* next : by_time) {
+    const TaskInfo& task = *next;
     const bool delayed = task.state == TaskState::kScheduled || task.state == TaskState::kRetryable;
     if (delayed && task.run_time >= backlog.next_due) continue;
     const absl::StatusOr<TaskExplanation> explanation = client.ExplainTask(task.id);

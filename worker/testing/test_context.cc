@@ -10,7 +10,9 @@
 #include "common/status.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
+#include "worker/exception_types.h"
 #include "worker/report_text.h"
+#include "worker/steps/status.h"
 #include "worker/testing/local_worker.h"
 #include "worker/testing/test_queue.h"
 #include "worker/worker_peer.h"
@@ -111,7 +113,7 @@ class TestContext::Attempt {
     if (!in_time) Abandon();
     worker.Stop();
     if (!in_time) throw std::runtime_error(TimeoutMessage());
-    if (thrown_) std::rethrow_exception(thrown_);
+    if (thrown_ && !IsSuspended(internal::ThrownStatus(thrown_))) std::rethrow_exception(thrown_);
   }
 
   void Cancel(CancelReason reason) {
@@ -230,6 +232,19 @@ TestContext::TestContext(std::unique_ptr<Attempt> attempt) : attempt_(std::move(
 TestContext::~TestContext() = default;
 
 void TestContext::RunAttempt(const std::function<Outcome(TaskContext&)>& handler) { attempt_->Run(handler); }
+
+absl::Status TestContext::Suspension() { return steps::SuspendedStatus(); }
+
+absl::Status TestContext::ErrorOf(const Outcome& outcome) {
+  const HandlerError& error = outcome.error();
+  // Outcome::FromStatus uses the code's name as the error type.
+  for (int number = 1; number <= static_cast<int>(absl::StatusCode::kUnauthenticated); ++number) {
+    const auto code = static_cast<absl::StatusCode>(number);
+    if (error.type == absl::StatusCodeToString(code)) return {code, error.message};
+  }
+  return absl::AbortedError(error.message.empty() ? "the handler returned no response; see TestContext::outcome"
+                                                  : error.message);
+}
 
 void TestContext::Cancel(CancelReason reason) { attempt_->Cancel(reason); }
 

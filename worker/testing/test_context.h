@@ -14,6 +14,7 @@
 #include "absl/time/time.h"
 #include "worker/outcome.h"
 #include "worker/task_context.h"
+#include "worker/typed/handlers.h"
 
 namespace penstock {
 
@@ -53,7 +54,8 @@ class TestContext {
   TestContext& operator=(const TestContext&) = delete;
 
   // Calls handler(TaskContext&, args...) on a worker thread, and returns its result or rethrows its exception.
-  // OutcomeOr<Response> becomes std::optional<Response>; see outcome() if that is empty.
+  // Response and OutcomeOr<Response> become absl::StatusOr<Response>. That is Aborted if the handler returned an
+  // Outcome or a response that cannot be encoded; see outcome(). A suspension is returned, even if value() threw it.
   //
   // Throws std::runtime_error on a second call and after the timeout. If the handler then ignores its cancellation, the
   // process aborts, because the handler still uses the caller's stack.
@@ -66,13 +68,18 @@ class TestContext {
         return Outcome::Done();
       });
     } else {
-      std::optional<decltype(Split(std::declval<Result>()).second)> result;
+      using Value = decltype(Split(std::declval<Result>()).second);
+      std::optional<Value> result;
       RunAttempt([&](TaskContext& context) {
         auto parts = Split(std::invoke(std::forward<Handler>(handler), context, std::forward<Args>(args)...));
         result.emplace(std::move(parts.second));
         return std::move(parts.first);
       });
-      return std::move(result).value();  // NOLINT(bugprone-unchecked-optional-access): RunAttempt sets it or throws
+      if constexpr (std::is_same_v<Value, Outcome>) {
+        return result ? *std::move(result) : outcome();
+      } else {
+        return result && outcome().awaited_steps().empty() ? *std::move(result) : Value(Suspension());
+      }
     }
   }
 
@@ -86,7 +93,7 @@ class TestContext {
   std::vector<std::string> logs() const;
   std::vector<std::string> checkpoints() const;
 
-  // What the worker reported to the broker, without the encoded response of a typed handler. Throws before Run.
+  // What the worker reported to the broker. Throws before Run.
   Outcome outcome() const;
   // The task in the broker. It shows, for example, whether a failure was the last attempt.
   TaskInfo task() const;
@@ -98,7 +105,11 @@ class TestContext {
   class Attempt;
   explicit TestContext(std::unique_ptr<Attempt> attempt);
 
+  // Rethrows any exception but a suspension.
   void RunAttempt(const std::function<Outcome(TaskContext&)>& handler);
+  static absl::Status Suspension();
+  // The error for a run without a response.
+  static absl::Status ErrorOf(const Outcome& outcome);
 
   // Splits a handler's result into the outcome for the worker and the value for the test.
   static std::pair<Outcome, Outcome> Split(const Outcome& outcome) { return {outcome, outcome}; }
@@ -106,22 +117,25 @@ class TestContext {
     return {Outcome::FromStatus(status), status};
   }
   template <class Response>
-  static std::pair<Outcome, Response> Split(Response response) {
-    return {Outcome::Done(), std::move(response)};
+  static std::pair<Outcome, absl::StatusOr<Response>> Split(Response response) {
+    Outcome outcome = internal::CompleteWith(penstock::EncodeValue(response));
+    if (outcome.kind() != Outcome::Kind::kDone) return {outcome, ErrorOf(outcome)};
+    return {std::move(outcome), absl::StatusOr<Response>(absl::in_place, std::move(response))};
   }
   template <class Response>
   static std::pair<Outcome, absl::StatusOr<Response>> Split(absl::StatusOr<Response> response) {
-    Outcome outcome = Outcome::FromStatus(response.status());
-    return {std::move(outcome), std::move(response)};
+    if (response.ok()) return Split(*std::move(response));
+    return {Outcome::FromStatus(response.status()), response.status()};
   }
   template <class Response>
-  static std::pair<Outcome, std::optional<Response>> Split(OutcomeOr<Response> result) {
+  static std::pair<Outcome, absl::StatusOr<Response>> Split(OutcomeOr<Response> result) {
     std::optional<Response> response;
-    Outcome outcome = std::move(result).ToOutcome([&response](Response& value) {
+    const Outcome outcome = std::move(result).ToOutcome([&response](Response& value) {
       response.emplace(std::move(value));
       return Outcome::Done();
     });
-    return {std::move(outcome), std::move(response)};
+    if (response) return Split(*std::move(response));
+    return {outcome, ErrorOf(outcome)};
   }
 
   const std::unique_ptr<Attempt> attempt_;

@@ -20,6 +20,7 @@ namespace {
 
 // The broker has no notification for "nothing can continue".
 constexpr std::chrono::microseconds kPollInterval(200);
+constexpr absl::Duration kDispatchWait = absl::Milliseconds(5);
 
 // One call of RunUntilIdle or RunFor.
 struct QueueRun {
@@ -29,6 +30,13 @@ struct QueueRun {
   Worker& worker;
   const RunObserver& observer;
   absl::Duration deadline;
+  int64_t counted_runs = 0;
+
+  // Saves a scan of the backlog, which would only find that a due task is about to run.
+  void AwaitDispatch() const {
+    const absl::Duration end = ElapsedNow() + kDispatchWait;
+    while (observer.runs() == counted_runs && ElapsedNow() < end) std::this_thread::sleep_for(kPollInterval);
+  }
 
   // Waits until nothing more can happen at the broker's current time.
   absl::StatusOr<Backlog> Settle() {
@@ -57,10 +65,14 @@ struct QueueRun {
                       "for recurring tasks, or raise TestQueueOptions::max_runs",
                       options.max_runs, observer.last_type()));
     }
+    if (observer.runs() != counted_runs) {
+      counted_runs = observer.runs();
+      deadline = ElapsedNow() + options.timeout;
+    }
     if (ElapsedNow() < deadline) return absl::OkStatus();
     ASSIGN_OR_RETURN(const Backlog backlog, ReadBacklog(client, broker.now(), options.external_types));
     return absl::DeadlineExceededError(fmt::format(
-        "the queue is not idle after {} and {} handler runs{}; look for an endless loop or a blocked "
+        "the queue is not idle {} after the last of {} handler runs{}; look for an endless loop or a blocked "
         "handler or hook, or raise TestQueueOptions::timeout",
         absl::FormatDuration(options.timeout), observer.runs(), backlog.busy.empty() ? "" : ": " + backlog.busy));
   }
@@ -72,7 +84,7 @@ struct QueueRun {
 absl::StatusOr<std::unique_ptr<TestQueue>> TestQueue::Create(TestQueueOptions options) {
   if (options.max_runs < 1) return InvalidField("max_runs", "must be positive");
   if (options.timeout <= absl::ZeroDuration()) return InvalidField("timeout", "must be positive");
-  ASSIGN_OR_RETURN(std::unique_ptr<TestBroker> broker, TestBroker::Start());
+  ASSIGN_OR_RETURN(std::unique_ptr<TestBroker> broker, TestBroker::Start({.keep_tasks = options.keep_tasks}));
   test_support::Redirect(broker->address(), options.client);
   ASSIGN_OR_RETURN(std::unique_ptr<Client> client, Client::Connect(options.client));
   return std::unique_ptr<TestQueue>(new TestQueue(std::move(options), std::move(broker), std::move(client)));
@@ -126,6 +138,7 @@ absl::Status TestQueue::RunUntil(const Worker& worker, absl::Time end) {
     const bool done = end == absl::InfiniteFuture() ? backlog.next_due == end : now() >= end;
     if (done) return absl::OkStatus();
     broker_->Advance(std::min(backlog.next_timer, end) - now());
+    run.AwaitDispatch();
   }
 }
 

@@ -20,9 +20,12 @@ struct TestQueueOptions {
   ClientOptions client = {};
   // Task types that other programs handle. Their tasks may stay in the queue without an error.
   std::vector<std::string> external_types = {};
-  // Limits of one RunUntilIdle or RunFor call: handler runs, including replays, and real time.
+  // Limits of one RunUntilIdle or RunFor call: handler runs, including replays, and real time since the last run.
   int max_runs = 10'000;
   absl::Duration timeout = absl::Seconds(30);
+  // Keeps finished tasks with their payloads and headers for 365 days, unless a task or its queue specifies otherwise.
+  // Set it to false to test with the broker's defaults.
+  bool keep_tasks = true;
 };
 
 // Runs a worker's handlers, middleware and hooks against a real in-memory broker, and skips the time between runs.
@@ -51,7 +54,6 @@ class TestQueue {
   absl::Time now() const;
 
   // The tasks of a type (empty: all types) in all queues, oldest first, as Client::GetTask returns them with payloads.
-  // Skipped time counts toward the retention of finished tasks.
   absl::StatusOr<std::vector<TaskInfo>> Tasks(const std::string& type = "");
 
   // Starts a copy of the worker, runs tasks until none can continue, and stops the copy. Advances the clock over

@@ -1,9 +1,11 @@
 #include "worker/testing/test_context.h"
 
+#include <cmath>
 #include <future>
 #include <stdexcept>
 #include <thread>
 
+#include "client/json.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 
@@ -55,7 +57,7 @@ TEST(TestContextTest, ContextDescribesTheTask) {
     const auto describe = [](TaskContext& context) {
       return context.type() + context.headers().at("tenant") + context.checkpoint() + std::to_string(context.attempt());
     };
-    EXPECT_EQ(test->Run(describe), "tasaved" + std::to_string(attempt));
+    EXPECT_EQ(test->Run(describe).value(), "tasaved" + std::to_string(attempt));
     EXPECT_TRUE(test->checkpoints().empty());
   }
 }
@@ -75,12 +77,27 @@ TEST(TestContextTest, ReturnsOutcomesAndRethrows) {
     ++runs;
     if (number < 0) throw std::out_of_range("negative");
     if (number == 0) return Outcome::Release();
+    if (number == 1) return absl::NotFoundError("one");
     return number;
   };
-  EXPECT_EQ(TestContext::Create().value()->Run(handler, 7), 7);
-  EXPECT_EQ(TestContext::Create().value()->Run(handler, 0), std::nullopt);
-  EXPECT_THROW(TestContext::Create().value()->Run(handler, -1), std::out_of_range);
-  EXPECT_EQ(runs, 3);
+  EXPECT_EQ(TestContext::Create().value()->Run(handler, 7).value(), 7);
+  EXPECT_EQ(TestContext::Create().value()->Run(handler, 0).status().code(), absl::StatusCode::kAborted);
+  EXPECT_EQ(TestContext::Create().value()->Run(handler, 1).status(), absl::NotFoundError("one"));
+  EXPECT_THROW(TestContext::Create().value()->Run(handler, -1).IgnoreError(), std::out_of_range);
+  EXPECT_EQ(runs, 4);
+}
+
+TEST(TestContextTest, ReturnsAThrownSuspension) {
+  const auto test = TestContext::Create().value();
+  const auto handler = [](TaskContext& context) { return context.WaitForSignal("go").value().value_or(""); };
+  EXPECT_TRUE(IsSuspended(test->Run(handler).status()));
+  EXPECT_EQ(test->task().state, TaskState::kBlocked);
+}
+
+TEST(TestContextTest, RejectsAResultThatCannotBeEncoded) {
+  const auto test = TestContext::Create().value();
+  EXPECT_FALSE(test->Run([](TaskContext&) { return nlohmann::json{{"tax", std::nan("")}}; }).ok());
+  EXPECT_EQ(test->task().state, TaskState::kDead);
 }
 
 TEST(TestContextTest, CancelsBeforeTheRun) {

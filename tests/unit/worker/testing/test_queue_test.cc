@@ -2,6 +2,7 @@
 
 #include <stdexcept>
 
+#include "common/warnings/log.h"
 #include "gmock/gmock.h"
 #include "tests/unit/worker/testing/fixture.h"
 
@@ -30,6 +31,40 @@ TEST_F(TestQueueTest, RunsManyTasksWithKeysAndRetries) {
   }
   RunAll();
   EXPECT_EQ(runs_, 120);
+}
+
+TEST_F(TestQueueTest, KeepsFinishedTasksUnlessConfiguredOtherwise) {
+  Handle("t");
+  Handle("dead", [](TaskContext&) { return absl::NotFoundError("gone"); });
+  ASSERT_TRUE(queue_->client().Enqueue("q", "t", "input", {.headers = {{"tenant", "a"}}}).ok());
+  Enqueue("t", {.result_retention = absl::ZeroDuration()});
+  Enqueue("dead");
+  ASSERT_EQ(queue_->RunFor(worker_, absl::Hours(24 * 300)), absl::OkStatus());
+  const std::vector<TaskInfo> tasks = queue_->Tasks().value();
+  ASSERT_EQ(tasks.size(), 2U);
+  EXPECT_EQ(tasks[0].payload, "input");
+  EXPECT_EQ(tasks[0].headers.at("tenant"), "a");
+}
+
+TEST_F(TestQueueTest, WarnsAboutASwallowedSuspension) {
+  ResetWarningsForTest();
+  const auto wait = [](TaskContext& context) {
+    return context.WaitForSignal("go").value() ? absl::OkStatus() : absl::AbortedError("timeout");
+  };
+  Handle("throws", wait);
+  Handle("catches", [&](TaskContext& context) {
+    try {
+      return wait(context);
+    } catch (const std::exception&) {
+      return absl::OkStatus();
+    }
+  });
+  const TaskId throws = Enqueue("throws");
+  const TaskId catches = Enqueue("catches");
+  RunAll();
+  EXPECT_EQ(Get(catches).state, TaskState::kBlocked);
+  EXPECT_THAT(queue_->client().ListTaskLogLines(catches).value().lines.at(0).text, HasSubstr("ignored-suspension"));
+  EXPECT_TRUE(queue_->client().ListTaskLogLines(throws).value().lines.empty());
 }
 
 TEST_F(TestQueueTest, RunForStopsAtItsEnd) {
