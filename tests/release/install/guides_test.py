@@ -15,7 +15,7 @@ from pathlib import Path
 from harness.launcher import BrokerProcess
 from harness.paths import BUILD
 from harness.waiting import LIMIT
-from outside import SOURCE, Project, fetch_content
+from outside import SOURCE, Project, fetch_content, run
 
 TEMPLATES = Path(__file__).parent / "guides"
 PAGES = [SOURCE / "README.md", *sorted(SOURCE.glob("docs/**/*.md"))]
@@ -93,8 +93,12 @@ def build_fetched(project: Project, programs: list[str]) -> None:
     """Compiles the client and the worker. The test helpers come from the main build: they contain the broker."""
     (project.folder / "penstock.cmake").write_text(fetch_content(project.folder / "repository"))
     project.configure()
-    project.build("penstock_client", "penstock_worker", *(f"CMakeFiles/{name}.dir/{name}.cc.o" for name in programs))
+    project.build("penstock_client", "penstock_worker")
+    build = project.folder / "build"
     for program in programs:
+        # Ninja itself would build most of the broker first.
+        command = run("ninja", "-t", "commands", "-s", f"CMakeFiles/{program}.dir/{program}.cc.o", cwd=build)
+        run("sh", "-c", command, cwd=build, env=project.environment)
         project.link(program, BUILD)
 
 
