@@ -76,7 +76,7 @@ concept SignalValue = !std::is_convertible_v<T, StepValue>;
 //     in_flight_bytes instead. (But do not wait for the future there.)
 //   - the calls that block (Enqueue, EnqueueMany, Wait, WaitTask, GetTask, ListTasks, CancelTask, RetryTask, ...) do
 //     nothing and answer FailedPrecondition.
-//   - the client must not be destroyed.
+//   - destroying the client returns at once, and a background thread flushes and closes it.
 // The callbacks of Watch and Subscribe have threads of their own and may call anything.
 class Client {
  public:
@@ -129,7 +129,8 @@ class Client {
     return EnqueueManyFuture(internal::ToNewTasks(std::move(tasks)));
   }
   // Waits for all earlier asynchronous enqueues and their callbacks. DeadlineExceeded: some are still in flight.
-  // Otherwise returns their first error since the previous Flush of any thread; an enqueue that timed out is Unknown.
+  // Otherwise returns the first error that no Flush has returned, or that this thread caused and has not seen. An
+  // enqueue that timed out is Unknown.
   virtual absl::Status Flush(absl::Duration timeout);
 
   // Waits until the task is completed and returns its result: any type with a ValueCodec, or std::string for bytes.

@@ -30,6 +30,9 @@ bool HasLongNumber(std::string_view text);
 bool IsRoundedInteger(std::string_view text, double parsed);
 // Whether `after` is what a cast to a too small integer type leaves of `before`.
 bool IsNarrowedInteger(long double before, long double after);
+// Stores the path of a field that a conversion dropped or changed, if any, in `unknown`. If that is null, warns
+// instead.
+void ReportDropped(std::string path, std::string* unknown);
 
 // Finds the field with a syntax error, or with an integer beyond 64 bits, which nlohmann::json would silently round.
 template <class Json>

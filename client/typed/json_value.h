@@ -131,10 +131,7 @@ struct FallbackCodec<T> {
         const nlohmann::json kept(value);
         const std::string problem = FindNarrowed(json, kept);
         if (!problem.empty()) return absl::InvalidArgumentError("value" + problem);
-        if (unknown != nullptr) {
-          *unknown = FindDropped(json, kept);
-          if (unknown->starts_with(':')) unknown->insert(0, "/");
-        }
+        ReportDropped(FindDropped(json, kept), unknown);
       }
       return value;
     } catch (const std::exception& error) {

@@ -4,6 +4,7 @@
 #include <sstream>
 
 #include "client/json.h"
+#include "common/log_sink.h"
 #include "common/warnings/log.h"
 #include "gmock/gmock.h"
 #include "google/protobuf/struct.pb.h"
@@ -135,6 +136,17 @@ TEST(ValueCodec, ReportsAChangedStringAsUnknown) {
   EXPECT_THAT(UnknownIn<std::vector<Currency>>(R"(["usd", "chf"])"), HasSubstr("/1:"));
   EXPECT_EQ(UnknownIn<Currencies>(R"({"cur": "eur"})"), "");
   EXPECT_EQ(UnknownIn<std::set<std::string>>(R"(["b", "a"])"), "");
+}
+
+TEST(ValueCodec, WarnsOfAnUnknownEnumNameInAResult) {
+  ResetWarningsForTest();
+  std::string logged;
+  SetLogSink([&](const LogEntry& entry) { logged += entry.message; });
+  EXPECT_TRUE(DecodeValue<std::vector<Currency>>(R"(["usd"])", kJson).ok());
+  EXPECT_EQ(logged, "");
+  EXPECT_TRUE(DecodeValue<std::vector<Currency>>(R"(["usd", "chf"])", kJson).ok());
+  SetLogSink(nullptr);
+  EXPECT_THAT(logged, HasSubstr("/1: the C++ type changes this value"));
 }
 
 TEST(ValueCodec, NamesAProtobufStringThatIsNotUtf8) {
