@@ -1,25 +1,27 @@
 """How a rejection inside another exception affects the retries of a step."""
 
+from collections.abc import Callable
+
 import pytest
 
 import penstock
 from worker_support import PATIENCE
 
 
-def in_group():
+def in_group() -> None:
     raise ExceptionGroup("", [ValueError(), penstock.Reject("no")])
 
 
-def translated():
+def translated() -> None:
     raise ConnectionError from penstock.Reject("no")
 
 
 @pytest.mark.usefixtures("penstock_broker")
 @pytest.mark.parametrize(("fail", "expected_runs"), [(in_group, 1), (translated, 2)])
-def test_a_rejection_decides_in_a_group_but_not_as_a_cause(fail, expected_runs):
+def test_a_rejection_decides_in_a_group_but_not_as_a_cause(fail: Callable[[], None], expected_runs: int) -> None:
     tasks, runs = penstock.Handlers("wrapped"), []
 
-    def load():
+    def load() -> None:
         runs.append(1)
         fail()
 
