@@ -1,6 +1,7 @@
 #include "broker/server/partition_keeper.h"
 
 #include <algorithm>
+#include <future>
 #include <utility>
 
 #include "broker/api/fields.h"
@@ -467,7 +468,13 @@ MetricsSnapshot PartitionKeeper::ReadMetrics() const {
 }
 
 void PartitionKeeper::LookAtClock() {
-  if (std::shared_ptr<Engine> engine = partition_.door().Get()) engine->LookAtClock();
+  // A step applies its commands before its timers, so the caller's next request must not share the first step at the
+  // new time. Any reply, including an error, ends the wait.
+  const auto stepped = std::make_shared<std::promise<void>>();
+  const std::future<void> done = stepped->get_future();
+  Ask(api_->context.door, api_->context.tickets, ListSchedulesCommand{{}, "", 1}, kSmallCommandBytes,
+      [stepped](const Reply&) { stepped->set_value(); });
+  done.wait();
   api_->bulk_jobs.LookAtClock();
 }
 
