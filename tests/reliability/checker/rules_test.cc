@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "absl/strings/str_cat.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "tests/reliability/checker/short_history.h"
@@ -286,9 +287,10 @@ TEST(BulkTest, AJobThatIsDoneHasChangedWhatFitted) {
               IsEmpty());
   // What does not fit is not its business.
   for (const std::string filter : {"type=other", "key=k", "group=g", "where=n=1", "states=running"}) {
-    const std::string other = kTwo + BulkAsked(20, "cancel", filter) + BulkView(40, "done", 2, 0, 0, 0) + kOver;
+    const std::string other =
+        absl::StrCat(kTwo, BulkAsked(20, "cancel", filter), BulkView(40, "done", 2, 0, 0, 0), kOver);
     const std::string rest = Given(60, 59, 6, "T", "pT") + Completed(62, 6, "T") + AtEnd(100, "T", "state=completed");
-    EXPECT_THAT(Broken(other + rest + ran), IsEmpty()) << filter;
+    EXPECT_THAT(Broken(absl::StrCat(other, rest, ran)), IsEmpty()) << filter;
   }
 }
 
@@ -302,7 +304,8 @@ TEST(BulkTest, AJobKeepsToItsRate) {
 
 TEST(BulkTest, OnlyWhatFitsIsChanged) {
   for (const std::string filter : {"type=other", "key=k", "group=g", "where=n=1"}) {
-    const std::string job = kTwo + BulkAsked(20, "cancel", filter) + BulkView(40, "done", 2, 0, 0, 0) + kOver;
+    const std::string job =
+        absl::StrCat(kTwo, BulkAsked(20, "cancel", filter), BulkView(40, "done", 2, 0, 0, 0), kOver);
     EXPECT_THAT(Broken(job + AtEnd(100, "T", "state=cancelled until=30") + AtEnd(101, "U", "state=cancelled until=30")),
                 Contains("nowhere"))
         << filter;
@@ -321,7 +324,7 @@ TEST(BulkTest, DeadTasksThatFitAreRedrivenOrDeleted) {
   const std::string rest = Given(50, 49, 6, "U", "pU") + Completed(52, 6, "U") + AtEnd(100, "U", "state=completed") +
                            AtEnd(101, "T", "state=dead reason=rejected until=16");
   for (const std::string action : {"retry", "delete"}) {
-    const std::string asked = dead + BulkAsked(20, action, "states=dead") + kOver + rest;
+    const std::string asked = absl::StrCat(dead, BulkAsked(20, action, "states=dead"), kOver, rest);
     EXPECT_THAT(Broken(asked + BulkView(40, "done", 2, 1, 1, 0)), Contains("bulk")) << action;
     EXPECT_THAT(Broken(asked + BulkView(40, "done", 2, 1, 0, 1)), IsEmpty()) << action;
     EXPECT_THAT(Broken(asked + "30 ask call=71 kind=bulk_stop name=J\n31 told call=71 phase=ok\n" +
