@@ -107,7 +107,7 @@ class FakeClient : public Client {
   // it is to be cancelled, and is unknown or finished.
   absl::Status End(TaskId id, TaskState state, std::string text);
 
-  const std::vector<EnqueueMiddleware> middleware_;
+  const std::vector<EnqueueMiddleware> middleware_ = {};
   internal::AsyncFailures failures_;
   FakeThrottles throttles_;
   FakeBulk bulk_{[this](const TaskFilter& filter) { return Find(filter); },
