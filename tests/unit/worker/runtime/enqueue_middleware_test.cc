@@ -148,11 +148,12 @@ TEST_F(EnqueueMiddlewareTest, WarnsAboutAPeriodicTaskDeclaredBeforeTheFirstEnque
   EXPECT_THAT(log_.With("skipped-middleware"), ElementsAre(HasSubstr("periodic task bare")));
 }
 
+thread_local std::string g_current_span;
+
 TEST_F(EnqueueMiddlewareTest, PropagatesTheSpansOfATracingLibrary) {
   const std::string trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-";
-  static thread_local std::string current_span;
   const EnqueueMiddleware inject = [](NewTask& task) {
-    AddTrace(TraceContext{current_span}, &task.options.headers);
+    AddTrace(TraceContext{g_current_span}, &task.options.headers);
     return absl::OkStatus();
   };
   client_ = Client::Connect({.broker = broker_->address(), .enqueue_middleware = {inject}}).value();
@@ -160,7 +161,7 @@ TEST_F(EnqueueMiddlewareTest, PropagatesTheSpansOfATracingLibrary) {
   Worker worker(options_);
   worker.Use([&](TaskContext& context, std::string_view payload, const RawHandler& next) {
     events_.Add(context.type() + " " + TraceOf(context.headers()).traceparent);
-    current_span = trace + "2222222222222222-01";
+    g_current_span = trace + "2222222222222222-01";
     return next(context, payload);
   });
   worker.RegisterRaw("child", Succeed);
@@ -169,10 +170,10 @@ TEST_F(EnqueueMiddlewareTest, PropagatesTheSpansOfATracingLibrary) {
     return Outcome::Done();
   });
   ASSERT_TRUE(worker.Start().ok());
-  current_span = trace + "1111111111111111-01";
+  g_current_span = trace + "1111111111111111-01";
   Finish({"q", "parent"});
   ASSERT_TRUE(events_.Await("child"));
-  EXPECT_THAT(events_.With(), ElementsAre("parent " + current_span, "child " + trace + "2222222222222222-01"));
+  EXPECT_THAT(events_.With(), ElementsAre("parent " + g_current_span, "child " + trace + "2222222222222222-01"));
 }
 
 }  // namespace penstock::library_test
