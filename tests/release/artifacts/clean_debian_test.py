@@ -108,7 +108,6 @@ class Debian12(InstallationTest):
 
     def test_tarball_serves_the_go_test_kit(self) -> None:
         self.install_tarball()
-        run(SOURCE / "client/go/generate")
         run("go", "test", "-c", "-o", self.work / "kit.test", "./penstocktest", cwd=SOURCE / "client/go")
         self.assertIn(
             "--- PASS: TestAQueueAgreesWithARealBroker", self.shell("./kit.test -test.v -test.run RealBroker")
