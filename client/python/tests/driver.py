@@ -66,6 +66,7 @@ def show_task(task: Any) -> Json:
     shown["spec"] = {name: shown.pop(name) for name in names if name in shown}
     if isinstance(task, penstock.TaskInfo):
         shown["error"] = show(task.error)
+        shown["spec"]["unique_key"] = {"key": task.unique_key} if task.unique_key else None
     return shown
 
 
@@ -383,8 +384,14 @@ def close(request: Json) -> Json:
     return {}
 
 
+def on_task(client: Any, method: str, request: Json, *args: Any, **options: Any) -> Any:
+    if "unique_key" in request:
+        return getattr(client, f"{method}_by_key")(request["queue"], request["unique_key"], *args, **options)
+    return getattr(client, method)(request["task_id"], *args, **options)
+
+
 def wait(client: Any, request: Json) -> Json:
-    task = now(client.wait_task(request["task_id"], request.get("timeout", 30)))
+    task = now(on_task(client, "wait_task", request, request.get("timeout", 30)))
     if not task.finished:
         raise errors.DeadlineExceeded("the task is not finished")
     return show_task(task)
@@ -529,16 +536,16 @@ CALLS: dict[str, Callable[[Any, Json], Any]] = {
     "spool.status": lambda c, r: show(now(c.spool_status())),
     "spool.flush": lambda c, r: show(now(c.flush_spool(r.get("timeout")))),
     "wait": wait,
-    "get": lambda c, r: show_task(now(c.get(r["task_id"], include_payload=r.get("include_payload", False)))),
-    "cancel": lambda c, r: {"cancelled": now(c.cancel(r["task_id"], r.get("reason", "")))},
+    "get": lambda c, r: show_task(now(on_task(c, "get", r, include_payload=r.get("include_payload", False)))),
+    "cancel": lambda c, r: {"cancelled": now(on_task(c, "cancel", r, r.get("reason", "")))},
     "retry": lambda c, r: now(c.retry(r["task_id"])) or {},
-    "delete": lambda c, r: now(c.delete(r["task_id"])) or {},
+    "delete": lambda c, r: show(now(on_task(c, "delete", r, dry_run=r.get("dry_run", False)))),
     "rerun": lambda c, r: {"task_id": now(c.rerun(r["task_id"]))},
     "update": update,
-    "explain": lambda c, r: show(now(c.explain(r["task_id"]))),
+    "explain": lambda c, r: show(now(on_task(c, "explain", r))),
     "list": list_tasks,
     "log": lambda c, r: show(now(c.log(r["task_id"], after=r.get("after_position", 0)))),
-    "watch": lambda c, r: follow(r, c.watch(r["task_id"]), "watched", lambda task: {"task": show_task(task)}),
+    "watch": lambda c, r: follow(r, on_task(c, "watch", r), "watched", lambda task: {"task": show_task(task)}),
     "subscribe": lambda c, r: follow(
         r,
         c.subscribe(r["queue"], type=r.get("type", ""), states=r.get("states", ())),
@@ -546,7 +553,9 @@ CALLS: dict[str, Callable[[Any, Json], Any]] = {
         show_update,
     ),
     "signal": signal,
-    "workflow.get": lambda c, r: show(now(c.get_workflow(r["task_id"]))),
+    "workflow.get": lambda c, r: show(
+        now(c.get_workflow(r["task_id"], include_values=r.get("include_values", False), step=r.get("step")))
+    ),
     "workflow.retry": lambda c, r: now(c.retry_workflow(r["task_id"], from_step=r.get("from_step"))) or {},
     "queue.create": lambda c, r: show(now(c.queues.create(r["queue"], **r.get("settings", {})))),
     "queue.upsert": lambda c, r: show(now(c.queues.upsert(r["queue"], **r.get("settings", {})))),

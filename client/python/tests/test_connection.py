@@ -12,6 +12,7 @@ import grpc
 
 import penstock
 from penstock._proto import error_details_pb2 as details_pb
+from penstock._proto.task_service_pb2 import WatchTaskRequest
 from penstock._streams import Stream
 
 
@@ -47,7 +48,9 @@ def test_not_leader_opens_a_new_connection_and_drains_the_old_one() -> None:
                 connection = client._core.connection
                 connection._route.in_cluster = True
                 old = connection.way().link
-                with Stream(connection, "TaskService/WatchTask", b"", lambda data, _: (data, False), False) as stream:
+                with Stream(
+                    connection, "TaskService/WatchTask", WatchTaskRequest(), lambda data, _: (data, False), False
+                ) as stream:
                     assert next(stream) == b"first"
                     client.call("TaskService/GetTask", {})
                     assert len(set(peers)) == 2

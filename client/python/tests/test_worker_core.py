@@ -171,6 +171,14 @@ def test_a_checkpoint_goes_before_the_outcome_and_again_after_a_cut() -> None:
         core.on_welcome(True, 30.0, [], [], 1.0)
 
 
+def test_a_suspension_keeps_the_pending_progress() -> None:
+    core = make()
+    run = start(core, "a")
+    core.on_progress(run, 50, "half")
+    core.on_finish(run, Outcome("snooze", steps=["nap"]), 1.0)
+    assert [each.text for each in frame(core).progress_reports] == ["half"]
+
+
 def test_progress_of_a_task_that_is_done_is_not_told() -> None:
     core = make()
     run = start(core, "a")

@@ -51,12 +51,14 @@ from penstock._models import (
     AttemptOutcome,
     Changed,
     DeadReason,
+    Deletion,
     Explanation,
     FinishedTask,
     LogLine,
     Page,
     Progress,
     QueuePosition,
+    RelatedTasks,
     ResultLink,
     TaskError,
     TaskInfo,
@@ -88,7 +90,7 @@ from penstock._worker_core import CancelReason
 from penstock._workflows.builder import Workflow
 from penstock._workflows.exceptions import ChildFailed, StepFailed, Suspended
 from penstock._workflows.graph import Step, StepOptions
-from penstock._workflows.models import Signal, StepInfo, UnreadSignal, WorkflowInfo
+from penstock._workflows.models import Signal, StepInfo, UnreadSignal, ValueView, WorkflowInfo
 from penstock._workflows.results import AsyncMapResults, MapResults
 from penstock._workflows.selection import After, OnSignal, Selected
 from penstock._workflows.steps import AsyncSteps, Steps
@@ -125,6 +127,7 @@ __all__ = [
     "Context",
     "DeadEvent",
     "DeadReason",
+    "Deletion",
     "Endpoint",
     "EnqueueOptions",
     "Error",
@@ -153,6 +156,7 @@ __all__ = [
     "QueueStats",
     "Queues",
     "Reject",
+    "RelatedTasks",
     "Release",
     "Result",
     "ResultLink",
@@ -195,6 +199,7 @@ __all__ = [
     "Tls",
     "UnreadSignal",
     "Update",
+    "ValueView",
     "WaitReason",
     "Worker",
     "Workflow",

@@ -10,12 +10,14 @@ from typing import Any, TypedDict
 from penstock import _admin_models as models
 from penstock._calls import Method
 from penstock._convert import assign, read
+from penstock._lookup import detect_old_broker
 from penstock._names import check_names
 from penstock._new_task import NewTask, require_new_task
-from penstock._operations import Operation, fill_filter, nothing, probe_for
+from penstock._operations import Operation, fill_filter, nothing, probe_for, require_values
 from penstock._proto import admin_service_pb2 as admin_pb
 from penstock._proto import bulk_service_pb2 as bulk_pb
 from penstock._proto import schedule_service_pb2 as schedule_pb
+from penstock._proto import task_pb2 as task_pb
 from penstock._proto import throttle_service_pb2 as throttle_pb
 from penstock._times import Seconds, to_datetime
 from penstock.errors import FailedPrecondition, InvalidArgument
@@ -74,11 +76,29 @@ _LIST_KEYS = Method("AdminService/ListKeys", admin_pb.ListKeysResponse)
 _RELEASE_KEY = Method("AdminService/ReleaseKey", admin_pb.ReleaseKeyResponse)
 
 
+def _read_queue(message: admin_pb.Queue) -> models.Queue:
+    queue = read(models.Queue, message)
+    if not queue.settings["max_stored_bytes"]:
+        del queue.settings["max_stored_bytes"]  # An older broker would reject it in an update.
+    return queue
+
+
 def _queue(response: Any) -> models.Queue:
-    queue = read(models.Queue, response.queue)
+    queue = _read_queue(response.queue)
     if not queue.settings["dead_letter_queue"]:
         del queue.settings["dead_letter_queue"]  # An older broker would reject it in an update.
     return queue
+
+
+def _newer_settings(settings: admin_pb.QueueSettings) -> set[str]:
+    """The settings in use that an older broker ignores in CreateQueue."""
+    values = {
+        "dead_letter_queue": settings.dead_letter_queue,
+        "events": settings.events.queue,
+        "max_stored_bytes": settings.max_stored_bytes,
+        "max_retention": settings.max_retention.ToNanoseconds(),
+    }
+    return {name for name, value in values.items() if value}
 
 
 def create_queue(name: str, settings: Mapping[str, Any]) -> Operation[models.Queue]:
@@ -88,14 +108,9 @@ def create_queue(name: str, settings: Mapping[str, Any]) -> Operation[models.Que
     _fill(request.queue.settings, settings)
 
     def created(response: Any) -> models.Queue:
-        if response.queue.settings.dead_letter_queue != request.queue.settings.dead_letter_queue:
+        if ignored := _newer_settings(request.queue.settings) - _newer_settings(response.queue.settings):
             raise FailedPrecondition(
-                "the queue was created without dead_letter_queue, which this broker does not support; "
-                "upgrade the broker, then update the queue"
-            )
-        if response.queue.settings.events.queue != request.queue.settings.events.queue:
-            raise FailedPrecondition(
-                "the queue was created without events, which this broker does not support; "
+                f"the queue was created without {', '.join(sorted(ignored))}, which this broker does not support; "
                 "upgrade the broker, then update the queue"
             )
         return _queue(response)
@@ -109,7 +124,7 @@ def get_queue(name: str) -> Operation[models.Queue]:
 
 def list_queues(token: str) -> Operation[tuple[list[models.Queue], str]]:
     request = admin_pb.ListQueuesRequest(page_size=_PAGE, page_token=token)
-    return Operation(_LIST_QUEUES, request, _page("queues", models.Queue))
+    return Operation(_LIST_QUEUES, request, lambda page: (list(map(_read_queue, page.queues)), page.next_page_token))
 
 
 def _page(items: str, made: type[Any]) -> Callable[[Any], tuple[list[Any], str]]:
@@ -314,6 +329,7 @@ def delete_throttle(name: str) -> Operation[None]:
 # Bulk jobs.
 
 _START_JOB = Method("BulkService/StartBulkJob", bulk_pb.StartBulkJobResponse)
+_START_SELECTED_JOB = Method("BulkService/StartSelectedBulkJob", bulk_pb.StartSelectedBulkJobResponse)
 _GET_JOB = Method("BulkService/GetBulkJob", bulk_pb.GetBulkJobResponse)
 _LIST_JOBS = Method("BulkService/ListBulkJobs", bulk_pb.ListBulkJobsResponse)
 _STOP_JOB = Method("BulkService/StopBulkJob", bulk_pb.StopBulkJobResponse)
@@ -330,6 +346,11 @@ def start_job(
     assign(request.spec, "action", action)
     _fill(request.spec, options)
     fill_filter(request.spec.filter, queue, filter, options)
+    if action == "delete" and task_pb.TASK_STATE_COMPLETED in request.spec.filter.states:
+        require_values(filter, filter)
+    if request.spec.filter.unique_key:  # an older broker rejects this call, but would ignore the key in StartBulkJob
+        selected = bulk_pb.StartSelectedBulkJobRequest(spec=request.spec, request_id=request.request_id)
+        return Operation(_START_SELECTED_JOB, selected, _job, guard=detect_old_broker)
     return Operation(_START_JOB, request, _job, probe_for(request.spec.filter))
 
 

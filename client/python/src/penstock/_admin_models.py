@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Literal, TypedDict
 
-from penstock._models import TaskState, TimeEstimate
+from penstock._models import RelatedTasks, TaskState, TimeEstimate
 from penstock._times import Seconds
 
 Backoff = Literal["exponential", "linear", "fixed"]
@@ -52,6 +52,8 @@ class QueueSettings(TypedDict, total=False):
     group_weights: Mapping[str, float]
     max_waiting: int
     max_waiting_bytes: int
+    max_stored_bytes: int
+    max_retention: Seconds
     overflow_policy: Literal["reject", "drop_oldest"]
     keep_input: bool
     max_crashes: int
@@ -107,6 +109,13 @@ class QueueStats:
     """Workflows that are waiting for children, a sleep or a signal."""
     cache: CacheStats | None = None
     drained_in: TimeEstimate | None
+    stored_bytes: int = 0
+    """The size of unfinished and retained tasks, including results, logs and steps."""
+    stored_bytes_incomplete: bool = False
+    """Whether the broker is still counting older tasks."""
+    dead_lettered: int = 0
+    """The available tasks that came from `Queue.dead_letter_sources`."""
+    dead_letters_unhandled: bool = False
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -120,6 +129,8 @@ class Queue:
     create_time: datetime | None
     stats: QueueStats
     pauses: list[QueuePause]
+    dead_letter_sources: list[str] = field(default_factory=list)
+    """The queues that have this one as their `dead_letter_queue`."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -256,3 +267,7 @@ class BulkJob:
     compensated_workflow_ids: list[str] = field(default_factory=list)
     """The first 100 workflows that a retry has skipped, because their compensation has run."""
     warnings: list[str] = field(default_factory=list)
+    related: RelatedTasks | None = None
+    """For a deletion that includes completed tasks: their children and events."""
+    running: int = 0
+    """For such a deletion: the matching tasks that stay because they are running."""

@@ -7,7 +7,7 @@ import uuid
 from collections.abc import AsyncIterator, Iterable, Mapping
 from typing import Any, Unpack, overload
 
-from penstock import _call_sequence, _intercept
+from penstock import _call_sequence, _deletion, _intercept, _lookup
 from penstock import _models as models
 from penstock import _operations as operations
 from penstock._admin_async import AsyncBulk, AsyncQueues, AsyncSchedules, AsyncThrottles
@@ -31,10 +31,9 @@ from penstock._task_id import AsyncTaskId, make_id
 from penstock._times import Seconds
 from penstock._tls import TlsOption
 from penstock._token import FilePath, Token
-from penstock._waits import result_of
+from penstock._waits import awaited_result, call_timeout
 from penstock._workflows import operations as workflows
 from penstock._workflows.models import WorkflowInfo
-from penstock.errors import DeadlineExceeded
 
 
 @suggest_names
@@ -176,10 +175,7 @@ class AsyncClient:
 
     async def wait(self, task: str, timeout: Seconds = 30.0, *, type: Any = Any) -> Any:
         """The task's result, once it is completed. Errors as `Client.wait`."""
-        info = await self.wait_task(task, timeout)
-        if not info.finished:
-            raise DeadlineExceeded(f"task {task} ({info.type}) is still {info.state} after {timeout} s")
-        return result_of(info, type)
+        return awaited_result(await self.wait_task(task, timeout), timeout, type)
 
     async def wait_task(self, task: str, timeout: Seconds = 30.0) -> models.TaskInfo:
         """The task when it is finished, however it ended, or when the time has passed."""
@@ -236,7 +232,7 @@ class AsyncClient:
 
     def watch(self, task: str) -> AsyncStream[models.TaskInfo]:
         """The task as it is and after every change, until it is finished."""
-        return AsyncStream(operations.watch(self._core, task))
+        return AsyncStream(operations.watch(self._core, pb.WatchTaskRequest(task_id=task)))
 
     def subscribe(
         self, queue: str, *, type: str = "", states: Iterable[FinishedState] = FINISHED
@@ -261,9 +257,39 @@ class AsyncClient:
         """Changes a task that waits; what is not named stays, and None takes away what it had."""
         return await self._do(operations.update(task, revision, changes), changes.get("timeout"))
 
-    async def delete(self, task: str) -> None:
-        """Deletes a task that waits, is dead or is cancelled."""
-        await self._do(operations.delete(task))
+    async def delete(self, task: str, *, dry_run: bool = False) -> models.Deletion:
+        """Deletes a task that is not running, with its data, children and events. A dry run only counts them."""
+        return await self._do(_deletion.delete(task, dry_run))
+
+    async def get_by_key(self, queue: str, unique_key: str, *, include_payload: bool = False) -> models.TaskInfo:
+        """Returns the task that holds a unique key, or else the newest retained task with it."""
+        return await self._do(_lookup.get(queue, unique_key, include_payload))
+
+    async def wait_by_key(self, queue: str, unique_key: str, timeout: Seconds = 30.0, *, type: Any = Any) -> Any:
+        """Like `wait`, for the task that the key selects when the call starts."""
+        return awaited_result(await self.wait_task_by_key(queue, unique_key, timeout), timeout, type)
+
+    async def wait_task_by_key(self, queue: str, unique_key: str, timeout: Seconds = 30.0) -> models.TaskInfo:
+        """Like `wait_task`, for the task that the key selects when the call starts."""
+        deadline = self._core.deadline(timeout)
+        task = await self._do(_lookup.start_wait(queue, unique_key), call_timeout(deadline))
+        return task if task.finished else await self._wait(task.id, deadline, False)
+
+    def watch_by_key(self, queue: str, unique_key: str) -> AsyncStream[models.TaskInfo]:
+        """Like `watch`, for the task that the key selects when the iteration starts."""
+        return AsyncStream(_lookup.watch(self._core, queue, unique_key))
+
+    async def explain_by_key(self, queue: str, unique_key: str) -> models.Explanation:
+        """Like `explain`, for the task that `get_by_key` returns."""
+        return await self._do(_lookup.explain(queue, unique_key))
+
+    async def cancel_by_key(self, queue: str, unique_key: str, reason: str = "") -> bool:
+        """Like `cancel`, for the task that `get_by_key` returns."""
+        return await self._do(_lookup.cancel(queue, unique_key, reason))
+
+    async def delete_by_key(self, queue: str, unique_key: str, *, dry_run: bool = False) -> models.Deletion:
+        """Like `delete`, for all retained tasks with the key."""
+        return await self._do(_deletion.delete_by_key(queue, unique_key, dry_run))
 
     async def signal(self, task: str, name: str, value: Any = None, *, request_id: str | None = None) -> None:
         """Sends a signal to an unfinished task, which keeps it until a step waits for it.
@@ -278,9 +304,12 @@ class AsyncClient:
         """Sends a signal to the task that holds a unique key, and returns its id."""
         return await self._do(workflows.signal(name, value, request_id, queue=queue, unique_key=unique_key))
 
-    async def get_workflow(self, task: str) -> WorkflowInfo:
-        """Returns the steps and unread signals of a task."""
-        return await self._do(workflows.get(task))
+    async def get_workflow(self, task: str, *, include_values: bool = False, step: str | None = None) -> WorkflowInfo:
+        """Returns the steps and unread signals of a task, and on request their values.
+
+        `step` selects one step, whose value is then not shortened.
+        """
+        return await self._do(workflows.get(task, include_values, step))
 
     async def retry_workflow(self, task: str, *, from_step: str | None = None) -> None:
         """Retries a dead workflow. It keeps its completed steps, except `from_step` and all after it."""
@@ -299,7 +328,8 @@ class AsyncClient:
         future, done = waiter()
         call = self._core.calls.start(operation.method, operation.request, self._core.deadline(timeout), done)
         try:
-            return operation.read(await future)
+            with operation.guard():
+                return operation.read(await future)
         except asyncio.CancelledError:
             call.cancel()
             raise

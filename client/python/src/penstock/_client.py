@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import Future
 from typing import Any, Unpack, overload
 
-from penstock import _call_sequence, _intercept
+from penstock import _call_sequence, _deletion, _intercept, _lookup
 from penstock import _models as models
 from penstock import _operations as operations
 from penstock._admin_client import Bulk, Queues, Schedules, Throttles
@@ -33,10 +33,9 @@ from penstock._task_id import TaskId, make_id
 from penstock._times import Seconds
 from penstock._tls import TlsOption
 from penstock._token import FilePath, Token
-from penstock._waits import result_of
+from penstock._waits import awaited_result, call_timeout
 from penstock._workflows import operations as workflows
 from penstock._workflows.models import WorkflowInfo
-from penstock.errors import DeadlineExceeded
 
 
 @suggest_names
@@ -225,10 +224,7 @@ class Client:
         Raises `errors.TaskDead`, `errors.TaskCancelled`, `errors.NotFound`, and `errors.DeadlineExceeded` if it is not
         finished in time: then wait again.
         """
-        info = self.wait_task(task, timeout)
-        if not info.finished:
-            raise DeadlineExceeded(f"task {task} ({info.type}) is still {info.state} after {timeout} s")
-        return result_of(info, type)
+        return awaited_result(self.wait_task(task, timeout), timeout, type)
 
     def wait_task(self, task: str, timeout: Seconds = 30.0) -> models.TaskInfo:
         """The task when it is finished, however it ended, or when the time has passed."""
@@ -275,7 +271,7 @@ class Client:
 
     def watch(self, task: str) -> Stream[models.TaskInfo]:
         """The task as it is and after every change, until it is finished."""
-        return operations.watch(self._core, task)
+        return operations.watch(self._core, pb.WatchTaskRequest(task_id=task))
 
     def subscribe(
         self, queue: str, *, type: str = "", states: Iterable[FinishedState] = FINISHED
@@ -302,9 +298,41 @@ class Client:
         """Changes a task that waits; what is not named stays, and None takes away what it had."""
         return self._do(operations.update(task, revision, changes), changes.get("timeout"))
 
-    def delete(self, task: str) -> None:
-        """Deletes a task that waits, is dead or is cancelled."""
-        self._do(operations.delete(task))
+    def delete(self, task: str, *, dry_run: bool = False) -> models.Deletion:
+        """Deletes a task that is not running, with its data, children and events. A dry run only counts them."""
+        return self._do(_deletion.delete(task, dry_run))
+
+    # By unique key.
+
+    def get_by_key(self, queue: str, unique_key: str, *, include_payload: bool = False) -> models.TaskInfo:
+        """Returns the task that holds a unique key, or else the newest retained task with it."""
+        return self._do(_lookup.get(queue, unique_key, include_payload))
+
+    def wait_by_key(self, queue: str, unique_key: str, timeout: Seconds = 30.0, *, type: Any = Any) -> Any:
+        """Like `wait`, for the task that the key selects when the call starts."""
+        return awaited_result(self.wait_task_by_key(queue, unique_key, timeout), timeout, type)
+
+    def wait_task_by_key(self, queue: str, unique_key: str, timeout: Seconds = 30.0) -> models.TaskInfo:
+        """Like `wait_task`, for the task that the key selects when the call starts."""
+        deadline = self._core.deadline(timeout)
+        task = self._do(_lookup.start_wait(queue, unique_key), call_timeout(deadline))
+        return task if task.finished else self._wait(task.id, deadline, False)
+
+    def watch_by_key(self, queue: str, unique_key: str) -> Stream[models.TaskInfo]:
+        """Like `watch`, for the task that the key selects when the iteration starts."""
+        return _lookup.watch(self._core, queue, unique_key)
+
+    def explain_by_key(self, queue: str, unique_key: str) -> models.Explanation:
+        """Like `explain`, for the task that `get_by_key` returns."""
+        return self._do(_lookup.explain(queue, unique_key))
+
+    def cancel_by_key(self, queue: str, unique_key: str, reason: str = "") -> bool:
+        """Like `cancel`, for the task that `get_by_key` returns."""
+        return self._do(_lookup.cancel(queue, unique_key, reason))
+
+    def delete_by_key(self, queue: str, unique_key: str, *, dry_run: bool = False) -> models.Deletion:
+        """Like `delete`, for all retained tasks with the key."""
+        return self._do(_deletion.delete_by_key(queue, unique_key, dry_run))
 
     # Workflows.
 
@@ -321,9 +349,12 @@ class Client:
         """Sends a signal to the task that holds a unique key, and returns its id."""
         return self._do(workflows.signal(name, value, request_id, queue=queue, unique_key=unique_key))
 
-    def get_workflow(self, task: str) -> WorkflowInfo:
-        """Returns the steps and unread signals of a task."""
-        return self._do(workflows.get(task))
+    def get_workflow(self, task: str, *, include_values: bool = False, step: str | None = None) -> WorkflowInfo:
+        """Returns the steps and unread signals of a task, and on request their values.
+
+        `step` selects one step, whose value is then not shortened.
+        """
+        return self._do(workflows.get(task, include_values, step))
 
     def retry_workflow(self, task: str, *, from_step: str | None = None) -> None:
         """Retries a dead workflow. It keeps its completed steps, except `from_step` and all after it."""
@@ -347,4 +378,5 @@ class Client:
             with operations.probing():
                 self._do(operation.probe, timeout)
         deadline = self._core.deadline(timeout)
-        return operation.read(self._core.calls.ask(operation.method, operation.request, deadline))
+        with operation.guard():
+            return operation.read(self._core.calls.ask(operation.method, operation.request, deadline))

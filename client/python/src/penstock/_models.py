@@ -114,6 +114,14 @@ class TaskInfo:
     parent: TaskParent | None = field(default=None, metadata={"source": "spec.parent"})
     is_workflow: bool = False
     """Whether the task is a graph, or has durable steps or signals. `Client.get_workflow` shows them."""
+    unique_key: str = field(default="", metadata={"source": "spec.unique_key.key"})
+    workflow_start_time: datetime | None = None
+    current_step: str = ""
+    """The step that a workflow is running or waiting for, or else the step that failed. Empty between steps."""
+    previous_step: str = ""
+    """Without a `current_step`: the step that ended last."""
+    dead_letter_source: str = ""
+    """The queue from which the task was dead-lettered."""
     _listed_error: TaskError | None = field(default=None, repr=False, metadata={"source": "last_error"})
 
     @property
@@ -231,6 +239,27 @@ class Explanation:
     starts_in: TimeEstimate | None
     cache: str = ""
     """For an unfinished task with the option `cache`: whether its result will be cached."""
+    task_id: str = ""
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class RelatedTasks:
+    """What a deletion did with children, at any depth, and events."""
+
+    deleted: int
+    pending: int
+    """These are still running. The broker deletes them when they end."""
+    kept: int
+    """These stay. A warning gives the reason."""
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Deletion:
+    """The outcome of a deletion or its dry run. After a lost response, it counts only what the retry found."""
+
+    deleted: int
+    related: RelatedTasks
+    warnings: list[str]
 
 
 @dataclass(frozen=True, slots=True)

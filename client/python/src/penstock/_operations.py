@@ -17,7 +17,7 @@ from penstock._options import EnqueueOptions, fill_spec
 from penstock._proto import task_pb2 as task_pb
 from penstock._proto import task_service_pb2 as pb
 from penstock._proto import workflow_service_pb2 as workflow_pb
-from penstock._streams import Stream
+from penstock._streams import Guard, Stream
 from penstock._times import Seconds, to_datetime
 from penstock._warnings import warn
 from penstock.errors import InvalidArgument, NotFound, PermissionDenied, Unimplemented
@@ -28,11 +28,18 @@ T = TypeVar("T")
 class Operation(Generic[T]):
     """One call and the value that it gives."""
 
-    __slots__ = ("method", "probe", "read", "request")
+    __slots__ = ("guard", "method", "probe", "read", "request")
 
     def __init__(
-        self, method: Method[Any], request: Any, read: Callable[[Any], T], probe: Operation[None] | None = None
+        self,
+        method: Method[Any],
+        request: Any,
+        read: Callable[[Any], T],
+        probe: Operation[None] | None = None,
+        *,
+        guard: Guard = contextlib.nullcontext,
     ) -> None:
+        self.guard = guard
         self.probe = probe  # is called first, inside `probing()`
         self.method = method
         self.request: bytes = request.SerializeToString()
@@ -58,6 +65,8 @@ class TaskFilter(TypedDict, total=False):
     tag: str
     key: str
     group: str
+    unique_key: str
+    """Tasks with this unique key, whether or not they still hold it."""
     start_create_time: Any
     """A datetime: tasks that the broker accepted at or after this time."""
     end_create_time: Any
@@ -67,7 +76,7 @@ class TaskFilter(TypedDict, total=False):
     where: str
     """A condition on payloads that are JSON: `payload.customer == 42`. docs/operations/bulk.md has the language."""
     parent: str
-    """The direct children of this task. Completed and cancelled tasks match only if their input was kept."""
+    """The direct children of this task."""
     workflows: bool
     """Only tasks with `is_workflow`."""
 
@@ -75,10 +84,19 @@ class TaskFilter(TypedDict, total=False):
 def fill_filter(message: Any, queue: str, filter: Mapping[str, Any], options: Iterable[str]) -> None:
     """`options` are the other parameters of the call, which a misspelled name may have meant."""
     check_names(filter, {*TaskFilter.__annotations__, *options}, "the call")
+    require_values(filter, ["unique_key"])
     assign(message, "queue", queue)
     for name, value in filter.items():
         if value is not None:
             assign(message, name, value)
+
+
+def require_values(filter: Mapping[str, Any], names: Iterable[str]) -> None:
+    """An empty condition would match every task."""
+    for name in names:
+        if name in filter and filter[name] in (None, ""):
+            problem = f"is {filter[name]!r}; give it a value, or omit it to match all tasks of the queue"
+            raise InvalidArgument(f"{name}: {problem}", field=name)
 
 
 def probe_for(filter: task_pb.TaskFilter) -> Operation[None] | None:
@@ -99,21 +117,20 @@ def probing() -> Iterator[None]:
 
 _ANY_TASK = "0000000000001"
 GET_WORKFLOW = Method("WorkflowService/GetWorkflow", workflow_pb.GetWorkflowResponse)
-_GET = Method("TaskService/GetTask", pb.GetTaskResponse)
+GET = Method("TaskService/GetTask", pb.GetTaskResponse)
 _LIST = Method("TaskService/ListTasks", pb.ListTasksResponse)
 _LINK = Method("TaskService/CreateResultLink", pb.CreateResultLinkResponse)
 _LOG = Method("TaskService/ListTaskLogLines", pb.ListTaskLogLinesResponse)
-_EXPLAIN = Method("TaskService/ExplainTask", pb.ExplainTaskResponse)
-_CANCEL = Method("TaskService/CancelTask", pb.CancelTaskResponse)
+EXPLAIN = Method("TaskService/ExplainTask", pb.ExplainTaskResponse)
+CANCEL = Method("TaskService/CancelTask", pb.CancelTaskResponse)
 _RETRY = Method("TaskService/RetryTask", pb.RetryTaskResponse)
 _RERUN = Method("TaskService/RerunTask", pb.RerunTaskResponse)
 _UPDATE = Method("TaskService/UpdateTask", pb.UpdateTaskResponse)
-_DELETE = Method("TaskService/DeleteTask", pb.DeleteTaskResponse)
 
 
 def get(task: str, include_payload: bool) -> Operation[models.TaskInfo]:
     request = pb.GetTaskRequest(task_id=task, include_payload=include_payload)
-    return Operation(_GET, request, lambda response: read(models.TaskInfo, response.task))
+    return Operation(GET, request, lambda response: read(models.TaskInfo, response.task))
 
 
 def list_page(
@@ -122,14 +139,13 @@ def list_page(
     request = pb.ListTasksRequest(page_token=page_token, include_last_error=True)
     assign(request, "page_size", page_size)
     fill_filter(request.filter, queue, filter, ("page_size", "page_token"))
-    return Operation(
-        _LIST,
-        request,
-        lambda response: models.Page(
-            [read(models.TaskInfo, task) for task in response.tasks], response.next_page_token
-        ),
-        probe_for(request.filter),
-    )
+
+    def read_page(response: pb.ListTasksResponse) -> models.Page[models.TaskInfo]:
+        if (key := request.filter.unique_key) and any(task.spec.unique_key.key != key for task in response.tasks):
+            raise Unimplemented("the broker does not support the filter unique_key; upgrade it")
+        return models.Page([read(models.TaskInfo, task) for task in response.tasks], response.next_page_token)
+
+    return Operation(_LIST, request, read_page, probe_for(request.filter))
 
 
 def result_link(task: str, lifetime: Seconds | None) -> Operation[models.ResultLink]:
@@ -145,12 +161,12 @@ def log(task: str, after: int) -> Operation[models.TaskLog]:
 
 
 def explain(task: str) -> Operation[models.Explanation]:
-    return Operation(_EXPLAIN, pb.ExplainTaskRequest(task_id=task), lambda response: read(models.Explanation, response))
+    return Operation(EXPLAIN, pb.ExplainTaskRequest(task_id=task), lambda response: read(models.Explanation, response))
 
 
 def cancel(task: str, reason: str) -> Operation[bool]:
     request = pb.CancelTaskRequest(task_id=task, reason=reason, request_id=uuid.uuid4().hex)
-    return Operation(_CANCEL, request, lambda response: bool(response.state == task_pb.TASK_STATE_CANCELLED))
+    return Operation(CANCEL, request, lambda response: bool(response.state == task_pb.TASK_STATE_CANCELLED))
 
 
 def retry(task: str) -> Operation[None]:
@@ -196,21 +212,17 @@ _FIELDS = dict.fromkeys(
 )
 
 
-def delete(task: str) -> Operation[None]:
-    return Operation(_DELETE, pb.DeleteTaskRequest(task_id=task), nothing)
-
-
 FinishedState = Literal["completed", "cancelled", "dead"]
 FINISHED: tuple[FinishedState, ...] = ("completed", "cancelled", "dead")
 
 
-def watch(core: Core, task: str) -> Stream[models.TaskInfo]:
+def watch(core: Core, request: pb.WatchTaskRequest, guard: Guard = contextlib.nullcontext) -> Stream[models.TaskInfo]:
     def read_task(message: bytes, after_gap: bool) -> tuple[models.TaskInfo, bool]:
         info = read(models.TaskInfo, pb.WatchTaskResponse.FromString(message).task)
+        request.CopyFrom(pb.WatchTaskRequest(task_id=info.id))  # after a reconnect, a key might select a newer task
         return info, info.finished
 
-    request = pb.WatchTaskRequest(task_id=task).SerializeToString()
-    return Stream(core.connection, "TaskService/WatchTask", request, read_task, core.fail_fast)
+    return Stream(core.connection, "TaskService/WatchTask", request, read_task, core.fail_fast, guard)
 
 
 def subscribe(core: Core, queue: str, type: str, states: Iterable[FinishedState]) -> Stream[models.Update]:
@@ -222,6 +234,4 @@ def subscribe(core: Core, queue: str, type: str, states: Iterable[FinishedState]
     request = pb.SubscribeTasksRequest(type=type)
     assign(request, "queue", queue)
     assign(request, "states", states)
-    return Stream(
-        core.connection, "TaskService/SubscribeTasks", request.SerializeToString(), read_update, core.fail_fast
-    )
+    return Stream(core.connection, "TaskService/SubscribeTasks", request, read_update, core.fail_fast)

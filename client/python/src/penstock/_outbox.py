@@ -71,7 +71,7 @@ class Outbox:
     def add(self, run: Run, outcome: Outcome, duration: float) -> None:
         if len(outcome.result) > self._limits.result:
             outcome = self._too_large(run.id, "the result", len(outcome.result), "result")
-        if self.progress:
+        if self.progress and not outcome.steps:  # a suspended task keeps its progress
             # Only a checkpoint still matters, and only if another attempt may follow.
             progress = self.progress.get(run.id)
             if progress is not None and (outcome.kind == "done" or progress[3] is None):

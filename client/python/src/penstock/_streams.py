@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, nullcontext
 from typing import Any, Generic, TypeVar
 
 import grpc
+from google.protobuf.message import Message
 
 from penstock import _backoff, _fork, _intercept
 from penstock._clock import monotonic
@@ -14,6 +16,8 @@ from penstock._connection import Connection, Way
 from penstock.errors import Cancelled, Error, InvalidArgument, Unavailable
 
 T = TypeVar("T")
+Guard = Callable[[], AbstractContextManager[None]]
+"""Surrounds a call, and may translate its error."""
 
 # A stream that lasted this many seconds resets the backoff. A message does not: a proxy may cut each stream after one.
 _STABLE = 1.0
@@ -26,15 +30,17 @@ class Stream(Generic[T]):
         self,
         connection: Connection,
         path: str,
-        request: bytes,
+        request: Message,
         read: Callable[[bytes, bool], tuple[T, bool]],
         fail_fast: bool,
+        guard: Guard = nullcontext,
     ) -> None:
         # Takes a message, and whether it is the first after the broker was away. Gives the value, and whether it is the last.
         self._read = read
+        self._guard = guard
         self._connection = connection
         self._path = path
-        self._request = request
+        self._request = request  # `read` may change it for the next connection
         self._fail_fast = fail_fast
         self._lock = threading.Lock()
         self._closed = threading.Event()
@@ -51,7 +57,8 @@ class Stream(Generic[T]):
     def __next__(self) -> T:
         self._check_fork()
         try:
-            return self._next()
+            with self._guard():
+                return self._next()
         finally:
             if self._over and _fork.in_uwsgi_master():
                 self.close()
@@ -65,7 +72,9 @@ class Stream(Generic[T]):
         first_way: Way | None = None
         while not self._over and not self._closed.is_set():
             if _intercept.current is not None:
-                value, self._over = self._read(_intercept.current.call(self._path, self._request), False)
+                value, self._over = self._read(
+                    _intercept.current.call(self._path, self._request.SerializeToString()), False
+                )
                 return value
             new = self._call is None
             try:
@@ -106,7 +115,7 @@ class Stream(Generic[T]):
                 self._way, self._opened_at = self._connection.way(), monotonic()
                 with self._way.link:
                     method = self._way.link.method("unary_stream", self._path)
-                    self._call = method(self._request, metadata=self._connection.token.metadata())
+                    self._call = method(self._request.SerializeToString(), metadata=self._connection.token.metadata())
                     self._way.link.keep_open_for(self._call)
             return self._call
 

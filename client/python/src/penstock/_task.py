@@ -11,6 +11,7 @@ from penstock import _payload
 from penstock._admin import ScheduleSettings
 from penstock._client import Client
 from penstock._defaults import default_client
+from penstock._models import TaskInfo
 from penstock._names import check_names
 from penstock._new_task import NewTask
 from penstock._options import OPTION_NAMES, POSITIONAL_HEADER, EnqueueOptions, check_name, fill_spec, override
@@ -18,7 +19,9 @@ from penstock._periodic import Declaration
 from penstock._proto import task_pb2 as task_pb
 from penstock._signature import Signature
 from penstock._task_id import AsyncTaskId, TaskId
+from penstock._times import Seconds
 from penstock._transactional.enqueue import aenqueue_in, enqueue_in
+from penstock._waits import awaited_result
 from penstock._warnings import warn
 from penstock._workflows.graph import STEP_OPTIONS, StepOptions
 from penstock.errors import InvalidArgument
@@ -164,6 +167,23 @@ class Task(Generic[P, R]):
     async def aenqueue_in(self, tx: object, /, *args: P.args, **kwargs: P.kwargs) -> str:
         """Like `enqueue_in`, for asyncio."""
         return await aenqueue_in(tx, self.with_args(*args, **kwargs))
+
+    def wait_by_key(self, unique_key: str, timeout: Seconds = 30.0) -> R:
+        """Returns the typed result of the task with this unique key; see `Client.wait_by_key`."""
+        client = self._client or default_client()
+        return self._result_of(client.wait_task_by_key(self._queue(), unique_key, timeout), timeout)
+
+    async def await_by_key(self, unique_key: str, timeout: Seconds = 30.0) -> R:
+        """Like `wait_by_key`, for asyncio."""
+        client = (self._client or default_client()).as_async()
+        return self._result_of(await client.wait_task_by_key(self._queue(), unique_key, timeout), timeout)
+
+    def _result_of(self, task: TaskInfo, timeout: Seconds) -> R:
+        if task.type != self.type:
+            problem = f"task {task.id} has the type {task.type!r}, not {self.type!r}"
+            raise InvalidArgument(f"unique_key: {problem}", field="unique_key")
+        result: R = awaited_result(task, timeout, self._signature.result)
+        return result
 
     def invalidate(self, /, *args: P.args, **kwargs: P.kwargs) -> bool:
         """Removes the cached result of this call. Returns whether there was a result or an unfinished task."""

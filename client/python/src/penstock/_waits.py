@@ -17,9 +17,10 @@ from penstock._connection import Connection
 from penstock._convert import read
 from penstock._proto import task_pb2 as task_pb
 from penstock._proto import task_service_pb2 as pb
-from penstock.errors import Error, TaskCancelled, TaskDead
+from penstock._times import Seconds
+from penstock.errors import DeadlineExceeded, Error, TaskCancelled, TaskDead
 
-_WAIT = Method("TaskService/WaitTask", pb.WaitTaskResponse)
+WAIT = Method("TaskService/WaitTask", pb.WaitTaskResponse)
 # One call lasts at most this long; then it is made again.
 _PIECE = 600.0
 # What the broker has for its answer when the time is up.
@@ -56,7 +57,7 @@ class Waits:
         try:
             while True:
                 request, until = _piece(task, deadline, until_failure)
-                answer = self._calls[index].ask(_WAIT, request, until)
+                answer = self._calls[index].ask(WAIT, request, until)
                 if _is_over(answer, deadline, until_failure):
                     return read(models.TaskInfo, answer.task)
         finally:
@@ -85,6 +86,11 @@ def _is_over(answer: pb.WaitTaskResponse, deadline: float, until_failure: bool) 
     return until_failure and any(each.outcome == task_pb.ATTEMPT_OUTCOME_FAILED for each in answer.task.attempts)
 
 
+def call_timeout(deadline: float) -> float:
+    """The time for a call that is part of a wait. Even a wait of 0 s needs a response."""
+    return max(deadline - monotonic(), 0.0) + _ANSWER
+
+
 def _piece(task: str, deadline: float, until_failure: bool) -> tuple[bytes, float]:
     """The next call of a wait, and its own deadline."""
     now = monotonic()
@@ -109,7 +115,7 @@ class Wait:
 
     def send(self) -> None:
         request, until = _piece(self._task, self._deadline, self._until_failure)
-        self._call = self._calls.start(_WAIT, request, until, self._answered)
+        self._call = self._calls.start(WAIT, request, until, self._answered)
 
     def _answered(self, answer: Any) -> None:
         self._call = None
@@ -124,6 +130,12 @@ class Wait:
         call = self._call
         if call is not None:
             call.cancel()
+
+
+def awaited_result(task: models.TaskInfo, timeout: Seconds, wanted: Any) -> Any:
+    if not task.finished:
+        raise DeadlineExceeded(f"task {task.id} ({task.type}) is still {task.state} after {timeout} s")
+    return result_of(task, wanted)
 
 
 def result_of(task: models.TaskInfo, wanted: Any) -> Any:

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Generic, Literal, TypeVar
+from typing import Any, Generic, Literal, TypeVar
 
+from penstock import _payload
 from penstock._models import TaskError, TaskState
+from penstock.errors import FailedPrecondition, PermissionDenied
 
 T = TypeVar("T", covariant=True)
 
@@ -20,6 +22,28 @@ class Signal(Generic[T]):
     value: T
     sender: str
     """The principal that sent it. Empty if the broker has no access file."""
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class ValueView:
+    """The result of a step or the value of a signal."""
+
+    extent: Literal["complete", "preview", "truncated", "not_retained", "withheld"]
+    """How much of the value `data` contains. For a preview, `get_workflow(step=...)` returns all of it."""
+    data: bytes
+    content_type: str
+    size: int
+    """The size of the whole value, or 0 if it is unknown."""
+
+    def decode(self, type: Any = Any) -> Any:
+        """Decodes the value like a result. Raises an error unless it is complete."""
+        if self.extent == "withheld":
+            raise PermissionDenied("the value requires the read-payloads permission")
+        if self.extent == "preview":
+            raise FailedPrecondition("the value is only a preview; request its step to get all of it")
+        if self.extent != "complete":
+            raise FailedPrecondition("the broker has not retained the whole value")
+        return _payload.decode(self.data, self.content_type, type, "value")
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -54,6 +78,8 @@ class StepInfo:
     """The failed attempts of a `run` step that has its own retry options."""
     handled: bool = False
     """Whether the handler has continued after the step's failure, which makes the failure final."""
+    value: ValueView | None = None
+    """With `include_values`: the result of a completed step, or its signal. None for a sleep, timeout or fan-out."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -63,11 +89,12 @@ class UnreadSignal:
     name: str
     sender: str
     send_time: datetime | None
+    value: ValueView | None = None
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class WorkflowInfo:
-    """The steps of a task, without their results."""
+    """The steps of a task."""
 
     steps: list[StepInfo]
     graph: bool

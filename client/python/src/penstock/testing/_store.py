@@ -152,6 +152,12 @@ class Store(MemorySteps):
             raise NotFound(f"this TestQueue has no task {task_id!r}")
         return self._tasks[task_id]
 
+    def find(self, queue: str, unique_key: str) -> pb.Task:
+        """The latest holder of a key is also its newest task, unless a successor is waiting for it."""
+        if (queue, unique_key) not in self._unique:
+            raise NotFound(f"this TestQueue has no task with the unique key {unique_key!r} in the queue {queue!r}")
+        return self._unique[queue, unique_key][0]
+
     def next_runnable(self, count: int = 1, type: str | None = None) -> list[pb.Task]:
         """Up to `count` tasks that can start now, most urgent first."""
         with self._lock:

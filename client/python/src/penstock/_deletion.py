@@ -1,0 +1,43 @@
+"""Deletes tasks by ID or unique key."""
+
+from __future__ import annotations
+
+import uuid
+
+from penstock._calls import Method
+from penstock._convert import read
+from penstock._lookup import by_key
+from penstock._models import Deletion
+from penstock._operations import Operation
+from penstock._proto import task_service_pb2 as pb
+from penstock._warnings import warn
+
+_DELETE = Method("TaskService/DeleteTask", pb.DeleteTaskResponse)
+_PREVIEW = Method("TaskService/PreviewDeleteTask", pb.PreviewDeleteTaskResponse)
+
+
+def delete(task: str, dry_run: bool) -> Operation[Deletion]:
+    def deleted(response: pb.DeleteTaskResponse) -> Deletion:
+        response.deleted = 1  # a retry and an older broker report 0
+        return _report(task, response)
+
+    if dry_run:
+        return Operation(_PREVIEW, pb.PreviewDeleteTaskRequest(task_id=task), _preview)
+    return Operation(_DELETE, pb.DeleteTaskRequest(task_id=task, request_id=uuid.uuid4().hex), deleted)
+
+
+def delete_by_key(queue: str, unique_key: str, dry_run: bool) -> Operation[Deletion]:
+    if dry_run:
+        return by_key(_PREVIEW, pb.PreviewDeleteTaskRequest(), queue, unique_key, _preview)
+    request = pb.DeleteTaskRequest(request_id=uuid.uuid4().hex)
+    return by_key(_DELETE, request, queue, unique_key, lambda response: _report(queue, response))
+
+
+def _preview(response: pb.PreviewDeleteTaskResponse) -> Deletion:
+    return read(Deletion, response.preview)
+
+
+def _report(subject: str, response: pb.DeleteTaskResponse) -> Deletion:
+    if response.warnings:
+        warn("incomplete-deletion", subject, "; ".join(response.warnings))
+    return read(Deletion, response)
