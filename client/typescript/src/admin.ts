@@ -20,6 +20,7 @@ import * as api from './gen/messages';
 import { checkConditions, checkOptions, isRecord, type AnyShape } from './options';
 import { Pages, type PageOptions } from './pages';
 import type { Links } from './links';
+import { detectOldBroker } from './lookup';
 import { keepUnnamed } from './nested_settings';
 import { checkScheduledTask } from './propagation/losses';
 import { checkQueueResets, checkScheduleResets, checkThrottleResets, ifReadable } from './resets';
@@ -95,16 +96,12 @@ export class Queues {
   async create(name: string, settings: QueueSettings = {}, options?: CallSettings): Promise<Queue> {
     checkOptions(settings, shapes.queueSettings);
     const { queue } = await this.#ask(api.adminServiceCreateQueue, { queue: { name, settings } }, options);
-    if (settings.events?.queue && !queue?.settings?.events) {
+    const stored = newerSettings(queue?.settings ?? {});
+    const ignored = newerSettings(settings).filter((setting) => !stored.includes(setting));
+    if (ignored.length > 0) {
       throw new PenstockError(
         'FAILED_PRECONDITION',
-        'the queue was created without events, which this broker does not support; upgrade the broker, then update the queue',
-      );
-    }
-    if (settings.deadLetterQueue && !queue?.settings?.deadLetterQueue) {
-      throw new PenstockError(
-        'FAILED_PRECONDITION',
-        'the queue was created without deadLetterQueue, which this broker does not support; upgrade the broker, then update the queue',
+        `the queue was created without ${ignored.join(', ')}, which this broker does not support; upgrade the broker, then update the queue`,
       );
     }
     return toQueue(queue!);
@@ -211,11 +208,23 @@ export class Queues {
   }
 }
 
-/** An older broker reports no `maxCrashes` or `deadLetterQueue`, and would reject them in an update. */
+/** The settings in use that an older broker ignores in CreateQueue. */
+function newerSettings({ events, deadLetterQueue, maxStoredBytes, maxRetention }: QueueSettings): string[] {
+  const values = {
+    events: events?.queue,
+    deadLetterQueue,
+    maxStoredBytes,
+    maxRetention: toMillis(maxRetention ?? 0, 'maxRetention'),
+  };
+  return Object.entries(values).flatMap(([name, value]) => (value ? [name] : []));
+}
+
+/** An older broker does not report these settings, and would reject them in an update. */
 function toQueue({ settings, ...queue }: api.Queue): Queue {
   const maxCrashes = settings?.maxCrashes || undefined;
   const deadLetterQueue = settings?.deadLetterQueue || undefined;
-  return { ...queue, settings: settings && { ...settings, maxCrashes, deadLetterQueue } };
+  const maxStoredBytes = settings?.maxStoredBytes || undefined;
+  return { ...queue, settings: settings && { ...settings, maxCrashes, deadLetterQueue, maxStoredBytes } };
 }
 
 export class Schedules {
@@ -445,6 +454,12 @@ export class Bulk {
       throw invalidField('limit', 'must be at least 1; omit it for no limit');
     await checkFilterSupport(this.#links.calls, spec.filter, this.#links.settings(options));
     const request = { spec, requestId: randomUUID() };
+    // An older broker rejects this call, but would ignore the key in StartBulkJob.
+    if (spec.filter.uniqueKey) {
+      return toJob(
+        (await this.#ask(api.bulkServiceStartSelectedBulkJob, request, options).catch(detectOldBroker)).job!,
+      );
+    }
     return toJob((await this.#ask(api.bulkServiceStartBulkJob, request, options)).job!);
   }
 

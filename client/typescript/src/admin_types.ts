@@ -1,7 +1,16 @@
 // Queues, schedules, throttles and bulk jobs as people see them. Names, defaults and limits are those of
 // `proto/penstock/v1`. Durations are milliseconds in answers.
 import type { Moment, Span } from './span';
-import type { DeadReason, RetryPolicy, TaskFilter, TaskOptions, TaskSpec, TaskState, TimeEstimate } from './task_types';
+import type {
+  DeadReason,
+  RelatedTasks,
+  RetryPolicy,
+  TaskFilter,
+  TaskOptions,
+  TaskSpec,
+  TaskState,
+  TimeEstimate,
+} from './task_types';
 
 export type { DeadReason };
 
@@ -24,6 +33,10 @@ export interface QueueSettings {
   /** How many tasks may wait; 0: no limit. */
   maxWaiting?: number | undefined;
   maxWaitingBytes?: number | undefined;
+  /** Enqueues fail above this `storedBytes`. 0: the broker's limit applies. */
+  maxStoredBytes?: number | undefined;
+  /** Caps the retention of completed and cancelled tasks and cached results. 0: the broker's limit applies. */
+  maxRetention?: Span | undefined;
   overflowPolicy?: 'reject' | 'drop_oldest' | undefined;
   /** Whether finished tasks keep their input. */
   keepInput?: boolean | undefined;
@@ -81,6 +94,13 @@ export interface QueueStats {
   /** Types with waiting tasks that no connected worker handles. */
   unhandledTypes: string[];
   waitingBytes: number;
+  /** The size of unfinished and retained tasks, including results, logs and steps. */
+  storedBytes?: number;
+  /** Whether the broker is still counting older tasks. */
+  storedBytesIncomplete?: boolean;
+  /** The available tasks that came from `deadLetterSources`. */
+  deadLettered?: number;
+  deadLettersUnhandled?: boolean;
   drainedIn?: TimeEstimate | undefined;
   /** The use of the result cache since the broker started or became the leader. */
   cache?: { hits: number; stale: number; joined: number; misses: number; invalidations: number } | undefined;
@@ -95,6 +115,8 @@ export interface Queue {
   createTime?: Date | undefined;
   stats?: QueueStats | undefined;
   pauses: QueuePause[];
+  /** The queues that have this one as their `deadLetterQueue`. */
+  deadLetterSources?: string[];
 }
 
 /** A FIFO key that a task holds. */
@@ -275,4 +297,9 @@ export interface BulkJob {
   error: string;
   /** The workflows that a retry has skipped, because their compensation has run. */
   compensatedWorkflowIds?: string[];
+  /** For a deletion that includes completed tasks: their children and events. */
+  related?: RelatedTasks | undefined;
+  /** For such a deletion: the matching tasks that stay because they are running. */
+  running?: number;
+  warnings?: string[];
 }

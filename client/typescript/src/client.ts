@@ -2,6 +2,7 @@ import { Bulk, Queues, Schedules, Throttles } from './admin';
 import { checkFixedKey, checkVariant } from './cache/policy';
 import { resolveCached, toLookup, type ResultSource } from './cache/results';
 import type { CacheKeys, CacheLookup, Fetched } from './cache/types';
+import { deleteTasks, previewDeletion } from './deletion';
 import { enqueueThrough, type EnqueueMiddleware } from './enqueue_middleware';
 import { EnqueueStreams } from './enqueue_stream';
 import { invalidField, PenstockError, shown, withField } from './errors';
@@ -11,7 +12,6 @@ import {
   encodeTaskSpec,
   taskServiceCancelTask,
   taskServiceCreateResultLink,
-  taskServiceDeleteTask,
   taskServiceEnqueue,
   taskServiceExplainTask,
   taskServiceGetCachedResult,
@@ -35,7 +35,8 @@ import { findUnaryMethod } from './generic/method';
 import type { JsonObject, JsonRequest } from './generic/types';
 import { brand } from './identity';
 import type { Links } from './links';
-import { checkOptions, isRecord, type AnyShape } from './options';
+import { callFor, selectorOf } from './lookup';
+import { checkConditions, checkOptions, isRecord, type AnyShape } from './options';
 import { inserterFor } from './outbox/drivers';
 import { toRow } from './outbox/row';
 import type { OutboxOptions, Transaction } from './outbox/types';
@@ -57,6 +58,7 @@ import { addOptions, checkIsTask, protoName, specOf, toSpec, toTask } from './ta
 import type {
   AnyTasks,
   CallSettings,
+  Deletion,
   EnqueueOptions,
   Explanation,
   Given,
@@ -68,14 +70,18 @@ import type {
   Task,
   TaskChange,
   TaskFilter,
+  TaskKey,
   TaskLog,
   TaskMap,
   TaskState,
+  TaskTarget,
 } from './task_types';
 import { performance } from './timers';
 import { traceSend } from './tracing';
+import { sharedDeadline } from './upsert';
 import { Waits } from './waits';
 import { relayWarnings, warn } from './warnings';
+import { toStatus } from './workflows/status';
 import { checkFilterSupport, unsupported } from './workflows/support';
 import type { SignalTarget, WorkflowStatus } from './workflows/types';
 import { Workflow, type WorkflowRunOptions } from './workflows/workflow';
@@ -373,7 +379,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     const settings = this.settings(options, { ...shapes.call, requestId: true });
     const { bytes: data, contentType } = encodeValue(value, undefined, 'value');
     const request = {
-      ...recipientOf(target),
+      ...selectorOf(target),
       name,
       value: { data, contentType },
       requestId: options.requestId || randomUUID(),
@@ -381,18 +387,27 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     return (await this.calls.ask(workflowServiceSignalTask, request, settings)).taskId;
   }
 
-  /** Returns the steps of a graph or durable handler, without their results. */
-  async getWorkflow(taskId: string, options?: CallSettings): Promise<WorkflowStatus> {
-    return (await this.calls.ask(workflowServiceGetWorkflow, { taskId }, this.settings(options))) as WorkflowStatus;
+  /** Returns the steps of a workflow, and on request their values. `step` selects one, and does not shorten its value. */
+  async getWorkflow(
+    target: TaskTarget,
+    options: CallSettings & { includeValues?: boolean; step?: string } = {},
+  ): Promise<WorkflowStatus> {
+    const { taskId, settings } = await this.resolveTarget(target, options, {
+      ...shapes.call,
+      includeValues: true,
+      step: true,
+    });
+    const request = { taskId, includeValues: options.includeValues, step: options.step };
+    return toStatus(request, await this.calls.ask(workflowServiceGetWorkflow, request, settings), this.codecs);
   }
 
   /** Retries a dead workflow and keeps its completed steps. `fromStep` also runs that step and all after it again. */
-  async retryWorkflow(taskId: string, options: CallSettings & { fromStep?: string } = {}): Promise<void> {
-    const settings = { ...this.settings(options, { ...shapes.call, fromStep: true }), once: true };
+  async retryWorkflow(target: TaskTarget, options: CallSettings & { fromStep?: string } = {}): Promise<void> {
+    const { taskId, settings } = await this.resolveTarget(target, options, { ...shapes.call, fromStep: true });
     const { warning } = await this.calls.ask(
       workflowServiceRetryWorkflow,
       { taskId, fromStep: options.fromStep },
-      settings,
+      { ...settings, once: true },
     );
     if (warning !== '') warn('compensated-retry', taskId, warning);
   }
@@ -400,25 +415,32 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   /** The typed result of a defined task. Rejects with `INVALID_ARGUMENT` if the task has another type. */
   result<Payload extends TaskArguments, Result>(
     definition: TaskDefinition<Payload, Result>,
-    taskId: string,
+    target: TaskTarget | { uniqueKey: string },
     options?: CallSettings,
   ): Promise<Result>;
   /**
    * Waits until a task is completed, and resolves with what its handler returned. Rejects with the code `ABORTED` if the
    * task is dead, `CANCELLED`, `NOT_FOUND`, or `DEADLINE_EXCEEDED` if it is not finished in time. Default timeout: none.
    */
-  result<Result = unknown>(taskId: string, options?: CallSettings): Promise<Result>;
+  result<Result = unknown>(target: TaskTarget, options?: CallSettings): Promise<Result>;
   async result(
-    first: string | { type: string },
-    second?: string | CallSettings,
+    first: TaskTarget | { queue: string; type: string },
+    second?: TaskTarget | { uniqueKey: string } | CallSettings,
     third?: CallSettings,
   ): Promise<unknown> {
-    const defined = typeof first === 'object' && typeof second === 'string';
-    const taskId = (defined ? second : first) as string;
-    const task = await this.finished(taskId, ((defined ? third : second) as CallSettings | undefined) ?? {});
+    const byKey = isRecord(second) && 'uniqueKey' in second;
+    const defined =
+      typeof first === 'object' && (typeof second === 'string' || byKey || (isRecord(second) && 'id' in second));
+    const definition = first as { queue: string; type: string };
+    const target = (!defined ? first : byKey ? { queue: definition.queue, ...second } : second) as TaskTarget;
+    const task = await this.finished(target, ((defined ? third : second) as CallSettings | undefined) ?? {});
+    const { taskId } = task;
     const type = task.spec?.type ?? '';
-    if (defined && type !== '' && type !== first.type) {
-      throw invalidField('taskId', `task ${taskId} has the type '${type}', not '${first.type}'`);
+    if (defined && type !== '' && type !== definition.type) {
+      throw invalidField(
+        byKey ? 'uniqueKey' : 'taskId',
+        `task ${taskId} has the type '${type}', not '${definition.type}'`,
+      );
     }
     if (task.state === 'completed') {
       checkAvailable(task);
@@ -434,28 +456,31 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   }
 
   /** Waits until a task is finished, however it ended. `DEADLINE_EXCEEDED`: not in time. Default timeout: none. */
-  async wait(taskId: string, options: CallSettings = {}): Promise<Task> {
-    return toTask(await this.finished(taskId, options), this.codecs);
+  async wait(target: TaskTarget, options: CallSettings = {}): Promise<Task> {
+    return toTask(await this.finished(target, options), this.codecs);
   }
 
-  async get(taskId: string, options: CallSettings & { includePayload?: boolean } = {}): Promise<Task> {
-    const request = { taskId, includePayload: options.includePayload ?? false };
+  async get(target: TaskTarget, options: CallSettings & { includePayload?: boolean } = {}): Promise<Task> {
+    const { includePayload } = options;
     const settings = this.settings(options, { ...shapes.call, includePayload: true });
-    const { task } = await this.calls.ask(taskServiceGetTask, request, settings);
+    const { task } = await callFor(target, (selector) =>
+      this.calls.ask(taskServiceGetTask, { ...selector, includePayload }, settings),
+    );
     return toTask(task!, this.codecs);
   }
 
   /** A link at which anybody may read the task's result without a token. Default lifetime: 24 h. */
-  async resultLink(taskId: string, options: CallSettings & { lifetime?: Span } = {}): Promise<ResultLink> {
+  async resultLink(target: TaskTarget, options: CallSettings & { lifetime?: Span } = {}): Promise<ResultLink> {
+    const { taskId, settings } = await this.resolveTarget(target, options, { ...shapes.call, lifetime: true });
     const request = { taskId, lifetime: options.lifetime };
-    const settings = this.settings(options, { ...shapes.call, lifetime: true });
     const { url, expireTime } = await this.calls.ask(taskServiceCreateResultLink, request, settings);
     return { url, expireTime: expireTime! };
   }
 
   /** The task as it is, and after every change, until it is finished. */
-  async *watch(taskId: string, options: { signal?: AbortSignal } = {}): AsyncGenerator<Task, void, undefined> {
+  async *watch(target: TaskTarget, options: { signal?: AbortSignal } = {}): AsyncGenerator<Task, void, undefined> {
     checkOptions(options, ['signal']);
+    const { taskId } = await this.resolveTarget(target, options);
     for await (const { response } of this.feeds.read(taskServiceWatchTask, { taskId }, options.signal)) {
       const task = toTask(response.task!, this.codecs);
       yield task;
@@ -480,32 +505,43 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   }
 
   /** Cancels a task: true if it is cancelled, false if it or its children still run and were asked to stop. */
-  async cancel(taskId: string, options: CallSettings & { reason?: string } = {}): Promise<boolean> {
-    const request = { taskId, reason: options.reason, requestId: randomUUID() };
+  async cancel(target: TaskTarget, options: CallSettings & { reason?: string } = {}): Promise<boolean> {
+    const request = { reason: options.reason, requestId: randomUUID() };
     const settings = this.settings(options, { ...shapes.call, reason: true });
-    return (await this.calls.ask(taskServiceCancelTask, request, settings)).state === 'cancelled';
+    return callFor(target, async (selector) => {
+      const { taskId, state, warning } = await this.calls.ask(
+        taskServiceCancelTask,
+        { ...selector, ...request },
+        settings,
+      );
+      if ('uniqueKey' in selector && warning !== '') warn('cancel-side-effect', taskId, warning);
+      return state === 'cancelled';
+    });
   }
 
   /** Runs a scheduled or retryable task now, or a dead one again. */
-  async retry(taskId: string, options?: CallSettings): Promise<void> {
-    const { warning } = await this.calls.ask(taskServiceRetryTask, { taskId }, this.settings(options));
+  async retry(target: TaskTarget, options?: CallSettings): Promise<void> {
+    const { taskId, settings } = await this.resolveTarget(target, options);
+    const { warning } = await this.calls.ask(taskServiceRetryTask, { taskId }, settings);
     if (warning !== '') warn('compensated-retry', taskId, warning);
   }
 
   /** Enqueues the input of a finished task once more, and returns the new task. */
-  async rerun(taskId: string, options?: CallSettings): Promise<EnqueuedTask> {
+  async rerun(target: TaskTarget, options?: CallSettings): Promise<EnqueuedTask> {
+    const { taskId, settings } = await this.resolveTarget(target, options);
     const request = { taskId, requestId: randomUUID() };
-    const made = await this.calls.ask(taskServiceRerunTask, request, this.settings(options));
+    const made = await this.calls.ask(taskServiceRerunTask, request, settings);
     return this.enqueued({ taskId: made.taskId, duplicate: false, replaced: false });
   }
 
   /** Changes a task that waits, and returns its new revision. */
   async update(
-    taskId: string,
+    target: TaskTarget,
     change: TaskChange,
     options?: CallSettings,
   ): Promise<{ revision: number; runTime: Date }> {
     checkOptions(change, shapes.taskChange);
+    const { taskId, settings } = await this.resolveTarget(target, options);
     const { queue, payload, clear, revision, ...rest } = change;
     const spec: TaskSpecInit = { queue };
     if (payload !== undefined) {
@@ -519,19 +555,28 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     const named = Object.keys(spec).filter((name) => spec[name as keyof TaskSpecInit] !== undefined);
     const paths = [...named, ...(clear ?? [])].map(protoName);
     const request = { taskId, spec, revision, updateMask: { paths } };
-    const response = await this.calls.ask(taskServiceUpdateTask, request, this.settings(options));
+    const response = await this.calls.ask(taskServiceUpdateTask, request, settings);
     relayWarnings(response.warnings);
     return { revision: response.revision, runTime: response.runTime! };
   }
 
-  /** Deletes a task that waits, is dead or is cancelled. */
-  async delete(taskId: string, options?: CallSettings): Promise<void> {
-    await this.calls.ask(taskServiceDeleteTask, { taskId }, this.settings(options));
+  /** Deletes a task, or all retained tasks with a unique key, and reports the outcome. A dry run only counts. */
+  delete(target: { id: string } | TaskKey, options?: CallSettings & { dryRun?: boolean }): Promise<Deletion>;
+  delete(target: TaskTarget, options: CallSettings & { dryRun: boolean }): Promise<Deletion>;
+  /** Deletes a task that is not running, with its data, children and events. */
+  delete(target: TaskTarget, options?: CallSettings): Promise<void>;
+  async delete(target: TaskTarget, options?: CallSettings & { dryRun?: boolean }): Promise<unknown> {
+    const settings = this.settings(options, { ...shapes.call, dryRun: true });
+    const send = options?.dryRun ? previewDeletion : deleteTasks;
+    const deletion = await callFor(target, (selector) => send(this.calls, selector, settings));
+    return typeof target === 'string' && options?.dryRun === undefined ? undefined : deletion;
   }
 
   /** Why a task does not run, how many are before it, and when it may start. */
-  async explain(taskId: string, options?: CallSettings): Promise<Explanation> {
-    const { state, ...rest } = await this.calls.ask(taskServiceExplainTask, { taskId }, this.settings(options));
+  async explain(target: TaskTarget, options?: CallSettings): Promise<Explanation> {
+    const { state, ...rest } = await callFor(target, (selector) =>
+      this.calls.ask(taskServiceExplainTask, selector, this.settings(options)),
+    );
     return { state: state!, ...rest };
   }
 
@@ -539,17 +584,22 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   list(filter: TaskFilter, options: PageOptions = {}): Pages<Task> {
     return new Pages(options, async ({ pageSize, pageToken }) => {
       checkOptions(filter, shapes.filter, 'filter');
+      const { uniqueKey } = filter;
+      if ('uniqueKey' in filter) checkConditions({ uniqueKey }, 'filter.');
       await checkFilterSupport(this.calls, filter, this.settings(options, shapes.page));
       const request = { filter, pageSize, pageToken, includeLastError: true };
       const page = await this.calls.ask(taskServiceListTasks, request, this.settings(options, shapes.page));
+      if (uniqueKey && page.tasks.some(({ spec }) => spec?.uniqueKey?.key !== uniqueKey)) {
+        throw new PenstockError('UNIMPLEMENTED', 'the broker does not support the filter uniqueKey; upgrade it');
+      }
       return { items: page.tasks.map((task) => toTask(task, this.codecs)), nextPageToken: page.nextPageToken };
     });
   }
 
   /** What the handlers of a task logged. */
-  async log(taskId: string, options: CallSettings & { afterPosition?: number } = {}): Promise<TaskLog> {
+  async log(target: TaskTarget, options: CallSettings & { afterPosition?: number } = {}): Promise<TaskLog> {
+    const { taskId, settings } = await this.resolveTarget(target, options, { ...shapes.call, afterPosition: true });
     const request = { taskId, afterPosition: options.afterPosition };
-    const settings = this.settings(options, { ...shapes.call, afterPosition: true });
     return this.calls.ask(taskServiceListTaskLogLines, request, settings);
   }
 
@@ -589,15 +639,29 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     return { timeout: this.timeoutOf(options), signal: options?.signal };
   }
 
+  /** For calls that need an ID. The lookup of a key counts towards the timeout in `settings`. */
+  private async resolveTarget(
+    target: TaskTarget,
+    options: CallSettings | undefined,
+    known?: AnyShape,
+  ): Promise<{ taskId: string; settings: CallOptions }> {
+    const settings = this.settings(options, known);
+    const selector = selectorOf(target);
+    if ('taskId' in selector) return { ...selector, settings };
+    const remaining = sharedDeadline(settings);
+    const { id } = await this.get(selector, settings);
+    return { taskId: id, settings: remaining() };
+  }
+
   private timeoutOf(options: CallSettings | undefined): number {
     return options?.timeout === undefined ? this.timeout : toMillis(options.timeout, 'timeout');
   }
 
   /** @internal */
-  protected async finished(taskId: string, options: CallSettings): ReturnType<Waits['wait']> {
-    const task = await this.waits.wait(taskId, waitTimeOf(options), options.signal);
+  protected async finished(target: TaskTarget, options: CallSettings): ReturnType<Waits['wait']> {
+    const task = await callFor(target, (selector) => this.waits.wait(selector, waitTimeOf(options), options.signal));
     if (isFinished(task.state)) return task;
-    throw new PenstockError('DEADLINE_EXCEEDED', `task ${taskId} is not finished yet: it is ${task.state}`);
+    throw new PenstockError('DEADLINE_EXCEEDED', `task ${task.taskId} is not finished yet: it is ${task.state}`);
   }
 
   /**
@@ -657,7 +721,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
       const source: ResultSource = {
         codec,
         result: (id, timeout) => this.result(id, waitSettings(timeout ?? this.timeout, signal)),
-        waitUntilFailure: (timeout) => this.waits.wait(taskId, timeout, signal, true),
+        waitUntilFailure: (timeout) => this.waits.wait({ taskId }, timeout, signal, true),
         fallback: () => this.calls.ask(taskServiceGetCachedResult, fallback, this.settings({ signal })),
       };
       return resolveCached(source, taskId, cache, waitTimeOf(options));
@@ -807,13 +871,6 @@ function waitSettings(millis: number, signal: AbortSignal | undefined): CallSett
 
 function isFinished(state: TaskState | undefined): boolean {
   return state === 'completed' || state === 'cancelled' || state === 'dead';
-}
-
-function recipientOf(target: SignalTarget): { taskId: string } | { queue: string; uniqueKey: string } {
-  if (typeof target === 'string') return { taskId: target };
-  if (isRecord(target) && 'id' in target) return { taskId: target.id };
-  checkOptions(target, ['queue', 'uniqueKey'], 'target');
-  return target;
 }
 
 /** An error about one of several tasks. */

@@ -242,7 +242,7 @@ export interface Task {
   result: unknown;
   /** Why its last attempt failed, if it did. */
   error: TaskError | undefined;
-  /** As it was enqueued. Of a completed or cancelled task only queue, type and priority are left, unless `inputKept`. */
+  /** As it was enqueued. Unless `inputKept`, a completed or cancelled task keeps only its priority and identifiers. */
   spec: TaskSpec;
   resultBytes: Buffer;
   resultContentType: string;
@@ -282,8 +282,40 @@ export interface Task {
   withheld: boolean;
   /** Whether the task is a graph, or has durable steps or signals. */
   isWorkflow: boolean;
+  workflowStartTime?: Date | undefined;
+  /** The step that a workflow is running or waiting for, or else the step that failed. Empty between steps. */
+  currentStep?: string;
+  /** Without a `currentStep`: the step that ended last. */
+  previousStep?: string;
+  /** The queue from which the task was dead-lettered. */
+  deadLetterSource?: string;
   /** The workflow that enqueued the task. */
   parent?: TaskParent | undefined;
+}
+
+/** Selects the task that holds a unique key, or else the newest retained task with it. */
+export interface TaskKey {
+  queue: string;
+  uniqueKey: string;
+}
+
+/** A task ID, a task, or a unique key. */
+export type TaskTarget = string | { id: string } | TaskKey;
+
+/** What a deletion did with children, at any depth, and events. */
+export interface RelatedTasks {
+  deleted: number;
+  /** These are still running. The broker deletes them when they end. */
+  pending: number;
+  /** These stay. A warning gives the reason. */
+  kept: number;
+}
+
+/** The outcome of a deletion or its dry run. After a lost response, it counts only what the retry found. */
+export interface Deletion {
+  deleted: number;
+  related: RelatedTasks;
+  warnings: string[];
 }
 
 /** Where anybody may read a result, and until when. */
@@ -300,6 +332,8 @@ export interface TaskFilter {
   tag?: string | undefined;
   key?: string | undefined;
   group?: string | undefined;
+  /** Tasks with this unique key, whether or not they still hold it. */
+  uniqueKey?: string | undefined;
   /** Created at or after. */
   startCreateTime?: Moment | undefined;
   /** Created before. */
@@ -333,6 +367,7 @@ export interface WaitReason {
 
 /** Why a task does not run, and when it may. */
 export interface Explanation {
+  taskId?: string;
   state: TaskState;
   reasons: WaitReason[];
   /** How many tasks run before it. */

@@ -1,6 +1,7 @@
 // Waits for tasks, thousands at a time. One wait is one call at the broker, made again when it was away.
 import { PenstockError } from './errors';
 import { taskServiceWaitTask, type Task } from './gen/messages';
+import type { Selector } from './lookup';
 import { Calls } from './rpc/calls';
 import { Channel, type ChannelOptions } from './rpc/channel';
 import { backoff, elapsed } from './rpc/pause';
@@ -31,7 +32,12 @@ export class Waits {
   }
 
   /** The task once it is finished, or as it is when the time is up or, with `untilFailure`, an attempt has failed. */
-  async wait(taskId: string, timeout: number, signal: AbortSignal | undefined, untilFailure = false): Promise<Task> {
+  async wait(
+    selector: Selector,
+    timeout: number,
+    signal: AbortSignal | undefined,
+    untilFailure = false,
+  ): Promise<Task> {
     const deadline = elapsed() + timeout;
     const connection = this.connection();
     const { route } = connection.channel;
@@ -43,12 +49,14 @@ export class Waits {
         try {
           const response = await connection.calls.ask(
             taskServiceWaitTask,
-            { taskId, timeout: time, untilFailure },
+            // A key is resolved immediately, so that retries stay on the same task.
+            { ...selector, timeout: 'taskId' in selector ? time : 0, untilFailure },
             { timeout: time + answerTime, signal, once: true, waits: true },
           );
           const task = response.task!;
           if (response.finished || elapsed() >= deadline) return task;
           if (untilFailure && task.attempts.some(({ outcome }) => outcome === 'failed')) return task;
+          selector = { taskId: task.taskId };
           failures = 0;
         } catch (error) {
           const away = error instanceof PenstockError && /^(UNAVAILABLE|DEADLINE_EXCEEDED)$/.test(error.code);

@@ -2,6 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { PenstockError } from '../errors';
 import * as api from '../gen/messages';
+import type { Selector } from '../lookup';
 import { checkSpec } from '../task_spec';
 import { overTheWire } from './recorded';
 
@@ -50,6 +51,14 @@ export class TaskStore {
       const cache = spec.cache && { status: 'miss' as const, key: spec.cache.key || taskId, refreshTaskId: '' };
       return { taskId, duplicate: duplicate !== undefined, replaced: false, cache };
     });
+  }
+
+  find(selector: Selector): StoredTask | undefined {
+    if ('taskId' in selector) return this.tasks.get(selector.taskId);
+    // Without successors, the holder of a key is also its newest task.
+    return [...this.tasks.values()].findLast(
+      ({ spec }) => spec.queue === selector.queue && spec.uniqueKey?.key === selector.uniqueKey,
+    );
   }
 
   /** The tasks that may start, the next one first. */

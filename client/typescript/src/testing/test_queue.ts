@@ -4,13 +4,14 @@ import { inspect, isDeepStrictEqual } from 'node:util';
 import { Client } from '../client';
 import { invalidField, PenstockError, shown } from '../errors';
 import { brand } from '../identity';
+import { selectorOf } from '../lookup';
 import { checkOptions } from '../options';
 import { decodeValue, encodeValue, type Codecs } from '../payload';
 import { defaultEndpoint } from '../rpc/endpoint';
 import { toMillis, type Span } from '../span';
 import type { TaskArguments, TaskDefinition } from '../task_definition';
 import { toTask } from '../task_spec';
-import type { AnyTasks, TaskMap } from '../task_types';
+import type { AnyTasks, TaskMap, TaskTarget } from '../task_types';
 import { Worker } from '../worker/worker';
 import { InlineRun } from './inline_run';
 import { toRecorded, type RecordedTask } from './recorded';
@@ -147,9 +148,11 @@ export class TestQueue<Types extends TaskMap<Types> = AnyTasks> {
     return decodeValue(Buffer.from(bytes), contentType, codec);
   }
 
-  #task(id: string): Promise<StoredTask> {
-    const task = this.#store.tasks.get(id);
-    return task ? Promise.resolve(task) : Promise.reject(new PenstockError('NOT_FOUND', `task ${id} not found`));
+  #task(target: TaskTarget): Promise<StoredTask> {
+    const selector = selectorOf(target);
+    const task = this.#store.find(selector);
+    const name = 'taskId' in selector ? selector.taskId : `with the unique key ${shown(selector.uniqueKey)}`;
+    return task ? Promise.resolve(task) : Promise.reject(new PenstockError('NOT_FOUND', `task ${name} not found`));
   }
 
   /** Every call of a client reaches the network through one of these. */
@@ -164,16 +167,16 @@ export class TestQueue<Types extends TaskMap<Types> = AnyTasks> {
       new Promise((resolve, reject) => add([spec], options, reject, (results) => resolve(results[0])));
     const sendToOutbox: Client['sendToOutbox'] = (spec) => sendUnary(spec);
     const invalidate: Client['invalidate'] = () => Promise.resolve(false);
-    const finished: Client['finished'] = async (id) => {
-      const task = await this.#task(id);
+    const finished: Client['finished'] = async (target) => {
+      const task = await this.#task(target);
       if (!this.#store.unfinished.has(task)) return task;
       const remedy = task.state === 'scheduled' ? 'advance() and runUntilIdle()' : 'runUntilIdle()';
       throw new PenstockError(
         'FAILED_PRECONDITION',
-        `task ${id} is ${task.state}; first call ${remedy} with a worker for the queue '${task.spec.queue}'`,
+        `task ${task.taskId} is ${task.state}; first call ${remedy} with a worker for the queue '${task.spec.queue}'`,
       );
     };
-    const get: Client['get'] = async (id) => toTask(await this.#task(id), this.#codecs);
+    const get: Client['get'] = async (target) => toTask(await this.#task(target), this.#codecs);
     const other = (): never => {
       throw notModeled('calls other than enqueue, enqueueMany, get, wait and result');
     };

@@ -89,9 +89,8 @@ export class Outbox {
   }
 
   addOutcome(outcome: Outcome, done: boolean): void {
-    // Of what was told of its progress only a checkpoint still counts, if there may be another attempt.
-    const told = this.progress.get(outcome.id);
-    if (told !== undefined && (done || told.checkpoint === undefined)) this.progress.delete(outcome.id);
+    // Another attempt needs the checkpoint, and a suspended task keeps its progress.
+    if (done) this.progress.delete(outcome.id);
     this.pending.push(outcome);
   }
 

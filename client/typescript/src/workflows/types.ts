@@ -1,5 +1,5 @@
 // The public types that graphs and durable handlers share. Fields are those of `proto/penstock/v1/workflow_service.proto`.
-import type { TaskError, TaskOptions, TaskState } from '../task_types';
+import type { TaskError, TaskOptions, TaskState, TaskTarget } from '../task_types';
 
 /** A child has one parent, so it cannot have a unique key. */
 export interface ChildOptions extends Omit<TaskOptions, 'uniqueKey'> {
@@ -13,7 +13,19 @@ export type Tolerated<Setting> = Setting extends 0 | false ? never : null;
 export type StepCondition = 'success' | 'failure' | 'always';
 
 /** A task ID, a task, or the unfinished task that holds a unique key. */
-export type SignalTarget = string | { id: string } | { queue: string; uniqueKey: string };
+export type SignalTarget = TaskTarget;
+
+/** The result of a step or the value of a signal. */
+export interface ValueView {
+  /** How much of the value `data` contains. For a preview, `getWorkflow` with `step` returns all of it. */
+  extent: 'complete' | 'preview' | 'truncated' | 'not_retained' | 'withheld';
+  data: Buffer;
+  contentType: string;
+  /** The size of the whole value, or 0 if it is unknown. */
+  size: number;
+  /** Decodes the value like a result. Throws unless it is complete. */
+  decode(): unknown;
+}
 
 export interface StepStatus {
   name: string;
@@ -45,13 +57,15 @@ export interface StepStatus {
   attempts: number;
   /** Whether the handler has continued after the step's failure, which makes the failure final. */
   handled: boolean;
+  /** With `includeValues`: the result of a completed step, or its signal. Absent for a sleep, timeout or fan-out. */
+  value?: ValueView | undefined;
 }
 
 export interface WorkflowStatus {
   steps: StepStatus[];
   /** Whether the task is a graph, as opposed to a durable handler. */
   graph: boolean;
-  unreadSignals: { name: string; sender: string; sendTime?: Date | undefined }[];
+  unreadSignals: { name: string; sender: string; sendTime?: Date | undefined; value?: ValueView | undefined }[];
   /** The state that the task will have once its children have ended, if that is already decided. */
   ending?: TaskState | undefined;
 }

@@ -81,17 +81,17 @@ export async function clientRequest(request: Request, send: Send): Promise<unkno
   const client = clients.get(r.client);
   if (client === undefined) throw new PenstockError('UNIMPLEMENTED', `the driver does not know ${r.do}`);
   const options = { timeout: r.timeout };
-  const id = String(r.taskId);
+  const id = r.uniqueKey === undefined ? String(r.taskId) : { queue: r.queue, uniqueKey: r.uniqueKey };
   switch (r.do) {
     case 'close':
       clients.delete(r.client);
       await client.close();
       return {};
     case 'signal':
-      await client.signal(r.taskId ?? { queue: r.queue, uniqueKey: r.uniqueKey }, r.name, r.json);
+      await client.signal(id, r.name, r.json);
       return {};
     case 'workflow.get':
-      return toKit(await client.getWorkflow(id));
+      return toKit(await client.getWorkflow(id, { includeValues: r.includeValues, step: r.step }));
     case 'workflow.retry':
       await client.retryWorkflow(id, { fromStep: r.fromStep });
       return {};
@@ -131,8 +131,7 @@ export async function clientRequest(request: Request, send: Send): Promise<unkno
       await client.retry(id);
       return {};
     case 'delete':
-      await client.delete(id);
-      return {};
+      return toKit(await client.delete(id, { dryRun: r.dryRun === true }));
     case 'rerun':
       return enqueued(await client.rerun(id));
     case 'update': {

@@ -14,7 +14,7 @@ const durations = new Set(
     'delay start_within run_timeout life_timeout initial_backoff max_backoff window result_retention dead_retention ' +
     'late_threshold ttl stale_while_revalidate stale_if_error age fallback_max_age spool_timeout ' +
     'cancelled_retention interval period duration timeout lease drain_grace batch_wait remaining time_left oldest_age ' +
-    'expected low high retry_after open_for max_open_for'
+    'expected low high retry_after open_for max_open_for max_retention'
   ).split(' '),
 );
 /** Their keys are texts of users. */

@@ -1,0 +1,23 @@
+// Deletes tasks by ID or unique key.
+import { randomUUID } from 'node:crypto';
+import { taskServiceDeleteTask, taskServicePreviewDeleteTask, type DeleteTaskResponse } from './gen/messages';
+import type { Selector } from './lookup';
+import type { CallOptions, Calls } from './rpc/calls';
+import type { Deletion } from './task_types';
+import { warn } from './warnings';
+
+export async function deleteTasks(calls: Calls, selector: Selector, options: CallOptions): Promise<Deletion> {
+  const response = await calls.ask(taskServiceDeleteTask, { ...selector, requestId: randomUUID() }, options);
+  if ('taskId' in selector) response.deleted = 1; // A retry and an older broker report 0.
+  const subject = 'taskId' in selector ? selector.taskId : selector.queue;
+  if (response.warnings.length > 0) warn('incomplete-deletion', subject, response.warnings.join('; '));
+  return toDeletion(response);
+}
+
+export async function previewDeletion(calls: Calls, selector: Selector, options: CallOptions): Promise<Deletion> {
+  return toDeletion((await calls.ask(taskServicePreviewDeleteTask, selector, options)).preview!);
+}
+
+function toDeletion(response: DeleteTaskResponse): Deletion {
+  return { ...response, related: response.related ?? { deleted: 0, pending: 0, kept: 0 } };
+}
