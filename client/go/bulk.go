@@ -20,7 +20,7 @@ type BulkAction string
 const (
 	BulkCancel BulkAction = "cancel" // tasks that wait or run
 	BulkRetry  BulkAction = "retry"  // scheduled and retryable ones run now, dead ones run again
-	BulkDelete BulkAction = "delete" // tasks that wait, are dead or are cancelled
+	BulkDelete BulkAction = "delete" // waiting, dead and cancelled tasks; completed ones only if the filter names that state
 	BulkRerun  BulkAction = "rerun"  // finished ones that kept their input
 	BulkMove   BulkAction = "move"   // waiting ones, to TargetQueue
 )
@@ -57,6 +57,10 @@ type BulkJob struct {
 	CompensatedWorkflowIDs []string
 	// Warnings describe side effects of the job.
 	Warnings []string
+	// Related counts the children and events of a deletion that includes completed tasks.
+	Related RelatedTasks
+	// Running counts the matching tasks that such a deletion leaves, because they are running.
+	Running int
 }
 
 // Ended says whether the job is done, stopped or failed.
@@ -85,6 +89,11 @@ func (b Bulk) Start(ctx context.Context, spec BulkSpec) (*BulkJob, error) {
 	}
 	if err := b.client.checkFilterSupport(ctx, spec.Filter); err != nil {
 		return nil, err
+	}
+	if spec.Filter.UniqueKey != "" { // an older broker rejects this call, but would ignore the key in StartBulkJob
+		selected := &pb.StartSelectedBulkJobRequest{Spec: request.Spec, RequestId: request.RequestId}
+		response, err := ask[pb.StartSelectedBulkJobResponse](ctx, b.client, "BulkService/StartSelectedBulkJob", selected)
+		return jobOf(response.GetJob(), detectOldBroker(err))
 	}
 	response, err := ask[pb.StartBulkJobResponse](ctx, b.client, "BulkService/StartBulkJob", request)
 	return jobOf(response.GetJob(), err)

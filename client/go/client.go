@@ -451,20 +451,23 @@ func (c *Client) TaskPage(ctx context.Context, filter TaskFilter, size int, toke
 	if err != nil {
 		return nil, err
 	}
+	for _, task := range response.Tasks {
+		if filter.UniqueKey != "" && task.Spec.GetUniqueKey().GetKey() != filter.UniqueKey {
+			return nil, &Error{Message: "the broker does not support the filter UniqueKey; upgrade it", code: codes.Unimplemented}
+		}
+	}
 	page := &TaskPage{}
 	shape.Read(response, page)
 	return page, nil
 }
 
-// Delete deletes a task that waits, is dead or is cancelled, with all that is kept of it.
-func (c *Client) Delete(ctx context.Context, id string) error {
-	_, err := ask[pb.DeleteTaskResponse](ctx, c, "TaskService/DeleteTask", &pb.DeleteTaskRequest{TaskId: id})
-	return err
-}
-
 // Explain says why a task does not run, what runs before it, and when it may start.
 func (c *Client) Explain(ctx context.Context, id string) (*Explanation, error) {
-	response, err := ask[pb.ExplainTaskResponse](ctx, c, "TaskService/ExplainTask", &pb.ExplainTaskRequest{TaskId: id})
+	return c.explain(ctx, &pb.ExplainTaskRequest{TaskId: id})
+}
+
+func (c *Client) explain(ctx context.Context, request *pb.ExplainTaskRequest) (*Explanation, error) {
+	response, err := ask[pb.ExplainTaskResponse](ctx, c, "TaskService/ExplainTask", request)
 	if err != nil {
 		return nil, err
 	}

@@ -65,6 +65,20 @@ func (d Definition[In, Out]) Result(ctx context.Context, client *Client, id stri
 	return Result[Out](ctx, client, id)
 }
 
+// ResultUnique is Result for the task with a unique key; see Client.WaitUnique. It fails with ErrInvalid if that task has
+// another type.
+func (d Definition[In, Out]) ResultUnique(ctx context.Context, client *Client, uniqueKey string) (Out, error) {
+	var none Out
+	task, err := client.WaitUnique(ctx, d.task.Queue, uniqueKey)
+	if err != nil {
+		return none, err
+	}
+	if task.Spec.Type != d.task.Type {
+		return none, invalid("unique_key", "task %s has the type %q, not %q", task.ID, task.Spec.Type, d.task.Type)
+	}
+	return ResultOf[Out](task)
+}
+
 // EnqueueIn enqueues a task if a database transaction commits; see Client.EnqueueIn.
 func (d Definition[In, Out]) EnqueueIn(ctx context.Context, client *Client, tx Tx, in In, options ...TaskOption) (string, error) {
 	return client.EnqueueIn(ctx, tx, d.With(in, options...))

@@ -47,8 +47,8 @@ func (c *Client) enqueueOffline(ctx context.Context, specs []*pb.TaskSpec) ([]*p
 	return results, fromStatus(err)
 }
 
-func (c *Client) waitOffline(ctx context.Context, id string) (*TaskInfo, error) {
-	response, err := ask[pb.WaitTaskResponse](ctx, c, "TaskService/WaitTask", &pb.WaitTaskRequest{TaskId: id})
+func (c *Client) waitOffline(ctx context.Context, request *pb.WaitTaskRequest) (*TaskInfo, error) {
+	response, err := ask[pb.WaitTaskResponse](ctx, c, "TaskService/WaitTask", request)
 	if err != nil {
 		return nil, err
 	}

@@ -60,6 +60,10 @@ type QueueSettings struct {
 	DeadLetterQueue *string
 	// Update replaces Events as a whole, and Upsert keeps its unset fields. A pointer to the zero value turns events off.
 	Events *EventSettings
+	// Enqueues fail if they would raise QueueStats.StoredBytes above MaxStoredBytes. 0: the broker's limit applies.
+	MaxStoredBytes *int64
+	// MaxRetention caps the retention of completed and cancelled tasks and cached results. 0: the broker's limit applies.
+	MaxRetention *time.Duration
 }
 
 // EventSettings make a queue enqueue a CloudEvent whenever one of its tasks finishes.
@@ -104,6 +108,11 @@ type QueueStats struct {
 	DrainedIn      *TimeEstimate // when all that is due will have run; nil: nobody can tell
 	Suspects       int           // tasks that are suspected of crashing workers
 	Cache          *CacheStats   // nil if the result cache is unused
+
+	StoredBytes           int64 // of unfinished and retained tasks, including results, logs and steps
+	StoredBytesIncomplete bool  // the broker is still counting older tasks
+	DeadLettered          int   // available tasks that came from Queue.DeadLetterSources
+	DeadLettersUnhandled  bool  // some of them have no worker
 }
 
 // A Queue is a named set of tasks with common settings.
@@ -118,6 +127,8 @@ type Queue struct {
 
 	Warnings        []Warning // of the last 3 days
 	IgnoredWarnings []string  // codes
+
+	DeadLetterSources []string // the queues that have this one as their DeadLetterQueue
 }
 
 // A Warning reports a use of a queue or throttle that probably has an unintended effect.
@@ -166,15 +177,26 @@ func (q Queues) Create(ctx context.Context, name string, settings QueueSettings)
 		return nil, err
 	}
 	response, err := ask[pb.CreateQueueResponse](ctx, q.client, "AdminService/CreateQueue", &pb.CreateQueueRequest{Queue: queue})
-	if err == nil && response.GetQueue().GetSettings().GetDeadLetterQueue() != queue.Settings.DeadLetterQueue {
-		const message = "the queue was created without DeadLetterQueue, which this broker does not support; upgrade the broker, then update the queue"
-		return nil, &Error{Message: message, code: codes.FailedPrecondition, kind: ErrState}
-	}
-	if err == nil && response.GetQueue().GetSettings().GetEvents().GetQueue() != queue.Settings.GetEvents().GetQueue() {
-		const message = "the queue was created without Events, which this broker does not support; upgrade the broker, then update the queue"
+	if ignored := ignoredSetting(queue.Settings, response.GetQueue().GetSettings()); err == nil && ignored != "" {
+		message := "the queue was created without " + ignored + ", which this broker does not support; upgrade the broker, then update the queue"
 		return nil, &Error{Message: message, code: codes.FailedPrecondition, kind: ErrState}
 	}
 	return queueOf(response.GetQueue(), err)
+}
+
+// ignoredSetting names a setting that an older broker has not stored, if there is one.
+func ignoredSetting(sent, stored *pb.QueueSettings) string {
+	switch {
+	case sent.GetDeadLetterQueue() != stored.GetDeadLetterQueue():
+		return "DeadLetterQueue"
+	case sent.GetEvents().GetQueue() != stored.GetEvents().GetQueue():
+		return "Events"
+	case sent.GetMaxStoredBytes() != 0 && stored.GetMaxStoredBytes() == 0:
+		return "MaxStoredBytes"
+	case sent.GetMaxRetention().AsDuration() != 0 && stored.GetMaxRetention() == nil:
+		return "MaxRetention"
+	}
+	return ""
 }
 
 // Update changes settings, for what is enqueued, fails or ends from now on.

@@ -41,7 +41,10 @@ func TestTheStructsHaveAllFieldsOfTheAPI(t *testing.T) {
 		{CacheStats{}, &pb.CacheStats{}, ""},
 		{LogLine{}, &pb.LogLine{}, ""},
 		{TaskLog{}, &pb.ListTaskLogLinesResponse{}, ""},
-		{TaskFilter{}, &pb.TaskFilter{}, ""},
+		{TaskFilter{}, &pb.TaskFilter{}, "dead_letter_source"}, // for redrives, which need a selection
+		{Deletion{}, &pb.DeleteTaskResponse{}, ""},
+		{RelatedTasks{}, &pb.RelatedTasks{}, ""},
+		{ValueView{}, &pb.ValueView{}, "queues"}, // for access checks
 		{TaskPage{}, &pb.ListTasksResponse{}, ""},
 		{TimeEstimate{}, &pb.TimeEstimate{}, ""},
 		{QueuePosition{}, &pb.QueuePosition{}, ""},
@@ -53,7 +56,7 @@ func TestTheStructsHaveAllFieldsOfTheAPI(t *testing.T) {
 		{EventSettings{}, &pb.EventSettings{}, ""},
 		{QueuePause{}, &pb.QueuePause{}, ""},
 		{QueueStats{}, &pb.QueueStats{}, ""},
-		{Queue{}, &pb.Queue{}, ""},
+		{Queue{}, &pb.Queue{}, "sqs"}, // for operators; SQS clients use GetQueueAttributes
 		{HeldKey{}, &pb.HeldKey{}, ""},
 		{ScheduleTimes{}, &pb.ScheduleTimes{}, ""},
 		{Schedule{}, &pb.Schedule{}, ""},

@@ -129,7 +129,7 @@ type Progress struct {
 }
 
 // TaskInfo is the whole story of a task. Of a completed or cancelled one the broker forgets payload and options, unless
-// InputKept says otherwise.
+// InputKept says otherwise. The unique key, FIFO key, group, tags and parent are always kept.
 type TaskInfo struct {
 	ID                string `api:"task_id"`
 	State             State
@@ -160,6 +160,11 @@ type TaskInfo struct {
 	Crashes           int          // lost runs that count towards QueueSettings.MaxCrashes
 	IsWorkflow        bool         // it is a graph, or has steps or signals; see Client.GetWorkflow
 	ListedError       *TaskFailure `api:"last_error"` // replaces Attempts in lists; LastError reads both
+
+	WorkflowStartTime time.Time
+	CurrentStep       string // that a workflow is running or waiting for, or else the one that failed; empty between steps
+	PreviousStep      string // without a CurrentStep: the step that ended last
+	DeadLetterSource  string // the queue from which the task was dead-lettered
 }
 
 // LastError is why the last attempt that failed did so; nil: none has.
@@ -248,11 +253,13 @@ type TaskFilter struct {
 	Parent          string    // the id of the workflow that enqueued them
 	Workflows       bool      // only tasks with TaskInfo.IsWorkflow
 
-	// Text selects tasks that contain it in their ID, type, tags, key, group or last error, ignoring ASCII case.
+	// Text selects tasks that contain it in their ID, type, tags, keys, group or last error, ignoring ASCII case.
 	// Bulk.Start accepts it only for a dry run.
 	Text string
 	// SearchPayloads also searches payloads for Text, which requires the read-payloads permission.
 	SearchPayloads bool
+	// UniqueKey selects the tasks with this unique key, whether or not they still hold it.
+	UniqueKey string
 }
 
 // A TaskPage is a part of a list.
@@ -291,6 +298,7 @@ type Explanation struct {
 	Position *QueuePosition // while it waits
 	StartsIn *TimeEstimate  // nil: nobody can tell
 	Cache    string         // says whether the result of an unfinished task with the option Cache will be cached
+	TaskID   string
 }
 
 // A FinishedTask is what Client.Subscribe tells of a task that has finished.

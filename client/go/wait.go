@@ -93,8 +93,13 @@ func isFailed(attempt *pb.Attempt) bool {
 
 // wait with untilFailure also returns an unfinished task that has a failed attempt.
 func (c *Client) wait(ctx context.Context, id string, untilFailure bool) (*TaskInfo, error) {
+	return c.waitFor(ctx, &pb.WaitTaskRequest{TaskId: id, Timeout: durationpb.New(waitPiece), UntilFailure: untilFailure})
+}
+
+// waitFor continues by ID after the first response, so that retries stay on the same task.
+func (c *Client) waitFor(ctx context.Context, request *pb.WaitTaskRequest) (*TaskInfo, error) {
 	if c.backend != nil {
-		return c.waitOffline(ctx, id)
+		return c.waitOffline(ctx, request)
 	}
 	connection, err := c.waits.take()
 	if err != nil {
@@ -107,20 +112,20 @@ func (c *Client) wait(ctx context.Context, id string, untilFailure bool) (*TaskI
 	var search rpc.Search
 	route := connection.channel.Route
 	for failures := 0; ; {
-		request := &pb.WaitTaskRequest{TaskId: id, Timeout: durationpb.New(waitPiece), UntilFailure: untilFailure}
 		response := &pb.WaitTaskResponse{}
 		piece, cancel := context.WithTimeout(ctx, waitPiece+2*time.Second)
 		turn, err := connection.channel.Invoke(piece, "TaskService/WaitTask", request, response)
 		cancel()
-		if err == nil && (response.Finished || untilFailure && slices.ContainsFunc(response.Task.GetAttempts(), isFailed)) {
+		if err == nil && (response.Finished || request.UntilFailure && slices.ContainsFunc(response.Task.GetAttempts(), isFailed)) {
 			return taskInfo(response.Task), nil
 		}
 		if err == nil {
+			request = &pb.WaitTaskRequest{TaskId: response.Task.GetTaskId(), Timeout: durationpb.New(waitPiece), UntilFailure: request.UntilFailure}
 			failures, search = 0, rpc.Search{}
 			continue
 		}
 		if ctx.Err() != nil {
-			text := fmt.Sprintf("timed out waiting for task %s", id)
+			text := fmt.Sprintf("timed out waiting for task %s", orDefault(request.TaskId, "by unique key"))
 			if last != nil {
 				text += ": " + status.Convert(rpc.Explain(c.options, last, nil)).Message()
 			}

@@ -61,6 +61,9 @@ type StepInfo struct {
 	DependsOn    []string
 	When         When
 	AllowFailure bool
+
+	// GetWorkflowWithValues sets Value for a completed step, except a sleep, timeout or fan-out.
+	Value *ValueView
 }
 
 // An UnreadSignal is a signal that no step has received.
@@ -68,6 +71,7 @@ type UnreadSignal struct {
 	Name     string
 	Sender   string
 	SendTime time.Time
+	Value    *ValueView // set by GetWorkflowWithValues
 }
 
 // Signal sends a signal to a task, which buffers it until a step waits for it. The value is encoded like a payload.
@@ -94,7 +98,11 @@ func (c *Client) signal(ctx context.Context, request *pb.SignalTaskRequest, valu
 
 // GetWorkflow returns the steps of a task, without their results.
 func (c *Client) GetWorkflow(ctx context.Context, id string) (*WorkflowInfo, error) {
-	response, err := ask[pb.GetWorkflowResponse](ctx, c, "WorkflowService/GetWorkflow", &pb.GetWorkflowRequest{TaskId: id})
+	return c.getWorkflow(ctx, &pb.GetWorkflowRequest{TaskId: id})
+}
+
+func (c *Client) getWorkflow(ctx context.Context, request *pb.GetWorkflowRequest) (*WorkflowInfo, error) {
+	response, err := ask[pb.GetWorkflowResponse](ctx, c, "WorkflowService/GetWorkflow", request)
 	if err != nil {
 		return nil, err
 	}

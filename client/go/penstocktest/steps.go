@@ -61,14 +61,7 @@ func (s *store) callWorkflow(method string, request, response proto.Message) err
 	case *pb.ReadStepsRequest:
 		proto.Merge(response, &pb.ReadStepsResponse{Steps: t.workerSteps(0), History: t.history(), SuspendedSequence: t.suspended})
 	case *pb.GetWorkflowRequest:
-		info := &pb.GetWorkflowResponse{Ending: t.ending}
-		for _, one := range t.steps {
-			info.Steps = append(info.Steps, one.Step)
-		}
-		for _, signal := range t.signals {
-			info.UnreadSignals = append(info.UnreadSignals, &pb.GetWorkflowResponse_UnreadSignal{Name: signal.Name})
-		}
-		proto.Merge(response, info)
+		return t.show(request, response)
 	case *pb.ApplyStepRequest:
 		for _, name := range request.Handled {
 			t.step(name).Handled = true
@@ -110,6 +103,9 @@ func (s *store) target(method string, request proto.Message) (*task, error) {
 			err = status.Errorf(codes.NotFound, "no task in queue %s holds the unique key %q", signal.Queue, signal.UniqueKey)
 		}
 		return holder, err
+	}
+	if keyed, ok := request.(keyRequest); ok && keyed.GetUniqueKey() != "" {
+		return s.newestWithKey(keyed.GetQueue(), keyed.GetUniqueKey())
 	}
 	named, ok := request.(interface{ GetTaskId() string })
 	if !ok {

@@ -139,6 +139,22 @@ func holderOfKey(tasks []*task, spec *pb.TaskSpec) (*task, error) {
 	return nil, nil
 }
 
+// A keyRequest may select its task by unique key.
+type keyRequest interface {
+	GetQueue() string
+	GetUniqueKey() string
+}
+
+// newestWithKey also finds the holder of the key, because the store has no successors.
+func (s *store) newestWithKey(queue, key string) (*task, error) {
+	for _, task := range slices.Backward(s.tasks) {
+		if task.Spec.Queue == queue && task.Spec.UniqueKey.GetKey() == key {
+			return task, nil
+		}
+	}
+	return nil, status.Errorf(codes.NotFound, "no task in queue %s has the unique key %q", queue, key)
+}
+
 func (s *store) Call(method string, request, response proto.Message) error {
 	if strings.HasPrefix(method, "WorkflowService/") {
 		err := s.callWorkflow(method, request, response)
@@ -151,16 +167,14 @@ func (s *store) Call(method string, request, response proto.Message) error {
 		proto.Merge(response, &pb.InvalidateCacheResponse{Found: s.invalidateCache(request)})
 		return nil
 	}
-	ofTask, ok := request.(interface{ GetTaskId() string })
-	if !ok || !slices.Contains([]string{"TaskService/GetTask", "TaskService/WaitTask", "TaskService/ListTaskLogLines"}, method) {
+	if !slices.Contains([]string{"TaskService/GetTask", "TaskService/WaitTask", "TaskService/ListTaskLogLines"}, method) {
 		return bridge.Unsupported(method)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	id := ofTask.GetTaskId()
-	found := s.byID[id]
-	if found == nil {
-		return status.Errorf(codes.NotFound, "task %s not found", id)
+	found, err := s.target(method, request)
+	if err != nil {
+		return err
 	}
 	shown := proto.Clone(found.Task).(*pb.Task)
 	if found.due > s.advanced {
@@ -174,7 +188,7 @@ func (s *store) Call(method string, request, response proto.Message) error {
 		proto.Merge(response, &pb.GetTaskResponse{Task: shown})
 	case *pb.WaitTaskRequest:
 		if !found.finished() {
-			return status.Errorf(codes.FailedPrecondition, "task %s has not finished; call Queue.RunUntilIdle, after Queue.Advance if the task is delayed", id)
+			return status.Errorf(codes.FailedPrecondition, "task %s has not finished; call Queue.RunUntilIdle, after Queue.Advance if the task is delayed", found.TaskId)
 		}
 		proto.Merge(response, &pb.WaitTaskResponse{Task: shown, Finished: true})
 	case *pb.ListTaskLogLinesRequest:

@@ -52,15 +52,25 @@ var calls = map[string]call{
 		return c.Call(ctx, text(r, "method"), r["request"])
 	},
 	"wait": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
+		if r["unique_key"] != nil {
+			return task(c.WaitUnique(ctx, text(r, "queue"), text(r, "unique_key")))
+		}
 		return task(c.Wait(ctx, text(r, "task_id")))
 	},
 	"get": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
+		if r["unique_key"] != nil {
+			return task(c.GetUnique(ctx, text(r, "queue"), text(r, "unique_key")))
+		}
 		if get(r, "include_payload", false) {
 			return task(c.GetWithPayload(ctx, text(r, "task_id")))
 		}
 		return task(c.Get(ctx, text(r, "task_id")))
 	},
 	"cancel": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
+		if r["unique_key"] != nil {
+			cancelled, err := c.CancelUnique(ctx, text(r, "queue"), text(r, "unique_key"), text(r, "reason"))
+			return object{"cancelled": cancelled}, err
+		}
 		cancelled, err := c.Cancel(ctx, text(r, "task_id"), text(r, "reason"))
 		return object{"cancelled": cancelled}, err
 	},
@@ -68,7 +78,14 @@ var calls = map[string]call{
 		return nothing(c.Retry(ctx, text(r, "task_id")))
 	},
 	"delete": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
-		return nothing(c.Delete(ctx, text(r, "task_id")))
+		byID, byKey := c.DeleteTask, c.DeleteUnique
+		if get(r, "dry_run", false) {
+			byID, byKey = c.PreviewDelete, c.PreviewDeleteUnique
+		}
+		if r["unique_key"] != nil {
+			return shown(byKey(ctx, text(r, "queue"), text(r, "unique_key")))
+		}
+		return shown(byID(ctx, text(r, "task_id")))
 	},
 	"rerun": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
 		id, err := c.Rerun(ctx, text(r, "task_id"))
@@ -83,6 +100,9 @@ var calls = map[string]call{
 		return object{"revision": revision}, err
 	},
 	"explain": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
+		if r["unique_key"] != nil {
+			return shown(c.ExplainUnique(ctx, text(r, "queue"), text(r, "unique_key")))
+		}
 		return shown(c.Explain(ctx, text(r, "task_id")))
 	},
 	"list": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
@@ -127,6 +147,9 @@ var calls = map[string]call{
 		return nothing(err)
 	},
 	"workflow.get": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
+		if get(r, "include_values", false) {
+			return shown(c.GetWorkflowWithValues(ctx, text(r, "task_id"), text(r, "step")))
+		}
 		return shown(c.GetWorkflow(ctx, text(r, "task_id")))
 	},
 	"workflow.retry": func(ctx context.Context, c *penstock.Client, r object) (any, error) {

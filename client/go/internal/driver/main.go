@@ -262,7 +262,11 @@ func (d *driver) watch(request object) {
 	go func() {
 		defer close(begun.ended)
 		if request["do"] == "watch" {
-			for task, err := range client.Watch(ctx, request["task_id"].(string)) {
+			changes := client.Watch(ctx, text(request, "task_id"))
+			if request["unique_key"] != nil {
+				changes = client.WatchUnique(ctx, text(request, "queue"), text(request, "unique_key"))
+			}
+			for task, err := range changes {
 				event := object{"event": "watched"}
 				if err == nil {
 					event["task"] = showTask(task)

@@ -349,3 +349,14 @@ func TestTextsAreCutWhereALetterEnds(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestASuspensionKeepsThePendingProgress(t *testing.T) {
+	s := play(t, Options{Concurrency: 1, Types: map[string]TypeOptions{"t": {}}})
+	s.frame()
+	s.deliver("t", "a")
+	s.core.OnProgress(s.runs["a"], 50, "half")
+	s.finish("a", &pb.TaskOutcome{Outcome: &pb.TaskOutcome_Snoozed_{Snoozed: &pb.TaskOutcome_Snoozed{Steps: []string{"nap"}}}})
+	if reports := s.core.Frame(s.now).ProgressReports; len(reports) != 1 || reports[0].Text != "half" {
+		t.Errorf("got %v", reports)
+	}
+}

@@ -139,7 +139,8 @@ func (c *Core) report(run *Run, message *pb.TaskOutcome, now time.Duration) {
 		delete(c.progress, id)
 	} else {
 		o.checkpoint = run.report.GetCheckpoint()
-		if told := c.progress[id]; told != nil && told.Checkpoint == nil {
+		suspended := len(message.GetSnoozed().GetSteps()) > 0 // the task then keeps its progress
+		if told := c.progress[id]; told != nil && told.Checkpoint == nil && !suspended {
 			delete(c.progress, id)
 		}
 	}

@@ -25,6 +25,7 @@ func define(code Code) Code {
 var (
 	AbandonedWait       = define("abandoned-wait")
 	BusyBranch          = define("busy-branch")
+	CancelSideEffect    = define("cancel-side-effect")
 	ChangedInstallation = define("changed-installation")
 	CleanupAtSuspension = define("cleanup-at-suspension")
 	CompensatedRetry    = define("compensated-retry")
@@ -33,6 +34,7 @@ var (
 	FixedCacheKey       = define("fixed-cache-key")
 	IgnoredSuspension   = define("ignored-suspension")
 	ImplausibleDuration = define("implausible-duration")
+	IncompleteDeletion  = define("incomplete-deletion")
 	InexactError        = define("inexact-error")
 	InterruptedStep     = define("interrupted-step")
 	NativeTimer         = define("native-timer")

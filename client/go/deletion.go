@@ -1,0 +1,78 @@
+package penstock
+
+import (
+	"context"
+	"crypto/rand"
+	"strings"
+
+	"penstock.internal/penstock/internal/pb"
+	"penstock.internal/penstock/internal/shape"
+	"penstock.internal/penstock/internal/warning"
+)
+
+// A Deletion is the outcome of a deletion or its dry run. After a lost response, it counts only what the retry found.
+type Deletion struct {
+	Deleted  int
+	Related  RelatedTasks
+	Warnings []string
+}
+
+// RelatedTasks is what a deletion did with children, at any depth, and events.
+type RelatedTasks struct {
+	Deleted int
+	Pending int // still running; the broker deletes them when they end
+	Kept    int // a warning gives the reason
+}
+
+// Delete deletes a task with its data, children and events. It fails with ErrState if the task is running.
+func (c *Client) Delete(ctx context.Context, id string) error {
+	_, err := c.DeleteTask(ctx, id)
+	return err
+}
+
+// DeleteTask is Delete, and reports the outcome.
+func (c *Client) DeleteTask(ctx context.Context, id string) (*Deletion, error) {
+	deletion, err := c.delete(ctx, &pb.DeleteTaskRequest{TaskId: id})
+	if err == nil {
+		deletion.Deleted = 1 // a retry and an older broker report 0
+	}
+	return deletion, err
+}
+
+// DeleteUnique is DeleteTask for all retained tasks with a unique key.
+func (c *Client) DeleteUnique(ctx context.Context, queue, uniqueKey string) (*Deletion, error) {
+	return byKey(ctx, c.delete, &pb.DeleteTaskRequest{Queue: queue, UniqueKey: uniqueKey})
+}
+
+// PreviewDelete is a dry run of DeleteTask.
+func (c *Client) PreviewDelete(ctx context.Context, id string) (*Deletion, error) {
+	return c.previewDelete(ctx, &pb.PreviewDeleteTaskRequest{TaskId: id})
+}
+
+// PreviewDeleteUnique is a dry run of DeleteUnique.
+func (c *Client) PreviewDeleteUnique(ctx context.Context, queue, uniqueKey string) (*Deletion, error) {
+	return byKey(ctx, c.previewDelete, &pb.PreviewDeleteTaskRequest{Queue: queue, UniqueKey: uniqueKey})
+}
+
+func (c *Client) delete(ctx context.Context, request *pb.DeleteTaskRequest) (*Deletion, error) {
+	request.RequestId = rand.Text()
+	response, err := ask[pb.DeleteTaskResponse](ctx, c, "TaskService/DeleteTask", request)
+	if len(response.GetWarnings()) > 0 {
+		c.warnings.Raise(warning.IncompleteDeletion, orDefault(request.TaskId, request.Queue), strings.Join(response.Warnings, "; "))
+	}
+	return deletionOf(response, err)
+}
+
+func (c *Client) previewDelete(ctx context.Context, request *pb.PreviewDeleteTaskRequest) (*Deletion, error) {
+	response, err := ask[pb.PreviewDeleteTaskResponse](ctx, c, "TaskService/PreviewDeleteTask", request)
+	return deletionOf(response.GetPreview(), err)
+}
+
+func deletionOf(response *pb.DeleteTaskResponse, err error) (*Deletion, error) {
+	if err != nil {
+		return nil, err
+	}
+	deletion := &Deletion{}
+	shape.Read(response, deletion)
+	return deletion, nil
+}
