@@ -87,6 +87,9 @@ func (b Bulk) Start(ctx context.Context, spec BulkSpec) (*BulkJob, error) {
 	if err := shape.Write(spec, request.Spec); err != nil {
 		return nil, invalid("spec", "%v", err)
 	}
+	if err := checkErasure(spec); err != nil {
+		return nil, err
+	}
 	if err := b.client.checkFilterSupport(ctx, spec.Filter); err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package penstock
 import (
 	"context"
 	"crypto/rand"
+	"slices"
 	"strings"
 
 	"penstock.internal/penstock/internal/pb"
@@ -75,4 +76,17 @@ func deletionOf(response *pb.DeleteTaskResponse, err error) (*Deletion, error) {
 	deletion := &Deletion{}
 	shape.Read(response, deletion)
 	return deletion, nil
+}
+
+// checkErasure keeps an accidentally empty customer ID, which looks like an omitted one, from erasing a whole queue.
+func checkErasure(spec BulkSpec) error {
+	f := spec.Filter
+	if spec.Action != BulkDelete || !slices.Contains(f.States, Completed) {
+		return nil
+	}
+	if f.Tag+f.Group+f.Key+f.UniqueKey+f.Parent+f.Where+f.Text != "" || !f.EndCreateTime.IsZero() {
+		return nil
+	}
+	return invalid("spec.filter", "deleting completed tasks needs a tag, group, key, parent or payload condition; "+
+		"to select by age or type alone, set EndCreateTime")
 }
