@@ -11,8 +11,8 @@ import { troublesOf } from '../src/rules/troubles';
 import { parseAnsi, stripAnsi } from '../src/text/ansi';
 import { command, quote } from '../src/text/command';
 import { indentJson, textOf } from '../src/text/content';
-import { exactSpan, rate, rateFormatFor, relative, size, span, throttleRate } from '../src/text/format';
-import { parseCount, parseRate, parseSpan, parseTime } from '../src/text/parse';
+import { exactSize, exactSpan, rate, rateFormatFor, relative, size, span, throttleRate } from '../src/text/format';
+import { parseCount, parseRate, parseSize, parseSpan, parseTime } from '../src/text/parse';
 
 test('a quoted word reaches the program as it is', () => {
   const words = [
@@ -87,6 +87,20 @@ test('values are read as penstock reads them, and wrong ones are refused', () =>
   for (const text of ['5', '0/s', '5/0s', '5/x']) assert.throws(() => parseRate(text), /Invalid rate/);
   for (const text of ['2026-02-30', '2026-13-01 00:00Z', '999999999999d'])
     assert.throws(() => parseTime(text, 0, true), /Invalid time/);
+});
+
+test('sizes are parsed and edited without rounding', () => {
+  assert.deepEqual(['0', '4,096', '10 bytes', '1.5k', '2 GiB', '500MB'].map(parseSize), [
+    0,
+    4096,
+    10,
+    1536,
+    2 ** 31,
+    5e8,
+  ]);
+  for (const text of ['', '-1', '0.5', '1,5GB', '1 GiBs', '99999TiB'])
+    assert.throws(() => parseSize(text), /Invalid size/);
+  assert.deepEqual([0, 1025, 2 ** 31, 5e8].map(exactSize), ['0', '1025', '2GiB', '500MB']);
 });
 
 test('indented JSON keeps its numbers, texts and order', () => {

@@ -42,6 +42,13 @@ export interface Run {
   report: (progress: string) => void;
 }
 
+export interface DryRun {
+  total: number;
+  batches?: Batch[];
+  /** Side effects and exceptions to show before the confirmation. */
+  notes?: string[];
+}
+
 export interface Action {
   /** Whether the reader may do it, and it makes sense now. Otherwise its button is hidden. */
   offered: boolean;
@@ -55,7 +62,9 @@ export interface Action {
   typed?: string;
   fields?: Field[];
   /** Counts the affected tasks, before which the action cannot be confirmed. Bulk actions return the tasks. */
-  count?: (signal: AbortSignal, report: (soFar: number) => void) => Promise<number | Batch[]>;
+  count?: (signal: AbortSignal, report: (soFar: number) => void) => Promise<number | DryRun>;
+  /** A button that switches the dialog to a variant of the action. */
+  variant?: { label: string; action: Action };
   /** The action is disabled if the count is 0. */
   needsTasks?: boolean;
   /** Describes the effect of the values while the user types. */

@@ -1,19 +1,31 @@
 // Actions on many tasks: those that the user selected, or those that match a filter when the dialog counts them.
-import { countBatch, isRunning, sizeOf, startBatch, waitForJob, warningsOf, type Batch } from '../api/bulk_jobs';
+import { dryRun, isRunning, sizeOf, startBatch, waitForJob, warningsOf, type Batch } from '../api/bulk_jobs';
 import { call } from '../api/connect';
-import { isUnfinished, num, stateOf, toTaskState, type State } from '../api/values';
+import { isUnfinished, isWaiting, num, stateOf, toTaskState, type State } from '../api/values';
 import type { BulkAction, BulkJob, Queue, Task, TaskFilter } from '../gen/api';
 import { searchOptions, toParams } from '../rules/filter';
 import type { Right } from '../rules/rights';
 import { href } from '../state/route';
 import { may, mayChange } from '../state/session';
+import { status } from '../state/status';
 import { command } from '../text/command';
+import { deniedNotes, relatedNotes, relatedOutcome } from '../text/deletion';
 import { count, some } from '../text/format';
 import { ifGiven, parseCount, parseRate } from '../text/parse';
 import type { Action, Outcome, Run, Values } from './action';
 
-export const bulkVerbs = ['retry', 'rerun', 'cancel', 'delete'] as const;
-export type BulkVerb = (typeof bulkVerbs)[number];
+export type BulkVerb = 'retry' | 'move' | 'rerun' | 'cancel' | 'delete';
+
+/** Dead-lettered tasks are retried by moving them back to their source queues. */
+export const bulkVerbs = (deadLettered: boolean): BulkVerb[] => [
+  deadLettered ? 'move' : 'retry',
+  'rerun',
+  'cancel',
+  'delete',
+];
+
+export const awaitsRedrive = ({ state, deadLetterSource }: Task): boolean =>
+  !!deadLetterSource && isWaiting(stateOf(state));
 
 const kinds: Record<
   BulkVerb,
@@ -25,6 +37,13 @@ const kinds: Record<
     states: ['scheduled', 'retryable', 'dead'],
     rights: ['operate'],
     text: 'The tasks become available immediately. Dead tasks get a new set of attempts.',
+  },
+  move: {
+    action: 'BULK_ACTION_MOVE',
+    participle: 'redriven',
+    states: ['scheduled', 'available', 'retryable'],
+    rights: ['operate', 'read-payloads'],
+    text: 'Each task returns to the queue in which it failed, with a new ID and a new set of attempts.',
   },
   rerun: {
     action: 'BULK_ACTION_RERUN',
@@ -43,16 +62,30 @@ const kinds: Record<
   delete: {
     action: 'BULK_ACTION_DELETE',
     participle: 'deleted',
-    states: ['scheduled', 'available', 'blocked', 'retryable', 'cancelled', 'dead'],
+    states: ['scheduled', 'available', 'blocked', 'retryable', 'completed', 'cancelled', 'dead'],
     rights: ['administer'],
     text: 'The tasks are permanently deleted, including their payloads, attempts and logs. The children of deleted workflows are cancelled.',
   },
 };
 
+export const deletableStates = kinds.delete.states.map(toTaskState);
+
+/** A deletion that includes completed tasks also deletes children and events. */
+const cascades = (verb: BulkVerb, states: State[]) => verb === 'delete' && states.includes('completed');
+
+const cascadeText =
+  'The tasks are permanently deleted, including their payloads, results, logs, steps and cache entries. So are their children and events, in any queue.';
+
 // Each queue needs its own dry run, and the broker retains a limited number of finished jobs.
 const maxQueuesCounted = 50;
 
 const permitted = (verb: BulkVerb, queue = '') => kinds[verb].rights.every((right) => mayChange(right, queue));
+
+function mayRedrive(queue: string, source: string | undefined): boolean {
+  if (source !== '*') return !!source && mayChange('enqueue', source);
+  const { deadLetterSources = [] } = status.value.data?.queues.find(({ name }) => name === queue) ?? {};
+  return deadLetterSources.every((name) => mayChange('enqueue', name));
+}
 
 export const bulkCommand = (verb: BulkVerb, batches: Omit<Batch, 'size'>[], values: Values = {}): string =>
   batches
@@ -76,6 +109,7 @@ async function runBatches(verb: BulkVerb, { batches, values, requestId, report }
   const spec = { action, rate: rate && rate.tasks / rate.period, reason: values.reason };
   const expected = Math.min(sizeOf(batches), limit ?? Infinity);
   let done = 0;
+  let related = 0;
   const warnings: string[] = [];
   for (const [at, batch] of batches.entries()) {
     // The limit also tells the bulk jobs page how many tasks remain.
@@ -89,12 +123,16 @@ async function runBatches(verb: BulkVerb, { batches, values, requestId, report }
       report(`${count(done + num(changed))} of ${count(expected)} ${participle}`);
     const ended = await waitForJob(job, progress);
     done += num(ended.changed);
+    related += num(ended.related?.deleted);
     warnings.push(...warningsOf(ended));
   }
   if (rate) return { text: 'Bulk job started.', link: { href: href('bulk'), text: 'View progress' } };
   const skipped =
     done < expected ? ` Skipped ${some(expected - done, 'task')} that could no longer be ${participle}.` : '';
-  return { text: `${some(done, 'task')} ${participle}.${skipped}`, warning: warnings.join('; ') };
+  return {
+    text: `${some(done, 'task')} ${participle}.${relatedOutcome(related)}${skipped}`,
+    warning: warnings.join('; '),
+  };
 }
 
 /** The page starts each queue's job when the previous one has ended, so closing it would skip the remaining queues. */
@@ -112,7 +150,8 @@ async function runAcrossQueues(verb: BulkVerb, run: Run): Promise<Outcome> {
 
 /** `queue` is absent if the tasks can be in several queues. */
 function baseAction(verb: BulkVerb, states: State[], queue: string | undefined): Omit<Action, 'offered'> {
-  const label = verb === 'retry' && states.join() === 'dead' ? 'Redrive' : verb.charAt(0).toUpperCase() + verb.slice(1);
+  const redrives = verb === 'move' || (verb === 'retry' && states.join() === 'dead');
+  const label = redrives ? 'Redrive' : verb.charAt(0).toUpperCase() + verb.slice(1);
   const pacing = [
     { name: 'limit', label: 'Limit', hint: 'No limit' },
     { name: 'rate', label: 'Rate', hint: 'e.g. 100/s' },
@@ -120,9 +159,9 @@ function baseAction(verb: BulkVerb, states: State[], queue: string | undefined):
   return {
     verb: label,
     title: `${label} tasks${queue ? ` in ${queue}` : ''}`,
-    text: kinds[verb].text,
+    text: cascades(verb, states) ? cascadeText : kinds[verb].text,
     danger: verb === 'cancel' || verb === 'delete',
-    typed: verb === 'retry' ? undefined : (queue ?? verb),
+    typed: verb === 'retry' || verb === 'move' ? undefined : (queue ?? verb),
     fields: [
       ...(queue ? pacing : []),
       ...(verb === 'cancel' ? [{ name: 'reason', label: 'Reason', hint: 'Optional' }] : []),
@@ -145,17 +184,29 @@ export function matchingAction(
   queues: Queue[] = [],
 ): Action & Required<Pick<Action, 'count'>> {
   const named = filter.states?.map(stateOf) ?? [];
-  const states = kinds[verb].states.filter((state) => named.length === 0 || named.includes(state));
-  const canMatch = ({ stats = {} }: Queue) =>
-    states.some((state) => stats[state === 'completed' || state === 'cancelled' ? (`${state}Total` as const) : state]);
-  const names = (filter.queue ? [filter.queue] : queues.filter(canMatch).map(({ name = '' }) => name)).filter(
-    (queue) => permitted(verb, queue) && (!filter.where || may('read-payloads', queue)),
+  const states = kinds[verb].states.filter((state) =>
+    named.length > 0 ? named.includes(state) : !cascades(verb, [state]),
   );
+  // The dry run of a cascading deletion also reports the running tasks that it leaves.
+  const canMatch = ({ stats = {} }: Queue) =>
+    (cascades(verb, states) && !!stats.running) ||
+    states.some((state) => stats[state === 'completed' || state === 'cancelled' ? (`${state}Total` as const) : state]);
+  const candidates = filter.queue ? [filter.queue] : queues.filter(canMatch).map(({ name = '' }) => name);
+  const allowed = (queue: string) =>
+    permitted(verb, queue) &&
+    (!filter.where || may('read-payloads', queue)) &&
+    (verb !== 'move' || mayRedrive(queue, filter.deadLetterSource));
+  const names = candidates.filter(allowed);
   const base = baseAction(verb, states, filter.queue || undefined);
+  const withCompleted =
+    verb === 'delete' && named.length === 0
+      ? matchingAction(verb, { ...filter, states: deletableStates }, queues)
+      : undefined;
   const stateNames = new Intl.ListFormat('en-GB').format(states);
   return {
     ...base,
-    offered: states.length > 0 && names.length > 0,
+    offered: (states.length > 0 && names.length > 0) || !!withCompleted?.offered,
+    variant: withCompleted && { label: 'Include completed tasks', action: withCompleted },
     verb: `${base.verb} all`,
     typed: base.typed ?? (filter.queue ? undefined : base.verb.toLowerCase()),
     text: `${base.text} This applies only to the ${stateNames} tasks counted above, even if more match later.`,
@@ -164,12 +215,18 @@ export function matchingAction(
         throw new Error(`the filter covers more than ${maxQueuesCounted} queues. Filter by queue, or select tasks`);
       }
       const batches: Batch[] = [];
+      const jobs: BulkJob[] = [];
       for (const queue of names) {
         const searchPayloads = filter.searchPayloads && may('read-payloads', queue);
         const narrowed = { ...filter, queue, searchPayloads, states: states.map(toTaskState) };
-        batches.push(await countBatch(kinds[verb].action, narrowed, signal, (more) => report(sizeOf(batches) + more)));
+        const job = await dryRun(kinds[verb].action, { filter: narrowed }, signal, (more) =>
+          report(sizeOf(batches) + more),
+        );
+        jobs.push(job);
+        if (job.matched) batches.push({ filter: narrowed, size: num(job.matched), dryRunJobId: job.jobId });
       }
-      return batches.filter(({ size }) => size > 0);
+      const denied = cascades(verb, states) ? candidates.filter((queue) => !allowed(queue)) : [];
+      return { total: sizeOf(batches), batches, notes: [...relatedNotes(jobs), ...deniedNotes(denied)] };
     },
   };
 }
@@ -178,8 +235,9 @@ export function matchingAction(
 export function selectionAction(verb: BulkVerb, tasks: Task[]): Action {
   const idsByQueue = new Map<string, string[]>();
   const shown = new Set<State>();
-  for (const { taskId = '', state, spec: { queue = '' } = {} } of tasks) {
+  for (const { taskId = '', state, deadLetterSource, spec: { queue = '' } = {} } of tasks) {
     if (!kinds[verb].states.includes(stateOf(state)) || !permitted(verb, queue)) continue;
+    if (verb === 'move' && !mayRedrive(queue, deadLetterSource)) continue;
     if (!idsByQueue.has(queue)) idsByQueue.set(queue, []);
     idsByQueue.get(queue)?.push(taskId);
     shown.add(stateOf(state));
@@ -200,7 +258,13 @@ export function selectionAction(verb: BulkVerb, tasks: Task[]): Action {
     ...base,
     offered: batches.length > 0,
     text: base.text + (excluded > 0 ? exclusion : ''),
-    count: () => Promise.resolve(batches),
+    async count(signal, report) {
+      const jobs: BulkJob[] = [];
+      if (cascades(verb, states)) {
+        for (const batch of batches) jobs.push(await dryRun(kinds[verb].action, batch, signal, report));
+      }
+      return { total: sizeOf(batches), batches, notes: relatedNotes(jobs) };
+    },
   };
 }
 

@@ -10,7 +10,7 @@ import { command } from '../text/command';
 import { some } from '../text/format';
 import { ifGiven, parseCount, parseSpan } from '../text/parse';
 import type { Action, Values } from './action';
-import { bulkCommand, matchingAction } from './bulk';
+import { bulkCommand, deletableStates, matchingAction } from './bulk';
 import { checkPayload, newPayload, payloadEditor } from './payload';
 
 const statsOf = async (name: string, signal?: AbortSignal) =>
@@ -94,6 +94,15 @@ export const purgeQueue = ({ name = '' }: Queue): Action => ({
   title: `Purge queue ${name}`,
   text: 'The scheduled, available, blocked and retryable tasks counted above are permanently deleted. Tasks enqueued after the count are not affected. Deleting a workflow cancels its children, and deleting a child fails its step.',
   fields: [],
+  variant: {
+    label: 'Include finished tasks',
+    action: {
+      ...matchingAction('delete', { queue: name, states: deletableStates }),
+      verb: 'Purge',
+      title: `Purge queue ${name}`,
+      fields: [],
+    },
+  },
 });
 
 export function deleteQueue({ name = '' }: Queue): Action {
@@ -116,7 +125,7 @@ export function deleteQueue({ name = '' }: Queue): Action {
     ...deleteTasks,
     verb: 'Delete',
     title: `Delete queue ${name}`,
-    text: 'The tasks counted above are permanently deleted, followed by the queue and its settings. If new tasks arrive first, they and the queue are kept.',
+    text: 'The tasks counted above are permanently deleted, followed by the queue and its settings. Completed and cancelled workflows are deleted with their children in other queues. If new tasks arrive first, they and the queue are kept.',
     fields: [],
     needsTasks: false,
     async count(signal, report) {

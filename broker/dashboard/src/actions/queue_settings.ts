@@ -1,10 +1,10 @@
 import { call } from '../api/connect';
-import { enumWords, seconds, stateOf, toDuration, toTaskState, type State } from '../api/values';
+import { enumWords, num, seconds, stateOf, toDuration, toTaskState, type State } from '../api/values';
 import type { Queue, QueueSettings } from '../gen/api';
 import { mayChange } from '../state/session';
 import { command, keepingEmpty } from '../text/command';
-import { exactSpan } from '../text/format';
-import { parseCount, parseSpan } from '../text/parse';
+import { exactSize, exactSpan } from '../text/format';
+import { parseCount, parseSize, parseSpan } from '../text/parse';
 import { changed, requireChange, type Action, type Field, type Values } from './action';
 
 interface Setting extends Field {
@@ -44,7 +44,7 @@ function settingsOf(now: QueueSettings): Setting[] {
   const span = (
     name: string,
     label: string,
-    path: 'runTimeout' | 'resultRetention' | 'deadRetention' | 'lateThreshold',
+    path: 'runTimeout' | 'resultRetention' | 'deadRetention' | 'maxRetention' | 'lateThreshold',
   ): Setting => ({
     ...{ name, label, path },
     initial: shown(now[path]),
@@ -77,6 +77,12 @@ function settingsOf(now: QueueSettings): Setting[] {
     backoff('max-backoff', 'Max backoff', 'maxBackoff'),
     span('result-retention', 'Result retention', 'resultRetention'),
     span('dead-retention', 'Dead retention', 'deadRetention'),
+    span('max-retention', "Max retention (0: broker's limit)", 'maxRetention'),
+    {
+      ...{ name: 'max-stored-bytes', label: "Max stored bytes (0: broker's limit)", path: 'maxStoredBytes' },
+      initial: exactSize(num(now.maxStoredBytes)),
+      write: (text) => ({ maxStoredBytes: String(parseSize(text)) }),
+    },
     ...(now.lateThreshold ? [span('late-threshold', 'Late threshold (0: off)', 'lateThreshold')] : []),
     {
       ...{ name: 'max-waiting', label: 'Max waiting (0: no limit)', path: 'maxWaiting' },
@@ -107,8 +113,13 @@ function settingsOf(now: QueueSettings): Setting[] {
   ];
 }
 
-export function changeSettings({ name = '', settings: now = {} }: Queue): Action {
-  const fields = settingsOf(now).map((field) => ({ required: !!field.initial, ...field }));
+const workerSettings = ['retryPolicy', 'maxCrashes', 'runTimeout'];
+
+/** `sqsOnly` omits the settings that SQS consumers ignore or set through the redrive policy. */
+export function changeSettings({ name = '', settings: now = {} }: Queue, sqsOnly: boolean): Action {
+  const fields = settingsOf(now)
+    .filter(({ path }) => !sqsOnly || !workerSettings.includes(path))
+    .map((field) => ({ required: !!field.initial, ...field }));
   return {
     offered: mayChange('administer', name),
     verb: 'Edit',

@@ -1,9 +1,11 @@
 import { call } from '../api/connect';
-import { isUnfinished, isWaiting, stateOf, toDuration } from '../api/values';
+import { isUnfinished, isWaiting, num, stateOf, toDuration } from '../api/values';
+import { redriveTask } from '../dead_letter/redrive';
 import type { ExplainTaskResponse, GetWorkflowResponse, Task } from '../gen/api';
 import { queueHref, taskHref } from '../state/route';
 import { may, mayChange } from '../state/session';
 import { command, keepingEmpty } from '../text/command';
+import { relatedNotes, relatedOutcome } from '../text/deletion';
 import { ifGiven, parseSpan } from '../text/parse';
 import { changed, requireChange, type Action } from './action';
 import { payloadEditor, specChanges } from './payload';
@@ -72,6 +74,7 @@ export function taskActions(task: Task, workflow?: GetWorkflowResponse, why?: Ex
 
   return [
     ...(workflow ? [signalWorkflow(task, workflow), retryWorkflow(task)] : []),
+    redriveTask(task),
     {
       offered: operates && ((dead && !workflow) || state === 'scheduled' || state === 'retryable'),
       verb: dead ? 'Redrive' : 'Run now',
@@ -150,19 +153,24 @@ export function taskActions(task: Task, workflow?: GetWorkflowResponse, why?: Ex
       },
     },
     {
-      offered: operates && state !== 'running' && state !== 'completed',
+      offered: operates && state !== 'running',
       verb: 'Delete',
       title: `Delete ${taskId}`,
       text:
-        'The task is permanently deleted, including its payload, attempts and log.' +
-        (started ? ' Its unfinished children are cancelled.' : '') +
+        'The task is permanently deleted, including its payload, result, attempts and log.' +
+        (started ? ' Its steps, signals and children are deleted too.' : '') +
         failsParent,
       danger: true,
       concerns,
+      async count(signal) {
+        const { preview = {} } = await call('TaskService/PreviewDeleteTask', { taskId }, signal);
+        return { total: num(preview.deleted), notes: relatedNotes([preview]) };
+      },
       line: () => command('task delete', [taskId]),
-      async run() {
-        await call('TaskService/DeleteTask', { taskId });
-        return { text: 'Task deleted.', leaveTo: queueHref(queue) };
+      async run({ requestId }) {
+        const { related, warnings } = await call('TaskService/DeleteTask', { taskId, requestId });
+        const text = `Task deleted.${relatedOutcome(num(related?.deleted))}`;
+        return { text, warning: warnings?.join('; '), leaveTo: queueHref(queue) };
       },
     },
   ];

@@ -38,17 +38,19 @@ export async function waitForJob(
   return job;
 }
 
-export async function countBatch(
+/** Returns the finished job. Without `taskIds`, the broker remembers which tasks matched. */
+export async function dryRun(
   action: BulkAction,
-  filter: TaskFilter,
+  { filter, taskIds }: Omit<Batch, 'size'>,
   signal: AbortSignal,
   report: (matched: number) => void,
-): Promise<Batch> {
+): Promise<BulkJob> {
   signal.throwIfAborted();
-  const spec = { action, filter, dryRun: true, keepSelection: true };
-  const { job = {} } = await call('BulkService/StartBulkJob', { spec });
-  const { matched } = await waitForJob(job, ({ matched }) => report(num(matched)), signal);
-  return { filter, size: num(matched), dryRunJobId: job.jobId };
+  const spec = { action, filter, dryRun: true, keepSelection: !taskIds };
+  const { job = {} } = await (taskIds || filter.uniqueKey
+    ? call('BulkService/StartSelectedBulkJob', { spec, taskIds })
+    : call('BulkService/StartBulkJob', { spec }));
+  return waitForJob(job, ({ matched }) => report(num(matched)), signal);
 }
 
 export async function startBatch(

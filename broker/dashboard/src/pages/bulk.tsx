@@ -9,9 +9,9 @@ import { Table, type Column } from '../parts/table';
 import { Ago } from '../parts/time';
 import { toParams } from '../rules/filter';
 import { useLoad } from '../state/load';
-import { route, setParams, tasksHref } from '../state/route';
+import { queueHref, route, setParams, tasksHref } from '../state/route';
 import type { Status } from '../state/status';
-import { count, rate } from '../text/format';
+import { count, rate, some } from '../text/format';
 
 const tones: Record<string, Tone> = { running: 'busy', done: 'good', failed: 'bad' };
 
@@ -38,6 +38,7 @@ function Progress({ job, queues }: { job: BulkJob; queues: Queue[] }) {
         {left !== undefined ? `at most ${count(left)} left` : `${count(job.seen)} scanned`}
         {job.skipped && `, ${count(job.skipped)} skipped`}
       </small>
+      {job.related?.deleted && <small>{some(num(job.related.deleted), 'child or event task')}</small>}
     </>
   );
 }
@@ -53,9 +54,11 @@ const columns = (queues: Queue[]): Column<BulkJob>[] => [
       const terms = Object.entries({ ...others, to, limit, rate: perSecond && rate(perSecond) }).filter(
         ([, value]) => value,
       );
+      // A finished erasure keeps only hashes of its filter, which would match nothing.
+      const redacted = Object.values(others).some((value) => value?.startsWith('sha256:'));
       return (
         <>
-          <a href={tasksHref(toParams(filter))}>
+          <a href={redacted ? queueHref(queue) : tasksHref(toParams(filter))}>
             {dryRun && 'dry run: '}
             {enumWords(action, 'BULK_ACTION')} in {queue}
           </a>

@@ -3,6 +3,7 @@ import type { Action } from '../actions/action';
 import { matchingAction, selectionAction } from '../actions/bulk';
 import { findTasks, type TaskCursor } from '../api/lists';
 import { num } from '../api/values';
+import { DeadLetterQueues } from '../dead_letter/cards';
 import type { Task, TaskFilter } from '../gen/api';
 import { Actions, Card, Count, Empty, Heading, Note } from '../parts/bits';
 import { Loading, Refresh } from '../parts/loading';
@@ -78,6 +79,10 @@ export function Dead({ status }: { status: Status }) {
   const loaded = list.data?.items.length ?? 0;
   const groups = useMemo(() => groupDead(list.data?.items ?? []), [list.data]);
   const group = groups.find(({ key }) => key === groupKey);
+  const deadLetterQueues = status.queues.filter(
+    ({ name, stats, deadLetterSources = [] }) =>
+      stats?.deadLettered && ['', name, ...deadLetterSources].includes(queue),
+  );
   const outdated = list.data && !list.more && loaded !== total;
   return (
     <>
@@ -100,6 +105,7 @@ export function Dead({ status }: { status: Status }) {
           {total > 0 && <Actions of={verbs.map((verb) => matchingAction(verb, deadIn(queue), chosen))} />}
         </Heading>
       )}
+      {!groupKey && deadLetterQueues.length > 0 && <DeadLetterQueues queues={deadLetterQueues} selected={queue} />}
       <Card
         title={group ? titleOf(group) : 'Grouped by error'}
         tools={<Refresh of={list} note={outdated ? `${count(loaded)} loaded, now ${count(total)}` : undefined} />}
@@ -119,8 +125,8 @@ export function Dead({ status }: { status: Status }) {
             ) : groups.length > 0 ? (
               <Table label="Dead tasks by error" columns={columns(!!list.more)} rows={groups} id={({ key }) => key} />
             ) : (
-              <Empty title="No dead tasks">
-                The dead-letter queue holds tasks that exhausted their retries, were rejected or expired.
+              <Empty title={deadLetterQueues.length > 0 ? 'No other dead tasks' : 'No dead tasks'}>
+                A task is dead if it has exhausted its retries, was rejected or has expired.
               </Empty>
             )
           }

@@ -1,18 +1,21 @@
 import { deleteQueue, drainQueue, enqueue, pauseQueue, purgeQueue, resumeQueue } from '../actions/queue';
 import { changeSettings } from '../actions/queue_settings';
 import { enumWords, num, stateOf, waitingOf } from '../api/values';
+import { DeadLetterSources } from '../dead_letter/cards';
+import { redriveQueue } from '../dead_letter/redrive';
 import type { Queue } from '../gen/api';
-import { Actions, Card, Empty, Facts, Heading } from '../parts/bits';
+import { Actions, Bar, Card, Empty, Facts, Heading } from '../parts/bits';
 import { QueueCache } from '../parts/cache';
 import { Charts, Counts } from '../parts/figures';
 import { QueueBadges } from '../parts/queue_table';
 import { QueueWarnings } from '../parts/queue_warnings';
+import { SqsSettings } from '../parts/sqs_settings';
 import { Ago, When } from '../parts/time';
 import { WorkerTable } from '../parts/worker_table';
 import { lateSeconds, troublesOf } from '../rules/troubles';
 import { href, queueHref, tasksHref } from '../state/route';
-import type { Status } from '../state/status';
-import { count, duration, estimate, sentence, size, span } from '../text/format';
+import { sqsOnlySettings, type Status } from '../state/status';
+import { count, duration, estimate, sentence, size, span, storedSize } from '../text/format';
 import { Lanes } from './queue_lanes';
 
 function Troubles({ queue }: { queue: Queue }) {
@@ -41,7 +44,7 @@ function Troubles({ queue }: { queue: Queue }) {
   );
 }
 
-function Settings({ queue }: { queue: Queue }) {
+function Settings({ queue, sqsOnly }: { queue: Queue; sqsOnly: boolean }) {
   const { settings = {} } = queue;
   const { retryPolicy: retry = {}, groupWeights = {}, events } = settings;
   const limits = [
@@ -53,22 +56,27 @@ function Settings({ queue }: { queue: Queue }) {
   const target = settings.deadLetterQueue;
   const weights = Object.entries(groupWeights).map((pair) => pair.join('='));
   return (
-    <Card title="Settings" tools={<Actions of={[changeSettings(queue)]} />}>
+    <Card title="Settings" tools={<Actions of={[changeSettings(queue, sqsOnly)]} />}>
       <Facts
         rows={[
-          ['Max attempts', retry.maxAttempts],
-          ['Max crashes', settings.maxCrashes],
+          ['Max attempts', !sqsOnly && retry.maxAttempts],
+          ['Max crashes', !sqsOnly && settings.maxCrashes],
           ['Dead-letter queue', target && <a href={queueHref(target)}>{target}</a>],
           ['Event queue', events?.queue && <a href={queueHref(events.queue)}>{events.queue}</a>],
           ['Event states', events?.states?.map(stateOf).join(', ')],
           ['Results in events', events && (events.includeResult ? 'yes' : 'no')],
-          ['Backoff', `${backoff}, from ${duration(retry.initialBackoff)} to ${duration(retry.maxBackoff)}`],
-          ['Run timeout', duration(settings.runTimeout)],
+          [
+            'Backoff',
+            !sqsOnly && `${backoff}, from ${duration(retry.initialBackoff)} to ${duration(retry.maxBackoff)}`,
+          ],
+          ['Run timeout', !sqsOnly && duration(settings.runTimeout)],
           ['Max waiting', limits.length > 0 ? `${limits.join(', ')}; then ${overflow}` : 'no limit'],
           ['Late threshold', lateSeconds(settings) > 0 ? span(lateSeconds(settings)) : 'off'],
           ['Result retention', duration(settings.resultRetention)],
           ['Cancelled retention', settings.cancelledRetention && duration(settings.cancelledRetention)],
           ['Dead retention', duration(settings.deadRetention)],
+          ['Max retention', settings.maxRetention ? duration(settings.maxRetention) : 'no limit'],
+          ['Max stored bytes', settings.maxStoredBytes ? size(settings.maxStoredBytes) : 'no limit'],
           ['Dead key policy', enumWords(settings.deadKeyPolicy, 'DEAD_KEY_POLICY')],
           ['Keep input', settings.keepInput ? 'yes' : 'no'],
           ['Durability', enumWords(settings.durability, 'DURABILITY')],
@@ -80,13 +88,23 @@ function Settings({ queue }: { queue: Queue }) {
   );
 }
 
-function Totals({ queue: { name, createTime, stats = {} } }: { queue: Queue }) {
+function Totals({ queue: { name, createTime, stats = {}, settings } }: { queue: Queue }) {
+  const limit = num(settings?.maxStoredBytes);
+  const stored = limit ? (
+    <>
+      {storedSize(stats)} of {size(limit)}
+      <Bar value={num(stats.storedBytes)} max={limit} label="Storage limit used" />
+    </>
+  ) : (
+    storedSize(stats)
+  );
   const drained = stats.drainedIn ? estimate(stats.drainedIn) : 'unknown';
   return (
     <Card title="Totals" tools={<a href={tasksHref({ queue: name })}>View tasks</a>}>
       <Facts
         rows={[
           ['Time to drain', num(stats.available) > 0 && drained],
+          ['Stored', stored],
           ['Enqueued', count(stats.enqueuedTotal)],
           ['Completed', count(stats.completedTotal)],
           ['Failed attempts', count(stats.failedTotal)],
@@ -114,26 +132,33 @@ export function OneQueue({ name, status }: { name: string; status: Status }) {
   }
   const { stats = {} } = queue;
   const workers = status.workers.filter((worker) => worker.queues?.includes(name));
+  const sqsOnly = !!sqsOnlySettings(status, name);
   return (
     <>
       <Heading title={name} above={above} badges={<QueueBadges queue={queue} />}>
-        <Actions main of={[resumeQueue(queue)]} />
+        <Actions main of={[resumeQueue(queue), ...(stats.deadLettered ? [redriveQueue(name)] : [])]} />
         <Actions of={[enqueue(queue), pauseQueue(queue), drainQueue(queue), purgeQueue(queue), deleteQueue(queue)]} />
       </Heading>
       <Troubles queue={queue} />
       <QueueWarnings queue={queue} />
+      {queue.deadLetterSources && <DeadLetterSources queue={queue} />}
       <Counts queue={name} stats={stats} />
       <Charts queue={name} stats={stats} />
       <Lanes queue={queue} workers={workers.length} waiting={waitingOf(stats) > 0} />
-      <Card title="Workers">
-        {workers.length > 0 ? (
-          <WorkerTable workers={workers} />
-        ) : (
-          <p class="muted">No worker is subscribed to this queue.</p>
-        )}
-      </Card>
+      {(!sqsOnly || workers.length > 0) && (
+        <Card title="Workers">
+          {workers.length > 0 ? (
+            <WorkerTable workers={workers} />
+          ) : (
+            <p class="muted">No worker is subscribed to this queue.</p>
+          )}
+        </Card>
+      )}
       <div class="columns">
-        <Settings queue={queue} />
+        <div class="stack">
+          {queue.sqs && <SqsSettings sqs={queue.sqs} />}
+          <Settings queue={queue} sqsOnly={sqsOnly} />
+        </div>
         <div class="stack">
           <Totals queue={queue} />
           <QueueCache queue={name} stats={stats.cache} />

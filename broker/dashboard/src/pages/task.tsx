@@ -1,21 +1,24 @@
 import { taskActions } from '../actions/task';
 import { call } from '../api/connect';
 import { isFinal, isUnfinished, seconds, stateOf } from '../api/values';
-import type { ExplainTaskResponse, GetWorkflowResponse, Task, WaitReasonCode } from '../gen/api';
+import type { ExplainTaskResponse, GetWorkflowResponse, Progress, Task, WaitReasonCode } from '../gen/api';
 import { Actions, Badge, Bar, Card, Copyable, Empty, Facts, Heading, Note, StateBadge } from '../parts/bits';
 import { TaskCache } from '../parts/cache';
 import { Content } from '../parts/content';
 import { Loading } from '../parts/loading';
 import { Reasons } from '../parts/reasons';
 import { Ago, When } from '../parts/time';
+import { useNow } from '../state/clock';
 import { useLoad, type Turn } from '../state/load';
 import { href, queueHref, taskHref, tasksHref } from '../state/route';
 import { may } from '../state/session';
+import { sqsOnlySettings, status } from '../state/status';
 import { stripAnsi } from '../text/ansi';
 import { command } from '../text/command';
-import { count, duration, estimate, sentence, some } from '../text/format';
-import { deadHeadline } from '../text/task';
+import { count, duration, estimate, sentence, some, span } from '../text/format';
+import { currentStepOf, deadHeadline } from '../text/task';
 import { ParentLink } from '../workflow/parent_link';
+import { readWorkflow } from '../workflow/read';
 import { WorkflowView } from '../workflow/view';
 import { Attempts, Failure } from './task_attempts';
 import { Log } from './task_log';
@@ -43,9 +46,10 @@ async function readStory(taskId: string, { signal, before, fresh }: Turn<Story>)
   const state = stateOf(task.state);
   // Polling slows or stops once the task has finished, so the last steps must not come from the broker's response cache.
   const stepsSignal = !isUnfinished(state) ? undefined : signal;
+  const known = !fresh && old?.state === task.state ? before?.workflow : undefined;
   const [why, workflow] = await Promise.all([
     isUnfinished(state) ? call('TaskService/ExplainTask', { taskId }, signal) : undefined,
-    task.isWorkflow ? call('WorkflowService/GetWorkflow', { taskId }, stepsSignal) : undefined,
+    task.isWorkflow ? readWorkflow(taskId, known, stepsSignal) : undefined,
   ]);
   return { task, why, workflow };
 }
@@ -68,6 +72,19 @@ const routineReasons: (WaitReasonCode | undefined)[] = [
 const waitTone = ({ reasons = [] }: ExplainTaskResponse) =>
   reasons.every(({ code }) => routineReasons.includes(code)) ? 'plain' : 'warn';
 
+const ProgressReport = ({ progress }: { progress: Progress }) => (
+  <>
+    <Bar value={progress.percent ?? 0} max={100} label="Percent complete" />
+    <p>
+      <b>{Math.round(progress.percent ?? 0)}%</b> {stripAnsi(progress.text ?? '')}{' '}
+      <span class="muted">
+        {seconds(progress.remaining) >= 1 && `about ${duration(progress.remaining)} left, `}reported{' '}
+        <Ago time={progress.updateTime} />
+      </span>
+    </p>
+  </>
+);
+
 const Blocked = ({ task, why = {}, workflow }: Story) => (
   <section class={`verdict ${waitTone(why)}`} aria-label="What this workflow is waiting for">
     <h2>What this workflow is waiting for</h2>
@@ -75,11 +92,13 @@ const Blocked = ({ task, why = {}, workflow }: Story) => (
     <div class="workflow-waits" tabIndex={0}>
       <Reasons reasons={why.reasons ?? []} queue={task.spec?.queue ?? ''} />
     </div>
+    {task.progress && <ProgressReport progress={task.progress} />}
   </section>
 );
 
 function Waits({ task, why = {} }: Story) {
   const { reasons = [], position, startsIn } = why;
+  const parked = reasons.some(({ code }) => code === 'CODE_DEAD_LETTERED');
   const exact = position?.low === position?.high;
   const range = `about ${count(position?.expected)} (${count(position?.low)} to ${count(position?.high)})`;
   return (
@@ -92,10 +111,11 @@ function Waits({ task, why = {} }: Story) {
       )}
       <Facts
         rows={[
-          ['Starts in', startsIn ? estimate(startsIn) : 'unknown'],
-          ['Tasks ahead', position && (exact ? count(position.expected) : range)],
+          ['Starts in', !parked && (startsIn ? estimate(startsIn) : 'unknown')],
+          ['Tasks ahead', !parked && position && (exact ? count(position.expected) : range)],
         ]}
       />
+      {task.progress && <ProgressReport progress={task.progress} />}
     </section>
   );
 }
@@ -108,18 +128,7 @@ function Runs({ task: { worker, progress, cancelRequested, stuck, waitingReason,
         {waitingReason ? 'Prefetched and waiting to start on' : 'Running on'}{' '}
         <a href={href('workers', '', { find: worker })}>{worker}</a>
       </h2>
-      {progress && (
-        <>
-          <Bar value={progress.percent ?? 0} max={100} label="Percent complete" />
-          <p>
-            <b>{Math.round(progress.percent ?? 0)}%</b> {stripAnsi(progress.text ?? '')}{' '}
-            <span class="muted">
-              {seconds(progress.remaining) >= 1 && `about ${duration(progress.remaining)} left, `}reported{' '}
-              <Ago time={progress.updateTime} />
-            </span>
-          </p>
-        </>
-      )}
+      {progress && <ProgressReport progress={progress} />}
       {lease?.endTime && (
         <p>
           Lease ends: <When time={lease.endTime} />
@@ -142,6 +151,11 @@ function Dead({ task }: { task: Task }) {
   );
 }
 
+function Elapsed({ start, end }: { start: string; end: string | undefined }) {
+  const now = useNow();
+  return <>{span(((end ? Date.parse(end) : now) - Date.parse(start)) / 1000)}</>;
+}
+
 function Details({ task, workflow }: Story) {
   const { spec: { queue, type, key, group, tags, headers = {}, workerLabels = {}, ...spec } = {} } = task;
   const when = (time: string | undefined) => time && <When time={time} />;
@@ -154,29 +168,37 @@ function Details({ task, workflow }: Story) {
   const pairs = (map: Record<string, string>) =>
     Object.keys(map).length > 0 && Object.entries(map).map((pair) => <div key={pair[0]}>{pair.join(' = ')}</div>);
   const { 'penstock-schedule': schedule, 'penstock-rerun-of': rerunOf } = headers;
+  const { deadLetterSource: source, workflowStartTime } = task;
+  // Dead-lettering also increases the revision.
+  const edits = (task.revision ?? 0) - (source ? 1 : 0);
+  const sqs = status.value.data && sqsOnlySettings(status.value.data, queue);
+  const maxAttempts = sqs && !sqs.maxReceiveCount ? undefined : task.maxAttempts;
   return (
     <Card title="Details">
       <Facts
         rows={[
           ['Queue', <a href={queueHref(queue)}>{queue}</a>],
+          ['Dead-lettered from', source && <a href={queueHref(source)}>{source}</a>],
           ['Type', among('type', type)],
+          ['Current step', currentStepOf(task)],
+          ['Duration', workflowStartTime && <Elapsed start={workflowStartTime} end={task.endTime} />],
           ['Children', task.isWorkflow && <a href={tasksHref({ parent: task.taskId })}>View children</a>],
           ['Priority', task.priority],
           ['FIFO key', among('key', key)],
           ['Group', among('group', group)],
           ['Tags', tags && <span class="tagged">{tags.map((tag) => among('tag', tag))}</span>],
-          ['Unique key', spec.uniqueKey?.key],
+          ['Unique key', among('unique-key', spec.uniqueKey?.key)],
           ['Worker labels', pairs(workerLabels)],
           ['Cost', spec.cost],
-          ['Attempts', !workflow?.graph && `${task.attempt ?? 0}${task.maxAttempts ? ` of ${task.maxAttempts}` : ''}`],
-          ['Run timeout', !workflow?.graph && task.runTimeout && duration(task.runTimeout)],
+          ['Attempts', !workflow?.graph && `${task.attempt ?? 0}${maxAttempts ? ` of ${maxAttempts}` : ''}`],
+          ['Run timeout', !workflow?.graph && !sqs && task.runTimeout && duration(task.runTimeout)],
           ['Life timeout', spec.lifeTimeout && duration(spec.lifeTimeout)],
           ['Created', when(task.createTime)],
           ['Due', !task.endTime && when(task.runTime)],
           ['Expires', when(spec.expireTime)],
           ['Finished', when(task.endTime)],
           ['Retained until', when(task.forgetTime)],
-          ['Edited', task.revision && some(task.revision, 'time')],
+          ['Edited', edits > 0 && some(edits, 'time')],
           ['Schedule', schedule && <a href={href('schedules', schedule)}>{schedule}</a>],
           ['Rerun of', rerunOf && <a href={taskHref(rerunOf)}>{rerunOf}</a>],
           ['Headers', pairs(headers)],

@@ -8,6 +8,7 @@ import { Card, Copyable, Empty, Heading } from '../parts/bits';
 import { Loading, Refresh } from '../parts/loading';
 import { rowsAtOnce } from '../parts/table';
 import { filterNames, searchOptions, statesOf, toFilter } from '../rules/filter';
+import { ExactMatch } from '../search/exact_match';
 import { useLongList } from '../state/long_list';
 import { usesUtc } from '../state/preferences';
 import { route, setParams, tasksHref, type Params } from '../state/route';
@@ -100,7 +101,9 @@ function Results({ params, status, counts, live }: Props) {
                 tasks={items}
                 selection={selection}
                 summary={`${next ? totalOf(params, counts) : some(items.length, nounOf(params))}, newest first`}
-                actions={bulkVerbs.map((verb) => matchingAction(verb, toFilter(params), status.queues))}
+                actions={bulkVerbs(!!params['dead-letter-source'] && params.state !== 'dead').map((verb) =>
+                  matchingAction(verb, toFilter(params), status.queues),
+                )}
                 more={list.more}
                 busy={list.busy}
               />
@@ -135,6 +138,7 @@ export function Tasks({ status, workflows }: { status: Status; workflows?: boole
     <>
       <Heading title={workflows ? 'Workflows' : 'Tasks'} />
       <FilterBar {...{ params, status, counts }} />
+      {params.search && <ExactMatch text={params.search} queue={params.queue} />}
       <Results key={tasksHref(params)} {...{ params, status, counts, live }} />
     </>
   );

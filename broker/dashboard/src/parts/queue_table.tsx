@@ -2,8 +2,8 @@ import { num, seconds } from '../api/values';
 import type { Queue, QueueStats } from '../gen/api';
 import { troublesOf } from '../rules/troubles';
 import { href, queueHref, tasksHref } from '../state/route';
-import { duration, rateFormatFor } from '../text/format';
-import { Badge, Count, Empty } from './bits';
+import { duration, rateFormatFor, storedSize } from '../text/format';
+import { Badge, Count, Empty, type Tone } from './bits';
 import { Table, type Column } from './table';
 
 // Smaller figures are shown as 0.
@@ -13,7 +13,13 @@ export function QueueBadges({ queue }: { queue: Queue }) {
   const levels = new Map(troublesOf(queue).map(({ kind, level }) => [kind, level]));
   // Dead tasks have a figure of their own wherever these badges stand.
   levels.delete('dead');
-  return [...levels].map(([kind, level]) => (
+  const kinds: [string, Tone][] = [];
+  if (queue.sqs) kinds.push(['SQS', 'plain']);
+  if (queue.deadLetterSources) {
+    kinds.push(['dead-letter queue', levels.get('dead-lettered') ?? 'plain']);
+    levels.delete('dead-lettered');
+  }
+  return [...kinds, ...levels].map(([kind, level]) => (
     <Badge key={kind} tone={level}>
       {kind}
     </Badge>
@@ -68,6 +74,11 @@ const columnsWith = (rate: (perSecond?: number) => string): Column<Queue>[] => [
     'Finished',
     (stats) => stats.finishRate ?? 0,
     ({ stats }) => rate(stats?.finishRate),
+  ),
+  figure(
+    'Stored',
+    (stats) => num(stats.storedBytes) || Number(!!stats.storedBytesIncomplete),
+    ({ stats }) => storedSize(stats),
   ),
 ];
 

@@ -7,6 +7,7 @@ function remedy({ code, throttle }: WaitReason, queue: string | undefined): [hre
   switch (code) {
     case 'CODE_QUEUE_PAUSED':
     case 'CODE_COOLING':
+    case 'CODE_DEAD_LETTERED':
       return [queueHref(queue), queue ? 'View queue' : 'View queues'];
     case 'CODE_QUEUE_FULL':
       return [href('queues'), 'View queues'];

@@ -13,6 +13,7 @@ export const filterNames = [
   'state',
   'type',
   'error',
+  'unique-key',
   'tag',
   'key',
   'group',
@@ -20,6 +21,7 @@ export const filterNames = [
   'created-before',
   'where',
   'parent',
+  'dead-letter-source',
 ] as const;
 
 export function statesOf(params: Params): State[] {
@@ -35,6 +37,8 @@ export function toFilter(params: Params): TaskFilter {
   if (unknown) throw new Error(`Invalid state "${unknown}". Use one of: ${states.join(', ')}`);
   return {
     ...{ queue, type, error, tag, key, group, where, parent, text },
+    uniqueKey: params['unique-key'],
+    deadLetterSource: params['dead-letter-source'],
     workflows: params.workflows ? true : undefined,
     searchPayloads: !!text && readsPayloads,
     states: statesOf(params).map(toTaskState),
@@ -51,5 +55,20 @@ export function toParams(filter: TaskFilter): Params {
   const workflows = filter.workflows ? 'yes' : undefined;
   const state = filter.states?.map(stateOf).join(',');
   const times = { 'created-after': filter.startCreateTime, 'created-before': filter.endCreateTime };
-  return { queue, state, type, error, tag, key, group, ...times, where, parent, workflows, search: filter.text };
+  const names = { 'unique-key': filter.uniqueKey, 'dead-letter-source': filter.deadLetterSource };
+  return {
+    queue,
+    state,
+    type,
+    error,
+    tag,
+    key,
+    group,
+    ...names,
+    ...times,
+    where,
+    parent,
+    workflows,
+    search: filter.text,
+  };
 }

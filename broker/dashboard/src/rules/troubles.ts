@@ -10,6 +10,8 @@ export interface Trouble {
   level: Level;
   kind:
     | 'no worker'
+    | 'no consumer'
+    | 'dead-lettered'
     | 'full'
     | 'paused'
     | 'partially paused'
@@ -47,22 +49,44 @@ function pauseTrouble(pause: QueuePause): Trouble {
     : { level: 'warn', kind: 'paused', text: 'The queue is paused', pause };
 }
 
-/** The worst comes first. */
-export function troublesOf({ stats = {}, settings = {}, pauses = [], paused, draining }: Queue): Trouble[] {
-  const troubles: Trouble[] = [];
-  for (const type of stats.unhandledTypes ?? []) {
-    troubles.push({ level: 'bad', kind: 'no worker', text: `No connected worker handles ${type}` });
+const sourcesNamed = 3;
+
+function deadLetterTrouble({ stats, deadLetterSources: sources = [] }: Queue): Trouble {
+  const names = sources.length > sourcesNamed ? some(sources.length, 'queue') : sources.join(' or ');
+  const text = `${some(num(stats?.deadLettered), 'task')} dead-lettered${names && ` from ${names}`}`;
+  return { level: 'warn', kind: 'dead-lettered', text };
+}
+
+function unhandledTroubles({ stats: { unhandledTypes = [] } = {}, sqs }: Queue): Trouble[] {
+  if (sqs && unhandledTypes.length > 0) {
+    return [{ level: 'bad', kind: 'no consumer', text: 'No SQS consumer has polled in the last minute' }];
   }
+  return unhandledTypes.map((type) => ({
+    level: 'bad',
+    kind: 'no worker',
+    text: `No connected worker handles ${type}`,
+  }));
+}
+
+/** The worst comes first. */
+export function troublesOf(queue: Queue): Trouble[] {
+  const { stats = {}, settings = {}, pauses = [], paused, draining } = queue;
+  const troubles = unhandledTroubles(queue);
   const overflow = settings.overflowPolicy === 'OVERFLOW_POLICY_DROP_OLDEST' ? 'replace the oldest' : 'are rejected';
   const full = (limit: string) =>
     troubles.push({ level: 'bad', kind: 'full', text: `The queue is full at ${limit}: new tasks ${overflow}` });
   const { maxWaiting, maxWaitingBytes } = settings;
   if (maxWaiting && waitingOf(stats) >= num(maxWaiting)) full(some(num(maxWaiting), 'waiting task'));
   else if (maxWaitingBytes && num(stats.waitingBytes) >= num(maxWaitingBytes)) full(size(maxWaitingBytes));
+  if (settings.maxStoredBytes && num(stats.storedBytes) >= num(settings.maxStoredBytes)) {
+    const text = `The queue has reached its storage limit of ${size(settings.maxStoredBytes)}: new tasks are rejected`;
+    troubles.push({ level: 'bad', kind: 'full', text });
+  }
+  if (stats.deadLettered) troubles.push(deadLetterTrouble(queue));
   if (paused && pauses.every((pause) => pause.cooled ?? partOf(pause))) troubles.push(pauseTrouble({}));
   troubles.push(...pauses.map(pauseTrouble));
   if (draining) troubles.push({ level: 'warn', kind: 'draining', text: 'The queue is draining and rejects new tasks' });
-  if (lateSeconds(settings) > 0 && seconds(stats.oldestAge) >= lateSeconds(settings)) {
+  if (!stats.deadLettersUnhandled && lateSeconds(settings) > 0 && seconds(stats.oldestAge) >= lateSeconds(settings)) {
     const text = `${some(num(stats.available), 'task')} available; the oldest has waited ${duration(stats.oldestAge)}`;
     troubles.push({ level: 'warn', kind: 'late', text });
   }

@@ -1,6 +1,13 @@
 import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
-import { lastOutcome, openAction, type Action, type Field, type Outcome, type Values } from '../actions/action';
-import { sizeOf, type Batch } from '../api/bulk_jobs';
+import {
+  lastOutcome,
+  openAction,
+  type Action,
+  type DryRun,
+  type Field,
+  type Outcome,
+  type Values,
+} from '../actions/action';
 import { asCallError } from '../api/connect';
 import { Copyable, Note } from '../parts/bits';
 import { Input, valuesOf } from '../parts/field';
@@ -15,27 +22,20 @@ const close = () => openAction.set(undefined);
 // crypto.randomUUID is missing on pages without TLS.
 const newRequestId = () => [...crypto.getRandomValues(new Uint32Array(4))].map((part) => part.toString(36)).join('-');
 
-interface Counted {
-  value: number;
-  batches?: Batch[];
+interface Counted extends DryRun {
   done: boolean;
   failure?: string;
 }
 
 function useCount(action: Action): Counted {
-  const [counted, setCounted] = useState<Counted>({ value: 0, done: !action.count });
+  const [counted, setCounted] = useState<Counted>({ total: 0, done: !action.count });
   useLayoutEffect(() => {
     const counting = new AbortController();
     action
-      .count?.(counting.signal, (value) => setCounted({ value, done: false }))
+      .count?.(counting.signal, (total) => setCounted({ total, done: false }))
       .then(
-        (result) =>
-          setCounted(
-            typeof result === 'number'
-              ? { value: result, done: true }
-              : { value: sizeOf(result), batches: result, done: true },
-          ),
-        (error: unknown) => setCounted({ value: 0, done: false, failure: asCallError(error).message }),
+        (result) => setCounted(typeof result === 'number' ? { total: result, done: true } : { ...result, done: true }),
+        (error: unknown) => setCounted({ total: 0, done: false, failure: asCallError(error).message }),
       );
     return () => counting.abort();
   }, [action]);
@@ -77,7 +77,7 @@ function usePreview({ preview: describe, fields = [] }: Action, values: Values) 
 }
 
 function Asking({ action, onDone }: { action: Action; onDone: (outcome: Outcome) => void }) {
-  const { fields = [], typed, danger } = action;
+  const { fields = [], typed, danger, variant } = action;
   const initialValues = Object.fromEntries(fields.map(({ name, initial }) => [name, initial]));
   const [values, setValues] = useState<Values>(initialValues);
   const [confirmation, setConfirmation] = useState('');
@@ -88,7 +88,7 @@ function Asking({ action, onDone }: { action: Action; onDone: (outcome: Outcome)
   const requestId = useMemo(newRequestId, [JSON.stringify(values)]);
   const { batches = [] } = counted;
   const line = action.line(values, batches);
-  const applicable = counted.done && (counted.value > 0 || !action.needsTasks);
+  const applicable = counted.done && (counted.total > 0 || !action.needsTasks);
   const ready = applicable && progress === undefined && confirmation === (typed ?? '');
 
   const run = async () => {
@@ -130,14 +130,26 @@ function Asking({ action, onDone }: { action: Action; onDone: (outcome: Outcome)
       ) : (
         action.concerns && (
           <p class={`note concerns ${danger ? 'bad' : 'busy'}`} role="status">
-            {counted.done ? action.concerns(counted.value, values) : `Counting… ${count(counted.value)} so far`}{' '}
+            {counted.done ? action.concerns(counted.total, values) : `Counting… ${count(counted.total)} so far`}{' '}
             {batches.some(({ filter }) => !action.title.endsWith(` ${filter.queue ?? ''}`)) && (
               <small>{batches.map(({ filter, size }) => `${count(size)} in ${filter.queue ?? ''}`).join(', ')}</small>
             )}
           </p>
         )
       )}
+      {counted.notes?.map((note) => (
+        <Note key={note} tone="warn">
+          {sentence(note)}
+        </Note>
+      ))}
       <p>{action.text}</p>
+      {variant && (
+        <p>
+          <button type="button" disabled={progress !== undefined} onClick={() => openAction.set(variant.action)}>
+            {variant.label}
+          </button>
+        </p>
+      )}
       {(fields.length > 0 || typed) && (
         <div class="fields">
           {fields

@@ -12,7 +12,7 @@ import { ActionDialog } from './action_dialog';
 import { ConnectionError } from './connection_error';
 import { Keys } from './keys';
 import { Menu } from './menu';
-import { pages } from './pages';
+import { pageAt } from './pages';
 import { SignIn } from './sign_in';
 import { Toast } from './toast';
 
@@ -30,7 +30,7 @@ function Stale() {
 function Page() {
   const { page: path, name } = route.value;
   const [fault] = useErrorBoundary() as [unknown, unknown];
-  const page = pages.find((page) => page.path === path);
+  const page = pageAt(path);
   const refusal = (title: string, text: string) => (
     <>
       <Heading title={page?.title ?? 'Not found'} />

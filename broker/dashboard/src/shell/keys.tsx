@@ -15,7 +15,7 @@ function stepRow(by: number): void {
 }
 
 const shortcuts: Record<string, [text: string, act: () => void]> = {
-  '/': ['Go to a task or queue', () => document.getElementById('jump')?.focus()],
+  '/': ['Find a task or queue', () => document.getElementById('jump')?.focus()],
   j: ['Next row', () => stepRow(1)],
   k: ['Previous row', () => stepRow(-1)],
   x: ['Select the row', () => document.activeElement?.closest('tr')?.querySelector('input')?.click()],

@@ -2,37 +2,15 @@ import { useLayoutEffect, useState } from 'preact/hooks';
 import { lastOutcome } from '../actions/action';
 import { asCallError } from '../api/connect';
 import { EnvironmentBadge } from '../parts/environment';
+import { SearchBox } from '../search/box';
 import { theme, zone } from '../state/preferences';
-import { go, href, queueHref, route, taskHref } from '../state/route';
+import { href, route } from '../state/route';
 import { canSignOut, session, signOut } from '../state/session';
 import { status } from '../state/status';
 import { useStore, type Store } from '../state/store';
 import { sentence, shortCount } from '../text/format';
 import { keysShown } from './keys';
 import { offeredPages } from './pages';
-
-function jumpTo(text: string): void {
-  if (status.value.data?.queues.some(({ name }) => name === text)) go(queueHref(text));
-  else if (/^\d[0-9a-z]{12}$/i.test(text)) go(taskHref(text));
-  else go(href('queues', '', { find: text }));
-}
-
-const Jump = () => (
-  <input
-    id="jump"
-    type="search"
-    aria-label="Go to a task or queue"
-    placeholder="Task ID or queue"
-    autocomplete="off"
-    autocapitalize="off"
-    spellcheck={false}
-    onKeyDown={({ key, currentTarget: input }) => {
-      if (key !== 'Enter' || !input.value.trim()) return;
-      jumpTo(input.value.trim());
-      input.value = '';
-    }}
-  />
-);
 
 function Preference({
   label,
@@ -98,7 +76,7 @@ export function Menu() {
         </button>
       </div>
       <EnvironmentBadge />
-      <Jump />
+      <SearchBox />
       <nav aria-label="Pages">
         {offeredPages().map(({ path, title, icon, figure }) => {
           const value = data && figure?.(data);

@@ -15,6 +15,7 @@ import { Tasks } from '../pages/tasks';
 import { OneThrottle, Throttles } from '../pages/throttles';
 import { TaskTypes } from '../pages/types';
 import { Workers } from '../pages/workers';
+import { SearchResults } from '../search/page';
 import { may, maySomewhere } from '../state/session';
 import type { Status } from '../state/status';
 
@@ -31,7 +32,7 @@ export interface Page {
   offered?: () => boolean;
 }
 
-export const pages: Page[] = [
+const pages: Page[] = [
   {
     ...{ path: '', title: 'Overview', key: 'o', icon: 'M3 12h4l3-8 4 16 3-8h4' },
     draw: (status) => <Overview status={status} />,
@@ -61,7 +62,7 @@ export const pages: Page[] = [
   {
     ...{ path: 'dead', title: 'Dead tasks', key: 'd', icon: 'M8 3h8l5 5v8l-5 5H8l-5-5V8zM9 9l6 6M15 9l-6 6' },
     draw: (status) => <Dead status={status} />,
-    figure: ({ totals }) => num(totals.dead),
+    figure: ({ totals }) => num(totals.dead) + num(totals.deadLettered),
   },
   {
     ...{ path: 'workers', title: 'Workers', key: 'w', icon: 'M3 4h18v7H3zM3 14h18v7H3zM7 7.5h.1M7 17.5h.1' },
@@ -98,3 +99,9 @@ export const pages: Page[] = [
 ];
 
 export const offeredPages = (): Page[] => pages.filter((page) => page.offered?.() ?? true);
+
+/** Includes the search results, which are not in the menu. */
+export const pageAt = (path: string): Pick<Page, 'title' | 'draw' | 'offered'> | undefined =>
+  path === 'search'
+    ? { title: 'Search', draw: (status, text) => <SearchResults {...{ status, text }} /> }
+    : pages.find((page) => page.path === path);

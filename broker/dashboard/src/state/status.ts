@@ -1,7 +1,7 @@
 // The broker, its queues and its workers: one poll that all pages share.
 import { call } from '../api/connect';
 import { allPages, allQueues } from '../api/lists';
-import type { BrokerStatus, Queue, QueueStats, Worker } from '../gen/api';
+import type { BrokerStatus, Queue, QueueStats, SqsQueue, Worker } from '../gen/api';
 import { byName } from '../text/format';
 import { setBrokerTime } from './clock';
 import { Loader, type Turn } from './load';
@@ -13,6 +13,12 @@ export interface Status {
   queues: Queue[];
   workers: Worker[];
 }
+
+/** Present for an SQS queue whose consumers all poll, so that backoff and run timeouts do not apply. */
+export const sqsOnlySettings = ({ queues, workers }: Status, queue = ''): SqsQueue | undefined =>
+  workers.some((worker) => !worker.pull && worker.queues?.includes(queue))
+    ? undefined
+    : queues.find(({ name }) => name === queue)?.sqs;
 
 const inOneAnswer = 1000;
 

@@ -1,47 +1,55 @@
-import { bytesOf, num, stateOf } from '../api/values';
+import { num, stateOf } from '../api/values';
 import type { Task } from '../gen/api';
 import { Bar, StateBadge } from '../parts/bits';
+import { BytesPreview } from '../parts/bytes_preview';
 import type { Column } from '../parts/table';
 import { Ago } from '../parts/time';
-import { queueHref, taskHref, workflowHref } from '../state/route';
+import { queueHref, taskHref, tasksHref, workflowHref } from '../state/route';
 import { stripAnsi } from '../text/ansi';
-import { textOf } from '../text/content';
-import { duration, size } from '../text/format';
-import { deadReasonOf, lastErrorOf } from '../text/task';
+import { duration } from '../text/format';
+import { currentStepOf, deadReasonOf, lastErrorOf } from '../text/task';
 import { ParentLink } from '../workflow/parent_link';
 import type { Selection } from './selection';
 
 function Preview({ task }: { task: Task }) {
-  const bytes = bytesOf(task.payloadPreview);
-  const truncated = bytes.length < num(task.payloadSize);
-  const text = textOf(bytes, truncated);
-  if (text) {
-    const preview = text + (truncated ? '…' : '');
-    return (
-      <code class="clipped" title={preview}>
-        {preview}
-      </code>
-    );
-  }
+  if (task.payloadPreview) return <BytesPreview base64={task.payloadPreview} total={num(task.payloadSize)} />;
+  if (task.spec?.parent || identifiersOf(task).length > 0) return null;
   if (task.withheld) return <small title="Requires the read-payloads permission">Payload hidden</small>;
-  if (bytes.length > 0) return <small>Binary, {size(task.payloadSize)}</small>;
   if (['completed', 'cancelled'].includes(stateOf(task.state)) && !task.inputKept) {
     return <small title="Enable Keep input in the queue settings to retain payloads">Payload not retained</small>;
   }
   return <small>No payload</small>;
 }
 
+const identifiersShown = 6;
+
+const identifiersOf = ({ spec: { uniqueKey, key, group, tags = [] } = {} }: Task) =>
+  [
+    { label: 'unique key', filter: 'unique-key', value: uniqueKey?.key },
+    { label: 'FIFO key', filter: 'key', value: key },
+    { label: 'group', filter: 'group', value: group },
+    ...tags.map((value) => ({ label: 'tag', filter: 'tag', value })),
+  ].filter(({ value }) => value);
+
+function Identifiers({ task }: { task: Task }) {
+  const identifiers = identifiersOf(task);
+  if (identifiers.length === 0) return null;
+  return (
+    <small class="tagged identifiers">
+      {identifiers.slice(0, identifiersShown).map(({ label, filter, value }, index) => (
+        <a key={index} class="one-line" title={value} href={tasksHref({ [filter]: value })}>
+          <span class="muted">{label}</span> {value}
+        </a>
+      ))}
+      {identifiers.length > identifiersShown && <span>and {identifiers.length - identifiersShown} more</span>}
+    </small>
+  );
+}
+
 function Detail({ task }: { task: Task }) {
-  const { worker, progress, cancelReason, spec: { group, key, tags = [] } = {} } = task;
+  const { worker, progress, cancelReason } = task;
   const error = !worker && !cancelReason && (lastErrorOf(task) || deadReasonOf(task));
-  const facts = [
-    worker && `on ${worker}`,
-    stripAnsi(progress?.text ?? ''),
-    cancelReason,
-    group && `group ${group}`,
-    key && `key ${key}`,
-    ...tags,
-  ];
+  const facts = [worker && `on ${worker}`, stripAnsi(progress?.text ?? ''), cancelReason];
   const text = error || facts.filter(Boolean).join(' · ');
   return text ? (
     <small class={error ? 'one-line alarm' : 'one-line'} title={text}>
@@ -51,7 +59,8 @@ function Detail({ task }: { task: Task }) {
 }
 
 function NextOrLastEvent({ task: { state, runTime, endTime, progress } }: { task: Task }) {
-  if (progress) return <Bar value={progress.percent ?? 0} max={100} label="Progress" />;
+  if (progress && state !== 'TASK_STATE_RETRYABLE')
+    return <Bar value={progress.percent ?? 0} max={100} label="Progress" />;
   if (endTime)
     return (
       <small>
@@ -107,11 +116,18 @@ export const taskColumns: Column<Task>[] = [
     ),
   },
   {
-    title: 'Payload',
+    title: 'Details',
     kind: 'text',
     cell: (task) => (
       <>
+        <Identifiers task={task} />
         <Preview task={task} />
+        {currentStepOf(task) && (
+          <small class="one-line">
+            Current step: <b>{currentStepOf(task)}</b>
+          </small>
+        )}
+        {task.deadLetterSource && <small class="one-line">Dead-lettered from {task.deadLetterSource}</small>}
         <Detail task={task} />
         {task.spec?.parent && (
           <small class="one-line">
@@ -143,6 +159,6 @@ export const taskColumns: Column<Task>[] = [
     kind: 'number',
     cell: ({ attempt, maxAttempts }) => attempt && `${attempt}${maxAttempts ? ` of ${maxAttempts}` : ''}`,
   },
-  { title: 'Run time', kind: 'number', cell: ({ runDuration }) => runDuration && duration(runDuration) },
+  { title: 'Duration', kind: 'number', cell: ({ runDuration }) => runDuration && duration(runDuration) },
   { title: 'Created', kind: 'number', cell: ({ createTime }) => <Ago time={createTime} /> },
 ];

@@ -10,7 +10,7 @@ import { count, shortCount } from '../text/format';
 import type { Counts, StateCount } from './counts';
 
 const dates = ['created-after', 'created-before'];
-const advanced = ['error', 'tag', 'key', 'group', 'where', 'parent', ...dates];
+const advanced = ['error', 'unique-key', 'tag', 'key', 'group', 'where', 'parent', 'dead-letter-source', ...dates];
 
 const written = ({ value, partial }: StateCount) =>
   (value < 1e6 ? count(value) : shortCount(value)) + (partial ? '+' : '');
@@ -67,10 +67,12 @@ export function FilterBar({ params, status, counts }: { params: Params; status: 
           <Input field={field('error', 'Error contains', 'e.g. timeout')} />
           <Input field={field('created-after', 'Created after', 'e.g. 2 hours')} />
           <Input field={field('created-before', 'Created before', 'e.g. 2026-11-22 15:04')} />
+          <Input field={field('unique-key', 'Unique key')} />
           <Input field={field('tag', 'Tag')} />
           <Input field={field('key', 'FIFO key')} />
           <Input field={field('group', 'Group')} />
           <Input field={field('parent', 'Parent workflow', 'Task ID')} />
+          <Input field={field('dead-letter-source', 'Dead-lettered from', 'Source queue, or * for any')} />
           {payloads && <Input wide field={field('where', 'Payload condition', 'e.g. payload.customer == 42')} />}
         </div>
       </details>

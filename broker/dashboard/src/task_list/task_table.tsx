@@ -1,5 +1,5 @@
 import type { Action } from '../actions/action';
-import { bulkVerbs, selectionAction } from '../actions/bulk';
+import { awaitsRedrive, bulkVerbs, selectionAction } from '../actions/bulk';
 import type { Task } from '../gen/api';
 import { Actions } from '../parts/bits';
 import { Table } from '../parts/table';
@@ -19,7 +19,7 @@ interface Props {
 }
 
 const selectedActions = ({ tasks, clear }: Selection): Action[] =>
-  bulkVerbs.map((verb) => {
+  bulkVerbs(tasks.every(awaitsRedrive)).map((verb) => {
     const action = selectionAction(verb, tasks);
     return {
       ...action,

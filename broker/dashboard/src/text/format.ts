@@ -1,6 +1,6 @@
 // Numbers, sizes and times for people, in the forms that `penstock` prints.
 import { seconds } from '../api/values';
-import type { ThrottleRate, TimeEstimate } from '../gen/api';
+import type { QueueStats, ThrottleRate, TimeEstimate } from '../gen/api';
 
 const grouped = new Intl.NumberFormat('en-US', { maximumFractionDigits: 0 });
 const compact = new Intl.NumberFormat('en-US', { notation: 'compact', maximumFractionDigits: 1 });
@@ -48,6 +48,16 @@ export function size(bytes: string | number | undefined): string {
   }
   return `${Number(value.toFixed(value < 100 ? 1 : 0))} ${units[0] ?? ''}`;
 }
+
+/** A size without rounding, for a field that is parsed again. */
+export function exactSize(bytes: number): string {
+  const units = Object.entries({ TiB: 2 ** 40, TB: 1e12, GiB: 2 ** 30, GB: 1e9, MiB: 2 ** 20, MB: 1e6, KiB: 2 ** 10 });
+  const [unit, length] = units.find(([, length]) => bytes > 0 && bytes % length === 0) ?? ['', 1];
+  return `${bytes / length}${unit}`;
+}
+
+export const storedSize = ({ storedBytes, storedBytesIncomplete }: QueueStats = {}): string =>
+  (storedBytesIncomplete ? 'at least ' : '') + size(storedBytes);
 
 const spanUnits = [
   ['d', 86_400],

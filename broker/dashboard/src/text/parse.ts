@@ -42,6 +42,16 @@ export function parseCount(text: string): number {
   return Number(text.replaceAll(',', ''));
 }
 
+/** Returns bytes. K and KiB are binary units, and KB is a decimal unit. */
+export function parseSize(text: string): number {
+  const [, value = 'NaN', prefix = ' ', suffix] =
+    /^(\d+(?:\.\d*)?|\.\d+|\d{1,3}(?:,\d{3})+$)\s*(?:([kmgt])(i?b)?|b|bytes?)?$/.exec(text.trim().toLowerCase()) ?? [];
+  const exact = Number(value.replaceAll(',', '')) * (suffix === 'b' ? 1000 : 1024) ** ' kmgt'.indexOf(prefix);
+  const bytes = prefix === ' ' ? exact : Math.round(exact);
+  if (!Number.isSafeInteger(bytes)) throw new Error(`Invalid size "${text}". Use a value such as 4096, 500MB or 2GiB`);
+  return bytes;
+}
+
 export function parseRate(text: string): { tasks: number; period: number } {
   const [, count = '0', unit = ''] = /^\s*(\+?[\d,]+)\s*\/\s*(.+)$/.exec(text) ?? [];
   const tasks = parseCount(count);

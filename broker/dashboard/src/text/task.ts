@@ -25,3 +25,6 @@ export const deadHeadline = (task: Task): string =>
     : deadReasonOf(task);
 
 export const lastErrorOf = ({ lastError }: Task): string => stripAnsi(lastError?.message ?? lastError?.type ?? '');
+
+export const currentStepOf = ({ currentStep, previousStep }: Task): string | undefined =>
+  currentStep ?? (previousStep && `after ${previousStep}`);

@@ -9,9 +9,9 @@ import { Loading } from '../parts/loading';
 import { Table, type Column } from '../parts/table';
 import { useLoad } from '../state/load';
 import { route, setParams, taskHref, tasksHref } from '../state/route';
-import { stripAnsi } from '../text/ansi';
 import { count } from '../text/format';
 import { StepBadge } from './step_details';
+import { ValuePreview } from './values';
 
 interface Props {
   task: Task;
@@ -48,10 +48,9 @@ const columns: Column<StepChild>[] = [
       state === 'STEP_STATE_RUNNING' ? <Badge tone="busy">unfinished</Badge> : <StepBadge step={{ state }} />,
   },
   {
-    title: 'Error',
+    title: 'Result',
     kind: 'text',
-    cell: ({ error }) =>
-      error && <span class="clipped">{stripAnsi([error.type, error.message].filter(Boolean).join(': '))}</span>,
+    cell: ({ value, error }) => (value ?? error) && <ValuePreview {...{ value, error }} />,
   },
 ];
 
@@ -81,7 +80,7 @@ function ChildPages({ task: { taskId }, step }: Props) {
       load: async ({ signal, before, fresh }) =>
         before?.version === version && !fresh
           ? before
-          : { ...(await readPage({ taskId, step: step.name, state, offset }, signal)), version },
+          : { ...(await readPage({ taskId, step: step.name, state, offset, includeValues: true }, signal)), version },
       every: 2000,
     },
     [state, offset],
@@ -139,8 +138,7 @@ export const Children = ({ task, step }: Props) => (
   >
     {isFinal(stateOf(task.state)) ? (
       <p class="muted">
-        A {stateOf(task.state)} workflow keeps only the counts. The task list has its dead children, and those whose
-        input was kept.
+        A {stateOf(task.state)} workflow keeps only the counts. The task list has the children that are still retained.
       </p>
     ) : (
       <ChildPages key={step.name} task={task} step={step} />

@@ -8,6 +8,7 @@ import { route, setParams } from '../state/route';
 import { count, span } from '../text/format';
 import { StepBadge, StepLink } from './step_details';
 import { describeKind, describeProgress, isStartedFanOut, statusOf, statusStyles, stepStatuses } from './steps';
+import { ValuePreview } from './values';
 
 const pageSize = 20;
 
@@ -30,6 +31,7 @@ function columnsFor(steps: Step[], now: number): Column<Step>[] {
       ),
     },
     { title: 'State', cell: (step) => <StepBadge step={step} /> },
+    { title: 'Result', cell: ({ value, error }) => (value ?? error) && <ValuePreview {...{ value, error }} /> },
     { title: 'Start', kind: 'number', cell: (step) => step.startTime && `+${span((startOf(step) - origin) / 1000)}` },
     {
       title: 'Duration',

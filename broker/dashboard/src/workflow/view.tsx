@@ -1,21 +1,15 @@
 // The part of a task's page that shows its workflow.
-import type { GetWorkflowResponse, GetWorkflowResponseUnreadSignal, Task } from '../gen/api';
+import type { GetWorkflowResponse, Task } from '../gen/api';
 import { Card, Note } from '../parts/bits';
-import { Table, type Column } from '../parts/table';
-import { Ago } from '../parts/time';
 import { route, setParams } from '../state/route';
 import { count } from '../text/format';
 import { Children } from './children';
 import { Graph } from './graph';
+import { UnreadSignals } from './signals';
 import { StepDetails } from './step_details';
 import { defaultStep, statusOf, statusStyles, stepStatuses } from './steps';
 import { Timeline } from './timeline';
-
-const signalColumns: Column<GetWorkflowResponseUnreadSignal>[] = [
-  { title: 'Signal', kind: 'text', cell: ({ name }) => name },
-  { title: 'Sender', cell: ({ sender }) => sender },
-  { title: 'Sent', cell: ({ sendTime }) => <Ago time={sendTime} /> },
-];
+import { ValueCard } from './values';
 
 const Legend = ({ workflow: { steps = [] } }: { workflow: GetWorkflowResponse }) => (
   <span class="tagged">
@@ -34,6 +28,7 @@ const Legend = ({ workflow: { steps = [] } }: { workflow: GetWorkflowResponse })
 
 export function WorkflowView({ task, workflow }: { task: Task; workflow: GetWorkflowResponse }) {
   const { steps = [], unreadSignals: signals = [] } = workflow;
+  const { taskId = '' } = task;
   const { step: pinned } = route.value.params;
   const step = steps.find(({ name }) => name === pinned) ?? defaultStep(workflow, task.state === 'TASK_STATE_DEAD');
   return (
@@ -52,7 +47,19 @@ export function WorkflowView({ task, workflow }: { task: Task; workflow: GetWork
                 <small>Steps appear as the handler stores them. Arrows show the order in time.</small>
               )}
             </Card>
-            <StepDetails {...{ task, steps, step }} />
+            <div class="stack">
+              <StepDetails {...{ task, steps, step }} />
+              {step.value && (
+                <ValueCard
+                  key={[step.name, step.endTime].join()}
+                  title={step.kind === 'STEP_KIND_SIGNAL' ? 'Signal value' : 'Step result'}
+                  taskId={taskId}
+                  name={step.name ?? ''}
+                  value={step.value}
+                  select={(response) => response.steps?.[0]?.value}
+                />
+              )}
+            </div>
           </div>
           {step.kind === 'STEP_KIND_MAP' && !!step.children && <Children task={task} step={step} />}
           <Timeline steps={steps} />
@@ -60,16 +67,7 @@ export function WorkflowView({ task, workflow }: { task: Task; workflow: GetWork
       ) : (
         <Note tone="plain">No step has started.</Note>
       )}
-      {signals.length > 0 && (
-        <Card title="Unread signals">
-          <Table
-            label="Unread signals"
-            columns={signalColumns}
-            rows={signals}
-            id={(signal) => signals.indexOf(signal)}
-          />
-        </Card>
-      )}
+      {signals.length > 0 && <UnreadSignals {...{ taskId, signals }} />}
     </div>
   );
 }

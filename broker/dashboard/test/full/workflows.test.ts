@@ -1,10 +1,9 @@
-// Workflows in the dashboard. SCREENSHOTS=DIRECTORY saves each view that is checked for usability.
+// Workflows in the dashboard.
 import assert from 'node:assert/strict';
-import { join } from 'node:path';
 import { test } from 'node:test';
 import type { TaskSpec, WorkflowStep } from '../../src/gen/api';
 import { Broker, until } from '../support/broker';
-import { openTab, startBroker, type Tab } from '../support/browser';
+import { checkView, openTab, startBroker, type Tab } from '../support/browser';
 import { startDurableWorker } from '../support/durable_worker';
 import { prepareNginx } from '../support/nginx';
 
@@ -22,19 +21,6 @@ const waitsFor = (tab: Tab, text: string | RegExp) => tab.see(text, tab.region('
 const actionsOf = (tab: Tab) => tab.page.locator('main .buttons > button[title]').allTextContents();
 const stepsOf = async (broker: Broker, taskId: string) =>
   (await broker.call('WorkflowService/GetWorkflow', { taskId })).steps!;
-
-async function checkView(tab: Tab, name: string): Promise<void> {
-  for (const [width, colorScheme] of [
-    [360, 'dark'],
-    [1280, 'light'],
-  ] as const) {
-    await tab.page.setViewportSize({ width, height: 800 });
-    await tab.page.emulateMedia({ colorScheme });
-    await tab.isUsable();
-    const directory = process.env.SCREENSHOTS;
-    if (directory) await tab.page.screenshot({ path: join(directory, `${name}-${width}.png`), fullPage: true });
-  }
-}
 
 /** Runs the dialog's equivalent command instead of confirming it. */
 async function pasteCommand(tab: Tab, broker: Broker): Promise<void> {
@@ -126,6 +112,7 @@ test('a failed graph is retried, also from a step, and its child is rerun and ed
   await tab.see(/Child failed/, tab.row('nightly-import'));
   await tab.open(`tasks/${id}`);
   await tab.see('<b>bad row</b>', tab.region('Step check'));
+  await tab.see('<b>bad row</b>', tab.region('Timeline'));
   assert.deepEqual(await actionsOf(tab), ['Retry workflow', 'Rerun', 'Delete', 'Retry from this step']);
   await checkView(tab, 'failed');
   await tab.button('Retry workflow').click();

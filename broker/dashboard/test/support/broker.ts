@@ -47,6 +47,7 @@ export class Broker {
   url = '';
   process!: ChildProcess;
   private endpoint = '';
+  private sqsPort: string | undefined;
   private rootToken = '';
   private readonly accessFile = join(this.folder, 'access.yaml');
   private readonly workers: ChildProcess[] = [];
@@ -84,12 +85,13 @@ export class Broker {
     );
     let log = '';
     this.process.stderr!.on('data', (chunk) => (log += chunk));
-    const [, grpc, web] = await until('the broker', () => {
+    const [, grpc, web, sqs] = await until('the broker', () => {
       if (!children.has(this.process)) throw new Error(`the broker has ended: ${log}`);
-      return /ready grpc=(\d+) http=\d+ web=(\d+) /.exec(log);
+      return /ready grpc=(\d+) http=\d+ web=(\d+) (?:\S+ sqs=(\d+))?/.exec(log);
     });
     this.endpoint = `127.0.0.1:${grpc}`;
     this.url = `http://127.0.0.1:${web}/`;
+    this.sqsPort = sqs;
     return this;
   }
 
@@ -119,9 +121,20 @@ export class Broker {
     return (await response.json()) as Calls[M]['response'];
   }
 
+  async sqs(action: string, request: object): Promise<Record<string, string>> {
+    if (!this.sqsPort) throw new Error('the broker was started without --sqs.address');
+    const response = await fetch(`http://127.0.0.1:${this.sqsPort}/`, {
+      method: 'POST',
+      headers: { 'Content-Type': 'application/x-amz-json-1.0', 'X-Amz-Target': `AmazonSQS.${action}` },
+      body: JSON.stringify(request),
+    });
+    if (!response.ok) throw new Error(`${action}: ${await response.text()}`);
+    return (await response.json()) as Record<string, string>;
+  }
+
   /** Gives a line to bash, as a person would who pastes it and answers its question. Returns what it prints. */
   async paste(line: string): Promise<string> {
-    const asks = /^penstock (queue|bulk|backup|source) (delete|purge|cancel|rerun|reset) /.test(line);
+    const asks = /^penstock (queue|bulk|backup|source) (delete|purge|cancel|rerun|move|reset) /.test(line);
     const words = asks ? '"$1" "$2" --yes "${@:3}"' : '"$@"';
     const script = `penstock() { "$PROGRAM" ${words}; }\n${line}`;
     const env = { ...this.clientEnvironment, PROGRAM: join(bin, 'penstock'), PENSTOCK_TIMEOUT: `${hangMs}ms` };

@@ -1,5 +1,6 @@
 // Chromium, and a tab that fails its test on a script's error, a breach of the page's policy, or a request to elsewhere.
 import assert from 'node:assert/strict';
+import { join } from 'node:path';
 import { after, type TestContext } from 'node:test';
 import { AxeBuilder } from '@axe-core/playwright';
 import type { Browser, BrowserContextOptions, Locator, Page } from 'playwright-core';
@@ -137,4 +138,18 @@ export async function openTab(t: TestContext, base: string, options: BrowserCont
     assert.deepEqual(faults, []);
   });
   return tab;
+}
+
+/** Checks usability on a phone and a desktop. SCREENSHOTS=DIRECTORY saves both views. */
+export async function checkView(tab: Tab, name: string): Promise<void> {
+  for (const [width, colorScheme] of [
+    [360, 'dark'],
+    [1280, 'light'],
+  ] as const) {
+    await tab.page.setViewportSize({ width, height: 800 });
+    await tab.page.emulateMedia({ colorScheme });
+    await tab.isUsable();
+    const directory = process.env.SCREENSHOTS;
+    if (directory) await tab.page.screenshot({ path: join(directory, `${name}-${width}.png`), fullPage: true });
+  }
 }

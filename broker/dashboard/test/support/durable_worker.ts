@@ -10,9 +10,11 @@ const program = `
 
   const worker = new Worker({ queues: ['orders'], name: 'orders-1' });
   worker.handle('item.pack', (item) => item);
-  worker.handle('order.fulfil', async (items, { step }) => {
+  worker.handle('order.fulfil', async (items, task) => {
+    const { step } = task;
     await step.run('charge', () => 'receipt');
     for await (const _ of step.map('pack', 'item.pack', items));
+    task.progress(40, 'packed');
     await Promise.all([step.waitForSignal('approved', { timeout: '2d' }), step.waitForSignal('paid')]);
     await step.sleep('cool-off', '1d');
   });

@@ -1,0 +1,50 @@
+// Finding finished tasks by the application's identifiers, and deleting them.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { openTab, startBroker } from './support/browser';
+
+test('the search box finds a completed task by key or tag, and the task can be deleted', async (t) => {
+  const broker = await startBroker(t);
+  await broker.worker('w', ['orders'], { ship: 'true' });
+  // The first key has the form of a task ID, and the second contains it.
+  const key = '4006381333931';
+  const tag = 'a/b & c?';
+  const ids = await broker.enqueueMany(2, (index) => ({
+    ...{ queue: 'orders', type: 'ship', key: 'cart-7', group: 'acme', tags: [tag] },
+    uniqueKey: { key: key + '-2'.repeat(index) },
+  }));
+  await broker.reaches('completed', ...ids);
+  const [id, other] = ids as [string, string];
+  const tab = await openTab(t, broker.url);
+  await tab.open('tasks');
+  for (const text of [`unique key ${key}`, 'FIFO key cart-7', 'group acme', `tag ${tag}`])
+    await tab.see(text, tab.row(id));
+
+  const search = async (text: string) => {
+    await tab.page.locator('#jump').fill(text);
+    await tab.page.keyboard.press('Enter');
+    await tab.see(`Results for "${text}"`);
+  };
+  await search('ord');
+  await tab.link('orders', tab.region('Queues')).waitFor();
+  await search(tag);
+  for (const each of ids) await tab.see(each, tab.region('Tasks with this tag'));
+  await search(key);
+  await tab.see(id, tab.region('Tasks with this unique key'));
+  await tab.see('No retained task has this tag');
+  await tab.rows(1);
+  assert.ok(tab.calls.every(({ request }) => !JSON.stringify(request).includes('"text"')));
+
+  await tab.link('Search all fields').click();
+  await tab.rows(2);
+  await tab.link('View its tasks').click();
+  await tab.rows(1);
+  assert.equal(await broker.paste(`${await tab.page.locator('.copyable code').textContent()} -o name`), `${id}\n`);
+
+  await tab.link(id).click();
+  for (const text of [key, 'cart-7', 'acme', tag]) await tab.link(text, tab.region('Details')).waitFor();
+  await tab.button('Delete').click();
+  await tab.confirm();
+  await assert.rejects(broker.task(id), /not_found/);
+  await broker.task(other);
+});
