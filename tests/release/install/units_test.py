@@ -38,6 +38,7 @@ allows = {
         ("SystemCallFilter", "@privileged", False),
         ("Environment", "HOME=/var/lib/penstock-worker/%i", True),
         ("RestrictAddressFamilies", "AF_NETLINK", True),
+        ("OOMPolicy", "continue", True),
         ("After", "time-sync.target", True),
     ],
 }
