@@ -61,10 +61,18 @@ sqs:
   enabled: false
 
 tls:
-  # Existing Secret with tls.crt, tls.key and ca.crt. Empty: no TLS.
+  # Existing Secret with tls.crt and tls.key. It also needs ca.crt, unless you set systemRoots or caSecretName. Empty: no TLS.
   secretName: ""
-  # Require client certificates that ca.crt has signed (mutual TLS).
+  # The chart's clients verify the brokers with their image's root CAs. Use it with a public CA, and set serverName.
+  systemRoots: false
+  # Existing Secret whose ca.crt verifies the brokers. Empty: secretName.
+  caSecretName: ""
+  # The name that the chart's clients expect in the certificate. Empty: the Service's name, or a cluster's pod names.
+  serverName: ""
+  # Require client certificates (mutual TLS).
   clientAuth: false
+  # Existing Secret whose ca.crt verifies client certificates. Empty: secretName.
+  clientCaSecretName: ""
 
 access:
   # Existing Secret with the key access.yaml. Empty: no access control.

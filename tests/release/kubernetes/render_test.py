@@ -2,16 +2,18 @@
 
 import os
 import re
+import subprocess
 import tempfile
 import unittest
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 import yaml
 
-from tools import BIN, CHART, ROOT, CommandError, Json, render, run, settings
+from local_cluster import free_ports
+from tools import BIN, CHART, ROOT, CommandError, Json, eventually, render, run, settings
 
 EVERYTHING = (
     *("cluster", "secure", "workers", "cluster.tls.secretName=peers", "backup.enabled=true", "restore.enabled=true"),
@@ -30,11 +32,32 @@ def leaves(tree: Json, prefix: str = "") -> Iterator[str]:
         yield from leaves(value, f"{prefix}{key}.") if value and isinstance(value, dict) else [prefix + key]
 
 
-def check_config(objects: dict[str, Json], workload: str, flag: str = "--check-config") -> str:
-    """Runs the container's command and environment, with only the files that its volume provides."""
+def prepare(
+    objects: dict[str, Json], workload: str, directory: Path, read_secret: Callable[[str, str], str]
+) -> tuple[list[str], list[str]]:
+    """Writes the files of the container's volume. Returns an `env` command with its variables, and its own command."""
     pod = pod_templates(objects)[workload]["spec"]
     [container] = pod["containers"]
-    [sources] = [volume["projected"]["sources"] for volume in pod["volumes"] if "projected" in volume]
+    files = {}
+    for volume in pod.get("volumes", []):
+        for source in volume.get("projected", {}).get("sources", []):
+            if secret := source.get("secret"):
+                files |= {item["path"]: read_secret(secret["name"], item["key"]) for item in secret["items"]}
+            else:
+                files |= objects[f"ConfigMap/{source['configMap']['name']}"]["data"]
+
+    def relocate(text: str) -> str:
+        return text.replace("/etc/penstock", str(directory)).replace("$(POD_NAME)", "penstock-0")
+
+    for name, text in files.items():
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        (directory / name).write_text(relocate(text))
+    variables = [relocate(f"{one['name']}={one['value']}") for one in container["env"] if "value" in one]
+    return ["env", "-i", f"PATH={BIN}:/usr/bin", *variables], list(map(relocate, container["command"]))
+
+
+def check_config(objects: dict[str, Json], workload: str, flag: str = "--check-config") -> str:
+    """Runs the container's command and environment, with only the files that its volume provides."""
     with tempfile.TemporaryDirectory() as temporary:
         directory = Path(temporary)
         run(BIN / "penstock", "tls", "init", directory)
@@ -42,17 +65,8 @@ def check_config(objects: dict[str, Json], workload: str, flag: str = "--check-c
         secret = {key: (directory / file).read_text() for key, file in pems.items()}
         secret |= {"access.yaml": "rules: [{who: [a], queues: [b], rights: [all]}]", "token": "x", "password": "x"}
         secret["sqs.key"] = "x" * 32
-        files = dict(objects[f"ConfigMap/{sources[0]['configMap']['name']}"]["data"])
-        files |= {item["path"]: secret[item["key"]] for source in sources[1:] for item in source["secret"]["items"]}
-
-        def relocate(text: str) -> str:
-            return text.replace("/etc/penstock", temporary).replace("$(POD_NAME)", "penstock-0")
-
-        for name, text in files.items():
-            (directory / name).parent.mkdir(exist_ok=True)
-            (directory / name).write_text(relocate(text))
-        variables = [f"{one['name']}={one['value']}" for one in container["env"] if "value" in one]
-        return run("env", "-i", f"PATH={BIN}:/usr/bin", *map(relocate, variables + container["command"]), flag)
+        environment, command = prepare(objects, workload, directory, lambda _, key: secret[key])
+        return run(*environment, *command, flag)
 
 
 class Traps(unittest.TestCase):
@@ -194,6 +208,13 @@ class Values(unittest.TestCase):
     def test_invalid_combinations_are_rejected(self) -> None:
         for items, message in {
             "tls.clientAuth=true": "requires tls.secretName",
+            "tls.serverName=a": "requires tls.secretName",
+            "tls.secretName=a tls.serverName=*.a": "match pattern",
+            "tls.secretName=a tls.systemRoots=true": "requires tls.serverName",
+            "tls.secretName=a tls.systemRoots=true tls.caSecretName=b": "set either",
+            "tls.secretName=a tls.clientCaSecretName=b": "requires tls.clientAuth",
+            "secure tls.systemRoots=true tls.serverName=a": "requires tls.clientCaSecretName",
+            "secure cluster tls.clientCaSecretName=a cluster.tls.secretName=a": "must differ",
             "service.type=LoadBalancer tls.secretName=a": "exposes the broker",
             "cluster.etcd.endpoints={a}": "require cluster.enabled",
             "cluster tls.secretName=a": "separate cluster.tls.secretName",
@@ -269,6 +290,57 @@ class Values(unittest.TestCase):
         self.assertTrue(blocks)
         for block in blocks:
             check_config(render(values=yaml.safe_load(block)), "StatefulSet/penstock")
+
+
+class Acme(unittest.TestCase):
+    """The brokers' Secret has no ca.crt, and its certificate does not cover the address that clients connect to."""
+
+    def setUp(self) -> None:
+        self.directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        for ca in ("public", "private"):
+            run(BIN / "penstock", "tls", "init", self.directory / ca, "--name", "penstock.example.com")
+
+    def read_secret(self, name: str, key: str) -> str:
+        secrets = {
+            "acme": {"tls.crt": "public/broker.pem", "tls.key": "public/broker.key"},
+            "issuer": {"ca.crt": "public/ca.pem"},
+            "client": {"tls.crt": "private/client.pem", "tls.key": "private/client.key"},
+            "client-ca": {"ca.crt": "private/ca.pem"},
+        }
+        return (self.directory / secrets[name][key]).read_text()
+
+    def check_clients(self, *items: str, system_roots: str) -> list[str]:
+        """Starts the broker, and calls it with each pod's files and variables. Returns one pod's `env` command."""
+        common = ("workers", "relay", "relay.tokenSecretName=", "backup.enabled=true", "tls.secretName=acme")
+        objects = render(*common, "tls.serverName=penstock.example.com", *items)
+        pods = {one: prepare(objects, one, self.directory / one, self.read_secret) for one in pod_templates(objects)}
+        self.assertEqual(len(pods), 5)
+        address = f"127.0.0.2:{free_ports(1)}"
+        environment, command = pods["StatefulSet/penstock"]
+        command += ["--grpc.address", address, "--http.address", "", "--web.address", "", "--disk.ballast", "0"]
+        command += ["--data-dir", f"{self.directory}/data", "--backup.dir", f"{self.directory}/backups"]
+        broker = self.enterContext(subprocess.Popen([*environment, *command, "--log.level", "error"]))
+        self.addCleanup(broker.kill)
+        overrides = [f"PENSTOCK_ENDPOINT={address}", f"SSL_CERT_FILE={self.directory}/{system_roots}/ca.pem"]
+        client = [*environment, *overrides]
+        eventually("the broker responds", lambda: broker.poll() or run(*client, "penstock", "status"))
+        for environment, _ in pods.values():
+            run(*environment, *overrides, "penstock", "enqueue", "mail", "welcome", "{}")
+        return client
+
+    def test_a_public_issuer(self) -> None:
+        client = self.check_clients("tls.systemRoots=true", system_roots="public")
+        for variable in ("PENSTOCK_TLS_SERVER_NAME", "SSL_CERT_FILE"):
+            with self.subTest(variable), self.assertRaisesRegex(CommandError, "certificate"):
+                run(*client, "env", "-u", variable, "penstock", "status")
+
+    def test_a_private_issuer_with_a_separate_client_ca(self) -> None:
+        items = [f"{section}.certSecretName=client" for section in ("admin", "workerDefaults", "relay")]
+        items += ["tls.caSecretName=issuer", "tls.clientAuth=true", "tls.clientCaSecretName=client-ca"]
+        client = self.check_clients(*items, system_roots="private")
+        stranger = self.directory / "public/client"
+        with self.assertRaisesRegex(CommandError, "certificate"):
+            run(*client, "penstock", f"--tls-cert={stranger}.pem", f"--tls-key={stranger}.key", "status")
 
 
 class Relay(unittest.TestCase):

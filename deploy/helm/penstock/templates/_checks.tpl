@@ -31,6 +31,24 @@
 {{- end -}}
 {{- end }}
 
+{{/* (tls values) */}}
+{{- define "penstock.checkTls" -}}
+{{- range $key, $value := . -}}
+  {{- if and $value (not $.secretName) -}}
+    {{- fail (printf "tls.%s requires tls.secretName" $key) -}}
+  {{- end -}}
+{{- end -}}
+{{- if and .systemRoots .caSecretName -}}
+  {{- fail "set either tls.systemRoots or tls.caSecretName" -}}
+{{- else if and .systemRoots (not .serverName) -}}
+  {{- fail "tls.systemRoots requires tls.serverName, because public CAs do not certify a Service's internal name" -}}
+{{- else if and .clientCaSecretName (not .clientAuth) -}}
+  {{- fail "tls.clientCaSecretName requires tls.clientAuth" -}}
+{{- else if and .clientAuth (or .systemRoots .caSecretName) (not .clientCaSecretName) -}}
+  {{- fail "tls.clientAuth with tls.systemRoots or tls.caSecretName requires tls.clientCaSecretName" -}}
+{{- end -}}
+{{- end }}
+
 {{/* Rejects combinations of values that cannot work. */}}
 {{- define "penstock.checkValues" -}}
 {{- $name := include "penstock.name" . -}}
@@ -40,9 +58,8 @@
 {{- with .Values -}}
 {{- include "penstock.checkOptions" (list $ "broker" "broker.config" .broker.config "") -}}
 {{- $etcd := .cluster.etcd -}}
-{{- if and .tls.clientAuth (not .tls.secretName) -}}
-  {{- fail "tls.clientAuth requires tls.secretName" -}}
-{{- else if and (ne .service.type "ClusterIP") (not (and .tls.secretName (or .tls.clientAuth .access.secretName))) -}}
+{{- include "penstock.checkTls" .tls -}}
+{{- if and (ne .service.type "ClusterIP") (not (and .tls.secretName (or .tls.clientAuth .access.secretName))) -}}
   {{- fail "this service.type exposes the broker; set tls.secretName, and access.secretName or tls.clientAuth" -}}
 {{- else if and (not .cluster.enabled) (or $etcd.endpoints .cluster.tls.secretName .broker.config.cluster) -}}
   {{- fail "cluster.etcd.endpoints, cluster.tls and broker.config.cluster require cluster.enabled" -}}
@@ -50,6 +67,8 @@
   {{- fail "broker.config.sqs requires sqs.enabled" -}}
 {{- else if and .cluster.enabled .tls.secretName (has .cluster.tls.secretName (list "" .tls.secretName)) -}}
   {{- fail "a cluster with TLS requires a separate cluster.tls.secretName, because the replication port gives access to all tasks" -}}
+{{- else if and .tls.clientCaSecretName (eq (toString .tls.clientCaSecretName) .cluster.tls.secretName) -}}
+  {{- fail "tls.clientCaSecretName must differ from cluster.tls.secretName, because the replication port gives access to all tasks" -}}
 {{- else if and (or $etcd.user $etcd.passwordSecretName) (not (and $etcd.user $etcd.passwordSecretName $etcd.endpoints)) -}}
   {{- fail "etcd authentication requires cluster.etcd.user, cluster.etcd.passwordSecretName and cluster.etcd.endpoints" -}}
 {{- else if and .cluster.enabled .backup.enabled (not (or .backup.persistence.existingClaim .backup.persistence.storageClass)) -}}

@@ -69,8 +69,9 @@ resources:
 
 {{/* (root, credentials) The sources for a client's /etc/penstock. Clients never get the broker's private key. */}}
 {{- define "penstock.clientSources" -}}
-{{- with (first .).Values.tls.secretName }}
-{{ include "penstock.secretSource" (list . "client" "ca.crt") }}
+{{- $tls := (first .).Values.tls -}}
+{{- if and $tls.secretName (not $tls.systemRoots) }}
+{{ include "penstock.secretSource" (list ($tls.caSecretName | default $tls.secretName) "client" "ca.crt") }}
 {{- end }}
 {{- with (last .).certSecretName }}
 {{ include "penstock.secretSource" (list . "client" "tls.crt" "tls.key") }}
@@ -83,8 +84,14 @@ resources:
 {{/* (root, credentials) */}}
 {{- define "penstock.clientEnv" -}}
 - {name: PENSTOCK_ENDPOINT, value: {{ include "penstock.endpoint" (first .) | quote }}}
-{{- if (first .).Values.tls.secretName }}
+{{- $tls := (first .).Values.tls }}
+{{- if $tls.systemRoots }}
+- {name: PENSTOCK_TLS, value: "true"}
+{{- else if $tls.secretName }}
 - {name: PENSTOCK_TLS_CA, value: /etc/penstock/client/ca.crt}
+{{- end }}
+{{- with $tls.serverName }}
+- {name: PENSTOCK_TLS_SERVER_NAME, value: {{ quote . }}}
 {{- end }}
 {{- if (last .).certSecretName }}
 - {name: PENSTOCK_TLS_CERT, value: /etc/penstock/client/tls.crt}

@@ -16,6 +16,9 @@ web:
     - {{ $name }}.{{ $namespace }}.svc
     - {{ $name }}.{{ $domain }}
     - "*.{{ $name }}-headless.{{ $domain }}"
+    {{- with .tls.serverName }}
+    - {{ quote . }}
+    {{- end }}
     {{- $hosts := dig "web" "hosts" list .broker.config }}
     {{- range ternary (list $hosts) $hosts (kindIs "string" $hosts) }}
     - {{ quote . }}
@@ -76,7 +79,14 @@ cluster:
     sources:
       - configMap: {name: {{ include "penstock.name" . }}}
       {{- with .Values.tls.secretName }}
-      {{- include "penstock.secretSource" (list . "tls" "tls.crt" "tls.key" "ca.crt") | nindent 6 }}
+      {{- $keys := list "tls.crt" "tls.key" }}
+      {{- if not (or $.Values.tls.systemRoots $.Values.tls.caSecretName $.Values.tls.clientCaSecretName) }}
+      {{- $keys = append $keys "ca.crt" }}
+      {{- end }}
+      {{- include "penstock.secretSource" (concat (list . "tls") $keys) | nindent 6 }}
+      {{- end }}
+      {{- with .Values.tls.clientCaSecretName }}
+      {{- include "penstock.secretSource" (list . "tls" "ca.crt") | nindent 6 }}
       {{- end }}
       {{- with .Values.cluster.tls.secretName }}
       {{- include "penstock.secretSource" (list . "cluster" "tls.crt" "tls.key" "ca.crt") | nindent 6 }}
