@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from .bundle import Bundle
-from .sbom import SBOM, write_notices, write_sbom
+from .sbom import SBOM, debian_packages, write_notices, write_sbom
 from .tools import SOURCE, PackagingError, copy, run, tar, write
 
 UID = 65532
@@ -68,6 +68,10 @@ def _archive_rootfs(bundle: Bundle, image: Image, root: Path, archive: Path) -> 
     components = [*bundle.components, *sysroot.components(packages)]
     write_notices(prefix, components)
     write_sbom(prefix, "container", bundle.version, components)
+    # Vulnerability scanners read these files, and ignore an embedded SBOM by default.
+    copy(sysroot.root / "usr/lib/os-release", root / "etc/os-release")
+    copy(sysroot.root / "etc/debian_version", root / "etc/debian_version")
+    write(root / "var/lib/dpkg/status", sysroot.status(debian_packages(components)))
 
     unused = shutil.ignore_patterns("localtime", "posix", "right")
     shutil.copytree(sysroot.root / "usr/share/zoneinfo", root / "usr/share/zoneinfo", symlinks=True, ignore=unused)

@@ -90,10 +90,15 @@ class Component:
     purl: str
     source_url: str
     license_file: Path
+    debian_package: str = ""  # NAME:ARCHITECTURE
 
     @property
     def license(self) -> str:
         return LICENSES.get(self.project, f"See {self.name}.txt")
+
+
+def debian_packages(components: list[Component]) -> list[str]:
+    return sorted({component.debian_package for component in components if component.debian_package})
 
 
 def write_notices(prefix: Path, components: list[Component]) -> None:

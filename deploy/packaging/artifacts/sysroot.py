@@ -57,9 +57,14 @@ class Sysroot:
                     purl=f"pkg:deb/{release['ID']}/{quote(name)}@{quote(version, safe=':')}?{qualifiers}",
                     source_url=f"https://snapshot.debian.org/package/{quote(source)}/{quote(source_version)}/",
                     license_file=self.root / "usr/share/doc" / name / "copyright",
+                    debian_package=f"{name}:{architecture}",
                 )
             )
         return components
+
+    def status(self, packages: Iterable[str]) -> str:
+        """The packages' entries in dpkg's database."""
+        return self._query("--status", *packages)
 
     def _query(self, *arguments: str) -> str:
         return run("dpkg-query", f"--admindir={self.root / 'var/lib/dpkg'}", *arguments)

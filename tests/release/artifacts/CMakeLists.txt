@@ -13,5 +13,7 @@ foreach(suite contents clean_debian image)
   penstock_check(artifacts_${suite} COMMAND Python3::Interpreter ${here}/${suite}_test.py ${needs} curl go>=1.25 mmdebstrap
     FILTER unittest COST 100 PROPERTIES FIXTURES_REQUIRED artifacts RESOURCE_LOCK minimal_debian)
 endforeach()
+penstock_check(artifacts_scan COMMAND Python3::Interpreter ${here}/scan_images.py ${needs} micromamba
+  FILTER unittest COST 100 PROPERTIES FIXTURES_REQUIRED artifacts)
 
 penstock_check(release_workflow COMMAND ${here}/lint_workflows FULL_ONLY REQUIRES micromamba shellcheck)
