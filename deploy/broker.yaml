@@ -248,6 +248,12 @@ retention:
   # Valid: 0s to 3650d.
   dead: 30d
 
+  # Maximum retention period for completed and cancelled tasks and cached results; 0s means no
+  # limit. It applies to all queues without max_retention, including existing ones, and tasks cannot
+  # override it. Set it so that producers cannot keep results for up to 365 days.
+  # Valid: 0s to 365d.
+  max: 0s
+
 # Resource limits. Exceeding one returns RESOURCE_EXHAUSTED (or INVALID_ARGUMENT for a field) with
 # the name of the limit.
 limits:
@@ -260,6 +266,11 @@ limits:
   # also raise limits.message.
   # Valid: 1 B to 16 MiB.
   result: 1 MiB
+
+  # Stored bytes at which a queue without max_stored_bytes rejects enqueues; 0 means no limit. Set
+  # it so that one queue cannot fill the disk.
+  # Valid: 0 B to 1024 TiB.
+  stored_bytes_per_queue: 0 B
 
   # Maximum total size of a task's header keys and values. Every worker that receives the task reads
   # its headers; put large values in the payload.

@@ -64,6 +64,7 @@ penstock_library(penstock_core
     breaker/circuits.cc
     dead_letter/exhaust.cc
     dead_letter/mover.cc
+    dead_letter/overview.cc
     dead_letter/relocate.cc
     dead_letter/sqs_rules.cc
     dead_letter/targets.cc
@@ -121,16 +122,39 @@ penstock_library(penstock_core
     flows/signals.cc
     flows/step_warnings.cc
     flows/successor.cc
+    flows/position.cc
+    flows/values.cc
     flows/views.cc
     flows/work_list.cc
     recovery/journal_audit.cc
     recovery/journal_parts.cc
     recovery/journal_repair.cc
   UNIT
+    usage/backfill.cc
+    usage/buckets.cc
+    usage/ledger.cc
+    usage/limits.cc
+    usage/recount.cc
+    usage/slots.cc
+  UNIT
+    erasure/backlog.cc
+    erasure/eraser.cc
+    erasure/history_editor.cc
+    erasure/queue_sweep.cc
+    erasure/relations.cc
+    erasure/request.cc
+    erasure/task_remover.cc
+    erasure/tree_walk.cc
+  UNIT
     admin/queue_warnings.cc
     admin/throttle_bypass.cc
+    compaction/sweeper.cc
     declarations/dead_hook.cc
     declarations/declared_schedules.cc
     declarations/fingerprint.cc
+    lookup/backfill.cc
+    lookup/key_index.cc
+    lookup/key_queries.cc
   DEPENDS penstock_storage penstock_records penstock_status_details absl::btree absl::flat_hash_map absl::flat_hash_set
-          absl::node_hash_map absl::span)
+          absl::node_hash_map absl::span
+  PRIVATE_DEPENDS PkgConfig::PENSTOCK_XXHASH)

@@ -13,6 +13,7 @@
 #include "broker/core/answers/estimator.h"
 #include "broker/core/answers/explainer.h"
 #include "broker/core/answers/queries.h"
+#include "broker/core/compaction/sweeper.h"
 #include "broker/core/cursors/cursor_table.h"
 #include "broker/core/cursors/source_table.h"
 #include "broker/core/dead_letter/mover.h"
@@ -21,6 +22,8 @@
 #include "broker/core/demand/count.h"
 #include "broker/core/dispatch/dispatcher.h"
 #include "broker/core/dispatch/sessions.h"
+#include "broker/core/erasure/eraser.h"
+#include "broker/core/erasure/relations.h"
 #include "broker/core/flows/callbacks.h"
 #include "broker/core/flows/compensation.h"
 #include "broker/core/flows/explain.h"
@@ -28,6 +31,8 @@
 #include "broker/core/flows/signals.h"
 #include "broker/core/flows/step_warnings.h"
 #include "broker/core/flows/successor.h"
+#include "broker/core/lookup/backfill.h"
+#include "broker/core/lookup/key_queries.h"
 #include "broker/core/pull/leases.h"
 #include "broker/core/pull/polls.h"
 #include "broker/core/result_cache/enqueue.h"
@@ -42,6 +47,8 @@
 #include "broker/core/tasks/moments.h"
 #include "broker/core/tasks/timers.h"
 #include "broker/core/tasks/watchers.h"
+#include "broker/core/usage/backfill.h"
+#include "broker/core/usage/buckets.h"
 #include "broker/core/wall_times.h"
 #include "broker/storage/applied.h"
 #include "common/status.h"
@@ -98,6 +105,10 @@ struct BrokerCore::Parts {
     sessions.set_complete_with_follow_ups([this](Lease* lease, std::string_view worker, const TaskOutcome& outcome) {
       flows::CompleteWithFollowUps(workflows.env(), lease, worker, outcome);
     });
+    sessions.set_keep_progress([this](TaskId task, const Sessions::Progress& progress) {
+      workflows.KeepProgress(task, progress.percent, progress.text, progress.time);
+    });
+    workflows.env().journals.set_is_watched([this](TaskId task) { return watchers.Watched(task); });
     workflows.env().count_outcome = [this](const Lease& lease, const ErrorText* error) {
       sessions.CountOutcome(lease, error);
     };
@@ -123,6 +134,8 @@ struct BrokerCore::Parts {
   void Retry(const RetryTaskCommand& command);
   void Update(const UpdateTaskCommand& command);
   void Delete(const DeleteTaskCommand& command);
+  void ApplyToQueue(const QueueCommand& command);
+  void Erase();
   void Watch(const WatchTaskCommand& command);
   void Subscribe(const SubscribeCommand& command);
   // Answers what was asked for in this step, just before the dispatcher would do as it is said.
@@ -166,8 +179,12 @@ struct BrokerCore::Parts {
   pull::Leases pull_leases{context, lifecycle, sessions};
   pull::Polls polls{context, sessions, dispatcher, pull_leases};
   result_cache::Entries cache_entries{context, lifecycle};
+  lookup::Backfill key_backfill{context};
+  erasure::Eraser eraser{workflows.env()};
   cursors::CursorTable cursor_table{context};
   cursors::SourceTable source_table{context};
+  compaction::Sweeper compaction_sweeper{context, lifecycle, dispatcher.cooldowns(), checkpointer};
+  usage::Backfill usage_backfill{context};
   declarations::DeclaredSchedules declared_schedules{context, sessions, enqueuer, schedules};
 
   Applied applied;
@@ -203,6 +220,7 @@ absl::StatusOr<std::unique_ptr<BrokerCore>> BrokerCore::Recover(const CoreOption
   RETURN_IF_ERROR(load('t', [&](auto key, auto value) { return RestoreType(key, value, &context.state); }));
   RETURN_IF_ERROR(load('q', [&](auto key, auto value) { return RestoreQueue(key, value, &context.state); }));
   RETURN_IF_ERROR(parts->checkpointer.Recover(store, parts->applied.sequence));
+  if (!options.paused) context.usage.Start();
   RETURN_IF_ERROR(load('s', [&](std::string_view key, std::string_view value) -> absl::Status {
     ASSIGN_OR_RETURN(const records::SessionRecord record, OpenRecord<records::SessionRecord>(key, value));
     parts->sessions.Restore(record, SessionNumber(Decoder(key.substr(2)).Big64()));
@@ -217,13 +235,16 @@ absl::StatusOr<std::unique_ptr<BrokerCore>> BrokerCore::Recover(const CoreOption
   RETURN_IF_ERROR(parts->schedules.Restore(store));
   RETURN_IF_ERROR(parts->cursor_table.Restore(store));
   RETURN_IF_ERROR(parts->source_table.Restore(store));
+  RETURN_IF_ERROR(parts->key_backfill.Restore());
   if (options.paused) {
     parts->started = true;
     return std::unique_ptr<BrokerCore>(new BrokerCore(std::move(parts)));
   }
   parts->janitor.Restore();
+  parts->compaction_sweeper.Restore(store);
   parts->declared_schedules.Restore();
   RETURN_IF_ERROR(parts->workflows.Restore());
+  RETURN_IF_ERROR(parts->eraser.Restore());
   if (epoch == 0) epoch = NextEpoch(parts->applied.epoch, now.wall, options.numbers_begin);
   if (epoch <= parts->applied.epoch) {
     return absl::FailedPreconditionError(
@@ -236,6 +257,7 @@ absl::StatusOr<std::unique_ptr<BrokerCore>> BrokerCore::Recover(const CoreOption
   const BlockId first(std::max(block + kBlocksSkipped, BlockOfClock(now.wall, options.numbers_begin, epoch)));
   BeginIdSalt(context, first);
   block = first.value();
+  context.last_block_with_identifiers = block - 1;
   context.state.next().session += kSessionsSkipped;
   parts->checkpointer.Demand();
   return std::unique_ptr<BrokerCore>(new BrokerCore(std::move(parts)));
@@ -248,6 +270,7 @@ CoreBatch BrokerCore::Step(absl::Span<Command> commands, CoreNow now) {
   context.now.ahead = now.ahead;
   context.sequence = parts_->applied.sequence + 1;
   if (!context.options.paused) {
+    if (!context.key_index_built) parts_->key_backfill.Tick();
     if (parts_->new_clock) parts_->TakeClock();
     if (now.follows_skip) {
       parts_->sessions.RenewConnected();
@@ -262,7 +285,8 @@ CoreBatch BrokerCore::Step(absl::Span<Command> commands, CoreNow now) {
   if (context.options.paused) {
     parts_->AnswerLists();
     parts_->Explain();
-    parts_->workflows.Flush();  // only trims the cache
+    while (parts_->eraser.owes_replies()) parts_->eraser.Tick();  // dry runs
+    parts_->workflows.Flush();                                    // only trims the cache
     CoreBatch answers;
     answers.effects = parts_->TakeEffects();
     context.heads.Rest();
@@ -278,6 +302,8 @@ CoreBatch BrokerCore::Step(absl::Span<Command> commands, CoreNow now) {
   if (!parts_->moments.Tick()) parts_->more_work = true;
   parts_->AdvanceTimers();
   if (!parts_->janitor.Tick()) parts_->more_work = true;
+  if (parts_->compaction_sweeper.next_due() <= context.now.wall) parts_->compaction_sweeper.Tick(parts_->eraser.busy());
+  if (parts_->eraser.next_due() <= context.now.wall) parts_->Erase();
   parts_->AdvanceWorkflows();
   parts_->EnqueueEvents();
   parts_->Explain();
@@ -288,6 +314,7 @@ CoreBatch BrokerCore::Step(absl::Span<Command> commands, CoreNow now) {
   if (parts_->EnqueueEvents()) parts_->more_work = true;
   parts_->workflows.Flush();
   parts_->timers.Flush();
+  if (!context.relations.empty()) erasure::FlushRelations(context);
   context.heads.Rest();
   return parts_->Seal();
 }
@@ -334,16 +361,21 @@ void BrokerCore::Parts::Apply(Command& command) {
             ShowRecord(get.task);
             context.ReplyTo(get.ticket, TaskReply{queries.Snapshot(get.task)});
           },
+          [&](ResolveKeyCommand& key) { context.ReplyTo(key.ticket, lookup::ResolveKey(workflows.env(), key)); },
+          [&](ListByKeyCommand& list) { context.ReplyTo(list.ticket, lookup::ListByKey(context, queries, list)); },
           [&](WatchTaskCommand& watch) { Watch(watch); },
           [&](UnwatchCommand& unwatch) { watchers.Remove(unwatch.ticket); },
           [&](CancelTaskCommand& cancel) { Cancel(cancel); },
           [&](RetryTaskCommand& retry) { Retry(retry); },
           [&](UpdateTaskCommand& update) { Update(update); },
           [&](DeleteTaskCommand& gone) { Delete(gone); },
+          [&](erasure::EraseCommand& erase) { eraser.Add(erase); },
           [&](MoveTaskCommand& move) { dead_letter::Mover(workflows.env(), dispatcher.deliverer()).Apply(move); },
           [&](ExplainTaskCommand& explain) { explains.push_back(explain); },
           [&](SubscribeCommand& subscribe) { Subscribe(subscribe); },
           [&](PutRecordsCommand& put) { Put(put); },
+          [&](compaction::StartCommand& start) { compaction_sweeper.Apply(start); },
+          [&](compaction::BudgetCommand& budget) { compaction_sweeper.Apply(budget); },
           [&](ListLanesCommand& list) {
             lists.push_back({context.state.young().next_number(), list});
           },
@@ -353,10 +385,7 @@ void BrokerCore::Parts::Apply(Command& command) {
           [&](RecentBlocksCommand& list) {
             lists.push_back({context.state.young().next_number(), list});
           },
-          [&](QueueCommand& queue) {
-            pull_leases.Prepare(queue);
-            queue_admin.Apply(queue);
-          },
+          [&](QueueCommand& queue) { ApplyToQueue(queue); },
           [&](DeadTasksCommand& dead) {
             queue_admin.Apply(dead,
                               [&](TaskId task) { return flows::FindCompensation(workflows.env(), task).workflow; });
@@ -445,6 +474,7 @@ void BrokerCore::Parts::Cancel(const CancelTaskCommand& command) {
   flows::Env& env = workflows.env();
   const auto task = lifecycle.Load(command.task);  // CancelTask reports an error
   const bool has_steps = task.ok() && task->record && task->record->has_steps();
+  const std::string successor = task.ok() ? lookup::WarnOfSuccessor(lifecycle, *task) : "";
   CancelReply reply;
   const auto cancel = [&]() -> absl::StatusOr<TaskId> {
     if (pull_leases.EnforceCancellation(command.task)) return command.task;
@@ -463,6 +493,7 @@ void BrokerCore::Parts::Cancel(const CancelTaskCommand& command) {
       command.request != 0 && (has_steps || (lease != nullptr && lease->pulled)) && lifecycle.Unfinished(command.task);
   const auto cancelled = once ? flows::StoreOnce(env, {command.request, command.task.value()}, 0, cancel) : cancel();
   if (!cancelled.ok()) return context.ReplyTo(command.ticket, cancelled.status());
+  if (reply.warning.empty()) reply.warning = successor;
   if (context.state.FindLease(command.task) != nullptr) {
     reply.state = State::kRunning;
   } else if ((workflows.Tick() || once) && lifecycle.Unfinished(command.task)) {
@@ -499,6 +530,23 @@ void BrokerCore::Parts::Delete(const DeleteTaskCommand& command) {
   absl::Status status = lifecycle.Delete(command.task);
   if (status.ok()) context.effects.needs_sync = true;
   context.ReplyTo(command.ticket, std::move(status));
+}
+
+void BrokerCore::Parts::ApplyToQueue(const QueueCommand& command) {
+  pull_leases.Prepare(command);
+  const QueueState* queue = command.verb == QueueVerb::kDelete ? context.state.FindQueue(command.queue) : nullptr;
+  if (queue == nullptr) return queue_admin.Apply(command);
+  const QueueId id = queue->id;
+  const bool has_history = queue->counters.completed_total > 0;
+  queue_admin.Apply(command);
+  if (context.state.FindQueue(id) == nullptr) eraser.QueueDeleted(id, has_history, command.related_queue_patterns);
+}
+
+void BrokerCore::Parts::Erase() {
+  enqueuer.CloseBlock();
+  EnqueueEvents();
+  eraser.Tick();
+  if (eraser.next_due() <= context.now.wall) more_work = true;
 }
 
 void BrokerCore::Parts::Watch(const WatchTaskCommand& command) {
@@ -565,7 +613,9 @@ void BrokerCore::Parts::Explain() {
 }
 
 void BrokerCore::Parts::ShowRecord(TaskId task) {
-  if (!context.options.paused) context.commit.Settle(Family::kTasks, context.keys.TaskRecord(task));
+  if (context.options.paused) return;
+  context.commit.Settle(Family::kTasks, context.keys.TaskRecord(task));
+  workflows.env().journals.Publish(task);
 }
 
 bool BrokerCore::Parts::AnswerLists() {
@@ -603,6 +653,9 @@ Effects BrokerCore::Parts::TakeEffects() {
 
 CoreBatch BrokerCore::Parts::Seal() {
   CoreBatch batch;
+  context.usage.Flush();
+  if (!usage_backfill.Tick()) more_work = true;
+  usage::CountNewHistory(context);
   for (auto& [bucket, history] : context.history) {
     const std::string key = context.keys.History(bucket, context.sequence);
     context.PutBody(Family::kHistory, key, history.Finish(context.now.wall));
@@ -649,15 +702,16 @@ CoreNow BrokerCore::next_deadline() const {
   if (parts_->context.options.paused) return {kNever, kNever};
   if (parts_->more_work || !parts_->started || parts_->checkpointer.unfinished()) return {0, 0};
   return {
-      std::min({parts_->timers.next_wake(), parts_->janitor.next_due(), parts_->schedules.next_due(),
-                parts_->throttles.meters().next_wake(), parts_->queue_admin.next_due(), parts_->workflows.next_due(),
+      std::min({parts_->timers.next_wake(), parts_->janitor.next_due(), parts_->compaction_sweeper.next_due(),
+                parts_->key_backfill.next_due(), parts_->schedules.next_due(), parts_->throttles.meters().next_wake(),
+                parts_->queue_admin.next_due(), parts_->workflows.next_due(), parts_->eraser.next_due(),
                 parts_->pull_leases.next_deadline(), parts_->sessions.stuck_holds().next_due()}),
       std::min(parts_->sessions.next_deadline(), parts_->polls.next_deadline())};
 }
 
 void BrokerCore::StopDispatch() { parts_->dispatcher.Stop(); }
 
-bool BrokerCore::owes_answers() const { return !parts_->lists.empty(); }
+bool BrokerCore::owes_answers() const { return !parts_->lists.empty() || parts_->eraser.owes_replies(); }
 
 const YoungKeys& BrokerCore::young() const { return parts_->context.state.young(); }
 

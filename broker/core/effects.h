@@ -69,6 +69,15 @@ struct TaskReply {
   TaskSnapshot snapshot;
 };
 
+struct ResolveKeyReply {
+  TaskId task;
+};
+
+struct ListByKeyReply {
+  std::vector<TaskSnapshot> tasks;
+  bool more = false;
+};
+
 struct CancelReply {
   State state = State::kCancelled;
   std::string warning = {};
@@ -125,6 +134,7 @@ struct WaitReason {
     kLeased = 21,
     kUniqueKeyHeld = 22,
     kStuckHandler = 23,
+    kDeadLettered = 24,
   };
   Code code = Code::kTurn;
   std::string text;
@@ -234,11 +244,17 @@ struct QueueView {
   Time create_time = 0;
   QueueCounters counters;
   QueueTimes times;
-  uint64_t waiting_bytes = 0;                // while there is a limit
+  uint64_t waiting_bytes = 0;  // while there is a limit
+  uint64_t stored_bytes = 0;
+  bool stored_bytes_incomplete = false;
   uint64_t suspects = 0;                     // running, or ready to run
   SpanEstimate drained_in;                   // of what is due
   Time oldest_available = kNever;            // since when the oldest available task has been so
   std::vector<std::string> unhandled_types;  // at most 10
+  // As in penstock.v1.Queue and QueueStats.
+  std::vector<std::string> dead_letter_sources;
+  uint64_t dead_lettered = 0;
+  bool dead_letters_unhandled = false;
 };
 
 struct WorkerView {
@@ -420,11 +436,12 @@ struct ReceiptsReply {
 struct Reply {
   Ticket ticket;
   absl::Status status;
-  std::variant<std::monostate, EnqueueReply, TaskReply, CancelReply, RetryReply, UpdateReply, MoveReply, ExplainReply,
-               LanesReply, RunningReply, RecentBlocksReply, QueueReply, DeadTasksReply, KeysReply, StatusReply,
-               ScheduleReply, SchedulesReply, ThrottleReply, ThrottlesReply, CoolingsReply, stats::Sample,
-               demand::Count, WorkflowReply, pull::PollReply, pull::ReportReply, pull::ReceiptsReply,
-               result_cache::CachedResult, result_cache::InvalidateReply, cursors::Page>
+  std::variant<std::monostate, EnqueueReply, TaskReply, ResolveKeyReply, ListByKeyReply, CancelReply, RetryReply,
+               UpdateReply, MoveReply, ExplainReply, LanesReply, RunningReply, RecentBlocksReply, QueueReply,
+               DeadTasksReply, KeysReply, StatusReply, ScheduleReply, SchedulesReply, ThrottleReply, ThrottlesReply,
+               CoolingsReply, stats::Sample, demand::Count, WorkflowReply, pull::PollReply, pull::ReportReply,
+               pull::ReceiptsReply, result_cache::CachedResult, result_cache::InvalidateReply, erasure::EraseReply,
+               cursors::Page>
       value;
 };
 

@@ -56,6 +56,9 @@ struct CoreOptions {
   uint32_t priority_burst = 15;
   // Set if the broker has an access file. Called only once a limit is reached.
   TenantOf tenant_of = nullptr;
+  // For each queue without its own setting; 0: no limit.
+  uint64_t max_stored_bytes = 0;
+  Span max_retention = 0;
 
   bool isolates_queues() const { return tenant_of != nullptr; }
 };

@@ -43,6 +43,9 @@ struct QueueSettings {
   Span late_threshold = kMinute;            // for display only; 0: never late
   std::string dead_letter_queue;            // receives tasks that run out of attempts; empty: none
   EventSettings events = {};
+  // 0: the limit in CoreOptions applies.
+  uint64_t max_stored_bytes = 0;
+  Span max_retention = 0;
 
   friend bool operator==(const QueueSettings&, const QueueSettings&) = default;
 };
@@ -65,6 +68,8 @@ struct QueueSettingsChange {
   std::optional<Span> late_threshold;
   std::optional<std::string> dead_letter_queue;
   std::optional<EventSettings> events = {};
+  std::optional<uint64_t> max_stored_bytes = {};
+  std::optional<Span> max_retention = {};
 };
 
 // What is left alone for a while; the numbers equal penstock.v1.CoolScope.

@@ -226,6 +226,11 @@ void DeclareTasks(BrokerOptions* o, OptionSet* set) {
                  "Retention period for dead tasks (the dead-letter queue), including their payloads and errors.",
                  "Allow enough time to investigate and redrive them."},
                 &queues.dead_retention, absl::ZeroDuration(), Days(3'650));
+  set->Duration({"retention.max",
+                 "Maximum retention period for completed and cancelled tasks and cached results; 0s means no limit. It "
+                 "applies to all queues without max_retention, including existing ones, and tasks cannot override it.",
+                 "Set it so that producers cannot keep results for up to 365 days."},
+                &o->core.max_retention, absl::ZeroDuration(), Days(365));
 }
 
 void DeclareLimits(BrokerOptions* o, OptionSet* set) {
@@ -243,6 +248,9 @@ void DeclareLimits(BrokerOptions* o, OptionSet* set) {
        "Store large data elsewhere and put a reference in the task. If you raise it, also raise limits.message.");
   size("result", &o->api.result, 1, 16 * kMiB, "Maximum size of a task's result.",
        "Results are stored for the retention period. If you raise it, also raise limits.message.");
+  size("stored_bytes_per_queue", &o->core.max_stored_bytes, 0, kMiB << 30,
+       "Stored bytes at which a queue without max_stored_bytes rejects enqueues; 0 means no limit.",
+       "Set it so that one queue cannot fill the disk.");
   size("headers", &o->api.headers, 0, kMiB, "Maximum total size of a task's header keys and values.",
        "Every worker that receives the task reads its headers; put large values in the payload.");
   size("name", &o->api.name, 8, 256, "Maximum length of a queue or type name.",

@@ -114,6 +114,12 @@ void AddQueues(const std::vector<QueueView>& queues, Time now, Families* out) {
          "Tasks quarantined for repeatedly crashing workers. They also count as dead.",
          [](auto& queue) { return queue.times.quarantined; });
   family("penstock_queue_suspects", "Tasks suspected of crashing workers.", [](auto& queue) { return queue.suspects; });
+  family("penstock_queue_stored_bytes", "Uncompressed size of the queue's unfinished and retained tasks.",
+         [](auto& queue) { return queue.stored_bytes; });
+  out->Start("penstock_queue_max_stored_bytes", "Stored bytes at which the queue rejects enqueues.");
+  for (const QueueView& queue : queues) {
+    if (queue.settings.max_stored_bytes != 0) out->Add({{"queue", queue.name}}, queue.settings.max_stored_bytes);
+  }
   divided("penstock_queue_tasks", "Queue depth: tasks in the queue, by state.", "state",
           {{"scheduled", &QueueCounters::scheduled},
            {"available", &QueueCounters::available},
@@ -125,6 +131,8 @@ void AddQueues(const std::vector<QueueView>& queues, Time now, Families* out) {
          [now](auto& queue) { return static_cast<double>(std::max<Span>(now - queue.oldest_available, 0)) / 1e6; });
   family("penstock_queue_unhandled_types", "Task types that have waiting tasks but no connected worker, up to 10.",
          [](auto& queue) { return queue.unhandled_types.size(); });
+  family("penstock_queue_dead_lettered", "Available tasks that were dead-lettered from other queues.",
+         [](auto& queue) { return queue.dead_lettered; });
   times("penstock_task_wait_seconds", "Histogram of the time from becoming available to starting.", &QueueTimes::wait);
   times("penstock_task_run_seconds", "Histogram of the run time of attempts, as measured by workers.",
         &QueueTimes::run);

@@ -44,6 +44,8 @@ void AddGauges(const QueueView& queue, QueueView* sum) {
   for (auto counter : kNow) sum->counters.*counter += queue.counters.*counter;
   sum->unhandled_types.resize(sum->unhandled_types.size() + queue.unhandled_types.size());
   sum->suspects += queue.suspects;
+  sum->dead_lettered += queue.dead_lettered;
+  sum->stored_bytes += queue.stored_bytes;
   sum->oldest_available = std::min(sum->oldest_available, queue.oldest_available);
 }
 

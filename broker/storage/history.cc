@@ -1,11 +1,14 @@
 #include "broker/storage/history.h"
 
+#include <utility>
+
 #include "common/coding.h"
+#include "common/status.h"
 
 namespace penstock::broker {
 namespace {
 
-enum FinishedFlag : uint8_t { kAsBefore = 1, kNoResult = 2, kHasRecord = 4 };
+enum FinishedFlag : uint8_t { kAsBefore = 1, kNoResult = 2, kHasRecord = 4, kHasIdentifiers = 8 };
 
 // The first byte of a list of addresses since format 4.
 constexpr char kDifferences = 0;
@@ -35,6 +38,7 @@ class EntryDecoder {
     task_.content_type = (flags & kNoResult) != 0 ? std::string_view() : decoder_.Bytes();
     task_.result = (flags & kNoResult) != 0 ? std::string_view() : decoder_.Bytes();
     task_.record = (flags & kHasRecord) != 0 ? decoder_.Bytes() : std::string_view();
+    task_.identifiers = (flags & kHasIdentifiers) != 0 ? decoder_.Bytes() : std::string_view();
     return task_;
   }
   uint64_t worker() const { return worker_; }
@@ -72,8 +76,10 @@ void HistoryBuilder::Add(const FinishedTask& task, Time commit_time) {
   PutSigned(&entries_, task.create_time - last_.create_time);
   PutSigned(&entries_, task.start_time - last_.start_time);
   entries_.push_back(static_cast<char>((as_before ? kAsBefore : 0) | (no_result ? kNoResult : 0) |
-                                       (task.record.empty() ? 0 : kHasRecord)));
+                                       (task.record.empty() ? 0 : kHasRecord) |
+                                       (task.identifiers.empty() ? 0 : kHasIdentifiers)));
   if (!as_before) {
+    if (stored_bytes_.empty() || task.queue != last_.queue) stored_bytes_.emplace_back(task.queue, 0);
     PutVarint(&entries_, task.queue.value());
     PutVarint(&entries_, task.type.value());
     entries_.push_back(static_cast<char>(task.priority));
@@ -84,6 +90,8 @@ void HistoryBuilder::Add(const FinishedTask& task, Time commit_time) {
     PutBytes(&entries_, task.result);
   }
   if (!task.record.empty()) PutBytes(&entries_, task.record);
+  if (!task.identifiers.empty()) PutBytes(&entries_, task.identifiers);
+  stored_bytes_.back().second += StoredBytes(task);
   last_ = task;
   last_worker_ = worker;
 }
@@ -97,6 +105,17 @@ std::optional<FencingToken> HistoryBuilder::TokenOf(TaskId task) const {
   return std::nullopt;
 }
 
+void HistoryBuilder::Rewrite(Time commit_time, HistoryEdit keep) {
+  const HistoryBuilder old = std::exchange(*this, {});
+  Decoder decoder(old.entries_);
+  EntryDecoder entries(decoder, commit_time);
+  while (!decoder.done()) {
+    FinishedTask task = entries.Next();
+    task.worker = old.workers_[entries.worker()];
+    if (keep(task)) Add(task, commit_time);
+  }
+}
+
 std::string HistoryBuilder::Finish(Time commit_time) {
   std::string body;
   body.reserve(64 + entries_.size());
@@ -106,6 +125,7 @@ std::string HistoryBuilder::Finish(Time commit_time) {
   body += entries_;
   workers_.clear();
   entries_.clear();
+  stored_bytes_.clear();
   return body;
 }
 
@@ -125,6 +145,16 @@ absl::Status VisitHistory(std::string_view body, absl::FunctionRef<bool(const Fi
     if (!visit(task)) return absl::OkStatus();
   }
   return decoder.ok() ? absl::OkStatus() : absl::DataLossError("a history record is corrupt");
+}
+
+absl::StatusOr<std::string> RewriteHistory(std::string_view body, HistoryEdit keep) {
+  const Time commit_time = Decoder(body).Signed();
+  HistoryBuilder builder;
+  RETURN_IF_ERROR(VisitHistory(body, [&](FinishedTask task) {
+    if (keep(task)) builder.Add(task, commit_time);
+    return true;
+  }));
+  return builder.empty() ? std::string() : builder.Finish(commit_time);
 }
 
 AddressList::AddressList(const std::vector<HistoryAddress>& addresses) {

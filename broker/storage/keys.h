@@ -31,6 +31,8 @@ class Keys {
     return First(static_cast<char>(kind)) + std::string(id);
   }
   std::string IdSalt(BlockId first) const { return Make('z', first.value()); }
+  std::string KeyIndexProgress() const { return First('x'); }
+  std::string QueueSweep() const { return First('e'); }
   std::string Clock() const { return First('w'); }
   std::string CheckpointPiece(uint64_t sequence, uint32_t piece) const { return Make('k', sequence, piece); }
   std::string CheckpointInUse() const { return First('p'); }
@@ -40,6 +42,7 @@ class Keys {
   std::string Delta(uint64_t sequence) const { return Make(sequence); }
 
   // Of kTasks.
+  std::string BeforeTask(TaskId task) const { return Make(task.value()); }
   std::string TaskRecord(TaskId task) const { return Make(task.value(), 'R'); }
   std::string Attempt(TaskId task, uint32_t number) const { return Make(task.value(), 'A', number); }
   std::string Log(TaskId task, uint32_t record) const { return Make(task.value(), 'L', record); }
@@ -61,6 +64,10 @@ class Keys {
     key += unique_key;
     return key;
   }
+  // The id is inverted, so that the newest task comes first.
+  std::string KeyIndex(uint64_t hash_low, uint32_t hash_high, QueueId queue, TaskId task) const {
+    return Make('I', hash_low, hash_high, queue.value(), ~task.value());
+  }
   std::string Cache(QueueId queue, std::string_view key) const { return Make('C', queue.value()) + std::string(key); }
   std::string Cursor(std::string_view id) const { return First('K') + std::string(id); }
   std::string Source(std::string_view id) const { return First('H') + std::string(id); }
@@ -72,8 +79,11 @@ class Keys {
   std::string Retention(Time forget, TaskId task) const { return Make('R', forget, task.value()); }
   std::string Finishes(BlockId block) const { return Make('F', block.value()); }
   std::string Producers(BlockId block) const { return Make('P', block.value()); }
+  std::string Relation(TaskId owner, TaskId first) const { return Make('L', owner.value(), first.value()); }
+  std::string Erasure(TaskId task) const { return Make('Z', task.value()); }
   std::string JournalWork(TaskId task) const { return Make('W', task.value()); }
   std::string ExpiryList(uint32_t bucket, uint64_t sequence) const { return Make('X', bucket, sequence); }
+  std::string BucketBytes(uint32_t bucket, QueueId queue) const { return Make('Y', bucket, queue.value()); }
   std::string Segment(LaneId lane, uint64_t segment) const { return Make('S', lane.value(), segment); }
 
   // Of kHistory.

@@ -247,7 +247,8 @@ absl::Status SourceContext::SendReport() {
 bool CanNeverFit(const absl::Status& status) {
   const std::string limit = LimitOf(status);
   if (limit == "limits.message" || MessageMaxIn(status)) return true;
-  return limit == "max_waiting_bytes" && RetryAfterOf(status).value_or(absl::ZeroDuration()) == absl::ZeroDuration();
+  return (limit == "max_waiting_bytes" || limit == "max_stored_bytes") &&
+         RetryAfterOf(status).value_or(absl::ZeroDuration()) == absl::ZeroDuration();
 }
 
 bool IsBackPressure(const absl::Status& status) {

@@ -66,6 +66,13 @@ struct SpanWithin {
   }
 };
 
+// A response omits 0, which means no limit.
+struct SpanLimit : SpanWithin {
+  void Show(Span value, const FieldDescriptor* field, v1::QueueSettings* out) const {
+    if (value != 0) SpanWithin::Show(value, field, out);
+  }
+};
+
 // Every value is valid.
 template <class Value>
 struct AnyValue {
@@ -200,6 +207,9 @@ void VisitSettings(Visit visit) {
   visit("late_threshold", &S::late_threshold, &C::late_threshold, SpanWithin{0, &ApiLimits::postpone_max});
   visit("dead_letter_queue", &S::dead_letter_queue, &C::dead_letter_queue, DeadLetterTarget());
   visit("events", &S::events, &C::events, EventSelection());
+  visit("max_stored_bytes", &S::max_stored_bytes, &C::max_stored_bytes,
+        AnyValue<uint64_t>{&M::max_stored_bytes, &M::set_max_stored_bytes});
+  visit("max_retention", &S::max_retention, &C::max_retention, SpanLimit{{0, &ApiLimits::postpone_max}});
 }
 
 const FieldDescriptor* SettingField(const char* name) { return v1::QueueSettings::descriptor()->FindFieldByName(name); }
@@ -398,6 +408,8 @@ void ToProto(const QueueView& queue, const Rates& rates, Time now, v1::Queue* ou
   stats->set_finish_rate(rates.finish);
   if (queue.drained_in.known()) ToProto(queue.drained_in, stats->mutable_drained_in());
   for (const std::string& type : queue.unhandled_types) stats->add_unhandled_types(type);
+  for (const std::string& source : queue.dead_letter_sources) out->add_dead_letter_sources(source);
+  stats->set_dead_letters_unhandled(queue.dead_letters_unhandled);
 }
 
 void ToProto(const PauseView& pause, v1::QueuePause* out) {
@@ -416,11 +428,14 @@ void AddToTotals(const QueueView& queue, Time now, v1::QueueStats* totals) {
   totals->set_retryable(totals->retryable() + counters.retryable);
   totals->set_blocked(totals->blocked() + counters.blocked);
   totals->set_dead(totals->dead() + counters.dead);
+  totals->set_dead_lettered(totals->dead_lettered() + queue.dead_lettered);
   totals->set_enqueued_total(totals->enqueued_total() + counters.enqueued_total);
   totals->set_completed_total(totals->completed_total() + counters.completed_total);
   totals->set_failed_total(totals->failed_total() + counters.failed_total);
   totals->set_cancelled_total(totals->cancelled_total() + counters.cancelled_total);
   totals->set_dead_total(totals->dead_total() + counters.dead_total);
+  totals->set_stored_bytes(totals->stored_bytes() + queue.stored_bytes);
+  if (queue.stored_bytes_incomplete) totals->set_stored_bytes_incomplete(true);
   if (queue.times.uses_cache()) {
     v1::CacheStats& cache = *totals->mutable_cache();
     cache.set_hits(cache.hits() + queue.times.cache_hits);

@@ -84,6 +84,7 @@ void AddCountFields(const Stats& stats, Stats* sum) {
 void AddStats(const v1::QueueStats& stats, v1::QueueStats* sum) {
   AddCountFields(stats, sum);
   if (stats.has_cache()) AddCountFields(stats.cache(), sum->mutable_cache());
+  if (stats.stored_bytes_incomplete()) sum->set_stored_bytes_incomplete(true);
   sum->set_enqueue_rate(sum->enqueue_rate() + stats.enqueue_rate());
   sum->set_finish_rate(sum->finish_rate() + stats.finish_rate());
   if (stats.oldest_age() > sum->oldest_age()) *sum->mutable_oldest_age() = stats.oldest_age();
@@ -121,6 +122,7 @@ void KeepWorst(const StatusSizes& most, v1::GetStatusResponse* status) {
     const v1::QueueStats& first = a->stats();
     const v1::QueueStats& second = b->stats();
     if (first.unhandled_types().empty() != second.unhandled_types().empty()) return second.unhandled_types().empty();
+    if (first.dead_letters_unhandled() != second.dead_letters_unhandled()) return first.dead_letters_unhandled();
     return first.oldest_age() != second.oldest_age() ? first.oldest_age() > second.oldest_age() : a->name() < b->name();
   });
   keep(status->mutable_workers(), most.workers, [](const v1::Worker* a, const v1::Worker* b) {

@@ -90,7 +90,7 @@ void Rerun(std::shared_ptr<TaskSource> source, const ApiLimits& limits, TaskId t
 
 bool RerunNeedsOperator(const absl::Status& status) {
   if (absl::IsFailedPrecondition(status)) return absl::StartsWith(status.message(), kQueueRefuses);
-  return LimitOf(status) == "max_waiting_bytes" &&
+  return (LimitOf(status) == "max_waiting_bytes" || LimitOf(status) == "max_stored_bytes") &&
          RetryAfterOf(status).value_or(absl::ZeroDuration()) == absl::ZeroDuration();
 }
 

@@ -8,6 +8,7 @@
 #include "broker/core/events/event_queue.h"
 #include "broker/core/state/queue_metadata.h"
 #include "broker/core/tasks/waiting_bytes.h"
+#include "broker/core/usage/limits.h"
 #include "broker/core/warnings/warnings.h"
 #include "common/name_hash.h"
 #include "common/status.h"
@@ -33,6 +34,8 @@ void ApplySettings(const QueueSettingsChange& change, QueueSettings* settings) {
   if (change.group_weights) settings->group_weights = *change.group_weights;
   if (change.max_waiting) settings->max_waiting = *change.max_waiting;
   if (change.max_waiting_bytes) settings->max_waiting_bytes = *change.max_waiting_bytes;
+  if (change.max_stored_bytes) settings->max_stored_bytes = *change.max_stored_bytes;
+  if (change.max_retention) settings->max_retention = *change.max_retention;
   if (change.drop_oldest) settings->drop_oldest = *change.drop_oldest;
   if (change.max_crashes) settings->max_crashes = *change.max_crashes;
   if (change.late_threshold) settings->late_threshold = *change.late_threshold;
@@ -75,9 +78,14 @@ QueueView QueueAdmin::View(QueueState* of) {
   view.counters = queue.counters;
   view.times = queue.times;
   view.waiting_bytes = queue.waiting_bytes;
+  view.stored_bytes = queue.totals.stored();
+  view.stored_bytes_incomplete = !context_.state.coverage().complete();
+  view.settings.max_stored_bytes = usage::MaxStoredBytes(context_, queue);
+  view.settings.max_retention = usage::MaxRetention(context_, queue);
   dispatcher_.Describe(of, &view);
   const SpanEstimate drained_in = estimator_.DrainedIn(queue);
   if (view.unhandled_types.empty()) view.drained_in = drained_in;
+  dead_letters_.Describe(queue, &view);
   return view;
 }
 
@@ -85,6 +93,7 @@ void QueueAdmin::Apply(const QueueCommand& command) {
   QueueReply reply;
   dispatcher_.Prepare();
   dispatcher_.CountWorkers();
+  if (command.settings.dead_letter_queue || command.verb == QueueVerb::kDelete) dead_letters_.Invalidate();
   absl::Status status = Change(command, &reply);
   if (!status.ok()) return context_.ReplyTo(command.ticket, std::move(status));
   if (command.verb != QueueVerb::kGet) context_.effects.needs_sync = true;
@@ -105,6 +114,7 @@ absl::Status QueueAdmin::Change(const QueueCommand& command, QueueReply* reply) 
     ApplySettings(command.settings, &queue->settings);
     SetWeights(queue);
     StartCountingBytes(context_, lifecycle_, queue, 0);
+    usage::ReviewLimits(context_, *queue, context_.options.queue_defaults);
     CheckSqsAttributes(context_, *queue);
     PutQueueRecord(context_, *queue);
     reply->queue = View(queue);
@@ -130,6 +140,7 @@ absl::Status QueueAdmin::Change(const QueueCommand& command, QueueReply* reply) 
       if (queue->settings.drop_oldest != before.drop_oldest) dispatcher_.RefreshDropOrder(*queue);
       SetWeights(queue);
       StartCountingBytes(context_, lifecycle_, queue, before.max_waiting_bytes);
+      usage::ReviewLimits(context_, *queue, before);
       CheckQueueUpdate(context_, *queue, before, *metadata_before);
       if (!queue->settings.dead_blocks_key) ReleaseDeadKeys(*queue);
       break;

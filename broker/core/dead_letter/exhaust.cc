@@ -2,10 +2,13 @@
 
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "broker/core/dead_letter/relocate.h"
 #include "broker/core/dead_letter/sqs_rules.h"
+#include "broker/core/lookup/key_index.h"
 #include "broker/core/quarantine/suspicion.h"
 #include "broker/core/tasks/lifecycle.h"
+#include "broker/core/usage/slots.h"
 #include "broker/core/warnings/warnings.h"
 #include "fmt/format.h"
 
@@ -91,6 +94,13 @@ bool Lifecycle::DeadLetter(Lease* lease, const StoredTask& stored, QueueState* t
   if (lease->is_settled_at_end()) context_.settle(*lease);
 
   context_.Promise(*target);
+  if (const auto entries = lookup::EntriesOf(context_.keys, task, target->id, relocated.spec, nullptr);
+      !entries.empty()) {
+    lookup::AddEntries(context_, entries);
+    if (!absl::c_linear_search(record->key_queue_ids(), source->id.value()))
+      record->add_key_queue_ids(source->id.value());
+  }
+  usage::MoveSlot(context_.state, task, *stored.block, source, target);
   SlotExtras extras;
   extras.terms() = relocated.terms;
   context_.Put(Family::kTasks, context_.keys.Spec(task), MakeSpecRecord(extras, relocated.spec, place.group));

@@ -403,6 +403,7 @@ void Deliverer::Lend(Lane* lane, Session* session, SessionMessage& message, cons
   lease.start_time = context_.now.wall;
   lease.available_time = loan.available_time;
   lease.SetTerms(extras);
+  lease.slot_size = static_cast<uint32_t>(loan.block->spec(loan.task.slot()).size());
   lease.has_unique_key = !extras.unique_key.empty();
   if (lease.has_unique_key && extras.unique_waiting) {
     lifecycle_.ReleaseKeyOfWaiting(queue.id, loan.task, extras);
@@ -414,7 +415,7 @@ void Deliverer::Lend(Lane* lane, Session* session, SessionMessage& message, cons
     lease.charged = expected_;
     ++charged_;
   }
-  context_.state.AddLease(lease);
+  Lease* const added = context_.state.AddLease(lease);
   context_.state.Count(lane->queue, Counter::kRunning, 1);
   if (lane->key.fifo) context_.state.PutHold(lane, KeyHold{loan.task});
 
@@ -443,6 +444,9 @@ void Deliverer::Lend(Lane* lane, Session* session, SessionMessage& message, cons
     delivery.keepalive = loan.block;
   }
   context_.delivered_bytes += delivery.spec.size();
+  if (record != nullptr || loan.task.block() <= context_.last_block_with_identifiers) {
+    context_.state.KeepIdentifiers(added, delivery.spec);
+  }
 }
 
 }  // namespace penstock::broker

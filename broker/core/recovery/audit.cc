@@ -7,6 +7,9 @@
 #include <string_view>
 #include <utility>
 
+#include "broker/core/erasure/relations.h"
+#include "broker/core/lookup/backfill.h"
+#include "broker/core/lookup/key_index.h"
 #include "broker/core/recovery/journal_audit.h"
 #include "broker/core/state/checkpoint.h"
 #include "broker/core/state/clock_note.h"
@@ -15,6 +18,7 @@
 #include "broker/core/state/state_codec.h"
 #include "broker/core/tasks/lifecycle.h"
 #include "broker/core/tasks/timers.h"
+#include "broker/core/usage/recount.h"
 #include "broker/storage/envelope.h"
 #include "broker/storage/task_block.h"
 #include "broker/storage/task_records.h"
@@ -57,10 +61,12 @@ class Audit {
     CountHistory();
     CountSlots();
     CheckIndexes();
+    CheckKeyIndex();
     CheckExpiry();
     CheckNamed();
     CheckWorkflows();
     CompareQueues();
+    CompareStoredBytes();
     report_.types = context_.state.type_count();
     report_.sessions = sessions_.size();
     report_.blocks = blocks_.size();
@@ -167,6 +173,7 @@ class Audit {
     Scan(Family::kTasks, "", "", "tasks", [&](std::string_view key, std::string_view value) { ReadTask(key, value); });
   }
   void ReadTask(std::string_view key, std::string_view value) {
+    stored_bytes_.AddRecord(key, value);
     Decoder decoder(key.substr(1));
     const TaskId task(decoder.Big64());
     switch (decoder.Byte()) {
@@ -452,6 +459,11 @@ class Audit {
       Need(VisitHistory(body,
                         [&](const FinishedTask& finished) {
                           CountFinished(finished.task, finished.queue);
+                          // The janitor deletes the entries of a bucket before its history.
+                          const bool retained =
+                              EndOfBucket(Decoder(key.substr(1)).Big32()) > report_.applied.time_micros;
+                          ExpectKeyEntries(lookup::EntriesOf(context_.keys, finished), retained);
+                          stored_bytes_.AddFinished(key, finished);
                           return true;
                         }),
            "history");
@@ -516,6 +528,41 @@ class Audit {
     }
   }
 
+  void ExpectKeyEntries(const lookup::Entries& entries, bool required) {
+    for (const std::string& entry : entries) key_entries_.emplace_back(entry, required);
+  }
+
+  void CheckKeyIndex() {
+    Need(lookup::Backfill(context_).Restore(), "the progress of the key index");
+    for (const auto& [task, place] : places_) {
+      const auto block = blocks_.find(BlockId(task.block()));
+      if (const records::TaskRecord* record = RecordOf(task)) {
+        // Other checks report a missing spec.
+        ExpectKeyEntries(lookup::ReadEntries(context_, task, *record).value_or(lookup::Entries()), true);
+      } else if (block != blocks_.end() && task.slot() < block->second->slot_count()) {
+        const QueueId queue = block->second->lane_of(task.slot()).queue;
+        ExpectKeyEntries(lookup::EntriesOf(context_.keys, task, queue, block->second->spec(task.slot()), nullptr),
+                         true);
+      }
+    }
+    std::sort(key_entries_.begin(), key_entries_.end());
+    auto expected = key_entries_.begin();
+    const auto skip_to = [&](std::string_view key) {
+      for (; expected != key_entries_.end() && expected->first < key; ++expected) {
+        if (!expected->second || !context_.key_index_built) continue;
+        ProblemOf(lookup::TaskOfEntry(expected->first), "task {} is missing from the key index");
+      }
+    };
+    Each(Family::kIndex, 'I', [&](std::string_view key, std::string_view) {
+      skip_to(key);
+      if (expected == key_entries_.end() || expected->first != key) {
+        return ProblemOf(lookup::TaskOfEntry(key), "the key index has a stale entry for {}");
+      }
+      ++expected;
+    });
+    skip_to(context_.keys.Past('I'));
+  }
+
   void CheckIndexes() {
     for (const std::string& key : finished_) {
       const bool done = key[1] == 'D';
@@ -541,6 +588,16 @@ class Audit {
       Read<records::CacheRecord>(key, value, "a cache entry");
       unlisted_cache_keys.insert(std::string(key));
     });
+    std::set<std::string> unlisted_relations;
+    Each(Family::kIndex, 'L', [&](std::string_view key, std::string_view value) {
+      Read<records::RelationRecord>(key, value, "a task's relations");
+      unlisted_relations.emplace(key);
+    });
+    Each(Family::kIndex, 'X', [&](std::string_view key, std::string_view value) {
+      Decoder decoder(OpenValue(key, value).value_or(""));  // the next scan reports corruption
+      while (decoder.ok() && !decoder.done()) unlisted_relations.erase(std::string(decoder.Bytes()));
+    });
+    if (!unlisted_relations.empty()) Problem("{} relations are on no expiry list", unlisted_relations.size());
     Each(Family::kIndex, 'X', [&](std::string_view key, std::string_view value) {
       Decoder decoder(Open(key, value, "expiry list"));
       while (decoder.ok() && !decoder.done()) unlisted_cache_keys.erase(std::string(decoder.Bytes()));
@@ -628,6 +685,12 @@ class Audit {
     Each(Family::kIndex, 'K', [&](std::string_view key, std::string_view value) {
       Read<records::CursorRecord>(key, value, "source cursor " + std::string(key.substr(2)));
     });
+    Each(Family::kIndex, 'Z', [&](std::string_view key, std::string_view value) {
+      Read<records::ErasureRecord>(key, value, "an unfinished deletion");
+    });
+    Each(Family::kMeta, 'e', [&](std::string_view key, std::string_view value) {
+      Read<records::SweepRecord>(key, value, "the record of deleted queues");
+    });
     Each(Family::kMeta, 'b', [&](std::string_view key, std::string_view value) {
       Read<records::BulkJobRecord>(key, value, "bulk job " + std::string(key.substr(2)));
     });
@@ -644,6 +707,9 @@ class Audit {
          [&](std::string_view key, std::string_view value) { Read<records::SignOutRecord>(key, value, "a sign-out"); });
     Each(Family::kMeta, 'z',
          [&](std::string_view key, std::string_view value) { Read<records::IdSaltRecord>(key, value, "an ID salt"); });
+    Each(Family::kMeta, 'v', [&](std::string_view key, std::string_view value) {
+      Read<records::CompactionRecord>(key, value, "the compaction request");
+    });
     Each(Family::kMeta, 'g', [&](std::string_view key, std::string_view value) {
       Read<records::SigningKeyRecord>(key, value, "the signing key");
     });
@@ -673,6 +739,12 @@ class Audit {
     flows::AuditJournals(context_, std::move(workflows_), &report_);
   }
 
+  void CompareStoredBytes() {
+    if (!report_.findings.empty()) return;  // any lost record would be reported a second time
+    for (const auto& [id, block] : blocks_) stored_bytes_.AddBlock(*block);
+    for (const std::string& difference : stored_bytes_.Compare(report_.applied.time_micros)) Problem("{}", difference);
+  }
+
   void CompareQueues() {
     for (const auto& [name, queue] : context_.state.queues()) {
       const QueueCounters& kept = queue->counters;
@@ -695,6 +767,7 @@ class Audit {
 
   const StoreReader& store_;
   CoreContext context_;
+  usage::Recount stored_bytes_{context_};
   std::set<SessionNumber> sessions_;
   std::set<SessionNumber> pollers_;
   std::map<BlockId, std::shared_ptr<const TaskBlock>> blocks_;
@@ -706,6 +779,7 @@ class Audit {
   std::map<TaskId, Place> places_;
   std::set<std::string> finished_;  // what indexes say of finished tasks, and no record
   std::map<QueueId, QueueCounters> counters_;
+  std::vector<std::pair<std::string, bool>> key_entries_;  // false: the index may lack it
   flows::WorkflowCensus workflows_;
   AuditReport report_;
 };

@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <utility>
 
+#include "broker/core/erasure/relations.h"
 #include "broker/core/result_cache/restore_warning.h"
 #include "broker/core/result_cache/variants.h"
+#include "broker/core/usage/limits.h"
 #include "broker/core/warnings/warnings.h"
 #include "common/status.h"
 #include "common/unavailable_result.h"
@@ -123,6 +125,7 @@ void Entries::Start(const QueueState& queue, const Lookup& lookup, uint64_t scop
   record.set_pending_task_id(task.value());
   record.set_headers_hash(lookup.headers_hash);
   record.clear_joined();
+  erasure::RelateCacheEntry(context_, task, queue.id, store_key);
   context_.Put(Family::kIndex, store_key, record);
 }
 
@@ -151,7 +154,8 @@ std::string Entries::WarnOfCancellation(const Lifecycle::StoredTask& task) {
 
 void Entries::Fill(Lease* lease, std::string_view result, std::string_view content_type) {
   const QueueState& queue = *context_.state.FindQueue(lease->queue);
-  const Span retention = lease->result_retention >= 0 ? lease->result_retention : queue.settings.result_retention;
+  const Span retention = usage::CapRetention(
+      context_, queue, lease->result_retention >= 0 ? lease->result_retention : queue.settings.result_retention);
   lease->result_retention = std::max(retention, kReadGrace);
   if (IsUnavailableResult(content_type)) return;
   const auto policy = LoadPolicy(lifecycle_, lease->task);
@@ -159,13 +163,14 @@ void Entries::Fill(Lease* lease, std::string_view result, std::string_view conte
   std::optional<records::CacheRecord> record = Find(queue, policy->effective_key());
   if (!record || record->pending_task_id() != lease->task.value()) return;
 
-  lease->result_retention = std::max(retention, Lifetime(*policy) + kReadGrace);
+  const Span lifetime = usage::CapRetention(context_, queue, Lifetime(*policy));
+  lease->result_retention = std::max(retention, lifetime + kReadGrace);
   record->clear_pending_task_id();
   record->clear_result();
   records::CacheRecord::Result& stored = *record->mutable_result();
   stored.set_task_id(lease->task.value());
   stored.set_end_time(context_.now.wall);
-  stored.set_expire_time(context_.now.wall + Lifetime(*policy));
+  stored.set_expire_time(context_.now.wall + lifetime);
   if (result.size() <= kMaxCopyBytes) {
     stored.mutable_copy()->set_result(std::string(result));
     stored.mutable_copy()->set_content_type(std::string(content_type));
@@ -254,8 +259,9 @@ std::string Entries::Describe(TaskId task) {
   if (!record || record->pending_task_id() != task.value()) {
     return "its result will not be cached, because its key was invalidated or released";
   }
-  std::string text =
-      fmt::format("its result will be cached for {}", penstock::FormatDuration(ToDuration(PolicySpan(policy->ttl()))));
+  const Span limit = usage::MaxRetention(context_, *context_.state.FindQueue(stored->lane.queue));
+  const Span ttl = std::min(PolicySpan(policy->ttl()), limit != 0 ? limit : kNever);
+  std::string text = fmt::format("its result will be cached for {}", penstock::FormatDuration(ToDuration(ttl)));
   if (record->has_result()) {
     text += fmt::format(", replacing that of task {}, which is {} old", TaskId(record->result().task_id()).ToString(),
                         penstock::FormatDuration(ToDuration(context_.now.wall - record->result().end_time())));

@@ -93,16 +93,19 @@ void CommitBuilder::Write(Family family, std::string_view key, std::optional<std
 
 void CommitBuilder::Put(Family family, std::string_view key, std::string_view value) {
   if (!Shows(family)) return batch_.Put(family, key, value);
+  Observe(family, key, value);
   young_.Remove(family, key);
   Write(family, key, std::string(value));
 }
 
 void CommitBuilder::Delete(Family family, std::string_view key) {
   if (!Shows(family)) return batch_.Delete(family, key);
+  Observe(family, key, std::nullopt);
   if (young_.Remove(family, key)) Write(family, key, std::nullopt);
 }
 
 void CommitBuilder::PutYoung(Family family, std::string_view key, std::string_view value, bool is_new, Time now) {
+  Observe(family, key, value, is_new);
   young_.Put(family, key, value, /*stored=*/!is_new, now);
 }
 

@@ -29,6 +29,15 @@ class CommitBuilder {
  public:
   CommitBuilder(const StoreReader& store, YoungKeys& young) : store_(store), young_(young) {}
 
+  // Is told of each Put, PutYoung and Delete (without a value) in the families kTasks and kHistory.
+  class Observer {
+   public:
+    virtual ~Observer() = default;
+    virtual void BeforeWrite(Family family, std::string_view key, std::optional<std::string_view> value,
+                             bool is_new) = 0;
+  };
+  void set_observer(Observer* observer) { observer_ = observer; }
+
   void Put(Family family, std::string_view key, std::string_view value);
   void Delete(Family family, std::string_view key);
   void SingleDelete(Family family, std::string_view key) { batch_.SingleDelete(family, key); }
@@ -62,10 +71,14 @@ class CommitBuilder {
   static bool Shows(Family family) {
     return family == Family::kTasks || family == Family::kIndex || family == Family::kHistory;
   }
+  void Observe(Family family, std::string_view key, std::optional<std::string_view> value, bool is_new = false) {
+    if (family != Family::kIndex && observer_ != nullptr) observer_->BeforeWrite(family, key, value, is_new);
+  }
   void Write(Family family, std::string_view key, std::optional<std::string> value);
 
   const StoreReader& store_;
   YoungKeys& young_;
+  Observer* observer_ = nullptr;
   CommitBatch batch_;
   WrittenKeys current_;
   size_t shown_bytes_ = 0;  // that were written to it

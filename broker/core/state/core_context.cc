@@ -27,6 +27,8 @@ records::QueueRecord MakeQueueRecord(const QueueState& queue) {
   }
   record.set_max_waiting(queue.settings.max_waiting);
   record.set_max_waiting_bytes(queue.settings.max_waiting_bytes);
+  record.set_max_stored_bytes(queue.settings.max_stored_bytes);
+  record.set_max_retention(queue.settings.max_retention);
   record.set_drop_oldest(queue.settings.drop_oldest);
   record.set_keep_input(queue.settings.keep_input);
   record.set_kept_input(queue.kept_input);
@@ -81,6 +83,8 @@ void ReadQueueRecord(const records::QueueRecord& record, QueueState* queue) {
   if (record.has_late_threshold()) queue->settings.late_threshold = record.late_threshold();
   queue->settings.max_waiting = record.max_waiting();
   queue->settings.max_waiting_bytes = record.max_waiting_bytes();
+  queue->settings.max_stored_bytes = record.max_stored_bytes();
+  queue->settings.max_retention = record.max_retention();
   queue->settings.drop_oldest = record.drop_oldest();
   queue->settings.keep_input = record.keep_input();
   queue->kept_input = record.kept_input();

@@ -17,6 +17,7 @@
 #include "broker/core/state/core_state.h"
 #include "broker/core/state/lane_head.h"
 #include "broker/core/stats/collector.h"
+#include "broker/core/usage/ledger.h"
 #include "broker/storage/history.h"
 #include "broker/storage/keys.h"
 #include "broker/storage/records.h"
@@ -42,6 +43,7 @@ struct CoreContext {
   BlockCache blocks;
   LaneHeads heads;
   broker::stats::Collector stats{state};
+  broker::usage::Ledger usage{*this};
 
   ClockNote clock;
   // What clocks on the wall show, for what people name by it.
@@ -63,6 +65,12 @@ struct CoreContext {
   Effects effects;
   absl::btree_map<uint32_t, HistoryBuilder> history;              // by bucket
   absl::btree_map<uint32_t, std::vector<std::string>> forgotten;  // keys of kIndex to delete, by bucket
+  struct NewRelations {
+    QueueId queue;
+    TaskId parent;
+    std::vector<TaskId> tasks;
+  };
+  absl::btree_map<TaskId, NewRelations> relations;  // by owner; see erasure/relations.h
 
   // Tells the parts that know lanes by address that one is going away.
   std::function<void(Lane*)> drop_lane;
@@ -79,6 +87,9 @@ struct CoreContext {
   // A queue was deleted, and before that, perhaps, in an earlier life of the core: its finished tasks are still to be
   // forgotten.
   bool queue_deleted = true;
+  bool key_index_built = false;  // see lookup/backfill.h
+  // No slot of a later block has identifiers, so deliveries need not look for them.
+  uint64_t last_block_with_identifiers = 0;
   std::vector<std::string> deleted_configured_queues;  // oldest first; see admin/queue_warnings.h
   bool has_producers = false;                          // the store may have records of tenancy/producers.h
 

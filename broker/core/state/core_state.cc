@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "broker/storage/identifiers.h"
 #include "common/coding.h"
 #include "common/text.h"
 
@@ -324,6 +325,16 @@ Lease* CoreState::AddLease(const Lease& lease) {
   return &leases_[index];
 }
 
+void CoreState::KeepIdentifiers(Lease* lease, std::string_view spec) {
+  if (!MayHaveIdentifiers(spec)) return;
+  const auto index = static_cast<size_t>(lease - leases_.data());
+  if (index >= lease_identifiers_.size()) lease_identifiers_.resize(index + 1);
+  std::string& identifiers = lease_identifiers_[index];
+  identifiers.clear();
+  AppendIdentifiers(spec, &identifiers);
+  lease->identifiers = identifiers;
+}
+
 uint32_t CoreState::RunningSuspects(QueueId queue) const {
   const auto found = running_suspects_.find(queue);
   return found == running_suspects_.end() ? 0 : found->second;
@@ -434,12 +445,14 @@ void CoreState::Changes::Clear() {
   purged_lanes = 0;
   meters.clear();
   run_sketches.clear();
+  coverage = false;
 }
 
 bool CoreState::Changes::empty() const {
   return queues.empty() && lanes.empty() && removed_lanes.empty() && touched_blocks.empty() && gone.empty() &&
          compacted_blocks.empty() && leased.empty() && updated_leases.empty() && pull_terms.empty() &&
-         endings.empty() && purge_operations.empty() && purged_lanes == 0 && meters.empty() && run_sketches.empty();
+         endings.empty() && purge_operations.empty() && purged_lanes == 0 && meters.empty() && run_sketches.empty() &&
+         !coverage;
 }
 
 void CoreState::ClearChanges() {

@@ -8,6 +8,7 @@
 // deltas over a checkpoint gives the same state. Owned by the core, used on the engine's thread only.
 
 #include <cstdint>
+#include <deque>
 #include <map>
 #include <memory>
 #include <optional>
@@ -28,6 +29,7 @@
 #include "broker/core/state/id_map.h"
 #include "broker/core/state/lane.h"
 #include "broker/core/state/run_sketch.h"
+#include "broker/core/usage/totals.h"
 #include "broker/model/isolation.h"
 #include "broker/model/meter.h"
 #include "broker/model/precedence.h"
@@ -88,6 +90,7 @@ struct QueueState {
   std::shared_ptr<const QueueMetadata> metadata = QueueMetadata::Empty();
   std::shared_ptr<const QueueWarnings> warnings = nullptr;
   uint64_t cache_generation = 0;  // see result_cache/README.md
+  usage::QueueTotals totals;
 };
 
 // A block of which something has been taken, and which still holds living tasks. In this order its members fill two
@@ -146,14 +149,17 @@ struct Lease {
   bool has_unique_key = false;
   Span result_retention = -1;  // -1: the queue's
   std::optional<bool> keep_input;
-  bool pulled = false;  // it has pull::LeaseTerms
-  bool cached = false;  // as in TaskTerms
+  bool pulled = false;     // it has pull::LeaseTerms
+  bool cached = false;     // as in TaskTerms
+  uint32_t slot_size = 0;  // of the TaskSpec in its block; 0: unknown
   uint32_t previous = kNoLease;
   uint32_t next = kNoLease;
   uint64_t lane_name = 0;  // as in its lane's key
   uint64_t group = 0;      // as Lane::group; 0 after a recovery
   Span charged = 0;        // of its group's account (ready_index.h), to be settled at its end; 0: nothing
   flows::ParentLink parent;
+  // See CoreState::KeepIdentifiers. A borrowed lease has the entire spec here.
+  std::string_view identifiers;
 
   void SetTerms(const TaskTerms& terms) {
     parent = terms.parent;
@@ -245,6 +251,19 @@ class CoreState {
     if (queue->counts_bytes_of(task)) SetBytes(queue, queue->waiting_bytes + static_cast<uint64_t>(size));
   }
   void SetBytes(QueueState* queue, uint64_t bytes);
+  // See usage/README.md.
+  void AddStoredBytes(QueueState* queue, int64_t bytes) {
+    queue->totals.bytes += bytes;
+    MarkDirty(queue);
+  }
+  void AddStoredBytes(QueueId id, int64_t bytes) {
+    if (QueueState* queue = FindQueue(id)) AddStoredBytes(queue, bytes);
+  }
+  const usage::Coverage& coverage() const { return coverage_; }
+  void SetCoverage(const usage::Coverage& coverage) {
+    coverage_ = coverage;
+    changes_.coverage = true;
+  }
 
   // A type of which a worker with certain labels (LabelText) is asked for is another type: what orders tasks knows
   // nothing of labels. Empty id: unknown.
@@ -326,6 +345,8 @@ class CoreState {
   const absl::btree_map<SessionNumber, std::unique_ptr<LeaseList>>& lease_lists() const { return lease_lists_; }
   // Adds it to its session's list and notes it.
   Lease* AddLease(const Lease& lease);
+  // Copies the identifiers out of the spec, so that the completion need not read the block again.
+  void KeepIdentifiers(Lease* lease, std::string_view spec);
   void Start(Lease* lease, Time start_time);
   // The same for a lease that ends in this step: nobody will read of its start.
   void StartEnding(Lease* lease, Time start_time);
@@ -417,6 +438,7 @@ class CoreState {
     size_t purged_lanes = 0;  // the last so many of CoreState::purged_lanes
     absl::btree_set<MeterKey> meters;
     std::vector<TypeId> run_sketches;
+    bool coverage = false;
     void Clear();
     bool empty() const;
   };
@@ -488,6 +510,8 @@ class CoreState {
   Changes changes_;
   std::map<std::string, uint64_t> types_by_queue_;
   pull::LeaseTable pull_leases_;
+  std::deque<std::string> lease_identifiers_;  // by index in leases_; leases point into the strings
+  usage::Coverage coverage_;
 };
 
 // Everything that a recovery restores, as text, a line for each queue, lane, block and lease; for tests and diagnoses.

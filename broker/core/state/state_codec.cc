@@ -35,6 +35,8 @@ enum Section : char {
   kLane = 20,
   kBlockedTasks = 21,
   kPullLease = 22,
+  kStoredBytes = 30,
+  kCoverage = 31,
 };
 
 enum LeaseFlag : uint8_t {
@@ -77,6 +79,25 @@ void PutQueue(std::string* out, QueueState& queue) {
   for (int i = 0; i < kCounterCount; ++i) PutVarint(out, CounterOf(queue.counters, static_cast<Counter>(i)));
   if (queue.counters.blocked != 0) PutSection(out, kBlockedTasks, queue.id.value(), queue.counters.blocked);
   if (queue.bytes_noted) PutSection(out, kWaitingBytes, queue.id.value(), queue.waiting_bytes);
+  if (const usage::QueueTotals& totals = queue.totals; totals.bytes != 0 || totals.open_bytes != 0) {
+    PutSection(out, kStoredBytes, queue.id.value(), ZigZag(totals.bytes), totals.open_bucket,
+               ZigZag(totals.open_bytes));
+  }
+}
+
+void GetStoredBytes(Decoder& decoder, CoreState* state) {
+  QueueState* queue = state->FindQueue(QueueId(GetVarint32(decoder)));
+  const usage::QueueTotals totals{decoder.Signed(), GetVarint32(decoder), decoder.Signed()};
+  if (queue != nullptr) queue->totals = totals;
+}
+
+void PutCoverage(std::string* out, const usage::Coverage& coverage) {
+  PutSection(out, kCoverage, coverage.start_block, coverage.start_sequence, coverage.next_block, coverage.next_task,
+             coverage.next_history.first, coverage.next_history.second);
+}
+
+usage::Coverage GetCoverage(Decoder& decoder) {
+  return {decoder.Varint(), decoder.Varint(), decoder.Varint(), decoder.Varint(), {decoder.Varint(), decoder.Varint()}};
 }
 
 // Beside the priority: whether there is a name, and whether it is that of a FIFO key.
@@ -474,6 +495,7 @@ std::string EncodeDelta(CoreState& state) {
   for (TaskId task : changes.pull_terms) PutPullLease(&out, state, task);
   for (const MeterKey& key : changes.meters) PutMeter(&out, key, state.TimesOf(key));
   for (TypeId type : changes.run_sketches) PutRunTimes(&out, state, type);
+  if (changes.coverage) PutCoverage(&out, state.coverage());
   PutYoungKeys(&out, state.young().changes());
   return out;
 }
@@ -490,6 +512,7 @@ std::string EncodePiece(CoreState& state, bool first) {
   std::string out;
   PutNext(&out, state.next());
   if (!first) return out;
+  if (state.coverage().started()) PutCoverage(&out, state.coverage());
   for (const auto& [name, queue] : state.queues()) PutQueue(&out, *queue);
   for (const auto& purged : state.purged_lanes()) PutPurgedLane(&out, purged);
   LeaseWriter leases(&out, state.lease_count());
@@ -554,7 +577,9 @@ absl::Status ApplyDelta(std::string_view body, uint64_t sequence, SegmentReader 
         QueueCounters counters;
         QueueState* queue = state->FindQueue(QueueId(GetVarint32(decoder)));
         for (int i = 0; i < kCounterCount; ++i) CounterOf(counters, static_cast<Counter>(i)) = decoder.Varint();
-        if (queue != nullptr) queue->counters = counters;  // else it was deleted later
+        if (queue == nullptr) break;  // it was deleted later
+        queue->counters = counters;
+        queue->totals = {};
         break;
       }
       case kBlockedTasks: {
@@ -563,6 +588,12 @@ absl::Status ApplyDelta(std::string_view body, uint64_t sequence, SegmentReader 
         if (queue != nullptr) queue->counters.blocked = blocked;
         break;
       }
+      case kStoredBytes:
+        GetStoredBytes(decoder, state);
+        break;
+      case kCoverage:
+        state->SetCoverage(GetCoverage(decoder));
+        break;
       case kWaitingBytes: {
         QueueState* queue = state->FindQueue(QueueId(GetVarint32(decoder)));
         const uint64_t bytes = decoder.Varint();

@@ -34,6 +34,9 @@
 //    19  young keys       bytes(changes, see young_keys.h)
 //    21  blocked tasks    varint(queue) varint(count); follows the counters of a queue that has any
 //    22  pull lease       varint(task) signed(deadline) signed(limit) varint(request); follows the lease
+//    30  stored bytes     varint(queue) signed(bytes) varint(open bucket) signed(its bytes); follows the counters of a
+//                         queue that has any
+//    31  coverage         6 x varint: the fields of usage::Coverage
 //   and in checkpoints only:
 //    20  lane             varint(lane) lane-key varint(first segment) varint(end segment)
 //                         varint(deleted segments) runs(front, or none) packed(before the segments) packed(back) counts

@@ -8,6 +8,7 @@
 #include "broker/core/admin/queue_warnings.h"
 #include "broker/core/dispatch/dispatcher.h"
 #include "broker/core/events/event_queue.h"
+#include "broker/core/usage/limits.h"
 #include "broker/model/labels.h"
 #include "common/name_hash.h"
 #include "common/status.h"
@@ -21,6 +22,8 @@ namespace {
 // Given up beyond what an enqueue brings, where a limit was lowered: so it comes down in bounded steps.
 constexpr uint64_t kDropsMax = 1'000;
 constexpr uint64_t kDropBytesMax = 16 << 20;
+// How much a change of options may add to a TaskSpec.
+constexpr size_t kOptionBytes = 64;
 // When a full queue, or the broker, may have room again.
 constexpr absl::Duration kFullRetry = absl::Seconds(1);
 
@@ -125,6 +128,7 @@ Place Admission::ForcePlace(const NewTask& task) {
 absl::Status Admission::Admit(const std::vector<NewTask>& tasks, TaskId ending) {
   RETURN_IF_ERROR(LookAtTasks(tasks, ending, /*backpressure=*/true));
   RETURN_IF_ERROR(CheckLanes());
+  if (limits_stored_bytes_) RETURN_IF_ERROR(CheckStoredBytes());
   return CheckRoom(ending, /*backpressure=*/true);
 }
 
@@ -142,6 +146,7 @@ absl::Status Admission::LookAtTasks(const std::vector<NewTask>& tasks, TaskId en
   }
   holders_may_change_ = !ending.empty();
   ending_ = ending;
+  limits_stored_bytes_ = context_.options.max_stored_bytes != 0;
   candidates_.reserve(tasks.size());
   for (const NewTask& task : tasks) {
     ASSIGN_OR_RETURN(const Place place, FindPlace(task));
@@ -155,6 +160,7 @@ absl::Status Admission::LookAtTasks(const std::vector<NewTask>& tasks, TaskId en
     if (place.queue->settings.events.enabled() && ending.empty() && !candidate.holder) {
       RETURN_IF_ERROR(events::CheckRoom(context_.state, place.queue));
     }
+    limits_stored_bytes_ |= place.queue->settings.max_stored_bytes != 0;
     if (!place.queue->limited()) continue;
     Need* need = NeedOf(place.queue);
     if (need == nullptr) need = &needs_.emplace_back(place.queue);
@@ -176,6 +182,7 @@ absl::Status Admission::CheckStepQueues(const NewTask& graph) {
     if (queue == nullptr) continue;
     RETURN_IF_ERROR(CheckTakesTasks(*queue));
     if (ending_.empty()) RETURN_IF_ERROR(events::CheckRoom(context_.state, queue));
+    RETURN_IF_ERROR(usage::CheckRoom(context_, queue, 1, task.ByteSizeLong()));
     Need need(queue);
     need.tasks = need.bytes = 1;
     RETURN_IF_ERROR(Judge(&need, /*may_drop=*/false));
@@ -257,6 +264,20 @@ absl::Status Admission::CheckLanes() {
 }
 
 // --- queues with a limit ---
+
+absl::Status Admission::CheckStoredBytes() {
+  absl::btree_map<QueueId, std::pair<uint64_t, uint64_t>> by_queue;
+  for (const Candidate& candidate : candidates_) {
+    if (!candidate.adds_task && candidate.keeps_holder) continue;
+    auto& [tasks, bytes] = by_queue[candidate.place.queue->id];
+    ++tasks;
+    bytes += candidate.bytes;
+  }
+  for (const auto& [queue, added] : by_queue) {
+    RETURN_IF_ERROR(usage::CheckRoom(context_, context_.state.FindQueue(queue), added.first, added.second));
+  }
+  return absl::OkStatus();
+}
 
 Admission::Need* Admission::NeedOf(const QueueState* queue) {
   const auto found = std::find_if(needs_.begin(), needs_.end(), [&](const Need& need) { return need.queue == queue; });
@@ -403,6 +424,10 @@ absl::StatusOr<Place> Admission::AdmitChange(const Lifecycle::StoredTask& stored
   const bool moves = queue.id != stored.lane.queue;
   if (moves) RETURN_IF_ERROR(CheckTakesTasks(queue));
   RETURN_IF_ERROR(lifecycle_.CheckKeyIsFree(stored, queue));
+  // A full queue still lets an operator change a task's options.
+  if (moves || task.spec.size() > stored.spec().size() + kOptionBytes) {
+    RETURN_IF_ERROR(usage::CheckRoom(context_, place.queue, 1, task.spec.size()));
+  }
   Need need(place.queue);
   need.tasks = moves ? 1 : 0;
   if (queue.counts_bytes_of(stored.id)) {
@@ -418,6 +443,7 @@ absl::StatusOr<Place> Admission::AdmitChange(const Lifecycle::StoredTask& stored
 
 absl::Status Admission::AdmitDeadLetter(const Place& place, uint64_t bytes) {
   RETURN_IF_ERROR(CheckTakesTasks(*place.queue));
+  RETURN_IF_ERROR(usage::CheckRoom(context_, place.queue, 1, bytes));
   Need need(place.queue);
   need.tasks = 1;
   need.bytes = bytes;

@@ -96,6 +96,7 @@ class Admission {
   // Fills candidates_ and needs_.
   absl::Status LookAtTasks(const std::vector<NewTask>& tasks, TaskId ending, bool backpressure);
   absl::Status CheckLanes();
+  absl::Status CheckStoredBytes();
   absl::Status CheckRoom(TaskId ending, bool backpressure);
   Need* NeedOf(const QueueState* queue);
   // Duplicates need no room, and tasks in the place of others only what they are larger.
@@ -113,6 +114,7 @@ class Admission {
   absl::flat_hash_set<std::string> keys_;        // unique keys that were asked for
   absl::flat_hash_set<std::string> added_keys_;  // those of them that get a new task
   bool holders_may_change_ = false;
+  bool limits_stored_bytes_ = false;  // the queue of a candidate does
   TaskId ending_;
   // Waiting tasks that have unique keys of the candidates, and how many bytes more these need without them.
   absl::flat_hash_map<TaskId, uint64_t> held_;

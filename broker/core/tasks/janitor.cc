@@ -6,9 +6,11 @@
 #include <vector>
 
 #include "broker/core/dead_letter/sqs_rules.h"
+#include "broker/core/erasure/relations.h"
 #include "broker/core/result_cache/entries.h"
 #include "broker/core/state/state_codec.h"
 #include "broker/core/tenancy/producers.h"
+#include "broker/core/usage/buckets.h"
 #include "fmt/format.h"
 
 namespace penstock::broker {
@@ -103,6 +105,10 @@ bool Janitor::ForgetTasks() {
     next_retention_ = context_.now.wall + kMinute;
   }
   for (const auto& [time, task] : due) {
+    if (context_.usage.busy() && task != due.front().second) {
+      next_retention_ = time;
+      break;
+    }
     auto record = GetRecord<records::TaskRecord>(context_.commit, Family::kTasks, context_.keys.TaskRecord(task));
     if (record.ok() && record->forget_time() == time) {
       if (ExtendRetention(context_, task, &*record)) continue;
@@ -156,6 +162,9 @@ bool Janitor::ForgetBuckets() {
       } else if (kind == 'C') {
         result_cache::Entries(context_, lifecycle_).Expire(target);
         continue;
+      } else if (kind == 'L') {
+        erasure::ExpireRelation(context_, lifecycle_, target);
+        continue;
       } else if (kind == 'P') {
         tenancy::ExpireProducers(context_, target);
         continue;
@@ -177,6 +186,7 @@ bool Janitor::ForgetBuckets() {
     }
   }
   if (!list_cursor_.empty() || TrimKeptBuckets()) return false;
+  if (!usage::ExpireBuckets(context_, passed)) return false;
   const std::string first = context_.keys.History(0, 0);
   const std::string end = context_.keys.History(passed + 1, 0);
   bool any = false;
@@ -358,11 +368,27 @@ bool Janitor::ClearDeletedQueues() {
       auto record = GetRecord<records::TaskRecord>(context_.commit, Family::kTasks, context_.keys.TaskRecord(task));
       if (record.ok()) lifecycle_.Forget(task, *record, Lifecycle::Forgetting::kPurged);
       context_.commit.Delete(Family::kIndex, key);  // readable or not: or every tick would find it
+      if (context_.usage.busy()) break;
     }
     if (!orphans.empty()) return false;
     deleted_cursor_ = QueueId(queue.value() + 1);
   }
   return false;
+}
+
+size_t DropFinishedSlots(CoreContext& context, const TaskBlock& block, BlockState* state) {
+  state->droppable = state->alive;
+  const std::string body = block.Compact([&](uint32_t slot) { return state->is_finished(slot); });
+  const std::string key = context.keys.CompactedBlock(state->id);
+  context.commit.Put(Family::kTasks, key, SealValue(key, body));
+  if (!state->compacted) {
+    context.commit.SingleDelete(Family::kBlocks, context.keys.Block(state->id));
+    context.state.MarkCompacted(state);
+  }
+  auto compacted = TaskBlock::Parse(body);
+  context.blocks.Erase(state->id);
+  if (compacted.ok()) context.blocks.Insert(*std::move(compacted));
+  return body.size();
 }
 
 void Janitor::CompactBlock() {
@@ -387,17 +413,7 @@ void Janitor::CompactBlock() {
     if ((*block)->body().size() < kCompactBytes) continue;
     for (uint32_t slot = 0; slot < state->total; ++slot) state->droppable += !(*block)->dropped(slot);
     if (!is_worth_it()) continue;
-    state->droppable = state->alive;
-    const std::string body = (*block)->Compact([&](uint32_t slot) { return state->is_finished(slot); });
-    const std::string key = context_.keys.CompactedBlock(state->id);
-    context_.commit.Put(Family::kTasks, key, SealValue(key, body));
-    if (!state->compacted) {
-      context_.commit.SingleDelete(Family::kBlocks, context_.keys.Block(state->id));
-      context_.state.MarkCompacted(state);
-    }
-    auto compacted = TaskBlock::Parse(body);
-    context_.blocks.Erase(state->id);
-    if (compacted.ok()) context_.blocks.Insert(*std::move(compacted));
+    DropFinishedSlots(context_, **block, state);
     return;
   }
 }

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "broker/core/tenancy/producers.h"
+#include "broker/core/usage/slots.h"
 #include "common/status.h"
 #include "fmt/format.h"
 #include "penstock/v1/task.pb.h"
@@ -94,6 +95,7 @@ void Lifecycle::ReadDetails(Lease* lease) {
   }
   lease->has_unique_key = !stored->extras().unique_key.empty() && !stored->extras().unique_waiting;
   lease->SetTerms(stored->extras());
+  context_.state.KeepIdentifiers(lease, stored->spec());
 }
 
 records::TaskRecord Lifecycle::RecordOf(const Lease& lease) {
@@ -115,8 +117,10 @@ records::TaskRecord Lifecycle::TakeRecord(const Lease& lease) {
   return RecordOf(lease);
 }
 
-std::optional<FencingToken> Lifecycle::FinishedUnder(TaskId task, std::string* past) {
+std::optional<FencingToken> Lifecycle::FinishedUnder(TaskId task, std::string* past,
+                                                     const std::function<void(const FinishedTask&)>& visit) {
   auto record = GetRecord<records::TaskRecord>(context_.commit, Family::kTasks, context_.keys.TaskRecord(task));
+  if (record.ok() && context_.state.FindQueue(QueueId(record->queue_id())) == nullptr) return std::nullopt;
   if (record.ok()) return FencingToken(record->last_token());
   std::vector<HistoryAddress> addresses;
   if (const BlockState* block = context_.state.FindBlock(BlockId(task.block()))) {
@@ -146,8 +150,9 @@ std::optional<FencingToken> Lifecycle::FinishedUnder(TaskId task, std::string* p
     auto body = OpenValue(key, *value);
     if (!body.ok()) continue;
     (void)VisitHistory(*body, [&](const FinishedTask& finished) {
-      if (finished.task == task) token = finished.token;
+      if (finished.task == task && context_.state.FindQueue(finished.queue) != nullptr) token = finished.token;
       if (token && past != nullptr) *past = finished.record;
+      if (token && visit) visit(finished);
       return !token.has_value();
     });
     if (token) break;
@@ -309,6 +314,8 @@ void Lifecycle::Finish(TaskId task, QueueState* queue, const End& end) {
   }
   BlockState* block = ran ? context_.state.FindBlock(BlockId(task.block())) : TouchBlockOf(task);
   // A dead task keeps its payload, to be redriven.
+  if (!dead && ran) usage::ReleaseSlot(context_, *end.lease, queue);
+  if (!dead && !ran) usage::ReleaseSlot(context_, task, end.lane.queue);
   if (ran || !dead) FreeSlot(task, {ran, !dead, end.bucket}, block);
 }
 

@@ -106,8 +106,10 @@ Lease Lifecycle::Borrow(const StoredTask& task, const records::TaskRecord& recor
   lease.attempt = static_cast<uint16_t>(record.attempt());
   lease.exceptional = task.record != nullptr;
   lease.create_time = record.create_time();
+  if (task.block != nullptr) lease.slot_size = static_cast<uint32_t>(task.block->spec(task.id.slot()).size());
   lease.SetTerms(task.block != nullptr ? task.extras() : SlotExtras());
   lease.has_unique_key = task.block != nullptr && !task.extras().unique_key.empty();
+  if (task.block != nullptr) lease.identifiers = task.spec();
   return lease;
 }
 

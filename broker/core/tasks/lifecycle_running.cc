@@ -3,11 +3,14 @@
 #include <algorithm>
 
 #include "broker/core/dead_letter/sqs_rules.h"
+#include "broker/core/lookup/key_index.h"
 #include "broker/core/quarantine/suspicion.h"
 #include "broker/core/result_cache/entries.h"
 #include "broker/core/state/lane_head.h"
 #include "broker/core/tasks/backoff.h"
 #include "broker/core/tasks/lifecycle.h"
+#include "broker/core/usage/limits.h"
+#include "broker/storage/identifiers.h"
 #include "fmt/format.h"
 #include "penstock/v1/task.pb.h"
 
@@ -19,6 +22,32 @@ constexpr size_t kUsualPartHead = 64;
 // Tasks that come back for the first time and wait no longer than this run again together with their neighbours, so
 // one read of their block serves all of them. That costs less than a copy of each slot.
 constexpr Span kQuickRetry = 2 * kSecond;
+
+void SetIdentifiers(std::string_view spec, records::TaskRecord* record) {
+  record->clear_identifiers();
+  if (MayHaveIdentifiers(spec)) AppendIdentifiers(spec, record->mutable_identifiers());
+}
+
+// The entries of a task in the history last as long as its bucket. Bucket 0: the task is not retained.
+void RetireIndexEntries(CoreContext& context, const Lease& lease, const records::TaskRecord* record, uint32_t bucket) {
+  const lookup::Entries entries = lookup::EntriesOf(context.keys, lease.task, lease.queue, lease.identifiers, record);
+  bucket == 0 ? lookup::RemoveEntries(context, entries) : lookup::ExpireEntries(context, entries, bucket);
+}
+
+// Most batches have one bucket, which needs no search.
+inline HistoryBuilder& HistoryOf(CoreContext& context, uint32_t bucket) {
+  if (!context.history.empty()) {
+    auto& [first, builder] = *context.history.begin();
+    if (first == bucket) return builder;
+  }
+  return context.history[bucket];
+}
+
+inline Span RetentionOfResult(CoreContext& context, const Lease& lease, const QueueState& queue) {
+  const Span requested = lease.result_retention >= 0 ? lease.result_retention : queue.settings.result_retention;
+  // Entries::Fill has capped the retention of a cached task, and added time to read its result.
+  return lease.cached ? requested : usage::CapRetention(context, queue, requested);
+}
 
 }  // namespace
 
@@ -50,6 +79,7 @@ void Lifecycle::StoreCompletion(Lease* lease, std::string_view worker, std::stri
     if (lease->exceptional) context_.commit.Delete(Family::kTasks, context_.keys.TaskRecord(task));
     return EndInHistory(lease, queue, worker, result, content_type, &record);
   }
+  lease->result_retention = RetentionOfResult(context_, *lease, *queue);
   record.set_result_content_type(std::string(content_type));
   record.set_has_result(true);
   records::ResultRecord stored;
@@ -60,12 +90,15 @@ void Lifecycle::StoreCompletion(Lease* lease, std::string_view worker, std::stri
 }
 
 void Lifecycle::KeepInput(const StoredTask& task, QueueState* queue, records::TaskRecord* record) {
-  if (task.block == nullptr || !task.extras().keep_input.value_or(queue->settings.keep_input)) return;
+  if (task.block == nullptr) return;
+  SetIdentifiers(task.spec(), record);
+  if (!task.extras().keep_input.value_or(queue->settings.keep_input)) return;
   record->set_input(std::string(task.spec()));
   if (!std::exchange(queue->kept_input, true)) PutQueueRecord(context_, *queue);
 }
 
 void Lifecycle::KeepInput(const Lease& lease, QueueState* queue, records::TaskRecord* record) {
+  SetIdentifiers(lease.identifiers, record);
   if (!lease.keep_input.value_or(queue->settings.keep_input)) return;
   const auto stored = LoadRunning(lease, *record);
   if (!stored.ok()) return context_.Unreadable(stored.status(), "the input of task " + lease.task.ToString());
@@ -74,20 +107,26 @@ void Lifecycle::KeepInput(const Lease& lease, QueueState* queue, records::TaskRe
 
 void Lifecycle::EndInHistory(Lease* lease, QueueState* queue, std::string_view worker, std::string_view result,
                              std::string_view content_type, records::TaskRecord* record) {
-  const Span retention = lease->result_retention >= 0 ? lease->result_retention : queue->settings.result_retention;
+  const Span retention = RetentionOfResult(context_, *lease, *queue);
   const uint32_t bucket = retention > 0 ? BucketOf(context_.now.wall + retention) : 0;
+  if (!lease->identifiers.empty()) RetireIndexEntries(context_, *lease, record, bucket);
   if (bucket != 0) {
     std::string past;
+    std::string_view identifiers = lease->identifiers;
+    std::unique_ptr<std::string> released;
     if (record != nullptr) {
+      if (!record->identifiers().empty()) released.reset(record->release_identifiers());
+      identifiers = released != nullptr ? *released : std::string_view();
       record->clear_slot();
       record->set_state(static_cast<uint32_t>(State::kCompleted));
       record->set_end_time(context_.now.wall);
       record->set_forget_time(EndOfBucket(bucket));
       past = record->SerializeAsString();
     }
-    context_.history[bucket].Add({lease->task, lease->queue, lease->type, lease->priority, lease->token, worker,
-                                  lease->create_time, lease->start_time, context_.now.wall, content_type, result, past},
-                                 context_.now.wall);
+    HistoryOf(context_, bucket)
+        .Add({lease->task, lease->queue, lease->type, lease->priority, lease->token, worker, lease->create_time,
+              lease->start_time, context_.now.wall, content_type, result, past, identifiers},
+             context_.now.wall);
   }
   Finish(lease->task, queue,
          {.state = State::kCompleted,
@@ -326,7 +365,8 @@ void Lifecycle::PutFinalRecord(TaskId task, QueueState* queue, State state, Dead
   const QueueSettings& settings = queue->settings;
   Span retention = own_retention >= 0 ? own_retention : settings.result_retention;
   if (state == State::kDead) retention = settings.dead_retention;
-  if (state == State::kCancelled) retention = settings.cancelled_retention.value_or(retention);
+  if (state == State::kCancelled)
+    retention = usage::CapRetention(context_, *queue, settings.cancelled_retention.value_or(retention));
   // What a redrive would go on from stays with a dead task.
   if (state != State::kDead) DropCheckpoint(task, record);
   quarantine::EndIsolation(record);

@@ -1,8 +1,10 @@
 // Waiting tasks that leave their lane other than to a worker, and finished ones that come back or are forgotten.
 
+#include "broker/core/lookup/key_index.h"
 #include "broker/core/quarantine/suspicion.h"
 #include "broker/core/state/lane_head.h"
 #include "broker/core/tasks/lifecycle.h"
+#include "broker/core/usage/slots.h"
 #include "broker/storage/task_records.h"
 #include "common/status.h"
 
@@ -98,6 +100,8 @@ void Lifecycle::FailPurgedWatches() {
 }
 
 void Lifecycle::FinishPurged(TaskId task, const TaskBlock& block) {
+  lookup::RemoveEntries(context_, lookup::EntriesOf(context_.keys, task, block.lane_of(task.slot()).queue,
+                                                    block.spec(task.slot()), nullptr));
   DropUniqueKey(task, block);
   ReportDeletion(task, block);
   Finish(task, nullptr, {});
@@ -213,6 +217,9 @@ absl::Status Lifecycle::Redrive(StoredTask task) {
 void Lifecycle::Forget(TaskId task, const records::TaskRecord& record, Forgetting why) {
   const auto state = static_cast<State>(record.state());
   const QueueId queue_id(record.queue_id());
+  const absl::StatusOr<lookup::Entries> entries = lookup::ReadEntries(context_, task, record);
+  entries.ok() ? lookup::RemoveEntries(context_, *entries)
+               : context_.Unreadable(entries.status(), "task " + task.ToString());
   context_.commit.Delete(Family::kTasks, context_.keys.TaskRecord(task));
   const uint32_t attempts = record.attempt_records();
   for (uint32_t i = attempts > kAttemptRecordsMax ? attempts - kAttemptRecordsMax : 0; i < attempts; ++i) {
@@ -246,6 +253,7 @@ void Lifecycle::Forget(TaskId task, const records::TaskRecord& record, Forgettin
       if (block.ok() && record.revision() == 0) DropUniqueKey(task, **block);
       if (block.ok() && state != State::kDead) ReportDeletion(task, **block);
     }
+    usage::ReleaseSlot(context_, task, queue_id);
     FreeSlot(task, {false, true, 0}, state_of_block);
   }
 }

@@ -4,8 +4,12 @@
 #include <memory>
 #include <string>
 
+#include "broker/core/lookup/key_index.h"
 #include "broker/core/state/state_codec.h"
+#include "broker/core/usage/limits.h"
+#include "broker/core/usage/sizes.h"
 #include "broker/core/warnings/warnings.h"
+#include "broker/storage/identifiers.h"
 #include "fmt/format.h"
 
 namespace penstock::broker {
@@ -35,6 +39,7 @@ TaskId OpenBlock::Add(const NewTask& task, const Place& place) {
     run_time = settled.run_time;
     slot = builder_.Add(entry, settled, context_.now.wall);
   }
+  context_.state.AddStoredBytes(place.queue, usage::SlotBytes(task.spec.size()));
   Lane* lane = entries_[entry].lane;
   if (place.group != 0 && place.group != lane->group) WarnOfSharedFifoKey(context_, *place.queue, task.type);
   if (run_time == 0) {
@@ -45,10 +50,14 @@ TaskId OpenBlock::Add(const NewTask& task, const Place& place) {
   } else {
     timed_.push_back({lane, run_time, slot, 1});
   }
-  return {context_.state.partition(), context_.state.next().block, slot};
+  const TaskId id(context_.state.partition(), context_.state.next().block, slot);
+  if (MayHaveIdentifiers(task.spec)) lookup::IndexNewTask(context_, id, place.queue->id, task.spec);
+  return id;
 }
 
 NewTask OpenBlock::Settle(const NewTask& task, const QueueState& queue) {
+  // This only warns. The limit at the end of the task decides.
+  if (task.result_retention) usage::CapRetention(context_, queue, *task.result_retention);
   NewTask settled = task;
   const Time now = context_.now.wall;
   if (task.delay > 0) settled.run_time = now + task.delay;

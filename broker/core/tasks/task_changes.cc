@@ -5,8 +5,11 @@
 #include <string>
 #include <utility>
 
+#include "broker/core/lookup/key_index.h"
 #include "broker/core/quarantine/suspicion.h"
 #include "broker/core/tasks/lifecycle.h"
+#include "broker/core/usage/limits.h"
+#include "broker/core/usage/slots.h"
 #include "broker/storage/task_records.h"
 #include "common/status.h"
 #include "fmt/format.h"
@@ -78,7 +81,11 @@ absl::StatusOr<UpdateReply> Lifecycle::Change(const StoredTask& stored, const Ta
   context_.Promise(*from);
   context_.Promise(*to);
   MoveUniqueKey(stored, to->id);
+  usage::MoveSlot(context_.state, stored.id, *stored.block, from, to);
+  if (task.result_retention) usage::CapRetention(context_, *to, *task.result_retention);  // only warns
   records::TaskRecord record = stored.record ? *stored.record : NewRecord(stored);
+  lookup::RemoveEntries(context_, lookup::EntriesOf(context_.keys, stored.id, from->id, stored.spec(), &record));
+  lookup::AddEntries(context_, lookup::EntriesOf(context_.keys, stored.id, to->id, task.spec, &record));
   if (to != from) record.clear_predecessor_id();
   if (stored.parked()) record.set_run_time(now);
   record.clear_parked_until();

@@ -66,6 +66,7 @@ broker:
   - limits.schedule_bytes
   - limits.schedules
   - limits.sessions
+  - limits.stored_bytes_per_queue
   - limits.subscription_events
   - limits.tasks_per_call
   - limits.tasks_per_worker
@@ -78,6 +79,7 @@ broker:
   - log.level
   - retention.completed
   - retention.dead
+  - retention.max
   - retry.backoff
   - retry.initial_backoff
   - retry.jitter

@@ -1,0 +1,39 @@
+#ifndef PENSTOCK_BROKER_CORE_USAGE_LIMITS_H_
+#define PENSTOCK_BROKER_CORE_USAGE_LIMITS_H_
+
+// The queue settings max_stored_bytes and max_retention. For both, 0 means no limit.
+
+#include <cstdint>
+
+#include "absl/status/status.h"
+#include "broker/core/state/core_context.h"
+
+namespace penstock::broker::usage {
+
+inline uint64_t MaxStoredBytes(const CoreContext& context, const QueueState& queue) {
+  return queue.settings.max_stored_bytes != 0 ? queue.settings.max_stored_bytes : context.options.max_stored_bytes;
+}
+
+inline Span MaxRetention(const CoreContext& context, const QueueState& queue) {
+  return queue.settings.max_retention != 0 ? queue.settings.max_retention : context.options.max_retention;
+}
+
+// ResourceExhausted if the queue has no room for this many tasks with `spec_bytes` in total.
+absl::Status CheckRoom(CoreContext& context, QueueState* queue, uint64_t tasks, uint64_t spec_bytes);
+
+void WarnOfCappedRetention(CoreContext& context, const QueueState& queue, Span requested);
+
+// Returns the retention period that applies, and warns if it is shorter than requested.
+inline Span CapRetention(CoreContext& context, const QueueState& queue, Span requested) {
+  const Span limit = MaxRetention(context, queue);
+  if (limit == 0 || requested <= limit) return requested;
+  WarnOfCappedRetention(context, queue, requested);
+  return limit;
+}
+
+// Updates the warnings after a queue was created or its settings have changed.
+void ReviewLimits(CoreContext& context, const QueueState& queue, const QueueSettings& before);
+
+}  // namespace penstock::broker::usage
+
+#endif  // PENSTOCK_BROKER_CORE_USAGE_LIMITS_H_

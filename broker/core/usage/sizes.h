@@ -1,0 +1,45 @@
+#ifndef PENSTOCK_BROKER_CORE_USAGE_SIZES_H_
+#define PENSTOCK_BROKER_CORE_USAGE_SIZES_H_
+
+// What each stored item counts, and whose it is.
+
+#include <cstddef>
+#include <cstdint>
+#include <string_view>
+
+#include "broker/model/types.h"
+#include "broker/storage/history.h"
+#include "common/coding.h"
+
+namespace penstock::broker::usage {
+
+inline int64_t SlotBytes(size_t spec_size) { return static_cast<int64_t>(spec_size) + kTaskOverheadBytes; }
+
+inline int64_t RecordBytes(std::string_view key, std::string_view value) {
+  return static_cast<int64_t>(key.size() + value.size());
+}
+
+// A key of Family::kTasks. The keys of a task form two groups, each with a head that names their queue: the journal
+// with its parts, and the TaskRecord with the rest.
+struct RecordKey {
+  TaskId task;
+  uint8_t kind = 0;
+
+  bool is_block() const { return kind == 'B'; }
+  bool in_journal() const { return kind == 'J' || kind == 'M'; }
+  bool is_head() const { return kind == 'J' || kind == 'R'; }
+};
+
+inline RecordKey ParseRecordKey(std::string_view key) {
+  Decoder decoder(key.substr(1));
+  return {TaskId(decoder.Big64()), decoder.Byte()};
+}
+
+inline HistoryAddress ParseHistoryKey(std::string_view key) {
+  Decoder decoder(key.substr(1));
+  return {decoder.Big32(), decoder.Big64()};
+}
+
+}  // namespace penstock::broker::usage
+
+#endif  // PENSTOCK_BROKER_CORE_USAGE_SIZES_H_

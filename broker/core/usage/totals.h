@@ -1,0 +1,46 @@
+#ifndef PENSTOCK_BROKER_CORE_USAGE_TOTALS_H_
+#define PENSTOCK_BROKER_CORE_USAGE_TOTALS_H_
+
+// The part of the accounting that deltas and checkpoints store. See README.md.
+
+#include <algorithm>
+#include <cstdint>
+#include <utility>
+
+#include "broker/model/types.h"
+
+namespace penstock::broker::usage {
+
+struct QueueTotals {
+  int64_t bytes = 0;
+  // The changes to this history bucket that are not yet in its key (Keys::BucketBytes). `bytes` includes them.
+  uint32_t open_bucket = 0;
+  int64_t open_bytes = 0;
+
+  // `bytes` can only be negative after corruption.
+  uint64_t stored() const { return static_cast<uint64_t>(std::max<int64_t>(bytes, 0)); }
+};
+
+// Which data the totals include: everything since counting started, and older data up to the backfill's positions.
+// The default includes nothing.
+struct Coverage {
+  static constexpr uint64_t kEnd = UINT64_MAX;
+
+  uint64_t start_block = kEnd;
+  uint64_t start_sequence = kEnd;
+  uint64_t next_block = 0;
+  uint64_t next_task = 0;
+  std::pair<uint64_t, uint64_t> next_history = {0, 0};  // bucket and sequence
+
+  bool started() const { return start_block != kEnd; }
+  bool complete() const { return next_history.first == kEnd; }
+  bool HasSlot(TaskId task) const { return task.block() < next_block || task.block() >= start_block; }
+  bool HasRecords(TaskId task) const { return task.value() < next_task || task.block() >= start_block; }
+  bool HasHistory(uint64_t bucket, uint64_t sequence) const {
+    return std::pair(bucket, sequence) < next_history || sequence >= start_sequence;
+  }
+};
+
+}  // namespace penstock::broker::usage
+
+#endif  // PENSTOCK_BROKER_CORE_USAGE_TOTALS_H_
