@@ -5,6 +5,8 @@ FROM docker.io/library/debian:12 AS build
 # More options for deploy/package, such as "--jobs 2".
 ARG PACKAGE_OPTIONS=""
 COPY . /src
+# The base image's libraries are bundled, so they need their security updates.
+RUN apt-get update && DEBIAN_FRONTEND=noninteractive apt-get upgrade --yes
 RUN /src/deploy/package --only relay-rootfs --out /out $PACKAGE_OPTIONS && mkdir /rootfs && tar -xf /out/*.relay-rootfs.tar -C /rootfs
 
 FROM scratch AS compiled

@@ -13,10 +13,11 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from .bundle import Bundle, assemble, assemble_relay, make_tarball
-from .image import RELAY, make_image, make_rootfs
+from .image import RELAY, base_components, make_image, make_rootfs
 from .language_packages import make_npm_packages, make_wheels
-from .sbom import SBOM
+from .sbom import SBOM, debian_packages
 from .tools import PackagingError, copy, sha256, write
+from .updates import update_warnings
 
 Builders = dict[str, Callable[[Bundle, Path, Path], None]]
 BUILDERS: Builders = {
@@ -34,13 +35,22 @@ SUFFIXES = (".deb", ".tar.gz", ".whl", ".tgz", ".tar", ".cdx.json")
 
 
 def make_artifacts(build: Path, sysroot: Path, out: Path, kinds: list[str]) -> None:
+    components = []
     with TemporaryDirectory(prefix="penstock-") as temporary:
         if BUILDERS.keys() & kinds:
             bundle = assemble(build, sysroot, Path(temporary))
             copy(bundle.directory / SBOM, out / f"{bundle.name}.cdx.json")
             run_builders(BUILDERS, kinds, bundle, out)
+            components += bundle.components
+            if "image" in kinds or "rootfs" in kinds:
+                components += base_components(bundle)
         if RELAY_BUILDERS.keys() & kinds:
-            run_builders(RELAY_BUILDERS, kinds, assemble_relay(build, sysroot, Path(temporary, "relay")), out)
+            bundle = assemble_relay(build, sysroot, Path(temporary, "relay"))
+            run_builders(RELAY_BUILDERS, kinds, bundle, out)
+            components += bundle.components + base_components(bundle)
+    if components:
+        for warning in update_warnings(sysroot, debian_packages(components)):
+            print(f"deploy/package: warning: {warning}", file=sys.stderr)
 
 
 def run_builders(builders: Builders, kinds: list[str], bundle: Bundle, out: Path) -> None:

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from .bundle import Bundle
-from .sbom import SBOM, debian_packages, write_notices, write_sbom
+from .sbom import SBOM, Component, debian_packages, write_notices, write_sbom
 from .tools import SOURCE, PackagingError, copy, run, tar, write
 
 UID = 65532
@@ -57,6 +57,11 @@ def make_image(bundle: Bundle, work: Path, out: Path, image: Image = MAIN) -> No
     copy(work / "rootfs/opt/penstock" / SBOM, out / f"{stem}.cdx.json")
 
 
+def base_components(bundle: Bundle) -> list[Component]:
+    """What an image contains in addition to the bundle."""
+    return bundle.sysroot.components([*bundle.sysroot.packages_of(bundle.host_libraries), "ca-certificates", "tzdata"])
+
+
 def _archive_rootfs(bundle: Bundle, image: Image, root: Path, archive: Path) -> None:
     sysroot, architecture, prefix = bundle.sysroot, bundle.sysroot.architecture, root / "opt/penstock"
     shutil.copytree(bundle.directory, prefix)
@@ -64,8 +69,7 @@ def _archive_rootfs(bundle: Bundle, image: Image, root: Path, archive: Path) -> 
     copy(sysroot.library(loader.name), loader, 0o755)
     for name in set(bundle.host_libraries) - {loader.name}:
         copy(sysroot.library(name), root / "usr/lib" / architecture.triplet / name)
-    packages = [*sysroot.packages_of(bundle.host_libraries), "ca-certificates", "tzdata"]
-    components = [*bundle.components, *sysroot.components(packages)]
+    components = [*bundle.components, *base_components(bundle)]
     write_notices(prefix, components)
     write_sbom(prefix, "container", bundle.version, components)
     # Vulnerability scanners read these files, and ignore an embedded SBOM by default.

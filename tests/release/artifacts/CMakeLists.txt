@@ -16,4 +16,5 @@ endforeach()
 penstock_check(artifacts_scan COMMAND Python3::Interpreter ${here}/scan_images.py ${needs} micromamba
   FILTER unittest COST 100 PROPERTIES FIXTURES_REQUIRED artifacts)
 
+penstock_check(artifacts_updates COMMAND Python3::Interpreter ${here}/updates_test.py FILTER unittest REQUIRES apt-cache)
 penstock_check(release_workflow COMMAND ${here}/lint_workflows FULL_ONLY REQUIRES micromamba shellcheck)
