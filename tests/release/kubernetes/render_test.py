@@ -38,7 +38,7 @@ def prepare(
     """Writes the files of the container's volume. Returns an `env` command with its variables, and its own command."""
     pod = pod_templates(objects)[workload]["spec"]
     [container] = pod["containers"]
-    files = {}
+    files: dict[str, str] = {}
     for volume in pod.get("volumes", []):
         for source in volume.get("projected", {}).get("sources", []):
             if secret := source.get("secret"):
