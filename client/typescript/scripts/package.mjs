@@ -12,7 +12,8 @@ await buildLibrary();
 rmSync(folder, { recursive: true, force: true });
 mkdirSync(folder, { recursive: true });
 const manifest = { ...JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')), version: readVersion() };
-for (const field of ['private', 'scripts', 'devDependencies']) delete manifest[field];
+// The dependencies are the build tools, so that `npm ci --omit=dev` is enough to build. The package needs none of them.
+for (const field of ['private', 'scripts', 'dependencies', 'devDependencies']) delete manifest[field];
 const text = JSON.stringify(manifest, null, 2);
 writeFileSync(join(folder, 'package.json'), `${text}\n`);
 cpSync(join(root, 'dist'), join(folder, 'dist'), { recursive: true });

@@ -38,7 +38,7 @@ def make_wheels(bundle: Bundle, work: Path, out: Path) -> None:
 
 def make_npm_packages(bundle: Bundle, work: Path, out: Path) -> None:
     library = _copy_library("typescript", work)
-    run("npm", "ci", "--ignore-scripts", "--include=dev", "--no-audit", "--no-fund", "--prefer-offline", cwd=library)
+    run("npm", "ci", "--ignore-scripts", "--omit=dev", "--no-audit", "--no-fund", "--prefer-offline", cwd=library)
     run("npm", "run", "package", cwd=library)
     shutil.move(library / f"build/penstock-queue-{bundle.version}.tgz", out)
 
