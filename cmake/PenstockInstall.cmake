@@ -109,12 +109,12 @@ foreach(component IN LISTS penstock_daemons)
 endforeach()
 
 # The manual, each file where it is in the sources, so that the links lead somewhere.
-penstock_install_doc(cli FILES README.md CHANGELOG.md CONTRIBUTING.md LICENSE DESTINATION ${PENSTOCK_DOC_DIR})
+penstock_install_doc(cli FILES README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md LICENSE DESTINATION ${PENSTOCK_DOC_DIR})
 penstock_install_doc(cli DIRECTORY docs DESTINATION ${PENSTOCK_DOC_DIR})
 penstock_install_doc(cli FILES deploy/README.md deploy/broker.yaml deploy/worker.yaml deploy/relay.yaml DESTINATION ${PENSTOCK_DOC_DIR}/deploy)
 penstock_install_doc(cli DIRECTORY deploy/helm deploy/load-balancers DESTINATION ${PENSTOCK_DOC_DIR}/deploy)
 penstock_install_doc(cli DIRECTORY deploy/compose deploy/monitoring DESTINATION ${PENSTOCK_DOC_DIR}/deploy)
-foreach(folder broker/api broker/cluster broker/core broker/core/cache broker/core/flows broker/core/pull broker/core/result_cache broker/storage client/python client/typescript client/go tests tests/reliability/checker tests/languages tests/reliability/mutations
+foreach(folder broker/api broker/cluster broker/core broker/core/cache broker/core/flows broker/core/lookup broker/core/pull broker/core/result_cache broker/storage client/python client/typescript client/go tests tests/reliability/checker tests/languages tests/reliability/mutations
                tests/features/replay tests/features/sqs tests/compat tests/simulation/mixed tests/cluster/simulation)
   penstock_install_doc(cli FILES ${folder}/README.md DESTINATION ${PENSTOCK_DOC_DIR}/${folder})
 endforeach()
