@@ -1,5 +1,5 @@
 # Listed in the order in which they build on each other.
-foreach(part model storage core offline engine monitoring api sqs/actions rpc cluster routing dashboard web sqs/http options backup server)
+foreach(part model storage core offline engine monitoring api sqs/actions rpc cluster routing dashboard web sqs/http options backup compaction server)
   add_subdirectory(${part})
 endforeach()
 

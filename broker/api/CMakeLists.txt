@@ -24,6 +24,7 @@ penstock_library(penstock_api
     access/signing_key.cc
     access/team_names.cc
     access/withhold.cc
+    lookup/task_key.cc
     sign_out/revocation.cc
     sign_out/revocation_list.cc
   UNIT
@@ -31,6 +32,7 @@ penstock_library(penstock_api
     bulk/bulk_core.cc
     bulk/bulk_move.cc
     bulk/key_order.cc
+    bulk/bulk_erase.cc
     bulk/bulk_job.cc
     bulk/bulk_jobs.cc
     bulk/task_selection.cc
@@ -67,6 +69,7 @@ penstock_library(penstock_api
     workflows/commands.cc
     workflows/lint.cc
     workflows/permissions.cc
+    workflows/task_overview.cc
     workflows/validate.cc
     workflows/workflow_calls.cc
   COLD
@@ -83,7 +86,11 @@ penstock_library(penstock_api
     admin/schedule_calls.cc
     admin/status_calls.cc
     admin/status_feed.cc
+    admin/storage_calls.cc
     admin/throttle_calls.cc
+    erasure/convert.cc
+    erasure/delete_calls.cc
+    erasure/redact.cc
     warnings/revoked_permissions.cc
     warnings/convert.cc
     warnings/reporter.cc

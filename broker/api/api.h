@@ -2,6 +2,7 @@
 #define PENSTOCK_BROKER_API_API_H_
 
 #include <cstdint>
+#include <functional>
 #include <string>
 
 #include "broker/api/access/audit_log.h"
@@ -23,6 +24,7 @@
 namespace penstock::broker {
 
 class Router;
+class StorageDoor;
 namespace stats {
 class Recorder;
 }  // namespace stats
@@ -85,6 +87,9 @@ class Api {
   BackupDoor* const backups;
   ClusterDoor* const cluster;
   Router* router = nullptr;  // set before the first call; null: this broker is standalone
+  // Fills Queue.sqs. Set before the first call.
+  std::function<void(const QueueView&, v1::Queue*)> show_sqs = [](const QueueView&, v1::Queue*) {};
+  const StorageDoor* storage = nullptr;  // set before the first call; null: this broker writes no files
   Gate gate;
   AuditLog audit;
   PolicyAudit policy_audit;

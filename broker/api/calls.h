@@ -28,6 +28,7 @@ std::vector<Method> TaskMethods();
 std::vector<Method> StatusMethods();
 std::vector<Method> QueueMethods();
 std::vector<Method> BackupMethods();
+std::vector<Method> StorageMethods();
 std::vector<Method> ScheduleMethods();
 std::vector<Method> ThrottleMethods();
 std::vector<Method> BulkMethods();

@@ -37,9 +37,9 @@ absl::Span<const Method> Methods() {
     std::vector<Method> all = {Unaudited(
         BothWays<v1::WorkRequest, v1::WorkResponse>(kChanges, Right::kWork, scope::Of<ClaimWork>(), route::ByQueue()))};
     for (const std::vector<Method>& part :
-         {TaskMethods(), StatusMethods(), QueueMethods(), BackupMethods(), ScheduleMethods(), ThrottleMethods(),
-          BulkMethods(), AccessMethods(), ClusterMethods(), StatsMethods(), WorkflowMethods(), PullMethods(),
-          SourceMethods()}) {
+         {TaskMethods(), StatusMethods(), QueueMethods(), BackupMethods(), StorageMethods(), ScheduleMethods(),
+          ThrottleMethods(), BulkMethods(), AccessMethods(), ClusterMethods(), StatsMethods(), WorkflowMethods(),
+          PullMethods(), SourceMethods()}) {
       all.insert(all.end(), part.begin(), part.end());
     }
     return all;

@@ -63,6 +63,15 @@ absl::Status Applier::Apply(uint64_t sequence) {
   return absl::OkStatus();
 }
 
+absl::Status Applier::EraseThrough(uint64_t sequence, uint64_t needed_after) {
+  const uint64_t last = log_->SealThrough(sequence);
+  if (last > std::min(applied_, needed_after)) return log_->failure();
+  RETURN_IF_ERROR(Write(CommitBatch(), /*sync=*/true));
+  durable_ = applied_;
+  log_->Drop(last, /*keep_bytes=*/0);
+  return log_->SyncNames();
+}
+
 absl::Status Applier::TrimTo(uint64_t keep_bytes, uint64_t needed_after) {
   const uint64_t wanted = log_->DropWaitsFor(keep_bytes);
   if (wanted == 0 || wanted > std::min(applied_, needed_after)) return absl::OkStatus();

@@ -26,6 +26,9 @@ class Applier {
   absl::Status Trim(uint64_t needed_after) { return TrimTo(keep_bytes_, needed_after); }
   // For a disk that is nearly full: brokers that are behind may need a copy of the store afterwards.
   absl::Status MakeRoom() { return TrimTo(keep_bytes_ / 16, UINT64_MAX); }
+  // Deletes the files with entries up to `sequence`, regardless of `keep_bytes`, but none with an entry after
+  // `needed_after`. REQUIRES: as for LogFiles::SealThrough.
+  absl::Status EraseThrough(uint64_t sequence, uint64_t needed_after);
 
   // Keeps a store that was found corrupt writable, in case no replica is intact. Aborted: it has to be reopened.
   absl::Status OnCorrupt();

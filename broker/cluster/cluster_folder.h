@@ -20,6 +20,7 @@ namespace penstock::broker {
 //   repaired/, reset/  like complete/; see Replacement
 //   CORRUPT    db/ is corrupt; the file has the finding
 //   quarantine/  the store that was replaced last by repaired/ or reset/
+//   COMPACTED  the last forced compaction that has covered the files outside db/
 //   outgoing/  hard links to the files of the store, while a copy is sent
 class ClusterFolder {
  public:
@@ -59,6 +60,7 @@ class ClusterFolder {
   // Deletes a quarantined corrupt store. A diverged one stays, since no replica has its commits.
   absl::Status FreeQuarantine() const;
 
+  const std::string& path() const { return path_; }
   std::string log_path() const { return path_ + "/log"; }
   std::string incoming_path() const { return path_ + "/incoming"; }
   std::string outgoing_path() const { return path_ + "/outgoing"; }

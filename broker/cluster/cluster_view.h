@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_BROKER_CLUSTER_CLUSTER_VIEW_H_
 #define PENSTOCK_BROKER_CLUSTER_CLUSTER_VIEW_H_
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -49,6 +50,13 @@ struct ClusterView {
   std::vector<std::string> equals;
   EtcdFigures etcd;
   Span assessed_at = 0;
+  uint64_t log_base = 0;  // the replication log has only later entries
+  struct PeerCompaction {
+    std::string broker;
+    bool connected = false;
+    std::optional<std::string> report;  // a serialized penstock.v1.ReplicaCompaction
+  };
+  std::vector<PeerCompaction> compactions;
 };
 
 ClusterView Describe(const MemberParts& parts, Span now);

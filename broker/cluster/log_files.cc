@@ -228,6 +228,11 @@ absl::Status LogFiles::Sync() {
   return failure_;
 }
 
+uint64_t LogFiles::SealThrough(uint64_t sequence) {
+  if (failure_.ok() && files_.back().base.sequence < sequence) failure_ = BeginFile(last());
+  return files_[FileOf(sequence - 1)].last().sequence;
+}
+
 uint64_t LogFiles::DropWaitsFor(uint64_t keep_bytes) const {
   return files_.size() > 1 && bytes() - files_.front().bytes() >= keep_bytes ? files_.front().last().sequence : 0;
 }

@@ -56,6 +56,12 @@ class LogFiles final : public EntryLog {
   // `durable`: the store has this sequence even after a power cut.
   void Drop(uint64_t durable, uint64_t keep_bytes);
 
+  // Starts a new file if the current one has entries up to `sequence`, so that Drop can delete them. Returns the last
+  // sequence of the files with such entries. REQUIRES: `sequence` is above base(), and at most last().
+  uint64_t SealThrough(uint64_t sequence);
+  // Makes the deletions of Drop durable.
+  absl::Status SyncNames();
+
   // The sequence up to which Drop needs the store to be durable before it deletes anything; 0: it would not anyway.
   uint64_t DropWaitsFor(uint64_t keep_bytes) const;
 
@@ -95,7 +101,6 @@ class LogFiles final : public EntryLog {
   absl::Status BeginFile(const CommitId& base);
   // Makes the last file end with its last entry, and opens it for more.
   absl::Status ResumeFile();
-  absl::Status SyncNames();
 
   const Options options_;
   rocksdb::Env* const env_;

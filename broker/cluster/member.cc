@@ -215,6 +215,7 @@ absl::Status Member::Turn() {
   // The log has to reach back to the copy that is being fetched.
   if (uplink_->fetch() == nullptr) {
     RETURN_IF_ERROR(short_of_space_ ? applier_->MakeRoom() : applier_->Trim(peers_->NeededAfter(now)));
+    RETURN_IF_ERROR(log_eraser_.EraseThrough(erase_log_through_, *parts_, now));
   }
   const std::vector<std::function<void()>> ended = steering_->TakeEnded(now);
   if (now >= publish_at_ || !ended.empty()) Publish(now);
@@ -345,6 +346,7 @@ wire::FromFollower::Report Member::Report() const {
   report.set_version(kVersion);
   report.set_wall_micros(ToMicros(WallNow()));
   report.set_short_of_space(short_of_space_);
+  report.set_compaction(compaction_);
   report.set_problem(view()->problem);
   for (const std::string& warning : warnings_) report.add_warnings(warning);
   if (!parts_->notice.empty()) report.add_notices(parts_->notice);
@@ -357,6 +359,8 @@ void Member::Publish(Span now) {
   publish_at_ = now + kPublishEvery;
   parts_->notice = folder_.QuarantineNotice();
   ClusterView described = Describe(*parts_, now);
+  described.log_base = applier_->log().base().sequence;
+  described.compactions = PeerCompactions(*parts_, now);
   if (described.role == v1::ClusterBroker::ROLE_LEADS) {
     for (const std::string& warning : warnings_) {
       described.cluster.add_problems(fmt::format("broker {}: {}", card_.name, warning));

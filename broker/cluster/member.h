@@ -15,6 +15,7 @@
 #include "broker/cluster/health/assessor.h"
 #include "broker/cluster/link_server.h"
 #include "broker/cluster/repair/succession.h"
+#include "broker/cluster/replica_compaction.h"
 #include "broker/cluster/steering.h"
 #include "broker/cluster/term.h"
 #include "broker/storage/disk/scrub.h"
@@ -66,6 +67,13 @@ class Member {
   // What is wrong with this broker apart from its cluster, for the leader's status.
   void SetWarnings(std::vector<std::string> warnings) {
     Post([this, next = std::move(warnings)] { warnings_ = next; });
+  }
+  // `report` is sent to the leader. The replication log is deleted up to `erase_log_through`.
+  void SetCompaction(std::string report, uint64_t erase_log_through) {
+    Post([this, next = std::move(report), erase_log_through] {
+      compaction_ = next;
+      erase_log_through_ = erase_log_through;
+    });
   }
 
  private:
@@ -124,6 +132,9 @@ class Member {
   bool awaits_request_ = false;  // the replica has one of the term's
   bool fed_ = false;             // entries of a leader have fitted the log in this turn
   std::vector<std::string> warnings_;
+  std::string compaction_;
+  uint64_t erase_log_through_ = 0;
+  LogEraser log_eraser_;
   bool marked_corrupt_ = false;
   Span publish_at_ = 0;
   std::thread thread_;

@@ -40,6 +40,7 @@ Peers::Peer* Peers::TakeReport(uint64_t stream, const wire::FromFollower::Report
   peer.problem = report.problem();
   peer.warnings.assign(report.warnings().begin(), report.warnings().end());
   peer.notices.assign(report.notices().begin(), report.notices().end());
+  peer.compaction = report.has_compaction() ? std::optional(report.compaction()) : std::nullopt;
   peer.short_of_space = report.short_of_space();
   peer.clock_ahead = report.wall_micros() - wall;
   replica_.OnStaleEpoch(report.stale_epoch(), now);

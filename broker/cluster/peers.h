@@ -26,6 +26,7 @@ class Peers {
     std::string problem;
     std::vector<std::string> warnings;
     std::vector<std::string> notices;
+    std::optional<std::string> compaction;  // as in its report
     bool short_of_space = false;
     bool outdated = false;  // its format is too old to lead after this broker
     Span clock_ahead = 0;
@@ -51,6 +52,9 @@ class Peers {
   const Peer* Find(BrokerId id, Span now) const;
   // Also if it is away by now.
   bool WasShortOfSpace(BrokerId id) const { return all_.contains(id) && all_.at(id).short_of_space; }
+  std::optional<std::string> LastCompaction(BrokerId id) const {
+    return all_.contains(id) ? all_.at(id).compaction : std::nullopt;
+  }
   // It follows, is intact, and is less than a moment behind.
   bool IsLevel(BrokerId id, Span now) const;
   // A follower that is level, one with room on its disk if there is any. Null: there is none.

@@ -15,7 +15,9 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "broker/core/compaction/commands.h"
 #include "broker/core/cursors/commands.h"
+#include "broker/core/erasure/commands.h"
 #include "broker/core/pull/commands.h"
 #include "broker/core/result_cache/commands.h"
 #include "broker/model/cooling.h"
@@ -194,6 +196,24 @@ struct GetTaskCommand {
   static bool read_only() { return true; }
 };
 
+// Selects the task that holds a unique key, or else the newest retained task with it.
+struct ResolveKeyCommand {
+  Ticket ticket;
+  std::string queue;
+  std::string unique_key;
+  uint64_t request = 0;  // a hash of the request ID, whose retries select the same task; 0: none
+  bool read_only() const { return request == 0; }
+};
+
+// Lists a page of the retained tasks with a unique key, newest first.
+struct ListByKeyCommand {
+  Ticket ticket;
+  std::string queue;  // empty: all queues
+  std::string unique_key;
+  TaskId before = TaskId(UINT64_MAX);
+  static bool read_only() { return true; }
+};
+
 // Answers at once with the task as it is, then after each change until it is finished or UnwatchCommand comes.
 struct WatchTaskCommand {
   Ticket ticket;
@@ -239,6 +259,7 @@ struct UpdateTaskCommand {
 };
 
 // A task that waits, is dead or is cancelled is forgotten. FailedPrecondition: it is none of these.
+// Unlike erasure::EraseCommand, it leaves finished children and events.
 struct DeleteTaskCommand {
   Ticket ticket;
   TaskId task;
@@ -336,6 +357,8 @@ struct QueueCommand {
   Span duration = 0;                                              // pause; 0: until it is resumed
   std::shared_ptr<const QueueMetadataChange> metadata = nullptr;  // create, update
   bool end_pull_leases = false;  // purge, forced delete: also delete the tasks that pollers hold
+  // Delete: the other queues in which the children and events of its tasks are deleted too.
+  std::vector<std::string> related_queue_patterns = {};
   bool read_only() const { return verb == QueueVerb::kGet; }
 };
 
@@ -479,6 +502,8 @@ struct GetStepsCommand {
   std::optional<FencingToken> token;
   bool ordered = false;
   std::string results_from = {};
+  bool include_values = false;
+  std::string step = {};  // empty: all
   static bool read_only() { return true; }
 };
 
@@ -491,6 +516,7 @@ struct ListChildrenCommand {
   uint32_t offset = 0;
   uint32_t limit = flows::kPageChildren;
   int state = 0;  // penstock.v1.StepState; 0: all
+  bool include_values = false;
   static bool read_only() { return true; }
 };
 
@@ -546,16 +572,19 @@ struct RetryWorkflowCommand {
 };
 
 // Every command must declare read_only(): true if it changes no stored data. A paused fork accepts only such commands.
-using Command = std::variant<
-    EnqueueCommand, SessionInput, OpenSessionCommand, SessionBroken, DrainWorkerCommand, GetTaskCommand,
-    WatchTaskCommand, UnwatchCommand, CancelTaskCommand, RetryTaskCommand, UpdateTaskCommand, DeleteTaskCommand,
-    MoveTaskCommand, ExplainTaskCommand, SubscribeCommand, PutRecordsCommand, ListLanesCommand, ListRunningCommand,
-    RecentBlocksCommand, QueueCommand, DeadTasksCommand, ListKeysCommand, ReleaseKeyCommand, StatusCommand,
-    ScheduleCommand, ListSchedulesCommand, ThrottleCommand, ListThrottlesCommand, FollowCoolingsCommand, CoolCommand,
-    TakeStatsCommand, DemandCommand, GetStepsCommand, ListChildrenCommand, ApplyStepCommand, SignalCommand,
-    RetryWorkflowCommand, OpenCallbackCommand, FinishCallbackCommand, pull::PollCommand, pull::AbandonCommand,
-    pull::ReportCommand, pull::ReceiptsCommand, result_cache::GetCommand, result_cache::InvalidateCommand,
-    cursors::CursorCommand, cursors::ListCommand, cursors::SourceCommand, RaiseWarningCommand, DismissWarningCommand>;
+using Command =
+    std::variant<EnqueueCommand, SessionInput, OpenSessionCommand, SessionBroken, DrainWorkerCommand, GetTaskCommand,
+                 WatchTaskCommand, UnwatchCommand, ResolveKeyCommand, ListByKeyCommand, CancelTaskCommand,
+                 RetryTaskCommand, UpdateTaskCommand, DeleteTaskCommand, MoveTaskCommand, ExplainTaskCommand,
+                 SubscribeCommand, PutRecordsCommand, ListLanesCommand, ListRunningCommand, RecentBlocksCommand,
+                 QueueCommand, DeadTasksCommand, ListKeysCommand, ReleaseKeyCommand, StatusCommand, ScheduleCommand,
+                 ListSchedulesCommand, ThrottleCommand, ListThrottlesCommand, FollowCoolingsCommand, CoolCommand,
+                 TakeStatsCommand, DemandCommand, GetStepsCommand, ListChildrenCommand, ApplyStepCommand, SignalCommand,
+                 RetryWorkflowCommand, OpenCallbackCommand, FinishCallbackCommand, pull::PollCommand,
+                 pull::AbandonCommand, pull::ReportCommand, pull::ReceiptsCommand, result_cache::GetCommand,
+                 result_cache::InvalidateCommand, cursors::CursorCommand, cursors::ListCommand, cursors::SourceCommand,
+                 compaction::StartCommand, compaction::BudgetCommand, erasure::EraseCommand, RaiseWarningCommand,
+                 DismissWarningCommand>;
 
 }  // namespace penstock::broker
 

@@ -8,6 +8,7 @@ penstock_library(penstock_server
     broker_metrics.cc
     certificate_watch.cc
     cluster_watch.cc
+    compaction_keeper.cc
     core_scrape.cc
     demand_route.cc
     disk_guard.cc
@@ -23,4 +24,4 @@ penstock_library(penstock_server
     serving_check.cc
     sqs_port.cc
     web_edge.cc
-  DEPENDS penstock_backup penstock_broker_options penstock_engine penstock_http penstock_member penstock_rocksdb_store penstock_routing penstock_rpc penstock_sqs_http penstock_web prometheus-cpp::core)
+  DEPENDS penstock_backup penstock_broker_options penstock_compaction penstock_engine penstock_http penstock_member penstock_rocksdb_store penstock_routing penstock_rpc penstock_sqs_http penstock_web prometheus-cpp::core)

@@ -78,9 +78,7 @@ absl::Status ClusterKeeper::Look() {
       return failure;
     }
     LogFor("cluster").info("reopening the store reason=\"{}\"", ToStd(failure.message()));
-    partition_.CloseStore();
-    RETURN_IF_ERROR(partition_.OpenStore());
-    return StartMember();
+    return Reopen();
   }
   if (term_ != nullptr && !term_->recalled()) return absl::OkStatus();
   EndEngine(member->view()->refusal);
@@ -99,6 +97,13 @@ absl::Status ClusterKeeper::Look() {
   entered_ = !partition_.integrity().blocked();
   LogFor("cluster").info("leading epoch={} partition={}", term_->epoch(), partition_.number());
   return absl::OkStatus();
+}
+
+absl::Status ClusterKeeper::Reopen() {
+  EndEngine(NoMember());
+  partition_.CloseStore();
+  RETURN_IF_ERROR(partition_.OpenStore());
+  return StartMember();
 }
 
 void ClusterKeeper::Resign() {
@@ -141,6 +146,11 @@ void ClusterKeeper::SetShortOfSpace(bool is_short) {
 void ClusterKeeper::SetWarnings(std::vector<std::string> warnings) {
   MutexLock lock(mu_);
   if (member_ != nullptr) member_->SetWarnings(std::move(warnings));
+}
+
+void ClusterKeeper::SetCompaction(std::string report, uint64_t erase_log_through) {
+  MutexLock lock(mu_);
+  if (member_ != nullptr) member_->SetCompaction(std::move(report), erase_log_through);
 }
 
 ClusterKeeper::Figures ClusterKeeper::figures() const {

@@ -41,6 +41,8 @@ class ClusterKeeper final : public ClusterDoor {
   absl::Status Start(LinkServer& link, int api_port);
   // Starts and ends engines. An error is that of the storage, and no engine runs then. REQUIRES: the store is open.
   absl::Status Look();
+  // Closes and opens the store, and joins again as after a restart. Errors are as for Look.
+  absl::Status Reopen();
   // Lets a follower lead if one is level, and waits for that.
   void Resign();
   // Whether enough followers are connected to commit a write.
@@ -53,6 +55,7 @@ class ClusterKeeper final : public ClusterDoor {
   // As in Member.
   void SetShortOfSpace(bool is_short);
   void SetWarnings(std::vector<std::string> warnings);
+  void SetCompaction(std::string report, uint64_t erase_log_through);
   Figures figures() const;
 
   absl::Status Refusal() const override;

@@ -149,6 +149,15 @@ absl::Status PartitionKeeper::Prepare(std::shared_ptr<const AccessPolicy> access
     });
   }
   api_ = std::make_unique<Api>(std::move(api_options), partition_.door(), tickets_, *this, partition_.clock());
+  if (disk_guard_ != nullptr) {
+    compaction_ = std::make_unique<CompactionKeeper>(
+        options_, partition_, tickets_, cluster_.get(),
+        CompactionKeeper::Hooks{[this] { Wake(); },
+                                [this] { return backups_ != nullptr && backups_->figures().running; },
+                                [this] { ScrubNow(); }});
+    partition_.AddStoreUser([this](Store* store) { compaction_->SetStore(store); });
+    api_->storage = compaction_.get();
+  }
   if (partition_.leads()) api_->EnterEngine();
   // A restarted follower must recognize cookies and signed URLs from its first request on.
   if (cluster_ != nullptr && partition_.store() != nullptr) LookAtStore();
@@ -181,6 +190,7 @@ void PartitionKeeper::StopWork() {
   // Before the edge, whose calls they answer, and the store.
   if (cluster_backups_ != nullptr) cluster_backups_->Stop();
   if (backups_ != nullptr) backups_->Stop();
+  if (compaction_ != nullptr) compaction_->SetStore(nullptr);
   if (scrubber_ != nullptr) scrubber_->Stop();
   if (disk_guard_ != nullptr) disk_guard_->Stop();
 }
@@ -304,6 +314,17 @@ absl::Status PartitionKeeper::Return() {
     }
   }
   began_anew_ = ElapsedNow();
+  return Resume();
+}
+
+absl::Status PartitionKeeper::Reopen() {
+  LogFor("store").info("reopening the store to finish a compaction partition={}", partition_.number());
+  if (cluster_ != nullptr) return cluster_->Reopen();
+  Leave(absl::UnavailableError("it is reopening its store to finish a compaction"));
+  return Resume();
+}
+
+absl::Status PartitionKeeper::Resume() {
   if (partition_.store() == nullptr) RETURN_IF_ERROR(partition_.OpenStore());
   if (cluster_ == nullptr) {
     RETURN_IF_ERROR(partition_.Lead());
@@ -332,6 +353,7 @@ void PartitionKeeper::Housekeep() {
     if (failure.ok() && cluster_ == nullptr && partition_.store() != nullptr) {
       failure = CheckStoppedByFullDisk(*partition_.store());
     }
+    if (failure.ok() && compaction_ != nullptr && compaction_->Tend()) failure = Reopen();
     if (failure.ok()) {
       LookAtDisk();
       if (in_cluster) LookAtIntegrity();

@@ -13,6 +13,7 @@
 #include "broker/monitoring/http_server.h"
 #include "broker/server/broker_metrics.h"
 #include "broker/server/cluster_keeper.h"
+#include "broker/server/compaction_keeper.h"
 #include "broker/server/disk_guard.h"
 #include "broker/server/partition.h"
 #include "broker/server/scrubber.h"
@@ -90,6 +91,10 @@ class PartitionKeeper final : public BrokerFacts {
   void Leave(const absl::Status& failure);
   // After Leave: waits unless the reserve makes room at once, then begins anew.
   absl::Status Return();
+  // Opens the store if it is closed, and starts an engine or joins the cluster.
+  absl::Status Resume();
+  // For a compaction.
+  absl::Status Reopen();
   void OnEngineFailure(const absl::Status& status);
   void Wake();
   BackupFigures ReadBackups() const;
@@ -121,6 +126,8 @@ class PartitionKeeper final : public BrokerFacts {
   uint64_t ballast_bytes_ ABSL_GUARDED_BY(mu_) = 0;
   Store::Health storage_ ABSL_GUARDED_BY(mu_);
   absl::Status enqueues_refused_ ABSL_GUARDED_BY(mu_);
+  // Last, because its thread calls Wake. Null: the partition has no files.
+  std::unique_ptr<CompactionKeeper> compaction_;
 };
 
 }  // namespace penstock::broker

@@ -62,12 +62,10 @@ Estimate EstimateRewrite(const FamilyFiles& family, const KeyRange& range, uint6
       estimate.dead_bytes += file.bytes;
     }
   }
-  if (family.first_living) return estimate;
-  estimate.dead_bytes = estimate.bytes;
-  if (deletions < puts) {
-    estimate.dead_bytes = static_cast<uint64_t>(static_cast<double>(estimate.bytes) * static_cast<double>(deletions) /
-                                                static_cast<double>(puts));
-  }
+  // The history expires in ranges, but erasure deletes single records.
+  const double share = deletions < puts ? static_cast<double>(deletions) / static_cast<double>(puts) : 1;
+  estimate.dead_bytes =
+      std::max(estimate.dead_bytes, static_cast<uint64_t>(static_cast<double>(estimate.bytes) * share));
   return estimate;
 }
 

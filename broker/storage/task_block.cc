@@ -306,7 +306,9 @@ std::string TaskBlock::Compact(absl::FunctionRef<bool(uint32_t slot)> dead) cons
   for (uint32_t slot = 0; slot < slot_count(); ++slot) {
     const bool drop = dropped(slot) || dead(slot);
     const std::string_view kept = drop ? std::string_view() : spec(slot);
-    EncodeSlot(entry_of(slot), extras(slot), create_time_, drop, kept.size(), &body);
+    SlotExtras kept_extras = extras(slot);
+    if (drop) kept_extras.unique_key = {};
+    EncodeSlot(entry_of(slot), kept_extras, create_time_, drop, kept.size(), &body);
     specs += kept;
   }
   return body + specs;

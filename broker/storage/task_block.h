@@ -13,7 +13,7 @@
 //            The other flags up to 1024 are those of format 3, which had one for each term.
 //   specs  = the serialized TaskSpecs, one behind the other
 //
-// A compacted block is a block in which the specs of tasks that are done have been dropped.
+// A compacted block is a block in which the specs and unique keys of tasks that are done have been dropped.
 //
 // A part is what one entry of a block has, for who needs no more. It is never stored for good:
 //
@@ -112,7 +112,7 @@ class TaskBlock {
     return place < entries_.size() ? fresh_.Of(place) : absl::Span<const uint16_t>();
   }
 
-  // The block without the specs of the slots that `dead` names.
+  // The block without the specs and unique keys of the slots that `dead` names.
   std::string Compact(absl::FunctionRef<bool(uint32_t slot)> dead) const;
 
  private:

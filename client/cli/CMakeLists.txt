@@ -1,12 +1,14 @@
 # The program is thin, so that tests can run its commands in their own process.
 penstock_library(penstock_cli
   SOURCES bench/consumers.cc bench/histogram.cc bench/interrupt.cc bench/producer.cc enqueue_lines.cc json_payload.cc
-  COLD    access_command.cc token_command.cc app.cc arguments.cc audit_command.cc backup_command.cc bench/bench_command.cc bulk_command.cc bulk_run.cc selection.cc
+  COLD    access_command.cc token_command.cc app.cc arguments.cc audit_command.cc backup_command.cc storage_command.cc bench/bench_command.cc bulk_command.cc bulk_run.cc selection.cc
           character_width.cc cluster_choice.cc cluster_command.cc cluster_text.cc completion.cc connection.cc console.cc context.cc
+          dead_letters.cc queue_kinds.cc workflow/value_text.cc
           dead_command.cc enqueue_command.cc estimate_text.cc help.cc permissions.cc debug/http_get.cc debug/profile_command.cc
   UNIT    key_command.cc live_terminal.cc output.cc queue_command.cc queue_dismiss.cc queue_watch.cc schedule_command.cc status_command.cc
           status_screen.cc table.cc task_change_command.cc task_command.cc task_fields.cc task_filter_options.cc task_lists.cc
           task_view.cc task_wait.cc throttle_command.cc tls_command.cc top_command.cc worker_command.cc stats_command.cc yaml_output.cc
+          deletion.cc task_delete_command.cc task_selector.cc
   UNIT    workflow/definition.cc workflow/source_map.cc workflow/task_options.cc workflow/view.cc workflow/workflow_command.cc
           workflow/yaml_document.cc bench/workflow_bench.cc spool_command.cc cache_command.cc source_command.cc source_view.cc
           bench/bench_queue.cc bench/bench_result.cc bench/bench_run.cc workflow/graph_lint.cc workflow/placeholders.cc

@@ -84,6 +84,7 @@ void AddCommands(const CommandGroup& root) {
   AddWorkerCommands(root);
   AddSpoolCommands(root);
   AddBackupCommands(root);
+  AddStorageCommands(root);
   AddClusterCommands(root);
   AddAccessCommands(root);
   AddAuditCommand(root);

@@ -18,7 +18,8 @@ void AddQueueWatchCommand(const CommandGroup& group);
 void AddTaskCommands(const CommandGroup& root);
 // Into the group `task`: list; update and delete.
 void AddTaskListCommand(const CommandGroup& group);
-void AddTaskChangeCommands(const CommandGroup& group);
+void AddTaskUpdateCommand(const CommandGroup& group);
+void AddTaskDeleteCommand(const CommandGroup& group);
 void AddWorkflowCommands(const CommandGroup& root);
 // list, into the group `workflow`.
 void AddWorkflowListCommand(const CommandGroup& group);
@@ -35,6 +36,7 @@ void AddThrottleCommands(const CommandGroup& root);
 void AddEnqueueCommand(const CommandGroup& root);
 void AddSpoolCommands(const CommandGroup& root);
 void AddBackupCommands(const CommandGroup& root);
+void AddStorageCommands(const CommandGroup& root);
 void AddClusterCommands(const CommandGroup& root);
 void AddAccessCommands(const CommandGroup& root);
 void AddTokenCommands(const CommandGroup& group);

@@ -67,6 +67,19 @@ TEST_F(LogFilesTest, EntriesComeBackFromSeveralFiles) {
   ExpectEntries(0, 13);
 }
 
+TEST_F(LogFilesTest, SealingLetsTheNewestEntriesBeDropped) {
+  Fill(5);
+  EXPECT_EQ(log_->SealThrough(3), 3u);
+  EXPECT_EQ(log_->SealThrough(4), 5u);
+  EXPECT_EQ(log_->SealThrough(5), 5u);
+  EXPECT_EQ(Files().size(), 3u);
+  log_->Drop(5, 0);
+  Open(model_.last());
+  ExpectEntries(5, 5);
+  Append(2);
+  ExpectEntries(5, 7);
+}
+
 TEST_F(LogFilesTest, WhatIsCutStaysAway) {
   Fill(10);
   for (const uint64_t sequence : {9, 6, 4, 0}) {
@@ -159,7 +172,9 @@ TEST_F(LogFilesTest, PowerCutsLoseNothingThatWasSynced) {
       if (random.OneIn(2) || !log_->Sync().ok()) continue;
       model_.Sync(model_.last());
       if (random.OneIn(3)) applied = model_.last();
-      log_->Drop(applied.sequence, 500);
+      const bool erases = applied.sequence > log_->base().sequence && random.OneIn(4);
+      if (erases) log_->SealThrough(applied.sequence);
+      log_->Drop(applied.sequence, erases ? 0 : 500);
     }
     log_ = nullptr;
     fs_->LoseUnsynced(cut);

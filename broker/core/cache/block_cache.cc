@@ -134,6 +134,16 @@ void BlockCache::Evict() {
   }
 }
 
+bool BlockCache::ClearShelves(BlockId last) {
+  for (const Batch& batch : batches_) {
+    for (const Block& block : batch.added) {
+      if (block->id() <= last) return false;
+    }
+  }
+  shelves_.Clear();
+  return true;
+}
+
 void BlockCache::Remove(BlockId id) {
   batches_.back().removed.insert(id);
   times_read_.erase(id);

@@ -41,6 +41,8 @@ class BlockCache {
   void Erase(BlockId id);
   // The block leaves the store with this batch: from now on it is NotFound, though the store still has it for a moment.
   void Remove(BlockId id);
+  // Discards all shelves. False: not yet, because a version of a block up to `last` is not committed.
+  bool ClearShelves(BlockId last);
 
   // Tasks are taken from blocks far apart.
   bool has_shelves() const { return !shelves_.empty(); }

@@ -63,6 +63,8 @@ class Shelves {
   std::optional<LaneEntry> EntryOf(BlockId block, uint32_t slot);
   // Its last task is finished.
   void Remove(BlockId block);
+  // Discards all shelves, and frees their part of the scratch file.
+  void Clear();
 
  private:
   using Extent = Shelf::Extent;
@@ -102,8 +104,6 @@ class Shelves {
   // Gives the first part. `rows` are of one lane, and its parts are `size` bytes from `offset` on.
   std::string_view ReadPiece(uint64_t place, std::string_view rows, uint64_t offset, size_t size);
   void ForgetPieces();
-  // The scratch file has given up.
-  void Clear();
   void FailWrite();
 
   const ShelfOptions options_;

@@ -67,6 +67,15 @@ void Cooldowns::Remember(QueueState* queue, const QueuePart& part) {
   context_.Put(Family::kMeta, context_.keys.Queue(queue->id), MakeQueueRecord(*queue));
 }
 
+void Cooldowns::ForgetEnded() const {
+  for (const auto& entry : context_.state.queues()) {
+    QueueState& queue = *entry.second;
+    const auto has_ended = [&](const QueuePart& name) { return EndOf(queue, name) == 0; };
+    if (std::erase_if(queue.cooldowns, has_ended) > 0)
+      context_.Put(Family::kMeta, context_.keys.Queue(queue.id), MakeQueueRecord(queue));
+  }
+}
+
 Time Cooldowns::EndOf(const QueueState& queue, const QueuePart& part) const {
   return meters_.CooledUntil(part.scope, Meters::PlaceOf(context_.state, queue.id, part));
 }

@@ -24,6 +24,8 @@ class Cooldowns {
   void Describe(const QueueState& queue, const std::vector<TypeId>& waiting_types, QueueView* view) const;
   // Adds the groups and keys of the queue that handlers of other queues cooled. Visits all queues.
   void DescribeShared(const QueueState& queue, QueueView* view) const;
+  // Removes the names of ended cooldowns from the records of all queues.
+  void ForgetEnded() const;
 
  private:
   std::optional<QueuePart> PartOf(const Lease& lease, CoolScope scope);

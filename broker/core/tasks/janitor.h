@@ -12,6 +12,9 @@
 
 namespace penstock::broker {
 
+// Rewrites a block without the data of its finished tasks, and returns its new size.
+size_t DropFinishedSlots(CoreContext& context, const TaskBlock& block, BlockState* state);
+
 // What has to be cleared away in time: expired tasks, finished tasks past their retention, purged lanes, deleted
 // queues, half-dead blocks. Bounded work a tick.
 class Janitor {

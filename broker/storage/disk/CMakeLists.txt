@@ -3,6 +3,7 @@ penstock_library(penstock_rocksdb_store
     backup_content.cc
     backup_repository.cc
     ballast.cc
+    bounded_compaction.cc
     data_dir.cc
     io_error_guard.cc
     log_archive.cc

@@ -1,10 +1,12 @@
 #include "broker/storage/disk/reclaimer.h"
 
+#include <algorithm>
 #include <memory>
 #include <optional>
 #include <utility>
 #include <vector>
 
+#include "broker/storage/disk/bounded_compaction.h"
 #include "broker/storage/disk/rocksdb_options.h"
 #include "common/logging.h"
 #include "rocksdb/db.h"
@@ -19,6 +21,14 @@ namespace {
 bool IsDeletedInRanges(size_t family) {
   return family == static_cast<size_t>(Family::kDeltas) || family == static_cast<size_t>(Family::kHistory);
 }
+
+// Estimates assume records of equal size. Results vary so much that a few deletions may free most of a family.
+bool HoldsResults(size_t family) {
+  return family == static_cast<size_t>(Family::kTasks) || family == static_cast<size_t>(Family::kHistory);
+}
+
+constexpr absl::Duration kTrialPause = absl::Seconds(5);
+constexpr absl::Duration kTrialPauseMax = absl::Minutes(5);
 
 }  // namespace
 
@@ -39,6 +49,7 @@ void Reclaimer::Work(absl::Duration now, const DiskState& disk) {
       if (families_[family].waits_since == now) break;
       files[family] = Look(family);
     }
+    if (disk.is_short && HoldsResults(family) && TryRewrite(family, files[family], now, disk)) changed = true;
   }
   if (changed) LookAtAll(disk);
 }
@@ -113,7 +124,8 @@ bool Reclaimer::FlushIfTime(const Files& files, absl::Duration now, const DiskSt
     deletions[family] = (*store_.deletions)[family].load();
     const uint64_t fresh = deletions[family] - flushed_deletions_[family];
     buffered.deletions += fresh;
-    if (fresh > 0) buffered.frees += BytesDeletedBy(files[family], fresh);
+    const bool may_free_all = disk.is_short && HoldsResults(family) && buffered.waited >= kTrialPause;
+    if (fresh > 0) buffered.frees += BytesDeletedBy(files[family], may_free_all ? UINT64_MAX : fresh);
   }
   store_.db->GetAggregatedIntProperty(rocksdb::DB::Properties::kCurSizeAllMemTables, &buffered.memory_bytes);
   if (!IsTimeToFlush(buffered, disk)) return false;
@@ -123,6 +135,21 @@ bool Reclaimer::FlushIfTime(const Files& files, absl::Duration now, const DiskSt
   if (!status.ok()) return false;
   flushed_deletions_ = deletions;
   return true;
+}
+
+bool Reclaimer::TryRewrite(size_t family, const FamilyFiles& files, absl::Duration now, const DiskState& disk) {
+  FamilyState& state = families_[family];
+  if (now < state.next_trial || FindDeadData(files, disk)) return false;
+  const std::optional<Rewrite> rewrite = FindDeadData(files);
+  if (!rewrite) return false;
+  const absl::Status status = CompactWithinFreeSpace(store_, family, &*rewrite, stopped_);
+  state.trial_pause = status.ok() ? kTrialPause : std::clamp(2 * state.trial_pause, kTrialPause, kTrialPauseMax);
+  state.next_trial = now + state.trial_pause;
+  if (absl::IsResourceExhausted(status)) {
+    LogFor("store").warn("cannot reclaim space family={} error=\"{}\"", kFamilyNames[family],
+                         std::string(status.message()));
+  }
+  return status.ok();
 }
 
 bool Reclaimer::RewriteIfWorthIt(size_t family, const FamilyFiles& files, absl::Duration now, const DiskState& disk) {
@@ -141,8 +168,10 @@ bool Reclaimer::RewriteIfWorthIt(size_t family, const FamilyFiles& files, absl::
   if (rewrite->merges) options.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForce;
   const rocksdb::Slice begin = ToSlice(rewrite->begin);
   const rocksdb::Slice end = ToSlice(rewrite->end);
-  const rocksdb::Status status = store_.db->CompactRange(options, store_.families[family], &begin, &end);
-  if (!status.ok()) return false;
+  const bool done = disk.is_short && HoldsResults(family)
+                        ? CompactWithinFreeSpace(store_, family, &*rewrite, stopped_).ok()
+                        : store_.db->CompactRange(options, store_.families[family], &begin, &end).ok();
+  if (!done) return false;
   state.waits_since = std::min(now, waited_since + WaitUsedBy(*rewrite));
   LogFor("store").debug("files rewritten family={} read={} dead={} merged={}", kFamilyNames[family],
                         rewrite->reads_bytes, rewrite->frees_bytes, rewrite->merges);

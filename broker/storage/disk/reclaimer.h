@@ -42,6 +42,8 @@ class Reclaimer {
   struct FamilyState {
     std::map<std::string, Counts> counts;  // of its files, by name
     absl::Duration waits_since;            // for its next rewrite
+    absl::Duration next_trial;
+    absl::Duration trial_pause;
   };
   using Files = std::array<FamilyFiles, kFamilyCount>;
 
@@ -51,6 +53,8 @@ class Reclaimer {
   bool FlushIfTime(const Files& files, absl::Duration now, const DiskState& disk);
   // Whether files have changed.
   bool RewriteIfWorthIt(size_t family, const FamilyFiles& files, absl::Duration now, const DiskState& disk);
+  // While space is short: attempts a rewrite for which the estimate finds no room.
+  bool TryRewrite(size_t family, const FamilyFiles& files, absl::Duration now, const DiskState& disk);
 
   const RocksDbView store_;
   std::atomic<bool> stopped_ = false;

@@ -20,6 +20,11 @@ class RocksDbDiary final : public rocksdb::Logger {
 
   using rocksdb::Logger::Logv;
   void Logv(const char* format, va_list arguments) override;
+  // Renames LOG to LOG.old, and starts a new file.
+  void Rotate() {
+    MutexLock lock(mu_);
+    Open();
+  }
 
  private:
   void Open() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);

@@ -101,6 +101,8 @@ rocksdb::ColumnFamilyOptions BaseFamily(size_t memtable_bytes) {
   family.bottommost_compression = rocksdb::kLZ4Compression;
   family.level_compaction_dynamic_level_bytes = true;
   family.target_file_size_base = uint64_t{64} << 20;
+  // A compaction needs this much free space, and must still fit when the disk is at its watermark.
+  family.max_compaction_bytes = 4 * family.target_file_size_base;
   // A deletion reaches what it deletes within so much time, under any load; the reclaimer mostly sees to it sooner
   // (reclaim_plan.h).
   family.ttl = 12 * 3600;

@@ -1,5 +1,6 @@
 #include "tests/simulation/mixed/operator.h"
 
+#include <iterator>
 #include <utility>
 #include <vector>
 
@@ -19,6 +20,11 @@ void Operator::Tick() {
 
 // The commands of a burst often share a commit.
 void Operator::Act() {
+  if (erases_ && context_.random.OneIn(8)) Erase();
+  if (context_.random.OneIn(3)) {
+    Send("preview an erasure by key",
+         erasure::EraseCommand{.ticket = {}, .queue = kOrders, .unique_key = "u0", .dry_run = true});
+  }
   const TaskId task = PickTask();
   for (int commands = context_.random.OneIn(5) ? 4 : 1; commands > 0; --commands) {
     context_.random.OneIn(4) ? ActOnQueue(context_.random.Pick(kWorkQueues)) : ActOnTask(task);
@@ -69,6 +75,35 @@ void Operator::ActOnTask(TaskId task) {
     default:
       return Explain(task);
   }
+}
+
+void Operator::Erase() {
+  SimRandom& random = context_.random;
+  Ledger& ledger = context_.ledger;
+  erasure::EraseCommand command{.ticket = {}, .queue = random.Pick(kWorkQueues), .queue_patterns = {"*"}};
+  command.task = PickTask();
+  if (!census_.tasks.empty()) {
+    const auto any = std::next(census_.tasks.begin(), static_cast<int>(random.Below(census_.tasks.size())));
+    if (any->second.queue != kEvents) command.task = any->first;
+  }
+  command.dry_run = random.OneIn(5);
+  if (command.dry_run) return Send("preview an erasure", command);
+  ledger.erasing = true;
+  command.request = context_.world.NextNumber();
+  if (random.OneIn(5)) {
+    command.task = TaskId();
+    command.unique_key = "u" + std::to_string(random.Below(4));
+    ledger.key_erasures_sent.insert(command.unique_key);
+    return Send("erase by key", command);
+  }
+  ledger.erasures_sent.insert(command.task);
+  context_.Call(command, [this, task = command.task](const Reply& reply) {
+    const auto* erased = std::get_if<erasure::EraseReply>(&reply.value);
+    if (erased == nullptr) return;
+    context_.ledger.erased.insert(task);
+    if (erased->related > 0) context_.Count("related tasks erased");
+    if (erased->pending > 0) context_.Count("erasure pending");
+  });
 }
 
 void Operator::Update(TaskId task) {
@@ -124,7 +159,7 @@ void Operator::ActOnQueue(const std::string& queue) {
       return Send("reset circuits", ThrottleCommand{Ticket(), ThrottleVerb::kReset, kBreaker, nullptr});
     case 7:
       context_.failing_group = random.OneIn(2) ? random.Pick(kTenants) : "";
-      return;
+      return Send("compact", compaction::StartCommand());
     case 8:
       context_.ledger.purged = true;
       return Send("purge dead tasks", DeadTasksCommand{Ticket(), DeadVerb::kPurge, queue, ""});
@@ -132,6 +167,10 @@ void Operator::ActOnQueue(const std::string& queue) {
       context_.ledger.purged = true;
       command.verb = queue == kScratch ? QueueVerb::kDelete : QueueVerb::kPurge;
       command.force = true;
+      if (erases_) {
+        context_.ledger.erasing = true;
+        command.related_queue_patterns = {"*"};
+      }
       command.end_pull_leases = random.OneIn(2);
       return Send(queue == kScratch ? "delete a queue" : "purge", command);
   }

@@ -68,7 +68,11 @@ class MixedSimulationTest : public ::testing::Test {
                                      "operator: update",
                                      "operator: move",
                                      "operator: delete",
+                                     "operator: erase by key",
+                                     "related tasks erased",
+                                     "erasure pending",
                                      "operator: signal",
+                                     "operator: compact",
                                      "operator: purge",
                                      "operator: release a key"});
     for (const std::string& event : required) EXPECT_GT(counts[event], 0u) << "never happened: " << event;

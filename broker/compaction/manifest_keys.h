@@ -1,0 +1,18 @@
+#ifndef PENSTOCK_BROKER_COMPACTION_MANIFEST_KEYS_H_
+#define PENSTOCK_BROKER_COMPACTION_MANIFEST_KEYS_H_
+
+#include <cstdint>
+#include <set>
+#include <string>
+#include <string_view>
+
+namespace penstock::broker::compaction {
+
+// RocksDB's MANIFEST has the first and last key of every table file that has existed since the store was opened.
+// Returns those that contain a unique key or a cache key. It searches for their encoding instead of parsing the
+// records, so it may also return bytes that only look like a key.
+std::set<std::string> FindApplicationKeys(std::string_view manifest, uint8_t partition);
+
+}  // namespace penstock::broker::compaction
+
+#endif  // PENSTOCK_BROKER_COMPACTION_MANIFEST_KEYS_H_
