@@ -43,6 +43,7 @@ struct Claim;
 struct NameLookup;
 class NameResolution;
 struct PartAnswer;
+struct TaskKey;
 
 // The queues for which a caller needs the method's permission. Built by access/scope.h.
 struct ScopeRule {
@@ -104,6 +105,8 @@ struct Method {
   bool long_poll = false;  // a forwarded call is cancelled when its caller disconnects
   // Resolves the name in the request among the caller's own resources (access/team_names.h).
   void (*resolve_name)(const std::shared_ptr<NameResolution>& resolution) = nullptr;
+  // Returns whether the request names its task by a unique key (lookup/task_key.h).
+  bool (*task_key)(const google::protobuf::Message& request, TaskKey* key) = nullptr;
 };
 
 absl::Span<const Method> Methods();

@@ -37,6 +37,7 @@ class Shifter {
   void operator()(EnqueueReply&) const {}
   void operator()(CancelReply&) const {}
   void operator()(MoveReply&) const {}
+  void operator()(erasure::EraseReply&) const {}
   void operator()(LanesReply&) const {}
   void operator()(DeadTasksReply&) const {}
   void operator()(CoolingsReply&) const {}
@@ -62,6 +63,10 @@ class Shifter {
   void operator()(UpdateReply& reply) const { Shift(&reply.run_time); }
   void operator()(ExplainReply& reply) const {
     for (WaitReason& reason : reply.reasons) Shift(&reason.until);
+  }
+  void operator()(ResolveKeyReply&) const {}
+  void operator()(ListByKeyReply& reply) const {
+    for (TaskSnapshot& task : reply.tasks) Shift(&task);
   }
   void operator()(RunningReply& reply) const {
     for (TaskSnapshot& task : reply.tasks) Shift(&task);

@@ -5,6 +5,7 @@ penstock_library(penstock_storage
     commit_batch.cc
     envelope.cc
     history.cc
+    identifiers.cc
     memory_store.cc
     reclaim_plan.cc
     task_block.cc

@@ -43,6 +43,17 @@ constexpr char kOpenApiFrame[] = R"({
     "responses": {
       "200": {"description": "The result.", "content": {"*/*": {"schema": {"type": "string", "format": "binary"}}}},
       "202": {"description": "The task is not finished."},
+      "409": {"description": "The task is dead or cancelled."}}}},
+  "/tasks/result": {"get": {
+    "operationId": "GetResultByKey", "tags": ["TaskService"],
+    "description": "Download the result of the task that a unique key selects.",
+    "parameters": [
+      {"name": "queue", "in": "query", "required": true, "schema": {"type": "string"}},
+      {"name": "uniqueKey", "in": "query", "required": true, "schema": {"type": "string"}},
+      {"name": "wait", "in": "query", "schema": {"type": "string"}, "example": "30s"}],
+    "responses": {
+      "200": {"description": "The result.", "content": {"*/*": {"schema": {"type": "string", "format": "binary"}}}},
+      "202": {"description": "The task is not finished."},
       "409": {"description": "The task is dead or cancelled."}}}}}
 })";
 

@@ -58,6 +58,18 @@ absl::StatusOr<absl::Duration> RequestedWait(const HttpRequest& request) {
   return wait.value_or(absl::ZeroDuration());
 }
 
+absl::Status ReadTaskKey(const HttpRequest& request, v1::WaitTaskRequest* out) {
+  for (const auto& [name, value] : request.query) {
+    if (name != "queue" && name != "uniqueKey" && name != "unique_key") continue;
+    std::string& field = name == "queue" ? *out->mutable_queue() : *out->mutable_unique_key();
+    if (!field.empty()) return InvalidField(name, "appears more than once in the URL; give one value");
+    if (!IsUtf8(value)) return InvalidField(name, "must be valid UTF-8");
+    field = value;
+  }
+  return out->unique_key().empty() ? InvalidField("uniqueKey", "is required in a URL without a task ID")
+                                   : absl::OkStatus();
+}
+
 // A handler has said it, so it may be anything.
 std::string ContentTypeOfResult(const v1::Task& task) {
   const std::string& type = task.result_content_type();
@@ -85,6 +97,10 @@ class ResultCall final : public Call, public std::enable_shared_from_this<Result
   void Start(std::string_view task_id) {
     const absl::StatusOr<absl::Duration> wait = RequestedWait(exchange_->request);
     if (!wait.ok()) return AnswerError(*exchange_, wait.status());
+    if (task_id.empty()) {
+      const absl::Status key = ReadTaskKey(exchange_->request, &request_);
+      if (!key.ok()) return AnswerError(*exchange_, key);
+    }
     self_ = shared_from_this();
     request_.set_task_id(std::string(task_id));
     wait_ = absl::ToInt64Seconds(*wait);
@@ -145,6 +161,7 @@ class ResultCall final : public Call, public std::enable_shared_from_this<Result
     }
     Time end = task.has_forget_time() ? stored(task.forget_time()) : time.now;
     if (link_) end = std::min(end, link_->end);
+    if (request_.task_id().empty()) end = time.now;  // the key may select a newer task at any time
     exchange_->SetHeader("Cache-Control", CacheControlFor(ToDuration(end - time.now), link_.has_value()));
     if (!link_) exchange_->SetHeader("Vary", "Authorization, Cookie, Origin");
     exchange_->SetHeader("Content-Type", ContentTypeOfResult(task));

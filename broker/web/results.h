@@ -13,6 +13,7 @@
 
 namespace penstock::broker {
 
+// Without `task_id`, the query parameters queue and uniqueKey select the task.
 void ServeResult(Api& api, std::string_view task_id, Caller caller, const std::shared_ptr<Exchange>& exchange);
 // `link`: what follows kLinksPath.
 void ServeLink(Api& front, std::string_view link, const std::shared_ptr<Exchange>& exchange);

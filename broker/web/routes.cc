@@ -20,6 +20,7 @@ RouteMatch MatchUnprefixed(std::string_view path) {
   if (path.starts_with(workflows::kCallbacksPath)) {
     return {Endpoint::kCallback, "callback", path.substr(workflows::kCallbacksPath.size())};
   }
+  if (path == "tasks/result") return {Endpoint::kResult, "result"};
   if (absl::string_view id = ToAbsl(path); absl::ConsumePrefix(&id, "tasks/") && absl::ConsumeSuffix(&id, "/result")) {
     return {Endpoint::kResult, "result", ToStd(id)};
   }

@@ -4,6 +4,7 @@
 #include <array>
 #include <utility>
 
+#include "broker/api/lookup/task_key.h"
 #include "common/status.h"
 #include "fmt/format.h"
 
@@ -40,6 +41,10 @@ const ResourceType kTaskResource = {"task", FindQueuesOfTask};
 Claim ClaimOf(const Method& method, const google::protobuf::Message& request) {
   Claim claim = {.rights = {method.right}, .audited = method.audited};
   method.scope.claim(request, &claim);
+  if (const std::optional<TaskKey> key = lookup::KeyOf(method, request); key && !key->queue.empty()) {
+    claim.subject.reset();
+    claim.queues = {std::string(key->queue)};
+  }
   return claim;
 }
 

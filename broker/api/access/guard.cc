@@ -10,6 +10,7 @@
 #include "broker/api/access/team_names.h"
 #include "broker/api/access/withhold.h"
 #include "broker/api/admin/convert_queue.h"
+#include "broker/api/lookup/task_key.h"
 #include "broker/api/router.h"
 #include "common/logging.h"
 #include "common/status.h"
@@ -38,7 +39,23 @@ struct Admission {
 
   // Calls `done` once, from any thread.
   void Check(const Message& request, const std::function<void(const absl::Status&)>& done) {
-    if (const absl::Status status = CheckAtOnce(request); !status.ok() || !claim.subject) return done(status);
+    if (const absl::Status status = CheckAtOnce(request); !status.ok()) return done(status);
+    const std::optional<TaskKey> key = lookup::KeyOf(method, request);
+    if (!key) return CheckSubject(done);
+    if (MayBeProducer() && !key->queue.empty() && !pass->grant.Allows(Right::kEnqueue, key->queue)) {
+      if (const absl::Status status = CheckClaim(pass->grant, claim, nullptr); !status.ok()) return done(status);
+    }
+    lookup::ResolveRequest(api.context, request, *key, [this, done](const auto& by_id) {
+      if (!by_id.ok()) return done(by_id.status());
+      // A dead-lettered task is in another queue.
+      resolved = *by_id;
+      claim = ClaimOf(method, *resolved);
+      CheckSubject(done);
+    });
+  }
+
+  void CheckSubject(const std::function<void(const absl::Status&)>& done) {
+    if (!claim.subject) return done(absl::OkStatus());
     const std::vector<std::string> any = {std::string(kAllQueues)};
     const bool anywhere = pass == nullptr || CheckClaim(pass->grant, claim, &any).ok();
     if (anywhere && !audited() && !caller.untyped_binary_queue) return done(absl::OkStatus());
@@ -120,6 +137,7 @@ struct Admission {
   const Caller caller;
   std::shared_ptr<const Pass> pass;
   Claim claim;
+  std::shared_ptr<const Message> resolved;  // replaces a request that names its task by a unique key
   std::vector<std::string> of_subject;
   bool as_producer = false;  // only Claim::or_producer can allow the call
 };
@@ -131,7 +149,10 @@ class GuardedCall final : public Call {
       : admission_(method, api, call.caller()), request_(&request), response_(*response), call_(call) {}
 
   void Start() {
-    admission_.Check(*request_, [this](const absl::Status& status) { status.ok() ? RunMethod() : End(status); });
+    admission_.Check(*request_, [this](const absl::Status& status) {
+      if (admission_.resolved != nullptr) request_ = admission_.resolved.get();
+      status.ok() ? RunMethod() : End(status);
+    });
   }
 
   Caller caller() const override { return admission_.caller; }
@@ -225,7 +246,7 @@ void Open(const Method& method, Api& api, std::shared_ptr<const Message> request
 
 void RunHere(const Method& method, Api& api, const Message& request, Message* response, Call& call) {
   // Enqueues and reads of a broker without an access file pay for none of it.
-  const bool plain = !method.audited && !call.has_conditions();
+  const bool plain = !method.audited && !call.has_conditions() && !lookup::KeyOf(method, request);
   if (plain && !api.gate.controlled() && CheckLeads(method, api).ok()) return method.run(api, request, response, call);
   (new GuardedCall(method, api, request, response, call))->Start();
 }
@@ -236,7 +257,7 @@ void OpenHere(const Method& method, Api& api, std::shared_ptr<const Message> req
   admission->Check(*request, [admission, request, stream = std::move(stream)](absl::Status status) {
     if (status.ok()) {
       stream->Begin(admission->api.calls, admission->pass, admission->queue());
-      status = admission->method.open(admission->api, *request, stream);
+      status = admission->method.open(admission->api, admission->resolved ? *admission->resolved : *request, stream);
     }
     admission->Audit(*request, nullptr, status, [stream, status] {
       if (!status.ok()) stream->End(status);

@@ -5,10 +5,13 @@
 #include <utility>
 #include <vector>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_join.h"
 #include "broker/api/access/withhold.h"
 #include "broker/api/calls.h"
+#include "broker/api/erasure/convert.h"
+#include "broker/api/erasure/redact.h"
 #include "broker/api/fields.h"
 #include "broker/api/tasks/convert.h"
 #include "common/status.h"
@@ -30,7 +33,8 @@ std::string WordsOf(const std::vector<v1::TaskState>& states) {
 }
 
 absl::Status CheckStates(const v1::BulkJobSpec& spec) {
-  const std::vector<v1::TaskState> valid = StatesOf(spec.action());
+  std::vector<v1::TaskState> valid = StatesOf(spec.action());
+  if (spec.action() == v1::BULK_ACTION_DELETE) valid.push_back(v1::TASK_STATE_COMPLETED);  // only on request
   for (int i = 0; i < spec.filter().states_size(); ++i) {
     const v1::TaskState state = spec.filter().states(i);
     if (std::find(valid.begin(), valid.end(), state) != valid.end()) continue;
@@ -62,11 +66,17 @@ BulkJobs::Done AnswerWith(Response* response, Call& call) {
 void StartBulkJob(Api& api, const v1::StartBulkJobRequest& request, v1::StartBulkJobResponse* response, Call& call) {
   absl::StatusOr<BulkOrder> order = ToOrder(request, api.context.limits, api.context.ReadingNow().now);
   if (!order.ok()) return call.End(order.status());
-  if (!order->spec.filter().text().empty() && !order->spec.dry_run()) {
+  const v1::TaskFilter& filter = order->spec.filter();
+  if ((!filter.text().empty() || !filter.dead_letter_source().empty()) && !order->spec.dry_run()) {
     // An older broker that took over the job would ignore the field.
     return call.End(
-        BadField(FieldPath("spec.filter.text"),
+        BadField(FieldPath(filter.text().empty() ? "spec.filter.dead_letter_source" : "spec.filter.text"),
                  "is only allowed in a dry run; set keep_selection, and pass the job to StartSelectedBulkJob"));
+  }
+  if (!order->spec.filter().unique_key().empty()) {
+    return call.End(BadField(
+        FieldPath("spec.filter.unique_key"),
+        "requires StartSelectedBulkJob, because an older broker would ignore it here and act on the whole queue"));
   }
   order->grant = GrantOf(call.pass());
   api.bulk_jobs.Start(*std::move(order), AnswerWith(response, call));
@@ -74,6 +84,8 @@ void StartBulkJob(Api& api, const v1::StartBulkJobRequest& request, v1::StartBul
 
 absl::Status AddSelection(const v1::StartSelectedBulkJobRequest& request, BulkOrder* order) {
   constexpr int kTaskIdsMax = 100'000;
+  const bool by_key = !request.spec().filter().unique_key().empty();
+  if (by_key && request.task_ids().empty() && request.dry_run_job_id().empty()) return absl::OkStatus();
   if (request.task_ids().empty() == request.dry_run_job_id().empty()) {
     return BadField(FieldPath("task_ids"), "set either task_ids or dry_run_job_id");
   }
@@ -213,12 +225,22 @@ absl::Status CheckJobId(std::string_view id) { return CheckSize(FieldPath("job_i
 absl::StatusOr<std::shared_ptr<const TaskFilter>> ToBulkFilter(const v1::BulkJobSpec& spec, const ApiLimits& limits,
                                                                Time begin) {
   const FieldPath at("spec");
-  ASSIGN_OR_RETURN(TaskFilter filter, TaskFilter::Make(FieldPath(at, "filter"), spec.filter(), limits));
+  const bool erases = erasure::Erases(spec);
+  v1::TaskFilter fields = spec.filter();
+  if (erases) fields.add_states(v1::TASK_STATE_RUNNING);  // to report them
+  ASSIGN_OR_RETURN(TaskFilter filter, TaskFilter::Make(FieldPath(at, "filter"), fields, limits));
+  // An erasure must not miss a task that finishes while it runs.
+  if (erases) filter.set_created_by(begin);
   // What a retry did not help is not retried again and again by the same job, and a task that dies later is not
   // deleted. One that failed meanwhile is cancelled all the same.
-  if (spec.action() != v1::BULK_ACTION_CANCEL) filter.set_settled_by(begin);
+  if (spec.action() != v1::BULK_ACTION_CANCEL && !erases) filter.set_settled_by(begin);
   // A moved task that fails again returns to the dead-letter queue, and must stay there.
   if (spec.action() == v1::BULK_ACTION_MOVE) filter.set_created_by(begin);
+  // A rerun needs the input. A deletion with the default states must not reach more cancelled tasks than it used to.
+  const bool default_states = absl::c_equal(spec.filter().states(), StatesOf(spec.action()));
+  if (spec.action() == v1::BULK_ACTION_RERUN || (spec.action() == v1::BULK_ACTION_DELETE && default_states)) {
+    filter.set_identifiers_need_input();
+  }
   return std::make_shared<const TaskFilter>(std::move(filter));
 }
 
@@ -240,6 +262,11 @@ absl::StatusOr<BulkOrder> ToOrder(const v1::StartBulkJobRequest& request, const 
     return BadField(FieldPath(at, "reason"), "applies only when cancelling tasks; omit it");
   }
   RETURN_IF_ERROR(CheckSize(FieldPath("request_id"), request.request_id(), 0, limits.request_id));
+  if (erasure::Erases(spec) && erasure::HasRedactedValue(spec.filter())) {
+    return BadField(
+        FieldPath(at, "filter"),
+        "has the hash that a finished job shows in place of a value; pass the value, or select the tasks by id");
+  }
   // First what is wrong with the filter itself.
   RETURN_IF_ERROR(ToBulkFilter(spec, limits, now).status());
   RETURN_IF_ERROR(CheckStates(spec));

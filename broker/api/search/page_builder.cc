@@ -32,11 +32,15 @@ void Summarize(Time now, v1::Task* task) {
   task->set_payload_preview(std::string(CutEnd(task->spec().payload(), kPreviewBytes)));
   task->mutable_spec()->clear_payload();
   workflows::DropSteps(task->mutable_spec());
-  if (!task->attempts().empty() && task->attempts().rbegin()->has_start_time()) {
+  if (task->has_workflow_start_time()) {
+    const Time end = task->has_end_time() ? MicrosOf(task->end_time()) : now;
+    SetDuration(std::max<Span>(0, end - MicrosOf(task->workflow_start_time())), task->mutable_run_duration());
+  } else if (!task->attempts().empty() && task->attempts().rbegin()->has_start_time()) {
     const v1::Attempt& last = *task->attempts().rbegin();
     const Time end = last.has_end_time() ? MicrosOf(last.end_time()) : now;
     SetDuration(std::max<Span>(0, end - MicrosOf(last.start_time())), task->mutable_run_duration());
   }
+  ShowFormerUniqueKey(task);
   task->clear_attempts();
   task->clear_checkpoint();
 }
@@ -81,6 +85,16 @@ absl::Status PageBuilder::Advance(const RecentBlocksReply& core, TaskReader& rea
     if (complete()) return absl::OkStatus();
   }
   move_before(window.first);
+  return absl::OkStatus();
+}
+
+absl::Status PageBuilder::Advance(const ListByKeyReply& core, TaskReader& reader) {
+  cost_ += kCommandCost;
+  for (const TaskSnapshot& found : core.tasks) {
+    const auto read = [&](const TaskParts& wanted, v1::Task* task) { return reader.Read(found, wanted, task); };
+    RETURN_IF_ERROR(SkipUnreadable(Consider(found.task, reader, read)));
+  }
+  position_.before = core.more ? core.tasks.back().task.value() : 0;
   return absl::OkStatus();
 }
 
@@ -137,7 +151,7 @@ absl::Status PageBuilder::VisitCompleted(uint64_t block, const HistoryAddress& a
     ++cost_;
     const bool wanted = !query_.filter.fields().workflows() || !finished.record.empty();  // a workflow has a record
     if (finished.task.block() == block && FirstVisit(finished.task) && Reach(reader.ToWall(finished.create_time)) &&
-        wanted && first_lanes_.contains(finished.queue)) {
+        wanted && first_lanes_.contains(finished.queue) && query_.filter.MayFit(finished)) {
       found.push_back(finished);
     }
     return true;

@@ -32,6 +32,12 @@ class PageBuilder {
   RecentBlocksCommand NextCommand() const;
   // `reader` is a snapshot from after the reply.
   absl::Status Advance(const RecentBlocksReply& core, TaskReader& reader);
+  // A filter with a unique key uses these instead.
+  bool by_key() const { return !query_.filter.unique_key().empty(); }
+  ListByKeyCommand NextKeyCommand() const {
+    return {{}, query_.filter.queue(), query_.filter.unique_key(), TaskId(position_.before)};
+  }
+  absl::Status Advance(const ListByKeyReply& core, TaskReader& reader);
   // Adds the tasks or counts, and returns where the next page starts.
   Position Finish(v1::SearchTasksResponse* response);
 

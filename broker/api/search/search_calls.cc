@@ -25,6 +25,9 @@ struct PageSearch {
   SharedAnswers::Done done;
 };
 
+template <class Answer>
+void AskAndAdvance(const std::shared_ptr<PageSearch>& search, Command command);
+
 void Continue(const std::shared_ptr<PageSearch>& search) {
   if (search->page.complete()) {
     auto response = std::make_shared<v1::SearchTasksResponse>();
@@ -33,8 +36,14 @@ void Continue(const std::shared_ptr<PageSearch>& search) {
     if (!next.done()) response->set_next_page_token(search->cursor.ToString());
     return search->done(absl::OkStatus(), std::move(response));
   }
-  search->source->Ask(search->page.NextCommand(), kSmallCommandBytes, [search](Reply reply) {
-    auto* answer = std::get_if<RecentBlocksReply>(&reply.value);
+  if (search->page.by_key()) return AskAndAdvance<ListByKeyReply>(search, search->page.NextKeyCommand());
+  AskAndAdvance<RecentBlocksReply>(search, search->page.NextCommand());
+}
+
+template <class Answer>
+void AskAndAdvance(const std::shared_ptr<PageSearch>& search, Command command) {
+  search->source->Ask(std::move(command), kSmallCommandBytes, [search](Reply reply) {
+    auto* answer = std::get_if<Answer>(&reply.value);
     if (answer == nullptr) return search->done(reply.status, nullptr);
     const absl::Status posted =
         search->source->Read([search, core = std::move(*answer)](std::unique_ptr<TaskReader> reader) {

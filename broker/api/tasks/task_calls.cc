@@ -4,7 +4,9 @@
 #include <utility>
 
 #include "broker/api/calls.h"
+#include "broker/api/erasure/delete_calls.h"
 #include "broker/api/fields.h"
+#include "broker/api/lookup/task_key.h"
 #include "broker/api/result_cache/convert.h"
 #include "broker/api/search/search_calls.h"
 #include "broker/api/spool/enqueue.h"
@@ -48,13 +50,31 @@ void GetTask(Api& api, const v1::GetTaskRequest& request, v1::GetTaskResponse* r
   });
 }
 
+std::string CanonicalTaskId(std::string_view id) { return TaskId::Parse(id).value_or(TaskId()).ToString(); }
+
+void ExplainTask(Api& api, const v1::ExplainTaskRequest& request, v1::ExplainTaskResponse* response, Call& call) {
+  AskThen<ExplainReply>(api, call, request, [&request, response, &call](const ExplainReply& reply) {
+    ToProto(reply, response);
+    response->set_task_id(CanonicalTaskId(request.task_id()));
+    call.End(absl::OkStatus());
+  });
+}
+
+void CancelTask(Api& api, const v1::CancelTaskRequest& request, v1::CancelTaskResponse* response, Call& call) {
+  AskThen<CancelReply>(api, call, request, [&request, response, &call](const CancelReply& reply) {
+    response->set_state(ToProto(reply.state));
+    response->set_warning(reply.warning);
+    response->set_task_id(CanonicalTaskId(request.task_id()));
+    call.End(absl::OkStatus());
+  });
+}
+
 absl::Status ShowPage(const TaskFilter& filter, TaskPage page, v1::ListTasksResponse* response) {
   if (page.input_missing) {
-    return BadField(
-        FieldPath("filter.states"),
-        fmt::format("selects finished tasks, but this queue does not retain their tags, key, group or payload; run "
-                    "`penstock queue update {} --keep-input yes` to retain them for future tasks",
-                    filter.queue()));
+    return BadField(FieldPath("filter.states"),
+                    fmt::format("selects finished tasks, but this queue does not retain their payloads; run "
+                                "`penstock queue update {} --keep-input yes` to retain them for future tasks",
+                                filter.queue()));
   }
   for (v1::Task& task : page.tasks) *response->add_tasks() = std::move(task);
   if (!page.at_end) response->set_next_page_token(page.next.ToString());
@@ -146,31 +166,27 @@ std::vector<Method> TaskMethods() {
           kChanges, Right::kEnqueue, scope::Of<ClaimEnqueueMany>(), route::ByQueue(), EnqueueMany)),
       Unaudited(BothWays<v1::EnqueueStreamRequest, v1::EnqueueStreamResponse>(
           kChanges, Right::kEnqueue, scope::Of<kClaimQueuesOfTasks>(), route::ByPartitionField())),
-      Shared(Unary<v1::GetTaskRequest, v1::GetTaskResponse>(kAsks, Right::kRead, scope::Of<ClaimGetTask>(),
-                                                            route::ByTask(), GetTask)),
+      lookup::ByIdOrKey<v1::GetTaskRequest>(Shared(Unary<v1::GetTaskRequest, v1::GetTaskResponse>(
+          kAsks, Right::kRead, scope::Of<ClaimGetTask>(), route::ByTask(), GetTask))),
       Shared(Unary<v1::ListTasksRequest, v1::ListTasksResponse>(kAsks, Right::kRead, scope::Of<ClaimListTasks>(),
                                                                 route::ByQueue(), ListTasks)),
       search::SearchTasksMethod(),
-      LongPoll(Unary<v1::WaitTaskRequest, v1::WaitTaskResponse>(kAsks, Right::kReadPayloads, scope::Of<ClaimWaitTask>(),
-                                                                route::ByTask(), WaitTask)),
-      Stream<v1::WatchTaskRequest, v1::WatchTaskResponse>(kAsks, Right::kRead, scope::Task(), route::ByTask(),
-                                                          WatchTask),
+      lookup::ByIdOrKey<v1::WaitTaskRequest>(LongPoll(Unary<v1::WaitTaskRequest, v1::WaitTaskResponse>(
+          kAsks, Right::kReadPayloads, scope::Of<ClaimWaitTask>(), route::ByTask(), WaitTask))),
+      lookup::ByIdOrKey<v1::WatchTaskRequest>(Stream<v1::WatchTaskRequest, v1::WatchTaskResponse>(
+          kAsks, Right::kRead, scope::Task(), route::ByTask(), WatchTask)),
       Shared(Unary<v1::ListTaskLogLinesRequest, v1::ListTaskLogLinesResponse>(kAsks, Right::kRead, scope::Task(),
                                                                               route::ByTask(), ListTaskLogLines)),
       Unary<v1::UpdateTaskRequest, v1::UpdateTaskResponse>(kChanges, Right::kOperate, scope::Of<ClaimUpdateTask>(),
                                                            route::ByTask(), UpdateTask),
-      ByCore<v1::DeleteTaskRequest, v1::DeleteTaskResponse>(kChanges, Right::kOperate, scope::Task(), route::ByTask()),
-      Shared(ByCore<v1::ExplainTaskRequest, v1::ExplainTaskResponse, ExplainReply>(
-          kAsks, Right::kRead, scope::Filtered<scope::Task, FilterExplanation>(), route::ByTask(),
-          [](auto&, auto& reply, auto* out) { ToProto(reply, out); })),
+      erasure::DeleteTaskMethod(),
+      erasure::PreviewDeleteTaskMethod(),
+      lookup::ByIdOrKey<v1::ExplainTaskRequest>(Shared(
+          Unary(kAsks, Right::kRead, scope::Filtered<scope::Task, FilterExplanation>(), route::ByTask(), ExplainTask))),
       Stream<v1::SubscribeTasksRequest, v1::SubscribeTasksResponse>(kAsks, Right::kRead, scope::Queue(),
                                                                     route::ByQueue(), SubscribeTasks),
-      ByCore<v1::CancelTaskRequest, v1::CancelTaskResponse, CancelReply>(kChanges, Right::kOperate, scope::Task(),
-                                                                         route::ByTask(),
-                                                                         [](auto&, auto& reply, auto* out) {
-                                                                           out->set_state(ToProto(reply.state));
-                                                                           out->set_warning(reply.warning);
-                                                                         }),
+      lookup::ByIdOrKey<v1::CancelTaskRequest>(
+          Unary(kChanges, Right::kOperate, scope::Task(), route::ByTask(), CancelTask)),
       ByCore<v1::RetryTaskRequest, v1::RetryTaskResponse, RetryReply>(
           kChanges, Right::kOperate, scope::Task(), route::ByTask(),
           [](auto&, auto& reply, auto* out) {

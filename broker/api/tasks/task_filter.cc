@@ -5,6 +5,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
+#include "broker/model/queue_metadata.h"
 #include "common/json/syntax.h"
 #include "common/name_hash.h"
 #include "common/status.h"
@@ -22,6 +23,12 @@ bool Contains(std::string_view text, std::string_view small_letters) {
   return absl::StrContains(absl::AsciiStrToLower(ToAbsl(text)), ToAbsl(small_letters));
 }
 
+std::string_view UniqueKeyOf(const v1::TaskSpec& spec) {
+  if (spec.has_unique_key() || spec.headers().empty()) return spec.unique_key().key();
+  const auto former = spec.headers().find(kFormerUniqueKeyHeader);
+  return former == spec.headers().end() ? std::string_view() : former->second;
+}
+
 // The text as it appears in a JSON string whose encoder escapes all non-ASCII characters, as those of Python and PHP
 // do.
 std::string EscapeAsJson(const std::string& text) {
@@ -29,7 +36,16 @@ std::string EscapeAsJson(const std::string& text) {
   return quoted.substr(1, quoted.size() - 2);
 }
 
+bool MatchesSource(std::string_view wanted, std::string_view source) {
+  return wanted.empty() || (wanted == "*" ? !source.empty() : wanted == source);
+}
+
 }  // namespace
+
+void ShowFormerUniqueKey(v1::Task* task) {
+  const std::string key(UniqueKeyOf(task->spec()));
+  if (!key.empty()) task->mutable_spec()->mutable_unique_key()->set_key(key);
+}
 
 absl::StatusOr<TaskFilter> TaskFilter::Make(const FieldPath& at, const v1::TaskFilter& fields,
                                             const ApiLimits& limits) {
@@ -48,9 +64,11 @@ absl::StatusOr<TaskFilter> TaskFilter::MakeForAnyQueue(const FieldPath& at, cons
   }
   RETURN_IF_ERROR(CheckSize(FieldPath(at, "tag"), fields.tag(), 0, limits.tag));
   RETURN_IF_ERROR(CheckSize(FieldPath(at, "key"), fields.key(), 0, limits.key));
+  RETURN_IF_ERROR(CheckSize(FieldPath(at, "unique_key"), fields.unique_key(), 0, limits.key));
   RETURN_IF_ERROR(CheckSize(FieldPath(at, "group"), fields.group(), 0, limits.key));
   RETURN_IF_ERROR(CheckSize(FieldPath(at, "error"), fields.error(), 0, limits.label));
   RETURN_IF_ERROR(CheckSize(FieldPath(at, "text"), fields.text(), 0, limits.label));
+  RETURN_IF_ERROR(CheckSize(FieldPath(at, "dead_letter_source"), fields.dead_letter_source(), 0, limits.name));
   TaskFilter filter;
   filter.fields_ = fields;
   if (!fields.parent().empty()) {
@@ -76,6 +94,9 @@ absl::StatusOr<TaskFilter> TaskFilter::MakeForAnyQueue(const FieldPath& at, cons
   filter.error_ = absl::AsciiStrToLower(fields.error());
   if (!fields.key().empty()) filter.key_ = NameHash(fields.key());
   if (!fields.group().empty()) filter.group_ = NameHash(fields.group());
+  for (const std::string* value : {&fields.tag(), &fields.key(), &fields.group(), &filter.fields_.parent()}) {
+    if (!value->empty()) PutBytes(&filter.identifiers_.emplace_back(), *value);
+  }
   // It has no map, so equal filters have equal bytes.
   const std::string bytes = fields.SerializeAsString();
   filter.hash_ = XXH3_64bits(bytes.data(), bytes.size());
@@ -88,7 +109,14 @@ bool TaskFilter::Wants(v1::TaskState state) const {
 }
 
 bool TaskFilter::MayFit(v1::TaskState state) const {
-  return Wants(state) && (error_.empty() || state != v1::TASK_STATE_COMPLETED);
+  return Wants(state) && (MayFitUntouched() || state != v1::TASK_STATE_COMPLETED);
+}
+
+bool TaskFilter::MayFit(const FinishedTask& task) const {
+  // Before format 6, only a kept input had the identifiers.
+  const std::string_view stored = task.identifiers.empty() ? task.record : task.identifiers;
+  return std::all_of(identifiers_.begin(), identifiers_.end(),
+                     [stored](const std::string& value) { return stored.find(value) != std::string_view::npos; });
 }
 
 absl::StatusOr<bool> TaskFilter::Fits(const v1::Task& task, TaskReader* reader) const {
@@ -98,7 +126,12 @@ absl::StatusOr<bool> TaskFilter::Fits(const v1::Task& task, TaskReader* reader) 
   if (keeps_little && !task.input_kept() && NeedsInput()) return false;
   if (!fields_.type().empty() && spec.type() != fields_.type()) return false;
   if (fields_.workflows() && !task.is_workflow()) return false;
+  if (!MatchesSource(fields_.dead_letter_source(), task.dead_letter_source())) return false;
   if (!fields_.parent().empty() && spec.parent().task_id() != fields_.parent()) return false;
+  // The key index also lists a dead-lettered task under its source queue.
+  if (!unique_key().empty() && (UniqueKeyOf(spec) != unique_key() || (!queue().empty() && spec.queue() != queue()))) {
+    return false;
+  }
   if (!fields_.key().empty() && spec.key() != fields_.key()) return false;
   if (!fields_.group().empty() && spec.group() != fields_.group()) return false;
   if (!fields_.tag().empty() && std::find(spec.tags().begin(), spec.tags().end(), fields_.tag()) == spec.tags().end()) {
@@ -117,7 +150,7 @@ absl::StatusOr<bool> TaskFilter::Fits(const v1::Task& task, TaskReader* reader) 
 absl::StatusOr<bool> TaskFilter::ContainsText(const v1::Task& task, TaskReader* reader) const {
   const v1::TaskSpec& spec = task.spec();
   const auto has = [this](std::string_view text) { return Contains(text, text_); };
-  if (has(task.task_id()) || has(spec.type()) || has(spec.key()) || has(spec.group()) ||
+  if (has(task.task_id()) || has(spec.type()) || has(UniqueKeyOf(spec)) || has(spec.key()) || has(spec.group()) ||
       std::any_of(spec.tags().begin(), spec.tags().end(), has)) {
     return true;
   }

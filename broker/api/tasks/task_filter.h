@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "broker/api/api_limits.h"
@@ -18,6 +19,9 @@ namespace penstock::broker {
 // Whether the filter has conditions that brokers without workflows would ignore.
 inline bool FiltersByWorkflow(const v1::TaskFilter& filter) { return filter.workflows() || !filter.parent().empty(); }
 
+// Lists and filters use the unique key that a moved or dead-lettered task had.
+void ShowFormerUniqueKey(v1::Task* task);
+
 // Which tasks are meant: a penstock.v1.TaskFilter whose fields have been checked. Lists and bulk jobs share it; who
 // goes through the tasks is task_walk.h. Immutable; any thread.
 class TaskFilter {
@@ -31,6 +35,7 @@ class TaskFilter {
   const v1::TaskFilter& fields() const { return fields_; }
   const std::string& queue() const { return fields_.queue(); }
   const std::string& type() const { return fields_.type(); }
+  const std::string& unique_key() const { return fields_.unique_key(); }
   // NameHash of the FIFO key and of the group; 0: all.
   uint64_t key() const { return key_; }
   uint64_t group() const { return group_; }
@@ -42,11 +47,11 @@ class TaskFilter {
   // Whether a task in this state can fit.
   bool MayFit(v1::TaskState state) const;
   // Whether it looks at what completed and cancelled tasks only have if their input is kept.
-  bool NeedsInput() const {
-    return !fields_.tag().empty() || key_ != 0 || group_ != 0 || where_ || !fields_.parent().empty();
-  }
+  bool NeedsInput() const { return where_ || (identifiers_need_input_ && !identifiers_.empty()); }
+  // A quick test of the identifiers, which saves reading most tasks that do not match.
+  bool MayFit(const FinishedTask& task) const;
   // Whether a task that no worker ever had can fit.
-  bool MayFitUntouched() const { return error_.empty(); }
+  bool MayFitUntouched() const { return error_.empty() && fields_.dead_letter_source().empty(); }
   bool FitsCreateTime(Time time) const { return time >= start_create_time_ && time < end_create_time_; }
   Time start_create_time() const { return start_create_time_; }
   // What has to be read of a task for Fits.
@@ -59,6 +64,8 @@ class TaskFilter {
   void set_settled_by(Time time) { settled_by_ = time; }
   // Excludes tasks that were enqueued after this partition time.
   void set_created_by(Time time) { created_by_ = time; }
+  // A finished task then matches a tag, FIFO key, group or parent only if its input was kept, as before format 6.
+  void set_identifiers_need_input() { identifiers_need_input_ = true; }
   // Whether the tasks that fit are shown with their last error.
   bool shows_last_error() const { return shows_last_error_; }
   void set_shows_last_error(bool shows) { shows_last_error_ = shows; }
@@ -74,6 +81,7 @@ class TaskFilter {
   std::string error_;  // in small letters
   std::string text_;   // lowercase
   std::string json_text_;
+  std::vector<std::string> identifiers_;  // required values, each after its length as in a serialized TaskSpec
   std::optional<Where> where_;
   uint64_t key_ = 0;
   uint64_t group_ = 0;
@@ -81,6 +89,7 @@ class TaskFilter {
   std::optional<Time> settled_by_;
   std::optional<Time> created_by_;
   bool shows_last_error_ = false;
+  bool identifiers_need_input_ = false;
 };
 
 }  // namespace penstock::broker

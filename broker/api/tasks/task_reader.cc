@@ -6,6 +6,7 @@
 #include "broker/api/fields.h"
 #include "broker/api/tasks/convert.h"
 #include "broker/api/workflows/specs.h"
+#include "broker/api/workflows/task_overview.h"
 #include "broker/model/labels.h"
 #include "broker/model/precedence.h"
 #include "broker/storage/task_records.h"
@@ -24,6 +25,12 @@ absl::Status NoSuchTask(TaskId task) {
 State StateAt(State stored, Time run_time, Time now) {
   const bool waits_for_time = stored == State::kScheduled || stored == State::kRetryable || stored == State::kBlocked;
   return waits_for_time && run_time <= now ? State::kAvailable : stored;
+}
+
+absl::Status ShowIdentifiers(std::string_view identifiers, v1::Task* out) {
+  if (identifiers.empty() || out->input_kept()) return absl::OkStatus();
+  if (out->mutable_spec()->MergeFromString(std::string(identifiers))) return absl::OkStatus();
+  return absl::DataLossError("its stored identifiers are corrupt");
 }
 
 void ShowTerms(const TaskTerms& terms, const records::QueueRecord& queue, v1::Task* out) {
@@ -112,6 +119,7 @@ absl::StatusOr<bool> TaskReader::FillFromRecord(TaskId task, const TaskParts& pa
 
 absl::Status TaskReader::ShowRecord(TaskId task, const records::TaskRecord& record, const TaskParts& parts,
                                     v1::Task* out) {
+  RETURN_IF_ERROR(CheckQueueExists(task, QueueId(record.queue_id())));
   const State state = StateAt(static_cast<State>(record.state()), record.run_time(), time_.now);
   const bool keeps_spec = state != State::kCompleted && state != State::kCancelled;
   bool has_spec = false;
@@ -122,21 +130,23 @@ absl::Status TaskReader::ShowRecord(TaskId task, const records::TaskRecord& reco
   } else if (keeps_spec) {
     ASSIGN_OR_RETURN(has_spec, FillFromBlock(task, parts, out));
   } else if (!record.input().empty()) {
-    // The history outlives a deleted queue, whose input must not be read or run any more.
-    ASSIGN_OR_RETURN(const records::QueueRecord* queue, Queue(QueueId(record.queue_id())));
-    has_spec = !queue->name().empty();
-    if (has_spec) RETURN_IF_ERROR(FillSpec(record.input(), parts, out));
+    RETURN_IF_ERROR(FillSpec(record.input(), parts, out));
+    has_spec = true;
     out->set_priority(static_cast<int32_t>(record.priority()));
     out->set_input_kept(has_spec);
   }
   if (!has_spec) {
     RETURN_IF_ERROR(FillNames(QueueId(record.queue_id()), TypeId(record.type_id()), record.priority(), out));
+    RETURN_IF_ERROR(ShowIdentifiers(record.identifiers(), out));
   }
   out->set_state(ToProto(state));
   Show(record.create_time(), out->mutable_create_time());
   Show(record.run_time(), out->mutable_run_time());
   if (record.run_time() >= flows::kIndefinite || record.run_time() == record.parked_until()) out->clear_run_time();
-  if (record.has_journal() || !record.workflow_summary().empty()) out->set_is_workflow(true);
+  if (record.has_journal() || !record.workflow_summary().empty()) {
+    out->set_is_workflow(true);
+    RETURN_IF_ERROR(workflows::ShowOverview(*this, task, record, out));
+  }
   out->set_attempt(static_cast<int32_t>(record.attempt()));
   out->set_lost_runs(record.lost_runs());
   out->set_crashes(record.crashes());
@@ -172,13 +182,14 @@ absl::StatusOr<bool> TaskReader::FillFromBlock(TaskId task, const TaskParts& par
   const uint32_t slot = task.slot();
   if (slot >= block.slot_count()) return false;
   const TaskBlock::Entry& entry = block.lane_of(slot);
+  ASSIGN_OR_RETURN(const records::QueueRecord* queue, Queue(entry.queue));
+  if (queue->name().empty()) return false;
   if (block.dropped(slot)) {
     RETURN_IF_ERROR(FillNames(entry.queue, entry.type, entry.priority, out));
   } else {
     RETURN_IF_ERROR(FillSpec(block.spec(slot), parts, out));
   }
   const SlotExtras& extras = block.extras(slot);
-  ASSIGN_OR_RETURN(const records::QueueRecord* queue, Queue(entry.queue));
   out->set_priority(static_cast<int32_t>(entry.priority));
   ShowTerms(extras, *queue, out);
   const Time run_time = extras.run_time == 0 ? block.create_time() : extras.run_time;
@@ -207,6 +218,9 @@ absl::Status TaskReader::FillFromChange(TaskId task, const records::TaskRecord& 
   if (absl::IsNotFound(changed.status())) return absl::DataLossError("its updated spec is missing");
   RETURN_IF_ERROR(changed.status());
   RETURN_IF_ERROR(FillSpec(changed->spec(), parts, out));
+  const auto source = out->spec().headers().find(kDeadLetterSourceHeader);
+  if (source != out->spec().headers().end() && source->second != out->spec().queue())
+    out->set_dead_letter_source(source->second);
   ASSIGN_OR_RETURN(const records::QueueRecord* queue, Queue(QueueId(record.queue_id())));
   out->set_priority(static_cast<int32_t>(record.priority()));
   ShowTerms(ChangedTask(*std::move(changed)).extras, *queue, out);
@@ -237,6 +251,7 @@ absl::StatusOr<bool> TaskReader::FillFromHistory(TaskId task, const std::vector<
 
 absl::Status TaskReader::ReadFinished(const FinishedTask& finished, uint32_t bucket, const TaskParts& parts,
                                       v1::Task* out) {
+  RETURN_IF_ERROR(CheckQueueExists(finished.task, finished.queue));
   out->set_task_id(finished.task.ToString());
   if (parts.result) {
     out->set_result(std::string(finished.result));
@@ -247,9 +262,11 @@ absl::Status TaskReader::ReadFinished(const FinishedTask& finished, uint32_t buc
     if (!record.ParseFromArray(finished.record.data(), static_cast<int>(finished.record.size()))) {
       return absl::DataLossError("its history record is corrupt");
     }
-    return ShowRecord(finished.task, record, parts, out);
+    RETURN_IF_ERROR(ShowRecord(finished.task, record, parts, out));
+    return ShowIdentifiers(finished.identifiers, out);
   }
   RETURN_IF_ERROR(FillNames(finished.queue, finished.type, finished.priority, out));
+  RETURN_IF_ERROR(ShowIdentifiers(finished.identifiers, out));
   out->set_state(v1::TASK_STATE_COMPLETED);
   Show(finished.create_time, out->mutable_create_time());
   Show(finished.end_time, out->mutable_end_time());
@@ -305,6 +322,11 @@ void TaskReader::FillEnd(const TaskSnapshot& snapshot, const TaskParts& parts, v
     left.set_queue(out->spec().queue());
     left.set_type(out->spec().type());
     if (out->spec().has_priority()) left.set_priority(out->spec().priority());
+    if (out->spec().has_unique_key()) *left.mutable_unique_key() = out->spec().unique_key();
+    if (out->spec().has_parent()) *left.mutable_parent() = out->spec().parent();
+    *left.mutable_tags() = out->spec().tags();
+    left.set_key(out->spec().key());
+    left.set_group(out->spec().group());
     *out->mutable_spec() = std::move(left);
   }
   if (!keeps_spec) {
@@ -408,12 +430,17 @@ absl::StatusOr<const records::QueueRecord*> TaskReader::Queue(QueueId queue) {
   std::unique_ptr<records::QueueRecord>& kept = queues_[queue];
   if (kept == nullptr) {
     auto record = GetRecord<records::QueueRecord>(*store_, Family::kMeta, keys_.Queue(queue));
-    // A finished task may outlive its queue, which has no name and no settings then.
+    // A deleted queue has no name. Its tasks are hidden until they have been removed.
     if (!record.ok() && !absl::IsNotFound(record.status())) return record.status();
     kept = std::make_unique<records::QueueRecord>();
     if (record.ok()) *kept = *std::move(record);
   }
   return kept.get();
+}
+
+absl::Status TaskReader::CheckQueueExists(TaskId task, QueueId queue) {
+  ASSIGN_OR_RETURN(const records::QueueRecord* record, Queue(queue));
+  return record->name().empty() ? NoSuchTask(task) : absl::OkStatus();
 }
 
 absl::StatusOr<const records::TypeRecord*> TaskReader::Type(TypeId type) {

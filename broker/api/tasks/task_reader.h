@@ -89,6 +89,8 @@ class TaskReader {
   void FillRunning(const TaskSnapshot& snapshot, const TaskParts& parts, v1::Task* out);
   void FillEnd(const TaskSnapshot& snapshot, const TaskParts& parts, v1::Task* out);
   absl::Status FillNames(QueueId queue, TypeId type, uint32_t priority, v1::Task* out);
+  // The tasks of a deleted queue are hidden until the core has removed them.
+  absl::Status CheckQueueExists(TaskId task, QueueId queue);
   // Lives as long as this.
   absl::StatusOr<const records::QueueRecord*> Queue(QueueId queue);
   // Valid until the next call.

@@ -25,7 +25,12 @@ constexpr size_t kPayloadPerCost = 1'024;  // and so many bytes of a payload tha
 constexpr uint32_t kRunsMax = 256;
 constexpr uint32_t kRunningMax = 500;
 constexpr size_t kDoneMax = 256;
-constexpr size_t kHistoryRecordsMax = 16;  // a step; each is at most a commit's
+// Skipping history is much cheaper than reading tasks. A record counts as at least this many bytes.
+constexpr size_t kHistoryBytesPerCost = 1'024;
+constexpr size_t kHistoryRecordBytes = 128;
+// Marks a position within a history record as a task id. Brokers before format 6 counted entries, which a deletion
+// from the record would shift.
+constexpr uint64_t kFromTaskId = uint64_t{1} << 63;
 
 bool Waits(v1::TaskState state) {
   return state == v1::TASK_STATE_SCHEDULED || state == v1::TASK_STATE_AVAILABLE || state == v1::TASK_STATE_RETRYABLE ||
@@ -91,9 +96,12 @@ class Walker final : public std::enable_shared_from_this<Walker> {
     kDead = 4,       // newest first: place = end, task of the last
     kCancelled = 5,  // the same
     kCompleted = 6,  // the same: those with a record
-    kHistory = 7,    // newest first: place = bucket, sequence, entries seen
+    kHistory = 7,    // newest first: place = bucket, sequence, kFromTaskId | next task
     kEnd = 8,
   };
+
+  // Such a walk stays in its first phase: place = the last task.
+  bool by_key() const { return !filter_->unique_key().empty(); }
 
   bool WantsPhase(Phase phase) const {
     switch (phase) {
@@ -129,6 +137,11 @@ class Walker final : public std::enable_shared_from_this<Walker> {
   // Takes the next step, or answers.
   void Step() {
     if (token_.phase == kEnd || Full() || ++steps_ > kStepsMax) return Finish(absl::OkStatus());
+    if (by_key()) {
+      ListByKeyCommand command = {{}, filter_->queue(), filter_->unique_key()};
+      if (token_.place[0] != 0) command.before = TaskId(token_.place[0]);
+      return AskThenRead(std::move(command), &Walker::VisitByKey);
+    }
     if (token_.phase == kRunning) {
       ListRunningCommand command;
       command.queue = filter_->queue();
@@ -340,6 +353,16 @@ class Walker final : public std::enable_shared_from_this<Walker> {
     return absl::OkStatus();
   }
 
+  absl::Status VisitByKey(const ListByKeyReply& found) {
+    for (const TaskSnapshot& task : found.tasks) {
+      if (Full()) return absl::OkStatus();
+      RETURN_IF_ERROR(Visit(task));
+      token_.place[0] = task.task.value();
+    }
+    if (!found.more) MoveTo(kEnd);
+    return absl::OkStatus();
+  }
+
   absl::Status VisitDone(QueueId queue, State state) {
     const Keys& keys = reader_->keys();
     const std::string end = token_.place[1] == 0
@@ -367,49 +390,60 @@ class Walker final : public std::enable_shared_from_this<Walker> {
     const Keys& keys = reader_->keys();
     const uint64_t bucket = token_.place[0];
     const uint64_t sequence = token_.place[1];
-    const uint64_t seen = token_.place[2];
     const std::string begin(1, static_cast<char>(keys.partition()));
     std::string end(1, static_cast<char>(keys.partition() + 1));
     if (bucket != 0) {
       end = keys.History(static_cast<uint32_t>(bucket), sequence);
       end.push_back('\0');  // that record is visited again, for the entries not yet seen
     }
-    std::vector<std::pair<std::string, std::string>> found;
+    absl::Status status;
+    size_t bytes = 0;
     RETURN_IF_ERROR(
         reader_->store().ScanBackward(Family::kHistory, begin, end, [&](std::string_view key, std::string_view value) {
-          found.emplace_back(key, value);
-          return found.size() < kHistoryRecordsMax;
+          Decoder decoder(key.substr(1));
+          const HistoryAddress address = {decoder.Big32(), decoder.Big64()};
+          // The resumed record is free, or a large one would fill every page.
+          const bool resumed = address.bucket == bucket && address.sequence == sequence;
+          if (!resumed) MoveTo(kHistory, address.bucket, address.sequence, kFromTaskId);
+          status = VisitHistoryRecord(queue, key, value, resumed);
+          if (!resumed) bytes += std::max(value.size(), kHistoryRecordBytes);
+          cost_ += bytes / kHistoryBytesPerCost;
+          bytes %= kHistoryBytesPerCost;
+          return status.ok() && !Full();
         }));
-    for (const auto& [key, value] : found) {
-      Decoder decoder(key);
-      decoder.Raw(1);
-      const uint32_t record_bucket = decoder.Big32();
-      const uint64_t record_sequence = decoder.Big64();
-      const bool resumed = record_bucket == bucket && record_sequence == sequence;
-      ASSIGN_OR_RETURN(const std::string_view body, OpenValue(key, value));
-      uint64_t entry = 0;
-      absl::Status status;
-      RETURN_IF_ERROR(VisitHistory(body, [&](const FinishedTask& finished) {
-        if (resumed && entry < seen) {
-          ++entry;
-          return true;
-        }
-        if (Full()) return false;
-        ++entry;
-        ++cost_;
-        if (finished.queue != queue) return true;
+    RETURN_IF_ERROR(status);
+    if (!Full()) NextPhase();
+    return absl::OkStatus();
+  }
+
+  // Visits the record at the token's place, in the order of task ids.
+  absl::Status VisitHistoryRecord(QueueId queue, std::string_view key, std::string_view value, bool resumed) {
+    ASSIGN_OR_RETURN(const std::string_view body, OpenValue(key, value));
+    const uint64_t from = token_.place[2];
+    uint64_t entry = 0;
+    std::vector<FinishedTask> candidates;
+    RETURN_IF_ERROR(VisitHistory(body, [&](const FinishedTask& finished) {
+      const uint64_t position = from >= kFromTaskId ? kFromTaskId | finished.task.value() : entry++;
+      if (finished.queue != queue || position < from) return true;
+      if (filter_->MayFit(finished) && filter_->FitsCreateTime(reader_->ToWall(finished.create_time))) {
+        candidates.push_back(finished);
+      } else if (!resumed) {
         ++page_.seen;
-        if (!filter_->FitsCreateTime(reader_->ToWall(finished.create_time))) return true;
-        v1::Task task;
-        status = reader_->ReadFinished(finished, record_bucket, filter_->parts(), &task);
-        if (status.ok()) status = AddIfWanted(finished.task, std::move(task));
-        return status.ok();
-      }));
-      RETURN_IF_ERROR(status);
-      token_.place = {record_bucket, record_sequence, entry};
-      if (Full()) return absl::OkStatus();
+      }
+      return true;
+    }));
+    std::sort(candidates.begin(), candidates.end(), [](const auto& a, const auto& b) { return a.task < b.task; });
+    for (const FinishedTask& finished : candidates) {
+      if (Full()) break;
+      ++cost_;
+      ++page_.seen;
+      token_.place[2] = kFromTaskId | (finished.task.value() + 1);
+      v1::Task task;
+      absl::Status status =
+          reader_->ReadFinished(finished, static_cast<uint32_t>(token_.place[0]), filter_->parts(), &task);
+      if (status.ok()) status = AddIfWanted(finished.task, std::move(task));
+      if (!absl::IsNotFound(status)) RETURN_IF_ERROR(status);
     }
-    if (found.size() < kHistoryRecordsMax) NextPhase();
     return absl::OkStatus();
   }
 
@@ -436,7 +470,7 @@ class Walker final : public std::enable_shared_from_this<Walker> {
     // Tasks move while they are read: whatever is found in a phase counts only in a state of that phase, lest it be
     // seen twice. One that was delivered since it was read in its lane is found again where it runs.
     const bool waiting_phase = token_.phase == kWaiting || token_.phase == kTimers;
-    if (waiting_phase != Waits(task.state())) return absl::OkStatus();
+    if (!by_key() && waiting_phase != Waits(task.state())) return absl::OkStatus();
     cost_ += task.spec().payload().size() / kPayloadPerCost;
     if (task.spec().has_workflow()) {
       cost_ += task.spec().workflow().ByteSizeLong() / kPayloadPerCost;
@@ -445,6 +479,7 @@ class Walker final : public std::enable_shared_from_this<Walker> {
     ASSIGN_OR_RETURN(const bool fits, filter_->Fits(task, reader_.get()));
     if (!fits || !in_page_.insert(id.value()).second) return absl::OkStatus();
     if (task.has_spec()) task.mutable_spec()->clear_payload();
+    ShowFormerUniqueKey(&task);
     if (filter_->shows_last_error()) RETURN_IF_ERROR(reader_->ReadLastError(id, &task));
     bytes_ += task.ByteSizeLong();
     page_.tasks.push_back(std::move(task));

@@ -193,6 +193,8 @@ class Lifecycle {
 
   // --- unique keys; `key` is from Keys::Unique ---
   void TakeUniqueKey(const std::string& key, TaskId task, Span window);
+  // Reports an unreadable record, and treats it as absent.
+  std::optional<records::UniqueRecord> ReadUniqueKey(QueueId queue, std::string_view unique_key);
   bool IsHeld(const records::UniqueRecord& unique);
   // The waiting task that takes the key when its holder has finished.
   std::optional<StoredTask> SuccessorOf(const records::UniqueRecord& unique);
@@ -275,8 +277,9 @@ class Lifecycle {
   // As Load; FailedPrecondition for a completed task that only history knows.
   absl::StatusOr<StoredTask> LoadUnfinished(TaskId task);
   // Under which lease a task was finished, if it was and that is still known.
-  // `past` receives the record that a committed or sealed history has of it.
-  std::optional<FencingToken> FinishedUnder(TaskId task, std::string* past = nullptr);
+  // `past` receives the record that a committed or sealed history has of it, and `visit` the whole entry.
+  std::optional<FencingToken> FinishedUnder(TaskId task, std::string* past = nullptr,
+                                            const std::function<void(const FinishedTask&)>& visit = nullptr);
 
  private:
   // Attempt records kept of a task: a handler that snoozes for ever must not fill the disk. As many as a task may have
@@ -292,8 +295,6 @@ class Lifecycle {
   // When a task with a timer of its own may be due, from `due` on.
   static Time FreeDue(const StoredTask& task, const Lane& lane, Time due);
   void MoveUniqueKey(const StoredTask& task, QueueId to);
-  // Reports an unreadable record, and treats it as absent.
-  std::optional<records::UniqueRecord> ReadUniqueKey(QueueId queue, std::string_view unique_key);
   // False: there is no successor, and nothing has changed.
   bool PassUniqueKey(const std::string& key, const records::UniqueRecord& unique);
   void RetakeUniqueKey(const StoredTask& task);
@@ -366,8 +367,8 @@ class Lifecycle {
   // FIFO key, its share and its throttles, counts it, tells those who wait for it, and frees its slot.
   // `queue`: null only of a task that is deleted.
   void Finish(TaskId task, QueueState* queue, const End& end);
-  // The input of a task that was completed or cancelled stays with it, if its queue wants that. Before anything of the
-  // task is deleted.
+  // Keeps the identifiers of a completed or cancelled task, and its input if that is wanted. Call it before anything of
+  // the task is deleted.
   void KeepInput(const StoredTask& task, QueueState* queue, records::TaskRecord* record);
   void KeepInput(const Lease& lease, QueueState* queue, records::TaskRecord* record);
   // `record`: null if it has none.
@@ -411,7 +412,7 @@ class Lifecycle {
   void StoreCompletion(Lease* lease, std::string_view worker, std::string_view result, std::string_view content_type,
                        records::TaskRecord&& record);
   // Counts a task that has left its lane as running, so that the core can block or end it like a worker. The lease is
-  // in no table.
+  // in no table, and must not outlive `task`.
   Lease Borrow(const StoredTask& task, const records::TaskRecord& record);
   // True: the task is blocked now, because it has unfinished children. The second form is for a task that has left its
   // lane. REQUIRES: it has a journal.

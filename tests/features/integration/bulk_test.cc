@@ -275,10 +275,11 @@ TEST_F(BulkTest, ARerunThatItsQueueWillNotTakeFailsWithTheReason) {
 TEST_F(BulkTest, ListsByInputAreRefusedOnlyIfNoQueueKeepsIt) {
   const TaskId id = Enqueue(1, {.tags = {"new"}}).front();
   for (const char* other : {"letters", "parcels"}) ASSERT_TRUE(client_->Enqueue(other, "send", "x").ok());
-  const std::vector<std::string> list = {"task", "list", "--state", "cancelled", "--tag", "new", "-o", "name"};
+  const std::vector<std::string> list = {"task", "list", "--state", "cancelled", "--where", "payload.customer == 0",
+                                         "-o",   "name"};
   EXPECT_THAT(Cli(list).err, HasSubstr("--keep-input yes"));
   ASSERT_TRUE(client_->Queues().Update("mail", {.keep_input = true}).ok());
-  EXPECT_TRUE(List({.queue = "mail", .states = {TaskState::kCancelled}, .tag = "new"}).empty());
+  EXPECT_TRUE(List({.queue = "mail", .states = {TaskState::kCancelled}, .where = "payload.customer == 0"}).empty());
   ASSERT_TRUE(client_->CancelTask(id).ok());
   const Ran ran = Cli(list);
   EXPECT_EQ(ran.code, 0) << ran.err;

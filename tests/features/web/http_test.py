@@ -174,7 +174,7 @@ class Connect(SharedBroker):
         text = self.b.http("GET", "/openapi.json").body.decode()
         document = json.loads(text)
         self.assertEqual(
-            set(document["paths"]) - {"/tasks/{taskId}/result"},
+            set(document["paths"]) - {"/tasks/{taskId}/result", "/tasks/result"},
             {path_of(name) for name in METHODS if not any(STREAMS[name])},
         )
         schemas = document["components"]["schemas"]

@@ -447,7 +447,8 @@ std::string Script::TellStore() {
     static const std::map<char, std::string> kKinds = {{'T', "timers"},   {'E', "expiry"},    {'U', "unique"},
                                                        {'Q', "requests"}, {'D', "done"},      {'R', "retention"},
                                                        {'F', "finishes"}, {'X', "forgotten"}, {'S', "segments"}};
-    return kKinds.at(key[1]);
+    // The audit checks the derived keys: the key index and the byte counts.
+    return key[1] == 'I' || key[1] == 'Y' ? "" : kKinds.at(key[1]);
   });
   count(Family::kHistory, [](std::string_view) { return std::string("history"); });
   count(Family::kMeta, [](std::string_view key) -> std::string {
