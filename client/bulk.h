@@ -12,6 +12,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "client/deletion.h"
 #include "client/task_filter.h"
 
 namespace penstock {
@@ -19,7 +20,7 @@ namespace penstock {
 enum class BulkAction {
   kCancel = 1,  // tasks that wait or run
   kRetry = 2,   // scheduled and retryable ones run now, dead ones are redriven
-  kDelete = 3,  // tasks that wait, are dead or are cancelled
+  kDelete = 3,  // waiting, dead and cancelled tasks; completed ones only if the filter names that state
   kRerun = 4,   // finished tasks, see Client::RerunTask; those without their input are skipped
   kMove = 5,    // waiting tasks, to target_queue
 };
@@ -50,6 +51,9 @@ struct BulkJobInfo {
   // Workflows that a retry has skipped, because a compensation has undone their steps.
   std::vector<TaskId> compensated_workflows = {};
   std::vector<std::string> warnings = {};
+  // Set by a deletion that includes completed tasks, and by its dry run.
+  RelatedTaskCounts related = {};
+  uint64_t running = 0;  // matching tasks that remain because they are running
 
   bool ended() const { return state != BulkJobState::kRunning && state != BulkJobState::kUnknown; }
 };

@@ -45,6 +45,8 @@ absl::Status CursorsUnsupported() {
   return absl::UnimplementedError("this client has no source cursors; use a TestBroker in tests");
 }
 
+absl::Status LookupUnsupported() { return absl::UnimplementedError("this client cannot find tasks by unique key"); }
+
 absl::Status CacheUnsupported() {
   return absl::UnimplementedError("this client has no result cache; use a TestBroker in tests");
 }
@@ -96,6 +98,10 @@ absl::StatusOr<TaskId> Client::SignalTask(const SignalTarget&, const std::string
 
 absl::StatusOr<WorkflowInfo> Client::GetWorkflow(TaskId) { return WorkflowsUnsupported(); }
 
+absl::StatusOr<WorkflowInfo> Client::GetWorkflowWithValues(TaskId, const std::string&) {
+  return WorkflowsUnsupported();
+}
+
 absl::Status Client::RetryWorkflow(TaskId, const std::string&) { return WorkflowsUnsupported(); }
 
 absl::StatusOr<std::optional<EnqueueResult>> Client::EnqueueOrSpool(NewTask task) {
@@ -125,6 +131,41 @@ absl::StatusOr<std::vector<SourceCursor>> Client::ListCursors(const std::string&
 
 absl::StatusOr<AdvancedCursor> Client::AdvanceCursor(const SourceCursor&, std::vector<NewTask>) {
   return CursorsUnsupported();
+}
+
+absl::StatusOr<TaskId> Client::FindTaskByKey(const std::string&, const std::string&) { return LookupUnsupported(); }
+
+absl::StatusOr<TaskInfo> Client::GetTaskByKey(const std::string& queue, const std::string& unique_key,
+                                              bool include_payload) {
+  ASSIGN_OR_RETURN(const TaskId id, FindTaskByKey(queue, unique_key));
+  return GetTask(id, include_payload);
+}
+
+absl::StatusOr<TaskExplanation> Client::ExplainTaskByKey(const std::string& queue, const std::string& unique_key) {
+  ASSIGN_OR_RETURN(const TaskId id, FindTaskByKey(queue, unique_key));
+  return ExplainTask(id);
+}
+
+absl::StatusOr<bool> Client::CancelTaskByKey(const std::string& queue, const std::string& unique_key,
+                                             const std::string& reason) {
+  ASSIGN_OR_RETURN(const TaskId id, FindTaskByKey(queue, unique_key));
+  return CancelTask(id, reason);
+}
+
+absl::StatusOr<TaskInfo> Client::WaitTaskByKey(const std::string& queue, const std::string& unique_key,
+                                               absl::Duration timeout) {
+  const absl::Duration deadline = ElapsedNow() + timeout;
+  ASSIGN_OR_RETURN(const TaskId id, FindTaskByKey(queue, unique_key));
+  return WaitTask(id, deadline - ElapsedNow());
+}
+
+absl::StatusOr<DeleteTaskResult> Client::DeleteTasksByKey(const std::string&, const std::string&,
+                                                          const DeleteTaskOptions&) {
+  return LookupUnsupported();
+}
+
+absl::StatusOr<DeleteTaskResult> Client::DeleteTaskById(TaskId, const DeleteTaskOptions&) {
+  return absl::UnimplementedError("this client supports only DeleteTask");
 }
 
 absl::StatusOr<TaskInfo> Client::WaitTask(TaskId id, absl::Duration timeout) {

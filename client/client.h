@@ -18,6 +18,7 @@
 #include "client/bulk.h"
 #include "client/client_options.h"
 #include "client/cursors.h"
+#include "client/deletion.h"
 #include "client/explanation.h"
 #include "client/queues.h"
 #include "client/schedules.h"
@@ -187,8 +188,8 @@ class Client {
   // With kWait it is repeated as CancelTask is: if the first one had been heard and a revision was named, Aborted says
   // so.
   virtual absl::StatusOr<ChangedTask> UpdateTask(TaskId id, const TaskChange& change) = 0;
-  // Deletes a task that waits, is dead or is cancelled, with all that is kept of it; one that waits never starts.
-  // FailedPrecondition: it runs or is completed. NotFound; also of a repetition, if the first one had been heard.
+  // Deletes a task with its result, logs, steps, children and events, and logs a warning if some of them remain. A
+  // waiting task never starts. FailedPrecondition: it is running. NotFound.
   virtual absl::Status DeleteTask(TaskId id) = 0;
 
   // A page of the tasks that fit, of all states in turn; a page may be short, even empty, and not the last. Tasks that
@@ -275,6 +276,35 @@ class Client {
   // task as in "tasks[3].type". A call that failed may have taken effect, even with Aborted, so read the cursor again.
   virtual absl::StatusOr<AdvancedCursor> AdvanceCursor(const SourceCursor& cursor, std::vector<NewTask> tasks);
 
+  // Lookup by unique key. Unimplemented: the broker is too old, or this client does not support it.
+  //
+  // Returns the task that holds the key, or else the newest retained task with it. Use the id with any other call.
+  // NotFound.
+  virtual absl::StatusOr<TaskId> FindTaskByKey(const std::string& queue, const std::string& unique_key);
+  // These call FindTaskByKey once, so a retry or reconnect never switches to a newer task with the same key.
+  absl::StatusOr<TaskInfo> GetTaskByKey(const std::string& queue, const std::string& unique_key,
+                                        bool include_payload = false);
+  absl::StatusOr<TaskExplanation> ExplainTaskByKey(const std::string& queue, const std::string& unique_key);
+  // Logs a warning if a successor with the key remains.
+  virtual absl::StatusOr<bool> CancelTaskByKey(const std::string& queue, const std::string& unique_key,
+                                               const std::string& reason = "");
+  // As WaitTask and Wait. The timeout includes the lookup.
+  virtual absl::StatusOr<TaskInfo> WaitTaskByKey(const std::string& queue, const std::string& unique_key,
+                                                 absl::Duration timeout);
+  template <class Result>
+  absl::StatusOr<Result> WaitByKey(const std::string& queue, const std::string& unique_key, absl::Duration timeout);
+  // Applies DeleteTask to all retained tasks with the key. A retry spares tasks that were enqueued after the first
+  // attempt. FailedPrecondition: one of them is running. NotFound.
+  virtual absl::StatusOr<DeleteTaskResult> DeleteTasksByKey(const std::string& queue, const std::string& unique_key,
+                                                            const DeleteTaskOptions& options = {});
+
+  // DeleteTask with counts and a dry run.
+  virtual absl::StatusOr<DeleteTaskResult> DeleteTaskById(TaskId id, const DeleteTaskOptions& options = {});
+
+  // GetWorkflow with the results of steps and the values of signals. With `step`, returns only the step and the unread
+  // signals of that name, and does not shorten their values.
+  virtual absl::StatusOr<WorkflowInfo> GetWorkflowWithValues(TaskId id, const std::string& step = "");
+
   // Converts the outcome of WaitTask or WaitAsync to that of Wait.
   static absl::StatusOr<std::string> ResultOf(absl::StatusOr<TaskInfo> task);
 };
@@ -298,6 +328,16 @@ absl::StatusOr<Result> Client::Wait(TaskId id, absl::Duration timeout) {
     return ResultOf(WaitTask(id, timeout));
   } else {
     return internal::DecodeTaskResult<Result>(WaitTask(id, timeout));
+  }
+}
+
+template <class Result>
+absl::StatusOr<Result> Client::WaitByKey(const std::string& queue, const std::string& unique_key,
+                                         absl::Duration timeout) {
+  if constexpr (std::is_same_v<Result, std::string>) {
+    return ResultOf(WaitTaskByKey(queue, unique_key, timeout));
+  } else {
+    return internal::DecodeTaskResult<Result>(WaitTaskByKey(queue, unique_key, timeout));
   }
 }
 

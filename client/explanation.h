@@ -40,6 +40,7 @@ struct WaitReason {
     kLeased = 21,
     kUniqueKeyHeld = 22,
     kStuckHandler = 23,
+    kDeadLettered = 24,
   };
   Code code = Code::kUnknown;
   std::string text = {};

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "client/bulk_guard.h"
 #include "common/clock.h"
 #include "common/status.h"
 #include "common/status_details.h"
@@ -24,8 +25,10 @@ absl::StatusOr<BulkJobInfo> FakeBulk::Start(BulkJobSpec spec, const std::string&
   if (spec.action == BulkAction::kMove || !spec.target_queue.empty()) {
     return absl::UnimplementedError("FakeClient cannot move tasks; use TestBroker");
   }
-  const std::vector<TaskState> valid = StatesOf(spec.action);
+  RETURN_IF_ERROR(CheckDeletionScope(spec));
+  std::vector<TaskState> valid = StatesOf(spec.action);
   if (spec.filter.states.empty()) spec.filter.states = valid;
+  if (spec.action == BulkAction::kDelete) valid.push_back(TaskState::kCompleted);
   for (TaskState state : spec.filter.states) {
     if (std::find(valid.begin(), valid.end(), state) == valid.end()) {
       return absl::FailedPreconditionError(std::string("the action does not apply to tasks that are ") +

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "client/callback_scope.h"
+#include "client/lookup/keys.h"
 #include "client/middleware/apply.h"
 #include "client/task_spec.h"
 #include "client/trace_context.h"
@@ -33,14 +34,15 @@ TaskInfo FakeClient::Known::Tell() const {
   all.type = task.type;
   all.is_workflow = task.workflow != nullptr;
   all.priority = options.priority.value_or(info.priority);
+  all.unique_key = options.unique_key;
+  all.tags = options.tags;
+  all.key = options.key;
+  all.group = options.group;
   // A broker keeps no more of these.
   if (info.state == TaskState::kCompleted || info.state == TaskState::kCancelled) return all;
   all.payload = task.payload;
   all.content_type = options.content_type;
   all.headers = options.headers;
-  all.tags = options.tags;
-  all.key = options.key;
-  all.group = options.group;
   all.max_attempts = options.max_attempts == 0 ? 20 : options.max_attempts;
   return all;
 }
@@ -298,7 +300,7 @@ absl::StatusOr<std::vector<TaskId>> FakeClient::Find(const TaskFilter& filter) c
   if (filter.start_create_time || filter.end_create_time || !filter.error.empty() || !filter.where.empty() ||
       !filter.text.empty()) {
     return absl::UnimplementedError(
-        "FakeClient filters only by queue, states, type, tag, key and group; use penstock::test_broker");
+        "FakeClient filters only by queue, states, type, tag, keys and group; use penstock::test_broker");
   }
   MutexLock lock(mu_);
   std::vector<TaskId> found;
@@ -309,7 +311,8 @@ absl::StatusOr<std::vector<TaskId>> FakeClient::Find(const TaskFilter& filter) c
     // A fake runs no steps, so none of its tasks has a parent.
     if (filter.parent || (filter.workflows && !info.is_workflow)) continue;
     if (info.queue == filter.queue && IsOrAny(filter.states, info.state) && IsOrAny(filter.type, info.type) && tagged &&
-        IsOrAny(filter.key, info.key) && IsOrAny(filter.group, info.group)) {
+        IsOrAny(filter.key, info.key) && IsOrAny(filter.group, info.group) &&
+        IsOrAny(filter.unique_key, info.unique_key)) {
       found.push_back(id);
     }
   }
@@ -390,17 +393,42 @@ absl::StatusOr<ChangedTask> FakeClient::UpdateTask(TaskId id, const TaskChange& 
 
 absl::Status FakeClient::DeleteTask(TaskId id) {
   RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
-  return Forget(id, /*even_completed=*/false);
+  return Forget(id);
 }
 
-absl::Status FakeClient::Forget(TaskId id, bool even_completed) {
+absl::StatusOr<DeleteTaskResult> FakeClient::DeleteTaskById(TaskId id, const DeleteTaskOptions& options) {
+  RETURN_IF_ERROR(options.dry_run ? GetTask(id).status() : DeleteTask(id));
+  return DeleteTaskResult{.deleted = 1};
+}
+
+absl::StatusOr<DeleteTaskResult> FakeClient::DeleteTasksByKey(const std::string& queue, const std::string& unique_key,
+                                                              const DeleteTaskOptions& options) {
+  ASSIGN_OR_RETURN(const std::vector<TaskId> ids, FindAllByKey(queue, unique_key));
+  for (const TaskId id : ids) RETURN_IF_ERROR(DeleteTaskById(id, options).status());
+  return DeleteTaskResult{.deleted = ids.size()};
+}
+
+absl::StatusOr<TaskId> FakeClient::FindTaskByKey(const std::string& queue, const std::string& unique_key) {
+  ASSIGN_OR_RETURN(const std::vector<TaskId> ids, FindAllByKey(queue, unique_key));
+  ASSIGN_OR_RETURN(const std::vector<TaskId> waiting,
+                   Find({.queue = queue, .states = {TaskState::kAvailable}, .unique_key = unique_key}));
+  return waiting.empty() ? ids.back() : waiting.back();
+}
+
+absl::StatusOr<std::vector<TaskId>> FakeClient::FindAllByKey(const std::string& queue,
+                                                             const std::string& unique_key) const {
+  RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
+  RETURN_IF_ERROR(key_lookup::Validate(queue, unique_key));
+  ASSIGN_OR_RETURN(std::vector<TaskId> ids, Find({.queue = queue, .unique_key = unique_key}));
+  if (ids.empty()) return absl::NotFoundError("queue " + queue + " has no task with this unique key");
+  return ids;
+}
+
+absl::Status FakeClient::Forget(TaskId id) {
   std::vector<WaitCallback> waiters;
   {
     MutexLock lock(mu_);
-    ASSIGN_OR_RETURN(const TaskInfo info, InfoLocked(id));
-    if (info.state == TaskState::kCompleted && !even_completed) {
-      return absl::FailedPreconditionError("the task is completed");
-    }
+    RETURN_IF_ERROR(InfoLocked(id).status());
     waiters.swap(tasks_[id].waiters);
     tasks_.erase(id);
   }

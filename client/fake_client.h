@@ -72,7 +72,11 @@ class FakeClient : public Client {
   absl::StatusOr<ChangedTask> UpdateTask(TaskId id, const TaskChange& change) override;
   // Enqueued() does not have it any more. Who waits for it is told NotFound.
   absl::Status DeleteTask(TaskId id) override;
-  // In the order of their enqueue. Knows queue, states, type, tag, key and group of a filter; Unimplemented with more.
+  absl::StatusOr<DeleteTaskResult> DeleteTaskById(TaskId id, const DeleteTaskOptions& options = {}) override;
+  absl::StatusOr<DeleteTaskResult> DeleteTasksByKey(const std::string& queue, const std::string& unique_key,
+                                                    const DeleteTaskOptions& options = {}) override;
+  absl::StatusOr<TaskId> FindTaskByKey(const std::string& queue, const std::string& unique_key) override;
+  // In the order of their enqueue. Knows queue, states, type, tag, keys and group of a filter; Unimplemented with more.
   absl::StatusOr<TaskPage> ListTasks(const TaskFilter& filter, int page_size = 100,
                                      const std::string& page_token = "") override;
   BulkClient& Bulk() override { return bulk_; }
@@ -102,7 +106,9 @@ class FakeClient : public Client {
   EnqueueResult AddLocked(NewTask task) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   absl::StatusOr<TaskInfo> InfoLocked(TaskId id) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   absl::StatusOr<std::vector<TaskId>> Find(const TaskFilter& filter) const;
-  absl::Status Forget(TaskId id, bool even_completed);
+  // Oldest first. NotFound if there are none.
+  absl::StatusOr<std::vector<TaskId>> FindAllByKey(const std::string& queue, const std::string& unique_key) const;
+  absl::Status Forget(TaskId id);
   // Ends a task with its result, its error or the reason, and tells those who wait for it or have subscribed. An error:
   // it is to be cancelled, and is unknown or finished.
   absl::Status End(TaskId id, TaskState state, std::string text);
@@ -117,7 +123,7 @@ class FakeClient : public Client {
                    return spec.action == BulkAction::kRetry ? RetryTask(id) : DeleteTask(id);
                  }};
   FakeQueues queues_{[this](const TaskFilter& filter) { return Find(filter); },
-                     [this](TaskId id) { (void)Forget(id, /*even_completed=*/true); }};
+                     [this](TaskId id) { (void)Forget(id); }};
   FakeSchedules schedules_{[this](NewTask task) -> absl::StatusOr<TaskId> {
     const auto results = Add({std::move(task)});
     if (!results.ok()) return results.status();

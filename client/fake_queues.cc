@@ -50,6 +50,7 @@ absl::Status Apply(const QueueSettings& change, QueueSettings* settings) {
   RETURN_IF_ERROR(CheckSpan("result_retention", change.result_retention, absl::ZeroDuration(), 365 * kDay));
   RETURN_IF_ERROR(CheckSpan("dead_retention", change.dead_retention, absl::ZeroDuration(), 3'650 * kDay));
   RETURN_IF_ERROR(CheckSpan("late_threshold", change.late_threshold, absl::ZeroDuration(), 365 * kDay));
+  RETURN_IF_ERROR(CheckSpan("max_retention", change.max_retention, absl::ZeroDuration(), 365 * kDay));
   if (change.cancelled_retention != kAsCompleted) {
     RETURN_IF_ERROR(CheckSpan("cancelled_retention", change.cancelled_retention, absl::ZeroDuration(), 365 * kDay));
   }

@@ -67,11 +67,15 @@ absl::Status ParseJsonRequest(const std::string& json, google::protobuf::Message
   return InvalidField("request", ToStd(status.message()));
 }
 
-// An older broker would ignore the workflow filters, and apply the job to more tasks.
+// An older broker would ignore these filters, and apply the job to more tasks.
 absl::Status CheckBulkFilter(GrpcCalls& calls, const google::protobuf::Message& request) {
   const auto* start = dynamic_cast<const v1::StartBulkJobRequest*>(&request);
   if (start == nullptr) return absl::OkStatus();
   const v1::TaskFilter& filter = start->spec().filter();
+  if (!filter.unique_key().empty()) return InvalidField("spec.filter.unique_key", "requires StartSelectedBulkJob");
+  if (!filter.dead_letter_source().empty() && !start->spec().dry_run()) {
+    return InvalidField("spec.filter.dead_letter_source", "requires a dry run, followed by StartSelectedBulkJob");
+  }
   return grpc_workflows::CheckFilterSupport(
       calls, {.queue = filter.queue(), .workflows = filter.workflows() || !filter.parent().empty()});
 }

@@ -1,7 +1,10 @@
 #include <utility>
 
+#include "client/bulk_guard.h"
 #include "client/grpc_calls.h"
+#include "client/grpc_deletion.h"
 #include "client/grpc_workflows.h"
+#include "client/lookup/keys.h"
 #include "client/proto_time.h"
 #include "client/task_spec.h"
 #include "common/random.h"
@@ -25,6 +28,7 @@ TaskFilter ToTaskFilter(const v1::TaskFilter& filter) {
   out.search_payloads = filter.search_payloads();
   out.parent = TaskId::Parse(filter.parent());
   out.workflows = filter.workflows();
+  out.unique_key = filter.unique_key();
   return out;
 }
 
@@ -46,6 +50,8 @@ BulkJobInfo ToBulkJobInfo(const v1::BulkJob& job) {
   info.changed = job.changed();
   info.skipped = job.skipped();
   info.error = job.error();
+  info.related = grpc_deletion::ToCounts(job.related());
+  info.running = job.running();
   for (const std::string& id : job.compensated_workflow_ids())
     info.compensated_workflows.push_back(TaskId::Parse(id).value_or(TaskId()));
   info.warnings.assign(job.warnings().begin(), job.warnings().end());
@@ -57,6 +63,7 @@ class GrpcBulk final : public BulkClient {
   explicit GrpcBulk(GrpcCalls& calls) : calls_(calls) {}
 
   absl::StatusOr<BulkJobInfo> Start(BulkJobSpec spec, const std::string& request_id) override {
+    RETURN_IF_ERROR(CheckDeletionScope(spec));
     RETURN_IF_ERROR(grpc_workflows::CheckFilterSupport(calls_, spec.filter));
     v1::StartBulkJobRequest request;
     v1::BulkJobSpec* out = request.mutable_spec();
@@ -68,6 +75,7 @@ class GrpcBulk final : public BulkClient {
     out->set_target_queue(spec.target_queue);
     out->set_dry_run(spec.dry_run);
     request.set_request_id(request_id.empty() ? RandomHexId() : request_id);
+    if (!spec.filter.unique_key.empty()) return StartByKey(request);
     ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::StartBulkJob, request));
     return ToBulkJobInfo(response.job());
   }
@@ -91,6 +99,16 @@ class GrpcBulk final : public BulkClient {
 
  private:
   using Stub = v1::BulkService::Stub;
+
+  // In StartBulkJob, an older broker would ignore the key and change every task. It rejects this request.
+  absl::StatusOr<BulkJobInfo> StartByKey(const v1::StartBulkJobRequest& start) {
+    v1::StartSelectedBulkJobRequest request;
+    *request.mutable_spec() = start.spec();
+    request.set_request_id(start.request_id());
+    const auto response = calls_.Ask(&Stub::StartSelectedBulkJob, request);
+    if (!response.ok()) return key_lookup::ExplainError(response.status());
+    return ToBulkJobInfo(response->job());
+  }
 
   GrpcCalls& calls_;
 };

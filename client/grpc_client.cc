@@ -14,7 +14,9 @@
 #include "client/generic_call.h"
 #include "client/grpc_calls.h"
 #include "client/grpc_cursors.h"
+#include "client/grpc_deletion.h"
 #include "client/grpc_workflows.h"
+#include "client/lookup/keys.h"
 #include "client/middleware/apply.h"
 #include "client/pending_enqueues.h"
 #include "client/proto_time.h"
@@ -27,6 +29,7 @@
 #include "common/logging.h"
 #include "common/random.h"
 #include "common/status_details.h"
+#include "common/warnings/log.h"
 #include "fmt/format.h"
 
 namespace penstock {
@@ -189,11 +192,15 @@ class GrpcClient : public Client {
   }
 
   absl::StatusOr<bool> CancelTask(TaskId id, const std::string& reason) override {
-    v1::CancelTaskRequest request;
-    request.set_task_id(id.ToString());
-    request.set_reason(reason);
-    request.set_request_id(RandomHexId());  // a second cancellation would stop a graph's cleanup
-    ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::CancelTask, request));
+    ASSIGN_OR_RETURN(const auto response, Cancel(id, reason));
+    return response.state() == v1::TASK_STATE_CANCELLED;
+  }
+
+  absl::StatusOr<bool> CancelTaskByKey(const std::string& queue, const std::string& unique_key,
+                                       const std::string& reason) override {
+    ASSIGN_OR_RETURN(const TaskId id, FindTaskByKey(queue, unique_key));
+    ASSIGN_OR_RETURN(const auto response, Cancel(id, reason));
+    if (!response.warning().empty()) LogWarning("client", "cancel-side-effect", id.ToString(), response.warning());
     return response.state() == v1::TASK_STATE_CANCELLED;
   }
 
@@ -228,7 +235,29 @@ class GrpcClient : public Client {
     return ChangedTask{response.revision(), FromProto(response.run_time())};
   }
 
-  absl::Status DeleteTask(TaskId id) override { return calls_.Ask(&Stub::DeleteTask, id.ToString()).status(); }
+  absl::Status DeleteTask(TaskId id) override { return DeleteTaskById(id, {}).status(); }
+
+  absl::StatusOr<DeleteTaskResult> DeleteTaskById(TaskId id, const DeleteTaskOptions& options) override {
+    return grpc_deletion::ById(calls_, id, options);
+  }
+
+  absl::StatusOr<DeleteTaskResult> DeleteTasksByKey(const std::string& queue, const std::string& unique_key,
+                                                    const DeleteTaskOptions& options) override {
+    return grpc_deletion::ByKey(calls_, queue, unique_key, options);
+  }
+
+  absl::StatusOr<TaskId> FindTaskByKey(const std::string& queue, const std::string& unique_key) override {
+    return FindWithin(queue, unique_key, options_.timeout);
+  }
+
+  absl::StatusOr<TaskInfo> WaitTaskByKey(const std::string& queue, const std::string& unique_key,
+                                         absl::Duration timeout) override {
+    const absl::Duration deadline = ElapsedNow() + timeout;
+    // Like WaitTask, the lookup outlasts an outage, and has time for a response even with a timeout of 0.
+    ASSIGN_OR_RETURN(const TaskId id,
+                     FindWithin(queue, unique_key, std::clamp(timeout, absl::Seconds(2), absl::Hours(24))));
+    return WaitTask(id, deadline - ElapsedNow());
+  }
 
   absl::StatusOr<TaskPage> ListTasks(const TaskFilter& filter, int page_size, const std::string& page_token) override {
     RETURN_IF_ERROR(grpc_workflows::CheckFilterSupport(calls_, filter));
@@ -238,7 +267,10 @@ class GrpcClient : public Client {
     request.set_page_token(page_token);
     ASSIGN_OR_RETURN(auto response, calls_.Ask(&Stub::ListTasks, request));
     TaskPage page;
-    for (v1::Task& task : *response.mutable_tasks()) page.tasks.push_back(ToTaskInfo(std::move(task)));
+    for (v1::Task& task : *response.mutable_tasks()) {
+      RETURN_IF_ERROR(key_lookup::CheckListed(request.filter(), task));
+      page.tasks.push_back(ToTaskInfo(std::move(task)));
+    }
     page.next_page_token = response.next_page_token();
     return page;
   }
@@ -258,6 +290,10 @@ class GrpcClient : public Client {
   }
 
   absl::StatusOr<WorkflowInfo> GetWorkflow(TaskId id) override { return grpc_workflows::Get(calls_, id); }
+
+  absl::StatusOr<WorkflowInfo> GetWorkflowWithValues(TaskId id, const std::string& step) override {
+    return grpc_workflows::GetWithValues(calls_, id, step);
+  }
 
   absl::Status RetryWorkflow(TaskId id, const std::string& from_step) override {
     return grpc_workflows::Retry(calls_, id, from_step);
@@ -340,6 +376,24 @@ class GrpcClient : public Client {
 
   absl::Duration DeadlineOf(absl::Duration timeout) const {
     return ElapsedNow() + (timeout > absl::ZeroDuration() ? timeout : options_.timeout);
+  }
+
+  absl::StatusOr<v1::CancelTaskResponse> Cancel(TaskId id, const std::string& reason) {
+    v1::CancelTaskRequest request;
+    request.set_task_id(id.ToString());
+    request.set_reason(reason);
+    request.set_request_id(RandomHexId());  // a second cancellation would stop a graph's cleanup
+    return calls_.Ask(&Stub::CancelTask, request);
+  }
+
+  absl::StatusOr<TaskId> FindWithin(const std::string& queue, const std::string& unique_key, absl::Duration timeout) {
+    const auto call = [&](auto method, const auto& request) {
+      return calls_.Ask(method, request, GrpcCalls::IfAway::kRepeat, timeout);
+    };
+    ASSIGN_OR_RETURN(const std::string found, key_lookup::Find(queue, unique_key, call));
+    const std::optional<TaskId> id = TaskId::Parse(found);
+    if (!id) return absl::InternalError("the broker returned no task id");
+    return *id;
   }
 
   absl::Status ApplyMiddleware(NewTask& task) const { return enqueue_chain::Apply(options_.enqueue_middleware, task); }

@@ -1,6 +1,7 @@
 #include <utility>
 
 #include "client/grpc_calls.h"
+#include "client/ignored_settings.h"
 #include "client/messages.h"
 #include "client/nested_settings.h"
 #include "client/proto_time.h"
@@ -47,6 +48,10 @@ absl::StatusOr<v1::UpdateQueueRequest> ToRequest(const std::string& name, const 
     events->set_include_result(to.include_result);
   });
   fill("keep_input", settings.keep_input, [&](auto to) { out->set_keep_input(to); });
+  fill("max_stored_bytes", settings.max_stored_bytes, [&](auto to) { out->set_max_stored_bytes(to); });
+  fill("max_retention", settings.max_retention, [&](auto to) {
+    if (to != absl::ZeroDuration()) SetProto(to, out->mutable_max_retention());
+  });
   return request;
 }
 
@@ -72,6 +77,8 @@ QueueSettings ToSettings(const v1::QueueSettings& settings) {
     events.include_result = settings.events().include_result();
   }
   out.keep_input = settings.keep_input();
+  if (settings.max_stored_bytes() != 0) out.max_stored_bytes = settings.max_stored_bytes();
+  if (settings.has_max_retention()) out.max_retention = FromProto(settings.max_retention());
   out.group_weights.emplace(settings.group_weights().begin(), settings.group_weights().end());
   return out;
 }
@@ -105,6 +112,10 @@ QueueInfo ToQueueInfo(const v1::Queue& queue) {
   info.suspects = stats.suspects();
   info.blocked = stats.blocked();
   info.waiting_bytes = stats.waiting_bytes();
+  info.stored_bytes = stats.stored_bytes();
+  info.stored_bytes_incomplete = stats.stored_bytes_incomplete();
+  info.dead_letter_sources.assign(queue.dead_letter_sources().begin(), queue.dead_letter_sources().end());
+  info.dead_lettered = stats.dead_lettered();
   info.enqueued_total = stats.enqueued_total();
   info.completed_total = stats.completed_total();
   info.cancelled_total = stats.cancelled_total();
@@ -152,20 +163,11 @@ class GrpcQueues final : public QueueClient {
     v1::CreateQueueRequest request;
     request.mutable_queue()->Swap(filled.mutable_queue());
     ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::CreateQueue, request));
-    if (request.queue().settings().dead_letter_queue() != response.queue().settings().dead_letter_queue()) {
+    const std::string ignored = IgnoredSetting(request.queue().settings(), response.queue().settings());
+    if (!ignored.empty()) {
       return absl::FailedPreconditionError(
-          "the queue was created without dead_letter_queue, which this broker does not support; upgrade the broker, "
-          "then update the queue");
-    }
-    if (request.queue().settings().events().queue() != response.queue().settings().events().queue()) {
-      return absl::FailedPreconditionError(
-          "the queue was created without events, which this broker does not support; upgrade the broker, then update "
-          "the queue");
-    }
-    if (request.queue().settings().has_late_threshold() && !response.queue().settings().has_late_threshold()) {
-      return absl::FailedPreconditionError(
-          "the queue was created without late_threshold, which this broker does not support; upgrade the broker, then "
-          "update the queue");
+          "the queue was created without " + ignored +
+          ", which this broker does not support; upgrade the broker, then update the queue");
     }
     return ToQueueInfo(response.queue());
   }

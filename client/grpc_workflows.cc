@@ -1,5 +1,6 @@
 #include "client/grpc_workflows.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "client/workflow_spec.h"
@@ -19,6 +20,18 @@ template <class Response>
 absl::StatusOr<Response> ExplainUnimplemented(absl::StatusOr<Response> response) {
   if (absl::IsUnimplemented(response.status())) return BrokerTooOld();
   return response;
+}
+
+// Whether an older broker has ignored include_values and step.
+bool IgnoresValues(const v1::GetWorkflowResponse& response, const std::string& requested_step) {
+  const auto unexpected = [&](const v1::Step& step) {
+    if (!requested_step.empty() && step.name() != requested_step) return true;
+    const bool has_result = step.kind() == v1::STEP_KIND_RUN || step.kind() == v1::STEP_KIND_SIGNAL ||
+                            (step.kind() == v1::STEP_KIND_CALL && !step.task_id().empty());
+    return has_result && step.state() == v1::STEP_STATE_COMPLETED && !step.timed_out() && !step.has_value();
+  };
+  return std::any_of(response.steps().begin(), response.steps().end(), unexpected) ||
+         (!response.unread_signals().empty() && !response.unread_signals(0).has_value());
 }
 
 }  // namespace
@@ -49,6 +62,17 @@ absl::StatusOr<TaskId> Signal(GrpcCalls& calls, const SignalTarget& target, cons
 
 absl::StatusOr<WorkflowInfo> Get(GrpcCalls& calls, TaskId id) {
   ASSIGN_OR_RETURN(const auto response, ExplainUnimplemented(calls.Ask(&Stub::GetWorkflow, id.ToString())));
+  return ToWorkflowInfo(response);
+}
+
+absl::StatusOr<WorkflowInfo> GetWithValues(GrpcCalls& calls, TaskId id, const std::string& step) {
+  RETURN_IF_ERROR(RequireUtf8("step", step));
+  v1::GetWorkflowRequest request;
+  request.set_task_id(id.ToString());
+  request.set_include_values(true);
+  request.set_step(step);
+  ASSIGN_OR_RETURN(const auto response, ExplainUnimplemented(calls.Ask(&Stub::GetWorkflow, request)));
+  if (IgnoresValues(response, step)) return absl::UnimplementedError("the broker cannot show step values; upgrade it");
   return ToWorkflowInfo(response);
 }
 

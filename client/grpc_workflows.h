@@ -12,6 +12,7 @@ namespace penstock::grpc_workflows {
 absl::StatusOr<TaskId> Signal(GrpcCalls& calls, const SignalTarget& target, const std::string& name, StepValue value,
                               const std::string& request_id);
 absl::StatusOr<WorkflowInfo> Get(GrpcCalls& calls, TaskId id);
+absl::StatusOr<WorkflowInfo> GetWithValues(GrpcCalls& calls, TaskId id, const std::string& step);
 absl::Status Retry(GrpcCalls& calls, TaskId id, const std::string& from_step);
 // Logs the warning in the response to a retry, if there is one.
 void LogRetryWarning(TaskId id, const std::string& warning);

@@ -58,6 +58,9 @@ struct QueueSettings {
   // Tasks that run out of attempts move to this queue instead of becoming dead; empty: none.
   std::optional<std::string> dead_letter_queue = {};
   std::optional<EventSettings> events = {};  // Update replaces it, Upsert merges it; EventSettings() turns events off
+  // For the next two, 0 restores the broker's default. In a QueueInfo, they are unset if there is no limit.
+  std::optional<uint64_t> max_stored_bytes = {};     // enqueues fail above this QueueInfo::stored_bytes
+  std::optional<absl::Duration> max_retention = {};  // caps the retention of completed and cancelled tasks
 };
 
 // All of a queue, or those of its tasks that are of one type, group or FIFO key: set one at most, and not to nothing.
@@ -104,6 +107,11 @@ struct QueueInfo {
   uint64_t waiting() const { return scheduled + available + retryable; }
   uint64_t suspects = 0;  // tasks that are suspected of crashing workers
   uint64_t blocked = 0;   // workflows that are waiting for children, a sleep or a signal
+  // The uncompressed size of unfinished and retained tasks, with their results, logs and steps. FakeClient reports 0.
+  uint64_t stored_bytes = 0;
+  bool stored_bytes_incomplete = false;               // the broker is still counting after an upgrade or repair
+  std::vector<std::string> dead_letter_sources = {};  // the queues that have this one as their dead_letter_queue
+  uint64_t dead_lettered = 0;                         // available tasks that came from those queues
 };
 
 // A FIFO key that a task holds: the others of the key wait for that one.

@@ -152,7 +152,7 @@ struct TaskInfo {
   std::string payload = {};     // if it was asked for and is still kept
   std::string checkpoint = {};  // likewise: what its handler saved last for the next attempt
   uint32_t revision = 0;        // grows with every change of the task; for UpdateTask
-  // As in EnqueueOptions. Like the payload, they are not kept of a completed or cancelled task.
+  // As in EnqueueOptions. A completed or cancelled task keeps its content type and headers only with keep_input.
   std::string content_type = {};
   std::map<std::string, std::string> headers = {};
   std::vector<std::string> tags = {};
@@ -182,6 +182,12 @@ struct TaskInfo {
   uint32_t crashes = 0;                   // those of them that count towards QueueSettings::max_crashes
   bool is_workflow = false;               // a graph, or a task with durable steps or signals; see Client::GetWorkflow
   std::optional<TaskParent> parent = {};  // the workflow that enqueued this task
+  std::string unique_key = {};            // also after the task has released it
+  // When the workflow first ran, or was last retried by an operator.
+  std::optional<absl::Time> workflow_start_time = {};
+  std::string current_step = {};        // the step that the workflow is running or waiting for, or that failed
+  std::string previous_step = {};       // between steps: the one that ended last
+  std::string dead_letter_source = {};  // the queue from which the task was dead-lettered
 
   bool finished() const {
     return state == TaskState::kCompleted || state == TaskState::kCancelled || state == TaskState::kDead;

@@ -29,6 +29,7 @@ struct TaskFilter {
   bool search_payloads = false;                      // also search payloads for `text`
   std::optional<TaskId> parent = {};                 // the direct children of this workflow
   bool workflows = false;                            // only tasks with TaskInfo::is_workflow
+  std::string unique_key = {};                       // all retained tasks with this key; uses an index
 };
 
 struct TaskPage {

@@ -444,6 +444,7 @@ void FillTaskFilter(const TaskFilter& filter, v1::TaskFilter* out) {
   out->set_search_payloads(filter.search_payloads);
   if (filter.parent) out->set_parent(filter.parent->ToString());
   out->set_workflows(filter.workflows);
+  out->set_unique_key(filter.unique_key);
 }
 
 FinishedTask ToFinishedTask(const v1::TaskEvent& event) {
@@ -460,7 +461,7 @@ FinishedTask ToFinishedTask(const v1::TaskEvent& event) {
 }
 
 // The library has the contract's numbers in words of its own; a reason that the contract gets is one of these, too.
-static_assert(static_cast<int>(WaitReason::Code::kStuckHandler) == v1::WaitReason::Code_MAX);
+static_assert(static_cast<int>(WaitReason::Code::kDeadLettered) == v1::WaitReason::Code_MAX);
 
 TaskExplanation ToExplanation(const v1::ExplainTaskResponse& response) {
   TaskExplanation explanation;
@@ -564,6 +565,11 @@ TaskInfo ToTaskInfo(v1::Task task) {
   info.crashes = task.crashes();
   info.is_workflow = task.is_workflow();
   if (spec.has_parent()) info.parent = ToTaskParent(spec.parent());
+  info.unique_key = spec.unique_key().key();
+  if (task.has_workflow_start_time()) info.workflow_start_time = FromProto(task.workflow_start_time());
+  info.current_step = task.current_step();
+  info.previous_step = task.previous_step();
+  info.dead_letter_source = task.dead_letter_source();
   return info;
 }
 

@@ -90,6 +90,23 @@ struct Workflow {
 enum class StepKind { kUnknown, kRun, kSleep, kSignal, kCall, kMap, kCallback, kSelect, kDefer };
 enum class StepState { kUnknown, kPending, kRunning, kCompleted, kFailed, kSkipped, kCancelled };
 
+// A step's result or a signal's value; see Client::GetWorkflowWithValues.
+struct StepValueView {
+  // How much of the value `data` contains.
+  enum class Extent {
+    kUnknown,
+    kComplete,
+    kPreview,      // its start; request the step by name for the rest
+    kTruncated,    // its start; the finished workflow has not retained the rest
+    kNotRetained,  // nothing
+    kWithheld,     // nothing, because the caller lacks the read-payloads permission
+  };
+  Extent extent = Extent::kUnknown;
+  std::string data = {};
+  std::string content_type = {};
+  uint32_t size = 0;  // of the whole value in bytes; 0 if unknown
+};
+
 struct StepInfo {
   std::string name = {};
   StepKind kind = StepKind::kUnknown;
@@ -112,6 +129,8 @@ struct StepInfo {
   std::string winner = {};  // the case that ended a select
   uint32_t attempts = 0;    // the failed attempts of a step that has its own retry policy
   bool handled = false;     // the handler continued after the step's failure, so the failure is final
+  // Absent for an unfinished step, a sleep, a timeout or a fan-out.
+  std::optional<StepValueView> value = {};
 };
 
 struct WorkflowInfo {
@@ -119,6 +138,7 @@ struct WorkflowInfo {
     std::string name = {};
     std::string sender = {};
     absl::Time send_time = {};
+    std::optional<StepValueView> value = {};
   };
 
   std::vector<StepInfo> steps = {};

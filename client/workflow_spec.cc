@@ -108,6 +108,12 @@ absl::Status FillWorkflowStep(const WorkflowStep& step, v1::WorkflowStep* out) {
   return FillStepOptions(step.options, out);
 }
 
+static_assert(static_cast<int>(StepValueView::Extent::kWithheld) == v1::ValueView::Extent_MAX);
+
+StepValueView ToValueView(const v1::ValueView& value) {
+  return {static_cast<StepValueView::Extent>(value.extent()), value.data(), value.content_type(), value.size()};
+}
+
 StepInfo ToStepInfo(const v1::Step& step) {
   StepInfo info;
   info.name = step.name();
@@ -130,6 +136,7 @@ StepInfo ToStepInfo(const v1::Step& step) {
   info.winner = step.winner();
   info.attempts = step.attempts();
   info.handled = step.handled();
+  if (step.has_value()) info.value = ToValueView(step.value());
   return info;
 }
 
@@ -185,6 +192,7 @@ WorkflowInfo ToWorkflowInfo(const v1::GetWorkflowResponse& response) {
   info.graph = response.graph();
   for (const auto& unread : response.unread_signals()) {
     info.unread_signals.push_back({unread.name(), unread.sender(), FromProto(unread.send_time())});
+    if (unread.has_value()) info.unread_signals.back().value = ToValueView(unread.value());
   }
   if (response.ending() != v1::TASK_STATE_UNSPECIFIED) info.ending = static_cast<TaskState>(response.ending());
   return info;

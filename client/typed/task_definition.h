@@ -85,6 +85,10 @@ class TaskDefinition {
   Result Wait(Client& client, TaskId id, absl::Duration timeout) const {
     return ResultOf(client.WaitTask(id, timeout));
   }
+  // Waits for the task with this unique key in the definition's queue.
+  Result WaitByKey(Client& client, const std::string& unique_key, absl::Duration timeout) const {
+    return ResultOf(client.WaitTaskByKey(queue_, unique_key, timeout));
+  }
 
   // Enqueues the task and waits for its result, which may come from the cache if the option `cache` is set.
   template <class Overrides = EnqueueOverrides>

@@ -5,6 +5,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <stdexcept>
 #include <stop_token>
@@ -326,6 +327,10 @@ class RunningWorker {
 
 TaskId IdOf(const Json& request) { return TaskId::Parse(request.at("task_id").get<std::string>()).value_or(TaskId()); }
 
+bool ByKey(const Json& request) { return !request.contains("task_id"); }
+std::string QueueOf(const Json& request) { return request.value("queue", ""); }
+std::string KeyOf(const Json& request) { return request.value("unique_key", ""); }
+
 Json EnqueueOrSpool(Client& client, const Json& request) {
   const auto sent = client.EnqueueOrSpool(ToNewTask(request.at("task")));
   if (!sent.ok()) return Error(sent.status());
@@ -351,7 +356,15 @@ using Call = std::function<Json(Client&, const Json&)>;
 
 const std::map<std::string, Call>& TaskCalls() {
   static const std::map<std::string, Call> calls = {
-      {"get", [](Client& c, const Json& r) { return Answer(c.GetTask(IdOf(r), r.value("include_payload", false))); }},
+      {"get",
+       [](Client& c, const Json& r) {
+         const bool payload = r.value("include_payload", false);
+         return Answer(ByKey(r) ? c.GetTaskByKey(QueueOf(r), KeyOf(r), payload) : c.GetTask(IdOf(r), payload));
+       }},
+      {"wait",
+       [](Client& c, const Json& r) {
+         return AnswerWait(c.WaitTaskByKey(QueueOf(r), KeyOf(r), ToDuration(r, "timeout", kTimeout)));
+       }},
       {"call",
        [](Client& c, const Json& r) {
          const absl::StatusOr<std::string> response = c.Call(r.at("method").get<std::string>(), r.at("request").dump());
@@ -359,11 +372,18 @@ const std::map<std::string, Call>& TaskCalls() {
        }},
       {"cancel",
        [](Client& c, const Json& r) {
-         const absl::StatusOr<bool> cancelled = c.CancelTask(IdOf(r), r.value("reason", ""));
+         const std::string reason = r.value("reason", "");
+         const absl::StatusOr<bool> cancelled =
+             ByKey(r) ? c.CancelTaskByKey(QueueOf(r), KeyOf(r), reason) : c.CancelTask(IdOf(r), reason);
          return cancelled.ok() ? Ok({{"cancelled", *cancelled}}) : Error(cancelled.status());
        }},
       {"retry", [](Client& c, const Json& r) { return Answer(c.RetryTask(IdOf(r))); }},
-      {"delete", [](Client& c, const Json& r) { return Answer(c.DeleteTask(IdOf(r))); }},
+      {"delete",
+       [](Client& c, const Json& r) {
+         const DeleteTaskOptions options{.dry_run = r.value("dry_run", false)};
+         return Answer(ByKey(r) ? c.DeleteTasksByKey(QueueOf(r), KeyOf(r), options)
+                                : c.DeleteTaskById(IdOf(r), options));
+       }},
       {"rerun", [](Client& c, const Json& r) { return Answer(c.RerunTask(IdOf(r))); }},
       {"update",
        [](Client& c, const Json& r) {
@@ -372,7 +392,10 @@ const std::map<std::string, Call>& TaskCalls() {
          const absl::StatusOr<ChangedTask> changed = c.UpdateTask(IdOf(r), change);
          return changed.ok() ? Ok({{"revision", changed->revision}}) : Error(changed.status());
        }},
-      {"explain", [](Client& c, const Json& r) { return Answer(c.ExplainTask(IdOf(r))); }},
+      {"explain",
+       [](Client& c, const Json& r) {
+         return Answer(ByKey(r) ? c.ExplainTaskByKey(QueueOf(r), KeyOf(r)) : c.ExplainTask(IdOf(r)));
+       }},
       {"list",
        [](Client& c, const Json& r) {
          return Answer(c.ListTasks(ToTaskFilter(r.at("filter")), r.value("page_size", 100), r.value("page_token", "")));
@@ -387,7 +410,11 @@ const std::map<std::string, Call>& TaskCalls() {
          ToContent(r, "payload", &value.data, &value.content_type);
          return Answer(c.SignalTask(target, r.value("name", ""), value).status());
        }},
-      {"workflow.get", [](Client& c, const Json& r) { return Answer(c.GetWorkflow(IdOf(r))); }},
+      {"workflow.get",
+       [](Client& c, const Json& r) {
+         return Answer(r.value("include_values", false) ? c.GetWorkflowWithValues(IdOf(r), r.value("step", ""))
+                                                        : c.GetWorkflow(IdOf(r)));
+       }},
       {"workflow.retry",
        [](Client& c, const Json& r) { return Answer(c.RetryWorkflow(IdOf(r), r.value("from_step", ""))); }},
       {"enqueue_or_spool", EnqueueOrSpool},
@@ -532,7 +559,7 @@ class Driver {
     const std::string what = request.at("do");
     if (request.contains("run")) {
       if (!runs_.Put(request)) Reply(request, Error(absl::NotFoundError("no handler waits for orders about this run")));
-    } else if (what == "enqueue" || what == "enqueue_many" || what == "wait") {
+    } else if (what == "enqueue" || what == "enqueue_many" || (what == "wait" && !ByKey(request))) {
       Guard(request, [&] { BeginCall(what, request); });
     } else {
       // In a thread of its own: answers come in any order, and a call that waits keeps nobody.
@@ -581,7 +608,19 @@ class Driver {
     }
   }
 
-  Json Do(const std::string& what, const Json& request) {
+  Json Do(const std::string& what, Json request) {
+    // The library has no variants of these calls that take a key.
+    static const std::set<std::string> kNeedId = {"watch", "retry",        "rerun",         "update",
+                                                  "log",   "workflow.get", "workflow.retry"};
+    if (kNeedId.contains(what) && ByKey(request)) {
+      const absl::StatusOr<TaskId> id = ClientOf(request)->FindTaskByKey(QueueOf(request), KeyOf(request));
+      if (!id.ok() && what == "watch") {
+        output_.Write({{"event", "watched"}, {"of", request.at("id")}, {"error", ToJson(id.status())}});
+        return Ok();
+      }
+      if (!id.ok()) return Error(id.status());
+      request["task_id"] = id->ToString();
+    }
     if (what == "open") return Open(request);
     if (what == "close") return Close(request);
     if (what == "work") return Work(request);

@@ -79,13 +79,21 @@ struct Words<BulkJobState> {
 template <>
 struct Words<WaitReason::Code> {
   static constexpr int kFirst = 0;
-  static constexpr const char* kWords[] = {"unspecified",      "not_due",      "queue_paused",
-                                           "key_held",         "key_turn",     "throttled",
-                                           "cooling",          "no_worker",    "no_worker_with_labels",
-                                           "workers_draining", "workers_busy", "turn",
-                                           "broker_stopping",  "reclaim",      "prefetched",
-                                           "suspect",          "sleep",        "signal",
-                                           "children",         "queue_full",   "circuit_open"};
+  static constexpr const char* kWords[] = {"unspecified",      "not_due",         "queue_paused",
+                                           "key_held",         "key_turn",        "throttled",
+                                           "cooling",          "no_worker",       "no_worker_with_labels",
+                                           "workers_draining", "workers_busy",    "turn",
+                                           "broker_stopping",  "reclaim",         "prefetched",
+                                           "suspect",          "sleep",           "signal",
+                                           "children",         "queue_full",      "circuit_open",
+                                           "leased",           "unique_key_held", "stuck_handler",
+                                           "dead_lettered"};
+};
+template <>
+struct Words<StepValueView::Extent> {
+  static constexpr int kFirst = 0;
+  static constexpr const char* kWords[] = {"unspecified", "complete",     "preview",
+                                           "truncated",   "not_retained", "withheld"};
 };
 template <>
 struct Words<StepCondition> {
@@ -230,7 +238,11 @@ Json Show(const TaskRetryPolicy& policy);
 Json Show(const QueuePause& pause);
 Json Show(const TaskParent& parent);
 Json Show(const StepInfo& step);
-Json Show(const WorkflowInfo::UnreadSignal& unread) { return {{"name", unread.name}, {"sender", unread.sender}}; }
+Json Show(const WorkflowInfo::UnreadSignal& unread);
+Json Show(const StepValueView& value);
+Json Show(const RelatedTaskCounts& counts) {
+  return {{"deleted", counts.deleted}, {"pending", counts.pending}, {"kept", counts.kept}};
+}
 template <class Enum, class = std::enable_if_t<std::is_enum_v<Enum>>>
 Json Show(Enum value) {
   return Words<Enum>::kWords[static_cast<int>(value) - Words<Enum>::kFirst];
@@ -306,6 +318,8 @@ Json Show(const QueueSettings& settings) {
   Put("late_threshold", settings.late_threshold, &json);
   Put("max_waiting", settings.max_waiting, &json);
   Put("max_waiting_bytes", settings.max_waiting_bytes, &json);
+  Put("max_stored_bytes", settings.max_stored_bytes, &json);
+  Put("max_retention", settings.max_retention, &json);
   Put("overflow_policy", settings.overflow_policy, &json);
   Put("dead_key_policy", settings.dead_key_policy, &json);
   Put("group_weights", settings.group_weights, &json);
@@ -330,6 +344,19 @@ Json Show(const TaskParent& parent) {
   return json;
 }
 
+Json Show(const StepValueView& value) {
+  Json json = {{"extent", Show(value.extent)}, {"size", value.size}};
+  PutBytes("data", value.data, &json);
+  Put("content_type", value.content_type, &json);
+  return json;
+}
+
+Json Show(const WorkflowInfo::UnreadSignal& unread) {
+  Json json = {{"name", unread.name}, {"sender", unread.sender}};
+  Put("value", unread.value, &json);
+  return json;
+}
+
 Json Show(const StepInfo& step) {
   Json json = {{"name", step.name}, {"sealed", step.sealed}};
   Put("kind", step.kind, &json);
@@ -346,6 +373,7 @@ Json Show(const StepInfo& step) {
   Put("failed", step.failed, &json);
   Put("winner", step.winner, &json);
   Put("attempts", step.attempts, &json);
+  Put("value", step.value, &json);
   Put("handled", step.handled, &json);
   Put("task_id", step.task, &json);
   if (step.state == StepState::kFailed) json["error"] = {{"type", step.error_type}, {"message", step.error_message}};
@@ -462,6 +490,7 @@ TaskFilter ToTaskFilter(const Json& filter) {
   Take(filter, "type", &out.type);
   Take(filter, "tag", &out.tag);
   Take(filter, "key", &out.key);
+  Take(filter, "unique_key", &out.unique_key);
   Take(filter, "group", &out.group);
   Take(filter, "start_create_time", &out.start_create_time);
   Take(filter, "end_create_time", &out.end_create_time);
@@ -497,6 +526,8 @@ QueueSettings ToQueueSettings(const Json& settings) {
   Take(settings, "late_threshold", &out.late_threshold);
   Take(settings, "max_waiting", &out.max_waiting);
   Take(settings, "max_waiting_bytes", &out.max_waiting_bytes);
+  Take(settings, "max_stored_bytes", &out.max_stored_bytes);
+  Take(settings, "max_retention", &out.max_retention);
   Take(settings, "overflow_policy", &out.overflow_policy);
   Take(settings, "dead_key_policy", &out.dead_key_policy);
   Take(settings, "group_weights", &out.group_weights);
@@ -611,6 +642,10 @@ Json ToJson(const EnqueueResult& result) {
   return json;
 }
 
+Json ToJson(const DeleteTaskResult& result) {
+  return {{"deleted", result.deleted}, {"related", Show(result.related)}, {"warnings", Show(result.warnings)}};
+}
+
 Json ToJson(const FetchResult& fetched) {
   Json json = {{"task_id", fetched.id.ToString()}, {"stale", fetched.stale}};
   PutBytes("result", fetched.result, &json);
@@ -632,6 +667,7 @@ Json ToJson(const TaskInfo& task) {
   Put("key", task.key, &spec);
   Put("group", task.group, &spec);
   Put("parent", task.parent, &spec);
+  if (!task.unique_key.empty()) spec["unique_key"] = {{"key", task.unique_key}};
   json["spec"] = std::move(spec);
   json["priority"] = task.priority;
   Put("attempt", task.attempt, &json);
@@ -640,6 +676,10 @@ Json ToJson(const TaskInfo& task) {
   Put("lost_runs", task.lost_runs, &json);
   Put("crashes", task.crashes, &json);
   Put("is_workflow", task.is_workflow, &json);
+  Put("current_step", task.current_step, &json);
+  Put("previous_step", task.previous_step, &json);
+  Put("workflow_start_time", task.workflow_start_time, &json);
+  Put("dead_letter_source", task.dead_letter_source, &json);
   json["withheld"] = task.withheld;
   Put("run_time", task.run_time, &json);
   PutBytes("checkpoint", task.checkpoint, &json);
@@ -702,8 +742,15 @@ Json ToJson(const QueueInfo& queue) {
   Put("failed_total", queue.failed_total, &stats);
   Put("suspects", queue.suspects, &stats);
   Put("blocked", queue.blocked, &stats);
-  return {{"name", queue.name},         {"settings", Show(queue.settings)}, {"paused", queue.paused},
-          {"draining", queue.draining}, {"pauses", Show(queue.pauses)},     {"stats", std::move(stats)}};
+  Put("stored_bytes", queue.stored_bytes, &stats);
+  Put("dead_lettered", queue.dead_lettered, &stats);
+  return {{"name", queue.name},
+          {"settings", Show(queue.settings)},
+          {"paused", queue.paused},
+          {"draining", queue.draining},
+          {"pauses", Show(queue.pauses)},
+          {"stats", std::move(stats)},
+          {"dead_letter_sources", Show(queue.dead_letter_sources)}};
 }
 
 Json ToJson(const ScheduleInfo& schedule) {
@@ -762,6 +809,8 @@ Json ToJson(const BulkJobInfo& job) {
   Put("matched", job.matched, &json);
   Put("changed", job.changed, &json);
   Put("skipped", job.skipped, &json);
+  Put("related", job.related, &json);
+  Put("running", job.running, &json);
   Put("error", job.error, &json);
   return json;
 }

@@ -36,6 +36,7 @@ bool ToContent(const Json& from, const char* field, std::string* bytes, std::str
 
 Json ToJson(const absl::Status& error);
 Json ToJson(const EnqueueResult& result);
+Json ToJson(const DeleteTaskResult& result);
 Json ToJson(const FetchResult& fetched);
 Json ToJson(const SpoolStatus& status);
 Json ToJson(const TaskInfo& task);

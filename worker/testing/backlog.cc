@@ -51,6 +51,7 @@ TaskWait Summarize(const TaskExplanation& explanation, const std::set<TaskId>& u
     switch (reason.code) {
       case Code::kNoWorker:
       case Code::kNoWorkerWithLabels:
+      case Code::kDeadLettered:
         if (explanation.state == TaskState::kAvailable) wait.missing_worker = reason.text;
         [[fallthrough]];
       case Code::kKeyHeld:

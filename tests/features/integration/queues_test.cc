@@ -321,7 +321,7 @@ TEST_F(QueuesTest, ATaskTellsWhatItWasMadeOfWhenItEndedAndWhatItsHandlersLogged)
   EXPECT_TRUE(absl::IsNotFound(client_->ListTaskLogLines(TaskId(0, 99, 0)).status()));
   const auto ended = client_->GetTask(task);
   EXPECT_EQ(ended->priority, 7);
-  EXPECT_TRUE(ended->key.empty());  // not kept any more
+  EXPECT_FALSE(ended->key.empty());
   ASSERT_TRUE(ended->end_time && ended->forget_time);
   EXPECT_GE(*ended->end_time, ended->create_time);
   EXPECT_GT(*ended->forget_time, *ended->end_time);

@@ -211,7 +211,8 @@ TEST(FakeClientTest, TasksTellWhatTheyWereMadeOfAndWhatTheTestSaysTheyLogged) {
   EXPECT_EQ(cancelled->cancel_reason, "not needed");
   EXPECT_EQ(cancelled->priority, 7);
   EXPECT_TRUE(cancelled->end_time.has_value());
-  EXPECT_TRUE(cancelled->key.empty() && cancelled->payload.empty());  // a broker does not keep them either
+  EXPECT_FALSE(cancelled->key.empty());
+  EXPECT_TRUE(cancelled->payload.empty());  // a broker does not keep it either
 }
 
 TEST(FakeClientTest, ListsAndBulkJobsKnowSimpleFilters) {
@@ -253,7 +254,7 @@ TEST(FakeClientTest, ListsAndBulkJobsKnowSimpleFilters) {
   spec.filter.states = {TaskState::kCancelled};
   EXPECT_EQ(client.Bulk().Start(spec)->changed, 2);
   EXPECT_TRUE(absl::IsNotFound(client.GetTask(red).status()));
-  spec.filter.states = {TaskState::kCompleted};
+  spec.filter.states = {TaskState::kRunning};
   EXPECT_TRUE(absl::IsFailedPrecondition(client.Bulk().Start(spec).status()));
 }
 
@@ -315,7 +316,36 @@ TEST(FakeClientTest, DeletedTasksAreGoneAndWhoWaitsHearsOfIt) {
   const TaskId next = client.Enqueue("mail", "a", "", {.unique_key = "k"}).value();  // the key is free
   EXPECT_NE(next, id);
   client.Complete(next, "done");
-  EXPECT_EQ(client.DeleteTask(next).code(), absl::StatusCode::kFailedPrecondition);
+  EXPECT_TRUE(client.DeleteTask(next).ok());
+  EXPECT_TRUE(client.Enqueued().empty());
+}
+
+TEST(FakeClientTest, AUniqueKeyFindsTheNewestTaskAndDeletesAll) {
+  FakeClient client;
+  const TaskId other = client.Enqueue("mail", "a", "").value();
+  client.Complete(client.Enqueue("mail", "a", "", {.unique_key = "k", .tags = {"ann"}}).value(), "done");
+  EXPECT_EQ(client.WaitByKey<std::string>("mail", "k", absl::ZeroDuration()).value(), "done");
+  EXPECT_EQ(client.GetTaskByKey("mail", "k").value().tags, std::vector<std::string>{"ann"});
+  const TaskId newer = client.Enqueue("mail", "a", "", {.unique_key = "k"}).value();
+  EXPECT_TRUE(client.CancelTaskByKey("mail", "k").value());
+  EXPECT_EQ(client.FindTaskByKey("mail", "k").value(), newer);
+  EXPECT_EQ(client.ExplainTaskByKey("mail", "k").value().state, TaskState::kCancelled);
+  EXPECT_EQ(FieldOf(client.DeleteTasksByKey("mail", "").status()), "unique_key");
+  EXPECT_EQ(client.DeleteTasksByKey("mail", "k", {.dry_run = true}).value().deleted, 2);
+  EXPECT_EQ(client.DeleteTasksByKey("mail", "k").value().deleted, 2);
+  EXPECT_TRUE(absl::IsNotFound(client.FindTaskByKey("mail", "k").status()));
+  EXPECT_TRUE(client.GetTask(other).ok());
+}
+
+TEST(FakeClientTest, ABulkDeletionReachesCompletedTasksOnlyOnRequest) {
+  FakeClient client;
+  client.Complete(client.Enqueue("mail", "a", "", {.group = "acme"}).value(), "done");
+  BulkJobSpec spec{.action = BulkAction::kDelete, .filter = {.queue = "mail", .group = "acme"}};
+  EXPECT_EQ(client.Bulk().Start(spec).value().changed, 0);
+  spec.filter.states = {TaskState::kCompleted};
+  EXPECT_EQ(client.Bulk().Start(spec).value().changed, 1);
+  spec.filter.group.clear();
+  EXPECT_EQ(FieldOf(client.Bulk().Start(spec).status()), "spec.filter");
 }
 
 TEST(FakeClientTest, SchedulesAreRememberedAndRunWhenTheTestSays) {

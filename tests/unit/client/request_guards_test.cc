@@ -23,14 +23,24 @@ class RequestGuardsTest : public ::testing::Test, public v1::TaskService::Servic
   }
 
   // Ignores the filter, like a broker that predates workflows.
-  grpc::Status ListTasks(grpc::ServerContext*, const v1::ListTasksRequest*, v1::ListTasksResponse*) override {
+  grpc::Status ListTasks(grpc::ServerContext*, const v1::ListTasksRequest*, v1::ListTasksResponse* response) override {
+    response->add_tasks();
     return grpc::Status::OK;
   }
 
   grpc::Status CancelTask(grpc::ServerContext*, const v1::CancelTaskRequest* request,
                           v1::CancelTaskResponse*) override {
+    return FailFirst(request->request_id());
+  }
+
+  grpc::Status DeleteTask(grpc::ServerContext*, const v1::DeleteTaskRequest* request,
+                          v1::DeleteTaskResponse*) override {
+    return FailFirst(request->request_id());
+  }
+
+  grpc::Status FailFirst(const std::string& request_id) {
     MutexLock lock(mu_);
-    request_ids_.push_back(request->request_id());
+    request_ids_.push_back(request_id);
     return request_ids_.size() == 1 ? grpc::Status(grpc::UNAVAILABLE, "restarting") : grpc::Status::OK;
   }
 
@@ -53,6 +63,33 @@ TEST_F(RequestGuardsTest, ABulkFilterThatTheBrokerWouldIgnoreIsRejected) {
   const auto job =
       client_->Call("BulkService.StartBulkJob", R"({"spec": {"filter": {"queue": "q", "workflows": true}}})");
   EXPECT_EQ(job.status().message(), "the broker does not support workflows; upgrade it");
+}
+
+TEST_F(RequestGuardsTest, OnlyARetriedDeletionKeepsItsRequestIdAndADryRunSendsNone) {
+  EXPECT_TRUE(absl::IsUnimplemented(client_->DeleteTaskById(TaskId(0, 1, 0), {.dry_run = true}).status()));
+  ASSERT_TRUE(client_->DeleteTasksByKey("q", "k").ok());
+  ASSERT_TRUE(client_->DeleteTasksByKey("q", "k").ok());
+  MutexLock lock(mu_);
+  ASSERT_EQ(request_ids_.size(), 3);
+  EXPECT_EQ(request_ids_[0], request_ids_[1]);
+  EXPECT_NE(request_ids_[1], request_ids_[2]);
+}
+
+TEST_F(RequestGuardsTest, AUniqueKeyThatTheBrokerWouldIgnoreIsRejected) {
+  const TaskFilter filter{.queue = "q", .unique_key = "k"};
+  const std::string too_old = "the broker cannot find tasks by unique key; upgrade it";
+  EXPECT_EQ(client_->ListTasks(filter).status().message(), too_old);
+  EXPECT_EQ(client_->Bulk().Start({.filter = filter}).status().message(), too_old);
+  for (const std::string field : {"uniqueKey", "deadLetterSource"}) {
+    const auto job = client_->Call("BulkService.StartBulkJob", R"({"spec": {"filter": {")" + field + R"(": "k"}}})");
+    EXPECT_TRUE(absl::IsInvalidArgument(job.status())) << job.status();
+  }
+}
+
+TEST_F(RequestGuardsTest, AnEmptyTagDoesNotDeleteAllCompletedTasks) {
+  const TaskFilter filter{.queue = "q", .states = {TaskState::kCompleted}, .tag = ""};
+  EXPECT_TRUE(
+      absl::IsInvalidArgument(client_->Bulk().Start({.action = BulkAction::kDelete, .filter = filter}).status()));
 }
 
 }  // namespace penstock::request_guards_test

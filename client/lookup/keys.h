@@ -1,0 +1,44 @@
+#ifndef PENSTOCK_CLIENT_LOOKUP_KEYS_H_
+#define PENSTOCK_CLIENT_LOOKUP_KEYS_H_
+
+// Lookup by unique key, shared by the library and the CLI.
+
+#include <string>
+
+#include "absl/status/statusor.h"
+#include "client/proto_time.h"
+#include "common/status.h"
+#include "penstock/v1/task_service.grpc.pb.h"
+
+namespace penstock::key_lookup {
+
+absl::Status Validate(const std::string& queue, const std::string& unique_key);
+
+// An older broker ignores the key in a request, and reports that the task id is missing. This replaces that error.
+absl::Status ExplainError(const absl::Status& status);
+
+// Unimplemented if the listed task shows that the broker has ignored the filter's unique key.
+absl::Status CheckListed(const v1::TaskFilter& filter, const v1::Task& task);
+
+// Returns the id of the task with the key. `call(method, request)` makes one RPC.
+template <class Call>
+absl::StatusOr<std::string> Find(const std::string& queue, const std::string& unique_key, const Call& call) {
+  RETURN_IF_ERROR(Validate(queue, unique_key));
+  const auto find = [&](auto method, auto request) -> absl::StatusOr<std::string> {
+    request.set_queue(queue);
+    request.set_unique_key(unique_key);
+    const auto response = call(method, request);
+    if (!response.ok()) return ExplainError(response.status());
+    return response->task().task_id();
+  };
+  absl::StatusOr<std::string> id = find(&v1::TaskService::Stub::GetTask, v1::GetTaskRequest());
+  if (!absl::IsPermissionDenied(id.status())) return id;
+  // A producer may wait for its own tasks without the read permission.
+  v1::WaitTaskRequest wait;
+  SetProto(absl::Milliseconds(1), wait.mutable_timeout());
+  return find(&v1::TaskService::Stub::WaitTask, wait);
+}
+
+}  // namespace penstock::key_lookup
+
+#endif  // PENSTOCK_CLIENT_LOOKUP_KEYS_H_
