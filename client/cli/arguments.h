@@ -55,6 +55,8 @@ CLI::Option* AddReal(CLI::App& app, const std::string& name, const Sink<double>&
                      const std::string& help);
 CLI::Option* AddText(CLI::App& app, const std::string& name, const Sink<std::string>& out, const std::string& type,
                      const std::string& help);
+// A check for an option whose empty value would select too much.
+inline std::string RejectEmpty(const std::string& text) { return text.empty() ? "must not be empty" : ""; }
 // May be given several times, a value each time.
 CLI::Option* AddTexts(CLI::App& app, const std::string& name, const Sink<std::string>& out, const std::string& type,
                       const std::string& help);

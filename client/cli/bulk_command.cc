@@ -3,6 +3,7 @@
 #include "client/cli/bulk_run.h"
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
+#include "client/cli/deletion.h"
 #include "client/cli/selection.h"
 #include "client/cli/task_filter_options.h"
 #include "client/proto_time.h"
@@ -43,12 +44,24 @@ absl::Status ReadIds(CommandContext& context, const std::string& file, std::vect
   return ids->empty() ? absl::InvalidArgumentError("--ids-from: the file contains no task IDs") : absl::OkStatus();
 }
 
+// Says which states a deletion leaves out, unless the user has clearly chosen them.
+void NoteOmittedStates(CommandContext& context, const v1::BulkJobSpec& spec) {
+  if (spec.filter().states().empty()) {
+    context.Note(
+        "completed tasks are not included; use --all-states to delete every waiting and finished task that matches");
+  } else if (DeletesCompleted(spec) && spec.filter().states_size() == 1) {
+    context.Note("waiting, dead and cancelled tasks are not included; use --all-states to delete them too");
+  }
+}
+
 absl::StatusOr<int> RunBulk(CommandContext& context, const BulkArguments& arguments) {
   if (arguments.wait && arguments.detach) return absl::InvalidArgumentError("use either --wait or --detach, not both");
   v1::BulkJobSpec spec = arguments.spec;
   *spec.mutable_filter() = MakeFilter(arguments.filter, context.Now());
+  RETURN_IF_ERROR(CheckEmptyOption(context, arguments.filter, spec.action() == v1::BULK_ACTION_DELETE));
   BulkRunOptions options = arguments;
   if (arguments.ids_file) RETURN_IF_ERROR(ReadIds(context, *arguments.ids_file, &options.ids));
+  if (spec.action() == v1::BULK_ACTION_DELETE) NoteOmittedStates(context, spec);
   return ConfirmAndRunBulkJob(context, spec, options);
 }
 
@@ -58,6 +71,11 @@ void AddBulkAction(const CommandGroup& group, v1::BulkAction action, const std::
   v1::BulkJobSpec* const spec = &arguments.spec;
   spec->set_action(action);
   AddStateOption(command, &arguments.filter, states);
+  if (action == v1::BULK_ACTION_DELETE) {
+    const auto add_states = [filter = &arguments.filter.filter] { AddDeletableStates(filter); };
+    command.add_flag_callback("--all-states", add_states, "Match every state except running, including completed")
+        ->excludes("--state");
+  }
   AddTaskFilterOptions(command, &arguments.filter);
   command.get_option("--queue")->required();
   AddTexts(
@@ -65,6 +83,7 @@ void AddBulkAction(const CommandGroup& group, v1::BulkAction action, const std::
       "Only this task; may be repeated");
   AddText(command, "--ids-from", &arguments.ids_file, "FILE",
           "Only the tasks whose IDs are in FILE, one per line; - is standard input");
+  command.get_option("--unique-key")->excludes("--id", "--ids-from");
   AddRate(
       command, "--rate", [spec](const Rate& rate) { spec->set_rate(rate.PerSecond()); },
       "Limit the processing rate, for example 100/s [as fast as other work allows]");
@@ -190,9 +209,9 @@ void AddBulkCommands(const CommandGroup& root) {
                 {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_RETRYABLE, v1::TASK_STATE_DEAD},
                 "penstock bulk retry --queue mail --state dead --error timeout --rate 100/s\n"
                 "penstock bulk retry --queue mail --state retryable --limit 10");
-  AddBulkAction(group, v1::BULK_ACTION_DELETE, "Delete waiting, dead or cancelled tasks",
-                {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_AVAILABLE, v1::TASK_STATE_RETRYABLE, v1::TASK_STATE_BLOCKED,
-                 v1::TASK_STATE_DEAD, v1::TASK_STATE_CANCELLED},
+  AddBulkAction(group, v1::BULK_ACTION_DELETE,
+                "Delete waiting, dead and cancelled tasks, and completed tasks on request", DeletableStates(),
+                "penstock bulk delete --queue mail --tag customer-42 --all-states --dry-run\n"
                 "penstock bulk delete --queue mail --state dead --created-before 7d --detach --yes");
 
   AddBulkAction(group, v1::BULK_ACTION_RERUN, "Enqueue new tasks with the input of finished tasks",

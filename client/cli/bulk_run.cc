@@ -4,6 +4,7 @@
 
 #include "absl/time/clock.h"
 #include "client/cli/calls.h"
+#include "client/cli/deletion.h"
 #include "client/cli/exit_code.h"
 #include "client/cli/output.h"
 #include "common/clock.h"
@@ -73,7 +74,9 @@ absl::StatusOr<int> WaitAndReport(CommandContext& context, v1::BulkJob begun) {
   ASSIGN_OR_RETURN(const v1::BulkJob job, WaitUntilEnded(context, std::move(begun)));
   RETURN_IF_ERROR(PrintMessage(context, job, job.job_id(), [&] { return BulkLine(job); }));
   NoteBulkWarnings(context, job);
-  if (job.state() == v1::BULK_JOB_STATE_DONE) return kExitOk;
+  if (job.spec().dry_run() && context.console.err_is_terminal) context.Note("dry run: nothing was changed");
+  const bool partial = !job.spec().dry_run() && job.running() + job.related().kept() > 0;
+  if (job.state() == v1::BULK_JOB_STATE_DONE) return partial ? kExitPartial : kExitOk;
   context.Error(FailureOf(job));
   return kExitFailed;
 }
@@ -100,7 +103,10 @@ absl::StatusOr<int> WaitForBulkJob(CommandContext& context, const std::string& i
 }
 
 void NoteBulkWarnings(CommandContext& context, const v1::BulkJob& job) {
-  for (const std::string& warning : job.warnings()) context.Note("warning: " + Printable(warning));
+  for (const std::string& warning : job.warnings()) {
+    // `bulk delete` has said this, with the option to use, before it started the job.
+    if (!warning.starts_with("completed tasks, and cancelled ones")) context.Note("warning: " + Printable(warning));
+  }
   NoteCompensated(context, job.compensated_workflow_ids());
 }
 
@@ -113,8 +119,9 @@ void NoteCompensated(CommandContext& context, const google::protobuf::RepeatedPt
 }
 
 std::string BulkCounts(const v1::BulkJob& job) {
-  const std::string fitted =
-      fmt::format("{} matched, {} scanned", CountOf(job.matched(), "task"), FormatCount(job.seen()));
+  std::string fitted = fmt::format("{} matched, {} scanned", CountOf(job.matched(), "task"), FormatCount(job.seen()));
+  if (job.running() > 0) fitted += fmt::format("; {} not included", CountOf(job.running(), "running task"));
+  fitted += RelatedSuffix(job.related(), job.spec().dry_run());
   if (job.spec().dry_run()) return fitted;
   return fmt::format("{} {}, {} skipped; {}", FormatCount(job.changed()), DoneWord(job.spec().action()),
                      FormatCount(job.skipped()), fitted);

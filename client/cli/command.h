@@ -14,6 +14,7 @@
 #include "client/cli/context.h"
 #include "client/cli/exit_code.h"
 #include "client/cli/output.h"
+#include "client/cli/task_selector.h"
 #include "common/random.h"
 #include "common/status.h"
 
@@ -72,19 +73,28 @@ class CommandGroup {
       Request request;
     };
     const auto run = [method, say](CommandContext& context, const Arguments& given) {
-      return context.ForEach(given.names, [&](const std::string& one) -> absl::Status {
-        Request request = given.request;
-        SetName(one, &request);
-        if constexpr (requires { request.request_id(); }) request.set_request_id(RandomHexId());
-        ASSIGN_OR_RETURN(const Response response, Call(context, method, request));
-        if constexpr (requires { response.warning(); }) {
-          if (!response.warning().empty()) context.Note("warning: " + Printable(response.warning()));
-        }
-        return PrintMessage(context, response, one, [&] { return say(request, response) + "\n"; });
-      });
+      return context.ForEach(
+          given.names, [&](const std::string& one) { return CallAndPrint(context, method, given.request, one, say); });
     };
     const Command<Arguments> command = Add<Arguments>(name, help, examples, run);
     AddNames(command.app, names, &command.arguments.names, names_help);
+    return {command.app, command.arguments.request};
+  }
+
+  // AddForEach for tasks, which a unique key can also select. `argument` is TASK or WORKFLOW.
+  template <class Stub, class Request, class Response, class Say>
+  Command<Request> AddForEachTask(const std::string& name, const std::string& help, const std::string& examples,
+                                  const std::string& argument, Method<Stub, Request, Response> method, Say say) const {
+    struct Arguments {
+      TaskSelector tasks;
+      Request request;
+    };
+    const auto run = [method, say](CommandContext& context, const Arguments& given) {
+      return ForEachTask(context, given.tasks,
+                         [&](const std::string& id) { return CallAndPrint(context, method, given.request, id, say); });
+    };
+    const Command<Arguments> command = Add<Arguments>(name, help, examples, run);
+    AddTaskSelector(command.app, &command.arguments.tasks, argument);
     return {command.app, command.arguments.request};
   }
 
@@ -111,6 +121,18 @@ class CommandGroup {
   }
 
  private:
+  template <class Stub, class Request, class Response, class Say>
+  static absl::Status CallAndPrint(CommandContext& context, Method<Stub, Request, Response> method, Request request,
+                                   const std::string& name, const Say& say) {
+    SetName(name, &request);
+    if constexpr (requires { request.request_id(); }) request.set_request_id(RandomHexId());
+    ASSIGN_OR_RETURN(const Response response, Call(context, method, request));
+    if constexpr (requires { response.warning(); }) {
+      if (!response.warning().empty()) context.Note("warning: " + Printable(response.warning()));
+    }
+    return PrintMessage(context, response, name, [&] { return say(request, response) + "\n"; });
+  }
+
   CLI::App& AddApp(const std::string& name, const std::string& help, const std::string& examples) const {
     CLI::App& app = *app_.add_subcommand(name, help);
     app.footer(examples);

@@ -51,10 +51,12 @@ std::string EndText(const v1::QueuePause& pause, absl::Time now) {
 std::string ExplainLines(const CommandContext& context, const v1::ExplainTaskResponse& explain, int width) {
   Facts facts(width);
   std::string label = "waiting";
+  bool will_start = explain.has_position();
   for (const v1::WaitReason& reason : explain.reasons()) {
     // The position says it with more care.
     if (reason.code() == v1::WaitReason::CODE_TURN) continue;
     if (reason.code() == v1::WaitReason::CODE_LEASED) label = "lease";
+    if (reason.code() == v1::WaitReason::CODE_DEAD_LETTERED) will_start = false;
     facts.Add(label, Paint(Printable(reason.text()), Style::kYellow, context.Color()));
     label.clear();
     if (reason.task_ids_size() > 0 && !reason.throttle().empty()) {
@@ -63,7 +65,7 @@ std::string ExplainLines(const CommandContext& context, const v1::ExplainTaskRes
     }
   }
   facts.Add("cache", Printable(explain.cache()));
-  if (!explain.has_position()) return facts.text;
+  if (!will_start) return facts.text;
   facts.Add("ahead", PositionText(explain.position()));
   facts.Add("starts", explain.has_starts_in() ? EstimateText(explain.starts_in()) : "unknown");
   return facts.text;

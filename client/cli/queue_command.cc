@@ -4,13 +4,17 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/str_replace.h"
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
+#include "client/cli/deletion.h"
 #include "client/cli/estimate_text.h"
+#include "client/cli/queue_kinds.h"
 #include "client/cli/selection.h"
 #include "client/cli/status_screen.h"
 #include "client/cli/task_fields.h"
 #include "client/cli/task_view.h"
+#include "client/ignored_settings.h"
 #include "client/proto_time.h"
 #include "common/units.h"
 #include "fmt/format.h"
@@ -56,6 +60,10 @@ void AddSettingFields(CLI::App& command, v1::UpdateQueueRequest* out) {
   add("--dead-retention DURATION", "dead_retention", "Keep dead tasks for this long");
   add("--cancelled-retention DURATION", "cancelled_retention",
       "Keep cancelled tasks for this long [same as --result-retention]");
+  add("--max-retention DURATION", "max_retention",
+      "Cap the retention of tasks that complete or are cancelled from now on; 0s: the broker's default");
+  add("--max-stored-bytes SIZE", "max_stored_bytes",
+      "Reject enqueues above this size of all tasks, results, logs and steps; 0: the broker's default");
   add("--run-timeout DURATION", "run_timeout", "Time out each attempt after this long");
   add("--late-threshold DURATION", "late_threshold",
       "Report the queue as late when a task has been available for this long; 0s: never [1m]");
@@ -71,8 +79,7 @@ void AddSettingFields(CLI::App& command, v1::UpdateQueueRequest* out) {
       "Choose what happens when the queue is full. reject: fail the enqueue; drop-oldest: mark the oldest waiting "
       "tasks as dead");
   add("--keep-input yes|no", "keep_input",
-      "Keep the payload, headers, tags, key and group of completed and cancelled tasks, for filters and `penstock task "
-      "rerun`");
+      "Keep the payload and headers of completed and cancelled tasks, for searches and `penstock task rerun`");
   const auto set_weight = [settings, given](const std::string& text) {
     const auto [group, weight] = *ToWeight(text);  // checked when it was read
     (*settings->mutable_group_weights())[group] = weight;
@@ -100,6 +107,15 @@ std::string LimitText(const v1::QueueSettings& settings, const v1::QueueStats& s
                      settings.overflow_policy() == v1::OVERFLOW_POLICY_DROP_OLDEST
                          ? "when full, the oldest tasks are dropped"
                          : "when full, enqueues are rejected");
+}
+
+std::string StoredBytesText(const v1::QueueSettings& settings, const v1::QueueStats& stats) {
+  std::string text = FormatSize(stats.stored_bytes());
+  if (stats.stored_bytes_incomplete()) text = "at least " + text + " (still counting)";
+  if (settings.max_stored_bytes() != 0)
+    return text + "; enqueues are rejected above " + FormatSize(settings.max_stored_bytes());
+  // An older broker always reports 0.
+  return stats.stored_bytes() != 0 || stats.stored_bytes_incomplete() ? text : "";
 }
 
 std::string EventSettingsText(const v1::EventSettings& events) {
@@ -153,6 +169,7 @@ std::string RenderQueue(CommandContext& context, const v1::Queue& queue) {
                         FormatCount(stats.retryable()), BlockedSuffix(stats), FormatCount(stats.dead())));
   if (stats.available() > 0) facts.Add("oldest", penstock::FormatDuration(FromProto(stats.oldest_age())));
   if (stats.has_drained_in()) facts.Add("drained", "in " + EstimateText(stats.drained_in()));
+  facts.Add("stored", StoredBytesText(settings, stats));
   facts.Add("rates",
             fmt::format("{}/s in, {}/s out", FormatRate(stats.enqueue_rate()), FormatRate(stats.finish_rate())));
   facts.Add("totals", fmt::format("{} enqueued, {} completed, {} cancelled, {} dead, {} failed",
@@ -160,15 +177,17 @@ std::string RenderQueue(CommandContext& context, const v1::Queue& queue) {
                                   FormatCount(stats.cancelled_total()), FormatCount(stats.dead_total()),
                                   CountOf(stats.failed_total(), "attempt")));
   for (const std::string& type : stats.unhandled_types()) {
-    facts.Add("unhandled",
-              Paint(Printable(type) + ": no connected worker handles it", Style::kYellow, context.Color()));
+    facts.Add("unhandled", Paint(Printable(type) + ": " + UnhandledText(queue, "it"), Style::kYellow, context.Color()));
   }
+  AddQueueKindFacts(queue, &facts);
+  const std::string applies_to = queue.has_sqs() ? "native workers only: " : "";
   facts.Add("durability", settings.durability() == v1::DURABILITY_RELAXED
                               ? "relaxed: a power failure may lose the last 100 ms"
                               : "sync: acknowledged tasks survive a power failure");
-  facts.Add("attempts",
-            fmt::format("at most {}; backoff {} up to {}, jitter {}", policy.max_attempts(), WaitsOf(policy),
-                        penstock::FormatDuration(FromProto(policy.max_backoff())), policy.jitter()));
+  facts.Add(
+      "attempts",
+      applies_to + fmt::format("at most {}; backoff {} up to {}, jitter {}", policy.max_attempts(), WaitsOf(policy),
+                               penstock::FormatDuration(FromProto(policy.max_backoff())), policy.jitter()));
   if (!settings.dead_letter_queue().empty())
     facts.Add("dead letter", "to queue " + Printable(settings.dead_letter_queue()));
   if (settings.has_events()) facts.Add("events", EventSettingsText(settings.events()));
@@ -176,7 +195,7 @@ std::string RenderQueue(CommandContext& context, const v1::Queue& queue) {
     facts.Add("max crashes", fmt::format("{}; {} now", settings.max_crashes(), CountOf(stats.suspects(), "suspect")));
   }
   if (stats.has_cache()) facts.Add("cache", CacheSummary(stats.cache()));
-  facts.Add("run timeout", penstock::FormatDuration(FromProto(settings.run_timeout())));
+  facts.Add("run timeout", applies_to + penstock::FormatDuration(FromProto(settings.run_timeout())));
   if (settings.has_late_threshold()) {
     const absl::Duration threshold = FromProto(settings.late_threshold());
     facts.Add("late after", threshold == absl::ZeroDuration() ? "never" : penstock::FormatDuration(threshold));
@@ -198,6 +217,10 @@ std::string RenderQueue(CommandContext& context, const v1::Queue& queue) {
                     ? fmt::format("cancelled {}, ", penstock::FormatDuration(FromProto(settings.cancelled_retention())))
                     : "",
                 penstock::FormatDuration(FromProto(settings.dead_retention()))));
+  if (settings.has_max_retention()) {
+    facts.Add("", "completed and cancelled tasks are kept for at most " +
+                      penstock::FormatDuration(FromProto(settings.max_retention())));
+  }
   return facts.text;
 }
 
@@ -230,6 +253,9 @@ Row QueueRow(const v1::Queue& queue, absl::Time) {
       {{.title = "DEAD", .right = true}, {FormatCount(stats.dead()), stats.dead() > 0 ? Style::kRed : Style::kPlain}},
       {{.title = "IN/S", .right = true, .optional = 2}, FormatRate(stats.enqueue_rate())},
       {{.title = "OUT/S", .right = true, .optional = 2}, FormatRate(stats.finish_rate())},
+      {{.title = "STORED", .right = true, .optional = 4, .hide_dashes = true},
+       stats.stored_bytes() == 0 ? "-"
+                                 : FormatSize(stats.stored_bytes()) + (stats.stored_bytes_incomplete() ? "+" : "")},
       {{.title = "STATE"}, flags.empty() ? Cell("open") : Cell(flags, Style::kYellow)}};
 }
 
@@ -237,20 +263,12 @@ absl::Status CreateQueue(CommandContext& context, const v1::UpdateQueueRequest& 
   v1::CreateQueueRequest request;
   *request.mutable_queue() = given.queue();
   ASSIGN_OR_RETURN(const v1::CreateQueueResponse response, Call(context, &AdminStub::CreateQueue, request));
-  if (request.queue().settings().dead_letter_queue() != response.queue().settings().dead_letter_queue()) {
+  const std::string ignored = IgnoredSetting(request.queue().settings(), response.queue().settings());
+  if (!ignored.empty()) {
+    const std::string option = ignored == "events" ? ignored : "--" + absl::StrReplaceAll(ignored, {{"_", "-"}});
     return absl::FailedPreconditionError(
-        "the queue was created without --dead-letter-queue, which this broker does not support; upgrade the broker, "
-        "then update the queue");
-  }
-  if (request.queue().settings().events().queue() != response.queue().settings().events().queue()) {
-    return absl::FailedPreconditionError(
-        "the queue was created without events, which this broker does not support; upgrade the broker, then update the "
-        "queue");
-  }
-  if (request.queue().settings().has_late_threshold() && !response.queue().settings().has_late_threshold()) {
-    return absl::FailedPreconditionError(
-        "the queue was created without --late-threshold, which this broker does not support; upgrade the broker, then "
-        "update the queue");
+        "the queue was created without " + option +
+        ", which this broker does not support; upgrade the broker, then update the queue");
   }
   return PrintQueue(context, response.queue());
 }
@@ -314,6 +332,8 @@ struct RemoveArguments {
   std::string queue;
   bool yes = false;
   bool force = false;
+  bool finished = false;
+  bool dry_run = false;
 };
 
 v1::TaskFilter WaitingIn(const v1::Queue& queue) {
@@ -326,9 +346,23 @@ v1::TaskFilter WaitingIn(const v1::Queue& queue) {
   return filter;
 }
 
-absl::Status PurgeQueue(CommandContext& context, const RemoveArguments& arguments) {
+// Deletes or counts the waiting tasks, or with `finished` all that are not running, in a bulk job.
+absl::StatusOr<int> RunPurgeJob(CommandContext& context, const RemoveArguments& arguments, const v1::Queue& queue,
+                                bool finished) {
+  v1::BulkJobSpec spec;
+  spec.set_action(v1::BULK_ACTION_DELETE);
+  spec.set_dry_run(arguments.dry_run);
+  if (finished) {
+    spec.mutable_filter()->set_queue(queue.name());
+    AddDeletableStates(spec.mutable_filter());
+  } else {
+    *spec.mutable_filter() = WaitingIn(queue);
+  }
+  return ConfirmAndRunBulkJob(context, spec, {.yes = arguments.yes});
+}
+
+absl::Status PurgeWaiting(CommandContext& context, const RemoveArguments& arguments, const v1::Queue& queue) {
   const std::string& name = arguments.queue;
-  ASSIGN_OR_RETURN(const v1::Queue queue, GetQueue(context, name));
   v1::PurgeQueueResponse response;
   if (context.Prompts(arguments.yes)) {
     ASSIGN_OR_RETURN(const uint64_t deleted, PromptAndDelete(context, WaitingIn(queue), /*limit=*/0));
@@ -340,6 +374,17 @@ absl::Status PurgeQueue(CommandContext& context, const RemoveArguments& argument
   }
   return PrintMessage(context, response, name,
                       [&] { return fmt::format("queue {}: {} deleted\n", name, CountOf(response.purged(), "task")); });
+}
+
+absl::StatusOr<int> PurgeQueue(CommandContext& context, const RemoveArguments& arguments) {
+  ASSIGN_OR_RETURN(const v1::Queue queue, GetQueue(context, arguments.queue));
+  const v1::QueueStats& stats = queue.stats();
+  if (!arguments.finished && stats.completed_total() + stats.cancelled_total() + stats.dead() > 0) {
+    context.Note("completed, cancelled and dead tasks are not included; use --finished to delete them too");
+  }
+  if (arguments.finished || arguments.dry_run) return RunPurgeJob(context, arguments, queue, arguments.finished);
+  RETURN_IF_ERROR(PurgeWaiting(context, arguments, queue));
+  return kExitOk;
 }
 
 // Completed and cancelled tasks are deleted with their queue, so none may have been added since the prompt.
@@ -354,12 +399,25 @@ absl::Status CheckStillIdle(CommandContext& context, const v1::Queue& before) {
       before.name(), now.stats().running() == 0 ? "" : ", or use --force --yes to also end SQS and pull leases"));
 }
 
-absl::Status DeleteQueue(CommandContext& context, const RemoveArguments& arguments) {
+absl::StatusOr<int> DeleteQueue(CommandContext& context, const RemoveArguments& arguments) {
   const std::string& name = arguments.queue;
   ASSIGN_OR_RETURN(const v1::Queue queue, GetQueue(context, name));
   const v1::QueueStats& stats = queue.stats();
   const std::string tasks = fmt::format("{} and {}", WaitingTasks(stats), CountOf(stats.dead(), "dead task"));
   const bool empty = stats.available() + stats.scheduled() + stats.retryable() + stats.blocked() + stats.dead() == 0;
+  if (const std::string& events = queue.settings().events().queue(); !events.empty()) {
+    context.Note(
+        fmt::format("undelivered events stay in queue {}, although a dry run counts them; to delete them, first run "
+                    "`penstock queue purge {} --finished`",
+                    events, name));
+  }
+  if (arguments.dry_run) {
+    if (!empty && !arguments.force)
+      context.Note(fmt::format("deleting queue {} needs --force: it has {}", name, tasks));
+    if (stats.running() > 0)
+      context.Note(fmt::format("queue {} cannot be deleted while workers are running its tasks", name));
+    return RunPurgeJob(context, arguments, queue, /*finished=*/true);
+  }
   if (!empty && !arguments.force) {
     return absl::FailedPreconditionError(
         fmt::format("queue {} still has {}; use --force to delete the queue and its tasks", name, tasks));
@@ -385,11 +443,17 @@ absl::Status DeleteQueue(CommandContext& context, const RemoveArguments& argumen
   request.set_name(name);
   request.set_force(arguments.force && !prompts);
   ASSIGN_OR_RETURN(const v1::DeleteQueueResponse response, Call(context, &AdminStub::DeleteQueue, request));
-  return PrintMessage(context, response, name, [&] { return fmt::format("queue {} deleted\n", name); });
+  RETURN_IF_ERROR(PrintMessage(context, response, name, [&] { return fmt::format("queue {} deleted\n", name); }));
+  if (stats.stored_bytes() > 0) {
+    context.Note(fmt::format("the broker is removing {} in the background; see penstock storage status",
+                             FormatSize(stats.stored_bytes())));
+  }
+  return kExitOk;
 }
 
 void AddRemoveArguments(CLI::App& command, RemoveArguments* out) {
   AddText(command, "QUEUE", &out->queue, "QUEUE", "Queue name")->required();
+  command.add_flag("--dry-run", out->dry_run, "Count the tasks without deleting anything");
   command.add_flag("--yes", out->yes, "Skip the confirmation prompt");
 }
 
@@ -446,12 +510,14 @@ void AddQueueCommands(const CommandGroup& root) {
 
   AddQueueDismissCommand(group);
 
-  auto [purge, purged] = group.Add("purge", "Delete all waiting tasks, keeping running, finished and dead tasks",
-                                   "penstock queue purge mail\npenstock queue purge mail --yes", PurgeQueue);
+  auto [purge, purged] =
+      group.Add("purge", "Delete all waiting tasks, and finished tasks on request",
+                "penstock queue purge mail\npenstock queue purge mail --finished --dry-run", PurgeQueue);
   AddRemoveArguments(purge, &purged);
+  purge.add_flag("--finished", purged.finished, "Also delete completed, cancelled and dead tasks, in a bulk job");
 
   auto [remove, removed] =
-      group.Add("delete", "Delete a queue and its settings",
+      group.Add("delete", "Delete a queue with its settings, finished tasks and results",
                 "penstock queue delete mail\npenstock queue delete mail --force --yes", DeleteQueue);
   AddRemoveArguments(remove, &removed);
   remove.add_flag("--force", removed.force, "Also delete the queue's waiting and dead tasks");

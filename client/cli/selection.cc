@@ -2,10 +2,13 @@
 
 #include "client/cli/bulk_run.h"
 #include "client/cli/calls.h"
+#include "client/cli/exit_code.h"
 #include "client/cli/output.h"
 #include "client/cli/task_filter_options.h"
+#include "client/lookup/keys.h"
 #include "common/random.h"
 #include "common/status.h"
+#include "common/units.h"
 #include "fmt/format.h"
 
 namespace penstock::cli {
@@ -14,7 +17,9 @@ namespace {
 // Starts the job on the given tasks, on those of a dry run, or else on all that match.
 absl::StatusOr<v1::BulkJob> StartJob(CommandContext& context, const v1::BulkJobSpec& spec,
                                      const std::vector<std::string>& ids, const std::string& dry_run = "") {
-  if (ids.empty() && dry_run.empty()) {
+  // In StartBulkJob, an older broker would ignore the unique key and change every task.
+  const bool by_key = !spec.filter().unique_key().empty();
+  if (ids.empty() && dry_run.empty() && !by_key) {
     v1::StartBulkJobRequest request;
     *request.mutable_spec() = spec;
     request.set_request_id(RandomHexId());
@@ -30,7 +35,7 @@ absl::StatusOr<v1::BulkJob> StartJob(CommandContext& context, const v1::BulkJobS
   if (absl::IsUnimplemented(response.status())) {
     return absl::UnimplementedError("nothing was changed: the broker is too old to act on selected tasks; upgrade it");
   }
-  RETURN_IF_ERROR(response.status());
+  if (!response.ok()) return by_key ? key_lookup::ExplainError(response.status()) : response.status();
   return response->job();
 }
 
@@ -54,10 +59,12 @@ absl::Status ConfirmJob(CommandContext& context, bool yes, const v1::BulkJobSpec
 
 absl::StatusOr<int> ConfirmAndRunBulkJob(CommandContext& context, const v1::BulkJobSpec& spec,
                                          const BulkRunOptions& options) {
+  if (!spec.filter().dead_letter_source().empty()) RETURN_IF_ERROR(CheckFilterSupport(context, spec.filter()));
   // A retry can be undone by a cancel; the other actions cannot.
   const bool confirms = !spec.dry_run() && spec.action() != v1::BULK_ACTION_RETRY;
   const bool selects = !options.ids.empty() || !spec.filter().text().empty() || !spec.filter().parent().empty() ||
-                       spec.filter().workflows() || (confirms && context.Prompts(options.yes));
+                       spec.filter().workflows() || !spec.filter().dead_letter_source().empty() ||
+                       (confirms && context.Prompts(options.yes));
   std::string tasks = spec.limit() > 0 ? fmt::format("at most {} tasks", spec.limit()) : "tasks";
   v1::BulkJob counted;
   // An old broker would ignore these filters, even in a dry run, but it rejects a selection.
@@ -65,13 +72,22 @@ absl::StatusOr<int> ConfirmAndRunBulkJob(CommandContext& context, const v1::Bulk
   if (counts) {
     ASSIGN_OR_RETURN(counted, CountTasks(context, spec, options.ids));
     tasks = CountOf(counted.matched(), "task");
+    if (const uint64_t related = counted.related().deleted() + counted.related().pending(); related > 0) {
+      tasks += fmt::format(" (children and events: {})", FormatCount(related));
+    }
+    if (counted.running() > 0) {
+      context.Note(
+          fmt::format("Skipping {}; cancel or wait, then delete again.", CountOf(counted.running(), "running task")));
+    }
     if (counted.skipped() > 0)
       context.Note(fmt::format("Skipping {}: not found or not matching.", CountOf(counted.skipped(), "given task")));
   }
   if (confirms) RETURN_IF_ERROR(ConfirmJob(context, options.yes, spec, tasks));
   ASSIGN_OR_RETURN(const v1::BulkJob job,
                    counts ? StartJob(context, spec, {}, counted.job_id()) : StartJob(context, spec, options.ids));
-  return ReportBulkJob(context, job, options.detach);
+  ASSIGN_OR_RETURN(const int code, ReportBulkJob(context, job, options.detach));
+  // Tasks that were running during the count are not in the job's selection.
+  return code == kExitOk && !spec.dry_run() && counted.running() > 0 ? int{kExitPartial} : code;
 }
 
 absl::StatusOr<uint64_t> PromptAndDelete(CommandContext& context, const v1::TaskFilter& filter, uint64_t limit,
@@ -86,6 +102,12 @@ absl::StatusOr<uint64_t> PromptAndDelete(CommandContext& context, const v1::Task
   ASSIGN_OR_RETURN(const v1::BulkJob started, StartJob(context, spec, {}, counted.job_id()));
   ASSIGN_OR_RETURN(const v1::BulkJob job, WaitUntilDone(context, started));
   return job.changed();
+}
+
+absl::StatusOr<v1::BulkJob> RunOnSelection(CommandContext& context, const v1::BulkJobSpec& spec,
+                                           const std::vector<std::string>& ids) {
+  ASSIGN_OR_RETURN(const v1::BulkJob started, StartJob(context, spec, ids));
+  return WaitUntilDone(context, started);
 }
 
 }  // namespace penstock::cli

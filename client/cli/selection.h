@@ -31,6 +31,10 @@ absl::StatusOr<uint64_t> PromptAndDelete(CommandContext& context, const v1::Task
                                          std::string_view also = "",
                                          const std::function<absl::Status()>& recheck = nullptr);
 
+// Runs a job on the given tasks, which must not be empty, and waits for it. Neither prompts nor prints.
+absl::StatusOr<v1::BulkJob> RunOnSelection(CommandContext& context, const v1::BulkJobSpec& spec,
+                                           const std::vector<std::string>& ids);
+
 }  // namespace penstock::cli
 
 #endif  // PENSTOCK_CLIENT_CLI_SELECTION_H_

@@ -7,6 +7,7 @@
 #include "client/cli/cluster_text.h"
 #include "client/cli/estimate_text.h"
 #include "client/cli/output.h"
+#include "client/cli/queue_kinds.h"
 #include "client/cli/table.h"
 #include "client/proto_time.h"
 #include "common/units.h"
@@ -30,8 +31,12 @@ Row StatusRow(const v1::Queue& queue) {
   Cell note(flags, Style::kYellow);
   if (flags.empty() && stats.has_drained_in()) note = {"empty in " + EstimateText(stats.drained_in()), Style::kDim};
   const absl::Duration late_threshold = FromProto(queue.settings().late_threshold());
-  if (!queue.paused() && late_threshold > absl::ZeroDuration() && FromProto(stats.oldest_age()) >= late_threshold) {
+  const bool awaits_operator = queue.paused() || stats.dead_letters_unhandled();
+  if (!awaits_operator && late_threshold > absl::ZeroDuration() && FromProto(stats.oldest_age()) >= late_threshold) {
     note = {note.text.empty() ? "late" : "late, " + note.text, Style::kYellow};
+  }
+  if (const std::string kind = QueueKindText(queue); !kind.empty()) {
+    note = note.text.empty() ? Cell(kind, Style::kDim) : Cell(note.text + ", " + kind, note.style);
   }
   const std::string oldest = penstock::FormatDuration(FromProto(stats.oldest_age()));
   return {{{.title = "NAME", .shrink_to = 12},
@@ -170,10 +175,14 @@ class Screen {
                          CountOf(suspects, "task")),
              Style::kYellow);
       }
+      if (queue->stats().dead_letters_unhandled()) {
+        Warn(fmt::format("queue {0}: {1}; see penstock dead list -q {0}", queue->name(), DeadLetterSummary(*queue)),
+             Style::kYellow);
+      }
       const auto& types = queue->stats().unhandled_types();
       if (types.empty()) continue;
-      Warn(fmt::format("queue {}: no connected worker handles {}; its tasks wait until one does", queue->name(),
-                       Printable(absl::StrJoin(types, ", "))),
+      Warn(fmt::format("queue {}: {}; its tasks wait until one does", queue->name(),
+                       UnhandledText(*queue, absl::StrJoin(types, ", "))),
            Style::kYellow);
     }
     for (const v1::Worker& worker : status_.workers()) {
@@ -303,8 +312,9 @@ std::string RenderStatus(const v1::GetStatusResponse& status, const ScreenOption
 
 bool IsHealthy(const v1::GetStatusResponse& status) {
   return status.broker().problems_size() == 0 && !status.broker().enqueues_refused() &&
-         std::all_of(status.queues().begin(), status.queues().end(),
-                     [](const v1::Queue& queue) { return queue.stats().unhandled_types_size() == 0; });
+         std::all_of(status.queues().begin(), status.queues().end(), [](const v1::Queue& queue) {
+           return queue.stats().unhandled_types_size() == 0 && !queue.stats().dead_letters_unhandled();
+         });
 }
 
 std::string FlagsOf(const v1::Queue& queue) {

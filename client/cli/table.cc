@@ -219,6 +219,8 @@ std::vector<int> Table::Widths(const TableOptions& options) const {
     for (const auto& row : rows_) wanted[i] = std::max(wanted[i], WidthOf(row[i].text));
     const auto is_zero = [i](const std::vector<Cell>& row) { return row[i].text == "0"; };
     if (columns_[i].hide_zeros && std::all_of(rows_.begin(), rows_.end(), is_zero)) wanted[i] = -1;
+    const auto is_dash = [i](const std::vector<Cell>& row) { return row[i].text == "-"; };
+    if (columns_[i].hide_dashes && std::all_of(rows_.begin(), rows_.end(), is_dash)) wanted[i] = -1;
   }
   std::vector<int> first_that_fit;
   while (true) {

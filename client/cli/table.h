@@ -56,6 +56,8 @@ struct Column {
   int optional = 0;
   // Leave it out if every cell is "0".
   bool hide_zeros = false;
+  // Leave it out if every cell is "-".
+  bool hide_dashes = false;
 };
 
 // What a list shows of an item: its cells, each with its column.

@@ -1,4 +1,4 @@
-// task update and task delete.
+// task update.
 
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
@@ -16,8 +16,9 @@ namespace penstock::cli {
 namespace {
 
 struct TaskUpdate : TaskArguments {
-  std::vector<std::string> ids;
-  v1::UpdateTaskRequest request;  // its revision
+  TaskSelector tasks;
+  std::optional<std::string> queue;  // where to look up a unique key; with IDs, the same as --to
+  v1::UpdateTaskRequest request;     // its revision
 };
 
 // What the request says of every task.
@@ -62,9 +63,16 @@ absl::Status CheckUpdatedPayload(CommandContext& context, const TaskUpdate& argu
   return Annotate(api_json::CheckSyntax(task.spec().payload()), "the stored payload does not match --content-type");
 }
 
-absl::StatusOr<int> UpdateTasks(CommandContext& context, const TaskUpdate& arguments) {
+absl::StatusOr<int> UpdateTasks(CommandContext& context, const TaskUpdate& given) {
+  TaskUpdate arguments = given;
+  arguments.tasks.queue = given.queue.value_or("");
+  if (given.queue && given.tasks.unique_key.empty()) {
+    if (given.Has("queue")) return absl::InvalidArgumentError("with task IDs, use either --queue or --to, not both");
+    arguments.spec.set_queue(*given.queue);
+    arguments.given.add_paths("queue");
+  }
   ASSIGN_OR_RETURN(const v1::UpdateTaskRequest model, MakeUpdate(context, arguments));
-  return context.ForEach(arguments.ids, [&](const std::string& id) -> absl::Status {
+  return ForEachTask(context, arguments.tasks, [&](const std::string& id) -> absl::Status {
     v1::UpdateTaskRequest request = model;
     request.set_task_id(id);
     RETURN_IF_ERROR(CheckUpdatedPayload(context, arguments, &request));
@@ -91,16 +99,20 @@ absl::StatusOr<int> UpdateTasks(CommandContext& context, const TaskUpdate& argum
 
 }  // namespace
 
-void AddTaskChangeCommands(const CommandGroup& group) {
+void AddTaskUpdateCommand(const CommandGroup& group) {
   auto [update, updated] = group.Add("update", "Update waiting tasks; fields that you omit are unchanged",
                                      "penstock task update 0000000004000 --priority 9\n"
-                                     "penstock task update 0000000004000 --queue slow --delay 10m\n"
+                                     "penstock task update 0000000004000 --to slow --delay 10m\n"
+                                     "penstock task update --queue orders --unique-key order-2001 --priority 9\n"
                                      "penstock task update 0000000004000 --file corrected.json --revision 0\n"
                                      "penstock task update 0000000004000 --max-attempts 50 --clear worker-labels",
                                      UpdateTasks);
   google::protobuf::FieldMask* const given = &updated.given;
-  AddNames(update, "TASK", &updated.ids, "One or more task IDs");
-  AddField(update, &updated.spec, "--queue QUEUE", "queue", "Move the task to this queue", 0, 0, given);
+  AddNames(update, "TASK", &updated.tasks.ids, "One or more task IDs")->required(false);
+  AddText(update, "-q,--queue", &updated.queue, "QUEUE",
+          "Look up --unique-key in this queue; with task IDs, the same as --to");
+  AddUniqueKeyOption(update, &updated.tasks.unique_key);
+  AddField(update, &updated.spec, "--to QUEUE", "queue", "Move the task to this queue", 0, 0, given);
   AddPayloadFields(update, FieldsOf::kTask, &updated);
   AddTimeFields(update, FieldsOf::kTask, &updated, nullptr);
   AddTaskFields(update, FieldsOf::kTask, &updated);
@@ -114,10 +126,6 @@ void AddTaskChangeCommands(const CommandGroup& group) {
   AddField(update, &updated.request, "--retry", "retry", "Update a dead task and run it again");
   AddField(update, &updated.request, "--revision NUMBER", "revision",
            "Update only if the task is still at this revision");
-
-  group.AddForEach("delete", "Permanently delete waiting, dead or cancelled tasks and their data",
-                   "penstock task delete 0000000004000", "TASK", "One or more task IDs", &TaskStub::DeleteTask,
-                   [](const auto& request, const auto&) { return fmt::format("task {} deleted", request.task_id()); });
 }
 
 }  // namespace penstock::cli

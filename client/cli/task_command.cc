@@ -21,8 +21,6 @@ constexpr absl::Duration kTailEvery = absl::Milliseconds(500);
 // How often `task wait` looks whether a task waits for something outside.
 constexpr absl::Duration kLookEvery = absl::Seconds(5);
 
-using Ids = std::vector<std::string>;
-
 absl::StatusOr<v1::Task> GetTask(CommandContext& context, const std::string& id, bool include_payload) {
   v1::GetTaskRequest request;
   request.set_task_id(id);
@@ -41,19 +39,19 @@ std::string RenderWithReasons(CommandContext& context, const v1::Task& task) {
 }
 
 struct GetArguments {
-  Ids ids;
+  TaskSelector tasks;
   bool payload = false;
 };
 
 absl::StatusOr<int> ShowTasks(CommandContext& context, const GetArguments& arguments) {
-  return context.ForEach(arguments.ids, [&](const std::string& id) -> absl::Status {
+  return ForEachTask(context, arguments.tasks, [&](const std::string& id) -> absl::Status {
     ASSIGN_OR_RETURN(const v1::Task task, GetTask(context, id, arguments.payload));
     return PrintStory(context, task, id, [&] { return RenderWithReasons(context, task); });
   });
 }
 
-absl::StatusOr<int> ExplainTasks(CommandContext& context, const Ids& ids) {
-  return context.ForEach(ids, [&](const std::string& id) -> absl::Status {
+absl::StatusOr<int> ExplainTasks(CommandContext& context, const TaskSelector& tasks) {
+  return ForEachTask(context, tasks, [&](const std::string& id) -> absl::Status {
     ASSIGN_OR_RETURN(const v1::ExplainTaskResponse explain, Call(context, &TaskStub::ExplainTask, id));
     if (explain.state() == v1::TASK_STATE_DEAD && context.globals.format == Format::kTable) {
       ASSIGN_OR_RETURN(const v1::Task task, GetTask(context, id, /*include_payload=*/false));
@@ -65,8 +63,9 @@ absl::StatusOr<int> ExplainTasks(CommandContext& context, const Ids& ids) {
   });
 }
 
-absl::StatusOr<int> WaitForTasks(CommandContext& context, const Ids& ids) {
+absl::StatusOr<int> WaitForTasks(CommandContext& context, const TaskSelector& tasks) {
   const absl::Duration deadline = context.WaitDeadline();
+  ASSIGN_OR_RETURN(const std::vector<std::string> ids, SelectTasks(context, tasks));
   // A wait that cannot end by itself should say so.
   std::string reason;
   double percent = -1;
@@ -106,7 +105,7 @@ absl::StatusOr<int> WaitForTasks(CommandContext& context, const Ids& ids) {
 
 // Of what a task consists of: to print it alone.
 struct PartArguments {
-  std::string id;
+  TaskSelector task;
   std::string file;
   bool wait = false;
 };
@@ -133,10 +132,10 @@ absl::StatusOr<v1::Task> GetWithResult(CommandContext& context, const std::strin
 }
 
 absl::StatusOr<int> PrintResult(CommandContext& context, const PartArguments& arguments) {
-  ASSIGN_OR_RETURN(
-      const v1::Task task,
-      arguments.wait ? WaitUntilFinished(context, arguments.id, context.WaitDeadline(), kLookEvery, CheckResultReadable)
-                     : GetWithResult(context, arguments.id));
+  ASSIGN_OR_RETURN(const std::string id, SelectTask(context, arguments.task));
+  ASSIGN_OR_RETURN(const v1::Task task, arguments.wait ? WaitUntilFinished(context, id, context.WaitDeadline(),
+                                                                           kLookEvery, CheckResultReadable)
+                                                       : GetWithResult(context, id));
   switch (task.state()) {
     case v1::TASK_STATE_COMPLETED:
       RETURN_IF_ERROR(CheckResultReadable(task));
@@ -146,8 +145,8 @@ absl::StatusOr<int> PrintResult(CommandContext& context, const PartArguments& ar
     case v1::TASK_STATE_CANCELLED:
       return ReportOutcome(context, task);
     default:
-      return absl::FailedPreconditionError(fmt::format("task {} is {} and has no result yet; use --wait to wait for it",
-                                                       arguments.id, StateWord(task.state())));
+      return absl::FailedPreconditionError(
+          fmt::format("task {} is {} and has no result yet; use --wait to wait for it", id, StateWord(task.state())));
   }
 }
 
@@ -161,8 +160,8 @@ absl::StatusOr<v1::Task> GetWithPayload(CommandContext& context, const std::stri
       fmt::format("task {} is {}: {} is no longer retained", id, StateWord(task.state()), what));
 }
 
-absl::StatusOr<int> RerunTasks(CommandContext& context, const Ids& ids) {
-  return context.ForEach(ids, [&](const std::string& id) -> absl::Status {
+absl::StatusOr<int> RerunTasks(CommandContext& context, const TaskSelector& tasks) {
+  return ForEachTask(context, tasks, [&](const std::string& id) -> absl::Status {
     v1::RerunTaskRequest request;
     request.set_task_id(id);
     request.set_request_id(RandomHexId());
@@ -172,14 +171,16 @@ absl::StatusOr<int> RerunTasks(CommandContext& context, const Ids& ids) {
 }
 
 absl::Status PrintPayload(CommandContext& context, const PartArguments& arguments) {
-  ASSIGN_OR_RETURN(const v1::Task task, GetWithPayload(context, arguments.id, "its payload", /*is_input=*/true));
+  ASSIGN_OR_RETURN(const std::string id, SelectTask(context, arguments.task));
+  ASSIGN_OR_RETURN(const v1::Task task, GetWithPayload(context, id, "its payload", /*is_input=*/true));
   return PrintPart(context, arguments, task, task.spec().payload(), "payload", task.spec().content_type());
 }
 
 absl::Status PrintCheckpoint(CommandContext& context, const PartArguments& arguments) {
-  ASSIGN_OR_RETURN(const v1::Task task, GetWithPayload(context, arguments.id, "its checkpoint", /*is_input=*/false));
+  ASSIGN_OR_RETURN(const std::string id, SelectTask(context, arguments.task));
+  ASSIGN_OR_RETURN(const v1::Task task, GetWithPayload(context, id, "its checkpoint", /*is_input=*/false));
   if (task.checkpoint().empty()) {
-    return absl::NotFoundError(fmt::format("task {} has no checkpoint", arguments.id));
+    return absl::NotFoundError(fmt::format("task {} has no checkpoint", id));
   }
   return PrintPart(context, arguments, task, task.checkpoint(), "checkpoint", "");
 }
@@ -233,10 +234,13 @@ class Tail {
   std::string state_;
 };
 
-absl::StatusOr<int> TailTask(CommandContext& context, const std::string& id) { return Tail(context, id).Follow(); }
+absl::StatusOr<int> TailTask(CommandContext& context, const TaskSelector& task) {
+  ASSIGN_OR_RETURN(const std::string id, SelectTask(context, task));
+  return Tail(context, id).Follow();
+}
 
 void AddPartArguments(CLI::App& command, PartArguments* out) {
-  AddText(command, "TASK", &out->id, "TASK", "Task ID")->required();
+  AddSingleTaskSelector(command, &out->task);
   AddText(command, "--out", &out->file, "FILE", "Write to this file instead of standard output");
 }
 
@@ -248,18 +252,20 @@ void AddTaskCommands(const CommandGroup& root) {
                                            "penstock task list --queue mail --state running\n"
                                            "penstock task tail 0000000004000");
 
-  auto [get, got] =
-      group.Add("get", "Show a task's state, timestamps, attempts and errors",
-                "penstock task get 0000000004000\npenstock task get 0000000004000 -o json | jq .attempts", ShowTasks);
-  AddNames(get, "TASK", &got.ids, "One or more task IDs");
+  auto [get, got] = group.Add("get", "Show a task's state, timestamps, attempts and errors",
+                              "penstock task get 0000000004000\n"
+                              "penstock task get --queue orders --unique-key order-2001\n"
+                              "penstock task get 0000000004000 -o json | jq .attempts",
+                              ShowTasks);
+  AddTaskSelector(get, &got.tasks);
   get.add_flag("--payload", got.payload, "Include the payload and checkpoint if they are still retained");
 
   AddTaskListCommand(group);
 
-  auto [cancel, cancelled] = group.AddForEach(
+  auto [cancel, cancelled] = group.AddForEachTask(
       "cancel", "Cancel waiting tasks and ask running tasks to stop",
-      "penstock task cancel 0000000004000 --reason \"wrong address\"", "TASK", "One or more task IDs",
-      &TaskStub::CancelTask, [](const v1::CancelTaskRequest& request, const v1::CancelTaskResponse& response) {
+      "penstock task cancel 0000000004000 --reason \"wrong address\"", "TASK", &TaskStub::CancelTask,
+      [](const v1::CancelTaskRequest& request, const v1::CancelTaskResponse& response) {
         return response.state() == v1::TASK_STATE_CANCELLED
                    ? fmt::format("task {} cancelled", request.task_id())
                    : fmt::format("task {} is {}; cancellation requested", request.task_id(),
@@ -267,23 +273,24 @@ void AddTaskCommands(const CommandGroup& root) {
       });
   AddField(cancel, &cancelled, "--reason TEXT", "reason", "Record this reason on the task");
 
-  auto [retry, retried] = group.AddForEach(
+  auto [retry, retried] = group.AddForEachTask(
       "retry", "Run scheduled or retryable tasks now, or redrive dead tasks", "penstock task retry 0000000004000",
-      "TASK", "One or more task IDs", &TaskStub::RetryTask,
+      "TASK", &TaskStub::RetryTask,
       [](const auto& request, const auto&) { return fmt::format("task {} is available", request.task_id()); });
   AddField(retry, &retried, "--force", "force", "Also end the lease of a crashed SQS consumer or pull worker");
 
   auto [rerun, finished] = group.Add(
       "rerun", "Enqueue new tasks with the input of finished tasks and print their IDs (see queue update --keep-input)",
       "penstock task rerun 0000000004000", RerunTasks);
-  AddNames(rerun, "TASK", &finished, "One or more task IDs");
+  AddTaskSelector(rerun, &finished);
 
-  AddTaskChangeCommands(group);
+  AddTaskUpdateCommand(group);
+  AddTaskDeleteCommand(group);
 
   auto [wait, awaited] =
       group.Add("wait", "Wait for tasks to finish; exit with 0 if completed, 1 if dead or cancelled, or 5 on timeout",
                 "penstock task wait 0000000004000 --timeout 5m", WaitForTasks);
-  AddNames(wait, "TASK", &awaited, "One or more task IDs");
+  AddTaskSelector(wait, &awaited);
 
   auto [result, resulted] = group.Add(
       "result", "Print the result of a completed task",
@@ -291,15 +298,15 @@ void AddTaskCommands(const CommandGroup& root) {
   AddPartArguments(result, &resulted);
   result.add_flag("--wait", resulted.wait, "Wait for the task to finish, up to --timeout");
 
-  auto [link, linked] = group.AddForEach(
-      "link", "Create expiring signed URLs for reading task results without a token",
-      "penstock task link 0000000004000 --for 7d", "TASK", "One or more task IDs", &TaskStub::CreateResultLink,
-      [](const auto&, const v1::CreateResultLinkResponse& response) { return response.url(); });
+  auto [link, linked] =
+      group.AddForEachTask("link", "Create expiring signed URLs for reading task results without a token",
+                           "penstock task link 0000000004000 --for 7d", "TASK", &TaskStub::CreateResultLink,
+                           [](const auto&, const v1::CreateResultLinkResponse& response) { return response.url(); });
   AddField(link, &linked, "--for DURATION", "lifetime", "Expire the URLs after this long, at most 30d [24h]", 1);
 
   auto [tail, tailed] = group.Add("tail", "Follow a task's log and state until it finishes",
                                   "penstock task tail 0000000004000", TailTask);
-  AddText(tail, "TASK", &tailed, "TASK", "Task ID")->required();
+  AddSingleTaskSelector(tail, &tailed);
 
   auto [payload, payloads] = group.Add("payload", "Print a task's payload",
                                        "penstock task payload 0000000004000 --out payload.json", PrintPayload);
@@ -313,7 +320,7 @@ void AddTaskCommands(const CommandGroup& root) {
   auto [explain, explained] = root.Add(
       "explain", "Explain why a task is not running and estimate when it will start",
       "penstock explain 0000000004000\npenstock explain 0000000004000 -o json | jq .reasons[].text", ExplainTasks);
-  AddNames(explain, "TASK", &explained, "One or more task IDs");
+  AddTaskSelector(explain, &explained);
 }
 
 }  // namespace penstock::cli

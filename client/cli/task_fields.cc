@@ -75,7 +75,7 @@ constexpr TaskField kTaskFields[] = {
     {"--retention DURATION", "result_retention", "Keep the completed task and its result for this long",
      " [queue setting, 24h]"},
     TaskField{"--keep-input yes|no", "keep_input",
-              "Keep the payload and tags after the task finishes, for filters and reruns", " [queue setting, no]"}
+              "Keep the payload and headers after the task finishes, for searches and reruns", " [queue setting, no]"}
         .ShownAs("keep"),
     {"--header KEY=VALUE", "headers", "Pass a header to the handler", kRepeated, kInPlace},
     {"--worker-label KEY=VALUE", "worker_labels", "Run only on workers with this label", kRepeated, kInPlace},

@@ -1,9 +1,13 @@
 #include "client/cli/task_filter_options.h"
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_join.h"
+#include "client/cli/calls.h"
+#include "client/cli/deletion.h"
 #include "client/cli/output.h"
 #include "client/cli/task_view.h"
 #include "client/proto_time.h"
+#include "common/status_details.h"
 #include "fmt/format.h"
 
 namespace penstock::cli {
@@ -23,25 +27,27 @@ void AddStateOption(CLI::App& command, TaskFilterOptions* out, const std::vector
 
 void AddTaskFilterOptions(CLI::App& command, TaskFilterOptions* out) {
   const auto add = [&](const char* name, const char* field, const char* help) {
-    AddField(command, &out->filter, name, field, help);
+    return AddField(command, &out->filter, name, field, help)->each([out, name](const std::string& value) {
+      if (value.empty()) out->empty_option = name;
+    });
   };
-  add("-q,--queue QUEUE", "queue", "Filter by queue");
+  AddField(command, &out->filter, "-q,--queue QUEUE", "queue", "Filter by queue");
   add("--type TYPE", "type", "Filter by task type");
-  add("--tag TAG", "tag", "Filter by tag; finished tasks match only if their input was kept");
+  add("--tag TAG", "tag", "Filter by tag");
+  add("--unique-key KEY", "unique_key", "Filter by unique key")->check(RejectEmpty);
   add("--key KEY", "key", "Filter by FIFO key");
   add("--group GROUP", "group", "Filter by group");
-  add("--parent WORKFLOW", "parent",
-      "Match the direct children of this workflow; completed and cancelled ones only if their input was kept");
-  command.get_option("--parent")->check([](const std::string& id) { return id.empty() ? "must not be empty" : ""; });
+  add("--parent WORKFLOW", "parent", "Match the direct children of this workflow")->check(RejectEmpty);
+  add("--dead-letter-source QUEUE", "dead_letter_source",
+      "Match tasks that were dead-lettered from this queue; '*' means any")
+      ->check(RejectEmpty);
   add("--workflows", "workflows", "Match only graphs and tasks with durable steps");
   AddMoment(command, "--created-after", &out->created_after,
             "Match tasks enqueued at or after this time; a duration such as 2h means that long ago");
   AddMoment(command, "--created-before", &out->created_before, "Match tasks enqueued before this time");
   add("--error TEXT", "error", "Match tasks whose last error type or message contains this text");
-  add("--search TEXT", "text", "Only tasks with this text in their ID, type, tags, key, group, payload or last error");
-  command.get_option("--search")->check([](const std::string& text) {
-    return text.empty() ? "must not be empty" : "";
-  });
+  add("--search TEXT", "text", "Only tasks with this text in their ID, type, tags, keys, group, payload or last error")
+      ->check(RejectEmpty);
   command
       .add_flag("--skip-payloads", out->skip_payloads,
                 "Exclude payloads from --search, so that it works without the read-payloads permission")
@@ -59,9 +65,37 @@ v1::TaskFilter MakeFilter(const TaskFilterOptions& options, absl::Time now) {
   return filter;
 }
 
+absl::Status CheckEmptyOption(CommandContext& context, const TaskFilterOptions& options, bool deletes) {
+  if (options.empty_option.empty()) return absl::OkStatus();
+  const std::string name = options.empty_option.substr(0, options.empty_option.find(' '));
+  if (deletes) return absl::InvalidArgumentError(name + ": must not be empty; omit it to match every task");
+  context.Note("warning: " + name + " is empty, so it matches every task");
+  return absl::OkStatus();
+}
+
+absl::Status CheckFilterSupport(CommandContext& context, const v1::TaskFilter& filter) {
+  if (filter.unique_key().empty() && filter.dead_letter_source().empty()) return absl::OkStatus();
+  // Both fields are from the same release. Only a broker that knows them rejects this key as too long.
+  const auto probe = [&](auto method, auto request) {
+    request.mutable_filter()->set_queue(filter.queue());
+    request.mutable_filter()->set_unique_key(std::string(257, '-'));
+    request.set_page_size(1);
+    return Call(context, method, request).status();
+  };
+  const absl::Status status = filter.queue().empty() ? probe(&TaskStub::SearchTasks, v1::SearchTasksRequest())
+                                                     : probe(&TaskStub::ListTasks, v1::ListTasksRequest());
+  if (status.ok())
+    return absl::UnimplementedError("the broker cannot filter by unique key or dead-letter source; upgrade it");
+  return FieldOf(status) == "filter.unique_key" ? absl::OkStatus() : status;
+}
+
 std::string Describe(const v1::TaskFilter& filter) {
   std::vector<std::string> parts;
-  if (!filter.states().empty()) parts.push_back(absl::StrJoin(filter.states(), " or ", AppendWord));
+  if (absl::c_equal(filter.states(), DeletableStates())) {
+    parts.emplace_back("waiting or finished");
+  } else if (!filter.states().empty()) {
+    parts.push_back(absl::StrJoin(filter.states(), " or ", AppendWord));
+  }
   if (filter.workflows()) parts.emplace_back("workflows");
   const auto add = [&](std::string_view what, const std::string& value) {
     if (!value.empty()) parts.push_back(fmt::format("{} {}", what, Printable(value)));
@@ -71,9 +105,11 @@ std::string Describe(const v1::TaskFilter& filter) {
   };
   add("of type", filter.type());
   add("with tag", filter.tag());
+  add("with unique key", filter.unique_key());
   add("with key", filter.key());
   add("in group", filter.group());
   add("children of", filter.parent());
+  add("dead-lettered from", filter.dead_letter_source() == "*" ? "any queue" : filter.dead_letter_source());
   add_time("created since", filter.has_start_create_time(), filter.start_create_time());
   add_time("created before", filter.has_end_create_time(), filter.end_create_time());
   add("with error", filter.error());

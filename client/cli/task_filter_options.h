@@ -9,6 +9,7 @@
 
 #include "absl/time/time.h"
 #include "client/cli/arguments.h"
+#include "client/cli/context.h"
 #include "penstock/v1/task.pb.h"
 
 namespace penstock::cli {
@@ -18,6 +19,7 @@ struct TaskFilterOptions {
   std::optional<Moment> created_after;
   std::optional<Moment> created_before;
   bool skip_payloads = false;
+  std::string empty_option;  // one that was given an empty value, and so matches every task
 };
 
 // --state, several times or several with commas, of these states.
@@ -26,6 +28,10 @@ void AddStateOption(CLI::App& command, TaskFilterOptions* out, const std::vector
 void AddTaskFilterOptions(CLI::App& command, TaskFilterOptions* out);
 
 v1::TaskFilter MakeFilter(const TaskFilterOptions& options, absl::Time now);
+// An empty value, as from an unset shell variable, is an error in a deletion, and otherwise causes a warning.
+absl::Status CheckEmptyOption(CommandContext& context, const TaskFilterOptions& options, bool deletes);
+// Unimplemented if the broker would ignore the unique key or the dead-letter source, and so match too many tasks.
+absl::Status CheckFilterSupport(CommandContext& context, const v1::TaskFilter& filter);
 // What it says for people: "dead, of type mail.send, payload.customer == 42"; of an empty one "all".
 std::string Describe(const v1::TaskFilter& filter);
 

@@ -4,6 +4,7 @@
 
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
+#include "client/cli/dead_letters.h"
 #include "client/cli/task_filter_options.h"
 #include "client/cli/task_view.h"
 #include "client/proto_time.h"
@@ -18,6 +19,7 @@ struct ListArguments {
   PageOptions page;
   bool newest = false;
   bool show_last_error = false;
+  bool dead_letters = false;
   std::string things = "tasks";  // what there is none of, if so
 };
 
@@ -39,12 +41,14 @@ bool MayHave(const v1::QueueStats& stats, int state) {
 }
 
 // The queues to look into.
-absl::StatusOr<std::vector<std::string>> QueuesOf(CommandContext& context, const v1::TaskFilter& filter) {
+absl::StatusOr<std::vector<std::string>> QueuesOf(CommandContext& context, const v1::TaskFilter& filter,
+                                                  bool dead_letters) {
   if (!filter.queue().empty()) return std::vector<std::string>{filter.queue()};
   std::vector<std::string> queues;
   const auto look = [&](const v1::Queue& queue) {
     const auto may_have = [&](int state) { return MayHave(queue.stats(), state); };
-    if (filter.states().empty() || std::any_of(filter.states().begin(), filter.states().end(), may_have)) {
+    if ((dead_letters && !queue.dead_letter_sources().empty()) || filter.states().empty() ||
+        std::any_of(filter.states().begin(), filter.states().end(), may_have)) {
       queues.push_back(queue.name());
     }
   };
@@ -65,7 +69,19 @@ void AddLastErrorColumn(const v1::Task& task, Row* row) {
   row->push_back({{.title = "LAST ERROR", .shrink_to = 24}, error.empty() ? "-" : error});
 }
 
+// Visits the tasks of the request, followed by the dead letters that `dead list` adds.
+template <class Request, class Response, class Visit>
+absl::StatusOr<std::string> WalkTasks(CommandContext& context, const ListArguments& arguments, const PageOptions& page,
+                                      Method<TaskStub, Request, Response> method, const Request& request, Visit visit) {
+  RETURN_IF_ERROR(CheckFilterSupport(context, request.filter()));
+  if (!arguments.dead_letters) return WalkPages(context, page, method, request, &Response::tasks, visit);
+  const bool follow = !arguments.filter.filter.queue().empty();
+  ASSIGN_OR_RETURN(const std::vector<v1::TaskFilter> more, DeadLetterFilters(context, request.filter(), follow));
+  return WalkFilters(context, page, method, request, more, visit);
+}
+
 absl::Status ListNewest(CommandContext& context, const ListArguments& arguments) {
+  RETURN_IF_ERROR(CheckEmptyOption(context, arguments.filter, /*deletes=*/false));
   v1::SearchTasksRequest request;
   *request.mutable_filter() = MakeFilter(arguments.filter, context.Now());
   ListPrinter list(context, arguments.things);
@@ -79,14 +95,15 @@ absl::Status ListNewest(CommandContext& context, const ListArguments& arguments)
       });
       return list.Add(task, row);
     }
+    std::erase_if(row, [](const ColumnCell& entry) { return entry.column.title == "DURATION"; });
     row.push_back({{.title = "RUN TIME", .right = true, .optional = 1},
                    task.has_run_duration() ? penstock::FormatDuration(FromProto(task.run_duration())) : "-"});
     row.push_back({{.title = "PAYLOAD", .shrink_to = 16}, Printable(task.payload_preview())});
     if (arguments.show_last_error) AddLastErrorColumn(task, &row);
     list.Add(task, row);
   };
-  ASSIGN_OR_RETURN(const std::string token, WalkPages(context, arguments.page, &TaskStub::SearchTasks, request,
-                                                      &v1::SearchTasksResponse::tasks, add));
+  ASSIGN_OR_RETURN(const std::string token,
+                   WalkTasks(context, arguments, arguments.page, &TaskStub::SearchTasks, request, add));
   list.Finish(token);
   const auto& states = request.filter().states();
   const bool includes_completed =
@@ -105,6 +122,7 @@ absl::Status ListTasks(CommandContext& context, const ListArguments& arguments) 
     const absl::Status status = Call(context, &WorkflowStub::GetWorkflow, parent).status();
     if (!absl::IsNotFound(status) && !absl::IsPermissionDenied(status)) RETURN_IF_ERROR(Annotate(status, "--parent"));
   }
+  RETURN_IF_ERROR(CheckEmptyOption(context, arguments.filter, /*deletes=*/false));
   v1::ListTasksRequest request;
   *request.mutable_filter() = MakeFilter(arguments.filter, context.Now());  // the same for all pages
   request.set_include_last_error(arguments.show_last_error && context.globals.format == Format::kTable);
@@ -113,7 +131,7 @@ absl::Status ListTasks(CommandContext& context, const ListArguments& arguments) 
   if (!one_queue && !page.page_token.empty()) {
     return absl::InvalidArgumentError("--page-token requires --queue, because each token belongs to one queue");
   }
-  ASSIGN_OR_RETURN(const std::vector<std::string> queues, QueuesOf(context, request.filter()));
+  ASSIGN_OR_RETURN(const std::vector<std::string> queues, QueuesOf(context, request.filter(), arguments.dead_letters));
   ListPrinter list(context, arguments.things);
   std::string token;
   int listed = 0;
@@ -131,7 +149,7 @@ absl::Status ListTasks(CommandContext& context, const ListArguments& arguments) 
       break;
     }
     request.mutable_filter()->set_queue(queue);
-    const auto next = WalkPages(context, page, &TaskStub::ListTasks, request, &v1::ListTasksResponse::tasks, add);
+    const auto next = WalkTasks(context, arguments, page, &TaskStub::ListTasks, request, add);
     // A queue that keeps no input refuses the filter. That is an error only if all queues do.
     if (FieldOf(next.status()) == "filter.states" && ++without_input < queues.size()) continue;
     RETURN_IF_ERROR(next.status());
@@ -159,6 +177,7 @@ void AddTaskListCommand(const CommandGroup& group) {
   auto [list, arguments] =
       group.Add("list", "List tasks in one queue or in all queues",
                 "penstock task list --queue mail --state running\n"
+                "penstock task list --unique-key order-2001\n"
                 "penstock task list --queue mail --state dead,retryable --error timeout --created-after 2h\n"
                 "penstock task list --queue mail --where 'payload.customer == 42 && payload.plan != \"free\"'\n"
                 "penstock task list --queue mail --state retryable --limit 0 -o name | xargs penstock task retry",
@@ -182,10 +201,11 @@ void AddWorkflowListCommand(const CommandGroup& group) {
 }
 
 void AddDeadListCommand(const CommandGroup& group) {
-  auto [list, arguments] = group.Add("list", "List dead tasks in one queue or in all queues",
+  auto [list, arguments] = group.Add("list", "List dead and dead-lettered tasks in one queue or in all queues",
                                      "penstock dead list\npenstock dead list --queue mail --type mail.send", ListTasks);
   arguments.things = "dead tasks";
   arguments.show_last_error = true;
+  arguments.dead_letters = true;
   arguments.filter.filter.add_states(v1::TASK_STATE_DEAD);
   AddTaskFilterOptions(list, &arguments.filter);
   list.add_flag("--newest", arguments.newest, "List the newest tasks first, with run time and payload preview");

@@ -1,5 +1,6 @@
 #include "client/cli/task_view.h"
 
+#include <algorithm>
 #include <map>
 
 #include "absl/strings/str_join.h"
@@ -18,6 +19,24 @@ namespace {
 
 constexpr int kLabelWidth = 10;
 
+std::string CurrentStepText(const v1::Task& task) {
+  return task.previous_step().empty() ? task.current_step() : "after " + task.previous_step();
+}
+
+// Includes the time that the workflow has spent waiting.
+std::string WorkflowDurationText(const v1::Task& task, absl::Time now) {
+  if (!task.has_workflow_start_time()) return "";
+  if (task.has_run_duration()) return penstock::FormatDuration(FromProto(task.run_duration()));
+  if (task.has_run_duration()) return penstock::FormatDuration(FromProto(task.run_duration()));
+  const absl::Time end = task.has_end_time() ? FromProto(task.end_time()) : now;
+  return penstock::FormatDuration(std::max(end - FromProto(task.workflow_start_time()), absl::ZeroDuration()));
+}
+
+// A column that appears only if a listed task has a value for it.
+ColumnCell SparseCell(const char* title, int optional, const std::string& text) {
+  return {{.title = title, .shrink_to = 13, .optional = optional, .hide_dashes = true}, text.empty() ? "-" : text};
+}
+
 class Story : private Facts {
  public:
   Story(const CommandContext& context, const v1::Task& task)
@@ -33,6 +52,7 @@ class Story : private Facts {
     Add("queue", Printable(spec.queue()));
     Add("type", Printable(spec.type()));
     Add("parent", ParentText(spec));
+    Add("step", Printable(CurrentStepText(task_)));
     if (task_.is_workflow()) Add("steps", "penstock workflow get " + task_.task_id());
     if (task_.has_priority() || spec.has_priority()) {
       Add("priority", std::to_string(task_.has_priority() ? task_.priority() : spec.priority()));
@@ -68,6 +88,7 @@ class Story : private Facts {
   std::string State() const {
     std::string state = Paint(StateWord(task_.state()), StyleOf(task_.state()), color_);
     if (task_.state() == v1::TASK_STATE_DEAD) state += fmt::format(", {}", ReasonWord(task_.dead_reason()));
+    if (!task_.dead_letter_source().empty()) state += ", dead-lettered from " + Printable(task_.dead_letter_source());
     if (task_.cancel_requested()) state += ", cancellation requested";
     if (task_.stuck()) state += ", stuck: the attempt was abandoned but its handler still occupies a slot";
     return state;
@@ -75,6 +96,8 @@ class Story : private Facts {
 
   std::string UniqueKey() const {
     const v1::UniqueKey& unique = task_.spec().unique_key();
+    if (!unique.has_window() && (task_.has_end_time() || !task_.dead_letter_source().empty()))
+      return Printable(unique.key());
     const std::string until = unique.scope() == v1::UNIQUE_SCOPE_WAITING ? "until the task is dispatched"
                               : FromProto(unique.window()) == absl::ZeroDuration()
                                   ? "until the task finishes"
@@ -98,6 +121,7 @@ class Story : private Facts {
           penstock::FormatDuration(FromProto(task_.spec().life_timeout())) + " from when it first becomes due");
     }
     add("ended", task_.has_end_time(), task_.end_time());
+    Add("duration", WorkflowDurationText(task_, now_));
     if (task_.has_forget_time()) Add("retention", "ends " + RelativeAndExact(FromProto(task_.forget_time()), now_));
     if (!task_.spec().has_workflow() && (task_.has_run_timeout() || task_.spec().has_run_timeout())) {
       const auto& timeout = task_.has_run_timeout() ? task_.run_timeout() : task_.spec().run_timeout();
@@ -156,14 +180,21 @@ class Story : private Facts {
   const bool color_;
 };
 
+std::string StepOfChild(const v1::TaskParent& parent) {
+  const std::string step = "step " + parent.step();
+  return parent.has_index() ? fmt::format("{}, index {}", step, parent.index()) : step;
+}
+
 // What is worth saying about a task in a list.
 Cell NoteOf(const v1::Task& task) {
   if (task.state() == v1::TASK_STATE_DEAD) return ReasonWord(task.dead_reason());
+  if (!task.dead_letter_source().empty() && task.state() != v1::TASK_STATE_RUNNING)
+    return "dead-lettered from " + task.dead_letter_source();
   if (task.stuck()) return Cell("stuck", Style::kYellow);
   if (task.cancel_requested()) return "cancellation requested";
   if (!task.waiting_reason().empty()) return Cell(task.waiting_reason(), Style::kYellow);
   if (task.has_progress()) return Cell(ProgressText(task.progress()));
-  if (task.spec().has_parent()) return Cell("child of " + ParentText(task.spec()), Style::kDim);
+  if (task.spec().has_parent()) return Cell(StepOfChild(task.spec().parent()), Style::kDim);
   return "";
 }
 
@@ -171,9 +202,7 @@ Cell NoteOf(const v1::Task& task) {
 
 std::string ParentText(const v1::TaskSpec& spec) {
   if (!spec.has_parent()) return "";
-  const v1::TaskParent& parent = spec.parent();
-  const std::string text = Printable(fmt::format("{}, step {}", parent.task_id(), parent.step()));
-  return parent.has_index() ? fmt::format("{}, index {}", text, parent.index()) : text;
+  return Printable(spec.parent().task_id() + ", " + StepOfChild(spec.parent()));
 }
 
 std::string ProgressText(const v1::Progress& progress) {
@@ -247,11 +276,18 @@ Row TaskRow(const v1::Task& task, absl::Time now) {
           {{.title = "QUEUE", .shrink_to = 10}, task.spec().queue()},
           {{.title = "TYPE", .shrink_to = 12}, task.spec().type()},
           {{.title = "STATE"}, {StateWord(task.state()), StyleOf(task.state())}},
-          {{.title = "ATTEMPT", .right = true}, std::to_string(task.attempt())},
-          {{.title = "CREATED", .right = true}, Relative(FromProto(task.create_time()), now)},
+          {{.title = "ATTEMPT", .right = true, .optional = 2}, std::to_string(task.attempt())},
+          {{.title = "CREATED", .right = true, .optional = 3}, Relative(FromProto(task.create_time()), now)},
           {{.title = "DUE", .right = true, .optional = 1}, waits ? Relative(FromProto(task.run_time()), now) : "-"},
           {{.title = "ENDED", .right = true, .optional = 1}, Relative(FromProto(task.end_time()), now)},
           {{.title = "WORKER", .shrink_to = 10, .optional = 1}, task.worker().empty() ? "-" : task.worker()},
+          SparseCell("UNIQUE KEY", 5, task.spec().unique_key().key()),
+          SparseCell("FIFO KEY", 3, task.spec().key()),
+          SparseCell("GROUP", 3, task.spec().group()),
+          SparseCell("TAGS", 4, absl::StrJoin(task.spec().tags(), ",")),
+          SparseCell("PARENT", 4, task.spec().parent().task_id()),
+          SparseCell("STEP", 5, CurrentStepText(task)),
+          SparseCell("DURATION", 5, WorkflowDurationText(task, now)),
           {{.title = "NOTES", .shrink_to = 16}, NoteOf(task)}};
 }
 

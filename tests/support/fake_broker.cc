@@ -189,6 +189,14 @@ class FakeBroker::Admin : public v1::AdminService::Service {
     }
     return grpc::Status::OK;
   }
+  grpc::Status CompactStorage(grpc::ServerContext*, const v1::CompactStorageRequest* request,
+                              v1::CompactStorageResponse*) override {
+    return ToGrpc(broker_.OnCall("CompactStorage", *request));
+  }
+  grpc::Status GetStorageStatus(grpc::ServerContext*, const v1::GetStorageStatusRequest* request,
+                                v1::GetStorageStatusResponse*) override {
+    return ToGrpc(broker_.OnCall("GetStorageStatus", *request));
+  }
   grpc::Status DeleteBackup(grpc::ServerContext*, const v1::DeleteBackupRequest* request,
                             v1::DeleteBackupResponse*) override {
     RETURN_IF_FAILED(DeleteBackup);

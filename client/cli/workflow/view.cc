@@ -4,6 +4,7 @@
 #include "client/cli/estimate_text.h"
 #include "client/cli/output.h"
 #include "client/cli/task_view.h"
+#include "client/cli/workflow/value_text.h"
 #include "client/proto_time.h"
 #include "common/units.h"
 #include "fmt/format.h"
@@ -99,16 +100,23 @@ std::string RenderSnapshot(const CommandContext& context, const Snapshot& snapsh
   facts.Add("queue", Printable(task.spec().queue()));
   facts.Add("parent", ParentText(task.spec()));
   facts.Add("state", state);
+  if (task.has_progress()) facts.Add("progress", ProgressText(task.progress()));
   facts.text += ExplainLines(context, snapshot.explanation, kWidth);
   if (dead && !task.attempts().empty()) facts.Add("error", ErrorLine(task.attempts().rbegin()->error()));
   if (dead) facts.Add("to retry", "penstock workflow retry " + task.task_id());
   facts.Add("created", RelativeAndExact(FromProto(task.create_time()), now));
   if (task.has_end_time()) facts.Add("ended", RelativeAndExact(FromProto(task.end_time()), now));
+  if (task.has_workflow_start_time()) {
+    const absl::Duration took =
+        (task.has_end_time() ? FromProto(task.end_time()) : now) - FromProto(task.workflow_start_time());
+    facts.Add("duration", penstock::FormatDuration(std::max(took, absl::ZeroDuration())));
+  }
   if (!task.result().empty()) facts.Add("result", "penstock task result " + task.task_id());
   for (const auto& signal : snapshot.workflow.unread_signals()) {
     facts.Add("unread",
               Printable(fmt::format("signal {}, sent {}{}", signal.name(), Relative(FromProto(signal.send_time()), now),
                                     signal.sender().empty() ? "" : " by " + signal.sender())));
+    facts.Add("  value", ValueLine(signal.value()));
   }
   if (snapshot.workflow.steps().empty()) {
     facts.Add("steps", "none");
@@ -116,7 +124,8 @@ std::string RenderSnapshot(const CommandContext& context, const Snapshot& snapsh
   }
   Table table;
   for (const v1::Step& step : snapshot.workflow.steps()) table.Add(StepRow(step, now));
-  return facts.text + "\n" + table.Render(context.MakeTableOptions());
+  return facts.text + "\n" + table.Render(context.MakeTableOptions()) +
+         RenderResults(task.task_id(), snapshot.workflow);
 }
 
 std::string SnapshotJson(const Snapshot& snapshot) {
@@ -133,7 +142,8 @@ Row ChildRow(const v1::StepChild& child) {
   return {{{.title = "INDEX", .right = true}, std::to_string(child.index())},
           {{.title = "TASK"}, {TextOrDash(child.task_id()), Style::kBold}},
           {{.title = "STATE"}, StepStateCell(child.state())},
-          {{.title = "ERROR", .shrink_to = 24}, ErrorLine(child.error())}};
+          {{.title = "ERROR", .shrink_to = 24}, ErrorLine(child.error())},
+          {{.title = "RESULT", .shrink_to = 24}, ValueLine(child.value())}};
 }
 
 }  // namespace penstock::cli::workflow

@@ -8,8 +8,10 @@
 #include "client/cli/task_view.h"
 #include "client/cli/task_wait.h"
 #include "client/cli/workflow/definition.h"
+#include "client/cli/workflow/value_text.h"
 #include "client/cli/workflow/view.h"
 #include "client/proto_time.h"
+#include "common/task_id.h"
 #include "fmt/format.h"
 
 namespace penstock::cli {
@@ -75,13 +77,18 @@ void AddRun(const CommandGroup& group) {
 }
 
 struct GetArguments {
+  TaskSelector task;
   v1::ListStepChildrenRequest request;
   PageOptions page;
+  std::string result_step;
+  std::string file;
 };
 
-absl::Status ListChildren(CommandContext& context, const GetArguments& arguments) {
+absl::Status ListChildren(CommandContext& context, const std::string& id, const GetArguments& arguments) {
   constexpr int kPageMax = 1'000;
   v1::ListStepChildrenRequest request = arguments.request;
+  request.set_task_id(id);
+  request.set_include_values(context.globals.format != Format::kName);
   uint32_t offset = 0;
   if (!arguments.page.page_token.empty() && !absl::SimpleAtoi(arguments.page.page_token, &offset)) {
     return absl::InvalidArgumentError("--page-token: expected the index of a child");
@@ -107,13 +114,17 @@ absl::Status ListChildren(CommandContext& context, const GetArguments& arguments
 }
 
 absl::Status Get(CommandContext& context, const GetArguments& arguments) {
-  if (!arguments.request.step().empty()) return ListChildren(context, arguments);
-  const std::string& id = arguments.request.task_id();
+  ASSIGN_OR_RETURN(const std::string id, SelectTask(context, arguments.task));
+  if (!arguments.request.step().empty()) return ListChildren(context, id, arguments);
+  if (!arguments.result_step.empty()) return PrintStepResult(context, id, arguments.result_step, arguments.file);
   Snapshot snapshot;
   // The task is read first, so that a finished workflow never shows running steps.
   ASSIGN_OR_RETURN(v1::GetTaskResponse current, Call(context, &TaskStub::GetTask, id));
   snapshot.task.Swap(current.mutable_task());
-  ASSIGN_OR_RETURN(snapshot.workflow, Call(context, &WorkflowStub::GetWorkflow, id));
+  v1::GetWorkflowRequest with_values;
+  with_values.set_task_id(id);
+  with_values.set_include_values(true);
+  ASSIGN_OR_RETURN(snapshot.workflow, Call(context, &WorkflowStub::GetWorkflow, with_values));
   if (!snapshot.task.has_end_time()) {
     ASSIGN_OR_RETURN(snapshot.explanation, Call(context, &TaskStub::ExplainTask, id));
   }
@@ -121,13 +132,13 @@ absl::Status Get(CommandContext& context, const GetArguments& arguments) {
 }
 
 void AddGet(const CommandGroup& group) {
-  auto [command, arguments] =
-      group.Add("get", "Show a workflow's steps and what it is waiting for, or list the children of a step",
-                "penstock workflow get 0000000004000\n"
-                "penstock workflow get 0000000004000 --step load --state failed",
-                Get);
+  auto [command, arguments] = group.Add(
+      "get", "Show a workflow's steps, their results and what it is waiting for, or list the children of a step",
+      "penstock workflow get 0000000004000\n"
+      "penstock workflow get 0000000004000 --step load --state failed",
+      Get);
   v1::ListStepChildrenRequest* const request = &arguments.request;
-  AddField(command, request, "WORKFLOW", "task_id", "Workflow ID")->required();
+  AddSingleTaskSelector(command, &arguments.task, "WORKFLOW");
   AddField(command, request, "--step STEP", "step", "List the children of this step in input order");
   const auto set_state = [request](int word) {
     request->set_state(static_cast<v1::StepState>(v1::STEP_STATE_RUNNING + word));
@@ -135,16 +146,38 @@ void AddGet(const CommandGroup& group) {
   AddWord(command, "--state", "running|completed|failed", set_state, "Filter the children by state");
   AddPageOptions(command, &arguments.page);
   for (const char* option : {"--state", "--limit", "--page-token"}) command.get_option(option)->needs("--step");
+  AddText(command, "--result", &arguments.result_step, "STEP", "Print only the result of this step, in full")
+      ->excludes("--step");
+  AddText(command, "--out", &arguments.file, "FILE", "Write that result to this file")->needs("--result");
 }
 
 struct SignalArguments {
   v1::SignalTaskRequest request;
+  std::vector<std::string> words;  // WORKFLOW NAME [VALUE]; --unique-key replaces the first
+  std::string unique_key;
   std::string file;
 };
 
-absl::Status Signal(CommandContext& context, const SignalArguments& arguments) {
+absl::StatusOr<v1::SignalTaskRequest> MakeSignal(const SignalArguments& arguments) {
+  std::vector<std::string> words = arguments.words;
+  if (!arguments.unique_key.empty()) words.insert(words.begin(), arguments.unique_key);
+  if (words.size() < 2) return absl::InvalidArgumentError(words.empty() ? "WORKFLOW is required" : "NAME is required");
+  // Otherwise an ID would be sent as the name of the signal.
+  if (words.size() > 3 || (!arguments.unique_key.empty() && words[1].starts_with('0') && TaskId::Parse(words[1]))) {
+    return absl::InvalidArgumentError("use either an ID or --unique-key, not both");
+  }
   v1::SignalTaskRequest request = arguments.request;
-  if (!request.queue().empty()) request.mutable_unique_key()->swap(*request.mutable_task_id());
+  const bool by_key = !request.queue().empty() || !arguments.unique_key.empty();
+  *(by_key ? request.mutable_unique_key() : request.mutable_task_id()) = words[0];
+  request.set_name(words[1]);
+  if (words.size() == 2) return request;
+  if (!arguments.file.empty()) return absl::InvalidArgumentError("VALUE excludes --file");
+  request.mutable_value()->set_data(words[2]);
+  return request;
+}
+
+absl::Status Signal(CommandContext& context, const SignalArguments& arguments) {
+  ASSIGN_OR_RETURN(v1::SignalTaskRequest request, MakeSignal(arguments));
   v1::StepValue& value = *request.mutable_value();
   RETURN_IF_ERROR(ReadPayload(context, arguments.file, value.mutable_data()));
   RETURN_IF_ERROR(PrepareValue("value", value.mutable_data(), value.mutable_content_type()));
@@ -157,17 +190,19 @@ absl::Status Signal(CommandContext& context, const SignalArguments& arguments) {
 void AddSignal(const CommandGroup& group) {
   auto [command, arguments] = group.Add("signal", "Send a signal, which is buffered until a step waits for it",
                                         "penstock workflow signal 0000000004000 approved '{\"by\": \"ann\"}'\n"
-                                        "penstock workflow signal --queue orders order-42 approved   # by unique key",
+                                        "penstock workflow signal --queue orders --unique-key order-42 approved",
                                         Signal);
   v1::SignalTaskRequest* const request = &arguments.request;
-  AddField(command, request, "WORKFLOW", "task_id", "Workflow ID or, with --queue, its unique key")->required();
-  AddField(command, request, "NAME", "name", "Signal name")->required();
-  CLI::Option* const value = AddField(command, request, "VALUE", "value.data", "Result of the waiting step [empty]");
-  AddText(command, "--file", &arguments.file, "FILE", "Read the value from this file; use - for standard input")
-      ->excludes(value);
+  const auto add = [words = &arguments.words](const std::string& word) { words->push_back(word); };
+  AddText(command, "WORKFLOW", add, "WORKFLOW",
+          "Workflow ID or, with --queue, its unique key; omit it with --unique-key");
+  AddText(command, "NAME", add, "NAME", "Signal name (required)");
+  AddText(command, "VALUE", add, "VALUE", "Result of the waiting step [empty]");
+  AddText(command, "--file", &arguments.file, "FILE", "Read the value from this file; use - for standard input");
   AddField(command, request, "--content-type MIME", "value.content_type",
            "Set the value's media type [detected: JSON, text or binary]");
-  AddField(command, request, "-q,--queue QUEUE", "queue", "Look up WORKFLOW as a unique key in this queue");
+  AddField(command, request, "-q,--queue QUEUE", "queue", "Look up the unique key in this queue");
+  AddUniqueKeyOption(command, &arguments.unique_key)->description("Signal the workflow that holds this key");
   AddField(command, request, "--request-id ID", "request_id",
            "Set an idempotency key: retrying with the same ID within 10 minutes sends no second signal");
 }
@@ -177,15 +212,14 @@ void AddCancel(const CommandGroup& group) {
     if (response.state() == v1::TASK_STATE_CANCELLED) return fmt::format("workflow {} cancelled", request.task_id());
     return fmt::format("workflow {} will be cancelled once its running steps have ended", request.task_id());
   };
-  auto [command, cancellation] = group.AddForEach(
+  auto [command, cancellation] = group.AddForEachTask(
       "cancel", "Cancel workflows and their children; repeat to also cancel cleanup steps (when: always)",
-      "penstock workflow cancel 0000000004000 --reason \"wrong day\"", "WORKFLOW", "One or more workflow IDs",
-      &TaskStub::CancelTask, say);
+      "penstock workflow cancel 0000000004000 --reason \"wrong day\"", "WORKFLOW", &TaskStub::CancelTask, say);
   AddField(command, &cancellation, "--reason TEXT", "reason", "Record this reason on the workflow");
 }
 
 struct RetryArguments {
-  std::vector<std::string> ids;
+  TaskSelector tasks;
   std::string from_step;
   bool wait = false;
 };
@@ -212,7 +246,8 @@ absl::Status NoteKeptFailures(CommandContext& context, const std::string& id, co
 }
 
 absl::StatusOr<int> Retry(CommandContext& context, const RetryArguments& arguments) {
-  if (arguments.wait && arguments.ids.size() > 1)
+  ASSIGN_OR_RETURN(const std::vector<std::string> ids, SelectTasks(context, arguments.tasks));
+  if (arguments.wait && ids.size() > 1)
     return absl::InvalidArgumentError("--wait applies to a single workflow; use penstock task wait for several");
   const auto retry = [&](const std::string& id) -> absl::Status {
     v1::RetryWorkflowRequest request;
@@ -229,9 +264,9 @@ absl::StatusOr<int> Retry(CommandContext& context, const RetryArguments& argumen
     if (arguments.wait) return absl::OkStatus();
     return PrintMessage(context, response, id, [&] { return fmt::format("workflow {} resumed\n", id); });
   };
-  ASSIGN_OR_RETURN(const int code, context.ForEach(arguments.ids, retry));
+  ASSIGN_OR_RETURN(const int code, context.ForEach(ids, retry));
   if (code != kExitOk || !arguments.wait) return code;
-  return WaitForResult(context, arguments.ids.front(), context.WaitDeadline());
+  return WaitForResult(context, ids.front(), context.WaitDeadline());
 }
 
 void AddRetry(const CommandGroup& group) {
@@ -240,7 +275,7 @@ void AddRetry(const CommandGroup& group) {
                 "penstock workflow retry 0000000004000\n"
                 "penstock workflow retry 0000000004000 --from split --wait",
                 Retry);
-  AddNames(command, "WORKFLOW", &arguments.ids, "One or more workflow IDs");
+  AddTaskSelector(command, &arguments.tasks, "WORKFLOW");
   AddText(command, "--from", &arguments.from_step, "STEP", "Also run this step and all steps after it again");
   command.add_flag("--wait", arguments.wait, "Wait for the workflow to finish, up to --timeout, and print its result");
 }

@@ -6,9 +6,11 @@ endforeach()
 foreach(name access_trail teams commands input proxy states stats)
   penstock_check(web_${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py BUILDS programs REQUIRES openssl ${options})
 endforeach()
-foreach(name permissions formats program_errors diagnostics)
+foreach(name permissions formats program_errors diagnostics unique_key)
   penstock_check(cli_${name} AREA cli COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cli_${name}_test.py BUILDS programs ${options})
 endforeach()
+penstock_check(cli_old_broker AREA cli COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cli_old_broker_test.py BUILDS programs FULL_ONLY
+  PROPERTIES FIXTURES_REQUIRED release_7bab2374 ${options})
 penstock_check(cli_workflow AREA cli COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cli_workflow_test.py DEFAULT --skip-slow BUILDS programs ${options})
 penstock_check(cli_workflow_file AREA cli COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cli_workflow_file_test.py BUILDS programs
   ${options})

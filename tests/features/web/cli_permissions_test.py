@@ -155,6 +155,8 @@ backup create
 backup list
 backup verify 1
 backup delete 1 --yes
+storage compact --wait
+storage status
 bench enqueue --queue mail-1 --tasks 10
 bench drain --queue mail-2 --tasks 10
 bench both --queue mail-3 --tasks 10

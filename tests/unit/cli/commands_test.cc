@@ -384,6 +384,7 @@ TEST_F(CommandsTest, AnUpdateKeepsTheRestOfTheRetryPolicy) {
 
 TEST_F(CommandsTest, PurgeNeedsYesOrTheQueuesName) {
   const std::string what =
+      "completed, cancelled and dead tasks are not included; use --finished to delete them too\n"
       "This will delete 1,214 waiting tasks (1,204 available, 10 scheduled, 0 retryable) in queue mail.\n";
   const Ran refused = Run({"queue", "purge", "mail"});
   EXPECT_EQ(refused.code, 2);
@@ -408,7 +409,8 @@ TEST_F(CommandsTest, RedriveOfAQueueGoesOnUntilAllAreDone) {
   broker.queues[1].mutable_stats()->set_dead(25'000);
   const Ran ran = Run({"dead", "redrive", "--queue", "reports", "--all"});
   EXPECT_EQ(ran.out, "queue reports: 25,000 dead tasks redriven, 0 left\n");
-  EXPECT_THAT(Calls(), ElementsAre("GetQueue name: \"reports\"", "RedriveDeadTasks queue: \"reports\" limit: 10000",
+  EXPECT_THAT(Calls(), ElementsAre("GetQueue name: \"reports\"", "GetQueue name: \"reports\"",
+                                   "RedriveDeadTasks queue: \"reports\" limit: 10000",
                                    "RedriveDeadTasks queue: \"reports\" limit: 10000",
                                    "RedriveDeadTasks queue: \"reports\" limit: 5000"));
 }

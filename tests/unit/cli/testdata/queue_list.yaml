@@ -16,6 +16,7 @@ items:
       overflow_policy: OVERFLOW_POLICY_UNSPECIFIED
       max_crashes: 0
       dead_letter_queue: ""
+      max_stored_bytes: "0"
       result_retention: "86400s"
       dead_retention: "2592000s"
       run_timeout: "1800s"
@@ -38,10 +39,15 @@ items:
       waiting_bytes: "0"
       suspects: "0"
       blocked: "0"
+      dead_lettered: "0"
+      dead_letters_unhandled: false
+      stored_bytes: "0"
+      stored_bytes_incomplete: false
       oldest_age: "125s"
     pauses: []
     warnings: []
     ignored_warnings: []
+    dead_letter_sources: []
     create_time: "2027-01-03T18:13:20Z"
   - name: reports
     settings:
@@ -60,6 +66,7 @@ items:
       overflow_policy: OVERFLOW_POLICY_UNSPECIFIED
       max_crashes: 0
       dead_letter_queue: ""
+      max_stored_bytes: "0"
       result_retention: "604800s"
       dead_retention: "2592000s"
       run_timeout: "300s"
@@ -82,8 +89,13 @@ items:
       waiting_bytes: "0"
       suspects: "0"
       blocked: "0"
+      dead_lettered: "0"
+      dead_letters_unhandled: false
+      stored_bytes: "0"
+      stored_bytes_incomplete: false
     pauses: []
     warnings: []
     ignored_warnings: []
+    dead_letter_sources: []
     create_time: "2027-01-14T04:13:20Z"
 next_page_token: ""

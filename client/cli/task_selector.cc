@@ -1,0 +1,69 @@
+#include "client/cli/task_selector.h"
+
+#include "absl/strings/ascii.h"
+#include "client/cli/calls.h"
+#include "client/lookup/keys.h"
+#include "common/status_details.h"
+
+namespace penstock::cli {
+namespace {
+
+void AddLookupOptions(CLI::App& command, TaskSelector* out) {
+  CLI::Option* const queue = AddText(command, "-q,--queue", &out->queue, "QUEUE", "Look up --unique-key in this queue");
+  queue->needs(AddUniqueKeyOption(command, &out->unique_key));
+}
+
+}  // namespace
+
+CLI::Option* AddUniqueKeyOption(CLI::App& command, std::string* out) {
+  return AddText(command, "--unique-key", out, "KEY",
+                 "Instead of an ID, use the task that holds this key, or else the newest one that had it")
+      ->check(RejectEmpty)
+      ->needs("--queue");
+}
+
+void AddTaskSelector(CLI::App& command, TaskSelector* out, const std::string& name) {
+  AddNames(command, name, &out->ids, "One or more " + absl::AsciiStrToLower(name) + " IDs")->required(false);
+  AddLookupOptions(command, out);
+}
+
+void AddSingleTaskSelector(CLI::App& command, TaskSelector* out, const std::string& name) {
+  const auto add = [out](const std::string& id) { out->ids.push_back(id); };
+  AddText(command, name, add, name, "The " + absl::AsciiStrToLower(name) + " ID");
+  AddLookupOptions(command, out);
+}
+
+absl::Status CheckSelector(const TaskSelector& selector) {
+  if (selector.unique_key.empty()) {
+    return selector.ids.empty() ? absl::InvalidArgumentError("an ID is required, or --queue with --unique-key")
+                                : absl::OkStatus();
+  }
+  if (!selector.ids.empty()) return absl::InvalidArgumentError("use either an ID or --unique-key, not both");
+  return key_lookup::Validate(selector.queue, selector.unique_key);
+}
+
+absl::StatusOr<std::vector<std::string>> SelectTasks(CommandContext& context, const TaskSelector& selector) {
+  RETURN_IF_ERROR(CheckSelector(selector));
+  if (!selector.ids.empty()) return selector.ids;
+  const auto call = [&](auto method, const auto& request) { return Call(context, method, request); };
+  ASSIGN_OR_RETURN(const std::string id, key_lookup::Find(selector.queue, selector.unique_key, call));
+  return std::vector<std::string>{id};
+}
+
+absl::StatusOr<std::string> SelectTask(CommandContext& context, const TaskSelector& selector) {
+  ASSIGN_OR_RETURN(const std::vector<std::string> ids, SelectTasks(context, selector));
+  return ids.front();
+}
+
+absl::StatusOr<int> ForEachTask(CommandContext& context, const TaskSelector& selector,
+                                const std::function<absl::Status(const std::string&)>& visit) {
+  ASSIGN_OR_RETURN(const std::vector<std::string> ids, SelectTasks(context, selector));
+  return context.ForEach(ids, [&](const std::string& id) {
+    absl::Status status = visit(id);
+    if (FieldOf(status) != "task_id") return status;
+    return absl::InvalidArgumentError(std::string(status.message()) +
+                                      "; for your own ID, use --queue and --unique-key");
+  });
+}
+
+}  // namespace penstock::cli

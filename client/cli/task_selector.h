@@ -1,0 +1,39 @@
+#ifndef PENSTOCK_CLIENT_CLI_TASK_SELECTOR_H_
+#define PENSTOCK_CLIENT_CLI_TASK_SELECTOR_H_
+
+// The tasks that a command acts on: IDs, or a queue and a unique key.
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "CLI/CLI.hpp"
+#include "absl/status/statusor.h"
+#include "client/cli/context.h"
+
+namespace penstock::cli {
+
+struct TaskSelector {
+  std::vector<std::string> ids;
+  std::string queue;
+  std::string unique_key;
+};
+
+// Adds --unique-key, which rejects an empty value and needs the command's --queue option.
+CLI::Option* AddUniqueKeyOption(CLI::App& command, std::string* out);
+// These add the argument `name`, which is TASK or WORKFLOW, with --queue and --unique-key as its alternative.
+void AddTaskSelector(CLI::App& command, TaskSelector* out, const std::string& name = "TASK");
+void AddSingleTaskSelector(CLI::App& command, TaskSelector* out, const std::string& name = "TASK");
+
+// InvalidArgument unless the selector has either IDs or a key.
+absl::Status CheckSelector(const TaskSelector& selector);
+// Looks up the key once, so that all calls of a command concern the same task. Returns at least one ID.
+absl::StatusOr<std::vector<std::string>> SelectTasks(CommandContext& context, const TaskSelector& selector);
+absl::StatusOr<std::string> SelectTask(CommandContext& context, const TaskSelector& selector);
+// CommandContext::ForEach for the selected tasks.
+absl::StatusOr<int> ForEachTask(CommandContext& context, const TaskSelector& selector,
+                                const std::function<absl::Status(const std::string&)>& visit);
+
+}  // namespace penstock::cli
+
+#endif  // PENSTOCK_CLIENT_CLI_TASK_SELECTOR_H_
