@@ -9,7 +9,7 @@ set(service_protos penstock/v1/task_service.proto penstock/v1/worker_service.pro
                    penstock/v1/access_service.proto penstock/v1/cluster_service.proto penstock/v1/stats_service.proto
                    penstock/v1/dev_service.proto penstock/v1/workflow_service.proto penstock/v1/source_service.proto)
 set(link_protos penstock/internal/v1/link.proto penstock/internal/v1/etcd.proto)
-set(record_protos penstock/internal/v1/records.proto penstock/internal/v1/journal.proto)
+set(record_protos penstock/internal/v1/records.proto penstock/internal/v1/journal.proto penstock/internal/v1/erasure.proto)
 set(error_protos penstock/internal/v1/error_details.proto)
 set(out ${CMAKE_CURRENT_BINARY_DIR})
 

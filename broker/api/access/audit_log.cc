@@ -5,6 +5,7 @@
 
 #include "absl/strings/ascii.h"
 #include "broker/api/access/withhold.h"
+#include "broker/api/erasure/redact.h"
 #include "broker/api/fields.h"
 #include "common/coding.h"
 #include "common/logging.h"
@@ -45,6 +46,9 @@ std::string SummaryOf(const google::protobuf::Message& response) {
       parts.push_back("task_id=" + values.GetString(response, field));
     } else if (field->message_type() == v1::EnqueueResult::descriptor()) {
       parts.push_back(SummaryOf(values.GetMessage(response, field)));
+    } else if (field->message_type() == v1::RelatedTasks::descriptor()) {
+      const google::protobuf::Message& related = values.GetMessage(response, field);
+      if (related.ByteSizeLong() > 0) parts.push_back("related: " + SummaryOf(related));
     } else if (field->name() == "job") {
       const google::protobuf::Message& job = values.GetMessage(response, field);
       parts.push_back("job_id=" + job.GetReflection()->GetString(job, job.GetDescriptor()->FindFieldByName("job_id")));
@@ -71,6 +75,7 @@ v1::AuditEntry MakeAuditEntry(std::string_view method, std::string_view who, con
   const std::unique_ptr<google::protobuf::Message> shown(request.New());
   shown->CopyFrom(request);
   WithholdAllPayloads(shown.get());
+  erasure::RedactRequest(shown.get());
   std::string json;
   // A refused request may hold what JSON cannot say, such as a time in the year 20000.
   if (!google::protobuf::util::MessageToJsonString(*shown, &json).ok()) json = "(cannot be shown)";

@@ -8,6 +8,7 @@
 #include "broker/api/access/withhold.h"
 #include "broker/api/admin/convert_queue.h"
 #include "broker/api/calls.h"
+#include "broker/api/erasure/delete_calls.h"
 #include "broker/api/fields.h"
 #include "broker/api/page_token.h"
 #include "broker/api/warnings/convert.h"
@@ -19,6 +20,7 @@ namespace {
 
 void ShowQueueView(const Api& api, const QueueView& queue, v1::Queue* out) {
   ToProto(queue, api.rates.OfQueue(queue.id), api.context.WallNow(), out);
+  api.show_sqs(queue, out);
 }
 
 template <class Response>
@@ -165,8 +167,7 @@ std::vector<Method> QueueMethods() {
       ByCore<v1::PurgeQueueRequest, v1::PurgeQueueResponse, QueueReply>(
           kChanges, Right::kAdminister, scope::Of<kClaimQueueName>(), route::ByQueue(),
           [](auto&, auto& reply, auto* out) { out->set_purged(reply.purged); }),
-      ByCore<v1::DeleteQueueRequest, v1::DeleteQueueResponse>(kChanges, Right::kAdminister,
-                                                              scope::Of<kClaimQueueName>(), route::ByQueue()),
+      Unary(kChanges, Right::kAdminister, scope::Of<kClaimQueueName>(), route::ByQueue(), erasure::DeleteQueue),
       Shared(ByCore<v1::ListWorkersRequest, v1::ListWorkersResponse, StatusReply>(
           kAsks, Right::kRead, scope::AnyQueue<FilterWorkers>(), route::FanOut<MergeWorkers>(), ShowWorkers)),
       WithWorkerName(ByCore<v1::DrainWorkerRequest, v1::DrainWorkerResponse>(

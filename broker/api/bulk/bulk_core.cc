@@ -7,6 +7,7 @@
 #include <set>
 #include <utility>
 
+#include "broker/api/erasure/redact.h"
 #include "broker/api/fields.h"
 #include "broker/api/open_calls.h"
 #include "broker/api/tasks/convert.h"
@@ -90,7 +91,8 @@ void BulkCore::Start(const Now& now, BulkOrder order, Done done, BulkEffects* ef
       });
   if (stopping_ || !here_) return refuse(StoppingError());
   if (same != jobs_.end()) {
-    if (same->second->view.spec().SerializeAsString() != order.spec.SerializeAsString() ||
+    if (erasure::Redacted(same->second->view.spec()).SerializeAsString() !=
+            erasure::Redacted(order.spec).SerializeAsString() ||
         same->second->selection_hash != order.selection_hash) {
       return refuse(BadField(FieldPath("request_id"), "was already used to start a job with a different spec"));
     }
@@ -122,7 +124,9 @@ void BulkCore::Start(const Now& now, BulkOrder order, Done done, BulkEffects* ef
   job->view.set_state(v1::BULK_JOB_STATE_RUNNING);
   SetTimestamp(wall, job->view.mutable_create_time());
   job->request = order.request;
-  if (order.spec.action() == v1::BULK_ACTION_RERUN || job->moves()) job->grant = std::move(order.grant);
+  if (order.spec.action() == v1::BULK_ACTION_RERUN || job->moves() || job->erases())
+    job->grant = std::move(order.grant);
+  job->WarnOfUnreachedTasks();
   job->filter = std::move(order.filter);
   job->selection = std::move(order.selection);
   job->selection_hash = order.selection_hash;
@@ -130,6 +134,7 @@ void BulkCore::Start(const Now& now, BulkOrder order, Done done, BulkEffects* ef
   job->starting.push_back(std::move(done));
   jobs_.emplace(job->view.job_id(), job);
   if (job->moves()) return PrepareMove(job, !order.spec.target_queue().empty(), effects);
+  if (job->erases()) return PrepareErase(job, order.spec.filter().queue(), effects);
   // The core tells whether there is such a queue.
   ListLanesCommand queue;
   queue.queue = order.spec.filter().queue();
@@ -168,9 +173,9 @@ absl::StatusOr<BulkCore::Job> BulkCore::Find(const std::string& id) const {
 
 absl::StatusOr<std::shared_ptr<const TaskSelection>> BulkCore::CountedFor(const BulkOrder& order) const {
   ASSIGN_OR_RETURN(const Job dry_run, Find(order.dry_run_id));
-  const v1::BulkJobSpec& spec = dry_run->view.spec();
+  const v1::BulkJobSpec spec = erasure::Redacted(dry_run->view.spec());
   if (!spec.keep_selection() || spec.action() != order.spec.action() ||
-      spec.filter().SerializeAsString() != order.spec.filter().SerializeAsString()) {
+      spec.filter().SerializeAsString() != erasure::Redacted(order.spec).filter().SerializeAsString()) {
     return absl::FailedPreconditionError(
         "dry_run_job_id must name a dry run with keep_selection and the same action and filter");
   }
@@ -373,6 +378,10 @@ absl::Duration BulkCore::Change(const Now& now, const Job& job, BulkEffects* eff
     const TaskId task = job->pending.front();
     job->pending.pop_front();
     ++job->in_flight;
+    if (job->erases()) {
+      PostErase(job, task, effects);
+      continue;
+    }
     if (job->moves()) {
       PostMove(job, task, effects);
       continue;
@@ -490,6 +499,10 @@ void BulkCore::OnPage(const Job& job, absl::StatusOr<TaskPage> page) {
     if (job->LimitReached()) break;
     const std::optional<TaskId> id = TaskId::Parse(task.task_id());
     if (!id || !IsToChange(view.spec(), task)) continue;
+    if (job->erases() && task.state() == v1::TASK_STATE_RUNNING) {
+      job->CountRunning();
+      continue;
+    }
     job->CountMatch(*id);
     if (orders && !job->key_order.Add(*id, task)) {
       job->Warn(
@@ -522,6 +535,13 @@ void BulkCore::OnEnded(const Now&, const Job& job, const absl::Status& status, B
   job->selection.reset();
   job->key_order = {};
   job->view.set_state(job->ending);
+  // Dry runs keep their filters in memory until an erasure has ended in their queue.
+  if (job->erases() && !job->view.spec().dry_run()) {
+    for (const auto& [id, other] : jobs_) {
+      if (other->over() && other->view.spec().filter().queue() == job->view.spec().filter().queue())
+        *other->view.mutable_spec() = erasure::Redacted(other->view.spec());
+    }
+  }
   (job->ending == v1::BULK_JOB_STATE_DONE      ? figures_.done
    : job->ending == v1::BULK_JOB_STATE_STOPPED ? figures_.stopped
                                                : figures_.failed) += 1;
@@ -532,6 +552,8 @@ void BulkCore::OnEnded(const Now&, const Job& job, const absl::Status& status, B
 
 bool BulkCore::OnChanged(const Job& job, TaskId task, const absl::Status& status) {
   --job->in_flight;
+  if (job->view.spec().dry_run() && (status.ok() || absl::IsFailedPrecondition(status)))
+    return job->in_flight <= kWindow / 2;
   Figures::Tasks& tasks = figures_.tasks[job->view.spec().action()];
   if (status.ok()) {
     job->view.set_changed(job->view.changed() + 1);
@@ -612,14 +634,17 @@ void BulkCore::OnFates(const Job& job, const absl::StatusOr<std::vector<BulkFate
   const bool page_is_new = std::exchange(job->page_is_new, false);
   job->page_repeats_key = std::count(fates->begin(), fates->end(), BulkFate::kToChangeInOrder) > 0;
   for (size_t i = 0; i < fates->size(); ++i) {
-    const bool to_change = (*fates)[i] == BulkFate::kToChangeInOrder || (*fates)[i] == BulkFate::kToChange;
-    if (page_is_new) {
-      to_change ? job->CountMatch(tasks[i]) : job->view.set_skipped(job->view.skipped() + 1);
-      continue;
+    const BulkFate fate = (*fates)[i];
+    // A selected task that is gone was probably deleted with its parent.
+    const bool went_with_parent = page_is_new && fate == BulkFate::kChanged && job->view.related().deleted() > 0;
+    if (fate == BulkFate::kRunning) job->CountRunning();
+    if (fate == BulkFate::kToChangeInOrder || fate == BulkFate::kToChange || went_with_parent) {
+      page_is_new ? job->CountMatch(tasks[i]) : job->pending.push_back(tasks[i]);
+    } else if (fate == BulkFate::kChanged && !page_is_new && !job->view.spec().dry_run()) {
+      job->view.set_changed(job->view.changed() + 1);
+    } else {
+      job->view.set_skipped(job->view.skipped() + 1);
     }
-    if (to_change) job->pending.push_back(tasks[i]);
-    if ((*fates)[i] == BulkFate::kChanged) job->view.set_changed(job->view.changed() + 1);
-    if ((*fates)[i] == BulkFate::kSkipped) job->view.set_skipped(job->view.skipped() + 1);
   }
   // What was counted just now must not be counted again.
   job->step = BulkJob::Step::kKeep;

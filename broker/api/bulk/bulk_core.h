@@ -187,6 +187,9 @@ class BulkCore {
   // Looks up the queue and, if that is the target, the source. Then stores the job.
   void PrepareMove(const Job& job, bool target, BulkEffects* effects);
   void PostMove(const Job& job, TaskId task, BulkEffects* effects);
+  // For erasures, in bulk_erase.cc. Looks up the queue and then its dead-letter queue, and stores the job.
+  void PrepareErase(const Job& job, const std::string& queue, BulkEffects* effects);
+  void PostErase(const Job& job, TaskId task, BulkEffects* effects);
   void OnSnapshot(const Job& job, const std::shared_ptr<BulkInquiry>& inquiry, size_t index, Reply reply,
                   BulkEffects* effects);
   void Check(const Job& job, BulkEffects* effects);

@@ -6,6 +6,7 @@
 
 #include "absl/algorithm/container.h"
 #include "broker/api/bulk/bulk_calls.h"
+#include "broker/api/erasure/redact.h"
 #include "broker/api/fields.h"
 #include "common/status.h"
 #include "google/protobuf/util/time_util.h"
@@ -22,6 +23,7 @@ void WriteGrant(const Grant& grant, records::BulkJobRecord* record) {
   for (const AccessRule& rule : *grant.rules) {
     for (const std::string& pattern : rule.queues) {
       if (rule.rights.Has(Right::kEnqueue)) record->add_enqueue_patterns(pattern);
+      if (rule.rights.Has(Right::kOperate)) record->add_operate_patterns(pattern);
       if (rule.rights.Has(Right::kReadPayloads)) record->add_read_payloads_patterns(pattern);
     }
   }
@@ -34,6 +36,7 @@ Grant ReadGrant(const records::BulkJobRecord& record) {
     rules->back().rights.Add(right);
   };
   add(Right::kEnqueue, record.enqueue_patterns());
+  add(Right::kOperate, record.operate_patterns());
   add(Right::kReadPayloads, record.read_payloads_patterns());
   return {.name = record.principal(), .rules = std::move(rules)};
 }
@@ -71,11 +74,33 @@ void BulkJob::TakeSelectedPage() {
 void BulkJob::CountMatch(TaskId task) {
   if (counted != nullptr && !counted->Add(task)) return;
   view.set_matched(view.matched() + 1);
-  if (!view.spec().dry_run()) pending.push_back(task);
+  if (!view.spec().dry_run() || erases()) pending.push_back(task);
   if (counted != nullptr && counted->range_count() > TaskSelection::kRangesMax) {
     counted.reset();
     failure = absl::OutOfRangeError(
         "too many tasks to select (over 1,000,000); narrow the filter or set a limit, and repeat the action");
+  }
+}
+
+void BulkJob::CountRunning() {
+  view.set_running(view.running() + 1);
+  Warn(erasure::WarningOf(erasure::Notice::kRunning));
+}
+
+void BulkJob::WarnOfUnreachedTasks() {
+  const v1::TaskFilter& fields = view.spec().filter();
+  if (erases() && (!fields.where().empty() || fields.search_payloads())) {
+    Warn(
+        "a condition on payloads misses completed and cancelled tasks whose input was not kept; select those by key, "
+        "tag or group");
+  }
+  const bool by_identifier =
+      !fields.unique_key().empty() || !fields.key().empty() || !fields.tag().empty() || !fields.group().empty();
+  if (view.spec().action() == v1::BULK_ACTION_DELETE && by_identifier &&
+      absl::c_equal(fields.states(), StatesOf(v1::BULK_ACTION_DELETE))) {
+    Warn(
+        "completed tasks, and cancelled ones without a kept input, are not included; to delete them, name their "
+        "states");
   }
 }
 
@@ -117,6 +142,7 @@ records::BulkJobRecord BulkJob::ToRecord() const {
   v1::BulkJob job = view;
   if (ending != v1::BULK_JOB_STATE_UNSPECIFIED) {
     job.set_state(ending);
+    *job.mutable_spec() = erasure::Redacted(view.spec());
     SetTimestamp(end_time, job.mutable_end_time());
     job.set_error(std::string(failure.message()));
   } else {
@@ -173,6 +199,7 @@ bool IsToChange(const v1::BulkJobSpec& spec, const v1::Task& task) {
 BulkFate FateOf(const v1::BulkJobSpec& spec, const v1::Task* task, bool fits) {
   const bool deletes = spec.action() == v1::BULK_ACTION_DELETE || spec.action() == v1::BULK_ACTION_MOVE;
   if (task == nullptr) return deletes ? BulkFate::kChanged : BulkFate::kSkipped;
+  if (fits && task->state() == v1::TASK_STATE_RUNNING && erasure::Erases(spec)) return BulkFate::kRunning;
   if (fits && IsToChange(spec, *task)) return BulkFate::kToChange;
   switch (spec.action()) {
     case v1::BULK_ACTION_CANCEL:

@@ -13,6 +13,7 @@
 #include "absl/time/time.h"
 #include "broker/api/bulk/key_order.h"
 #include "broker/api/bulk/task_selection.h"
+#include "broker/api/erasure/convert.h"
 #include "broker/api/page_token.h"
 #include "broker/api/tasks/task_filter.h"
 #include "broker/core/command.h"
@@ -48,7 +49,7 @@ struct BulkJob {
   v1::BulkJob view;
   RequestId request;
   std::shared_ptr<const TaskFilter> filter;
-  std::optional<Grant> grant;  // of the caller who started a rerun or a move
+  std::optional<Grant> grant;  // of the caller who started a rerun, a move or an erasure
   Step step = Step::kNew;
   PageToken next;
   bool at_end = false;
@@ -79,10 +80,12 @@ struct BulkJob {
   std::vector<Done> starting;  // who waits for its first record
   std::vector<Done> stopping;  // who waits for its end
 
-  double rate() const { return view.spec().rate(); }
+  double rate() const { return view.spec().dry_run() && erases() ? 0 : view.spec().rate(); }
   bool LimitReached() const { return view.spec().limit() != 0 && view.matched() >= view.spec().limit(); }
   bool moves() const { return view.spec().action() == v1::BULK_ACTION_MOVE && !view.spec().dry_run(); }
   bool reruns() const { return view.spec().action() == v1::BULK_ACTION_RERUN && !view.spec().dry_run(); }
+  // Also true for a dry run, which asks the core about each task to count the related ones.
+  bool erases() const { return erasure::Erases(view.spec()); }
   // Whether a move covers every task that can be ahead of another in its FIFO key.
   bool MovesWholeKeys() const;
   bool over() const { return step == Step::kEnded; }
@@ -95,6 +98,10 @@ struct BulkJob {
   void TakeSelectedPage();
   // Counts a matching task, unless a dry run has met it before.
   void CountMatch(TaskId task);
+  // Reports a matching task that an erasure cannot delete.
+  void CountRunning();
+  // Warns of completed tasks that a deletion will miss.
+  void WarnOfUnreachedTasks();
   // These add to the view, unless it already has the entry.
   void Warn(const std::string& message);
   void ListCompensated(TaskId workflow);
@@ -120,6 +127,7 @@ enum class BulkFate : uint8_t {
   kToChange,
   kChanged,
   kSkipped,
+  kRunning,          // and so skipped by an erasure
   kToChangeInOrder,  // after an earlier pending task with the same FIFO key
 };
 // `task`: null: there is none any more.

@@ -86,9 +86,6 @@ inline auto ToCommand(const v1::GetTaskRequest& request, const ApiLimits&) {
 inline auto ToCommand(const v1::ListTaskLogLinesRequest& request, const ApiLimits&) {
   return ToTaskCommand<GetTaskCommand>(request);
 }
-inline auto ToCommand(const v1::DeleteTaskRequest& request, const ApiLimits&) {
-  return ToTaskCommand<DeleteTaskCommand>(request);
-}
 inline auto ToCommand(const v1::ExplainTaskRequest& request, const ApiLimits&) {
   return ToTaskCommand<ExplainTaskCommand>(request);
 }

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "broker/core/dead_letter/relocate.h"
+#include "broker/core/erasure/relations.h"
 #include "broker/core/flows/child_task.h"
 #include "broker/core/flows/successor.h"
 #include "broker/model/labels.h"
@@ -143,7 +144,7 @@ absl::Status Mover::Exchange(const Lifecycle::StoredTask& task, const std::vecto
     RETURN_IF_ERROR(lifecycle_.InheritCheckpoint(copy, *checkpoint));
   }
   if (!signals.empty()) RETURN_IF_ERROR(flows::PassSignals(env_, id, signals));
-  return absl::OkStatus();
+  return erasure::CopyRelations(context_, task.id, id, context_.state.FindQueue(copies.front().queue)->id);
 }
 
 }  // namespace penstock::broker::dead_letter

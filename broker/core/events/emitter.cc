@@ -1,5 +1,6 @@
 #include "broker/core/events/emitter.h"
 
+#include "broker/core/erasure/relations.h"
 #include "broker/core/tasks/enqueuer.h"
 #include "broker/core/tasks/last_attempt.h"
 #include "common/status.h"
@@ -65,7 +66,8 @@ void Emitter::Add(const QueueState& queue, const TaskEnd& end, const records::Ta
   spec.set_type(std::string(EventType(end.state)));
   spec.set_content_type(std::string(kContentType));
   spec.set_payload(ToJson(event));
-  pending_.push_back({settings.queue, EventType(end.state), spec.SerializeAsString()});
+  const TaskId parent = ended.ok() ? TaskId::Parse(ended->parent().task_id()).value_or(TaskId()) : TaskId();
+  pending_.push_back({settings.queue, EventType(end.state), spec.SerializeAsString(), end.task, queue.id, parent});
   if (ended.ok()) AppendTraceHeaders(*ended, &pending_.back().spec);
 }
 
@@ -75,7 +77,7 @@ void Emitter::Flush(Enqueuer& enqueuer) {
     task.queue = event.queue;
     task.type = event.type;
     task.spec = event.spec;
-    enqueuer.AddEvent(task);
+    erasure::Relate(context_, event.subject, event.subject_queue, event.subject_parent, enqueuer.AddEvent(task));
   }
   pending_.clear();
   enqueuer.CloseBlock();

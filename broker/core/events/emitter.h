@@ -34,6 +34,10 @@ class Emitter {
     std::string queue;
     std::string_view type;  // static
     std::string spec;
+    // The task that has ended.
+    TaskId subject;
+    QueueId subject_queue;
+    TaskId subject_parent;
   };
 
   CoreContext& context_;

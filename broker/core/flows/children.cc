@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 
+#include "broker/core/erasure/relations.h"
 #include "broker/core/flows/json_values.h"
 #include "broker/core/flows/key_deadlock.h"
 #include "broker/core/flows/step_warnings.h"
@@ -53,6 +54,15 @@ uint32_t ChildPrecedence(const Definition& parent, const StepRecord& step) {
   return std::min(parent.precedence + 1, kStartedPrecedence - 1);
 }
 
+// Reading the step's results requires a permission for each of these queues.
+void NoteChildQueue(const Flow& flow, const std::string& queue, StepRecord* step) {
+  constexpr int kQueuesMax = 16;
+  const auto& known = step->child_queues();
+  if (queue == flow.definition->spec.queue() || known.size() > kQueuesMax) return;
+  if (std::find(known.begin(), known.end(), queue) != known.end()) return;
+  step->add_child_queues(known.size() < kQueuesMax ? queue : "*");
+}
+
 // Fails the step if there is none.
 std::optional<Place> PlaceChild(Env& env, Flow* flow, StepRecord* step, const v1::TaskSpec& spec, const NewTask& task) {
   env.Spend(1, task.spec.size());
@@ -64,9 +74,19 @@ std::optional<Place> PlaceChild(Env& env, Flow* flow, StepRecord* step, const v1
       state.FindLane(place->lane) == nullptr) {
     place = absl::ResourceExhaustedError("its FIFO keys and groups exceed limits.lanes; use fewer, or raise the limit");
   }
-  if (place.ok()) return *place;
+  if (place.ok()) {
+    NoteChildQueue(*flow, place->queue->name, step);
+    return *place;
+  }
   env.FailStep(flow, step, "enqueue rejected", ToStd(place.status().message()));
   return std::nullopt;
+}
+
+TaskId EnqueueChild(Env& env, const Flow& flow, const NewTask& task, const Place& place) {
+  const TaskId child = env.enqueuer.AddChild(task, place);
+  const TaskId parent = TaskId::Parse(flow.definition->spec.parent().task_id()).value_or(TaskId());
+  erasure::Relate(env.context, flow.id, QueueId(flow.journal.queue_id()), parent, child);
+  return child;
 }
 
 }  // namespace
@@ -85,7 +105,7 @@ void StartCall(Env& env, Flow* flow, StepRecord* step, const v1::TaskSpec& spec)
   ChildBuilder builder(*flow, *step, env.context.clock.offset);
   const NewTask& task = builder.Build(spec, IndexOfOnlyChild(*step));
   if (const auto place = PlaceChild(env, flow, step, spec, task))
-    step->set_task_id(env.enqueuer.AddChild(task, *place).value());
+    step->set_task_id(EnqueueChild(env, *flow, task, *place).value());
 }
 
 absl::StatusOr<bool> StartNextChild(Env& env, Flow* flow, StepRecord* map, ChildBuilder& builder,
@@ -115,7 +135,7 @@ absl::StatusOr<bool> StartNextChild(Env& env, Flow* flow, StepRecord* map, Child
   } else {
     map->set_failed(map->failed() - 1);
   }
-  page->ids[slot] = env.enqueuer.AddChild(task, *place);
+  page->ids[slot] = EnqueueChild(env, *flow, task, *place);
   page->states[slot] = v1::STEP_STATE_RUNNING;
   map->set_next_offset(index + 1);
   return true;

@@ -8,11 +8,13 @@
 #include <utility>
 #include <vector>
 
+#include "broker/core/erasure/backlog.h"
 #include "broker/core/quarantine/suspicion.h"
 #include "broker/core/recovery/journal_repair.h"
 #include "broker/core/state/checkpoint.h"
 #include "broker/core/state/core_context.h"
 #include "broker/core/state/epochs.h"
+#include "broker/core/state/id_salts.h"
 #include "broker/core/state/lane_head.h"
 #include "broker/core/state/state_codec.h"
 #include "broker/core/tasks/lifecycle.h"
@@ -95,6 +97,8 @@ class Rebuilder {
     RETURN_IF_ERROR(journals_.Finish([this] { return FlushIfFull(); }));
     RETURN_IF_ERROR(SaveKeys());
     RETURN_IF_ERROR(SaveProducers());
+    RETURN_IF_ERROR(SaveErasures());
+    RETURN_IF_ERROR(KeepQueuesOfHistory());
     RETURN_IF_ERROR(SaveSchedules());
     RETURN_IF_ERROR(SaveCursors());
     RETURN_IF_ERROR(SaveSources());
@@ -211,6 +215,7 @@ class Rebuilder {
       return VisitHistory(body, [&](const FinishedTask& finished) {
         ++report_.finished;
         See(finished.token.value(), finished.end_time);
+        ++completed_[finished.queue];
         BlockHistory& block = history_[BlockId(finished.task.block())];
         block.finished.insert(finished.task.slot());
         if (block.addresses.empty() || !(block.addresses.back() == address)) block.addresses.push_back(address);
@@ -254,6 +259,42 @@ class Rebuilder {
     for (const auto& [id, compacted] : blocks_) {
       ASSIGN_OR_RETURN(const Block block, known_.blocks.Load(id, compacted));
       RETURN_IF_ERROR(visit(block, compacted));
+    }
+    return absl::OkStatus();
+  }
+
+  // The broker removes the history of a missing queue, so a queue whose record was lost must return. A queue may also
+  // be missing because it is being deleted, or was deleted before format 6, which introduced salts.
+  absl::Status KeepQueuesOfHistory() {
+    RETURN_IF_ERROR(RestoreIdSalts(known_, from_));
+    ASSIGN_OR_RETURN(const erasure::Backlog backlog, erasure::ReadBacklog(from_, keys_));
+    for (const auto& [id, count] : completed_) {
+      QueueState* queue = new_.state.FindQueue(id);
+      if (queue == nullptr && (known_.id_salts.empty() || backlog.queues > 0)) continue;
+      if (queue == nullptr) queue = RecoverQueue(id, "");
+      // Deleting a queue without completions skips the history.
+      queue->counters.completed_total = std::max(queue->counters.completed_total, count);
+    }
+    return absl::OkStatus();
+  }
+
+  QueueState* RecoverQueue(QueueId id, const std::string& name) {
+    const bool known = !name.empty() && new_.state.FindQueue(name) == nullptr;
+    QueueState* queue = new_.state.AddQueue(id, known ? name : fmt::format("recovered-{}", id.value()));
+    queue->settings = new_.options.queue_defaults;
+    queue->create_time = wall_;
+    queue->kept_input = true;  // nobody knows
+    PutQueueRecord(new_, *queue);
+    return queue;
+  }
+
+  absl::Status SaveErasures() {
+    for (const auto& [family, kind] : {std::pair(Family::kIndex, 'L'), {Family::kIndex, 'Z'}, {Family::kMeta, 'e'}}) {
+      RETURN_IF_ERROR(EachOf(family, kind, [this, to = family](std::string_view key, std::string_view value) {
+        new_.commit.Put(to, key, value);
+        if (key[1] == 'L') new_.forgotten[0].emplace_back(key);
+        return absl::OkStatus();
+      }));
     }
     return absl::OkStatus();
   }
@@ -339,14 +380,7 @@ class Rebuilder {
     if (has_type && state.FindQueue(task.lane.queue) != nullptr) return;
     v1::TaskSpec spec;
     if (!spec.ParseFromArray(task.spec().data(), static_cast<int>(task.spec().size()))) spec.Clear();
-    if (const QueueId id = task.lane.queue; state.FindQueue(id) == nullptr) {
-      const bool known = !spec.queue().empty() && state.FindQueue(spec.queue()) == nullptr;
-      QueueState* queue = state.AddQueue(id, known ? spec.queue() : fmt::format("recovered-{}", id.value()));
-      queue->settings = new_.options.queue_defaults;
-      queue->create_time = wall_;
-      queue->kept_input = true;  // nobody knows
-      PutQueueRecord(new_, *queue);
-    }
+    if (state.FindQueue(task.lane.queue) == nullptr) RecoverQueue(task.lane.queue, spec.queue());
     if (has_type) return;
     const TypeId type = RegisteredType(task.type);
     records::TypeRecord record;
@@ -869,7 +903,8 @@ class Rebuilder {
   flows::JournalRepair journals_{known_, new_};
   RebuildReport report_;
 
-  std::map<BlockId, bool> blocks_;  // that are stored; true: compacted
+  std::map<BlockId, bool> blocks_;         // that are stored; true: compacted
+  std::map<QueueId, uint64_t> completed_;  // tasks in the history
   std::map<BlockId, BlockHistory> history_;
   std::map<TaskId, std::pair<State, Time>> done_;
   std::map<LaneKey, LaneId> lane_numbers_;

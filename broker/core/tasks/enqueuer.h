@@ -44,7 +44,7 @@ class Enqueuer {
   // Enqueues a workflow's child, even if its queue is full or draining.
   TaskId AddChild(const NewTask& task, const Place& place);
   // Enqueues an event task, regardless of all limits.
-  void AddEvent(const NewTask& task) { AddChild(task, admission_.ForcePlace(task)); }
+  TaskId AddEvent(const NewTask& task) { return AddChild(task, admission_.ForcePlace(task)); }
   absl::StatusOr<Place> FindPlace(const NewTask& task) { return admission_.FindPlace(task); }
 
   // Called before anything else looks at lanes.

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "broker/api/erasure/convert.h"
 #include "broker/sqs/actions/queue_commands.h"
 #include "broker/sqs/actions/rows.h"
 #include "broker/sqs/messages/queue_policy.h"
@@ -59,6 +60,7 @@ absl::Status PurgeOrDelete(Api& api, const Request& request, sqs_api::NoResult*,
   QueueCommand command = MakeQueueCommand(kVerb, queue);
   command.force = true;
   command.end_pull_leases = true;
+  command.related_queue_patterns = erasure::DeletableQueues(GrantOf(call.pass()));
   RunQueueCommand(api, call, std::move(command), [&call](const auto& reply) { call.End(reply.status()); });
   return absl::OkStatus();
 }

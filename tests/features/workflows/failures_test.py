@@ -143,7 +143,7 @@ class Policies(WorkflowCase):
         root = self.start(graph(step("a")))
         leaf = self.take("a").reject()
         self.failure(root)
-        self.call("DeleteTask", taskId=root)
+        self.await_bulk(self.start_bulk("delete", type="flow"))
         self.refused("failed_precondition", self.call, "RetryTask", taskId=leaf)
 
     def test_a_handler_fails_with_its_child_and_resumes_after_a_retry(self) -> None:

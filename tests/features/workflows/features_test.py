@@ -282,7 +282,9 @@ class OnDisk(WorkflowCase):
                 running, waiting = self.take("a", "other"), self.child_of(root, "b")
                 self.call(method, **self.removals(root, "q")[method])
                 running.obey_cancel()
-                self.ends(waiting, "cancelled")
+                self.assertEqual(self.count("available", "other"), 0)
+                if not method.startswith("Delete"):  # which also deletes the children
+                    self.ends(waiting, "cancelled")
 
     def test_a_purge_spares_steps_that_are_not_enqueued(self) -> None:
         root = self.start(CHAIN)

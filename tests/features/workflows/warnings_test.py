@@ -15,7 +15,8 @@ class Warnings(WorkflowCase, CliCase):
         self.on_disk()
         workflow = self.blocked(self.start(TIDY))
         for _ in range(2):
-            self.assertEqual(self.call("CancelTask", taskId=workflow, requestId="r"), {"state": "TASK_STATE_BLOCKED"})
+            blocked = {"state": "TASK_STATE_BLOCKED", "taskId": workflow}
+            self.assertEqual(self.call("CancelTask", taskId=workflow, requestId="r"), blocked)
             self.crash()
         self.assertEqual((self.state(self.child_of(workflow, "tidy")), self.warnings()), ("available", []))
         self.assertIn("stopped its cleanup step tidy", self.cli("workflow", "cancel", workflow)[1])

@@ -151,6 +151,8 @@ def stories(classes):
                     call("UpdateTask", **task, spec={"delay": "10s", "priority": 1}), call("ExplainTask", **task),
                     call("RetryTask", **task), call("WaitTask", **task, timeout="1s"), call("CancelTask", **task),
                     call("DeleteTask", **task), call("GetTask", **task, include_payload=True), call("RerunTask", **task)],
+        "erasure": [enqueue(unique_key={"key": "u"}), call("PreviewDeleteTask", **task),
+                    call("DeleteTask", queue="mail", unique_key="u", request_id="r")],
         "graph": [enqueue(type="", payload="WzEsMl0=", workflow={"name": "w", "steps": [
                       {"name": "a", "task": {"type": "send"}, "for_each": "$input", "max_failures": 1},
                       {"name": "b", "signal": "go", "timeout": "30s"},

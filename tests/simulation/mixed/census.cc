@@ -2,10 +2,12 @@
 
 #include <utility>
 
+#include "broker/core/erasure/backlog.h"
 #include "broker/core/flows/journal_entries.h"
 #include "broker/core/state/checkpoint.h"
 #include "broker/core/tasks/lifecycle.h"
 #include "broker/storage/applied.h"
+#include "broker/storage/identifiers.h"
 
 namespace penstock::broker::mixed {
 namespace {
@@ -30,6 +32,8 @@ class CensusReader {
     RETURN_IF_ERROR(Scan(Family::kHistory, 0, [&](auto key, auto value) { return AddHistory(key, value); }));
     RETURN_IF_ERROR(Scan(Family::kIndex, 'C', [&](auto key, auto value) { return AddCacheEntry(key, value); }));
     for (auto& [id, task] : census_.tasks) RETURN_IF_ERROR(AddParts(id, &task));
+    ASSIGN_OR_RETURN(const erasure::Backlog backlog, erasure::ReadBacklog(store_, core_.keys));
+    census_.has_erasures = backlog.tasks > 0;
     return std::move(census_);
   }
 
@@ -63,6 +67,8 @@ class CensusReader {
     }
     if (core_.state.FindLease(id) != nullptr) task.state = State::kRunning;
     const bool has_spec = task.state != State::kCompleted && task.state != State::kCancelled;
+    RETURN_IF_ERROR(
+        ParseRecord(has_spec ? std::string(stored->spec()) : IdentifiersOf(task.record), &task.identifiers));
     return has_spec ? ParseRecord(stored->spec(), &task.spec) : absl::OkStatus();
   }
 
@@ -77,6 +83,7 @@ class CensusReader {
       task.state = State::kCompleted;
       task.result = finished.result;
       if (const QueueState* queue = core_.state.FindQueue(finished.queue)) task.queue = queue->name;
+      status.Update(ParseRecord(IdentifiersOf(finished), &task.identifiers));
       status.Update(ParseRecord(finished.record, &task.record));
       return status.ok();
     }));

@@ -20,6 +20,7 @@ struct CensusTask {
   State state = State::kAvailable;
   std::string queue;
   v1::TaskSpec spec;
+  v1::TaskSpec identifiers;  // at least these, in every state
   records::TaskRecord record;
   std::vector<records::AttemptRecord> attempts;
   records::JournalRecord journal;
@@ -31,6 +32,7 @@ struct Census {
   std::map<TaskId, CensusTask> tasks;
   std::map<std::string, QueueCounters> queues;
   std::vector<records::CacheRecord> cache;  // without invalidated entries
+  bool has_erasures = false;                // that continue in the background
 
   const CensusTask* Find(TaskId id) const {
     const auto found = tasks.find(id);

@@ -26,6 +26,16 @@ struct Ledger {
   std::set<TaskId> restarted;  // a retry from an earlier step was sent
   bool purged = false;         // a command that removes unnamed tasks was sent
   bool dead_letter_queue_limited = false;
+
+  struct Origin {
+    TaskId owner;  // its parent, or the subject of an event
+    std::string unique_key;
+  };
+  std::map<TaskId, Origin> origins;  // of the tasks of all censuses
+  bool erasing = false;              // a command that also deletes related tasks was sent
+  std::set<TaskId> erasures_sent;
+  std::set<std::string> key_erasures_sent;
+  std::set<TaskId> erased;
 };
 
 // What the actors of one run share.

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "broker/model/isolation.h"
+#include "broker/storage/identifiers.h"
 #include "tests/simulation/mixed/specs.h"
 
 namespace penstock::broker::mixed {
@@ -23,11 +24,44 @@ bool HasCallback(const CensusTask& task) {
   return task.journal.steps_size() > 0 && task.journal.steps(0).kind() == v1::STEP_KIND_CALLBACK;
 }
 
+void CheckErasures(Context& context, const Census& census) {
+  Ledger& ledger = context.ledger;
+  for (const auto& [id, task] : census.tasks) {
+    const std::string_view owner =
+        task.queue == kEvents ? EventField(task.spec.payload(), "subject") : task.identifiers.parent().task_id();
+    if (!ledger.origins.contains(id)) {
+      ledger.origins[id] = {TaskId::Parse(owner).value_or(TaskId()),
+                            std::string(FindUniqueKey(task.identifiers.SerializeAsString()))};
+    }
+    context.Expect(!ledger.erased.contains(id), "erasure", id, "it was erased, but exists");
+    if (census.has_erasures || task.queue.empty()) continue;
+    for (auto origin = ledger.origins.find(id); origin != ledger.origins.end();
+         origin = ledger.origins.find(origin->second.owner)) {
+      // A deleted queue leaves undelivered events without a relation.
+      const bool unrelated = ledger.purged && task.queue == kEvents;
+      context.Expect(unrelated || !ledger.erased.contains(origin->second.owner), "erasure", id,
+                     "it has outlived an erased task");
+    }
+  }
+}
+
+bool MayBeErased(const Ledger& ledger, TaskId id) {
+  while (ledger.erasing && !id.empty()) {
+    const auto origin = ledger.origins.find(id);
+    if (origin == ledger.origins.end() || ledger.erasures_sent.contains(id) ||
+        ledger.key_erasures_sent.contains(origin->second.unique_key))
+      return true;
+    id = origin->second.owner;
+  }
+  return false;
+}
+
 void CheckAcknowledged(Context& context, const Census& census) {
   const Ledger& ledger = context.ledger;
   for (const TaskId id : ledger.tasks) {
-    context.Expect(census.Find(id) != nullptr || ledger.purged || ledger.removed.contains(id), "loss", id,
-                   "it is gone");
+    context.Expect(
+        census.Find(id) != nullptr || ledger.purged || ledger.removed.contains(id) || MayBeErased(ledger, id), "loss",
+        id, "it is gone");
   }
   for (const auto& [id, result] : ledger.results) {
     const CensusTask* task = census.Find(id);
@@ -66,6 +100,7 @@ void CheckEvents(Context& context, const Census& census) {
   for (const char* queue : {kOrders, kInbox, kFailed}) {
     const QueueCounters& counted = census.queues.at(queue);
     auto& events = totals[queue];
+    if (context.ledger.erasing) continue;
     context.Expect(events["completed"] == counted.completed_total && events["cancelled"] == counted.cancelled_total &&
                        events["dead"] == counted.dead_total,
                    "events", TaskId(), "the events of a queue do not match its counters");
@@ -179,6 +214,7 @@ void CheckCache(Context& context, const Census& census) {
 }  // namespace
 
 void CheckInvariants(Context& context, const Census& census) {
+  CheckErasures(context, census);
   CheckAcknowledged(context, census);
   CheckEvents(context, census);
   CheckCache(context, census);

@@ -23,6 +23,7 @@ class Operator {
   void ActOnTask(TaskId task);
   void ActOnQueue(const std::string& queue);
   void Update(TaskId task);
+  void Erase();
   void Signal(TaskId task);
   void Explain(TaskId task);
   // Counts the command if it succeeds.
@@ -30,7 +31,8 @@ class Operator {
 
   Context& context_;
   const Census& census_;
-  const bool purges_;  // after a purge, a missing task proves nothing
+  const bool purges_;                                          // after a purge, a missing task proves nothing
+  const bool erases_ = context_.world.config().seed % 2 == 0;  // events then no longer match the counters
 };
 
 }  // namespace penstock::broker::mixed

@@ -90,10 +90,11 @@ class SessionFixture : public ::testing::Test, private RebuildListener {
     Connect(/*resume=*/false);
   }
 
-  Effects Send(SessionInput input) {
+  SessionInput OnStream(SessionInput input) const {
     input.stream = stream_;
-    return Apply(std::move(input));
+    return input;
   }
+  Effects Send(SessionInput input) { return Apply(OnStream(std::move(input))); }
 
   // A failed or snoozed task is due again after a second.
   SessionInput Outcome(TaskId task, OutcomeKind kind) {

@@ -1,0 +1,49 @@
+#ifndef PENSTOCK_BROKER_CORE_ERASURE_COMMANDS_H_
+#define PENSTOCK_BROKER_CORE_ERASURE_COMMANDS_H_
+
+#include <cstdint>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "broker/model/types.h"
+
+namespace penstock::broker::erasure {
+
+// Deletes a task in any state but running, or all tasks with a unique key, and their related tasks. The reply may come
+// several steps later.
+struct EraseCommand {
+  Ticket ticket;
+  TaskId task = {};        // empty: by unique key
+  std::string queue = {};  // for which the caller's permission was checked; empty: that of `task`
+  std::string unique_key = {};
+  std::vector<std::string> queue_patterns = {};  // the other queues in which the caller may delete tasks
+  uint64_t request = 0;                          // a hash of the request ID and the target; 0: none
+  bool dry_run = false;
+  bool read_only() const { return dry_run; }
+};
+
+// What the caller must be told.
+enum class Notice : uint8_t {
+  kPending,
+  kRunning,
+  kForbidden,
+  kEventsDeleted,
+  kEventsKept,
+  kParentRetained,
+  kUnknownChildren,
+  kCacheInvalidated,
+};
+
+struct EraseReply {
+  uint64_t deleted = 0;
+  // As in penstock.v1.RelatedTasks.
+  uint64_t related = 0;
+  uint64_t pending = 0;
+  uint64_t kept = 0;
+  std::set<Notice> notices = {};
+};
+
+}  // namespace penstock::broker::erasure
+
+#endif  // PENSTOCK_BROKER_CORE_ERASURE_COMMANDS_H_

@@ -1,0 +1,140 @@
+#include "broker/core/erasure/request.h"
+
+#include <vector>
+
+#include "broker/core/flows/signals.h"
+#include "broker/core/lookup/key_index.h"
+#include "common/status.h"
+#include "fmt/format.h"
+
+namespace penstock::broker::erasure {
+
+bool Request::Advance() {
+  const absl::Status status = Run();
+  if (absl::IsAborted(status)) return false;
+  // A retry may follow a deletion that is still being synced.
+  if (!command_.dry_run) context_.effects.needs_sync = true;
+  if (!status.ok()) {
+    context_.ReplyTo(command_.ticket, status);
+  } else if (reply_.deleted > 0 || repeated_ || !holder_.empty() || !reply_.notices.empty()) {
+    // With only a holder, the request has ended a window that had outlasted its task.
+    context_.ReplyTo(command_.ticket, std::move(reply_));
+  } else if (command_.task.empty()) {
+    context_.ReplyTo(command_.ticket,
+                     absl::NotFoundError(fmt::format("queue {} has no task with this unique key", command_.queue)));
+  } else {
+    context_.ReplyTo(command_.ticket, absl::NotFoundError(fmt::format("task {} not found", command_.task.ToString())));
+  }
+  return true;
+}
+
+absl::Status Request::Run() {
+  if (!std::exchange(started_, true)) RETURN_IF_ERROR(Start());
+  while (true) {
+    if (walk_) {
+      const absl::Status walked = walk_->Advance(&reply_);
+      if (!absl::IsAborted(walked) && !walk_->complete()) postpone_(*walk_);
+      RETURN_IF_ERROR(walked);
+      walk_.reset();
+    }
+    if (roots_.empty() && !list_before_.empty()) RETURN_IF_ERROR(ListTasksWithKey());
+    if (roots_.empty()) return absl::OkStatus();
+    if (remover_.exhausted()) return absl::AbortedError("this step has done enough");
+    RETURN_IF_ERROR(DeleteRoot(roots_.front()));
+    roots_.pop_front();
+  }
+}
+
+absl::Status Request::Start() {
+  first_spared_ = TaskId(context_.options.partition, context_.state.next().block, 0);
+  if (command_.request != 0) {
+    const auto earlier = GetRecord<records::RequestRecord>(context_.commit, Family::kIndex,
+                                                           context_.keys.Request(request_id().high, request_id().low));
+    if (!absl::IsNotFound(earlier.status())) RETURN_IF_ERROR(earlier.status());
+    repeated_ = earlier.ok() && context_.Remembers(*earlier) && earlier->runs_size() == 1;
+    if (repeated_) first_spared_ = TaskId(earlier->runs(0).first_task_id());
+  }
+  if (!command_.queue.empty()) {
+    const QueueState* queue = context_.state.FindQueue(command_.queue);
+    if (queue == nullptr) return absl::NotFoundError(fmt::format("queue {} not found", command_.queue));
+    queue_ = queue->id;
+  }
+  if (!command_.task.empty()) {
+    roots_ = {command_.task};
+    return absl::OkStatus();
+  }
+  // The holder of a window may have no entry in the index.
+  const auto unique = GetRecord<records::UniqueRecord>(context_.commit, Family::kIndex,
+                                                       context_.keys.Unique(queue_, command_.unique_key));
+  if (!absl::IsNotFound(unique.status())) RETURN_IF_ERROR(unique.status());
+  if (unique.ok() && TaskId(unique->task_id()) < first_spared_) holder_ = TaskId(unique->task_id());
+  list_before_ = first_spared_;
+  RETURN_IF_ERROR(ListTasksWithKey());
+  // After its successor, which would otherwise take the key and start.
+  if (!holder_.empty()) roots_.push_back(holder_);
+  for (const TaskId id : roots_) {
+    if (context_.state.FindLease(id) == nullptr) continue;
+    return absl::FailedPreconditionError(fmt::format("task {} is running; cancel it first", id.ToString()));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status Request::ListTasksWithKey() {
+  constexpr size_t kPageSize = 128;
+  ASSIGN_OR_RETURN(const std::vector<TaskId> page,
+                   lookup::TasksWithKey(context_, queue_, command_.unique_key, kPageSize, list_before_));
+  list_before_ = page.size() < kPageSize ? TaskId() : page.back();
+  roots_.assign(page.begin(), page.end());
+  std::erase(roots_, holder_);
+  return absl::OkStatus();
+}
+
+absl::Status Request::DeleteRoot(TaskId id) {
+  // Reading both the task and its parent may be too much for one step.
+  if (!parent_.empty()) RETURN_IF_ERROR(VisitParent(id));
+  ASSIGN_OR_RETURN(const std::optional<FoundTask> task, remover_.Find(id));
+  const bool ends_window = id == holder_ && !command_.dry_run;
+  if (!task) {
+    if (ends_window) remover_.ReleaseUniqueKey(queue_, command_.unique_key, id);
+    return absl::OkStatus();
+  }
+  if (task->state == State::kRunning) {
+    if (reply_.deleted == 0) return absl::FailedPreconditionError("the task is running; cancel it first");
+    reply_.notices.insert(Notice::kRunning);
+    return absl::OkStatus();
+  }
+  records::ErasureRecord scope;
+  scope.set_queue_id((queue_.empty() ? task->queue->id : queue_).value());
+  scope.mutable_queue_patterns()->Add(command_.queue_patterns.begin(), command_.queue_patterns.end());
+  // Programs that cancel a task and then delete it by id rely on its event.
+  scope.set_keep_undelivered_events(queue_.empty() && task->state != State::kCompleted);
+  if (!MayDeleteIn(scope, *task->queue)) {
+    ++reply_.kept;
+    reply_.notices.insert(Notice::kForbidden);
+    return absl::OkStatus();
+  }
+  if (command_.request != 0 && reply_.deleted == 0) {
+    const auto remember = [this]() -> absl::StatusOr<TaskId> { return first_spared_; };
+    RETURN_IF_ERROR(flows::StoreOnce(env_, request_id(), 0, remember).status());
+  }
+  if (IsFinal(task->state) && !task->parent().empty() && parent_visited_for_ != id) {
+    parent_ = task->parent();
+    RETURN_IF_ERROR(VisitParent(id));
+  }
+  walk_.emplace(context_, remover_, id, std::move(scope), command_.dry_run);
+  RETURN_IF_ERROR(walk_->Enter(*task, &reply_));
+  if (ends_window) remover_.ReleaseUniqueKey(queue_, command_.unique_key, id);
+  ++reply_.deleted;
+  return absl::OkStatus();
+}
+
+absl::Status Request::VisitParent(TaskId child) {
+  ASSIGN_OR_RETURN(std::optional<FoundTask> parent, remover_.Find(parent_));
+  parent_ = TaskId();
+  parent_visited_for_ = child;
+  if (!parent) return absl::OkStatus();
+  reply_.notices.insert(Notice::kParentRetained);
+  return command_.dry_run ? absl::OkStatus() : remover_.RemoveErrorOf(child, &*parent);
+}
+
+}  // namespace penstock::broker::erasure

@@ -1,0 +1,56 @@
+#!/usr/bin/python3
+"""The broker and the data of 7bab2374, which stored no relations and kept the history of deleted queues."""
+
+from functools import partial
+from unittest import mock
+
+from deletion_case import BY_KEY, CACHED, KEY, DeletionCase, erasure
+from harness.launcher import BrokerProcess
+from harness.messages import child, graph, step
+from harness.old_build import FORMAT_5_RELEASE, old_programs
+from harness.tiers import main
+
+
+class Upgrade(DeletionCase):
+    def setUp(self) -> None:
+        old = partial(BrokerProcess, programs=old_programs(FORMAT_5_RELEASE))
+        with mock.patch("harness.broker.BrokerProcess", old):
+            self.on_disk()
+
+    def test_an_old_broker_rejects_the_new_requests(self) -> None:
+        task = self.start(child())
+        self.refused("unimplemented", self.b.grpc, "PreviewDeleteTask", {"taskId": task})
+        self.refused("invalid_argument", self.b.grpc, "DeleteTask", BY_KEY)
+        spec = {"action": "BULK_ACTION_DELETE", "filter": BY_KEY}
+        self.refused("invalid_argument", self.b.grpc, "StartSelectedBulkJob", {"spec": spec})
+        self.refused("failed_precondition", self.run_job, erasure())
+        self.crash()
+        self.assertTrue(self.exists(task))
+
+    def test_old_tasks_go_with_their_children_cache_entries_and_windows(self) -> None:
+        of_queue = self.handler(queue="doomed").complete()
+        self.call("DeleteQueue", name="doomed")
+        self.assertTrue(self.exists(of_queue))
+        self.start(CACHED)
+        cached = self.take("c").complete()
+        windowed = self.handler(uniqueKey=KEY | {"window": "24h"}).complete()
+        fan_out = self.complete_fan_out(2)
+        chain = self.start(graph(step("a")))
+        self.take("a").complete()
+        unfinished = self.start(graph(step("a", forEach="$input"), step("b", "a")), payloadJson=[1, 2])
+        self.take("a").complete()
+        self.crash()
+
+        self.take("a").complete()
+        self.assertEqual(self.delete(taskId=unfinished)["related"], {"deleted": "3"})
+        self.assertEqual(self.delete(taskId=chain)["related"], {"deleted": "1"})
+        self.assertIn("cannot be found", self.delete(taskId=fan_out)["warnings"][0])
+        self.delete(taskId=cached)
+        self.assertNotEqual(self.start(CACHED), cached)
+        self.delete(**BY_KEY)
+        self.assertNotEqual(self.start(child(uniqueKey=KEY)), windowed)
+        self.assert_gone(of_queue, windowed)
+
+
+if __name__ == "__main__":
+    main()
