@@ -322,7 +322,7 @@ void WorkerCore::Report(TaskId id, Task& task, Outcome outcome, absl::Duration n
   // Of what was told of its progress only a checkpoint still counts, if there may be another attempt.
   const bool done = outcome.kind() == Outcome::Kind::kDone;
   if (const auto told = progress_.find(id); told != progress_.end() && (done || !told->second.checkpoint)) {
-    progress_.erase(told);
+    if (outcome.awaited_steps().empty()) progress_.erase(told);  // a suspended task keeps its progress
   }
   pending_.push_back({id, task.token, std::move(outcome), run_duration,
                       done ? std::string() : std::move(task.checkpoint), stats, std::move(task.hooks)});

@@ -1,5 +1,6 @@
 #include "broker/api/access/withhold.h"
 
+#include <algorithm>
 #include <string>
 #include <vector>
 
@@ -28,6 +29,14 @@ void WithholdSpec(absl::FunctionRef<bool(const std::string& queue)> allowed, boo
   }
 }
 
+void WithholdValue(absl::FunctionRef<bool(const std::string& queue)> allowed, v1::ValueView* value) {
+  if (std::all_of(value->queues().begin(), value->queues().end(), allowed)) return;
+  value->set_extent(v1::ValueView::EXTENT_WITHHELD);
+  value->clear_data();
+  value->clear_content_type();
+  value->clear_size();
+}
+
 void WithholdPayloadsUnless(absl::FunctionRef<bool(const std::string& queue)> allowed, Message* message) {
   if (auto* task = MessageAs<v1::Task>(message); task != nullptr && !allowed(task->spec().queue())) {
     task->clear_result();
@@ -35,6 +44,8 @@ void WithholdPayloadsUnless(absl::FunctionRef<bool(const std::string& queue)> al
     task->set_withheld(true);
   } else if (auto* spec = MessageAs<v1::TaskSpec>(message)) {
     return WithholdSpec(allowed, allowed(spec->queue()), spec);
+  } else if (auto* value = MessageAs<v1::ValueView>(message)) {
+    return WithholdValue(allowed, value);
   } else if (auto* filter = MessageAs<v1::TaskFilter>(message)) {
     if (!filter->where().empty() && !allowed(filter->queue())) filter->set_where("(withheld)");
     if (filter->search_payloads() && !allowed(filter->queue())) filter->set_text("(withheld)");

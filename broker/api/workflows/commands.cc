@@ -153,8 +153,12 @@ absl::StatusOr<SignalCommand> ToSignalTarget(const v1::SignalTaskRequest& reques
 
 }  // namespace
 
-absl::StatusOr<GetStepsCommand> ToCommand(const v1::GetWorkflowRequest& request, const ApiLimits&) {
-  return ToTaskCommand<GetStepsCommand>(request);
+absl::StatusOr<GetStepsCommand> ToCommand(const v1::GetWorkflowRequest& request, const ApiLimits& limits) {
+  ASSIGN_OR_RETURN(GetStepsCommand command, ToTaskCommand<GetStepsCommand>(request));
+  RETURN_IF_ERROR(CheckSize(FieldPath("step"), request.step(), 0, limits.label));
+  command.step = request.step();
+  command.include_values = request.include_values();
+  return command;
 }
 
 absl::StatusOr<GetStepsCommand> ToCommand(const v1::ReadStepsRequest& request, const ApiLimits&) {
@@ -176,6 +180,7 @@ absl::StatusOr<ListChildrenCommand> ToCommand(const v1::ListStepChildrenRequest&
     return BadField(FieldPath("state"), "must be running, completed or failed");
   }
   command.state = state;
+  command.include_values = request.include_values();
   return command;
 }
 

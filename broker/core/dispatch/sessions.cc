@@ -291,6 +291,11 @@ bool Sessions::ApplyCallbackOutcome(Session* session, const Lease& lease) {
   return true;
 }
 
+void Sessions::EndProgress(const TaskOutcome& outcome) {
+  const auto ended = progress_.extract(outcome.task);
+  if (ended && outcome.steps != nullptr) keep_progress_(outcome.task, ended.mapped());
+}
+
 void Sessions::ApplyOutcome(Session* session, const TaskOutcome& reported, SessionMessage& message) {
   Lease* lease = CurrentLease(*session, reported.task, reported.token, message);
   if (lease == nullptr) return;
@@ -315,7 +320,7 @@ void Sessions::ApplyOutcome(Session* session, const TaskOutcome& reported, Sessi
     tally.run.Add(outcome.run_duration);
     observer_.TaskRan(*lease, outcome.run_duration);
   }
-  if (!progress_.empty()) ForgetProgress(outcome.task);
+  if (!progress_.empty()) EndProgress(outcome);
   if (outcome.cool != CoolScope::kNone) {
     const Span duration = outcome.delay ? *outcome.delay : CooldownByBackoff(context_, lifecycle_, *lease);
     observer_.HandlerCools(*lease, outcome.cool, context_.now.wall + duration, &message);

@@ -158,6 +158,7 @@ class Sessions {
   void SetStuckTasks(Session* session, std::vector<TaskId> tasks);
   // The lease if it is the session's current one; otherwise null, and the refusal is noted.
   Lease* CurrentLease(const Session& session, TaskId task, FencingToken token, SessionMessage& message);
+  void EndProgress(const TaskOutcome& outcome);
   // The worker has begun to run it.
   void Start(Lease* lease, Time start_time);
   // It was started: how long it had waited.
@@ -180,6 +181,9 @@ class Sessions {
   };
   const Progress* ProgressOf(TaskId task) const;
   void ForgetProgress(TaskId task) { progress_.erase(task); }
+  // Receives the last progress of a handler that suspends.
+  using KeepProgress = std::function<void(TaskId, const Progress&)>;
+  void set_keep_progress(KeepProgress keep) { keep_progress_ = std::move(keep); }
 
  private:
   CoreContext& context_;
@@ -190,6 +194,7 @@ class Sessions {
   stuck::Holds stuck_holds_;
   FindCallbackOutcome find_callback_outcome_;
   CompleteWithFollowUps complete_with_follow_ups_;
+  KeepProgress keep_progress_;
   absl::btree_map<SessionNumber, std::unique_ptr<Session>> sessions_;
   absl::flat_hash_map<std::string, Session*> by_id_;
   absl::flat_hash_map<Ticket, Session*> by_stream_;

@@ -86,6 +86,7 @@ void ResetStep(Flow* flow, StepRecord* step) {
   fresh.set_kind(step->kind());
   fresh.set_type(step->type());
   fresh.set_always(step->always());
+  fresh.set_allow_failure(step->allow_failure());
   fresh.set_select_id(step->select_id());
   if (step->has_after_sequence()) fresh.set_after_sequence(step->after_sequence());
   fresh.set_origin_delay(step->origin_delay());
@@ -103,6 +104,7 @@ void DiscardJournal(Env& env, Flow* flow) {
   journal.clear_steps();
   journal.clear_signals();
   journal.clear_ending();
+  journal.clear_progress();
   journal.set_discarded(true);
   env.journals.Changed(flow);
   if (!journal.garbage().empty()) env.work.Add(flow->id);

@@ -13,6 +13,7 @@
 #include "broker/core/flows/run_steps.h"
 #include "broker/core/flows/signals.h"
 #include "broker/core/flows/step_warnings.h"
+#include "broker/core/flows/values.h"
 #include "broker/core/flows/views.h"
 #include "broker/core/warnings/warnings.h"
 
@@ -75,9 +76,7 @@ void ReportUnreadSignals(Env& env, const Flow& flow) {
 
 void Flows::Apply(const GetStepsCommand& command) {
   if (command.token) return Respond(env_, command.ticket, ReadSteps(env_, command));
-  auto response = FindWorkflow(env_, command.task);
-  if (!response.ok()) return env_.context.ReplyTo(command.ticket, response.status());
-  env_.context.ReplyTo(command.ticket, WorkflowReply{*std::move(response)});
+  Respond(env_, command.ticket, FindWorkflow(env_, command));
 }
 
 void Flows::Apply(const ListChildrenCommand& command) { Respond(env_, command.ticket, ListChildren(env_, command)); }
@@ -137,8 +136,11 @@ bool Flows::DeferEnd(TaskId task, State state, DeadReason reason, std::string_vi
   journal.clear_ending();
   if (state == State::kDead) return false;
   if (state == State::kCompleted) ReportUnreadSignals(env_, *flow);
-  flow->summary = ShowWorkflow(env_, *flow, /*finished=*/true);
+  flow->summary = ShowWorkflow(env_, *flow, /*finished=*/true).SerializeAsString();
+  flow->retained_values = ValueViewer(env_, /*whole=*/false).Retain(*flow);
   record->set_workflow_summary(flow->summary);
+  record->set_workflow_values(flow->retained_values);
+  record->set_workflow_start_time(journal.start_time());
   record->clear_has_journal();
   DiscardJournal(env_, flow);
   return false;
@@ -172,6 +174,16 @@ void Flows::GraphTaken(TaskId task, bool has_journal) {
 
 absl::StatusOr<Time> Flows::Await(TaskId task, const std::vector<std::string>& steps) {
   return AwaitSteps(env_, task, steps);
+}
+
+void Flows::KeepProgress(TaskId task, double percent, const std::string& text, Time time) {
+  const auto flow = env_.journals.Load(task);
+  if (!Check(task, flow.status()) || (*flow)->journal.steps().empty()) return;
+  records::JournalRecord::Progress* progress = (*flow)->journal.mutable_progress();
+  progress->set_percent(percent);
+  progress->set_text(text);
+  progress->set_time(time);
+  env_.journals.Changed(*flow);
 }
 
 bool Flows::Tick() {

@@ -24,6 +24,8 @@ class Flows final : public Lifecycle::Workflows {
   Time next_due() const { return env_.work.next_due(); }
   // At the end of each batch.
   void Flush();
+  // Stores the last progress report of a handler that is about to suspend.
+  void KeepProgress(TaskId task, double percent, const std::string& text, Time time);
 
   void Apply(const GetStepsCommand& command);
   void Apply(const ListChildrenCommand& command);

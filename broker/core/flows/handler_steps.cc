@@ -140,7 +140,9 @@ absl::StatusOr<const StepRecord*> StoreStep(Env& env, Flow* flow, Lease* lease, 
   }
   if (journal.steps().empty()) {
     journal.clear_discarded();  // by DropAllSteps
-    journal.set_start_time(lease->start_time);
+    // The report that the handler has started may arrive after its first step.
+    const Time step_start = std::max<Time>(env.now() - ToSpan(request.run().duration()), lease->create_time);
+    journal.set_start_time(lease->started ? std::min(lease->start_time, step_start) : step_start);
   }
   if (step == nullptr) step = flow->AddStep(request.name(), KindOf(request));
   if (IsPending(*step) && request.has_origin()) {

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/hash/hash.h"
+#include "broker/core/flows/position.h"
 
 namespace penstock::broker::flows {
 namespace {
@@ -87,6 +88,8 @@ void RememberEntries(Flow* flow) {
 
 std::string WriteEntries(CoreContext& context, Flow* flow) {
   records::JournalRecord& journal = flow->journal;
+  journal.clear_current_step();
+  journal.clear_previous_step();
   if (journal.entry_owner() == 0) {
     std::string whole = journal.SerializeAsString();
     if (whole.size() <= kSingleRecordBytes || journal.discarded()) return whole;
@@ -94,6 +97,9 @@ std::string WriteEntries(CoreContext& context, Flow* flow) {
   }
   WriteStepEntries(context, flow);
   WriteSignalEntries(context, flow);
+  const StepPosition position = PositionOf(journal);
+  journal.set_current_step(position.current);
+  journal.set_previous_step(position.previous);
   records::JournalRecord entries;
   const auto swap_entries = [&] {
     journal.mutable_steps()->Swap(entries.mutable_steps());

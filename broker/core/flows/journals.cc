@@ -6,6 +6,13 @@
 
 namespace penstock::broker::flows {
 
+std::string_view PreviewOf(std::string_view data) {
+  if (data.size() <= kPreviewBytes) return data;
+  size_t size = kPreviewBytes;
+  while (size > kPreviewBytes - 3 && (static_cast<unsigned char>(data[size]) & 0xC0) == 0x80) --size;
+  return data.substr(0, size);
+}
+
 absl::StatusOr<ChildPage> ChildPage::Decode(std::string_view key, std::string_view value) {
   ASSIGN_OR_RETURN(const records::ChildPageRecord record, OpenRecord<records::ChildPageRecord>(key, value));
   ChildPage page{{}, record.states(), record.chunks(), {}, true};
@@ -115,10 +122,19 @@ void Journals::Write(Flow* flow) {
   }
 }
 
+void Journals::Publish(TaskId task) {
+  context_.commit.Settle(Family::kTasks, context_.keys.Journal(task));
+  if (const auto cached = flows_.find(task); cached != flows_.end()) Use(task, &cached->second)->published = true;
+}
+
 void Journals::Flush() {
   for (Flow* flow : used_) {
     flow->used = false;
-    if (std::exchange(flow->changed, false)) Write(flow);
+    const bool published = std::exchange(flow->published, false);
+    if (std::exchange(flow->changed, false)) {
+      Write(flow);
+      if (published || is_watched_(flow->id)) context_.commit.Settle(Family::kTasks, context_.keys.Journal(flow->id));
+    }
     bytes_ -= flow->bytes;
     if (!flow->stored || flow->journal.steps().empty()) {
       flows_.erase(TaskId(flow->id));
@@ -164,6 +180,8 @@ void Journals::SetValue(Flow* flow, std::string_view data, std::string_view cont
   if (!content_type.empty()) value->set_content_type(std::string(content_type));
   if (data.size() > kInlineValueBytes) {
     value->set_owner(flow->NewId());
+    value->set_size(static_cast<uint32_t>(data.size()));
+    value->set_preview(std::string(PreviewOf(data)));
     context_.PutUntil(context_.now.wall, Family::kTasks,
                       context_.keys.JournalPart(flow->id, value->owner(), kValuePart, 0), data, /*is_new=*/true);
   } else if (!data.empty()) {

@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_BROKER_CORE_FLOWS_JOURNALS_H_
 #define PENSTOCK_BROKER_CORE_FLOWS_JOURNALS_H_
 
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -26,6 +27,9 @@ inline constexpr char kValuePart = 'V';   // raw data, by the child's index, or 
 inline uint32_t ChunkNumber(uint32_t page, uint32_t chunk) { return page << 22 | chunk; }
 // A larger value has its own key, so that it is written only once.
 inline constexpr size_t kInlineValueBytes = 512;
+inline constexpr size_t kPreviewBytes = 200;
+// The start of a value, without splitting a UTF-8 character.
+std::string_view PreviewOf(std::string_view data);
 
 // The error type of a step whose data or child was lost to corruption.
 inline constexpr std::string_view kDataLossError = "data loss";
@@ -96,6 +100,7 @@ struct Flow {
   std::map<std::pair<uint32_t, uint32_t>, ChildPage> pages;  // changed in this batch, by step id and number
   bool finishing = false;                                    // its children have ended, and it is ending now
   std::string summary;                                       // if it completed in this batch
+  std::string retained_values;                               // likewise
   std::map<uint32_t, Join> joins;                            // of large fan-outs, by step id
   bool joining = false;                    // a join continues in a later batch, so this must stay in memory
   const StepRecord* retry_from = nullptr;  // during RetryWorkflow
@@ -106,6 +111,7 @@ struct Flow {
   bool stored = false;
   bool used = false;
   bool changed = false;
+  bool published = false;
   size_t bytes = 0;
   std::vector<size_t> step_digests;  // of the steps that have their own keys, as stored
 
@@ -132,6 +138,9 @@ class Journals {
   Flow* Create(TaskId task) { return Use(task, &flows_[task]); }
   void Changed(Flow* flow);
   void Flush();
+  // Makes the journal readable outside the core once this batch is committed. That of a watched task always is.
+  void Publish(TaskId task);
+  void set_is_watched(std::function<bool(TaskId)> is_watched) { is_watched_ = std::move(is_watched); }
   // Writes the changed pages ahead of Flush, which invalidates pointers to them.
   void WritePages(Flow* flow);
 
@@ -152,6 +161,7 @@ class Journals {
   absl::node_hash_map<TaskId, Flow> flows_;
   std::vector<Flow*> used_;  // in this batch
   size_t bytes_ = 0;
+  std::function<bool(TaskId)> is_watched_ = [](TaskId) { return false; };
 };
 
 }  // namespace penstock::broker::flows

@@ -1,11 +1,13 @@
 #include "broker/core/flows/views.h"
 
+#include <algorithm>
 #include <optional>
 #include <utility>
 #include <vector>
 
 #include "broker/core/flows/run_steps.h"
 #include "broker/core/flows/select.h"
+#include "broker/core/flows/values.h"
 #include "fmt/format.h"
 
 namespace penstock::broker::flows {
@@ -54,6 +56,9 @@ absl::StatusOr<v1::ReadStepResultsResponse> ReadOnlyChild(Env& env, const Flow& 
   child->set_task_id(shown.task_id());
   child->set_state(state);
   if (shown.has_error()) *child->mutable_error() = shown.error();
+  if (command.include_values && state == v1::STEP_STATE_COMPLETED) {
+    RETURN_IF_ERROR(ValueViewer(env, /*whole=*/false).ShowResult(flow, step, child->mutable_value()));
+  }
   if (command.token && state == v1::STEP_STATE_COMPLETED) {
     ASSIGN_OR_RETURN(*child->mutable_result()->mutable_data(), env.journals.ReadValue(flow, step.value()));
     child->mutable_result()->set_content_type(step.value().content_type());
@@ -61,8 +66,51 @@ absl::StatusOr<v1::ReadStepResultsResponse> ReadOnlyChild(Env& env, const Flow& 
   return response;
 }
 
+absl::Status TakeOutcome(Env& env, const Flow& flow, const StepRecord& map, ChildResult* result, v1::StepChild* child) {
+  if (result->large()) {
+    ASSIGN_OR_RETURN(*result->mutable_data(), env.journals.ReadLargeValue(flow, map.id(), child->index()));
+  }
+  if (child->state() == v1::STEP_STATE_COMPLETED) {
+    child->mutable_result()->set_data(std::move(*result->mutable_data()));
+    child->mutable_result()->set_content_type(result->type());
+  } else {
+    child->mutable_error()->set_message(result->data());
+    child->mutable_error()->set_type(result->type());
+  }
+  return absl::OkStatus();
+}
+
 bool KeepsJournal(const StoredTask& task) {
   return !task.record || IsDead(task) || !IsFinal(static_cast<State>(task.record->state()));
+}
+
+// Removes the steps and signals that were not requested.
+absl::Status KeepRequested(const GetStepsCommand& command, v1::GetWorkflowResponse* workflow) {
+  if (command.step.empty()) return absl::OkStatus();
+  const auto keep = [&](auto* entries) {
+    const auto differs = [&](const auto& entry) { return entry.name() != command.step; };
+    entries->erase(std::remove_if(entries->begin(), entries->end(), differs), entries->end());
+  };
+  keep(workflow->mutable_steps());
+  keep(workflow->mutable_unread_signals());
+  if (!workflow->steps().empty() || !workflow->unread_signals().empty()) return absl::OkStatus();
+  return absl::NotFoundError(fmt::format("task {} has no step {}", command.task.ToString(), command.step));
+}
+
+absl::StatusOr<v1::GetWorkflowResponse> ShowUnfinished(Env& env, const Flow& flow, const GetStepsCommand& command) {
+  v1::GetWorkflowResponse workflow = ShowWorkflow(env, flow, /*finished=*/false);
+  RETURN_IF_ERROR(KeepRequested(command, &workflow));
+  if (command.include_values) RETURN_IF_ERROR(ValueViewer(env, !command.step.empty()).ShowJournal(flow, &workflow));
+  return workflow;
+}
+
+absl::StatusOr<v1::GetWorkflowResponse> ShowFinished(Env& env, const records::TaskRecord& record,
+                                                     const GetStepsCommand& command) {
+  v1::GetWorkflowResponse workflow;
+  RETURN_IF_ERROR(ParseRecord(record.workflow_summary(), &workflow));
+  RETURN_IF_ERROR(KeepRequested(command, &workflow));
+  if (command.include_values) RETURN_IF_ERROR(ValueViewer(env, !command.step.empty()).ShowRetained(record, &workflow));
+  return workflow;
 }
 
 }  // namespace
@@ -74,6 +122,7 @@ void AddGraphSteps(const v1::Workflow& workflow, records::JournalRecord* journal
     step->set_id(journal->last_id());
     step->set_name(node.name());
     step->set_always(node.when() == v1::WorkflowStep::WHEN_ALWAYS);
+    step->set_allow_failure(node.allow_failure());
     step->set_state(v1::STEP_STATE_PENDING);
     step->set_type(node.has_task() ? TypeOf(node.task()) : node.signal());
     if (node.has_task()) {
@@ -107,7 +156,7 @@ void ShowStep(const Env& env, const Flow& flow, const StepRecord& step, v1::Step
   out->set_handled(!IsCase(step) && WasHandled(flow, step));
 }
 
-std::string ShowWorkflow(const Env& env, const Flow& flow, bool finished) {
+v1::GetWorkflowResponse ShowWorkflow(const Env& env, const Flow& flow, bool finished) {
   const std::optional<Graph>& graph = flow.definition->graph;
   const v1::Workflow& workflow = flow.definition->spec.workflow();
   records::JournalRecord unstarted;
@@ -136,15 +185,16 @@ std::string ShowWorkflow(const Env& env, const Flow& flow, bool finished) {
     unread->set_sender(signal.sender());
     ShowTime(env, signal.send_time(), unread->mutable_send_time());
   }
-  return response.SerializeAsString();
+  return response;
 }
 
-absl::StatusOr<std::string> FindWorkflow(Env& env, TaskId id) {
+absl::StatusOr<v1::GetWorkflowResponse> FindWorkflow(Env& env, const GetStepsCommand& command) {
+  const TaskId id = command.task;
   const auto task = env.lifecycle.Load(id);
-  if (task.ok() && !KeepsJournal(*task)) return task->record->workflow_summary();
+  if (task.ok() && !KeepsJournal(*task)) return ShowFinished(env, *task->record, command);
   if (task.ok() && !env.lifecycle.WasPurged(id)) {
     ASSIGN_OR_RETURN(const Flow* flow, env.Define(*task));
-    return ShowWorkflow(env, *flow, /*finished=*/false);
+    return ShowUnfinished(env, *flow, command);
   }
   if (!absl::IsNotFound(task.status())) RETURN_IF_ERROR(task.status());
   std::string past;
@@ -152,13 +202,15 @@ absl::StatusOr<std::string> FindWorkflow(Env& env, TaskId id) {
   const bool deleted = task.ok() || env.context.commit.Get(Family::kTasks, env.context.keys.TaskRecord(id)).ok();
   if (deleted || !env.lifecycle.FinishedUnder(id, &past))
     return absl::NotFoundError(fmt::format("task {} not found", id.ToString()));
-  if (past.empty()) {
-    ASSIGN_OR_RETURN(const Flow* flow, env.journals.Load(id));
-    return flow->summary;
-  }
   records::TaskRecord record;
   RETURN_IF_ERROR(ParseRecord(past, &record));
-  return record.workflow_summary();
+  if (past.empty()) {
+    ASSIGN_OR_RETURN(const Flow* flow, env.journals.Load(id));
+    record.set_queue_id(flow->journal.queue_id());
+    record.set_workflow_summary(flow->summary);
+    record.set_workflow_values(flow->retained_values);
+  }
+  return ShowFinished(env, record, command);
 }
 
 absl::StatusOr<v1::ReadStepResultsResponse> ReadChildren(Env& env, const Flow& flow, const StepRecord& step,
@@ -169,6 +221,8 @@ absl::StatusOr<v1::ReadStepResultsResponse> ReadChildren(Env& env, const Flow& f
   v1::ReadStepResultsResponse response;
   uint32_t index = command.offset;
   size_t bytes = 0;
+  ValueViewer viewer(env, /*whole=*/false);
+  const bool with_results = command.token || command.include_values;
   for (int pages = 0; pages < kPagesPerCall && index < step.children() && response.children().empty(); ++pages) {
     ASSIGN_OR_RETURN(ChildPage page, env.journals.ReadPage(flow, step, index));
     std::vector<std::optional<ChildResult>> results;
@@ -180,23 +234,16 @@ absl::StatusOr<v1::ReadStepResultsResponse> ReadChildren(Env& env, const Flow& f
       child->set_index(index);
       child->set_task_id(page.ids[slot].ToString());
       child->set_state(state);
-      if (state == v1::STEP_STATE_RUNNING || (state == v1::STEP_STATE_COMPLETED && !command.token)) continue;
+      if (state == v1::STEP_STATE_RUNNING || (state == v1::STEP_STATE_COMPLETED && !with_results)) continue;
       if (results.empty()) {
         ASSIGN_OR_RETURN(results, ReadChunks(env, flow, step, index / kPageChildren, &page));
       }
       std::optional<ChildResult>& result = results[slot];
       if (!result) return absl::DataLossError("a stored result is missing");
-      if (result->large()) {
-        ASSIGN_OR_RETURN(*result->mutable_data(), env.journals.ReadLargeValue(flow, step.id(), index));
-      }
-      bytes += result->data().size();
-      if (state == v1::STEP_STATE_COMPLETED) {
-        child->mutable_result()->set_data(std::move(*result->mutable_data()));
-        child->mutable_result()->set_content_type(result->type());
-      } else {
-        child->mutable_error()->set_message(result->data());
-        child->mutable_error()->set_type(result->type());
-      }
+      const bool as_value = command.include_values && state == v1::STEP_STATE_COMPLETED;
+      RETURN_IF_ERROR(as_value ? viewer.ShowChild(flow, step, *result, child->mutable_value())
+                               : TakeOutcome(env, flow, step, &*result, child));
+      bytes += child->result().data().size() + child->error().message().size();
     }
   }
   if (index < step.children()) response.set_next_offset(index);
@@ -205,10 +252,15 @@ absl::StatusOr<v1::ReadStepResultsResponse> ReadChildren(Env& env, const Flow& f
 
 absl::StatusOr<v1::ReadStepResultsResponse> ListChildren(Env& env, const ListChildrenCommand& command) {
   if (command.token) RETURN_IF_ERROR(env.CheckLease(command.task, *command.token).status());
-  ASSIGN_OR_RETURN(const StoredTask task, env.lifecycle.LoadUnfinished(command.task));
-  if (!KeepsJournal(task))
-    return absl::FailedPreconditionError("the task is finished, and keeps only the counts of its children");
-  ASSIGN_OR_RETURN(Flow * flow, env.Define(task));
+  const absl::StatusOr<StoredTask> task = env.lifecycle.LoadUnfinished(command.task);
+  if (task.ok() ? !KeepsJournal(*task) : absl::IsFailedPrecondition(task.status())) {
+    return absl::FailedPreconditionError(
+        "the task is finished, and keeps only the counts of its children; list the retained ones with penstock task "
+        "list --parent " +
+        command.task.ToString());
+  }
+  RETURN_IF_ERROR(task.status());
+  ASSIGN_OR_RETURN(Flow * flow, env.Define(*task));
   if (const StepRecord* step = flow->FindStep(command.step)) return ReadChildren(env, *flow, *step, command);
   const std::optional<Graph>& graph = flow->definition->graph;
   if (graph && graph->numbers.contains(command.step)) return v1::ReadStepResultsResponse();

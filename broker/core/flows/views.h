@@ -13,10 +13,10 @@ namespace penstock::broker::flows {
 void AddGraphSteps(const v1::Workflow& workflow, records::JournalRecord* journal);
 // Without the fields for workers. REQUIRES: the flow has its definition.
 void ShowStep(const Env& env, const Flow& flow, const StepRecord& step, v1::Step* out);
-// A serialized GetWorkflowResponse. REQUIRES: the flow has its definition.
-std::string ShowWorkflow(const Env& env, const Flow& flow, bool finished);
-// The same for any task, finished or not.
-absl::StatusOr<std::string> FindWorkflow(Env& env, TaskId id);
+// Without values. REQUIRES: the flow has its definition.
+v1::GetWorkflowResponse ShowWorkflow(const Env& env, const Flow& flow, bool finished);
+// GetWorkflow, for any task, finished or not.
+absl::StatusOr<v1::GetWorkflowResponse> FindWorkflow(Env& env, const GetStepsCommand& command);
 
 // Reads children of one page. Results are included if `command` has a token. The wire format of the result is also
 // that of ListStepChildrenResponse.

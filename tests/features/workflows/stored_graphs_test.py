@@ -5,7 +5,7 @@ from functools import partial
 from unittest import mock
 
 from harness.launcher import BrokerProcess
-from harness.messages import graph, step
+from harness.messages import decode, encode, graph, step
 from harness.old_build import FORMAT_5_RELEASE, old_programs
 from harness.tiers import main
 from workflow_case import WorkflowCase
@@ -19,11 +19,29 @@ class StoredGraphs(WorkflowCase):
         self.take("a").complete("done")
         self.assertEqual(self.result(workflow), "done")
 
-    def test_workflows_and_schedules_survive_the_upgrade(self):
+    def start_release(self):
         with mock.patch(
             "harness.broker.BrokerProcess", partial(BrokerProcess, programs=old_programs(FORMAT_5_RELEASE))
         ):
             self.on_disk()
+
+    def test_older_workflows_can_be_read(self):
+        self.start_release()
+        finished = self.start(FLAWED)
+        self.finish(finished)
+        run = self.handler()
+        run.apply("large", run={"result": {"data": encode("x" * 1000)}})
+        run.apply("wait", signal={"name": "go"})
+        run.suspend("wait")
+        self.crash()
+        for task, result in [(finished, "done"), (run.id, "x" * 1000)]:
+            first = self.call("GetWorkflow", taskId=task, includeValues=True)["steps"][0]
+            self.assertEqual(decode(first["value"]["data"]), result)
+        self.assertIn("workflowStartTime", self.get(finished))
+        self.assertEqual(self.get(run.id)["currentStep"], "wait")
+
+    def test_workflows_and_schedules_survive_the_upgrade(self):
+        self.start_release()
         running, waiting = self.blocked(self.start(FLAWED)), self.start(FLAWED, delay="24h")
         self.call("CreateSchedule", schedule={"name": "s", "times": {"interval": "24h"}, "task": FLAWED})
         self.crash()

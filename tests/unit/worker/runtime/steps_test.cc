@@ -21,6 +21,16 @@ TEST_F(DurableStepsTest, SagaRetriesItsCompensationButNotTheHandledStep) {
   EXPECT_EQ(bodies_, 1);
 }
 
+TEST_F(DurableStepsTest, LastProgressStaysVisibleWhileBlocked) {
+  Start([&](TaskContext& context) {
+    absl::Status suspended = context.WaitForSignal("go").status();
+    context.Progress(40, "packed");
+    return suspended;
+  });
+  UntilBlocked();
+  EXPECT_EQ(client_->GetTask(id_).value().progress_text, "packed");
+}
+
 TEST_F(DurableStepsTest, HandledChildFailureIsFinal) {
   Start([&](TaskContext& context) {
     const auto shipped = context.Call("ship", {.type = "child", .payload = "fail"});
