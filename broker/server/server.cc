@@ -26,6 +26,7 @@
 #include "broker/server/sqs_port.h"
 #include "broker/server/web_edge.h"
 #include "broker/sqs/actions/actions.h"
+#include "broker/sqs/messages/native_view.h"
 #include "broker/storage/applied.h"
 #include "broker/storage/disk/rocksdb_store.h"
 #include "broker/storage/disk/storage_files.h"
@@ -215,6 +216,10 @@ absl::Status Server::Parts::Start() {
   ASSIGN_OR_RETURN(web, WebEdge::Open(options, WebConnections(options)));
   if (web != nullptr) web_url = web->url();
   ASSIGN_OR_RETURN(sqs_port, SqsPort::Open(options, SqsConnections(options), front()));
+  for (const auto& partition : partitions) {
+    partition->api()->show_sqs =
+        std::bind_front(sqs::ShowSettings, sqs_port ? sqs_port->url() : "", options.sqs.account);
+  }
   const GrpcServerOptions grpc_options = MakeGrpcOptions(options, web != nullptr ? WebConnections(options) : 0);
   if (grpc_options.connections_max < options.grpc.connections_max) {
     LogFor("server").info("the open file limit is too low for limits.connections={}: connections={}",

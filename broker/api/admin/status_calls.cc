@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <string>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -57,14 +58,17 @@ void FillStatus(const Api& api, const StatusReply& status, const StatusSizes& mo
   // What is wrong comes first, or a few of many might look healthy. Stable: queues without waiting tasks stay in the
   // order of their names.
   const auto queue_order = [](const QueueView* queue) {
-    return std::pair(queue->unhandled_types.empty(), queue->oldest_available);
+    return std::tuple(queue->unhandled_types.empty(), !queue->dead_letters_unhandled, queue->oldest_available);
   };
   std::stable_sort(queues.begin(), queues.end(),
                    [&](const QueueView* a, const QueueView* b) { return queue_order(a) < queue_order(b); });
   queues.resize(std::min(queues.size(), most.queues));
   FillPage(
       queues, out->mutable_queues(),
-      [&](const QueueView* queue, v1::Queue* view) { ToProto(*queue, api.rates.OfQueue(queue->id), now, view); },
+      [&](const QueueView* queue, v1::Queue* view) {
+        ToProto(*queue, api.rates.OfQueue(queue->id), now, view);
+        api.show_sqs(*queue, view);
+      },
       kPageBytes / 2);
   std::vector<const WorkerView*> workers;
   for (const WorkerView& worker : status.workers) {

@@ -6,6 +6,7 @@
 
 #include "broker/core/admin/pauses.h"
 #include "broker/core/answers/estimator.h"
+#include "broker/core/dead_letter/overview.h"
 #include "broker/core/dispatch/dispatcher.h"
 #include "broker/core/state/core_context.h"
 #include "broker/core/tasks/enqueuer.h"
@@ -62,6 +63,7 @@ class QueueAdmin {
   Dispatcher& dispatcher_;
   Estimator& estimator_;
   Pauses pauses_;
+  dead_letter::Overview dead_letters_{context_.state, lifecycle_, dispatcher_};
   Time next_attribute_check_ = 0;  // renews the warnings about SQS attributes before they expire
 };
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "broker/core/dead_letter/overview.h"
 #include "broker/core/flows/json_values.h"
 #include "broker/core/result_cache/entries.h"
 #include "broker/core/tasks/last_attempt.h"
@@ -36,6 +37,7 @@ WaitReason Reason(Code code, std::string text, Time until = 0) { return {code, s
 bool EndsByItself(const WaitReason& reason) {
   switch (reason.code) {
     case Code::kNoWorker:
+    case Code::kDeadLettered:
     case Code::kNoWorkerWithLabels:
     case Code::kWorkersDraining:
     case Code::kBrokerStopping:
@@ -91,7 +93,7 @@ std::string LastErrorText(CoreContext& context, const Lifecycle::StoredTask& tas
   const records::AttemptRecord last = ReadLastAttempt(context, task.id, *task.record);
   if (last.error_type().empty() && last.error_message().empty()) return "";
   const std::string_view message = last.error_message();
-  return fmt::format("; the last one failed: {}: {}", last.error_type(),
+  return fmt::format("; the last one failed: {}{}{}", last.error_type(), last.error_type().empty() ? "" : ": ",
                      flows::Abbreviate(message.substr(0, message.find('\n'))));
 }
 
@@ -184,7 +186,8 @@ absl::StatusOr<ExplainReply> Explainer::Explain(TaskId task) {
   for (WaitReason& reason : reply.reasons) {
     if (reason.until == kNever) reason.until = 0;
   }
-  if (reply.before > 0) {
+  const auto is_dead_letter = [](const WaitReason& reason) { return reason.code == Code::kDeadLettered; };
+  if (reply.before > 0 && std::none_of(reply.reasons.begin(), reply.reasons.end(), is_dead_letter)) {
     reply.reasons.push_back(Reason(Code::kTurn, fmt::format("tasks ahead of it in the queue: about {}", reply.before)));
   }
   return reply;
@@ -257,7 +260,19 @@ std::vector<WaitReason> Explainer::Reasons(const Lifecycle::StoredTask& task, La
 void Explainer::AddWorkers(const Lifecycle::StoredTask& task, const QueueState& queue,
                            const Dispatcher::WorkersFor& workers, std::vector<WaitReason>* reasons) {
   const std::string_view type = context_.state.TypeName(task.type);
-  if (workers.fitting.connected == 0 && workers.without_labels == 0) {
+  const bool no_worker = workers.fitting.connected == 0 && workers.without_labels == 0;
+  if (const std::string source = no_worker ? dead_letter::SourceOf(task) : ""; !source.empty()) {
+    reasons->push_back(
+        Reason(Code::kDeadLettered,
+               fmt::format("it was dead-lettered from {} to {} after {}{}; return it with penstock dead redrive {}",
+                           source, queue.name, Counted(task.record->attempt(), "attempt"),
+                           LastErrorText(context_, task), task.id.ToString())));
+  } else if (no_worker && queue.metadata->version != 0) {
+    reasons->push_back(
+        Reason(Code::kNoWorker,
+               fmt::format("no SQS consumer has polled queue {} in the last minute, and no worker handles type {}",
+                           queue.name, type)));
+  } else if (no_worker) {
     reasons->push_back(
         Reason(Code::kNoWorker, fmt::format("no connected worker handles type {} in queue {}", type, queue.name)));
   } else if (workers.fitting.connected == 0 && workers.missing.front() == flows::kStepsLabel) {

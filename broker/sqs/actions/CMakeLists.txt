@@ -14,6 +14,7 @@ penstock_library(penstock_sqs_actions
     ../messages/from_task.cc
     ../messages/message_attributes.cc
     ../messages/move_handle.cc
+    ../messages/native_view.cc
     ../messages/queue_attributes.cc
     ../messages/queue_policy.cc
     ../messages/receipt.cc

@@ -206,12 +206,22 @@ groups:
       - alert: PenstockBacklog
         expr: |
           max by (cluster, namespace, job, queue) (last_over_time(penstock_queue_oldest_age_seconds[2m])) > 300
+          unless max by (cluster, namespace, job, queue) (last_over_time(penstock_queue_dead_lettered[2m]))
+            >= max by (cluster, namespace, job, queue) (last_over_time(penstock_queue_tasks{state="available"}[2m]))
           unless max by (cluster, namespace, job, queue) (last_over_time(penstock_queue_paused{queue!="_other"}[2m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The oldest task in queue {{ $labels.queue }} has waited {{ $value | humanizeDuration }}."
           runbook_url: docs/operations/troubleshooting.md#the-backlog-keeps-growing
+
+      - alert: PenstockDeadLetters
+        expr: max by (cluster, namespace, job, queue) (last_over_time(penstock_queue_dead_lettered[2m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Dead-lettered tasks are waiting in queue {{ $labels.queue }}."
+          runbook_url: docs/operations/troubleshooting.md#tasks-are-in-the-dead-letter-queue
 
       - alert: PenstockQueuePaused
         expr: max by (cluster, namespace, job, queue) (last_over_time(penstock_queue_paused[2m])) > 0

@@ -176,6 +176,23 @@ tests:
       - {expr: *firing, eval_time: 19m, exp_samples: []}
       - {expr: *firing, eval_time: 30m, exp_samples: []}
 
+  - name: dead letters are no backlog
+    interval: 1m
+    input_series:
+      - {series: 'penstock_queue_oldest_age_seconds{job="penstock", instance="a", queue="dlq"}', values: 600x6}
+      - {series: 'penstock_queue_dead_lettered{job="penstock", instance="a", queue="dlq"}', values: 6x6}
+      - {series: 'penstock_queue_tasks{job="penstock", instance="a", queue="dlq", state="available"}', values: 6x6}
+      - {series: 'penstock_queue_oldest_age_seconds{job="penstock", instance="a", queue="mixed"}', values: 600x6}
+      - {series: 'penstock_queue_dead_lettered{job="penstock", instance="a", queue="mixed"}', values: 6x6}
+      - {series: 'penstock_queue_tasks{job="penstock", instance="a", queue="mixed", state="available"}', values: 7x6}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="PenstockDeadLetters", queue="dlq"}', value: 1}
+          - {labels: '{alertname="PenstockDeadLetters", queue="mixed"}', value: 1}
+          - {labels: '{alertname="PenstockBacklog", queue="mixed"}', value: 1}
+
   - name: queue alerts continue through a failover, and resolve afterwards
     interval: 1m
     input_series:

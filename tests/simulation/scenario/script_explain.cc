@@ -52,6 +52,8 @@ std::string CodeText(WaitReason::Code code) {
       return "unique_key_held";
     case WaitReason::Code::kStuckHandler:
       return "stuck_handler";
+    case WaitReason::Code::kDeadLettered:
+      return "dead_lettered";
     case WaitReason::Code::kPrefetched:
       return "prefetched";
     case WaitReason::Code::kSuspect:

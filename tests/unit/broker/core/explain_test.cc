@@ -545,6 +545,7 @@ class World {
       case Code::kLeased:
       case Code::kUniqueKeyHeld:
       case Code::kStuckHandler:
+      case Code::kDeadLettered:
       case Code::kPrefetched:
       case Code::kBrokerStopping:
         FAIL() << reason.text;
