@@ -360,7 +360,10 @@ std::string OptionSet::NearestPath(const std::string& path) const {
   for (const Option& option : options_) {
     const std::string& known = option.about_.path;
     if (!beside.empty() && !known.starts_with(section)) continue;
-    if (HasWord(option.about_.what, last) || HasWord(last, LastPart(known))) return known;
+    // In max_payload, "max" does not refer to retention.max.
+    const std::string_view noun =
+        LastPart(known) == "max" ? std::string_view(known).substr(0, known.find('.')) : LastPart(known);
+    if (HasWord(option.about_.what, last) || HasWord(last, noun)) return known;
   }
   // A section of no meaning, or none: look at the last word alone.
   const auto found = std::find(words.begin(), words.end(), NearestOf(last, words));
