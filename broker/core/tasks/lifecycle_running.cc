@@ -34,15 +34,6 @@ void RetireIndexEntries(CoreContext& context, const Lease& lease, const records:
   bucket == 0 ? lookup::RemoveEntries(context, entries) : lookup::ExpireEntries(context, entries, bucket);
 }
 
-// Most batches have one bucket, which needs no search.
-inline HistoryBuilder& HistoryOf(CoreContext& context, uint32_t bucket) {
-  if (!context.history.empty()) {
-    auto& [first, builder] = *context.history.begin();
-    if (first == bucket) return builder;
-  }
-  return context.history[bucket];
-}
-
 inline Span RetentionOfResult(CoreContext& context, const Lease& lease, const QueueState& queue) {
   const Span requested = lease.result_retention >= 0 ? lease.result_retention : queue.settings.result_retention;
   // Entries::Fill has capped the retention of a cached task, and added time to read its result.
@@ -123,10 +114,10 @@ void Lifecycle::EndInHistory(Lease* lease, QueueState* queue, std::string_view w
       record->set_forget_time(EndOfBucket(bucket));
       past = record->SerializeAsString();
     }
-    HistoryOf(context_, bucket)
-        .Add({lease->task, lease->queue, lease->type, lease->priority, lease->token, worker, lease->create_time,
-              lease->start_time, context_.now.wall, content_type, result, past, identifiers},
-             context_.now.wall);
+    context_.history[bucket].Add(
+        {lease->task, lease->queue, lease->type, lease->priority, lease->token, worker, lease->create_time,
+         lease->start_time, context_.now.wall, content_type, result, past, identifiers},
+        context_.now.wall);
   }
   Finish(lease->task, queue,
          {.state = State::kCompleted,
