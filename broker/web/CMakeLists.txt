@@ -1,6 +1,6 @@
 # HTTP and the Connect protocol, for any methods.
 penstock_library(penstock_web_server
-  SOURCES connect.cc connect_error.cc server/event_loop.cc fast_writer.cc gzip.cc json_codec.cc query_fields.cc trusted_proxies.cc
+  SOURCES connect.cc connect_error.cc empty_erasure.cc server/event_loop.cc fast_writer.cc gzip.cc json_codec.cc query_fields.cc trusted_proxies.cc
           server/web_connection.cc web_options.cc server/web_server.cc server/web_tls.cc
   DEPENDS penstock_api_json penstock_common penstock_messages
   PRIVATE_DEPENDS penstock_rpc PkgConfig::PENSTOCK_GNUTLS PkgConfig::PENSTOCK_MICROHTTPD PkgConfig::PENSTOCK_ZLIB)

@@ -6,6 +6,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/numbers.h"
+#include "broker/web/empty_erasure.h"
 #include "broker/web/gzip.h"
 #include "broker/web/json_codec.h"
 #include "common/clock.h"
@@ -245,6 +246,7 @@ absl::Status ConnectHandler::ReadRequest(const ConnectMethod& method, ConnectCal
   if (call->json_) {
     RETURN_IF_ERROR(api_json::ReadMessage(wire.bytes, request.get()));
     if (request->ByteSizeLong() > message_bytes_max_) return too_large();
+    RETURN_IF_ERROR(web::RejectEmptyErasure(wire.bytes, *request));
   } else if (!request->ParseFromString(wire.bytes)) {
     return absl::InvalidArgumentError(
         "cannot parse the request; check the message type, and that all strings are valid UTF-8");

@@ -44,6 +44,13 @@ class Bulk(DeletionCase):
         self.assertEqual([counted["matched"], job["changed"], job.get("skipped")], ["301", "301", None])
         self.assertTrue(self.exists(later))
 
+    def test_an_empty_identifier_does_not_erase_the_queue(self) -> None:
+        self.complete_pairs(1)
+        for name, value in (("tag", ""), ("group", None), ("uniqueKey", "")):
+            message = self.refused("invalid_argument", self.run_job, erasure(**{name: value}))
+            self.assertIn(f"{name}: is empty", message)
+        self.assertEqual([self.matching(), self.matching(tag="ada", group="")], [2, 1])
+
     def test_a_unique_key_is_a_selection(self) -> None:
         for key in (KEY, KEY, {"key": "bob"}):
             self.handler(uniqueKey=key).complete()
