@@ -302,7 +302,9 @@ CoreBatch BrokerCore::Step(absl::Span<Command> commands, CoreNow now) {
   if (!parts_->moments.Tick()) parts_->more_work = true;
   parts_->AdvanceTimers();
   if (!parts_->janitor.Tick()) parts_->more_work = true;
-  if (parts_->compaction_sweeper.next_due() <= context.now.wall) parts_->compaction_sweeper.Tick(parts_->eraser.busy());
+  if (auto& sweeper = parts_->compaction_sweeper; sweeper.next_due() <= context.now.wall) {
+    sweeper.Tick(parts_->eraser.IsBusy(sweeper.request_sequence()));
+  }
   if (parts_->eraser.next_due() <= context.now.wall) parts_->Erase();
   parts_->AdvanceWorkflows();
   parts_->EnqueueEvents();

@@ -41,6 +41,9 @@ void CompactStorage(Api& api, const v1::CompactStorageRequest& request, v1::Comp
   if (api.storage == nullptr) return call.End(NoStorageFiles());
   for (const std::string& notice : api.storage->BackupNotices(request.delete_archived_logs()))
     response->add_notices(notice);
+  response->add_notices(
+      "audit entries of other operations, such as a cancellation by tag, keep their identifiers until "
+      "audit.retention has passed");
   const auto respond = [&api, response, &call](const Reply& reply) {
     if (!reply.status.ok()) return call.End(reply.status);
     ReadThenEnd(api, call, [&api, response](const TaskReader* reader) {

@@ -8,6 +8,7 @@
 #include "broker/core/tasks/janitor.h"
 #include "broker/storage/compaction_record.h"
 #include "common/status.h"
+#include "penstock/internal/v1/erasure.pb.h"
 #include "penstock/internal/v1/journal.pb.h"
 
 namespace penstock::broker::compaction {
@@ -28,6 +29,18 @@ bool HasFinishedData(const TaskBlock& block, const BlockState& state) {
 }
 
 QueueId QueueOfKey(std::string_view key) { return QueueId(Decoder(key.substr(2)).Big32()); }
+
+// The relation from a task to its cache entry contains the cache key, and may outlast both.
+absl::Status SweepCacheRelation(CoreContext& context, std::string_view key) {
+  const auto relation = GetRecord<records::RelationRecord>(context.commit, Family::kIndex, std::string(key));
+  if (absl::IsNotFound(relation.status())) return absl::OkStatus();
+  RETURN_IF_ERROR(relation.status());
+  if (relation->cache_key().empty()) return absl::OkStatus();
+  absl::Status entry = context.commit.Get(Family::kIndex, relation->cache_key()).status();
+  if (!absl::IsNotFound(entry)) return entry;
+  context.commit.Delete(Family::kIndex, key);
+  return absl::OkStatus();
+}
 
 }  // namespace
 
@@ -194,6 +207,7 @@ absl::StatusOr<Sweeper::Progress> Sweeper::SweepExpiryList(const std::string& ke
       if (absl::IsNotFound(found)) continue;
       RETURN_IF_ERROR(found);
     }
+    if (target.size() > 1 && target[1] == 'L') RETURN_IF_ERROR(SweepCacheRelation(context_, target));
     PutBytes(&kept, target);
   }
   if (kept.empty()) {

@@ -23,9 +23,11 @@ class Sweeper {
   void Restore(const StoreReader& store);
   void Apply(const StartCommand& command);
   void Apply(const BudgetCommand& command);
-  // Does a bounded amount of work. `erasing`: deletions are still running in the background.
+  // Does a bounded amount of work. `erasing`: deletions up to request_sequence() are still running in the background.
   // REQUIRES: next_due() has passed.
   void Tick(bool erasing);
+  // The commit that requested the current sweep.
+  uint64_t request_sequence() const { return sweeping_id_; }
   Time next_due() const { return next_due_; }
 
  private:

@@ -32,8 +32,11 @@ class Eraser {
     return std::min(sweep_.active() ? sweep_due_ : kNever, postponed_.empty() ? kNever : postponed_.begin()->first);
   }
   bool owes_replies() const { return !requests_.empty(); }
-  // Whether there is work that does not wait for tasks to end.
-  bool busy() const { return sweep_.active() || next_due() <= context_.now.wall; }
+  // Whether there is work that does not wait for tasks to end. Queues deleted after `sequence` do not count.
+  bool IsBusy(uint64_t sequence) const {
+    return !sweep_.HasSwept(sequence) || owes_replies() || walk_ ||
+           (!postponed_.empty() && postponed_.begin()->first <= context_.now.wall);
+  }
 
  private:
   struct Postponed {

@@ -68,7 +68,10 @@ absl::Status QueueSweep::Advance() {
   if (done) {
     record_.clear_next_key();
     record_.set_phase(record_.phase() + 1);
-    if (record_.phase() >= kDone) StartPass();
+    if (record_.phase() >= kDone) {
+      swept_before_ = start_sequence_;
+      StartPass();
+    }
   }
   if (done || ++unstored_pages_ >= kPagesPerStore) Store();
   return absl::OkStatus();

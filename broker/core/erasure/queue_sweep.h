@@ -24,6 +24,8 @@ class QueueSweep {
   absl::Status Restore();
   void Add(QueueId queue, bool has_history, const std::vector<std::string>& queue_patterns);
   bool active() const { return !record_.current().empty(); }
+  // Whether the queues that were deleted up to this commit have been swept.
+  bool HasSwept(uint64_t sequence) const { return !active() || sequence < swept_before_; }
   // REQUIRES: active(), and the remover has changed nothing in this step.
   absl::Status Advance();
 
@@ -43,6 +45,7 @@ class QueueSweep {
   const EraseRelated erase_related_;
   records::SweepRecord record_;
   uint64_t start_sequence_ = 0;  // of the batch that started the pass
+  uint64_t swept_before_ = 0;    // the same, of the last finished pass
   int unstored_pages_ = 0;
   TaskId last_owner_;
 };

@@ -69,6 +69,14 @@ class StandaloneTest(CompactionCase):
         self.assert_gone(self.data)
         self.check_survivors(survivors)
 
+    def test_the_cache_key_of_a_purged_task(self) -> None:
+        self.on_disk()
+        self.cli("enqueue", "q", "t", "x", "--cache-key", MARKER["cache"], "--cache-ttl", "1h")
+        self.call("PurgeQueue", name="q")
+        self.assertTrue(find(self.data, MARKERS))
+        self.compact()
+        self.assert_gone(self.data)
+
     def test_archived_logs_are_deleted_only_on_request(self) -> None:
         backups = self.enterContext(tempfile.TemporaryDirectory())
         self.on_disk("--backup.dir", backups, "--backup.keep-logs", "1h")
