@@ -130,7 +130,17 @@ absl::StatusOr<int> RedriveDead(CommandContext& context, Choice choice, uint64_t
   ASSIGN_OR_RETURN(const uint64_t dead, CountDead(context, choice));
   const bool done = moved > 0 && (dead == 0 || moved == choice.limit);
   if (done && context.globals.format == Format::kTable) return kExitOk;
-  if (NeedsJob(choice) && (choice.all || moved < choice.limit)) {
+  if (done && NeedsJob(choice)) {
+    // With these options, scripts expect a job.
+    v1::BulkJob job;
+    *job.mutable_spec() = MakeJob(context, choice, v1::BULK_ACTION_MOVE);
+    job.set_state(v1::BULK_JOB_STATE_DONE);
+    job.set_matched(moved);
+    job.set_changed(moved);
+    RETURN_IF_ERROR(PrintMessage(context, job, choice.queue(), [] { return std::string(); }));
+    return kExitOk;
+  }
+  if (NeedsJob(choice)) {
     if (!choice.all) choice.limit -= moved;
     return ConfirmAndRunBulkJob(context, MakeJob(context, choice, v1::BULK_ACTION_RETRY), {});
   }

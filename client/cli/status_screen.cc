@@ -330,6 +330,7 @@ std::string FlagsOf(const v1::Queue& queue) {
   const v1::QueueStats& stats = queue.stats();
   const uint64_t waiting = stats.available() + stats.scheduled() + stats.retryable();
   if ((settings.max_waiting() != 0 && waiting >= settings.max_waiting()) ||
+      (settings.max_stored_bytes() != 0 && stats.stored_bytes() >= settings.max_stored_bytes()) ||
       (settings.max_waiting_bytes() != 0 && stats.waiting_bytes() >= settings.max_waiting_bytes())) {
     flags.push_back("full");
   }

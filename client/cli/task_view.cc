@@ -27,7 +27,6 @@ std::string CurrentStepText(const v1::Task& task) {
 std::string WorkflowDurationText(const v1::Task& task, absl::Time now) {
   if (!task.has_workflow_start_time()) return "";
   if (task.has_run_duration()) return penstock::FormatDuration(FromProto(task.run_duration()));
-  if (task.has_run_duration()) return penstock::FormatDuration(FromProto(task.run_duration()));
   const absl::Time end = task.has_end_time() ? FromProto(task.end_time()) : now;
   return penstock::FormatDuration(std::max(end - FromProto(task.workflow_start_time()), absl::ZeroDuration()));
 }
