@@ -238,7 +238,10 @@ absl::StatusOr<std::shared_ptr<const TaskFilter>> ToBulkFilter(const v1::BulkJob
   if (spec.action() == v1::BULK_ACTION_MOVE) filter.set_created_by(begin);
   // A rerun needs the input. A deletion with the default states must not reach more cancelled tasks than it used to.
   const bool default_states = absl::c_equal(spec.filter().states(), StatesOf(spec.action()));
-  if (spec.action() == v1::BULK_ACTION_RERUN || (spec.action() == v1::BULK_ACTION_DELETE && default_states)) {
+  // Nor may a deletion by text start to match unique keys, unless it is an erasure.
+  const bool by_text = !spec.filter().text().empty();
+  if ((spec.action() == v1::BULK_ACTION_RERUN && !by_text) ||
+      (spec.action() == v1::BULK_ACTION_DELETE && !erases && (default_states || by_text))) {
     filter.set_identifiers_need_input();
   }
   return std::make_shared<const TaskFilter>(std::move(filter));

@@ -488,6 +488,10 @@ void BulkCore::Keep(const Now& now, const Job& job, BulkEffects* effects) {
 
 void BulkCore::OnPage(const Job& job, absl::StatusOr<TaskPage> page) {
   job->step = BulkJob::Step::kLook;
+  if (absl::IsUnavailable(page.status()) && !job->filter->unique_key().empty() && !stopping_) {
+    job->paused = true;  // the key index may still be under construction
+    return;
+  }
   if (!page.ok()) return WaitOrFail(job, page.status());
   v1::BulkJob& view = job->view;
   view.set_seen(view.seen() + page->seen);

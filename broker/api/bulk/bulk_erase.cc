@@ -9,6 +9,22 @@
 #include "broker/api/ticket_table.h"
 
 namespace penstock::broker {
+namespace {
+
+void WarnOfWhatAScanMisses(const QueueView& queue, BulkJob* job) {
+  const QueueCounters& tasks = queue.counters;
+  if (job->filter->unique_key().empty() && (tasks.running > 0 || (tasks.retryable > 0 && !queue.paused))) {
+    job->Warn(
+        "the queue is in use, and a task that is retried or suspended meanwhile can be missed; repeat the deletion "
+        "until it matches nothing, or pause the queue first");
+  }
+  if (queue.settings.events.enabled()) {
+    job->Warn("events whose task has expired are not included; search for them in queue " +
+              queue.settings.events.queue);
+  }
+}
+
+}  // namespace
 
 void BulkCore::PrepareErase(const Job& job, const std::string& queue, BulkEffects* effects) {
   const auto on_reply = [this, job, queue](const Now& now, const Reply& reply, BulkEffects* more) {
@@ -18,6 +34,7 @@ void BulkCore::PrepareErase(const Job& job, const std::string& queue, BulkEffect
       OnStarted(now, job, reply.status, more);
       return true;
     }
+    if (is_own && !job->selection_hash) WarnOfWhatAScanMisses(found->queue, job.get());
     if (is_own && !found->queue.settings.dead_letter_queue.empty()) {
       PrepareErase(job, found->queue.settings.dead_letter_queue, more);
       return false;

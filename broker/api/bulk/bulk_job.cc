@@ -94,6 +94,9 @@ void BulkJob::WarnOfUnreachedTasks() {
         "a condition on payloads misses completed and cancelled tasks whose input was not kept; select those by key, "
         "tag or group");
   }
+  if (view.spec().action() == v1::BULK_ACTION_DELETE && !erases() && !fields.text().empty()) {
+    Warn("a deletion without completed tasks does not search unique keys; filter by unique key to delete by it");
+  }
   const bool by_identifier =
       !fields.unique_key().empty() || !fields.key().empty() || !fields.tag().empty() || !fields.group().empty();
   if (view.spec().action() == v1::BULK_ACTION_DELETE && by_identifier &&

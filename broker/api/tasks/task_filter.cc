@@ -150,8 +150,10 @@ absl::StatusOr<bool> TaskFilter::Fits(const v1::Task& task, TaskReader* reader) 
 absl::StatusOr<bool> TaskFilter::ContainsText(const v1::Task& task, TaskReader* reader) const {
   const v1::TaskSpec& spec = task.spec();
   const auto has = [this](std::string_view text) { return Contains(text, text_); };
-  if (has(task.task_id()) || has(spec.type()) || has(UniqueKeyOf(spec)) || has(spec.key()) || has(spec.group()) ||
-      std::any_of(spec.tags().begin(), spec.tags().end(), has)) {
+  if (has(task.task_id()) || has(spec.type()) || (!identifiers_need_input_ && has(UniqueKeyOf(spec)))) return true;
+  const bool lost_input = task.state() == v1::TASK_STATE_CANCELLED && !task.input_kept();
+  if (!(identifiers_need_input_ && lost_input) &&
+      (has(spec.key()) || has(spec.group()) || std::any_of(spec.tags().begin(), spec.tags().end(), has))) {
     return true;
   }
   if (fields_.search_payloads() &&

@@ -119,6 +119,12 @@ absl::Status TreeWalk::Visit(const FoundTask& task, EraseReply* report) {
     for (Level& level : path_) level.keep_relation = true;
     return dry_run_ ? Enter(task, report) : absl::OkStatus();
   }
+  if (task.is_deferred && task.state == State::kDead && !dry_run_) {
+    warnings::Raise(context_, *task.queue, "incomplete-deletion", task.spec.type(), [&] {
+      return fmt::format("the cleanup task {} failed, and was deleted with its workflow {}; do its work manually",
+                         task.id.ToString(), path_.back().owner.ToString());
+    });
+  }
   RETURN_IF_ERROR(Enter(task, report));
   ++report->related;
   if (undelivered) report->notices.insert(Notice::kEventsDeleted);

@@ -5,6 +5,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "broker/core/flows/select.h"
+#include "broker/core/state/id_salts.h"
 #include "broker/storage/history.h"
 
 namespace penstock::broker::flows {
@@ -29,12 +30,16 @@ std::string QueueNameOrAll(CoreState& state, uint32_t id) {
   return queue != nullptr ? queue->name : "*";
 }
 
-void AddStepQueues(const Flow& flow, const StepRecord& step, v1::ValueView* out) {
+void AddStepQueues(const CoreContext& context, const Flow& flow, const StepRecord& step, v1::ValueView* out) {
   const Definition& definition = *flow.definition;
   AddValueQueue(definition.spec.queue(), out);
   for (const std::string& queue : step.child_queues()) AddValueQueue(queue, out);
-  if (!definition.graph) return;
-  // Format 5 has no child_queues.
+  // Format 5 has neither child_queues nor salts, so the children of its handlers may be in any queue.
+  if (!definition.graph) {
+    const bool unknown = (step.task_id() != 0 || step.children() > 0) && step.child_queues().empty();
+    if (unknown && context.options.id_salt != 0 && IdSaltOf(context, flow.id) == 0) AddValueQueue("*", out);
+    return;
+  }
   const auto number = definition.graph->numbers.find(step.name());
   if (number == definition.graph->numbers.end()) return;
   const std::string& queue = definition.spec.workflow().steps(number->second).task().queue();
@@ -92,7 +97,7 @@ absl::Status ValueViewer::ShowStored(const Flow& flow, const records::ValueRecor
 }
 
 absl::Status ValueViewer::ShowResult(const Flow& flow, const StepRecord& step, v1::ValueView* out) {
-  AddStepQueues(flow, step, out);
+  AddStepQueues(env_.context, flow, step, out);
   return ShowStored(flow, step.value(), 0, out);
 }
 
@@ -102,7 +107,7 @@ absl::Status ValueViewer::ShowChild(const Flow& flow, const StepRecord& map,
   value.set_data(result.data());
   value.set_content_type(result.type());
   if (result.large()) value.set_owner(map.id());
-  AddStepQueues(flow, map, out);
+  AddStepQueues(env_.context, flow, map, out);
   return ShowStored(flow, value, result.index(), out);
 }
 

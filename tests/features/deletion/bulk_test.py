@@ -19,7 +19,7 @@ class Bulk(DeletionCase):
             job = self.run_job(erasure(tag="ada") | {"dryRun": dry_run})
             counts = [job.get(name) for name in ("matched", "changed", "skipped", "related", "running")]
             self.assertEqual(counts, ["452", changed, None, {"deleted": "2"}, "1"])
-            self.assertIn("running tasks are not deleted", job["warnings"][0])
+            self.assertRegex(str(job["warnings"]), "the queue is in use.*running tasks are not deleted")
         self.assertNotIn("'ada'", str(self.call("ListBulkJobs")))
         self.assertEqual([self.matching(), self.matching(tag="bob"), self.matching(**OTHER)], [450, 450, 0])
         running.complete()
@@ -43,6 +43,17 @@ class Bulk(DeletionCase):
         job = self.run_job(erasure(group="ada"), "StartSelectedBulkJob", dryRunJobId=counted["jobId"])
         self.assertEqual([counted["matched"], job["changed"], job.get("skipped")], ["301", "301", None])
         self.assertTrue(self.exists(later))
+
+    def test_a_search_deletes_by_unique_key_only_in_an_erasure(self) -> None:
+        self.start(child(uniqueKey=KEY))
+        job = self.run_job({"action": "delete", "filter": {"queue": "q", "text": "ada@"}, "dryRun": True})
+        self.assertEqual([job.get("matched"), self.matching(text="ada@")], [None, 1])
+        self.assertIn("does not search unique keys", job["warnings"][0])
+
+    def test_an_erasure_names_the_event_queue(self) -> None:
+        self.call("CreateQueue", queue={"name": "events"})
+        self.call("CreateQueue", queue={"name": "orders", "settings": {"events": {"queue": "events"}}})
+        self.assertIn("in queue events", self.run_job(erasure(queue="orders", tag="ada"))["warnings"][0])
 
     def test_an_empty_identifier_does_not_erase_the_queue(self) -> None:
         self.complete_pairs(1)

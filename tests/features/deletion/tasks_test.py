@@ -17,6 +17,15 @@ class Tasks(DeletionCase):
     def setUp(self) -> None:
         self.on_disk()
 
+    def test_deleting_a_failed_cleanup_task_raises_a_warning(self) -> None:
+        run = self.handler()
+        run.apply("undo", origin={}, deferred=child(type="refund"))
+        run.reject()
+        refund = self.take("refund").reject()
+        self.ends(run.id, "dead")
+        self.delete(taskId=run.id)
+        self.assertIn(f"the cleanup task {refund} failed", str(self.call("GetQueue", name="q")))
+
     def test_a_completed_task_goes_with_its_result_log_steps_and_link(self) -> None:
         logging = self.handler()
         logging.stream.say({"logReports": [lease_of(logging.delivery) | {"lines": [{"text": "ada"}]}]})

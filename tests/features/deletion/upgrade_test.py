@@ -27,6 +27,17 @@ class Upgrade(DeletionCase):
         self.crash()
         self.assertTrue(self.exists(task))
 
+    def test_the_result_of_an_old_child_needs_the_permission_for_all_queues(self) -> None:
+        run = self.handler()
+        run.apply("own", run={})
+        run.apply("call", call=child())
+        run.apply("wait", sleep="3600s")
+        run.suspend("wait")
+        self.take("c").complete("secret")
+        self.crash()
+        own, call, _ = self.call("GetWorkflow", taskId=run.id, includeValues=True)["steps"]
+        self.assertEqual([own["value"]["queues"], call["value"]["queues"]], [["q"], ["q", "*"]])
+
     def test_old_tasks_go_with_their_children_cache_entries_and_windows(self) -> None:
         of_queue = self.handler(queue="doomed").complete()
         self.call("DeleteQueue", name="doomed")
