@@ -221,6 +221,11 @@ absl::StatusOr<std::string> DumpDataDir(const std::string& path) {
     if (status.ok()) {
       // Derived from the lease, and newer than the dumps.
       if (read.state() == v1::TASK_STATE_RUNNING) read.clear_waiting_reason();
+      // Derived from the steps and headers, and also newer.
+      read.clear_workflow_start_time();
+      read.clear_current_step();
+      read.clear_previous_step();
+      read.clear_dead_letter_source();
       printer.PrintToString(read, &text);
     } else {
       text = std::string(status.message());

@@ -75,6 +75,8 @@ TEST_F(QueuesTest, EverySettingOfTheApiCanBeGivenChangedAndRead) {
   settings.dead_retention = absl::Hours(24 * 7);
   settings.max_waiting = 100;
   settings.max_waiting_bytes = 1 << 20;
+  settings.max_stored_bytes = 1 << 30;
+  settings.max_retention = absl::Hours(48);
   settings.overflow_policy = OverflowPolicy::kDropOldest;
   settings.dead_key_policy = DeadKeyPolicy::kBlock;
   settings.group_weights = {{"gold", 3}};

@@ -75,6 +75,11 @@ void RunHandler(const Method& method, std::unique_ptr<google::protobuf::Message>
   request.reset();  // the command must own its data
   if (std::optional<Command> command = std::exchange(recorder.posted, std::nullopt))
     return world.Post(*std::move(command));
+  const std::string_view name = method.request->GetDescriptor()->name();
+  if (name == "CompactStorageRequest" || name == "GetStorageStatusRequest") {
+    FUZZ_CHECK(absl::IsFailedPrecondition(status));  // this API has no files
+    return;
+  }
   if (!status.ok() && !absl::IsUnavailable(status)) CheckRefusal(status);
 }
 

@@ -44,6 +44,8 @@ class TaskReaderTest : public EdgeFixture {
     queue.mutable_retry_policy()->set_max_attempts(7);
     queue.set_run_timeout(kMinute);
     Put(&batch, Family::kMeta, keys_.Queue(kQueue), queue);
+    queue.set_name("other");
+    Put(&batch, Family::kMeta, keys_.Queue(QueueId(99)), queue);
     records::TypeRecord type;
     type.set_name("mail.send");
     Put(&batch, Family::kMeta, keys_.Type(kType), type);
@@ -429,7 +431,7 @@ TEST_F(TaskReaderTest, ListShowsOneTypeOrTag) {
 
 TEST_F(TaskReaderTest, ListOfWhatIsNotKeptIsRefused) {
   v1::ListTasksRequest request = ListRequest(v1::TASK_STATE_COMPLETED);
-  request.mutable_filter()->set_tag("red");
+  request.mutable_filter()->set_where("payload.id == 1");
   v1::ListTasksResponse response;
   grpc::ClientContext context;
   EXPECT_EQ(FieldOf(FromGrpc(stub_->ListTasks(&context, request, &response))), "filter.states");
