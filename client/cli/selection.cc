@@ -2,6 +2,7 @@
 
 #include "client/cli/bulk_run.h"
 #include "client/cli/calls.h"
+#include "client/cli/deletion.h"
 #include "client/cli/exit_code.h"
 #include "client/cli/output.h"
 #include "client/cli/task_filter_options.h"
@@ -75,6 +76,7 @@ absl::StatusOr<int> ConfirmAndRunBulkJob(CommandContext& context, const v1::Bulk
     if (const uint64_t related = counted.related().deleted() + counted.related().pending(); related > 0) {
       tasks += fmt::format(" (children and events: {})", FormatCount(related));
     }
+    if (confirms && DeletesCompleted(spec)) NoteBulkWarnings(context, counted);
     if (counted.running() > 0) {
       context.Note(
           fmt::format("Skipping {}; cancel or wait, then delete again.", CountOf(counted.running(), "running task")));

@@ -131,7 +131,8 @@ async function runBatches(verb: BulkVerb, { batches, values, requestId, report }
     done < expected ? ` Skipped ${some(expected - done, 'task')} that could no longer be ${participle}.` : '';
   return {
     text: `${some(done, 'task')} ${participle}.${relatedOutcome(related)}${skipped}`,
-    warning: warnings.join('; '),
+    // The dialog has shown the scope of the search with its count.
+    warning: [...new Set(warnings)].filter((text) => !text.includes('does not search unique keys')).join('; '),
   };
 }
 
