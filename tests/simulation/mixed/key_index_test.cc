@@ -83,7 +83,7 @@ TEST_F(KeyIndexTest, BackfillResumesAfterCrashesWhileTasksEnd) {
   EXPECT_EQ(step(ResolveKeyCommand{{}, "q", "9"}), absl::StatusCode::kOk);
   EXPECT_EQ(step(CancelTaskCommand{{}, tasks[9], ""}), absl::StatusCode::kOk);
   EXPECT_EQ(StoredEntries().size(), 7u);  // one block for each command and each start
-  Advance(0);
+  for (size_t block = 0; block < tasks.size(); ++block) Advance(0);
   EXPECT_EQ(Resolve("completed"), completed);
   EXPECT_EQ(Resolve("9"), tasks[9]);
 }
