@@ -19,6 +19,7 @@
 #include "fmt/format.h"
 #include "spdlog/pattern_formatter.h"
 #include "spdlog/sinks/basic_file_sink.h"
+#include "spdlog/sinks/dist_sink.h"
 #include "spdlog/sinks/stdout_sinks.h"
 
 namespace penstock {
@@ -37,7 +38,10 @@ struct Levels {
 
 struct Registry {
   Mutex mu;
-  spdlog::sink_ptr sink ABSL_GUARDED_BY(mu) = std::make_shared<spdlog::sinks::stderr_sink_mt>();
+  // Shared by all loggers, so that the destination can be replaced while they write.
+  const std::shared_ptr<spdlog::sinks::dist_sink_mt> sink = std::make_shared<spdlog::sinks::dist_sink_mt>(
+      std::vector<spdlog::sink_ptr>{std::make_shared<spdlog::sinks::stderr_sink_mt>()});
+  LogOptions options ABSL_GUARDED_BY(mu);
   Levels levels ABSL_GUARDED_BY(mu);
   std::map<std::string, std::shared_ptr<FieldLogger>, std::less<>> loggers ABSL_GUARDED_BY(mu);
 };
@@ -174,15 +178,7 @@ absl::StatusOr<Levels> ParseLevels(const std::string& text) {
   return levels;
 }
 
-}  // namespace
-
-absl::Status ValidateLogLevel(const std::string& level) { return ParseLevels(level).status(); }
-
-absl::Status SetUpLogging(const LogOptions& options) {
-  if (options.format != "text" && options.format != "json") {
-    return absl::InvalidArgumentError(fmt::format("log format: '{}' is not one of text, json", options.format));
-  }
-  ASSIGN_OR_RETURN(Levels levels, ParseLevels(options.level));
+absl::StatusOr<spdlog::sink_ptr> OpenLogSink(const LogOptions& options) {
   spdlog::sink_ptr sink;
   if (options.file.empty()) {
     sink = std::make_shared<spdlog::sinks::stderr_sink_mt>();
@@ -194,14 +190,36 @@ absl::Status SetUpLogging(const LogOptions& options) {
     }
   }
   sink->set_formatter(MakeFormatter(options.format == "json"));
+  return sink;
+}
+
+}  // namespace
+
+absl::Status ValidateLogLevel(const std::string& level) { return ParseLevels(level).status(); }
+
+absl::Status SetUpLogging(const LogOptions& options) {
+  if (options.format != "text" && options.format != "json") {
+    return absl::InvalidArgumentError(fmt::format("log format: '{}' is not one of text, json", options.format));
+  }
+  ASSIGN_OR_RETURN(Levels levels, ParseLevels(options.level));
+  ASSIGN_OR_RETURN(const spdlog::sink_ptr sink, OpenLogSink(options));
   Registry& registry = TheRegistry();
   MutexLock lock(registry.mu);
-  registry.sink = sink;
+  registry.sink->set_sinks({sink});
+  registry.options = options;
   registry.levels = std::move(levels);
-  for (auto& [name, logger] : registry.loggers) {
-    logger->sinks() = {sink};
-    logger->set_level(registry.levels.Of(name));
-  }
+  for (auto& [name, logger] : registry.loggers) logger->set_level(registry.levels.Of(name));
+  return absl::OkStatus();
+}
+
+absl::Status ReopenLogFile() {
+  Registry& registry = TheRegistry();
+  const LogOptions options = [&registry] {
+    MutexLock lock(registry.mu);
+    return registry.options;
+  }();
+  ASSIGN_OR_RETURN(const spdlog::sink_ptr sink, OpenLogSink(options));
+  registry.sink->set_sinks({sink});
   return absl::OkStatus();
 }
 

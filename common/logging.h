@@ -26,6 +26,9 @@ absl::Status ValidateLogLevel(const std::string& level);
 // Sets up logging for the process. Call once, before the first LogFor. InvalidArgument names a wrong level or format.
 absl::Status SetUpLogging(const LogOptions& options);
 
+// Opens LogOptions.file again, if there is one. On failure, logging continues in the previous file. Thread-safe.
+absl::Status ReopenLogFile();
+
 // Replaces spdlog's logging methods with ones that keep a message's fields (log_message.h) for the JSON format.
 class FieldLogger final : public spdlog::logger {
  public:

@@ -11,6 +11,7 @@
 #include "common/cgroup/limits.h"
 #include "common/config/loader.h"
 #include "common/grpc/grpc_log.h"
+#include "common/hangup.h"
 #include "common/lock_checks.h"
 #include "common/logging.h"
 #include "common/profiling/routes.h"
@@ -140,6 +141,7 @@ int main(int argc, char** argv) {
   const bool has_commands = std::any_of(options.handlers.begin(), options.handlers.end(), RunsPrograms);
   if (has_commands) penstock::StartLauncher().IgnoreError();  // the first program tries again
   if (absl::Status status = penstock::SetUpLogging(options.log); !status.ok()) return fail(status);
+  penstock::HandleHangups(options.log);
   CheckResources(options);
   // After the launcher, whose programs keep the limit that this process was started with.
   if (!RaiseFileLimit(options, has_commands)) {

@@ -8,6 +8,7 @@
 
 #include "common/config/loader.h"
 #include "common/grpc/grpc_log.h"
+#include "common/hangup.h"
 #include "common/lock_checks.h"
 #include "common/service_manager.h"
 #include "common/status.h"
@@ -31,6 +32,7 @@ sigset_t BlockStopSignals() {
 
 absl::Status RunUntilSignal(const RelayOptions& options, const sigset_t& signals) {
   RETURN_IF_ERROR(SetUpLogging(options.log));
+  HandleHangups(options.log);
   LogForGrpc(spdlog::level::debug);
   Relay relay(options);
   RETURN_IF_ERROR(relay.Init());
