@@ -32,6 +32,7 @@ std::string WrongFlags(const OfflineFlags& flags) {
   const bool of_restore = !flags.backup.empty() || !flags.until.empty() || !flags.logs.empty();
   if (of_restore && flags.restore.empty()) return "--backup, --until and --logs require --restore";
   if (flags.new_installation && flags.restore.empty()) return "--new-installation requires --restore";
+  if (flags.single_partition && flags.restore.empty()) return "--single-partition requires --restore";
   if (flags.activate && flags.restore.empty() && !flags.verify) return "--activate requires --restore or --verify";
   if (!flags.output.empty() && flags.output != "text" && flags.output != "json") {
     return fmt::format("--output: '{}' is not one of text, json", flags.output);
@@ -68,10 +69,13 @@ absl::StatusOr<int> Repair(const OfflineFlags& flags, const BrokerOptions& optio
   return report.lossless() ? 0 : kExitDamaged;
 }
 
-absl::StatusOr<int> Restore(const OfflineFlags& flags, const BrokerOptions& options, std::ostream& out) {
+absl::StatusOr<int> Restore(const OfflineFlags& flags, const BrokerOptions& options, std::ostream& out,
+                            std::ostream& err) {
   if (flags.activate) RETURN_IF_ERROR(MarkRestoring(options.data_dir));
   RestoreRequest request;
   request.new_installation = flags.new_installation;
+  request.single_partition = flags.single_partition;
+  if (options.cluster.on()) request.configured_partitions = options.cluster.placement().partitions();
   request.repository = flags.restore;
   request.data_dir = options.data_dir;
   request.keep_logs_seconds = static_cast<uint64_t>(absl::ToInt64Seconds(options.backup.keep_logs));
@@ -94,16 +98,23 @@ absl::StatusOr<int> Restore(const OfflineFlags& flags, const BrokerOptions& opti
   }
   ASSIGN_OR_RETURN(const RestoreReport report, RestoreBackup(request, CoreOptions()));
   Print(flags, report, out);
+  for (const std::string& warning : report.warnings) fmt::print(err, "penstock-broker: {}\n", warning);
+  bool has_sources = report.has_sources;
+  bool damaged = report.verified.damaged();
+  for (const RestoredPartition& other : report.others) {
+    has_sources |= other.has_sources;
+    damaged |= other.verified.damaged();
+  }
   if (flags.new_installation && flags.output != "json") {
     out << "\nThe copy has the original's tasks and schedules. Purge or pause them before workers connect, or they run "
            "in both installations.\n";
   }
-  if (report.has_sources && !flags.new_installation && flags.logs.empty()) {
+  if (has_sources && !flags.new_installation && flags.logs.empty()) {
     LogWarning("backup", "shared-installation", "",
                "relays treat the restored broker as the original, so it can take messages from the original's sources; "
                "if the original keeps running, restore again with --new-installation");
   }
-  return report.verified.damaged() ? kExitDamaged : 0;
+  return damaged ? kExitDamaged : 0;
 }
 
 absl::StatusOr<int> Leave(const OfflineFlags& flags, const BrokerOptions& options, std::ostream& out) {
@@ -132,9 +143,11 @@ std::vector<ProgramFlag> DeclareOfflineFlags(OfflineFlags* out) {
        "tasks. The original is not modified. Exit codes: 0 no data lost, 65 some data lost.",
        &out->repair, nullptr},
       {"--to", "DIR", "With --repair: write the recovered data to this new directory.", nullptr, &out->to},
-      {"--restore", "DIR", "Restore a backup from this backup directory into data_dir, which must be new, and exit.",
-       nullptr, &out->restore},
-      {"--backup", "ID", "With --restore: use this backup. Default: the newest, or the newest before --until.", nullptr,
+      {"--restore", "DIR",
+       "Restore all partitions of a backup from this backup set into data_dir, which must be new, and exit.", nullptr,
+       &out->restore},
+      {"--backup", "ID",
+       "With --restore: use this backup. Default: the newest complete one, or the newest before --until.", nullptr,
        &out->backup},
       {"--until", "TIME|COMMIT|latest",
        "With --restore: replay logs up to this time or commit, or to their end (point-in-time recovery).", nullptr,
@@ -142,6 +155,8 @@ std::vector<ProgramFlag> DeclareOfflineFlags(OfflineFlags* out) {
       {"--logs", "DIR",
        "With --restore: also replay the logs in this directory, usually db/ in the lost data directory.", nullptr,
        &out->logs},
+      {"--single-partition", "", "With --restore: restore only the partition whose backups are in DIR.",
+       &out->single_partition, nullptr},
       {"--new-installation", "",
        "With --restore: create an independent copy, for example for staging. It does not own the original's sources "
        "and backups, and rejects its signed URLs and cookies.",
@@ -185,17 +200,10 @@ std::optional<int> RunOffline(const OfflineFlags& flags, const BrokerOptions& op
                  partition, FolderOfPartition(options.data_dir, partition));
     }
   }
-  for (size_t partition = 1; !flags.restore.empty() && partition < Placement::kPartitionsMax; ++partition) {
-    const std::string backups =
-        fmt::format("{}@{}", flags.restore.substr(0, flags.restore.find_last_not_of('/') + 1), partition);
-    if (!FileExists(backups).value_or(false)) continue;
-    fmt::print(err, "penstock-broker: partition {} was skipped; restore it next: --restore {} --data-dir {}\n",
-               partition, backups, FolderOfPartition(options.data_dir, partition));
-  }
   const absl::StatusOr<int> code = flags.verify          ? Verify(flags, options, out)
                                    : flags.repair        ? Repair(flags, options, out)
                                    : flags.leave_cluster ? Leave(flags, options, out)
-                                                         : Restore(flags, options, out);
+                                                         : Restore(flags, options, out, err);
   if (code.ok()) return *code;
   fmt::print(err, "penstock-broker: {}\n", std::string(code.status().message()));
   return ExitCodeOf(code.status());

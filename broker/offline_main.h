@@ -22,6 +22,7 @@ struct OfflineFlags {
   bool accept_loss = false;
   bool activate = false;
   bool new_installation = false;
+  bool single_partition = false;
   std::string to;
   std::string restore;  // the folder of backups; empty: no restore
   std::string backup;

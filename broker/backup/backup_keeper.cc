@@ -10,6 +10,9 @@
 #include <vector>
 
 #include "broker/api/fields.h"
+#include "broker/backup/complete_backup.h"
+#include "broker/backup/retention.h"
+#include "broker/cluster/addresses.h"
 #include "broker/core/state/clock_note.h"
 #include "broker/storage/applied.h"
 #include "broker/storage/disk/log_archive.h"
@@ -30,6 +33,8 @@ namespace penstock::broker {
 namespace {
 
 constexpr size_t kJobsMax = 16;
+constexpr absl::Duration kFreshnessInterval = absl::Seconds(2);
+constexpr absl::Duration kScheduleRetry = absl::Minutes(1);
 constexpr char kDefaultFolder[] = "default";
 
 v1::Backup ToProto(const BackupSummary& backup, const std::string& path) {
@@ -44,6 +49,7 @@ v1::Backup ToProto(const BackupSummary& backup, const std::string& path) {
   out.set_epoch(backup.note.applied.epoch);
   out.set_version(backup.note.version);
   out.set_path(path);
+  out.set_name(backup.note.name);
   return out;
 }
 
@@ -70,18 +76,39 @@ BackupKeeper::BackupKeeper(const BrokerOptions& options, const DataDir& data, ui
       data_(data),
       partition_(partition),
       in_cluster_(options.cluster.on()),
+      partitions_(in_cluster_ ? options.cluster.placement().partitions() : 1),
+      broker_(in_cluster_ ? BrokerName(options.cluster) : ""),
       on_corruption_(std::move(on_corruption)),
       is_corrupt_(std::move(is_corrupt)),
       thread_([this] { Run(); }) {}
 
-void BackupKeeper::Stop() {
-  {
-    MutexLock lock(mu_);
-    stopping_ = true;
-    if (current_ != nullptr) current_->Stop();
-  }
+void BackupKeeper::Interrupt() {
+  MutexLock lock(mu_);
+  stopping_ = true;
+  if (current_ != nullptr) current_->Stop();
   changed_.SignalAll();
-  if (thread_.joinable()) thread_.join();
+}
+
+void BackupKeeper::Stop() {
+  if (!thread_.joinable()) return;
+  // The thread may be waiting for another partition's backup.
+  for (const Replica& replica : replicas()) replica.keeper->Interrupt();
+  thread_.join();
+}
+
+bool BackupKeeper::stopping() const {
+  MutexLock lock(mu_);
+  return stopping_;
+}
+
+std::vector<BackupKeeper::Replica> BackupKeeper::replicas() const {
+  MutexLock lock(mu_);
+  return replicas_;
+}
+
+void BackupKeeper::AddReplica(Replica replica) {
+  MutexLock lock(mu_);
+  replicas_.push_back(std::move(replica));
 }
 
 void BackupKeeper::Post(Job job) {
@@ -105,11 +132,13 @@ void BackupKeeper::Post(Job job) {
 void BackupKeeper::Run() {
   Inspect();
   while (true) {
+    if (!in_cluster_) UpdateFreshness();  // ClusterBackups calls Inspect
     Job job;
     absl::Status refused;
     {
       MutexLock lock(mu_);
-      while (jobs_.empty() && !stopping_) changed_.Wait(mu_);
+      if (jobs_.empty() && !stopping_) changed_.WaitFor(mu_, kFreshnessInterval);
+      if (jobs_.empty() && !stopping_) continue;
       if (jobs_.empty()) return;
       job = std::move(jobs_.front());
       jobs_.pop_front();
@@ -177,16 +206,41 @@ std::optional<BackupSummary> BackupKeeper::NewestIn(const std::string& folder) {
   return inspected.newest;
 }
 
+std::vector<std::string> BackupKeeper::Folders() const {
+  std::vector<std::string> folders;
+  std::error_code error;
+  for (std::filesystem::directory_iterator it(options_.dir, error), end; !error && it != end; it.increment(error)) {
+    const std::string name = it->path().filename().string();
+    const std::string folder = name.substr(0, name.find('@'));
+    if (PathOf(folder).ends_with("/" + name) && FileExists(PathOf(folder) + "/BACKUPS").value_or(false))
+      folders.push_back(folder);
+  }
+  return folders;
+}
+
+void BackupKeeper::UpdateFreshness() {
+  if (partition_ != 0) return;
+  backup::Freshness freshness = backup::ReadFreshness(options_.dir, options_.offsite_max_age);
+  // Another installation's backups protect nothing.
+  if (freshness.complete != 0 && !CheckOwner(kDefaultFolder).ok()) freshness.complete = freshness.offsite = 0;
+  MutexLock lock(mu_);
+  figures_.freshness = freshness;
+  freshness_known_ = true;
+}
+
+absl::StatusOr<Applied> BackupKeeper::LastCommit() {
+  MutexLock lock(lineage_mu_);
+  if (commit_source_ == nullptr) return absl::UnavailableError("the broker's store is temporarily closed; retry later");
+  return ReadApplied(*commit_source_, partition_);
+}
+
 void BackupKeeper::Inspect() {
   MutexLock inspecting(inspect_mu_);
   const absl::Status usable = CheckFolder();
   BackupSummary newest;
   newest.create_time = absl::InfinitePast();
-  std::error_code error;
-  for (std::filesystem::directory_iterator it(options_.dir, error), end; !error && it != end; it.increment(error)) {
-    const std::string name = it->path().filename().string();
-    const std::string folder = name.substr(0, name.find('@'));
-    if (!PathOf(folder).ends_with("/" + name)) continue;  // another partition's
+  UpdateFreshness();
+  for (const std::string& folder : Folders()) {
     const std::optional<BackupSummary> backup = NewestIn(folder);
     if (backup && backup->create_time > newest.create_time) newest = *backup;
   }
@@ -212,9 +266,24 @@ absl::StatusOr<v1::ListBackupsResponse> BackupKeeper::ReadCatalog(const std::str
   return list;
 }
 
+absl::StatusOr<v1::ListBackupsResponse> BackupKeeper::ReadAllCatalogs() {
+  v1::ListBackupsResponse all;
+  for (const std::string& folder : Folders()) {
+    const absl::StatusOr<v1::ListBackupsResponse> list = ReadCatalog(folder);
+    list.ok() ? all.MergeFrom(*list) : all.add_problems(std::string(list.status().message()));
+  }
+  std::stable_sort(
+      all.mutable_backups()->pointer_begin(), all.mutable_backups()->pointer_end(),
+      [](const v1::Backup* a, const v1::Backup* b) { return a->create_time().seconds() < b->create_time().seconds(); });
+  return all;
+}
+
+std::string BackupKeeper::FirstPathOf(const std::string& folder) const {
+  return fmt::format("{}/{}", options_.dir, folder.empty() ? kDefaultFolder : folder);
+}
+
 std::string BackupKeeper::PathOf(const std::string& folder) const {
-  return fmt::format("{}/{}{}", options_.dir, folder.empty() ? kDefaultFolder : folder,
-                     partition_ == 0 ? "" : fmt::format("@{}", partition_));
+  return SetOfPartition(FirstPathOf(folder), partition_);
 }
 
 absl::StatusOr<std::unique_ptr<BackupRepository>> BackupKeeper::Open(const std::string& folder) {
@@ -228,27 +297,57 @@ absl::StatusOr<std::unique_ptr<BackupRepository>> BackupKeeper::Open(const std::
 
 void BackupKeeper::Create(std::string folder, std::string label, uint32_t keep, Progress progress,
                           Done<v1::CreateBackupResponse> done) {
-  Answer<v1::CreateBackupResponse>(std::move(done), [this, folder = std::move(folder), label = std::move(label), keep,
-                                                     progress = std::move(progress)] {
+  StartBackup({std::move(folder), std::move(label), keep, std::move(progress), ""}, /*complete=*/partitions_ == 1,
+              std::move(done));
+}
+
+void BackupKeeper::CreateComplete(std::string folder, std::string label, uint32_t keep, Progress progress,
+                                  Done<v1::CreateBackupResponse> done) {
+  StartBackup({std::move(folder), std::move(label), keep, std::move(progress), ""}, /*complete=*/true, std::move(done));
+}
+
+void BackupKeeper::CreateIfDue(const backup::Freshness& freshness) {
+  if (options_.every == absl::ZeroDuration() || WallNow() < absl::FromUnixSeconds(freshness.complete) + options_.every)
+    return;
+  const absl::Duration start = ElapsedNow();
+  {
+    MutexLock lock(mu_);
+    if (!freshness_known_ || start < next_scheduled_ || figures_.running) return;
+    next_scheduled_ = absl::InfiniteDuration();
+  }
+  CreateComplete(
+      "", "scheduled", options_.keep, [](uint64_t, bool) {},
+      [this, start](const auto& made) {
+        MutexLock lock(mu_);
+        next_scheduled_ = made.ok() ? start + options_.every : ElapsedNow() + std::min(options_.every, kScheduleRetry);
+      });
+}
+
+void BackupKeeper::RecordSuccess(const v1::Backup& backup, absl::Duration took) {
+  MutexLock lock(mu_);
+  ++figures_.succeeded;
+  figures_.last_success = ElapsedNow();
+  figures_.last_bytes = backup.bytes();
+  figures_.last_duration = took;
+  figures_.failure.clear();
+}
+
+void BackupKeeper::StartBackup(Request request, bool complete, Done<v1::CreateBackupResponse> done) {
+  Answer<v1::CreateBackupResponse>(std::move(done), [this, request = std::move(request), complete] {
     const absl::Duration start = ElapsedNow();
     {
       MutexLock lock(mu_);
       figures_.running = true;
     }
-    absl::StatusOr<v1::CreateBackupResponse> made = MakeBackup(folder, label, keep, progress);
+    absl::StatusOr<v1::CreateBackupResponse> made =
+        complete ? backup::CompleteBackup(replicas(), request).Run() : MakeBackup(request);
     const absl::Duration took = ElapsedNow() - start;
     Inspect();
-    if (absl::IsDataLoss(made.status())) on_corruption_();
+    if (made.ok()) RecordSuccess(made->backup(), took);
     {
       MutexLock lock(mu_);
       figures_.running = false;
-      if (made.ok()) {
-        ++figures_.succeeded;
-        figures_.last_success = ElapsedNow();
-        figures_.last_bytes = made->backup().bytes();
-        figures_.last_duration = took;
-        figures_.failure.clear();
-      } else {
+      if (!made.ok()) {
         ++figures_.failed;
         figures_.last_failure = ElapsedNow();
         figures_.failure = fmt::format("the last backup failed: {}", ToStd(made.status().message()));
@@ -259,7 +358,8 @@ void BackupKeeper::Create(std::string folder, std::string label, uint32_t keep, 
                             made->backup().backup_id(), made->backup().path(), made->backup().bytes(),
                             made->backup().commit_sequence(), made->deleted(), penstock::FormatDuration(took));
     } else {
-      LogFor("backup").error("backup failed path={} error=\"{}\"", PathOf(folder), ToStd(made.status().message()));
+      LogFor("backup").error("backup failed path={} error=\"{}\"", PathOf(request.folder),
+                             ToStd(made.status().message()));
     }
     return made;
   });
@@ -269,6 +369,7 @@ void BackupKeeper::SetStore(Store* store) {
   {
     MutexLock lock(lineage_mu_);
     lineage_source_ = store;
+    commit_source_ = store;
   }
   MutexLock lock(mu_);
   store_ = nullptr;
@@ -277,26 +378,35 @@ void BackupKeeper::SetStore(Store* store) {
   store_ = store;
 }
 
-absl::StatusOr<BackupSummary> BackupKeeper::Copy(Store& store, const std::string& label, BackupRepository& repository,
-                                                 const Progress& progress) {
+absl::StatusOr<BackupSummary> BackupKeeper::Copy(Store& store, const Request& request, BackupRepository& repository) {
   rocksdb::DB* const db = DatabaseOf(store);
   if (db == nullptr) return absl::FailedPreconditionError("this broker keeps its data in memory");
   BackupNote note;
   note.version = kVersion;
   note.instance = data_.instance();
-  note.label = label;
+  note.label = request.label;
+  note.name = request.name;
+  note.partition = partition_;
+  note.partitions = partitions_;
   const std::string key = AppliedKey(partition_);
   ASSIGN_OR_RETURN(const std::string value, store.Get(Family::kMeta, key));
   ASSIGN_OR_RETURN(note.applied, DecodeApplied(key, value));
   ASSIGN_OR_RETURN(const ClockNote clock, ReadClockNote(store, partition_));
   note.wall_time = note.applied.time_micros + clock.offset;
-  return repository.Create(*db, note, progress);
+  return repository.Create(*db, note, request.progress);
 }
 
-absl::StatusOr<v1::CreateBackupResponse> BackupKeeper::MakeBackup(const std::string& folder, const std::string& label,
-                                                                  uint32_t keep, const Progress& progress) {
+absl::StatusOr<v1::CreateBackupResponse> BackupKeeper::MakeBackup(const Request& request) {
+  ASSIGN_OR_RETURN(const auto repository, Open(request.folder));
+  v1::CreateBackupResponse made;
+  ASSIGN_OR_RETURN(*made.mutable_backup(), CreatePart(request, *repository));
+  ASSIGN_OR_RETURN(const uint64_t deleted, Rotate(request, *repository));
+  made.set_deleted(deleted);
+  return made;
+}
+
+absl::StatusOr<v1::Backup> BackupKeeper::CreatePart(const Request& request, BackupRepository& repository) {
   if (is_corrupt_()) return absl::FailedPreconditionError("the store is corrupt; see penstock cluster status");
-  ASSIGN_OR_RETURN(const std::unique_ptr<BackupRepository> repository, Open(folder));
   Store* store = nullptr;
   {
     MutexLock lock(mu_);
@@ -304,9 +414,9 @@ absl::StatusOr<v1::CreateBackupResponse> BackupKeeper::MakeBackup(const std::str
     if (store_ == nullptr) return absl::UnavailableError("the broker's store is temporarily closed; retry later");
     store = store_;
     copying_ = true;
-    current_ = repository.get();
+    current_ = &repository;
   }
-  absl::StatusOr<BackupSummary> summary = Copy(*store, label, *repository, progress);
+  absl::StatusOr<BackupSummary> summary = Copy(*store, request, repository);
   {
     MutexLock lock(mu_);
     current_ = nullptr;
@@ -317,21 +427,26 @@ absl::StatusOr<v1::CreateBackupResponse> BackupKeeper::MakeBackup(const std::str
     }
   }
   changed_.SignalAll();
+  if (absl::IsDataLoss(summary.status())) on_corruption_();
   RETURN_IF_ERROR(summary.status());
-  v1::CreateBackupResponse made;
-  *made.mutable_backup() = ToProto(*summary, repository->path());
+  v1::Backup part = ToProto(*summary, repository.path());
+  part.set_broker(broker_);
+  return part;
+}
+
+absl::StatusOr<uint64_t> BackupKeeper::Rotate(const Request& request, BackupRepository& repository) {
   // The logs up to the backup, then what is not needed any more: so a failure in between leaves too much, not too
   // little.
   if (options_.keep_logs > absl::ZeroDuration()) {
-    RETURN_IF_ERROR(Annotate(CopyLogs(data_.db_path(), repository->log_path()).status(),
+    RETURN_IF_ERROR(Annotate(CopyLogs(data_.db_path(), repository.log_path()).status(),
                              "the backup was created, but its logs were not copied"));
   }
-  if (keep > 0 && !is_corrupt_()) {
-    ASSIGN_OR_RETURN(const uint64_t deleted, repository->KeepNewest(keep));
-    made.set_deleted(deleted);
+  uint64_t deleted = 0;
+  if (request.keep > 0 && !is_corrupt_()) {
+    ASSIGN_OR_RETURN(deleted, backup::PruneParts(FirstPathOf(request.folder), partition_, repository, request.keep));
   }
-  RETURN_IF_ERROR(KeepLogs(*repository));
-  return made;
+  RETURN_IF_ERROR(KeepLogs(repository));
+  return deleted;
 }
 
 absl::Status BackupKeeper::KeepLogs(BackupRepository& repository) {
@@ -342,6 +457,7 @@ absl::Status BackupKeeper::KeepLogs(BackupRepository& repository) {
 
 void BackupKeeper::List(const v1::ListBackupsRequest& request, Done<v1::ListBackupsResponse> done) {
   using Response = v1::ListBackupsResponse;
+  if (request.all_folders()) return Answer<Response>(std::move(done), [this] { return ReadAllCatalogs(); });
   Answer<Response>(std::move(done), [this, folder = request.folder()]() -> absl::StatusOr<Response> {
     std::error_code error;
     Response list;
@@ -368,7 +484,7 @@ void BackupKeeper::Delete(const v1::DeleteBackupRequest& request, Done<v1::Backu
                      [this, folder = request.folder(), id = request.backup_id()]() -> absl::StatusOr<v1::Backup> {
                        ASSIGN_OR_RETURN(const auto repository, Open(folder));
                        ASSIGN_OR_RETURN(const BackupSummary backup, repository->Get(id));
-                       RETURN_IF_ERROR(repository->Delete(id));
+                       RETURN_IF_ERROR(backup::DeletePart(FirstPathOf(folder), partition_, *repository, id));
                        RETURN_IF_ERROR(KeepLogs(*repository));
                        LogFor("backup").info("backup deleted id={} path={}", id, repository->path());
                        return ToProto(backup, repository->path());
@@ -377,7 +493,9 @@ void BackupKeeper::Delete(const v1::DeleteBackupRequest& request, Done<v1::Backu
 
 BackupFigures BackupKeeper::figures() const {
   MutexLock lock(mu_);
-  return figures_;
+  BackupFigures figures = figures_;
+  figures.running |= copying_;
+  return figures;
 }
 
 }  // namespace penstock::broker

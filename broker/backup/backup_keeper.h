@@ -9,10 +9,12 @@
 #include <string>
 #include <thread>
 #include <utility>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "broker/api/admin/backup_door.h"
+#include "broker/backup/freshness.h"
 #include "broker/options/options.h"
 #include "broker/storage/disk/backup_repository.h"
 #include "broker/storage/disk/data_dir.h"
@@ -20,6 +22,10 @@
 #include "common/mutex.h"
 
 namespace penstock::broker {
+
+namespace backup {
+class CompleteBackup;
+}  // namespace backup
 
 // For metrics and the status.
 struct BackupFigures {
@@ -33,12 +39,26 @@ struct BackupFigures {
   std::string failure;   // why the last backup failed
   std::string obstacle;  // why none can be made
   bool running = false;
+  backup::Freshness freshness;  // only in partition 0
 };
 
 // Makes backups of the running store, one after the other, on a thread of its own: neither the engine nor the edge
 // waits for it. Owned by the server; stopped before the store goes.
 class BackupKeeper final : public BackupDoor {
  public:
+  struct Request {
+    std::string folder;
+    std::string label;
+    uint32_t keep = 0;
+    Progress progress;
+    std::string name;  // as in BackupNote
+  };
+  // This broker's replica of a partition.
+  struct Replica {
+    BackupKeeper* keeper = nullptr;
+    std::function<absl::StatusOr<Applied>()> leader_commit;  // blocks
+  };
+
   // Starts the thread. No backup is made before SetStore. `data` outlives it. `on_corruption` is called when a new
   // backup turns out to be corrupt, which the store may be too. While `is_corrupt`, no backup is made or rotated out.
   BackupKeeper(const BrokerOptions& options, const DataDir& data, uint8_t partition,
@@ -47,6 +67,8 @@ class BackupKeeper final : public BackupDoor {
 
   void Create(std::string folder, std::string label, uint32_t keep, Progress progress,
               Done<v1::CreateBackupResponse> done) override;
+  void CreateComplete(std::string folder, std::string label, uint32_t keep, Progress progress,
+                      Done<v1::CreateBackupResponse> done) override;
   void List(const v1::ListBackupsRequest& request, Done<v1::ListBackupsResponse> done) override;
   void Verify(const v1::VerifyBackupRequest& request, Done<v1::Backup> done) override;
   void Delete(const v1::DeleteBackupRequest& request, Done<v1::Backup> done) override;
@@ -55,6 +77,13 @@ class BackupKeeper final : public BackupDoor {
   // Updates the obstacle and the newest backup in the figures.
   void Inspect();
   absl::StatusOr<v1::ListBackupsResponse> ReadCatalog(const std::string& folder);
+  absl::StatusOr<v1::ListBackupsResponse> ReadAllCatalogs();
+  absl::StatusOr<Applied> LastCommit();
+
+  // For partition 0: adds the next partition to complete backups. Stop also stops its keeper.
+  void AddReplica(Replica replica);
+  // For the leader of partition 0: starts a backup if backup.every calls for one. `freshness` covers all brokers.
+  void CreateIfDue(const backup::Freshness& freshness);
 
   BackupFigures figures() const;
 
@@ -66,6 +95,8 @@ class BackupKeeper final : public BackupDoor {
   void Stop();
 
  private:
+  friend class backup::CompleteBackup;
+
   // What is to be done once `refused` is OK; otherwise it answers so.
   using Job = std::function<void(const absl::Status& refused)>;
 
@@ -78,6 +109,11 @@ class BackupKeeper final : public BackupDoor {
     });
   }
   void Run();
+  void Interrupt();
+  bool stopping() const;
+  std::vector<Replica> replicas() const;
+  std::vector<std::string> Folders() const;
+  void UpdateFreshness();
   BackupOwner Identity();
   // Whether backups can be written at all, so that this is known before the first one fails some night.
   absl::Status CheckFolder();
@@ -87,18 +123,26 @@ class BackupKeeper final : public BackupDoor {
   // Adds the lineage to a folder that only names this data directory, so that other replicas can use it.
   void RecordLineage(const std::string& folder);
   // Copies the store's data. REQUIRES: copying_, which is over afterwards.
-  absl::StatusOr<BackupSummary> Copy(Store& store, const std::string& label, BackupRepository& repository,
-                                     const Progress& progress);
-  absl::StatusOr<v1::CreateBackupResponse> MakeBackup(const std::string& folder, const std::string& label,
-                                                      uint32_t keep, const Progress& progress);
+  absl::StatusOr<BackupSummary> Copy(Store& store, const Request& request, BackupRepository& repository);
+  void StartBackup(Request request, bool complete, Done<v1::CreateBackupResponse> done);
+  void RecordSuccess(const v1::Backup& backup, absl::Duration took);
+  // Backs up only this partition, without a manifest.
+  absl::StatusOr<v1::CreateBackupResponse> MakeBackup(const Request& request);
+  absl::StatusOr<v1::Backup> CreatePart(const Request& request, BackupRepository& repository);
+  // Copies logs and deletes old backups, whose number it returns.
+  absl::StatusOr<uint64_t> Rotate(const Request& request, BackupRepository& repository);
   absl::Status KeepLogs(BackupRepository& repository);
   absl::StatusOr<std::unique_ptr<BackupRepository>> Open(const std::string& folder);
   std::string PathOf(const std::string& folder) const;
+  // The same for partition 0, which has the manifests.
+  std::string FirstPathOf(const std::string& folder) const;
 
   const BrokerOptions::Backup options_;
   const DataDir& data_;
   const uint8_t partition_;
   const bool in_cluster_;
+  const size_t partitions_;
+  const std::string broker_;  // empty: standalone
   const std::function<void()> on_corruption_;
   const std::function<bool()> is_corrupt_;
 
@@ -112,6 +156,7 @@ class BackupKeeper final : public BackupDoor {
   absl::Time newest_time_ ABSL_GUARDED_BY(inspect_mu_) = absl::InfinitePast();
   Mutex lineage_mu_;
   const Store* lineage_source_ ABSL_GUARDED_BY(lineage_mu_) = nullptr;  // null: closed, or already read
+  const Store* commit_source_ ABSL_GUARDED_BY(lineage_mu_) = nullptr;   // null: closed
   std::string lineage_ ABSL_GUARDED_BY(lineage_mu_);
 
   mutable Mutex mu_;
@@ -122,6 +167,9 @@ class BackupKeeper final : public BackupDoor {
   bool copying_ ABSL_GUARDED_BY(mu_) = false;                 // the thread uses the store
   BackupRepository* current_ ABSL_GUARDED_BY(mu_) = nullptr;  // in which a backup is being made
   BackupFigures figures_ ABSL_GUARDED_BY(mu_);
+  std::vector<Replica> replicas_ ABSL_GUARDED_BY(mu_) = {{this, nullptr}};
+  absl::Duration next_scheduled_ ABSL_GUARDED_BY(mu_) = -absl::InfiniteDuration();  // the earliest, by ElapsedNow
+  bool freshness_known_ ABSL_GUARDED_BY(mu_) = false;
   std::thread thread_;
 };
 

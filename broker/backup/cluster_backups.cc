@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <future>
 #include <memory>
 #include <utility>
 
@@ -40,11 +41,12 @@ absl::Status RedirectToOlderLeader(const ClusterRecord& record, const std::vecto
 }  // namespace
 
 ClusterBackups::ClusterBackups(const ClusterOptions& options, const DataDir& data, uint8_t partition,
-                               BackupKeeper* local)
+                               BackupKeeper* local, std::function<bool()> is_leader)
     : name_(BrokerName(options)),
       partition_(partition),
       folder_(data),
       local_(local),
+      is_leader_(std::move(is_leader)),
       client_(options.tls),
       refreshed_(ElapsedNow()),
       thread_([this] { Run(); }) {}
@@ -107,8 +109,8 @@ void ClusterBackups::Refresh(const ClusterRecord& record) {
       MutexLock lock(mu_);
       newest_.erase(broker);
       if (!response->has_newest()) return;
-      newest_[broker] = {ElapsedNow() - absl::Microseconds(response->newest().age_micros()),
-                         response->newest().bytes()};
+      newest_[broker] = {ElapsedNow() - absl::Microseconds(response->newest().age_micros()), response->newest().bytes(),
+                         response->complete_seconds(), response->offsite_seconds()};
     });
   }
   MutexLock lock(mu_);
@@ -121,6 +123,7 @@ BackupFigures ClusterBackups::figures() const {
   BackupFigures figures = local_->figures();
   MutexLock lock(mu_);
   for (const auto& [broker, newest] : newest_) {
+    figures.freshness.Merge(newest.complete, newest.offsite);
     if (newest.time <= figures.last_success) continue;
     figures.last_success = newest.time;
     figures.last_bytes = newest.bytes;
@@ -159,7 +162,7 @@ void ClusterBackups::Send(const ClusterRecord& record, const std::string& broker
       current.ok() ? RunLocally(request, named) : named(current.status());
     });
   }
-  const absl::Duration timeout = request.has_list() || request.has_newest() ? kListTimeout : absl::InfiniteDuration();
+  const absl::Duration timeout = request.has_verify() || request.has_remove() ? absl::InfiniteDuration() : kListTimeout;
   client_.Send(card->address, std::move(request), timeout, named);
 }
 
@@ -176,6 +179,7 @@ void ClusterBackups::Serve(const PeerRequest& request, PeerDone done) {
 
 void ClusterBackups::RunLocally(const PeerRequest& request, const PeerDone& done) {
   if (request.has_list() || request.has_newest()) return done(local_ == nullptr ? PeerResponse() : Read(request));
+  if (request.has_last_commit()) return done(ReadLastCommit());
   const auto respond = [done](const absl::StatusOr<v1::Backup>& backup) {
     if (!backup.ok()) return done(backup.status());
     PeerResponse response;
@@ -193,18 +197,49 @@ absl::StatusOr<PeerResponse> ClusterBackups::Read(const PeerRequest& request) co
   PeerResponse response;
   if (request.has_list()) {
     RETURN_IF_ERROR(CheckBackupRequest(request.list()));
-    ASSIGN_OR_RETURN(*response.mutable_list(), local_->ReadCatalog(request.list().folder()));
+    ASSIGN_OR_RETURN(*response.mutable_list(), request.list().all_folders()
+                                                   ? local_->ReadAllCatalogs()
+                                                   : local_->ReadCatalog(request.list().folder()));
   } else if (const BackupFigures own = local_->figures(); own.last_success != -absl::InfiniteDuration()) {
     response.mutable_newest()->set_age_micros(absl::ToInt64Microseconds(ElapsedNow() - own.last_success));
     response.mutable_newest()->set_bytes(own.last_bytes);
+    response.set_complete_seconds(own.freshness.complete);
+    response.set_offsite_seconds(own.freshness.offsite);
   }
   return response;
 }
 
-void ClusterBackups::Gather(const ClusterRecord& record, const std::string& folder, const std::string& only,
-                            Gathered done) {
+absl::StatusOr<PeerResponse> ClusterBackups::ReadLastCommit() const {
+  if (!is_leader_()) return absl::UnavailableError("it is not the leader; see penstock cluster status");
+  if (local_ == nullptr) return NoBackupDir();
+  ASSIGN_OR_RETURN(const Applied commit, local_->LastCommit());
+  PeerResponse response;
+  response.mutable_last_commit()->set_epoch(commit.epoch);
+  response.mutable_last_commit()->set_sequence(commit.sequence);
+  return response;
+}
+
+absl::StatusOr<Applied> ClusterBackups::LeaderCommit() {
+  ASSIGN_OR_RETURN(const ClusterRecord record, folder_.ReadRecord());
+  const BrokerCard* const leader = record.CardOf(record.leader);
+  if (leader == nullptr) return absl::UnavailableError("it has no leader; see penstock cluster status");
   PeerRequest request;
-  request.mutable_list()->set_folder(folder);
+  request.mutable_last_commit();
+  const auto outcome = std::make_shared<std::promise<absl::StatusOr<PeerResponse>>>();
+  auto received = outcome->get_future();
+  Send(record, leader->name, request,
+       [outcome](const absl::StatusOr<PeerResponse>& result) { outcome->set_value(result); });
+  ASSIGN_OR_RETURN(const PeerResponse response, received.get());
+  Applied commit;
+  commit.epoch = response.last_commit().epoch();
+  commit.sequence = response.last_commit().sequence();
+  return commit;
+}
+
+void ClusterBackups::Gather(const ClusterRecord& record, const v1::ListBackupsRequest& list, Gathered done) {
+  PeerRequest request;
+  *request.mutable_list() = list;
+  const std::string& only = list.broker();
   const std::vector<std::string> brokers = only.empty() ? BrokersOf(record) : std::vector{only};
   const auto listings = std::make_shared<std::vector<Listing>>(brokers.size());
   if (only.empty() && record.cluster == 0) {
@@ -226,17 +261,19 @@ void ClusterBackups::Gather(const ClusterRecord& record, const std::string& fold
 void ClusterBackups::Create(std::string folder, std::string label, uint32_t keep, Progress progress,
                             Done<v1::CreateBackupResponse> done) {
   if (local_ == nullptr) return done(Annotate(NoBackupDir(), "broker " + name_));
-  local_->Create(std::move(folder), std::move(label), keep, std::move(progress),
-                 [name = name_, done = std::move(done)](absl::StatusOr<v1::CreateBackupResponse> made) {
-                   if (made.ok()) made->mutable_backup()->set_broker(name);
-                   done(std::move(made));
-                 });
+  local_->Create(std::move(folder), std::move(label), keep, std::move(progress), std::move(done));
+}
+
+void ClusterBackups::CreateComplete(std::string folder, std::string label, uint32_t keep, Progress progress,
+                                    Done<v1::CreateBackupResponse> done) {
+  if (local_ == nullptr) return done(Annotate(NoBackupDir(), "broker " + name_));
+  local_->CreateComplete(std::move(folder), std::move(label), keep, std::move(progress), std::move(done));
 }
 
 void ClusterBackups::List(const v1::ListBackupsRequest& request, Done<v1::ListBackupsResponse> done) {
   Post([this, request, done = std::move(done)](const absl::StatusOr<ClusterRecord>& record) {
     if (!record.ok()) return done(record.status());
-    Gather(*record, request.folder(), request.broker(), [record, request, done](const std::vector<Listing>& listings) {
+    Gather(*record, request, [record, request, done](const std::vector<Listing>& listings) {
       if (const absl::Status redirect = RedirectToOlderLeader(*record, listings); !redirect.ok()) return done(redirect);
       const absl::Status& first = listings.front().response.status();
       request.broker().empty() || first.ok() ? done(MergeListings(listings)) : done(first);
@@ -258,7 +295,9 @@ void ClusterBackups::SendToHolder(const Request& request, const PeerRequest& ope
     };
     if (!request.broker().empty()) return send(request.broker());
     const bool deletes = operation.has_remove();
-    Gather(*record, request.folder(), "", [record, request, deletes, send, done](std::vector<Listing> listings) {
+    v1::ListBackupsRequest list;
+    list.set_folder(request.folder());
+    Gather(*record, list, [record, request, deletes, send, done](std::vector<Listing> listings) {
       if (const absl::Status redirect = RedirectToOlderLeader(*record, listings); !redirect.ok()) return done(redirect);
       // In a shared directory the leader is chosen, since a new or corrupt replica cannot prove that it is an owner.
       std::stable_partition(listings.begin(), listings.end(),

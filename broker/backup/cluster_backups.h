@@ -23,15 +23,20 @@ namespace penstock::broker::backup {
 class ClusterBackups final : public BackupDoor {
  public:
   // `local` outlives it; null: this broker has no backup.dir.
-  ClusterBackups(const ClusterOptions& options, const DataDir& data, uint8_t partition, BackupKeeper* local);
+  ClusterBackups(const ClusterOptions& options, const DataDir& data, uint8_t partition, BackupKeeper* local,
+                 std::function<bool()> is_leader);
   ~ClusterBackups() override { Stop(); }
 
   void Create(std::string folder, std::string label, uint32_t keep, Progress progress,
               Done<v1::CreateBackupResponse> done) override;
+  void CreateComplete(std::string folder, std::string label, uint32_t keep, Progress progress,
+                      Done<v1::CreateBackupResponse> done) override;
   void List(const v1::ListBackupsRequest& request, Done<v1::ListBackupsResponse> done) override;
   void Verify(const v1::VerifyBackupRequest& request, Done<v1::Backup> done) override;
   void Delete(const v1::DeleteBackupRequest& request, Done<v1::Backup> done) override;
 
+  // Asks the leader for its last commit. Blocks.
+  absl::StatusOr<Applied> LeaderCommit();
   // Handles a request of another broker.
   void Serve(const PeerRequest& request, PeerDone done);
   // The local figures, with the newest backup of any broker. REQUIRES: `local` is not null.
@@ -46,6 +51,8 @@ class ClusterBackups final : public BackupDoor {
   struct Newest {
     absl::Duration time;  // by ElapsedNow
     uint64_t bytes = 0;
+    int64_t complete = 0;  // as in Freshness
+    int64_t offsite = 0;
   };
 
   void Post(Job job);
@@ -53,12 +60,13 @@ class ClusterBackups final : public BackupDoor {
   void Refresh(const ClusterRecord& record);
   void RunLocally(const PeerRequest& request, const PeerDone& done);
   absl::StatusOr<PeerResponse> Read(const PeerRequest& request) const;
+  absl::StatusOr<PeerResponse> ReadLastCommit() const;
 
   // Sorted, and including this broker.
   std::vector<std::string> BrokersOf(const ClusterRecord& record) const;
   void Send(const ClusterRecord& record, const std::string& broker, PeerRequest request, PeerDone done);
-  // Lists `folder` on the broker `only`, or on all if that is empty.
-  void Gather(const ClusterRecord& record, const std::string& folder, const std::string& only, Gathered done);
+  // Sends `list` to the broker that it names, or to all.
+  void Gather(const ClusterRecord& record, const v1::ListBackupsRequest& list, Gathered done);
   template <class Request>
   void SendToHolder(const Request& request, const PeerRequest& operation, Done<v1::Backup> done);
 
@@ -66,6 +74,7 @@ class ClusterBackups final : public BackupDoor {
   const uint8_t partition_;
   const ClusterFolder folder_;
   BackupKeeper* const local_;
+  const std::function<bool()> is_leader_;
   PeerClient client_;
 
   mutable Mutex mu_;

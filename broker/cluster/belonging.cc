@@ -1,5 +1,6 @@
 #include "broker/cluster/belonging.h"
 
+#include <filesystem>
 #include <utility>
 
 #include "broker/cluster/store_contents.h"
@@ -9,9 +10,10 @@ namespace penstock::broker {
 
 absl::StatusOr<Belonging> Belonging::Open(const ClusterFolder& folder, const StoreReader& store) {
   ASSIGN_OR_RETURN(ClusterRecord noted, folder.ReadRecord());
+  const auto restored = ReadRestoreMark(std::filesystem::path(folder.path()).parent_path().string(), store);
   // A store that cannot be read is never taken for an unused one.
-  const bool used = noted.cluster != 0 || IsUsed(store).value_or(true);
-  return Belonging(folder, std::move(noted), used);
+  const bool used = noted.cluster != 0 || restored.has_value() || IsUsed(store).value_or(true);
+  return Belonging(folder, std::move(noted), used, restored);
 }
 
 absl::Status Belonging::Look(Replica& replica, bool fed) {
@@ -35,7 +37,8 @@ absl::Status Belonging::Look(Replica& replica, bool fed) {
   if (!fits || watch.state() != RecordWatch::State::kKnown) return absl::OkStatus();
   if (IsOf(record) && record.leader == noted_.leader && record.copies == noted_.copies &&
       record.placement == noted_.placement && record.brokers == noted_.brokers &&
-      record.epoch_starts == noted_.epoch_starts && record.data_loss == noted_.data_loss) {
+      record.epoch_starts == noted_.epoch_starts && record.data_loss == noted_.data_loss &&
+      record.drained == noted_.drained) {
     return absl::OkStatus();
   }
   return Note(record, replica);

@@ -1,9 +1,12 @@
 #ifndef PENSTOCK_BROKER_CLUSTER_BELONGING_H_
 #define PENSTOCK_BROKER_CLUSTER_BELONGING_H_
 
+#include <optional>
+
 #include "absl/status/statusor.h"
 #include "broker/cluster/cluster_folder.h"
 #include "broker/cluster/replica.h"
+#include "broker/storage/disk/restore_mark.h"
 #include "broker/storage/store.h"
 
 namespace penstock::broker {
@@ -22,16 +25,19 @@ class Belonging {
   // The record as it was when its cluster, leader, epochs, copies or brokers last changed.
   const ClusterRecord& noted() const { return noted_; }
   bool used() const { return used_ || noted_.cluster != 0; }
+  // Set if the data comes from a restore and belongs to no cluster yet.
+  std::optional<RestoreMark> restored() const { return noted_.cluster == 0 ? restored_ : std::nullopt; }
 
  private:
-  Belonging(const ClusterFolder& folder, ClusterRecord noted, bool used)
-      : folder_(folder), noted_(std::move(noted)), used_(used) {}
+  Belonging(const ClusterFolder& folder, ClusterRecord noted, bool used, std::optional<RestoreMark> restored)
+      : folder_(folder), noted_(std::move(noted)), used_(used), restored_(restored) {}
 
   absl::Status Note(const ClusterRecord& record, Replica& replica);
 
   const ClusterFolder& folder_;
   ClusterRecord noted_;
   const bool used_;
+  const std::optional<RestoreMark> restored_;
 };
 
 }  // namespace penstock::broker

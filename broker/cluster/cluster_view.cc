@@ -126,6 +126,9 @@ class Describer {
     data.set_last_sequence(parts_.applier.log().last().sequence);
     data.set_used(parts_.belonging.used());
     data.set_corrupt(is_corrupt());
+    if (const auto mark = parts_.belonging.restored()) {
+      FillCommit({mark->commit.sequence, mark->commit.epoch, mark->commit.hash}, data.mutable_restored_from());
+    }
     // Only a rebuild needs the lineage.
     if (data.state() != Data::STATE_RECORD_LOST) return;
     for (const CommitId& start : replica_.epoch_starts()) FillCommit(start, data.add_epoch_starts());
@@ -148,8 +151,8 @@ class Describer {
     if (trouble_ == Replica::Trouble::kNoEtcd) return health::ExplainEtcdOutage(view_.etcd, parts_.options);
     switch (out_.data().state()) {
       case Data::STATE_NOT_BEGUN:
-        return fmt::format("the cluster {} has not been bootstrapped. Run once: penstock cluster begin",
-                           parts_.options.name);
+        return fmt::format("the cluster {} has not been bootstrapped. Run once: penstock cluster {}",
+                           parts_.options.name, parts_.belonging.restored() ? "resume" : "begin");
       case Data::STATE_RECORD_LOST:
         return fmt::format(
             "etcd has {} the cluster {}. Start all brokers, then run: penstock cluster rebuild",
@@ -162,7 +165,9 @@ class Describer {
             "empty data directory",
             parts_.options.name,
             AnotherLeads(parts_, now_) ? ""
-                                       : "To replace the cluster's data with it, run: penstock cluster begin --anew. ",
+            : parts_.belonging.restored()
+                ? "To replace the cluster's data with it, run: penstock cluster resume. "
+                : "To replace the cluster's data with it, run: penstock cluster begin --anew. ",
             parts_.data.path());
       case Data::STATE_OTHER_PARTITIONS:
         return fmt::format(
@@ -249,6 +254,14 @@ class Describer {
     Shown& shown = *out_.add_brokers();
     shown.set_name(card.name);
     shown.set_endpoint(card.endpoint);
+    shown.set_zone(card.id == parts_.card.id ? parts_.card.zone : card.zone);
+    shown.set_drained(found_.drained.contains(card.name));
+    if (shown.drained()) {
+      out_.add_notices(
+          fmt::format("broker {0} is drained, and leads only if no other broker can. To undo this, run: penstock "
+                      "cluster undrain {0}",
+                      card.name));
+    }
     if (card.id == parts_.card.id) {
       shown.set_role(view_.role);
       shown.set_version(kVersion);
@@ -287,7 +300,8 @@ class Describer {
     SetDuration(behind, shown->mutable_behind());
     // One of another version may be under way to an upgrade, whose order is the operator's.
     const bool is_well = peer->problem.empty() && peer->warnings.empty() && !peer->short_of_space && !peer->outdated;
-    if (is_well && peer->version == kVersion && parts_.peers.IsLevel(card.id, now_)) view_.equals.push_back(card.name);
+    if (is_well && !shown->drained() && peer->version == kVersion && parts_.peers.IsLevel(card.id, now_))
+      view_.equals.push_back(card.name);
     if (!peer->problem.empty()) Add("broker {}: {}", card.name, peer->problem);
     for (const std::string& warning : peer->warnings) Add("broker {}: {}", card.name, warning);
     if (peer->short_of_space) Add("the disk of broker {} is nearly full. Free some space", card.name);
@@ -303,6 +317,9 @@ class Describer {
   }
 
   void AddLeadersProblems() {
+    if (replica_.is_drained()) {
+      Add("broker {} is drained, but remains the leader until another broker can take over", parts_.card.name);
+    }
     if (found_.copies < parts_.options.copies) {
       Add("writes are acknowledged with {} of {} replicas{}. The number increases when another broker is in sync",
           found_.copies, parts_.options.copies, found_.copies == 1 ? ", so a single disk failure loses tasks" : "");

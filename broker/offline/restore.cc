@@ -1,6 +1,7 @@
 #include "broker/offline/restore.h"
 
 #include <algorithm>
+#include <cmath>
 #include <filesystem>
 #include <utility>
 
@@ -11,11 +12,14 @@
 #include "broker/core/state/clock_note.h"
 #include "broker/core/state/epochs.h"
 #include "broker/offline/report_text.h"
+#include "broker/offline/restore_plan.h"
 #include "broker/storage/disk/backup_repository.h"
 #include "broker/storage/disk/data_dir.h"
 #include "broker/storage/disk/log_archive.h"
+#include "broker/storage/disk/restore_mark.h"
 #include "broker/storage/disk/retained_logs.h"
 #include "broker/storage/disk/rocksdb_store.h"
+#include "broker/storage/disk/storage_files.h"
 #include "common/clock.h"
 #include "common/status.h"
 #include "common/units.h"
@@ -61,12 +65,21 @@ absl::StatusOr<std::vector<BackupSummary>> Candidates(const BackupRepository& re
   return backups;
 }
 
+// Restores from read-only storage or separate copies do not know of each other, so a later one skips more epochs.
+// The square root separates quick repetitions without using up the epochs for an old backup.
+uint64_t EpochsForAge(absl::Duration age) {
+  constexpr double kScale = 32;
+  constexpr absl::Duration kAgeMax = absl::Hours(30 * 24);
+  return static_cast<uint64_t>(kScale *
+                               std::sqrt(absl::ToDoubleSeconds(std::clamp(age, absl::ZeroDuration(), kAgeMax))));
+}
+
 class Restore {
  public:
   Restore(const RestoreRequest& request, const CoreOptions& options, BackupRepository& repository, DataDir& folder)
       : request_(request), options_(options), repository_(repository), folder_(folder) {}
 
-  absl::StatusOr<RestoreReport> Run() {
+  absl::StatusOr<RestoredPartition> Run() {
     ASSIGN_OR_RETURN(const std::vector<BackupSummary> candidates, Candidates(repository_, request_));
     for (size_t i = 0; i < candidates.size(); ++i) {
       const absl::StatusOr<bool> fits = RestoreBase(candidates[i]);
@@ -82,6 +95,7 @@ class Restore {
     }
     if (request_.until) RETURN_IF_ERROR(Replay());
     RETURN_IF_ERROR(RaiseEpoch());
+    RETURN_IF_ERROR(WriteRestoreMark(folder_.path(), {options_.partition, report_.applied}));
     store_.reset();
     ASSIGN_OR_RETURN(report_.verified, VerifyFolder(folder_, options_));
     report_.data_dir = folder_.path();
@@ -191,7 +205,11 @@ class Restore {
     for (const uint64_t epoch : repository_.RestoreEpochs()) seen = std::max(seen, epoch);
     for (const BackupSummary& backup : repository_.List()) seen = std::max(seen, backup.note.applied.epoch);
     report_.epoch = EpochOfRestore(ToMicros(WallNow()), options_.numbers_begin, seen);
-    RETURN_IF_ERROR(repository_.NoteRestore(report_.backup, report_.epoch, folder_.path()));
+    report_.recorded = repository_.writable();
+    if (!report_.recorded || repository_.RestoreEpochs().empty()) {
+      report_.epoch += EpochsForAge(WallNow() - repository_.List().back().create_time);
+    }
+    if (report_.recorded) RETURN_IF_ERROR(repository_.NoteRestore(report_.backup, report_.epoch, folder_.path()));
     Applied applied = report_.applied;
     applied.epoch = report_.epoch;
     const std::string key = AppliedKey(options_.partition);
@@ -237,8 +255,66 @@ class Restore {
   std::unique_ptr<Store> store_;
   uint64_t backup_epoch_ = 0;
   Span wall_offset_ = 0;
-  RestoreReport report_;
+  RestoredPartition report_;
 };
+
+// `finish` runs before a broker can use the directory, and its failure removes the directory.
+absl::StatusOr<RestoredPartition> RestorePartition(const RestoreRequest& request, const CoreOptions& options,
+                                                   absl::FunctionRef<absl::Status()> finish) {
+  ASSIGN_OR_RETURN(const auto repository, BackupRepository::OpenExisting(request.repository));
+  const std::vector<BackupSummary> backups = repository->List();
+  const std::string instance = backups.empty() || request.new_installation ? "" : backups.back().note.instance;
+  absl::StatusOr<RestoredPartition> report;
+  RETURN_IF_ERROR(DataDir::FillNew(request.data_dir, instance, [&](DataDir& folder) {
+    report = Restore(request, options, *repository, folder).Run();
+    return report.ok() ? finish() : report.status();
+  }));
+  return report;
+}
+
+// Lets a partition be restored separately after all were restored together, provided that it has not been used.
+absl::Status RemoveUnusedPartition(const RestoreRequest& request) {
+  const std::string& path = request.data_dir;
+  if (!FileExists(path + "/RESTORED").value_or(false) || FileExists(path + "/cluster/RECORD").value_or(true)) {
+    return absl::OkStatus();
+  }
+  // If the directory stays, the restore reports that it is not empty.
+  std::optional<RestoreMark> mark;
+  if (const auto store = OpenReadOnlyStore(path + "/db", /*damaged_too=*/false); store.ok())
+    mark = ReadRestoreMark(path, **store);
+  if (!mark || mark->partition == 0) return absl::OkStatus();
+  ASSIGN_OR_RETURN(const auto repository, BackupRepository::OpenExisting(request.repository));
+  ASSIGN_OR_RETURN(const std::vector<BackupSummary> candidates, Candidates(*repository, request));
+  if (const BackupNote& note = candidates.front().note; note.partitions != 0 && note.partition != mark->partition) {
+    return absl::OkStatus();
+  }
+  ASSIGN_OR_RETURN(const auto locked, DataDir::Open(path));
+  RETURN_IF_ERROR(RemoveFile(locked->path() + "/FORMAT"));
+  std::error_code error;
+  std::filesystem::remove_all(path, error);
+  return error ? absl::UnavailableError(fmt::format("cannot remove {}: {}", path, error.message())) : absl::OkStatus();
+}
+
+std::string PartitionText(const RestoredPartition& report) {
+  std::string out = fmt::format("restored   {} from backup {}\n", report.data_dir, report.backup);
+  if (report.replayed > 0) out += fmt::format("replayed   {} commits from logs\n", FormatCount(report.replayed));
+  out +=
+      fmt::format("state of   commit {} at {}\n", FormatCount(report.applied.sequence), FormatMicros(report.wall_time));
+  out +=
+      fmt::format("epoch      the broker starts above {}, so that ids and tokens are never reused\n\n", report.epoch);
+  return out + ToText(report.verified);
+}
+
+Json PartitionJson(const RestoredPartition& report) {
+  Json json;
+  json["data_dir"] = report.data_dir;
+  json["backup_id"] = report.backup;
+  json["replayed_commits"] = report.replayed;
+  json["commit"] = {{"sequence", report.applied.sequence}, {"time", FormatMicros(report.wall_time)}};
+  json["epoch_above"] = report.epoch;
+  json["verified"] = Json::parse(ToJson(report.verified));
+  return json;
+}
 
 }  // namespace
 
@@ -258,36 +334,40 @@ absl::StatusOr<RestoreUntil> RestoreUntil::Parse(const std::string& text) {
 }
 
 absl::StatusOr<RestoreReport> RestoreBackup(const RestoreRequest& request, const CoreOptions& options) {
-  ASSIGN_OR_RETURN(const std::unique_ptr<BackupRepository> repository,
-                   BackupRepository::OpenExisting(request.repository));
-  const std::vector<BackupSummary> backups = repository->List();
-  const std::string instance = backups.empty() || request.new_installation ? "" : backups.back().note.instance;
-  absl::StatusOr<RestoreReport> report;
-  RETURN_IF_ERROR(DataDir::FillNew(request.data_dir, instance, [&](DataDir& folder) {
-    report = Restore(request, options, *repository, folder).Run();
-    return report.status();
-  }));
+  ASSIGN_OR_RETURN(const RestorePlan plan, PlanRestore(request));
+  RETURN_IF_ERROR(RemoveUnusedPartition(plan.first));
+  std::vector<RestoredPartition> others;
+  const auto restore_others = [&]() -> absl::Status {
+    for (const auto& [partition, part] : plan.others) {
+      absl::StatusOr<RestoredPartition> restored = RestorePartition(part, options, [] { return absl::OkStatus(); });
+      RETURN_IF_ERROR(Annotate(
+          restored.status(),
+          fmt::format("nothing was restored (--single-partition restores one partition at a time): partition {}",
+                      partition)));
+      others.push_back(*std::move(restored));
+    }
+    return SyncFolder(request.data_dir);
+  };
+  ASSIGN_OR_RETURN(RestoredPartition first, RestorePartition(plan.first, options, restore_others));
+  RestoreReport report = {std::move(first), std::move(others), plan.warnings};
+  if (!report.recorded) {
+    report.warnings.emplace_back(
+        "the backup directory is read-only, so this restore is not recorded there; another restore from it may issue "
+        "the same task ids");
+  }
   return report;
 }
 
 std::string ToText(const RestoreReport& report) {
-  std::string out = fmt::format("restored   {} from backup {}\n", report.data_dir, report.backup);
-  if (report.replayed > 0) out += fmt::format("replayed   {} commits from logs\n", FormatCount(report.replayed));
-  out +=
-      fmt::format("state of   commit {} at {}\n", FormatCount(report.applied.sequence), FormatMicros(report.wall_time));
-  out +=
-      fmt::format("epoch      the broker starts above {}, so that ids and tokens are never reused\n\n", report.epoch);
-  return out + ToText(report.verified);
+  std::string out = PartitionText(report);
+  for (const RestoredPartition& other : report.others) out += "\n" + PartitionText(other);
+  return out;
 }
 
 std::string ToJson(const RestoreReport& report) {
-  Json json;
-  json["data_dir"] = report.data_dir;
-  json["backup_id"] = report.backup;
-  json["replayed_commits"] = report.replayed;
-  json["commit"] = {{"sequence", report.applied.sequence}, {"time", FormatMicros(report.wall_time)}};
-  json["epoch_above"] = report.epoch;
-  json["verified"] = Json::parse(ToJson(report.verified));
+  Json json = PartitionJson(report);
+  for (const RestoredPartition& other : report.others) json["other_partitions"].push_back(PartitionJson(other));
+  for (const std::string& warning : report.warnings) json["warnings"].push_back(warning);
   return Dump(json, 2);
 }
 

@@ -33,9 +33,11 @@ struct RestoreRequest {
   // What is replayed stays in the new folder's logs for so long, for a restore of that one: RocksDbStoreOptions.
   uint64_t keep_logs_seconds = 0;
   bool new_installation = false;  // replaces the instance id and the signing key
+  bool single_partition = false;
+  size_t configured_partitions = 0;  // for backups that do not record the number; 0: unknown
 };
 
-struct RestoreReport {
+struct RestoredPartition {
   std::string data_dir;
   uint32_t backup = 0;
   uint64_t replayed = 0;  // commits
@@ -44,6 +46,12 @@ struct RestoreReport {
   uint64_t epoch = 0;     // above which the broker begins
   VerifyReport verified;
   bool has_sources = false;
+  bool recorded = false;  // in the backup set, which may be read-only
+};
+
+struct RestoreReport : RestoredPartition {
+  std::vector<RestoredPartition> others;  // the partitions from 1 on
+  std::vector<std::string> warnings;
 };
 
 // Makes the new data folder and checks all of it; no broker takes it before that. An error is a sentence; what was made

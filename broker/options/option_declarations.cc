@@ -377,11 +377,22 @@ void DeclareStorage(BrokerOptions* o, OptionSet* set) {
              "Lower it if commits slow down during a scrub; raise it if a scrub takes longer than its interval."},
             &o->storage.scrub_rate, 0, kTiB);
 
-  set->Section("backup", "Online backups. Create one with penstock backup create.");
+  set->Section("backup", "Online backups. Set backup.every, or run penstock backup create.");
   set->Text(
       {"backup.dir", "Local directory for backups, with one subdirectory per backup set; empty: backups are disabled.",
        "Use a different disk from data_dir, or copy its contents elsewhere."},
       &o->backup.dir);
+  set->Duration({"backup.every", "Interval between scheduled backups; 0: none.",
+                 "A restore without logs loses up to this much work."},
+                &o->backup.every, absl::ZeroDuration(), Days(30));
+  set->Integer({"backup.keep", "How many backups remain in the default set after a scheduled backup; 0: all.",
+                "Raise it to be able to restore older states."},
+               &o->backup.keep, 0, 10'000);
+  set->Duration({"backup.offsite_max_age",
+                 "Report a problem if no backup of at most this age has an off-site copy; 0: 2 days, but only once "
+                 "penstock-offsite has run.",
+                 "If you copy backups off-site, set it to about three times backup.every."},
+                &o->backup.offsite_max_age, absl::ZeroDuration(), Days(365));
   set->Size({"backup.rate", "Maximum bytes per second for copying and verifying a backup; 0: unlimited.",
              "Lower it if commits slow down during a backup."},
             &o->backup.rate, 0, kTiB);
@@ -426,6 +437,9 @@ void DeclareCluster(ClusterOptions* o, OptionSet* set) {
              "local address used to reach etcd.",
              "Set it in a container, or if certificates contain host names instead of addresses."},
             &o->host);
+  set->Text({"cluster.zone", "Availability zone, rack or other failure domain of this broker; empty: unknown.",
+             "Set it on all brokers, so that the status checks whether the cluster survives the loss of a zone."},
+            &o->zone);
   set->Integer(
       {"cluster.copies",
        "Replication factor: how many brokers must sync a write before it is acknowledged, once that many have joined.",

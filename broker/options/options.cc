@@ -5,6 +5,7 @@
 
 #include "absl/strings/ascii.h"
 #include "broker/cluster/addresses.h"
+#include "broker/oidc/verifier.h"
 #include "common/access/access_file.h"
 #include "common/access/sqs_keys.h"
 #include "common/clock.h"
@@ -45,16 +46,32 @@ class Validator {
     if (!log.ok()) Add("log.level", "{}", ToStd(log.message()));
     Durations();
     Sizes();
-    if (options_.backup.keep_logs > absl::ZeroDuration() && options_.backup.dir.empty()) {
-      Add("backup.keep_logs", "has no effect without backup.dir; set that as well");
-    }
-    if (!options_.backup.dir.empty() && options_.backup.dir == options_.data_dir) {
-      Add("backup.dir", "is the same as data_dir; use a directory on another disk");
-    }
+    Backups();
     return std::move(errors_);
   }
 
  private:
+  void Backups() {
+    const BrokerOptions::Backup& backup = options_.backup;
+    for (const auto& [name, value] :
+         {std::pair("backup.keep_logs", backup.keep_logs), std::pair("backup.every", backup.every),
+          std::pair("backup.offsite_max_age", backup.offsite_max_age)}) {
+      if (value > absl::ZeroDuration() && backup.dir.empty())
+        Add(name, "has no effect without backup.dir; set that as well");
+    }
+    if (!backup.dir.empty() && backup.dir == options_.data_dir) {
+      Add("backup.dir", "is the same as data_dir; use a directory on another disk");
+    }
+    if (backup.dir.find("://") != std::string::npos || backup.dir.starts_with("s3:")) {
+      Add("backup.dir",
+          "must be a local directory, not a URL. To copy backups to S3 or other remote storage with rclone, see "
+          "docs/operations/disaster-recovery.md");
+    }
+    if (backup.offsite_max_age > absl::ZeroDuration() && backup.offsite_max_age <= backup.every) {
+      Add("backup.offsite_max_age", "must be longer than backup.every");
+    }
+  }
+
   template <class... Args>
   void Add(std::string option, fmt::format_string<Args...> problem, Args&&... args) {
     errors_.Add({"", std::move(option), fmt::format(problem, std::forward<Args>(args)...)});
@@ -177,7 +194,9 @@ class Validator {
   void Access() {
     if (options_.access_file.empty()) return;
     const absl::StatusOr<std::string> text = ReadAccessFile(options_.access_file);
-    const absl::Status status = text.ok() ? ParseAccessFile(*text, options_.access_file).status() : text.status();
+    const absl::StatusOr<AccessPolicy> policy =
+        text.ok() ? ParseAccessFile(*text, options_.access_file) : text.status();
+    const absl::Status status = policy.ok() ? oidc::CheckSupported(*policy) : policy.status();
     if (!status.ok()) Add("access.file", "{}", ToStd(status.message()));
   }
 
@@ -208,6 +227,9 @@ class Validator {
     for (const auto& [option, name] :
          {std::pair("cluster.name", cluster.name), std::pair("cluster.broker_name", BrokerName(cluster))}) {
       if (const std::string problem = ProblemOfName(name); !problem.empty()) Add(option, "'{}' {}", name, problem);
+    }
+    if (const std::string problem = ProblemOfName(cluster.zone); !cluster.zone.empty() && !problem.empty()) {
+      Add("cluster.zone", "'{}' {}", cluster.zone, problem);
     }
     const bool has_port = std::count(cluster.host.begin(), cluster.host.end(), ':') == 1;
     if (!cluster.host.empty() && (has_port || !ParseListenAddress(JoinAddress(cluster.host, 0)).ok())) {
@@ -331,7 +353,11 @@ std::vector<std::string> BrokerOptions::Warnings() const {
   const absl::StatusOr<std::string> text = ReadAccessFile(access_file);
   const absl::StatusOr<AccessPolicy> policy = text.ok() ? ParseAccessFile(*text, access_file) : text.status();
   if (!policy.ok()) return {std::string(policy.status().message())};
-  return AccessWarnings(*policy, access_file, HasProxyUsers(), WallNow());
+  std::vector<std::string> warnings = AccessWarnings(*policy, access_file, HasProxyUsers(), WallNow());
+  for (const Issuer& issuer : policy->issuers()) {
+    if (const absl::Status files = oidc::CheckIssuerFiles(issuer); !files.ok()) warnings.emplace_back(files.message());
+  }
+  return warnings;
 }
 
 ConfigErrors BrokerOptions::Validate() const { return Validator(*this).Run(); }

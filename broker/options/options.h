@@ -68,6 +68,10 @@ struct BrokerOptions {
     std::string dir;                                  // empty: no backups
     uint64_t rate = 64 << 20;                         // bytes a second; 0: no limit
     absl::Duration keep_logs = absl::ZeroDuration();  // 0: no restore to a moment
+    // Scheduled backups; 0: none.
+    absl::Duration every = absl::ZeroDuration();
+    uint32_t keep = 24;
+    absl::Duration offsite_max_age = absl::ZeroDuration();
   } backup;
 
   // Every contradiction between values, and every file that is named but cannot be read. Empty if all is well.

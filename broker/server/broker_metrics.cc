@@ -283,6 +283,24 @@ void AddCircuits(const StatusReply& status, Families* out) {
   for (const auto& [name, count] : open) out->Add({{"throttle", name}}, count);
 }
 
+void AddQuotas(const std::vector<quota::View>& quotas, Families* out) {
+  if (quotas.empty()) return;
+  const auto family = [&](const char* name, const char* help, auto value) {
+    out->Start(name, help);
+    for (const quota::View& view : quotas) out->Add({{"quota", view.quota.name}}, value(view));
+  };
+  family("penstock_quota_stored_bytes", "Stored bytes of the quota's queues.",
+         [](auto& view) { return view.stored_bytes; });
+  family("penstock_quota_max_stored_bytes", "The quota's limit for stored bytes; 0 means no limit.",
+         [](auto& view) { return view.quota.stored_bytes; });
+  family("penstock_quota_enqueued_total", "Tasks that counted toward the quota's enqueue rate.",
+         [](auto& view) { return view.enqueued_total; });
+  family("penstock_quota_max_enqueue_rate", "The quota's limit for tasks per second; 0 means no limit.",
+         [](auto& view) { return view.quota.enqueue_rate; });
+  family("penstock_quota_rejected_total", "Tasks that the quota rejected, including retries.",
+         [](auto& view) { return view.rejected_total; });
+}
+
 void AddSources(const StatusReply& status, Families* out) {
   constexpr size_t kSourcesMax = 1'000;
   std::vector<const cursors::Source*> sources;
@@ -340,6 +358,14 @@ void AddBackup(const BackupFigures& backup, absl::Duration now, Families* out) {
   out->Set("penstock_backup_failed", "1 if the last backup failed or backups cannot be created.",
            !backup.failure.empty() || !backup.obstacle.empty());
   out->Set("penstock_backup_running", "1 while a backup is running.", backup.running);
+  if (backup.freshness.offsite != 0) {
+    out->Set("penstock_backup_offsite_age_seconds", "Age of the newest backup that has an off-site copy.",
+             absl::ToDoubleSeconds(backup.freshness.OffsiteAge()));
+  }
+  if (backup.freshness.offsite_max_age != absl::ZeroDuration()) {
+    out->Set("penstock_backup_offsite_stale", "1 if the off-site copy is missing or too old.",
+             !backup.freshness.OffsiteProblem().empty());
+  }
 }
 
 void AddScrub(const ScrubFigures& scrub, absl::Duration now, Families* out) {
@@ -451,13 +477,14 @@ std::vector<MetricFamily> OfPartition(const MetricsSnapshot& snapshot, QueueSeri
   if (snapshot.follower) AddCoreCounts(StatusReply(), &out);
   if (snapshot.status != nullptr) {
     const StatusReply& status = *snapshot.status;
-    const std::vector<QueueView> queues = series.Take(status.queues);
+    const std::vector<QueueView> queues = series.Take(status.queues, snapshot.tenant_of);
     AddCoreCounts(status, &out);
     AddCapacity(status, queues, &out);
     AddQueues(queues, snapshot.wall, &out);
     AddThrottles(status, &out);
     AddCircuits(status, &out);
     AddSources(status, &out);
+    AddQuotas(status.quotas, &out);
     AddSchedules(snapshot.schedules, snapshot.schedules_time, &out);
     AddTypes(snapshot.types, status, &out);
   }
@@ -495,6 +522,10 @@ void AddAccess(const AccessFigures& access, Families* out) {
   out->Start("penstock_access_token_left_seconds",
              "Time until the principal's last token expires; negative after that.");
   for (const auto& [who, left] : access.token_left) out->Add({{"principal", who}}, absl::ToDoubleSeconds(left));
+  if (!access.issuers.empty()) {
+    out->Start("penstock_access_issuer_up", "0 if the last attempt to fetch the issuer's keys failed, otherwise 1.");
+    for (const auto& [issuer, fetched] : access.issuers) out->Add({{"issuer", issuer}}, fetched.ok() ? 1 : 0);
+  }
 }
 
 void AddWebPort(const web::Metrics& metrics, Families* out) {

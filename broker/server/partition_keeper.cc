@@ -30,6 +30,7 @@ constexpr absl::Duration kPauseMax = absl::Seconds(5);
 BrokerOptions OptionsOfPartition(BrokerOptions options, uint8_t number) {
   options.data_dir = FolderOfPartition(options.data_dir, number);
   options.core.partition = number;
+  options.core.placement = options.cluster.placement();
   return options;
 }
 
@@ -136,8 +137,8 @@ absl::Status PartitionKeeper::Prepare(std::shared_ptr<const AccessPolicy> access
     api_options.backups = backups_.get();
   }
   if (cluster_ != nullptr) {
-    cluster_backups_ = std::make_unique<backup::ClusterBackups>(options_.cluster, *partition_.folder(),
-                                                                partition_.number(), backups_.get());
+    cluster_backups_ = std::make_unique<backup::ClusterBackups>(
+        options_.cluster, *partition_.folder(), partition_.number(), backups_.get(), [this] { return leads(); });
     api_options.backups = cluster_backups_.get();
   }
   if (disk_guard_ != nullptr) {
@@ -164,6 +165,11 @@ absl::Status PartitionKeeper::Prepare(std::shared_ptr<const AccessPolicy> access
   return absl::OkStatus();
 }
 
+void PartitionKeeper::IncludeInBackups(PartitionKeeper& other) {
+  if (backups_ == nullptr) return;
+  backups_->AddReplica({other.backups_.get(), [&other] { return other.cluster_backups_->LeaderCommit(); }});
+}
+
 absl::Status PartitionKeeper::Start(LinkServer* link, int api_port) {
   if (cluster_ != nullptr) RETURN_IF_ERROR(cluster_->Start(*link, api_port));
   housekeeper_ = std::thread([this] { Housekeep(); });
@@ -179,7 +185,7 @@ void PartitionKeeper::StopWork() {
   if (housekeeper_.joinable()) housekeeper_.join();
   if (cluster_ != nullptr) {
     // No leader hands over to a broker that has a warning.
-    cluster_->SetWarnings({"it is stopping"});
+    cluster_->SetWarnings({kStoppingWarning});
     // The followers may be shutting down at the same time.
     if (MaySaveStats() && !api_->recorder->Flush(/*even_if_idle=*/false) && !cluster_->HasQuorum()) {
       cluster_->AbandonCommit();
@@ -367,6 +373,10 @@ void PartitionKeeper::Housekeep() {
       if (partition_.leads()) {
         api_->Housekeep();
         api_->recorder->Tick(MaySaveStats());
+        // In a cluster, the signing key identifies the owner of a backup.
+        if (backups_ != nullptr && partition_.number() == 0 && (!in_cluster || api_->signing_key.stored())) {
+          backups_->CreateIfDue(ReadBackups().freshness);
+        }
       }
       if (partition_.leads() || in_cluster) continue;
     }
@@ -421,7 +431,7 @@ v1::BrokerStatus PartitionKeeper::Read() const {
     if (std::count(figures.problems().begin(), figures.problems().end(), named) == 0)
       figures.add_problems(std::move(problem));
   }
-  const std::string backup_problem = ReadBackups().failure;
+  const BackupFigures backups = ReadBackups();
   MutexLock lock(mu_);
   figures.set_disk_free_bytes(disk_.free);
   figures.set_disk_watermark_bytes(
@@ -438,7 +448,9 @@ v1::BrokerStatus PartitionKeeper::Read() const {
         "the disk is too slow: writes are waiting for compaction; move the data directory to a faster disk, or reduce "
         "the enqueue rate");
   }
-  tell(backup_problem, figures.mutable_problems());
+  tell(backups.failure, figures.mutable_problems());
+  tell(backups.freshness.OffsiteProblem(),
+       backups.freshness.offsite == 0 ? figures.mutable_notices() : figures.mutable_problems());
   tell(ClockNotice(partition_.clock().figures()), figures.mutable_notices());
   return figures;
 }

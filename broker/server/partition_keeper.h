@@ -52,6 +52,8 @@ class PartitionKeeper final : public BrokerFacts {
   Partition& partition() { return partition_; }
   // Makes the API. A standalone broker's engine runs afterwards.
   absl::Status Prepare(std::shared_ptr<const AccessPolicy> access);
+  // For partition 0, once for each other partition in order.
+  void IncludeInBackups(PartitionKeeper& other);
   // `link`: null in a standalone broker; it is used until StopEngine.
   absl::Status Start(LinkServer* link, int api_port);
 

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "broker/api/fields.h"
+#include "broker/api/quota/exchange.h"
 #include "broker/api/sign_out/revocation.h"
 #include "broker/backup/peer_service.h"
 #include "broker/cluster/addresses.h"
@@ -119,6 +120,7 @@ struct Server::Parts final : public PartitionKeeper::Host {
   BrokerOptions WithTenants(BrokerOptions given) const {
     if (given.access_file.empty()) return given;
     given.core.tenant_of = [this](std::string_view queue) { return std::string(access->policy()->TenantOf(queue)); };
+    given.core.quota_inputs = [this] { return quotas.inputs(); };
     return given;
   }
 
@@ -166,6 +168,7 @@ struct Server::Parts final : public PartitionKeeper::Host {
   absl::Time start_time;
   absl::Duration start_elapsed;
 
+  quota::Exchange quotas;
   std::unique_ptr<ClusterWatch> cluster_watch;  // null: standalone
   std::vector<std::unique_ptr<PartitionKeeper>> partitions;
   std::unique_ptr<CertificateWatch> certificate;  // null: no TLS
@@ -201,6 +204,7 @@ absl::Status Server::Parts::Start() {
   std::shared_ptr<const AccessPolicy> policy;
   if (!options.access_file.empty()) {
     const auto apply = [this](const auto& reloaded) {
+      quotas.SetQuotas(reloaded->quotas());
       for (const auto& partition : partitions) partition->api()->gate.SetPolicy(reloaded);
       for (const auto& partition : partitions) partition->api()->policy_audit.Update();
     };
@@ -208,6 +212,7 @@ absl::Status Server::Parts::Start() {
                                            [this] { CheckOpenCalls(); });
     RETURN_IF_ERROR(access->Load());
     policy = access->policy();
+    quotas.SetQuotas(policy->quotas());
   }
   for (const auto& partition : partitions) {
     RETURN_IF_ERROR(partition->Prepare(policy));
@@ -284,6 +289,7 @@ absl::Status Server::Parts::StartLink() {
   std::vector<backup::ClusterBackups*> backups;
   backups.reserve(partitions.size());
   for (const auto& partition : partitions) backups.push_back(partition->cluster_backups());
+  for (size_t i = 1; i < partitions.size(); ++i) partitions.front()->IncludeInBackups(*partitions[i]);
   passed_on.api.services.push_back(backup::MakePeerService(std::move(backups)));
   // Also without an SQS port, because another broker may have one.
   passed_on.api.services.push_back(MakeService(sqs::Actions(), front(), ForwardedSqsCaller));
@@ -307,6 +313,7 @@ void Server::Parts::Stop() {
   if (started) TellHealth();
   if (watcher.joinable()) watcher.join();
   if (probe != nullptr) probe->Stop();
+  if (access != nullptr) access->verifier()->Stop();
   for (const auto& partition : partitions) partition->StopWork();
   if (rpc != nullptr) rpc->SetServing(false);
   if (sqs_port != nullptr) sqs_port->StopRetries();
@@ -356,6 +363,7 @@ void Server::Parts::Watch() {
     if (cluster_watch != nullptr) cluster_watch->Update(front().gate.policy());
     if (partitions.size() > 1) {
       router->coolings().Retry();
+      quotas.Poll(front());
       Balance();
     }
   }
@@ -496,6 +504,7 @@ std::string Server::Parts::MetricsText() {
   if (certificate != nullptr) first.certificate_left = certificate->figures().until - WallNow();
   if (access != nullptr) {
     first.access = {access->problem().empty(), access->refusals().Totals(), {}};
+    first.access->issuers = access->verifier()->FetchResults();
     for (const auto& [who, expiry] : LastExpiries(*access->policy()))
       first.access->token_left[who] = expiry - WallNow();
   }

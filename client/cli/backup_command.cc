@@ -50,7 +50,7 @@ absl::StatusOr<v1::ListBackupsResponse> FetchCandidates(CommandContext& context,
   return FetchBackups(context, list);
 }
 
-absl::StatusOr<v1::Backup> CreateOne(CommandContext& context, const v1::CreateBackupRequest& request) {
+absl::StatusOr<v1::CreateBackupResponse> CreateOne(CommandContext& context, const v1::CreateBackupRequest& request) {
   ASSIGN_OR_RETURN(Connection * broker, context.Broker());
   v1::CreateBackupResponse last;
   {
@@ -67,21 +67,56 @@ absl::StatusOr<v1::Backup> CreateOne(CommandContext& context, const v1::CreateBa
     RETURN_IF_ERROR(broker->Read(&AdminStub::CreateBackup, request, context.WaitDeadline(), take));
   }
   if (last.deleted() > 0) context.Note(fmt::format("{} deleted", CountOf(last.deleted(), "older backup")));
-  return last.backup();
+  return last;
+}
+
+// The fallback if a complete backup is not possible. Skips the partitions that `made` already has.
+absl::Status CreateSeparately(CommandContext& context, v1::CreateBackupRequest request, v1::ListBackupsResponse* made) {
+  ASSIGN_OR_RETURN(const auto response, Call(context, &ClusterStub::GetCluster, v1::GetClusterRequest()));
+  context.Note("cannot create a complete backup; backing up each partition on its leader, without a manifest");
+  absl::Status failure;
+  for (int partition = made->backups_size(); partition < response.cluster().partitions_size(); ++partition) {
+    request.set_partition(static_cast<uint32_t>(partition));
+    const auto one = CreateOne(context, request);
+    if (one.ok()) *made->add_backups() = one->backup();
+    failure.Update(Annotate(one.status(), fmt::format("partition {}", partition)));
+  }
+  return failure;
+}
+
+absl::Status CreateAllPartitions(CommandContext& context, v1::CreateBackupRequest request,
+                                 v1::ListBackupsResponse* made) {
+  v1::CreateBackupRequest all = request;
+  all.set_partition(0);
+  all.set_all_partitions(true);
+  const auto complete = CreateOne(context, all);
+  if (complete.ok() && !complete->parts().empty()) {
+    *made->mutable_backups() = complete->parts();
+    return absl::OkStatus();
+  }
+  // Some leader runs an older version.
+  if (complete.ok()) *made->add_backups() = complete->backup();
+  if (complete.ok() || absl::IsUnimplemented(complete.status())) return CreateSeparately(context, request, made);
+  if (absl::IsUnavailable(complete.status()) || absl::IsFailedPrecondition(complete.status()) ||
+      absl::IsDataLoss(complete.status())) {
+    request.clear_keep();  // the last complete backup must stay
+    if (const absl::Status status = CreateSeparately(context, request, made); !status.ok()) context.Error(status);
+  }
+  return complete.status();
 }
 
 absl::Status CreateBackup(CommandContext& context, const v1::CreateBackupRequest& request) {
   v1::ListBackupsResponse made;
+  const auto only = CreateOne(context, request);
+  const bool several = !request.has_partition() && FieldOf(only.status()) == "partition";
+  RETURN_IF_ERROR(several ? CreateAllPartitions(context, request, &made) : only.status());
+  if (!several) *made.add_backups() = only->backup();
   std::string text;
-  const auto create = [&](const v1::CreateBackupRequest& one) {
-    ASSIGN_OR_RETURN(const v1::Backup backup, CreateOne(context, one));
+  for (const v1::Backup& backup : made.backups()) {
     text += fmt::format("backup {} in {}: {}, everything up to commit {}{}\n", backup.backup_id(), backup.path(),
                         FormatSize(backup.bytes()), FormatCount(backup.commit_sequence()),
                         backup.broker().empty() ? "" : ", on broker " + Printable(backup.broker()));
-    *made.add_backups() = backup;
-    return absl::OkStatus();
-  };
-  ASSIGN_OR_RETURN(const bool several, ForAllPartitions(context, request, create));
+  }
   const v1::Backup& first = made.backups(0);
   return PrintMessage(context, several ? made : static_cast<const google::protobuf::Message&>(first),
                       std::to_string(first.backup_id()), [&] { return text; });

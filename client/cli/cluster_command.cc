@@ -1,7 +1,9 @@
 #include <algorithm>
 #include <set>
 
+#include "absl/time/clock.h"
 #include "client/cli/cluster_choice.h"
+#include "client/cli/cluster_resume.h"
 #include "client/cli/cluster_text.h"
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
@@ -15,6 +17,8 @@ namespace {
 
 // A broker answers from memory, so one that takes longer stands still.
 constexpr absl::Duration kOwnViewTime = absl::Seconds(3);
+constexpr absl::Duration kResumeTimeout = absl::Minutes(1);
+constexpr absl::Duration kResumePollInterval = absl::Milliseconds(200);
 
 absl::StatusOr<int> ShowCluster(CommandContext& context, const v1::GetClusterRequest& request) {
   ASSIGN_OR_RETURN(const v1::GetClusterResponse response, Call(context, &ClusterStub::GetCluster, request));
@@ -107,11 +111,8 @@ absl::Status ValidatePlan(CommandContext& context, const std::vector<Beginning>&
   return absl::OkStatus();
 }
 
-absl::Status BeginOn(CommandContext& context, const v1::BeginClusterRequest& request, std::optional<int> only,
-                     const std::string& from = "") {
-  const bool rebuilds = request.kind() == v1::BeginClusterRequest::KIND_REBUILD;
-  ASSIGN_OR_RETURN(const std::vector<ClusterAnswer> answers, AskBrokers(context, rebuilds));
-  ASSIGN_OR_RETURN(const std::vector<Beginning> plan, PlanBeginning(answers, request, only, from));
+absl::Status ApplyPlan(CommandContext& context, const std::vector<ClusterAnswer>& answers,
+                       const std::vector<Beginning>& plan, std::string_view verb) {
   RETURN_IF_ERROR(ValidatePlan(context, plan));
   v1::Cluster all = answers.front().cluster;
   const bool divided = !all.partitions().empty();
@@ -128,13 +129,15 @@ absl::Status BeginOn(CommandContext& context, const v1::BeginClusterRequest& req
                       &one - plan.data(), plan.size()));
     }
     if (!response.ok()) return divided ? Annotate(response.status(), what) : response.status();
+    for (const std::string& problem : response->cluster().problems()) {
+      if (problem.find(" is misplaced: ") != std::string::npos) context.Note("warning: " + Printable(problem));
+    }
     const v1::ClusterData& data = one.beginner.cluster.data();
-    text += Printable(fmt::format("{} {}: {} is the leader{}", what, rebuilds ? "rebuilt" : "bootstrapped",
-                                  response->cluster().leader(),
+    text += Printable(fmt::format("{} {}: {} is the leader{}", what, verb, response->cluster().leader(),
                                   data.used() && data.last_sequence() > 0
                                       ? ", with its data up to commit " + FormatCount(data.last_sequence())
-                                  : divided || request.accept_loss() ? ", without data"
-                                                                     : "")) +
+                                  : divided || one.request.accept_loss() ? ", without data"
+                                                                         : "")) +
             "\n";
     auto partitions = std::move(*all.mutable_partitions());
     if (partition == 0) all = response->cluster();
@@ -142,6 +145,29 @@ absl::Status BeginOn(CommandContext& context, const v1::BeginClusterRequest& req
     *all.mutable_partitions() = std::move(partitions);
   }
   return PrintMessage(context, all, all.leader(), [&] { return text; });
+}
+
+absl::Status BeginOn(CommandContext& context, const v1::BeginClusterRequest& request, std::optional<int> only,
+                     const std::string& from = "") {
+  const bool rebuilds = request.kind() == v1::BeginClusterRequest::KIND_REBUILD;
+  ASSIGN_OR_RETURN(const std::vector<ClusterAnswer> answers, AskBrokers(context, rebuilds));
+  ASSIGN_OR_RETURN(const std::vector<Beginning> plan, PlanBeginning(answers, request, only, from));
+  RETURN_IF_ERROR(CheckBackupsBeforeBegin(context, answers, plan));
+  return ApplyPlan(context, answers, plan, rebuilds ? "rebuilt" : "bootstrapped");
+}
+
+// Waits until all brokers of --endpoint respond and `is_ready` accepts their views.
+absl::Status AwaitBrokers(CommandContext& context, bool (*is_ready)(const std::vector<ClusterAnswer>&),
+                          const std::string& otherwise) {
+  const absl::Duration deadline = ElapsedNow() + context.globals.timeout.value_or(kResumeTimeout);
+  while (true) {
+    const auto answers = AskBrokers(context, /*rebuilds=*/false);
+    if (answers.ok() && is_ready(*answers)) return absl::OkStatus();
+    absl::Status status =
+        answers.ok() ? absl::UnavailableError(otherwise + "; see penstock cluster status") : answers.status();
+    if (ElapsedNow() >= deadline || (!absl::IsUnavailable(status) && !absl::IsDeadlineExceeded(status))) return status;
+    absl::SleepFor(kResumePollInterval);
+  }
 }
 
 struct BeginArguments {
@@ -182,6 +208,16 @@ absl::Status BeginCluster(CommandContext& context, const BeginArguments& argumen
   if (arguments.anew) request.set_kind(v1::BeginClusterRequest::KIND_ANEW);
   request.set_accept_loss(arguments.accept_loss);
   return BeginOn(context, request, arguments.partition);
+}
+
+absl::Status ResumeCluster(CommandContext& context, const BeginArguments& arguments) {
+  RETURN_IF_ERROR(AwaitBrokers(context, HaveReadEtcd, "a broker cannot reach etcd"));
+  // Brokers that --endpoint omits may have backups too.
+  ASSIGN_OR_RETURN(const std::vector<ClusterAnswer> answers, AskBrokers(context, /*rebuilds=*/true));
+  ASSIGN_OR_RETURN(const std::vector<Beginning> plan, PlanResume(context, answers, arguments.accept_loss));
+  if (plan.empty()) context.Note("no partition needs to be resumed");
+  RETURN_IF_ERROR(ApplyPlan(context, answers, plan, "resumed"));
+  return AwaitBrokers(context, AllPartitionsLed, "a partition has no leader");
 }
 
 absl::Status RebuildCluster(CommandContext& context, const BeginArguments& arguments) {
@@ -239,7 +275,7 @@ absl::Status CheckPartitions(CommandContext& context, const std::vector<std::str
   for (const std::string& patterns : partitions) request.add_partitions(patterns);
   ASSIGN_OR_RETURN(const auto response, Call(context, &ClusterStub::CheckPartitions, request));
   return PrintMessage(context, response, std::to_string(partitions.size() + 1), [&] {
-    return fmt::format("{}: no queue, schedule or throttle would move\n", CountOf(partitions.size() + 1, "partition"));
+    return fmt::format("{}: no stored data would move\n", CountOf(partitions.size() + 1, "partition"));
   });
 }
 
@@ -273,7 +309,7 @@ void AddClusterCommands(const CommandGroup& root) {
 
   auto [begin, begun] = group.Add("begin", "Bootstrap the cluster, keeping the data of the broker that has any",
                                   "penstock cluster begin\n"
-                                  "penstock cluster begin --anew --accept-loss     # after restoring a backup",
+                                  "penstock cluster begin --anew --accept-loss     # after a repair",
                                   BeginCluster);
   begin.add_flag("--if-needed", begun.if_needed, "Succeed without changes if the cluster is already bootstrapped");
   begin.add_flag("--anew", begun.anew,
@@ -282,6 +318,11 @@ void AddClusterCommands(const CommandGroup& root) {
                  "Continue even if acknowledged commits are missing (requires --anew)");
   AddPartition(begin, &begun);
 
+  auto [resume, resumed] = group.Add("resume", "Start all partitions of the cluster from a restored backup",
+                                     "penstock cluster resume", ResumeCluster);
+  resume.add_flag("--accept-loss", resumed.accept_loss,
+                  "Continue even if a partition was not restored, or newer data exists");
+
   auto [lead, handed] = group.Add("lead", "Transfer leadership to another broker without interrupting running tasks",
                                   "penstock cluster lead b\n"
                                   "penstock cluster lead            # any broker that is in sync",
@@ -289,6 +330,16 @@ void AddClusterCommands(const CommandGroup& root) {
   AddField(lead, &handed, "BROKER", "broker", "Name of the new leader");
   AddField(lead, &handed, "--partition NUMBER", "partition", "Transfer this partition, if the cluster has several", 0,
            15);
+
+  group.AddForEach(
+      "drain", "Keep leadership off brokers until they are undrained; they remain replicas", "penstock cluster drain c",
+      "BROKER", "One or more broker names", &ClusterStub::DrainBroker,
+      [](const auto& request, const auto&) { return "broker " + Printable(request.broker()) + " drained"; });
+  const auto undrain = group.AddForEach(
+      "undrain", "Let drained brokers lead again", "penstock cluster undrain c", "BROKER", "One or more broker names",
+      &ClusterStub::DrainBroker,
+      [](const auto& request, const auto&) { return "broker " + Printable(request.broker()) + " undrained"; });
+  undrain.arguments.set_undo(true);
 
   group.AddForEach("forget", "Remove decommissioned brokers from the cluster", "penstock cluster forget c", "BROKER",
                    "One or more broker names", &ClusterStub::ForgetBroker, [](const auto& request, const auto&) {

@@ -77,7 +77,8 @@ void DeleteBackup(Api& api, const v1::DeleteBackupRequest& request, v1::DeleteBa
 // Progress as fast as the caller reads it, then the backup, which goes on without the caller.
 absl::Status CreateBackup(Api& api, const v1::CreateBackupRequest& request, const std::shared_ptr<OutStream>& stream) {
   RETURN_IF_ERROR(CheckBackupCall(api.backups, request));
-  api.backups->Create(
+  const auto create = request.all_partitions() ? &BackupDoor::CreateComplete : &BackupDoor::Create;
+  (api.backups->*create)(
       request.folder(), request.label(), static_cast<uint32_t>(request.keep()),
       [stream](uint64_t copied_bytes, bool verifying) {
         auto response = std::make_unique<v1::CreateBackupResponse>();
@@ -97,6 +98,9 @@ absl::Status CreateBackup(Api& api, const v1::CreateBackupRequest& request, cons
 absl::Status CheckBackupRequest(const v1::CreateBackupRequest& request) {
   RETURN_IF_ERROR(CheckFolder(request.folder()));
   RETURN_IF_ERROR(CheckSize(FieldPath("label"), request.label(), 0, kLabelMax));
+  if (request.all_partitions() && request.partition() != 0) {
+    return BadField(FieldPath("all_partitions"), "requires partition 0");
+  }
   return CheckNumber(FieldPath("keep"), request.keep(), 0, kKeepMax);
 }
 

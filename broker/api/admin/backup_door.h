@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <functional>
 #include <string>
+#include <utility>
 
 #include "absl/status/statusor.h"
 #include "penstock/v1/admin_service.pb.h"
@@ -25,6 +26,11 @@ class BackupDoor {
   // `keep` 0: deletes none.
   virtual void Create(std::string folder, std::string label, uint32_t keep, Progress progress,
                       Done<v1::CreateBackupResponse> done) = 0;
+  // Backs up all partitions. Called on partition 0.
+  virtual void CreateComplete(std::string folder, std::string label, uint32_t keep, Progress progress,
+                              Done<v1::CreateBackupResponse> done) {
+    Create(std::move(folder), std::move(label), keep, std::move(progress), std::move(done));
+  }
   virtual void List(const v1::ListBackupsRequest& request, Done<v1::ListBackupsResponse> done) = 0;
   virtual void Verify(const v1::VerifyBackupRequest& request, Done<v1::Backup> done) = 0;
   virtual void Delete(const v1::DeleteBackupRequest& request, Done<v1::Backup> done) = 0;

@@ -17,14 +17,15 @@ namespace penstock::broker::health {
 namespace {
 
 // Not compared. cluster.etcd is checked against etcd's members instead, and a key goes with its certificate.
-constexpr std::string_view kPerMachine[] = {"data_dir",     "grpc.address",    "log.file",
-                                            "tls.key",      "cluster.address", "cluster.broker_name",
-                                            "cluster.etcd", "cluster.host",    "cluster.tls.key"};
+constexpr std::string_view kPerMachine[] = {"data_dir",        "grpc.address",        "log.file",     "tls.key",
+                                            "cluster.address", "cluster.broker_name", "cluster.etcd", "cluster.host",
+                                            "cluster.tls.key", "cluster.zone"};
 // Last words of text options that hold a path, an address or a credential. Only their presence is compared.
 constexpr std::string_view kPresenceOnly[] = {"address", "ca",       "cert",   "dir",   "file", "host",
                                               "key",     "password", "secret", "token", "user"};
 // Options and sections whose differences are shown, but are not problems.
-constexpr std::string_view kTuning[] = {"backup.rate",
+constexpr std::string_view kTuning[] = {"backup.offsite_max_age",
+                                        "backup.rate",
                                         "cluster.etcd_password_file",
                                         "cluster.etcd_user",
                                         "cluster.failover_after",
@@ -95,6 +96,8 @@ std::string PolicyFingerprint(const AccessPolicy& policy) {
   for (const KnownToken& token : policy.tokens()) {
     facts.insert(fmt::format("token {} {} {}", token.hash, absl::ToUnixSeconds(token.ends), token.who));
   }
+  for (const Issuer& issuer : policy.issuers()) facts.insert(issuer.Describe());
+  for (const Quota& quota : policy.quotas()) facts.insert(quota.Describe());
   return Fingerprint(facts);
 }
 

@@ -7,7 +7,7 @@ import { bin, environment } from './support/broker';
 import { openTab } from './support/browser';
 import { Cluster } from './support/cluster';
 
-test('the task list spans all partitions, and each partition has its own backups', async (t) => {
+test('the task list spans all partitions, and so does a backup', async (t) => {
   const cluster = new Cluster(t);
   const started = cluster.start(['--partition', 'mail.*'], {
     PENSTOCK_BACKUP__DIR: join(cluster.directory, 'backups'),
@@ -35,13 +35,13 @@ test('the task list spans all partitions, and each partition has its own backups
 
   await tab.open('backups');
   const [others, mail] = [tab.region('Partition 0: all other queues'), tab.region('Partition 1: mail.*')];
-  await tab.button('Back up now', mail).click();
+  await tab.button('Back up now').click();
   await tab.fill({ Label: 'by the button' });
   await tab.confirm();
   await tab.see('by the button', mail);
-  await tab.see('No backups in this directory', others);
+  await tab.see('by the button', others);
 
-  await tab.button('Back up now', others).click();
+  await tab.button('Back up now').click();
   await tab.fill({ Label: 'by-the-line' });
   const [, ...words] = (await tab.dialog.locator('code').textContent())!.split(' ');
   await tab.button('Close', tab.dialog).click();
@@ -50,12 +50,12 @@ test('the task list spans all partitions, and each partition has its own backups
   await tab.see('by-the-line', others);
   await tab.isUsable();
 
-  await tab.button('Verify', others).click();
+  await tab.button('Verify', others).first().click();
   await tab.confirm();
-  await tab.button('Delete', mail).click();
+  await tab.button('Delete', mail).last().click();
   await tab.see('Delete backup 1 of partition 1', tab.dialog);
   await tab.fill({ 'To confirm': '1' });
   await tab.confirm();
-  await tab.see('No backups in this directory', mail);
-  assert.equal(await tab.row('by-the-line').count(), 1);
+  await mail.getByText('by the button').waitFor({ state: 'detached' });
+  await tab.see('by the button', others);
 });

@@ -1,6 +1,7 @@
 penstock_library(penstock_rocksdb_store
   SOURCES
     backup_content.cc
+    backup_manifest.cc
     backup_repository.cc
     ballast.cc
     bounded_compaction.cc
@@ -10,6 +11,7 @@ penstock_library(penstock_rocksdb_store
     manifest_recovery.cc
     read_only_db.cc
     reclaimer.cc
+    restore_mark.cc
     retained_logs.cc
     rocksdb_diary.cc
     rocksdb_options.cc

@@ -38,9 +38,11 @@ absl::Status Errno(const std::string& what) { return BackupFolderError(what, err
 std::string ReadText(const std::string& path) { return ReadWholeFile(path).value_or(""); }
 
 std::string EncodeNote(const BackupNote& note) {
-  return fmt::format("version={}\ninstance={}\nlabel={}\nsequence={}\nepoch={}\ntime={}\nhash={}\nwall_time={}\n",
-                     note.version, note.instance, absl::CEscape(note.label), note.applied.sequence, note.applied.epoch,
-                     note.applied.time_micros, note.applied.hash, note.wall_time);
+  return fmt::format(
+      "version={}\ninstance={}\nlabel={}\nsequence={}\nepoch={}\ntime={}\nhash={}\nwall_time={}\nname={}\npartition={}"
+      "\npartitions={}\n",
+      note.version, note.instance, absl::CEscape(note.label), note.applied.sequence, note.applied.epoch,
+      note.applied.time_micros, note.applied.hash, note.wall_time, note.name, note.partition, note.partitions);
 }
 
 BackupNote DecodeNote(const std::string& text) {
@@ -53,6 +55,9 @@ BackupNote DecodeNote(const std::string& text) {
   note.applied.epoch = NumberOf(fields, "epoch");
   note.applied.time_micros = static_cast<int64_t>(NumberOf(fields, "time"));
   note.applied.hash = NumberOf(fields, "hash");
+  note.name = TextOf(fields, "name");
+  note.partition = NumberOf(fields, "partition");
+  note.partitions = NumberOf(fields, "partitions");
   // Older ones say nothing of it: the clocks were one.
   note.wall_time = TextOf(fields, "wall_time").empty() ? note.applied.time_micros
                                                        : static_cast<int64_t>(NumberOf(fields, "wall_time"));
@@ -160,7 +165,7 @@ absl::StatusOr<std::unique_ptr<BackupRepository>> BackupRepository::OpenFor(cons
                                 fmt::format("format={0}\nmin_reader={0}\ninstance={1}\nlineage={2}\n", kDataFormat,
                                             owner.instance, lineage.empty() ? owner.lineage : lineage)));
   }
-  RETURN_IF_ERROR(repository->OpenEngine());
+  RETURN_IF_ERROR(repository->OpenEngine(/*read_only=*/false));
   return repository;
 }
 
@@ -232,14 +237,22 @@ std::string BackupRepository::CatalogVersion(const std::string& path) {
 absl::StatusOr<std::unique_ptr<BackupRepository>> BackupRepository::OpenExisting(const std::string& path) {
   std::error_code error;
   if (!std::filesystem::exists(path + "/BACKUPS", error)) {
+    if (error) return BackupFolderError(fmt::format("cannot read {}", path), error.value());
     return absl::FailedPreconditionError(fmt::format("{} is not a backup directory: it has no BACKUPS file", path));
   }
-  ASSIGN_OR_RETURN(std::unique_ptr<BackupRepository> repository, Open(path, 0));
-  RETURN_IF_ERROR(repository->OpenEngine());
+  absl::StatusOr<std::unique_ptr<BackupRepository>> locked = Open(path, 0);
+  // Without the lock, a concurrent deletion fails the restore, which verifies every file.
+  if (absl::IsPermissionDenied(locked.status())) {
+    locked = std::unique_ptr<BackupRepository>(new BackupRepository(path, -1, 0));
+  }
+  ASSIGN_OR_RETURN(std::unique_ptr<BackupRepository> repository, std::move(locked));
+  repository->writable_ = repository->lock_fd_ >= 0 && access(path.c_str(), W_OK) == 0;
+  RETURN_IF_ERROR(ReadWholeFile(path + "/BACKUPS").status());
+  RETURN_IF_ERROR(repository->OpenEngine(/*read_only=*/true));
   return repository;
 }
 
-absl::Status BackupRepository::OpenEngine() {
+absl::Status BackupRepository::OpenEngine(bool read_only) {
   RETURN_IF_ERROR(CheckBackupFormat(path_, ParseFields(ReadText(path_ + "/BACKUPS"))));
   rocksdb::BackupEngineOptions options(path_ + "/rocksdb");
   // Files are known by the session of RocksDB that made them, so that those of a restored database with the same
@@ -253,10 +266,13 @@ absl::Status BackupRepository::OpenEngine() {
   options.backup_rate_limit = bytes_per_second_;
   options.max_background_operations = 1;
   options.callback_trigger_interval_size = kProgressBytes;
-  rocksdb::BackupEngine* engine = nullptr;
-  const rocksdb::IOStatus opened = rocksdb::BackupEngine::Open(options, rocksdb::Env::Default(), &engine);
+  rocksdb::BackupEngineReadOnly* reader = nullptr;
+  const rocksdb::IOStatus opened = read_only
+                                       ? rocksdb::BackupEngineReadOnly::Open(options, rocksdb::Env::Default(), &reader)
+                                       : rocksdb::BackupEngine::Open(options, rocksdb::Env::Default(), &writer_);
+  if (read_only && opened.IsNotFound()) return absl::NotFoundError(fmt::format("{} has no backups", path_));
   if (!opened.ok()) return Annotate(ToStatus(opened), fmt::format("cannot open the backups in {}", path_));
-  engine_.reset(engine);
+  read_only ? engine_.reset(reader) : engine_.reset(writer_);
   for (const BackupSummary& backup : List()) highest_id_ = std::max(highest_id_, backup.id);
   for (const uint32_t id : Damaged()) highest_id_ = std::max(highest_id_, id);
   return absl::OkStatus();
@@ -264,7 +280,7 @@ absl::Status BackupRepository::OpenEngine() {
 
 BackupRepository::~BackupRepository() {
   engine_.reset();
-  close(lock_fd_);
+  if (lock_fd_ >= 0) close(lock_fd_);
 }
 
 std::vector<BackupSummary> BackupRepository::List() const {
@@ -312,7 +328,7 @@ absl::StatusOr<BackupSummary> BackupRepository::Create(
   RETURN_IF_ERROR(SettleUnverified());
   rocksdb::BackupID id = highest_id_ + 1;
   RETURN_IF_ERROR(ReplaceFile(rocksdb::Env::Default(), path_, "UNVERIFIED", fmt::format("id={}\n", id)));
-  const rocksdb::IOStatus made = engine_->CreateNewBackupWithMetadata(options, &db, EncodeNote(note), &id);
+  const rocksdb::IOStatus made = writer_->CreateNewBackupWithMetadata(options, &db, EncodeNote(note), &id);
   if (!made.ok() && stopped_) return absl::CancelledError("the backup was aborted");
   if (!made.ok()) return Annotate(ToStatus(made), fmt::format("cannot write a backup to {}", path_));
   highest_id_ = id;
@@ -330,7 +346,7 @@ absl::Status BackupRepository::SettleUnverified() {
   const uint32_t id = UnverifiedId(path_);
   if (id == 0) return absl::OkStatus();
   const absl::Status intact = Verify(id);
-  if (absl::IsDataLoss(intact)) return ToStatus(engine_->DeleteBackup(id));
+  if (absl::IsDataLoss(intact)) return ToStatus(writer_->DeleteBackup(id));
   return absl::IsNotFound(intact) ? absl::OkStatus() : intact;
 }
 
@@ -389,13 +405,17 @@ absl::Status BackupRepository::VerifyFile(const std::string& name, uint32_t crc)
 
 absl::Status BackupRepository::Delete(uint32_t id) {
   RETURN_IF_ERROR(Get(id).status());
-  return ToStatus(engine_->DeleteBackup(id));
+  return ToStatus(writer_->DeleteBackup(id));
 }
 
-absl::StatusOr<uint64_t> BackupRepository::KeepNewest(uint32_t count) {
-  const size_t before = List().size();
-  RETURN_IF_ERROR(ToStatus(engine_->PurgeOldBackups(count)));
-  return before - List().size();
+absl::StatusOr<BackupManifest::Part> BackupRepository::Describe(uint32_t id) const {
+  rocksdb::BackupInfo info;
+  RETURN_IF_ERROR(ToStatus(engine_->GetBackupInfo(id, &info, /*include_file_details=*/true)));
+  const std::string meta = fmt::format("rocksdb/meta/{}", id);
+  ASSIGN_OR_RETURN(const std::string list, ReadWholeFile(path_ + "/" + meta));
+  BackupManifest::Part part = {id, {{meta, list.size()}}};
+  for (const auto& file : info.file_details) part.files.push_back({"rocksdb/" + file.relative_filename, file.size});
+  return part;
 }
 
 absl::Status BackupRepository::Restore(uint32_t id, const std::string& db_path) {
@@ -424,13 +444,12 @@ absl::Status BackupRepository::NoteRestore(uint32_t id, uint64_t epoch, const st
       fmt::format("epoch={} backup={} time={} data_dir={}\n", epoch, id,
                   absl::FormatTime(absl::RFC3339_sec, WallNow(), absl::UTCTimeZone()), absl::CEscape(data_dir));
   return Annotate(ReplaceFile(rocksdb::Env::Default(), path_, "RESTORES", ReadText(file) + line),
-                  "each restore is recorded in the backup directory so that later restores do not reuse ids and "
-                  "tokens; copy the backups to a writable location");
+                  "cannot record the restore in the backup directory");
 }
 
 void BackupRepository::Stop() {
   stopped_ = true;
-  engine_->StopBackup();
+  if (writer_ != nullptr) writer_->StopBackup();
 }
 
 }  // namespace penstock::broker

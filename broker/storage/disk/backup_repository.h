@@ -7,6 +7,7 @@
 //   LOCK.penstock  held (flock) by whoever works with the folder
 //   RESTORES       text, a line for each restore: the epoch that its broker begins above
 //   UNVERIFIED     the id of a backup that is being created, or was when its broker crashed
+//   manifests/     backup_manifest.h
 //   rocksdb/       RocksDB's backup engine: files that several backups have in common are stored once
 //   log/           copies of write-ahead logs, for restores to a moment between two backups (log_archive.h)
 //
@@ -24,9 +25,11 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "broker/storage/applied.h"
+#include "broker/storage/disk/backup_manifest.h"
 
 namespace rocksdb {
 class BackupEngine;
+class BackupEngineReadOnlyBase;
 class DB;
 }  // namespace rocksdb
 
@@ -40,6 +43,9 @@ struct BackupNote {
   // The last commit when the backup was begun: it has this one, and maybe later ones.
   Applied applied;
   int64_t wall_time = 0;  // that of `applied`, as people read it: microseconds since 1970
+  std::string name;       // of the complete backup that this is a part of; empty: none
+  size_t partition = 0;
+  size_t partitions = 0;  // of the cluster; 0: unknown
 };
 
 struct BackupSummary {
@@ -77,7 +83,7 @@ class BackupRepository {
   static absl::StatusOr<std::unique_ptr<BackupRepository>> OpenFor(const std::string& path, const std::string& instance,
                                                                    uint64_t bytes_per_second,
                                                                    const std::string& lineage = "");
-  // An existing folder, whosoever it is.
+  // Opens any broker's folder, also on read-only storage. Backups cannot be created or deleted through the result.
   static absl::StatusOr<std::unique_ptr<BackupRepository>> OpenExisting(const std::string& path);
   ~BackupRepository();
 
@@ -90,6 +96,7 @@ class BackupRepository {
   static std::string CatalogVersion(const std::string& path);
 
   const std::string& path() const { return path_; }
+  bool writable() const { return writable_; }
   std::string log_path() const { return path_ + "/log"; }
 
   // In the order of their ids, which is that of their making.
@@ -98,6 +105,7 @@ class BackupRepository {
   std::vector<uint32_t> Damaged() const;
   // NotFound.
   absl::StatusOr<BackupSummary> Get(uint32_t id) const;
+  absl::StatusOr<BackupManifest::Part> Describe(uint32_t id) const;
 
   // Copies the running database `db`: a state that it had at one moment after the call began. Commits go on meanwhile.
   // Every file is synced, then read again and compared with its checksum; a backup that fails this is deleted
@@ -108,15 +116,12 @@ class BackupRepository {
   // Stop.
   absl::Status Verify(uint32_t id);
   absl::Status Delete(uint32_t id);
-  // Deletes all but the newest `count`; returns how many that were.
-  absl::StatusOr<uint64_t> KeepNewest(uint32_t count);
   // Copies a backup into the folder `db_path`, which is new, and syncs it.
   absl::Status Restore(uint32_t id, const std::string& db_path);
 
   // The epochs noted by earlier restores, ascending.
   std::vector<uint64_t> RestoreEpochs() const;
-  // Notes that a restored broker begins above `epoch`. Its numbers must not be given out again by a later restore: so a
-  // restore from a folder that cannot be written fails.
+  // Notes that a restored broker begins above `epoch`. REQUIRES: writable().
   absl::Status NoteRestore(uint32_t id, uint64_t epoch, const std::string& data_dir);
 
   // Ends a Create or Verify that is under way. Any thread.
@@ -126,7 +131,7 @@ class BackupRepository {
   BackupRepository(std::string path, int lock_fd, uint64_t bytes_per_second);
 
   static absl::StatusOr<std::unique_ptr<BackupRepository>> Open(const std::string& path, uint64_t bytes_per_second);
-  absl::Status OpenEngine();
+  absl::Status OpenEngine(bool read_only);
   absl::Status VerifyFiles(uint32_t id, bool with_content);
   // Verifies the backup in UNVERIFIED, and deletes it if it is corrupt.
   absl::Status SettleUnverified();
@@ -136,8 +141,10 @@ class BackupRepository {
   const std::string path_;
   const int lock_fd_;
   const uint64_t bytes_per_second_;
-  std::unique_ptr<rocksdb::BackupEngine> engine_;  // constant after OpenEngine
-  uint32_t highest_id_ = 0;                        // the engine gives the next backup the following id
+  bool writable_ = true;
+  std::unique_ptr<rocksdb::BackupEngineReadOnlyBase> engine_;  // constant after OpenEngine
+  rocksdb::BackupEngine* writer_ = nullptr;                    // engine_, unless that is read-only
+  uint32_t highest_id_ = 0;                                    // the engine gives the next backup the following id
   std::atomic<bool> stopped_ = false;
 };
 

@@ -47,6 +47,7 @@ completion bash
 tls init certs
 debug profile heap --address 127.0.0.1:{metrics_port} => heap.pb.gz
 access whoami
+access quotas
 access token create ann --file other.yaml
 access token list --file other.yaml => ann
 access token revoke ann --file other.yaml
@@ -71,9 +72,9 @@ task tail {done} => connecting
 task payload {dead} => private-text
 task checkpoint {dead} => private-text
 task result {done} => private-text
-enqueue> task wait {done} => completed
-enqueue> task result {done} => private-text
-enqueue> task result {done} --wait => private-text
+submit> task wait {done} => completed
+submit> task result {done} => private-text
+submit> task result {done} --wait => private-text
 task link {done}
 task rerun {done}
 task update {waiting} --max-attempts 3
@@ -168,10 +169,13 @@ cluster status
 cluster begin
 cluster lead
 cluster forget c
+cluster drain c
+cluster undrain c
 cluster copies 1
 cluster rebuild
 cluster salvage a --accept-loss
 cluster check-partitions
+cluster resume
 """
 
 
@@ -220,7 +224,7 @@ class LeastPermission(CliCase):
     def populate(self) -> dict[str, str]:
         (self.b.folder / "other.yaml").write_text("rules:\n  - {who: [ann], queues: [q], rights: [read]}\n")
         self.cli("queue", "create", "mail", "--keep-input", "yes", "--dead-key-policy", "block", token=ROOT)
-        ids = {"done": self.b.enqueue("mail", "enqueue", payloadText=SECRET)}
+        ids = {"done": self.b.enqueue("mail", "submit", payloadText=SECRET)}
         self.process("mail", {"completed": {"result": b64(SECRET)}})
         ids["dead"] = self.b.enqueue("mail", ROOT, payloadText=SECRET, key="k")
         self.process("mail", {"failed": {"reject": True, "error": {"message": "mailbox full"}}})
@@ -282,7 +286,7 @@ class LeastPermission(CliCase):
             self.addCleanup(process.kill)
             return process
 
-        producer = start("enqueue", "enqueue", "mail-live", "t", "--wait")
+        producer = start("submit", "enqueue", "mail-live", "t", "--wait")
         task = producer.stderr.readline().split()[-1]
         reader = start("read", "task", "tail", task)
         self.assertIn("available", reader.stderr.readline())

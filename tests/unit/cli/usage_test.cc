@@ -121,6 +121,7 @@ TEST_F(UsageTest, EveryCommandPrintsJsonAndYaml) {
       "access token revoke",
       "access check",
       "access whoami",
+      "access quotas",
       "audit",
       "task link",
       "tls init",
@@ -191,12 +192,19 @@ TEST_F(UsageTest, EveryCommandPrintsJsonAndYaml) {
       {"key release", {"orders", "customer-42"}},
       {"worker drain", {"mailer@host7"}},
       {"cluster forget", {"c"}},
+      {"cluster drain", {"c"}},
+      {"cluster undrain", {"c"}},
       {"cluster copies", {"1"}},
       {"cluster salvage", {"a", "--accept-loss"}},
       {"backup verify", {"3"}},
       {"backup delete", {"3", "--yes"}},
   };
-  broker.status.mutable_broker()->mutable_cluster()->set_seen_by("a");
+  v1::Cluster& cluster = *broker.status.mutable_broker()->mutable_cluster();
+  cluster.set_seen_by("a");
+  cluster.mutable_data()->set_state(v1::ClusterData::STATE_FITS);
+  v1::ClusterBroker& leader = *cluster.add_brokers();
+  leader.set_name("a");
+  leader.set_role(v1::ClusterBroker::ROLE_LEADS);
   v1::BulkJob& ended = broker.bulk_jobs.emplace_back();
   ended.set_job_id(job);
   ended.set_state(v1::BULK_JOB_STATE_DONE);

@@ -15,10 +15,10 @@ const optionsOf = ({ folder, partition }: Place) => ({ folder, partition: partit
 const nameOf = ({ partition }: Place, backupId = 0) =>
   partition === undefined ? `${backupId}` : `${backupId} of partition ${partition}`;
 
-export const createBackup = (place: Place): Action => ({
+export const createBackup = (place: Place, allPartitions = false): Action => ({
   offered: mayChange('administer'),
   verb: 'Back up now',
-  title: place.partition === undefined ? 'Create a backup' : `Create a backup of partition ${place.partition}`,
+  title: allPartitions ? 'Create a backup of all partitions' : 'Create a backup',
   text: 'The broker stays online while it copies and verifies its data. The backup continues if you close this page.',
   fields: [{ name: 'label', label: 'Label', hint: 'Optional' }],
   line: ({ label }) => command('backup create', [], { ...optionsOf(place), label }),
@@ -30,7 +30,7 @@ export const createBackup = (place: Place): Action => ({
     try {
       for await (const { progress, backup } of stream(
         'AdminService/CreateBackup',
-        { ...place, label },
+        { ...place, label, ...(allPartitions && { allPartitions, partition: 0 }) },
         watching.signal,
       )) {
         made = backup;

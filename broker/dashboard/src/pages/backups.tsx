@@ -99,10 +99,7 @@ function OfBroker(place: Place) {
 function OfPartition({ place, queues }: { place: Place; queues?: string[] }) {
   const backups = useBackups(place);
   return (
-    <Card
-      title={`Partition ${place.partition ?? 0}: ${queues?.join(' ') ?? 'all other queues'}`}
-      tools={backups.data && <Actions of={[createBackup(place)]} />}
-    >
+    <Card title={`Partition ${place.partition ?? 0}: ${queues?.join(' ') ?? 'all other queues'}`}>
       <List place={place} backups={backups} />
     </Card>
   );
@@ -115,6 +112,7 @@ export function Backups({ partitions = [] }: { partitions?: Cluster[] }) {
     <>
       <Heading title="Backups">
         <Folder folder={folder} />
+        <Actions main of={[createBackup({ folder }, true)]} />
       </Heading>
       {partitions.map(({ queues }, partition) => (
         <OfPartition key={partition} place={{ folder, partition }} queues={queues} />

@@ -152,11 +152,12 @@ TEST_F(BackupRepositoryTest, KeptFilesAreStoredOnce) {
   EXPECT_THAT(repository->List(), SizeIs(2));
 }
 
-TEST_F(BackupRepositoryTest, OnlyTheNewestAreKept) {
+TEST_F(BackupRepositoryTest, DeletingABackupKeepsTheOthersIntact) {
   Put(1, 5);
   auto repository = Open();
   for (int i = 0; i < 4; ++i) Make(*repository);
-  EXPECT_EQ(repository->KeepNewest(2).value(), 2u);
+  EXPECT_TRUE(repository->Delete(1).ok());
+  EXPECT_TRUE(repository->Delete(2).ok());
   std::vector<uint32_t> ids;
   for (const BackupSummary& backup : repository->List()) ids.push_back(backup.id);
   EXPECT_THAT(ids, ElementsAre(3, 4));

@@ -1,0 +1,53 @@
+#include "broker/backup/freshness.h"
+
+#include <algorithm>
+
+#include "broker/storage/disk/backup_manifest.h"
+#include "broker/storage/disk/storage_files.h"
+#include "common/clock.h"
+#include "common/units.h"
+#include "fmt/format.h"
+
+namespace penstock::broker::backup {
+namespace {
+
+constexpr absl::Duration kClockTolerance = absl::Minutes(1);
+constexpr absl::Duration kDefaultOffsiteMaxAge = absl::Hours(48);
+
+}  // namespace
+
+void Freshness::Merge(int64_t other_complete, int64_t other_offsite) {
+  const int64_t latest = absl::ToUnixSeconds(WallNow() + kClockTolerance);
+  if (other_complete <= latest) complete = std::max(complete, other_complete);
+  if (other_offsite <= latest) offsite = std::max(offsite, other_offsite);
+}
+
+absl::Duration Freshness::OffsiteAge() const {
+  return std::max(WallNow() - absl::FromUnixSeconds(offsite), absl::ZeroDuration());
+}
+
+std::string Freshness::OffsiteProblem() const {
+  if (offsite_max_age == absl::ZeroDuration() || OffsiteAge() <= offsite_max_age) return "";
+  if (offsite == 0) return "no backup has an off-site copy yet; check the log of penstock-offsite";
+  return fmt::format(
+      "the newest off-site copy is older than {} (backup.offsite_max_age); check that backups are "
+      "created, and the log of penstock-offsite",
+      penstock::FormatDuration(offsite_max_age));
+}
+
+Freshness ReadFreshness(const std::string& backup_dir, absl::Duration max_age) {
+  Freshness freshness;
+  freshness.offsite_max_age = max_age;
+  const std::string set = backup_dir + "/default";
+  if (const auto ids = ListBackupManifests(set); ids.ok() && !ids->empty()) {
+    freshness.Merge(absl::ToUnixSeconds(ReadBackupManifest(set, ids->back()).value_or(BackupManifest()).time), 0);
+  }
+  // Written by deploy/offsite/penstock-offsite.
+  if (const std::string record = backup_dir + "/.offsite"; FileExists(record).value_or(false)) {
+    freshness.Merge(0, static_cast<int64_t>(NumberOf(ParseFields(ReadWholeFile(record).value_or("")), "time")));
+    if (max_age == absl::ZeroDuration()) freshness.offsite_max_age = kDefaultOffsiteMaxAge;
+  }
+  return freshness;
+}
+
+}  // namespace penstock::broker::backup

@@ -1,0 +1,177 @@
+#!/usr/bin/env python3
+"""Complete and scheduled backups, their restore, and `penstock cluster resume`."""
+
+import json
+import os
+import shutil
+import signal
+import subprocess
+import unittest
+
+from backups_test import BackupCase
+from harness.paths import BIN
+from harness.waiting import until
+
+MAIL = ("--cluster.partitions", "mail", "--limits.memory", "4GiB")
+
+
+class PartitionedCase(BackupCase):
+    def lead(self, name):
+        def are_apart():
+            for partition, broker in enumerate((name, "c")):
+                self.cluster.penstock("cluster", "lead", broker, "--partition", str(partition))
+            return [view.get("leader") for view in self.cluster.partitions()] == [name, "c"]
+
+        until(f"{name} and c are the leaders", are_apart)
+
+    def restore_into(self, name, backups, *options):
+        ran = self.offline(name, "--restore", self.cluster.folder / backups, *options)
+        self.assertEqual(ran.returncode, 0, ran.stderr)
+        return ran.stderr
+
+
+class Partitions(PartitionedCase):
+    def test_one_broker_has_everything(self):
+        cluster = self.start(*MAIL)
+        self.create()
+        task = self.enqueue(queue="mail")  # partition 0 has no queue, and must survive too
+        parts = self.create()["backups"]
+        self.assertEqual([(part["broker"], part["name"]) for part in parts], [("a", parts[0]["name"])] * 2)
+        cluster.lose_disk(*cluster.brokers)
+
+        copy = shutil.copytree(cluster.folder / "backups-a", cluster.folder / "copy")
+        for path in ("default/manifests/2", "default@1/rocksdb/meta/2", "default/rocksdb/private/2/CURRENT"):
+            content = (copy / path).read_bytes()
+            os.truncate(copy / path, len(content) // 2)
+            self.assert_falls_back()
+            (copy / path).unlink()
+            self.assert_falls_back()
+            (copy / path).write_bytes(content)
+        shutil.rmtree(copy / "default@1")
+        ran = self.restore("copy")
+        self.assertRegex(ran.stderr, "partition 1: .*default@1.* created on broker a")
+        self.assertEqual((ran.returncode, cluster.data("restored").exists()), (78, False))
+
+        self.assertEqual(self.restore_into("b", "backups-a/default"), "")
+        cluster.start()
+        self.assertEqual(self.ok("cluster", "resume").count("b is the leader, with its data"), 2)
+        self.has(task)
+        self.refused(0, "no partition needs", "cluster", "resume")
+        cluster.end("b")
+        self.assertIn(
+            "not empty", self.offline("b/partitions/1", "--restore", cluster.folder / parts[1]["path"]).stderr
+        )
+
+    def assert_falls_back(self):
+        ran = self.restore("copy")
+        self.assertIn("backup 2 is incomplete", ran.stderr)
+        report = json.loads(ran.stdout)
+        self.assertEqual([report["backup_id"], report["other_partitions"][0]["backup_id"]], [1, 1])
+
+
+class InDepth(PartitionedCase):
+    def test_resume_names_missing_partitions_and_better_backups(self):
+        cluster = self.start(*MAIL)
+        tasks = [self.enqueue(), self.enqueue(queue="mail")]
+        self.create("--partition", "0")
+        self.create("--partition", "1")
+        self.lead("b")
+        self.enqueue()
+        self.create("--partition", "0", "--folder", "later")
+        cluster.lose_disk(*cluster.brokers, *cluster.members)
+        self.assertIn("partition 1 was skipped", self.restore_into("a", "backups-a/default"))
+        cluster.start()
+        self.refused(6, "partition 1 was not restored", "cluster", "resume")
+        for command in (["resume"], ["begin"], ["begin", "--anew", "--accept-loss", "--partition", "1"]):
+            self.refused(6, "broker c has backup 1 in backups-c/default@1", "cluster", *command)
+        cluster.end("a")
+        shutil.rmtree(cluster.data("a/partitions/1"))
+        self.restore_into("a/partitions/1", "backups-c/default@1")
+        cluster.start()
+        self.refused(6, "broker b has backup 1 in backups-b/later", "cluster", "resume")
+        self.ok("cluster", "resume", "--accept-loss")
+        self.has(*tasks)
+
+    def test_logs_are_replayed_in_every_partition(self):
+        cluster = self.start(*MAIL)
+        self.create()
+        tasks = [self.enqueue(), self.enqueue(queue="mail")]
+        self.create("--folder", "waits-for-the-replicas")
+        cluster.end(*cluster.brokers)
+        lost = cluster.data("a").rename(cluster.data("lost"))
+        cluster.lose_disk("b", "c")
+        self.restore_into("a", "backups-a/default", "--logs", lost / "db")
+        cluster.start()
+        self.ok("cluster", "resume")
+        self.has(*tasks)
+
+    def test_a_failed_backup_leaves_the_last_complete_one(self):
+        cluster = self.start(*MAIL)
+        self.create()
+        marker = cluster.folder / "backups-a/default@1/BACKUPS"
+        hidden = marker.rename(cluster.folder / "hidden")
+        self.refused(6, "partition 1", "backup", "create", "--keep", "1")
+        hidden.rename(marker)
+        self.assertEqual(self.restore_into("restored", "backups-a/default", "--backup", "1"), "")
+
+    def test_the_schedule_survives_a_failover(self):
+        cluster = self.start(*MAIL, "--backup.every", "1s", "--backup.keep", "2")
+        cluster.end("a")
+
+        def manifests():
+            return set(cluster.folder.glob("backups-[bc]/default/manifests/*[0-9]"))
+
+        before = manifests()
+        first = until("another broker creates a backup", lambda: manifests() - before)
+        until("a later backup follows", lambda: manifests() - before - first)
+
+
+class Standalone(BackupCase):
+    def setUp(self):
+        self.backups = self.make("--backup.dir", "backups", brokers=1).folder / "backups"
+
+    def test_the_schedule_reports_failures_and_rotates_backups(self):
+        self.backups.touch()
+        self.start_standalone("a", "--backup.every", "1s", "--backup.keep", "1")
+        until("the status reports it", lambda: "the last backup failed" in self.cluster.penstock("status").stdout)
+        self.backups.unlink()
+        until("the first backup is replaced", lambda: (listed := self.listed()) and listed[0][1] > 1)
+        self.cluster.end("a", how=signal.SIGTERM)
+        self.assertEqual(len(list(self.backups.glob("default/manifests/*"))), 1)
+
+    def test_an_unfinished_backup_does_not_displace_a_complete_one(self):
+        self.start_standalone("a")
+        self.create()
+        self.create()
+        (self.backups / "default/manifests/2").unlink()
+        self.create("--keep", "2")
+        self.assertIn(("", 1), self.listed())
+        self.create("--keep", "2")
+        self.assertEqual(self.listed(), [("", 3), ("", 4)])
+
+    def test_a_read_only_backup_is_restored(self):
+        self.start_standalone("a")
+        task = self.enqueue()
+        self.create()
+        self.cluster.lose_disk("a")
+        subprocess.run(["chmod", "-R", "a-w", self.backups], check=True)
+        self.addCleanup(subprocess.run, ["chmod", "-R", "u+w", self.backups], check=True)
+        limited = ["setpriv", "--bounding-set=-dac_override"] if os.getuid() == 0 else []
+        command = [*limited, BIN / "penstock-broker", "--restore", "backups/default", "--data-dir", "a"]
+        ran = subprocess.run(command, cwd=self.cluster.folder, capture_output=True, text=True, check=True)
+        self.assertIn("is read-only", ran.stderr)
+        self.start_standalone("a")
+        self.has(task)
+
+    def test_invalid_options_are_rejected(self):
+        for option, words in (
+            ("--backup.dir=s3://bucket", "disaster-recovery.md"),
+            ("--backup.every=1h", "backup.dir"),
+        ):
+            ran = self.offline("a", "--check-config", option)
+            self.assertEqual(ran.returncode, 78)
+            self.assertIn(words, ran.stderr)
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
