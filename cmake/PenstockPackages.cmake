@@ -25,8 +25,9 @@ string(CONCAT about "Penstock is a distributed task queue: a broker keeps tasks 
 set(CPACK_DEBIAN_BROKER_PACKAGE_NAME penstock-broker)
 set(CPACK_DEBIAN_BROKER_PACKAGE_SECTION net)
 # tzdata: the time zones of schedules.
-set(CPACK_DEBIAN_BROKER_PACKAGE_DEPENDS "adduser, tzdata")
+set(CPACK_DEBIAN_BROKER_PACKAGE_DEPENDS "adduser, ca-certificates, tzdata")
 set(CPACK_DEBIAN_BROKER_PACKAGE_RECOMMENDS penstock)
+set(CPACK_DEBIAN_BROKER_PACKAGE_SUGGESTS rclone)
 set(CPACK_COMPONENT_BROKER_DESCRIPTION "task queue: the broker\n${about}This package has the broker, as a service that starts by itself.")
 
 set(CPACK_DEBIAN_WORKER_PACKAGE_NAME penstock-worker)

@@ -11,6 +11,7 @@ build_packages=(
   libcli11-dev libyaml-cpp-dev nlohmann-json3-dev                 # flags, YAML, JSON
   libmicrohttpd-dev libssl-dev libgnutls28-dev zlib1g-dev         # HTTP, TLS, gzip
   libcurl4-openssl-dev                                            # HTTP push
+  libcjose-dev libjansson-dev                                     # OpenID Connect
   prometheus-cpp-dev                                              # metrics
   libjemalloc-dev                                                 # the programs' memory
   libexpat1-dev                                                   # JUnit XML
@@ -36,9 +37,11 @@ test_packages=(
   curl jq                                                         # examples of the manual
   git                                                             # a project that fetches Penstock
   etcd-server etcd-client iproute2                                # a cluster, and its network
+  rclone                                                          # off-site backups
   chromium                                                        # the dashboard
   strace                                                          # faults of the producer spool
   python3-psycopg2 sqlite3                                        # the outbox
+  python3-jwt python3-cryptography                                # OpenID Connect
   python3-redis                                                   # the Redis source
   fish zsh                                                        # shell completion
   systemd procps                                                  # systemd-analyze checks the units; pgrep

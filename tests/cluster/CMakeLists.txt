@@ -10,7 +10,8 @@ penstock_test(log_files_test
   DEPENDS penstock_log_files RocksDB::rocksdb-shared penstock_power_loss_fs
   LABELS quick reliability)
 
-penstock_test(member_parts_test SOURCES member_parts_test.cc routing_test.cc DEPENDS penstock_member penstock_routing LABELS quick)
+penstock_test(member_parts_test SOURCES member_parts_test.cc routing_test.cc zones_test.cc
+  DEPENDS penstock_cluster_world penstock_member penstock_routing LABELS quick)
 penstock_test(serving_check_test SOURCES serving_check_test.cc DEPENDS penstock_server LABELS quick)
 
 # Real brokers and a real etcd.
@@ -31,7 +32,12 @@ penstock_check(cluster_orchestration COMMAND ${here}/orchestration_test.py FULL_
 penstock_check(cluster_stats COMMAND ${here}/stats_test.py FULL_ONLY FILTER unittest ${options})
 penstock_check(cluster_metrics COMMAND ${here}/metrics_test.py FULL_ONLY FILTER unittest ${options})
 penstock_check(cluster_backups COMMAND ${here}/backups_test.py DEFAULT OwnDirectories Corruption FILTER unittest TIMEOUT 900 ${options})
+penstock_check(cluster_restore COMMAND ${here}/restore_test.py DEFAULT Partitions Standalone FILTER unittest TIMEOUT 900 ${options})
+penstock_check(cluster_offsite COMMAND ${here}/offsite_test.py Directory FILTER unittest REQUIRES rclone ${options})
+penstock_check(cluster_offsite_s3 COMMAND ${here}/offsite_test.py S3 FULL_ONLY TIMEOUT 900 REQUIRES rclone micromamba ${options})
 penstock_check(cluster_partition_changes COMMAND ${here}/partition_changes_test.py DEFAULT Patterns FILTER unittest TIMEOUT 900 ${options})
+penstock_check(cluster_placement COMMAND ${here}/placement_test.py IMPORTS features/workflows FILTER unittest ${options})
+penstock_check(cluster_zones COMMAND ${here}/zones_test.py DEFAULT Drain FILTER unittest TIMEOUT 900 ${options})
 penstock_check(cluster_faults COMMAND ${here}/faults.py DEFAULT --faults 4 --kinds kill pause cut lost_disk FULL --faults 42
   REQUIRES ip ${options})
 penstock_check(cluster_combined_faults COMMAND ${here}/combined_faults.py

@@ -83,6 +83,14 @@ groups:
           summary: "The access file of broker {{ $labels.instance }} is invalid."
           runbook_url: docs/operations/troubleshooting.md#changes-to-the-access-file-have-no-effect
 
+      - alert: PenstockIssuerUnreachable
+        expr: penstock_access_issuer_up == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Broker {{ $labels.instance }} cannot fetch the keys of issuer {{ $labels.issuer }}."
+          runbook_url: docs/operations/troubleshooting.md#an-openid-connect-issuer-is-unreachable
+
   - name: penstock-storage
     rules:
       - alert: PenstockDiskFull
@@ -148,6 +156,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }}{{ with $labels.partition }} (partition {{ . }}){{ end }} has a backup directory but no backup."
+          runbook_url: docs/operations/troubleshooting.md#backups-fail-or-are-too-old
+
+      - alert: PenstockOffsiteCopyStale
+        expr: min by (cluster, namespace, job) (last_over_time(penstock_backup_offsite_stale[10m])) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The off-site copy of the backups of {{ $labels.job }} is missing or too old."
           runbook_url: docs/operations/troubleshooting.md#backups-fail-or-are-too-old
 
   - name: penstock-cluster
@@ -251,6 +267,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Queue {{ $labels.queue }} was full and rejected tasks in the last 10 minutes."
+          runbook_url: docs/operations/troubleshooting.md#enqueues-fail-with-resource_exhausted
+
+      - alert: PenstockQuotaExceeded
+        expr: sum by (cluster, namespace, job, quota) (increase(penstock_quota_rejected_total[10m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Quota {{ $labels.quota }} rejected tasks in the last 10 minutes."
           runbook_url: docs/operations/troubleshooting.md#enqueues-fail-with-resource_exhausted
 
       - alert: PenstockHighFailureRate

@@ -15,6 +15,7 @@ tests:
       - {series: 'penstock_access_token_left_seconds{job="penstock", instance="a", principal="shop"}', values: 604800x70}
       - {series: 'penstock_access_token_left_seconds{job="penstock", instance="a", principal="retired"}', values: -90000x70}
       - {series: 'penstock_access_file_valid{job="penstock", instance="a"}', values: 1x70}
+      - {series: 'penstock_access_issuer_up{job="penstock", instance="a", issuer="corp"}', values: 1x70}
       - {series: 'penstock_enqueues_refused{job="penstock", instance="a"}', values: 0x70}
       - {series: 'penstock_disk_free_bytes{job="penstock", instance="a"}', values: 2000x70}
       - {series: 'penstock_disk_watermark_bytes{job="penstock", instance="a"}', values: 1000x70}
@@ -84,6 +85,7 @@ tests:
       - {series: 'penstock_scrape_incomplete{job="penstock", instance="a"}', values: 1 1 1 0 1 1 1 0 1 1 1}
       - {series: 'penstock_tls_certificate_left_seconds{job="penstock", instance="a"}', values: 604799x10}
       - {series: 'penstock_access_file_valid{job="penstock", instance="a"}', values: 0x10}
+      - {series: 'penstock_access_issuer_up{job="penstock", instance="a", issuer="corp"}', values: 0x10}
       - {series: 'penstock_access_token_left_seconds{job="penstock", instance="a", principal="shop"}', values: 60-60x10}
       - {series: 'penstock_access_token_left_seconds{job="penstock", instance="b", principal="shop"}', values: 60-60x10}
     promql_expr_test:
@@ -95,6 +97,7 @@ tests:
           - {labels: '{alertname="PenstockMetricsIncomplete", instance="a"}', value: 1}
           - {labels: '{alertname="PenstockCertificateExpiring", instance="a"}', value: 1}
           - {labels: '{alertname="PenstockAccessFileInvalid", instance="a"}', value: 1}
+          - {labels: '{alertname="PenstockIssuerUnreachable", instance="a"}', value: 1}
           - {labels: '{alertname="PenstockTokenExpiring", principal="shop"}', value: 1}
 
   - name: storage faults fire once per broker, however many partitions it has
@@ -151,6 +154,22 @@ tests:
         exp_samples:
           - {labels: '{alertname="PenstockBackupTooOld", partition="1"}', value: 1}
           - {labels: '{alertname="PenstockBackupMissing", partition="2"}', value: 1}
+
+  - name: the off-site copy is stale once no broker knows of a recent one
+    interval: 1m
+    input_series:
+      - {series: 'up{job="penstock", instance="a"}', values: 1x90}
+      - {series: 'penstock_build_info{job="penstock", instance="a"}', values: 1x90}
+      - {series: 'penstock_backup_offsite_stale{job="penstock", instance="a"}', values: 1x90}
+      - {series: 'penstock_backup_offsite_stale{job="penstock", instance="b"}', values: 0x40 1x49}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 60m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 80m
+        exp_samples:
+          - {labels: '{alertname="PenstockOffsiteCopyStale"}', value: 1}
 
   - name: a failover is silent, although lifetime counters appear on the new leader
     interval: 1m
@@ -311,6 +330,7 @@ tests:
       - {series: 'penstock_tasks_refused_total{job="penstock", instance="a", queue="new"}', values: _x15 1x65}
       - {series: 'penstock_tasks_refused_total{job="penstock", instance="a", queue="q"}', values: 0x14 1x65}
       - {series: 'penstock_tasks_refused_total{job="penstock", instance="a", queue="missed-scrape"}', values: 4x4 stale 4x74}
+      - {series: 'penstock_quota_rejected_total{job="penstock", instance="a", quota="mail"}', values: 0x14 1x65}
       - {series: 'penstock_tasks_quarantined_total{job="penstock", instance="a", queue="q"}', values: 0x14 1x65}
       - {series: 'penstock_bulk_jobs_ended_total{job="penstock", instance="a", outcome="failed"}', values: 0x14 1x65}
     promql_expr_test:
@@ -321,6 +341,7 @@ tests:
           - {labels: '{alertname="PenstockConnectionsRejected", instance="a"}', value: 1}
           - {labels: '{alertname="PenstockConnectionsRejected", instance="b"}', value: 1}
           - {labels: '{alertname="PenstockQueueFull", queue="new"}', value: 1}
+          - {labels: '{alertname="PenstockQuotaExceeded", quota="mail"}', value: 1}
           - {labels: '{alertname="PenstockQueueFull", queue="q"}', value: 1}
           - {labels: '{alertname="PenstockTaskQuarantined", queue="q"}', value: 1}
           - {labels: '{alertname="PenstockBulkJobFailed"}', value: 1}

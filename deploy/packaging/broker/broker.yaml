@@ -16,9 +16,10 @@ data_dir: /var/lib/penstock
 #  key: /etc/penstock/broker.key
 #  client_ca: /etc/penstock/ca.pem
 
-# The directory for backups (penstock backup create).
+# Scheduled backups.
 #backup:
 #  dir: /backup/penstock
+#  every: 1h
 
 # The broker's memory budget. The unit's MemoryMax= is twice this value; raise both together.
 #limits:

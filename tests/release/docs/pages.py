@@ -40,6 +40,7 @@ NOT_TYPED = {
     "kubernetes.md": {("kubectl ", "helm ", "umask ", "openssl "): "needs Kubernetes; helm_install does it"},
     "docker.md": {("cd ", "docker "): "needs Docker; artifacts_image and monitoring_compose run the image with runc"},
     "backups.md": {"sudo ": "needs root and systemd"},
+    "disaster-recovery.md": {("sudo ", "penstock "): "needs S3; cluster_offsite_s3 does it"},
     "cluster.md": {("deploy/", "export ", "penstock "): "needs ports of its own; cluster_run_book and cluster_faults do it"},
     "partitions.md": {("deploy/", "export ", "penstock "): "needs ports of its own; cluster_partitions does it"},
     "performance.md": {("tests/bench/", "tests/cluster/"): "measurements of many minutes"},

@@ -52,7 +52,8 @@ run(prefix / "bin/penstock-worker", "--config", prefix / "share/penstock/worker.
 if shutil.which("systemd-analyze"):
     units = prefix / "lib/systemd/system"
     instance = shutil.copy(units / "penstock-worker@.service", folder / "penstock-worker@reports.service")
-    verified = subprocess.run(["systemd-analyze", "verify", "--man=no", units / "penstock-broker.service", instance], capture_output=True, text=True)
+    verified = subprocess.run(["systemd-analyze", "verify", "--man=no", units / "penstock-broker.service", instance,
+                               units / "penstock-offsite.service", units / "penstock-offsite.timer"], capture_output=True, text=True)
     if "penstock" in verified.stderr:
         sys.exit(verified.stderr)
 else:

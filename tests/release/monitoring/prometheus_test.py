@@ -17,11 +17,14 @@ LOAD_ALERTS = {"PenstockCommitsSlow", "PenstockMetricsIncomplete", "PenstockRepl
 CLUSTER_PANELS = {"Partitions led", "Cluster problems", "Replication lag", "etcd latency (p99)"}
 # These need TLS, an access file, a finished scrub or a rejected connection.
 CONDITIONAL_METRICS = {
+    "penstock_backup_offsite_stale",
     "penstock_source_up",
     "penstock_source_gap",
     "penstock_tls_certificate_left_seconds",
     "penstock_access_file_valid",
+    "penstock_access_issuer_up",
     "penstock_access_token_left_seconds",
+    "penstock_quota_rejected_total",
     "penstock_scrub_damaged_files",
     "penstock_connections_refused_total",
 }

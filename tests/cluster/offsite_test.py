@@ -1,0 +1,201 @@
+#!/usr/bin/env python3
+"""penstock-offsite and docs/operations/disaster-recovery.md. `offsite_test.py Benchmark` times a recovery."""
+
+import os
+import re
+import shlex
+import shutil
+import signal
+import subprocess
+import threading
+import time
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+
+from harness.paths import BIN, ROOT
+from harness.seaweedfs import seaweedfs
+from harness.waiting import until
+from restore_test import MAIL, PartitionedCase
+
+RUNBOOK = (ROOT / "docs/operations/disaster-recovery.md").read_text()
+
+
+class OffsiteCase(PartitionedCase):
+    def process_options(self, **variables):
+        folder = self.cluster.folder
+        environment = {
+            "PATH": f"{folder}/bin:{ROOT}/deploy/offsite:{BIN}:{os.environ['PATH']}",
+            "HOME": str(folder),
+            "TMPDIR": str(folder),
+            "RCLONE_CONFIG": str(folder / "rclone.conf"),
+            "AWS_EC2_METADATA_DISABLED": "true",
+            "PENSTOCK_OFFSITE_KEEP": "2",
+        }
+        return {"env": environment | variables, "cwd": folder, "text": True, "start_new_session": True}
+
+    def shell(self, command, code=0, **variables):
+        ran = subprocess.run(
+            shlex.split(command), capture_output=True, check=False, **self.process_options(**variables)
+        )
+        self.assertEqual(ran.returncode, code, ran.stdout + ran.stderr)
+        return ran.stderr if code else ran.stdout
+
+    def copies(self):
+        return self.shell("penstock-offsite list offsite:").split()
+
+    def start_s3(self):
+        folder = self.cluster.folder
+        endpoint = self.enterContext(seaweedfs(folder / "s3", self.cluster.port("i", 0), "ACCESS_KEY", "SECRET_KEY"))
+        config = re.search("```ini\n(.*?)```", RUNBOOK, re.DOTALL)[1]
+        config = config.replace("provider = AWS", f"provider = SeaweedFS\nendpoint = {endpoint}")
+        self.assertIn(endpoint, config)
+        (folder / "rclone.conf").write_text(config.replace("OBSCURED_PASSWORD", self.shell("rclone obscure secret")))
+        self.shell("rclone mkdir storage:my-bucket")
+
+    def destroy_site(self):
+        self.cluster.lose_disk(*self.cluster.brokers, *self.cluster.members)
+        for directory in self.cluster.folder.glob("backups-*"):
+            shutil.rmtree(directory)
+
+    def follow_runbook(self):
+        restore, _, resume = re.findall(r"^\$ (.*)", RUNBOOK, re.MULTILINE)
+        self.shell(restore[restore.index("penstock-offsite") :].replace("/var/lib/penstock", "b"))
+        for name in (*self.cluster.members, *self.cluster.brokers):
+            self.cluster.launch(name)
+        self.ok(*resume.partition(" --endpoint")[0].split()[1:])
+
+
+class Directory(OffsiteCase):
+    PUSH = "penstock-offsite push backups offsite:"
+
+    def setUp(self):
+        self.folder = self.make("--backup.dir", "backups", "--backup.offsite-max-age", "1h", brokers=1).folder
+        (self.folder / "rclone.conf").write_text(f"[offsite]\ntype = alias\nremote = {self.folder}/remote\n")
+        self.start_standalone("a")
+
+    def before_next(self, operation, action):
+        """Runs a shell command once, before the next such operation of rclone."""
+        wrapper = self.folder / "bin/rclone"
+        wrapper.parent.mkdir(exist_ok=True)
+        (self.folder / "armed").touch()
+        hook = f'if [ "$1" = {operation} ] && [ -e armed ]; then rm armed; {action}; fi'
+        wrapper.write_text(f'#!/bin/sh\n{hook}\nexec {shutil.which("rclone")} "$@"\n')
+        wrapper.chmod(0o755)
+
+    def await_stale(self, value):
+        until(f"the metric is {value}", lambda: self.metric("a", "penstock_backup_offsite_stale") == value)
+
+    def test_the_last_good_copy_survives(self):
+        first = self.create()["name"]
+        self.await_stale(1)
+        self.shell(self.PUSH)
+        self.await_stale(0)
+
+        self.create()
+        self.before_next("copyto", "exit 1")
+        self.shell(self.PUSH, code=1, PENSTOCK_OFFSITE_KEEP="1")
+        self.assertEqual(self.copies(), [first])
+
+        self.create()
+        task = self.enqueue()
+        self.before_next("copy", f"penstock --endpoint {self.cluster.endpoints} backup create --keep 1")
+        self.shell(self.PUSH, PENSTOCK_OFFSITE_KEEP="1")
+        (copy,) = (self.folder / "remote").iterdir()
+
+        (self.folder / "backups/.offsite").write_text("time=1\n")
+        self.await_stale(1)
+        self.assertIn("off-site copy is older than 1h", self.cluster.penstock("status").stdout)
+
+        self.cluster.lose_disk("a")
+        shutil.rmtree(self.folder / "backups")
+        self.start_standalone("a")
+        self.create()
+        self.assertIn("another installation", self.shell(self.PUSH, code=1))
+        self.cluster.lose_disk("a")
+        self.shell("penstock-offsite restore offsite: --data-dir a")
+        self.start_standalone("a")
+        self.has(task)
+
+        self.assertIn("not empty", self.shell("penstock-offsite pull offsite: backups", code=1))
+        next(copy.rglob("CURRENT")).unlink()
+        self.assertIn("CURRENT is missing", self.shell("penstock-offsite pull offsite: pulled", code=1))
+
+
+class S3(OffsiteCase):
+    def produce(self, tasks, stop):
+        while not stop.is_set():
+            for queue in ("q", "mail"):
+                payload = "confidential" + os.urandom(2000).hex()
+                tasks.append(self.ok("enqueue", queue, "t", payload, "-o", "name", "--timeout", "2m").strip())
+
+    def interrupt_push(self, broker, files):
+        command = ["penstock-offsite", "push", f"backups-{broker}", "offsite:"]
+        options = self.process_options(RCLONE_LOG_LEVEL="INFO", RCLONE_TRANSFERS="1")
+        with subprocess.Popen(command, stderr=subprocess.PIPE, **options) as push:
+            copied = (line for line in push.stderr if "Copied" in line)
+            for _ in range(files):
+                next(copied)
+            os.killpg(push.pid, signal.SIGKILL)
+
+    def test_a_lost_site_is_restored_after_interrupted_copies(self):
+        cluster = self.start(*MAIL)
+        self.start_s3()
+        tasks, stop = [], threading.Event()
+        with ThreadPoolExecutor() as pool:
+            load = pool.submit(self.produce, tasks, stop)
+            try:
+                until("both queues have tasks", lambda: len(tasks) > 2)
+                for leader, files in (("a", 1), ("b", 9), ("b", 5)):
+                    self.lead(leader)
+                    saved = list(tasks)
+                    backup = self.create("--keep", "1")["backups"][0]
+                    for directory in cluster.folder.glob("backups-*"):
+                        self.shell(f"penstock-offsite push {directory} offsite:")
+                    self.assertEqual(self.copies()[-1], backup["name"])
+                    self.interrupt_push(self.create("--keep", "1")["backups"][0]["broker"], files)
+            finally:
+                stop.set()
+            load.result()
+        until("c knows of the copy", lambda: "penstock_backup_offsite_age_seconds" in self.http("c", "/metrics")[1])
+        for remote, is_readable in (("offsite:", True), ("storage:my-bucket", False)):
+            content = subprocess.check_output(["rclone", "cat", remote], errors="replace", **self.process_options())
+            self.assertEqual("confidential" in content, is_readable)
+        self.assertIn(
+            "encryption password",
+            self.shell(
+                "penstock-offsite pull offsite: pulled",
+                code=1,
+                RCLONE_CRYPT_PASSWORD=self.shell("rclone obscure wrong").strip(),
+            ),
+        )
+
+        self.destroy_site()
+        self.follow_runbook()
+        self.has(*saved)
+        self.assertNotIn(self.enqueue(), tasks)
+        cluster.await_well()
+        self.lead("a")
+        backup = self.create()["backups"][0]
+        self.shell(f"penstock-offsite push backups-{backup['broker']} offsite:")
+        self.assertEqual(self.copies()[1:], [backup["name"]])
+
+
+class Benchmark(OffsiteCase):
+    def test_a_million_tasks(self):
+        cluster = self.begin("--backup.dir", "backups-all")
+        self.start_s3()
+        self.ok("bench", "fill", "--tasks", "1000000", "--batch", "100")
+        size = int(self.create()["bytes"])
+        self.shell("penstock-offsite push backups-all offsite:")
+        self.destroy_site()
+        start = time.monotonic()
+        self.follow_runbook()
+        self.enqueue()
+        serving = time.monotonic() - start
+        cluster.await_well()
+        print(f"{size / 1e6:.0f} MB: serving after {serving:.1f} s, replicated after {time.monotonic() - start:.1f} s")
+        self.assertIn('"1000000"', self.ok("queue", "get", "penstock-bench", "-o", "json"))
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2, defaultTest=["Directory", "S3"])
