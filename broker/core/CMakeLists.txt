@@ -73,6 +73,7 @@ penstock_library(penstock_core
     demand/count.cc
     dispatch/cooldowns.cc
     tenancy/producers.cc
+    tenancy/reserved_headers.cc
     tenancy/shared_limit.cc
     warnings/warnings.cc
   UNIT
@@ -130,6 +131,8 @@ penstock_library(penstock_core
     recovery/journal_parts.cc
     recovery/journal_repair.cc
   UNIT
+    quota/accounts.cc
+    quota/enforce.cc
     usage/backfill.cc
     usage/buckets.cc
     usage/ledger.cc
@@ -155,6 +158,7 @@ penstock_library(penstock_core
     lookup/backfill.cc
     lookup/key_index.cc
     lookup/key_queries.cc
+    references/queue_references.cc
   DEPENDS penstock_storage penstock_records penstock_status_details absl::btree absl::flat_hash_map absl::flat_hash_set
           absl::node_hash_map absl::span
   PRIVATE_DEPENDS PkgConfig::PENSTOCK_XXHASH)

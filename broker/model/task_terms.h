@@ -93,7 +93,8 @@ struct NewTask : TaskTerms {
   Span start_within = 0;        // as expire_time, from when it is first due; 0: expire_time says
   std::string_view unique_key;  // empty: none
   UniqueConflict unique_conflict = UniqueConflict::kKeep;
-  std::string_view spec;  // serialized penstock.v1.TaskSpec, kept and delivered as it is
+  bool check_headers = false;  // a caller may have put kReservedHeaders into `spec`, so the enqueue removes them
+  std::string_view spec;       // serialized penstock.v1.TaskSpec, kept and delivered as it is
 
   // Like most tasks it has nothing of what its block would keep beside its lane and its spec (SlotExtras).
   bool is_plain() const {

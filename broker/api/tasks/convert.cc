@@ -12,6 +12,7 @@
 #include "broker/api/workflows/validate.h"
 #include "broker/core/flows/graph.h"
 #include "broker/model/labels.h"
+#include "broker/model/reserved_headers.h"
 #include "common/coding.h"
 #include "common/random.h"
 #include "common/status.h"
@@ -127,6 +128,7 @@ absl::Status ConvertOptions(const FieldPath& at, const v1::TaskSpec& spec, const
                             NewTask* task) {
   RETURN_IF_ERROR(CheckSize(FieldPath(at, "content_type"), spec.content_type(), 0, limits.content_type));
   if (!spec.headers().empty()) RETURN_IF_ERROR(CheckHeaders(FieldPath(at, "headers"), spec, limits));
+  task->check_headers = HasReservedHeader(spec.headers());
   if (spec.has_priority()) {
     RETURN_IF_ERROR(CheckNumber(FieldPath(at, "priority"), spec.priority(), 0, 9));
     task->priority = static_cast<uint8_t>(spec.priority());

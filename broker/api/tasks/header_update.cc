@@ -3,6 +3,9 @@
 #include <algorithm>
 #include <string>
 
+#include "broker/model/reserved_headers.h"
+#include "common/status_details.h"
+
 namespace penstock::broker {
 namespace {
 
@@ -26,6 +29,16 @@ bool OutlastsReplacement(std::string_view name, const v1::TaskSpec& replacement)
 }
 
 }  // namespace
+
+absl::Status CheckReservedHeaders(const v1::TaskSpec& given, const v1::TaskSpec& stored) {
+  for (const std::string_view reserved : kReservedHeaders) {
+    const std::string name(reserved);
+    if (!given.headers().contains(name)) continue;
+    if (stored.headers().contains(name) && stored.headers().at(name) == given.headers().at(name)) continue;
+    return InvalidField("spec.headers", "cannot change " + name + ", which only the broker sets; omit it");
+  }
+  return absl::OkStatus();
+}
 
 void UpdateHeaders(const v1::UpdateTaskRequest& request, v1::TaskSpec* stored) {
   auto given = request.spec().headers();

@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <string_view>
 
+#include "absl/status/status.h"
 #include "penstock/v1/task_service.pb.h"
 
 namespace penstock::broker {
@@ -17,6 +18,9 @@ void UpdateHeaders(const v1::UpdateTaskRequest& request, v1::TaskSpec* stored);
 
 // Counts the headers that the request removes only by omitting them.
 size_t CountDroppedHeaders(const v1::UpdateTaskRequest& request, const v1::TaskSpec& stored);
+
+// An update may repeat or remove one of kReservedHeaders, but not add or change one.
+absl::Status CheckReservedHeaders(const v1::TaskSpec& given, const v1::TaskSpec& stored);
 
 }  // namespace penstock::broker
 

@@ -69,6 +69,8 @@ absl::StatusOr<Sized<EnqueueCommand>> ToRerun(v1::Task task, ApiLimits limits) {
   sized->command.single = true;
   // Old input must not take the place of a task that waits with the same unique key.
   sized->command.tasks.front().unique_conflict = UniqueConflict::kKeep;
+  // The handler gets the same headers as in the first run.
+  sized->command.tasks.front().check_headers = false;
   return sized;
 }
 
@@ -90,7 +92,8 @@ void Rerun(std::shared_ptr<TaskSource> source, const ApiLimits& limits, TaskId t
 
 bool RerunNeedsOperator(const absl::Status& status) {
   if (absl::IsFailedPrecondition(status)) return absl::StartsWith(status.message(), kQueueRefuses);
-  return (LimitOf(status) == "max_waiting_bytes" || LimitOf(status) == "max_stored_bytes") &&
+  return (LimitOf(status) == "max_waiting_bytes" || LimitOf(status) == "max_stored_bytes" ||
+          LimitOf(status) == "quota.stored_bytes") &&
          RetryAfterOf(status).value_or(absl::ZeroDuration()) == absl::ZeroDuration();
 }
 

@@ -219,7 +219,7 @@ absl::Status TaskReader::FillFromChange(TaskId task, const records::TaskRecord& 
   RETURN_IF_ERROR(changed.status());
   RETURN_IF_ERROR(FillSpec(changed->spec(), parts, out));
   const auto source = out->spec().headers().find(kDeadLetterSourceHeader);
-  if (source != out->spec().headers().end() && source->second != out->spec().queue())
+  if (record.handed_out() && source != out->spec().headers().end() && source->second != out->spec().queue())
     out->set_dead_letter_source(source->second);
   ASSIGN_OR_RETURN(const records::QueueRecord* queue, Queue(QueueId(record.queue_id())));
   out->set_priority(static_cast<int32_t>(record.priority()));

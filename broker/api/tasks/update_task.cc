@@ -214,6 +214,7 @@ absl::StatusOr<Sized<UpdateTaskCommand>> ToCommand(const v1::UpdateTaskRequest& 
     if (IsStart(field)) {
       starts_anew = true;
     } else if (field == "headers") {
+      RETURN_IF_ERROR(CheckReservedHeaders(request.spec(), spec));
       UpdateHeaders(request, &spec);
     } else {
       mask.add_paths(field);

@@ -354,6 +354,7 @@ absl::StatusOr<TaskId> Schedules::MakeTask(Schedule* schedule, Time tick) {
   }
   const std::string spec = definition.task.spec + addition.SerializeAsString();
   task.spec = spec;
+  task.check_headers = true;
   const std::vector<NewTask> tasks = {task};
   // A task is not given up for one that cannot be taken.
   RETURN_IF_ERROR(enqueuer_.Admit(tasks, replaced));

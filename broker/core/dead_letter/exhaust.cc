@@ -7,6 +7,7 @@
 #include "broker/core/dead_letter/sqs_rules.h"
 #include "broker/core/lookup/key_index.h"
 #include "broker/core/quarantine/suspicion.h"
+#include "broker/core/quota/enforce.h"
 #include "broker/core/tasks/lifecycle.h"
 #include "broker/core/usage/slots.h"
 #include "broker/core/warnings/warnings.h"
@@ -67,7 +68,8 @@ bool Lifecycle::DeadLetter(Lease* lease, const StoredTask& stored, QueueState* t
   Place place{target, RegisteredType(lease->type), lease->lane(), stored.group};
   place.lane.queue = target->id;
   place.lane.type = RegisteredType(place.lane.type);
-  if (!admit_dead_letter_(place, relocated.spec.size()).ok()) {
+  if (!admit_dead_letter_(place, relocated.spec.size()).ok() ||
+      !quota::CheckBytes(context_, *target, relocated.spec.size(), source).ok()) {
     WarnOfUnusableTarget(context_, *source);
     return false;
   }
@@ -114,6 +116,7 @@ bool Lifecycle::DeadLetter(Lease* lease, const StoredTask& stored, QueueState* t
   record->set_revision(record->revision() + 1);
   record->set_attempt_base(record->attempt());
   record->set_handed_out(true);
+  record->set_dead_letter_source(source->name);
   record->set_life_end(retention == 0 ? 0 : dead_letter::LifeEndInTarget(stored, retention, due));
   PutRecord(task, *record);
   timers_.Add(lane, due, task, 1, TimerKind::kReturned);

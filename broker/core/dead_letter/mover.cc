@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "broker/core/dead_letter/overview.h"
 #include "broker/core/dead_letter/relocate.h"
 #include "broker/core/erasure/relations.h"
 #include "broker/core/flows/child_task.h"
@@ -36,6 +37,18 @@ void RestoreUniqueKey(const std::string& key, v1::TaskSpec* spec, Relocated* rel
   }
   relocated->spec.clear();
   flows::AppendInOrder(*spec, &relocated->spec);
+}
+
+// The queue to which a dead letter may return; empty: none. Before format 6, producers could set the header and the
+// record had no source. Such a header counts only if the task started in that queue, or left another one for that
+// queue's dead-letter queue.
+std::string ConfirmedSource(CoreState& state, const Lifecycle::StoredTask& task, const std::string& queue) {
+  std::string source = SourceOf(task);
+  if (source.empty() || source == task.record->dead_letter_source()) return source;
+  v1::TaskSpec original;
+  if (!ParseRecord(task.block->spec(task.id.slot()), &original).ok() || original.queue() == queue) return "";
+  const QueueState* named = state.FindQueue(source);
+  return original.queue() == source || (named != nullptr && named->settings.dead_letter_queue == queue) ? source : "";
 }
 
 }  // namespace
@@ -89,11 +102,10 @@ absl::StatusOr<const QueueState*> Mover::FindTarget(const MoveTaskCommand& comma
 absl::StatusOr<MoveReply> Mover::Replace(const MoveTaskCommand& command, const Lifecycle::StoredTask& task) {
   v1::TaskSpec spec;
   RETURN_IF_ERROR(ParseRecord(task.spec(), &spec));
-  const std::string name = command.target.empty() ? (*spec.mutable_headers())[kDeadLetterSourceHeader] : command.target;
+  const std::string name =
+      command.target.empty() ? ConfirmedSource(context_.state, task, command.queue) : command.target;
   spec.mutable_headers()->erase(kDeadLetterSourceHeader);
-  // Any producer can set the header.
-  constexpr size_t kQueueNameMax = 256;
-  if (name.empty() || name.size() > kQueueNameMax || name == command.queue) {
+  if (name.empty() || name == command.queue) {
     return absl::InvalidArgumentError(fmt::format(
         "task {} has no source queue, because it was not dead-lettered; specify a target queue", task.id.ToString()));
   }
@@ -135,7 +147,7 @@ absl::Status Mover::Exchange(const Lifecycle::StoredTask& task, const std::vecto
   if (task.record && task.record->has_journal()) {
     ASSIGN_OR_RETURN(signals, flows::CopySignals(env_, task.id));
   }
-  RETURN_IF_ERROR(env_.enqueuer.Admit(copies, task.id));
+  RETURN_IF_ERROR(env_.enqueuer.Admit(copies, task.id, context_.state.FindQueue(task.lane.queue)));
   RETURN_IF_ERROR(lifecycle_.Delete(task.id));
   const TaskId id = env_.enqueuer.Add(copies).front().task;
   if (checkpoint) {

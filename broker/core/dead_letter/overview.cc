@@ -8,8 +8,9 @@ namespace penstock::broker::dead_letter {
 
 std::string SourceOf(const Lifecycle::StoredTask& task) {
   v1::TaskSpec spec;
-  // Dead-lettering updates the task. In a task that is unchanged, the header came from its producer.
-  if (task.changed == nullptr || !ParseRecord(task.spec(), &spec).ok()) return "";
+  // Dead-lettering updates a task that has run. In other tasks, the header came from a producer or a rerun.
+  if (task.changed == nullptr || !task.record || !task.record->handed_out() || !ParseRecord(task.spec(), &spec).ok())
+    return "";
   const auto source = spec.headers().find(kDeadLetterSourceHeader);
   return source == spec.headers().end() || source->second == spec.queue() ? "" : source->second;
 }

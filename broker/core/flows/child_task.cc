@@ -5,6 +5,7 @@
 
 #include "broker/core/flows/env.h"
 #include "broker/model/labels.h"
+#include "broker/model/reserved_headers.h"
 #include "google/protobuf/io/coded_stream.h"
 #include "google/protobuf/io/zero_copy_stream_impl_lite.h"
 
@@ -41,6 +42,7 @@ NewTask OptionsOf(const v1::TaskSpec& spec, Span clock_offset) {
   if (spec.has_cost()) task.cost = static_cast<uint16_t>(spec.cost());
   if (spec.has_keep_input()) task.keep_input = spec.keep_input();
   task.key = spec.key();
+  task.check_headers = HasReservedHeader(spec.headers());
   return task;
 }
 

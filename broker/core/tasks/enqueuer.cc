@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <utility>
 
+#include "broker/core/quota/enforce.h"
 #include "broker/core/state/id_salts.h"
 #include "broker/core/state/queue_metadata.h"
+#include "broker/core/tenancy/reserved_headers.h"
 #include "broker/core/warnings/warnings.h"
 #include "common/name_hash.h"
 #include "common/status.h"
@@ -145,6 +147,7 @@ absl::StatusOr<EnqueueReply> Enqueuer::Submit(const EnqueueCommand& command) {
   if (!status.ok()) return status;
   EnqueueReply reply;
   reply.results = Add(command.tasks);
+  reply.changes = producers_.FindReplacements(command.tasks, reply.results);
   if (command.principal != nullptr && command.is_producer) producers_.Add(*command.principal, reply.results);
   if (!request_key.empty()) {
     records::RequestRecord record;
@@ -162,10 +165,23 @@ std::vector<EnqueueResult> Enqueuer::Add(const std::vector<NewTask>& tasks) {
   results.reserve(tasks.size());
   const std::vector<Admission::Candidate>& candidates = admission_.MakeRoom();
   for (size_t i = 0; i < tasks.size(); ++i) results.push_back(Add(tasks[i], candidates[i]));
+  for (size_t i = 0; context_.quotas.any() && i < tasks.size(); ++i) {
+    if (results[i].duplicate && !results[i].replaced) continue;
+    quota::Charge(context_, *context_.state.FindQueue(tasks[i].queue), admission_.admitted_follow_ups());
+  }
   return results;
 }
 
+EnqueueResult Enqueuer::AddWithoutReservedHeaders(const NewTask& task, const Admission::Candidate& candidate) {
+  const std::string spec = tenancy::RemoveReservedHeaders(context_, *candidate.place.queue, task);
+  NewTask checked = task;
+  checked.spec = spec;
+  checked.check_headers = false;
+  return Add(checked, candidate);
+}
+
 EnqueueResult Enqueuer::Add(const NewTask& task, const Admission::Candidate& candidate) {
+  if (task.check_headers) return AddWithoutReservedHeaders(task, candidate);
   QueueState* queue = candidate.place.queue;
   context_.Promise(*queue);
   bool is_successor = false;

@@ -35,7 +35,9 @@ class Enqueuer {
 
   // Tasks that come in the place of another, in two steps: see Admission::Admit. Nothing but the end of `ending` may
   // happen between them.
-  absl::Status Admit(const std::vector<NewTask>& tasks, TaskId ending) { return admission_.Admit(tasks, ending); }
+  absl::Status Admit(const std::vector<NewTask>& tasks, TaskId ending, const QueueState* source = nullptr) {
+    return admission_.Admit(tasks, ending, source);
+  }
   absl::Status AdmitFollowUps(const std::vector<NewTask>& tasks, TaskId completed) {
     return admission_.AdmitFollowUps(tasks, completed);
   }
@@ -49,6 +51,7 @@ class Enqueuer {
 
   // Called before anything else looks at lanes.
   void CloseBlock() { block_.Close(); }
+  const tenancy::Producers& producers() const { return producers_; }
   // After the last command of a batch.
   void FlushProducers() { producers_.Flush(); }
   // The queue, made if need be. ResourceExhausted: too many queues.
@@ -63,6 +66,7 @@ class Enqueuer {
   // The key of the request ID of a command that has a principal.
   std::string RequestKeyOfPrincipal(const EnqueueCommand& command);
   EnqueueResult Add(const NewTask& task, const Admission::Candidate& candidate);
+  EnqueueResult AddWithoutReservedHeaders(const NewTask& task, const Admission::Candidate& candidate);
   // The task that has the unique key becomes what the new one is, if no worker has had it.
   bool Replace(TaskId holder, const NewTask& task, const Place& place);
   absl::StatusOr<UpdateReply> Change(const UpdateTaskCommand& command);

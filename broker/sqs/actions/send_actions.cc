@@ -130,7 +130,10 @@ struct Sender {
     absl::StatusOr<Sized<EnqueueCommand>> sized = ToEnqueueCommand(context, tasks);
     if (!sized.ok()) return call.End(sized.status());
     EnqueueCommand& command = sized->command;
-    for (NewTask& task : command.tasks) task.follows_retention = true;
+    for (NewTask& task : command.tasks) {
+      task.follows_retention = true;
+      task.check_headers = false;  // ToTask has rejected reserved attribute names
+    }
     if (rules.not_before != 0) Postpone(rules, context.WallNow(), &command);
     command.queue_version = rules.version;
     command.principal = principal;
@@ -166,7 +169,7 @@ absl::Status StartSend(Api& api, const Request& request, Response* response, Cal
 
 std::vector<Method> SendActions() {
   const auto row = [](auto start) {
-    return Unaudited(ActionRow(kChanges, Right::kEnqueue, UrlScope(), route::ByQueue(), start));
+    return Unaudited(ActionRow(kChanges, Right::kSubmit, UrlScope(), route::ByQueue(), start));
   };
   return {
       row(StartSend<sqs_api::SendMessageRequest, sqs_api::SendMessageResult>),

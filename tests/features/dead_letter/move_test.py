@@ -89,7 +89,9 @@ class Move(DeadLetterCase):
             self.token = token
             self.assertIn(right, self.refused("permission_denied", self.update, "dlq", deadLetterQueue="other"))
             self.assertIn(right, self.refused("permission_denied", self.start_move, targetQueue="other"))
-        self.start(child(queue="dlq", headers={SOURCE: "other"}))
+        self.token = "root"
+        self.fail_task()
+        self.token = "owner"
         self.assertIn("owner lacks the enqueue permission", self.move()["error"])
 
 

@@ -67,8 +67,9 @@ class Broker:
             self.options += ["--access.file", str(self.folder / "access.yaml")]
         self.start()
 
-    def start(self):
-        process = self.process = BrokerProcess(*self.options, log=self.folder / "broker.log", stdout=subprocess.PIPE)
+    def start(self, programs=BIN):
+        log = self.folder / "broker.log"
+        process = self.process = BrokerProcess(*self.options, log=log, programs=programs, stdout=subprocess.PIPE)
         self.grpc_port, self.http_port, self.web_port = process.grpc_port, process.http_port, process.web_port
         self.channel = grpc.insecure_channel(f"127.0.0.1:{self.grpc_port}", [("grpc.enable_http_proxy", 0)])
 
