@@ -20,6 +20,7 @@ penstock_library(penstock_api
     access/gate.cc
     access/guard.cc
     access/policy_audit.cc
+    access/producer_audit.cc
     access/producer_check.cc
     access/signing_key.cc
     access/team_names.cc
@@ -96,12 +97,14 @@ penstock_library(penstock_api
     warnings/reporter.cc
   UNIT
     demand/demand_calls.cc
+    quota/exchange.cc
+    quota/quota_calls.cc
     stats/history.cc
     stats/interval.cc
     stats/recorder.cc
     stats/report.cc
     stats/stats_calls.cc
     stats/type_totals.cc
-  DEPENDS penstock_access penstock_common penstock_messages penstock_status_details absl::flat_hash_map absl::flat_hash_set
+  DEPENDS penstock_access penstock_common penstock_messages penstock_oidc penstock_status_details absl::flat_hash_map absl::flat_hash_set
   PRIVATE_DEPENDS penstock_core penstock_storage penstock_records absl::strings fmt::fmt penstock_crypto
                   PkgConfig::PENSTOCK_XXHASH)

@@ -9,11 +9,13 @@
 
 #include <memory>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 #include <variant>
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "broker/api/access/producer_audit.h"
 #include "broker/api/access/scope.h"
 #include "broker/api/methods.h"
 #include "broker/api/route.h"
@@ -122,7 +124,9 @@ void AskCore(Api& api, Call& call, const Request& request, OnReply on_reply) {
   ApiContext& context = api.context;
   const auto ask = [&](auto command, size_t bytes) {
     if constexpr (requires { command.principal; }) command.principal = PrincipalOf(call.pass());
-    Ask(context.door, context.tickets, std::move(command), bytes, std::move(on_reply), call.Patience());
+    std::function<void(Reply)> done = std::move(on_reply);
+    if constexpr (std::is_same_v<decltype(command), EnqueueCommand>) done = AfterAudit(api, call, std::move(done));
+    Ask(context.door, context.tickets, std::move(command), bytes, std::move(done), call.Patience());
   };
   if constexpr (requires { ToCommand(request, context.limits, context.WallNow()); }) {
     auto sized = ToCommand(request, context.limits, context.WallNow());

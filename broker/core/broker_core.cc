@@ -103,7 +103,7 @@ struct BrokerCore::Parts {
     sessions.set_find_callback_outcome(
         [this](const Lease& lease) { return flows::FindCallbackOutcome(workflows.env(), lease); });
     sessions.set_complete_with_follow_ups([this](Lease* lease, std::string_view worker, const TaskOutcome& outcome) {
-      flows::CompleteWithFollowUps(workflows.env(), lease, worker, outcome);
+      return flows::CompleteWithFollowUps(workflows.env(), lease, worker, outcome);
     });
     sessions.set_keep_progress([this](TaskId task, const Sessions::Progress& progress) {
       workflows.KeepProgress(task, progress.percent, progress.text, progress.time);
@@ -269,6 +269,7 @@ CoreBatch BrokerCore::Step(absl::Span<Command> commands, CoreNow now) {
   context.now.elapsed = now.elapsed;
   context.now.ahead = now.ahead;
   context.sequence = parts_->applied.sequence + 1;
+  if (context.options.quota_inputs != nullptr) context.quotas.Update();
   if (!context.options.paused) {
     if (!context.key_index_built) parts_->key_backfill.Tick();
     if (parts_->new_clock) parts_->TakeClock();
@@ -441,7 +442,8 @@ absl::StatusOr<EnqueueReply> BrokerCore::Parts::Submit(const EnqueueCommand& com
     if (command.cache_lookups.empty()) return enqueuer.Submit(command);
     return result_cache::EnqueueWithLookups(context, lifecycle, enqueuer, command);
   };
-  return command.cursor == nullptr ? enqueue() : cursor_table.Advance(*command.cursor, enqueue);
+  return command.cursor == nullptr ? enqueue()
+                                   : cursor_table.Advance(*command.cursor, command.principal.get(), enqueue);
 }
 
 absl::StatusOr<EnqueueReply> BrokerCore::Parts::SubmitInOrder(EnqueueCommand& command) {
@@ -452,6 +454,7 @@ absl::StatusOr<EnqueueReply> BrokerCore::Parts::SubmitInOrder(EnqueueCommand& co
     if (!reply.ok()) break;  // the caller gets the error when it sends this request first
     for (result_cache::LookupReply& lookup : reply->cache_lookups) lookup.index += all.results.size();
     all.cache_lookups.insert(all.cache_lookups.end(), reply->cache_lookups.begin(), reply->cache_lookups.end());
+    all.changes.insert(all.changes.end(), reply->changes.begin(), reply->changes.end());
     all.results.insert(all.results.end(), reply->results.begin(), reply->results.end());
   }
   return all;

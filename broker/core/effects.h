@@ -13,7 +13,9 @@
 
 #include "absl/status/status.h"
 #include "broker/core/command.h"
+#include "broker/core/tenancy/producer_change.h"
 #include "broker/model/queue_times.h"
+#include "broker/model/quota.h"
 #include "broker/model/schedule.h"
 #include "broker/model/task_stats.h"
 #include "broker/model/throttle.h"
@@ -301,6 +303,7 @@ struct StatusReply {
   std::vector<ThrottleLoad> throttles;  // in the order of their numbers
   uint64_t cooled_waiting = 0;          // queues, types, groups and keys that are left alone, and have tasks that wait
   std::vector<cursors::Source> sources = {};  // without relays, and with only the latest gap
+  std::vector<quota::View> quotas = {};
 };
 
 struct QueueReply {
@@ -363,10 +366,12 @@ struct EnqueueReply {
   uint64_t cursor_version = 0;  // the new version of EnqueueCommand::cursor
   // With EnqueueCommand::queue_version: one for each result. See state/id_salts.h.
   std::vector<uint64_t> id_salts = {};
+  tenancy::ProducerChanges changes = {};
 };
 
 struct WorkflowReply {
   std::string response;  // serialized, with wall times
+  tenancy::ProducerChanges changes = {};
 };
 
 struct Delivery {
@@ -424,6 +429,7 @@ struct ReportReply {
   std::vector<Extended> extended;
   std::vector<Refusal> refusals;
   std::vector<StartedCooldown> cooldowns;
+  tenancy::ProducerChanges changes = {};
 };
 
 struct ReceiptsReply {
@@ -469,6 +475,7 @@ struct SessionMessage {
   // The stream ends with this status after the rest has been sent.
   std::optional<absl::Status> end;
   std::vector<StartedCooldown> cooldowns = {};  // not sent to the worker
+  tenancy::ProducerChanges changes = {};        // by follow-up tasks; not sent to the worker
 };
 
 // --- to watchers ---

@@ -7,8 +7,10 @@
 #include <utility>
 
 #include "broker/api/access/guard.h"
+#include "broker/api/access/producer_audit.h"
 #include "broker/api/command_poster.h"
 #include "broker/api/fields.h"
+#include "broker/api/quota/quota_calls.h"
 #include "broker/api/tasks/convert.h"
 #include "broker/rpc/message_bytes.h"
 #include "broker/rpc/stream_seat.h"
@@ -86,6 +88,12 @@ class EnqueueStream final : public StreamHandler,
     self_.reset();  // may destroy this
   }
   void OnReply(Reply reply) override {
+    if (auto* enqueued = std::get_if<EnqueueReply>(&reply.value); enqueued != nullptr && !enqueued->changes.empty()) {
+      const tenancy::ProducerChanges changes = std::exchange(enqueued->changes, {});
+      const auto held = std::make_shared<Reply>(std::move(reply));
+      return AuditChanges(seat_.front(), caller_, seat_.pass(), changes,
+                          [self = shared_from_this(), held] { self->OnReply(std::move(*held)); });
+    }
     {
       MutexLock lock(mu_);
       auto frame = std::find_if(frames_.begin(), frames_.end(),
@@ -110,6 +118,7 @@ class EnqueueStream final : public StreamHandler,
     size_t task_count = 0;
     size_t bytes = 0;
     bool answered = false;
+    bool spans_quotas = false;
     v1::EnqueueStreamResponse response;
   };
 
@@ -168,6 +177,7 @@ class EnqueueStream final : public StreamHandler,
     }
     const Ticket ticket = context().tickets.Add(shared_from_this());
     const int window = context().door.EnqueueWindow();
+    const bool spans_quotas = quota::SpansQuotas(seat_.front().gate, request_.tasks());
     sized->command.ticket = ticket;
     sized->command.principal = seat_.principal();
     {
@@ -177,6 +187,7 @@ class EnqueueStream final : public StreamHandler,
       frame.number = request_.frame_number();
       frame.task_count = sized->command.tasks.size();
       frame.bytes = sized->bytes;
+      frame.spans_quotas = spans_quotas;
       tasks_ += frame.task_count;
       bytes_ += frame.bytes;
       window_ = static_cast<size_t>(window);
@@ -228,6 +239,8 @@ class EnqueueStream final : public StreamHandler,
     frame->response.set_error_code(static_cast<int>(status.code()));
     frame->response.set_error_message(std::string(status.message()));
     AddDetails(status, frame->response.mutable_error_details());
+    // Without a delay, clients split the frame into its calls, so that those of other teams succeed.
+    if (frame->spans_quotas && LimitOf(status).starts_with("quota.")) return;
     if (const auto delay = RetryAfterOf(status)) SetDuration(ToMicros(*delay), frame->response.mutable_retry_delay());
   }
   bool MayReadLocked() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_) {
@@ -266,6 +279,7 @@ class EnqueueStream final : public StreamHandler,
   }
 
   StreamTransport& transport_;
+  const Caller caller_ = transport_.caller();  // a reply can outlive the transport
   StreamSeat seat_;
   std::shared_ptr<EnqueueStream> self_;  // from Begin until OnDone
 

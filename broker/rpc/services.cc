@@ -43,7 +43,7 @@ Caller CallerOf(const CallbackServerContext& context, const Api& api) {
   if (!api.gate.controlled()) return caller;
   const auto& metadata = context.client_metadata();
   if (const auto found = metadata.find("authorization"); found != metadata.end()) {
-    caller.credentials.SetAuthorization({found->second.data(), found->second.size()});
+    api.gate.SetAuthorization({found->second.data(), found->second.size()}, &caller.credentials);
   }
   if (const std::shared_ptr<const grpc::AuthContext> auth = context.auth_context()) {
     for (const char* property : {GRPC_X509_SAN_PROPERTY_NAME, GRPC_X509_CN_PROPERTY_NAME}) {
@@ -78,9 +78,19 @@ class UnaryCall final : public grpc::ServerUnaryReactor, private Call {
         response_bytes_(*response),
         response_(method.response->New(&arena_)) {}
 
+  void Start(const ByteBuffer& request) {
+    if (api_.gate.controlled()) caller_ = caller_of_(context_, api_);
+    if (!caller_ || caller_->credentials.await_keys == nullptr) return Dispatch(request);
+    std::exchange(caller_->credentials.await_keys, nullptr)([this, request](const Credentials& decided) {
+      if (IsGone()) return End(CallerIsGone());
+      caller_->credentials = decided;
+      Dispatch(request);
+    });
+  }
+
   // An enqueue that would be refused anyway is refused before it is parsed.
-  void Start(ByteBuffer request) {
-    if (method_.right == Right::kEnqueue && IsServedHere()) {
+  void Dispatch(ByteBuffer request) {
+    if (IsProducerRight(method_.right) && IsServedHere()) {
       const absl::Status refusal = api_.context.door.MayEnqueue(request.Length(), Patience());
       // In inspection mode, the error depends on whether the request delivers a spool.
       const bool needs_request = absl::IsFailedPrecondition(refusal) && method_.name.ends_with(".EnqueueMany");
@@ -114,7 +124,7 @@ class UnaryCall final : public grpc::ServerUnaryReactor, private Call {
            (api_.context.limits.placement.partitions() == 1 && !has_conditions() && api_.cluster->Refusal().ok());
   }
 
-  Caller caller() const override { return caller_of_(context_, api_); }
+  Caller caller() const override { return caller_ ? *caller_ : caller_of_(context_, api_); }
   // A call that is passed on may have come from the web port.
   bool has_conditions() const override { return caller_of_ != CallerOf; }
   absl::Duration Patience() const override { return TimeUntil(context_.raw_deadline()); }
@@ -145,6 +155,7 @@ class UnaryCall final : public grpc::ServerUnaryReactor, private Call {
   google::protobuf::Arena arena_;  // of both messages
   Message* const response_;
   std::optional<grpc::Alarm> alarm_;
+  std::optional<Caller> caller_;  // only with an access file
 
   Mutex mu_;
   std::function<void()> wake_ ABSL_GUARDED_BY(mu_);
@@ -160,7 +171,14 @@ class StreamCall final : public grpc::ServerWriteReactor<ByteBuffer>, public Out
     if (entrance.caller_of == CallerOf) counts_ = &entrance.api.grpc_calls;
     std::shared_ptr<Message> request(method.request->New());
     if (const absl::Status parsed = ParseRequest(&bytes, request.get()); !parsed.ok()) return End(parsed);
-    Open(method, entrance.api, std::move(request), entrance.caller_of(context, entrance.api), self_);
+    Api& api = entrance.api;
+    Caller caller = entrance.caller_of(context, api);
+    const auto await_keys = std::exchange(caller.credentials.await_keys, nullptr);
+    if (await_keys == nullptr) return Open(method, api, std::move(request), std::move(caller), self_);
+    await_keys([&method, &api, request, caller, self = self_](const Credentials& decided) mutable {
+      caller.credentials = decided;
+      Open(method, api, request, caller, self);
+    });
   }
 
   void OnWriteDone(bool ok) override { Written(ok); }

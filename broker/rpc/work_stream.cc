@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "broker/api/access/guard.h"
+#include "broker/api/access/producer_audit.h"
 #include "broker/api/command_poster.h"
 #include "broker/api/fields.h"
 #include "broker/api/workers/convert_worker.h"
@@ -102,6 +103,7 @@ class WorkStream final : public StreamHandler,
     self_.reset();  // may destroy this
   }
   void OnSessionMessage(SessionMessage message) override {
+    if (!message.changes.empty()) AuditChanges(seat_.front(), caller_, seat_.pass(), message.changes, [] {});
     for (const StartedCooldown& cooldown : message.cooldowns)
       AuditCooldown(seat_.front(), caller_, seat_.pass(), cooldown);
     {

@@ -11,7 +11,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
-#include "common/config/yaml_node.h"
+#include "common/access/yaml_fields.h"
 #include "common/input.h"
 #include "common/status.h"
 #include "common/text.h"
@@ -25,53 +25,9 @@ namespace {
 constexpr size_t kPrincipalMax = 256;
 constexpr size_t kHashDigits = 64;
 
-absl::Status WrongAt(const YamlNode& node, std::string_view problem) {
-  return absl::InvalidArgumentError(fmt::format("{}: {}", node.Where(), problem));
-}
-
-// A key that is misspelt would allow more or less than its author believes.
-absl::Status CheckKeys(const YamlNode& node, std::string_view what, std::initializer_list<std::string_view> keys,
-                       bool all_needed) {
-  if (node.kind != YamlNode::Kind::kMap) {
-    return WrongAt(node, fmt::format("{} must have the keys {}", what, fmt::join(keys, ", ")));
-  }
-  for (const YamlEntry& entry : node.entries) {
-    if (std::find(keys.begin(), keys.end(), entry.key) != keys.end()) continue;
-    return absl::InvalidArgumentError(fmt::format("{}:{}: unknown key '{}' in {}; expected one of {}", *node.file,
-                                                  entry.line, entry.key, what, fmt::join(keys, ", ")));
-  }
-  for (const std::string_view key : keys) {
-    const YamlNode* value = node.Find(key);
-    const bool missing = value == nullptr || value->kind == YamlNode::Kind::kNull;
-    if (all_needed && missing) return WrongAt(node, fmt::format("{} requires the key '{}'", what, key));
-  }
-  return absl::OkStatus();
-}
-
-// A list of texts, or one text with commas.
-absl::StatusOr<std::vector<std::string>> TextsOf(const YamlNode& map, std::string_view key) {
-  const YamlNode& node = *map.Find(key);
-  std::vector<std::string> texts;
-  if (node.kind == YamlNode::Kind::kScalar) texts = absl::StrSplit(node.text, ',');
-  for (const YamlNode& item : node.items) {
-    if (item.kind != YamlNode::Kind::kScalar) {
-      return WrongAt(item, fmt::format("{}: each item must be a string; put it in quotes", key));
-    }
-    texts.push_back(item.text);
-  }
-  for (std::string& text : texts) absl::StripAsciiWhitespace(&text);
-  if (texts.empty() || std::count(texts.begin(), texts.end(), "") > 0) {
-    return WrongAt(node, fmt::format("{} must be a list of one or more non-empty strings", key));
-  }
-  return texts;
-}
-
-bool IsQueuePattern(std::string_view text) {
-  return std::all_of(text.begin(), text.end(), [](char c) {
-    return absl::ascii_isalnum(static_cast<unsigned char>(c)) ||
-           std::string_view("._:-/*").find(c) != std::string_view::npos;
-  });
-}
+using access_yaml::CheckKeys;
+using access_yaml::TextsOf;
+using access_yaml::WrongAt;
 
 absl::StatusOr<AccessRule> ReadRule(const YamlNode& node) {
   RETURN_IF_ERROR(CheckKeys(node, "a rule", {"who", "queues", "rights"}, /*all_needed=*/true));
@@ -80,14 +36,13 @@ absl::StatusOr<AccessRule> ReadRule(const YamlNode& node) {
   ASSIGN_OR_RETURN(rule.who, TextsOf(node, "who"));
   for (const std::string& who : rule.who) {
     if (who == kAnonymous || (who.starts_with(kCertificatePrefix) && who != kCertificatePrefix)) continue;
-    if (const absl::Status named = CheckTokenOwner(who); !named.ok()) return WrongAt(node, ToStd(named.message()));
+    const absl::Status named = IsOidcPrincipal(who) ? CheckOidcPrincipal(who) : CheckTokenOwner(who);
+    if (!named.ok()) return WrongAt(node, ToStd(named.message()));
+    if (IsOidcPrincipal(who) && who.find('*') != std::string::npos) {
+      return WrongAt(node, "who does not support wildcards; name a group instead");
+    }
   }
-  ASSIGN_OR_RETURN(rule.queues, TextsOf(node, "queues"));
-  for (const std::string& pattern : rule.queues) {
-    if (IsQueuePattern(pattern)) continue;
-    return WrongAt(node,
-                   fmt::format("invalid queue pattern '{}'; use A-Z a-z 0-9 . _ : - / and the wildcard *", pattern));
-  }
+  ASSIGN_OR_RETURN(rule.queues, access_yaml::QueuePatternsOf(node));
   ASSIGN_OR_RETURN(const std::vector<std::string> rights, TextsOf(node, "rights"));
   for (const std::string& name : rights) {
     if (const std::optional<Right> right = ParseRight(name)) {
@@ -95,7 +50,7 @@ absl::StatusOr<AccessRule> ReadRule(const YamlNode& node) {
     } else if (name == "all") {
       rule.rights = Rights::All();
     } else {
-      return WrongAt(node, fmt::format("unknown permission '{}'; expected one of {}, all", name,
+      return WrongAt(node, fmt::format("unknown permission '{}'; expected one of submit, signal, {}, all", name,
                                        fmt::join(Rights::All().Names(), ", ")));
     }
   }
@@ -197,14 +152,16 @@ absl::StatusOr<AccessPolicy> ParseAccessFile(std::string_view text, std::string_
   if (root.kind == YamlNode::Kind::kNull) {
     return absl::InvalidArgumentError(fmt::format("{} is empty; to deny everything, write 'rules: []'", file));
   }
-  RETURN_IF_ERROR(CheckKeys(root, "an access file", {"rules", "tokens"}, /*all_needed=*/false));
+  RETURN_IF_ERROR(CheckKeys(root, "an access file", {"rules", "tokens", "issuers", "quotas"}, /*all_needed=*/false));
   ASSIGN_OR_RETURN(std::vector<AccessRule> rules, ReadList(root, "rules", ReadRule));
   ASSIGN_OR_RETURN(std::vector<KnownToken> tokens, ReadList(root, "tokens", ReadToken));
   std::set<std::string> hashes;
   for (size_t i = 0; i < tokens.size(); ++i) {
     if (!hashes.insert(tokens[i].hash).second) return WrongAt(root.Find("tokens")->items[i], "duplicate token");
   }
-  return AccessPolicy(std::move(rules), std::move(tokens));
+  ASSIGN_OR_RETURN(std::vector<Issuer> issuers, ReadIssuers(root.Find("issuers")));
+  ASSIGN_OR_RETURN(std::vector<Quota> quotas, ReadQuotas(root.Find("quotas")));
+  return AccessPolicy(std::move(rules), std::move(tokens), std::move(issuers), std::move(quotas));
 }
 
 absl::Status CheckTokenOwner(std::string_view who) {
@@ -272,6 +229,13 @@ std::vector<std::string> AccessWarnings(const AccessPolicy& policy, std::string_
   for (const AccessRule& rule : policy.rules()) {
     for (const std::string& who : rule.who) {
       named.insert(who);
+      if (IsOidcPrincipal(who)) {
+        // Not an error, because removing an issuer must always take effect.
+        if (policy.FindIssuer(IssuerNameOf(who)) != nullptr) continue;
+        warnings.push_back(fmt::format("{}:{}: the rule names '{}', but there is no issuer '{}'", file, rule.line, who,
+                                       IssuerNameOf(who)));
+        continue;
+      }
       if (owners.contains(who) || who.starts_with(kCertificatePrefix)) continue;
       const std::string suggestion = SuggestPrincipal(who, owners);
       if (has_proxy_users && suggestion.empty()) continue;

@@ -20,7 +20,8 @@ namespace penstock {
 namespace {
 
 // In the order of Right.
-constexpr std::string_view kRightNames[] = {"enqueue", "work", "read", "read-payloads", "operate", "administer"};
+constexpr std::string_view kRightNames[] = {"enqueue", "work",       "read",   "read-payloads",
+                                            "operate", "administer", "submit", "signal"};
 
 constexpr std::pair<std::string_view, Right> kActions[] = {
     {"rerun", Right::kEnqueue},       {"get", Right::kRead},
@@ -36,6 +37,8 @@ constexpr std::pair<std::string_view, Right> kActions[] = {
 
 // Of a name that a caller has sent, in a message.
 constexpr size_t kNameShown = 256;
+
+bool IsPartOfEnqueue(Right right) { return right == Right::kSubmit || right == Right::kSignal; }
 
 }  // namespace
 
@@ -72,6 +75,10 @@ Rights Rights::All() {
 
 void Rights::Add(Right right) {
   bits_ |= 1U << static_cast<int>(right);
+  if (right == Right::kEnqueue) {
+    Add(Right::kSubmit);
+    Add(Right::kSignal);
+  }
   if (right == Right::kAdminister) Add(Right::kOperate);
   if (right == Right::kOperate || right == Right::kReadPayloads) Add(Right::kRead);
 }
@@ -79,7 +86,8 @@ void Rights::Add(Right right) {
 std::vector<std::string_view> Rights::Names() const {
   std::vector<std::string_view> names;
   for (size_t i = 0; i < std::size(kRightNames); ++i) {
-    if (Has(static_cast<Right>(i))) names.push_back(kRightNames[i]);
+    const auto right = static_cast<Right>(i);
+    if (Has(right) && !(IsPartOfEnqueue(right) && Has(Right::kEnqueue))) names.push_back(kRightNames[i]);
   }
   return names;
 }
@@ -98,10 +106,15 @@ std::string NewToken() { return "pst_" + absl::WebSafeBase64Escape(RandomBytes(3
 
 std::string HashOfToken(std::string_view token) { return HexSha256(token); }
 
-void Credentials::SetAuthorization(std::string_view value) {
+std::optional<std::string_view> BearerToken(std::string_view authorization) {
   constexpr std::string_view kScheme = "bearer ";
-  const bool bearer = absl::StartsWithIgnoreCase(ToAbsl(value), ToAbsl(kScheme));
-  token_hash = bearer ? HashOfToken(ToStd(absl::StripAsciiWhitespace(ToAbsl(value.substr(kScheme.size()))))) : "none";
+  if (!absl::StartsWithIgnoreCase(ToAbsl(authorization), ToAbsl(kScheme))) return std::nullopt;
+  return ToStd(absl::StripAsciiWhitespace(ToAbsl(authorization.substr(kScheme.size()))));
+}
+
+absl::Status TokenExpiredError(absl::Time expiry) {
+  return absl::UnauthenticatedError("the access token expired on " +
+                                    absl::FormatTime("%Y-%m-%d %H:%M UTC", expiry, absl::UTCTimeZone()));
 }
 
 bool Grant::Allows(Right right, std::string_view queue) const {
@@ -119,6 +132,11 @@ absl::Status Grant::Check(Right right, std::string_view queue) const {
 }
 
 absl::Status Grant::Lacks(Right right, std::string_view what) const {
+  if (IsPartOfEnqueue(right)) {
+    return absl::PermissionDeniedError(
+        fmt::format("{} lacks the enqueue permission for {} (the narrower {} permission is sufficient)", name, what,
+                    NameOf(right)));
+  }
   return absl::PermissionDeniedError(fmt::format("{} lacks the {} permission for {}", name, NameOf(right), what));
 }
 
@@ -129,9 +147,15 @@ bool Grant::AllowsTheSame(const Grant& other) const {
                                           });
 }
 
-AccessPolicy::AccessPolicy(std::vector<AccessRule> rules, std::vector<KnownToken> tokens)
-    : rules_(std::move(rules)), tokens_(std::move(tokens)) {
+AccessPolicy::AccessPolicy(std::vector<AccessRule> rules, std::vector<KnownToken> tokens, std::vector<Issuer> issuers,
+                           std::vector<Quota> quotas)
+    : rules_(std::move(rules)), tokens_(std::move(tokens)), issuers_(std::move(issuers)), quotas_(std::move(quotas)) {
   for (size_t i = 0; i < tokens_.size(); ++i) token_by_hash_[tokens_[i].hash] = i;
+  for (size_t i = 0; i < rules_.size(); ++i) {
+    for (const std::string& who : rules_[i].who) {
+      if (who == kAnonymous || IsOidcPrincipal(who)) rule_indexes_[who].push_back(i);
+    }
+  }
   absl::flat_hash_map<std::string, std::vector<AccessRule>> own;
   std::vector<AccessRule> of_everybody;
   for (const AccessRule& rule : rules_) {
@@ -153,6 +177,43 @@ AccessPolicy::AccessPolicy(std::vector<AccessRule> rules, std::vector<KnownToken
     its_rules.insert(its_rules.end(), of_everybody.begin(), of_everybody.end());
     rules_by_principal_[who] = std::make_shared<const std::vector<AccessRule>>(std::move(its_rules));
   }
+}
+
+uint64_t AccessPolicy::NextId() {
+  static std::atomic<uint64_t> last = 0;
+  return ++last;
+}
+
+const Issuer* AccessPolicy::FindIssuer(std::string_view name) const {
+  for (const Issuer& issuer : issuers_) {
+    if (issuer.name == name) return &issuer;
+  }
+  return nullptr;
+}
+
+std::shared_ptr<const std::vector<AccessRule>> AccessPolicy::RulesOf(const OidcIdentity& identity) const {
+  if (identity.policy_id == id_) return identity.rules;
+  std::set<size_t> indexes;
+  const auto add = [&](std::string_view principal) {
+    const auto found = rule_indexes_.find(ToAbsl(principal));
+    if (found != rule_indexes_.end()) indexes.insert(found->second.begin(), found->second.end());
+  };
+  add(kAnonymous);
+  add(identity.Principal());
+  for (const std::string& group : identity.groups) add(identity.GroupPrincipal(group));
+  auto rules = std::make_shared<std::vector<AccessRule>>();
+  for (const size_t i : indexes) rules->push_back({{}, rules_[i].queues, rules_[i].rights, rules_[i].line});
+  return rules;
+}
+
+absl::StatusOr<Grant> AccessPolicy::AdmitIdentity(const OidcIdentity& identity, absl::Time now) const {
+  const Issuer* issuer = FindIssuer(identity.issuer);
+  if (issuer == nullptr || issuer->fingerprint != identity.issuer_fingerprint) {
+    return absl::UnauthenticatedError(
+        fmt::format("issuer '{}' was removed or changed in the access file", identity.issuer));
+  }
+  if (now >= identity.expiry) return TokenExpiredError(identity.expiry);
+  return Grant{.name = identity.Principal(), .ends = identity.expiry, .rules = RulesOf(identity)};
 }
 
 const KnownToken* AccessPolicy::FindToken(const std::string& hash) const {
@@ -183,14 +244,13 @@ std::vector<const AccessRule*> AccessPolicy::RulesThatAllow(std::string_view who
 }
 
 absl::StatusOr<Grant> AccessPolicy::Admit(const Credentials& credentials, absl::Time now) const {
+  if (!credentials.token_error.ok()) return credentials.token_error;
+  if (credentials.identity != nullptr) return AdmitIdentity(*credentials.identity, now);
   if (!credentials.token_hash.empty()) {
     const auto found = token_by_hash_.find(credentials.token_hash);
     if (found == token_by_hash_.end()) return absl::UnauthenticatedError("unknown access token");
     const KnownToken& token = tokens_[found->second];
-    if (now >= token.ends) {
-      return absl::UnauthenticatedError("the access token expired on " +
-                                        absl::FormatTime("%Y-%m-%d %H:%M UTC", token.ends, absl::UTCTimeZone()));
-    }
+    if (now >= token.ends) return TokenExpiredError(token.ends);
     Grant grant = GrantOf(token.who);
     grant.ends = token.ends;
     return grant;

@@ -13,6 +13,7 @@
 #include "absl/functional/function_ref.h"
 #include "broker/api/access/audit_options.h"
 #include "broker/api/access/gate.h"
+#include "broker/api/access/hourly_counts.h"
 #include "broker/api/api_context.h"
 #include "common/mutex.h"
 #include "penstock/v1/access_service.pb.h"
@@ -44,6 +45,8 @@ class AuditLog {
   // How many more cooldowns of the queue may be recorded in this hour, including this one. Handlers can start
   // thousands per second, which must not displace other entries.
   int TakeCooldownAllowance(const std::string& queue);
+  // For the allowances of producer_audit.h.
+  HourlyCounts& change_counts() { return change_counts_; }
   // Deletes what is too old or too much. Once a second, from a thread that may wait for the disk.
   void Expire();
 
@@ -75,6 +78,7 @@ class AuditLog {
   uint64_t first_kept_ = 0;
   Time next_expiry_ = 0;
   std::atomic<bool> crowded_ = false;
+  HourlyCounts change_counts_;
 
   mutable Mutex mu_;
   std::vector<Waiting> waiting_ ABSL_GUARDED_BY(mu_);

@@ -11,8 +11,8 @@
 namespace penstock::broker {
 namespace {
 
-// The other permissions include read.
-constexpr std::array kBasicRights = {Right::kEnqueue, Right::kWork, Right::kRead};
+// The other permissions include one of these.
+constexpr std::array kBasicRights = {Right::kSubmit, Right::kSignal, Right::kWork, Right::kRead};
 
 void FindQueuesOfTask(Api& api, const std::string& id, absl::Duration max_age, FoundQueues done) {
   v1::GetTaskRequest request;
@@ -61,11 +61,19 @@ absl::Status CheckClaim(const Grant& grant, const Claim& claim, const QueueNames
                        claim.subject ? fmt::format("the queue of this {}", claim.subject->type->name) : "any queue");
   }
   for (const auto& [right, queue] : claim.extra) RETURN_IF_ERROR(grant.Check(right, queue));
+  for (const std::string& queue : claim.replaces_in) RETURN_IF_ERROR(CheckMayReplace(grant, queue));
   for (const std::string& queue : claim.result_queues) {
     if (of_subject != nullptr && queue != of_subject->front())
       RETURN_IF_ERROR(grant.Check(Right::kReadPayloads, queue));
   }
-  return claim.enqueues_into ? grant.Check(Right::kEnqueue, *claim.enqueues_into) : absl::OkStatus();
+  return claim.enqueues_into ? grant.Check(Right::kSubmit, *claim.enqueues_into) : absl::OkStatus();
+}
+
+absl::Status CheckMayReplace(const Grant& grant, std::string_view queue) {
+  const absl::Status status = grant.Check(Right::kEnqueue, queue);
+  if (status.ok()) return absl::OkStatus();
+  return absl::PermissionDeniedError(std::string(status.message()) +
+                                     ", which replace and debounce require because they change an existing task");
 }
 
 void ClaimDeadLetterQueue(const std::string& source, const std::string& target, Claim* claim) {

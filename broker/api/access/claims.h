@@ -40,14 +40,15 @@ struct Claim {
   std::vector<Right> rights;
   std::vector<std::string> queues = {};  // kAllQueues: the whole broker
   std::optional<Subject> subject = {};
-  std::optional<std::string> enqueues_into = {};  // it needs the right enqueue there, too
+  std::optional<std::string> enqueues_into = {};  // it also needs the submit permission there
   bool audited = false;
-  bool or_producer = false;  // WaitTask: the principal that enqueued the task needs only the enqueue permission
+  bool or_producer = false;  // WaitTask: the principal that enqueued the task needs only the submit permission
   // Permissions for the queues of a workflow's children.
   std::set<std::pair<Right, std::string>> extra = {};
   // Queues whose results go to the subject. Each needs read-payloads, unless it is the subject's own.
   std::set<std::string> result_queues = {};
-  bool any_right = false;  // the call needs nothing but some permission for each of `queues`
+  bool any_right = false;                  // the call needs nothing but some permission for each of `queues`
+  std::set<std::string> replaces_in = {};  // queues in which it may replace tasks through unique keys
 };
 
 bool HasAnyRight(const Grant& grant, std::string_view queue);
@@ -66,6 +67,16 @@ void ClaimTaskFilter(const v1::TaskFilter& filter, Claim* claim);
 inline void ClaimCache(const v1::TaskSpec& task, Claim* claim) {
   if (task.has_cache()) claim->extra.emplace(Right::kReadPayloads, task.queue());
 }
+
+inline bool ReplacesDuplicate(const v1::TaskSpec& task) {
+  return task.unique_key().conflict() > v1::UNIQUE_CONFLICT_KEEP;
+}
+
+// Replacing needs enqueue even if the key is free, so that the outcome does not depend on other producers.
+inline void ClaimReplacement(const v1::TaskSpec& task, Claim* claim) {
+  if (ReplacesDuplicate(task)) claim->replaces_in.insert(task.queue());
+}
+absl::Status CheckMayReplace(const Grant& grant, std::string_view queue);
 
 // Dead-lettering enqueues into `target` (empty: none), where the payloads of `source` can then be read.
 void ClaimDeadLetterQueue(const std::string& source, const std::string& target, Claim* claim);

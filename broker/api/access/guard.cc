@@ -27,11 +27,6 @@ absl::Status CheckLeads(const Method& method, const Api& api) {
   return both_ways && api.router != nullptr ? api.router->Misplaced() : api.cluster->Refusal();
 }
 
-void StoreAuditEntry(Api& api, v1::AuditEntry entry, std::function<void()> done) {
-  if (api.router != nullptr) return api.router->Audit(std::move(entry), std::move(done));
-  api.audit.Add(std::move(entry), std::move(done));
-}
-
 // One call on its way through the check.
 struct Admission {
   Admission(const Method& its_method, Api& its_api, Caller its_caller)
@@ -42,7 +37,7 @@ struct Admission {
     if (const absl::Status status = CheckAtOnce(request); !status.ok()) return done(status);
     const std::optional<TaskKey> key = lookup::KeyOf(method, request);
     if (!key) return CheckSubject(done);
-    if (MayBeProducer() && !key->queue.empty() && !pass->grant.Allows(Right::kEnqueue, key->queue)) {
+    if (MayBeProducer() && !key->queue.empty() && !pass->grant.Allows(Right::kSubmit, key->queue)) {
       if (const absl::Status status = CheckClaim(pass->grant, claim, nullptr); !status.ok()) return done(status);
     }
     lookup::ResolveRequest(api.context, request, *key, [this, done](const auto& by_id) {
@@ -72,12 +67,12 @@ struct Admission {
   }
 
   bool MayBeProducer() const {
-    return claim.or_producer && PrincipalOf(pass) != nullptr && pass->grant.AllowsSomewhere(Right::kEnqueue);
+    return claim.or_producer && PrincipalOf(pass) != nullptr && pass->grant.AllowsSomewhere(Right::kSubmit);
   }
 
   void CheckProducer(const std::string& task_queue, const std::function<void(const absl::Status&)>& done) const {
     const absl::Status denied = pass->grant.Lacks(method.right, "the queue of this task");
-    if (!pass->grant.Allows(Right::kEnqueue, task_queue)) return done(denied);
+    if (!pass->grant.Allows(Right::kSubmit, task_queue)) return done(denied);
     IsProducerOf(api.context, claim.subject->id, pass->grant.name,
                  [denied, done](const absl::StatusOr<bool>& own) { done(own.ok() && !*own ? denied : own.status()); });
   }
@@ -97,7 +92,7 @@ struct Admission {
       return absl::PermissionDeniedError("this port is read-only (broker option web.read_only)");
     }
     claim = ClaimOf(method, request);
-    if (caller.dashboard && method.changes && method.right == Right::kEnqueue) claim.audited = true;
+    if (caller.dashboard && method.changes && IsProducerRight(method.right)) claim.audited = true;
     if (pass != nullptr && !MayBeProducer()) RETURN_IF_ERROR(CheckClaim(pass->grant, claim, nullptr));
     if (method.changes && method.right == Right::kAdminister) {
       LogFor("api").info("called method={} caller={} who={}", method.name, caller.address, who());
@@ -281,6 +276,11 @@ absl::Status CheckRequest(const Gate& gate, const Caller& caller, const Pass* pa
   absl::Status status = CheckClaim(pass->grant, ClaimOf(method, request), nullptr);
   gate.CountRefusal(caller, method.name, status);
   return status;
+}
+
+void StoreAuditEntry(Api& api, v1::AuditEntry entry, std::function<void()> done) {
+  if (api.router != nullptr) return api.router->Audit(std::move(entry), std::move(done));
+  api.audit.Add(std::move(entry), std::move(done));
 }
 
 void AuditEvent(Api& api, std::string_view event, std::string_view who, const Caller& caller,

@@ -33,6 +33,8 @@ absl::StatusOr<std::shared_ptr<const Pass>> Admit(const Method& method, Api& api
 absl::Status CheckRequest(const Gate& gate, const Caller& caller, const Pass* pass,
                           const google::protobuf::Message& request);
 
+// Stores the entry in partition 0. Calls `done` as AuditLog::Add does.
+void StoreAuditEntry(Api& api, v1::AuditEntry entry, std::function<void()> done);
 // Audits a successful event that is not a method of the API, such as "SignIn". Calls `done` as AuditLog::Add does.
 void AuditEvent(Api& api, std::string_view event, std::string_view who, const Caller& caller,
                 std::function<void()> done);

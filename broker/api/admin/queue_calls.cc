@@ -89,7 +89,7 @@ void ListKeys(Api& api, const v1::ListKeysRequest& request, v1::ListKeysResponse
 
 void ClaimEventQueue(const v1::Queue& queue, Claim* claim) {
   const v1::EventSettings& settings = queue.settings().events();
-  if (!settings.queue().empty()) claim->extra.emplace(Right::kEnqueue, settings.queue());
+  if (!settings.queue().empty()) claim->extra.emplace(Right::kSubmit, settings.queue());
   if (settings.include_result()) claim->extra.emplace(Right::kReadPayloads, queue.name());
 }
 

@@ -170,7 +170,7 @@ void ClaimStartBulkJob(const v1::StartBulkJobRequest& request, Claim* claim) {
   } else if (spec.action() == v1::BULK_ACTION_RERUN) {
     claim->rights.push_back(Right::kEnqueue);
   } else if (spec.action() == v1::BULK_ACTION_MOVE) {
-    // Without a target, the job checks the enqueue permission for each task's source queue.
+    // Without a target, the job checks the submit permission for each task's source queue.
     claim->rights.push_back(Right::kReadPayloads);
     if (!spec.target_queue().empty()) claim->enqueues_into = spec.target_queue();
   }

@@ -22,7 +22,7 @@ void WriteGrant(const Grant& grant, records::BulkJobRecord* record) {
   record->set_principal(grant.name);
   for (const AccessRule& rule : *grant.rules) {
     for (const std::string& pattern : rule.queues) {
-      if (rule.rights.Has(Right::kEnqueue)) record->add_enqueue_patterns(pattern);
+      if (rule.rights.Has(Right::kSubmit)) record->add_enqueue_patterns(pattern);
       if (rule.rights.Has(Right::kOperate)) record->add_operate_patterns(pattern);
       if (rule.rights.Has(Right::kReadPayloads)) record->add_read_payloads_patterns(pattern);
     }
@@ -35,7 +35,7 @@ Grant ReadGrant(const records::BulkJobRecord& record) {
     rules->emplace_back().queues.assign(patterns.begin(), patterns.end());
     rules->back().rights.Add(right);
   };
-  add(Right::kEnqueue, record.enqueue_patterns());
+  add(Right::kSubmit, record.enqueue_patterns());
   add(Right::kOperate, record.operate_patterns());
   add(Right::kReadPayloads, record.read_payloads_patterns());
   return {.name = record.principal(), .rules = std::move(rules)};

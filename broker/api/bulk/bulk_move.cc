@@ -43,7 +43,7 @@ void BulkCore::PrepareMove(const Job& job, bool target, BulkEffects* effects) {
 void BulkCore::PostMove(const Job& job, TaskId task, BulkEffects* effects) {
   MoveTaskCommand command{{}, task, job->view.spec().filter().queue(), job->view.spec().target_queue()};
   if (job->grant) {
-    command.authorize = [grant = *job->grant](std::string_view target) { return grant.Check(Right::kEnqueue, target); };
+    command.authorize = [grant = *job->grant](std::string_view target) { return grant.Check(Right::kSubmit, target); };
   }
   // A walk does not list the tasks of a key in delivery order.
   command.in_key_order = job->MovesWholeKeys();

@@ -188,6 +188,7 @@ void FinishTasks(Api& api, const v1::FinishRequest& request, v1::FinishResponse*
   command->input = std::make_shared<SessionInput>(std::move(work->input));
   Report(api, call, *std::move(command), work->bytes, response->mutable_refusals(),
          [&api, &call](const ReportReply& reply) {
+           if (!reply.changes.empty()) AuditChanges(api, call.caller(), call.pass().get(), reply.changes, [] {});
            for (const StartedCooldown& cooldown : reply.cooldowns) {
              AuditCooldown(api, call.caller(), call.pass().get(), cooldown);
            }

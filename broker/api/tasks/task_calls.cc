@@ -106,6 +106,7 @@ void ClaimEnqueue(const v1::EnqueueRequest& request, Claim* claim) {
   claim->queues = {request.task().queue()};
   workflows::ClaimGraph(request.task(), claim);
   ClaimCache(request.task(), claim);
+  ClaimReplacement(request.task(), claim);
 }
 
 constexpr auto kClaimQueuesOfTasks = [](const auto& request, Claim* claim) {
@@ -113,6 +114,7 @@ constexpr auto kClaimQueuesOfTasks = [](const auto& request, Claim* claim) {
     if (claim->queues.empty() || claim->queues.back() != task.queue()) claim->queues.push_back(task.queue());
     if (task.has_workflow()) workflows::ClaimGraph(task, claim);
     ClaimCache(task, claim);
+    ClaimReplacement(task, claim);
   }
 };
 
@@ -161,11 +163,11 @@ void FilterExplanation(const Grant&, v1::ExplainTaskResponse* response) {
 std::vector<Method> TaskMethods() {
   return {
       Unaudited(ByCore<v1::EnqueueRequest, v1::EnqueueResponse, EnqueueReply>(
-          kChanges, Right::kEnqueue, scope::Of<ClaimEnqueue>(), route::ByQueue(), ShowResult)),
+          kChanges, Right::kSubmit, scope::Of<ClaimEnqueue>(), route::ByQueue(), ShowResult)),
       Unaudited(Unary<v1::EnqueueManyRequest, v1::EnqueueManyResponse>(
-          kChanges, Right::kEnqueue, scope::Of<ClaimEnqueueMany>(), route::ByQueue(), EnqueueMany)),
+          kChanges, Right::kSubmit, scope::Of<ClaimEnqueueMany>(), route::ByQueue(), EnqueueMany)),
       Unaudited(BothWays<v1::EnqueueStreamRequest, v1::EnqueueStreamResponse>(
-          kChanges, Right::kEnqueue, scope::Of<kClaimQueuesOfTasks>(), route::ByPartitionField())),
+          kChanges, Right::kSubmit, scope::Of<kClaimQueuesOfTasks>(), route::ByPartitionField())),
       lookup::ByIdOrKey<v1::GetTaskRequest>(Shared(Unary<v1::GetTaskRequest, v1::GetTaskResponse>(
           kAsks, Right::kRead, scope::Of<ClaimGetTask>(), route::ByTask(), GetTask))),
       Shared(Unary<v1::ListTasksRequest, v1::ListTasksResponse>(kAsks, Right::kRead, scope::Of<ClaimListTasks>(),

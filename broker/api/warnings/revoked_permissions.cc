@@ -62,12 +62,12 @@ class RouteCheck : public std::enable_shared_from_this<RouteCheck> {
   void CheckQueue(const QueueView& queue) {
     if (const std::string& target = queue.settings.dead_letter_queue; !target.empty()) {
       CheckRoute(queue.name, "setting dead_letter_queue",
-                 {{Right::kReadPayloads, queue.name}, {Right::kEnqueue, target}});
+                 {{Right::kReadPayloads, queue.name}, {Right::kSubmit, target}});
     }
     if (const EventSettings& events = queue.settings.events; events.enabled()) {
       CheckRoute(
           queue.name, "setting events",
-          {{events.include_result ? Right::kReadPayloads : Right::kRead, queue.name}, {Right::kEnqueue, events.queue}});
+          {{events.include_result ? Right::kReadPayloads : Right::kRead, queue.name}, {Right::kSubmit, events.queue}});
     }
   }
 

@@ -257,7 +257,8 @@ class WorkReader {
     absl::Status status = ConvertOutcome(from, limits_, now_, &outcome);
     if (pass_ != nullptr) {
       for (const v1::TaskSpec& next : from->completed().enqueue()) {
-        status.Update(pass_->grant.Check(Right::kEnqueue, next.queue()));
+        status.Update(pass_->grant.Check(Right::kSubmit, next.queue()));
+        if (ReplacesDuplicate(next)) status.Update(CheckMayReplace(pass_->grant, next.queue()));
         if (next.has_workflow()) status.Update(workflows::CheckGraphPermissions(pass_->grant, next));
       }
     }
@@ -265,7 +266,10 @@ class WorkReader {
       Refuse(*from, status);
       if (absl::IsPermissionDenied(status) || absl::IsUnauthenticated(status)) work_.denied.push_back(status);
       outcome = {};
-      outcome.kind = OutcomeKind::kFailed;
+      // A retry would repeat finished work, or run a task that its handler has rejected.
+      const bool permanent = from->has_completed() || from->failed().reject();
+      work_.refusals.back().set_permanent(permanent);
+      outcome.kind = permanent ? OutcomeKind::kRejected : OutcomeKind::kFailed;
       // The refusal's message goes into the request, so that its bytes live as long as the views of the input.
       v1::TaskError* error = from->mutable_failed()->mutable_error();
       error->Clear();

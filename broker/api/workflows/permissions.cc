@@ -39,7 +39,7 @@ void ClaimSteps(const v1::Workflow& workflow, std::string_view queue, bool input
   claim_source(OutputOf(workflow), queue);
   for (const v1::WorkflowStep& step : workflow.steps()) {
     const std::string_view target = queue_of(step);
-    if (target != queue) claim->extra.emplace(Right::kEnqueue, target);
+    if (target != queue) claim->extra.emplace(Right::kSubmit, target);
     bool has_results = claim_source(step.input(), target);
     has_results |= claim_source(step.for_each(), target);
     for (const auto& input : step.inputs()) has_results |= claim_source(input.second, target);

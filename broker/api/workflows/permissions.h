@@ -1,7 +1,7 @@
 #ifndef PENSTOCK_BROKER_API_WORKFLOWS_PERMISSIONS_H_
 #define PENSTOCK_BROKER_API_WORKFLOWS_PERMISSIONS_H_
 
-// The permissions that a graph needs in addition to those for its own queue: enqueue for every other queue that it
+// The permissions that a graph needs in addition to those for its own queue: submit for every other queue that it
 // names, and read-payloads for every queue whose results it passes to another. Specs need not be valid yet.
 
 #include "absl/status/status.h"

@@ -18,12 +18,14 @@ template <class CommandType>
 void Submit(Api& api, absl::StatusOr<CommandType> command, size_t request_bytes, google::protobuf::Message* response,
             Call& call) {
   if (!command.ok()) return call.End(command.status());
-  const auto respond = [response, &call](const Reply& reply) {
+  const auto respond = [&api, response, &call](const Reply& reply) {
     const auto* value = std::get_if<WorkflowReply>(&reply.value);
     if (reply.status.ok() && (value == nullptr || !response->ParseFromString(value->response))) {
       return call.End(absl::InternalError("internal error: unexpected response from the broker core"));
     }
-    call.End(reply.status);
+    // The guard audits every signal from the dashboard.
+    if (value == nullptr || value->changes.empty() || call.caller().dashboard) return call.End(reply.status);
+    AuditChanges(api, call.caller(), call.pass().get(), value->changes, [&call] { call.End(absl::OkStatus()); });
   };
   Ask(api.context.door, api.context.tickets, *std::move(command), kSmallCommandBytes + request_bytes, respond,
       call.Patience());
@@ -101,6 +103,7 @@ void ClaimValidateWorkflow(const v1::ValidateWorkflowRequest& request, Claim* cl
   claim->queues = {request.task().queue()};
   workflows::ClaimGraph(request.task(), claim);
   ClaimCache(request.task(), claim);
+  ClaimReplacement(request.task(), claim);
 }
 
 void ClaimSignalTask(const v1::SignalTaskRequest& request, Claim* claim) {
@@ -111,7 +114,7 @@ void ClaimSignalTask(const v1::SignalTaskRequest& request, Claim* claim) {
 void ClaimApplyStep(const v1::ApplyStepRequest& request, Claim* claim) {
   kClaimLeasedTask(request, claim);
   const auto claim_child = [claim](const v1::TaskSpec& child) {
-    if (claim->result_queues.insert(child.queue()).second) claim->extra.emplace(Right::kEnqueue, child.queue());
+    if (claim->result_queues.insert(child.queue()).second) claim->extra.emplace(Right::kSubmit, child.queue());
     workflows::ClaimGraph(child, claim);
   };
   if (request.has_call()) claim_child(request.call());
@@ -120,13 +123,14 @@ void ClaimApplyStep(const v1::ApplyStepRequest& request, Claim* claim) {
   }
   // The handler never sees the result of a deferred task.
   if (request.has_deferred()) {
-    claim->extra.emplace(Right::kEnqueue, request.deferred().queue());
+    claim->extra.emplace(Right::kSubmit, request.deferred().queue());
     workflows::ClaimGraph(request.deferred(), claim);
   }
   // Another worker may enqueue these in a replay.
   for (const v1::TaskSpec& task : request.run().follow_ups()) {
-    claim->extra.emplace(Right::kEnqueue, task.queue());
+    claim->extra.emplace(Right::kSubmit, task.queue());
     workflows::ClaimGraph(task, claim);
+    ClaimReplacement(task, claim);
   }
   for (const v1::TaskSpec& child : request.map().tasks()) claim_child(child);
 }
@@ -135,11 +139,11 @@ void ClaimApplyStep(const v1::ApplyStepRequest& request, Claim* claim) {
 
 std::vector<Method> WorkflowMethods() {
   return {
-      Unary(kAsks, Right::kEnqueue, scope::Of<ClaimValidateWorkflow>(), route::ByQueue(), ValidateWorkflow),
+      Unary(kAsks, Right::kSubmit, scope::Of<ClaimValidateWorkflow>(), route::ByQueue(), ValidateWorkflow),
       Shared(WorkflowRow<v1::GetWorkflowRequest, v1::GetWorkflowResponse>(kAsks, Right::kRead, scope::Task())),
       Shared(
           WorkflowRow<v1::ListStepChildrenRequest, v1::ListStepChildrenResponse>(kAsks, Right::kRead, scope::Task())),
-      Unaudited(Unary(kChanges, Right::kEnqueue, scope::Of<ClaimSignalTask>(), route::ByTask(), SignalTask)),
+      Unaudited(Unary(kChanges, Right::kSignal, scope::Of<ClaimSignalTask>(), route::ByTask(), SignalTask)),
       WorkflowRow<v1::RetryWorkflowRequest, v1::RetryWorkflowResponse>(kChanges, Right::kOperate, scope::Task()),
       WorkflowRow<v1::ReadStepsRequest, v1::ReadStepsResponse>(kAsks, Right::kWork, scope::Of<kClaimLeasedTask>()),
       Unaudited(Unary(kChanges, Right::kWork, scope::Of<ClaimApplyStep>(), route::ByTask(), ApplyStep)),

@@ -50,7 +50,7 @@ absl::Status CursorTable::Restore(const StoreReader& store) {
   return ScanEach(store, Family::kIndex, context_.keys.First('K'), context_.keys.Past('K'), load);
 }
 
-absl::StatusOr<EnqueueReply> CursorTable::Advance(const Cursor& next,
+absl::StatusOr<EnqueueReply> CursorTable::Advance(const Cursor& next, const std::string* principal,
                                                   absl::FunctionRef<absl::StatusOr<EnqueueReply>()> enqueue) {
   const std::string id = CursorId(next.name, next.queue);
   const auto found = records_.find(id);
@@ -63,6 +63,11 @@ absl::StatusOr<EnqueueReply> CursorTable::Advance(const Cursor& next,
   ASSIGN_OR_RETURN(EnqueueReply reply, enqueue());
 
   records::CursorRecord& record = records_[id];
+  if (version != 0 && context_.options.isolates_queues()) {
+    reply.changes.push_back(
+        {tenancy::ProducerChange::Kind::kAdvanceCursor, next.queue, TaskId(), next.name, record.principal()});
+  }
+  record.set_principal(principal == nullptr ? "" : *principal);
   record.set_queue(next.queue);
   record.set_name(next.name);
   record.set_description(next.description);

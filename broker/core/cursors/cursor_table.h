@@ -23,7 +23,9 @@ class CursorTable {
   absl::Status Restore(const StoreReader& store);
 
   // If the stored cursor has `next.version`, calls `enqueue`, and stores `next` if that succeeds.
-  absl::StatusOr<EnqueueReply> Advance(const Cursor& next, absl::FunctionRef<absl::StatusOr<EnqueueReply>()> enqueue);
+  // `principal` is null if the caller is not authenticated.
+  absl::StatusOr<EnqueueReply> Advance(const Cursor& next, const std::string* principal,
+                                       absl::FunctionRef<absl::StatusOr<EnqueueReply>()> enqueue);
   absl::StatusOr<Page> Apply(const CursorCommand& command);
   Page List(const ListCommand& command) const;
 

@@ -4,6 +4,7 @@
 #include <iterator>
 
 #include "absl/container/flat_hash_set.h"
+#include "broker/core/quota/enforce.h"
 #include "broker/core/tasks/backoff.h"
 #include "common/status_details.h"
 #include "common/units.h"
@@ -352,6 +353,7 @@ void Sessions::ApplyOutcome(Session* session, const TaskOutcome& reported, Sessi
                       outcome.child_failed ? DeadReason::kChildFailed : DeadReason::kRejected);
       break;
     case OutcomeKind::kSnoozed:
+      if (outcome.steps != nullptr) PaceHandlers(*lease, *context_.state.FindQueue(lease->queue));
       if (outcome.steps == nullptr) {
         lifecycle_.Snooze(lease, session->worker_name, outcome.delay.value_or(0));
       } else if (const absl::Status status = lifecycle_.Suspend(lease, session->worker_name, *outcome.steps);
@@ -378,11 +380,25 @@ void Sessions::ApplyOutcome(Session* session, const TaskOutcome& reported, Sessi
   }
 }
 
+void Sessions::PaceHandlers(const Lease& lease, const QueueState& target) {
+  const Span pause = quota::DelayHandlers(context_, target);
+  if (pause == 0) return;
+  SessionMessage unaudited;  // the worker did not request this cooldown
+  observer_.HandlerCools(lease, CoolScope::kType, context_.now.wall + pause, &unaudited);
+}
+
 void Sessions::CompleteAndEnqueue(Lease* lease, const Session& session, const TaskOutcome& outcome,
                                   SessionMessage& message) {
   // Not whether they could only expire: that may come of a report that was long on its way, and the work is done.
   const absl::Status status = enqueuer_.AdmitFollowUps(*outcome.enqueue, outcome.task);
-  if (status.ok()) return complete_with_follow_ups_(lease, session.worker_name, outcome);
+  if (status.ok()) {
+    if (context_.quotas.any()) {
+      for (const NewTask& task : *outcome.enqueue) PaceHandlers(*lease, *context_.state.FindQueue(task.queue));
+    }
+    const tenancy::ProducerChanges changes = complete_with_follow_ups_(lease, session.worker_name, outcome);
+    message.changes.insert(message.changes.end(), changes.begin(), changes.end());
+    return;
+  }
   const std::string problem(status.message());
   message.refusals.push_back({outcome.task, outcome.token, RefusalReason::kInvalid, problem, /*permanent=*/true});
   // A retry would repeat the handler's work, only to be refused again.

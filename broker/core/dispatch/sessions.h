@@ -98,7 +98,8 @@ class Sessions {
   using FindCallbackOutcome = std::function<std::shared_ptr<TaskOutcome>(const Lease&)>;
   void set_find_callback_outcome(FindCallbackOutcome find) { find_callback_outcome_ = std::move(find); }
   // Completes a task and enqueues its admitted follow-up tasks, one of which may inherit its signals.
-  using CompleteWithFollowUps = std::function<void(Lease*, std::string_view worker, const TaskOutcome&)>;
+  using CompleteWithFollowUps =
+      std::function<tenancy::ProducerChanges(Lease*, std::string_view worker, const TaskOutcome&)>;
   void set_complete_with_follow_ups(CompleteWithFollowUps complete) { complete_with_follow_ups_ = std::move(complete); }
 
   // Reports a failure, or a success if `error` is null, to the task's circuit breakers.
@@ -164,6 +165,8 @@ class Sessions {
   // It was started: how long it had waited.
   static void NoteWait(const Lease& lease, QueueTimes* times, stats::Tally* tally);
   // A completion that brings tasks: both, or neither; then the task is rejected.
+  // Starts a cooldown of the task's type if handlers add more to `target` than its quotas allow.
+  void PaceHandlers(const Lease& lease, const QueueState& target);
   void CompleteAndEnqueue(Lease* lease, const Session& session, const TaskOutcome& outcome, SessionMessage& message);
 
  public:

@@ -88,7 +88,7 @@ void Flows::Apply(const ApplyStepCommand& command) {
   env_.spent = spent;
 }
 
-void Flows::Apply(const SignalCommand& command) { Respond(env_, command.ticket, SendSignal(env_, command)); }
+void Flows::Apply(const SignalCommand& command) { env_.context.ReplyTo(command.ticket, SendSignal(env_, command)); }
 
 void Flows::Apply(const RetryWorkflowCommand& command) { Respond(env_, command.ticket, RetryWorkflow(env_, command)); }
 

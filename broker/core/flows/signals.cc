@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "broker/core/flows/history.h"
+#include "broker/core/quota/enforce.h"
 #include "common/status_details.h"
 #include "common/units.h"
 #include "fmt/format.h"
@@ -56,7 +57,7 @@ absl::Status CheckGraphWaits(const Flow& flow, const std::string& name) {
                                                    name, hint));
 }
 
-absl::StatusOr<TaskId> StoreSignal(Env& env, const SignalCommand& command) {
+absl::StatusOr<TaskId> StoreSignal(Env& env, const SignalCommand& command, tenancy::ProducerChanges* changes) {
   ASSIGN_OR_RETURN(const TaskId id, FindReceiver(env, command));
   ASSIGN_OR_RETURN(const StoredTask task, env.lifecycle.LoadUnfinished(id));
   if (env.lifecycle.WasPurged(id)) return absl::NotFoundError("the task was purged");
@@ -81,6 +82,9 @@ absl::StatusOr<TaskId> StoreSignal(Env& env, const SignalCommand& command) {
         "unread_signals",
         fmt::format("the task already has {} unread signals; retry when it has read some", kMaxUnreadSignals));
   }
+  if (const QueueState* queue = env.context.state.FindQueue(task.lane.queue); queue != nullptr && !awaited) {
+    RETURN_IF_ERROR(quota::CheckBytes(env.context, *queue, command.data.size()));
+  }
   RETURN_IF_ERROR(env.lifecycle.NoteJournal(task));
   records::JournalRecord::Signal signal;
   signal.set_name(command.name);
@@ -89,6 +93,10 @@ absl::StatusOr<TaskId> StoreSignal(Env& env, const SignalCommand& command) {
   signal.mutable_value()->set_data(command.data);
   signal.mutable_value()->set_content_type(command.content_type);
   AppendSignal(env, flow, signal);
+  if (env.context.options.isolates_queues()) {
+    changes->push_back({tenancy::ProducerChange::Kind::kSignal, env.context.state.FindQueue(task.lane.queue)->name, id,
+                        command.name, env.enqueuer.producers().OwnerOf(id)});
+  }
   ResolveWaits(env, flow);
   env.work.Add(id);
   return id;
@@ -170,15 +178,17 @@ void StartWait(Env& env, Flow* flow, StepRecord* step, const google::protobuf::D
   if (!flow->journal.ordered()) ResolveWait(env, flow, step);
 }
 
-absl::StatusOr<v1::SignalTaskResponse> SendSignal(Env& env, const SignalCommand& command) {
-  const auto store = [&] { return StoreSignal(env, command); };
+absl::StatusOr<WorkflowReply> SendSignal(Env& env, const SignalCommand& command) {
+  WorkflowReply reply;
+  const auto store = [&] { return StoreSignal(env, command, &reply.changes); };
   ASSIGN_OR_RETURN(const TaskId id, command.request_id.empty()
                                         ? store()
                                         : StoreOnce(env, command.request_id, command.content_hash, store));
   env.context.effects.needs_sync = true;
   v1::SignalTaskResponse response;
   response.set_task_id(id.ToString());
-  return response;
+  reply.response = response.SerializeAsString();
+  return reply;
 }
 
 }  // namespace penstock::broker::flows

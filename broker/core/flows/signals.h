@@ -22,7 +22,7 @@ void ExpireWait(Env& env, Flow* flow, StepRecord* step);
 void ResolveWaits(Env& env, Flow* flow);
 // Starts a sleep or a wait for a signal. `duration` is null for a wait without a timeout.
 void StartWait(Env& env, Flow* flow, StepRecord* step, const google::protobuf::Duration* duration);
-absl::StatusOr<v1::SignalTaskResponse> SendSignal(Env& env, const SignalCommand& command);
+absl::StatusOr<WorkflowReply> SendSignal(Env& env, const SignalCommand& command);
 // Calls `store` unless it has succeeded for this request id within CoreOptions::request_window.
 absl::StatusOr<TaskId> StoreOnce(Env& env, const RequestId& request_id, uint64_t content_hash,
                                  absl::FunctionRef<absl::StatusOr<TaskId>()> store);

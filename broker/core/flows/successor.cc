@@ -65,7 +65,8 @@ absl::Status PassSignals(Env& env, TaskId id, const UnreadSignals& signals) {
   return absl::OkStatus();
 }
 
-void CompleteWithFollowUps(Env& env, Lease* lease, std::string_view worker, const TaskOutcome& outcome) {
+tenancy::ProducerChanges CompleteWithFollowUps(Env& env, Lease* lease, std::string_view worker,
+                                               const TaskOutcome& outcome) {
   const auto inheritance = lease->exceptional ? TakeInheritance(env, outcome.task, *outcome.enqueue) : Inheritance();
   env.lifecycle.Complete(lease, worker, outcome.result, outcome.content_type);
   const std::vector<EnqueueResult> results = env.enqueuer.Add(*outcome.enqueue);
@@ -74,6 +75,7 @@ void CompleteWithFollowUps(Env& env, Lease* lease, std::string_view worker, cons
     status = PassSignals(env, results[inheritance->successor].task, inheritance->signals);
   }
   if (!status.ok()) env.context.Unreadable(status, "the unread signals of task " + outcome.task.ToString());
+  return env.enqueuer.producers().FindReplacements(*outcome.enqueue, results);
 }
 
 }  // namespace penstock::broker::flows

@@ -16,7 +16,8 @@ absl::StatusOr<UnreadSignals> CopySignals(Env& env, TaskId id);
 absl::Status PassSignals(Env& env, TaskId id, const UnreadSignals& signals);
 
 // Completes the task and enqueues its follow-up tasks. REQUIRES: Enqueuer::Admit has accepted them.
-void CompleteWithFollowUps(Env& env, Lease* lease, std::string_view worker, const TaskOutcome& outcome);
+tenancy::ProducerChanges CompleteWithFollowUps(Env& env, Lease* lease, std::string_view worker,
+                                               const TaskOutcome& outcome);
 
 }  // namespace penstock::broker::flows
 

@@ -160,6 +160,7 @@ void Leases::Apply(const ReportCommand& command) {
   }
   reply.refusals = std::move(message.refusals);
   reply.cooldowns = std::move(message.cooldowns);
+  reply.changes = std::move(message.changes);
   context_.ReplyTo(command.ticket, std::move(reply));
 }
 

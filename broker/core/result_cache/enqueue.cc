@@ -119,6 +119,7 @@ class CachedEnqueue {
       RETURN_IF_ERROR(enqueuer_.CheckDelays(command_.tasks, "tasks"));  // names the task by its index in the request
       return enqueued.status();
     }
+    reply_.changes = std::move(enqueued->changes);
     std::vector<EnqueueResult>& results = enqueued->results;
     if (enqueued->repeated) {
       if (results.size() < uncached)

@@ -18,7 +18,40 @@ bool HasKeys(CoreContext& context, Family family, const std::string& begin, cons
   return found || !status.ok();
 }
 
+std::string OwnerIn(const records::ProducersRecord& record, TaskId task) {
+  const auto run = std::find_if(record.runs().rbegin(), record.runs().rend(), [task](const ProducerRun& each) {
+    return task.slot() >= each.first_slot() && task.slot() < each.first_slot() + each.count();
+  });
+  return run == record.runs().rend() ? "" : run->principal();
+}
+
 }  // namespace
+
+std::string Producers::OwnerOf(TaskId task) const {
+  const BlockId block(task.block());
+  if (const auto added = added_.find(block); added != added_.end()) {
+    if (std::string owner = OwnerIn(added->second, task); !owner.empty()) return owner;
+  }
+  const auto stored =
+      GetRecord<records::ProducersRecord>(context_.commit, Family::kIndex, context_.keys.Producers(block));
+  if (stored.ok()) return OwnerIn(*stored, task);
+  if (!absl::IsNotFound(stored.status())) context_.Unreadable(stored.status(), "producers");
+  return "";
+}
+
+ProducerChanges Producers::FindReplacements(const std::vector<NewTask>& tasks,
+                                            const std::vector<EnqueueResult>& results) const {
+  ProducerChanges changes;
+  if (!context_.options.isolates_queues()) return changes;
+  uint64_t first_new = UINT64_MAX;  // a batch may replace its own tasks
+  for (size_t i = 0; i < results.size(); ++i) {
+    const TaskId task = results[i].task;
+    if (!results[i].duplicate) first_new = std::min(first_new, task.value());
+    if (!results[i].replaced || task.value() >= first_new) continue;
+    changes.push_back({ProducerChange::Kind::kReplace, std::string(tasks[i].queue), task, "", OwnerOf(task)});
+  }
+  return changes;
+}
 
 void Producers::Add(const std::string& principal, const std::vector<EnqueueResult>& results) {
   context_.has_producers = true;

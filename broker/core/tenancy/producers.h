@@ -17,6 +17,10 @@ class Producers {
 
   // A duplicate keeps its producer, unless it was replaced: its result then reveals the new payload.
   void Add(const std::string& principal, const std::vector<EnqueueResult>& results);
+  // The principal that enqueued or last replaced the task; empty: none.
+  std::string OwnerOf(TaskId task) const;
+  // The existing tasks that `tasks` have replaced. Call it before Add, which changes their owners.
+  ProducerChanges FindReplacements(const std::vector<NewTask>& tasks, const std::vector<EnqueueResult>& results) const;
   // Once per batch.
   void Flush() {
     if (!added_.empty()) Store();

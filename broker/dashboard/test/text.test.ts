@@ -6,7 +6,7 @@ import mediaTypes from '../../../tests/languages/payloads/media_types.json';
 import { checkPayload } from '../src/actions/payload';
 import type { Task } from '../src/gen/api';
 import { groupDead } from '../src/rules/dead_groups';
-import { fits } from '../src/rules/rights';
+import { allows, fits } from '../src/rules/rights';
 import { troublesOf } from '../src/rules/troubles';
 import { parseAnsi, stripAnsi } from '../src/text/ansi';
 import { command, quote } from '../src/text/command';
@@ -176,6 +176,14 @@ test('a star in a pattern stands for any text', () => {
   for (const pattern of ['*', 'mail-eu', 'mail-*', '*-eu', 'm*l*u']) assert.ok(fits(pattern, 'mail-eu'), pattern);
   for (const pattern of ['mail', 'mail.*', 'mail-e*eu']) assert.ok(!fits(pattern, 'mail-eu'), pattern);
   assert.ok(!fits('mail-*', '*'));
+});
+
+test('enqueue includes submit and signal, which include nothing', () => {
+  const rights = ['enqueue', 'submit', 'signal'] as const;
+  for (const granted of rights) {
+    const allowed = rights.filter((right) => allows([{ queues: ['q'], rights: [granted] }], right, 'q'));
+    assert.deepEqual(allowed, granted === 'enqueue' ? rights : [granted]);
+  }
 });
 
 test('a payload is validated if its content type declares JSON', () => {

@@ -75,7 +75,7 @@ absl::Status CheckDeadLetterTarget(const std::string& source, const std::string&
 }
 
 bool MayAutoCreate(const Pass* pass, std::string_view queue) {
-  return Allows(pass, Right::kEnqueue, queue) || Allows(pass, Right::kWork, queue) ||
+  return Allows(pass, Right::kSubmit, queue) || Allows(pass, Right::kWork, queue) ||
          Allows(pass, Right::kAdminister, queue);
 }
 

@@ -15,13 +15,13 @@ from programs import run
 from sqs_case import SqsCase, name_of
 
 # Each of these principals has the permission of its name for the queues `ours*`.
-ANY = {"enqueue", "work", "read", "operate", "administer"}
+ANY = {"submit", "signal", "enqueue", "work", "read", "operate", "administer"}
 ARN = "arn:aws:sqs:us-east-1:000000000000:"
 URL = {"QueueUrl": "ours"}
 HANDLE = base64.b64encode(json.dumps({"taskId": "x", "sourceArn": ARN + "ours"}).encode()).decode()
 ALLOWED: dict[str, tuple[set[str], dict[str, Any]]] = {
-    "send_message": ({"enqueue"}, URL),
-    "send_message_batch": ({"enqueue"}, URL),
+    "send_message": ({"submit", "enqueue"}, URL),
+    "send_message_batch": ({"submit", "enqueue"}, URL),
     "receive_message": ({"work"}, URL),
     "delete_message": ({"work"}, URL),
     "delete_message_batch": ({"work"}, URL),
@@ -87,8 +87,8 @@ class Permissions(SqsCase):
         self.rejected(
             "AWS.SimpleQueueService.NonExistentQueue", self.clients["read"].get_queue_url, QueueName="ours-new"
         )
-        self.clients["enqueue"].send_message(QueueUrl="ours-new", MessageBody="x")
-        self.assertEqual(self.receive("ours-new")[0]["Attributes"]["SenderId"], "enqueue")
+        self.clients["submit"].send_message(QueueUrl="ours-new", MessageBody="x")
+        self.assertEqual(self.receive("ours-new")[0]["Attributes"]["SenderId"], "submit")
 
     def test_only_the_endpoint_sets_the_sender(self) -> None:
         source = self.create_with_redrive("ours", name="ours-source")

@@ -11,8 +11,13 @@ from harness.paths import BIN
 from harness.tiers import main
 from harness.waiting import until
 
-RIGHTS = {"enqueue", "work", "read", "read-payloads", "operate", "administer"}
-INCLUDES = {"administer": {"operate", "read"}, "operate": {"read"}, "read-payloads": {"read"}}
+RIGHTS = {"submit", "signal", "enqueue", "work", "read", "read-payloads", "operate", "administer"}
+INCLUDES = {
+    "enqueue": {"submit", "signal"},
+    "administer": {"operate", "read"},
+    "operate": {"read"},
+    "read-payloads": {"read"},
+}
 ROOT = {"who": ["root"], "queues": ["*"], "rights": ["all"]}
 SECRET = "s3cret-payload"
 
@@ -22,9 +27,9 @@ SPEC = {"queue": "mail-a", "type": "t", "payload": b64(SECRET)}
 TASK, QUEUE, IN_QUEUE, NAMED = {"taskId": "TASK"}, {"name": "mail-a"}, {"queue": "mail-a"}, {"name": "mail-thing"}
 TIMES = {"cron": "0 0 1 1 *"}
 NEEDS = {
-    "Enqueue": ("enqueue", "its", {"task": SPEC}),
-    "EnqueueMany": ("enqueue", "its", {"tasks": [SPEC]}),
-    "EnqueueStream": ("enqueue", "its", {"producerId": b64("0123456789abcdef"), "frameNumber": 1, "tasks": [SPEC]}),
+    "Enqueue": ("submit", "its", {"task": SPEC}),
+    "EnqueueMany": ("submit", "its", {"tasks": [SPEC]}),
+    "EnqueueStream": ("submit", "its", {"producerId": b64("0123456789abcdef"), "frameNumber": 1, "tasks": [SPEC]}),
     "RerunTask": ("enqueue", "its", TASK),
     "Work": (
         "work",
@@ -35,11 +40,11 @@ NEEDS = {
     "Extend": ("work", "its", IN_QUEUE | {"leases": [TASK]}),
     "Finish": ("work", "its", IN_QUEUE | {"outcomes": [TASK | {"completed": {}}]}),
     "ValidateWorkflow": (
-        "enqueue",
+        "submit",
         "its",
         {"task": IN_QUEUE | {"workflow": {"name": "w", "steps": [{"name": "s", "task": SPEC}]}}},
     ),
-    "SignalTask": ("enqueue", "its", TASK | {"name": "go"}),
+    "SignalTask": ("signal", "its", TASK | {"name": "go"}),
     "ReadSteps": ("work", "its", TASK),
     "ApplyStep": ("work", "its", TASK | {"name": "s", "run": {}}),
     "ReadStepResults": ("work", "its", TASK | {"step": "s"}),
@@ -135,10 +140,13 @@ NEEDS = {
     "GetCluster": ("read", "any", {}),
     "BeginCluster": ("administer", "all", {}),
     "HandOverCluster": ("administer", "all", {}),
+    "DrainBroker": ("administer", "all", {"broker": "c"}),
+    "DeleteMisplacedQueue": ("administer", "all", {"queue": "q", "partition": 0}),
     "ForgetBroker": ("administer", "all", {"broker": "c"}),
     "LowerCopies": ("administer", "all", {"copies": 1}),
     "CheckPartitions": ("administer", "all", {}),
     "CheckAccess": ("administer", "all", {"action": "purge"}),
+    "ListQuotas": ("read", "any", {}),
     "GetCaller": (None, "any", {}),
 }
 
@@ -192,7 +200,7 @@ class EveryMethod(SharedBroker):
                     for token in [f"no.{right}", *denied]:
                         code, said = self.answer(call, method, request, token)
                         self.assertEqual(code, "permission_denied", token)
-                        self.assertIn(f"the {right} permission ", said)
+                        self.assertIn(f" {right} permission ", said)
                         if "mail-a" not in json.dumps(request):
                             self.assertNotIn("mail-", said)
                     if scope == "any":
@@ -217,7 +225,7 @@ class EveryMethod(SharedBroker):
             ("UpdateTask", task | {"spec": {"payloadText": "other"}}, "operate.all", "enqueue"),
             ("UpdateTask", task | {"updateMask": "payload"}, "operate.all", "enqueue"),
             ("UpdateTask", task | {"spec": {"queue": "other-a"}}, "operate.all", "read-payloads"),
-            ("UpdateTask", task | {"spec": {"queue": "other-a"}}, "no.enqueue", "enqueue"),
+            ("UpdateTask", task | {"spec": {"queue": "other-a"}}, "no.submit", "enqueue"),
             ("UpdateSchedule", {"name": "any", "task": SPEC}, "administer.all", "read-payloads"),
             ("EnqueueMany", {"tasks": [SPEC, SPEC | {"queue": "other-a"}]}, "enqueue.its", "enqueue"),
         ]:

@@ -82,9 +82,9 @@ const maxQueuesCounted = 50;
 const permitted = (verb: BulkVerb, queue = '') => kinds[verb].rights.every((right) => mayChange(right, queue));
 
 function mayRedrive(queue: string, source: string | undefined): boolean {
-  if (source !== '*') return !!source && mayChange('enqueue', source);
+  if (source !== '*') return !!source && mayChange('submit', source);
   const { deadLetterSources = [] } = status.value.data?.queues.find(({ name }) => name === queue) ?? {};
-  return deadLetterSources.every((name) => mayChange('enqueue', name));
+  return deadLetterSources.every((name) => mayChange('submit', name));
 }
 
 export const bulkCommand = (verb: BulkVerb, batches: Omit<Batch, 'size'>[], values: Values = {}): string =>

@@ -175,7 +175,7 @@ export const releaseKey = (queue: string, { key = '', state, waiting }: HeldKey)
 });
 
 export const enqueue = ({ name = '', draining }: Queue): Action => ({
-  offered: mayChange('enqueue', name) && !draining,
+  offered: mayChange('submit', name) && !draining,
   verb: 'Enqueue',
   title: `Enqueue a task in ${name}`,
   text: 'The task is processed like any other task in this queue.',

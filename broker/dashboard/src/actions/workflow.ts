@@ -11,7 +11,7 @@ const acceptsSignal = ({ kind, state }: Step) =>
 
 /** Without `choices`, the user can enter any name. */
 const sendSignal = ({ taskId = '', state, spec }: Task, names: Pick<Field, 'choices' | 'initial'>): Action => ({
-  offered: mayChange('enqueue', spec?.queue) && isUnfinished(stateOf(state)) && names.choices?.length !== 0,
+  offered: mayChange('signal', spec?.queue) && isUnfinished(stateOf(state)) && names.choices?.length !== 0,
   verb: 'Send signal',
   title: `Send a signal to ${taskId}`,
   text: 'The payload becomes the result of the step that waits for this signal. If no step is waiting yet, the signal is buffered.',

@@ -1,7 +1,7 @@
 // Reads the caller's rules, to hide what the broker would refuse. The broker alone decides.
 import type { AccessRule } from '../gen/api';
 
-export type Right = 'enqueue' | 'read' | 'read-payloads' | 'operate' | 'administer';
+export type Right = 'submit' | 'signal' | 'enqueue' | 'read' | 'read-payloads' | 'operate' | 'administer';
 
 /** In a pattern, * stands for any text. */
 export function fits(pattern: string, name: string): boolean {
@@ -18,5 +18,9 @@ export function fits(pattern: string, name: string): boolean {
   return name.slice(at).endsWith(last);
 }
 
+// A rule lists the permissions that it implies, except for the two parts of enqueue.
+export const grants = ({ rights = [] }: AccessRule, right: Right): boolean =>
+  rights.includes(right) || ((right === 'submit' || right === 'signal') && rights.includes('enqueue'));
+
 export const allows = (rules: AccessRule[], right: Right, queue: string): boolean =>
-  rules.some((rule) => rule.rights?.includes(right) && rule.queues?.some((pattern) => fits(pattern, queue)));
+  rules.some((rule) => grants(rule, right) && rule.queues?.some((pattern) => fits(pattern, queue)));

@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_replace.h"
 #include "broker/api/access/gate.h"
+#include "broker/api/access/hourly_counts.h"
 #include "broker/server/access_watch.h"
 #include "common/access/access_file.h"
 #include "common/grpc/token.h"
@@ -87,6 +88,14 @@ TEST(AccessTest, APassHoldsUntilItsTokenEndsOrItsOwnRightsChange) {
   EXPECT_FALSE(gate.StillHolds(*pass, kNoon));
 }
 
+TEST(AccessTest, AuditCountsResetAnHourAfterTheFirstChange) {
+  HourlyCounts counts;
+  EXPECT_EQ(counts.Increment("a", absl::Minutes(30)), 1U);
+  EXPECT_EQ(counts.Increment("b", absl::Minutes(40)), 1U);
+  EXPECT_EQ(counts.Increment("a", absl::Minutes(89)), 2U);
+  EXPECT_EQ(counts.Increment("a", absl::Minutes(90)), 1U);
+}
+
 TEST(AccessTest, ALastTokenThatEndsSoonIsNoticed) {
   EXPECT_THAT(AccessWatch::NoticeOf(*PolicyOf(""), kNoon), HasSubstr("the last token of ann expires on 2027-01-15"));
   EXPECT_EQ(AccessWatch::NoticeOf(*PolicyOf(""), kNoon - absl::Hours(7 * 24)), "");
@@ -101,7 +110,7 @@ TEST(AccessTest, TokensAreReadAsSystemsSaveThem) {
        {"ab"s, " ab\r\n"s, "\xEF\xBB\xBF"s + "ab\n", "\xFF\xFE"s + "a\0b\0\r\0\n\0"s, "\xFE\xFF\0a\0b"s}) {
     EXPECT_EQ(ParseToken(text).value_or("refused"), "ab");
   }
-  for (const std::string& text : {"\n"s, "a b"s, "a\nb"s, "\xC3\xA4"s, std::string(1'025, 'a')})
+  for (const std::string& text : {"\n"s, "a b"s, "a\nb"s, "\xC3\xA4"s, std::string(14'337, 'a')})
     EXPECT_FALSE(ParseToken(text).ok());
 }
 

@@ -1,0 +1,5 @@
+set(here ${CMAKE_CURRENT_SOURCE_DIR})
+set(options FILTER unittest BUILDS programs REQUIRES python-grpc)
+penstock_check(producer_permissions COMMAND ${here}/permissions_test.py LABELS quick ${options})
+penstock_check(producer_audit COMMAND ${here}/audit_test.py LABELS quick ${options})
+penstock_check(producer_audit_cluster COMMAND ${here}/cluster_test.py FULL_ONLY REQUIRES etcd COST 15 ${options})
