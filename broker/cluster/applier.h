@@ -34,7 +34,7 @@ class Applier {
   absl::Status OnCorrupt();
 
   LogFiles& log() const { return *log_; }
-  const StoreReader& store() const { return store_; }
+  const Store& store() const { return store_; }
   // The sequence of the store.
   uint64_t applied() const { return applied_; }
 

@@ -16,10 +16,6 @@ namespace penstock::broker {
 // package starts every broker standalone once.
 absl::StatusOr<bool> IsUsed(const StoreReader& store);
 
-// FailedPrecondition names the first queue, cursor, schedule or throttle of the store that `placement` would not leave
-// in `partition`.
-absl::Status CheckPlacement(const StoreReader& store, const Placement& placement, uint8_t partition);
-
 // FailedPrecondition unless each partition that `after` removes from `before` (Placement::text) is known to be empty.
 // Its directory in `data_dir` proves that, because a broker does not start with data in an unconfigured partition.
 absl::Status CheckRemovedPartitions(const std::string& data_dir, const std::string& before, const Placement& after);

@@ -3,11 +3,16 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
+#include <memory>
+#include <string_view>
 
 #include "broker/core/cache/shelf_options.h"
 #include "broker/model/queue_settings.h"
+#include "broker/model/quota.h"
 #include "broker/model/tenancy.h"
 #include "broker/model/types.h"
+#include "common/placement.h"
 
 namespace penstock::broker {
 
@@ -59,7 +64,12 @@ struct CoreOptions {
   // For each queue without its own setting; 0: no limit.
   uint64_t max_stored_bytes = 0;
   Span max_retention = 0;
+  // The queues of other partitions accept no tasks here.
+  Placement placement = {};
+  // Set if the broker has an access file. Called in each step; returns the same object until something changes.
+  std::function<std::shared_ptr<const quota::Inputs>()> quota_inputs = nullptr;
 
+  bool Owns(std::string_view queue) const { return !placement.divided() || placement.Of(queue) == partition; }
   bool isolates_queues() const { return tenant_of != nullptr; }
 };
 

@@ -334,6 +334,7 @@ struct RemoveArguments {
   bool force = false;
   bool finished = false;
   bool dry_run = false;
+  std::optional<int> partition;
 };
 
 v1::TaskFilter WaitingIn(const v1::Queue& queue) {
@@ -399,7 +400,24 @@ absl::Status CheckStillIdle(CommandContext& context, const v1::Queue& before) {
       before.name(), now.stats().running() == 0 ? "" : ", or use --force --yes to also end SQS and pull leases"));
 }
 
+absl::StatusOr<int> DeleteMisplacedQueue(CommandContext& context, const RemoveArguments& arguments, int partition) {
+  if (arguments.dry_run) return absl::InvalidArgumentError("--dry-run cannot be combined with --partition");
+  const std::string& name = arguments.queue;
+  RETURN_IF_ERROR(context.Confirm(
+      arguments.yes,
+      fmt::format("This will delete the misplaced queue {} and its tasks from partition {}.", name, partition), name));
+  v1::DeleteMisplacedQueueRequest request;
+  request.set_queue(name);
+  request.set_partition(static_cast<uint32_t>(partition));
+  request.set_force(arguments.force);
+  ASSIGN_OR_RETURN(const auto response, Call(context, &ClusterStub::DeleteMisplacedQueue, request));
+  RETURN_IF_ERROR(PrintMessage(context, response, name,
+                               [&] { return fmt::format("queue {} deleted from partition {}\n", name, partition); }));
+  return kExitOk;
+}
+
 absl::StatusOr<int> DeleteQueue(CommandContext& context, const RemoveArguments& arguments) {
+  if (arguments.partition) return DeleteMisplacedQueue(context, arguments, *arguments.partition);
   const std::string& name = arguments.queue;
   ASSIGN_OR_RETURN(const v1::Queue queue, GetQueue(context, name));
   const v1::QueueStats& stats = queue.stats();
@@ -521,6 +539,9 @@ void AddQueueCommands(const CommandGroup& root) {
                 "penstock queue delete mail\npenstock queue delete mail --force --yes", DeleteQueue);
   AddRemoveArguments(remove, &removed);
   remove.add_flag("--force", removed.force, "Also delete the queue's waiting and dead tasks");
+  AddNumber(
+      remove, "--partition", [arguments = &removed](int number) { arguments->partition = number; }, 0, 15,
+      "Delete the misplaced queue that the cluster status reports in this partition");
 }
 
 }  // namespace penstock::cli

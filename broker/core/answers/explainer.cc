@@ -267,6 +267,12 @@ void Explainer::AddWorkers(const Lifecycle::StoredTask& task, const QueueState& 
                fmt::format("it was dead-lettered from {} to {} after {}{}; return it with penstock dead redrive {}",
                            source, queue.name, Counted(task.record->attempt(), "attempt"),
                            LastErrorText(context_, task), task.id.ToString())));
+  } else if (no_worker && !context_.options.Owns(queue.name)) {
+    reasons->push_back(Reason(
+        Code::kNoWorker,
+        fmt::format(
+            "its queue {} is misplaced in partition {}, where no worker can reach it; see penstock cluster status",
+            queue.name, context_.options.partition)));
   } else if (no_worker && queue.metadata->version != 0) {
     reasons->push_back(
         Reason(Code::kNoWorker,

@@ -41,6 +41,7 @@ void AppendTraceHeaders(const v1::TaskSpec& ended, std::string* serialized_spec)
 void Emitter::Add(const QueueState& queue, const TaskEnd& end, const records::TaskRecord* record) {
   const EventSettings& settings = queue.settings.events;
   if (!settings.Selects(end.state) || IsEventType(end.type)) return;
+  if (!context_.options.Owns(settings.queue)) return;  // the cluster status reports this setting
 
   const absl::StatusOr<v1::TaskSpec> ended = ReadEndedSpec(context_, end.task, record);
   if (!ended.ok()) context_.Unreadable(ended.status(), "the spec of task " + end.task.ToString());

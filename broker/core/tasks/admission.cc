@@ -8,6 +8,7 @@
 #include "broker/core/admin/queue_warnings.h"
 #include "broker/core/dispatch/dispatcher.h"
 #include "broker/core/events/event_queue.h"
+#include "broker/core/quota/enforce.h"
 #include "broker/core/usage/limits.h"
 #include "broker/model/labels.h"
 #include "common/name_hash.h"
@@ -40,11 +41,19 @@ absl::Status CheckTakesTasks(const QueueState& queue) {
       queue.name, queue.name));
 }
 
+absl::Status QueueOfOtherPartition(const CoreOptions& options, std::string_view queue) {
+  return absl::InvalidArgumentError(
+      fmt::format("queue {} belongs to partition {} since cluster.partitions was changed, so partition {} cannot add "
+                  "tasks to it; use a queue of the same partition",
+                  queue, options.placement.Of(queue), options.partition));
+}
+
 }  // namespace
 
 // --- places ---
 
 absl::StatusOr<QueueState*> Admission::QueueFor(std::string_view name) {
+  if (!context_.options.Owns(name)) return QueueOfOtherPartition(context_.options, name);
   if (QueueState* queue = context_.state.FindQueue(name)) return queue;
   const auto usage = [this](tenancy::SharedLimit::Count count) {
     for (const auto& [other, state] : context_.state.queues()) count(other, 1);
@@ -60,6 +69,7 @@ absl::StatusOr<QueueState*> Admission::QueueFor(std::string_view name) {
 QueueState* Admission::CreateQueue(std::string_view name) {
   QueueState* queue = context_.state.AddQueue(QueueId(context_.state.next().queue++), std::string(name));
   queue->settings = context_.options.queue_defaults;
+  queue->quotas = context_.quotas.Covering(name);
   queue->create_time = context_.now.wall;
   context_.Fact(LogFact::Kind::kQueueCreated, FormatLogMessage("queue={}", name));
   context_.state.Count(queue, Counter::kEnqueuedTotal, 0);
@@ -125,10 +135,11 @@ Place Admission::ForcePlace(const NewTask& task) {
 
 // Queues and types that were made for a command that is refused later stay, empty: names cost little, a half-made
 // enqueue would cost the promise.
-absl::Status Admission::Admit(const std::vector<NewTask>& tasks, TaskId ending) {
+absl::Status Admission::Admit(const std::vector<NewTask>& tasks, TaskId ending, const QueueState* source) {
   RETURN_IF_ERROR(LookAtTasks(tasks, ending, /*backpressure=*/true));
   RETURN_IF_ERROR(CheckLanes());
   if (limits_stored_bytes_) RETURN_IF_ERROR(CheckStoredBytes());
+  if (context_.quotas.any()) RETURN_IF_ERROR(CheckQuotas(source));
   return CheckRoom(ending, /*backpressure=*/true);
 }
 
@@ -146,6 +157,7 @@ absl::Status Admission::LookAtTasks(const std::vector<NewTask>& tasks, TaskId en
   }
   holders_may_change_ = !ending.empty();
   ending_ = ending;
+  follow_ups_ = !backpressure;
   limits_stored_bytes_ = context_.options.max_stored_bytes != 0;
   candidates_.reserve(tasks.size());
   for (const NewTask& task : tasks) {
@@ -178,6 +190,12 @@ absl::Status Admission::CheckStepQueues(const NewTask& graph) {
     const v1::TaskSpec& task = *tasks.back();
     tasks.pop_back();
     for (const v1::WorkflowStep& step : task.workflow().steps()) tasks.push_back(&step.task());
+    if (context_.quotas.any() && !task.queue().empty() && task.queue() != graph.queue) {
+      const QueueState* root = context_.state.FindQueue(graph.queue);
+      quota::Request request;
+      request.Add(context_.quotas.Covering(task.queue()), *root, task.ByteSizeLong(), root);
+      RETURN_IF_ERROR(request.Check(context_));
+    }
     QueueState* queue = task.queue() == graph.queue ? nullptr : context_.state.FindQueue(task.queue());
     if (queue == nullptr) continue;
     RETURN_IF_ERROR(CheckTakesTasks(*queue));
@@ -277,6 +295,15 @@ absl::Status Admission::CheckStoredBytes() {
     RETURN_IF_ERROR(usage::CheckRoom(context_, context_.state.FindQueue(queue), added.first, added.second));
   }
   return absl::OkStatus();
+}
+
+absl::Status Admission::CheckQuotas(const QueueState* source) {
+  quota::Request request;
+  for (const Candidate& candidate : candidates_) {
+    const QueueState& queue = *candidate.place.queue;
+    if (candidate.adds_task || !candidate.keeps_holder) request.Add(queue.quotas, queue, candidate.bytes, source);
+  }
+  return request.Check(context_);
 }
 
 Admission::Need* Admission::NeedOf(const QueueState* queue) {
@@ -425,7 +452,13 @@ absl::StatusOr<Place> Admission::AdmitChange(const Lifecycle::StoredTask& stored
   if (moves) RETURN_IF_ERROR(CheckTakesTasks(queue));
   RETURN_IF_ERROR(lifecycle_.CheckKeyIsFree(stored, queue));
   // A full queue still lets an operator change a task's options.
-  if (moves || task.spec.size() > stored.spec().size() + kOptionBytes) {
+  const bool grows = task.spec.size() > stored.spec().size() + kOptionBytes;
+  const QueueState* source = context_.state.FindQueue(stored.lane.queue);
+  const bool enters_quota = source == nullptr || source->quotas != queue.quotas;
+  if (moves || grows) {
+    quota::Request request;
+    request.Add(queue.quotas, queue, task.spec.size(), grows ? nullptr : source);
+    RETURN_IF_ERROR(enters_quota ? request.Check(context_) : request.CheckBytes(context_));
     RETURN_IF_ERROR(usage::CheckRoom(context_, place.queue, 1, task.spec.size()));
   }
   Need need(place.queue);
@@ -438,10 +471,12 @@ absl::StatusOr<Place> Admission::AdmitChange(const Lifecycle::StoredTask& stored
   candidates_.clear();
   candidates_.emplace_back().place = place;
   RETURN_IF_ERROR(CheckLanes());
+  if (enters_quota) quota::Charge(context_, queue, /*derived=*/false);
   return place;
 }
 
 absl::Status Admission::AdmitDeadLetter(const Place& place, uint64_t bytes) {
+  if (!context_.options.Owns(place.queue->name)) return QueueOfOtherPartition(context_.options, place.queue->name);
   RETURN_IF_ERROR(CheckTakesTasks(*place.queue));
   RETURN_IF_ERROR(usage::CheckRoom(context_, place.queue, 1, bytes));
   Need need(place.queue);
