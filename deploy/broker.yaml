@@ -521,6 +521,10 @@ cluster:
   # host names instead of addresses.
   host: ""
 
+  # Availability zone, rack or other failure domain of this broker; empty: unknown. Set it on all
+  # brokers, so that the status checks whether the cluster survives the loss of a zone.
+  zone: ""
+
   # Replication factor: how many brokers must sync a write before it is acknowledged, once that many
   # have joined. 2 survives the loss of one disk. Run one more broker than this to stay available
   # while one is down.

@@ -21,5 +21,6 @@ penstock_library(penstock_member
           leave.cc peers.cc steering.cc store_contents.cc store_copy.cc term.cc uplink.cc wire.cc
   UNIT etcd/endpoint.cc etcd/errors.cc etcd/monitor.cc etcd/snapshot.cc
        health/assessor.cc health/differences.cc health/etcd_checks.cc health/redundancy.cc health/settings.cc
+       health/fault_tolerance.cc placement/change_check.cc placement/misplaced.cc
   DEPENDS penstock_access penstock_cluster_addresses penstock_config penstock_engine penstock_link_proto penstock_log_files penstock_repair penstock_rpc
   PRIVATE_DEPENDS RocksDB::rocksdb-shared)

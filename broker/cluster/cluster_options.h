@@ -20,6 +20,7 @@ struct ClusterOptions {
   std::string broker_name;  // empty: the machine's
   std::string address;      // empty: port 7422 beside the API
   std::string host;         // empty: see addresses.h
+  std::string zone;         // empty: unknown
   uint32_t copies = 2;
   absl::Duration failover_after = absl::Milliseconds(1'500);
   bool always_forward = false;

@@ -61,6 +61,7 @@ absl::Status Member::Open() {
   card_.id = BrokerId(NameHash(setup_.data.instance() + card_.name));
   card_.address = JoinAddress(HostForOthers(options, link), setup_.link.port());
   card_.endpoint = JoinAddress(HostForOthers(options, api), setup_.api_port);
+  card_.zone = options.zone;
   Replica::Options rules;
   rules.self = card_.id;
   rules.card = card_;
@@ -304,13 +305,7 @@ absl::Status Member::TendTerm(Span now) {
 
   const bool is_well = replica_->trouble(now) == Replica::Trouble::kNone;
   if (is_well) term_->TrustUntil(ToDuration(now) + kTrust);
-  if (const Peers::Peer* const next = short_of_space_ && !term_->recalled() ? peers_->Successor(now) : nullptr;
-      next != nullptr && !next->short_of_space && !next->outdated) {
-    steering_->HandOver(next->card.name, now, [](const absl::Status& status) {
-      if (!status.ok())
-        LogFor("cluster").warn("low on disk space, but remaining the leader error=\"{}\"", ToStd(status.message()));
-    });
-  }
+  if (!term_->recalled()) steering_->HandOverIfUnsuited(short_of_space_, now);
   const bool is_unfit = !plan.serves() || plan.skipping != integrity.skipping() || integrity.blocked();
   if ((steering_->hands_over() || is_unfit) && !term_->recalled()) {
     term_->Recall();
@@ -346,6 +341,7 @@ wire::FromFollower::Report Member::Report() const {
   report.set_version(kVersion);
   report.set_wall_micros(ToMicros(WallNow()));
   report.set_short_of_space(short_of_space_);
+  report.set_supports_drain(true);
   report.set_compaction(compaction_);
   report.set_problem(view()->problem);
   for (const std::string& warning : warnings_) report.add_warnings(warning);

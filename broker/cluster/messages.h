@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -21,8 +22,9 @@ using BrokerId = Id<struct BrokerIdTag>;
 struct BrokerCard {
   BrokerId id;
   std::string name;
-  std::string address;   // of its port for brokers
-  std::string endpoint;  // of its API
+  std::string address;    // of its port for brokers
+  std::string endpoint;   // of its API
+  std::string zone = {};  // empty: unknown
 
   friend bool operator==(const BrokerCard&, const BrokerCard&) = default;
 };
@@ -65,6 +67,8 @@ struct ClusterRecord {
   Halt halt = Halt::kNone;
   std::string halted_by = {};  // a broker's name
   CommitId halted_at = {};     // a commit that this broker knows to count, and that the record lacks
+  // Brokers that lead only if no other can. These are names, so that a drain outlasts the replacement of a disk.
+  std::set<std::string> drained = {};
 
   // Null: there is none.
   const BrokerCard* CardOf(BrokerId id) const {
@@ -72,6 +76,11 @@ struct ClusterRecord {
       if (card.id == id) return &card;
     }
     return nullptr;
+  }
+
+  bool IsDrained(BrokerId id) const {
+    const BrokerCard* const card = CardOf(id);
+    return card != nullptr && drained.contains(card->name);
   }
 
   // Grows with every change. etcd's revisions do not, when etcd is restored or replaced.

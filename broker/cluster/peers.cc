@@ -1,6 +1,7 @@
 #include "broker/cluster/peers.h"
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 namespace penstock::broker {
@@ -42,6 +43,8 @@ Peers::Peer* Peers::TakeReport(uint64_t stream, const wire::FromFollower::Report
   peer.notices.assign(report.notices().begin(), report.notices().end());
   peer.compaction = report.has_compaction() ? std::optional(report.compaction()) : std::nullopt;
   peer.short_of_space = report.short_of_space();
+  peer.supports_drain = report.supports_drain();
+  peer.stopping = std::count(peer.warnings.begin(), peer.warnings.end(), kStoppingWarning) > 0;
   peer.clock_ahead = report.wall_micros() - wall;
   replica_.OnStaleEpoch(report.stale_epoch(), now);
   if (replica_.led_epoch() != 0) replica_.Meet(card);
@@ -107,10 +110,14 @@ bool Peers::IsLevel(BrokerId id, Span now) const {
 }
 
 const Peers::Peer* Peers::Successor(Span now) const {
+  const auto drawbacks = [this](const Peer& peer) {
+    return std::tuple(peer.outdated, peer.stopping, peer.short_of_space,
+                      replica_.record().drained.contains(peer.card.name));
+  };
   const Peer* best = nullptr;
   for (const auto& [id, peer] : all_) {
     if (!IsLevel(id, now) || !peer.problem.empty()) continue;
-    if (best == nullptr || best->outdated || (best->short_of_space && !peer.outdated)) best = &peer;
+    if (best == nullptr || drawbacks(peer) < drawbacks(*best)) best = &peer;
   }
   return best;
 }

@@ -14,6 +14,9 @@
 
 namespace penstock::broker {
 
+// The warning of a broker that is shutting down.
+inline constexpr char kStoppingWarning[] = "it is stopping";
+
 // The brokers that call this one as their leader: their streams, and what they say of themselves. The replica knows
 // what they have. One thread; no clock or network.
 class Peers {
@@ -29,6 +32,8 @@ class Peers {
     std::optional<std::string> compaction;  // as in its report
     bool short_of_space = false;
     bool outdated = false;  // its format is too old to lead after this broker
+    bool supports_drain = false;
+    bool stopping = false;
     Span clock_ahead = 0;
     // It has had the commits that counted at `level_at`, and is level again when it has `next_mark`.
     Span level_at = 0;
@@ -57,7 +62,7 @@ class Peers {
   }
   // It follows, is intact, and is less than a moment behind.
   bool IsLevel(BrokerId id, Span now) const;
-  // A follower that is level, one with room on its disk if there is any. Null: there is none.
+  // The follower that is in sync and best suited to lead. Null: there is none.
   const Peer* Successor(Span now) const;
   // The log behind this sequence is to be kept.
   uint64_t NeededAfter(Span now) const;

@@ -204,13 +204,15 @@ Span Replica::Patience() const {
   const bool has_restarted = record().leader == options_.self && record().life != options_.life;
   int turn = options_.format > record().format ? kTurnsOfOlderFormats : 0;
   if (health_ != StoreHealth::kIntact) turn += kTurnsOfIntactBrokers;
+  // It must still claim in the end, because it may have the only copy of the last commit.
+  if (is_drained()) turn += static_cast<int>(record().brokers.size()) + 1;
   if (has_restarted && turn == 0) return 0;
   for (const BrokerId holder : record().holders) {
     if (holder == options_.self && holder != record().leader) break;
-    turn += holder != record().leader;
+    turn += holder != record().leader && (is_drained() || !record().IsDrained(holder));
   }
   const bool is_gone = gone_epoch_ == record().epoch || (has_restarted && health_ != StoreHealth::kIntact);
-  const Span first = is_gone ? options_.failover_if_gone : options_.failover_after;
+  const Span first = is_gone && !is_drained() ? options_.failover_if_gone : options_.failover_after;
   return (first << std::min(idle_terms_, kDoublingsMax)) + turn * options_.claims_apart;
 }
 
@@ -233,6 +235,7 @@ bool Replica::BeginAnew(uint64_t least_epoch, Span now, const ClusterRecord& ori
   first.previous_cluster = origin.previous_cluster;
   first.superseded_before = origin.superseded_before;
   first.data_loss = origin.data_loss;
+  first.drained = origin.drained;
   Claim(std::move(first), least_epoch, now);
   return true;
 }
@@ -253,6 +256,7 @@ void Replica::BeginTerm(Span now) {
   term_.emplace(
       Term{Followers(options_.sending, log_, epoch_), record().brokers, record().copies, now + options_.beat_every});
   term_->data_loss = record().data_loss;
+  term_->drained = record().drained;
 }
 
 void Replica::EndTerm(Span now) {
@@ -289,6 +293,14 @@ void Replica::Meet(const BrokerCard& card) { PutCard(card, &term_->brokers); }
 
 void Replica::Forget(BrokerId broker) {
   std::erase_if(term_->brokers, [&](const BrokerCard& card) { return card.id == broker; });
+}
+
+void Replica::SetDrained(const std::string& name, bool drained) {
+  if (drained) {
+    term_->drained.insert(name);
+  } else {
+    term_->drained.erase(name);
+  }
 }
 
 void Replica::LowerCopies(uint32_t copies) { term_->copies = std::min(term_->copies, copies); }
@@ -330,6 +342,7 @@ void Replica::Lead(Span now) {
   }
   change.brokers = term_->brokers;
   change.data_loss = term_->data_loss;
+  change.drained = term_->drained;
   ++change.beat;
   watch_.Change(std::move(change), floor(), now);
   if (term_->wait == Wait::kCopies) term_->wait = Wait::kRecord;

@@ -4,6 +4,8 @@
 #include <algorithm>
 #include <cstdint>
 #include <optional>
+#include <set>
+#include <string>
 #include <vector>
 
 #include "broker/cluster/entry_log.h"
@@ -94,6 +96,7 @@ class Replica {
   void Forget(BrokerId broker);
   // Commits count with so many copies, until more followers are level.
   void LowerCopies(uint32_t copies);
+  void SetDrained(const std::string& name, bool drained);
   void SetDataLoss(bool data_loss) { term_->data_loss = data_loss; }
 
   // --- of operators ---
@@ -116,6 +119,8 @@ class Replica {
   const Followers::Follower* follower(BrokerId id) const;
   // REQUIRES: it leads.
   const std::vector<BrokerCard>& brokers() const { return term_->brokers; }
+  bool is_drained() const { return record().drained.contains(options_.card.name); }
+  bool claims() const { return claims_; }
   const Options& options() const { return options_; }
   const EntryLog& log() const { return log_; }
   // The last commit of the log that is known to count.
@@ -142,6 +147,7 @@ class Replica {
     bool has_committed = false;
     bool acknowledges = true;  // of the commit that waits
     bool data_loss = false;
+    std::set<std::string> drained = {};
   };
 
   RecordWatch::Floor floor() const { return {epoch_, position()}; }

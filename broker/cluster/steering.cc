@@ -1,11 +1,13 @@
 #include "broker/cluster/steering.h"
 
 #include <algorithm>
+#include <chrono>
 #include <utility>
 #include <vector>
 
 #include "broker/cluster/store_contents.h"
 #include "broker/core/state/epochs.h"
+#include "common/clock.h"
 #include "common/coding.h"
 #include "common/logging.h"
 #include "common/name_hash.h"
@@ -49,6 +51,7 @@ std::vector<std::function<void()>> Steering::TakeEnded(Span now) {
 }
 
 void Steering::FailAll(const absl::Status& status) {
+  placement_checker_.Stop();
   for (const Wait& wait : std::exchange(waits_, {})) wait.done(status);
 }
 
@@ -56,10 +59,42 @@ void Steering::FailAll(const absl::Status& status) {
 
 void Steering::Begin(const v1::BeginClusterRequest& request, uint64_t least_epoch, Span now, Done done) {
   if (request.kind() == v1::BeginClusterRequest::KIND_SALVAGE) return Salvage(request, now, std::move(done));
-  if (const absl::Status status = StartBegin(request, least_epoch, now); !status.ok()) return done(status);
-  if (request.validate_only()) return done(absl::OkStatus());
-  Await([this] { return parts_.replica.led_epoch() != 0; }, now,
-        "etcd rejected the metadata update, or another broker updated it first", std::move(done));
+  v1::BeginClusterRequest dry_run = request;
+  dry_run.set_validate_only(true);
+  if (const absl::Status status = StartBegin(dry_run, least_epoch, now); !status.ok()) return done(status);
+  const auto begin = [this, request, least_epoch, done = std::move(done)](absl::Status status) {
+    const Span checked_at = ToMicros(ElapsedNow());
+    if (status.ok()) status = StartBegin(request, least_epoch, checked_at);
+    if (!status.ok() || request.validate_only()) return done(status);
+    Await([this] { return parts_.replica.led_epoch() != 0; }, checked_at,
+          "etcd rejected the metadata update, or another broker updated it first", done);
+  };
+  const Placement placement = parts_.options.placement();
+  const std::string before = LastRecord().epoch != 0 ? LastRecord().placement : placement.text();
+  const bool was_member =
+      parts_.belonging.noted().cluster != 0 || request.kind() == v1::BeginClusterRequest::KIND_REBUILD;
+  if (was_member && before == placement.text()) return begin(absl::OkStatus());
+  // A restored store does not tell with which patterns it was written.
+  AwaitPlacementCheck(placement, was_member || request.accept_loss() ? std::optional(before) : std::nullopt, begin);
+}
+
+const ClusterRecord& Steering::LastRecord() const {
+  return parts_.belonging.noted().cluster != 0 ? parts_.belonging.noted() : parts_.replica.watch().found();
+}
+
+void Steering::AwaitPlacementCheck(const Placement& after, const std::optional<std::string>& before, Done done) {
+  PlacementChange change{parts_.partition, after};
+  if (before) {
+    const absl::StatusOr<Placement> parsed = Placement::Parse(*before);
+    if (!parsed.ok()) return done(parsed.status());
+    change.before = *parsed;
+  }
+  const auto result = placement_checker_.Start(parts_.applier.store(), parts_.applier.applied(), change);
+  const auto is_ready = [result] { return result.wait_for(std::chrono::seconds(0)) == std::future_status::ready; };
+  const auto report = [result, done = std::move(done)](const absl::Status& status) {
+    done(status.ok() ? result.get() : status);
+  };
+  waits_.push_back({is_ready, kNever, "", report});
 }
 
 absl::Status Steering::StartBegin(const v1::BeginClusterRequest& request, uint64_t least_epoch, Span now) {
@@ -96,9 +131,8 @@ absl::Status Steering::StartBegin(const v1::BeginClusterRequest& request, uint64
   } else if (state != v1::ClusterData::STATE_NOT_BEGUN && !has_left) {
     return refuse(fmt::format("the cluster {} has already been bootstrapped", parts_.options.name));
   }
-  if (!rebuilds || origin.placement != parts_.options.placement().text()) {
-    RETURN_IF_ERROR(CheckPlacement(parts_.applier.store(), parts_.options.placement(), parts_.partition));
-  }
+  if (!rebuilds && !has_left) origin.drained = found.drained;
+  origin.drained.insert(request.drained_brokers().begin(), request.drained_brokers().end());
   if (parts_.partition == 0 && !request.accept_loss()) {
     const ClusterRecord& before = found.epoch != 0 ? found : parts_.belonging.noted();
     RETURN_IF_ERROR(CheckRemovedPartitions(parts_.data.path(), before.placement, parts_.options.placement()));
@@ -192,10 +226,10 @@ absl::Status Steering::CheckAnew(const v1::BeginClusterRequest& request, Span no
                   parts_.card.name, MissingCommits(record, log, parts_.applier.applied())));
 }
 
-absl::Status Steering::CheckPartitions(const v1::CheckPartitionsRequest& request) const {
-  ASSIGN_OR_RETURN(const Placement placement,
-                   Placement::Make({request.partitions().begin(), request.partitions().end()}));
-  return CheckPlacement(parts_.applier.store(), placement, parts_.partition);
+void Steering::CheckPartitions(const v1::CheckPartitionsRequest& request, Done done) {
+  const auto placement = Placement::Make({request.partitions().begin(), request.partitions().end()});
+  if (!placement.ok()) return done(placement.status());
+  AwaitPlacementCheck(*placement, LastRecord().placement, std::move(done));
 }
 
 // --- of the leader ---
@@ -235,12 +269,82 @@ void Steering::HandOver(const std::string& name, Span now, Done done) {
     return done(absl::FailedPreconditionError(
         fmt::format("broker {} is too old to lead with this data format; upgrade it first", peer->card.name)));
   }
-  successor_ = *next;
+  const BrokerCard& card = parts_.peers.Find(*next, now)->card;
+  // For a leader that is stopping, a drained successor is better than none.
+  if (parts_.replica.record().drained.contains(card.name) && parts_.replica.claims()) {
+    return done(absl::FailedPreconditionError(
+        fmt::format("broker {0} is drained; to let it lead, run: penstock cluster undrain {0}", card.name)));
+  }
+  StartHandOver(card, now, std::move(done));
+}
+
+void Steering::StartHandOver(const BrokerCard& next, Span now, Done done) {
+  successor_ = next.id;
   successor_until_ = now + kLevelTime;
-  const std::string& called = parts_.peers.Find(*next, now)->card.name;
-  LogFor("cluster").info("handing over to={} partition={}", called, parts_.partition);
-  Await([this, next = *next] { return parts_.replica.record().leader == next; }, now,
-        fmt::format("broker {} did not take over", called), std::move(done));
+  LogFor("cluster").info("handing over to={} partition={}", next.name, parts_.partition);
+  Await([this, id = next.id] { return parts_.replica.record().leader == id; }, now,
+        fmt::format("broker {} did not take over", next.name), std::move(done));
+}
+
+void Steering::HandOverIfUnsuited(bool short_of_space, Span now) {
+  if (hands_over() || !(short_of_space || (parts_.replica.is_drained() && now >= next_automatic_handover_))) return;
+  const Peers::Peer* const next = parts_.peers.Successor(now);
+  if (next == nullptr || next->short_of_space || next->outdated || next->stopping) return;
+  if (!short_of_space && parts_.replica.record().drained.contains(next->card.name)) return;
+  // Each attempt stops the engine, so a drained leader serves for a while after one that fails.
+  next_automatic_handover_ = now + 2 * kChangeTime;
+  StartHandOver(next->card, now, [this, short_of_space](const absl::Status& status) {
+    if (status.ok()) {
+      next_automatic_handover_ = 0;
+      return;
+    }
+    LogFor("cluster").warn("{}, but remaining the leader error=\"{}\"",
+                           short_of_space ? "low on disk space" : "drained", ToStd(status.message()));
+  });
+}
+
+absl::Status Steering::CheckDrain(const v1::DrainBrokerRequest& request, Span now) const {
+  RETURN_IF_ERROR(CheckLeads(now));
+  const ClusterRecord& record = parts_.replica.record();
+  if (record.drained.contains(request.broker())) return absl::OkStatus();
+  RETURN_IF_ERROR(FindBroker(request.broker()).status());
+  if (request.undo()) return absl::OkStatus();
+  bool has_other = false;
+  for (const BrokerCard& card : record.brokers) {
+    has_other |= card.name != request.broker() && !record.drained.contains(card.name);
+    if (const Peers::Peer* const peer = parts_.peers.Find(card.id, now); peer != nullptr && !peer->supports_drain) {
+      return absl::FailedPreconditionError(
+          fmt::format("broker {} runs an older version, which would discard the drain; upgrade it first", card.name));
+    }
+  }
+  if (has_other) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      fmt::format("{} is the only broker that is not drained; add or undrain another first", request.broker()));
+}
+
+void Steering::Drain(const v1::DrainBrokerRequest& request, Span now, Done done) {
+  if (const absl::Status status = CheckDrain(request, now); !status.ok()) return done(status);
+  LogFor("cluster").info("{} broker={} partition={}", request.undo() ? "undraining" : "draining", request.broker(),
+                         parts_.partition);
+  parts_.replica.SetDrained(request.broker(), !request.undo());
+  const auto is_recorded = [this, request] {
+    return parts_.replica.record().drained.contains(request.broker()) != request.undo();
+  };
+  const auto another_leads = [this, name = request.broker()] {
+    const BrokerCard* const leader = parts_.replica.record().CardOf(parts_.replica.record().leader);
+    return leader != nullptr && leader->name != name;
+  };
+  const auto await_handover = [this, request, is_recorded, another_leads, done = std::move(done)](absl::Status status) {
+    if (status.ok() && !is_recorded()) status = NotLeader("the leader changed during the call", "");
+    if (!status.ok() || request.undo()) return done(status);
+    Await(another_leads, ToMicros(ElapsedNow()),
+          fmt::format("broker {} is drained, but remains the leader until another broker can take over",
+                      request.broker()),
+          done);
+  };
+  Await([this, is_recorded,
+         epoch = parts_.replica.led_epoch()] { return is_recorded() || parts_.replica.led_epoch() != epoch; },
+        now, "the cluster cannot commit writes at the moment", await_handover);
 }
 
 void Steering::Resign(Span now) {
@@ -272,6 +376,7 @@ void Steering::Forget(const std::string& name, Span now, Done done) {
         name, record.copies, in_sync)));
   }
   parts_.replica.Forget(*id);
+  parts_.replica.SetDrained(name, false);
   parts_.peers.Forget(*id);
   Await([this, id = *id] { return parts_.replica.record().CardOf(id) == nullptr; }, now,
         "the cluster cannot commit writes at the moment", std::move(done));

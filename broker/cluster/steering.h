@@ -9,6 +9,7 @@
 
 #include "absl/status/status.h"
 #include "broker/cluster/cluster_view.h"
+#include "broker/cluster/placement/change_check.h"
 #include "penstock/v1/cluster_service.pb.h"
 
 namespace penstock::broker {
@@ -26,7 +27,11 @@ class Steering {
   void HandOver(const std::string& name, Span now, Done done);
   void Forget(const std::string& name, Span now, Done done);
   void LowerCopies(uint32_t copies, Span now, Done done);
-  absl::Status CheckPartitions(const v1::CheckPartitionsRequest& request) const;
+  void Drain(const v1::DrainBrokerRequest& request, Span now, Done done);
+  void CheckPartitions(const v1::CheckPartitionsRequest& request, Done done);
+
+  // Starts a handover if this leader is drained or short of space, and a follower is better suited.
+  void HandOverIfUnsuited(bool short_of_space, Span now);
 
   // The engine should stop, for a handover.
   bool hands_over() const { return successor_.has_value(); }
@@ -45,6 +50,12 @@ class Steering {
     Done done;
   };
 
+  // `before`: PlacementChange::before as text.
+  void AwaitPlacementCheck(const Placement& after, const std::optional<std::string>& before, Done done);
+  // The record of the cluster in which this broker's data was written, or else the one in etcd.
+  const ClusterRecord& LastRecord() const;
+  void StartHandOver(const BrokerCard& next, Span now, Done done);
+  absl::Status CheckDrain(const v1::DrainBrokerRequest& request, Span now) const;
   absl::Status StartBegin(const v1::BeginClusterRequest& request, uint64_t least_epoch, Span now);
   absl::Status CheckAnew(const v1::BeginClusterRequest& request, Span now) const;
   // Whether this broker has every commit that the halted record knows to be acknowledged.
@@ -58,6 +69,8 @@ class Steering {
   std::list<Wait> waits_;
   std::optional<BrokerId> successor_;
   Span successor_until_ = 0;
+  Span next_automatic_handover_ = 0;
+  PlacementChecker placement_checker_;
 };
 
 }  // namespace penstock::broker

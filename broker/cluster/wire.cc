@@ -57,6 +57,7 @@ std::string EncodeRecord(const ClusterRecord& record) {
   out.set_superseded_before(record.superseded_before);
   out.set_data_loss(record.data_loss);
   out.set_halt(static_cast<uint32_t>(record.halt));
+  for (const std::string& name : record.drained) out.add_drained(name);
   out.set_halted_by(record.halted_by);
   if (record.halt != Halt::kNone) IdToWire(record.halted_at, out.mutable_halted_at());
   return out.SerializeAsString();
@@ -92,6 +93,7 @@ std::optional<ClusterRecord> DecodeRecord(const std::string& bytes) {
   record.superseded_before = in.superseded_before();
   record.data_loss = in.data_loss();
   record.halt = static_cast<Halt>(in.halt());
+  record.drained = {in.drained().begin(), in.drained().end()};
   record.halted_by = in.halted_by();
   record.halted_at = IdFromWire(in.halted_at());
   return record;
@@ -102,10 +104,11 @@ void ToWire(const BrokerCard& card, wire::BrokerCard* out) {
   out->set_name(card.name);
   out->set_address(card.address);
   out->set_endpoint(card.endpoint);
+  out->set_zone(card.zone);
 }
 
 BrokerCard FromWire(const wire::BrokerCard& card) {
-  return {BrokerId(card.id()), card.name(), card.address(), card.endpoint()};
+  return {BrokerId(card.id()), card.name(), card.address(), card.endpoint(), card.zone()};
 }
 
 void ToWire(const Progress& progress, wire::FromFollower::Progress* out) {

@@ -201,6 +201,11 @@ void ClusterKeeper::Do(const v1::HandOverClusterRequest& request, Done done) {
         std::move(done));
 }
 
+void ClusterKeeper::Do(const v1::DrainBrokerRequest& request, Done done) {
+  Steer([request](Steering& steering, Span now, const auto& end) { steering.Drain(request, now, end); },
+        std::move(done));
+}
+
 void ClusterKeeper::Do(const v1::ForgetBrokerRequest& request, Done done) {
   Steer([request](Steering& steering, Span now, auto end) { steering.Forget(request.broker(), now, end); },
         std::move(done));
@@ -212,7 +217,7 @@ void ClusterKeeper::Do(const v1::LowerCopiesRequest& request, Done done) {
 }
 
 void ClusterKeeper::Do(const v1::CheckPartitionsRequest& request, Done done) {
-  Steer([request](Steering& steering, Span, const auto& end) { end(steering.CheckPartitions(request)); },
+  Steer([request](Steering& steering, Span, const auto& end) { steering.CheckPartitions(request, end); },
         std::move(done));
 }
 

@@ -63,6 +63,7 @@ class ClusterKeeper final : public ClusterDoor {
   void Do(const v1::GetClusterRequest& request, Done done) override;
   void Do(const v1::BeginClusterRequest& request, Done done) override;
   void Do(const v1::HandOverClusterRequest& request, Done done) override;
+  void Do(const v1::DrainBrokerRequest& request, Done done) override;
   void Do(const v1::ForgetBrokerRequest& request, Done done) override;
   void Do(const v1::LowerCopiesRequest& request, Done done) override;
   void Do(const v1::CheckPartitionsRequest& request, Done done) override;

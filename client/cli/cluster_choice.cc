@@ -158,6 +158,10 @@ absl::StatusOr<std::vector<Beginning>> PlanBeginning(const std::vector<ClusterAn
     if (only ? partition != *only : !IsInNeed(of_partition, request.kind())) continue;
     v1::BeginClusterRequest one = request;
     one.set_partition(static_cast<uint32_t>(partition));
+    // A new partition has no record of drains.
+    for (const v1::ClusterBroker& broker : first.brokers()) {
+      if (broker.drained() && first.partitions(partition).epoch() == 0) one.add_drained_brokers(broker.name());
+    }
     ASSIGN_OR_RETURN(plan.emplace_back(), PlanOne(of_partition, std::move(one), from));
   }
   if (plan.empty()) {

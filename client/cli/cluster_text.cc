@@ -16,10 +16,12 @@ namespace {
 
 using Broker = v1::ClusterBroker;
 
-Cell RoleCell(Broker::Role role) {
+Cell RoleCell(const Broker& broker) {
+  const Broker::Role role = broker.role();
   if (role == Broker::ROLE_UNSPECIFIED) return {"unknown", Style::kDim};
   const bool is_well = role == Broker::ROLE_LEADS || role == Broker::ROLE_FOLLOWS;
-  return {Word(Broker::Role_Name(role), "ROLE_"), is_well ? Style::kPlain : Style::kYellow};
+  return {Word(Broker::Role_Name(role), "ROLE_") + (broker.drained() ? ", drained" : ""),
+          is_well ? Style::kPlain : Style::kYellow};
 }
 
 Cell BehindCell(const Broker& broker, bool known) {
@@ -42,12 +44,14 @@ std::string PartitionsLine(const v1::Cluster& cluster) {
                                fmt::join(leaders, ", "), penstock::FormatDuration(etcd)));
 }
 
-Row BrokerRow(const Broker& broker, const v1::Cluster& cluster) {
-  return {{{.title = "BROKER", .shrink_to = 12}, {broker.name(), Style::kBold}},
-          {{.title = "ROLE"}, RoleCell(broker.role())},
-          {{.title = "BEHIND"}, BehindCell(broker, cluster.has_lead_time())},
-          {{.title = "ENDPOINT", .optional = 2}, broker.endpoint()},
-          {{.title = "VERSION", .optional = 1}, broker.version()}};
+Row BrokerRow(const Broker& broker, const v1::Cluster& cluster, bool has_zones) {
+  Row row = {{{.title = "BROKER", .shrink_to = 12}, {broker.name(), Style::kBold}},
+             {{.title = "ROLE"}, RoleCell(broker)},
+             {{.title = "BEHIND"}, BehindCell(broker, cluster.has_lead_time())},
+             {{.title = "ENDPOINT", .optional = 2}, broker.endpoint()},
+             {{.title = "VERSION", .optional = 1}, broker.version()}};
+  if (has_zones) row.push_back({{.title = "ZONE"}, broker.zone().empty() ? "-" : broker.zone()});
+  return row;
 }
 
 Cell EtcdHealthCell(const v1::EtcdMember& member) {
@@ -110,20 +114,22 @@ std::string ClusterLine(const v1::Cluster& cluster, absl::Time now) {
 }
 
 std::string ClusterTable(const v1::Cluster& cluster, const TableOptions& options) {
+  const bool has_zones = std::any_of(cluster.brokers().begin(), cluster.brokers().end(),
+                                     [](const Broker& broker) { return !broker.zone().empty(); });
   Table table;
   for (int number = 0; number < cluster.partitions_size(); ++number) {
     const v1::Cluster& partition = cluster.partitions(number);
     std::string queues = number == 0 ? "all others" : fmt::format("{}", fmt::join(partition.queues(), " "));
     std::string shown = std::to_string(number);
     for (const Broker& broker : partition.brokers()) {
-      Row row = BrokerRow(broker, partition);
+      Row row = BrokerRow(broker, partition, has_zones);
       row.insert(row.begin(), {{{.title = "PARTITION"}, std::exchange(shown, "")},
                                {{.title = "QUEUES", .shrink_to = 12}, std::exchange(queues, "")}});
       table.Add(row);
     }
   }
   if (cluster.partitions().empty()) {
-    for (const Broker& broker : cluster.brokers()) table.Add(BrokerRow(broker, cluster));
+    for (const Broker& broker : cluster.brokers()) table.Add(BrokerRow(broker, cluster, has_zones));
   }
   return table.Render(options);
 }
@@ -138,6 +144,9 @@ std::string ClusterNotices(const v1::Cluster& cluster, const TableOptions& optio
 
 std::string ClusterReport(const v1::Cluster& cluster, absl::Time now, const TableOptions& options) {
   std::string text = fmt::format("cluster {}\n", ClusterLine(cluster, now));
+  if (cluster.has_fault_tolerance()) {
+    text += Wrap("  " + Printable(cluster.fault_tolerance().summary()), options.columns, 4) + "\n";
+  }
   for (const std::string& problem : cluster.problems()) {
     text += Paint(Wrap("  ! " + Printable(problem), options.columns, 4), Style::kRed, options.color) + "\n";
   }

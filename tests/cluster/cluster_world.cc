@@ -19,11 +19,16 @@ constexpr size_t kEntryBytes = 100;
 ClusterWorld::ClusterWorld(SimLoop& loop, uint64_t seed, const Weather& weather)
     : loop_(loop), random_(~seed), weather_(weather) {}
 
-ClusterWorld::ClusterWorld(uint64_t seed, const Weather& weather)
-    : own_loop_(std::make_unique<SimLoop>(seed)), loop_(*own_loop_), random_(~seed), weather_(weather) {
+ClusterWorld::ClusterWorld(uint64_t seed, const Weather& weather, int brokers, uint32_t copies)
+    : own_loop_(std::make_unique<SimLoop>(seed)),
+      loop_(*own_loop_),
+      random_(~seed),
+      weather_(weather),
+      size_(brokers),
+      wanted_copies_(copies) {
   sending_.message_bytes = 4 * kEntryBytes;
   sending_.window_bytes = 16 * kEntryBytes;
-  for (int broker = 0; broker < kBrokers; ++broker) {
+  for (int broker = 0; broker < size_; ++broker) {
     ClusterWorld::NewDisk(broker);
     ClusterWorld::Start(broker);
   }
@@ -88,6 +93,7 @@ void ClusterWorld::Start(int number) {
   options.life = broker.life;
   options.format = broker.format;
   options.card = {broker.id, std::to_string(number), "", ""};
+  options.copies = wanted_copies_;
   options.sending = sending_;
   broker.replica = std::make_unique<Replica>(options, *broker.log, broker.applied, now());
   Tick(number);
@@ -104,7 +110,7 @@ void ClusterWorld::Stop(int number, uint64_t unsynced_kept) {
 
 void ClusterWorld::Kill(int number) {
   Stop(number, kAll);
-  for (int other = 0; other < kBrokers; ++other) {
+  for (int other = 0; other < size_; ++other) {
     Carry(number, other, [&, id = Of(number).id](Span when) {
       In(other, 0, when, [id](Broker& broker) { broker.replica->OnGone(id); });
     });
@@ -128,7 +134,7 @@ void ClusterWorld::Pause(int broker, Span time) { Of(broker).paused_until = now(
 void ClusterWorld::HangDisk(int broker, Span time) { Of(broker).disk_hangs_until = now() + time; }
 
 void ClusterWorld::Isolate(int end, bool cut) {
-  for (int other = 0; other <= kEtcd; ++other) {
+  for (int other = 0; other <= size_; ++other) {
     SetCut(end, other, cut);
     SetCut(other, end, cut);
   }
@@ -251,12 +257,12 @@ void ClusterWorld::Send(int from, Replica::Output output) {
     });
   }
   for (const RecordRequest& request : output.requests) {
-    Carry(from, kEtcd, [&](Span when) {
+    Carry(from, size_, [&](Span when) {
       loop_.At(when + random_.About(weather_.sync),
                [this, from, life = Of(from).life, restores = etcd_restores_, request] {
                  if (restores != etcd_restores_) return;
                  const RecordAnswer answer = Transact(request);
-                 Carry(kEtcd, from, [&](Span back) {
+                 Carry(size_, from, [&](Span back) {
                    In(from, life, back, [this, answer](Broker& broker) { broker.replica->OnAnswer(answer, now()); });
                  });
                });

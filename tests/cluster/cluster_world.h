@@ -17,12 +17,13 @@
 
 namespace penstock::broker {
 
-// Three brokers with the real Replica, an etcd, their disks and the network, in virtual time. Whoever leads commits
+// Brokers with the real Replica, an etcd, their disks and the network, in virtual time. Whoever leads commits
 // without end. The world judges by what etcd and the disks really hold, not by what a replica believes.
 class ClusterWorld {
  public:
   static constexpr int kBrokers = 3;
-  static constexpr int kEtcd = kBrokers;  // as an end of a link
+  static constexpr int kBrokersMax = 5;
+  static constexpr int kEtcd = kBrokers;  // as an end of a link, in a world of the default size
   static constexpr int kNobody = -1;
 
   struct Weather {
@@ -34,7 +35,7 @@ class ClusterWorld {
   };
 
   // The brokers run, and broker 0 makes the first record.
-  ClusterWorld(uint64_t seed, const Weather& weather);
+  ClusterWorld(uint64_t seed, const Weather& weather, int brokers = kBrokers, uint32_t copies = 2);
   virtual ~ClusterWorld() = default;
 
   void Run(Span time);
@@ -131,8 +132,10 @@ class ClusterWorld {
   SimLoop& loop_;
   SimRandom random_;
   Weather weather_;
-  std::array<Broker, kBrokers> brokers_;
-  std::array<std::array<bool, kBrokers + 1>, kBrokers + 1> cut_ = {};
+  const int size_ = kBrokers;  // also etcd as an end of a link
+  const uint32_t wanted_copies_ = 2;
+  std::vector<Broker> brokers_ = std::vector<Broker>(static_cast<size_t>(size_));
+  std::array<std::array<bool, kBrokersMax + 1>, kBrokersMax + 1> cut_ = {};
   std::map<BrokerId, std::unique_ptr<MemoryLog>> lost_disks_;
   Followers::Limits sending_;
   std::optional<int> hand_over_;

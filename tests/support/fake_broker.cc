@@ -579,6 +579,10 @@ class FakeBroker::Cluster : public v1::ClusterService::Service {
     response->set_leader(request->broker());
     return ToGrpc(broker_.OnCall("HandOverCluster", *request));
   }
+  grpc::Status DrainBroker(grpc::ServerContext*, const v1::DrainBrokerRequest* request,
+                           v1::DrainBrokerResponse*) override {
+    return ToGrpc(broker_.OnCall("DrainBroker", *request));
+  }
   grpc::Status ForgetBroker(grpc::ServerContext*, const v1::ForgetBrokerRequest* request,
                             v1::ForgetBrokerResponse*) override {
     return ToGrpc(broker_.OnCall("ForgetBroker", *request));

@@ -11,6 +11,8 @@ namespace penstock::broker {
 absl::Status CheckClusterRequest(const v1::GetClusterRequest& request);
 absl::Status CheckClusterRequest(const v1::BeginClusterRequest& request);
 absl::Status CheckClusterRequest(const v1::HandOverClusterRequest& request);
+absl::Status CheckClusterRequest(const v1::DrainBrokerRequest& request);
+absl::Status CheckClusterRequest(const v1::DeleteMisplacedQueueRequest& request);
 absl::Status CheckClusterRequest(const v1::ForgetBrokerRequest& request);
 absl::Status CheckClusterRequest(const v1::LowerCopiesRequest& request);
 absl::Status CheckClusterRequest(const v1::CheckPartitionsRequest& request);

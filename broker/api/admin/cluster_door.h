@@ -35,6 +35,7 @@ class ClusterDoor {
   virtual void Do(const v1::GetClusterRequest& request, Done done) = 0;
   virtual void Do(const v1::BeginClusterRequest& request, Done done) = 0;
   virtual void Do(const v1::HandOverClusterRequest& request, Done done) = 0;
+  virtual void Do(const v1::DrainBrokerRequest& request, Done done) = 0;
   virtual void Do(const v1::ForgetBrokerRequest& request, Done done) = 0;
   virtual void Do(const v1::LowerCopiesRequest& request, Done done) = 0;
   // Checks this broker's replica, in any role.

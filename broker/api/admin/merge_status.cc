@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 #include <string>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -45,6 +46,15 @@ void AddShared(const v1::Cluster& partition, v1::Cluster* all) {
   }
 }
 
+void KeepWeakest(const v1::Cluster& partition, v1::Cluster* all) {
+  if (!partition.has_fault_tolerance() || !all->has_fault_tolerance()) return all->clear_fault_tolerance();
+  const auto rank = [](const v1::FaultTolerance& one) {
+    return std::tuple(one.brokers(), one.zone_loss(), one.etcd_members());
+  };
+  if (rank(partition.fault_tolerance()) < rank(all->fault_tolerance()))
+    *all->mutable_fault_tolerance() = partition.fault_tolerance();
+}
+
 v1::Cluster MergeClusters(std::vector<v1::Cluster> partitions, const Placement& placement) {
   v1::Cluster all = partitions.front();
   std::vector<const Lines*> problems;
@@ -55,6 +65,7 @@ v1::Cluster MergeClusters(std::vector<v1::Cluster> partitions, const Placement& 
     problems.push_back(&one.problems());
     notices.push_back(&one.notices());
     AddShared(one, &all);
+    KeepWeakest(one, &all);
   }
   *all.mutable_problems() = MergeLines(problems);
   *all.mutable_notices() = MergeLines(notices);

@@ -3,7 +3,9 @@
 #include <algorithm>
 
 #include "broker/cluster/health/etcd_checks.h"
+#include "broker/cluster/health/fault_tolerance.h"
 #include "broker/cluster/health/redundancy.h"
+#include "broker/cluster/placement/misplaced.h"
 #include "broker/engine/partition_clock.h"
 #include "common/http/listen_address.h"
 #include "common/warnings/log.h"
@@ -36,6 +38,15 @@ bool IsOnLoopback(const MemberParts& parts, const etcd::Snapshot& snapshot) {
          std::all_of(snapshot.members.begin(), snapshot.members.end(), local_member);
 }
 
+std::vector<EtcdVoter> VotersOf(const etcd::Snapshot& snapshot) {
+  std::vector<EtcdVoter> voters;
+  for (const etcd::MemberState& member : snapshot.members) {
+    if (!member.is_member() || member.info.learner()) continue;
+    voters.push_back({{member.host, AddressOf(member.info.address()).host}, member.info.healthy()});
+  }
+  return voters;
+}
+
 // Containers share the boot id of their machine.
 uint64_t OwnBootId() {
   static const uint64_t kBootId = ReadBoot();
@@ -63,7 +74,8 @@ ClusterView Assessor::Assess(ClusterView view, Span now) {
         "with penstock cluster status --own-view");
   }
   if (parts_.replica.led_epoch() != 0) {
-    AddRedundancy(on_loopback, now, &cluster);
+    AddRedundancy(*local.etcd, on_loopback, now, &cluster);
+    AddMisplacedQueues(now, &cluster);
     AddReports(*local.settings, now, &cluster);
     assessment_.set_epoch(parts_.replica.led_epoch());
     *assessment_.mutable_problems() = cluster.problems();
@@ -74,7 +86,7 @@ ClusterView Assessor::Assess(ClusterView view, Span now) {
   return view;
 }
 
-void Assessor::AddRedundancy(bool on_loopback, Span now, v1::Cluster* cluster) const {
+void Assessor::AddRedundancy(const etcd::Snapshot& etcd, bool on_loopback, Span now, v1::Cluster* cluster) const {
   const ClusterRecord& record = parts_.replica.watch().found();
   std::vector<BrokerPlacement> brokers;
   for (const BrokerCard& card : record.brokers) {
@@ -85,8 +97,8 @@ void Assessor::AddRedundancy(bool on_loopback, Span now, v1::Cluster* cluster) c
                          std::any_of(cluster->brokers().begin(), cluster->brokers().end(), is_usable);
     const auto report = reports_.find(card.id);
     const uint64_t reported_boot = report == reports_.end() ? 0 : report->second.boot();
-    brokers.push_back(
-        {card.name, AddressOf(card.address).host, in_sync, card.id == parts_.card.id ? OwnBootId() : reported_boot});
+    brokers.push_back({card.name, AddressOf(card.address).host, in_sync,
+                       card.id == parts_.card.id ? OwnBootId() : reported_boot, card.zone});
   }
   for (const std::string& notice : FindSharedMachines(brokers)) {
     if (IsWarningDue("shared-machine", "")) cluster->add_notices(notice);
@@ -98,6 +110,24 @@ void Assessor::AddRedundancy(bool on_loopback, Span now, v1::Cluster* cluster) c
        CheckRedundancy(brokers, std::max(record.copies, parts_.options.copies), on_loopback)) {
     is_minimal ? cluster->add_notices(problem) : cluster->add_problems(problem);
   }
+  Findings findings;
+  *cluster->mutable_fault_tolerance() =
+      AssessFaultTolerance({brokers, VotersOf(etcd), record.copies, parts_.options.copies}, &findings);
+  for (const std::string& problem : findings.problems) cluster->add_problems(problem);
+  for (const std::string& notice : findings.notices) cluster->add_notices(notice);
+}
+
+void Assessor::AddMisplacedQueues(Span now, v1::Cluster* cluster) {
+  // The core misplaces nothing, so a store without findings is read once per term, after it has caught up.
+  const uint64_t epoch = parts_.replica.led_epoch();
+  const bool is_due = epoch != misplaced_epoch_ || (!misplaced_.empty() && now - misplaced_at_ >= kSecond / 2);
+  if (is_due && parts_.applier.applied() >= parts_.replica.record().last.sequence &&
+      parts_.integrity.health() == StoreHealth::kIntact) {
+    misplaced_ = FindMisplacedQueues(parts_.applier.store(), parts_.options.placement(), parts_.partition);
+    misplaced_epoch_ = epoch;
+    misplaced_at_ = now;
+  }
+  for (const std::string& problem : misplaced_) cluster->add_problems(problem);
 }
 
 void Assessor::AddReports(const std::string& own_settings, Span now, v1::Cluster* cluster) {

@@ -28,7 +28,7 @@ struct LocalState {
 
 // Decides whether a partition has a leader and survives the failure of any one machine. Followers report their
 // settings and their view of etcd; the leader replies with its problems, so that no broker's view is green alone.
-// Its findings never affect replication. Runs on the member's thread and does no I/O.
+// Its findings never affect replication. Runs on the member's thread.
 class Assessor {
  public:
   Assessor(const MemberParts& parts, std::function<LocalState()> local) : parts_(parts), local_(std::move(local)) {}
@@ -43,7 +43,8 @@ class Assessor {
   std::optional<wire::FromLeader> OnReport(const wire::FromFollower::Report& report);
 
  private:
-  void AddRedundancy(bool on_loopback, Span now, v1::Cluster* cluster) const;
+  void AddRedundancy(const etcd::Snapshot& etcd, bool on_loopback, Span now, v1::Cluster* cluster) const;
+  void AddMisplacedQueues(Span now, v1::Cluster* cluster);
   void AddReports(const std::string& own_settings, Span now, v1::Cluster* cluster);
   void AddLeadersAssessment(Span now, v1::Cluster* cluster);
 
@@ -54,6 +55,9 @@ class Assessor {
   SettingsByBroker compared_;
   Differences differences_;                  // of compared_
   wire::FromLeader::Assessment assessment_;  // made or received last
+  std::vector<std::string> misplaced_;
+  uint64_t misplaced_epoch_ = 0;
+  Span misplaced_at_ = 0;
   Span received_at_ = 0;
   uint64_t followed_epoch_ = 0;
   Span following_since_ = 0;  // its leader has been heard without a gap since then

@@ -11,7 +11,8 @@ struct BrokerPlacement {
   std::string name;
   std::string host;
   bool in_sync = false;
-  uint64_t boot = 0;  // 0: unknown
+  uint64_t boot = 0;      // 0: unknown
+  std::string zone = {};  // empty: unknown
 };
 
 // Equal for hosts that are known to be one machine. Names are not resolved.

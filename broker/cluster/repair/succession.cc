@@ -48,8 +48,9 @@ TermPlan PlanTerm(const Replica& replica, const Integrity& integrity, Span now) 
     const Follower& follower = *replica.follower(id);
     return std::pair(follower.health, follower.synced < replica.record().last.sequence);
   };
-  const auto best =
-      std::min_element(followers.begin(), followers.end(), [&](BrokerId a, BrokerId b) { return rank(a) < rank(b); });
+  const auto best = std::min_element(followers.begin(), followers.end(), [&](BrokerId a, BrokerId b) {
+    return std::pair(rank(a), replica.record().IsDrained(a)) < std::pair(rank(b), replica.record().IsDrained(b));
+  });
   const StoreHealth other = best == followers.end() ? StoreHealth::kUnusable : rank(*best).first;
   const auto hand_over = [&] {
     return TermPlan{rank(*best).second ? Action::kWait : Action::kHandOver, Skipping::kNever, *best};

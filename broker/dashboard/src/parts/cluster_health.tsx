@@ -35,11 +35,12 @@ const differenceColumns: Column<SettingDifference>[] = [
 
 /** The cluster's problems are in the verdict at the top of the overview. */
 export function ClusterHealth({ cluster }: { cluster: Cluster }) {
-  const { etcdMembers = [], differences = [], notices = [] } = cluster;
+  const { etcdMembers = [], differences = [], notices = [], faultTolerance } = cluster;
   return (
     <>
       {etcdMembers.length + notices.length > 0 && (
         <Card title="Cluster">
+          {faultTolerance?.summary && <Note tone="plain">{sentence(`the cluster ${faultTolerance.summary}`)}</Note>}
           {notices.map((notice) => (
             <Note key={notice} tone="plain">
               {sentence(notice)}
