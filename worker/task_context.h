@@ -159,7 +159,7 @@ class TaskContext {
 
   // Enqueues a task in the commit that completes this one: both happen, or neither. Nothing is sent before the handler
   // returns, and it counts only if that is Done and the lease is still this worker's. If the broker refuses a task,
-  // none is enqueued and the attempt fails with its reason. At most 1,000 tasks and 2 MiB of them a run;
+  // none is enqueued and this task is dead with the reason. At most 1,000 tasks and 2 MiB of them a run;
   // options.timeout does not matter here. InvalidArgument names the field that is wrong, ResourceExhausted the limit;
   // the task is not among the others then, and the handler decides what becomes of its own.
   [[nodiscard]] absl::Status Enqueue(std::string queue, std::string type, std::string payload,

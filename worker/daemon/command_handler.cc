@@ -139,7 +139,7 @@ Outcome RunCommand(const CommandOptions& options, TaskContext& context, std::str
     const absl::StatusOr<std::string> tasks = files.Tasks();
     const absl::Status enqueued = tasks.ok() ? EnqueueTasks(*tasks, context) : tasks.status();
     if (enqueued.ok()) return Outcome::Done(std::move(result), options.result_content_type);
-    return Outcome::Retry(
+    return Outcome::Reject(
         {"enqueue", fmt::format("PENSTOCK_ENQUEUE_FILE: {}", ToStd(enqueued.message())), lines.tail()});
   }
   HandlerError error;

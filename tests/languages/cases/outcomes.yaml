@@ -191,6 +191,18 @@
     - {do: wait, task_id: $task, ok: {state: completed}}
     - {call: AdminService.GetQueue, with: {name: $queue}, ok: {queue: {stats: {enqueued_total: 1}}}}
 
+- rule: a follow-up task that the broker rejects does not repeat the handler
+  access:
+    rules: [{who: [anonymous], queues: [$queue], rights: [all]}]
+  given:
+    - {do: work}
+    - {do: enqueue, task: {}, ok: {task_id: !as task}}
+    - {event: run, run: !as run}
+  when:
+    - {do: end, run: $run, outcome: done, enqueue: [{queue: $queue.denied}]}
+  then:
+    - {do: wait, task_id: $task, ok: {state: dead, dead_reason: rejected, error: {type: invalid outcome}}}
+
 - rule: a draining queue accepts follow-up tasks
   given:
     - {do: work}

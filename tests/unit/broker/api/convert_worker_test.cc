@@ -150,18 +150,19 @@ class ConvertWorkTest : public ::testing::Test {
     return outcome;
   }
   // The single outcome was taken as a failure, and the worker is told so.
-  void ExpectTakenAsFailure(const std::string& message) {
+  void ExpectTakenAsFailure(const std::string& message, OutcomeKind kind = OutcomeKind::kFailed) {
     const ConvertedWork work = Convert();
     ASSERT_EQ(work.input.outcomes.size(), 1u);
     EXPECT_EQ(work.input.outcomes[0].task, TaskId(0, 7, 1));
     EXPECT_EQ(work.input.outcomes[0].token, FencingToken(5));
-    EXPECT_EQ(work.input.outcomes[0].kind, OutcomeKind::kFailed);
+    EXPECT_EQ(work.input.outcomes[0].kind, kind);
     EXPECT_EQ(work.input.outcomes[0].error.message, message);
     ASSERT_EQ(work.refusals.size(), 1u);
     EXPECT_EQ(work.refusals[0].task_id(), kTask);
     EXPECT_EQ(work.refusals[0].fencing_token(), 5u);
     EXPECT_EQ(work.refusals[0].reason(), v1::Refusal::REASON_INVALID);
     EXPECT_EQ(work.refusals[0].message(), message);
+    EXPECT_EQ(work.refusals[0].permanent(), kind == OutcomeKind::kRejected);
   }
 
   const ApiLimits limits_{};
@@ -231,12 +232,12 @@ TEST_F(ConvertWorkTest, ResultAtTheLimitIsTaken) {
 
 TEST_F(ConvertWorkTest, ResultThatIsTooLargeIsAFailure) {
   AddOutcome()->mutable_completed()->set_result(std::string((1 << 20) + 1, 'r'));
-  ExpectTakenAsFailure("completed.result: must be at most 1048576 bytes, got 1048577");
+  ExpectTakenAsFailure("completed.result: must be at most 1048576 bytes, got 1048577", OutcomeKind::kRejected);
 }
 
 TEST_F(ConvertWorkTest, LongContentTypeIsAFailure) {
   AddOutcome()->mutable_completed()->set_content_type(std::string(129, 'c'));
-  ExpectTakenAsFailure("completed.content_type: must be at most 128 bytes, got 129");
+  ExpectTakenAsFailure("completed.content_type: must be at most 128 bytes, got 129", OutcomeKind::kRejected);
 }
 
 TEST_F(ConvertWorkTest, TasksOfACompletionAreTaken) {
@@ -260,13 +261,13 @@ TEST_F(ConvertWorkTest, WrongTaskOfACompletionIsAFailure) {
     completed->mutable_enqueue(i)->set_type("next");
   }
   completed->mutable_enqueue(1)->set_priority(10);
-  ExpectTakenAsFailure("completed.enqueue[1].priority: must be 0 to 9, got 10");
+  ExpectTakenAsFailure("completed.enqueue[1].priority: must be 0 to 9, got 10", OutcomeKind::kRejected);
 }
 
 TEST_F(ConvertWorkTest, TooManyTasksOfACompletionAreAFailure) {
   v1::TaskOutcome::Completed* completed = AddOutcome()->mutable_completed();
   for (int i = 0; i < 1'001; ++i) completed->add_enqueue();
-  ExpectTakenAsFailure("completed.enqueue: must have at most 1000 entries, got 1001");
+  ExpectTakenAsFailure("completed.enqueue: must have at most 1000 entries, got 1001", OutcomeKind::kRejected);
 }
 
 TEST_F(ConvertWorkTest, NoOutcomeAtAllIsAFailure) {
@@ -304,7 +305,8 @@ TEST_F(ConvertWorkTest, RejectionThatCoolsWithoutATimeIsAFailure) {
   auto* failed = AddOutcome()->mutable_failed();
   failed->set_reject(true);
   failed->set_cool(v1::COOL_SCOPE_QUEUE);
-  ExpectTakenAsFailure("failed.cool: requires retry_after, because a rejected task has no backoff");
+  ExpectTakenAsFailure("failed.cool: requires retry_after, because a rejected task has no backoff",
+                       OutcomeKind::kRejected);
 }
 
 TEST_F(ConvertWorkTest, CoolingForTooLongIsAFailure) {
@@ -348,7 +350,7 @@ TEST_F(ConvertWorkTest, CheckpointBeyondItsLimitIsRefusedWithItsReport) {
 TEST_F(ConvertWorkTest, NegativeRunTimeIsAFailure) {
   AddOutcome()->mutable_completed();
   request_->mutable_outcomes(0)->mutable_run_duration()->set_seconds(-1);
-  ExpectTakenAsFailure("run_duration: must be 0s to 365d, got -1s");
+  ExpectTakenAsFailure("run_duration: must be 0s to 365d, got -1s", OutcomeKind::kRejected);
 }
 
 TEST_F(ConvertWorkTest, LongErrorTextIsCutInTheMiddle) {

@@ -234,7 +234,7 @@ TEST_F(WorkStreamTest, ResultThatIsTooLargeBecomesAFailureAndARefusal) {
   ASSERT_TRUE(stream_->Write(request));
   const auto input = door.Take<SessionInput>();
   ASSERT_EQ(input.outcomes.size(), 1u);
-  EXPECT_EQ(input.outcomes[0].kind, OutcomeKind::kFailed);
+  EXPECT_EQ(input.outcomes[0].kind, OutcomeKind::kRejected);
   EXPECT_EQ(input.frame_number, 1u);
   const v1::WorkResponse response = Read();
   ASSERT_EQ(response.refusals_size(), 1);

@@ -113,7 +113,7 @@ TEST_F(CommandTest, TasksOfAFailedCommandAreNothing) {
   EXPECT_EQ(outcome.follow_ups(), nullptr);
 }
 
-TEST_F(CommandTest, WrongTaskFailsTheAttemptAndNamesItsLine) {
+TEST_F(CommandTest, InvalidFollowUpRejectsTheTaskAndNamesItsLine) {
   const std::string good = R"(echo '{"queue":"q","type":"t"}' >> $PENSTOCK_ENQUEUE_FILE;)";
   const std::pair<std::string, std::string> cases[] = {
       {"nonsense", "line 2: invalid JSON"},
@@ -126,7 +126,7 @@ TEST_F(CommandTest, WrongTaskFailsTheAttemptAndNamesItsLine) {
   for (const auto& [line, problem] : cases) {
     recorder_ = std::make_shared<Recorder>();
     const Outcome outcome = Run(Shell(good + "echo '" + line + "' >> $PENSTOCK_ENQUEUE_FILE"));
-    EXPECT_EQ(outcome.kind(), Outcome::Kind::kRetry);
+    EXPECT_EQ(outcome.kind(), Outcome::Kind::kReject);
     EXPECT_EQ(outcome.error().type, "enqueue");
     EXPECT_THAT(outcome.error().message, HasSubstr(problem));
     EXPECT_EQ(outcome.follow_ups(), nullptr);

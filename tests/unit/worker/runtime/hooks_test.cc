@@ -38,7 +38,7 @@ TEST_F(HooksTest, EveryKindOfFailureIsReportedBeforeTheStopHook) {
   });
   ASSERT_TRUE(worker.Start().ok());
   for (const char* payload : {"fine", "retry", "reject", "huge"}) Finish({"q", "t", payload, twice_});
-  Finish({"q", "t", "refused", {.max_attempts = 1}});
+  Finish({"q", "t", "refused", twice_});
   Finish({"q", "t", "slow", {.max_attempts = 1, .run_timeout = absl::Seconds(1)}});
   worker.Stop();
   worker.Stop();
