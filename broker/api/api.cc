@@ -24,7 +24,7 @@ Api::Api(ApiOptions options, CommandDoor& door, TicketTable& tickets, const Brok
       audit(context, options.audit),
       policy_audit(context, gate, audit),
       signing_key(context),
-      recorder(std::make_shared<stats::Recorder>(context, options.record_stats)),
+      recorder(std::make_shared<stats::Recorder>(context, options.record_stats, options.bulk.tenant_of)),
       status(door, tickets),
       bulk_jobs(context, options.bulk),
       queues_(door, tickets, /*with_workers=*/false) {}

@@ -35,6 +35,7 @@ struct AccessFigures {
   bool file_valid = true;
   std::map<AccessRefusals::Key, uint64_t> refusals;
   std::map<std::string, absl::Duration> token_left;  // of each principal's last token
+  std::map<std::string, absl::Status> issuers = {};  // the result of the last fetch of keys
 };
 
 // What the broker's parts count, at about one moment.
@@ -49,6 +50,7 @@ struct MetricsSnapshot {
   bool incomplete = false;
   std::shared_ptr<const StatusReply> status;  // may be null
   stats::TypeTotals::Entries types;
+  TenantOf tenant_of = nullptr;
   std::vector<ScheduleView> schedules;  // sorted by name
   Time schedules_time = 0;
 

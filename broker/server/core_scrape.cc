@@ -33,6 +33,7 @@ bool ScrapeStatus(Api& api, absl::Duration deadline, MetricsSnapshot* snapshot) 
 }
 
 bool ScrapeTypes(Api& api, absl::Duration deadline, MetricsSnapshot* snapshot) {
+  snapshot->tenant_of = api.recorder->tenant_of();
   const auto status =
       AwaitResult<absl::Status>(deadline, [&](auto done) { api.recorder->Collect(done, kScrapeTimeout); });
   if (!status || !status->ok()) return false;

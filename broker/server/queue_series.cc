@@ -4,6 +4,8 @@
 #include <string_view>
 #include <utility>
 
+#include "broker/api/stats/reserve.h"
+
 namespace penstock::broker {
 namespace {
 
@@ -51,7 +53,7 @@ void AddGauges(const QueueView& queue, QueueView* sum) {
 
 }  // namespace
 
-std::vector<QueueView> QueueSeries::Take(std::vector<QueueView> queues) {
+std::vector<QueueView> QueueSeries::Take(std::vector<QueueView> queues, const TenantOf& tenant_of) {
   // The core did not answer in time: nothing is known, and what was known stays.
   if (queues.empty()) return {};
   // The choice is by a number that only grows, so that queues seldom change sides.
@@ -60,6 +62,15 @@ std::vector<QueueView> QueueSeries::Take(std::vector<QueueView> queues) {
            std::pair(a.counters.enqueued_total, std::string_view(b.name));
   });
   auto others = queues.begin() + static_cast<std::ptrdiff_t>(std::min(queues.size(), queues_max_));
+  stats::Reserve reserve(queues_max_, tenant_of);
+  const auto usage = [&](stats::Reserve::Count count) {
+    for (auto queue = queues.begin(); queue != others; ++queue) count(queue->name, 1);
+  };
+  for (auto queue = others; queue != queues.end(); ++queue) {
+    if (!reserve.Admits(queue->name, static_cast<size_t>(others - queues.begin()), usage)) continue;
+    if (queue != others) std::iter_swap(queue, others);
+    ++others;
+  }
   // A queue of that very name must not make a second series.
   const auto same = std::find_if(queues.begin(), others, [](const QueueView& q) { return q.name == kOther; });
   if (same != others) others = std::rotate(same, same + 1, others);

@@ -6,6 +6,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "broker/core/effects.h"
+#include "broker/model/tenancy.h"
 
 namespace penstock::broker {
 
@@ -20,7 +21,7 @@ class QueueSeries {
   explicit QueueSeries(size_t queues_max) : queues_max_(queues_max) {}
 
   // In the order of their names, the sum of the others last: what metrics tell of a queue is set there, and no more.
-  std::vector<QueueView> Take(std::vector<QueueView> queues);
+  std::vector<QueueView> Take(std::vector<QueueView> queues, const TenantOf& tenant_of = nullptr);
 
  private:
   const size_t queues_max_;

@@ -62,7 +62,7 @@ void History::Seal(size_t tier) {
   unsaved_.insert(number);
 }
 
-void History::Add(Sample sample, const std::vector<Backlog>& backlogs) {
+void History::Add(Sample sample, const std::vector<Backlog>& backlogs, const TenantOf& tenant_of) {
   // An interval names queues and types in their order of arrival.
   std::stable_sort(sample.types.begin(), sample.types.end(), [](const Sample::Type& a, const Sample::Type& b) {
     return a.tally.outcomes() > b.tally.outcomes();
@@ -72,7 +72,7 @@ void History::Add(Sample sample, const std::vector<Backlog>& backlogs) {
   for (size_t tier = 0; tier < kTiers.size(); ++tier) {
     OpenInterval& open = open_[tier];
     if (open.time / kTiers[tier].step != sample.time / kTiers[tier].step) Open(tier, sample.time);
-    open.interval.Add(sample, backlogs);
+    open.interval.Add(sample, backlogs, tenant_of);
     open.changed |= has_data;
   }
 }

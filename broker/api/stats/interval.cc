@@ -36,28 +36,37 @@ bool DecodeHistogram(const Record::Histogram& record, DurationHistogram* out) {
 
 }  // namespace
 
-std::pair<const std::string, Interval::Queue>& Interval::Admit(const std::string& queue) {
-  const bool named = queues_.size() < kQueuesMax || queues_.contains(queue);
+std::pair<const std::string, Interval::Queue>& Interval::Admit(const std::string& queue, Reserve* reserve) {
+  const auto usage = [this](Reserve::Count count) {
+    for (const auto& [name, entry] : queues_) count(name, name.empty() ? 0 : 1);
+  };
+  const bool named = queues_.contains(queue) || reserve->Admits(queue, queues_.size() - queues_.count(kOther), usage);
+  if (!named) overflowed_.insert(reserve->Tenant(queue));
   return *(named ? queues_.try_emplace(queue) : queues_.try_emplace(kOther)).first;
 }
 
-void Interval::Add(const Sample& sample, const std::vector<Backlog>& backlogs) {
+void Interval::Add(const Sample& sample, const std::vector<Backlog>& backlogs, const TenantOf& tenant_of) {
+  Reserve queue_reserve(kQueuesMax, tenant_of);
+  Reserve type_reserve(kTypesMax, tenant_of);
+  const auto type_usage = [this](Reserve::Count count) {
+    for (const auto& [name, queue] : queues_) count(name, queue.types.size() - queue.types.count(kOther));
+  };
   for (const Sample::Type& type : sample.types) {
-    auto& [name, queue] = Admit(type.queue);
+    auto& [name, queue] = Admit(type.queue, &queue_reserve);
     auto found = queue.types.find(type.name);
     if (found == queue.types.end()) {
       // A queue's first type is always named, however many types the other queues have.
-      const bool has_room = queue.types.empty() || (types_ < kTypesMax && queue.types.size() < kTypesPerQueueMax);
-      const bool named = has_room && !name.empty() && !type.name.empty();
+      const bool named = !name.empty() && !type.name.empty() && queue.types.size() < kTypesPerQueueMax &&
+                         (type_reserve.Admits(name, types_, type_usage) || queue.types.empty());
       found = queue.types.try_emplace(named ? type.name : kOther).first;
       if (named) ++types_;
     }
     found->second.Merge(type.tally);
   }
-  for (const auto& [queue, count] : sample.enqueued) Admit(queue).second.load.enqueued += count;
+  for (const auto& [queue, count] : sample.enqueued) Admit(queue, &queue_reserve).second.load.enqueued += count;
   uint64_t other_available = 0;
   for (const Backlog& backlog : backlogs) {
-    auto& [name, queue] = Admit(backlog.queue);
+    auto& [name, queue] = Admit(backlog.queue, &queue_reserve);
     if (name.empty()) other_available += backlog.available;
     queue.load.available = std::max(queue.load.available, name.empty() ? other_available : backlog.available);
     queue.load.oldest_age = std::max(queue.load.oldest_age, backlog.oldest_age);
@@ -83,6 +92,7 @@ std::string Interval::Encode() const {
       if (!tally.run.empty()) EncodeHistogram(tally.run, type.mutable_run());
     }
   }
+  for (const std::string& tenant : overflowed_) record.add_overflowed_tenants(tenant);
   return record.SerializeAsString();
 }
 
@@ -101,6 +111,8 @@ std::optional<Interval> Interval::Decode(const std::string& encoded) {
       if (!type.name().empty()) ++interval.types_;
     }
   }
+  interval.overflowed_.insert(record.overflowed_tenants().begin(), record.overflowed_tenants().end());
+  if (interval.overflowed_.empty() && interval.queues_.contains(kOther)) interval.overflowed_.insert("*");
   return interval;
 }
 

@@ -6,10 +6,12 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "broker/api/stats/reserve.h"
 #include "broker/model/task_stats.h"
 
 namespace penstock::broker::stats {
@@ -39,7 +41,7 @@ struct QueueLoad {
 };
 
 // The statistics of one time step. Queues and types get entries in order of arrival, up to the limits; the rest count
-// under kOther. Excess types stay within their queue, so that permissions still apply to them.
+// under kOther. Excess types stay within their queue, so that permissions still apply to them. Each team has a Reserve.
 class Interval {
  public:
   static constexpr size_t kQueuesMax = 200;
@@ -51,17 +53,20 @@ class Interval {
     std::map<std::string, Tally> types;
   };
 
-  void Add(const Sample& sample, const std::vector<Backlog>& backlogs);
+  void Add(const Sample& sample, const std::vector<Backlog>& backlogs, const TenantOf& tenant_of = nullptr);
   const std::map<std::string, Queue>& queues() const { return queues_; }
+  // Patterns that match all queues in the entry kOther.
+  const std::set<std::string>& overflowed() const { return overflowed_; }
 
   // As a StatsIntervalRecord. Decode returns nullopt if it is malformed.
   std::string Encode() const;
   static std::optional<Interval> Decode(const std::string& encoded);
 
  private:
-  std::pair<const std::string, Queue>& Admit(const std::string& queue);
+  std::pair<const std::string, Queue>& Admit(const std::string& queue, Reserve* reserve);
 
   std::map<std::string, Queue> queues_;
+  std::set<std::string> overflowed_;
   size_t types_ = 0;  // excluding kOther
 };
 

@@ -70,8 +70,8 @@ void Recorder::DrainInboxLocked() {
     if (!enabled_) continue;
     if (!sample.empty()) save_due_ = std::min(save_due_, now_ + kSaveDelay);
     if (!backlogs.empty()) save_due_ = std::min(save_due_, now_ + kBacklogSaveDelay);
-    totals_.Add(sample);
-    history_.Add(std::move(sample), backlogs);
+    totals_.Add(sample, tenant_of_);
+    history_.Add(std::move(sample), backlogs, tenant_of_);
   }
   if (!saved) return;
   history_.EndSave(saved->ok());

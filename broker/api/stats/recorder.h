@@ -20,7 +20,8 @@ namespace penstock::broker::stats {
 class Recorder {
  public:
   // Unless `enabled`, the stored history is only read (inspection mode).
-  Recorder(ApiContext& context, bool enabled) : context_(context), enabled_(enabled) {}
+  Recorder(ApiContext& context, bool enabled, TenantOf tenant_of = nullptr)
+      : context_(context), enabled_(enabled), tenant_of_(std::move(tenant_of)) {}
 
   // Loads the history, which another leader may have extended.
   void EnterEngine();
@@ -37,6 +38,7 @@ class Recorder {
   History::Excerpt Read(Span window, Time end);
   // The sum of all samples since the broker started.
   TypeTotals::Entries ReadTotals();
+  const TenantOf& tenant_of() const { return tenant_of_; }
 
  private:
   void DrainInboxLocked() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
@@ -49,6 +51,7 @@ class Recorder {
 
   ApiContext& context_;
   const bool enabled_;
+  const TenantOf tenant_of_;
 
   Mutex mu_;
   History history_ ABSL_GUARDED_BY(mu_);

@@ -59,6 +59,12 @@ Tally ReadTally(const v1::TaskStats& from) {
           ReadDurations(from.run_time())};
 }
 
+// False only if no name matches both patterns.
+bool MayOverlap(std::string_view a, std::string_view b) {
+  const size_t prefix = std::min(a.find('*'), b.find('*'));
+  return a.substr(0, prefix) == b.substr(0, prefix);
+}
+
 }  // namespace
 
 void Report::AddHistory(const History::Excerpt& excerpt, Span wall_offset, QueueFilter may_read) {
@@ -79,8 +85,10 @@ void Report::AddInterval(const Interval& interval, QueueFilter may_read, Point* 
   for (const auto& [name, queue] : interval.queues()) {
     if (request_.queue().empty() ? may_read(name) : name == request_.queue()) {
       AddQueue(name, queue, point);
-    } else if (name.empty()) {
-      incomplete_ |= request_.queue().empty() || !interval.queues().contains(request_.queue());
+    } else if (name.empty() && (request_.queue().empty() || !interval.queues().contains(request_.queue()))) {
+      for (const std::string& tenant : interval.overflowed()) {
+        for (const std::string& pattern : readable_) incomplete_ |= MayOverlap(tenant, pattern);
+      }
     }
   }
 }

@@ -20,8 +20,9 @@ class Report {
   // Also called with kOther, whose entry may include any queue.
   using QueueFilter = absl::FunctionRef<bool(std::string_view queue)>;
 
-  // `request` is valid and outlives the report.
-  explicit Report(const v1::GetStatsRequest& request) : request_(request) {}
+  // `request` is valid and outlives the report. `readable` has the patterns of the queues that the caller may read.
+  explicit Report(const v1::GetStatsRequest& request, std::vector<std::string> readable = {"*"})
+      : request_(request), readable_(std::move(readable)) {}
 
   // Call one of these two, once. `may_read` applies unless the request names a queue.
   void AddHistory(const History::Excerpt& excerpt, Span wall_offset, QueueFilter may_read);
@@ -40,6 +41,7 @@ class Report {
   void AddQueue(const std::string& name, const Interval::Queue& queue, Point* point);
 
   const v1::GetStatsRequest& request_;
+  const std::vector<std::string> readable_;
   Time start_ = kNever;
   Time end_ = 0;
   Span step_ = 0;

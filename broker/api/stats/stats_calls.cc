@@ -43,13 +43,22 @@ size_t StatsRowLimit(const v1::GetStatsRequest& request) {
   return static_cast<size_t>(request.limit() == 0 ? kStatsRowsDefault : request.limit());
 }
 
+std::vector<std::string> ReadablePatterns(const Pass* pass) {
+  if (pass == nullptr) return {std::string(kAllQueues)};
+  std::vector<std::string> patterns;
+  for (const AccessRule& rule : *pass->grant.rules) {
+    if (rule.rights.Has(Right::kRead)) patterns.insert(patterns.end(), rule.queues.begin(), rule.queues.end());
+  }
+  return patterns;
+}
+
 void FillStats(Api& api, const v1::GetStatsRequest& request, const StatsWindow& window, const Pass* pass,
                v1::GetStatsResponse* response) {
   const Span offset = api.context.door.WallOffset();
   const auto may_read = [pass](std::string_view queue) {
     return Allows(pass, Right::kRead, queue.empty() ? kAllQueues : queue);
   };
-  stats::Report report(request);
+  stats::Report report(request, ReadablePatterns(pass));
   report.AddHistory(api.recorder->Read(window.length, window.end == kNever ? kNever : window.end - offset), offset,
                     may_read);
   // MergeStats needs the histograms, and a type may be among the busiest only when all partitions are added up.

@@ -5,13 +5,14 @@
 
 namespace penstock::broker::stats {
 
-void TypeTotals::Add(const Sample& sample) {
+void TypeTotals::Add(const Sample& sample, const TenantOf& tenant_of) {
+  Reserve reserve(kPairsMax, tenant_of);
   const auto add = [](const TimeBuckets& buckets, double sum, Histogram* to) {
     for (size_t i = 0; i < buckets.size(); ++i) to->buckets[i] += buckets[i];
     to->sum += sum;
   };
   for (const auto& [queue, type, tally] : sample.types) {
-    Totals& totals = EntryFor({queue, type.empty() ? kOverflow : type}, sample.time);
+    Totals& totals = EntryFor({queue, type.empty() ? kOverflow : type}, sample.time, &reserve);
     totals.completed += tally.completed;
     totals.failed += tally.failed;
     totals.dead += tally.dead;
@@ -22,7 +23,7 @@ void TypeTotals::Add(const Sample& sample) {
   }
 }
 
-TypeTotals::Totals& TypeTotals::EntryFor(Key key, Time now) {
+TypeTotals::Totals& TypeTotals::EntryFor(Key key, Time now, Reserve* reserve) {
   if (const auto found = entries_.find(key); found != entries_.end()) return found->second;
   const auto queue_begin = entries_.lower_bound({key.first, ""});
   const auto queue_end = entries_.lower_bound({key.first + '\0', ""});
@@ -33,7 +34,10 @@ TypeTotals::Totals& TypeTotals::EntryFor(Key key, Time now) {
     return entries_[key];
   }
   full_at_ = now;
-  return entries_[overflow];
+  const auto usage = [&](Reserve::Count count) {
+    for (const auto& [other, totals] : entries_) count(other.first, other == overflow ? 0 : 1);
+  };
+  return entries_[reserve->Admits(key.first, entries_.size() - entries_.count(overflow), usage) ? key : overflow];
 }
 
 bool TypeTotals::MakeRoom(Entries::iterator begin, Entries::iterator end, size_t limit, Time now) {

@@ -7,6 +7,7 @@
 #include <string>
 #include <utility>
 
+#include "broker/api/stats/reserve.h"
 #include "broker/model/task_stats.h"
 
 namespace penstock::broker::stats {
@@ -38,11 +39,11 @@ class TypeTotals {
   using Key = std::pair<std::string, std::string>;  // queue and type
   using Entries = std::map<Key, Totals>;
 
-  void Add(const Sample& sample);
+  void Add(const Sample& sample, const TenantOf& tenant_of = nullptr);
   const Entries& entries() const { return entries_; }
 
  private:
-  Totals& EntryFor(Key key, Time now);
+  Totals& EntryFor(Key key, Time now, Reserve* reserve);
   // Returns whether the range has fewer than `limit` entries, after evicting an idle one if necessary.
   bool MakeRoom(Entries::iterator begin, Entries::iterator end, size_t limit, Time now);
 
