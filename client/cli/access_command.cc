@@ -5,6 +5,7 @@
 #include "common/access/rule_message.h"
 #include "common/grpc/certificates.h"
 #include "common/text.h"
+#include "common/units.h"
 #include "fmt/format.h"
 #include "fmt/ranges.h"
 
@@ -55,7 +56,8 @@ absl::StatusOr<int> CheckAccess(CommandContext& context, const CheckArguments& a
                                            Printable(ScopeOf(request.action(), request.queue())));
     const std::string who = request.who().empty() ? "anybody" : Printable(request.who());
     return allowed ? fmt::format("yes: these rules grant {}\n{}", needed, RulesText(context, response.rules()))
-                   : fmt::format("no: no rule grants {} {}\n", who, needed);
+                   : fmt::format("no: no rule grants {} {}{}\n", who, needed,
+                                 who.starts_with(kOidcUserPrefix) ? "; also check the user's groups" : "");
   }));
   return allowed ? kExitOk : kExitFailed;
 }
@@ -65,11 +67,41 @@ absl::Status ShowCaller(CommandContext& context, const v1::GetCallerRequest& req
   return PrintMessage(context, caller, caller.name(), [&] {
     if (!caller.access_controlled())
       return std::string("anonymous: this broker has no access file, so all calls are allowed\n");
+    std::string groups;
+    for (const std::string& group : caller.groups()) groups += fmt::format("member of {}\n", Printable(group));
     return fmt::format(
-        "{}{}{}\n{}", Printable(caller.name()),
+        "{}{}{}\n{}{}", Printable(caller.name()),
         caller.has_expire_time() ? ", token expires on " + DateText(FromProto(caller.expire_time())) : "",
-        caller.rules().empty() ? ", no permissions" : "", RulesText(context, caller.rules()));
+        caller.rules().empty() ? ", no permissions" : "", groups, RulesText(context, caller.rules()));
   });
+}
+
+std::string QuotasText(CommandContext& context, const v1::ListQuotasResponse& response) {
+  Table table;
+  for (const v1::Quota& quota : response.quotas()) {
+    const Row row = {{{.title = "QUOTA"}, quota.name()},
+                     {{.title = "QUEUES"}, fmt::format("{}", fmt::join(quota.queues(), ", "))},
+                     {{.title = "STORED", .right = true}, FormatSize(quota.stored_bytes())},
+                     {{.title = "MAX STORED", .right = true},
+                      quota.max_stored_bytes() == 0 ? "-" : FormatSize(quota.max_stored_bytes())},
+                     {{.title = "RATE", .right = true}, fmt::format("{:.1f}/s", quota.enqueue_rate())},
+                     {{.title = "MAX RATE", .right = true},
+                      quota.max_enqueue_rate() == 0 ? "-" : fmt::format("{}/s", quota.max_enqueue_rate())},
+                     {{.title = "STATE"}, std::string(quota.exceeded() ? "exceeded" : "ok")}};
+    table.Add(row);
+  }
+  std::string text = response.quotas().empty() ? "no quotas\n" : table.Render(context.MakeTableOptions());
+  for (const uint32_t partition : response.missing_partitions()) {
+    text += fmt::format("partition {} did not respond, so its usage is missing\n", partition);
+  }
+  return text;
+}
+
+absl::Status ShowQuotas(CommandContext& context, const v1::ListQuotasRequest& request) {
+  ASSIGN_OR_RETURN(const v1::ListQuotasResponse response, Call(context, &AccessStub::ListQuotas, request));
+  std::string names;
+  for (const v1::Quota& quota : response.quotas()) names += (names.empty() ? "" : "\n") + quota.name();
+  return PrintMessage(context, response, names, [&] { return QuotasText(context, response); });
 }
 
 }  // namespace
@@ -92,6 +124,7 @@ void AddAccessCommands(const CommandGroup& root) {
   AddText(check, "--file", &checked.file, "FILE", "Check this access file instead of asking the broker");
 
   group.Add("whoami", "Show your principal and its permissions", "penstock access whoami", ShowCaller);
+  group.Add("quotas", "Show the quotas of teams and their usage", "penstock access quotas", ShowQuotas);
 }
 
 }  // namespace penstock::cli

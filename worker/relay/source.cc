@@ -247,7 +247,7 @@ absl::Status SourceContext::SendReport() {
 bool CanNeverFit(const absl::Status& status) {
   const std::string limit = LimitOf(status);
   if (limit == "limits.message" || MessageMaxIn(status)) return true;
-  return (limit == "max_waiting_bytes" || limit == "max_stored_bytes") &&
+  return (limit == "max_waiting_bytes" || limit == "max_stored_bytes" || limit == "quota.stored_bytes") &&
          RetryAfterOf(status).value_or(absl::ZeroDuration()) == absl::ZeroDuration();
 }
 

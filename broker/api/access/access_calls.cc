@@ -7,6 +7,7 @@
 #include "broker/api/calls.h"
 #include "broker/api/fields.h"
 #include "broker/api/page_token.h"
+#include "broker/api/quota/quota_calls.h"
 #include "common/access/rule_message.h"
 #include "common/status.h"
 #include "common/text.h"
@@ -26,6 +27,9 @@ void GetCaller(Api&, const v1::GetCallerRequest&, v1::GetCallerResponse* respons
     const Grant& grant = pass->grant;
     response->set_name(grant.name);
     response->set_access_controlled(true);
+    if (const auto& identity = pass->credentials.identity) {
+      for (const std::string& group : identity->groups) response->add_groups(identity->GroupPrincipal(group));
+    }
     for (const AccessRule& rule : *grant.rules) ShowRule(rule, response->add_rules());
     if (grant.ends != absl::InfiniteFuture()) SetTimestamp(ToMicros(grant.ends), response->mutable_expire_time());
   } else {
@@ -148,6 +152,7 @@ std::vector<Method> AccessMethods() {
           route::AnyPartition(), GetCaller),
       Unary<v1::CheckAccessRequest, v1::CheckAccessResponse>(kAsks, Right::kAdminister, scope::Broker(),
                                                              route::AnyPartition(), CheckAccess),
+      quota::ListQuotasMethod(),
       Unary<v1::ListAuditEntriesRequest, v1::ListAuditEntriesResponse>(
           kAsks, Right::kOperate, scope::AnyQueueFilteredByHandler(), route::FirstPartition(), ListAuditEntries),
       Stream<v1::FollowAuditRequest, v1::FollowAuditResponse>(

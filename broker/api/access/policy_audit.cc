@@ -40,6 +40,8 @@ AccessRecord ToAccessRecord(const AccessPolicy* policy) {
     out.mutable_queues()->Assign(rule.queues.begin(), rule.queues.end());
     for (const std::string_view right : rule.rights.Names()) out.add_rights(std::string(right));
   }
+  for (const Issuer& issuer : policy->issuers()) record.add_issuers(issuer.Describe());
+  for (const Quota& quota : policy->quotas()) record.add_quotas(quota.Describe());
   for (const KnownToken& token : policy->tokens()) {
     AccessRecord::Token& out = *record.add_tokens();
     out.set_who(token.who);
@@ -80,6 +82,16 @@ void AddDifference(const AccessRecord& record, const AccessRecord& other, std::s
   }
 }
 
+using Descriptions = google::protobuf::RepeatedPtrField<std::string>;
+
+void AddListDifference(const Descriptions& list, const Descriptions& other, std::string_view event,
+                       std::vector<v1::AuditEntry>* entries) {
+  for (const std::string& description : list) {
+    if (std::find(other.begin(), other.end(), description) != other.end()) continue;
+    entries->push_back(FileEvent(event, {}, AccessRecord(), description));
+  }
+}
+
 std::vector<v1::AuditEntry> AccessChanges(const AccessRecord& before, const AccessRecord& after) {
   std::vector<v1::AuditEntry> entries;
   if (before.enabled() != after.enabled()) {
@@ -89,6 +101,10 @@ std::vector<v1::AuditEntry> AccessChanges(const AccessRecord& before, const Acce
   if (!after.enabled()) return entries;
   AddDifference(before, after, "RevokePermissions", "RevokeToken", &entries);
   AddDifference(after, before, "GrantPermissions", "AddToken", &entries);
+  AddListDifference(before.issuers(), after.issuers(), "RemoveIssuer", &entries);
+  AddListDifference(after.issuers(), before.issuers(), "AddIssuer", &entries);
+  AddListDifference(before.quotas(), after.quotas(), "RemoveQuota", &entries);
+  AddListDifference(after.quotas(), before.quotas(), "AddQuota", &entries);
   return entries;
 }
 

@@ -328,6 +328,7 @@ void Queries::Answer(const StatusCommand& command, uint64_t epoch, cursors::Sour
     reply.throttles = meters.Loads();
     reply.cooled_waiting = meters.CooledWaiting();
     reply.sources = sources.Summarize();
+    reply.quotas = context_.quotas.Views();
   }
   context_.ReplyTo(command.ticket, std::move(reply));
 }

@@ -7,6 +7,7 @@
 #include "broker/core/flows/json_values.h"
 #include "broker/core/flows/key_deadlock.h"
 #include "broker/core/flows/step_warnings.h"
+#include "broker/core/quota/enforce.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
 
@@ -84,6 +85,7 @@ std::optional<Place> PlaceChild(Env& env, Flow* flow, StepRecord* step, const v1
 
 TaskId EnqueueChild(Env& env, const Flow& flow, const NewTask& task, const Place& place) {
   const TaskId child = env.enqueuer.AddChild(task, place);
+  quota::Charge(env.context, *place.queue, /*derived=*/true);
   const TaskId parent = TaskId::Parse(flow.definition->spec.parent().task_id()).value_or(TaskId());
   erasure::Relate(env.context, flow.id, QueueId(flow.journal.queue_id()), parent, child);
   return child;
@@ -123,7 +125,8 @@ absl::StatusOr<bool> StartNextChild(Env& env, Flow* flow, StepRecord* map, Child
   const NewTask& task = builder.Build(spec, index);
   const auto place = PlaceChild(env, flow, map, spec, task);
   if (!place) return false;
-  if (!HasRoom(*place->queue, task.spec.size()) && !MayExceedLimit(env, *flow, *map)) {
+  if ((!HasRoom(*place->queue, task.spec.size()) && !MayExceedLimit(env, *flow, *map)) ||
+      quota::DelayFanOut(env.context, *place->queue, UnfinishedChildren(*map) > 0, /*resuming=*/false) != nullptr) {
     map->set_full_queue(place->queue->id.value());
     map->set_next_bytes(static_cast<uint32_t>(task.spec.size()));
     return false;
@@ -147,8 +150,10 @@ bool PollRoom(Env& env, const Flow& flow, const StepRecord& map) {
   // Waking a handler for every free place would replay it once per child.
   const bool half_empty = (queue->settings.max_waiting == 0 || queue->waiting() <= queue->settings.max_waiting / 2) &&
                           queue->waiting_bytes <= queue->settings.max_waiting_bytes / 2;
-  if (HasRoom(*queue, map.next_bytes()) && (half_empty || UnfinishedChildren(map) == 0)) return true;
-  if (MayExceedLimit(env, flow, map)) return true;
+  if (quota::DelayFanOut(env.context, *queue, UnfinishedChildren(map) > 0, /*resuming=*/true) == nullptr) {
+    if (HasRoom(*queue, map.next_bytes()) && (half_empty || UnfinishedChildren(map) == 0)) return true;
+    if (MayExceedLimit(env, flow, map)) return true;
+  }
   env.work.AddAfter(kSecond, flow.id);
   return false;
 }

@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "broker/core/quota/enforce.h"
 #include "common/units.h"
 #include "fmt/format.h"
 
@@ -50,9 +51,11 @@ WaitReason ReasonOfStep(Env& env, const StepRecord& step, TaskId child) {
                       step.wake_time());
   }
   if (const QueueState* full = env.context.state.FindQueue(QueueId(step.full_queue()))) {
+    const Quota* limit = quota::DelayFanOut(env.context, *full, UnfinishedChildren(step) > 0, /*resuming=*/true);
     return MakeReason(ReasonCode::kQueueFull,
-                      fmt::format("step {} has enqueued {} tasks and is waiting for room in queue {}{}", step.name(),
-                                  step.children(), full->name, full->paused() ? ", which is paused" : ""));
+                      fmt::format("step {} has enqueued {} tasks and is waiting for room in {}queue {}{}", step.name(),
+                                  step.children(), limit != nullptr ? fmt::format("quota {} of ", limit->name) : "",
+                                  full->name, full->paused() ? ", which is paused" : ""));
   }
   const std::string what = IsMap(step) ? fmt::format("{} of {} tasks", UnfinishedChildren(step), step.children())
                                        : "task " + child.ToString();

@@ -12,6 +12,7 @@
 #include "broker/core/cache/block_cache.h"
 #include "broker/core/effects.h"
 #include "broker/core/options.h"
+#include "broker/core/quota/accounts.h"
 #include "broker/core/state/clock_note.h"
 #include "broker/core/state/commit_builder.h"
 #include "broker/core/state/core_state.h"
@@ -44,6 +45,7 @@ struct CoreContext {
   LaneHeads heads;
   broker::stats::Collector stats{state};
   broker::usage::Ledger usage{*this};
+  quota::Accounts quotas{*this};
 
   ClockNote clock;
   // What clocks on the wall show, for what people name by it.

@@ -51,6 +51,7 @@ QueueState* CoreState::AddQueue(QueueId id, std::string name) {
 }
 
 void CoreState::RemoveQueue(QueueState* queue) {
+  for (quota::Account* account : queue->quotas) account->local_bytes -= queue->totals.bytes;
   if (last_queue_ == queue) last_queue_ = nullptr;
   std::erase(changes_.queues, queue);
   queues_by_id_.erase(queue->id);

@@ -26,6 +26,7 @@
 #include "broker/core/cache/young_keys.h"
 #include "broker/core/effects.h"
 #include "broker/core/pull/lease_table.h"
+#include "broker/core/quota/account.h"
 #include "broker/core/state/id_map.h"
 #include "broker/core/state/lane.h"
 #include "broker/core/state/run_sketch.h"
@@ -91,6 +92,7 @@ struct QueueState {
   std::shared_ptr<const QueueWarnings> warnings = nullptr;
   uint64_t cache_generation = 0;  // see result_cache/README.md
   usage::QueueTotals totals;
+  std::vector<quota::Account*> quotas;
 };
 
 // A block of which something has been taken, and which still holds living tasks. In this order its members fill two
@@ -254,6 +256,7 @@ class CoreState {
   // See usage/README.md.
   void AddStoredBytes(QueueState* queue, int64_t bytes) {
     queue->totals.bytes += bytes;
+    for (quota::Account* account : queue->quotas) account->local_bytes += bytes;
     MarkDirty(queue);
   }
   void AddStoredBytes(QueueId id, int64_t bytes) {

@@ -43,7 +43,8 @@ class Admission {
   };
 
   // Whether all can be taken once `ending` is over (empty: none ends), and has given up its unique key and its room.
-  absl::Status Admit(const std::vector<NewTask>& tasks, TaskId ending);
+  // `source` is the queue that they move from, if any.
+  absl::Status Admit(const std::vector<NewTask>& tasks, TaskId ending, const QueueState* source = nullptr);
   // Like Admit, but without backpressure, because the handler's work is done. Only permanent errors remain.
   absl::Status AdmitFollowUps(const std::vector<NewTask>& tasks, TaskId completed);
   // Whether a task that waits can become `task`, and its place then.
@@ -54,6 +55,7 @@ class Admission {
   // Gives up what has to go for the tasks of the last Admit, of which these are the notes. REQUIRES: nothing has
   // happened since but the end of `ending`.
   const std::vector<Candidate>& MakeRoom();
+  bool admitted_follow_ups() const { return follow_ups_; }
   // Who has the unique key of a candidate, after all that was done since it was looked at.
   KeyLookup HolderOf(const Candidate& candidate) const;
 
@@ -97,6 +99,7 @@ class Admission {
   absl::Status LookAtTasks(const std::vector<NewTask>& tasks, TaskId ending, bool backpressure);
   absl::Status CheckLanes();
   absl::Status CheckStoredBytes();
+  absl::Status CheckQuotas(const QueueState* source);
   absl::Status CheckRoom(TaskId ending, bool backpressure);
   Need* NeedOf(const QueueState* queue);
   // Duplicates need no room, and tasks in the place of others only what they are larger.
@@ -114,6 +117,7 @@ class Admission {
   absl::flat_hash_set<std::string> keys_;        // unique keys that were asked for
   absl::flat_hash_set<std::string> added_keys_;  // those of them that get a new task
   bool holders_may_change_ = false;
+  bool follow_ups_ = false;
   bool limits_stored_bytes_ = false;  // the queue of a candidate does
   TaskId ending_;
   // Waiting tasks that have unique keys of the candidates, and how many bytes more these need without them.

@@ -31,7 +31,6 @@ class Ledger final : public CommitBuilder::Observer {
 
   // Whether this batch has read so many previous values that further deletions should wait for the next one.
   bool busy() const { return read_bytes_ >= kReadBytesPerBatch; }
-  size_t read_bytes() const { return read_bytes_; }
 
  private:
   static constexpr size_t kReadBytesPerBatch = 16 << 20;

@@ -1,0 +1,94 @@
+#include "broker/core/quota/accounts.h"
+
+#include <algorithm>
+#include <cmath>
+#include <utility>
+
+#include "broker/core/state/core_context.h"
+
+namespace penstock::broker::quota {
+namespace {
+
+constexpr double kAverageSeconds = 10;
+
+}  // namespace
+
+void Accounts::Update() {
+  std::shared_ptr<const Inputs> inputs = context_.options.quota_inputs();
+  if (inputs == inputs_) return;
+  if (inputs_ == nullptr || inputs->quotas != inputs_->quotas) Configure(*inputs);
+  inputs_ = std::move(inputs);
+  for (auto& [name, account] : accounts_) {
+    Refill(&account);
+    const PartitionUsage remote = RemoteUsage(*inputs_, name);
+    const auto added = static_cast<double>(remote.enqueued - std::min(remote.enqueued, account.remote_enqueued));
+    account.remote_bytes = remote.stored_bytes;
+    account.remote_enqueued = remote.enqueued;
+    // The report is late, so its tasks first take the tokens that have overflowed meanwhile.
+    account.tokens -= std::max(0.0, added - std::exchange(account.overflow, 0));
+  }
+}
+
+void Accounts::Configure(const Inputs& inputs) {
+  std::map<std::string, Account> before = std::exchange(accounts_, {});
+  for (const Quota& quota : inputs.quotas) {
+    Account& account = accounts_[quota.name] = std::move(before[quota.name]);
+    account.local_bytes = 0;
+    if (account.quota == quota) continue;
+    Refill(&account);
+    account.quota = quota;
+    account.lowest_bytes = UINT64_MAX;
+    account.tokens = account.derived_tokens = account.burst();
+    account.exceeded_until = 0;
+    account.remote_enqueued = RemoteUsage(inputs, quota.name).enqueued;
+  }
+  for (const auto& [name, queue] : context_.state.queues()) {
+    queue->quotas = Covering(name);
+    for (Account* account : queue->quotas) account->local_bytes += queue->totals.bytes;
+  }
+}
+
+PartitionUsage Accounts::RemoteUsage(const Inputs& inputs, const std::string& name) const {
+  PartitionUsage sum;
+  const auto found = inputs.usage.find(name);
+  if (found == inputs.usage.end()) return sum;
+  for (const auto& [partition, used] : found->second) {
+    if (partition == context_.options.partition) continue;
+    sum.stored_bytes += used.stored_bytes;
+    sum.enqueued += used.enqueued;
+  }
+  return sum;
+}
+
+std::vector<Account*> Accounts::Covering(std::string_view queue) {
+  std::vector<Account*> covering;
+  for (auto& [name, account] : accounts_) {
+    if (account.quota.Covers(queue)) covering.push_back(&account);
+  }
+  return covering;
+}
+
+void Accounts::Refill(Account* account) const {
+  const Time now = context_.now.wall;
+  if (now == account->refill_time) return;
+  const double seconds = absl::ToDoubleSeconds(ToDuration(now - std::exchange(account->refill_time, now)));
+  const double earned = seconds * account->quota.enqueue_rate;
+  account->overflow += std::max(0.0, account->tokens + earned - account->burst());
+  account->tokens = std::min(account->burst(), account->tokens + earned);
+  account->derived_tokens = std::min(account->burst(), account->derived_tokens + earned);
+  account->recent_tasks *= std::exp(-seconds / kAverageSeconds);
+}
+
+std::vector<View> Accounts::Views() {
+  std::vector<View> views;
+  views.reserve(accounts_.size());
+  for (auto& [name, account] : accounts_) {
+    Refill(&account);
+    views.push_back({account.quota, account.stored() - account.remote_bytes, account.enqueued_total,
+                     account.rejected_total, account.recent_tasks / kAverageSeconds,
+                     context_.now.wall < account.exceeded_until});
+  }
+  return views;
+}
+
+}  // namespace penstock::broker::quota

@@ -1,0 +1,52 @@
+#ifndef PENSTOCK_BROKER_CORE_QUOTA_ENFORCE_H_
+#define PENSTOCK_BROKER_CORE_QUOTA_ENFORCE_H_
+
+// Rejects new work that exceeds a quota, and paces the tasks that accepted work adds. See README.md.
+
+#include <cstdint>
+#include <vector>
+
+#include "absl/container/inlined_vector.h"
+#include "absl/status/status.h"
+#include "broker/core/state/core_context.h"
+
+namespace penstock::broker::quota {
+
+// What one call adds to each quota.
+class Request {
+ public:
+  // Adds a task. `queue` gets the warning of a rejection. The bytes do not count in the quotas of `source`, the queue
+  // that the task leaves.
+  void Add(const std::vector<Account*>& accounts, const QueueState& queue, uint64_t spec_bytes,
+           const QueueState* source = nullptr);
+  // Both return ResourceExhausted, and charge nothing.
+  absl::Status CheckBytes(CoreContext& context) const;
+  absl::Status Check(CoreContext& context) const;
+
+ private:
+  struct Share {
+    Account* account = nullptr;
+    const QueueState* queue = nullptr;
+    uint64_t tasks = 0;
+    uint64_t bytes = 0;
+  };
+
+  absl::InlinedVector<Share, 2> shares_;
+};
+
+// Request::CheckBytes for a single item.
+absl::Status CheckBytes(CoreContext& context, const QueueState& queue, uint64_t bytes,
+                        const QueueState* source = nullptr);
+
+// Counts one task toward the enqueue rate. A derived task is a follow-up task or a child.
+void Charge(CoreContext& context, const QueueState& queue, bool derived);
+
+// Returns the quota that a fan-out must wait for before its next child, or null. `resuming`: it is waiting already.
+const Quota* DelayFanOut(CoreContext& context, const QueueState& queue, bool has_unfinished_children, bool resuming);
+
+// How long to pause a task type whose handlers add tasks to the queue; usually 0.
+Span DelayHandlers(CoreContext& context, const QueueState& queue);
+
+}  // namespace penstock::broker::quota
+
+#endif  // PENSTOCK_BROKER_CORE_QUOTA_ENFORCE_H_

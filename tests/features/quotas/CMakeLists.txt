@@ -1,0 +1,5 @@
+set(here ${CMAKE_CURRENT_SOURCE_DIR})
+set(options FILTER unittest BUILDS programs REQUIRES python-grpc)
+penstock_check(quotas_limits COMMAND ${here}/limits_test.py LABELS quick ${options})
+penstock_check(quotas_statistics COMMAND ${here}/statistics_test.py LABELS quick ${options})
+penstock_check(quotas_cluster COMMAND ${here}/cluster_test.py FULL_ONLY REQUIRES etcd COST 15 ${options})
