@@ -25,7 +25,10 @@ class WebEdge {
 
   // `api` is used until Stop has returned.
   void Serve(Api& api, std::function<Health()> health);
-  void Stop(absl::Duration grace) { server_->Stop(grace); }
+  void Stop(absl::Duration grace) {
+    server_->Stop(grace);
+    if (site_ != nullptr) site_->Stop();
+  }
 
  private:
   explicit WebEdge(const BrokerOptions& options) : options_(options) {}

@@ -4,6 +4,7 @@
 #include "broker/api/tasks/result_links.h"
 #include "broker/api/workflows/callback_urls.h"
 #include "broker/web/dashboard.h"
+#include "broker/web/sso/provider_sign_in.h"
 #include "common/text.h"
 
 namespace penstock::broker::web {
@@ -14,6 +15,10 @@ RouteMatch MatchUnprefixed(std::string_view path) {
   if (!path.starts_with('/')) return {};
   path.remove_prefix(1);
   if (path == "session") return {Endpoint::kSession, "dashboard"};
+  if (path == sso::kStartPath || path == sso::kFinishPath) return {Endpoint::kSso, "sign_in", path};
+  if (path.starts_with(sso::kRedirectPath)) {
+    return {Endpoint::kSsoRedirect, "sign_in", path.substr(sso::kRedirectPath.size())};
+  }
   if (path == "openapi.json") return {Endpoint::kOpenApi, "openapi"};
   if (path == "readyz" || path == "servingz") return {Endpoint::kProbe, "probe", path};
   if (path.starts_with(kLinksPath)) return {Endpoint::kLink, "link", path.substr(kLinksPath.size())};

@@ -5,12 +5,24 @@
 
 namespace penstock::broker::web {
 
-enum class Endpoint { kOther, kApi, kOpenApi, kResult, kLink, kCallback, kSession, kProbe, kDashboard };
+enum class Endpoint {
+  kOther,
+  kApi,
+  kOpenApi,
+  kResult,
+  kLink,
+  kCallback,
+  kSession,
+  kSso,
+  kSsoRedirect,
+  kProbe,
+  kDashboard
+};
 
 struct RouteMatch {
   Endpoint endpoint = Endpoint::kOther;
   std::string_view label = "other";  // for metrics
-  std::string_view argument = {};    // the method's path, task ID, link, probe or file name; points into the path
+  std::string_view argument = {};  // the method's path, task ID, link, probe, issuer or file name; points into the path
 };
 
 // Matches with and without `prefix`, because a proxy may strip it. The prefix may itself look like a route ("/tasks").

@@ -7,6 +7,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_split.h"
 #include "common/coding.h"
+#include "common/status.h"
 #include "common/text.h"
 #include "fmt/format.h"
 
@@ -17,8 +18,8 @@ constexpr std::string_view kCookiePrefix = "penstock_";
 // Brokers that do not check revocations sign with the legacy purpose, so they reject the cookies of this version.
 constexpr std::string_view kCookiePurpose = "revocable sign-in";
 constexpr std::string_view kLegacyCookiePurpose = "sign-in";
-constexpr absl::Duration kCookieLifetime = absl::Hours(12);
-constexpr size_t kCookieExpiryBytes = 8;
+constexpr std::string_view kOidcCookiePurpose = "oidc session";
+constexpr absl::Duration kCookieLifetime = kSessionLifetimeMax;
 
 // Browsers share cookies among the ports of a host. The signing key separates deployments, and Host separates a
 // deployment from a restored copy of it.
@@ -33,6 +34,25 @@ std::string FormatCookie(const std::string& name, const std::string& value, absl
                      secure ? "; Secure" : "");
 }
 
+std::optional<Credentials> UnsealCookie(const Api& api, std::string_view value) {
+  for (const std::string_view purpose : {kCookiePurpose, kOidcCookiePurpose, kLegacyCookiePurpose}) {
+    const std::optional<std::string> text = api.signing_key.Unseal(purpose, value);
+    if (!text) continue;
+    Decoder decoder(*text);
+    const auto expiry = static_cast<Time>(decoder.Big64());
+    std::optional<Credentials> session;
+    if (purpose != kOidcCookiePurpose) {
+      session.emplace().token_hash = decoder.rest();
+    } else if (api.gate.controlled()) {
+      const absl::Time started = absl::FromUnixMicros(expiry) - kCookieLifetime;
+      session = sso::DecodeSession(*api.gate.policy(), decoder.rest(), started, WallNow());
+    }
+    if (session) session->cookie_expiry = expiry;
+    return session;
+  }
+  return std::nullopt;
+}
+
 }  // namespace
 
 std::vector<Credentials> ReadSessionCookies(const Api& api, const HttpRequest& request) {
@@ -42,26 +62,27 @@ std::vector<Credentials> ReadSessionCookies(const Api& api, const HttpRequest& r
     const std::pair<absl::string_view, absl::string_view> parts =
         absl::StrSplit(absl::StripAsciiWhitespace(cookie), absl::MaxSplits('=', 1));
     if (!ToStd(parts.first).starts_with(kCookiePrefix)) continue;
-    std::optional<std::string> text = api.signing_key.Unseal(kCookiePurpose, ToStd(parts.second));
-    if (!text) text = api.signing_key.Unseal(kLegacyCookiePurpose, ToStd(parts.second));
-    if (!text) continue;
-    Credentials session;
-    session.cookie_expiry = static_cast<Time>(Decoder(*text).Big64());
-    session.token_hash = text->substr(kCookieExpiryBytes);
-    if (session.cookie_expiry <= ToMicros(WallNow()) || api.gate.IsSignedOut(session)) continue;
+    std::optional<Credentials> session = UnsealCookie(api, ToStd(parts.second));
+    if (!session || session->cookie_expiry <= ToMicros(WallNow()) || api.gate.IsSignedOut(*session)) continue;
     const bool first = sessions.empty() || parts.first == CookieName(api, request);
-    sessions.insert(first ? sessions.begin() : sessions.end(), std::move(session));
+    sessions.insert(first ? sessions.begin() : sessions.end(), *std::move(session));
   }
   return sessions;
 }
 
-std::string NewSessionCookie(const Api& api, const HttpRequest& request, const Pass& pass, bool secure) {
+absl::StatusOr<std::string> NewSessionCookie(const Api& api, const HttpRequest& request, const Pass& pass,
+                                             sso::SignInMethod method, bool secure) {
   const absl::Time now = WallNow();
   // The expiry time identifies the cookie among those of its token, so it is not capped at the token's expiry.
   std::string text;
   PutBig64(&text, static_cast<uint64_t>(ToMicros(now + kCookieLifetime)));
-  text += pass.credentials.token_hash;
-  return FormatCookie(CookieName(api, request), api.signing_key.Seal(kCookiePurpose, text),
+  std::string subject = pass.credentials.token_hash;
+  std::string_view purpose = kCookiePurpose;
+  if (pass.credentials.identity != nullptr) {
+    ASSIGN_OR_RETURN(subject, sso::EncodeSession(*api.gate.policy(), *pass.credentials.identity, method));
+    purpose = kOidcCookiePurpose;
+  }
+  return FormatCookie(CookieName(api, request), api.signing_key.Seal(purpose, text + subject),
                       std::min(kCookieLifetime, pass.grant.ends - now), secure);
 }
 

@@ -12,26 +12,35 @@
 #include "common/status.h"
 #include "common/status_details.h"
 #include "common/text.h"
-#include "fmt/format.h"
 #include "nlohmann/json.hpp"
 
 namespace penstock::broker {
 namespace {
 
-constexpr size_t kSignInBodyBytesMax = 4 << 10;
+constexpr size_t kSignInBodyBytesMax = 16 << 10;
 
 // Only a token can start a session. A cookie must not renew itself.
-Credentials ReadSignInToken(const HttpRequest& request) {
+Credentials ReadSignInToken(const Gate& gate, const HttpRequest& request) {
   Credentials credentials;
   const auto body = nlohmann::json::parse(request.body.substr(0, kSignInBodyBytesMax), nullptr, false);
   if (body.is_object() && body.contains("token") && body["token"].is_string()) {
-    credentials.token_hash = HashOfToken(body["token"].get<std::string>());
+    gate.SetToken(body["token"].get<std::string>(), &credentials);
   } else if (const std::string_view token = request.Header("penstock-token"); !token.empty()) {
-    credentials.token_hash = HashOfToken(token);
+    gate.SetToken(token, &credentials);
   } else {
-    credentials.SetAuthorization(request.Header("authorization"));
+    gate.SetAuthorization(request.Header("authorization"), &credentials);
   }
   return credentials;
+}
+
+std::string DescribeSession(const Api& api, const HttpRequest& request) {
+  nlohmann::json session = {{"signedIn", !web::ReadSessionCookies(api, request).empty()}};
+  if (const std::shared_ptr<const AccessPolicy> policy = api.gate.policy()) {
+    for (const Issuer& issuer : policy->issuers()) {
+      if (issuer.sign_in) session["providers"].push_back({{"name", issuer.name}, {"label", issuer.sign_in->label}});
+    }
+  }
+  return session.dump() + "\n";
 }
 
 void AnswerSignOut(Exchange& exchange, const absl::Status& stored) {
@@ -55,7 +64,7 @@ void SignIn::Handle(const std::shared_ptr<Exchange>& exchange) const {
     DeleteSession(exchange);
   } else if (request.method == "GET") {
     exchange->SetHeader("Content-Type", "application/json");
-    exchange->Answer(200, fmt::format("{{\"signedIn\":{}}}\n", !web::ReadSessionCookies(api_, request).empty()));
+    exchange->Answer(200, DescribeSession(api_, request));
   } else {
     exchange->SetHeader("Allow", "GET, POST, DELETE");
     AnswerError(*exchange, absl::UnimplementedError("use POST to sign in and DELETE to sign out"), 405);
@@ -65,25 +74,39 @@ void SignIn::Handle(const std::shared_ptr<Exchange>& exchange) const {
 absl::Status SignIn::CreateSession(const std::shared_ptr<Exchange>& exchange) const {
   if (!api_.gate.controlled()) return absl::FailedPreconditionError("no token is required: access.file is not set");
   RETURN_IF_ERROR(origins_.CheckScheme(exchange->request));
-  Caller caller = callers_.Identify(exchange->request);
-  caller.credentials = ReadSignInToken(exchange->request);
+  const auto start = [this, exchange](const Credentials& credentials) {
+    exchange->Post([this, exchange, credentials] {
+      Caller caller = callers_.Identify(exchange->request);
+      caller.credentials = credentials;
+      StartSession(exchange, caller, web::sso::SignInMethod::kToken);
+    });
+  };
+  const Credentials credentials = ReadSignInToken(api_.gate, exchange->request);
+  credentials.await_keys == nullptr ? start(credentials) : credentials.await_keys(start);
+  return absl::OkStatus();
+}
+
+void SignIn::StartSession(const std::shared_ptr<Exchange>& exchange, const Caller& caller,
+                          web::sso::SignInMethod method) const {
   const absl::StatusOr<std::shared_ptr<const Pass>> admitted = api_.gate.Admit(caller.credentials, WallNow());
   if (!admitted.ok()) {
     api_.gate.CountRefusal(caller, "SignIn", admitted.status());
-    return admitted.status();
+    return AnswerError(*exchange, admitted.status());
   }
   // If the key cannot be stored, the cookie is valid until the next restart: a full disk must not lock operators out.
-  api_.signing_key.Keep([this, exchange, caller, pass = *admitted](const absl::Status& stored) {
-    exchange->Post([this, exchange, caller, pass, stored] {
+  api_.signing_key.Keep([this, exchange, caller, method, pass = *admitted](const absl::Status& stored) {
+    exchange->Post([this, exchange, caller, method, pass, stored] {
       // A follower has not received the cluster's key yet, so no other broker would accept its cookie.
       if (!LeaderOf(stored).value_or("").empty()) return AnswerError(*exchange, stored);
       const HttpRequest& request = exchange->request;
-      exchange->SetHeader("Set-Cookie", web::NewSessionCookie(api_, request, *pass, callers_.UsesHttps(request)));
+      const absl::StatusOr<std::string> cookie =
+          web::NewSessionCookie(api_, request, *pass, method, callers_.UsesHttps(request));
+      if (!cookie.ok()) return AnswerError(*exchange, cookie.status());
+      exchange->SetHeader("Set-Cookie", *cookie);
       AuditEvent(api_, "SignIn", pass->grant.name, caller,
                  [exchange] { exchange->Post([exchange] { exchange->Answer(204, ""); }); });
     });
   });
-  return absl::OkStatus();
 }
 
 void SignIn::DeleteSession(const std::shared_ptr<Exchange>& exchange) const {

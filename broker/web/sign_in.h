@@ -7,10 +7,12 @@
 #include "broker/web/callers.h"
 #include "broker/web/origin_guard.h"
 #include "broker/web/server/exchange.h"
+#include "broker/web/sso/session.h"
 
 namespace penstock::broker {
 
-// Serves /session: POST exchanges a token for a cookie, GET tells whether a cookie arrived, and DELETE revokes it.
+// Serves /session: POST exchanges a token for a cookie, and DELETE revokes it. GET tells whether a cookie arrived, and
+// lists the OpenID Connect providers.
 class SignIn {
  public:
   // The references outlive it.
@@ -18,6 +20,9 @@ class SignIn {
       : api_(api), origins_(origins), callers_(callers) {}
 
   void Handle(const std::shared_ptr<Exchange>& exchange) const;
+  // Responds with a session cookie for the caller's credentials, or with the reason for rejecting them.
+  void StartSession(const std::shared_ptr<Exchange>& exchange, const Caller& caller,
+                    web::sso::SignInMethod method) const;
 
  private:
   absl::Status CreateSession(const std::shared_ptr<Exchange>& exchange) const;

@@ -38,6 +38,7 @@ WebSite::WebSite(Api& api, const WebOptions& options, const WebUrl& url, size_t 
       origins_(options, url),
       callers_(api, origins_, options, url),
       sign_in_(api, origins_, callers_),
+      provider_sign_in_(api, origins_, callers_, sign_in_, options.url.empty() ? "" : url.ToString()),
       connect_(message_bytes_max, [this](const HttpRequest& request) { return Authenticate(request); }),
       dashboard_(options),
       health_(std::move(health)) {
@@ -88,6 +89,7 @@ void WebSite::Handle(const std::shared_ptr<Exchange>& exchange) {
   }
   exchange->SetHeader("Cross-Origin-Resource-Policy", "same-origin");
   exchange->SetHeader("X-Frame-Options", "DENY");
+  if (match.endpoint == Endpoint::kSsoRedirect) return web::sso::RedirectToDashboard(match.argument, *exchange);
   // The dashboard's files load from any origin, so that the page can explain why its calls are rejected.
   if (match.endpoint != Endpoint::kDashboard) {
     const absl::Status status = origins_.CheckOrigin(request, /*navigable=*/match.endpoint != Endpoint::kApi);
@@ -95,7 +97,18 @@ void WebSite::Handle(const std::shared_ptr<Exchange>& exchange) {
   }
   if (origins_.IsInvited(request)) Invite(*exchange);
   if (request.method == "OPTIONS") return exchange->Answer(204, "");
-  Serve(match, exchange);
+  const auto await_keys = callers_.PendingKeys(request);
+  // When this function returns, the server clears the body and no longer counts it against its memory limit.
+  constexpr size_t kWaitingBodyBytesMax = 1 << 20;
+  const bool may_wait = request.body_state == HttpRequest::Body::kWhole && request.body.size() <= kWaitingBodyBytesMax;
+  if (await_keys == nullptr || !may_wait) return Serve(match, exchange);
+  await_keys([this, match, exchange, body = std::make_shared<std::string>(request.body)](const Credentials&) {
+    exchange->Post([this, match, exchange, body] {
+      exchange->request.body.swap(*body);
+      Serve(match, exchange);
+      exchange->request.body.swap(*body);
+    });
+  });
 }
 
 // Probes need no token and may use any Host, so the response gives no reason. HAProxy probes with OPTIONS.
@@ -110,6 +123,7 @@ void WebSite::ServeProbe(std::string_view name, Exchange& exchange) const {
 void WebSite::Serve(const web::RouteMatch& match, const std::shared_ptr<Exchange>& exchange) {
   if (match.endpoint == Endpoint::kApi) return connect_.Handle(match.argument, exchange);
   if (match.endpoint == Endpoint::kSession) return sign_in_.Handle(exchange);
+  if (match.endpoint == Endpoint::kSso) return provider_sign_in_.Handle(match.argument, exchange);
   if (match.endpoint == Endpoint::kResult) {
     return ServeResult(api_, match.argument, callers_.Identify(exchange->request), exchange);
   }

@@ -14,6 +14,7 @@
 #include "broker/web/origin_guard.h"
 #include "broker/web/routes.h"
 #include "broker/web/sign_in.h"
+#include "broker/web/sso/provider_sign_in.h"
 #include "broker/web/web_options.h"
 
 namespace penstock::broker {
@@ -24,6 +25,7 @@ namespace penstock::broker {
 //   /tasks/ID/result, /links/...  results
 //   /callbacks/...                outcomes of pushed tasks
 //   /session                      sign-in and sign-out of browsers
+//   /oidc-..., /oidc/...          sign-in through an OpenID Connect provider
 //   /readyz, /servingz            health checks for load balancers
 //   / and its files               the dashboard
 // Each also below the path of the port's URL. Of the web server's thread; `api` outlives that.
@@ -33,6 +35,8 @@ class WebSite {
           std::function<Health()> health);
 
   void Handle(const std::shared_ptr<Exchange>& exchange);
+  // Call it after the web server has stopped.
+  void Stop() { provider_sign_in_.Stop(); }
 
  private:
   absl::Status CheckHost(const HttpRequest& request, web::Endpoint endpoint) const;
@@ -45,6 +49,7 @@ class WebSite {
   const OriginGuard origins_;
   const web::Callers callers_;
   const SignIn sign_in_;
+  web::sso::ProviderSignIn provider_sign_in_;
   ConnectHandler connect_;
   Dashboard dashboard_;
   const std::function<Health()> health_;
