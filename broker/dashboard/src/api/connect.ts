@@ -76,6 +76,9 @@ export async function send(path: string, init: RequestInit): Promise<Response> {
   throw new CallError('unknown', `unexpected response (HTTP ${status}); check the proxy configuration and web.url`);
 }
 
+export const postJson = (path: string, body: object): Promise<Response> =>
+  send(path, { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) });
+
 /** The signals of loads that only repeat an earlier one. Their calls may share an answer with other open pages. */
 export const repeatedLoads = new WeakSet<AbortSignal>();
 

@@ -44,12 +44,12 @@ function Caller() {
     );
   return (
     <div class="caller">
-      <b>{name}</b>
+      <b title={name}>{name?.replace(/^oidc:[^:]+:/, '')}</b>
       {name === 'anonymous' ? (
-        <a href={href('sign-in')}>Sign in</a>
+        <a href={href('sign-in', '', { next: location.hash })}>Sign in</a>
       ) : (
         canSignOut() && (
-          <button type="button" title={expireTime && `The token expires at ${expireTime}`} onClick={leave}>
+          <button type="button" title={expireTime && `Your access expires at ${expireTime}`} onClick={leave}>
             Sign out
           </button>
         )

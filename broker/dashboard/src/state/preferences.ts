@@ -18,6 +18,8 @@ export const theme = preference('theme', 'system');
 /** "local" or "utc". */
 export const zone = preference('zone', 'local');
 export const usesUtc = (): boolean => zone.value === 'utc';
+/** "login" makes a provider ask for credentials even if it still has a session. */
+export const signInPrompt = preference('sign-in-prompt', '');
 
 const applyTheme = () => (document.documentElement.dataset.theme = theme.value);
 theme.subscribe(applyTheme);

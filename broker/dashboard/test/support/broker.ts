@@ -49,7 +49,7 @@ export class Broker {
   private endpoint = '';
   private sqsPort: string | undefined;
   private rootToken = '';
-  private readonly accessFile = join(this.folder, 'access.yaml');
+  readonly accessFile = join(this.folder, 'access.yaml');
   private readonly workers: ChildProcess[] = [];
   private readonly options: string[];
 

@@ -20,6 +20,8 @@ export class Tab {
   readonly dialog: Locator;
   /** The calls that the page has made: "GetStatus" and its request. */
   readonly calls: { method: string; request: Record<string, unknown> }[] = [];
+  /** URL prefixes that the tab may request besides the dashboard's own. */
+  readonly allowed: string[] = [];
 
   constructor(
     readonly page: Page,
@@ -127,6 +129,7 @@ export async function openTab(t: TestContext, base: string, options: BrowserCont
       faults.push(message.text());
   });
   tab.page.on('request', (request) => {
+    if (tab.allowed.some((prefix) => request.url().startsWith(prefix))) return;
     const path = request.url().startsWith(base) ? request.url().slice(base.length) : undefined;
     const [, method] = /^penstock\.v1\.\w+\/(\w+)$/.exec(path ?? '') ?? [];
     if (method && method !== 'CreateBackup')

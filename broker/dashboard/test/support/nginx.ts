@@ -11,8 +11,8 @@ import { until } from './broker';
 export interface Nginx {
   url: string;
   directory: string;
-  /** Starts nginx with these directives in its server block. */
-  start: (directives: string) => Promise<void>;
+  /** Starts nginx with these directives in its server block and its http block. */
+  start: (directives: string, http?: string) => Promise<void>;
 }
 
 export async function prepareNginx(t: TestContext): Promise<Nginx> {
@@ -31,12 +31,12 @@ export async function prepareNginx(t: TestContext): Promise<Nginx> {
     rmSync(directory, { recursive: true, force: true });
   });
 
-  const start = async (directives: string) => {
+  const start = async (directives: string, http = '') => {
     const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path temp;`);
     writeFileSync(
       join(directory, 'nginx.conf'),
       `daemon off; master_process off; pid pid; events {}
-      http { access_log off; ${paths.join(' ')} server { listen unix:${socket}; ${directives} } }`,
+      http { access_log off; ${paths.join(' ')} ${http} server { listen unix:${socket}; ${directives} } }`,
     );
     const child = spawn('/usr/sbin/nginx', ['-p', directory, '-c', 'nginx.conf', '-e', 'stderr']);
     const stop = () => void child.kill('SIGKILL');

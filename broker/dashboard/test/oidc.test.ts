@@ -1,0 +1,36 @@
+// Sign-in through an OpenID Connect provider. full/oidc_*.test.ts cover failures, proxies and clusters.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { checkView } from './support/browser';
+import { cookieOf, logIn, seeError, seeUser, signOut, startWithProvider, statusWith } from './support/provider';
+
+test('a member of a group signs in through the provider, returns to the page, and signs out', async (t) => {
+  const { provider, broker } = await startWithProvider(t);
+  const tab = await provider.openTab(t, broker.url, 'audit?who=oidc%3Acorp%3Aann%40example.com');
+  const requested = tab.page.url();
+  await logIn(tab, 'bob');
+  await seeError(tab, /No access rule applies to oidc:corp:bob@example.com.*Your groups are staff/);
+  assert.equal(await cookieOf(tab), '');
+  await checkView(tab, 'oidc-no-rule');
+
+  await logIn(tab, 'ann');
+  await seeUser(tab, 'ann');
+  assert.equal(tab.page.url(), requested);
+  await tab.see('oidc:corp:ann@example.com', tab.row('SignIn'));
+  await checkView(tab, 'oidc-signed-in');
+  assert.deepEqual(await tab.page.evaluate(() => [document.cookie, sessionStorage.length]), ['', 0]);
+
+  const revoked = await cookieOf(tab);
+  await signOut(tab);
+  assert.equal(await statusWith(revoked, broker.url), 401);
+  // The provider still has a session, but asks again.
+  await logIn(tab, 'ann');
+  await tab.see('oidc:corp:ann@example.com', tab.row('SignOut'));
+
+  const kept = await cookieOf(tab);
+  await tab.page.close();
+  provider.down = true;
+  await broker.kill();
+  await broker.start();
+  assert.deepEqual([await statusWith(kept, broker.url), await statusWith(revoked, broker.url)], [200, 401]);
+});
