@@ -12,8 +12,11 @@
 #include <vector>
 
 #include "broker/dev_main.h"
+#include "broker/kubernetes/node_zone.h"
+#include "broker/kubernetes/rollout_controller.h"
 #include "broker/offline/active_directory.h"
 #include "broker/offline_main.h"
+#include "broker/oidc/backend.h"
 #include "broker/options/memory_defaults.h"
 #include "broker/options/options.h"
 #include "broker/rpc/grpc_process.h"
@@ -21,6 +24,7 @@
 #include "common/cgroup/limits.h"
 #include "common/config/loader.h"
 #include "common/grpc/grpc_log.h"
+#include "common/hangup.h"
 #include "common/lock_checks.h"
 #include "common/logging.h"
 #include "common/profiling/heap_profiler.h"
@@ -31,6 +35,10 @@
 
 int main(int argc, char** argv) {
   penstock::TurnOffLockChecks();
+  penstock::broker::oidc::ProcessBackend() = penstock::broker::oidc::LinkedBackend();
+  if (argc > 1 && std::string(argv[1]) == "--kubernetes-rollout") {
+    return penstock::broker::kubernetes::RunRolloutController({argv + 2, argv + argc});
+  }
   using penstock::broker::Server;
   penstock::broker::BrokerOptions options;
   penstock::OptionSet set;
@@ -39,6 +47,8 @@ int main(int argc, char** argv) {
   penstock::broker::DevFlags dev;
   std::vector<penstock::ProgramFlag> flags = penstock::broker::DeclareDevFlags(&dev);
   for (penstock::ProgramFlag& flag : penstock::broker::DeclareOfflineFlags(&offline)) flags.push_back(std::move(flag));
+  std::string node;
+  flags.push_back({"--kubernetes-node", "NAME", "In a pod, read cluster.zone from this node's label", nullptr, &node});
   const penstock::ProgramText program = {
       "penstock-broker",
       penstock::kVersion,
@@ -73,6 +83,7 @@ int main(int argc, char** argv) {
     return penstock::kExitConfig;
   }
   if (auto code = penstock::broker::RunOffline(offline, options, std::cout, std::cerr)) return *code;
+  penstock::HandleHangups(options.log);
   // As many files as the system allows: the limit that programs start with is for those that use select().
   rlimit files{};
   if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
@@ -88,6 +99,7 @@ int main(int argc, char** argv) {
   pthread_sigmask(SIG_BLOCK, &signals, nullptr);
   signal(SIGPIPE, SIG_IGN);
 
+  if (!node.empty()) options.cluster.zone = penstock::broker::kubernetes::ZoneOfNode(node);
   // Before recovery, so that heap profiles include its memory. The HTTP server repeats the call and logs a failure.
   if (options.http.profiling) penstock::profiling::StartHeapSampling().IgnoreError();
   penstock::LogForGrpc(spdlog::level::warn);
