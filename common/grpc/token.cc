@@ -14,8 +14,8 @@
 namespace penstock {
 namespace {
 
-constexpr size_t kTokenMax = 1'024;
-constexpr size_t kTokenFileMax = 16 << 10;
+constexpr size_t kTokenMax = 14 << 10;  // a JWT with 200 groups fits, and so does the call's other metadata
+constexpr size_t kTokenFileMax = 32 << 10;
 
 std::string ValueOfVariable(const char* name) {
   const char* value = std::getenv(name);
@@ -44,7 +44,7 @@ absl::StatusOr<std::string> ParseToken(std::string_view text) {
   if (token.empty()) return absl::InvalidArgumentError("the token is empty");
   const auto visible = [](char c) { return absl::ascii_isgraph(static_cast<unsigned char>(c)); };
   if (token.size() <= kTokenMax && std::all_of(token.begin(), token.end(), visible)) return token;
-  return absl::InvalidArgumentError("the token must be at most 1,024 ASCII characters, without whitespace");
+  return absl::InvalidArgumentError("the token must be at most 14,336 ASCII characters, without whitespace");
 }
 
 absl::StatusOr<std::shared_ptr<TokenSource>> TokenSource::Open(std::string token, std::string file) {

@@ -67,7 +67,7 @@ def test_a_file_may_be_written_as_windows_does(file: Path, encoding: str) -> Non
 
 @pytest.mark.parametrize(
     "content",
-    [b"", b" \n", b"secret secret", b"secret\nsecret", b"secret\xff", b"secret\0", b"secret" * 171, b"\xff\xfes"],
+    [b"", b" \n", b"secret secret", b"secret\nsecret", b"secret\xff", b"secret\0", b"secret" * 2390, b"\xff\xfes"],
 )
 def test_a_file_that_holds_no_token_is_named_and_its_content_is_not(file: Path, content: bytes) -> None:
     file.write_bytes(content)

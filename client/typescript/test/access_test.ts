@@ -74,7 +74,7 @@ test('a file may be written as Windows does', () => {
 
 test('a file that holds no token is named, and its content is not', () => {
   const secret = 'very-secret';
-  const contents = ['', ' \n', `${secret} a`, `${secret}\na`, `${secret}\xff`, secret.repeat(94), '\xfe\xffa'];
+  const contents = ['', ' \n', `${secret} a`, `${secret}\na`, `${secret}\xff`, secret.repeat(1304), '\xfe\xffa'];
   for (const content of contents) {
     writeFileSync(tokenFile, content, 'latin1');
     assertRefused(() => new Client({ tokenFile }), tokenFile, secret);

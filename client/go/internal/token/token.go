@@ -16,15 +16,15 @@ import (
 )
 
 const (
-	rule = "1 to 1,024 visible ASCII characters"
+	rule = "1 to 14,336 visible ASCII characters"
 	// A longer file is something else, and is not read to its end.
-	fileBytes = 16 << 10
+	fileBytes = 32 << 10
 	// How long a reading of the file counts.
 	freshTime = time.Second
 )
 
-// As the broker's own command makes them.
-var usual = regexp.MustCompile(`^\s*pst_[\w-]{43}\s*$`)
+// A token from the CLI, or a JWT.
+var usual = regexp.MustCompile(`^\s*(pst_[\w-]{43}|eyJ[\w-]+\.[\w-]+\.[\w-]+)\s*$`)
 
 // A Source has a token. Any goroutine may use it. Nil is a source whose token is empty.
 type Source struct {
@@ -94,7 +94,7 @@ func (*Source) RequireTransportSecurity() bool { return false }
 func parse(text string) (token string, ok bool) {
 	token = strings.Trim(strings.TrimPrefix(text, "\ufeff"), " \t\n\v\f\r")
 	invisible := func(letter rune) bool { return letter < '!' || letter > '~' }
-	return token, token != "" && len(token) <= 1024 && !strings.ContainsFunc(token, invisible)
+	return token, token != "" && len(token) <= 14336 && !strings.ContainsFunc(token, invisible)
 }
 
 func read(file string) (string, error) {

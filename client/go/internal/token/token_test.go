@@ -27,7 +27,7 @@ func TestAFileMayBeWrittenAsWindowsDoes(t *testing.T) {
 
 func TestAFileThatHoldsNoTokenIsNamedAndItsContentIsNot(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "token")
-	for _, content := range []string{"", " \n", "secret secret", "secret\nsecret", "secret\xff", "secret\x00", strings.Repeat("secret", 171), "\xff\xfes"} {
+	for _, content := range []string{"", " \n", "secret secret", "secret\nsecret", "secret\xff", "secret\x00", strings.Repeat("secret", 2390), "\xff\xfes"} {
 		write(t, file, content)
 		_, err := OfFile(file)
 		if err == nil || !strings.Contains(err.Error(), file) || strings.Contains(strings.ReplaceAll(err.Error(), file, ""), "secret") {

@@ -14,12 +14,12 @@ from penstock.errors import InvalidArgument
 FilePath = str | os.PathLike[str]
 Metadata = tuple[tuple[str, str], ...]
 
-_TOKEN = re.compile(r"[!-~]{1,1024}")
-_RULE = "1 to 1,024 visible ASCII characters"
-# As the broker's own command makes them.
-_USUAL = re.compile(r"\s*pst_[\w-]{43}\s*")
+_TOKEN = re.compile(r"[!-~]{1,14336}")
+_RULE = "1 to 14,336 visible ASCII characters"
+# A token from the CLI, or a JWT.
+_USUAL = re.compile(r"\s*(pst_[\w-]{43}|eyJ[\w-]+\.[\w-]+\.[\w-]+)\s*")
 # A longer file is something else, and is not read to its end.
-_FILE_BYTES = 16 << 10
+_FILE_BYTES = 32 << 10
 # How long a reading of the file counts, in seconds.
 _FRESH = 1.0
 

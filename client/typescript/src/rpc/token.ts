@@ -17,11 +17,11 @@ export interface TokenSource {
   file: string | undefined;
 }
 
-const rule = '1 to 1,024 visible ASCII characters';
-/** As the broker's own command makes them. */
-const usual = /^\s*pst_[\w-]{43}\s*$/;
+const rule = '1 to 14,336 visible ASCII characters';
+/** A token from the CLI, or a JWT. */
+const usual = /^\s*(pst_[\w-]{43}|eyJ[\w-]+\.[\w-]+\.[\w-]+)\s*$/;
 /** A longer file is something else, and is not read to its end. */
-const fileBytes = 16 << 10;
+const fileBytes = 32 << 10;
 /** How long a reading of the file counts. */
 const freshTime = 1000;
 
@@ -64,7 +64,7 @@ export class Token {
 }
 
 function tokenIn(text: string): string | undefined {
-  return /^\uFEFF?[ \t-\r]*([!-~]{1,1024})[ \t-\r]*$/.exec(text)?.[1];
+  return /^\uFEFF?[ \t-\r]*([!-~]{1,14336})[ \t-\r]*$/.exec(text)?.[1];
 }
 
 function ofText(text: unknown, field: string): TokenSource {
