@@ -71,6 +71,7 @@ class GrpcLinkServer final : public LinkServer, private LinkService {
     builder.AddChannelArgument(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);
     builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_TIME_MS, ping);
     builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, ping);
+    builder.AddChannelArgument(GRPC_ARG_MAX_METADATA_SIZE, 64 << 10);  // a forwarded caller may have many groups
     builder.SetMaxReceiveMessageSize(-1);  // the broker that passes a call on has checked its size
     builder.RegisterService(this);
     for (const auto& service : passed_on_.api.services) builder.RegisterService(service.get());

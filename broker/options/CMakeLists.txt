@@ -1,4 +1,4 @@
 penstock_library(penstock_broker_options
   SOURCES COLD memory_defaults.cc option_declarations.cc options.cc
   DEPENDS penstock_config penstock_messages
-  PRIVATE_DEPENDS penstock_access penstock_cluster_addresses penstock_http penstock_web_server)
+  PRIVATE_DEPENDS penstock_access penstock_cluster_addresses penstock_http penstock_oidc penstock_web_server)

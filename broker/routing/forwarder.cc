@@ -24,6 +24,22 @@ constexpr char kCallerKey[] = "caller-bin";
 constexpr absl::Duration kForwardPing = absl::Seconds(1);
 constexpr absl::Duration kAddPatience = absl::Seconds(5);
 
+void EncodeIdentity(const OidcIdentity& identity, wire::Caller::OidcIdentity* out) {
+  out->set_issuer(identity.issuer);
+  out->set_issuer_fingerprint(identity.issuer_fingerprint);
+  out->set_user(identity.user);
+  out->mutable_groups()->Assign(identity.groups.begin(), identity.groups.end());
+  out->set_expiry_micros(ToMicros(identity.expiry));
+}
+
+std::shared_ptr<const OidcIdentity> DecodeIdentity(const wire::Caller::OidcIdentity& in) {
+  return std::make_shared<OidcIdentity>(OidcIdentity{.issuer = in.issuer(),
+                                                     .issuer_fingerprint = in.issuer_fingerprint(),
+                                                     .user = in.user(),
+                                                     .groups = {in.groups().begin(), in.groups().end()},
+                                                     .expiry = absl::FromUnixMicros(in.expiry_micros())});
+}
+
 std::string EncodeCaller(const Caller& caller) {
   wire::Caller out;
   out.set_cluster(caller.passed_on->cluster);
@@ -32,6 +48,7 @@ std::string EncodeCaller(const Caller& caller) {
   out.set_via_web(caller.via == "web");
   out.set_token_hash(caller.credentials.token_hash);
   for (const std::string& name : caller.credentials.certificate_names) out.add_certificate_names(name);
+  if (const auto& identity = caller.credentials.identity) EncodeIdentity(*identity, out.mutable_identity());
   out.set_read_only(caller.read_only);
   out.set_max_age_micros(ToMicros(caller.max_age));
   out.set_vouched(caller.vouched);
@@ -81,7 +98,8 @@ Caller CallerPassedOn(const grpc::CallbackServerContext& context, const Api&) {
       .credentials = {in.proxy_user().empty() ? in.token_hash() : "",
                       {in.certificate_names().begin(), in.certificate_names().end()},
                       in.proxy_user(),
-                      in.cookie_expiry()},
+                      in.cookie_expiry(),
+                      in.has_identity() ? DecodeIdentity(in.identity()) : nullptr},
       .read_only = in.read_only(),
       .max_age = ToDuration(in.max_age_micros()),
       .vouched = in.vouched(),
@@ -248,10 +266,12 @@ std::function<void()> Forwarder::Ask(const std::string& address, const Method& m
 }
 
 void Forwarder::Open(const std::string& address, const Method& method, std::shared_ptr<const Message> request,
-                     const Caller& caller, const std::shared_ptr<OutStream>& stream, MapStatus map_status) {
+                     const Caller& caller, std::shared_ptr<const Pass> pass, const std::shared_ptr<OutStream>& stream,
+                     MapStatus map_status) {
   const std::shared_ptr<Passed> passed = Begin(address, &caller, absl::InfiniteDuration());
   passed->leader_calls = &CallsTo(address, caller);
   const std::shared_ptr<Message> read(method.response->New());
+  calls_.Add(stream, std::move(pass));  // only this broker knows when a JWT's key is withdrawn
   // The leader has withheld what the caller may not see, and ends the call when the caller's rights change.
   stream->Begin(calls_, nullptr, "");
   stream->Attach(passed);

@@ -37,7 +37,8 @@ class Forwarder {
                             Done done);
   // The same for a method that answers with a stream; it reads as fast as `stream` is written.
   void Open(const std::string& address, const Method& method, std::shared_ptr<const google::protobuf::Message> request,
-            const Caller& caller, const std::shared_ptr<OutStream>& stream, MapStatus map_status);
+            const Caller& caller, std::shared_ptr<const Pass> pass, const std::shared_ptr<OutStream>& stream,
+            MapStatus map_status);
   // The same for a bidirectional stream.
   StreamHandler* Proxy(const std::string& address, const Method& method, const Caller& caller,
                        std::shared_ptr<const Pass> pass, StreamTransport& client, MapStatus map_status);

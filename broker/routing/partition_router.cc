@@ -207,9 +207,12 @@ void PartitionRouter::Open(const Method& method, std::shared_ptr<const Message> 
   if (!destination.ok()) return stream->End(destination.status());
   const std::string leader = LeaderFor(method, destination->partition, &caller);
   if (!leader.empty()) {
-    return forwarder_.Open(leader, method, std::move(request), caller, stream, [this](const absl::Status& status) {
-      return is_partitioned() ? status : RedirectIfUnserved(0, status);
-    });
+    const auto pass =
+        caller.vouched ? std::shared_ptr<const Pass>() : front().gate.Admit(caller.credentials, WallNow());
+    if (!pass.ok()) return stream->End(pass.status());
+    return forwarder_.Open(
+        leader, method, std::move(request), caller, *pass, stream,
+        [this](const absl::Status& status) { return is_partitioned() ? status : RedirectIfUnserved(0, status); });
   }
   OpenHere(method, api(destination->partition), std::move(request), std::move(caller), std::move(stream));
 }

@@ -22,13 +22,15 @@ class BidiCall final : public ByteStream, public OpenCall, private StreamTranspo
            grpc::CallbackServerContext& context)
       : method_(method), api_(api), forwarder_(forwarder), caller_(std::move(caller)), context_(context) {}
 
-  void Start(std::shared_ptr<BidiCall> self) {
-    self_ = std::move(self);
-    if (const absl::Status status = Authorize(); !status.ok()) return Close(ToGrpc(status));
-    if (!MayForward()) return SetHandler(ServeHere());
-    awaits_first_ = true;
-    StartRead(&first_);
-    api_.router->calls.Add(self_, pass_);
+  void Start(const std::shared_ptr<BidiCall>& self) {
+    self_ = self;
+    const auto await_keys = std::exchange(caller_.credentials.await_keys, nullptr);
+    if (await_keys == nullptr) return Begin(self, /*read_first=*/MayForward());
+    await_keys([self](const Credentials& decided) {
+      self->caller_.credentials = decided;
+      // gRPC no longer holds back reactions, so a handler's own first read could complete before SetHandler.
+      self->Begin(self, /*read_first=*/true);
+    });
   }
 
   void Stop() override {
@@ -36,6 +38,17 @@ class BidiCall final : public ByteStream, public OpenCall, private StreamTranspo
   }
 
  private:
+  OpenCalls& open_calls() const { return api_.router != nullptr ? api_.router->calls : api_.calls; }
+
+  void Begin(const std::shared_ptr<BidiCall>& self, bool read_first) {
+    if (const absl::Status status = Authorize(); !status.ok()) return Close(ToGrpc(status));
+    if (!read_first) return SetHandler(ServeHere());
+    awaits_first_ = true;
+    StartRead(&first_);
+    open_calls().Add(self, pass_);
+    if (!awaits_first_) open_calls().Remove(this);  // the read has completed already
+  }
+
   absl::Status Authorize() {
     if (caller_.passed_on) RETURN_IF_ERROR(forwarder_->CheckSender(*caller_.passed_on));
     ASSIGN_OR_RETURN(pass_, Admit(method_.method, api_, caller_));
@@ -72,7 +85,7 @@ class BidiCall final : public ByteStream, public OpenCall, private StreamTranspo
 
   void OnFirstRequest(bool ok) {
     replays_first_ = true;
-    StreamHandler* handler = ok ? TryForward() : nullptr;
+    StreamHandler* handler = ok && MayForward() ? TryForward() : nullptr;
     announce_forwarding_ = handler != nullptr;
     if (handler == nullptr) handler = ServeHere();
     SetHandler(handler);
@@ -107,8 +120,9 @@ class BidiCall final : public ByteStream, public OpenCall, private StreamTranspo
 
   void OnReadDone(bool ok) override {
     if (handler_ != nullptr) return handler_->OnReadDone(ok);
-    api_.router->calls.Remove(this);
-    if (awaits_first_.exchange(false)) OnFirstRequest(ok);
+    const bool awaited = awaits_first_.exchange(false);
+    open_calls().Remove(this);
+    if (awaited) OnFirstRequest(ok);
   }
   void OnWriteDone(bool ok) override { handler_->OnWriteDone(ok); }
   void OnCancel() override {
@@ -127,7 +141,7 @@ class BidiCall final : public ByteStream, public OpenCall, private StreamTranspo
   const BidiMethod method_;
   Api& api_;
   StreamForwarder* const forwarder_;
-  const Caller caller_;
+  Caller caller_;  // constant once authorized
   grpc::CallbackServerContext& context_;
   std::shared_ptr<BidiCall> self_;
   std::shared_ptr<const Pass> pass_;

@@ -73,8 +73,10 @@ absl::Status AccessWatch::LoadLocked() {
   ASSIGN_OR_RETURN(std::string text, ReadAccessFile(file_));
   if (text == text_in_force_) return absl::OkStatus();
   ASSIGN_OR_RETURN(AccessPolicy parsed, ParseAccessFile(text, file_));
+  RETURN_IF_ERROR(oidc::CheckSupported(parsed));
   text_in_force_ = std::move(text);
   const auto loaded = std::make_shared<const AccessPolicy>(std::move(parsed));
+  verifier_.Configure(loaded);
   LogFor("access").info("loaded file={} rules={} tokens={}", file_, loaded->rules().size(), loaded->tokens().size());
   {
     MutexLock lock(mu_);
@@ -104,6 +106,10 @@ void AccessWatch::ReloadLocked() {
 AccessRefusals::Key AccessWatch::Classify(const Credentials& credentials) const {
   MutexLock lock(mu_);
   if (const auto grant = policy_->Admit(credentials, WallNow()); grant.ok()) return {grant->name, "permission_denied"};
+  if (!credentials.token_error.ok()) return {"", "invalid_jwt"};
+  if (const auto& identity = credentials.identity) {
+    return {identity->Principal(), identity->expiry <= WallNow() ? "expired_token" : "revoked_token"};
+  }
   if (credentials.token_hash.empty()) return {"", credentials.proxy_user.empty() ? "no_token" : "invalid_proxy_user"};
   if (const KnownToken* token = policy_->FindToken(credentials.token_hash)) return {token->who, "expired_token"};
   for (const KnownToken& token : revoked_) {
@@ -142,6 +148,11 @@ void AccessWatch::OnProxyCertificate(const Credentials& credentials) {
 std::vector<std::string> AccessWatch::Notices() const {
   std::vector<std::string> notices;
   if (std::string rejected = refusals_.Notice(ElapsedNow()); !rejected.empty()) notices.push_back(std::move(rejected));
+  for (const auto& [issuer, fetched] : verifier_.FetchResults()) {
+    if (fetched.ok()) continue;
+    notices.push_back(fmt::format("cannot fetch the keys of issuer '{}', so only keys fetched earlier work: {}", issuer,
+                                  ToStd(fetched.message())));
+  }
   MutexLock lock(mu_);
   if (unlinked_) notices.emplace_back(kUnlinkedAccessFile);
   if (ElapsedNow() < proxy_notice_end_) notices.push_back(proxy_notice_);

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "broker/api/access/gate.h"
+#include "broker/oidc/verifier.h"
 #include "broker/server/access_refusals.h"
 #include "common/access/policy.h"
 #include "common/mutex.h"
@@ -38,6 +39,7 @@ class AccessWatch final : public GateKeeper {
   void Refresh() override;
   void OnRefusal(const Caller& caller, std::string_view method, const absl::Status& status) override;
   void OnProxyCertificate(const Credentials& credentials) override;
+  oidc::Verifier* verifier() override { return &verifier_; }
 
   std::shared_ptr<const AccessPolicy> policy() const;
   const AccessRefusals& refusals() const { return refusals_; }
@@ -74,6 +76,8 @@ class AccessWatch final : public GateKeeper {
   bool unlinked_ ABSL_GUARDED_BY(mu_) = false;
   std::string proxy_notice_ ABSL_GUARDED_BY(mu_);
   absl::Duration proxy_notice_end_ ABSL_GUARDED_BY(mu_) = -absl::InfiniteDuration();  // by ElapsedNow
+
+  oidc::Verifier verifier_{[this] { Refresh(); }};  // last, because its threads use the other members
 };
 
 }  // namespace penstock::broker

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "absl/strings/match.h"
+#include "broker/oidc/verifier.h"
 #include "broker/web/session_cookies.h"
 #include "common/text.h"
 #include "fmt/format.h"
@@ -29,6 +30,15 @@ Caller Callers::Identify(const HttpRequest& request) const {
   return caller;
 }
 
+std::function<void(const Credentials::Resume&)> Callers::PendingKeys(const HttpRequest& request) const {
+  std::string_view token = request.Header("penstock-token");
+  if (token.empty()) token = BearerToken(request.Header("authorization")).value_or("");
+  if (!oidc::LooksLikeJwt(token)) return nullptr;
+  Credentials credentials;
+  api_.gate.SetToken(token, &credentials);
+  return credentials.await_keys;
+}
+
 bool Callers::IsValid(const Credentials& credentials) const { return api_.gate.Admit(credentials, WallNow()).ok(); }
 
 // A browser or a proxy attaches these to any request, so pages of other origins must not be able to use them.
@@ -46,13 +56,13 @@ Credentials Callers::ReadAmbientCredentials(const HttpRequest& request) const {
 Credentials Callers::ReadCredentials(const HttpRequest& request) const {
   Credentials bearer;
   if (const std::string_view token = request.Header("penstock-token"); !token.empty()) {
-    bearer.token_hash = HashOfToken(token);
+    api_.gate.SetToken(token, &bearer);
     return bearer;
   }
   Credentials ambient = ReadAmbientCredentials(request);
   const absl::string_view authorization = ToAbsl(request.Header("authorization"));
   if (authorization.empty() || absl::StartsWithIgnoreCase(authorization, "basic ")) return ambient;
-  bearer.SetAuthorization(ToStd(authorization));
+  api_.gate.SetAuthorization(ToStd(authorization), &bearer);
   const bool has_ambient = !ambient.token_hash.empty() || !ambient.proxy_user.empty();
   // The dashboard and navigations never set Authorization, so it comes from a proxy.
   if (request.IsFromDashboard() || request.Header("sec-fetch-mode") == "navigate") {

@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_BROKER_WEB_CALLERS_H_
 #define PENSTOCK_BROKER_WEB_CALLERS_H_
 
+#include <functional>
 #include <string>
 
 #include "broker/api/api.h"
@@ -18,6 +19,8 @@ class Callers {
 
   // Uses a token, else the session cookie, else the user of a trusted proxy, else the client certificate.
   Caller Identify(const HttpRequest& request) const;
+  // Credentials::await_keys of the request's token.
+  std::function<void(const Credentials::Resume&)> PendingKeys(const HttpRequest& request) const;
   bool UsesHttps(const HttpRequest& request) const;
   // The port's URL according to the request's Host. Empty if web.url is set, or the request has no usable Host.
   std::string RequestedUrl(const HttpRequest& request) const;

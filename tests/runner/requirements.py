@@ -28,6 +28,10 @@ CONDITIONS = {
         ["/usr/bin/python3", "-c", "import google.protobuf, grpc, grpc_tools, h2, yaml"],
         "needs python3-grpcio, python3-grpc-tools, python3-h2, python3-protobuf and python3-yaml",
     ),
+    "python-jwt": (
+        ["/usr/bin/python3", "-c", "import cryptography, jwt"],
+        "needs python3-cryptography and python3-jwt",
+    ),
     "python-venv": (
         ["python3", "-c", "import ensurepip, sys; sys.exit(sys.version_info < (3, 11))"],
         "needs Python 3.11 or newer with python3-venv",

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "broker/oidc/verifier.h"
 #include "common/status.h"
 
 namespace penstock::broker {
@@ -19,6 +20,16 @@ void Gate::SetPolicy(std::shared_ptr<const AccessPolicy> policy) {
 
 void Gate::Refresh() const {
   if (keeper_ != nullptr) keeper_->Refresh();
+}
+
+void Gate::SetToken(std::string_view token, Credentials* credentials) const {
+  if (oidc::LooksLikeJwt(token) && verifier() != nullptr) return verifier()->Authenticate(token, credentials);
+  credentials->token_hash = HashOfToken(token);
+}
+
+void Gate::SetAuthorization(std::string_view value, Credentials* credentials) const {
+  if (const std::optional<std::string_view> token = BearerToken(value)) return SetToken(*token, credentials);
+  credentials->token_hash = "none";
 }
 
 void Gate::CheckProxyCertificate(absl::FunctionRef<std::string_view(const char*)> header,
@@ -57,6 +68,8 @@ absl::StatusOr<std::shared_ptr<const Pass>> Gate::Admit(const Credentials& crede
 
 bool Gate::StillHolds(const Pass& pass, absl::Time now) const {
   if (now >= pass.grant.ends || IsSignedOut(pass.credentials)) return false;
+  const OidcIdentity* const identity = pass.credentials.identity.get();
+  if (identity != nullptr && identity->stale != nullptr && *identity->stale) return false;
   const uint64_t number = policy_number_;
   if (pass.checked_by == number) return true;
   const absl::StatusOr<Grant> grant = policy()->Admit(pass.credentials, now);

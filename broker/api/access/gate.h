@@ -17,6 +17,10 @@
 
 namespace penstock::broker {
 
+namespace oidc {
+class Verifier;
+}  // namespace oidc
+
 // Who calls, as far as the transport knows.
 struct Caller {
   std::string address;
@@ -66,6 +70,7 @@ class GateKeeper {
   virtual void OnRefusal(const Caller& caller, std::string_view method, const absl::Status& status) = 0;
   // A proxy has sent a call that only its own certificate authenticates.
   virtual void OnProxyCertificate(const Credentials&) {}
+  virtual oidc::Verifier* verifier() { return nullptr; }
 
  protected:
   ~GateKeeper() = default;
@@ -86,6 +91,12 @@ class Gate {
   // Before the first call. The keeper outlives all calls.
   void set_keeper(GateKeeper* keeper) { keeper_ = keeper; }
   void Refresh() const;
+  // Null without an access file.
+  oidc::Verifier* verifier() const { return keeper_ == nullptr ? nullptr : keeper_->verifier(); }
+  // Adds a token to the credentials, and verifies it if it is a JWT. It never waits for the network.
+  void SetToken(std::string_view token, Credentials* credentials) const;
+  // Takes the value of an `authorization` header. Another scheme than Bearer counts as an unknown token.
+  void SetAuthorization(std::string_view value, Credentials* credentials) const;
   // Applies the header penstock-proxy-certificate. `header` returns a request header's value, or the empty string.
   void CheckProxyCertificate(absl::FunctionRef<std::string_view(const char*)> header, Credentials* credentials) const;
   // Reports an Unauthenticated or PermissionDenied response to the metrics, the status and the log. Ignores others.

@@ -97,7 +97,7 @@ tests:
           - {labels: '{alertname="PenstockMetricsIncomplete", instance="a"}', value: 1}
           - {labels: '{alertname="PenstockCertificateExpiring", instance="a"}', value: 1}
           - {labels: '{alertname="PenstockAccessFileInvalid", instance="a"}', value: 1}
-          - {labels: '{alertname="PenstockIssuerUnreachable", instance="a"}', value: 1}
+          - {labels: '{alertname="PenstockIssuerUnreachable", instance="a", issuer="corp"}', value: 1}
           - {labels: '{alertname="PenstockTokenExpiring", principal="shop"}', value: 1}
 
   - name: storage faults fire once per broker, however many partitions it has

@@ -5,7 +5,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <cstdlib>
 #include <cstring>
 #include <utility>
 
@@ -15,6 +14,7 @@
 #include "common/json/media_type.h"
 #include "common/peer.h"
 #include "common/status.h"
+#include "common/system_ca.h"
 #include "common/version.h"
 #include "fmt/format.h"
 #include "worker/daemon/push/body.h"
@@ -25,16 +25,6 @@ namespace {
 constexpr size_t kHeaderBytesMax = 256 << 10;
 constexpr long kIdleConnectionsMax = 4;
 constexpr int kPollMillisecondsMax = 1'000;
-
-// A bundled libcurl knows only the path of the distribution that built it.
-std::string FindSystemCaFile() {
-  if (const char* path = std::getenv("SSL_CERT_FILE")) return path;
-  for (const char* path : {"/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt",
-                           "/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem"}) {
-    if (access(path, R_OK) == 0) return path;
-  }
-  return "";
-}
 
 // Changes when the file is written, replaced or removed.
 uint64_t FileVersion(const std::string& path) {
