@@ -50,9 +50,9 @@ test('the task list spans all partitions, and so does a backup', async (t) => {
   await tab.see('by-the-line', others);
   await tab.isUsable();
 
-  await tab.button('Verify', others).first().click();
+  await tab.button('Verify', others).click();
   await tab.confirm();
-  await tab.button('Delete', mail).last().click();
+  await tab.button('Delete', mail.getByRole('row').filter({ hasText: 'by the button' })).click();
   await tab.see('Delete backup 1 of partition 1', tab.dialog);
   await tab.fill({ 'To confirm': '1' });
   await tab.confirm();
