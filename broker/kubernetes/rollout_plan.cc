@@ -9,8 +9,13 @@ absl::StatusOr<const Pod*> NextToReplace(const std::vector<Pod>& pods, const abs
     const auto found = std::find_if(pods.rbegin(), pods.rend(), matches);
     return found == pods.rend() ? nullptr : &*found;
   };
-  // Replacing a pod that is already down is harmless, and lets a rollback repair a failed upgrade.
-  if (const Pod* down = find([](const Pod& pod) { return pod.outdated && !pod.started && !pod.ready; })) return down;
+  // Replacing a pod that is already down lets a rollback repair a failed upgrade. If the new revision fails to start,
+  // the pod is more likely to recover as it is.
+  if (const Pod* down = find([](const Pod& pod) { return pod.outdated && !pod.started && !pod.ready; })) {
+    const Pod* updated = find([](const Pod& pod) { return !pod.uid.empty() && !pod.outdated; });
+    if (updated == nullptr || find([](const Pod& pod) { return !pod.outdated && pod.started; }) != nullptr) return down;
+    return absl::UnavailableError(down->name + " is down, and keeps its revision until " + updated->name + " starts");
+  }
   if (!dependency.ok()) return dependency;
   if (const Pod* down = find([](const Pod& pod) { return !pod.started && !pod.ready; })) {
     return absl::UnavailableError(down->name + " is not running");

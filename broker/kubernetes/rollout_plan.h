@@ -10,7 +10,7 @@
 
 namespace penstock::broker::kubernetes {
 
-// All flags are false for a pod that is missing or terminating.
+// A pod that is missing or terminating has only a name.
 struct Pod {
   std::string name;
   std::string uid;

@@ -16,6 +16,10 @@ broker:
     tls.key: tls.secretName
     tls.client_ca: tls.clientAuth
     backup.dir: backup.persistence
+    backup.every: backup.every
+    backup.keep: backup.keep
+    backup.offsite_max_age: backup.offsite.maxAge
+    cluster.zone: cluster.zones.fromNodes
     cluster.etcd: cluster.etcd.endpoints
     cluster.etcd_user: cluster.etcd.user
     cluster.etcd_password_file: cluster.etcd.passwordSecretName

@@ -42,6 +42,11 @@ broker:
     requests: {cpu: 500m, memory: 1Gi}
     limits: {memory: 2Gi}
   env: []
+  # Kubernetes objects for the pod. The chart's own volumes are config, data, tmp and backups.
+  volumes: []
+  volumeMounts: []
+  initContainers: []
+  sidecars: []
   pod: {}
 
 # Each broker's volume. Kubernetes does not allow changing size or storageClass in an upgrade.
@@ -55,6 +60,18 @@ persistence:
 service:
   type: ClusterIP
   annotations: {}
+
+# An Ingress for the dashboard and the HTTP API. Requires access.secretName.
+ingress:
+  enabled: false
+  className: ""
+  # broker.config.web.url defaults to https://HOST/PATH.
+  host: ""
+  path: /
+  tlsSecretName: ""  # empty: the controller's own certificate
+  annotations: {}
+  # NetworkPolicy peers that select the ingress controller.
+  from: []
 
 sqs:
   # Add the SQS-compatible endpoint (9324) to the Service. The Secret of access.secretName then also needs the key sqs.key.
@@ -77,10 +94,13 @@ tls:
 access:
   # Existing Secret with the key access.yaml. Empty: no access control.
   secretName: ""
+  # Further keys of that Secret, such as an OpenID Connect client secret. They become files in /etc/penstock/access.
+  extraKeys: []
 
 # Credentials of the CLI in the bootstrap and backup Jobs and in the brokers' containers.
 admin:
   tokenSecretName: ""  # existing Secret with the key token
+  tokenAudience: ""  # instead of a Secret: the pod's service account token, with this audience
   certSecretName: ""  # existing Secret with tls.crt and tls.key
 
 # Three replicated brokers instead of one.
@@ -90,6 +110,17 @@ cluster:
   minReadySeconds: 35
   # Whether brokers, and etcd members, run on separate nodes: required or preferred.
   antiAffinity: required
+  zones:
+    # Whether they also run in three separate zones: required or preferred.
+    spread: preferred
+    # Give each broker its node's zone, so that the status checks the layout. Creates a ClusterRole that may get nodes.
+    fromNodes: false
+  # The controller that replaces a broker or etcd member only while the others are serving.
+  rollout:
+    enabled: true
+    # Create its ServiceAccount, Role and RoleBinding.
+    createRbac: true
+    image: {}  # repository, tag and pullPolicy; empty: the broker's image
   tls:
     # Existing Secret with tls.crt, tls.key and ca.crt for replication and etcd. Use a separate CA.
     secretName: ""
@@ -115,6 +146,8 @@ cluster:
 
 backup:
   enabled: false
+  # The interval at which the brokers create backups, such as 1h. Empty: a CronJob follows the schedule.
+  every: ""
   schedule: "0 3 * * *"
   timeZone: Etc/UTC
   keep: 14
@@ -125,10 +158,28 @@ backup:
     existingClaim: ""
     size: 50Gi
     storageClass: ""
+  # A CronJob that copies new backups with rclone.
+  offsite:
+    enabled: false
+    remote: ""  # REMOTE:PATH
+    # Existing Secret with the key rclone.conf. Its keys become files in /etc/rclone.
+    secretName: ""
+    # The age at which the copy is reported as stale, such as 3h. Required.
+    maxAge: ""
+    schedule: "*/5 * * * *"
+    keep: 24  # 0: all
+    image:
+      repository: docker.io/rclone/rclone
+      tag: 1.71.0
+      pullPolicy: IfNotPresent
+    resources: {}
+    env: []
+    pod: {}
 
 # Stops the brokers, and restores a backup into persistence.directory on the first broker's volume.
 restore:
   enabled: false
+  offsite: ""  # download this backup from backup.offsite.remote: "latest" or its name
   set: default  # the backup set
   backup: ""  # the backup's ID; empty: the newest
   until: ""  # point-in-time recovery: a time, a commit number or "latest"
@@ -136,7 +187,7 @@ restore:
   newInstallation: false  # create an independent copy, for example for staging
   existing: false  # restore nothing, and return to the data that persistence.directory already has
 
-# The bootstrap and backup Jobs.
+# The bootstrap and backup Jobs, and the rollout controller.
 jobs:
   resources:
     requests: {cpu: 50m, memory: 64Mi}
@@ -160,6 +211,7 @@ workerDefaults:
   # Whether the worker serves /healthz, /readyz and /metrics on port 7424.
   health: true
   tokenSecretName: ""
+  tokenAudience: ""
   certSecretName: ""
   resources:
     requests: {cpu: 100m, memory: 128Mi}
@@ -167,6 +219,8 @@ workerDefaults:
   envFrom: []
   volumes: []
   volumeMounts: []
+  initContainers: []
+  sidecars: []
   pod: {}
   # Requires KEDA.
   autoscaling:
@@ -192,6 +246,7 @@ relay:
   secretName: ""
   # Credentials for the broker.
   tokenSecretName: ""
+  tokenAudience: ""
   certSecretName: ""
   # How long handlers may continue after SIGTERM. The pod's grace period is 15 s longer.
   drainSeconds: 25
@@ -200,6 +255,8 @@ relay:
   env: []
   volumes: []
   volumeMounts: []
+  initContainers: []
+  sidecars: []
   pod: {}
 
 # Budgets for the brokers, etcd, the relays and each worker pool.

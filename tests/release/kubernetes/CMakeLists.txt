@@ -2,5 +2,9 @@
 set(run ${CMAKE_CURRENT_SOURCE_DIR}/run)
 set(options BUILDS programs FILTER unittest REQUIRES micromamba python-grpc)
 penstock_check(helm_render COMMAND ${run} render COST 10 ${options})
-penstock_check(helm_install COMMAND ${run} install FULL_ONLY ${options} REQUIRES root runc etcd etcdctl dnsmasq ip openssl curl jq go>=1.25
-  COST 600 PROCESSORS 2 TIMEOUT 3600 PROPERTIES FIXTURES_REQUIRED image)
+foreach(module install rollout)
+  penstock_check(helm_${module} COMMAND ${run} ${module} FULL_ONLY ${options}
+    REQUIRES root runc etcd etcdctl dnsmasq ip openssl curl jq rclone go>=1.25 COST 600 PROCESSORS 2 TIMEOUT 3600)
+endforeach()
+set_property(TEST helm_install helm_rollout APPEND PROPERTY FIXTURES_REQUIRED image)
+set_property(TEST helm_rollout APPEND PROPERTY FIXTURES_REQUIRED release_7bab2374)

@@ -12,9 +12,10 @@ from pathlib import Path
 from machine_admin.certificates import issue, new_ca
 from tools import Json, eventually, run
 
+API_SERVICE = "10.96.0.1"
 CONTROLLERS = (
     "statefulset,deployment,replicaset,job,disruption,endpointslice,garbagecollector,serviceaccount,"
-    "persistentvolume-binder,pvc-protection"
+    "persistentvolume-binder,pvc-protection,root-ca-cert-publisher,clusterrole-aggregation"
 )
 
 
@@ -51,6 +52,7 @@ class ControlPlane:
             "--service-cluster-ip-range=10.96.0.0/16",
             "--tls-cert-file=tls.crt",
             "--tls-private-key-file=tls.key",
+            "--authorization-mode=RBAC",
             "--token-auth-file=tokens.csv",
             "--service-account-issuer=https://127.0.0.1:6443",
             "--service-account-key-file=tls.crt",
@@ -60,12 +62,14 @@ class ControlPlane:
         eventually("the API server is ready", lambda: server.poll() or run("kubectl", "get", "--raw=/readyz"))
         assert server.returncode is None, (directory / "kube-apiserver.log").read_text()
         flags = ("--kubeconfig=kubeconfig", "--leader-elect=false", "--secure-port=0")
-        start_server(stack, directory, "kube-controller-manager", *flags, f"--controllers={CONTROLLERS}")
+        start_server(
+            stack, directory, "kube-controller-manager", *flags, "--root-ca-file=ca.crt", f"--controllers={CONTROLLERS}"
+        )
         start_server(stack, directory, "kube-scheduler", *flags)
 
     def _write_credentials(self, directory: Path) -> None:
         ca = new_ca("kubernetes")
-        server = issue(ca, "apiserver", ["127.0.0.1"])
+        server = issue(ca, "apiserver", ["127.0.0.1", API_SERVICE, "kubernetes.default.svc"])
         cluster = {"server": "https://127.0.0.1:6443", "certificate-authority": "ca.crt"}
         kubeconfig = {
             "clusters": [{"name": "test", "cluster": cluster}],

@@ -1,86 +1,20 @@
 """Installs and upgrades the chart with a real control plane, and runs its pods. Start it with `run install`."""
 
-import itertools
 import json
 import os
-import tempfile
-import threading
+import re
 import unittest
-from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 
-from control_plane import ApiError, ControlPlane
-from kubelet import Kubelet, Pod, http_status
-from network import Network
+from control_plane import ApiError
+from fixture import CLUSTER_TLS, KubernetesTest
+from kubelet import ZONES, http_status
 from release import Release
-from tools import BIN, CommandError, eventually, run
-
-CLUSTER_TLS = "cluster.tls.secretName=penstock-cluster-tls"
+from tools import BIN, ROOT, CommandError, eventually, run
 
 
-class Install(unittest.TestCase):
-    directory: Path
-    api: ControlPlane
-    kubelet: Kubelet
-
-    @classmethod
-    def setUpClass(cls) -> None:
-        os.umask(0o022)
-        stack = cls.enterClassContext(ExitStack())
-        cls.directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="penstock_kubernetes_")))
-        cls.api = ControlPlane(stack, cls.directory)
-        cls.kubelet = Kubelet(cls.api, Network(stack, cls.directory, cls.api), cls.directory)
-        stack.callback(cls.kubelet.close)
-
-    @contextmanager
-    def release(self, namespace: str) -> Iterator[Release]:
-        release = Release(self.api, self.kubelet, self.directory / namespace)
-        try:
-            yield release
-        except Exception as error:
-            error.add_note(release.diagnostics())
-            raise
-        finally:
-            release.uninstall()
-
-    def hold_task(self, release: Release) -> tuple[str, Pod]:
-        """Starts a task that runs until its worker has the file /tmp/go."""
-        task = release.enqueue("mail", "held", "--max-attempts=1", task_type="hold")
-        eventually("the task runs", lambda: release.execute("penstock-worker-mail", "cat", "/tmp/starts"))
-        return task, release.pods("penstock-worker-mail")[0]
-
-    @contextmanager
-    def no_task_is_lost(self, release: Release) -> Iterator[None]:
-        """Keeps one task running, and enqueues others through the Service."""
-        held, worker = self.hold_task(release)
-        acknowledged = {held}
-        done = threading.Event()
-
-        def produce() -> None:
-            for number in itertools.count():
-                command = ("penstock", "enqueue", "mail", "upper", "x", f"--request-id={number}")
-                enqueue = partial(release.execute, "penstock-worker-client", *command, f"-e{release.service}:7420")
-                acknowledged.add(eventually("an enqueue succeeds", enqueue).strip())
-                if done.wait(1):
-                    return
-
-        with ThreadPoolExecutor() as pool:
-            producer = pool.submit(produce)
-            try:
-                yield
-            finally:
-                done.set()
-            producer.result()
-        worker.execute("touch", "/tmp/go")
-        eventually("all tasks have finished", lambda: not release.tasks("--state=available,running,retryable"))
-        self.assertEqual(release.tasks("--queue=mail", "--state=completed"), acknowledged)
-        self.assertEqual(worker.execute("cat", "/tmp/starts"), "started\n")
-        self.assertEqual(worker.exit_codes, [])
-        print(f"{len(acknowledged)} tasks were acknowledged and completed")
-
+class Install(KubernetesTest):
     def test_single_broker_upgrade(self) -> None:
         with self.release("single") as release:
             self.assertIn("WARNING: Traffic is not encrypted", release.upgrade())
@@ -126,7 +60,7 @@ class Install(unittest.TestCase):
             self.check_token_rotation(release)
 
     def check_disruption_budget(self, release: Release) -> None:
-        run("kubectl", "cordon", "node-a", "node-b", "node-c")
+        run("kubectl", "cordon", *ZONES)
         try:
             for name in ("penstock", "penstock-etcd"):
                 allowed = "--for=jsonpath={.status.disruptionsAllowed}=1"
@@ -136,7 +70,7 @@ class Install(unittest.TestCase):
                     release.evict(f"{name}-2")
             release.enqueue("mail-later", "during-drain", "--delay=1d")
         finally:
-            run("kubectl", "uncordon", "node-a", "node-b", "node-c")
+            run("kubectl", "uncordon", *ZONES)
 
     def check_token_rotation(self, release: Release) -> None:
         access = release.directory / "access.yaml"
@@ -154,7 +88,7 @@ class Install(unittest.TestCase):
         with self.release("restore") as release:
             release.upgrade("small", "backup.enabled=true", "broker.config.backup.keep_logs=2d")
             before = release.enqueue("mail", "before")
-            release.back_up()
+            release.run_cron_job("backup")
             after = release.enqueue("mail", "after")
             with self.assertRaisesRegex(CommandError, "needs a new persistence.directory"):
                 release.upgrade("restore.enabled=true")
@@ -178,7 +112,7 @@ class Install(unittest.TestCase):
             release.upgrade("small", "backup.enabled=true", claim, "restore.enabled=true")
             release.upgrade("restore.enabled=false")
             self.assertEqual(release.tasks(), {before})
-            release.back_up()
+            release.run_cron_job("backup")
 
     def test_partitioned_cluster_restore(self) -> None:
         with self.release("partitions") as release:
@@ -186,15 +120,70 @@ class Install(unittest.TestCase):
             partitions = "broker.config.cluster.partitions={sms}"
             release.upgrade("small", "cluster", "secure", CLUSTER_TLS, "backup.enabled=true", partitions)
             saved = {release.enqueue(queue, "before") for queue in ("mail", "sms")}
-            release.back_up()
+            release.run_cron_job("backup")
             for queue in ("mail", "sms"):
                 release.enqueue(queue, "after")
             release.upgrade("restore.enabled=true", "persistence.directory=restored")
             release.upgrade("restore.enabled=false", wait=False)
-            for partition in (0, 1):
-                release.penstock("cluster", "begin", "--anew", "--accept-loss", f"--partition={partition}")
+            release.penstock("cluster", "resume")
             release.penstock("cluster", "status")
             self.assertEqual(release.tasks(), saved)
+
+    def test_a_new_cluster_restores_an_off_site_copy(self) -> None:
+        password = run("rclone", "obscure", "secret").strip()
+        config = f"--from-literal=rclone.conf=[offsite]\ntype = crypt\nremote = /bucket\npassword = {password}\n"
+        values = ("small", "cluster", "offsite", "broker.config.cluster.partitions={sms}")
+        with self.release("lost") as release:
+            run("kubectl", "create", "secret", "generic", "rclone", config)
+            release.upgrade(*values)
+            eventually("a scheduled backup exists", lambda: "default" in release.penstock("backup", "list"))
+            saved = {release.enqueue(queue, "before") for queue in ("mail", "sms")}
+            release.run_cron_job("backup")
+            release.run_cron_job("offsite")
+        with self.release("recovered") as release:
+            run("kubectl", "create", "secret", "generic", "rclone", config)
+            release.upgrade(*values, "restore.enabled=true", "restore.offsite=latest")
+            release.upgrade("restore.enabled=false", "restore.offsite=", wait=False)
+            release.penstock("cluster", "resume")
+            release.upgrade()
+            self.assertEqual(release.tasks(), saved)
+            release.run_cron_job("backup")
+            release.run_cron_job("offsite")
+
+    def test_zones(self) -> None:
+        for node, zone in ZONES.items():
+            run("kubectl", "label", "node", node, f"topology.kubernetes.io/zone={zone}")
+        self.addCleanup(run, "kubectl", "label", "nodes", "--all", "topology.kubernetes.io/zone-")
+        with self.release("zones") as release:
+            release.upgrade("small", "cluster", "cluster.zones.fromNodes=true")
+            for component in ("etcd", "broker"):
+                zones = {pod.name: ZONES[pod.spec["nodeName"]] for pod in release.history(component)}
+                self.assertCountEqual(zones.values(), ("east", "west", "north"))
+            status = json.loads(release.penstock("cluster", "status", "--output=json"))
+            self.assertEqual({broker["name"]: broker["zone"] for broker in status["brokers"]}, zones)
+
+    def test_service_account_tokens_ingress_and_extra_containers(self) -> None:
+        page = (ROOT / "docs/operations/kubernetes.md").read_text()
+        [access] = re.findall(r"```yaml\n(# access.yaml.*?)```", page, re.S)
+        issuer = self.api.call("GET", "/.well-known/openid-configuration")["issuer"]
+        access = re.sub(r" url: \S+", f" url: {issuer}", access)
+        with self.release("jobs") as release:
+            run("kubectl", "create", "secret", "generic", "penstock-access", f"--from-literal=access.yaml={access}")
+            for account in ("penstock-admin", "app"):
+                run("kubectl", "create", "serviceaccount", account)
+            release.upgrade("small", "workers", "service-accounts", "extras")
+            self.assertEqual(release.penstock("task", "result", release.enqueue("mail", "hi")).strip(), "HI")
+            with self.assertRaisesRegex(CommandError, "oidc:k8s:system:serviceaccount:jobs:app"):
+                release.execute("penstock-worker-client", "penstock", "enqueue", "other", "upper", "x")
+
+            [rule] = release.get("ingress/penstock")["spec"]["rules"]
+            url = f"http://penstock:7423{rule['http']['paths'][0]['path']}/"
+            self.assertIn("<title>", release.curl(url, "--header", f"Host: {rule['host']}"))
+            # The init container creates the log's directory, the broker writes the file, and the sidecar prints it.
+            eventually(
+                "the sidecar prints",
+                lambda: "resources" in (release.pods("penstock-0")[0].directory / "log").read_text(),
+            )
 
     def test_conversion_to_a_cluster_and_lost_volumes(self) -> None:
         with self.release("convert") as release:

@@ -1,19 +1,21 @@
-"""Stands in for the kubelets of three nodes: runs scheduled pods, probes them and reports their status."""
+"""Stands in for the kubelets of four nodes: runs scheduled pods, probes them and reports their status."""
 
 import re
 import threading
 import time
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import closing
+from contextlib import ExitStack, closing
 from datetime import UTC, datetime
 from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 
 import volumes
-from control_plane import ApiError, ControlPlane
+from control_plane import API_SERVICE, ApiError, ControlPlane
 from network import GATEWAY, Network
 from runtime import Container, Sandbox
 from tools import CommandError, Json
+
+ZONES = {"node-a": "east", "node-b": "west", "node-c": "north", "node-d": "east"}
 
 
 def http_status(address: str, port: int, path: str, timeout: float = 60) -> int | None:
@@ -46,8 +48,8 @@ class Probe:
 
 
 class Pod:
-    def __init__(self, api: ControlPlane, pod: Json, directory: Path) -> None:
-        self._api, self._uid = api, pod["metadata"]["uid"]
+    def __init__(self, api: ControlPlane, pod: Json, directory: Path, down: set[str]) -> None:
+        self._api, self._uid, self._down = api, pod["metadata"]["uid"], down
         self.spec: Json = pod["spec"]
         self.name: str = pod["metadata"]["name"]
         self.namespace: str = pod["metadata"]["namespace"]
@@ -58,6 +60,12 @@ class Pod:
         self.deleted = threading.Event()
         self.address = ""
         self.ready = False
+        self._started = False
+        self._since = datetime.now(UTC)
+        # Like the pod of a failed node, it keeps its last status.
+        self.silent = False
+        # If it was deleted while it was ready: how many other pods of its component were ready then.
+        self.ready_peers: int | None = None
         self.exit_codes: list[int] = []
         self._container: Container | None = None
 
@@ -67,12 +75,16 @@ class Pod:
         return self._container.execute(*command)
 
     def run(self, network: Network) -> None:
-        [main] = self.spec["containers"]
-        with network.sandbox() as (netns, self.address):
+        main, *sidecars = self.spec["containers"]
+        with network.sandbox() as (netns, self.address), ExitStack() as stack:
             self._write_resolver_files()
             sandbox = Sandbox(self.directory, self.spec, self.name, netns, self._mount_volumes())
             self._report("Running", ready=False)
-            succeeded = all(self._run_container(sandbox, one) for one in [*self.spec.get("initContainers", []), main])
+            succeeded = all(self._run_container(sandbox, one) for one in self.spec.get("initContainers", []))
+            if succeeded:
+                for sidecar in sidecars:
+                    stack.callback(self._start(sandbox, sidecar).stop, self.spec["terminationGracePeriodSeconds"])
+                succeeded = self._run_container(sandbox, main)
         self._report("Succeeded" if succeeded else "Failed", ready=False)
         self.deleted.wait()
         self._change("DELETE", "", {"gracePeriodSeconds": 0, "preconditions": {"uid": self._uid}})
@@ -102,10 +114,13 @@ class Pod:
         """A real kubelet does this about once per minute."""
         for volume in self.spec.get("volumes", []):
             if "projected" in volume:
-                volumes.project(self._api, self.namespace, volume["projected"], self.directory / volume["name"])
+                account = self.spec["serviceAccountName"]
+                volumes.project(
+                    self._api, self.namespace, account, volume["projected"], self.directory / volume["name"]
+                )
 
     def _start(self, sandbox: Sandbox, spec: Json) -> Container:
-        environment: dict[str, str] = {}
+        environment = {"KUBERNETES_SERVICE_HOST": API_SERVICE, "KUBERNETES_SERVICE_PORT": "443"}
 
         def expand(text: str) -> str:
             return re.sub(r"\$\((\w+)\)", lambda match: environment.get(match[1], match[0]), text)
@@ -115,15 +130,20 @@ class Pod:
             environment |= self._api.call("GET", path)["data"]
         for variable in spec.get("env", []):
             if "valueFrom" in variable:
-                assert variable["valueFrom"]["fieldRef"]["fieldPath"] == "metadata.name"
-                environment[variable["name"]] = self.name
+                fields = {"metadata.name": self.name, "spec.nodeName": self.spec["nodeName"]}
+                environment[variable["name"]] = fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]
             else:
                 environment[variable["name"]] = expand(variable["value"])
         return Container(sandbox, spec, [expand(word) for word in spec["command"]], environment)
 
     def _run_container(self, sandbox: Sandbox, spec: Json) -> bool:
         policy = self.spec["restartPolicy"]
+        if policy == "Always" and spec not in self.spec["containers"]:
+            policy = "OnFailure"
         while True:
+            while self.name in self._down:
+                if self.deleted.wait(0.2):
+                    return False
             self._container = self._start(sandbox, spec)
             try:
                 self._probe_until_end(self._container, spec)
@@ -139,16 +159,27 @@ class Pod:
             Probe(spec, f"{kind}Probe", self.address) for kind in ("startup", "liveness", "readiness")
         )
         while container.process.poll() is None and not (startup.failed or live.failed or self.deleted.wait(0.2)):
+            if self.name in self._down:
+                return
             for probe in (live, ready) if startup.passing else (startup,):
                 probe.poll()
-            if self.ready != (startup.passing and live.passing and ready.passing):
-                self._report("Running", not self.ready)
+            state = (startup.passing and live.passing and ready.passing, startup.passing)
+            if spec in self.spec["containers"] and state != (self.ready, self._started):
+                self._report("Running", *state)
 
-    def _report(self, phase: str, ready: bool) -> None:
-        self.ready = ready
-        condition = {"type": "Ready", "status": str(ready), "lastTransitionTime": datetime.now(UTC).isoformat()}
-        status = {"phase": phase, "podIP": self.address, "podIPs": [{"ip": self.address}], "conditions": [condition]}
-        self._change("PATCH", "/status", {"metadata": {"uid": self._uid}, "status": status})
+    def _report(self, phase: str, ready: bool, started: bool = False) -> None:
+        if ready != self.ready:
+            self._since = datetime.now(UTC)
+        self.ready, self._started = ready, started
+        status = {
+            "phase": phase,
+            "podIP": self.address,
+            "podIPs": [{"ip": self.address}],
+            "conditions": [{"type": "Ready", "status": str(ready), "lastTransitionTime": self._since.isoformat()}],
+            "containerStatuses": [{"name": self.spec["containers"][0]["name"], "ready": ready, "started": started}],
+        }
+        if not self.silent:
+            self._change("PATCH", "/status", {"metadata": {"uid": self._uid}, "status": status})
 
     def _change(self, method: str, subresource: str, body: Json) -> None:
         try:
@@ -164,7 +195,9 @@ class Kubelet:
         self._pods: dict[str, Pod] = {}
         self._closed = threading.Event()
         self._threads = ThreadPoolExecutor(100)
-        for name in ("node-a", "node-b", "node-c"):
+        # The containers of pods with these names stop, and do not start.
+        self.down: set[str] = set()
+        for name in ZONES:
             metadata = {"name": name, "labels": {"kubernetes.io/hostname": name}}
             capacity = {"cpu": "8", "memory": "32Gi", "pods": "100"}
             api.call("POST", "nodes", {"metadata": metadata, "status": {"capacity": capacity}})
@@ -195,8 +228,15 @@ class Kubelet:
     def _sync_pods(self) -> None:
         scheduled = {pod["metadata"]["uid"]: pod for pod in self._api.items("pods") if "nodeName" in pod["spec"]}
         for uid in scheduled.keys() - self._pods.keys():
-            self._pods[uid] = Pod(self._api, scheduled[uid], self._directory / "pods")
+            self._pods[uid] = Pod(self._api, scheduled[uid], self._directory / "pods", self.down)
             self._runs.append(self._threads.submit(self._pods[uid].run, self._network))
         for uid, pod in self._pods.items():
             if uid not in scheduled or "deletionTimestamp" in scheduled[uid]["metadata"]:
-                pod.deleted.set()
+                self._delete(pod)
+
+    def _delete(self, pod: Pod) -> None:
+        if pod.ready and not pod.deleted.is_set():
+            label = "app.kubernetes.io/component"
+            peers = [one for one in self.history(pod.namespace) if one.labels[label] == pod.labels[label]]
+            pod.ready_peers = sum(one.ready and not one.deleted.is_set() for one in peers if one is not pod)
+        pod.deleted.set()

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
-from control_plane import ControlPlane, start_server
+from control_plane import API_SERVICE, ControlPlane, start_server
 from tools import eventually, run
 
 GATEWAY = "10.244.0.1"
@@ -71,6 +71,7 @@ class Network:
             records.append(f"{address} {name}\n")
             for port in service["spec"]["ports"]:
                 backends[address, port["port"]] = [(one["addresses"][0], ports[port["name"]]) for one, ports in ready]
+        backends[API_SERVICE, 443] = [("127.0.0.1", 6443)]
         self._backends = backends
         for frontend in backends.keys() - self._listening:
             self._listening.add(frontend)

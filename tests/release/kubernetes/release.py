@@ -8,6 +8,8 @@ from control_plane import ControlPlane
 from kubelet import Kubelet, Pod
 from tools import BIN, CHART, ROOT, TIMEOUT_SECONDS, Json, eventually, run, settings
 
+WAIT = ("--wait", "--wait-for-jobs", f"--timeout={TIMEOUT_SECONDS}s")
+
 
 class Release:
     def __init__(self, api: ControlPlane, kubelet: Kubelet, directory: Path) -> None:
@@ -20,11 +22,10 @@ class Release:
         run("kubectl", "config", "set-context", "--current", f"--namespace={self.namespace}")
         directory.mkdir()
 
-    def upgrade(self, *items: str, wait: bool = True) -> str:
+    def upgrade(self, *items: str, wait: bool = True, reuse: str = "--reset-then-reuse-values") -> str:
         """Installs or upgrades the release, and keeps its earlier values."""
-        flags = ["--install", "--reset-then-reuse-values", *settings(*items)]
-        waits = ["--wait", "--wait-for-jobs", f"--timeout={TIMEOUT_SECONDS}s"] if wait else []
-        return run("helm", "upgrade", "penstock", self.chart, *flags, *waits)
+        flags = ["--install", reuse, *settings(*items)]
+        return run("helm", "upgrade", "penstock", self.chart, *flags, *(WAIT if wait else ()))
 
     def use_next_version(self) -> None:
         run("helm", "package", CHART, "--version=99.0.0", "--app-version=99.0.0", "--destination", self.directory)
@@ -32,13 +33,25 @@ class Release:
 
     def uninstall(self) -> None:
         run("helm", "uninstall", "penstock", "--ignore-not-found")
-        run("kubectl", "delete", "jobs", "--all")
+        run("kubectl", "delete", "jobs,deployments,statefulsets", "--all")
         eventually("all pods are gone", lambda: not self._api.items(f"namespaces/{self.namespace}/pods"))
+
+    def expect_log(self, component: str, text: str) -> None:
+        """Waits until the last line of the component's newest pod contains the text."""
+
+        def logs() -> list[str]:
+            return [(pod.directory / "log").read_text().strip() for pod in self.history(component)[-1:]]
+
+        eventually(f"{component} logs {text!r}", lambda: any(text in log.rpartition("\n")[2] for log in logs()))
 
     def create_secrets(self) -> None:
         """Runs the manual's commands."""
         page = (ROOT / "docs/operations/kubernetes.md").read_text()
-        blocks = [block for block in re.findall(r"```sh\n(.*?)```", page, re.S) if "create secret" in block]
+        blocks = [
+            block
+            for block in re.findall(r"```sh\n(.*?)```", page, re.S)
+            if "create secret" in block and "rclone" not in block
+        ]
         script = "".join(blocks).replace(".jobs.svc", f".{self.namespace}.svc")
         run("bash", "-ec", f'cd "$1"; PATH=$2:$PATH\n{script}', "-", self.directory, BIN.resolve())
 
@@ -69,9 +82,9 @@ class Release:
         command = ("curl", "--silent", "--show-error", "--fail-with-body", *flags, url)
         return eventually(f"{url} responds", lambda: self.execute("penstock-worker-client", *command))
 
-    def back_up(self) -> None:
-        run("kubectl", "create", "job", "backup-now", "--from=cronjob/penstock-backup")
-        run("kubectl", "wait", "job/backup-now", "--for=condition=Complete", f"--timeout={TIMEOUT_SECONDS}s")
+    def run_cron_job(self, name: str) -> None:
+        run("kubectl", "create", "job", f"{name}-now", f"--from=cronjob/penstock-{name}")
+        run("kubectl", "wait", f"job/{name}-now", "--for=condition=Complete", f"--timeout={TIMEOUT_SECONDS}s")
 
     def evict(self, pod: str) -> None:
         eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}}

@@ -2,6 +2,7 @@
 
 import os
 import re
+import shutil
 import subprocess
 import tempfile
 import unittest
@@ -13,10 +14,11 @@ from urllib.parse import parse_qs, urlsplit
 import yaml
 
 from local_cluster import free_ports
-from tools import BIN, CHART, ROOT, CommandError, Json, eventually, render, run, settings
+from tools import BIN, CHART, ROOT, CommandError, Json, eventually, released_chart, render, run, settings
 
 EVERYTHING = (
-    *("cluster", "secure", "workers", "cluster.tls.secretName=peers", "backup.enabled=true", "restore.enabled=true"),
+    *("cluster", "secure", "workers", "cluster.tls.secretName=peers", "backup.enabled=true", "offsite"),
+    *("restore.enabled=true", "restore.offsite=latest"),
     *("workers.mail.autoscaling.enabled=true", "metrics.podMonitor.enabled=true", "sqs.enabled=true"),
 )
 OWN_ETCD = ("cluster.etcd.endpoints={a:2379,b:2379}", "cluster.etcd.user=ann", "cluster.etcd.passwordSecretName=etcd")
@@ -37,13 +39,13 @@ def prepare(
 ) -> tuple[list[str], list[str]]:
     """Writes the files of the container's volume. Returns an `env` command with its variables, and its own command."""
     pod = pod_templates(objects)[workload]["spec"]
-    [container] = pod["containers"]
+    container = pod["containers"][0]
     files: dict[str, str] = {}
     for volume in pod.get("volumes", []):
         for source in volume.get("projected", {}).get("sources", []):
             if secret := source.get("secret"):
                 files |= {item["path"]: read_secret(secret["name"], item["key"]) for item in secret["items"]}
-            else:
+            elif "configMap" in source:
                 files |= objects[f"ConfigMap/{source['configMap']['name']}"]["data"]
 
     def relocate(text: str) -> str:
@@ -100,8 +102,9 @@ class Traps(unittest.TestCase):
         self.assertEqual(broker["readinessProbe"]["httpGet"]["path"], "/servingz")
 
     def test_bootstrap_is_not_a_hook(self) -> None:
-        self.assertRegex(" ".join(self.objects), "Job/penstock-bootstrap-")
-        self.assertNotIn("helm.sh/hook", str(self.objects))
+        objects = render("cluster")
+        self.assertRegex(" ".join(objects), "Job/penstock-bootstrap-")
+        self.assertNotIn("helm.sh/hook", str(objects))
 
     def test_claim_templates_have_no_labels(self) -> None:
         for spec in self.stateful_sets():
@@ -132,7 +135,7 @@ class Traps(unittest.TestCase):
 
     def test_no_pod_has_service_variables_or_rewrites_file_modes(self) -> None:
         templates = pod_templates(self.objects)
-        self.assertEqual(len(templates), 7)
+        self.assertEqual(len(templates), 8)
         for template in templates.values():
             self.assertIs(template["spec"]["enableServiceLinks"], False)
             self.assertEqual(template["spec"]["securityContext"]["fsGroupChangePolicy"], "OnRootMismatch")
@@ -144,10 +147,10 @@ class Traps(unittest.TestCase):
 
     def test_a_restore_activates_its_directory(self) -> None:
         def restore_pod(option: str) -> Json:
-            templates = pod_templates(render(*EVERYTHING, f"restore.{option}=true"))
+            templates = pod_templates(render(*EVERYTHING, "backup.offsite.enabled=false", f"restore.{option}=true"))
             return next(dict(pod["spec"]) for name, pod in templates.items() if "-restore-" in name)
 
-        command = restore_pod("newInstallation")["initContainers"][0]["command"]
+        command = restore_pod("newInstallation")["initContainers"][-1]["command"]
         self.assertLessEqual({"--activate", "--new-installation"}, set(command))
         existing = restore_pod("existing")
         self.assertNotIn("initContainers", existing)
@@ -193,12 +196,56 @@ class Values(unittest.TestCase):
             ("relay", "Deployment/penstock-relay"),
         ):
             options = set(leaves(yaml.safe_load(check_config(objects, workload, "--print-config"))))
-            options = {option.removesuffix(".zone") for option in options}
+            options = {option.replace("labels.zone", "labels") for option in options}
             self.assertLessEqual(table[program]["managed"].keys(), options)
             table[program]["free"] = sorted(options - table[program]["managed"].keys())
         if os.environ.get("PENSTOCK_REWRITE_GOLDEN"):
             file.write_text("".join(re.findall(r"#.*\n", file.read_text())) + yaml.safe_dump(table, sort_keys=False))
         self.assertEqual(yaml.safe_load(file.read_text()), table, "run this test with PENSTOCK_REWRITE_GOLDEN=1")
+
+    def test_reuse_values_needs_no_new_defaults(self) -> None:
+        """With --reuse-values, Helm takes the defaults from the installed chart."""
+        directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        chart = shutil.copytree(CHART, directory / "chart")
+        shutil.copy(released_chart(directory) / "values.yaml", chart)
+        for items in ((), ("cluster", "workers", "relay", "backup.enabled=true"), (*EVERYTHING, "extras")):
+            self.assertEqual(render(*items, chart=chart), render(*items))
+
+    def test_the_off_site_script_is_current(self) -> None:
+        script = render("offsite")["ConfigMap/penstock-offsite"]["data"]["penstock-offsite"]
+        original = (ROOT / "deploy/offsite/penstock-offsite").read_text()
+        self.assertEqual(script.strip(), original.strip(), "copy the script to the chart's files/")
+
+    def test_off_site_pruning_can_be_disabled(self) -> None:
+        pod = pod_templates(render("offsite", "backup.offsite.keep=0"))["CronJob/penstock-offsite"]["spec"]
+        self.assertIn({"name": "PENSTOCK_OFFSITE_KEEP", "value": "0"}, pod["containers"][0]["env"])
+
+    def test_only_the_controller_replaces_a_clusters_pods(self) -> None:
+        for items, partitions in {
+            "small": [0],
+            "cluster": [3, 3],
+            "cluster cluster.rollout.enabled=false": [0, 0],
+        }.items():
+            objects = render(*items.split())
+            strategies = [one["spec"]["updateStrategy"] for one in objects.values() if one["kind"] == "StatefulSet"]
+            self.assertEqual([one["rollingUpdate"]["partition"] for one in strategies], partitions)
+            self.assertEqual("Deployment/penstock-rollout" in objects, any(partitions))
+
+    def test_network_policies_admit_the_controllers(self) -> None:
+        objects = render("cluster", "extras", "access.secretName=a", "admin.tokenSecretName=a")
+        for name, port, peer in (("", 7421, "rollout"), ("-etcd", 2381, "rollout"), ("", 7423, "ingress-nginx")):
+            rules = objects[f"NetworkPolicy/penstock{name}"]["spec"]["ingress"]
+            self.assertEqual([rule["ports"] for rule in rules if peer in str(rule["from"])], [[{"port": port}]])
+
+    def test_workers_and_relays_take_extra_containers(self) -> None:
+        own = {"name": "own", "image": "a", "securityContext": {"readOnlyRootFilesystem": False}}
+        extras = {"initContainers": [own], "sidecars": [{"name": "proxy", "image": "b"}]}
+        templates = pod_templates(render("workers", "relay", values={"workerDefaults": extras, "relay": extras}))
+        for name in ("worker-mail", "relay"):
+            pod = templates[f"Deployment/penstock-{name}"]["spec"]
+            main, sidecar = pod["containers"]
+            self.assertEqual(sidecar["securityContext"], main["securityContext"])
+            self.assertEqual(pod["initContainers"], [own])
 
     def test_a_single_web_host_needs_no_list(self) -> None:
         objects = render("broker.config.web.hosts=a.example.com", "image.repository=r.example.com:5000/penstock")
@@ -233,6 +280,19 @@ class Values(unittest.TestCase):
             "workers workers.mail.command={a}": "applies only to penstock-worker",
             "workers workers.mail.autoscaling.minReplicas=11": "must not exceed",
             "persistence.directory=../a": "match pattern",
+            "ingress.enabled=true": "requires ingress.host",
+            "extras": "set access.secretName",
+            "secure ingress.enabled=true ingress.host=a": "set ingress.from",
+            "cluster.zones.fromNodes=true": "require cluster.enabled",
+            "backup.every=1h": "require backup.enabled",
+            "offsite backup.every=0s": "match pattern",
+            "offsite backup.offsite.remote=/tmp": "match pattern",
+            "offsite backup.offsite.secretName=": "off-site copies require",
+            "offsite backup.offsite.maxAge=": "set backup.offsite.maxAge",
+            "offsite restore.enabled=true restore.newInstallation=true": "original's remote",
+            "secure workers workers.mail.tokenAudience=a": "set either",
+            "workers workers.mail.tokenAudience=a": "requires access.secretName",
+            "access.secretName=a admin.tokenAudience=a": "default account",
             "fullnameOverride=1a": "not a valid Service name",
         }.items():
             with self.subTest(items), self.assertRaisesRegex(CommandError, message):
@@ -286,7 +346,9 @@ class Values(unittest.TestCase):
             self.assertEqual(ports, [expected])
 
     def test_the_manuals_values_render(self) -> None:
-        blocks = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/operations/kubernetes.md").read_text(), re.S)
+        blocks = re.findall(
+            r"```yaml\n(?!# access.yaml)(.*?)```", (ROOT / "docs/operations/kubernetes.md").read_text(), re.S
+        )
         self.assertTrue(blocks)
         for block in blocks:
             check_config(render(values=yaml.safe_load(block)), "StatefulSet/penstock")

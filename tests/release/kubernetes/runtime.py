@@ -10,7 +10,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from containers import image_bundle
-from tools import CommandError, Json, run
+from harness.old_build import old_programs
+from tools import RELEASED, CommandError, Json, run
 
 
 @dataclass
@@ -32,17 +33,22 @@ def _bind(source: Path | str, destination: str, read_only: bool = True) -> Json:
 def _unpack(image: str, root: Path) -> list[Json]:
     """Creates the root directory and returns further mounts. Only Penstock's image is real: none can be pulled."""
     penstock = image_bundle() / "rootfs"
-    repository = image.rpartition(":")[0]
+    repository, _, tag = image.rpartition(":")
     programs = _bind(penstock / "opt/penstock", "/opt/penstock")
     root.mkdir()
-    if repository == "localhost/penstock":
+    if repository == "localhost/penstock" and tag != RELEASED:
         # runc creates mount points in the root, so only the large directories are shared.
         run("cp", "--archive", *(path for path in penstock.iterdir() if path.name not in ("opt", "usr")), root)
         return [programs, _bind(penstock / "usr", "/usr")]
     for name in ("bin", "lib", "lib64"):
         (root / name).symlink_to(f"usr/{name}")
+    shutil.copytree("/etc/alternatives", root / "etc/alternatives", symlinks=True)
+    if repository == "localhost/penstock":
+        return [_bind("/usr", "/usr"), _bind(old_programs(RELEASED), "/opt/penstock/bin")]
     extras = {
         "localhost/application": programs,
+        # The directory stands in for a bucket.
+        "docker.io/rclone/rclone": _bind(os.environ["PENSTOCK_BUCKET"], "/bucket", read_only=False),
         "gcr.io/etcd-development/etcd": _bind(os.environ.get("PENSTOCK_ETCD", "/usr/bin/etcd"), "/usr/bin/etcd"),
     }
     return [_bind("/usr", "/usr"), extras[repository]]

@@ -10,12 +10,16 @@ from typing import Any, TypeVar
 
 import yaml
 
+from harness.old_build import FORMAT_5_RELEASE, extract
+
 Json = dict[str, Any]
 T = TypeVar("T")
 
 ROOT = Path(__file__).resolve().parents[3]
 CHART = ROOT / "deploy/helm/penstock"
 BIN = Path(os.environ["PENSTOCK_BIN"])
+# The commit of the previous release, which is also the tag of its image.
+RELEASED = FORMAT_5_RELEASE
 # Only ends a test that hangs.
 TIMEOUT_SECONDS = 600
 
@@ -51,8 +55,14 @@ def settings(*items: str) -> list[str]:
     return [f"--set={item}" if "=" in item else f"--values={directory / item}.yaml" for item in items]
 
 
-def render(*items: str, values: Json | None = None, release: str = "penstock") -> dict[str, Json]:
+def released_chart(directory: Path) -> Path:
+    """Extracts the previous release's chart."""
+    extract(RELEASED, directory / "released", "deploy/helm")
+    return directory / "released/deploy/helm/penstock"
+
+
+def render(*items: str, values: Json | None = None, release: str = "penstock", chart: Path = CHART) -> dict[str, Json]:
     """The chart's objects by KIND/NAME."""
     flags = ["--namespace=jobs", "--kube-version=1.34.0", *settings(*items), "--values=-"]
-    text = run("helm", "template", release, CHART, *flags, stdin=json.dumps(values or {}))
+    text = run("helm", "template", release, chart, *flags, stdin=json.dumps(values or {}))
     return {f"{one['kind']}/{one['metadata']['name']}": one for one in yaml.safe_load_all(text) if one}

@@ -38,15 +38,27 @@ def attach(api: ControlPlane, namespace: str, claim: str, security: Json) -> Pat
     return path
 
 
-def project(api: ControlPlane, namespace: str, volume: Json, path: Path) -> None:
+def _read_source(api: ControlPlane, namespace: str, account: str, source: Json) -> dict[str, bytes]:
+    [(kind, reference)] = source.items()
+    if kind == "serviceAccountToken":
+        request = {"spec": {"audiences": [reference["audience"]] if "audience" in reference else []}}
+        token = api.call("POST", f"namespaces/{namespace}/serviceaccounts/{account}/token", request)["status"]["token"]
+        return {reference["path"]: token.encode()}
+    if kind == "downwardAPI":
+        [item] = reference["items"]
+        assert item["fieldRef"]["fieldPath"] == "metadata.namespace"
+        return {item["path"]: namespace.encode()}
+    data = api.call("GET", f"namespaces/{namespace}/{kind.lower()}s/{reference['name']}")["data"]
+    items = reference.get("items") or [{"key": key, "path": key} for key in data]
+    texts = {item["path"]: data[item["key"]] for item in items}
+    return {path: base64.b64decode(text) if kind == "secret" else text.encode() for path, text in texts.items()}
+
+
+def project(api: ControlPlane, namespace: str, account: str, volume: Json, path: Path) -> None:
     """Writes a projected volume. Like the kubelet, it updates the files by switching the symbolic link ..data."""
     files: dict[str, bytes] = {}
     for source in volume["sources"]:
-        [(kind, reference)] = source.items()
-        data = api.call("GET", f"namespaces/{namespace}/{kind.lower()}s/{reference['name']}")["data"]
-        for item in reference.get("items") or [{"key": key, "path": key} for key in data]:
-            text = data[item["key"]]
-            files[item["path"]] = base64.b64decode(text) if kind == "secret" else text.encode()
+        files |= _read_source(api, namespace, account, source)
     if all((path / name).exists() and (path / name).read_bytes() == content for name, content in files.items()):
         return
     version = Path(tempfile.mkdtemp(prefix="..", dir=path))

@@ -26,8 +26,12 @@
   {{- fail (printf "tls.clientAuth requires %s.certSecretName" (index . 1)) -}}
 {{- else if and $client.certSecretName (not $values.tls.clientAuth) -}}
   {{- fail (printf "%s.certSecretName requires tls.clientAuth" (index . 1)) -}}
-{{- else if and $values.access.secretName (not $client.tokenSecretName) (not $client.certSecretName) -}}
-  {{- fail (printf "access.secretName requires %s.tokenSecretName or a client certificate" (index . 1)) -}}
+{{- else if and $client.tokenAudience $client.tokenSecretName -}}
+  {{- fail (printf "set either %s.tokenAudience or tokenSecretName" (index . 1)) -}}
+{{- else if and $client.tokenAudience (not $values.access.secretName) -}}
+  {{- fail (printf "%s.tokenAudience requires access.secretName" (index . 1)) -}}
+{{- else if and $values.access.secretName (not (or $client.tokenSecretName $client.tokenAudience $client.certSecretName)) -}}
+  {{- fail (printf "access.secretName requires %s.tokenSecretName, tokenAudience or a client certificate" (index . 1)) -}}
 {{- end -}}
 {{- end }}
 
@@ -49,6 +53,31 @@
 {{- end -}}
 {{- end }}
 
+{{/* (values) */}}
+{{- define "penstock.checkIngress" -}}
+{{- if not .ingress.host -}}
+  {{- fail "ingress.enabled requires ingress.host" -}}
+{{- else if not .access.secretName -}}
+  {{- fail "an Ingress exposes the broker; set access.secretName" -}}
+{{- else if and .networkPolicy.enabled (not .ingress.from) -}}
+  {{- fail "the NetworkPolicy would block the ingress controller; set ingress.from to its namespace or addresses" -}}
+{{- end -}}
+{{- end }}
+
+{{/* (values) */}}
+{{- define "penstock.checkBackups" -}}
+{{- $offsite := .backup.offsite | default dict -}}
+{{- if and (or .backup.every $offsite.enabled) (not .backup.enabled) -}}
+  {{- fail "backup.every and backup.offsite.enabled require backup.enabled" -}}
+{{- else if and (or $offsite.enabled .restore.offsite) (not (and $offsite.remote $offsite.secretName)) -}}
+  {{- fail "off-site copies require backup.offsite.remote and backup.offsite.secretName" -}}
+{{- else if and $offsite.enabled (not $offsite.maxAge) -}}
+  {{- fail "set backup.offsite.maxAge to the age at which the copy is stale, such as three backup intervals" -}}
+{{- else if and $offsite.enabled .restore.enabled .restore.newInstallation -}}
+  {{- fail "a new installation must not copy its backups to the original's remote; set backup.offsite.enabled to false" -}}
+{{- end -}}
+{{- end }}
+
 {{/* Rejects combinations of values that cannot work. */}}
 {{- define "penstock.checkValues" -}}
 {{- $name := include "penstock.name" . -}}
@@ -59,10 +88,14 @@
 {{- include "penstock.checkOptions" (list $ "broker" "broker.config" .broker.config "") -}}
 {{- $etcd := .cluster.etcd -}}
 {{- include "penstock.checkTls" .tls -}}
+{{- include "penstock.checkBackups" . -}}
+{{- if (.ingress).enabled }}{{ include "penstock.checkIngress" . }}{{ end -}}
 {{- if and (ne .service.type "ClusterIP") (not (and .tls.secretName (or .tls.clientAuth .access.secretName))) -}}
   {{- fail "this service.type exposes the broker; set tls.secretName, and access.secretName or tls.clientAuth" -}}
-{{- else if and (not .cluster.enabled) (or $etcd.endpoints .cluster.tls.secretName .broker.config.cluster) -}}
-  {{- fail "cluster.etcd.endpoints, cluster.tls and broker.config.cluster require cluster.enabled" -}}
+{{- else if and (not .cluster.enabled) (or $etcd.endpoints .cluster.tls.secretName (.cluster.zones).fromNodes .broker.config.cluster) -}}
+  {{- fail "cluster.etcd.endpoints, cluster.tls, cluster.zones.fromNodes and broker.config.cluster require cluster.enabled" -}}
+{{- else if and .admin.tokenAudience (not (and .broker.pod.serviceAccountName .jobs.pod.serviceAccountName)) -}}
+  {{- fail "admin.tokenAudience requires serviceAccountName in broker.pod and jobs.pod, because all other pods share the default account" -}}
 {{- else if and .broker.config.sqs (not .sqs.enabled) -}}
   {{- fail "broker.config.sqs requires sqs.enabled" -}}
 {{- else if and .cluster.enabled .tls.secretName (has .cluster.tls.secretName (list "" .tls.secretName)) -}}
@@ -76,7 +109,7 @@
 {{- else if and (or .restore.enabled (dig "backup" "keep_logs" "" .broker.config)) (not .backup.enabled) -}}
   {{- fail "restore.enabled and broker.config.backup.keep_logs require backup.enabled" -}}
 {{- end -}}
-{{- if or .cluster.enabled .backup.enabled .admin.certSecretName -}}
+{{- if or .cluster.enabled .backup.enabled .admin.certSecretName .admin.tokenAudience -}}
   {{- include "penstock.checkCredentials" (list $ "admin" .admin) -}}
 {{- end -}}
 {{- end -}}

@@ -42,6 +42,33 @@ affinity:
       - {{ eq (last .) "required" | ternary $term (dict "weight" 100 "podAffinityTerm" $term) | toJson }}
 {{- end }}
 
+{{/* (root, component) Pod values that spread the component over nodes and zones. */}}
+{{- define "penstock.placement" -}}
+{{- $cluster := (first .).Values.cluster -}}
+{{ include "penstock.antiAffinity" (append . $cluster.antiAffinity) }}
+topologySpreadConstraints:
+  - topologyKey: topology.kubernetes.io/zone
+    maxSkew: 1
+    labelSelector:
+      matchLabels: {{- include "penstock.selector" . | nindent 8 }}
+    {{- if eq (dig "zones" "spread" "" $cluster) "required" }}
+    whenUnsatisfiable: DoNotSchedule
+    minDomains: 3
+    {{- else }}
+    whenUnsatisfiable: ScheduleAnyway
+    {{- end }}
+{{- end }}
+
+{{/* (root, containers) The user's containers. Those without a security context get the chart's. */}}
+{{- define "penstock.extraContainers" -}}
+{{- $containers := list -}}
+{{- range last . -}}
+  {{- $context := .securityContext | default (first $).Values.securityContext -}}
+  {{- $containers = append $containers (set (deepCopy .) "securityContext" $context) -}}
+{{- end -}}
+{{ toYaml $containers }}
+{{- end }}
+
 {{/* (port) Pod values. */}}
 {{- define "penstock.scrapeAnnotations" -}}
 annotations: {prometheus.io/scrape: "true", prometheus.io/port: "{{ . }}", prometheus.io/path: /metrics}
@@ -79,6 +106,9 @@ resources:
 {{- with (last .).tokenSecretName }}
 {{ include "penstock.secretSource" (list . "client" "token") }}
 {{- end }}
+{{- with (last .).tokenAudience }}
+- serviceAccountToken: {audience: {{ quote . }}, path: client/token}
+{{- end }}
 {{- end }}
 
 {{/* (root, credentials) */}}
@@ -97,7 +127,7 @@ resources:
 - {name: PENSTOCK_TLS_CERT, value: /etc/penstock/client/tls.crt}
 - {name: PENSTOCK_TLS_KEY, value: /etc/penstock/client/tls.key}
 {{- end }}
-{{- if (last .).tokenSecretName }}
+{{- if or (last .).tokenSecretName (last .).tokenAudience }}
 - {name: PENSTOCK_TOKEN_FILE, value: /etc/penstock/client/token}
 {{- end }}
 {{- end }}

@@ -33,6 +33,9 @@ spec:
     spec:
       {{- include "penstock.podSpec" (list $ $pod) | nindent 6 }}
       terminationGracePeriodSeconds: {{ add .drainSeconds 15 }}
+      {{- with .initContainers }}
+      initContainers: {{- include "penstock.extraContainers" (list $ .) | nindent 8 }}
+      {{- end }}
       containers:
         - name: relay
           {{- include "penstock.container" (list $ .) | nindent 10 }}
@@ -60,6 +63,9 @@ spec:
             {{- with .volumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
+        {{- with .sidecars }}
+        {{- include "penstock.extraContainers" (list $ .) | nindent 8 }}
+        {{- end }}
       volumes:
         - name: penstock
           projected:

@@ -7,7 +7,8 @@ spec:
   schedule: {{ quote $backup.schedule }}
   timeZone: {{ quote $backup.timeZone }}
   concurrencyPolicy: Forbid
-  suspend: {{ .Values.restore.enabled }}
+  # With backup.every, this is only a template for manual backups.
+  suspend: {{ or .Values.restore.enabled (not (empty $backup.every)) }}
   jobTemplate:
     spec:
       activeDeadlineSeconds: {{ int $backup.timeoutSeconds }}

@@ -10,6 +10,9 @@ grpc: {address: "{{ .listenHost }}:7420"}
 http: {address: "{{ .listenHost }}:7421", allow_remote: true}
 web:
   address: "{{ .listenHost }}:7423"
+  {{- if and (.ingress).enabled (not (dig "web" "url" "" .broker.config)) }}
+  url: https://{{ .ingress.host }}{{ .ingress.path | default "/" | trimSuffix "/" }}/
+  {{- end }}
   hosts:
     - {{ quote $name }}
     - {{ $name }}.{{ $namespace }}
@@ -18,6 +21,9 @@ web:
     - "*.{{ $name }}-headless.{{ $domain }}"
     {{- with .tls.serverName }}
     - {{ quote . }}
+    {{- end }}
+    {{- if (.ingress).enabled }}
+    - {{ quote .ingress.host }}
     {{- end }}
     {{- $hosts := dig "web" "hosts" list .broker.config }}
     {{- range ternary (list $hosts) $hosts (kindIs "string" $hosts) }}
@@ -44,7 +50,15 @@ insecure_allow_plaintext: true
 access: {file: /etc/penstock/access/access.yaml}
 {{- end }}
 {{- if .backup.enabled }}
-backup: {dir: /backup/penstock}
+backup:
+  dir: /backup/penstock
+  {{- if .backup.every }}
+  every: {{ .backup.every }}
+  keep: {{ int .backup.keep }}
+  {{- end }}
+  {{- if (.backup.offsite).enabled }}
+  offsite_max_age: {{ .backup.offsite.maxAge }}
+  {{- end }}
 {{- end }}
 {{- if .cluster.enabled }}
 cluster:
@@ -96,7 +110,7 @@ cluster:
       {{- end }}
       {{- with .Values.access.secretName }}
       {{- $keys := ternary (list "access.yaml" "sqs.key") (list "access.yaml") $.Values.sqs.enabled }}
-      {{- include "penstock.secretSource" (concat (list . "access") $keys) | nindent 6 }}
+      {{- include "penstock.secretSource" (concat (list . "access") (concat $keys ($.Values.access.extraKeys | default list) | uniq)) | nindent 6 }}
       {{- end }}
       {{- with include "penstock.clientSources" (list . .Values.admin) }}
       {{- trim . | nindent 6 }}

@@ -28,6 +28,16 @@ spec:
       from:
         - podSelector:
             matchLabels: {{- include "penstock.selector" (list . "broker") | nindent 14 }}
+    {{- if (.Values.ingress).enabled }}
+    - ports: [{port: 7423}]
+      from: {{- toYaml .Values.ingress.from | nindent 8 }}
+    {{- end }}
+    {{- if include "penstock.hasRollout" . }}
+    - ports: [{port: 7421}]
+      from:
+        - podSelector:
+            matchLabels: {{- include "penstock.selector" (list . "rollout") | nindent 14 }}
+    {{- end }}
     {{- with .Values.networkPolicy.monitoring }}
     - ports: [{port: 7421}]
       from: {{- toYaml . | nindent 8 }}

@@ -36,3 +36,5 @@ spec:
   ports:
     - {name: grpc, port: 7420, appProtocol: tcp}
     - {name: replication, port: 7422, appProtocol: tcp}
+    # A service mesh routes the rollout controller's probes only to listed ports.
+    - {name: probe, port: 7421, appProtocol: tcp}

@@ -1,25 +1,33 @@
 {{- include "penstock.checkUpgrade" . }}
-{{- $name := include "penstock.name" . }}
-{{- $broker := .Values.broker }}
-{{- $cluster := .Values.cluster }}
-{{- $checksum := dict "checksum/config" (include "penstock.brokerConfig" . | sha256sum) }}
-{{- $pod := merge (dict "annotations" $checksum) (deepCopy $broker.pod) }}
-{{- if $cluster.enabled }}
-{{- $pod = merge $pod (include "penstock.antiAffinity" (list . "broker" $cluster.antiAffinity) | fromYaml) }}
-{{- end }}
-{{- if .Values.metrics.annotations }}
-{{- $pod = merge $pod (include "penstock.scrapeAnnotations" 7421 | fromYaml) }}
-{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   {{- include "penstock.metadata" (list . "broker" "") | nindent 2 }}
   annotations:
     penstock/directory: {{ quote .Values.persistence.directory }}
-    penstock/cluster: {{ quote $cluster.enabled }}
+    penstock/cluster: {{ quote .Values.cluster.enabled }}
+    penstock/spec: {{ include "penstock.specChecksum" (list . "penstock.brokerSpec") | quote }}
+    penstock/evict: "{{ and .Values.podDisruptionBudget.enabled (gt (int .Values.podDisruptionBudget.maxUnavailableBrokers) 0) }}"
     {{- if .Values.restore.enabled }}
-    penstock/restore-job: {{ $name }}{{ include "penstock.restoreSuffix" . }}
+    penstock/restore-job: {{ include "penstock.name" . }}{{ include "penstock.restoreSuffix" . }}
     {{- end }}
+{{- include "penstock.brokerSpec" . }}
+
+{{- define "penstock.brokerSpec" }}
+{{- $name := include "penstock.name" . }}
+{{- $broker := .Values.broker }}
+{{- $cluster := .Values.cluster }}
+{{- $checksum := dict "checksum/config" (include "penstock.brokerConfig" . | sha256sum) }}
+{{- $pod := merge (dict "annotations" $checksum) (deepCopy $broker.pod) }}
+{{- /* Also for a single broker: when it becomes a cluster, the new pods are first scheduled with this template. */}}
+{{- $pod = merge $pod (include "penstock.placement" (list . "broker") | fromYaml) }}
+{{- $zones := ($cluster.zones).fromNodes }}
+{{- if $zones }}
+{{- $pod = merge $pod (dict "serviceAccountName" $name "automountServiceAccountToken" true) }}
+{{- end }}
+{{- if .Values.metrics.annotations }}
+{{- $pod = merge $pod (include "penstock.scrapeAnnotations" 7421 | fromYaml) }}
+{{- end }}
 spec:
   replicas: {{ .Values.restore.enabled | ternary 0 ($cluster.enabled | ternary 3 1) }}
   serviceName: {{ $name }}-headless
@@ -28,6 +36,7 @@ spec:
   {{- if $cluster.enabled }}
   minReadySeconds: {{ int $cluster.minReadySeconds }}
   {{- end }}
+  updateStrategy: {{- include "penstock.updateStrategy" . | nindent 4 }}
   selector:
     matchLabels: {{- include "penstock.selector" (list . "broker") | nindent 6 }}
   template:
@@ -35,11 +44,19 @@ spec:
     spec:
       {{- include "penstock.podSpec" (list . $pod) | nindent 6 }}
       terminationGracePeriodSeconds: {{ add $broker.shutdownSeconds 30 }}
+      {{- with $broker.initContainers }}
+      initContainers: {{- include "penstock.extraContainers" (list $ .) | nindent 8 }}
+      {{- end }}
       containers:
         - name: broker
           {{- include "penstock.container" (list . $broker) | nindent 10 }}
-          command: [penstock-broker, --config, /etc/penstock/broker.yaml]
+          command: [penstock-broker, --config, /etc/penstock/broker.yaml{{ if $zones }}, --kubernetes-node=$(NODE_NAME){{ end }}]
           env:
+            {{- if $zones }}
+            - name: NODE_NAME
+              valueFrom:
+                fieldRef: {fieldPath: spec.nodeName}
+            {{- end }}
             {{- if $cluster.enabled }}
             - name: POD_NAME
               valueFrom:
@@ -82,6 +99,12 @@ spec:
             {{- if .Values.backup.enabled }}
             - {name: backups, mountPath: /backup}
             {{- end }}
+            {{- with $broker.volumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+        {{- with $broker.sidecars }}
+        {{- include "penstock.extraContainers" (list $ .) | nindent 8 }}
+        {{- end }}
       volumes:
         {{- include "penstock.brokerConfigVolume" . | nindent 8 }}
         - {name: tmp, emptyDir: {}}
@@ -89,9 +112,13 @@ spec:
         - name: backups
           persistentVolumeClaim: {claimName: {{ include "penstock.backupClaim" . }}}
         {{- end }}
+        {{- with $broker.volumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
   # Immutable: it must not contain version labels or optional volumes.
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim
       metadata: {name: data}
       spec: {{- include "penstock.claimSpec" (list "ReadWriteOnce" .Values.persistence) | nindent 8 }}
+{{- end }}

@@ -1,4 +1,4 @@
-{{- if .Values.cluster.enabled }}
+{{- if and .Values.cluster.enabled (not .Values.restore.enabled) }}
 {{- $template := include "penstock.cliPod" (list . "bootstrap" (list "cluster" "begin" "--if-needed")) }}
 # Not a hook: with --wait, Helm runs post-install hooks only once the brokers are ready, which requires this Job.
 # A Job's template is immutable, so the name changes with it.

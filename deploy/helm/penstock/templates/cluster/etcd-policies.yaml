@@ -24,6 +24,12 @@ spec:
         - podSelector:
             matchLabels: {{- include "penstock.selector" (list $ .) | nindent 14 }}
         {{- end }}
+    {{- if include "penstock.hasRollout" . }}
+    - ports: [{port: 2381}]
+      from:
+        - podSelector:
+            matchLabels: {{- include "penstock.selector" (list . "rollout") | nindent 14 }}
+    {{- end }}
     {{- with .Values.networkPolicy.monitoring }}
     - ports: [{port: 2381}]
       from: {{- toYaml . | nindent 8 }}

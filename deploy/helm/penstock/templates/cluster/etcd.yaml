@@ -1,14 +1,4 @@
 {{- if and .Values.cluster.enabled (not .Values.cluster.etcd.endpoints) }}
-{{- $etcd := .Values.cluster.etcd }}
-{{- $secret := .Values.cluster.tls.secretName }}
-{{- $scheme := empty $secret | ternary "http" "https" }}
-{{- $name := print (include "penstock.name" .) "-etcd" }}
-{{- $domain := print $name "." (include "penstock.domain" .) }}
-{{- $members := list }}
-{{- range until 3 }}
-{{- $members = append $members (printf "%s-%d=%s://%s-%d.%s:2380" $name . $scheme $name . $domain) }}
-{{- end }}
-{{- $pod := merge (deepCopy $etcd.pod) (include "penstock.antiAffinity" (list . "etcd" .Values.cluster.antiAffinity) | fromYaml) }}
 apiVersion: v1
 kind: Service
 metadata: {{- include "penstock.metadata" (list . "etcd" "-etcd") | nindent 2 }}
@@ -19,15 +9,42 @@ spec:
   ports:
     - {name: client, port: 2379}
     - {name: peer, port: 2380}
+    - {name: probe, port: 2381, appProtocol: tcp}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
+metadata:
+  {{- include "penstock.metadata" (list . "etcd" "-etcd") | nindent 2 }}
+  annotations:
+    penstock/spec: {{ include "penstock.specChecksum" (list . "penstock.etcdSpec") | quote }}
+    penstock/evict: {{ quote .Values.podDisruptionBudget.enabled }}
+{{- include "penstock.etcdSpec" . }}
+---
+# Outside the pod template: replacing a member must not restart the two that form the quorum.
+apiVersion: v1
+kind: ConfigMap
 metadata: {{- include "penstock.metadata" (list . "etcd" "-etcd") | nindent 2 }}
+data:
+  ETCD_INITIAL_CLUSTER_STATE: {{ .Values.cluster.etcd.initialClusterState }}
+{{- end }}
+
+{{- define "penstock.etcdSpec" }}
+{{- $etcd := .Values.cluster.etcd }}
+{{- $secret := .Values.cluster.tls.secretName }}
+{{- $scheme := empty $secret | ternary "http" "https" }}
+{{- $name := print (include "penstock.name" .) "-etcd" }}
+{{- $domain := print $name "." (include "penstock.domain" .) }}
+{{- $members := list }}
+{{- range until 3 }}
+{{- $members = append $members (printf "%s-%d=%s://%s-%d.%s:2380" $name . $scheme $name . $domain) }}
+{{- end }}
+{{- $pod := merge (deepCopy $etcd.pod) (include "penstock.placement" (list . "etcd") | fromYaml) }}
 spec:
   replicas: 3
   serviceName: {{ $name }}
   podManagementPolicy: Parallel
   minReadySeconds: {{ int .Values.cluster.minReadySeconds }}
+  updateStrategy: {{- include "penstock.updateStrategy" . | nindent 4 }}
   selector:
     matchLabels: {{- include "penstock.selector" (list . "etcd") | nindent 6 }}
   template:
@@ -93,11 +110,4 @@ spec:
       kind: PersistentVolumeClaim
       metadata: {name: data}
       spec: {{- include "penstock.claimSpec" (list "ReadWriteOnce" $etcd.persistence) | nindent 8 }}
----
-# Outside the pod template: replacing a member must not restart the two that form the quorum.
-apiVersion: v1
-kind: ConfigMap
-metadata: {{- include "penstock.metadata" (list . "etcd" "-etcd") | nindent 2 }}
-data:
-  ETCD_INITIAL_CLUSTER_STATE: {{ $etcd.initialClusterState }}
 {{- end }}

@@ -35,6 +35,9 @@ spec:
     spec:
       {{- include "penstock.podSpec" (list $ $pod) | nindent 6 }}
       terminationGracePeriodSeconds: {{ add .drainSeconds 15 }}
+      {{- with .initContainers }}
+      initContainers: {{- include "penstock.extraContainers" (list $ .) | nindent 8 }}
+      {{- end }}
       containers:
         - name: worker
           {{- include "penstock.container" (list $ .) | nindent 10 }}
@@ -82,6 +85,9 @@ spec:
             {{- with .volumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
+        {{- with .sidecars }}
+        {{- include "penstock.extraContainers" (list $ .) | nindent 8 }}
+        {{- end }}
       volumes:
         - {name: tmp, emptyDir: {}}
         {{- with $sources }}

@@ -1,0 +1,152 @@
+"""Upgrades clusters with the real StatefulSet controller and real brokers. Start it with `run rollout`."""
+
+import os
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from unittest import mock
+
+from fixture import KubernetesTest
+from release import WAIT, Release
+from tools import CHART, RELEASED, TIMEOUT_SECONDS, CommandError, eventually, released_chart, run, settings
+
+BROKERS = ["penstock-2", "penstock-1", "penstock-0"]
+
+
+def replaced(release: Release, component: str = "broker") -> list[str]:
+    return [pod.name for pod in release.history(component)[3:]]
+
+
+class Rollout(KubernetesTest):
+    def assert_safe_and_complete(self, release: Release) -> None:
+        for component, name in (("broker", "penstock"), ("etcd", "penstock-etcd")):
+            pods = release.history(component)
+            self.assertLessEqual({pod.ready_peers for pod in pods}, {None, 2})
+            revision = release.get(f"statefulset/{name}")["status"]["updateRevision"]
+            self.assertEqual([pod.labels["controller-revision-hash"] for pod in pods if pod.ready], [revision] * 3)
+
+    def stop(self, release: Release, name: str) -> None:
+        self.kubelet.down.add(name)
+        eventually(f"{name} is down", lambda: not release.pods(name)[0].ready)
+
+    def test_upgrade_from_the_released_chart_while_members_are_down(self) -> None:
+        with self.release("released") as release:
+            release.chart = released_chart(release.directory)
+            release.upgrade("small", "cluster", "workers", f"image.tag={RELEASED}")
+            release.chart = CHART
+            with self.no_task_is_lost(release), ThreadPoolExecutor() as pool:
+                members = ("penstock-etcd-0", "penstock-0")
+                for name in members:
+                    self.stop(release, name)
+                upgrade = pool.submit(release.upgrade, "image.tag=next", reuse="--reuse-values")
+                eventually("both are replaced", lambda: replaced(release) and replaced(release, "etcd"))
+                for name in members:
+                    release.expect_log("rollout", f"{name} is not running")
+                    self.assertEqual(replaced(release), ["penstock-0"])
+                    self.assertFalse(upgrade.done())
+                    self.kubelet.down.remove(name)
+                self.assertNotIn("may be older", upgrade.result())
+                self.assert_safe_and_complete(release)
+
+    def test_an_older_image_and_rollback_to_the_released_chart(self) -> None:
+        with self.release("pinned") as release:
+            release.chart = released_chart(release.directory)
+            release.upgrade("small", "cluster", f"image.tag={RELEASED}")
+            task = release.enqueue("mail", "kept")
+            release.chart = CHART
+            self.assertIn("NO BROKER IS UPDATED", release.upgrade(wait=False))
+            eventually("the controller fails", lambda: any(pod.exit_codes for pod in release.history("rollout")))
+            self.assertIn("NO BROKER IS UPDATED", release.upgrade(wait=False))
+            release.upgrade("cluster.rollout.image.tag=next")
+            self.assertEqual(replaced(release), BROKERS)
+            self.assert_safe_and_complete(release)
+            run("helm", "rollback", "penstock", "1", *WAIT)
+            self.assertEqual(replaced(release), BROKERS * 2)
+            self.assertEqual(release.tasks(), {task})
+
+    def test_a_bad_upgrade_stops_one_broker_until_the_rollback(self) -> None:
+        with self.release("bad") as release:
+            release.upgrade("small", "cluster")
+            release.upgrade("broker.env[0].name=PENSTOCK_LIMITS__MEMORY,broker.env[0].value=plenty", wait=False)
+            eventually("a broker fails twice", lambda: release.history("broker")[-1].exit_codes[:2] == [78, 78])
+            release.expect_log("rollout", "penstock-2 is not running")
+            self.stop(release, "penstock-1")
+            release.expect_log("rollout", "penstock-1 is down, and keeps its revision")
+            self.kubelet.down.clear()
+            eventually("the broker is back", lambda: release.pods("penstock-1")[0].ready)
+            release.enqueue("mail", "meanwhile")
+            run("helm", "rollback", "penstock", *WAIT)
+            self.assert_safe_and_complete(release)
+            self.assertEqual(replaced(release), ["penstock-2"] * 2)
+
+    def test_an_upgrade_repairs_a_cluster_that_never_became_ready(self) -> None:
+        with self.release("unready") as release:
+            release.upgrade("small", "cluster", "cluster.etcd.endpoints={127.0.0.1:2379}", wait=False)
+            release.expect_log("rollout", "is not ready")
+            release.upgrade("cluster.etcd.endpoints=null")
+            release.penstock("cluster", "status")
+
+    def test_a_namespace_administrator(self) -> None:
+        with self.release("tenant") as release, mock.patch.dict(os.environ, HELM_KUBEASUSER="ann"):
+            run("kubectl", "create", "rolebinding", "ann", "--clusterrole=admin", "--user=ann")
+            release.chart = released_chart(release.directory)
+            release.upgrade("small", "cluster")
+            release.chart = CHART
+            with self.assertRaisesRegex(CommandError, "statefulsets/status"):
+                release.upgrade()
+            self.assertEqual([one["metadata"]["generation"] for one in release.get("statefulsets")["items"]], [1, 1])
+
+            self.stop(release, "penstock-0")
+            eventually("Kubernetes knows", lambda: release.get("sts/penstock")["status"].get("readyReplicas") == 2)
+            with self.assertRaisesRegex(CommandError, "would stop a second one"):
+                release.upgrade("cluster.rollout.enabled=false")
+            self.kubelet.down.clear()
+
+            only = "--show-only=templates/cluster/rollout-rbac.yaml"
+            run(
+                "kubectl",
+                "apply",
+                "--filename=-",
+                stdin=run("helm", "template", "penstock", CHART, only, *settings("cluster")),
+            )
+            release.upgrade("cluster.rollout.createRbac=false")
+            self.assert_safe_and_complete(release)
+
+    def test_kubectl_apply_and_restart(self) -> None:
+        def apply(*items: str, chart: Path = CHART) -> None:
+            manifest = run("helm", "template", "penstock", chart, *settings("small", "cluster", *items))
+            run("kubectl", "apply", "--filename=-", stdin=manifest)
+
+        def wait(resource: str = "deployment/penstock-rollout") -> None:
+            run("kubectl", "rollout", "status", resource, f"--timeout={TIMEOUT_SECONDS}s")
+
+        with self.release("applied") as release:
+            apply(chart=released_chart(release.directory))
+            wait("statefulset/penstock")
+            wait("statefulset/penstock-etcd")
+            apply("podDisruptionBudget.maxUnavailableBrokers=0")
+            wait()
+            self.assertEqual(replaced(release), BROKERS)
+
+            # Kubernetes has not noticed yet that a node has failed.
+            apply()
+            [failed] = release.pods("penstock-0")
+            failed.silent = True
+            self.stop(release, failed.name)
+            run("kubectl", "rollout", "restart", "statefulset/penstock")
+            release.expect_log("rollout", "penstock-0 fails its readiness probe")
+
+            run("kubectl", "patch", "pdb/penstock", '--patch={"spec": {"maxUnavailable": 0}}')
+            self.kubelet.down.clear()
+            eventually("the broker is back", lambda: failed.ready)
+            failed.silent = False
+            release.expect_log("rollout", "disruption budget")
+            self.assertEqual(replaced(release), BROKERS)
+            apply()
+            wait()
+            self.assertEqual(replaced(release), BROKERS * 2)
+            self.assert_safe_and_complete(release)
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,4 @@
+backup:
+  enabled: true
+  every: 1h
+  offsite: {enabled: true, remote: "offsite:penstock", secretName: rclone, maxAge: 3h}
