@@ -27,11 +27,19 @@ def load(file: str) -> dict[str, Any]:
     names: dict[str, Any] = {}
     descriptor = _pool.FindFileByName(file)
     for name, message in descriptor.message_types_by_name.items():
-        names[name] = class_of(message)
+        names[name] = _with_nested_classes(message)
     for name, enum in descriptor.enum_types_by_name.items():
         names[name] = enum_type_wrapper.EnumTypeWrapper(enum)
         names.update({value.name: value.number for value in enum.values})
     return names
+
+
+def _with_nested_classes(message: Any) -> Any:
+    """Only Protobuf's upb backend provides nested messages as attributes by itself."""
+    result = class_of(message)
+    for name, nested in message.nested_types_by_name.items():
+        setattr(result, name, _with_nested_classes(nested))
+    return result
 
 
 def find_service(full_name: str) -> tuple[Any, descriptor_pb2.ServiceDescriptorProto]:
