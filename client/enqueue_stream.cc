@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <iterator>
 #include <optional>
+#include <string_view>
 #include <utility>
 
+#include "absl/hash/hash.h"
 #include "client/backoff.h"
 #include "client/call_status.h"
 #include "client/callback_scope.h"
@@ -57,6 +59,11 @@ absl::Status TooLarge(int tasks, size_t bytes, size_t bytes_max) {
 // A refusal of a frame that an earlier stream may have brought to the broker.
 absl::Status InDoubt(const absl::Status& refusal) {
   return {refusal.code(), std::string(refusal.message()) + "; the request was already sent, so the outcome is unknown"};
+}
+
+template <class Tasks>
+bool HasOneQueue(const Tasks& tasks) {
+  return std::all_of(tasks.begin(), tasks.end(), [&](const auto& task) { return task.queue() == tasks[0].queue(); });
 }
 
 }  // namespace
@@ -143,9 +150,12 @@ void EnqueueStream::Take(std::vector<v1::TaskSpec> tasks, Call call) {
     reader_enqueued_at_ = ElapsedNow();
   }
   budget_.OnCall();
-  Append(std::move(tasks), std::move(call));
+  const uint64_t number = next_number_;
+  const bool was_held = filling_ != nullptr ? WaitsForKey(*filling_) : !lanes_.empty();
+  Place(std::move(tasks), std::move(call));
   MaybeConnect();
-  WriteNext();
+  // Joining a frame that is held back makes none ready, and the search is linear in the backlog.
+  if (!was_held || number != next_number_ || (filling_ != nullptr && !WaitsForKey(*filling_))) WriteNext();
 }
 
 absl::StatusOr<EnqueueStream*> EnqueueStream::StreamFor(const std::vector<v1::TaskSpec>& tasks) {
@@ -199,17 +209,118 @@ void EnqueueStream::HandOn(Answers* answers) {
   std::erase_if(waiting_, [](const auto& numbered) { return numbered.second->calls.empty(); });
 }
 
-void EnqueueStream::Append(std::vector<v1::TaskSpec> tasks, Call call) {
+bool EnqueueStream::Fits(const Frame& frame, const Call& call) const {
   const size_t bytes_max = std::min(kFrameBytes, message_max_ - std::min(message_max_, kFrameOverhead));
-  if (filling_ != nullptr && (filling_->bytes + call.bytes > bytes_max ||
-                              filling_->request.tasks_size() + static_cast<int>(tasks.size()) > kFrameTasks)) {
+  return frame.bytes + call.bytes <= bytes_max && frame.request.tasks_size() + call.tasks <= kFrameTasks;
+}
+
+void EnqueueStream::Append(std::vector<v1::TaskSpec> tasks, Call call) {
+  if (filling_ != nullptr && !Fits(*filling_, call)) Seal();
+  if (filling_ == nullptr) filling_ = std::make_shared<Frame>();
+  AddTo(*filling_, next_number_, std::move(tasks), std::move(call));
+}
+
+void EnqueueStream::AddTo(Frame& frame, uint64_t number, std::vector<v1::TaskSpec> tasks, Call call) {
+  for (v1::TaskSpec& task : tasks) {
+    NoteKey(task, number, frame);
+    *frame.request.add_tasks() = std::move(task);
+  }
+  frame.bytes += call.bytes;
+  bytes_ += call.bytes;
+  frame.calls.push_back(std::move(call));
+}
+
+std::vector<std::pair<std::vector<v1::TaskSpec>, EnqueueStream::Call>> EnqueueStream::Unpack(Frame& frame) {
+  std::vector<std::pair<std::vector<v1::TaskSpec>, Call>> calls;
+  auto next = std::make_move_iterator(frame.request.mutable_tasks()->begin());
+  for (Call& call : std::exchange(frame.calls, {})) {
+    std::vector<v1::TaskSpec> tasks(next, next + call.tasks);
+    next += call.tasks;
+    if (call.done) calls.emplace_back(std::move(tasks), std::move(call));
+  }
+  frame.request.clear_tasks();
+  bytes_ -= std::exchange(frame.bytes, 0);
+  return calls;
+}
+
+void EnqueueStream::NoteKey(const v1::TaskSpec& task, uint64_t number, Frame& frame) {
+  // The order of a unique key decides which payload is kept.
+  for (const std::string* key : {&task.key(), &task.unique_key().key()}) {
+    if (key->empty()) continue;
+    uint64_t& last = last_with_key_[absl::HashOf(task.queue(), *key)];
+    if (last != 0 && last < number) frame.after.insert(last);
+    last = std::max(last, number);
+  }
+}
+
+bool EnqueueStream::WaitsForKey(const Frame& frame) const {
+  for (const uint64_t number : frame.after) {
+    if (in_flight_.contains(number)) return true;
+    // Outside a lane, waiting for a rejected frame would delay the calls of other queues.
+    const auto earlier = waiting_.find(number);
+    if (earlier != waiting_.end() && (earlier->second->refusals == 0 || !earlier->second->lane.empty())) return true;
+  }
+  return false;
+}
+
+void EnqueueStream::Place(std::vector<v1::TaskSpec> tasks, Call call) {
+  if (lanes_.empty() || tasks.empty()) return Append(std::move(tasks), std::move(call));
+  if (!HasOneQueue(tasks)) {
+    // It travels alone, and later calls must not join earlier frames.
+    for (auto& [queue, lane] : lanes_) lane.tail = 0;
+    if (filling_ != nullptr) Seal();
+    Append(std::move(tasks), std::move(call));
+    return Seal();
+  }
+  const auto found = lanes_.find(tasks.front().queue());
+  if (found == lanes_.end()) return Append(std::move(tasks), std::move(call));
+  Lane& lane = found->second;
+  if (const auto tail = waiting_.find(lane.tail);
+      tail == waiting_.end() || tail->second->sent || !Fits(*tail->second, call)) {
+    if (filling_ != nullptr) Seal();
+    filling_ = std::make_shared<Frame>();
+    filling_->lane = found->first;
+    lane.tail = next_number_;
     Seal();
   }
-  if (filling_ == nullptr) filling_ = std::make_shared<Frame>();
-  for (v1::TaskSpec& task : tasks) *filling_->request.add_tasks() = std::move(task);
-  filling_->bytes += call.bytes;
-  bytes_ += call.bytes;
-  filling_->calls.push_back(std::move(call));
+  AddTo(*waiting_.at(lane.tail), lane.tail, std::move(tasks), std::move(call));
+}
+
+void EnqueueStream::Regroup(Frame& rejected) {
+  if (filling_ != nullptr) Seal();
+  for (const v1::TaskSpec& task : rejected.request.tasks()) lanes_.try_emplace(task.queue());
+  Frames unsent;
+  for (auto& [number, frame] : std::exchange(waiting_, {})) (frame->sent ? waiting_ : unsent).emplace(number, frame);
+  last_with_key_.clear();
+  for (const Frames* frames : {&in_flight_, &waiting_}) {
+    for (const auto& [number, frame] : *frames) {
+      for (const v1::TaskSpec& task : frame->request.tasks()) NoteKey(task, number, *frame);
+    }
+  }
+  for (auto& [tasks, call] : Unpack(rejected)) {
+    Place(std::move(tasks), std::move(call));
+    // A lane's frame is only regrouped if it is larger than the whole quota.
+    if (!rejected.lane.empty()) lanes_[rejected.lane].tail = 0;
+  }
+  for (const auto& [number, frame] : unsent) {
+    for (auto& [tasks, call] : Unpack(*frame)) Place(std::move(tasks), std::move(call));
+  }
+}
+
+void EnqueueStream::ForgetIdleKeysAndLanes() {
+  std::set<std::string_view> busy;
+  std::set<uint64_t> live = {next_number_};
+  for (const Frames* frames : {&in_flight_, &waiting_}) {
+    for (const auto& [number, frame] : *frames) {
+      busy.insert(frame->lane);
+      if (!frame->lane.empty() && frame->sent) {
+        for (const v1::TaskSpec& task : frame->request.tasks()) busy.insert(task.queue());
+      }
+      live.insert(number);
+    }
+  }
+  std::erase_if(lanes_, [&](const auto& lane) { return !busy.contains(lane.first); });
+  std::erase_if(last_with_key_, [&](const auto& key) { return !live.contains(key.second); });
 }
 
 void EnqueueStream::Seal() {
@@ -225,8 +336,13 @@ EnqueueStream::Frames::iterator EnqueueStream::NextSealed(bool* wait) {
   *wait = in_flight_.size() == 1 && in_flight_.begin()->second->suspect;
   if (*wait) return waiting_.end();
   const absl::Duration now = ElapsedNow();
+  std::set<std::string_view> busy_lanes;
+  if (!lanes_.empty()) {
+    for (const auto& [number, frame] : in_flight_) busy_lanes.insert(frame->lane);
+  }
   for (auto next = waiting_.begin(); next != waiting_.end(); ++next) {
     const Frame& frame = *next->second;
+    if ((!frame.lane.empty() && !busy_lanes.insert(frame.lane).second) || WaitsForKey(frame)) continue;
     if (frame.not_before > now || !MayBeSentAgain(frame, now)) continue;
     if (frame.refusals > 0 && !budget_.Take(now)) continue;
     *wait = frame.suspect && !in_flight_.empty();
@@ -250,12 +366,17 @@ void EnqueueStream::WriteNext() {
   }
   bool wait = false;
   auto next = NextSealed(&wait);
-  if (next == waiting_.end() && !wait && filling_ != nullptr && !MayGrow()) {
+  if (next == waiting_.end() && !wait && filling_ != nullptr && !MayGrow() && !WaitsForKey(*filling_)) {
     Seal();
     next = std::prev(waiting_.end());
   }
   if (next == waiting_.end()) return;
   writing_ = next->second;
+  writing_->sent = true;
+  if (!writing_->lane.empty() && writing_->first_sent == absl::InfiniteDuration()) {
+    // Calls that have failed with the quota's error must not be stored.
+    for (auto& [tasks, call] : Unpack(*writing_)) AddTo(*writing_, next->first, std::move(tasks), std::move(call));
+  }
   writing_->first_sent = std::min(writing_->first_sent, ElapsedNow());
   in_flight_.insert(waiting_.extract(next));
   StartWrite(&writing_->request);
@@ -327,6 +448,19 @@ void EnqueueStream::Answered(const std::shared_ptr<Frame>& frame, const v1::Enqu
     return FailCalls(*frame, InDoubt(status), answers);
   const bool repeat = code == absl::StatusCode::kUnavailable ||
                       (code == absl::StatusCode::kResourceExhausted && response.has_retry_delay());
+  if (LimitOf(status).starts_with("quota.")) {
+    const bool shared = frame->calls.size() > 1;
+    // A frame keeps its number if an earlier copy may still arrive.
+    if (shared && (!repeat || (frame->lane.empty() && !frame->perhaps_stored))) return Regroup(*frame);
+    if (repeat && frame->lane.empty()) {
+      frame->lane = frame->request.tasks(0).queue();
+      for (const v1::TaskSpec& task : frame->request.tasks()) lanes_.try_emplace(task.queue());
+      waiting_.emplace(frame->request.frame_number(), frame);
+      Frame none;
+      Regroup(none);
+    }
+    if (repeat) lanes_[frame->lane].refusal = status;
+  }
   if (!repeat) return RefuseOrSplit(*frame, status, answers);
   // Unavailable also says that the broker lost sight of it.
   if (code == absl::StatusCode::kUnavailable || frame->suspect) frame->perhaps_stored = true;
@@ -344,14 +478,9 @@ void EnqueueStream::Answered(const std::shared_ptr<Frame>& frame, const v1::Enqu
 
 void EnqueueStream::RefuseOrSplit(Frame& frame, const absl::Status& why, Answers* answers) {
   if (frame.calls.size() == 1) return FailCalls(frame, why, answers);
-  bytes_ -= frame.bytes;
   // Nothing of it was stored, and only some calls are to blame.
   if (filling_ != nullptr) Seal();
-  int next = 0;
-  for (Call& call : frame.calls) {
-    std::vector<v1::TaskSpec> tasks;
-    for (int i = 0; i < call.tasks; ++i, ++next) tasks.push_back(std::move(*frame.request.mutable_tasks(next)));
-    if (!call.done) continue;
+  for (auto& [tasks, call] : Unpack(frame)) {
     if (call.bytes > message_max_) {
       answers->emplace_back(std::move(call.done), TooLarge(call.tasks, call.bytes, message_max_));
       continue;
@@ -528,7 +657,10 @@ void EnqueueStream::FailAll(const absl::Status& status, Answers* answers) {
 void EnqueueStream::FailOverdue(absl::Duration now, Answers* answers) {
   const std::string why = last_error_.ok() ? "timed out waiting for the broker" : std::string(last_error_.message());
   const bool fail_fast = options_.when_unavailable == WhenUnavailable::kFailFast;
+  const std::map<std::string, Lane>& lanes = lanes_;
   const auto fail = [&](Frame& frame, bool sent) {
+    if (const auto lane = lanes.find(frame.lane); lane != lanes.end() && !frame.sent && !fail_fast)
+      frame.refusal = lane->second.refusal;
     bool wanted = false;
     const bool too_old = !sent && !MayBeSentAgain(frame, now);
     const bool perhaps_stored = frame.perhaps_stored || frame.suspect;
@@ -584,6 +716,7 @@ void EnqueueStream::Keep() {
       if (!stopping_) changed_.WaitFor(mu_, pause_left > absl::ZeroDuration() ? std::min(pause_left, kKeep) : kKeep);
       if (stopping_) return;
       route_->Tick();
+      ForgetIdleKeysAndLanes();
       FailOverdue(ElapsedNow(), &answers);
       if (open_ && attempt_->retired()) context_->TryCancel();
       MaybeConnect();

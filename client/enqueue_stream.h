@@ -8,8 +8,10 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <thread>
+#include <unordered_map>
 #include <utility>
 #include <vector>
 
@@ -41,6 +43,9 @@ namespace penstock {
 //
 // A broker that is busy refuses frames for a while. They are sent again when it said, plus a pause that grows and is
 // drawn, and within the budget of repetitions.
+//
+// A frame waits for earlier frames with one of its FIFO keys, so that a quota's rejection cannot reorder them. After
+// such a rejection, each queue of the frame gets a lane: frames of its own, which are sent one at a time.
 //
 // A stream shows the token with which it began. If a frame is denied and there is another token by now, the stream is
 // closed once all its frames are answered, and that frame goes on the next.
@@ -89,6 +94,13 @@ class EnqueueStream : private grpc::ClientBidiReactor<v1::EnqueueStreamRequest, 
     bool perhaps_stored = false;                            // sent without an answer that says what became of it
     bool suspect = false;                                   // was in flight when a stream ended over one of its frames
     int ended_alone = 0;                                    // streams that ended with nothing but this in flight
+    bool sent = false;                                      // at least once
+    std::string lane;                                       // the queue, if it belongs to a lane
+    std::set<uint64_t> after;                               // earlier frames with one of its FIFO keys
+  };
+  struct Lane {
+    uint64_t tail = 0;     // the frame that takes further calls
+    absl::Status refusal;  // the latest
   };
   using Frames = std::map<uint64_t, std::shared_ptr<Frame>>;  // by their numbers
   using Answer = std::pair<Done, absl::StatusOr<std::vector<EnqueueResult>>>;
@@ -109,6 +121,18 @@ class EnqueueStream : private grpc::ClientBidiReactor<v1::EnqueueStreamRequest, 
   bool LearnPlacement(const absl::Status& status) ABSL_NO_THREAD_SAFETY_ANALYSIS;
 
   void Append(std::vector<v1::TaskSpec> tasks, Call call) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  // Like Append, but uses the lane of the call's queue if there is one.
+  void Place(std::vector<v1::TaskSpec> tasks, Call call) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  bool Fits(const Frame& frame, const Call& call) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  void AddTo(Frame& frame, uint64_t number, std::vector<v1::TaskSpec> tasks, Call call)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  // Empties a frame that is not stored, and returns its unanswered calls.
+  std::vector<std::pair<std::vector<v1::TaskSpec>, Call>> Unpack(Frame& frame) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  void NoteKey(const v1::TaskSpec& task, uint64_t number, Frame& frame) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  bool WaitsForKey(const Frame& frame) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  // Moves a rejected frame's calls into lanes, ahead of all unsent calls.
+  void Regroup(Frame& rejected) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  void ForgetIdleKeysAndLanes() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void Seal() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   // The frame being filled is not worth a message yet.
   bool MayGrow() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
@@ -169,6 +193,8 @@ class EnqueueStream : private grpc::ClientBidiReactor<v1::EnqueueStreamRequest, 
   std::shared_ptr<Frame> filling_ ABSL_GUARDED_BY(mu_);
   Frames waiting_ ABSL_GUARDED_BY(mu_);    // sealed, and not sent on this stream
   Frames in_flight_ ABSL_GUARDED_BY(mu_);  // sent on this stream, and not answered
+  std::map<std::string, Lane> lanes_ ABSL_GUARDED_BY(mu_);
+  std::unordered_map<size_t, uint64_t> last_with_key_ ABSL_GUARDED_BY(mu_);  // frame numbers by hash of queue and key
   size_t bytes_ ABSL_GUARDED_BY(mu_) = 0;
   // The largest message that the broker takes, once it has refused one; forgotten with the connection.
   size_t message_max_ ABSL_GUARDED_BY(mu_) = std::numeric_limits<size_t>::max();

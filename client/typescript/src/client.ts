@@ -843,7 +843,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
         throw alone ? error : inTask(index, error);
       }
     };
-    const call = this.streams.for(specs).add(specs.length, encode, timeout, (error, results, first) => {
+    const call = this.streams.for(specs).add(specs, encode, timeout, (error, results, first) => {
       signal?.removeEventListener('abort', abort);
       if (error === undefined) resolve(results, first);
       else reject(alone ? ofOneTask(error) : error);

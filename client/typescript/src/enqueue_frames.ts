@@ -3,6 +3,9 @@
 // Calls that were made while a frame was under way go together in the next one. A frame keeps its number until it is
 // answered: after a cut it is sent again, and the broker, which remembers numbers for 10 minutes, answers with the same
 // tasks. A frame is stored as a whole or not at all; when one of several calls is refused, each is sent again alone.
+//
+// A frame waits for earlier frames with one of its FIFO keys, so that a quota's rejection cannot reorder them. After
+// such a rejection, each queue of the frame gets a lane: frames of its own, which are sent one at a time.
 import { invalidField, PenstockError, type ErrorCode } from './errors';
 import { decodeEnqueueStreamRequest, type EnqueueResult, type EnqueueStreamResponse } from './gen/messages';
 import type { OfQueues } from './placement';
@@ -25,7 +28,25 @@ const tasksTag = 26; // EnqueueStreamRequest.tasks
 /** Results of a call's tasks are those from `first` on. */
 export type Done = (error: PenstockError | undefined, results: readonly EnqueueResult[], first: number) => void;
 
+export type Routing = readonly {
+  queue?: string | undefined;
+  key?: string | undefined;
+  uniqueKey?: { key?: string | undefined } | undefined;
+}[];
+
+interface Lane {
+  /** The unsent frame that takes further calls. */
+  tail?: Frame | undefined;
+  refusal?: PenstockError;
+}
+
 export interface Call {
+  /** Undefined if its tasks have several. */
+  queue: string | undefined;
+  /** Only if its tasks have several. */
+  queues: (string | undefined)[] | undefined;
+  /** Its FIFO keys and unique keys, each with its queue. */
+  keys: string[] | undefined;
   tasks: number;
   start: number;
   end: number;
@@ -54,6 +75,11 @@ export interface Frame {
   refusals: number;
   /** It was sent, and no answer said what became of it. */
   inDoubt: boolean;
+  /** At least once. */
+  sent: boolean;
+  lane: Lane | undefined;
+  /** The numbers of earlier frames with one of its FIFO keys. */
+  after: Set<number>;
 }
 
 export interface FrameOptions {
@@ -74,6 +100,8 @@ export class EnqueueFrames {
   /** The largest message that the broker takes, once it has refused one. */
   private messageMax = Infinity;
   private sizeHint = 1024;
+  private readonly lanes = new Map<string | undefined, Lane>();
+  private readonly lastWithKey = new Map<string, number>();
 
   constructor(private readonly options: FrameOptions) {}
 
@@ -93,8 +121,14 @@ export class EnqueueFrames {
   }
 
   /** Adds a call, whose tasks `encode` writes one by one. What that throws, this throws, and nothing was added. */
-  add(tasks: number, encode: (w: Writer, index: number) => void, deadline: number, done: Done): Call {
-    const frame = (this.filling ??= this.newFrame());
+  add(
+    tasks: number,
+    encode: (w: Writer, index: number) => void,
+    deadline: number,
+    done: Done,
+    routing: Routing = [],
+  ): Call {
+    const frame = (this.filling ??= this.newFrame(this.lanes.size > 0 ? 256 : this.sizeHint));
     const { writer } = frame;
     const start = writer.pos;
     try {
@@ -110,15 +144,24 @@ export class EnqueueFrames {
       if (frame.calls.length === 0) this.filling = undefined;
       throw error;
     }
-    const call: Call = { tasks, start, end: writer.pos, deadline, done, settled: false };
+    let queue = routing[0]?.queue;
+    let keys: string[] | undefined;
+    for (const task of routing) {
+      if (task.queue !== queue) queue = undefined;
+      if (task.key) (keys ??= []).push(`${task.queue ?? ''} ${task.key}`);
+      if (task.uniqueKey?.key) (keys ??= []).push(`${task.queue ?? ''} ${task.uniqueKey.key}`);
+    }
+    const queues = queue === undefined ? routing.map((task) => task.queue) : undefined;
+    const call: Call = { queue, queues, keys, tasks, start, end: writer.pos, deadline, done, settled: false };
     this.bytes += call.end - call.start;
     this.budget.onCall();
-    if (this.overflows(frame, writer.pos, tasks)) {
+    if (this.lanes.size > 0 || this.overflows(frame, writer.pos, tasks)) {
       const bytes = Buffer.from(writer.buffer.subarray(start, call.end));
       writer.pos = start;
-      this.seal();
-      this.append(bytes, call);
+      if (frame.calls.length === 0) this.filling = undefined;
+      this.place(bytes, call);
     } else {
+      this.noteKeys(call, frame);
       frame.calls.push(call);
       frame.tasks += tasks;
       frame.due = Math.min(frame.due, deadline);
@@ -128,15 +171,27 @@ export class EnqueueFrames {
 
   /** The frame to send now, as a message; it is under way then. */
   next(now: number): Buffer | undefined {
+    const isHeld = this.findHeld();
     let frame = this.waiting.find(
-      (one) => one.notBefore <= now && now < one.firstSent + sendAgain && (one.refusals === 0 || this.budget.take(now)),
+      (one) =>
+        !isHeld(one) &&
+        one.notBefore <= now &&
+        now < one.firstSent + sendAgain &&
+        (one.refusals === 0 || this.budget.take(now)),
     );
     if (frame !== undefined) {
       this.waiting.splice(this.waiting.indexOf(frame), 1);
     } else {
-      if (this.filling === undefined || this.mayGrow(this.filling)) return undefined;
+      if (this.filling === undefined || this.mayGrow(this.filling) || isHeld(this.filling)) return undefined;
       this.seal();
       frame = this.waiting.pop()!;
+    }
+    frame.sent = true;
+    if (frame.lane !== undefined && frame.firstSent === Infinity && !frame.inDoubt) {
+      // Calls that have failed with the quota's error must not be stored.
+      for (const [bytes, call] of this.unpack(frame)) this.append(bytes, call, frame);
+      if (frame.calls.length === 0) return this.next(now);
+      this.finish(frame);
     }
     frame.firstSent = Math.min(frame.firstSent, now);
     this.inFlight.set(frame.number, frame);
@@ -161,6 +216,18 @@ export class EnqueueFrames {
     if (error.code === 'PERMISSION_DENIED' && frame.inDoubt) return this.deny(frame, error);
     if (error.code === 'UNAVAILABLE') frame.inDoubt = true;
     const busy = error.code === 'RESOURCE_EXHAUSTED' && response.retryDelay !== undefined;
+    if (error.limit?.startsWith('quota.')) {
+      const shared = frame.calls.length > 1;
+      // A frame keeps its number if an earlier copy may still arrive.
+      if (shared && (!busy || (frame.lane === undefined && !frame.inDoubt))) return this.regroup(frame);
+      if (busy && frame.lane === undefined) {
+        frame.lane = this.openLanes(frame)[0];
+        this.inFlight.set(frame.number, frame); // so that the unsent calls wait for its keys
+        this.regroup(this.newFrame(256));
+        this.inFlight.delete(frame.number);
+      }
+      if (busy && frame.lane !== undefined) frame.lane.refusal = error;
+    }
     if (error.code !== 'UNAVAILABLE' && !busy) return this.refuseOrSplit(frame, error);
     // The broker has nothing to remember of one that it was too busy for.
     if (busy && frame.refusal?.code !== 'UNAVAILABLE') frame.firstSent = Infinity;
@@ -240,6 +307,7 @@ export class EnqueueFrames {
   onTime(now: number, why?: PenstockError): void {
     const overdue = (frame: Frame, sent: boolean): boolean => {
       const tooOld = !sent && now >= frame.firstSent + sendAgain;
+      if (!frame.sent && !this.options.failFast) frame.refusal = frame.lane?.refusal;
       const refused = sent ? undefined : frame.refusal;
       if (now < frame.due && !tooOld && refused === undefined) return false;
       const maybeStored = frame.firstSent !== Infinity;
@@ -264,6 +332,15 @@ export class EnqueueFrames {
     // A frame that nobody waits for any more is not sent again.
     if (this.waiting.length > 0) this.waiting = this.waiting.filter((frame) => !overdue(frame, false));
     if (this.filling !== undefined && overdue(this.filling, false)) this.filling = undefined;
+  }
+
+  forgetIdleKeysAndLanes(): void {
+    if (this.lanes.size === 0 && this.lastWithKey.size === 0) return;
+    const frames = [...this.inFlight.values(), ...this.waiting];
+    const busy = new Set(frames.flatMap((frame) => (frame.lane && frame.sent ? this.openLanes(frame) : [frame.lane])));
+    const live = new Set([this.nextNumber, ...frames.map((frame) => frame.number)]);
+    for (const [queue, lane] of this.lanes) if (!busy.has(lane)) this.lanes.delete(queue);
+    for (const [key, number] of this.lastWithKey) if (!live.has(number)) this.lastWithKey.delete(key);
   }
 
   failAll(error: PenstockError): void {
@@ -303,8 +380,8 @@ export class EnqueueFrames {
     done?.(error, results, first);
   }
 
-  private newFrame(): Frame {
-    const writer = messageWriter(this.sizeHint);
+  private newFrame(size = this.sizeHint): Frame {
+    const writer = messageWriter(size);
     return {
       number: 0,
       rank: 0,
@@ -317,6 +394,9 @@ export class EnqueueFrames {
       refusal: undefined,
       refusals: 0,
       inDoubt: false,
+      sent: false,
+      lane: undefined,
+      after: new Set(),
     };
   }
 
@@ -353,11 +433,90 @@ export class EnqueueFrames {
 
   /** Takes a call that was added to the frames of another partition. */
   private adopt(bytes: Uint8Array, call: Call): void {
-    const { filling } = this;
-    if (filling !== undefined && this.overflows(filling, filling.writer.pos + bytes.length, call.tasks)) this.seal();
     this.bytes += bytes.length;
     this.budget.onCall();
+    this.place(bytes, call);
+  }
+
+  /** Adds a call to the lane of its queue if there is one, and otherwise to the frame being filled. */
+  private place(bytes: Uint8Array, call: Call): void {
+    const fits = (frame: Frame): boolean => !this.overflows(frame, frame.writer.pos + bytes.length, call.tasks);
+    const lane = this.lanes.get(call.queue);
+    if (lane?.tail !== undefined && !lane.tail.sent && fits(lane.tail) && this.waiting.includes(lane.tail)) {
+      return this.append(bytes, call, lane.tail);
+    }
+    const apart = lane !== undefined || (call.queue === undefined && this.lanes.size > 0);
+    if (this.filling !== undefined && (apart || !fits(this.filling))) this.seal();
     this.append(bytes, call);
+    if (!apart) return;
+    this.filling!.lane = lane;
+    if (lane !== undefined) lane.tail = this.filling;
+    // Later calls must not overtake a call with several queues.
+    else for (const other of this.lanes.values()) other.tail = undefined;
+    this.seal();
+  }
+
+  /** Empties a frame that is not stored, and returns its unanswered calls. */
+  private unpack(frame: Frame): [Uint8Array, Call][] {
+    const { calls, writer } = frame;
+    frame.calls = [];
+    frame.tasks = 0;
+    frame.writer = messageWriter(writer.pos);
+    for (const call of calls) if (call.done === undefined) this.settle(call, undefined);
+    return calls.filter((call) => !call.settled).map((call) => [writer.buffer.subarray(call.start, call.end), call]);
+  }
+
+  /** Moves a rejected frame's calls into lanes, ahead of all unsent calls. */
+  private regroup(rejected: Frame): void {
+    if (this.filling !== undefined) this.seal();
+    this.openLanes(rejected);
+    const unsent = this.waiting.filter((frame) => !frame.sent);
+    this.waiting = this.waiting.filter((frame) => frame.sent);
+    this.lastWithKey.clear();
+    for (const frame of [...this.inFlight.values(), ...this.waiting]) {
+      for (const call of frame.calls) this.noteKeys(call, frame);
+    }
+    for (const [bytes, call] of this.unpack(rejected)) {
+      this.place(bytes, call);
+      // A lane's frame is only regrouped if it is larger than the whole quota.
+      if (rejected.lane !== undefined) rejected.lane.tail = undefined;
+    }
+    for (const frame of unsent) for (const [bytes, call] of this.unpack(frame)) this.place(bytes, call);
+  }
+
+  private openLanes({ calls }: Frame): Lane[] {
+    return calls
+      .flatMap((call) => call.queues ?? [call.queue])
+      .map((queue = '') => {
+        const lane = this.lanes.get(queue) ?? {};
+        this.lanes.set(queue, lane);
+        return lane;
+      });
+  }
+
+  private noteKeys({ keys }: Call, frame: Frame): void {
+    if (keys === undefined) return;
+    const number = frame.number || this.nextNumber;
+    for (const key of keys) {
+      const last = this.lastWithKey.get(key) ?? number;
+      if (last < number) frame.after.add(last);
+      this.lastWithKey.set(key, Math.max(last, number));
+    }
+  }
+
+  /** Returns a test for whether a frame must wait for an earlier one of its lane or FIFO keys. */
+  private findHeld(): (frame: Frame) => boolean {
+    if (this.lanes.size === 0 && this.lastWithKey.size === 0) return () => false;
+    const heads = new Map<Lane, Frame>();
+    const pending = new Set(this.inFlight.keys());
+    for (const frame of [...this.inFlight.values(), ...this.waiting]) {
+      if (frame.lane !== undefined && !heads.has(frame.lane)) heads.set(frame.lane, frame);
+      // Outside a lane, waiting for a rejected frame would delay the calls of other queues.
+      if (frame.refusals === 0 || frame.lane !== undefined) pending.add(frame.number);
+    }
+    return (frame) =>
+      (frame.lane !== undefined && heads.get(frame.lane) !== frame) ||
+      [...frame.after].some((number) => pending.has(number));
   }
 
   private append(bytes: Uint8Array, call: Call, frame = (this.filling ??= this.newFrame())): void {
@@ -365,6 +524,7 @@ export class EnqueueFrames {
     frame.writer.need(bytes.length);
     frame.writer.buffer.set(bytes, start);
     frame.writer.pos += bytes.length;
+    this.noteKeys(call, frame);
     call.start = start;
     call.end = frame.writer.pos;
     frame.calls.push(call);

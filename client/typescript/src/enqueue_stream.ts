@@ -3,7 +3,7 @@
 // A stream is for one partition of a cluster, at first for partition 0. When a broker tells of others, each gets a stream
 // with its own search for the leader, so that one without a leader holds up no other.
 import { randomBytes } from 'node:crypto';
-import { EnqueueFrames, type Call, type Done } from './enqueue_frames';
+import { EnqueueFrames, type Call, type Done, type Routing } from './enqueue_frames';
 import { PenstockError } from './errors';
 import { setPending } from './exit_warning';
 import { decodeEnqueueStreamResponse, taskServiceEnqueueStream } from './gen/messages';
@@ -114,8 +114,8 @@ class EnqueueStream {
   }
 
   /** One call: tasks that are stored together or not at all. Throws if one of them cannot be written. */
-  add(tasks: number, encode: (w: Writer, index: number) => void, timeout: number, done: Done): Call {
-    const call = this.frames.add(tasks, encode, elapsed() + timeout, done);
+  add(tasks: Routing, encode: (w: Writer, index: number) => void, timeout: number, done: Done): Call {
+    const call = this.frames.add(tasks.length, encode, elapsed() + timeout, done, tasks);
     this.begin();
     return call;
   }
@@ -277,6 +277,7 @@ class EnqueueStream {
       const waited = this.frames.overdueFor(now);
       if (waited !== undefined) this.liveness?.timedOut(waited);
       this.frames.onTime(now, this.channel.failure ?? this.lastDisconnect);
+      this.frames.forgetIdleKeysAndLanes();
       this.settled();
       this.flush();
     });
@@ -292,6 +293,7 @@ class EnqueueStream {
       this.roomHead = 0;
     }
     if (this.keeper === undefined || !this.frames.idle) return;
+    this.frames.forgetIdleKeysAndLanes();
     clearInterval(this.keeper);
     this.keeper = undefined;
     this.channel.release();

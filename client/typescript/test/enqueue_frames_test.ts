@@ -231,3 +231,23 @@ test('with fail-fast in a cluster every address is tried, and only what a leader
   stream.frames.onCut(new NotLeader('it follows', ''), 0, true);
   assert.deepEqual(stream.settled, ['a: UNAVAILABLE it follows; the outcome is unknown', 'b: UNAVAILABLE it follows']);
 });
+
+test('a frame waits for an earlier one with its unique key', () => {
+  const stream = new Stream();
+  const add = (type: string): void => {
+    const spec = { queue: 'q', type, uniqueKey: { key: 'u' } };
+    stream.frames.add(
+      1,
+      (w) => encodeTaskSpec(w, spec),
+      minute,
+      () => undefined,
+      [spec],
+    );
+  };
+  add('old');
+  assert.deepEqual(stream.sent(), ['1: old']);
+  add('new');
+  assert.deepEqual(stream.sent(), []);
+  stream.answer(1, { ids: ['a'] });
+  assert.deepEqual(stream.sent(), ['2: new']);
+});

@@ -5,6 +5,8 @@ sends all of them next. Only for what nobody waits for, and for event loops, the
 
 Any broker of a cluster passes a message on to the leader of its partition, but its tasks have to be of one. So at the first
 sign of partitions the client asks for them, and from then on each has messages and threads of its own.
+
+Calls that a quota rejects move to a lane for their queue, which also has its own threads, so they delay no other queue.
 """
 
 from __future__ import annotations
@@ -36,6 +38,8 @@ ENQUEUE_MANY = Method("TaskService/EnqueueMany", pb.EnqueueManyResponse)
 _SEND_AGAIN = 540.0
 # So many messages can be under way without a thread that waits for one of its tasks.
 _SENDERS = 2
+# Beyond this many lanes, calls wait for their quotas in the partition's messages.
+_MAX_LANES = 64
 # A sign of partitions may deceive, so a broker is asked for them only this often.
 _ASK_EVERY = 5.0
 # The ids of partition 0 sort before this.
@@ -72,6 +76,7 @@ class _Senders:
         self.work = threading.Condition(lock)
         self.running = 0
         self.sleeping = 0
+        self.retired = False
 
 
 class _Mixed(Exception):
@@ -89,12 +94,14 @@ class Enqueuer:
         self._partitions = [Frames()]
         # Also those of an earlier placement, whose messages may still be under way.
         self._senders = {self._partitions[0]: _Senders(self._lock)}
+        self._lanes: dict[frozenset[str], Frames] = {}
         self._waiting = 0  # for room, or for the last answer
         self.watched = False  # by _at_exit
 
     def _frames_for(self, part: Part) -> Frames:
         """InvalidArgument: its tasks are of two partitions."""
-        return self._partitions[self._placement.of_call(part.queues) if self._placement.text else 0]
+        frames = self._partitions[self._placement.of_call(part.queues) if self._placement.text else 0]
+        return self._lanes.get(frozenset(part.queues), frames) if self._lanes else frames
 
     def ask(self, part: Part, waiter: Waiter) -> Any:
         """Enqueues on this thread, and gives the results."""
@@ -207,7 +214,7 @@ class Enqueuer:
         while True:
             with self._lock:
                 while not senders.to_send:
-                    if self._calls.connection.closed:
+                    if self._calls.connection.closed or senders.retired:
                         senders.running -= 1
                         return
                     senders.sleeping += 1
@@ -230,15 +237,13 @@ class Enqueuer:
             frame.request = b"".join([b"\n", varint(len(request_id)), request_id, *[part.data for part in frame.parts]])
             frame.last = monotonic() + _SEND_AGAIN
         deadline = min(frame.deadline, frame.last)
-        # A queue that is full must not keep back the tasks of others.
-        alone = len(frame.parts) == 1
         answer: Any
         try:
             answer = self._calls.ask(
                 ENQUEUE_MANY,
                 frame.request,
                 deadline,
-                lambda error: not (alone or _is_of_broker(error)),
+                lambda error: self._gives_up(frame, error),
                 lambda error, way: self._check_partitions(frame, error, way),
             )
         except _Mixed:
@@ -272,9 +277,35 @@ class Enqueuer:
             with contextlib.suppress(ValueError, Cancelled):  # the process is forked, or the client closed
                 self._wonder(self._calls.connection.way())
 
+    def _gives_up(self, frame: Frame, error: Error) -> bool:
+        """A queue that is full must not keep back the tasks of others."""
+        if frame.owner.lane is not None and error.limit == "quota.enqueue_rate":
+            return False
+        return self._needs_lane(frame, error) or not (len(frame.parts) == 1 or _is_of_broker(error))
+
+    def _needs_lane(self, frame: Frame, error: Error) -> bool:
+        if frame.owner.lane is not None or not (error.limit or "").startswith("quota."):
+            return False
+        queues = {frozenset(part.queues) for part in frame.parts}
+        return len(queues.union(self._lanes)) <= _MAX_LANES and monotonic() < frame.deadline
+
+    def _move_to_lanes(self, frame: Frame) -> Answers:
+        for part in frame.parts:
+            if part.done is not nobody and (queues := frozenset(part.queues)) not in self._lanes:
+                senders = _Senders(self._lock)
+                try:
+                    self._start_sender(senders)
+                except RuntimeError:  # during shutdown; the lane borrows the partition's threads
+                    senders = self._senders[frame.owner]
+                lane = self._lanes[queues] = Frames(queues)
+                self._senders[lane] = senders
+        return self._sort(frame.owner.take_back(frame) + frame.owner.take_waiting())
+
     def _answered(self, frame: Frame, answer: Any) -> None:
         with self._lock:
-            if isinstance(answer, Error):
+            if isinstance(answer, Error) and self._needs_lane(frame, answer):
+                answers = self._move_to_lanes(frame)
+            elif isinstance(answer, Error):
                 answers = frame.owner.refused(frame, answer)
             else:
                 answers = frame.owner.answered(frame, answer.results)
@@ -285,6 +316,11 @@ class Enqueuer:
         """One of their messages is no longer under way."""
         while (following := frames.next()) is not None:
             self._hand_on(following)
+        if frames.lane is not None and frames.bytes == 0:
+            del self._lanes[frames.lane]
+            senders = self._senders.pop(frames)
+            senders.retired = senders not in self._senders.values()
+            senders.work.notify_all()
         if self._waiting:
             self._changed.notify_all()
 

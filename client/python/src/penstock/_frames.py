@@ -72,7 +72,10 @@ Answers = list[tuple[Callable[[Any], None], Any]]
 
 
 class Frames:
-    def __init__(self) -> None:
+    def __init__(self, lane: frozenset[str] | None = None) -> None:
+        self.lane = lane
+        """The queues, if these messages wait for a quota. They are then sent one at a time."""
+        self._max_under_way = _UNDER_WAY if lane is None else 1
         self._filling = Frame(self)
         self._full: list[Frame] = []
         self._under_way = 0
@@ -96,7 +99,7 @@ class Frames:
 
     def next(self) -> Frame | None:
         """The next message, which is under way then."""
-        if self._under_way >= _UNDER_WAY:
+        if self._under_way >= self._max_under_way:
             return None
         if self._full:
             frame = self._full.pop(0)
