@@ -35,6 +35,7 @@
 #include "broker/core/lookup/key_queries.h"
 #include "broker/core/pull/leases.h"
 #include "broker/core/pull/polls.h"
+#include "broker/core/quota/enforce.h"
 #include "broker/core/result_cache/enqueue.h"
 #include "broker/core/result_cache/entries.h"
 #include "broker/core/state/checkpoint.h"
@@ -125,6 +126,8 @@ struct BrokerCore::Parts {
 
   void Apply(Command& command);
   void OpenSession(const OpenSessionCommand& command);
+  // Starts a cooldown of a durable handler's type if the quotas of the step's children require it.
+  void PaceParent(const ApplyStepCommand& step);
   // Enqueues the tasks of a command that has a cursor or cache lookups.
   absl::StatusOr<EnqueueReply> Submit(const EnqueueCommand& command);
   absl::StatusOr<EnqueueReply> SubmitInOrder(EnqueueCommand& command);
@@ -410,7 +413,10 @@ void BrokerCore::Parts::Apply(Command& command) {
           [&](TakeStatsCommand& take) { context.ReplyTo(take.ticket, context.stats.Take(context.now.wall)); },
           [&](GetStepsCommand& get) { workflows.Apply(get); },
           [&](ListChildrenCommand& list) { workflows.Apply(list); },
-          [&](ApplyStepCommand& step) { workflows.Apply(step); },
+          [&](ApplyStepCommand& step) {
+            workflows.Apply(step);
+            if (context.quotas.any()) PaceParent(step);
+          },
           [&](SignalCommand& signal) { workflows.Apply(signal); },
           [&](RetryWorkflowCommand& retry) { workflows.Apply(retry); },
           [&](OpenCallbackCommand& callback) { workflows.Apply(callback); },
@@ -426,6 +432,22 @@ void BrokerCore::Parts::Apply(Command& command) {
           },
       },
       command);
+}
+
+void BrokerCore::Parts::PaceParent(const ApplyStepCommand& step) {
+  const Lease* lease = context.state.FindLease(step.task);
+  if (lease == nullptr || lease->token != step.token) return;
+  const auto pace = [&](const v1::TaskSpec& child) {
+    const QueueState* queue =
+        child.queue().empty() ? context.state.FindQueue(lease->queue) : context.state.FindQueue(child.queue());
+    const Span pause = queue == nullptr ? 0 : quota::DelayHandlers(context, *queue);
+    SessionMessage unaudited;
+    if (pause > 0) dispatcher.HandlerCools(*lease, CoolScope::kType, context.now.wall + pause, &unaudited);
+  };
+  if (step.request->has_call()) pace(step.request->call());
+  for (const auto& choice : step.request->select().cases()) {
+    if (choice.has_call()) pace(choice.call());
+  }
 }
 
 void BrokerCore::Parts::OpenSession(const OpenSessionCommand& command) {

@@ -357,13 +357,22 @@ absl::StatusOr<TaskId> Schedules::MakeTask(Schedule* schedule, Time tick) {
   task.check_headers = true;
   const std::vector<NewTask> tasks = {task};
   // A task is not given up for one that cannot be taken.
-  RETURN_IF_ERROR(enqueuer_.Admit(tasks, replaced));
+  // It is admitted by the buckets of derived tasks, so that the team's producers cannot starve its schedules.
+  const std::vector<quota::Account*> accounts = context_.quotas.Covering(task.queue);
+  for (quota::Account* account : accounts) {
+    context_.quotas.Refill(account);
+    std::swap(account->tokens, account->derived_tokens);
+  }
+  const absl::Status admitted = enqueuer_.Admit(tasks, replaced);
+  for (quota::Account* account : accounts) std::swap(account->tokens, account->derived_tokens);
+  RETURN_IF_ERROR(admitted);
   if (!replaced.empty()) cancel_(replaced, fmt::format("the next task of schedule {} is due", view.name));
   const EnqueueResult made = enqueuer_.Add(tasks).front();
   if (made.duplicate) {
     return absl::AlreadyExistsError(
         fmt::format("task {} holds the unique key of schedule {}", made.task.ToString(), view.name));
   }
+  for (quota::Account* account : accounts) account->derived_tokens -= 1;
   ++view.fired_total;
   view.last_tick = tick;
   view.last_task = made.task;

@@ -353,7 +353,6 @@ void Sessions::ApplyOutcome(Session* session, const TaskOutcome& reported, Sessi
                       outcome.child_failed ? DeadReason::kChildFailed : DeadReason::kRejected);
       break;
     case OutcomeKind::kSnoozed:
-      if (outcome.steps != nullptr) PaceHandlers(*lease, *context_.state.FindQueue(lease->queue));
       if (outcome.steps == nullptr) {
         lifecycle_.Snooze(lease, session->worker_name, outcome.delay.value_or(0));
       } else if (const absl::Status status = lifecycle_.Suspend(lease, session->worker_name, *outcome.steps);

@@ -10,6 +10,9 @@ namespace penstock::broker::quota {
 namespace {
 
 constexpr double kAverageSeconds = 10;
+// Other partitions cause a debt of at most this time, or one full batch.
+constexpr double kMaxRemoteDebtSeconds = 60;
+constexpr double kFullBatch = 10'000;
 
 }  // namespace
 
@@ -25,7 +28,9 @@ void Accounts::Update() {
     account.remote_bytes = remote.stored_bytes;
     account.remote_enqueued = remote.enqueued;
     // The report is late, so its tasks first take the tokens that have overflowed meanwhile.
-    account.tokens -= std::max(0.0, added - std::exchange(account.overflow, 0));
+    const double owed = added - std::exchange(account.overflow, 0);
+    const double max_debt = std::max(kMaxRemoteDebtSeconds * account.quota.enqueue_rate, kFullBatch);
+    account.tokens -= std::max(0.0, std::min(owed, account.tokens + max_debt));
   }
 }
 

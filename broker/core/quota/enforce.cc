@@ -18,6 +18,8 @@ constexpr Span kExceededFor = 10 * kSecond;
 constexpr Span kStoragePause = 10 * kSecond;
 // A pause outlasts a change of the quota.
 constexpr Span kMaxPause = kMinute;
+// Producers must not stay locked out long after accepted work has ended.
+constexpr double kMaxDerivedDebtSeconds = 60;
 
 void NoteExceeded(CoreContext& context, Account* account, const QueueState& queue, std::string_view limit) {
   // A warning costs a synced write, so a team with many queues does not get one for each.
@@ -107,7 +109,7 @@ void Charge(CoreContext& context, const QueueState& queue, bool derived) {
     context.quotas.Refill(account);
     ++account->enqueued_total;
     account->recent_tasks += 1;
-    account->tokens -= 1;
+    if (!derived || account->tokens > -kMaxDerivedDebtSeconds * account->quota.enqueue_rate) account->tokens -= 1;
     if (derived) account->derived_tokens -= 1;
   }
 }

@@ -45,6 +45,16 @@ test('a token signs in, is kept nowhere that a script can read, and signs out', 
   await tab.see('Sign in to Penstock');
 });
 
+test('the queues page shows quotas', async (t) => {
+  const { broker, token, tab } = await guarded(t, '{who: [ann], queues: ["mail*"], rights: [read]}');
+  writeFileSync(broker.accessFile, 'quotas: [{name: mail, queues: ["mail*"], stored_bytes: 1MiB}]\n', { flag: 'a' });
+  await until('the quota applies', async () => (await broker.call('AccessService/ListQuotas', {})).quotas);
+  await tab.open('queues');
+  await tab.signIn(token);
+  await tab.see('0 B of 1 MiB');
+  await tab.isUsable();
+});
+
 test('the audit log shows sign-ins, permissions and tokens', async (t) => {
   const { broker, token, tab } = await guarded(t, '{who: [ann], queues: ["*"], rights: [all]}');
   const file = join(broker.folder, 'access.yaml');

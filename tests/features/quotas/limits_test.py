@@ -121,6 +121,23 @@ class EnqueueRate(QuotaCase):
         self.assertEqual(stored, list(range(0, 5_000, 50)))
         self.assertLess(int(self.quota()["partitions"][0].get("rejectedTotal", 0)), 10_000)
 
+    def test_producers_do_not_starve_schedules(self) -> None:
+        task = SMALL | {"queue": "q"}
+        self.call("EnqueueMany", tasks=[task] * 3)
+        for name in "ab":
+            self.call("CreateSchedule", schedule={"name": name, "times": {"interval": "86400s"}, "task": task})
+        self.call("RunScheduleNow", name="a")
+        self.over("RunScheduleNow", name="b")
+
+    def test_children_from_another_queue_are_paced_and_leave_a_bounded_debt(self) -> None:
+        run = self.handler(queue="billing")
+        for number in range(10):
+            run.apply(f"child-{number}", call=SMALL | {"queue": "q"})
+        self.assertIn("pauses", self.call("GetQueue", name="billing")["queue"])
+        self.rejects(SMALL)
+        self.b.advance(2_001)
+        self.start(SMALL)
+
     def test_a_fan_out_runs_at_the_rate(self) -> None:
         flow = self.start(FAN_OUT)
         for children in (1, 2, 3):

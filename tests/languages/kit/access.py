@@ -51,7 +51,9 @@ class Access:
         tokens = [
             {"ends": _LATE, **holder, "sha256": hashlib.sha256(token.encode()).hexdigest()} for token, holder in holders
         ]
-        _replace(self.file, json.dumps({"rules": rules, "tokens": tokens}, indent=2))  # JSON is YAML
+        issuers = {"issuers": access["issuers"]} if "issuers" in access else {}
+        quotas = {"quotas": self._names.fill(access["quotas"])} if "quotas" in access else {}
+        _replace(self.file, json.dumps({"rules": rules, "tokens": tokens, **issuers, **quotas}, indent=2))
         return own
 
     def write_token_file(self, text: str) -> None:

@@ -1,6 +1,7 @@
 #include "tests/simulation/mixed/workload.h"
 
 #include <cstdlib>
+#include <memory>
 #include <string>
 #include <utility>
 
@@ -25,6 +26,19 @@ std::string Describe(const CensusTask& task) {
     text += fmt::format(" attempt {{{} {} {}}}", attempt.worker(), attempt.outcome(), attempt.error_type());
   }
   return text;
+}
+
+void CheckQuotas(Context& context) {
+  context.Call(StatusCommand(), [&context](const Reply& reply) {
+    const auto* status = std::get_if<StatusReply>(&reply.value);
+    if (status == nullptr) return;
+    for (const quota::View& view : status->quotas) {
+      uint64_t sum = 0;
+      for (const QueueView& queue : status->queues) sum += view.quota.Covers(queue.name) ? queue.stored_bytes : 0;
+      context.Expect(view.stored_bytes == sum, "quota", TaskId(), "its usage differs from that of its queues");
+      if (view.rejected_total > 0) context.Count("quota exceeded: " + view.quota.name);
+    }
+  });
 }
 
 void PrintChanges(Span now, const Census& before, const Census& after) {
@@ -56,6 +70,13 @@ SimConfig DrawWorld(uint64_t seed) {
   if (random.OneIn(3)) config.core.workflow_budget = static_cast<int>(random.Between(1, 20));
   if (random.OneIn(3)) config.core.journal_cache_bytes = 1;
   if (random.OneIn(4)) config.error_detail.assign(1'100, 'e');  // attempts get records of their own
+  if (random.OneIn(4)) {
+    const auto inputs = std::make_shared<const quota::Inputs>(quota::Inputs{{
+        {"all", {"*"}, static_cast<uint64_t>(random.Between(20'000, 200'000)), 0},
+        {"team", {kOrders, kInbox, kFailed}, 0, static_cast<double>(random.Between(2, 8))},
+    }});
+    config.core.quota_inputs = [inputs] { return inputs; };
+  }
   return config;
 }
 
@@ -78,6 +99,7 @@ void Workload::SetUp(size_t index) {
 void Workload::Tick() {
   context_.After(context_.world.quiet() ? 10 * kSecond : 2 * kSecond, [this] { Tick(); });
   if (context_.world.broker().up()) Check();
+  if (context_.world.config().core.quota_inputs != nullptr) CheckQuotas(context_);
 }
 
 void Workload::Check() {

@@ -1,8 +1,10 @@
 import { Choice, Empty, Heading } from '../parts/bits';
 import { NoQueues, QueueTable } from '../parts/queue_table';
+import { Quotas } from '../parts/quotas';
 import { found, Search } from '../parts/search';
 import { troublesOf } from '../rules/troubles';
 import { route, setParams } from '../state/route';
+import { session } from '../state/session';
 import type { Status } from '../state/status';
 
 export function Queues({ status: { queues } }: { status: Status }) {
@@ -31,6 +33,7 @@ export function Queues({ status: { queues } }: { status: Status }) {
           <Empty title="No matching queues" />
         )}
       </div>
+      {session.value.data?.accessControlled && <Quotas />}
     </>
   );
 }
