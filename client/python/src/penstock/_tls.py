@@ -54,13 +54,18 @@ def credentials_for(tls: TlsOption) -> Credentials | None:
         return None
     if tls is not None:
         raise InvalidArgument(f"tls: must be penstock.Tls(...), False or None, got {tls!r}", field="tls")
+    settings = tls_from_environment()
+    return None if settings is None else Credentials(settings, from_environment=True)
+
+
+def tls_from_environment() -> Tls | None:
     switch = os.environ.get("PENSTOCK_TLS", "").lower()
     if switch not in ("", "0", "false", "1", "true"):
         raise InvalidArgument(f"PENSTOCK_TLS: must be 1, true, 0 or false, got {switch!r}", field="PENSTOCK_TLS")
     settings = {option: os.environ[name] for option, name in _VARIABLES.items() if os.environ.get(name)}
     if switch in ("0", "false") or not (switch or settings):
         return None
-    return Credentials(Tls(**settings), from_environment=True)
+    return Tls(**settings)
 
 
 class Credentials:

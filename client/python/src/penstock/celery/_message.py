@@ -1,0 +1,60 @@
+"""A received message. Its acknowledgement decides the outcome only if Celery has made no request from it."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+from typing import Any
+
+import kombu.message
+from celery.worker import state
+
+from penstock.celery._envelope import Envelope
+from penstock.celery._lease import Lease
+
+
+class Message(kombu.message.Message):
+    def __init__(self, channel: Any, envelope: Envelope, lease: Lease) -> None:
+        self.envelope = envelope
+        self.lease = lease
+        self._decode_error: BaseException | None = None
+        properties = envelope.properties
+        properties["delivery_tag"] = lease.tag
+        properties["delivery_info"]["redelivered"] = lease.is_redelivery
+        super().__init__(
+            channel=channel,
+            delivery_tag=properties.get("delivery_tag"),
+            delivery_info=properties["delivery_info"],
+            **vars(envelope),
+        )
+        if self.errors:
+            self._decode_error = self.errors[0][1]
+
+    def decode(self) -> Any:
+        try:
+            return super().decode()
+        except Exception as error:
+            self._decode_error = error
+            raise
+
+    def settle(self, *, accepted: bool, requeue: bool = False) -> None:
+        lease = self.lease
+        if lease.request is not None:
+            return
+        fields = self.envelope.task_fields()
+        if requeue:
+            lease.release(redelivered=True)
+        elif self._decode_error is not None:
+            lease.fail(type(self._decode_error).__name__, str(self._decode_error))
+        elif not accepted:
+            lease.fail("rejected", "the task is not registered in the worker, or its message is invalid")
+        elif str(fields.get("id")) in state.revoked:
+            lease.revoke(expired=_has_passed(fields.get("expires")))
+        else:
+            lease.complete()
+
+
+def _has_passed(time: str | None) -> bool:
+    if time is None:
+        return False
+    parsed = datetime.fromisoformat(str(time))
+    return parsed.replace(tzinfo=parsed.tzinfo or UTC) <= datetime.now(UTC)

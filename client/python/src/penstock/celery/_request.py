@@ -1,0 +1,228 @@
+"""Reports the start and the outcome of Celery's requests, which an acknowledgement does not carry.
+
+This module and _worker.py depend on Celery's internals. tests/features/celery checks every supported version.
+"""
+
+from __future__ import annotations
+
+import functools
+import sys
+import weakref
+from datetime import UTC, datetime, timedelta
+from typing import Any, NoReturn
+
+from billiard.einfo import ExceptionInfo
+from celery.backends.base import DisabledBackend
+from celery.exceptions import Ignore, TaskRevokedError, WorkerLostError
+from celery.worker import state
+
+from penstock.celery._keeper import Keeper, keepers
+from penstock.celery._lease import Lease
+from penstock.celery._threads import log
+
+# A task with acks_late that keeps killing workers is dead after this many reruns.
+_MAX_LOST_RERUNS = 10
+_CLOCK_TOLERANCE = timedelta(seconds=5)
+
+
+def track(request: Any, consumer: Any, lease: Lease) -> None:
+    transport = request.message.channel.transport
+    request.__class__ = _tracked_class(request.__class__)
+    request.penstock_run = _Run(lease, keepers.get(transport.settings), consumer)
+    lease.request, lease.can_withdraw = weakref.ref(request), True
+    call_soon = transport.call_soon
+    if type(consumer.pool).__module__ == "celery.concurrency.gevent":  # its consumer blocks while the pool is full
+        gevent = sys.modules["gevent"]
+        call_soon = functools.partial(gevent.get_hub().loop.run_callback_threadsafe, gevent.spawn)
+    lease.on_cancel = functools.partial(call_soon, functools.partial(_terminate, lease.request))
+    if request.eta and lease.delivery.spec.HasField("run_time") and request.eta > datetime.now(UTC) + _CLOCK_TOLERANCE:
+        request._eta = None  # an operator has told the broker to run the task early
+
+
+class _Run:
+    def __init__(self, lease: Lease, keeper: Keeper, consumer: Any) -> None:
+        self.lease = lease
+        self.pool = consumer.pool
+        self.last_event = ""
+        self._keeper = keeper
+        self._controller = consumer.controller
+
+    @property
+    def is_prefork(self) -> bool:
+        return bool(self.pool.uses_semaphore)
+
+    @property
+    def waits_for_free_process(self) -> bool:
+        return self.is_prefork and self._controller.use_eventloop and bool(self._controller.pool_putlocks)
+
+    def confirm_start(self, request: Any) -> bool:
+        if not request.task.acks_late or self.lease.delivery.attempt > 1:
+            self.lease.mark_start()
+        return self._keeper.confirm_start(self.lease, _is_stopping)
+
+    def start_or_skip(self, request: Any) -> None:
+        if not self.lease.is_active or not self.confirm_start(request):
+            self.skip(request)
+        if self.lease.cancel_requested:
+            request._announce_revoked("revoked", False, None, False)
+            self.skip(request)
+
+    def skip(self, request: Any) -> NoReturn:
+        self._drop(request)
+        if self.waits_for_free_process:
+            # Celery would skip the others recursively, and overflow the stack if there are many.
+            waiting = self._controller.semaphore._waiting
+            for entry in list(waiting):
+                run = getattr(entry[1][0], "penstock_run", None)
+                if run is not None and not run.lease.is_active:
+                    waiting.remove(entry)
+                    run._drop(entry[1][0])
+        raise TaskRevokedError(request.id)
+
+    def report_lost_run(self, request: Any) -> None:
+        """Fails the task in Celery too, so that callers and chords stop waiting for it."""
+        reason = f"it was lost {self.lease.lost_runs + 1} times" if request.task.acks_late else "acks_late is off"
+        message = f"the worker {self.lease.lost_worker} was lost while running the task, which is not rerun: {reason}"
+        request.acknowledged = True
+        try:
+            if _has_succeeded(request):
+                self.lease.complete()
+                return
+            try:
+                raise WorkerLostError(message)
+            except WorkerLostError:
+                request.on_failure(ExceptionInfo())
+        except Exception:
+            log.exception("Cannot record the failure of task %s in the result backend", request.id)
+            self.lease.fail("WorkerLostError", message)
+
+    def report_failure(self, exc_info: Any) -> None:
+        error = exc_info.exception
+        if type(error).__name__ == "ExceptionWithTraceback":
+            error = error.exc
+        if isinstance(error, Ignore) or self.last_event == "task-succeeded":
+            self.lease.complete()
+        elif self.last_event == "task-retried":
+            self.lease.complete(f"Celery retries this task as a new one with the same tag. {error}")
+        else:
+            kind = getattr(error, "exc_cls_name", type(error).__name__)  # Celery wraps what it cannot pickle
+            self.lease.fail(kind, _text_of(error), exc_info.traceback or "")
+
+    def _drop(self, request: Any) -> None:
+        self.lease.release()
+        state.reserved_requests.discard(request)
+        if state.requests.get(task_id := request.id) is request:
+            del state.requests[task_id]
+
+
+@functools.lru_cache(maxsize=4_096)
+def _tracked_class(base: Any) -> type:
+    """Extends the class that Celery has made for a task, which may derive from the application's own."""
+
+    class Request(base):  # type: ignore[misc]
+        penstock_run: _Run
+
+        def execute_using_pool(self, pool: Any, **options: Any) -> Any:
+            run = self.penstock_run
+            if not run.lease.is_active or self.revoked():
+                run.skip(self)
+            if run.lease.lost_runs >= (_MAX_LOST_RERUNS if self.task.acks_late else 1):
+                run.report_lost_run(self)
+                run.skip(self)
+            if run.waits_for_free_process:
+                run.start_or_skip(self)
+            elif run.is_prefork:
+                run.lease.can_withdraw = False
+            return super().execute_using_pool(pool, **options)
+
+        def on_accepted(self, *args: Any, **options: Any) -> None:
+            """Prefork calls this when the task is already running; other pools call it just before, on its thread."""
+            run = self.penstock_run
+            if not run.is_prefork:
+                try:
+                    run.start_or_skip(self)
+                except TaskRevokedError:
+                    if run.pool.is_green:
+                        raise sys.modules["greenlet"].GreenletExit from None
+                    raise
+            elif not run.waits_for_free_process:
+                run.confirm_start(self)
+            super().on_accepted(*args, **options)
+
+        def on_success(self, outcome: Any, **options: Any) -> Any:
+            failed, result, _ = outcome
+            if not failed:
+                self.penstock_run.lease.complete("" if self.ignore_result or result is None else str(result))
+            return super().on_success(outcome, **options)
+
+        def on_failure(self, exc_info: Any, *args: Any, **options: Any) -> Any:
+            try:
+                return super().on_failure(exc_info, *args, **options)
+            finally:
+                self.penstock_run.report_failure(exc_info)
+
+        def on_timeout(self, soft: bool, timeout: float) -> None:
+            try:
+                super().on_timeout(soft, timeout)
+            finally:
+                if not soft:
+                    self.penstock_run.lease.fail(
+                        "TimeLimitExceeded", f"the task exceeded its time limit of {timeout} s"
+                    )
+
+        def send_event(self, type: str, **fields: Any) -> None:
+            self.penstock_run.last_event = type
+            super().send_event(type, **fields)
+
+        def acknowledge(self) -> None:
+            self.penstock_run.lease.free_prefetch_slot()
+            super().acknowledge()
+
+        def reject(self, requeue: bool = False) -> None:
+            lease = self.penstock_run.lease
+            if requeue and not self.acknowledged:
+                lease.release(redelivered=True)
+            elif lease.started_at is None and not self.acknowledged:
+                lease.fail("rejected", "the worker rejected the task before it started; see the worker's log")
+            super().reject(requeue)
+
+        def _announce_revoked(self, reason: str, terminated: bool, signum: Any, expired: bool) -> None:
+            self.penstock_run.lease.revoke(expired=bool(expired))
+            super()._announce_revoked(reason, terminated, signum, expired)
+
+        def _announce_cancelled(self, *args: Any, **options: Any) -> None:
+            if self.task.acks_late:
+                self.penstock_run.lease.release(redelivered=True)
+            else:
+                self.penstock_run.lease.fail("interrupted", "a cold shutdown stopped the task, and acks_late is off")
+            super()._announce_cancelled(*args, **options)
+
+    return Request
+
+
+def _text_of(error: BaseException) -> str:
+    try:
+        return str(error)
+    except Exception as problem:
+        return f"the exception cannot be printed: {problem!r}"
+
+
+def _is_stopping() -> bool:
+    return any(flag is not None and flag is not False for flag in (state.should_stop, state.should_terminate))
+
+
+def _has_succeeded(request: Any) -> bool:
+    backend = request.task.backend
+    can_be_asked = backend.persistent and not isinstance(backend, DisabledBackend)
+    return bool(can_be_asked and backend.get_state(request.id) == "SUCCESS")
+
+
+def _terminate(reference: weakref.ref[Any]) -> None:
+    """Applies a cancellation in the broker to a running task."""
+    request = reference()
+    if request is None or (run := request.penstock_run).lease.started_at is None or not run.lease.is_active:
+        return
+    try:
+        request.terminate(run.pool)
+    except Exception as error:
+        log.warning("Task %s was cancelled, but cannot be stopped: %s", request.id, error)

@@ -1,0 +1,94 @@
+"""Exchanges and bindings. The broker has neither, so each process routes by its own Celery configuration."""
+
+from __future__ import annotations
+
+import functools
+import re
+from collections import defaultdict
+from typing import Any
+
+from celery import _state
+
+from penstock.celery._http import BrokerError
+from penstock.celery._settings import Settings, settings_of
+
+_UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+
+
+def topic_matches(pattern: str, key: str) -> bool:
+    return pattern in ("#", key) or _topic_regex(pattern).fullmatch("." + key) is not None
+
+
+@functools.lru_cache(maxsize=1_024)
+def _topic_regex(pattern: str) -> re.Pattern[str]:
+    wildcards = {"*": r"\.[^.]*", "#": r"(\..*)?"}
+    return re.compile("".join(wildcards.get(word, re.escape("." + word)) for word in pattern.split(".")))
+
+
+def unsupported(feature: str) -> BrokerError:
+    return BrokerError(f"Penstock's Celery transport does not support {feature}", "unimplemented")
+
+
+def is_result_queue(queue: str) -> bool:
+    """The rpc:// result backend has a queue for each client thread, and names it with a UUID."""
+    return _UUID.fullmatch(queue) is not None
+
+
+def apps_of(settings: Settings) -> list[Any]:
+    """The Celery applications in this process that use these brokers."""
+    found = []
+    for app in list(vars(_state)["_apps"]):
+        if app.configured and "penstock" in f"{app.conf.broker_write_url} {app.conf.broker_transport}":
+            for other in map(settings_of, (app.connection_for_write(), app.connection_for_read())):
+                if (other.addresses, other.prefix) == (settings.addresses, settings.prefix):
+                    found.append(app)
+                    break
+    return found
+
+
+class Routes:
+    def __init__(self, settings: Settings) -> None:
+        self.exchange_types: dict[str, str] = {}
+        self.event_exchanges = {"celeryev"}
+        self.temporary_queues: set[str] = set()
+        self.max_priorities: dict[str, int] = {}
+        # For each exchange, pairs of a queue and its routing key.
+        self.bindings: defaultdict[str, set[tuple[str, str]]] = defaultdict(set)
+        for app in apps_of(settings):
+            self.event_exchanges.add(app.conf.event_exchange)
+            for queue in list(app.amqp.queues.values()):
+                self._add_configured(queue)
+
+    def declare_queue(self, queue: str, is_temporary: bool, arguments: dict[str, Any] | None) -> None:
+        if is_temporary:
+            self.temporary_queues.add(queue)
+        if arguments and arguments.get("x-max-priority"):
+            self.max_priorities[queue] = int(arguments["x-max-priority"])
+
+    def check_supported(self, exchange: str, queues: list[str]) -> None:
+        """Rejects what needs a temporary queue for each listener, which would stay in the broker."""
+        if exchange.endswith(".pidbox"):
+            raise unsupported("remote control, such as revoke and inspect; use Penstock's dashboard or CLI")
+        if exchange in self.event_exchanges:
+            raise unsupported("events or Flower; use Penstock's dashboard")
+        if self.exchange_types.get(exchange) == "fanout" and self.temporary_queues.intersection(queues):
+            raise unsupported("Broadcast queues")
+
+    def queues_for(self, exchange: str, key: str) -> list[str]:
+        if not exchange:
+            return [key]
+        kind = self.exchange_types.get(exchange)
+        queues = {
+            queue
+            for queue, pattern in self.bindings[exchange]
+            if kind == "fanout" or pattern == key or (kind == "topic" and topic_matches(pattern, key))
+        }
+        return sorted(queues)
+
+    def _add_configured(self, queue: Any) -> None:
+        arguments = {"x-max-priority": queue.max_priority, **(queue.queue_arguments or {})}
+        self.declare_queue(queue.name, queue.auto_delete or queue.exclusive, arguments)
+        for binding in (queue, *queue.bindings):
+            if binding.exchange is not None and (exchange := binding.exchange.name):
+                self.exchange_types[exchange] = binding.exchange.type
+                self.bindings[exchange].add((queue.name, binding.routing_key))

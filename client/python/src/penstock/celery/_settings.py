@@ -1,0 +1,75 @@
+"""The transport's settings, from the broker URL, Celery's configuration and the environment."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from typing import Any
+
+from celery.exceptions import ImproperlyConfigured
+from kombu.utils.url import url_to_parts
+
+from penstock._tls import Tls, tls_from_environment
+
+DEFAULT_PORT = 7423
+INVALID_IN_NAME = re.compile(r"[^A-Za-z0-9._:/-]")
+_OPTIONS = ("token_file", "lease_seconds", "publish_timeout", "priority_order", "group_header")
+
+
+@dataclass(frozen=True, repr=False)
+class Settings:
+    addresses: tuple[tuple[str, int], ...]
+    prefix: str
+    tls: Tls | None
+    token: str | None
+    token_file: str | None = None
+    lease_seconds: float = 60
+    publish_timeout: float = 15
+    priority_order: str | None = None
+    group_header: str = "penstock_group"
+
+    def __post_init__(self) -> None:
+        for name, low, high in (("lease_seconds", 2, 43_200), ("publish_timeout", 0, 120)):
+            value = getattr(self, name)
+            if not isinstance(value, int | float) or not low <= value <= high:
+                raise ImproperlyConfigured(f"{name} must be a number of seconds from {low} to {high}, got {value!r}")
+        if self.priority_order not in (None, "redis", "rabbitmq"):
+            raise ImproperlyConfigured(f"priority_order must be 'redis' or 'rabbitmq', got {self.priority_order!r}")
+
+    @property
+    def call_timeout(self) -> float:
+        """After this many seconds of silence, a call moves to the next broker."""
+        return min(5, self.lease_seconds / 4)
+
+    @property
+    def poll_seconds(self) -> float:
+        return 2 * self.call_timeout
+
+    def queue_name(self, queue: str) -> str:
+        """Escapes what Penstock does not allow, such as the @ of a worker's direct queue."""
+        return INVALID_IN_NAME.sub(lambda found: ":" + found[0].encode().hex(), self.prefix + queue)
+
+
+def settings_of(connection: Any) -> Settings:
+    """Reads a kombu Connection. Options of other transports, such as visibility_timeout, are ignored."""
+    urls: list[Any] = [url_to_parts(url if "://" in url else f"penstock://{url}") for url in connection.alt]
+    token = next((url.password for url in urls if url.password), connection.password)
+    if connection.userid and not token:
+        raise ImproperlyConfigured("put the token in the password of the broker URL: penstock://:TOKEN@HOST:PORT")
+    path = next((url.path for url in urls if url.path), connection.virtual_host).strip("/")
+    secure = "penstocks" in (connection.transport_cls, *(url.scheme for url in urls))
+    return Settings(
+        addresses=tuple((url.hostname or "localhost", int(url.port or DEFAULT_PORT)) for url in urls or [connection]),
+        prefix=f"{path}." if path else "",
+        tls=_tls_of(connection.ssl, secure),
+        token=token,
+        **{name: value for name, value in connection.transport_options.items() if name in _OPTIONS},
+    )
+
+
+def _tls_of(use_ssl: Any, secure: bool) -> Tls | None:
+    if use_ssl and isinstance(use_ssl, dict):
+        # Redis and RabbitMQ have the same keys in broker_use_ssl, apart from the prefix.
+        values = {name.removeprefix("ssl_"): value for name, value in use_ssl.items()}
+        return Tls(*map(values.get, ("ca_certs", "certfile", "keyfile", "server_hostname")))
+    return tls_from_environment() or (Tls() if secure or use_ssl else None)

@@ -1,0 +1,116 @@
+"""Background work on native threads, so that a CPU-bound task under gevent cannot stop lease renewal."""
+
+from __future__ import annotations
+
+import _socket
+import _thread
+import contextlib
+import logging
+import os
+import select
+import socket
+import sys
+from collections.abc import Callable
+from typing import Any, Generic, TypeVar
+
+from penstock._backoff import pause
+from penstock._clock import monotonic
+from penstock.celery._settings import Settings
+
+T = TypeVar("T")
+log = logging.getLogger("penstock.celery")
+
+# gevent does not patch this lock, so never hold it across I/O. It is reentrant for Celery's signal handlers.
+NativeLock: Callable[[], contextlib.AbstractContextManager[Any]] = vars(_thread)["RLock"]
+
+
+def start_thread(target: Callable[[], None]) -> None:
+    monkey = sys.modules.get("gevent.monkey")
+    if monkey is None or not monkey.is_module_patched("threading"):
+        _thread.start_new_thread(target, ())
+        return
+
+    def run_with_hub() -> None:
+        hub = sys.modules["gevent"].get_hub()
+        try:
+            target()
+        finally:
+            hub.destroy(destroy_loop=True)
+
+    monkey.get_original("_thread", "start_new_thread")(run_with_hub, ())
+
+
+def is_readable(descriptor: int, timeout: float | None) -> bool:
+    if not hasattr(select, "poll"):
+        return bool(select.select([descriptor], [], [], timeout)[0])
+    poll = select.poll()
+    poll.register(descriptor, select.POLLIN)
+    return bool(poll.poll(None if timeout is None else timeout * 1_000))
+
+
+class Waker:
+    """Wakes one thread, greenlet or event loop from any other."""
+
+    def __init__(self) -> None:
+        self._reader, self._writer = (_socket.socket(fileno=end.detach()) for end in socket.socketpair())
+        self._reader.setblocking(False)
+        self._writer.setblocking(False)
+        self._is_set = False
+
+    def __del__(self) -> None:
+        self._reader.close()
+        self._writer.close()
+
+    def fileno(self) -> int:
+        return self._reader.fileno()
+
+    def wake(self) -> None:
+        if not self._is_set:
+            self._is_set = True
+            self._writer.send(b"x")
+
+    def clear(self) -> None:
+        with contextlib.suppress(BlockingIOError):
+            self._reader.recv(4_096)
+        self._is_set = False
+
+    def wait(self, timeout: float | None = None) -> None:
+        if is_readable(self.fileno(), None if timeout is None else max(timeout, 0)):
+            self.clear()
+
+
+class Retries:
+    """Paces and logs the failures of an activity that never gives up."""
+
+    _LOG_INTERVAL = 30
+
+    def __init__(self, activity: str) -> None:
+        self._activity = activity
+        self._failures = 0
+        self._next_log = 0.0
+
+    def failed(self, error: Exception) -> float:
+        """Returns the seconds to wait before the next attempt."""
+        self._failures += 1
+        if monotonic() >= self._next_log:
+            self._next_log = monotonic() + self._LOG_INTERVAL
+            log.warning("Cannot %s, retrying: %s", self._activity, error)
+        return pause(self._failures, longest=1)
+
+    def succeeded(self) -> None:
+        self._failures = 0
+
+
+class PerProcess(Generic[T]):
+    """One object per process and settings. A forked child never uses or finalizes those of its parent."""
+
+    def __init__(self, create: Callable[[Settings], T]) -> None:
+        self._create = create
+        self._objects: dict[int, dict[Settings, T]] = {}
+
+    def get(self, settings: Settings) -> T:
+        objects = self._objects.setdefault(os.getpid(), {})
+        return objects[settings] if settings in objects else objects.setdefault(settings, self._create(settings))
+
+    def all(self) -> list[T]:
+        return list(self._objects.get(os.getpid(), {}).values())

@@ -1,0 +1,134 @@
+"""The kombu transport. Background threads reconnect by themselves, so a worker never has to restart its consumer."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import itertools
+import os
+from collections import deque
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from kombu.transport import base
+
+from penstock._clock import monotonic
+from penstock.celery._channel import Channel
+from penstock.celery._http import BrokerUnavailable, Http
+from penstock.celery._publisher import is_in_task
+from penstock.celery._routing import Routes
+from penstock.celery._settings import DEFAULT_PORT, settings_of
+from penstock.celery._threads import Waker
+
+# How long deliveries may keep the event loop from its other work, in seconds.
+_DELIVERY_SLICE = 0.005
+
+
+class Transport(base.Transport):
+    driver_type = driver_name = "penstock"
+    default_port = DEFAULT_PORT
+    connection_errors = recoverable_connection_errors = (*base.Transport.connection_errors, BrokerUnavailable)
+    # Without "fanout", Celery's worker turns remote control off.
+    implements = base.Transport.implements.extend(asynchronous=True, exchange_type=frozenset(["direct", "topic"]))
+
+    def __init__(self, client: Any, **options: Any) -> None:
+        super().__init__(client, **options)
+        self.settings = settings_of(client)
+        self.channels: list[Channel] = []
+        self._channel_ids = itertools.count(1)
+        self._idle_connections: list[Http] = []
+        self._actions: deque[Callable[[], None]] = deque()
+        self._loop: Any = None
+        self._pid = os.getpid()
+
+    @functools.cached_property
+    def routes(self) -> Routes:
+        return Routes(self.settings)
+
+    @functools.cached_property
+    def waker(self) -> Waker:
+        return Waker()
+
+    @property
+    def default_connection_params(self) -> dict[str, Any]:
+        return {"hostname": "localhost", "port": DEFAULT_PORT}
+
+    @contextlib.contextmanager
+    def http(self) -> Iterator[Http]:
+        try:
+            http = self._idle_connections.pop()
+        except IndexError:
+            http = Http(self.settings)
+        try:
+            yield http
+        finally:
+            self._idle_connections.append(http)
+
+    def establish_connection(self) -> Any:
+        if not is_in_task():  # there, publishing waits for a broker
+            self._check_connection()
+        return self
+
+    def close_connection(self, connection: Any) -> None:
+        for channel in list(self.channels):
+            channel.close()
+        while self._idle_connections:
+            self._idle_connections.pop().close()
+        if self._loop is not None and self._pid == os.getpid():
+            self.unregister_from_event_loop(connection, self._loop)
+
+    def create_channel(self, connection: Any) -> Channel:
+        channel = Channel(self, next(self._channel_ids))
+        self.channels.append(channel)
+        return channel
+
+    def close_channel(self, channel: Any) -> None:
+        channel.close()
+
+    def drain_events(self, connection: Any, timeout: float | None = None, **_: Any) -> None:
+        deadline = None if timeout is None else monotonic() + timeout
+        while not self._deliver_one():
+            if deadline is not None and monotonic() >= deadline:
+                raise TimeoutError
+            self.waker.wait(None if deadline is None else deadline - monotonic())
+        if self._loop is not None:
+            self.waker.wake()
+
+    def register_with_event_loop(self, connection: Any, loop: Any) -> None:
+        self._loop = loop
+        loop.add_reader(self.waker.fileno(), self._on_wake)
+
+    def unregister_from_event_loop(self, connection: Any, loop: Any) -> None:
+        self._loop = None
+        loop.remove(self.waker.fileno())
+
+    def call_soon(self, action: Callable[[], None]) -> None:
+        """Runs the action on the consumer's thread."""
+        self._actions.append(action)
+        self.waker.wake()
+
+    def _check_connection(self) -> None:
+        problems = []
+        with self.http() as http:
+            for _ in self.settings.addresses:
+                try:
+                    http.call("AccessService/GetCaller", {})
+                    return
+                except BrokerUnavailable as error:
+                    if error.code:
+                        return  # a failover is in progress, which later calls wait for
+                    problems.append(str(error))
+        raise BrokerUnavailable("; ".join(problems))
+
+    def _on_wake(self) -> None:
+        self.waker.clear()
+        deadline = monotonic() + _DELIVERY_SLICE
+        while self._deliver_one():
+            if monotonic() >= deadline:
+                self.waker.wake()
+                return
+
+    def _deliver_one(self) -> bool:
+        while self._actions:
+            self._actions.popleft()()
+        return any(map(Channel.deliver_task, list(self.channels)))

@@ -1,0 +1,176 @@
+"""Celery's features on Penstock, and Penstock's features on Celery's tasks."""
+
+from datetime import datetime, timedelta
+from fractions import Fraction
+
+from kombu.common import Broadcast
+from penstock.celery import BrokerError
+
+import shop
+from celery import chord
+from celery_case import SHORT_LEASE, CeleryCase
+from harness.messages import decode
+from harness.tiers import main, slow
+from harness.waiting import LIMIT, until
+
+
+class Application(CeleryCase):
+    def check_pool(self, *options, **config):
+        self.serve(accept_content=["json", "pickle"], result_serializer="pickle", **config)
+        worker = self.worker(*options, "--task-events", concurrency=2)
+        expected = [
+            ((shop.add.s(1, 2) | shop.add.s(4))(), 7),
+            (chord(shop.add.s(n, n) for n in range(3))(shop.total.s()), 6),
+            (shop.retry_once.delay(), "retried"),
+            (shop.requeue_once.delay(), "redelivered"),
+            (shop.add.apply_async((Fraction(1, 3), 1), serializer="pickle", compression="zlib"), Fraction(4, 3)),
+            (shop.header.apply_async(["large"], headers={"large": "ü" * 9_000}), "ü" * 9_000),
+        ]
+        for result, value in expected:
+            self.assertEqual(self.value(result), value)
+
+        failed = shop.require.delay("tea")
+        error = self.error_of(failed)
+        self.assertEqual((error["type"], error["message"]), ("LookupError", "tea is out of stock"))
+        self.assertIn("shop.py", error["detail"])
+        [listed] = self.call("SearchTasks", filter={"tag": failed.id})["tasks"]
+        self.assertEqual((listed["spec"]["type"], decode(listed["payloadPreview"])[0]), ("shop.require", ["tea"]))
+        self.assertIn("runDuration", listed)
+        self.allow("tea")
+        self.call("RedriveDeadTasks", queue="celery")
+        self.ends(listed["taskId"], "completed")
+
+        later = shop.add.apply_async((1, 1), countdown=86_400)
+        self.assertEqual(self.state(self.task_of(later)), "scheduled")
+        self.call("RetryTask", taskId=self.task_of(later))
+        self.assertEqual(self.value(later), 2)
+
+        self.await_log(worker, "does not support remote control")
+        self.await_log(worker, "Dropping task events")
+        worker.terminate()
+        self.assertEqual(worker.wait(LIMIT), 0)
+        self.assertEqual([self.count(state, "celery") for state in ("running", "available", "dead")], [0, 0, 0])
+
+    def test_prefork(self):
+        self.check_pool("prefork", "--max-tasks-per-child", "5")
+
+    @slow
+    def test_prefork_without_putlocks(self):
+        self.check_pool("prefork", worker_pool_putlocks=False)
+
+    @slow
+    def test_threads(self):
+        self.check_pool("threads")
+
+    @slow
+    def test_gevent(self):
+        self.check_pool("gevent")
+
+    @slow
+    def test_solo(self):
+        self.check_pool("solo")
+
+    @slow
+    def test_a_task_that_cannot_run_is_dead_with_the_reason(self):
+        self.serve()
+        self.worker()
+        foreign = self.start({"queue": "celery", "type": "native"})
+        self.assertEqual(self.ends(foreign, "dead")["attempts"][-1]["error"]["type"], "invalid message")
+        self.assertIn("not registered", self.error_of(self.app.send_task("no such <task>"))["message"])
+        self.assertEqual(self.error_of(shop.add.apply_async((1, 1), countdown=0.2, expires=0.1))["type"], "expired")
+
+        marker = self.directory / "unpickled"
+
+        class CreatesFile:
+            def __reduce__(self):
+                return open, (str(marker), "w")
+
+        pickled = shop.record.apply_async([CreatesFile()], serializer="pickle")
+        self.assertEqual(self.error_of(pickled)["type"], "ContentDisallowed")
+        self.assertFalse(marker.exists())
+        self.assertEqual(self.error_of(shop.hold.apply_async(["never"], time_limit=0.2))["type"], "TimeLimitExceeded")
+
+    def test_options_map_to_the_task(self):
+        self.serve()
+        for config, priority, expected in [
+            ({}, None, 9),
+            ({}, 7, 2),
+            ({"task_queue_max_priority": 100}, 80, 7),
+            ({"broker_transport_options": {"priority_order": "rabbitmq", "visibility_timeout": 1}}, 7, 7),
+        ]:
+            self.connect(f"{self.url()}/app{priority}", **config)
+            task = self.get(self.task_of(shop.record.apply_async(["x"], priority=priority)))
+            self.assertEqual((task["priority"], task["spec"]["queue"]), (expected, f"app{priority}.celery"))
+        eta = datetime.now().replace(microsecond=0) + timedelta(days=2)
+        for protocol in (1, 2):
+            self.connect(self.url(), task_protocol=protocol)
+            spec = self.get(self.task_of(shop.record.apply_async(["x"], eta=eta, queue="w@host")))["spec"]
+            self.assertEqual([spec["type"], spec["queue"]], ["shop.record", "w:40host"])
+            self.assertEqual(spec["runTime"], eta.isoformat() + "Z")
+
+    def test_unsupported_features_fail_and_create_no_queue(self):
+        self.serve(task_send_sent_event=True)
+        result = shop.record.delay("x")
+        for command in (result.revoke, self.app.control.ping, self.app.control.inspect().active):
+            self.assertRaisesRegex(BrokerError, "does not support remote control", command)
+        with self.app.connection() as connection, self.assertRaisesRegex(BrokerError, "does not support events"):
+            self.app.events.Receiver(connection).capture(timeout=1)
+        self.connect(self.url() + "/broadcast", task_queues=[Broadcast("everyone")])
+        self.assertRaisesRegex(BrokerError, "Broadcast queues", shop.record.apply_async, ["x"], queue="everyone")
+        self.connect(self.url(), result_backend="rpc://")
+        self.assertRaisesRegex(BrokerError, "rpc://", shop.record.delay, "x")
+        self.assertEqual([queue["name"] for queue in self.call("ListQueues")["queues"]], ["celery"])
+
+    def test_exchanges_route_by_the_configured_queues(self):
+        self.serve(with_exchanges=True)
+        result = shop.record.apply_async(["x"], exchange="shop", routing_key="order.eu.new")
+        self.assertEqual(self.get(self.task_of(result))["spec"]["queue"], "orders")
+        with self.assertRaisesRegex(BrokerError, "no queue is bound"):
+            shop.record.apply_async(["x"], exchange="shop", routing_key="orders")
+        self.assertEqual(self.app.control.purge(), 1)
+
+    @slow
+    def test_beat(self):
+        self.serve(beat_schedule={"tick": {"task": "shop.record", "schedule": 0.5, "args": ["tick"]}})
+        self.worker("prefork", "--beat")
+        until(lambda: len(self.runs()) >= 2)
+
+    @slow
+    def test_a_backlog_does_not_starve_another_tenant(self):
+        self.serve(broker_transport_options={"group_header": "tenant"})
+        for tenant in ["large"] * 200 + ["small"]:
+            shop.record.apply_async([tenant], headers={"tenant": tenant})
+        self.worker("solo")
+        self.await_runs("small")
+        self.assertLess(self.runs().index("small"), 100)
+
+    @slow
+    def test_cancellation_in_a_full_gevent_pool(self):
+        self.serve(**SHORT_LEASE)
+        running, _ = shop.hold.delay("running"), shop.record.delay("next")
+        self.worker("gevent")
+        self.await_runs("running")
+        self.call("CancelTask", taskId=self.task_of(running))
+        self.ends(self.task_of(running), "cancelled")
+        self.await_runs("next")
+
+    @slow
+    def test_pauses_throttles_and_cancellation(self):
+        self.serve(**SHORT_LEASE)
+        self.configure("celery")
+        self.call("PauseQueue", name="celery", type="shop.record")
+        self.call("CreateThrottle", throttle={"name": "one", "types": ["shop.hold"], "maxRunning": 1})
+        self.worker(concurrency=3)
+        paused, first, second = shop.record.delay("paused"), shop.hold.delay("first"), shop.hold.delay("second")
+        self.await_runs("first")
+        self.assertEqual(self.value(shop.add.delay(1, 1)), 2)
+        self.assertEqual([self.state(self.task_of(result)) for result in (paused, second)], ["available"] * 2)
+        self.call("CancelTask", taskId=self.task_of(first))
+        self.ends(self.task_of(first), "cancelled")
+        until(lambda: first.state == "REVOKED")
+        self.call("ResumeQueue", name="celery", type="shop.record")
+        self.await_runs("second", "paused")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,76 @@
+"""Celery on a cluster: partitions, and load while workers and leaders are killed."""
+
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+
+import shop
+from celery_case import CeleryCase
+from harness.task_cluster import TaskCluster
+from harness.tiers import main
+from harness.waiting import until
+from local_cluster import WEB
+
+TASKS = 800
+TASKS_PER_KILL = 400
+
+
+class Cluster(CeleryCase, TaskCluster):
+    def connect_to_all(self, **config):
+        urls = [f"penstock://127.0.0.1:{self.cluster.port(name, WEB)}" for name in self.cluster.brokers]
+        self.connect(";".join(urls), broker_transport_options={"lease_seconds": 30, "publish_timeout": 120}, **config)
+
+    def test_one_worker_serves_several_partitions(self):
+        self.begin("--cluster.partitions", "apart")
+        self.lead("b", "c")
+        self.connect_to_all()
+        self.worker("prefork", "-Q", "celery,apart")
+        for leaders in (("b", "c"), ("c", "a")):
+            self.lead(*leaders)
+            for queue in ("celery", "apart"):
+                self.assertEqual(self.value(shop.add.apply_async((1, 2), queue=queue)), 3)
+
+    def test_no_task_is_lost_when_workers_and_leaders_are_killed(self):
+        cluster = self.begin()
+        self.connect_to_all(task_ignore_result=True)
+        self.worker("prefork", "-Q", "long")
+        long = shop.hold_late.apply_async(["long"], queue="long")
+        self.await_runs("long")
+        pools = ["prefork", "threads", "gevent", "solo"]
+        workers = [self.worker(pool, concurrency=2) for pool in pools[:2]]
+
+        def produce(numbers):
+            for number in numbers:
+                self.app.send_task("shop.record_late" if number % 2 else "shop.record", [number], task_id=str(number))
+
+        with ThreadPoolExecutor(4) as executor:
+            for step, first in enumerate(range(0, TASKS, TASKS_PER_KILL)):
+                producers = [executor.submit(produce, range(first + n, first + TASKS_PER_KILL, 4)) for n in range(4)]
+                until(lambda first=first: len(self.runs()) > first + 100)
+                self.kill(workers.pop(0))
+                if step % 4 == 1:
+                    cluster.end(leader := cluster.await_well())
+                    cluster.await_well(*self.others(leader))
+                    cluster.start(leader)
+                workers.append(self.worker(pools[(step + 2) % 4], concurrency=2))
+                for producer in producers:
+                    producer.result()
+
+        self.use(cluster.await_well())
+        until(lambda: self.count("completedTotal", "celery") + self.count("dead", "celery") >= TASKS)
+        self.assertEqual(self.count("enqueuedTotal", "celery"), TASKS)
+        listed = self.call("ListTasks", filter={"queue": "celery", "states": ["dead"]}, includeLastError=True)
+        dead = {task["spec"]["tags"][0]: task["lastError"]["type"] for task in listed.get("tasks", [])}
+        runs = Counter(self.runs())
+        for name in map(str, range(TASKS)):
+            if int(name) % 2:
+                self.assertTrue(runs[name] >= 1 and name not in dead, name)
+            else:
+                self.assertIn((runs[name], dead.get(name)), [(1, None), (0, "WorkerLostError"), (1, "WorkerLostError")])
+        print(f"{len(dead)} tasks are dead, and {sum(count > 1 for count in runs.values())} with acks_late ran again")
+        self.allow("long")
+        self.assert_ran_once(long)
+        self.verify()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,98 @@
+"""Tokens, TLS, several brokers, and errors that name their cause."""
+
+import subprocess
+
+from celery.exceptions import ImproperlyConfigured
+from kombu.exceptions import OperationalError
+
+import shop
+from celery_case import CeleryCase
+from harness.paths import BIN
+from harness.tiers import main, slow
+from harness.waiting import LIMIT, until
+
+ACCESS = [
+    {"who": ["admin"], "queues": ["*"], "rights": ["all"]},
+    {"who": ["web"], "queues": ["celery*"], "rights": ["submit"]},
+    {"who": ["worker-secret"], "queues": ["celery*"], "rights": ["submit", "work", "read-payloads"]},
+    {"who": ["work-only"], "queues": ["celery*"], "rights": ["work"]},
+]
+
+
+class Connection(CeleryCase):
+    def assert_fails(self, url, pattern, argument="x", **config):
+        # kombu pools connections by their options, but not by their TLS settings.
+        options = {"max_retries": 0, "pool": pattern}
+        self.connect(url, task_publish_retry=False, broker_transport_options=options, **config)
+        with self.assertRaisesRegex(OperationalError, pattern):
+            shop.record.delay(argument)
+
+    def test_wrong_port(self):
+        self.serve()
+        for port in (self.b.grpc_port, self.b.http_port, self.reserve_port()):
+            self.assert_fails(f"penstock://127.0.0.1:{port}", f"{port}.*must name Penstock's web port")
+        self.assert_fails(f"penstocks://127.0.0.1:{self.b.web_port}", "check that the broker uses TLS")
+
+    def test_oversized_message(self):
+        self.serve()
+        self.assert_fails(self.url(), r"shop.record \(2,000,\d+ bytes\).*limits.payload", "x" * 2_000_000)
+        self.assert_fails(self.url(), r"shop.record \(30,000,\d+ bytes\).*limits.message", "x" * 30_000_000)
+        self.assertEqual(self.state(self.task_of(shop.record.delay("x"))), "available")
+
+    def test_wrong_token(self):
+        self.serve(access=ACCESS)
+        self.assert_fails(self.url(), "set the token")
+        self.assert_fails(self.url("wrong"), "set the token")
+        self.assert_fails(self.url("web") + "/other", "permission for queue .other.celery")
+        with self.assertRaisesRegex(ImproperlyConfigured, "password"):
+            self.app.connection(f"penstock://web@127.0.0.1:{self.b.web_port}").connect()
+
+    def test_a_broker_that_is_down_is_skipped(self):
+        self.serve()
+        self.connect(f"penstock://127.0.0.1:{self.reserve_port()};{self.url()}", task_publish_retry=False)
+        self.assertEqual(self.state(self.task_of(shop.record.delay("x"))), "available")
+
+    @slow
+    def test_least_permissions(self):
+        self.token = "admin"
+        self.serve(access=ACCESS)
+        rejected = self.celery("worker", "-P", "solo", broker_url=self.url("wrong"))
+        self.assertNotEqual(rejected.wait(LIMIT), 0)
+        self.assertIn("set the token", rejected.log())
+
+        worker = self.worker(broker_url=self.url("worker-secret"))
+        self.assertNotIn("worker-secret", worker.log())
+        (self.directory / "token").write_text("web\n")
+        self.connect(self.url(), broker_transport_options={"token_file": str(self.directory / "token")})
+        self.assertEqual(self.value(shop.retry_once.delay()), "retried")
+
+    @slow
+    def test_a_withheld_payload_does_not_fail_its_task(self):
+        self.token = "admin"
+        self.serve(access=ACCESS)
+        task = self.task_of(shop.record.delay("x"))
+        worker = self.worker("solo", broker_url=self.url("work-only"))
+        until(lambda: worker.poll() is not None or self.state(task) in ("completed", "dead"))
+        if self.state(task) != "completed":
+            self.assertIn("lacks the read-payloads permission", worker.log())
+            self.assertEqual(self.state(task), "available")
+
+    @slow
+    def test_tls_with_a_client_certificate(self):
+        tls = self.directory / "tls"
+        subprocess.run([BIN / "penstock", "tls", "init", tls, "--client", "shop"], check=True, capture_output=True)
+        self.serve("--tls.cert", tls / "broker.pem", "--tls.key", tls / "broker.key", "--tls.client-ca", tls / "ca.pem")
+        files = {"ca_certs": f"{tls}/ca.pem", "certfile": f"{tls}/shop.pem", "keyfile": f"{tls}/shop.key"}
+        self.assert_fails(self.url(), "penstocks://")
+        self.assert_fails(f"penstocks://127.0.0.1:{self.b.web_port}", "set the broker's CA")
+        self.assert_fails(self.url(), "client certificate", broker_use_ssl={"ssl_ca_certs": files["ca_certs"]})
+        self.connect(self.url(), broker_use_ssl=files)
+        for pool in ("prefork", "gevent"):
+            worker = self.worker(pool)
+            self.assertEqual(self.value(shop.retry_once.delay()), "retried")
+            worker.terminate()
+            self.assertEqual(worker.wait(LIMIT), 0)
+
+
+if __name__ == "__main__":
+    main()

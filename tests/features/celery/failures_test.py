@@ -1,0 +1,152 @@
+"""Long tasks, lost workers, broker outages and silent connections."""
+
+import signal
+
+from celery.exceptions import WorkerLostError
+
+import shop
+from celery_case import SHORT_LEASE, CeleryCase
+from harness.tiers import main
+from harness.waiting import LIMIT, until
+from silent_proxy import SilentProxy
+
+
+class Pool:
+    """The cases that every pool must pass."""
+
+    def setUp(self):
+        super().setUp()
+        self.serve(**SHORT_LEASE)
+
+    def prefetch(self):
+        results = [shop.record.delay(f"prefetched{number}") for number in range(2)]
+        until(lambda: all(self.state(self.task_of(result)) == "running" for result in results))
+        return results
+
+    def test_a_long_task_keeps_its_lease(self):
+        self.worker(self.pool)
+        result = shop.hold_late.delay("long", busy=True)
+        self.await_runs("long")
+        self.outlast_lease()
+        self.allow("long")
+        self.assert_ran_once(result)
+
+    def test_killed_workers(self):
+        first = self.worker(self.pool)
+        early = shop.hold.delay("early")
+        self.await_runs("early")
+        prefetched = self.prefetch()
+        second = self.worker(self.pool, "-Q", "late")
+        late = shop.hold_late.apply_async(["late"], queue="late")
+        self.await_runs("late")
+        self.kill(first)
+        self.kill(second)
+        self.allow("early", "late")
+        self.worker(self.pool, "-Q", "celery,late")
+
+        self.assertIn("w1@test was lost while running the task", self.error_of(early)["message"])
+        self.assertRaises(WorkerLostError, self.value, early)
+        for result in (late, *prefetched):
+            self.ends(self.task_of(result), "completed")
+        self.assertEqual(sorted(self.runs()), ["early", "late", "late", "prefetched0", "prefetched1"])
+        self.call("RedriveDeadTasks", queue="celery")
+        self.ends(self.task_of(early), "completed")
+        self.assertEqual(self.runs().count("early"), 2)
+
+    def test_a_warm_shutdown_leaves_no_lease(self):
+        worker = self.worker(self.pool)
+        running = shop.hold.delay("running")
+        self.await_runs("running")
+        prefetched = self.prefetch()
+        worker.terminate()
+        self.await_log(worker, "Warm shutdown")
+        self.outlast_lease()
+        self.allow("running")
+        self.assertEqual(worker.wait(LIMIT), 0)
+        self.assertEqual(self.count("running", "celery"), 0)
+        self.assert_ran_once(running)
+        self.worker(self.pool)
+        for result in prefetched:
+            self.assertEqual(self.ends(self.task_of(result), "completed")["attempt"], 1)
+        self.assertEqual(len(self.runs()), 3)
+
+    def test_a_broker_restart(self):
+        worker = self.worker(self.pool, broker_transport_options={})
+        chain = (shop.hold.s("a") | shop.add.s("b"))()
+        self.await_runs("a")
+        prefetched = self.prefetch()
+        self.b.stop(signal.SIGKILL)
+        self.allow("a")
+        self.await_log(worker, "Cannot receive tasks")
+        self.b.start()
+        self.assertEqual(self.value(chain), "ab")
+        for result in (chain.parent, *prefetched):
+            self.assert_ran_once(result)
+
+    def test_a_worker_that_was_cut_off_repeats_nothing(self):
+        proxy = self.enterContext(SilentProxy(self.b.web_port))
+        self.worker(self.pool, broker_url=proxy.url)
+        running = shop.hold_late.delay("running")
+        self.await_runs("running")
+        prefetched = self.prefetch()
+        proxy.drops_everything = True
+        until(lambda: self.count("available", "celery") == 3)
+        self.allow("running")
+        self.value(running)
+        proxy.drops_everything = False
+        for result in (running, *prefetched):
+            self.ends(self.task_of(result), "completed")
+        self.assertEqual(sorted(self.runs()), ["prefetched0", "prefetched1", "running"])
+
+
+class Prefork(Pool, CeleryCase):
+    pool = "prefork"
+
+    def test_lost_responses(self):
+        proxy = self.enterContext(SilentProxy(self.b.web_port))
+        self.connect(proxy.url, broker_transport_options={"lease_seconds": 20})
+        self.worker()
+        self.assert_ran_once(shop.record.delay("before"))
+        proxy.drop_responses()
+        self.ends(self.task_of(shop.record.apply_async(["after"], countdown=0.1)), "completed")
+        self.assertEqual((self.runs(), self.count("enqueuedTotal", "celery")), (["before", "after"], 2))
+
+    def test_a_killed_child_process(self):
+        self.worker(worker_lost_wait=0.1)
+        error = self.error_of(shop.crash.delay())
+        self.assertEqual(error["type"], "WorkerLostError")
+        self.assertIn("SIGKILL", error["message"])
+
+    def test_a_cold_shutdown(self):
+        worker = self.worker(concurrency=3)
+        early, late = shop.hold.delay("early"), shop.hold_late.delay("late")
+        self.await_runs("early", "late")
+        self.assert_ran_once(shop.add.delay(1, 1))  # the pool has now reported both starts
+        worker.send_signal(signal.SIGQUIT)
+        worker.wait(LIMIT)
+        self.assertEqual(self.error_of(early)["type"], "interrupted")
+        self.assertEqual(self.state(self.task_of(late)), "available")
+
+
+class Threads(Pool, CeleryCase):
+    pool = "threads"
+
+
+class Gevent(Pool, CeleryCase):
+    pool = "gevent"
+
+
+class Solo(Pool, CeleryCase):
+    pool = "solo"
+
+    def test_a_poison_task_dies_without_the_tasks_behind_it(self):
+        self.connect(self.url(), task_acks_late=True, broker_transport_options={"lease_seconds": 3})
+        poison, innocent = self.task_of(shop.crash.delay()), shop.add.delay(1, 1)
+        while self.state(poison) != "dead":
+            worker = self.celery("worker", "-P", "solo")
+            until(lambda worker=worker: worker.poll() is not None or self.state(poison) == "dead")
+        self.assertEqual((len(self.runs()), self.value(innocent)), (11, 2))
+
+
+if __name__ == "__main__":
+    main()

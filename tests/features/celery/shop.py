@@ -1,0 +1,92 @@
+"""An ordinary Celery application. Its tasks record their runs in the working directory."""
+
+import json
+import os
+import signal
+import time
+from pathlib import Path
+
+import penstock.celery  # noqa: F401
+from celery.exceptions import Reject
+from kombu import Exchange, Queue
+
+from celery import Celery, shared_task
+
+
+def create_app(config):
+    app = Celery("shop")
+    app.conf.update(config)
+    if config.get("with_exchanges"):
+        orders = Queue("orders", Exchange("shop", "topic"), "order.#")
+        app.conf.task_queues = [Queue("celery"), orders]
+    return app
+
+
+app = create_app(json.loads(os.environ.get("SHOP_CONFIG", '{"broker_url": "memory://"}')))
+
+
+@shared_task
+def add(a, b):
+    return a + b
+
+
+@shared_task
+def total(numbers):
+    return sum(numbers)
+
+
+@shared_task
+def record(name):
+    with open("runs", "a") as file:
+        file.write(f"{name}\n")
+
+
+@shared_task
+def hold(name, busy=False):
+    """Runs until the test creates a file with this name. If `busy`, it never yields to other greenlets."""
+    record(name)
+    while not Path(name).exists():
+        if not busy:
+            time.sleep(0.02)
+    return name
+
+
+@shared_task(acks_late=True)
+def hold_late(name, busy=False):
+    return hold(name, busy)
+
+
+@shared_task(acks_late=True)
+def record_late(name):
+    record(name)
+
+
+@shared_task
+def require(name):
+    if not Path(name).exists():
+        raise LookupError(f"{name} is out of stock")
+
+
+@shared_task(bind=True)
+def retry_once(self):
+    if not self.request.retries:
+        raise self.retry(countdown=0.1)
+    return "retried"
+
+
+@shared_task(bind=True, acks_late=True)
+def requeue_once(self):
+    if not self.request.delivery_info["redelivered"]:
+        raise Reject(requeue=True)
+    return "redelivered"
+
+
+@shared_task(bind=True)
+def header(self, name):
+    return self.request.get(name)
+
+
+@shared_task
+def crash():
+    record("crash")
+    os.kill(os.getpid(), signal.SIGKILL)
