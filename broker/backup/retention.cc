@@ -16,12 +16,14 @@ absl::Status DeletePart(const std::string& set, size_t partition, BackupReposito
 absl::StatusOr<uint64_t> PruneParts(const std::string& set, size_t partition, BackupRepository& repository,
                                     uint32_t keep) {
   std::set<std::string> complete;
+  std::string newest_complete;
   ASSIGN_OR_RETURN(const std::vector<uint32_t> manifests, ListBackupManifests(set));
   for (const uint32_t id : manifests) {
     const absl::StatusOr<BackupManifest> manifest = ReadBackupManifest(set, id);
     if (absl::IsDataLoss(manifest.status())) continue;
     RETURN_IF_ERROR(manifest.status());
     complete.insert(manifest->name);
+    newest_complete = manifest->name;
   }
   std::vector<BackupSummary> backups = repository.List();
   std::reverse(backups.begin(), backups.end());
@@ -29,6 +31,8 @@ absl::StatusOr<uint64_t> PruneParts(const std::string& set, size_t partition, Ba
   uint64_t deleted = 0;
   for (const BackupSummary& backup : backups) {
     if (kept == keep) {
+      // Separate backups of one partition cannot replace it.
+      if (!newest_complete.empty() && backup.note.name == newest_complete) continue;
       RETURN_IF_ERROR(DeletePart(set, partition, repository, backup.id));
       ++deleted;
     } else if (backup.note.name.empty() || complete.contains(backup.note.name)) {

@@ -173,8 +173,13 @@ absl::Status CheckBackupsBeforeBegin(CommandContext& context, const std::vector<
           better + ". Restore that backup, or start without it: penstock cluster resume --accept-loss");
     }
     if (!better.empty()) context.Note(better);
-    if (is_empty && after_restore)
-      context.Note(fmt::format("partition {} was not restored, and starts empty", step.request.partition()));
+    if (!is_empty || !after_restore) continue;
+    const std::string missing = fmt::format("partition {} was not restored", step.request.partition());
+    if (!step.request.accept_loss()) {
+      return absl::FailedPreconditionError(missing +
+                                           ". Restore it, or start it empty: penstock cluster resume --accept-loss");
+    }
+    context.Note(missing + ", and starts empty");
   }
   return absl::OkStatus();
 }

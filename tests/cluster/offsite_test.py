@@ -120,6 +120,20 @@ class Directory(OffsiteCase):
         next(copy.rglob("CURRENT")).unlink()
         self.assertIn("CURRENT is missing", self.shell("penstock-offsite pull offsite: pulled", code=1))
 
+    def test_a_site_restored_from_an_older_copy_supersedes_an_abandoned_one(self):
+        first = self.create()["name"]
+        self.shell(self.PUSH)
+        created, epoch, rest = first.split("-", 2)
+        remote = self.folder / "remote"
+        shutil.copytree(remote / first, remote / f"{created}-{int(epoch) + 100_000}-{rest}")
+        self.cluster.lose_disk("a")
+        shutil.rmtree(self.folder / "backups")
+        self.shell("penstock-offsite restore offsite: --data-dir a", PENSTOCK_OFFSITE_BACKUP=first)
+        self.start_standalone("a")
+        second = self.create()["name"]
+        self.shell(self.PUSH)
+        self.assertEqual(self.copies()[-1], second)
+
 
 class S3(OffsiteCase):
     def produce(self, tasks, stop):

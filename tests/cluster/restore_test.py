@@ -92,6 +92,22 @@ class InDepth(PartitionedCase):
         self.ok("cluster", "resume", "--accept-loss")
         self.has(*tasks)
 
+    def test_begin_does_not_start_a_skipped_partition_empty(self):
+        cluster = self.start(*MAIL)
+        self.enqueue()
+        self.create("--partition", "0")
+        cluster.lose_disk(*cluster.brokers, *cluster.members)
+        self.restore_into("a", "backups-a/default")
+        cluster.start()
+        for command in (["resume"], ["begin"], ["begin", "--if-needed"]):
+            self.refused(6, "partition 1 was not restored", "cluster", *command)
+
+    def test_a_backup_of_one_partition_leaves_the_last_complete_one(self):
+        self.start(*MAIL)
+        self.create()
+        self.create("--partition", "0", "--keep", "1")
+        self.assertEqual(self.restore_into("restored", "backups-a/default", "--backup", "1"), "")
+
     def test_logs_are_replayed_in_every_partition(self):
         cluster = self.start(*MAIL)
         self.create()
