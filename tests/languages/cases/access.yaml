@@ -181,6 +181,29 @@
     - {event: run, task_id: $next}
     - {none: {event: cancelled}}
 
+- rule: a running task, a wait and a watch outlive the expiry of a large JWT
+  slow: true
+  broker: {sessions.grace: 25s}
+  access: {}
+  given:
+    - jwt: rotate
+    - {do: work, token_file: $token_file}
+    - {do: open, token_file: $token_file}
+    - {do: enqueue, task: {}, ok: {task_id: !as task}}
+    - {do: wait, task_id: $task, timeout: 3600, later: wait}
+    - {event: run, run: !as run}
+    - {do: watch, task_id: $task}
+  when:
+    - jwt: expire
+    - {do: end, run: $run, outcome: done, result: bye}
+  then:
+    - {answer: wait, ok: {state: completed, attempt: 1, result: bye}}
+    - {event: watched, until: {task: {state: completed}}}
+    - {none: {event: run}}
+    - {do: enqueue, task: {}, ok: {task_id: !as next}}
+    - {event: run, task_id: $next}
+    - {none: {event: cancelled}}
+
 - rule: a token that cannot be had is refused at the start
   access:
     rules: [{who: [ann], queues: [$queue], rights: [all]}]

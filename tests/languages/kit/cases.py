@@ -22,6 +22,7 @@ STEPS = {
     "handlers",
     "access",
     "token_file",
+    "jwt",
     "logged",
     "cluster",
     "producer",

@@ -72,6 +72,7 @@ class Player:
         self._driver = self._shared_driver = driver
         self._names = names
         self._access = access
+        self._await_jwt_expiry: Callable[[], None] | None = None
         self._relays: dict[str, Relay] = {}
         self._proxies: dict[str, Proxy | Nginx] = {}
         self._clients: set[str] = set()
@@ -92,6 +93,7 @@ class Player:
             "handlers": self._handlers,
             "access": self._change_access,
             "token_file": self._write_token_file,
+            "jwt": self._jwt,
             "cluster": self._steer_cluster,
             "producer": self._steer_producer,
             "driver": self._start_driver,
@@ -407,6 +409,19 @@ class Player:
 
     def _write_token_file(self, step: Json) -> None:
         self._files().write_token_file(step["token_file"])
+
+    def _jwt(self, step: Json) -> None:
+        if step["jwt"] == "rotate":
+            from kit.jwt_rotation import JwtRotation  # only this step needs python3-jwt
+
+            rotation = self._cleanup.enter_context(contextlib.closing(JwtRotation(self._files().write_token_file)))
+            self._await_jwt_expiry = rotation.await_expiry
+            rule = {"who": ["group:corp:team"], "queues": ["$queue"], "rights": ["all"]}
+            self._change_access({"access": {"issuers": [rotation.issuer.entry()], "rules": [rule]}})
+        elif step["jwt"] == "expire" and self._await_jwt_expiry:
+            self._await_jwt_expiry()
+        else:
+            raise BadCase("expected `jwt: rotate`, and then `jwt: expire`")
 
     # --- the network ---
 
