@@ -199,8 +199,11 @@ std::optional<BackupSummary> BackupKeeper::NewestIn(const std::string& folder) {
     RecordLineage(folder);
   Inspected& inspected = inspected_[folder];
   if (std::string version = BackupRepository::CatalogVersion(path); version != inspected.version) {
-    const absl::StatusOr<BackupCatalog> catalog = BackupRepository::ReadCatalog(path);
+    absl::StatusOr<BackupCatalog> catalog = BackupRepository::ReadCatalog(path);
     if (!catalog.ok()) return std::nullopt;  // a list reports the error
+    std::erase_if(catalog->backups, [&](const BackupSummary& backup) {
+      return FileExists(fmt::format("{}/CORRUPT.{}", path, backup.id)).value_or(false);
+    });
     inspected = {std::move(version), catalog->backups.empty() ? std::nullopt : std::optional(catalog->backups.back())};
   }
   return inspected.newest;
@@ -473,7 +476,9 @@ void BackupKeeper::Verify(const v1::VerifyBackupRequest& request, Done<v1::Backu
   Answer<v1::Backup>(std::move(done),
                      [this, folder = request.folder(), id = request.backup_id()]() -> absl::StatusOr<v1::Backup> {
                        ASSIGN_OR_RETURN(const auto repository, Open(folder));
-                       RETURN_IF_ERROR(repository->Verify(id));
+                       const absl::Status intact = repository->Verify(id);
+                       Inspect();  // the result decides whether the backup counts as fresh
+                       RETURN_IF_ERROR(intact);
                        ASSIGN_OR_RETURN(const BackupSummary backup, repository->Get(id));
                        return ToProto(backup, repository->path());
                      });

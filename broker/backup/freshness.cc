@@ -14,6 +14,14 @@ namespace {
 constexpr absl::Duration kClockTolerance = absl::Minutes(1);
 constexpr absl::Duration kDefaultOffsiteMaxAge = absl::Hours(48);
 
+bool IsMarkedCorrupt(const std::string& set, const BackupManifest& manifest) {
+  for (size_t partition = 0; partition < manifest.parts.size(); ++partition) {
+    const std::string mark = fmt::format("{}/CORRUPT.{}", SetOfPartition(set, partition), manifest.parts[partition].id);
+    if (FileExists(mark).value_or(false)) return true;
+  }
+  return false;
+}
+
 }  // namespace
 
 void Freshness::Merge(int64_t other_complete, int64_t other_offsite) {
@@ -40,7 +48,8 @@ Freshness ReadFreshness(const std::string& backup_dir, absl::Duration max_age) {
   freshness.offsite_max_age = max_age;
   const std::string set = backup_dir + "/default";
   if (const auto ids = ListBackupManifests(set); ids.ok() && !ids->empty()) {
-    freshness.Merge(absl::ToUnixSeconds(ReadBackupManifest(set, ids->back()).value_or(BackupManifest()).time), 0);
+    const BackupManifest newest = ReadBackupManifest(set, ids->back()).value_or(BackupManifest());
+    if (!IsMarkedCorrupt(set, newest)) freshness.Merge(absl::ToUnixSeconds(newest.time), 0);
   }
   // Written by deploy/offsite/penstock-offsite.
   if (const std::string record = backup_dir + "/.offsite"; FileExists(record).value_or(false)) {

@@ -1,6 +1,7 @@
 #include "broker/options/options.h"
 
 #include <algorithm>
+#include <filesystem>
 #include <fstream>
 
 #include "absl/strings/ascii.h"
@@ -27,6 +28,29 @@ namespace {
 constexpr uint64_t kMessageOverhead = 64 << 10;
 // Sections, and an option, that `penstock limits` shows.
 constexpr std::string_view kLimits[] = {"sessions", "retry", "run_timeout", "retention", "limits", "disk"};
+
+// Ends with a slash. Symbolic links are resolved where possible.
+std::string ResolvedDirectory(const std::string& path) {
+  std::error_code error;
+  const std::filesystem::path resolved =
+      std::filesystem::weakly_canonical(std::filesystem::absolute(path, error), error);
+  return ((error ? std::filesystem::path(path) : resolved) / "").string();
+}
+
+std::vector<std::string> BackupDirWarnings(const std::string& dir, const std::string& data_dir) {
+  if (dir.empty()) return {};
+  std::vector<std::string> warnings;
+  if (dir.starts_with('~') || dir.find('$') != std::string::npos) {
+    warnings.push_back(fmt::format("backup.dir: ~ and variables are not expanded in '{}'; use an absolute path", dir));
+  }
+  if (std::error_code error; std::filesystem::exists(dir, error) && !std::filesystem::is_directory(dir, error)) {
+    warnings.push_back(fmt::format("backup.dir: '{}' is not a directory, so backups will fail", dir));
+  }
+  if (ResolvedDirectory(dir).starts_with(ResolvedDirectory(data_dir))) {
+    warnings.push_back(fmt::format("backup.dir: '{}' is inside data_dir; use a directory on another disk", dir));
+  }
+  return warnings;
+}
 
 // Collects problems under the options' names.
 class Validator {
@@ -62,9 +86,10 @@ class Validator {
     if (!backup.dir.empty() && backup.dir == options_.data_dir) {
       Add("backup.dir", "is the same as data_dir; use a directory on another disk");
     }
-    if (backup.dir.find("://") != std::string::npos || backup.dir.starts_with("s3:")) {
+    if (backup.dir.find("://") != std::string::npos || backup.dir.find(':') < backup.dir.find('/')) {
       Add("backup.dir",
-          "must be a local directory, not a URL. To copy backups to S3 or other remote storage with rclone, see "
+          "must be a local directory, not a URL or an rclone remote (start a local name that has a colon with ./). To "
+          "copy backups to S3 or other remote storage with rclone, see "
           "docs/operations/disaster-recovery.md");
     }
     if (backup.offsite_max_age > absl::ZeroDuration() && backup.offsite_max_age <= backup.every) {
@@ -349,11 +374,16 @@ class Validator {
 bool BrokerOptions::HasProxyUsers() const { return !web.user_header.empty(); }
 
 std::vector<std::string> BrokerOptions::Warnings() const {
-  if (access_file.empty()) return {};
+  std::vector<std::string> warnings = BackupDirWarnings(backup.dir, data_dir);
+  if (access_file.empty()) return warnings;
   const absl::StatusOr<std::string> text = ReadAccessFile(access_file);
   const absl::StatusOr<AccessPolicy> policy = text.ok() ? ParseAccessFile(*text, access_file) : text.status();
-  if (!policy.ok()) return {std::string(policy.status().message())};
-  std::vector<std::string> warnings = AccessWarnings(*policy, access_file, HasProxyUsers(), WallNow());
+  if (!policy.ok()) {
+    warnings.emplace_back(policy.status().message());
+    return warnings;
+  }
+  const std::vector<std::string> access_warnings = AccessWarnings(*policy, access_file, HasProxyUsers(), WallNow());
+  warnings.insert(warnings.end(), access_warnings.begin(), access_warnings.end());
   for (const Issuer& issuer : policy->issuers()) {
     if (const absl::Status files = oidc::CheckIssuerFiles(issuer); !files.ok()) warnings.emplace_back(files.message());
   }

@@ -15,7 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from harness.paths import BIN, ROOT
 from harness.seaweedfs import seaweedfs
 from harness.waiting import until
-from restore_test import MAIL, PartitionedCase
+from restore_test import MAIL, PartitionedCase, corrupt
 
 RUNBOOK = (ROOT / "docs/operations/disaster-recovery.md").read_text()
 
@@ -119,6 +119,27 @@ class Directory(OffsiteCase):
         self.assertIn("not empty", self.shell("penstock-offsite pull offsite: backups", code=1))
         next(copy.rglob("CURRENT")).unlink()
         self.assertIn("CURRENT is missing", self.shell("penstock-offsite pull offsite: pulled", code=1))
+
+    def test_a_broker_without_backups_has_nothing_to_push(self):
+        self.assertFalse((self.folder / "backups").exists())
+        self.shell(self.PUSH)
+        self.assertIn("not a directory", self.shell("penstock-offsite push missing/backups offsite:", code=1))
+
+    def test_a_corrupt_backup_is_neither_fresh_nor_pushed(self):
+        self.create()
+        corrupt(self.folder / "backups/default/rocksdb/private/1/CURRENT")
+        self.refused(1, "is corrupt", "backup", "verify", "1")
+        self.assertIn("is corrupt", self.shell(self.PUSH, code=1))
+        until("no backup counts", lambda: self.metric("a", "penstock_backup_age_seconds") is None)
+        name = self.create()["name"]
+        self.shell(self.PUSH)
+        self.assertEqual(self.copies(), [name])
+
+    def test_a_failed_restore_tells_how_to_choose_another_copy(self):
+        self.create()
+        self.shell(self.PUSH)
+        corrupt(next((self.folder / "remote").rglob("CURRENT")))
+        self.assertIn("PENSTOCK_OFFSITE_BACKUP", self.shell("penstock-offsite restore offsite: --data-dir b", code=78))
 
     def test_a_site_restored_from_an_older_copy_supersedes_an_abandoned_one(self):
         first = self.create()["name"]

@@ -3,16 +3,29 @@
 
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
 import unittest
 
 from backups_test import BackupCase
-from harness.paths import BIN
+from harness.paths import BIN, ROOT
 from harness.waiting import until
 
 MAIL = ("--cluster.partitions", "mail", "--limits.memory", "4GiB")
+
+
+def corrupt(file):
+    with file.open("r+b") as stream:
+        stream.seek(file.stat().st_size // 3)
+        stream.write(b"bad!")
+
+
+def verify_as_documented(cluster):
+    command = re.search("penstock backup verify .*", (ROOT / "docs/operations/backups.md").read_text())[0]
+    command = command.replace("penstock ", f"{BIN}/penstock --endpoint {cluster.endpoints} ")
+    return subprocess.check_output(["sh", "-c", command], text=True)
 
 
 class PartitionedCase(BackupCase):
@@ -37,6 +50,7 @@ class Partitions(PartitionedCase):
         task = self.enqueue(queue="mail")  # partition 0 has no queue, and must survive too
         parts = self.create()["backups"]
         self.assertEqual([(part["broker"], part["name"]) for part in parts], [("a", parts[0]["name"])] * 2)
+        self.assertIn("backup 2 on broker a is intact", verify_as_documented(cluster))
         cluster.lose_disk(*cluster.brokers)
 
         copy = shutil.copytree(cluster.folder / "backups-a", cluster.folder / "copy")
@@ -179,9 +193,67 @@ class Standalone(BackupCase):
         self.start_standalone("a")
         self.has(task)
 
+    def test_a_corrupt_shared_file_is_copied_again(self):
+        self.start_standalone("a")
+        task = self.enqueue()
+        self.cluster.end("a", how=signal.SIGTERM)
+        self.start_standalone("a")
+        db = self.cluster.data("a") / "db"
+
+        def is_compacted():
+            self.has(self.enqueue())
+            return min(table.stem for table in db.glob("*.sst")) > max(log.stem for log in db.glob("*.log"))
+
+        until("the store has the tables that later backups share", is_compacted)
+        self.create()
+        shared = max(self.backups.glob("default/rocksdb/shared_checksum/*.sst"))
+        content = shared.read_bytes()
+        corrupt(shared)
+        self.create()
+        self.assertEqual(shared.read_bytes(), content)
+        self.ok("backup", "verify", "1")
+        self.assertEqual(list(self.backups.glob("default/CORRUPT.*")), [])
+
+        os.truncate(shared, len(content) // 2)
+        self.cluster.penstock("backup", "create")  # may only replace the file, and ask for a retry
+        self.assertEqual(shared.read_bytes(), content)
+        self.create()
+        shared.unlink()
+        self.create()
+        self.assertIn("is intact", verify_as_documented(self.cluster))
+        self.cluster.lose_disk("a")
+        self.restored("backups")
+        self.cluster.data("restored").rename(self.cluster.data("a"))
+        self.start_standalone("a")
+        self.has(task)
+
+    def test_the_schedule_replaces_a_corrupt_backup(self):
+        self.start_standalone("a")
+        self.create()
+        corrupt(self.backups / "default/rocksdb/private/1/CURRENT")
+        self.refused(1, "is corrupt", "backup", "verify", "1")
+        self.cluster.end("a")
+        self.start_standalone("a", "--backup.every", "24h")
+        until("another backup is created", lambda: ("", 2) in self.listed())
+
+    def test_suspicious_directories_get_a_warning(self):
+        self.backups.touch()
+        for directory, pattern in (
+            ("~/x", "not expanded"),
+            ("${X}", "not expanded"),
+            (self.backups, "not a directory"),
+            (self.cluster.data("a/backups"), "inside data_dir"),
+            (self.cluster.data("a-backups"), "^$"),
+            ("./with:colon", "^$"),
+        ):
+            ran = self.offline("a", "--check-config", f"--backup.dir={directory}")
+            self.assertEqual(ran.returncode, 0, ran.stderr)
+            self.assertRegex("".join(re.findall("warning: backup.dir.*", ran.stderr)), pattern)
+
     def test_invalid_options_are_rejected(self):
         for option, words in (
             ("--backup.dir=s3://bucket", "disaster-recovery.md"),
+            ("--backup.dir=offsite:penstock", "disaster-recovery.md"),
             ("--backup.every=1h", "backup.dir"),
         ):
             ran = self.offline("a", "--check-config", option)

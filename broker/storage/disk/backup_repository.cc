@@ -10,6 +10,7 @@
 #include <cstring>
 #include <filesystem>
 #include <fstream>
+#include <map>
 #include <utility>
 
 #include "absl/strings/escaping.h"
@@ -22,6 +23,7 @@
 #include "broker/storage/disk/storage_files.h"
 #include "common/clock.h"
 #include "common/crc32c.h"
+#include "common/logging.h"
 #include "common/status.h"
 #include "common/text.h"
 #include "fmt/format.h"
@@ -91,6 +93,78 @@ absl::Status SyncTree(const std::string& path) {
   }
   if (error) return absl::UnavailableError(fmt::format("cannot list {}: {}", path, error.message()));
   return SyncFolder(path);
+}
+
+// The checksums of a backup's files, by name. VerifyFiles describes the format, and reports an unreadable list.
+std::map<std::string, uint32_t> ListedChecksums(const std::string& set, uint32_t id) {
+  std::map<std::string, uint32_t> checksums;
+  const std::string list = ReadText(fmt::format("{}/rocksdb/meta/{}", set, id));
+  for (const absl::string_view line : absl::StrSplit(list, '\n')) {
+    const std::vector<std::string> words = absl::StrSplit(line, ' ');
+    uint32_t crc = 0;
+    if (words.size() == 3 && words[1] == "crc32" && absl::SimpleAtoi(words[2], &crc)) checksums[words[0]] = crc;
+  }
+  return checksums;
+}
+
+// Writes CORRUPT.ID for each backup that contains `file`. Such a backup is neither fresh nor copied off-site.
+void MarkCorrupt(const BackupRepository& repository, const std::string& file) {
+  for (const BackupSummary& backup : repository.List()) {
+    if (!ListedChecksums(repository.path(), backup.id).contains(file)) continue;
+    const absl::Status marked =
+        ReplaceFile(rocksdb::Env::Default(), repository.path(), fmt::format("CORRUPT.{}", backup.id), file + "\n");
+    if (!marked.ok()) LogFor("backup").error("cannot mark a corrupt backup error=\"{}\"", ToStd(marked.message()));
+  }
+}
+
+absl::Status ClearCorruptMark(const std::string& set, uint32_t id) {
+  const std::string mark = fmt::format("{}/CORRUPT.{}", set, id);
+  ASSIGN_OR_RETURN(const bool marked, FileExists(mark));
+  return marked ? RemoveFile(mark) : absl::OkStatus();
+}
+
+using FileCheck = std::function<absl::Status(const std::string& name, uint32_t crc)>;
+
+// Replaces shared_checksum/NUMBER_SUFFIX.TYPE with the store's NUMBER.TYPE, if that has the expected checksum.
+absl::Status CopyAgain(const std::string& set, const std::string& db_path, const std::string& name, uint32_t crc,
+                       const FileCheck& check) {
+  const std::filesystem::path target = fmt::format("{}/rocksdb/{}", set, name);
+  const std::string stem = target.stem().string();
+  const std::string source =
+      fmt::format("{}/{}{}", db_path, stem.substr(0, stem.find('_')), target.extension().string());
+  const std::string temporary = set + "/rocksdb/repair.tmp";
+  std::error_code error;
+  std::filesystem::copy_file(source, temporary, std::filesystem::copy_options::overwrite_existing, error);
+  absl::Status copied = error ? BackupFolderError("cannot copy " + source, error.value()) : check("repair.tmp", crc);
+  if (!copied.ok()) {
+    copied.Update(RemoveFile(temporary));
+    return copied;
+  }
+  RETURN_IF_ERROR(SyncFile(temporary));
+  std::filesystem::rename(temporary, target, error);
+  if (error) return BackupFolderError("cannot replace " + target.string(), error.value());
+  return SyncFolder(target.parent_path().string());
+}
+
+// RocksDB never copies a shared file twice, so a corrupt one would spoil every later backup. Checks those of the newest
+// backup, and returns whether any was replaced.
+bool RepairSharedFiles(const BackupRepository& repository, const std::string& db_path, const FileCheck& check) {
+  const std::vector<BackupSummary> backups = repository.List();
+  if (backups.empty()) return false;
+  bool repaired = false;
+  for (const auto& [name, crc] : ListedChecksums(repository.path(), backups.back().id)) {
+    if (!name.starts_with("shared_checksum/") || !absl::IsDataLoss(check(name, crc))) continue;
+    const absl::Status copied = CopyAgain(repository.path(), db_path, name, crc, check);
+    if (copied.ok()) {
+      repaired = true;
+      LogFor("backup").warn("replaced a corrupt backup file; check the disk path={} file={}", repository.path(), name);
+    } else {
+      MarkCorrupt(repository, name);
+      LogFor("backup").error("cannot replace a corrupt backup file path={} file={} error=\"{}\"", repository.path(),
+                             name, ToStd(copied.message()));
+    }
+  }
+  return repaired;
 }
 
 }  // namespace
@@ -230,6 +304,7 @@ std::string BackupRepository::CatalogVersion(const std::string& path) {
        it.increment(error)) {
     version +=
         fmt::format(" {}@{}", it->path().filename().string(), it->last_write_time(error).time_since_epoch().count());
+    if (FileExists(path + "/CORRUPT." + it->path().filename().string()).value_or(false)) version += " corrupt";
   }
   return fmt::format("{} {}", version, error.value());
 }
@@ -330,10 +405,16 @@ absl::StatusOr<BackupSummary> BackupRepository::Create(
   RETURN_IF_ERROR(ReplaceFile(rocksdb::Env::Default(), path_, "UNVERIFIED", fmt::format("id={}\n", id)));
   const rocksdb::IOStatus made = writer_->CreateNewBackupWithMetadata(options, &db, EncodeNote(note), &id);
   if (!made.ok() && stopped_) return absl::CancelledError("the backup was aborted");
+  const FileCheck check = [this](const std::string& name, uint32_t crc) { return VerifyFile(name, crc); };
+  // A shared file has the wrong size, which the engine remembers until it is opened again.
+  if (made.IsCorruption() && RepairSharedFiles(*this, db.GetName(), check)) {
+    return absl::UnavailableError(fmt::format("a corrupt file in {} was replaced; retry the backup", path_));
+  }
   if (!made.ok()) return Annotate(ToStatus(made), fmt::format("cannot write a backup to {}", path_));
   highest_id_ = id;
   progress(bytes, true);
-  const absl::Status intact = Verify(id);
+  absl::Status intact = Verify(id);
+  if (absl::IsDataLoss(intact) && RepairSharedFiles(*this, db.GetName(), check)) intact = Verify(id);
   if (!intact.ok()) {
     RETURN_IF_ERROR(Annotate(Delete(id), fmt::format("{}; it cannot be deleted", ToStd(intact.message()))));
   }
@@ -346,7 +427,10 @@ absl::Status BackupRepository::SettleUnverified() {
   const uint32_t id = UnverifiedId(path_);
   if (id == 0) return absl::OkStatus();
   const absl::Status intact = Verify(id);
-  if (absl::IsDataLoss(intact)) return ToStatus(writer_->DeleteBackup(id));
+  if (absl::IsDataLoss(intact)) {
+    RETURN_IF_ERROR(ToStatus(writer_->DeleteBackup(id)));
+    return ClearCorruptMark(path_, id);
+  }
   return absl::IsNotFound(intact) ? absl::OkStatus() : intact;
 }
 
@@ -377,11 +461,12 @@ absl::Status BackupRepository::VerifyFiles(uint32_t id, bool with_content) {
     ++files;
     absl::Status whole = VerifyFile(words[0], crc);
     if (whole.ok() && with_content) whole = content.Add(words[0]);
+    if (absl::IsDataLoss(whole) && writer_ != nullptr) MarkCorrupt(*this, words[0]);
     if (absl::IsDataLoss(whole)) return damaged(ToStd(whole.message()));
     RETURN_IF_ERROR(whole);
   }
   if (files == 0 || files != backup.files) return damaged("its list of files is truncated");
-  return absl::OkStatus();
+  return writer_ != nullptr && with_content ? ClearCorruptMark(path_, id) : absl::OkStatus();
 }
 
 absl::Status BackupRepository::VerifyFile(const std::string& name, uint32_t crc) const {
@@ -405,7 +490,8 @@ absl::Status BackupRepository::VerifyFile(const std::string& name, uint32_t crc)
 
 absl::Status BackupRepository::Delete(uint32_t id) {
   RETURN_IF_ERROR(Get(id).status());
-  return ToStatus(writer_->DeleteBackup(id));
+  RETURN_IF_ERROR(ToStatus(writer_->DeleteBackup(id)));
+  return ClearCorruptMark(path_, id);
 }
 
 absl::StatusOr<BackupManifest::Part> BackupRepository::Describe(uint32_t id) const {
