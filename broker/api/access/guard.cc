@@ -168,6 +168,8 @@ class GuardedCall final : public Call {
         if (const auto filter = admission_.method.scope.filter) filter(pass->grant, &response_);
         if (TurnPage()) return RunMethod();
       }
+      // The work permission covers the payloads of leased tasks and of their stored follow-up tasks.
+      if (admission_.method.right == Right::kWork) return Respond(status);
       if (const absl::Status shown = WithholdPayloads(pass, admission_.queue(), &response_); !shown.ok())
         return End(shown);
     }

@@ -9,13 +9,12 @@ import shop
 from celery_case import CeleryCase
 from harness.paths import BIN
 from harness.tiers import main, slow
-from harness.waiting import LIMIT, until
+from harness.waiting import LIMIT
 
 ACCESS = [
     {"who": ["admin"], "queues": ["*"], "rights": ["all"]},
     {"who": ["web"], "queues": ["celery*"], "rights": ["submit"]},
-    {"who": ["worker-secret"], "queues": ["celery*"], "rights": ["submit", "work", "read-payloads"]},
-    {"who": ["work-only"], "queues": ["celery*"], "rights": ["work"]},
+    {"who": ["worker-secret"], "queues": ["celery*"], "rights": ["submit", "work"]},
 ]
 
 
@@ -65,17 +64,6 @@ class Connection(CeleryCase):
         (self.directory / "token").write_text("web\n")
         self.connect(self.url(), broker_transport_options={"token_file": str(self.directory / "token")})
         self.assertEqual(self.value(shop.retry_once.delay()), "retried")
-
-    @slow
-    def test_a_withheld_payload_does_not_fail_its_task(self):
-        self.token = "admin"
-        self.serve(access=ACCESS)
-        task = self.task_of(shop.record.delay("x"))
-        worker = self.worker("solo", broker_url=self.url("work-only"))
-        until(lambda: worker.poll() is not None or self.state(task) in ("completed", "dead"))
-        if self.state(task) != "completed":
-            self.assertIn("lacks the read-payloads permission", worker.log())
-            self.assertEqual(self.state(task), "available")
 
     @slow
     def test_tls_with_a_client_certificate(self):

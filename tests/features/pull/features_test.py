@@ -193,6 +193,12 @@ class Teams(PullCase):
         self.assertEqual(refusals(self.b.web("Finish", request, "other")), STALE)
         self.assertEqual(self.finish(delivery, completed={"enqueue": [{"queue": "other", "type": "t"}]}), INVALID)
 
+    def test_the_work_permission_suffices_for_the_payload(self) -> None:
+        self.on_disk(access=[TEAMS[0] | {"rights": ["submit", "work"]}])
+        self.add(payload="aGk=", headers={"trace": "1"})
+        spec = self.one()["spec"]
+        self.assertEqual((spec.get("payload"), spec.get("headers")), ("aGk=", {"trace": "1"}))
+
     def test_principals_do_not_share_request_ids(self) -> None:
         self.on_disk(access=[TEAMS[0] | {"who": ["q", "other"]}])
         first, second = self.add(), self.add()

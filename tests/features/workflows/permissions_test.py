@@ -116,6 +116,12 @@ class Permissions(WorkflowCase):
         run.token = "reader"
         run.apply("s", origin={}, **select(other))
 
+    def test_a_replay_keeps_the_payload_of_a_follow_up_without_read_payloads(self) -> None:
+        run = self.handler()
+        run.token = "sender"
+        run.apply("mail", origin={}, run={"followUps": [child(queue="other", payload="aGk=")]})
+        self.assertEqual(run.steps()["mail"]["followUps"][0].get("payload"), "aGk=")
+
     def test_a_producer_signals_and_an_operator_cancels_children_in_any_queue(self) -> None:
         root = self.start(graph(step("w", signal="go"), step("a", "w", task=OTHER)), uniqueKey={"key": "u"})
         signal = {"queue": "q", "uniqueKey": "u", "name": "go", "requestId": "r"}

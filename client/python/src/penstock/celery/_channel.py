@@ -157,7 +157,7 @@ class Channel(base.StdChannel):
         return False
 
     def _message_of(self, lease: Lease, no_ack: bool) -> Message | None:
-        if is_withheld(lease.delivery.spec):
+        if is_withheld(lease.delivery.spec):  # by a broker before storage format 6
             lease.release()
             problem = f"the worker lacks the read-payloads permission for the queue {lease.delivery.spec.queue}"
             raise BrokerError(problem, "permission_denied")
