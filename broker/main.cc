@@ -17,6 +17,7 @@
 #include "broker/offline/active_directory.h"
 #include "broker/offline_main.h"
 #include "broker/oidc/backend.h"
+#include "broker/oidc/key_store.h"
 #include "broker/options/memory_defaults.h"
 #include "broker/options/options.h"
 #include "broker/rpc/grpc_process.h"
@@ -115,6 +116,7 @@ int main(int argc, char** argv) {
   auto server = [&]() -> absl::StatusOr<std::unique_ptr<Server>> {
     if (offline.paused_fork) return Server::StartPausedFork(options);
     if (absl::Status status = penstock::broker::CheckActive(options.data_dir); !status.ok()) return status;
+    penstock::broker::oidc::SetKeyDirectory(options.data_dir);
     return Server::Start(options);
   }();
   if (!server.ok()) {

@@ -1,6 +1,6 @@
 penstock_library(penstock_oidc
   SOURCES token_cache.cc
-  COLD claims.cc discovery.cc jwt.cc key_set.cc provider.cc verifier.cc
+  COLD claims.cc discovery.cc jwt.cc key_set.cc key_store.cc provider.cc verifier.cc
   DEPENDS penstock_access penstock_common absl::flat_hash_map)
 target_include_directories(penstock_oidc SYSTEM PUBLIC $<BUILD_INTERFACE:${NLOHMANN_JSON_INCLUDE_DIR}>)
 

@@ -1,6 +1,7 @@
 #include "broker/oidc/discovery.h"
 
 #include "absl/strings/strip.h"
+#include "broker/oidc/key_store.h"
 #include "common/secret_file.h"
 #include "common/status.h"
 #include "common/text.h"
@@ -45,7 +46,9 @@ absl::StatusOr<nlohmann::json> FetchDiscovery(const IssuerEndpoint& endpoint, co
 
 absl::StatusOr<KeySet> FetchKeys(const IssuerEndpoint& endpoint, const std::string& url, const std::stop_token& stop) {
   ASSIGN_OR_RETURN(const nlohmann::json jwks, FetchObject(endpoint, url, stop));
-  return KeySet::Parse(jwks);
+  absl::StatusOr<KeySet> keys = KeySet::Parse(jwks);
+  if (keys.ok()) StoreKeys(endpoint, jwks);
+  return keys;
 }
 
 }  // namespace penstock::broker::oidc

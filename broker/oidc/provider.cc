@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "broker/oidc/discovery.h"
+#include "broker/oidc/key_store.h"
 #include "common/clock.h"
 #include "common/logging.h"
 #include "common/status.h"
@@ -110,7 +111,11 @@ void Provider::InvalidateLocked() {
 
 absl::Status Provider::status() const {
   MutexLock lock(mu_);
-  return status_;
+  if (status_.ok()) return status_;
+  return absl::UnavailableError(fmt::format("{}; {}", ToStd(status_.message()),
+                                            keys_->empty()
+                                                ? "this broker has no keys, so it accepts none of the issuer's tokens"
+                                                : "known keys keep working"));
 }
 
 void Provider::RequestStop() {
@@ -126,7 +131,14 @@ void Provider::Join() {
 void Provider::Run() {
   absl::Duration last_end = -absl::InfiniteDuration();
   for (uint64_t fetch = 1; AwaitNextFetch(last_end); ++fetch) {
-    Report(Fetch());
+    const absl::Status fetched = Fetch();
+    // Not before the first attempt, because a stored key may have been withdrawn.
+    if (fetch == 1 && !fetched.ok()) {
+      auto stored = std::make_shared<KeySet>(KeySet::Parse(LoadStoredKeys(endpoint_)).value_or(KeySet()));
+      MutexLock lock(mu_);
+      keys_ = std::move(stored);
+    }
+    Report(fetched);
     last_end = ElapsedNow();
     FinishFetches(fetch);
   }

@@ -150,8 +150,7 @@ std::vector<std::string> AccessWatch::Notices() const {
   if (std::string rejected = refusals_.Notice(ElapsedNow()); !rejected.empty()) notices.push_back(std::move(rejected));
   for (const auto& [issuer, fetched] : verifier_.FetchResults()) {
     if (fetched.ok()) continue;
-    notices.push_back(fmt::format("cannot fetch the keys of issuer '{}', so only keys fetched earlier work: {}", issuer,
-                                  ToStd(fetched.message())));
+    notices.push_back(fmt::format("cannot fetch the keys of issuer '{}': {}", issuer, ToStd(fetched.message())));
   }
   MutexLock lock(mu_);
   if (unlinked_) notices.emplace_back(kUnlinkedAccessFile);

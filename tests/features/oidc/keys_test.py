@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Key rotation, expiry, and issuers that are down or misconfigured."""
 
+import os
 import ssl
 import subprocess
 import time
@@ -108,6 +109,29 @@ class Outage(OidcCase):
         self.configure(self.issuer.entry(audiences=["new"]))
         self.assertEqual(self.who(self.issuer.token(aud="new")), "oidc:corp:ann")
         self.assertEqual(self.who(Key().sign(self.issuer.claims(aud="new"))), "unavailable")
+
+    def test_stored_keys_serve_a_restart_only_during_an_outage(self):
+        def restart():
+            self.b.stop()
+            self.b.start()
+
+        self.start()
+        withdrawn = self.issuer.token()
+        self.assertEqual(self.who(withdrawn), "oidc:corp:ann")
+        self.issuer.keys = [Key()]
+        restart()
+        self.assertEqual(self.who(withdrawn), "unauthenticated")
+        self.issuer.failure = (503, b"")
+        restart()
+        self.assertEqual(self.who(self.issuer.token()), "oidc:corp:ann")
+        self.assertEqual(self.who(withdrawn), "unavailable")
+        self.await_notice("known keys keep working")
+        [stored] = self.b.folder.glob("data/jwks-*.json")
+        for spoil in (lambda: os.utime(stored, (0, time.time() - 8 * 86400)), lambda: stored.write_text("{")):
+            spoil()
+            restart()
+            self.assertEqual(self.who(self.issuer.token()), "unavailable")
+            self.await_notice("has no keys")
 
     def test_a_hanging_issuer_blocks_neither_other_callers_nor_shutdown(self):
         self.issuer.responsive.clear()
