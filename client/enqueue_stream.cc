@@ -286,9 +286,8 @@ void EnqueueStream::Place(std::vector<v1::TaskSpec> tasks, Call call) {
   AddTo(*waiting_.at(lane.tail), lane.tail, std::move(tasks), std::move(call));
 }
 
-void EnqueueStream::Regroup(Frame& rejected) {
+EnqueueStream::Frames EnqueueStream::TakeUnsent() {
   if (filling_ != nullptr) Seal();
-  for (const v1::TaskSpec& task : rejected.request.tasks()) lanes_.try_emplace(task.queue());
   Frames unsent;
   for (auto& [number, frame] : std::exchange(waiting_, {})) (frame->sent ? waiting_ : unsent).emplace(number, frame);
   last_with_key_.clear();
@@ -297,6 +296,24 @@ void EnqueueStream::Regroup(Frame& rejected) {
       for (const v1::TaskSpec& task : frame->request.tasks()) NoteKey(task, number, *frame);
     }
   }
+  return unsent;
+}
+
+void EnqueueStream::SplitInOrder(Frame& rejected, const absl::Status& why, Answers* answers) {
+  if (rejected.calls.size() == 1 || last_with_key_.empty()) return RefuseOrSplit(rejected, why, answers);
+  const Frames unsent = TakeUnsent();
+  RefuseOrSplit(rejected, why, answers);
+  for (const auto& [number, frame] : unsent) {
+    frame->after.clear();
+    for (const v1::TaskSpec& task : frame->request.tasks()) NoteKey(task, next_number_, *frame);
+    filling_ = frame;
+    Seal();
+  }
+}
+
+void EnqueueStream::Regroup(Frame& rejected) {
+  for (const v1::TaskSpec& task : rejected.request.tasks()) lanes_.try_emplace(task.queue());
+  const Frames unsent = TakeUnsent();
   for (auto& [tasks, call] : Unpack(rejected)) {
     Place(std::move(tasks), std::move(call));
     // A lane's frame is only regrouped if it is larger than the whole quota.
@@ -453,15 +470,16 @@ void EnqueueStream::Answered(const std::shared_ptr<Frame>& frame, const v1::Enqu
     // A frame keeps its number if an earlier copy may still arrive.
     if (shared && (!repeat || (frame->lane.empty() && !frame->perhaps_stored))) return Regroup(*frame);
     if (repeat && frame->lane.empty()) {
+      const size_t lanes = lanes_.size();
       frame->lane = frame->request.tasks(0).queue();
       for (const v1::TaskSpec& task : frame->request.tasks()) lanes_.try_emplace(task.queue());
       waiting_.emplace(frame->request.frame_number(), frame);
       Frame none;
-      Regroup(none);
+      if (lanes_.size() > lanes) Regroup(none);
     }
     if (repeat) lanes_[frame->lane].refusal = status;
   }
-  if (!repeat) return RefuseOrSplit(*frame, status, answers);
+  if (!repeat) return SplitInOrder(*frame, status, answers);
   // Unavailable also says that the broker lost sight of it.
   if (code == absl::StatusCode::kUnavailable || frame->suspect) frame->perhaps_stored = true;
   // Otherwise the broker has nothing to remember of it.
@@ -657,10 +675,11 @@ void EnqueueStream::FailAll(const absl::Status& status, Answers* answers) {
 void EnqueueStream::FailOverdue(absl::Duration now, Answers* answers) {
   const std::string why = last_error_.ok() ? "timed out waiting for the broker" : std::string(last_error_.message());
   const bool fail_fast = options_.when_unavailable == WhenUnavailable::kFailFast;
-  const std::map<std::string, Lane>& lanes = lanes_;
+  for (const auto& [number, frame] : waiting_) {
+    if (const auto lane = lanes_.find(frame->lane); lane != lanes_.end() && !frame->sent && !fail_fast)
+      frame->refusal = lane->second.refusal;
+  }
   const auto fail = [&](Frame& frame, bool sent) {
-    if (const auto lane = lanes.find(frame.lane); lane != lanes.end() && !frame.sent && !fail_fast)
-      frame.refusal = lane->second.refusal;
     bool wanted = false;
     const bool too_old = !sent && !MayBeSentAgain(frame, now);
     const bool perhaps_stored = frame.perhaps_stored || frame.suspect;

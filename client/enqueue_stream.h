@@ -132,6 +132,10 @@ class EnqueueStream : private grpc::ClientBidiReactor<v1::EnqueueStreamRequest, 
   bool WaitsForKey(const Frame& frame) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   // Moves a rejected frame's calls into lanes, ahead of all unsent calls.
   void Regroup(Frame& rejected) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  // Removes the frames that were never sent, and forgets their keys.
+  Frames TakeUnsent() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  // Like RefuseOrSplit, but the calls stay ahead of all unsent calls.
+  void SplitInOrder(Frame& rejected, const absl::Status& why, Answers* answers) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void ForgetIdleKeysAndLanes() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void Seal() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   // The frame being filled is not worth a message yet.

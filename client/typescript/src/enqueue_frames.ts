@@ -221,14 +221,15 @@ export class EnqueueFrames {
       // A frame keeps its number if an earlier copy may still arrive.
       if (shared && (!busy || (frame.lane === undefined && !frame.inDoubt))) return this.regroup(frame);
       if (busy && frame.lane === undefined) {
+        const lanes = this.lanes.size;
         frame.lane = this.openLanes(frame)[0];
         this.inFlight.set(frame.number, frame); // so that the unsent calls wait for its keys
-        this.regroup(this.newFrame(256));
+        if (this.lanes.size > lanes) this.regroup(this.newFrame(256));
         this.inFlight.delete(frame.number);
       }
       if (busy && frame.lane !== undefined) frame.lane.refusal = error;
     }
-    if (error.code !== 'UNAVAILABLE' && !busy) return this.refuseOrSplit(frame, error);
+    if (error.code !== 'UNAVAILABLE' && !busy) return this.splitInOrder(frame, error);
     // The broker has nothing to remember of one that it was too busy for.
     if (busy && frame.refusal?.code !== 'UNAVAILABLE') frame.firstSent = Infinity;
     frame.refusal = error;
@@ -466,16 +467,35 @@ export class EnqueueFrames {
     return calls.filter((call) => !call.settled).map((call) => [writer.buffer.subarray(call.start, call.end), call]);
   }
 
-  /** Moves a rejected frame's calls into lanes, ahead of all unsent calls. */
-  private regroup(rejected: Frame): void {
+  /** Removes the frames that were never sent, and forgets their keys. */
+  private takeUnsent(): Frame[] {
     if (this.filling !== undefined) this.seal();
-    this.openLanes(rejected);
     const unsent = this.waiting.filter((frame) => !frame.sent);
     this.waiting = this.waiting.filter((frame) => frame.sent);
     this.lastWithKey.clear();
     for (const frame of [...this.inFlight.values(), ...this.waiting]) {
       for (const call of frame.calls) this.noteKeys(call, frame);
     }
+    return unsent;
+  }
+
+  /** Like refuseOrSplit, but the calls stay ahead of all unsent calls. */
+  private splitInOrder(rejected: Frame, error: PenstockError): void {
+    if (rejected.calls.length === 1 || this.lastWithKey.size === 0) return this.refuseOrSplit(rejected, error);
+    const unsent = this.takeUnsent();
+    this.refuseOrSplit(rejected, error);
+    for (const frame of unsent) {
+      for (const [bytes, call] of this.unpack(frame)) this.append(bytes, call);
+      if (this.filling === undefined) continue;
+      this.filling.lane = frame.lane;
+      this.seal();
+    }
+  }
+
+  /** Moves a rejected frame's calls into lanes, ahead of all unsent calls. */
+  private regroup(rejected: Frame): void {
+    this.openLanes(rejected);
+    const unsent = this.takeUnsent();
     for (const [bytes, call] of this.unpack(rejected)) {
       this.place(bytes, call);
       // A lane's frame is only regrouped if it is larger than the whole quota.

@@ -38,3 +38,16 @@ test('a quota reorders the FIFO keys of neither its team nor another', async (t)
   const firsts = (await Promise.all(batches)).map(([first]) => first!.id);
   assert.deepEqual(firsts, [...firsts].sort());
 });
+
+test('an invalid call does not reorder the valid calls of its key', async (t) => {
+  const broker = await TestBroker.start({ options: ['--limits.payload', '2KiB'] });
+  t.after(() => broker.close());
+  const client = new Client({ endpoint: broker.endpoint, timeout: '5m' });
+  t.after(() => client.close());
+
+  const payloads = Array.from({ length: 3500 }, (_, i) => (i === 2100 ? 'x'.repeat(5000) : ''));
+  const results = await Promise.allSettled(payloads.map((payload) => client.enqueue('q', 't', payload, { key: 'k' })));
+  const ids = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value.id] : []));
+  assert.equal(ids.length, 3499);
+  assert.deepEqual(ids, [...ids].sort());
+});
