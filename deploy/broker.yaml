@@ -468,11 +468,26 @@ storage:
   # Valid: 0 B to 1 TiB.
   scrub_rate: 16 MiB
 
-# Online backups. Create one with penstock backup create.
+# Online backups. Set backup.every, or run penstock backup create.
 backup:
   # Local directory for backups, with one subdirectory per backup set; empty: backups are disabled.
   # Use a different disk from data_dir, or copy its contents elsewhere.
   dir: ""
+
+  # Interval between scheduled backups; 0: none. A restore without logs loses up to this much work.
+  # Valid: 0s to 30d.
+  every: 0s
+
+  # How many backups remain in the default set after a scheduled backup; 0: all. Raise it to be able
+  # to restore older states.
+  # Valid: 0 to 10000.
+  keep: 24
+
+  # Report a problem if no backup of at most this age has an off-site copy; 0: 2 days, but only once
+  # penstock-offsite has run. If you copy backups off-site, set it to about three times
+  # backup.every.
+  # Valid: 0s to 365d.
+  offsite_max_age: 0s
 
   # Maximum bytes per second for copying and verifying a backup; 0: unlimited. Lower it if commits
   # slow down during a backup.
