@@ -147,7 +147,7 @@ class RestorePlanner {
     part.data_dir = FolderOfPartition(request_.data_dir, partition);
     part.backup = id;
     for (std::string& logs : part.logs) {
-      logs = FolderOfPartition(logs + "/..", partition) + "/db";
+      logs = fmt::format("{}/db", FolderOfPartition(fmt::format("{}/..", logs), partition));
       if (!FileExists(logs).value_or(true)) return Skip(partition, "its logs are not in " + logs);
     }
     plan_.others[partition] = part;
