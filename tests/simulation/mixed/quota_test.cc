@@ -21,7 +21,7 @@ class QuotaTest : public SessionFixture {
 
   void Limit(uint64_t bytes, double rate) {
     exchange_->SetQuotas({{"team", {"q*"}, bytes, rate}});
-    GetQueue();
+    Send({});  // any step reads the new inputs
   }
 
   // Reports the total of partition 1.
@@ -30,7 +30,7 @@ class QuotaTest : public SessionFixture {
     response.mutable_quotas(0)->mutable_partitions(0)->set_epoch(epoch);
     response.mutable_quotas(0)->mutable_partitions(0)->set_enqueued_total(enqueued);
     exchange_->Record(response, ToDuration(driver_.now().elapsed));
-    GetQueue();
+    Send({});
   }
 
   int EnqueueUntilRejected() {
