@@ -125,7 +125,7 @@ TEST_F(CommandTest, InvalidFollowUpRejectsTheTaskAndNamesItsLine) {
   };
   for (const auto& [line, problem] : cases) {
     recorder_ = std::make_shared<Recorder>();
-    const Outcome outcome = Run(Shell(good + "echo '" + line + "' >> $PENSTOCK_ENQUEUE_FILE"));
+    const Outcome outcome = Run(Shell(std::string(good).append("echo '").append(line) + "' >> $PENSTOCK_ENQUEUE_FILE"));
     EXPECT_EQ(outcome.kind(), Outcome::Kind::kReject);
     EXPECT_EQ(outcome.error().type, "enqueue");
     EXPECT_THAT(outcome.error().message, HasSubstr(problem));
