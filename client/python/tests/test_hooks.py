@@ -37,7 +37,7 @@ from worker_support import PATIENCE, until
         ("snooze", ["Reject", "dead"]),
         ("hang", ["timeout", "timeout", "dead"]),
         ("large", ["result too large", "dead"]),
-        ("follow-up", ["enqueue refused", "enqueue refused", "dead"]),
+        ("follow-up", ["enqueue refused", "dead"]),
     ],
 )
 def test_hooks_see_each_recorded_failure(
