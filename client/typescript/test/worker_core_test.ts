@@ -32,6 +32,7 @@ class Rig {
         prefetchMost: 0,
         lease,
         confirmDeaths: true,
+        reportInvalid: false,
         reconnect: { min: 100, max: 10_000 },
         typeLimits: {},
         batchWaits: {},
@@ -325,6 +326,26 @@ test('a resumed session confirms only the starts that its Hello listed', () => {
   assert.deepEqual(rig.core.messages.splice(0), [{ kind: 'confirmed', indexes: [listed] }]);
   rig.core.onAcknowledged(rig.request(1)!.frameNumber, 2);
   assert.deepEqual(rig.core.messages, [{ kind: 'confirmed', indexes: [later] }]);
+});
+
+test('an outcome that exceeds a lowered message limit is reported as invalid, and settles when acknowledged', () => {
+  const rig = new Rig({ reportInvalid: true });
+  for (const [id, size] of Object.entries({ small: 1, large: 4096 })) {
+    const index = rig.deliver(id);
+    rig.begin(index);
+    rig.end(index, 1, { completed: { result: Buffer.alloc(size) } });
+  }
+  rig.core.limits = { ...rig.core.limits, message: 2048 };
+  const { frameNumber } = rig.request()!;
+  assert.deepEqual(
+    rig.core.messages.splice(0).flatMap((each) => (each.kind === 'invalid' ? [each.id, each.sequence] : [])),
+    ['large', 1],
+  );
+  rig.core.onAcknowledged(frameNumber, 2);
+  assert.deepEqual(rig.core.messages, [
+    { kind: 'death', id: 'large', confirmed: true },
+    { kind: 'settled', sequence: 2 },
+  ]);
 });
 
 test('a failure that the broker refuses is not a death', () => {

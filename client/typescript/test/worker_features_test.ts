@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import pino from 'pino';
-import { Client, currentTask, defineTask, RejectError, Snooze, Worker, type TaskContext } from '../src/index';
+import { Client, currentTask, defineTask, Raw, RejectError, Snooze, Worker, type TaskContext } from '../src/index';
 import { TestBroker } from '../src/testing';
 import { broker, client, latch, makeWorker, noBackoff, until, useBroker } from './worker_setup';
 
@@ -117,6 +117,32 @@ test('rejections, unstorable results and timeouts reach the dead hook', async (t
   await until(() => dead.size === 3);
   assert.deepEqual(Object.fromEntries(dead), { reject: 'RejectError', result: 'RejectError', slow: 'TaskCancelled' });
   assert.deepEqual(worker.health, { state: 'running', connected: true, running: 0, stuck: 0 });
+});
+
+test('outcomes that the broker rejects as invalid reach the failed and dead hooks', async (t) => {
+  const { worker, queue } = makeWorker(t);
+  const events: Record<string, string[]> = {};
+  for (const hook of ['failed', 'dead'] as const) {
+    worker.on(hook, (task, error) => (events[task.type] ??= []).push(`${hook} ${task.attempt} ${error.name}`));
+  }
+  worker.handle('valid', (_, task) => task.enqueue(queue, 'next'));
+  worker.handle('followUp', (_, task) => task.enqueue(queue, 'next', null, { delay: '100000d' }));
+  worker.handle('result', () => new Raw('', 'ü'.repeat(100)));
+  worker.handle('snooze', () => Promise.reject(new Snooze('100000d'))).start();
+  const tasks = await client.enqueueMany(
+    ['valid', 'followUp', 'result', 'snooze'].map((type) => ({ queue, type, maxAttempts: 2, ...noBackoff })),
+  );
+  const finished = await Promise.all(tasks.map((task) => client.wait(task)));
+  assert.deepEqual(
+    finished.map(({ attempts }) => attempts.at(-1)?.error?.type),
+    [undefined, 'invalid outcome', 'invalid outcome', 'invalid outcome'],
+  );
+  await worker.stop();
+  assert.deepEqual(events, {
+    followUp: ['failed 1 RejectError', 'dead 1 RejectError'],
+    result: ['failed 1 RejectError', 'dead 1 RejectError'],
+    snooze: ['failed 1 Error', 'failed 2 Error', 'dead 2 Error'],
+  });
 });
 
 test('a failed start hook fails the start before any task is taken', async (t) => {

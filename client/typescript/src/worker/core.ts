@@ -3,13 +3,13 @@
 //
 // A task is ours from its delivery until its outcome is decided. A handler that still runs by then (its time was up, its
 // lease is lost, the worker ends) is given up: its result is ignored, and it keeps its slot until it ends or is found stuck.
-import { decodeTaskStart, encodeTaskOutcome, type HeldTaskInit } from '../gen/messages';
+import { decodeTaskStart, encodeTaskOutcome, type HeldTaskInit, type Refusal } from '../gen/messages';
 import { backoff } from '../rpc/pause';
 import { Reader, Writer, type Wide } from '../wire';
 import type { Claims } from './claims';
-import type { Completions, Fate } from './completions';
+import type { Completions } from './completions';
 import { Confirmations } from './confirmations';
-import { Outbox, partBytes, type Lease } from './outbox';
+import { Outbox, partBytes, type Lease, type Outcome } from './outbox';
 import { timeoutMessage, type CancelReason } from './outcomes';
 import { Prefetch } from './prefetch';
 import { defaultLimits, outcomeDead, outcomeDone, type CoreOptions, type Limits, type ToMain } from './protocol';
@@ -33,6 +33,8 @@ const helloFrame = 0;
 /** A stream that ends sooner counts as a failure, but the backoff for those stays well within the session grace of 3 s. */
 const stableTime = 1000;
 const flapsMax = 4;
+/** A busy worker sends one `settled` message for at least this many outcomes. */
+const settledBatch = 16;
 
 export interface Delivery {
   id: string;
@@ -113,6 +115,8 @@ export class WorkerCore {
   private stalled = false;
   /** A slot came free that no outcome tells of. */
   private creditDue = false;
+  private nextSequence = 0;
+  private settledSequence = 0;
 
   constructor(
     private readonly options: CoreOptions,
@@ -122,6 +126,7 @@ export class WorkerCore {
     this.outbox = new Outbox(
       (taskId, text) => this.messages.push({ kind: 'notice', text, fields: { taskId } }),
       completions,
+      (outcome, message) => this.failOutcome(outcome, message, true),
     );
     this.lease = options.lease;
     this.prefetch = new Prefetch(options.prefetch, options.prefetchMost);
@@ -288,15 +293,18 @@ export class WorkerCore {
     this.outbox.acknowledged(frame);
     this.confirmStarts(frame, now);
     this.settleDeaths(frame, true);
+    if (this.options.reportInvalid) this.reportSettled();
   }
 
-  onRefused(id: string, token: Wide, fate: Fate): void {
-    const outcome = this.outbox.outcomes().find((each) => each.id === id && tokenOf(each.lease) === token);
-    if (outcome !== undefined) this.outbox.count(outcome, fate);
+  onInvalid({ taskId, fencingToken, message, permanent }: Refusal): void {
+    const outcome = this.findOutcome(taskId, fencingToken);
+    // The broker rejects an oversized checkpoint in the same way, but that does not fail the attempt.
+    if (outcome?.sent && !message.startsWith('checkpoint')) this.failOutcome(outcome, message, permanent);
   }
 
   onStale(id: string, token: Wide, cancels: Cancel[]): void {
-    this.onRefused(id, token, 'lost');
+    const outcome = this.findOutcome(id, token);
+    if (outcome !== undefined) this.outbox.count(outcome, 'lost');
     this.denyDeath(id);
     const run = this.tasks.get(id);
     if (run !== undefined && tokenOf(run.lease) === token) this.lose(id, cancels);
@@ -338,6 +346,7 @@ export class WorkerCore {
       this.stuckChanged ||= run.stuck;
       this.creditDue = true;
     }
+    this.nextSequence++;
     this.freePlace(run);
   }
 
@@ -533,6 +542,27 @@ export class WorkerCore {
     if (runs.length > 0) this.messages.push({ kind: 'confirmed', indexes: runs.map(({ index }) => index) });
   }
 
+  private findOutcome(id: string, token: Wide): Outcome | undefined {
+    return this.outbox.outcomes().find((each) => each.id === id && tokenOf(each.lease) === token);
+  }
+
+  private failOutcome(outcome: Outcome, message: string, permanent: boolean): void {
+    this.outbox.count(outcome, 'failed');
+    if (!this.options.reportInvalid) return;
+    const { id, sequence } = outcome;
+    this.messages.push({ kind: 'invalid', id, sequence, message, permanent });
+    // Only the main thread knows whether this was the last attempt. If it was not, the confirmation is ignored.
+    this.outbox.deaths.add(id);
+    this.outbox.deaths.sent(id, this.outbox.frameOf(outcome));
+  }
+
+  private reportSettled(): void {
+    const sequence = this.outbox.oldest?.sequence ?? this.nextSequence;
+    if (sequence - this.settledSequence < (this.idle ? 1 : settledBatch)) return;
+    this.settledSequence = sequence;
+    this.messages.push({ kind: 'settled', sequence });
+  }
+
   private expectDeath({ id, ours }: Run): void {
     if (!this.options.confirmDeaths) return;
     if (ours) this.outbox.deaths.add(id);
@@ -642,8 +672,9 @@ export class WorkerCore {
     run.ours = false;
     const checkpoint = done ? undefined : run.checkpoint;
     const uncounted = done ? run.type : undefined;
+    const sequence = this.nextSequence;
     this.outbox.addOutcome(
-      { id: run.id, uncounted, sent: false, lease: run.lease, bytes, from, to, duration, checkpoint },
+      { id: run.id, sequence, uncounted, sent: false, lease: run.lease, bytes, from, to, duration, checkpoint },
       done,
     );
   }

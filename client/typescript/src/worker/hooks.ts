@@ -9,7 +9,7 @@ export interface WorkerHooks {
   stop: () => unknown;
   /** After each attempt that failed or timed out in this worker. */
   failed: (task: TaskContext, error: Error) => unknown;
-  /** After the broker has accepted a failure from this worker that makes the task dead. */
+  /** After the broker has recorded a failure in this worker that makes the task dead. */
   dead: (task: TaskContext, error: Error) => unknown;
 }
 
@@ -20,6 +20,10 @@ export class Hooks {
     failed: [],
     dead: [],
   };
+
+  get observesFailures(): boolean {
+    return this.lists.failed.length > 0 || this.lists.dead.length > 0;
+  }
 
   add<Event extends keyof WorkerHooks>(event: Event, hook: WorkerHooks[Event]): void {
     if (!Object.hasOwn(this.lists, event)) {

@@ -249,6 +249,10 @@ export class Lifecycle {
         return runner.onCancel(message.index, message.reason);
       case 'death':
         return this.reporter.onDeath(message.id, message.confirmed);
+      case 'invalid':
+        return this.reporter.onInvalid(message);
+      case 'settled':
+        return this.reporter.onSettled(message.sequence);
       case 'ping':
         return this.post({ kind: 'pong' });
       case 'connected':
@@ -303,6 +307,7 @@ export class Lifecycle {
       prefetchMost: Math.min(prefetch ?? room, room),
       lease,
       confirmDeaths: this.registry.hooks.lists.dead.length > 0,
+      reportInvalid: this.registry.hooks.observesFailures,
       reconnect: { min: 100, max: 10_000 },
       typeLimits: Object.fromEntries(limited.map((each) => [each.type, Math.min(each.concurrency!, concurrency)])),
       batchWaits: Object.fromEntries(batches.map(({ type, maxWait }) => [type, maxWait!])),

@@ -32,6 +32,8 @@ export interface Outcome {
   lease: Lease;
   /** The task's type, while this is a completion that the metrics have not counted. */
   uncounted: string | undefined;
+  /** How many handlers had ended before. */
+  sequence: number;
   sent: boolean;
   /** The field of TaskOutcome that says how it ended, encoded. */
   bytes: Uint8Array;
@@ -67,6 +69,7 @@ export class Outbox {
   constructor(
     private readonly warn: (taskId: string, text: string) => void,
     private readonly completions: Completions,
+    private readonly onOversized: (outcome: Outcome, message: string) => void,
   ) {}
 
   /** The number that the next numbered frame gets. */
@@ -81,6 +84,15 @@ export class Outbox {
   /** Every outcome has reached the broker's disk. */
   get settled(): boolean {
     return this.pending.length === 0 && this.unacknowledged.length === 0;
+  }
+
+  get oldest(): Outcome | undefined {
+    return this.unacknowledged[0]?.outcomes[0] ?? this.pending[0];
+  }
+
+  /** Infinity if the outcome has not been sent on the current stream. */
+  frameOf(outcome: Outcome): number {
+    return this.unacknowledged.find(({ outcomes }) => outcomes.includes(outcome))?.number ?? Infinity;
   }
 
   /** All outcomes that are not acknowledged, oldest first. */
@@ -191,7 +203,7 @@ export class Outbox {
     if (message === undefined) return;
     const w = new Writer();
     encodeTaskOutcome(w, { failed: { reject: true, error: { type: 'RejectError', message } } });
-    this.count(outcome, 'failed');
+    this.onOversized(outcome, message);
     Object.assign(outcome, { bytes: w.buffer, from: 0, to: w.pos });
     this.warn(outcome.id, `task ${outcome.id} failed: ${message}`);
   }

@@ -27,6 +27,8 @@ export interface CoreOptions {
   lease: number;
   /** The main thread wants `death` messages. */
   confirmDeaths: boolean;
+  /** The main thread wants `invalid` and `settled` messages. */
+  reportInvalid: boolean;
   reconnect: Bounds;
   /** Types with a concurrency of their own. */
   typeLimits: Readonly<Record<string, number>>;
@@ -85,6 +87,10 @@ export type ToMain =
   | { kind: 'confirmed'; indexes: number[] }
   /** Whether the broker has accepted an outcome that makes this task dead. */
   | { kind: 'death'; id: string; confirmed: boolean }
+  /** An outcome was recorded as a failure. Both threads number the outcomes of `turn` messages, from 0. */
+  | { kind: 'invalid'; id: string; sequence: number; message: string; permanent: boolean }
+  /** No outcome with a lower sequence number can still be found invalid. */
+  | { kind: 'settled'; sequence: number }
   /** Asks for a `pong`, to learn whether the event loop runs. */
   | { kind: 'ping' }
   /** Tasks in the main thread's queue were taken back. */

@@ -5,8 +5,8 @@ import type { Executor } from './executor';
 import type { Hooks } from './hooks';
 import type { Logger } from './logger';
 import type { Verdict } from './outcome_bytes';
-import { RetryError } from './outcomes';
-import { outcomeDead, outcomeDone } from './protocol';
+import { RejectError, RetryError } from './outcomes';
+import { outcomeDead, outcomeDone, outcomeFailed, type ToMain } from './protocol';
 import type { TaskContext } from './task_context';
 
 function fieldsOf({ id, queue, type, attempt, maxAttempts }: TaskContext): Record<string, unknown> {
@@ -20,6 +20,8 @@ function nameOf(task: TaskContext): string {
 export class Reporter {
   /** Failures that wait for the broker's confirmation, by task id. */
   private readonly dying = new Map<string, { task: TaskContext; error: Error; failedHooks: Promise<void> }>();
+  /** Attempts that fail if the broker finds their outcomes invalid, by sequence number. */
+  private readonly unsettled = new Map<number, TaskContext>();
   private readonly runningHooks = new Set<Promise<void>>();
 
   constructor(
@@ -40,6 +42,29 @@ export class Reporter {
     this.logger[level]({ ...fieldsOf(task), err: toError(reportError(error)) }, `${nameOf(task)} failed`);
     const failedHooks = this.track(this.notify('failed', task, error));
     if (dead && this.hooks.lists.dead.length > 0) this.dying.set(task.id, { task, error, failedHooks });
+  }
+
+  /** Keeps an attempt that has not failed until the broker has validated its outcome. */
+  retain(sequence: number, task: TaskContext): void {
+    if (this.hooks.observesFailures && task.cancelReason !== 'cancelled') this.unsettled.set(sequence, task);
+  }
+
+  onInvalid({ id, sequence, message, permanent }: Extract<ToMain, { kind: 'invalid' }>): void {
+    const task = this.unsettled.get(sequence);
+    if (task?.id !== id) return;
+    this.unsettled.delete(sequence);
+    const kind = permanent || task.isLastAttempt ? outcomeDead : outcomeFailed;
+    const error = permanent ? new RejectError(message) : new Error(message);
+    // The frames would be the worker's, not the handler's.
+    error.stack = String(error);
+    this.onVerdict(task, { kind, error });
+  }
+
+  onSettled(end: number): void {
+    for (const sequence of this.unsettled.keys()) {
+      if (sequence >= end) return;
+      this.unsettled.delete(sequence);
+    }
   }
 
   onDeath(id: string, confirmed: boolean): void {

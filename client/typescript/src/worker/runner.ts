@@ -82,6 +82,7 @@ export class Runner {
   private readonly gathering = new Map<string, Gathering>();
   private readonly contexts: (TaskContext | undefined)[] = [];
   private ended: number[] = [];
+  private nextSequence = 0;
   private dropped: number[] = [];
   private writer = new Writer(1024);
   private turnDue = false;
@@ -280,6 +281,7 @@ export class Runner {
     const abandoned = this.abandoned.size === 0 ? undefined : this.abandoned.get(task);
     this.contexts[index] = undefined;
     this.ended.push(index, abandoned ? outcomeOther : verdict.kind, start, this.writer.pos);
+    const sequence = this.nextSequence++;
     if (abandoned?.stuck) this.stuck--;
     else this.running--;
     this.soon();
@@ -290,6 +292,7 @@ export class Runner {
           ? 'lost'
           : outcomeOfTag(this.writer.buffer[start]!),
       );
+      if (verdict.error === undefined) this.options.reporter.retain(sequence, task);
       return this.options.reporter.onVerdict(task, verdict);
     }
     clearTimeout(abandoned.timer);

@@ -287,7 +287,7 @@ class Session {
   private onRefusal(refusal: Refusal, cancels: Cancel[]): void {
     if (refusal.reason === 'stale_lease') this.core.onStale(refusal.taskId, refusal.fencingToken, cancels);
     if (refusal.reason === 'invalid') {
-      this.core.onRefused(refusal.taskId, refusal.fencingToken, 'failed');
+      this.core.onInvalid(refusal);
       this.tell({
         kind: 'notice',
         text: `the broker rejected a report for task ${refusal.taskId}: ${refusal.message}`,
