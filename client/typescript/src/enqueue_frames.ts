@@ -79,7 +79,7 @@ export interface Frame {
   sent: boolean;
   lane: Lane | undefined;
   /** The numbers of earlier frames with one of its FIFO keys. */
-  after: Set<number>;
+  after: Set<number> | undefined;
 }
 
 export interface FrameOptions {
@@ -171,6 +171,7 @@ export class EnqueueFrames {
 
   /** The frame to send now, as a message; it is under way then. */
   next(now: number): Buffer | undefined {
+    if (this.filling === undefined && this.waiting.length === 0) return undefined;
     const isHeld = this.findHeld();
     let frame = this.waiting.find(
       (one) =>
@@ -397,7 +398,7 @@ export class EnqueueFrames {
       inDoubt: false,
       sent: false,
       lane: undefined,
-      after: new Set(),
+      after: undefined,
     };
   }
 
@@ -519,7 +520,7 @@ export class EnqueueFrames {
     const number = frame.number || this.nextNumber;
     for (const key of keys) {
       const last = this.lastWithKey.get(key) ?? number;
-      if (last < number) frame.after.add(last);
+      if (last < number) (frame.after ??= new Set()).add(last);
       this.lastWithKey.set(key, Math.max(last, number));
     }
   }
@@ -536,7 +537,7 @@ export class EnqueueFrames {
     }
     return (frame) =>
       (frame.lane !== undefined && heads.get(frame.lane) !== frame) ||
-      [...frame.after].some((number) => pending.has(number));
+      [...(frame.after ?? [])].some((number) => pending.has(number));
   }
 
   private append(bytes: Uint8Array, call: Call, frame = (this.filling ??= this.newFrame())): void {

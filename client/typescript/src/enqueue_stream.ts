@@ -83,6 +83,9 @@ class EnqueueStream {
   /** The first turn that has failed since the last answer. */
   private since: Turn | undefined;
   private flushing = false;
+  /** Whether unanswered calls keep the process alive. */
+  private holding = false;
+  /** Runs until a tick finds no call, so that consecutive calls share one timer. */
   private keeper: NodeJS.Timeout | undefined;
   /** Calls that wait for room, in their order, from `roomHead` on. */
   private room: { tasks: OfQueues; add: () => void }[] = [];
@@ -127,11 +130,12 @@ class EnqueueStream {
   }
 
   private begin(): void {
-    if (this.keeper === undefined) {
+    if (!this.holding) {
+      this.holding = true;
       // The process lives until all is answered.
       this.channel.hold();
       setPending(this, true);
-      this.keeper = setInterval(() => this.keep(), keepTime);
+      (this.keeper ??= setInterval(() => this.keep(), keepTime)).ref();
     }
     if (!this.flushing) {
       this.flushing = true;
@@ -142,6 +146,7 @@ class EnqueueStream {
   close(): void {
     this.closed = true;
     clearTimeout(this.pausing);
+    clearInterval(this.keeper);
     this.frames.failAll(gone());
     this.stream?.cancel(gone());
     this.settled();
@@ -212,7 +217,7 @@ class EnqueueStream {
         this.lastDisconnect = undefined;
         this.frames.onAnswer(response, elapsed());
         this.settled();
-        if (this.stream !== undefined) this.flush();
+        if (this.stream !== undefined && !this.frames.idle) this.flush();
       },
       end: (error) => {
         if (this.stream !== stream) return;
@@ -271,6 +276,11 @@ class EnqueueStream {
   }
 
   private keep(): void {
+    if (!this.holding) {
+      clearInterval(this.keeper);
+      this.keeper = undefined;
+      return;
+    }
     // What has arrived while the process was busy is read first.
     setImmediate(() => {
       const now = elapsed();
@@ -292,10 +302,10 @@ class EnqueueStream {
       this.room = [];
       this.roomHead = 0;
     }
-    if (this.keeper === undefined || !this.frames.idle) return;
+    if (!this.holding || !this.frames.idle) return;
     this.frames.forgetIdleKeysAndLanes();
-    clearInterval(this.keeper);
-    this.keeper = undefined;
+    this.holding = false;
+    this.keeper?.unref();
     this.channel.release();
     setPending(this, false);
   }

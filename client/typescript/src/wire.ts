@@ -31,8 +31,9 @@ export class Writer {
   buffer: Buffer;
   pos = 0;
 
-  constructor(size = 256) {
-    this.buffer = Buffer.allocUnsafeSlow(size);
+  /** A `pooled` buffer is cheaper to allocate, but shares its memory with others. */
+  constructor(size = 256, pooled = false) {
+    this.buffer = pooled ? Buffer.allocUnsafe(size) : Buffer.allocUnsafeSlow(size);
   }
 
   /** What was written. It shares its bytes with the writer. */

@@ -60,7 +60,7 @@ export class Calls {
       let wasRefused = false;
       let inDoubt = false;
       for (let failures = 1; ; failures++) {
-        await this.connected(since, deadline, signal);
+        if (!this.channel.connected) await this.connected(since, deadline, signal);
         let error: PenstockError;
         try {
           if (!this.gate.tryEnter()) await this.place(deadline, signal);

@@ -18,7 +18,7 @@ export interface StreamEvents {
 
 /** A writer whose first bytes are left for the length that gRPC wants before a message. */
 export function messageWriter(size?: number): Writer {
-  const writer = new Writer(size);
+  const writer = new Writer(size, true);
   writer.pos = prefixBytes;
   return writer;
 }

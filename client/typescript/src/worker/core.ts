@@ -84,6 +84,7 @@ export class WorkerCore {
   private readonly outbox: Outbox;
   /** Last attempts whose handlers run only once the broker has recorded their start. */
   private readonly unconfirmed = new Confirmations<Run>();
+  private readonly typeLimits: [string, number][];
   private readonly prefetch: Prefetch;
   private readonly runs: (Run | undefined)[] = [];
   private readonly freePlaces: number[];
@@ -129,6 +130,7 @@ export class WorkerCore {
       (outcome, message) => this.failOutcome(outcome, message, true),
     );
     this.lease = options.lease;
+    this.typeLimits = Object.entries(options.typeLimits);
     this.prefetch = new Prefetch(options.prefetch, options.prefetchMost);
     this.freePlaces = Array.from({ length: claims.size }, (_, index) => claims.size - 1 - index);
   }
@@ -291,8 +293,8 @@ export class WorkerCore {
   /** Comes after the refusals of the same response. */
   onAcknowledged(frame: number, now: number): void {
     this.outbox.acknowledged(frame);
-    this.confirmStarts(frame, now);
-    this.settleDeaths(frame, true);
+    if (this.unconfirmed.size > 0) this.confirmStarts(frame, now);
+    if (this.outbox.deaths.size > 0) this.settleDeaths(frame, true);
     if (this.options.reportInvalid) this.reportSettled();
   }
 
@@ -579,7 +581,7 @@ export class WorkerCore {
 
   private writeTypeCredits(w: Writer): void {
     if (this.draining || this.stalled) return;
-    for (const [type, limit] of Object.entries(this.options.typeLimits)) {
+    for (const [type, limit] of this.typeLimits) {
       const room = limit - (this.heldTypes.get(type) ?? 0) - (this.outstandingTypes.get(type) ?? 0);
       if (room <= 0) continue;
       w.tag(26);

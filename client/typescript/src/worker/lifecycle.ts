@@ -15,6 +15,7 @@ import { reportError, toError } from './error_report';
 import { Executor } from './executor';
 import { supplyProbes, type WorkerHealth } from './health';
 import { Metrics } from './metrics';
+import { unpackTasks } from './packing';
 import { upsertSchedule } from './periodic';
 import type { ProbeData, ProbeOptions } from './probe_server';
 import type { CoreOptions, SessionOptions, ToMain, ToThread } from './protocol';
@@ -170,7 +171,7 @@ export class Lifecycle {
     this.stop();
   }
 
-  private post(message: ToThread, move?: ArrayBuffer[]): void {
+  private post(message: ToThread | string, move?: ArrayBuffer[]): void {
     this.thread?.postMessage(message, move);
   }
 
@@ -225,7 +226,8 @@ export class Lifecycle {
     this.thread = thread;
     return new Promise((resolve, reject) => {
       thread.on('error', reject).on('exit', () => resolve());
-      thread.on('message', (message: ToMain) => {
+      thread.on('message', (message: ToMain | string) => {
+        if (typeof message === 'string') return this.runner.onTasks(unpackTasks(message));
         if (message.kind !== 'ended') return this.onMessage(message);
         if (message.error) this.fail(new PenstockError(message.error.code, message.error.message, message.error));
         resolve();

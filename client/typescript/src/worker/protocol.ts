@@ -104,7 +104,7 @@ export type ToMain =
 
 export type ToThread =
   /** Handlers that ended: the place in Claims, the kind, the start and the end in `bytes` of each; and places of tasks that were taken back. */
-  | { kind: 'turn'; ended: number[]; bytes: Uint8Array | undefined; dropped: number[] }
+  | { kind: 'turn'; ended: number[]; bytes: Uint8Array; dropped: number[] }
   /** Handlers are about to begin: see Claims. Each of these is answered by a `begin`. */
   | { kind: 'started' }
   | { kind: 'progress'; index: number; percent: number; text: string }

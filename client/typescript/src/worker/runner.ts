@@ -13,6 +13,7 @@ import type { Logger } from './logger';
 import { outcomeOfTag, type Metrics } from './metrics';
 import { timeoutVerdict, writeOutcome, type Verdict } from './outcome_bytes';
 import { Release, type CancelReason } from './outcomes';
+import { postTurn, type Post } from './packing';
 import {
   defaultLimits,
   outcomeDone,
@@ -62,7 +63,7 @@ export interface RunnerOptions {
   enqueueMiddleware: readonly EnqueueMiddleware[] | undefined;
   logger: Logger;
   claims: Claims;
-  post: (message: ToThread, move?: ArrayBuffer[]) => void;
+  post: Post<ToThread>;
   onTooManyStuck: () => void;
 }
 
@@ -101,7 +102,7 @@ export class Runner {
   }
 
   onTasks({ bytes, at }: Extract<ToMain, { kind: 'tasks' }>): void {
-    const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+    const buffer = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
     for (let i = 0; i < at.length; i += 3) {
       const waiting = { index: at[i]!, delivery: decodeDelivery(new Reader(buffer, at[i + 1]), at[i + 2]!) };
       const registered = this.options.handlers.get(waiting.delivery.spec!.type)!;
@@ -156,6 +157,7 @@ export class Runner {
   private turn(): void {
     this.turnDue = false;
     this.flush();
+    if (this.queue.length === 0 && this.gathering.size === 0) return;
     const begin = performance.now();
     this.startBatches();
     let time = this.gathering.size === 0 ? begin : performance.now();
@@ -212,12 +214,8 @@ export class Runner {
     const { ended, dropped, writer } = this;
     this.ended = [];
     this.dropped = [];
-    let bytes: Uint8Array<ArrayBuffer> | undefined;
-    if (writer.pos > 0) {
-      bytes = new Uint8Array(writer.written());
-      writer.pos = 0;
-    }
-    this.options.post({ kind: 'turn', ended, bytes, dropped }, bytes && [bytes.buffer]);
+    postTurn(this.options.post, writer.buffer, writer.pos, ended, dropped);
+    writer.pos = 0;
   }
 
   /** Takes a slot for a task. Undefined: it was taken back. */

@@ -18,6 +18,7 @@ import { Completions } from './completions';
 import { WorkerCore, type Cancel, type Delivery } from './core';
 import { forceExit } from './forced_exit';
 import type { WorkerHealth } from './health';
+import { postTasks, unpackTurn, type Post } from './packing';
 import { serveProbes } from './probe_server';
 import type { PlainError, SessionOptions, ToMain, ToThread } from './protocol';
 
@@ -52,9 +53,8 @@ class Session {
   private sessionId = '';
   private timer: NodeJS.Timeout | undefined;
   private reconnectTimer: NodeJS.Timeout | undefined;
-  private readonly acknowledgementTimer = setTimeout(() => {
-    if (this.welcomed && !this.ended && !this.core.settled) this.stream?.send(sealMessage(messageWriter()));
-  }, acknowledgementDelay).unref();
+  /** When to ask for late acknowledgements. */
+  private acknowledgementAt = Infinity;
   private timerAt = Infinity;
   private flushing = false;
   private askedToDrain = false;
@@ -66,7 +66,7 @@ class Session {
   /** Of the broker that was called last. */
   private address = '';
   private changed: (() => void)[] = [];
-  private requestBytes = 1024;
+  private requestBytes = 256;
   /** `started` messages that are not answered yet, and those whose answer waits for a write. */
   private begins = 0;
   private beginsAfterWrite = 0;
@@ -80,7 +80,7 @@ class Session {
 
   constructor(
     private readonly options: SessionOptions,
-    private readonly tell: (message: ToMain, move?: ArrayBuffer[]) => void,
+    private readonly tell: Post<ToMain>,
   ) {
     this.claims = new Claims(options.claims);
     this.core = new WorkerCore(options.core, this.claims, new Completions(options.completions));
@@ -105,7 +105,7 @@ class Session {
         const time = now();
         const { ended, bytes, dropped } = message;
         for (let i = 0; i < ended.length; i += 4) {
-          core.onFinish(ended[i]!, ended[i + 1]!, bytes!, ended[i + 2]!, ended[i + 3]!, time);
+          core.onFinish(ended[i]!, ended[i + 1]!, bytes, ended[i + 2]!, ended[i + 3]!, time);
         }
         for (const index of dropped) core.onDropped(index);
         break;
@@ -142,7 +142,9 @@ class Session {
         void this.stop();
         break;
     }
-    this.soon();
+    if (this.ended) return;
+    this.flush();
+    this.notify();
   }
 
   // --- the stream ---
@@ -252,10 +254,7 @@ class Session {
     if (acknowledged > 0) this.core.onAcknowledged(acknowledged, time);
     // Before the tasks that they name may be delivered again.
     this.cancelAll(cancels);
-    if (at.length > 0) {
-      const copy = new Uint8Array(bytes);
-      this.tell({ kind: 'tasks', bytes: copy, at }, [copy.buffer]);
-    }
+    if (at.length > 0) postTasks(this.tell, bytes, at);
     if (acknowledged >= this.lastFrame) {
       // The broker ends the old stream when the new one resumes the session, so the session never breaks.
       this.leaveStream();
@@ -310,6 +309,7 @@ class Session {
   }
 
   private passOnMessages(): void {
+    if (this.core.messages.length === 0) return;
     for (const message of this.core.messages.splice(0)) this.tell(message);
   }
 
@@ -343,7 +343,7 @@ class Session {
       const w = messageWriter(this.requestBytes);
       this.core.writeRequest(w, time);
       sent = true;
-      this.requestBytes = Math.min(Math.max(1024, w.pos * 1.25), 1 << 20) | 0;
+      this.requestBytes = Math.min(Math.max(256, w.pos * 1.25), 1 << 20) | 0;
       const { begins } = this;
       this.begins = 0;
       this.beginsAfterWrite += begins;
@@ -352,13 +352,18 @@ class Session {
     // An empty request flushes late acknowledgements, but only as long as it is the latest request.
     if (sent && (this.core.awaitsAcknowledgement || this.lastFrame !== Infinity)) {
       this.stream?.send(sealMessage(messageWriter()));
-    } else if (sent) this.acknowledgementTimer.refresh();
+    } else if (sent) {
+      this.acknowledgementAt = time + acknowledgementDelay;
+    } else if (time >= this.acknowledgementAt) {
+      this.acknowledgementAt = Infinity;
+      if (this.welcomed && !this.ended && !this.core.settled) this.stream?.send(sealMessage(messageWriter()));
+    }
     this.passOnMessages();
     if (this.begins > 0) {
       this.tell({ kind: 'begin', count: this.begins });
       this.begins = 0;
     }
-    const at = this.core.nextTime(time);
+    const at = Math.min(this.core.nextTime(time), this.acknowledgementAt);
     if (at >= this.timerAt) return;
     clearTimeout(this.timer);
     this.timerAt = at;
@@ -397,6 +402,7 @@ class Session {
 
   private notify(): void {
     if (this.askedToDrain && !this.stopping && this.core.idle) void this.stop();
+    if (this.changed.length === 0) return;
     for (const look of this.changed.splice(0)) look();
   }
 
@@ -492,7 +498,9 @@ const port = parentPort!;
 const sessionOptions = workerData as SessionOptions;
 let session: Session | undefined;
 if (sessionOptions.probes) serveProbes(sessionOptions.probes, () => session?.healthWhileBusy());
-port.on('message', (message: ToThread) => {
-  if (message.kind === 'start') session = new Session(sessionOptions, (each, move) => port.postMessage(each, move));
+port.on('message', (message: ToThread | string) => {
+  if (typeof message === 'string') session?.onMain(unpackTurn(message));
+  else if (message.kind === 'start')
+    session = new Session(sessionOptions, (each, move) => port.postMessage(each, move));
   else session?.onMain(message);
 });
