@@ -10,6 +10,7 @@ from penstock import default_client
 from worker_support import PATIENCE, death_of, is_running, python, until, worker_command
 
 pytestmark = pytest.mark.usefixtures("penstock_broker")
+spawned_and_forked = pytest.mark.parametrize("flags", [[], ["--preload"]], ids=["spawned", "forked"])
 
 
 def test_a_child_runs_exactly_what_was_registered(tmp_path: Path) -> None:
@@ -50,7 +51,8 @@ def test_a_child_runs_exactly_what_was_registered(tmp_path: Path) -> None:
         assert "register it outside `if __name__" in death_of(client.enqueue("q", "guarded", max_attempts=1))[1]
 
 
-def test_a_child_is_set_up_like_the_worker(tmp_path: Path) -> None:
+@spawned_and_forked
+def test_a_child_is_set_up_like_the_worker(tmp_path: Path, flags: list[str]) -> None:
     (tmp_path / "config.py").write_text("INSTALLED_APPS = ['django.contrib.contenttypes']")
     (tmp_path / "jobs.py").write_text(
         "import logging\n"
@@ -71,7 +73,7 @@ def test_a_child_is_set_up_like_the_worker(tmp_path: Path) -> None:
         for name in "ab":
             worker.use(lambda context, name=name: contextlib.nullcontext(jobs.steps.append(name)))
     """
-    with worker_command(tmp_path, source) as worker:
+    with worker_command(tmp_path, source, *flags) as worker:
         task = default_client().enqueue("q", "t")
         worker.read_until(f"[{task}] root: steps ['import', 'hook', 'a', 'b']")
         worker.terminate()
@@ -80,7 +82,10 @@ def test_a_child_is_set_up_like_the_worker(tmp_path: Path) -> None:
         assert worker.wait() == 0
 
 
-def test_programs_end_with_their_handlers_process(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@spawned_and_forked
+def test_programs_end_with_their_handlers_process(
+    tmp_path: Path, flags: list[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.delenv("PYTHONUNBUFFERED", raising=False)  # the output of a child that is killed must still arrive
     source = """
         import ctypes, os, time, penstock
@@ -107,7 +112,7 @@ def test_programs_end_with_their_handlers_process(tmp_path: Path, monkeypatch: p
     def await_end(pid: int) -> None:
         until(lambda: not is_running(pid))
 
-    with worker_command(tmp_path, source) as worker:
+    with worker_command(tmp_path, source, *flags) as worker:
         task, pid = start("patient", "sleep")
         client.cancel(task)
         worker.read_until("interrupted: cancelled")
@@ -123,7 +128,8 @@ def test_programs_end_with_their_handlers_process(tmp_path: Path, monkeypatch: p
         await_end(pid)
 
 
-def test_no_child_inherits_signal_handlers_or_masks(tmp_path: Path) -> None:
+@spawned_and_forked
+def test_no_child_inherits_signal_handlers_or_masks(tmp_path: Path, flags: list[str]) -> None:
     source = """
         import multiprocessing, subprocess, time, penstock
         worker = penstock.Worker(queues=["q"])
@@ -138,12 +144,13 @@ def test_no_child_inherits_signal_handlers_or_masks(tmp_path: Path) -> None:
         worker.handler("thread")(handler)
         worker.handler("process", processes=True)(handler)
     """
-    with worker_command(tmp_path, source):
+    with worker_command(tmp_path, source, *flags):
         for type in ("thread", "process"):
             assert default_client().enqueue("q", type).wait(PATIENCE) == [-15, -15]
 
 
-def test_children_are_recycled_by_tasks_and_by_memory(tmp_path: Path) -> None:
+@spawned_and_forked
+def test_children_are_recycled_by_tasks_and_by_memory(tmp_path: Path, flags: list[str]) -> None:
     source = """
         import os, penstock
         worker, leak = penstock.Worker(queues=["q"]), []
@@ -152,7 +159,9 @@ def test_children_are_recycled_by_tasks_and_by_memory(tmp_path: Path) -> None:
             leak.append(b"x" * (mebibytes << 20))
             return os.getpid()
     """
-    with worker_command(tmp_path, source, "--processes=1", "--max-tasks-per-child=2", "--max-memory-per-child=150MiB"):
+    with worker_command(
+        tmp_path, source, *flags, "--processes=1", "--max-tasks-per-child=2", "--max-memory-per-child=150MiB"
+    ):
         pids = [default_client().enqueue("q", "t", size, max_attempts=1).wait(PATIENCE) for size in (0, 0, 150, 0)]
         assert [pids.index(pid) for pid in pids] == [0, 0, 2, 3]
         until(lambda: not any(map(is_running, pids[:3])))

@@ -114,6 +114,8 @@ def test_mistakes_fail_before_the_first_task(refusing_endpoint: str) -> None:
     cases: dict[str, dict[str, Any]] = {
         "max_stuck: must be 0 to": {"max_stuck": -1},
         "add processes=True": {"max_tasks_per_child": 5},
+        "preload: no handler runs": {"preload": True},
+        "preload: must be True, False": {"processes": True, "preload": ["shop"]},
         "at least 8 MiB": {"processes": True, "max_memory_per_child": 200_000},
         "concurrency sets their number": {"processes": 4},
         "must be HOST:PORT": {"health_address": "8080"},

@@ -13,7 +13,7 @@ from multiprocessing.connection import Connection
 from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
-from penstock import _signals
+from penstock import _message_pipe, _signals
 from penstock._attempt import run_on_thread
 from penstock._binding import BoundHandler
 from penstock._calls import Done
@@ -55,7 +55,8 @@ def serve(
 ) -> None:
     """`measure`: report the resident memory with each outcome."""
     if sys.platform != "win32":
-        os.setsid()
+        if os.getsid(0) != os.getpid():
+            os.setsid()
         for pipe in (requests, reports, cancels, replies):
             os.set_inheritable(pipe.fileno(), False)
     _end_with_worker()
@@ -68,20 +69,25 @@ def serve(
         _signals.unblock_stop()
         threading.Thread(target=child.await_cancel, args=(cancels,), name="penstock-cancel", daemon=True).start()
         with contextlib.suppress(EOFError):  # the worker has died
-            for request in iter(requests.recv, None):
+            for request in iter(_message_pipe.receiver(requests), None):
                 outcome, state = child.run(*request)
-                for stream in (sys.stdout, sys.stderr):
-                    # A missing or broken stream must not cost the outcome.
-                    with contextlib.suppress(AttributeError, OSError, ValueError):
-                        stream.flush()
+                flush_output()
                 child.send("ended", outcome.pack(), state, _resident_bytes() if measure else 0)
+
+
+def flush_output() -> None:
+    for stream in (sys.stdout, sys.stderr):
+        try:
+            stream.flush()
+        except (AttributeError, OSError, ValueError):  # a missing or broken stream must not cost the outcome
+            pass
 
 
 class _Child:
     """Also the `Reporter` of its contexts. A child runs no further attempt after its handler was interrupted."""
 
     def __init__(self, reports: Connection, replies: Connection, setup: ChildSetup) -> None:
-        self._reports = reports
+        self._report = _message_pipe.sender(reports)
         self._replies = ReplyReader(replies)
         self._setup = setup
         self._hooks: Hooks | None = None
@@ -163,7 +169,7 @@ class _Child:
             self._main_is_sending = True
         try:
             with self._send_lock:
-                self._reports.send((kind, values))
+                self._report((kind, values))
         finally:
             if on_main:
                 self._main_is_sending = False
@@ -186,17 +192,26 @@ class _Child:
         self.send("attempts_reset")
 
 
-def _end_with_worker() -> None:
-    """Kills the child's process group when the worker dies."""
+def worker_process() -> multiprocessing.process.BaseProcess:
     worker = multiprocessing.parent_process()
     assert worker is not None
+    return worker
+
+
+def kill_group_on_close(pipe: int) -> None:
     if sys.platform == "linux":
         import fcntl
 
         # The kernel signals when the pipe closes, which also works while a handler holds the interpreter lock.
-        fcntl.fcntl(worker.sentinel, fcntl.F_SETOWN, -os.getpid())
-        fcntl.fcntl(worker.sentinel, fcntl.F_SETSIG, signal.SIGKILL)
-        fcntl.fcntl(worker.sentinel, fcntl.F_SETFL, os.O_ASYNC)
+        fcntl.fcntl(pipe, fcntl.F_SETOWN, -os.getpid())
+        fcntl.fcntl(pipe, fcntl.F_SETSIG, signal.SIGKILL)
+        fcntl.fcntl(pipe, fcntl.F_SETFL, os.O_ASYNC)
+
+
+def _end_with_worker() -> None:
+    """Kills the child's process group when the worker dies."""
+    worker = worker_process()
+    kill_group_on_close(worker.sentinel)
 
     def watch() -> None:
         worker.join()

@@ -32,8 +32,15 @@ class ChildSetup:
         self._ignored_warnings = set(_warnings.ignored)
         self._log_level = logging.root.level if logging.root.handlers else None
         self._django = _Django() if _django_connections.is_set_up() else None
+        self._applied: Hooks | None = None
 
     def apply(self) -> Hooks:
+        """Has no effect in a child whose template has called it."""
+        if self._applied is None:
+            self._applied = self._apply()
+        return self._applied
+
+    def _apply(self) -> Hooks:
         _warnings.ignored.update(self._ignored_warnings)
         # Without a settings module, one of the application's modules may call settings.configure(), which works once.
         if self._django is not None and self._django.module:

@@ -25,7 +25,7 @@ _UNITS = {"KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30}
 # Flags that override the `Worker` argument of the same name.
 _OVERRIDES = (
     "concurrency", "prefetch", "name", "drain_grace", "max_stuck", "max_tasks_per_child", "max_memory_per_child",
-    "health_address",
+    "preload", "health_address",
 )  # fmt: skip
 
 
@@ -40,6 +40,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         nargs="?",
         const=True,
         help="run handlers in child processes, except coroutines and batches; N sets the concurrency",
+    )
+    add("--preload", action="store_const", const=True, help="import the application once, and fork child processes")
+    add(
+        "--force-preload",
+        dest="preload",
+        action="store_const",
+        const="force",
+        help="preload even if the import leaves threads or connections",
     )
     add("--max-tasks-per-child", metavar="N", type=int, help="replace a child process after N tasks")
     add("--max-memory-per-child", metavar="SIZE", type=_size, help="replace a child process above SIZE, such as 512MiB")

@@ -169,6 +169,12 @@ def _check_transaction(type_: str) -> None:
 _cores: weakref.WeakSet[Core] = weakref.WeakSet()
 
 
+def finish_all_sending() -> None:
+    """For a process that only forks from now on."""
+    for core in list(_cores):
+        core.finish_sending()
+
+
 def _after_fork_in_child() -> None:
     for core in list(_cores):
         core.after_fork_in_child()

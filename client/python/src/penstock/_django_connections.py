@@ -71,6 +71,21 @@ class ThreadPool(ThreadPoolExecutor):
         return super().submit(around, lambda: fn(*args, **kwargs))
 
 
+def close_for_fork() -> None:
+    """Closes this thread's connections, and the pools. Django reopens them on demand."""
+    if not is_set_up():
+        return
+    from django.core.cache import caches
+    from django.db import connections
+
+    for cache in caches.all(initialized_only=True):
+        cache.close()
+    for connection in connections.all(initialized_only=True):
+        connection.close()
+        if hasattr(connection, "close_pool"):
+            connection.close_pool()
+
+
 def _close(everything: bool = False) -> None:
     from django.db import connections
 

@@ -126,6 +126,10 @@ def _foreign_threads() -> set[Path]:
     return tasks - {_TASKS / str(thread.native_id) for thread in threading.enumerate()}
 
 
+def native_thread_names() -> set[str]:
+    return {_name(task).strip() for task in _foreign_threads()}
+
+
 def _wait_for_threads(earlier: set[Path]) -> None:
     if not _TASKS.is_dir():  # no Linux
         time.sleep(0.05)

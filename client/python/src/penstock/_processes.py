@@ -1,7 +1,7 @@
 """The worker's side of handlers in child processes: a crash costs one attempt, and a cancelled handler can be killed.
 
-A child is spawned, not forked, so it shares no threads or connections with the worker. It leads a process group, which is
-killed when the child ends. `_child` is its main program.
+A child is spawned, or forked from a spawned template (`_preload`), so it shares no threads or connections with the worker.
+It leads a process group, which is killed when the child ends. `_child` is its main program.
 """
 
 from __future__ import annotations
@@ -16,19 +16,26 @@ import os
 import signal
 import sys
 import threading
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Any
+from multiprocessing.connection import Connection
+from multiprocessing.process import BaseProcess
+from typing import TYPE_CHECKING, Any, Literal
 
-from penstock import _child, _signals, _timer
+from penstock import _child, _message_pipe, _signals, _timer
 from penstock._binding import BoundHandler
 from penstock._child_setup import ChildSetup
 from penstock._clock import monotonic
 from penstock._context import Context
 from penstock._outcome import Limits, Outcome
+from penstock._preload.forked import ForkedProcess
 from penstock._references import refer
+from penstock._warnings import warn
 from penstock._workflows.transport import ReplyWriter
 from penstock.errors import InvalidArgument
+
+if TYPE_CHECKING:
+    from penstock._preload.preloader import Preloader
 
 _log = logging.getLogger("penstock.worker")
 # How long an idle child may take for its stop hooks and its exit.
@@ -68,7 +75,12 @@ class Processes:
     """A pool of children that grows on demand. Any thread may call it."""
 
     def __init__(
-        self, handlers: Iterable[BoundHandler], setup: ChildSetup, recycling: Recycling, limits: Limits
+        self,
+        handlers: Iterable[BoundHandler],
+        setup: ChildSetup,
+        recycling: Recycling,
+        limits: Limits,
+        preload: bool | Literal["force"] = False,
     ) -> None:
         if "gevent.monkey" in sys.modules and sys.modules["gevent.monkey"].is_module_patched("threading"):
             raise InvalidArgument(
@@ -91,11 +103,28 @@ class Processes:
         self._idle: list[_Process] = []
         self._all: set[_Process] = set()
         self._stopped = False
+        self._pid = os.getpid()
+        self._measure = recycling.max_memory is not None
+        self._preloader = self._preload(force=preload == "force") if preload else None
         atexit.register(self.close)  # multiprocessing would wait forever for the children of a running worker
+
+    def _preload(self, *, force: bool) -> Preloader | None:
+        if sys.platform != "linux":
+            warn("skipped-preload", "platform", "child processes are spawned, because preload needs Linux", _log.name)
+            return None
+        from penstock._preload import generators, preloader, template
+
+        handlers = list(self._references.values())
+        options = template.Options(self._setup, handlers, self._measure, force, generators.fingerprints())
+        return preloader.Preloader(options)
 
     def run(self, handler: BoundHandler, context: Context) -> Outcome:
         """Blocks until the attempt or its process has ended."""
-        child = self._take()
+        child = self._take_idle() or self._fork(context)
+        if child is None:
+            if context.cancelled:
+                return Outcome("cancelled")
+            child = self._take_idle() or self._spawn()
         try:
             outcome, state, memory = child.run(self._references[handler.type], handler, context, self._limits)
         except BaseException:
@@ -115,19 +144,46 @@ class Processes:
                 self._idle.append(child)
         return outcome
 
-    def _take(self) -> _Process:
+    def _take_idle(self) -> _Process | None:
         while True:
             with self._lock:
-                if self._stopped:
-                    raise RuntimeError("the worker has stopped")
-                if not self._idle:
-                    child = _Process(self._setup, measure=self._recycling.max_memory is not None)
-                    self._all.add(child)
-                    return child
+                if self._stopped or not self._idle:
+                    return None
                 child = self._idle.pop()
-            if child.exit_code() is None:
+            if child.is_alive():
                 return child
             self._retire(child, 0)
+
+    def _fork(self, context: Context) -> _Process | None:
+        if self._preloader is None:
+            return None
+        with _pipes() as (ours, theirs):
+            process = self._preloader.fork(theirs, lambda: context.cancelled)
+        if process is None:
+            for pipe in ours:
+                pipe.close()
+            return None
+        child = _Process(process, ours)
+        with self._lock:
+            if not self._stopped:
+                self._all.add(child)
+                return child
+        self._retire(child, 0)
+        return None
+
+    def _spawn(self) -> _Process:
+        with self._lock, _pipes() as (ours, theirs):
+            if self._stopped:
+                raise RuntimeError("the worker has stopped")
+            # A daemon in the sense of multiprocessing could not have children.
+            process = multiprocessing.get_context("spawn").Process(
+                target=_child.serve, args=(*theirs, self._setup, self._measure), name="penstock-handler", daemon=False
+            )
+            with _signals.stop_blocked():
+                process.start()
+            child = _Process(process, ours)
+            self._all.add(child)
+            return child
 
     def _retire(self, child: _Process, wait: float) -> None:
         child.end(wait)
@@ -136,6 +192,8 @@ class Processes:
             self._all.discard(child)
 
     def close(self) -> None:
+        if self._pid != os.getpid():  # a fork of the worker inherits the exit handler
+            return
         atexit.unregister(self.close)
         with self._lock:
             self._stopped = True
@@ -147,25 +205,25 @@ class Processes:
             child.end(max(deadline - monotonic(), 0) if child.exiting else 0)
         for child in idle:
             child.close_pipes()
+        if self._preloader is not None:
+            self._preloader.close()
+
+
+@contextlib.contextmanager
+def _pipes() -> Iterator[tuple[Sequence[Connection], Sequence[Connection]]]:
+    """Yields the worker's and the child's ends in the order of `_child.serve`, and then closes the child's."""
+    requests, reports, cancels, replies = (multiprocessing.Pipe(duplex=False) for _ in range(4))
+    with requests[0], reports[1], cancels[0], replies[0]:
+        yield (requests[1], reports[0], cancels[1], replies[1]), (requests[0], reports[1], cancels[0], replies[0])
 
 
 class _Process:
-    def __init__(self, setup: ChildSetup, measure: bool) -> None:
-        spawn = multiprocessing.get_context("spawn")
-        requests, self._requests = spawn.Pipe(duplex=False)
-        self._reports, reports = spawn.Pipe(duplex=False)
-        cancels, self._cancels = spawn.Pipe(duplex=False)
-        replies, reply_pipe = spawn.Pipe(duplex=False)
-        self._replies = ReplyWriter(reply_pipe)
-        # A daemon in the sense of multiprocessing could not have children.
-        self._process = spawn.Process(
-            target=_child.serve,
-            args=(requests, reports, cancels, replies, setup, measure),
-            name="penstock-handler",
-            daemon=False,
-        )
-        with requests, reports, cancels, replies, _signals.stop_blocked():
-            self._process.start()
+    def __init__(self, process: BaseProcess | ForkedProcess, pipes: Sequence[Connection]) -> None:
+        self._process = process
+        self._requests, self._reports, self._cancels, replies = pipes
+        self._send = _message_pipe.sender(self._requests)
+        self._receive = _message_pipe.receiver(self._reports)
+        self._replies = ReplyWriter(replies)
         assert self._process.pid is not None
         self.pid = self._process.pid
         self.tasks = 0
@@ -184,9 +242,9 @@ class _Process:
         self._running = context
         context.on_cancel(lambda: self._cancel(context, handler.kill_grace))
         try:
-            self._requests.send(self._request(reference, context, limits))
+            self._send(self._request(reference, context, limits))
             while True:
-                kind, values = self._reports.recv()
+                kind, values = self._receive()
                 if kind == "ended":
                     return Outcome.unpack(values[0]), values[1], values[2]
                 if kind == "step_call":
@@ -209,7 +267,9 @@ class _Process:
         return context._delivery.SerializeToString(), reference if is_new else None, self._limits if changed else None
 
     def _describe_end(self) -> str:
-        code = self.exit_code() or 0
+        code = self._process.take_exit_code() if isinstance(self._process, ForkedProcess) else self._process.exitcode
+        if code is None:
+            return "the handler's process ended with an unknown exit code"
         if code >= 0:
             return f"the handler's process exited with code {code}"
         names = {each.value: each.name for each in signal.Signals}
@@ -222,11 +282,11 @@ class _Process:
                 with contextlib.suppress(BrokenPipeError):  # it has died, which `run` reports
                     self._cancels.send(context.cancel_reason)
 
-    def exit_code(self) -> int | None:
-        return self._process.exitcode
+    def is_alive(self) -> bool:
+        return self._process.is_alive()
 
     def _watch(self) -> None:
-        if self._process.exitcode is not None:
+        if not self.is_alive():
             self._kill()
         elif not self._killed:
             _timer.call_at(monotonic() + _POLL, self._watch)
@@ -244,17 +304,19 @@ class _Process:
     def ask_to_exit(self) -> None:
         self.exiting = True
         with contextlib.suppress(BrokenPipeError):
-            self._requests.send(None)
+            self._send(None)
 
     def end(self, wait: float) -> None:
         """Waits up to `wait` seconds for the child's exit, then kills its group."""
         self._process.join(wait)
         self._kill()
         deadline = monotonic() + _EXIT_WAIT
-        while self.exit_code() is None and monotonic() < deadline:  # another thread may be reaping it
+        while self.is_alive() and monotonic() < deadline:  # another thread may be reaping it
             self._process.join(_POLL)
 
     def close_pipes(self) -> None:
         for pipe in (self._requests, self._reports, self._cancels):
             pipe.close()
         self._replies.close()
+        if isinstance(self._process, ForkedProcess):
+            self._process.close()

@@ -41,6 +41,7 @@ _CODES = (
     "partial-dead-hook",
     "partial-invalidation",
     "renamed-step",
+    "skipped-preload",
     "stuck-step",
     "undeclared-schedule",
     "unflushed-spool",

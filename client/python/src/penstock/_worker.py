@@ -8,6 +8,7 @@ import os
 import threading
 from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import ExitStack, closing, suppress
+from typing import Literal
 
 from penstock import _django_connections, _intercept, _log_fields, _signals
 from penstock._binding import BoundHandler
@@ -56,7 +57,8 @@ class Worker(Handlers):
 
     `max_stuck`: how many slots of stuck handlers are replaced before the worker ends with `WorkerStuck`; by default the
     concurrency. `processes`: runs all handlers in child processes, except coroutines and batches. `max_tasks_per_child`,
-    `max_memory_per_child` (bytes): when a child is replaced. `health_address`: HOST:PORT for /healthz, /readyz and
+    `max_memory_per_child` (bytes): when a child is replaced. `preload`: forks children from a process that has imported
+    the application, unless that is unsafe; "force" always forks. `health_address`: HOST:PORT for /healthz, /readyz and
     /metrics.
     """
 
@@ -79,6 +81,7 @@ class Worker(Handlers):
         processes: bool = False,
         max_tasks_per_child: int | None = None,
         max_memory_per_child: int | None = None,
+        preload: bool | Literal["force"] = False,
         health_address: str | None = None,
     ) -> None:
         if isinstance(queues, str):
@@ -114,6 +117,7 @@ class Worker(Handlers):
             processes=processes,
             max_tasks_per_child=max_tasks_per_child,
             max_memory_per_child=max_memory_per_child,
+            preload=preload,
             health_address=health_address,
             modules=[module] if (module := importing_module()) else [],
         )
@@ -219,7 +223,7 @@ class Worker(Handlers):
             return None
         recycling = Recycling(self._settings.max_tasks_per_child, self._settings.max_memory_per_child)
         setup = ChildSetup(self._settings.modules, hooks)
-        return stack.enter_context(closing(Processes(isolated, setup, recycling, core.limits)))
+        return stack.enter_context(closing(Processes(isolated, setup, recycling, core.limits, self._settings.preload)))
 
     def _open_probe(self, stack: ExitStack) -> None:
         if self._settings.health_address is not None:

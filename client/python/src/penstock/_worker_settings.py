@@ -8,6 +8,7 @@ import sys
 from collections.abc import Collection
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Literal
 
 from penstock._binding import BoundHandler
 from penstock._options import check_name
@@ -35,6 +36,7 @@ class Settings:
     """The modules that set the worker up, which child processes import too."""
     program: str = ""
     """The first part of the default name."""
+    preload: bool | Literal["force"] = False
     owns_process: bool = False
     task_log_level: int = logging.DEBUG
 
@@ -44,8 +46,10 @@ class Settings:
         for name, least in (("concurrency", 1), ("prefetch", 0), ("max_stuck", 0)):
             if (value := getattr(self, name)) is not None and not least <= value <= _TASKS_MAX:
                 raise InvalidArgument(f"{name}: must be {least} to {_TASKS_MAX:,}, got {value}", field=name)
-        for name in ("max_tasks_per_child", "max_memory_per_child"):
-            if getattr(self, name) is not None and not any(each.where == "process" for each in handlers):
+        if self.preload not in (True, False, "force"):
+            raise InvalidArgument(f"preload: must be True, False or 'force', got {self.preload!r}", field="preload")
+        for name, unset in (("max_tasks_per_child", None), ("max_memory_per_child", None), ("preload", False)):
+            if getattr(self, name) != unset and not any(each.where == "process" for each in handlers):
                 raise InvalidArgument(
                     f"{name}: no handler runs in a child process; add processes=True or --processes", field=name
                 )

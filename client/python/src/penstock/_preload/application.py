@@ -1,0 +1,120 @@
+"""Makes the imported application's state safe to fork, and describes the hazards that remain."""
+
+from __future__ import annotations
+
+import atexit
+import contextlib
+import gc
+import io
+import logging
+import os
+import re
+import tempfile
+import threading
+import time
+import traceback
+import weakref
+from collections import Counter
+from logging.handlers import TimedRotatingFileHandler
+from typing import Any
+
+from penstock import _core, _django_connections, _fork
+from penstock._child import flush_output
+from penstock._clock import monotonic
+from penstock._preload.generators import Generators
+from penstock._preload.heap import instances_of
+
+# How long native threads may take to end after their library's fork hook has run.
+_THREADS_WAIT = 5.0
+# jemalloc, which PyArrow and others include, works without its background thread after a fork.
+_OPTIONAL_THREADS = {"jemalloc_bg_thd"}
+# The base of all file objects. Unlike io.IOBase it is not abstract, so subclass checks are fast.
+_FILE = io.IOBase.__mro__[1]
+
+
+class Application:
+    """Created in the template, after the imports."""
+
+    def __init__(self, generators_in_worker: set[bytes]) -> None:
+        gc.unfreeze()
+        _core.finish_all_sending()
+        _django_connections.close_for_fork()
+        _close_log_files()
+        _run_fork_hooks()
+        gc.collect()
+        self._generators = Generators(generators_in_worker)
+        self._files = weakref.WeakSet(instances_of(_FILE))
+        self._finalizers = instances_of(weakref.finalize)
+        self._timed_logs = instances_of(TimedRotatingFileHandler)
+        directories = [each.name for each in instances_of(tempfile.TemporaryDirectory) if os.path.exists(each.name)]
+        self.hazards = [f"the temporary directory {name}" for name in directories]
+        self.hazards += [f"the native thread {name!r}" for name in _lasting_native_threads()]
+        gc.freeze()  # a collection in a child would otherwise copy most of the shared memory
+
+    def enter_child(self) -> None:
+        self._generators.reseed()
+        for finalizer in self._finalizers:
+            finalizer.atexit = False  # other children still need the resource
+        for handler in self._timed_logs:  # with the template's deadline, every new child would rotate the file again
+            modified = time.time()
+            with contextlib.suppress(FileNotFoundError):
+                modified = os.path.getmtime(handler.baseFilename)
+            handler.rolloverAt = handler.computeRollover(int(modified))
+
+    def finish(self) -> None:
+        """Does what Python does at exit, except destroying all objects, which costs far more than the fork."""
+        threading._shutdown()  # type: ignore[attr-defined]
+        atexit._run_exitfuncs()
+        flush_output()
+        for file in sorted([*self._files, *instances_of(_FILE)], key=_layer):
+            try:
+                if _is_output_file(file):
+                    file.close()
+            except Exception:
+                traceback.print_exc()
+
+
+def python_threads() -> Counter[str]:
+    """Counts the application's background threads by name, without the numbers that change at a restart."""
+    return Counter(
+        re.sub(r"[-_]\d+", "", thread.name)
+        for thread in threading.enumerate()
+        if thread is not threading.current_thread() and not thread.name.startswith("penstock-")
+    )
+
+
+def _layer(file: object) -> int:
+    """Sorts a wrapper before the file that it writes to."""
+    if isinstance(file, io.TextIOBase):
+        return 0
+    if isinstance(file, io.FileIO):
+        return 3
+    return 2 if isinstance(file, io.BufferedWriter | io.BufferedRandom) and isinstance(file.raw, io.FileIO) else 1
+
+
+def _is_output_file(file: Any) -> bool:
+    try:
+        return bool(not file.closed and file.writable() and file.fileno() > 2)
+    except (AttributeError, OSError, ValueError):  # detached, or in memory
+        return False
+
+
+def _close_log_files() -> None:
+    """A handler reopens its file on demand, so a later child does not write to a file that has been rotated."""
+    for handler in instances_of(logging.FileHandler):
+        if handler.mode == "a" and (stream := handler.setStream(None)):
+            stream.close()
+
+
+def _run_fork_hooks() -> None:
+    """Libraries such as OpenBLAS, and Penstock's clients, stop their threads at the first fork."""
+    if (pid := os.fork()) == 0:
+        os._exit(0)
+    os.waitpid(pid, 0)
+
+
+def _lasting_native_threads() -> set[str]:
+    deadline = monotonic() + _THREADS_WAIT
+    while (names := _fork.native_thread_names() - _OPTIONAL_THREADS) and monotonic() < deadline:
+        time.sleep(0.01)
+    return names
