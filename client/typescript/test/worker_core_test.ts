@@ -60,10 +60,15 @@ class Rig {
     return begun;
   }
 
-  end(index: number, now: number, outcome: TaskOutcomeInit = { completed: {} }): void {
+  end(
+    index: number,
+    now: number,
+    outcome: TaskOutcomeInit = { completed: {} },
+    handlerTime = now - this.claims.startOf(index)!,
+  ): void {
     const w = new Writer();
     encodeTaskOutcome(w, outcome);
-    this.core.onFinish(index, outcome.completed ? outcomeDone : outcomeOther, w.written(), 0, w.pos, now);
+    this.core.onFinish(index, outcome.completed ? outcomeDone : outcomeOther, w.written(), 0, w.pos, now, handlerTime);
   }
 
   /** The request that the worker sends now; undefined: it has nothing to say. */
@@ -346,6 +351,18 @@ test('an outcome that exceeds a lowered message limit is reported as invalid, an
     { kind: 'death', id: 'large', confirmed: true },
     { kind: 'settled', sequence: 2 },
   ]);
+});
+
+test('only the time in the handler decides whether a run was short', () => {
+  const rig = new Rig();
+  const run = (handlerTime: number): boolean => {
+    const index = rig.deliver('a');
+    rig.begin(index);
+    rig.end(index, 50, { completed: {} }, handlerTime);
+    return rig.claims.wantsStarts;
+  };
+  for (let i = 0; i < 15; i++) assert.ok(run(1));
+  assert.deepEqual([run(1), run(20)], [false, true]);
 });
 
 test('a failure that the broker refuses is not a death', () => {

@@ -328,7 +328,19 @@ export class WorkerCore {
     this.stalled = false;
   }
 
-  onFinish(index: number, kind: number, bytes: Uint8Array, from: number, to: number, now: number): void {
+  /**
+   * `handlerTime` excludes the waits between the threads. On a busy machine those would make short runs seem long, and
+   * reporting their starts would then add further waits.
+   */
+  onFinish(
+    index: number,
+    kind: number,
+    bytes: Uint8Array,
+    from: number,
+    to: number,
+    now: number,
+    handlerTime: number,
+  ): void {
     const run = this.runs[index]!;
     this.hasBegun(run);
     this.prefetch.onFinish(now);
@@ -338,7 +350,7 @@ export class WorkerCore {
     if (kind === outcomeDead) this.expectDeath(run);
     if (run.ours) {
       const duration = Math.max(now - run.start!, 0.001);
-      this.shortRunsInRow = duration < shortRun ? Math.min(this.shortRunsInRow + 1, shortRuns) : 0;
+      this.shortRunsInRow = handlerTime < shortRun ? Math.min(this.shortRunsInRow + 1, shortRuns) : 0;
       this.claims.wantsStarts = this.shortRunsInRow < shortRuns;
       this.report(run, bytes, from, to, kind === outcomeDone, duration);
       this.tasks.delete(run.id);

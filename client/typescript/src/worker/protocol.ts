@@ -103,7 +103,10 @@ export type ToMain =
   | { kind: 'ended'; error: PlainError | undefined };
 
 export type ToThread =
-  /** Handlers that ended: the place in Claims, the kind, the start and the end in `bytes` of each; and places of tasks that were taken back. */
+  /**
+   * `ended` has five numbers per handler: its place in Claims, the kind, the start and the end in `bytes`, and the whole
+   * milliseconds since it was called. `dropped` has the places of tasks that were taken back.
+   */
   | { kind: 'turn'; ended: number[]; bytes: Uint8Array; dropped: number[] }
   /** Handlers are about to begin: see Claims. Each of these is answered by a `begin`. */
   | { kind: 'started' }

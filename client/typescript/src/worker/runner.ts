@@ -82,6 +82,8 @@ export class Runner {
   private queueHead = 0;
   private readonly gathering = new Map<string, Gathering>();
   private readonly contexts: (TaskContext | undefined)[] = [];
+  /** When each handler was called, by its place in Claims. */
+  private readonly callTimes: Float64Array;
   private ended: number[] = [];
   private nextSequence = 0;
   private dropped: number[] = [];
@@ -93,6 +95,7 @@ export class Runner {
 
   constructor(private readonly options: RunnerOptions) {
     this.slots = options.concurrency;
+    this.callTimes = new Float64Array(options.claims.size);
     const { post: tell, codecs, steps, enqueueMiddleware, logger } = options;
     this.links = { tell, limits: defaultLimits, codecs, steps, enqueueMiddleware, logger };
   }
@@ -165,7 +168,7 @@ export class Runner {
       const task = this.start(this.queue[this.queueHead++]!, time);
       if (task !== undefined) {
         if (task.isLastAttempt || this.options.claims.wantsStarts) this.begin([task], () => this.run(task));
-        else this.run(task);
+        else this.run(task, time);
       }
       time = performance.now();
       if (time - begin > turnTime) {
@@ -252,7 +255,8 @@ export class Runner {
     return this.options.handlers.get(task.type)!.sandboxed === true;
   }
 
-  private run(task: TaskContext): void {
+  private run(task: TaskContext, time = performance.now()): void {
+    this.callTimes[task.index] = time;
     if (this.endIfCancelled(task)) return;
     if (!this.isSandboxed(task)) return this.options.executor.run(task, this.settle);
     this.options.pool.run(task, this.links).then(
@@ -278,7 +282,8 @@ export class Runner {
     if (!this.options.claims.finish(index)) this.abandon(task, 'timeout');
     const abandoned = this.abandoned.size === 0 ? undefined : this.abandoned.get(task);
     this.contexts[index] = undefined;
-    this.ended.push(index, abandoned ? outcomeOther : verdict.kind, start, this.writer.pos);
+    const handlerTime = Math.floor(performance.now() - this.callTimes[index]!);
+    this.ended.push(index, abandoned ? outcomeOther : verdict.kind, start, this.writer.pos, handlerTime);
     const sequence = this.nextSequence++;
     if (abandoned?.stuck) this.stuck--;
     else this.running--;
@@ -377,6 +382,8 @@ export class Runner {
   }
 
   private runBatch(batch: readonly TaskContext[]): void {
+    const time = performance.now();
+    for (const task of batch) this.callTimes[task.index] = time;
     const tasks = batch.filter((task) => !this.endIfCancelled(task));
     void this.options.executor.runBatch(tasks, this.settle);
   }

@@ -104,8 +104,8 @@ class Session {
       case 'turn': {
         const time = now();
         const { ended, bytes, dropped } = message;
-        for (let i = 0; i < ended.length; i += 4) {
-          core.onFinish(ended[i]!, ended[i + 1]!, bytes, ended[i + 2]!, ended[i + 3]!, time);
+        for (let i = 0; i < ended.length; i += 5) {
+          core.onFinish(ended[i]!, ended[i + 1]!, bytes, ended[i + 2]!, ended[i + 3]!, time, ended[i + 4]!);
         }
         for (const index of dropped) core.onDropped(index);
         break;
