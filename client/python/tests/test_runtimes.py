@@ -105,3 +105,20 @@ def test_submits_complete_when_no_more_threads_can_start(
     futures = [client.submit("q", "t") for _ in range(10)]
     penstock_broker.start()
     assert len({future.result() for future in futures}) == 10
+
+
+def test_baggage_reaches_handlers_without_a_tracer_provider(penstock_broker: TestBroker) -> None:
+    run("""
+import penstock
+from opentelemetry import baggage, context, trace
+from opentelemetry.sdk.trace import TracerProvider
+worker = penstock.Worker(queues=["q"])
+read = worker.task("t")(lambda: [baggage.get_baggage("tenant"), trace.get_current_span().is_recording()])
+with worker:
+    without_headers = penstock.default_client().enqueue("q", "t", {}, delay=3600)
+    context.attach(baggage.set_baggage("tenant", "acme"))
+    assert read.enqueue().wait() == ["acme", False]
+    trace.set_tracer_provider(TracerProvider())
+    penstock.default_client().retry(without_headers)
+    assert without_headers.wait() == [None, True]
+""")

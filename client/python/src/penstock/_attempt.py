@@ -80,7 +80,7 @@ def _run(handler: BoundHandler, contexts: list[Context], loop: EventLoop) -> lis
     context._root = threading.current_thread()
     outcome = raised = None
     try:
-        if not handler.middleware and not _tracing.enabled:
+        if not handler.middleware and not _tracing.applies_to(context):
             outcome = _call(handler, context, loop)
         else:
             with ExitStack() as stack:
@@ -124,7 +124,7 @@ async def _run_async(handler: BoundHandler, contexts: list[Context]) -> list[Out
     context._root = asyncio.current_task()
     outcome = raised = None
     try:
-        if not handler.middleware and not _tracing.enabled:
+        if not handler.middleware and not _tracing.applies_to(context):
             outcome = await _call_async(handler, context)
         else:
             async with AsyncExitStack() as stack:

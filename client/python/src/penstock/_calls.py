@@ -15,7 +15,7 @@ from typing import Any, Generic, TypeVar
 import grpc
 
 from penstock import _backoff, _fork, _intercept, _timer
-from penstock._clock import GrpcTimeout, monotonic
+from penstock._clock import monotonic
 from penstock._connection import Connection, Way
 from penstock._gevent import start_daemon
 from penstock._status import NotTaken, in_doubt, is_refused_for_now
@@ -84,10 +84,7 @@ class Calls:
                 started = monotonic()
                 timeout = max(deadline - started, 0.001)
                 with way.link:
-                    made = way.link.method("unary_unary", method.path)
-                    response, made = made.with_call(
-                        request, timeout=GrpcTimeout(timeout), metadata=connection.token.metadata()
-                    )
+                    response, made = way.link.transport.call(method.path, request, timeout, connection.token.metadata())
             except grpc.RpcError as failure:
                 error = connection.failed(way, failure, started)
                 del failure
@@ -261,10 +258,8 @@ class Call:
             way = connection.way()
             timeout = max(self._deadline - monotonic(), 0.001)
             with way.link:
-                method = way.link.method("unary_unary", self._method.path)
-                future = method.future(
-                    self._request, timeout=GrpcTimeout(timeout), metadata=connection.token.metadata()
-                )
+                metadata = connection.token.metadata()
+                future = way.link.transport.start(self._method.path, self._request, timeout, metadata)
                 way.link.enter()  # until _answered
         except (InvalidArgument, FailedPrecondition) as error:
             connection.end()

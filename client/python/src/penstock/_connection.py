@@ -66,7 +66,8 @@ class Connection:
         _fork.connections.add(self)
 
     def _reset(self) -> None:
-        self._lock = threading.Condition(threading.Lock())
+        self._lock = threading.Lock()
+        self._fork_progress = threading.Condition(self._lock)
         self._links: dict[tuple[str, bool], Link] = {}
         self._redials: dict[str, Redial] = {}
         self._draining: list[Link] = []
@@ -272,8 +273,8 @@ class Connection:
         """It is over, and nothing of gRPC's is held for it any more."""
         with self._lock:
             self._under_way -= 1
-            if self._under_way == 0:
-                self._lock.notify_all()
+            if self._forking and self._under_way == 0:
+                self._fork_progress.notify_all()
         self.release()
 
     def release(self) -> None:
@@ -301,7 +302,7 @@ class Connection:
         """Until a fork that is under way is over."""
         with self._lock:
             while self._forking:
-                self._lock.wait()
+                self._fork_progress.wait()
 
     def close(self) -> None:
         with self._lock:
@@ -332,19 +333,19 @@ class Connection:
             self._forking = True
             was_open = bool(self._links or self._draining)
             # Older gRPC keeps its threads if a channel is closed while it connects, as after the fork before this one.
-            self._lock.wait_for(lambda: self._under_way == 0, self._connected_by - monotonic())
+            self._fork_progress.wait_for(lambda: self._under_way == 0, self._connected_by - monotonic())
         self._close_links()
         give_up = monotonic() + _FORK_WAIT
         with self._lock:
             while self._under_way > 0 and monotonic() < give_up:
-                self._lock.wait(give_up - monotonic())
+                self._fork_progress.wait(give_up - monotonic())
         return was_open
 
     def after_fork_in_parent(self) -> None:
         with self._lock:
             self._forking = False
             parked, self._parked = self._parked, []
-            self._lock.notify_all()
+            self._fork_progress.notify_all()
         for function in parked:
             function()
 

@@ -15,8 +15,8 @@ import contextlib
 import copy
 import logging
 import math
+import os
 import threading
-import uuid
 from collections import deque
 from typing import Any
 
@@ -233,7 +233,7 @@ class Enqueuer:
         """Blocks until the frame is answered, or a caller in it has waited for long enough."""
         sent_before = frame.request is not None
         if frame.request is None:
-            request_id = uuid.uuid4().hex.encode()
+            request_id = os.urandom(16).hex().encode()
             frame.request = b"".join([b"\n", varint(len(request_id)), request_id, *[part.data for part in frame.parts]])
             frame.last = monotonic() + _SEND_AGAIN
         deadline = min(frame.deadline, frame.last)

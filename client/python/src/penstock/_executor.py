@@ -14,6 +14,7 @@ import threading
 import traceback
 from collections import deque
 from collections.abc import Callable, Mapping
+from typing import Protocol
 
 from penstock import _timer
 from penstock._attempt import run_on_thread, start_on_loop
@@ -42,6 +43,14 @@ _LOGGED_MAX = 16 << 10
 _VERBS = {"done": "completed", "retry": "failed", "reject": "rejected", "snooze": "snoozed", "release": "released"}
 
 Ended = list[tuple[Run, Outcome]]
+Write = Callable[[], None]
+
+
+class Sender(Reporter, Protocol):
+    """The session. Both methods need the lock."""
+
+    def told(self, now: float) -> None: ...
+    def flush(self, now: float) -> Write | None: ...
 
 
 def _contexts(runs: list[Run]) -> list[Context]:
@@ -70,8 +79,7 @@ class Executor:
         core: WorkerCore,
         lock: threading.Lock,
         handlers: Mapping[str, BoundHandler],
-        reporter: Reporter,
-        told: Callable[[float], None],
+        reporter: Sender,
         loop: EventLoop,
         processes: Processes | None,
         log_level: int,
@@ -81,7 +89,7 @@ class Executor:
         self._handlers = handlers
         self._log_level = log_level  # for attempts that end without an unexpected error
         self._reporter = reporter
-        self._told = told  # with the lock: there may be something to send
+        self._told = reporter.told  # with the lock: there may be something to send
         self._processes = processes
         self.queue = RunQueue(
             {
@@ -99,9 +107,8 @@ class Executor:
         # Wait for a thread or for the loop.
         self._for_threads: deque[list[Run]] = deque()
         self._for_loop: deque[list[Run]] = deque()
-        self._work = threading.Condition(lock)
         self._threads = 0
-        self._sleeping = 0
+        self._sleeping: list[threading.Lock] = []  # each idle thread waits for its own lock
         self._waking = False  # a thread was woken, or started, and is not there yet
         self._turns = 0  # that threads have taken
         self._looking = False  # whether they are stuck, soon
@@ -117,6 +124,10 @@ class Executor:
 
     def assign(self, now: float) -> None:
         """Gives free slots to what waits."""
+        self._fill_slots(now)
+        self._call()
+
+    def _fill_slots(self, now: float) -> None:
         core = self._core
         while self._announced and not any(map(core.awaits_broker, self._announced[0])):
             self._busy -= len(self._announced[0])
@@ -142,7 +153,6 @@ class Executor:
                 self._hand_over(runs)
             else:
                 self._untold.append(runs)
-        self._call()
 
     def on_sending(self) -> None:
         """A message with all starts is being sent."""
@@ -175,7 +185,7 @@ class Executor:
     def _call_thread(self) -> None:
         """For what waits. While handlers are short, the threads that run will be through with it before another is
         there; so it is only called if they get stuck."""
-        if self._stuck or self._threads == self._sleeping or not self._core.runs_are_short:
+        if self._stuck or self._threads == len(self._sleeping) or not self._core.runs_are_short:
             self._wake_one()
         elif not self._looking:
             self._looking = True
@@ -193,9 +203,9 @@ class Executor:
                     self._call_thread()
 
     def _wake_one(self) -> None:
-        if self._sleeping > 0:
+        if self._sleeping:
             self._waking = True
-            self._work.notify()
+            self._sleeping.pop().release()
         elif not self._stopping:
             thread = threading.Thread(target=self._run_thread, name=f"penstock-{self._threads + 1}", daemon=True)
             try:
@@ -209,7 +219,8 @@ class Executor:
 
     def stop(self) -> None:
         self._stopping = True
-        self._work.notify_all()
+        while self._sleeping:
+            self._sleeping.pop().release()
 
     def _begin(self, runs: list[Run], now: float) -> list[Run]:
         for run in runs:
@@ -230,34 +241,44 @@ class Executor:
 
     def _run_thread(self) -> None:
         ended: Ended = []
-        here = False
+        wakeup = threading.Lock()
+        wakeup.acquire()
         while True:
+            write = None
             with self._lock:
                 now = monotonic()
-                if not here:
-                    here = True
-                    self._waking = False
                 if ended:
                     self._stuck = False
                     self._finish(ended, now)
+                    self._fill_slots(now)
+                    if self._for_threads:
+                        self._told(now)
+                    else:
+                        write = self._reporter.flush(now)
                     ended = []
-                    self.assign(now)
-                    self._told(now)
-                while not self._for_threads:
-                    if self._stopping:
-                        self._threads -= 1
-                        return
-                    self._sleeping += 1
-                    self._work.wait()
-                    self._sleeping -= 1
+                else:
                     self._waking = False
-                runs = self._for_threads.popleft()
-                self._turns += 1
-                if self._for_threads and not self._waking:
-                    self._call_thread()
-            ended = self._ended(runs, self._run(runs))
+                runs = self._for_threads.popleft() if self._for_threads else None
+                exits = self._stopping
+                if runs:
+                    self._turns += 1
+                elif exits:
+                    self._threads -= 1
+                else:
+                    self._sleeping.append(wakeup)
+                self._call()
+            if write is not None:
+                write()
+            if runs:
+                ended = self._ended(runs, self._run(runs, now))
+            elif exits:
+                return
+            else:
+                wakeup.acquire()
 
-    def _run(self, runs: list[Run]) -> list[Outcome]:
+    def _run(self, runs: list[Run], now: float) -> list[Outcome]:
+        for run in runs:
+            run.entered = now
         handler = self._handlers[runs[0].type]
         contexts = _contexts(runs)
         try:
@@ -298,10 +319,12 @@ class Executor:
             self._loop_called = False
             started = list(self._for_loop)
             self._for_loop.clear()
+        now = monotonic()
         for runs in started:
             task = start_on_loop(self._handlers[runs[0].type], _contexts(runs))
             task.add_done_callback(functools.partial(self._on_async_done, runs))
             for run in runs:
+                run.entered = now
                 self._async_tasks[run] = (task, runs)
             if runs[0].context.cancelled:  # before it had a task
                 self._cancel_async(runs[0])
@@ -315,9 +338,12 @@ class Executor:
         for run in runs:
             del self._async_tasks[run]
         # What ends in the same turn of the loop is told together.
-        if not self._async_ended:
-            asyncio.get_running_loop().call_soon(self._finish_async)
+        is_first = not self._async_ended
         self._async_ended += ended
+        if is_first and self._async_tasks:
+            asyncio.get_running_loop().call_soon(self._finish_async)
+        elif is_first:
+            self._finish_async()
 
     def _finish_async(self) -> None:
         ended, self._async_ended = self._async_ended, []
@@ -326,7 +352,13 @@ class Executor:
             self._loop_called = True  # directly below
             self._finish(ended, now)
             self.assign(now)
-            self._told(now)
+            write = None
+            if self._for_loop:
+                self._told(now)
+            else:
+                write = self._reporter.flush(now)
+        if write is not None:
+            write()
         self._start_async()
 
     # Without the lock.

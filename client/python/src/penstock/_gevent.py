@@ -14,20 +14,20 @@ from penstock import _fork
 _POOL_SIZE = 10_000
 
 
-def _is_patched() -> bool:
+def is_patched() -> bool:
     monkey = sys.modules.get("gevent.monkey")
     return monkey is not None and bool(monkey.is_module_patched("threading"))
 
 
 def prepare() -> None:
     """Called before a channel is opened, because gunicorn applies gevent's patches only after it forks."""
-    if _is_patched():
+    if is_patched():
         _initialize()
 
 
 def start_daemon(name: str, target: Callable[[], None]) -> None:
     """Starts a thread while holding a lock. Thread.start() switches greenlets, which a lock from before the patches blocks."""
-    if _is_patched():
+    if is_patched():
         importlib.import_module("gevent").spawn(target)
     else:
         threading.Thread(target=target, name=name, daemon=True).start()

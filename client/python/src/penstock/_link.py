@@ -18,6 +18,8 @@ import grpc
 
 from penstock import _fork, _timer
 from penstock._clock import GrpcTimeout, monotonic, wall_time
+from penstock._transport import direct
+from penstock._transport.standard import Transport
 
 _TICK = 0.25
 # After so many ticks of silence the broker is asked whether it lives (2 s), and after so many it is left (1.5 s later).
@@ -49,6 +51,7 @@ class Link:
         self.opened_at = monotonic()
         self._open_channel = open_channel
         self._channel = open_channel()
+        self.transport = (direct.DirectTransport if direct.supports(self._channel) else Transport)(self._channel)
         self._may_move = dns_name and not in_cluster
         self._period = _TICK if in_cluster or dns_name else _STANDALONE_SILENCE / _LEAVE_AFTER
         self._leave_after = _LEAVE_AFTER if in_cluster else _STANDALONE_SILENCE / self._period
@@ -57,7 +60,6 @@ class Link:
         self._probe_channel: Any = None
         self._probe: Any = None
         self._lock = threading.Lock()
-        self._methods: dict[tuple[str, str], Any] = {}
         self._calls = 0
         self._used = False  # since the last tick: a call with a short deadline may be over by the next
         self._ticking = False
@@ -71,18 +73,7 @@ class Link:
         return self._calls > 0 or bool(self._streams)
 
     def method(self, kind: str, path: str) -> Any:
-        """A callable of gRPC that takes and gives bytes. `kind` is the name of the channel's method that makes it.
-
-        It, and this, raise ValueError if the channel is closed in this moment.
-        """
-        found = self._methods.get((kind, path))
-        if found is not None:
-            return found
-        with self._lock:
-            if self.closed:
-                raise ValueError("the channel is closed")
-            made = self._methods[kind, path] = getattr(self._channel, kind)(f"/penstock.v1.{path}")
-            return made
+        return self.transport.method(kind, path)
 
     def connect(self, timeout: float, done: Callable[[bool], None]) -> None:
         """Connects in the background. `done` learns, on the timer's thread, whether the address responded."""
@@ -189,7 +180,7 @@ class Link:
             self.closed = True
             channels = (self._channel, self._probe_channel)
             self._channel = self._probe_channel = self._question = self._probe = None
-            self._methods.clear()
+            self.transport.detach()
         if _fork.in_uwsgi_master():  # a thread that waits for the GIL during the fork would block the child
             _timer.cancel(self._tick)
         for channel in channels:

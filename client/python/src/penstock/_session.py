@@ -5,6 +5,7 @@ It has threads of its own, so that no handler, and no event loop that a handler 
 
 from __future__ import annotations
 
+import functools
 import logging
 import os
 import re
@@ -13,7 +14,6 @@ import threading
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Any
 
 import grpc
 
@@ -21,13 +21,15 @@ from penstock import _timer
 from penstock._calls import Calls, Done
 from penstock._clock import monotonic
 from penstock._connection import Connection, Way
-from penstock._executor import Executor
+from penstock._executor import Executor, Write
+from penstock._gevent import start_daemon
 from penstock._health import Health
 from penstock._hooks import FailureHooks
 from penstock._metrics import Snapshot
 from penstock._outcome import Limits, clean
 from penstock._proto import worker_service_pb2 as pb
 from penstock._times import to_timedelta
+from penstock._transport.standard import Duplex
 from penstock._version import __version__
 from penstock._warnings import warn
 from penstock._worker_core import Cancel, Run, WorkerCore
@@ -73,22 +75,6 @@ class SessionOptions:
     has_dead_hook: bool = False
 
 
-class _Requests:
-    """What gRPC sends: it asks for the next message when the last is on its way."""
-
-    def __init__(self, session: Session, hello: bytes) -> None:
-        self._session = session
-        self._hello: bytes | None = hello
-        self.ended = False
-
-    def __iter__(self) -> _Requests:
-        return self
-
-    def __next__(self) -> bytes:
-        hello, self._hello = self._hello, None
-        return hello if hello is not None else self._session.next_request(self)
-
-
 class Session:
     def __init__(self, connection: Connection, options: SessionOptions, core: WorkerCore) -> None:
         self._connection = connection
@@ -96,11 +82,10 @@ class Session:
         self._options = options
         self.core = core
         self.lock = threading.Lock()
-        self._writer = threading.Condition(self.lock)
         self._changed = threading.Condition(self.lock)
-        self._writer_waits = False
-        self._requests: _Requests | None = None
-        self._call: Any = None
+        self._call: Duplex | None = None
+        self._call_number = 0  # callbacks of a stream that has ended carry a lower one
+        self._writable = False  # no write is in flight
         self._address = ""  # of the broker that was called last
         self._id = ""
         self._welcomed = False
@@ -159,21 +144,19 @@ class Session:
     def _talk(self) -> Error | None:
         """One stream, from hello to its end."""
         with self.lock:
-            requests = self._requests = _Requests(self, self._hello())
+            hello, number = self._hello(), self._call_number
         try:
             way = self._connection.way()
             self._address = way.turn.address
             metadata = (*(self._connection.token.metadata(fresh=True) or ()), *way.turn.forward)
-            call = way.link.method("stream_stream", "WorkerService/Work")(requests, metadata=metadata)
+            call = way.link.transport.duplex("WorkerService/Work", hello, metadata, lambda: self._on_written(number))
             with self.lock:
                 self._call = call
                 if self._closing:
                     call.cancel()
-            _timer.call_at(monotonic() + _WELCOME, lambda: self._give_up_hello(requests, way))
+            _timer.call_at(monotonic() + _WELCOME, lambda: self._give_up_hello(number, way))
             with way.link:
-                for message in call:
-                    way.link.heard()
-                    self._on_response(pb.WorkResponse.FromString(message))
+                call.read(functools.partial(self._on_response, way))
             self._connection.move_on(way)  # unless it follows a goodbye, only a proxy ends the stream with OK
             return None
         except grpc.RpcError as failure:
@@ -190,15 +173,15 @@ class Session:
             return Unavailable("the connection was closed")
         finally:
             with self.lock:
-                requests.ended = True
+                self._call_number += 1
+                self._writable = False
                 if self._call is not None:
                     self._call.cancel()
-                self._requests = self._call = None
-                self._writer.notify_all()
+                self._call = None
 
-    def _give_up_hello(self, requests: _Requests, way: Way) -> None:
+    def _give_up_hello(self, number: int, way: Way) -> None:
         with self.lock:
-            call = self._call if self._requests is requests and not self._welcomed else None
+            call = self._call if self._call_number == number and not self._welcomed else None
         if call is not None:
             self._connection.move_on(way)
             call.cancel()
@@ -226,27 +209,35 @@ class Session:
                 hello.held_tasks.add(task_id=task, fencing_token=token, started=started)
         return pb.WorkRequest(hello=hello).SerializeToString()
 
-    def next_request(self, requests: _Requests) -> bytes:
-        """Waits until there is something to say. Called by gRPC's thread."""
+    def _on_written(self, number: int) -> None:
         with self.lock:
-            self.executor.on_sent()  # the message before
-            while not requests.ended:
-                now = monotonic()
-                if self._welcomed and self.core.wants_frame(now):
-                    frame = self.core.build_frame(now)
-                    if frame:
-                        self.executor.on_sending()
-                    self._plan(now)
-                    return frame
-                if self._goodbye:
-                    self._goodbye = False
-                    return pb.WorkRequest(goodbye=True).SerializeToString()
-                self._writer_waits = True
-                self._writer.wait()
-                self._writer_waits = False
-        raise StopIteration
+            if number != self._call_number:
+                return
+            self._writable = True
+            self.executor.on_sent()
+            write = self._next_write(now := monotonic())
+            if write is None:
+                return
+            self._plan(now)
+        write()
 
-    def _on_response(self, response: pb.WorkResponse) -> None:
+    def _next_write(self, now: float) -> Write | None:
+        if not (self._writable and self._welcomed) or self._call is None:
+            return None
+        if self.core.wants_frame(now):
+            if frame := self.core.build_frame(now):
+                self.executor.on_sending()
+        elif self._goodbye:
+            self._goodbye = False
+            frame = pb.WorkRequest(goodbye=True).SerializeToString()
+        else:
+            return None
+        self._writable = False
+        return functools.partial(self._call.write, frame)
+
+    def _on_response(self, way: Way, message: bytes) -> None:
+        way.link.heard()
+        response = pb.WorkResponse.FromString(message)
         cancels: list[Cancel] = []
         runs = [Run(delivery) for delivery in response.deliveries]
         with self.lock:
@@ -274,8 +265,14 @@ class Session:
                 _log.info("drain requested running=%d", self.core.running)
                 self._drain()
             self.executor.assign(now)
-            self.told(now)
-        self._cancel(cancels)
+            write = self.flush(now)
+        if write is not None:
+            write()
+        if cancels:
+            try:  # this thread also completes writes, so an on_cancel callback must not block it
+                start_daemon("penstock-cancel", lambda: self._cancel(cancels))
+            except RuntimeError:
+                self._cancel(cancels)
 
     def _take_notices(self) -> None:
         outbox = self.core.outbox
@@ -365,9 +362,22 @@ class Session:
 
     def told(self, now: float) -> None:
         """With the lock: something has changed that there may be a message for, or a time to look at."""
-        if self._writer_waits and self._welcomed and self.core.wants_frame(now):
-            self._writer_waits = False
-            self._writer.notify()
+        if self._writable and self._welcomed and self._call and (self._goodbye or self.core.wants_frame(now)):
+            self._writable = False
+            self._call.write(None)  # _on_written builds the frame, with whatever this thread adds until then
+        self._after_change(now)
+
+    def flush(self, now: float) -> Write | None:
+        """Like `told`, for a thread that has nothing else to do. It must call the result after releasing the lock."""
+        try:
+            write = self._next_write(now)
+        except Exception:  # it must not end a handler's thread; the next stream resends the outcomes
+            _log.exception("the session failed")
+            write = self._call.cancel if self._call else None
+        self._after_change(now)
+        return write
+
+    def _after_change(self, now: float) -> None:
         self._plan(now)
         if self.core.draining or self._scrapes:
             self._changed.notify_all()
@@ -536,7 +546,7 @@ class Session:
             self._stop_connecting.set()
             if self._welcomed:
                 self._goodbye = True
-                self._writer.notify_all()
+                self.told(monotonic())
                 self._wait_until(_GOODBYE, lambda: self._call is None)
             if self._call is not None:
                 self._call.cancel()

@@ -93,6 +93,15 @@ def with_headers(options: EnqueueOptions, trace_headers: Mapping[str, str]) -> E
     return {**options, "headers": headers}
 
 
+def applies_to(context: Context) -> bool:
+    """False if `of_run` would neither record a span nor propagate a context."""
+    if not enabled:
+        return False
+    return bool(context._delivery.spec.headers) or not isinstance(
+        trace.get_tracer_provider(), trace.ProxyTracerProvider
+    )
+
+
 @contextmanager
 def of_run(context: Context) -> Iterator[None]:
     """The middleware around every handler: its span is a child of the enqueue's, and it sees the producer's baggage."""

@@ -207,9 +207,7 @@ class Worker(Handlers):
             if processes is not None:
                 stack.callback(processes.close)  # before the hooks, since their tasks have gone to other workers
             session = self._session = Session(connection, options, core)
-            executor = Executor(
-                core, session.lock, handlers, session, session.told, event_loop, processes, settings.task_log_level
-            )
+            executor = Executor(core, session.lock, handlers, session, event_loop, processes, settings.task_log_level)
             session.attach(executor, failure_hooks)
             # The broker recognizes a renamed schedule at the hello only if the new one exists.
             session.start(after=self._upsert(stack, periodic, session) if periodic else None)

@@ -52,8 +52,8 @@ class Run:
     """A delivery, and what becomes of it here."""
 
     __slots__ = (
-        "announced", "cancel_requested", "checkpoint", "context", "deadline", "delivery", "id", "is_last", "log_bytes",
-        "ours", "percent", "since", "start", "started", "stuck", "text", "timed_out", "token", "type",
+        "announced", "cancel_requested", "checkpoint", "context", "deadline", "delivery", "entered", "id", "is_last",
+        "log_bytes", "ours", "percent", "since", "start", "started", "stuck", "text", "timed_out", "token", "type",
     )  # fmt: skip
 
     def __init__(self, delivery: Any) -> None:
@@ -67,6 +67,9 @@ class Run:
         self.cancel_requested = False
         self.started = False
         self.start = 0.0
+        # When its handler was called. Whether a run is short must not depend on the wait for its start frame, or a
+        # worker on a busy machine would never stop sending those.
+        self.entered = 0.0
         self.since = 0.0  # when it could have started, had there been a slot
         self.deadline = _NEVER  # of the run, then of its end
         self.timed_out = False
@@ -281,7 +284,7 @@ class WorkerCore:
         if not run.ours or run.started:
             return False
         run.started = True
-        run.start = now
+        run.start = run.entered = now
         self.running += 1
         timeout = run.delivery.run_timeout
         seconds = timeout.seconds + timeout.nanos / 1e9
@@ -325,7 +328,7 @@ class WorkerCore:
         if run.ours:
             if self.congested and now - run.start < _WAIT_MAX:
                 self.congested = False
-            self._short_runs = self._short_runs + 1 if now - run.start < _SHORT_RUN else 0
+            self._short_runs = self._short_runs + 1 if now - run.entered < _SHORT_RUN else 0
             if run.timed_out and not outcome.finished_work:
                 outcome = _timed_out(run)
             self._report(run, outcome, now)
@@ -483,6 +486,9 @@ class WorkerCore:
                 moment = renewal
             if self._starts and now < self._starts_due < moment:
                 moment = self._starts_due
+            # While short tasks keep coming, the timer stays set, so that a start does not have to wake its thread.
+            if not self._starts and now < self._starts_due and now + _START_WAIT < moment:
+                moment = now + _START_WAIT
         return moment if moment < self._next_hand_back else self._next_hand_back
 
     # The end.

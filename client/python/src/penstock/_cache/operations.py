@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-import uuid
+import os
 
 from penstock import _outgoing
 from penstock._cache.policy import CachePolicy
@@ -23,8 +23,8 @@ _INVALIDATE = Method("TaskService/InvalidateCache", pb.InvalidateCacheResponse)
 
 def enqueue(part: Part) -> Operation[pb.EnqueueResult]:
     """Unlike EnqueueMany, this method returns a small cached result inline."""
-    (spec,) = pb.EnqueueManyRequest.FromString(part.data).tasks
-    return Operation(_ENQUEUE, pb.EnqueueRequest(request_id=uuid.uuid4().hex, task=spec), lambda reply: reply.result)
+    request = pb.EnqueueRequest(request_id=os.urandom(16).hex(), task=part.spec(0))
+    return Operation(_ENQUEUE, request, lambda reply: reply.result)
 
 
 def get_fallback(queue: str, lookup: pb.CacheLookup) -> Operation[pb.CachedResult]:

@@ -17,6 +17,8 @@ _IGNORED_HEADER = re.compile(
 
 
 def has_key_headers(spec: task_pb.TaskSpec) -> bool:
+    if not spec.headers:
+        return False
     names = {name.lower() for name, value in spec.headers.items() if name.lower() != "baggage" or _has_members(value)}
     if spec.cache.HasField("vary") or spec.cache.key:
         return any(name.lower() in names for name in spec.cache.vary.headers)

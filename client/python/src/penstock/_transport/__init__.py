@@ -1,0 +1,1 @@
+"""How unary calls and the worker's stream use a grpcio channel."""
