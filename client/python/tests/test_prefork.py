@@ -104,3 +104,17 @@ def test_calls_name_the_uwsgi_option_if_grpc_cannot_recover(penstock_broker: Tes
     calls = ["client.enqueue('q', 't')", "asyncio.run(client.as_async().queues.list())", "next(client.subscribe('q'))"]
     expect = "with pytest.raises(penstock.errors.FailedPrecondition, match='--lazy-apps'): "
     run_in_child_of_c_fork("\n".join(expect + call for call in calls), GRPC_ENABLE_FORK_SUPPORT="0")
+
+
+def test_children_share_no_epoll_instance_with_their_parent(penstock_broker: TestBroker) -> None:
+    source = """
+import os, pathlib, penstock
+penstock.default_client().enqueue("q", "t")
+if (child := os.fork()) == 0:
+    penstock.default_client().enqueue("q", "t")
+    sockets = [path.stat().st_ino for path in pathlib.Path("/proc/self/fd").iterdir() if path.is_socket()]
+    polled = "".join(path.read_text() for path in pathlib.Path(f"/proc/{os.getppid()}/fdinfo").iterdir())
+    os._exit(not sockets or any(f" ino:{inode:x} " in polled for inode in sockets))
+assert os.waitpid(child, 0)[1] == 0
+"""
+    subprocess.run([sys.executable, "-c", source], check=True, timeout=120)

@@ -37,6 +37,7 @@ _TASKS = Path("/proc/self/task")
 _THREADS = ("event_engine", "grpc_", "default-exec", "resolver-exec", "lifeguard", "timer_manager")
 # The oldest grpcio that is known to discard inherited connections by itself.
 _FORK_SAFE_GRPC = (1, 86)
+_GRPC_IS_OLD = tuple(map(int, grpc.__version__.split(".")[:2])) < _FORK_SAFE_GRPC
 _ADVICE = "Start uWSGI with --lazy-apps or --py-call-uwsgi-fork-hooks; with other servers, connect only after the fork"
 
 _log = logging.getLogger("penstock")
@@ -77,10 +78,9 @@ def _abandon_channels() -> None:
     _inherited.extend(links)
     for link in links:
         link.inherited = True
-    is_old = tuple(map(int, grpc.__version__.split(".")[:2])) < _FORK_SAFE_GRPC
     support_is_off = os.environ.get("GRPC_ENABLE_FORK_SUPPORT", "").lower() in ("0", "false", "no")
-    _grpc_is_broken |= support_is_off or (is_old and any(link.busy for link in links))
-    if is_old:
+    _grpc_is_broken |= support_is_off or (_GRPC_IS_OLD and any(link.busy for link in links))
+    if _GRPC_IS_OLD:
         _log.warning(
             "this process inherited a connection, so grpcio %s may disrupt an unrelated socket. %s",
             grpc.__version__,
@@ -158,8 +158,19 @@ def _after_in_parent() -> None:
         connection.after_fork_in_parent()
 
 
+def _unshare_epoll() -> None:
+    try:
+        from penstock import _grpc_epoll
+
+        _grpc_epoll.unshare()
+    except (AttributeError, ImportError, OSError) as error:  # also a Python without ctypes or eventfd
+        _log.warning("grpcio %s may crash in this forked process; upgrade it: %s", grpc.__version__, error)
+
+
 def _after_in_child() -> None:
     global _one, _pid
+    if _GRPC_IS_OLD and sys.platform == "linux":
+        _unshare_epoll()
     _one = threading.Lock()
     _forked.clear()
     for connection in list(connections):
