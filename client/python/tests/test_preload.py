@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
+import argparse
 import contextlib
 import gzip
 import os
 import signal
 import textwrap
+import zipfile
 from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from penstock import default_client
+from penstock import _command, default_client
 from services import Postgres
 from worker_support import PATIENCE, Program, death_of, is_running, python, until, worker_command
 
@@ -130,6 +132,90 @@ def test_files_logs_and_spans_are_neither_shared_nor_lost(tmp_path: Path) -> Non
     expected = {"output": "bb", "spans": "ss", "log": "line\n", "rotated": "line\n", "daily": "line\n" * 2}
     assert {name: (tmp_path / name).read_text() for name in expected} == expected
     assert [gzip.decompress(path.read_bytes()) for path in tmp_path.glob("*.gz")] == [b"z", b"z"]
+
+
+def test_destructors_and_c_streams_write_their_data_at_exit(tmp_path: Path) -> None:
+    source = """
+        import ctypes, pathlib, zipfile
+        libc = ctypes.CDLL(None)
+        libc.fdopen.restype = ctypes.c_void_p
+        class Batch:
+            def __init__(self, target): self.target, self.text = target, ""
+            def __del__(self): self.text and self.target.write_text(self.text)
+        class Archive(zipfile.ZipFile):
+            def write_text(self, text): self.writestr("member", text)
+        batches = [Batch(pathlib.Path("batch"))]
+        worker.on_start(lambda: batches.append(Batch(Archive("archive", "w"))))
+        @worker.handler("t")
+        def handler():
+            for batch in batches: batch.text = "data"
+            libc.fputs(b"from C", ctypes.c_void_p(libc.fdopen(1, b"w")))
+            return os.getppid()
+    """
+    with start(tmp_path, source) as worker:
+        assert run("t") != worker.pid
+        worker.terminate()
+        assert "from C" in worker.communicate()[0]
+    assert (tmp_path / "batch").read_text() == "data"
+    with zipfile.ZipFile(tmp_path / "archive") as archive:
+        assert archive.read("member") == b"data"
+
+
+def test_native_libraries_close_their_files_at_exit(tmp_path: Path) -> None:
+    (tmp_path / "store.py").touch()
+    source = """
+        import sqlite3, store
+        @worker.handler("t")
+        def handler():
+            store.database = sqlite3.connect("db")
+            store.database.executescript("PRAGMA journal_mode=WAL; CREATE TABLE t(c)")
+            return os.getppid()
+    """
+    with start(tmp_path, source) as worker:
+        assert run("t") != worker.pid
+        worker.terminate()
+        assert "Traceback" not in worker.communicate()[0]
+    assert [path.name for path in tmp_path.glob("db*")] == ["db"]
+
+
+@pytest.mark.parametrize(("flag", "forks"), [("--preload", False), ("--force-preload", True), (None, False)])
+def test_no_child_deletes_the_temporary_files_of_another(tmp_path: Path, flag: str | None, forks: bool) -> None:
+    source = """
+        import atexit, os, shutil, tempfile, penstock
+        atexit.register(shutil.rmtree, directory := tempfile.mkdtemp(dir="."))
+        fd, file = tempfile.mkstemp(dir=".")
+        os.close(fd)
+        atexit.register(os.remove, file)
+        worker = penstock.Worker(queues=["q"], processes=True, preload=True, max_tasks_per_child=1)
+        @worker.handler("t")
+        def handler(): return os.getpid(), os.getppid(), os.path.exists(directory) and os.path.exists(file)
+        if __name__ == "__main__": worker.run()
+    """
+    with worker_command(tmp_path, source, flag) if flag else python(tmp_path, source) as worker:
+        child, parent, _ = run("t")
+        until(lambda: not is_running(child))
+        assert run("t")[2]
+        assert (parent != worker.pid) == forks
+        worker.terminate()
+        assert "Traceback" not in worker.communicate()[0]
+    assert not list(tmp_path.glob("tmp*"))
+
+
+@pytest.mark.full
+def test_a_forced_child_leaves_the_processes_of_the_import_running(tmp_path: Path) -> None:
+    source = """
+        helper = multiprocessing.get_context("fork").Process(target=time.sleep, args=(3600,), daemon=True)
+        if preloader.template.importing: helper.start()
+        worker.handler("t")(lambda: len(multiprocessing.active_children()))  # which it terminates at its exit
+    """
+    with start(tmp_path, source, "--force-preload") as worker:
+        assert run("parent") != worker.pid
+        assert run("t") == 0
+
+
+def test_pre_still_abbreviates_prefetch() -> None:
+    _command.add_arguments(parser := argparse.ArgumentParser())
+    assert parser.parse_args(["--pre", "3"]).prefetch == 3
 
 
 @pytest.mark.parametrize("pool", [False, pytest.param(True, marks=pytest.mark.full)])

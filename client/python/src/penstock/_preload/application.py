@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import atexit
 import contextlib
+import ctypes
 import gc
 import io
 import logging
+import multiprocessing.process
 import os
 import re
-import tempfile
 import threading
 import time
 import traceback
@@ -21,8 +22,11 @@ from typing import Any
 from penstock import _core, _django_connections, _fork
 from penstock._child import flush_output
 from penstock._clock import monotonic
+from penstock._preload.descriptors import has_output_file
+from penstock._preload.destructors import Destructors
 from penstock._preload.generators import Generators
 from penstock._preload.heap import instances_of
+from penstock._preload.temporary import TemporaryPaths
 
 # How long native threads may take to end after their library's fork hook has run.
 _THREADS_WAIT = 5.0
@@ -30,12 +34,13 @@ _THREADS_WAIT = 5.0
 _OPTIONAL_THREADS = {"jemalloc_bg_thd"}
 # The base of all file objects. Unlike io.IOBase it is not abstract, so subclass checks are fast.
 _FILE = io.IOBase.__mro__[1]
+_LIBC = ctypes.CDLL(None)
 
 
 class Application:
     """Created in the template, after the imports."""
 
-    def __init__(self, generators_in_worker: set[bytes]) -> None:
+    def __init__(self, generators_in_worker: set[bytes], temporary: TemporaryPaths) -> None:
         gc.unfreeze()
         _core.finish_all_sending()
         _django_connections.close_for_fork()
@@ -46,13 +51,15 @@ class Application:
         self._files = weakref.WeakSet(instances_of(_FILE))
         self._finalizers = instances_of(weakref.finalize)
         self._timed_logs = instances_of(TimedRotatingFileHandler)
-        directories = [each.name for each in instances_of(tempfile.TemporaryDirectory) if os.path.exists(each.name)]
-        self.hazards = [f"the temporary directory {name}" for name in directories]
+        self._destructors = Destructors()
+        self._temporary = temporary
+        self.hazards = temporary.hazards()
         self.hazards += [f"the native thread {name!r}" for name in _lasting_native_threads()]
         gc.freeze()  # a collection in a child would otherwise copy most of the shared memory
 
     def enter_child(self) -> None:
         self._generators.reseed()
+        vars(multiprocessing.process)["_children"].clear()  # a child would terminate them at its exit
         for finalizer in self._finalizers:
             finalizer.atexit = False  # other children still need the resource
         for handler in self._timed_logs:  # with the template's deadline, every new child would rotate the file again
@@ -61,15 +68,29 @@ class Application:
                 modified = os.path.getmtime(handler.baseFilename)
             handler.rolloverAt = handler.computeRollover(int(modified))
 
+    def finish_child(self) -> None:
+        """Exits the interpreter normally if native code still has an output file, which only its destructor closes."""
+        self._temporary.protect()
+        self.finish()
+        if has_output_file():
+            gc.unfreeze()
+            ctypes.pythonapi.Py_Exit(0)
+
     def finish(self) -> None:
         """Does what Python does at exit, except destroying all objects, which costs far more than the fork."""
         threading._shutdown()  # type: ignore[attr-defined]
         atexit._run_exitfuncs()
+        self._for_output_files("flush")  # a destructor may close the file under a wrapper
+        self._destructors.run()
         flush_output()
+        self._for_output_files("close")
+        _LIBC.fflush(None)
+
+    def _for_output_files(self, method: str) -> None:
         for file in sorted([*self._files, *instances_of(_FILE)], key=_layer):
             try:
                 if _is_output_file(file):
-                    file.close()
+                    getattr(file, method)()
             except Exception:
                 traceback.print_exc()
 

@@ -27,6 +27,15 @@ class Descriptors:
         return [hazard for fd in inherited if (hazard := _unshare(fd))]
 
 
+def has_output_file() -> bool:
+    """Whether a regular file is open for writing, apart from the standard streams."""
+    for fd in map(int, os.listdir(_DIRECTORY)):
+        with contextlib.suppress(OSError):  # closed since the listing
+            if fd > 2 and stat.S_ISREG(os.fstat(fd).st_mode) and fcntl.fcntl(fd, fcntl.F_GETFL) & os.O_ACCMODE:
+                return True
+    return False
+
+
 def _identity(fd: int) -> tuple[int, int] | None:
     try:
         status = os.fstat(fd)

@@ -23,6 +23,7 @@ from penstock import _child
 from penstock._child_setup import ChildSetup
 from penstock._preload.application import Application, python_threads
 from penstock._preload.descriptors import Descriptors
+from penstock._preload.temporary import TemporaryPaths
 from penstock._references import resolve
 
 _REQUEST_DESCRIPTORS = 6
@@ -48,14 +49,16 @@ def serve(control: socket.socket, options: Options) -> None:
     _child.kill_group_on_close(_child.worker_process().sentinel)
     try:
         importing = True
-        options.setup.apply()
-        for handler in options.handlers:
-            for reference in (handler.function, *handler.middleware):
-                resolve(reference)
+        temporary = TemporaryPaths()
+        with temporary.recording():
+            options.setup.apply()
+            for handler in options.handlers:
+                for reference in (handler.function, *handler.middleware):
+                    resolve(reference)
         importing = False
         # Python warns about any fork with threads. Here, each child checks them.
         warnings.filterwarnings("ignore", category=DeprecationWarning, module=r"penstock\._preload\.")
-        _Template(control, options).run()
+        _Template(control, options, temporary).run()
     except BaseException:
         traceback.print_exc()
     finally:
@@ -64,13 +67,13 @@ def serve(control: socket.socket, options: Options) -> None:
 
 
 class _Template:
-    def __init__(self, control: socket.socket, options: Options) -> None:
+    def __init__(self, control: socket.socket, options: Options, temporary: TemporaryPaths) -> None:
         self._control = control
         self._options = options
         self._sentinel = _child.worker_process().sentinel
         self._statuses: dict[int, Connection] = {}
         self._previous_handler = signal.signal(signal.SIGCHLD, lambda *_: None)
-        self._application = Application(options.generators)
+        self._application = Application(options.generators, temporary)
         self._wakeup = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
         self._previous_wakeup = signal.set_wakeup_fd(self._wakeup[1], warn_on_full_buffer=False)
 
@@ -111,7 +114,7 @@ class _Template:
             if self._report(status, descriptors, threads):
                 requests, reports, cancels, replies = pipes
                 _child.serve(requests, reports, cancels, replies, self._options.setup, self._options.measure)
-                self._application.finish()
+                self._application.finish_child()
             code = 0
         except BaseException:
             traceback.print_exc()
