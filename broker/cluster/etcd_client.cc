@@ -22,6 +22,11 @@ constexpr int kCompareModRevision = 2;
 
 etcd::pb::TxnRequest TransactionOf(const std::string& key, const RecordRequest& request) {
   etcd::pb::TxnRequest txn;
+  if (request.read_only) {
+    // etcd serves a transaction without writes as a linearizable read.
+    txn.mutable_success()->mutable_get()->set_key(key);
+    return txn;
+  }
   txn.mutable_compare()->set_target(kCompareModRevision);
   txn.mutable_compare()->set_key(key);
   // A poll has a write that never happens, so that etcd orders it like a write.
@@ -93,6 +98,11 @@ void EtcdClient::OnDone(Calls::iterator call, const absl::StatusOr<RecordAnswer>
   MutexLock lock(mu_);
   if (stopping_) return;
   const absl::Status& status = answer.status();
+  if (status.ok() && call->request.read_only) {
+    // Reads stay out of the statistics, where they would hide a slow or full disk.
+    calls_.erase(call);
+    return;
+  }
   if (status.ok() || call->member == rejected_by_) figures_.rejection.clear();
   if (status.ok()) {
     CountAnswer(ElapsedNow() - call->began);

@@ -94,6 +94,7 @@ struct RecordRequest {
   uint64_t number = 0;  // stays the same when the request is repeated
   int64_t if_revision = 0;
   std::optional<ClusterRecord> change;
+  bool read_only = false;  // a linearizable read instead, which costs etcd no disk sync (rule 9)
 };
 
 // The record after the operation. A change has succeeded if the record equals it.

@@ -41,6 +41,8 @@ class RecordWatch {
   void Change(ClusterRecord change, const Floor& floor, Span now);
   // The change may still arrive, but nobody waits for it.
   void GiveUpChange() { change_.reset(); }
+  // A read that is not retried. OnAnswer ignores its response, because a stale record would look like a rollback.
+  RecordRequest NewRead() { return {next_number_++, 0, std::nullopt, /*read_only=*/true}; }
   News OnAnswer(const RecordAnswer& answer);
   // Adds the requests that are new, or due again.
   void Send(Span now, std::vector<RecordRequest>* out);

@@ -52,6 +52,7 @@ Replica::Output Replica::Step(Span now, uint64_t least_epoch) {
 }
 
 void Replica::OnAnswer(const RecordAnswer& answer, Span now) {
+  if (term_ && answer.number == term_->read_request) return OnRead(answer.record, now);
   const RecordWatch::News news = watch_.OnAnswer(answer);
   if (!news.answered) return;
   // While etcd was away, the leader could not give a sign of life either.
@@ -67,6 +68,7 @@ void Replica::OnAnswer(const RecordAnswer& answer, Span now) {
     report_at_ = now;
   }
   if (!news.succeeded) return;
+  if (term_) term_->read_window_end = term_->write_started + options_.read_window;
   if (!term_) {
     // The answer may come so late that a later leader has sent entries already.
     if (record().epoch == epoch_) BeginTerm(now);
@@ -272,12 +274,32 @@ void Replica::EndTerm(Span now) {
 void Replica::Commit(const Entry& entry, Span now, bool acknowledges) {
   log_.Append(entry);
   term_->acknowledges = acknowledges;
-  Confirm(now);
+  AwaitWrite(now);
+}
+
+void Replica::AwaitWrite(Span now) {
+  term_->wait = Wait::kCopies;
+  term_->waits_since = now;
+  term_->read_request = 0;
 }
 
 void Replica::Confirm(Span now) {
-  term_->wait = Wait::kCopies;
-  term_->waits_since = now;
+  // Data loss is recorded before any response that it may have affected.
+  if (term_->data_loss != record().data_loss) return AwaitWrite(now);
+  output_.requests.push_back(watch_.NewRead());
+  term_->wait = Wait::kRead;
+  term_->read_request = output_.requests.back().number;
+  term_->read_beat = record().beat;
+}
+
+// Rule 9. If the read proves nothing, a write decides.
+void Replica::OnRead(const ClusterRecord& found, Span now) {
+  const bool is_own = found.epoch == epoch_ && found.life == options_.life && found.beat >= term_->read_beat;
+  if (is_own && found.halt == Halt::kNone && now < term_->read_window_end) {
+    term_->wait = Wait::kNothing;
+  } else if (term_->wait == Wait::kRead) {
+    AwaitWrite(now);
+  }
 }
 
 void Replica::OnProgress(const Progress& progress, Span now) {
@@ -327,7 +349,8 @@ std::vector<BrokerId> Replica::Holders() const {
 // etcd but no follower.
 void Replica::Lead(Span now) {
   term_->followers.Send(counted_, now, &output_.entries);
-  if (watch_.changing() || (term_->wait == Wait::kNothing && now < term_->beat_at)) return;
+  const bool needs_write = waits() && term_->wait != Wait::kRead;
+  if (watch_.changing() || (!needs_write && now < term_->beat_at)) return;
   // A corrupt leader makes no commits, so only its silence lets brokers that cannot reach it take over.
   if (health_ != StoreHealth::kIntact && !waits() && term_->brokers == record().brokers && !HearsFollower(now)) return;
   ClusterRecord change = record();
@@ -345,7 +368,8 @@ void Replica::Lead(Span now) {
   change.drained = term_->drained;
   ++change.beat;
   watch_.Change(std::move(change), floor(), now);
-  if (term_->wait == Wait::kCopies) term_->wait = Wait::kRecord;
+  if (waits()) term_->wait = Wait::kRecord;
+  term_->write_started = now;
   term_->beat_at = now + options_.beat_every;
   poll_at_ = now + 2 * options_.beat_every;  // the answer to the change tells as much
 }

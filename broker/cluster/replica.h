@@ -36,6 +36,8 @@ class Replica {
     // For how long the record has to stand still before a follower claims, and how long if the leader's port is closed.
     Span failover_after = 1'500 * kMilli;
     Span failover_if_gone = 500 * kMilli;
+    // Reads confirm leadership for this long after the start of a successful write. At most failover_if_gone (rule 9).
+    Span read_window = failover_if_gone;
     Span claims_apart = 300 * kMilli;
     Followers::Limits sending;
   };
@@ -134,6 +136,7 @@ class Replica {
  private:
   enum class Wait : uint8_t {
     kNothing,
+    kRead,    // or the next heartbeat, if the read is lost
     kCopies,  // or the change before, which was under way already
     kRecord,
   };
@@ -148,6 +151,10 @@ class Replica {
     bool acknowledges = true;  // of the commit that waits
     bool data_loss = false;
     std::set<std::string> drained = {};
+    Span write_started = 0;  // of the latest change of the record
+    Span read_window_end = 0;
+    uint64_t read_request = 0;  // the only read that may end the current wait; 0: none
+    uint64_t read_beat = 0;     // the record's when that read started
   };
 
   RecordWatch::Floor floor() const { return {epoch_, position()}; }
@@ -158,6 +165,8 @@ class Replica {
   bool HearsFollower(Span now) const;
   // Rule 7: a corrupt follower is no copy for an intact leader.
   StoreHealth WorstHolder() const { return health_ == StoreHealth::kIntact ? health_ : StoreHealth::kUnusable; }
+  void AwaitWrite(Span now);
+  void OnRead(const ClusterRecord& found, Span now);
   void Lead(Span now);
   // The leader and the followers that have its last commit on disk.
   std::vector<BrokerId> Holders() const;

@@ -95,6 +95,7 @@ void ClusterWorld::Start(int number) {
   options.card = {broker.id, std::to_string(number), "", ""};
   options.copies = wanted_copies_;
   options.sending = sending_;
+  if (weather_.unlimited_read_window) options.read_window = kHour;
   broker.replica = std::make_unique<Replica>(options, *broker.log, broker.applied, now());
   Tick(number);
 }
@@ -189,10 +190,14 @@ void ClusterWorld::Acknowledge(Broker& broker) {
   }
   if (broker.replica->waits()) return;
   const Work work = *std::exchange(broker.work, std::nullopt);
+  Expect(!work.outdated, "no invalidated result is served");
   Expect(last_change_[work.epoch] > work.etcd_changes, "who acknowledges has led after it was asked");
   broker.work_at = now() + random_.About(weather_.between_commits / 2);
   In(Find(broker.id), broker.life, broker.work_at, [](Broker&) {});
-  if (!work.commit) return;
+  if (!work.commit) {
+    ++seen_["confirmed lookups"];
+    return;
+  }
   Expect(Counts(*work.commit), "what is acknowledged counts");
   Expect(broker.applied == work.commit->sequence, "what is acknowledged is in the leader's store");
   ++acknowledged_;
@@ -211,7 +216,11 @@ void ClusterWorld::Lead(Broker& broker) {
   }
   if (std::exchange(renew_, false)) return broker.replica->Renew(now());
   broker.work = Work{epoch, std::nullopt, etcd_changes_};
-  if (random_.OneIn(8)) return broker.replica->Confirm(now());
+  if (random_.OneIn(weather_.lookup_one_in)) {
+    broker.work->outdated = broker.applied < counted_.back().sequence;
+    if (broker.work->outdated) ++seen_["lookups in an outdated store"];
+    return broker.replica->Confirm(now());
+  }
   const Entry entry = NextEntry(broker.log->last(), epoch, random_.Bits(), kEntryBytes);
   broker.work->commit = entry.id;
   broker.replica->Commit(entry, now());
@@ -261,7 +270,7 @@ void ClusterWorld::Send(int from, Replica::Output output) {
       loop_.At(when + random_.About(weather_.sync),
                [this, from, life = Of(from).life, restores = etcd_restores_, request] {
                  if (restores != etcd_restores_) return;
-                 const RecordAnswer answer = Transact(request);
+                 const RecordAnswer answer = request.read_only ? Read(request, life) : Transact(request);
                  Carry(size_, from, [&](Span back) {
                    In(from, life, back, [this, answer](Broker& broker) { broker.replica->OnAnswer(answer, now()); });
                  });
@@ -274,12 +283,18 @@ RecordAnswer ClusterWorld::Transact(const RecordRequest& request) {
   if (request.change && request.if_revision == revision_) {
     JudgeChange(*request.change);
     record_ = *request.change;
+    last_written_[record_.life] = record_;
     last_change_[record_.epoch] = ++etcd_changes_;
     ++revision_;
   } else if (request.change && *request.change != record_ && request.change->beat == 0) {
     ++seen_["a claim fails"];
   }
   return {request.number, revision_, record_};
+}
+
+RecordAnswer ClusterWorld::Read(const RecordRequest& request, uint64_t life) {
+  last_change_[record_.epoch] = ++etcd_changes_;
+  return {request.number, revision_, weather_.stale_reads ? last_written_.at(life) : record_};
 }
 
 void ClusterWorld::JudgeChange(const ClusterRecord& change) {

@@ -32,6 +32,10 @@ class ClusterWorld {
     double late = 0;  // by up to 4 s
     Span sync = 300;
     Span between_commits = 20 * kMilli;
+    uint64_t lookup_one_in = 8;  // of a leader's requests; the others are commits
+    // Each of these disables one of the two safeguards of rule 9.
+    bool stale_reads = false;            // a read returns the reader's own last write, as a serializable read may
+    bool unlimited_read_window = false;  // like a clock that stops during pauses; applies when a broker starts
   };
 
   // The brokers run, and broker 0 makes the first record.
@@ -93,6 +97,7 @@ class ClusterWorld {
     uint64_t epoch = 0;
     std::optional<CommitId> commit;  // nullopt: a confirmation
     uint64_t etcd_changes = 0;       // before it was asked for
+    bool outdated = false;           // its store lacked a commit then, which may have invalidated a cached result
   };
   struct Broker {
     BrokerId id;
@@ -125,6 +130,7 @@ class ClusterWorld {
   void Carry(int from, int to, absl::FunctionRef<void(Span)> arrive);
   void Send(int from, Replica::Output output);
   RecordAnswer Transact(const RecordRequest& request);
+  RecordAnswer Read(const RecordRequest& request, uint64_t life);
   virtual void JudgeChange(const ClusterRecord& change);
   bool Counts(const CommitId& id) const { return id.sequence < counted_.size() && counted_[id.sequence] == id; }
 
@@ -145,9 +151,10 @@ class ClusterWorld {
   int64_t revision_ = 0;
   uint64_t etcd_restores_ = 0;
   uint64_t etcd_changes_ = 0;
-  std::map<uint64_t, uint64_t> last_change_;   // of each epoch, as a count of etcd's changes
-  std::vector<CommitId> counted_{CommitId()};  // by sequence
-  std::map<uint64_t, uint64_t> leaders_;       // the life that led each epoch
+  std::map<uint64_t, ClusterRecord> last_written_;  // by each life
+  std::map<uint64_t, uint64_t> last_change_;        // of each epoch, as a count of etcd's changes and reads
+  std::vector<CommitId> counted_{CommitId()};       // by sequence
+  std::map<uint64_t, uint64_t> leaders_;            // the life that led each epoch
 
   uint64_t acknowledged_ = 0;
   Span acknowledged_at_ = 0;

@@ -79,7 +79,11 @@ const char* Strike(ClusterWorld& world, SimRandom& random, bool* has_lost_a_disk
 
 std::string RunRandomFaults(uint64_t seed, std::map<std::string, uint64_t>* seen) {
   SimRandom random(seed);
-  ClusterWorld world(seed, DrawWeather(random));
+  ClusterWorld::Weather weather = DrawWeather(random);
+  if (seed % 3 == 0) weather.lookup_one_in = 2;
+  weather.stale_reads = seed % 2 == 0;
+  weather.unlimited_read_window = !weather.stale_reads;
+  ClusterWorld world(seed, weather);
   bool has_lost_a_disk = false;
   // The operator who begins a cluster waits for the answer.
   world.RunUntil([&] { return world.record().epoch != 0; });

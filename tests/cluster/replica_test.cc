@@ -27,7 +27,7 @@ TEST(RandomClusterTest, FaultsBreakNoPromise) {
   for (const auto& [name, count] : seen) fmt::print("{:>10} {}\n", count, name);
   if (worlds < 1'000) return;
   for (const char* rare : {"an entry is cut", "an unknown outcome counts", "a leader is deposed", "a leader resigns",
-                           "a claim fails", "lost disks"}) {
+                           "a claim fails", "lost disks", "confirmed lookups", "lookups in an outdated store"}) {
     EXPECT_GT(seen[rare], 0u) << rare;
   }
 }
@@ -184,6 +184,51 @@ TEST_F(ClusterTest, TheFormatRisesOnlyWhenNoOlderBrokerClaims) {
   world_.Run(kMinute);
   EXPECT_EQ(world_.leader(), ClusterWorld::kNobody);
   EXPECT_EQ(TroubleOf(2), Trouble::kNewerFormat);
+}
+
+TEST_F(ClusterTest, LookupsWriteNothingAndDoNotSuppressHeartbeats) {
+  world_.set_weather({.between_commits = 2, .lookup_one_in = 1});
+  const int64_t revision = world_.revision();
+  world_.Run(10 * kSecond);
+  EXPECT_GT(world_.seen().at("confirmed lookups"), 1'000u);
+  EXPECT_LE(world_.revision() - revision, 42);
+  EXPECT_EQ(world_.terms(), 1u);
+}
+
+TEST(LookupTest, NoLookupIsConfirmedByAHaltedOlderOrMissingRecord) {
+  for (const int fault : {0, 1, 2}) {
+    ClusterWorld world(1, {.lookup_one_in = 1});
+    world.Run(kSecond);
+    const ClusterRecord old = world.record();
+    world.Run(kSecond);
+    ASSERT_TRUE(world.RunUntil([&] { return !world.replica(0)->waits(); }));
+    const uint64_t confirmed = world.seen().at("confirmed lookups");
+    const ClusterRecord halted = HaltedRecord(world.record(), Halt::kRolledBack, "1", {});
+    world.RestoreEtcd(fault == 2 ? std::nullopt : std::optional(fault == 0 ? halted : old));
+    world.Run(kSecond);
+    EXPECT_EQ(world.seen().at("confirmed lookups"), confirmed) << fault;
+  }
+}
+
+// Pauses a leader between two requests until a successor has committed. Returns the first violation.
+std::string LookUpAfterPause(ClusterWorld::Weather weather) {
+  weather.lookup_one_in = 2;
+  for (uint64_t seed = 1; seed <= 50; ++seed) {
+    ClusterWorld world(seed, weather);
+    world.Run(2 * kSecond);
+    world.RunUntil([&] { return !world.replica(0)->waits(); });
+    world.Pause(0, 4 * kSecond);
+    world.Run(5 * kSecond);
+    if (!world.problem().empty()) return world.problem();
+  }
+  return "";
+}
+
+TEST(LookupTest, EitherSafeguardAloneStopsADeposedLeader) {
+  EXPECT_EQ(LookUpAfterPause({.stale_reads = true}), "");
+  EXPECT_EQ(LookUpAfterPause({.unlimited_read_window = true}), "");
+  const std::string without_both = LookUpAfterPause({.stale_reads = true, .unlimited_read_window = true});
+  EXPECT_TRUE(without_both.ends_with("no invalidated result is served")) << without_both;
 }
 
 // In virtual time, and without the time that a core needs to recover.
