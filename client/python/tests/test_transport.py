@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from types import SimpleNamespace
 from typing import Any
 
 import grpc
@@ -77,12 +76,18 @@ def test_interceptors_see_calls_and_streams(penstock_broker: TestBroker, monkeyp
     assert {"EnqueueMany", "GetTask", "Work"} <= seen
 
 
-@pytest.mark.parametrize("change", [{}, {"SegregatedCall": object}, {"SendMessageOperation": lambda message: None}])
-def test_a_changed_binding_is_detected(monkeypatch: pytest.MonkeyPatch, change: dict[str, Any]) -> None:
-    monkeypatch.setattr(direct, "_cygrpc", SimpleNamespace(**vars(direct._cygrpc) | change))
-    assert direct._has_known_interface.__wrapped__() == (not change)
+@pytest.mark.parametrize("version", [grpc.__version__, "1.510.0", "2.51.0"])
+def test_an_untested_grpcio_uses_the_public_api(
+    penstock_broker: TestBroker, monkeypatch: pytest.MonkeyPatch, version: str
+) -> None:
+    expected = direct.DirectTransport if version == grpc.__version__ else Transport
+    monkeypatch.setattr(grpc, "__version__", version)
+    client = penstock_broker.client()
+    assert client.get(client.enqueue("q", "t")).state == "available"
+    assert type(client._core.connection.way().link.transport) is expected
 
 
+@pytest.mark.usefixtures("transport")
 def test_long_waits_do_not_delay_other_async_calls(penstock_broker: TestBroker) -> None:
     client = penstock_broker.client().as_async()
 

@@ -84,17 +84,13 @@ def test_a_start_is_told_at_once_until_tasks_are_short() -> None:
 
 
 def test_a_slow_start_frame_does_not_make_a_run_long() -> None:
-    core = make(hand_back=False)
+    core = make()
     for i in range(16):
         run = start(core, str(i), now=i)
         frame(core, i)
         run.entered = i + 0.5
         core.on_finish(run, Outcome("done"), i + 0.501)
     assert core.starts_may_wait
-    core.on_finish(start(core, "short", now=20), Outcome("done"), 20.001)
-    frame(core, 20.001)
-    assert core.next_time(20.05) == pytest.approx(20.15)
-    assert core.next_time(20.15) > 21  # the timer stops once the worker is idle
 
 
 def test_outcomes_are_repeated_until_they_are_acknowledged() -> None:

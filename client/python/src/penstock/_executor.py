@@ -176,11 +176,14 @@ class Executor:
         (self._for_loop if self._handlers[runs[0].type].where == "loop" else self._for_threads).append(runs)
 
     def _call(self) -> None:
+        self._call_loop()
+        if self._for_threads and not self._waking:
+            self._call_thread()
+
+    def _call_loop(self) -> None:
         if self._for_loop and not self._loop_called:
             self._loop_called = True
             self._loop.call_soon(self._start_async)
-        if self._for_threads and not self._waking:
-            self._call_thread()
 
     def _call_thread(self) -> None:
         """For what waits. While handlers are short, the threads that run will be through with it before another is
@@ -251,6 +254,7 @@ class Executor:
                     self._stuck = False
                     self._finish(ended, now)
                     self._fill_slots(now)
+                    self._call_loop()  # raises if the loop is closed, so it must not come between flush and write
                     if self._for_threads:
                         self._told(now)
                     else:
@@ -262,11 +266,12 @@ class Executor:
                 exits = self._stopping
                 if runs:
                     self._turns += 1
+                    if self._for_threads and not self._waking:
+                        self._call_thread()
                 elif exits:
                     self._threads -= 1
                 else:
                     self._sleeping.append(wakeup)
-                self._call()
             if write is not None:
                 write()
             if runs:

@@ -486,9 +486,6 @@ class WorkerCore:
                 moment = renewal
             if self._starts and now < self._starts_due < moment:
                 moment = self._starts_due
-            # While short tasks keep coming, the timer stays set, so that a start does not have to wake its thread.
-            if not self._starts and now < self._starts_due and now + _START_WAIT < moment:
-                moment = now + _START_WAIT
         return moment if moment < self._next_hand_back else self._next_hand_back
 
     # The end.

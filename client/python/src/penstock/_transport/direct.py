@@ -3,12 +3,11 @@
 The public API hands every stream message between three threads, starts a thread for each isolated future, and costs a
 blocking call about as much CPU time as the C core does. Here each call has a completion queue that one thread polls.
 
-cygrpc is not a public API. This is the only module that uses it, and `supports` checks for what it needs.
+cygrpc is not a public API. This is the only module that uses it, and only with the versions that are tested.
 """
 
 from __future__ import annotations
 
-import functools
 import sys
 import threading
 from collections.abc import Callable
@@ -22,24 +21,8 @@ from penstock._transport import pollers
 from penstock._transport.standard import PACKAGE, Duplex, Transport
 
 _cygrpc: Any = sys.modules.get("grpc._cython.cygrpc")
-_REQUIRED = (
-    "BatchOperationEvent.success",
-    "BatchOperationEvent.tag",
-    "Channel.segregated_call",
-    "PropagationConstants.GRPC_PROPAGATE_DEFAULTS",
-    "ReceiveInitialMetadataOperation",
-    "ReceiveMessageOperation.message",
-    "ReceiveStatusOnClientOperation.code",
-    "ReceiveStatusOnClientOperation.details",
-    "ReceiveStatusOnClientOperation.trailing_metadata",
-    "SegregatedCall.cancel",
-    "SegregatedCall.next_event",
-    "SegregatedCall.operate",
-    "SendCloseFromClientOperation",
-    "SendInitialMetadataOperation",
-    "SendMessageOperation",
-    "is_fork_support_enabled",
-)
+# Raise the upper bound together with grpcio in dev-requirements.txt.
+_TESTED_VERSIONS = tuple(f"1.{minor}." for minor in range(51, 86 + 1))
 _CODES = {code.value[0]: code for code in grpc.StatusCode}
 _CANCELLED = (grpc.StatusCode.CANCELLED.value[0], "Locally cancelled by application!")
 _NO_FLAGS = 0
@@ -47,30 +30,14 @@ _WRITTEN = object()
 
 
 def supports(channel: Any) -> bool:
-    """False for a wrapped channel, whose interceptors would be bypassed, and for a grpcio with another interface."""
+    """False for a wrapped channel, whose interceptors would be bypassed, and for an untested grpcio."""
     return (
         type(channel).__module__ == "grpc._channel"
-        and _has_known_interface()
+        and grpc.__version__.startswith(_TESTED_VERSIONS)
         and isinstance(getattr(channel, "_channel", None), _cygrpc.Channel)
         # After a fork, grpcio's optional handler would wait forever for calls that it does not poll itself.
         and not _cygrpc.is_fork_support_enabled()
     )
-
-
-@functools.cache
-def _has_known_interface() -> bool:
-    try:
-        for name in _REQUIRED:
-            functools.reduce(getattr, name.split("."), _cygrpc)
-        # A closed channel checks the arguments of a call, and then rejects it. It never connects.
-        closed = _cygrpc.Channel(b"ipv4:127.0.0.1:0", (("grpc.enable_http_proxy", 0),), None)
-        closed.close(*_CANCELLED)
-        _UnaryCall(closed, "", b"", 0, None)
-    except ValueError as error:
-        return "closed" in str(error)
-    except (AttributeError, TypeError):
-        return False
-    return False
 
 
 class DirectTransport(Transport):
