@@ -1,5 +1,6 @@
 penstock_program(shares SOURCES shares.cc DEPENDS penstock_client penstock_worker)
 penstock_tool(shares)
+add_subdirectory(processes)
 
 # Instruction counts mean something with one compiler and its flags only: those of the preset dev, which sets this.
 if(PENSTOCK_INSTRUCTION_BUDGET)
@@ -14,4 +15,12 @@ if(PENSTOCK_INSTRUCTION_BUDGET)
   penstock_tool(instructions)
   penstock_check(instruction_budget COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/instructions.py $<TARGET_FILE:instructions>
     FULL_ONLY BUILDS instructions COST 240 PROCESSORS 2)
+
+  add_executable(idle_cost idle_cost.cc)
+  set_target_properties(idle_cost PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
+  target_include_directories(idle_cost PRIVATE ${PROJECT_SOURCE_DIR} SYSTEM ${VALGRIND_INCLUDE_DIR})
+  target_link_libraries(idle_cost PRIVATE penstock_options penstock_core)
+  penstock_tool(idle_cost)
+  penstock_check(idle_instructions COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/idle_cost.py $<TARGET_FILE:idle_cost>
+    FULL_ONLY BUILDS idle_cost COST 60)
 endif()

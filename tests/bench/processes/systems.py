@@ -1,0 +1,47 @@
+"""The servers and load programs that are compared."""
+
+import sys
+from collections.abc import Callable
+from contextlib import ExitStack
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+import servers
+from harness.paths import BIN, BUILD
+
+LOAD = Path(__file__).resolve().parent / "load"
+LANGUAGES = ("cpp", "python", "node")
+PYTHON = [sys.executable, f"{LOAD}/python_load.py"]
+NODE = ["node", f"{LOAD}/node_load.cjs"]
+
+
+class System(NamedTuple):
+    name: str
+    language: str
+    start_server: Callable[[ExitStack, Path], servers.Server]
+    load: list[str]  # the role and the port are appended
+
+
+def penstock_systems(prefix: str, build: Path) -> list[System]:
+    loads = {
+        "cpp": [f"{build}/bin/penstock_load"],
+        "python": ["env", f"PYTHONPATH={build}/bench/libraries", *PYTHON, "penstock"],
+        "node": ["env", f"NODE_PATH={build}/bench/libraries", *NODE, "penstock"],
+    }
+    return [
+        System(f"{prefix}-{language}", language, partial(servers.penstock, build), loads[language])
+        for language in LANGUAGES
+    ]
+
+
+def all_systems(appendfsync: str = "always", baseline: Path | None = None) -> list[System]:
+    redis = partial(servers.redis, appendfsync)
+    return [
+        *penstock_systems("penstock", BUILD),
+        *(penstock_systems("baseline", baseline.resolve()) if baseline else []),
+        System("redis-list", "cpp", redis, [f"{BIN}/redis_load"]),
+        System("rabbitmq", "cpp", servers.rabbitmq, [f"{BIN}/rabbitmq_load"]),
+        System("celery", "python", redis, [*PYTHON, "celery"]),
+        System("bullmq", "node", redis, ["env", f"NODE_PATH={BUILD}/bench/node_modules", *NODE, "bullmq"]),
+    ]
