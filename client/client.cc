@@ -7,6 +7,7 @@
 
 #include "absl/time/clock.h"
 #include "client/async_failures.h"
+#include "client/blocking_call.h"
 #include "client/cache/calls.h"
 #include "client/callback_scope.h"
 #include "client/spool/format.h"
@@ -69,12 +70,14 @@ std::future<absl::StatusOr<TaskInfo>> Client::WaitFuture(TaskId id, absl::Durati
 absl::StatusOr<EnqueueResult> Client::Enqueue(NewTask task) {
   RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
   const internal::AsyncFailures::BlockingScope blocking;
+  const BlockingCall call(this);
   return EnqueueFuture(std::move(task)).get();
 }
 
 absl::StatusOr<std::vector<EnqueueResult>> Client::EnqueueMany(std::vector<NewTask> tasks) {
   RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
   const internal::AsyncFailures::BlockingScope blocking;
+  const BlockingCall call(this);
   return EnqueueManyFuture(std::move(tasks)).get();
 }
 
@@ -170,6 +173,7 @@ absl::StatusOr<DeleteTaskResult> Client::DeleteTaskById(TaskId, const DeleteTask
 
 absl::StatusOr<TaskInfo> Client::WaitTask(TaskId id, absl::Duration timeout) {
   RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
+  const BlockingCall call(this);
   return WaitFuture(id, timeout).get();
 }
 

@@ -1,6 +1,7 @@
 #include "client/enqueue_stream.h"
 
 #include <algorithm>
+#include <exception>
 #include <iterator>
 #include <optional>
 #include <string_view>
@@ -89,25 +90,32 @@ void EnqueueStream::Stop() {
     for (const auto& [partition, other] : others_) others.push_back(other.get());
     FailAll(Gone(), &answers);
     if (context_ != nullptr) context_->TryCancel();
-    if (std::exchange(open_, false)) RemoveHold();
+    rpc_.Resume();
     changed_.SignalAll();
   }
   Deliver(answers);
   for (EnqueueStream* other : others) other->Stop();
   if (keeper_.joinable()) keeper_.join();
-  MutexLock lock(mu_);
-  while (context_ != nullptr) changed_.Wait(mu_);
+  rpc_.Shutdown();
 }
 
 void EnqueueStream::Deliver(Answers& answers) {
   first_.room_.SignalAll();
   CallbackScope scope(&first_);
-  for (auto& [done, result] : answers) done(std::move(result));
+  for (auto& [done, result] : answers) {
+    try {
+      done(std::move(result));
+    } catch (const std::exception& error) {
+      LogFor("enqueue").error("an enqueue callback threw an exception reason=\"{}\"", error.what());
+    } catch (...) {
+      LogFor("enqueue").error("an enqueue callback threw an exception");
+    }
+  }
   // With what the callbacks hold, before Stop returns.
   answers.clear();
 }
 
-void EnqueueStream::Add(std::vector<v1::TaskSpec> tasks, absl::Duration deadline, Done done) {
+void EnqueueStream::Add(std::vector<v1::TaskSpec> tasks, absl::Duration deadline, Done done, bool blocking) {
   if (ForkGuard::InChild()) {
     CallbackScope scope;
     return done(ForkGuard::Error());
@@ -119,15 +127,25 @@ void EnqueueStream::Add(std::vector<v1::TaskSpec> tasks, absl::Duration deadline
     MutexLock lock(mu_);
     while (true) {
       const absl::StatusOr<EnqueueStream*> stream = StreamFor(tasks);
+      if (stream.ok() && (*stream)->EndedWhilePaused()) continue;
       verdict = stream.ok() ? (*stream)->Judge(call) : stream.status();
-      if (verdict && verdict->ok()) return (*stream)->Take(std::move(tasks), std::move(call));
+      if (verdict && verdict->ok()) {
+        (*stream)->Take(std::move(tasks), std::move(call), blocking);
+        (*stream)->rpc_.Poll();
+        return;
+      }
       if (verdict) break;
       room_.WaitFor(mu_, deadline - ElapsedNow());
     }
   }
-  Answers answers;
-  answers.emplace_back(std::move(call.done), *verdict);
-  Deliver(answers);
+  CallbackScope scope(this);
+  std::exchange(call.done, nullptr)(*verdict);
+}
+
+bool EnqueueStream::EndedWhilePaused() {
+  if (!rpc_.paused() || !rpc_.CatchUp()) return false;
+  reconnect_at_ = -absl::InfiniteDuration();  // the end may be older than the backoff
+  return true;
 }
 
 std::optional<absl::Status> EnqueueStream::Judge(const Call& call) {
@@ -144,7 +162,10 @@ std::optional<absl::Status> EnqueueStream::Judge(const Call& call) {
   return call.bytes > message_max_ ? TooLarge(call.tasks, call.bytes, message_max_) : absl::OkStatus();
 }
 
-void EnqueueStream::Take(std::vector<v1::TaskSpec> tasks, Call call) {
+void EnqueueStream::Take(std::vector<v1::TaskSpec> tasks, Call call, bool blocking) {
+  lone_call_ = blocking && !HasFrames();
+  // A blocked caller may hold locks, so it must not run the callbacks of other calls.
+  if (!lone_call_) rpc_.Resume();
   if (reader_.load() == std::this_thread::get_id()) {
     reader_enqueued_ = true;
     reader_enqueued_at_ = ElapsedNow();
@@ -376,9 +397,9 @@ bool EnqueueStream::MayGrow() const {
 }
 
 void EnqueueStream::WriteNext() {
-  if (!open_ || writing_ != nullptr) return;
+  if (!rpc_.writable() || writing_ != nullptr) return;
   if (closing_ != Closing::kNo) {
-    if (in_flight_.empty() && std::exchange(closing_, Closing::kDone) == Closing::kWanted) StartWritesDone();
+    if (in_flight_.empty() && std::exchange(closing_, Closing::kDone) == Closing::kWanted) rpc_.WritesDone();
     return;
   }
   bool wait = false;
@@ -396,43 +417,37 @@ void EnqueueStream::WriteNext() {
   }
   writing_->first_sent = std::min(writing_->first_sent, ElapsedNow());
   in_flight_.insert(waiting_.extract(next));
-  StartWrite(&writing_->request);
+  rpc_.Write(writing_->request);
 }
 
 void EnqueueStream::OnWriteDone(bool ok) {
-  MutexLock lock(mu_);
   writing_->written = ok;
   writing_.reset();
   if (ok) WriteNext();  // if not, OnDone follows
 }
 
-void EnqueueStream::OnReadInitialMetadataDone(bool ok) {
-  MutexLock lock(mu_);
-  if (ok) route_->OnResponse(attempt_, *context_);
-}
+void EnqueueStream::OnInitialMetadata() { route_->OnResponse(attempt_, *context_); }
 
-void EnqueueStream::OnReadDone(bool ok) {
+void EnqueueStream::OnRead() {
   Answers answers;
-  {
-    MutexLock lock(mu_);
-    if (!ok) {
-      // The broker ended the stream, or the connection broke: nothing more is written, so the call may end.
-      if (std::exchange(open_, false)) RemoveHold();
-      return;
-    }
-    attempt_->OnReceived();
-    connected_ = true;
-    failures_ = 0;
-    if (const auto frame = in_flight_.extract(response_.frame_number())) {
-      Answered(frame.mapped(), response_, &answers);
-      WriteNext();
-    }
+  attempt_->OnReceived();
+  connected_ = true;
+  failures_ = 0;
+  if (const auto frame = in_flight_.extract(response_.frame_number())) {
+    Answered(frame.mapped(), response_, &answers);
+    WriteNext();
   }
+  if (lone_call_ && !HasFrames() && !stopping_) {
+    rpc_.Pause();
+  } else {
+    rpc_.Resume();
+  }
+  mu_.Unlock();
   reader_ = std::this_thread::get_id();
   Deliver(answers);
   reader_ = std::thread::id();
   reader_enqueued_ = false;
-  StartRead(&response_);
+  mu_.Lock();
 }
 
 void EnqueueStream::Answered(const std::shared_ptr<Frame>& frame, const v1::EnqueueStreamResponse& response,
@@ -520,16 +535,13 @@ void EnqueueStream::Connect() {
   closing_ = Closing::kNo;
   token_ = route_->Token();
   attempt_ = route_->Current();
-  KeepGrpcCallbacks();
   ForkGuard::KeepForever();
   context_ = std::make_unique<MonitoredContext>(attempt_->monitor());
   route_->PrepareStream(context_.get());
-  attempt_->stub<v1::TaskService::Stub>().async()->EnqueueStream(context_.get(), this);
-  StartRead(&response_);
-  // Writes are started from other threads than gRPC's: without a hold, the call could end under them.
-  AddHold();
-  open_ = true;
-  StartCall();
+  absl::Status started = rpc_.Start(attempt_->channel(), "/penstock.v1.TaskService/EnqueueStream", *context_);
+  if (started.ok()) return;
+  last_error_ = std::move(started);
+  context_.reset();  // the keeper retries
 }
 
 void EnqueueStream::MaybeConnect() {
@@ -540,34 +552,29 @@ void EnqueueStream::MaybeConnect() {
 void EnqueueStream::OnDone(const grpc::Status& result) {
   const absl::Status status = CallStatus(result);
   Answers answers;
-  {
-    MutexLock lock(mu_);
-    if (absl::IsResourceExhausted(status) && !in_flight_.empty()) {
-      OnRefused(status, &answers);
-    } else if (absl::IsUnauthenticated(status) || absl::IsPermissionDenied(status)) {
-      OnDenied(status, &answers);
-    } else if (PlacementOf(status).has_value()) {
-      // What is not answered was not taken.
-      for (const auto& [number, frame] : in_flight_) frame->written = false;
-      const bool is_news = LearnPlacement(status);
-      waiting_.merge(in_flight_);
-      HandOn(&answers);
-      // Brokers that differ about the partitions are not asked in a loop.
-      if (!is_news) reconnect_at_ = ElapsedNow() + Backoff(options_, ++failures_);
-    } else if (attempt_->retired()) {
-      OnRetired();
-    } else if (closing_ != Closing::kDone) {
-      OnCut(status.ok() ? absl::UnavailableError("the stream was closed") : status, &answers);
-    }
-    connected_ = false;
-    FailOverdue(ElapsedNow(), &answers);
+  if (absl::IsResourceExhausted(status) && !in_flight_.empty()) {
+    OnRefused(status, &answers);
+  } else if (absl::IsUnauthenticated(status) || absl::IsPermissionDenied(status)) {
+    OnDenied(status, &answers);
+  } else if (PlacementOf(status).has_value()) {
+    // What is not answered was not taken.
+    for (const auto& [number, frame] : in_flight_) frame->written = false;
+    const bool is_news = LearnPlacement(status);
+    waiting_.merge(in_flight_);
+    HandOn(&answers);
+    // Brokers that differ about the partitions are not asked in a loop.
+    if (!is_news) reconnect_at_ = ElapsedNow() + Backoff(options_, ++failures_);
+  } else if (attempt_->retired()) {
+    OnRetired();
+  } else if (closing_ != Closing::kDone) {
+    OnCut(status.ok() ? absl::UnavailableError("the stream was closed") : status, &answers);
   }
+  connected_ = false;
+  FailOverdue(ElapsedNow(), &answers);
+  mu_.Unlock();
   Deliver(answers);
-  std::unique_ptr<MonitoredContext> over;  // destroyed without the lock
-  MutexLock lock(mu_);
-  // No further stream before the callbacks have returned: Stop waits for this one.
-  over.swap(context_);
-  over->Detach();
+  mu_.Lock();
+  context_.reset();
   MaybeConnect();
   WriteNext();
   changed_.SignalAll();
@@ -733,11 +740,13 @@ void EnqueueStream::Keep() {
       MutexLock lock(mu_);
       const absl::Duration pause_left = reconnect_at_ - ElapsedNow();
       if (!stopping_) changed_.WaitFor(mu_, pause_left > absl::ZeroDuration() ? std::min(pause_left, kKeep) : kKeep);
+      rpc_.CatchUp();
       if (stopping_) return;
       route_->Tick();
       ForgetIdleKeysAndLanes();
       FailOverdue(ElapsedNow(), &answers);
-      if (open_ && attempt_->retired()) context_->TryCancel();
+      if (!answers.empty()) rpc_.Resume();  // releases a polling caller
+      if (rpc_.writable() && attempt_->retired()) context_->TryCancel();
       MaybeConnect();
       WriteNext();
     }

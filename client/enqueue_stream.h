@@ -21,6 +21,7 @@
 #include "client/backoff.h"
 #include "client/client_options.h"
 #include "client/task.h"
+#include "common/grpc/polled_stream.h"
 #include "common/grpc/route.h"
 #include "common/mutex.h"
 #include "common/placement.h"
@@ -53,9 +54,9 @@ namespace penstock {
 // A stream is for one partition, at first for partition 0. When a broker tells of others
 // (docs/operations/partitions.md), that first one makes a stream for each, and hands calls on to them in their order.
 //
-// One mutex for everything, that of the first stream. Callbacks run on gRPC's threads or the keeper's, or on that of
-// Add or Stop, without the mutex and in a CallbackScope.
-class EnqueueStream : private grpc::ClientBidiReactor<v1::EnqueueStreamRequest, v1::EnqueueStreamResponse> {
+// One mutex for everything, that of the first stream. Callbacks run on the polling thread or the keeper's, or on that
+// of Add or Stop, without the mutex and in a CallbackScope.
+class EnqueueStream final : private PolledStream::Handler {
  public:
   using Done = std::function<void(absl::StatusOr<std::vector<EnqueueResult>>)>;
 
@@ -67,11 +68,12 @@ class EnqueueStream : private grpc::ClientBidiReactor<v1::EnqueueStreamRequest, 
 
   EnqueueStream(const ClientOptions& options, std::shared_ptr<Route> route, const Bounds& bounds)
       : EnqueueStream(options, std::move(route), bounds, nullptr, 0) {}
-  ~EnqueueStream() override { Stop(); }
+  ~EnqueueStream() { Stop(); }
 
   // One call: tasks that are stored together or not at all. Blocks while too much is on its way, until the deadline (by
   // ElapsedNow, like all moments here); in a CallbackScope never. `done` is called once.
-  void Add(std::vector<v1::TaskSpec> tasks, absl::Duration deadline, Done done);
+  // `blocking`: the caller will wait for `done`, which runs no application code. Add may then read the response itself.
+  void Add(std::vector<v1::TaskSpec> tasks, absl::Duration deadline, Done done, bool blocking = false);
   // Fails what is under way, and what comes later, with Cancelled; waits for callbacks under way. Safe twice.
   void Stop();
 
@@ -112,9 +114,11 @@ class EnqueueStream : private grpc::ClientBidiReactor<v1::EnqueueStreamRequest, 
 
   // The stream for these tasks. InvalidArgument: they are of two partitions. Of the first stream, under the mutex.
   absl::StatusOr<EnqueueStream*> StreamFor(const std::vector<v1::TaskSpec>& tasks) ABSL_NO_THREAD_SAFETY_ANALYSIS;
+  // Handles an unnoticed end of the stream, so that it does not fail the next call. True: the mutex was released.
+  bool EndedWhilePaused() ABSL_NO_THREAD_SAFETY_ANALYSIS;
   // Why the call is not taken now, or OK. Absent: it has to wait for room. Under the mutex, as the next two.
   std::optional<absl::Status> Judge(const Call& call) ABSL_NO_THREAD_SAFETY_ANALYSIS;
-  void Take(std::vector<v1::TaskSpec> tasks, Call call) ABSL_NO_THREAD_SAFETY_ANALYSIS;
+  void Take(std::vector<v1::TaskSpec> tasks, Call call, bool blocking = false) ABSL_NO_THREAD_SAFETY_ANALYSIS;
   // Hands on the calls that are another stream's, of frames that are not under way.
   void HandOn(Answers* answers) ABSL_NO_THREAD_SAFETY_ANALYSIS;
   // False: it is no news.
@@ -138,6 +142,9 @@ class EnqueueStream : private grpc::ClientBidiReactor<v1::EnqueueStreamRequest, 
   void SplitInOrder(Frame& rejected, const absl::Status& why, Answers* answers) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void ForgetIdleKeysAndLanes() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void Seal() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  bool HasFrames() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_) {
+    return filling_ != nullptr || !waiting_.empty() || !in_flight_.empty();
+  }
   // The frame being filled is not worth a message yet.
   bool MayGrow() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   // Starts the next write if the stream is free and there is one.
@@ -148,10 +155,10 @@ class EnqueueStream : private grpc::ClientBidiReactor<v1::EnqueueStreamRequest, 
     return now < frame.first_sent + bounds_.send_again;
   }
 
-  void OnReadInitialMetadataDone(bool ok) override;
-  void OnReadDone(bool ok) override;
-  void OnWriteDone(bool ok) override;
-  void OnDone(const grpc::Status& result) override;
+  void OnInitialMetadata() override ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  void OnRead() override ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  void OnWriteDone(bool ok) override ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  void OnDone(const grpc::Status& result) override ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void Answered(const std::shared_ptr<Frame>& frame, const v1::EnqueueStreamResponse& response, Answers* answers)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   // The stream ended because a message was too large, or so it seems.
@@ -204,7 +211,7 @@ class EnqueueStream : private grpc::ClientBidiReactor<v1::EnqueueStreamRequest, 
   size_t message_max_ ABSL_GUARDED_BY(mu_) = std::numeric_limits<size_t>::max();
   Route::Attempt attempt_ ABSL_GUARDED_BY(mu_);                     // of the last stream
   std::unique_ptr<MonitoredContext> context_ ABSL_GUARDED_BY(mu_);  // of the stream; null: there is none
-  bool open_ ABSL_GUARDED_BY(mu_) = false;                          // it takes writes, and is held
+  bool lone_call_ ABSL_GUARDED_BY(mu_) = false;  // the last call was blocking, and overlapped no other
   std::shared_ptr<Frame> writing_ ABSL_GUARDED_BY(mu_);
   bool connected_ ABSL_GUARDED_BY(mu_) = false;                                             // the stream has answered
   std::string token_ ABSL_GUARDED_BY(mu_);                                                  // that it shows
@@ -217,6 +224,8 @@ class EnqueueStream : private grpc::ClientBidiReactor<v1::EnqueueStreamRequest, 
   std::atomic<std::thread::id> reader_;  // the thread that runs the callbacks of a response
   std::atomic<bool> reader_enqueued_ = false;
   absl::Duration reader_enqueued_at_ ABSL_GUARDED_BY(mu_);
+  // Paused from a lone call's response until a call that is not lone. The keeper's CatchUp answers pings meanwhile.
+  PolledStream rpc_{mu_, *this, response_, absl::InfiniteDuration()};
   std::thread keeper_;
   // Of the first stream. The others use its members until they are destroyed.
   Placement placement_ ABSL_GUARDED_BY(mu_);

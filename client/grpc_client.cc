@@ -7,6 +7,7 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "client/async_failures.h"
+#include "client/blocking_call.h"
 #include "client/cache/calls.h"
 #include "client/callback_scope.h"
 #include "client/enqueue_stream.h"
@@ -91,13 +92,14 @@ class GrpcClient : public Client {
   }
 
   void EnqueueAsync(NewTask task, EnqueueCallback done) override {
+    const bool blocking = BlockingCall::Consume(this);
     failures_->Watch(1, done);
     if (absl::Status status = ApplyMiddleware(task); !status.ok()) return CallBack(done, std::move(status));
-    Send(std::move(task), std::move(done));
+    Send(std::move(task), blocking, std::move(done));
   }
 
   // Enqueues a task that has passed the middleware.
-  void Send(NewTask task, EnqueueCallback done) {
+  void Send(NewTask task, bool blocking, EnqueueCallback done) {
     const absl::Duration deadline = DeadlineOf(task.options.timeout);
     std::vector<v1::TaskSpec> tasks(1);
     if (absl::Status status = FillTaskSpec(std::move(task), &tasks[0]); !status.ok()) {
@@ -112,7 +114,7 @@ class GrpcClient : public Client {
         next(std::move(result));
       };
     }
-    AddToStream(std::move(tasks), deadline,
+    AddToStream(std::move(tasks), deadline, blocking,
                 [done = std::move(done)](absl::StatusOr<std::vector<EnqueueResult>> results) {
                   if (!results.ok()) return done(OfOneTask(results.status()));
                   if (results->size() != 1) return done(absl::InternalError("the broker returned no result"));
@@ -121,6 +123,7 @@ class GrpcClient : public Client {
   }
 
   void EnqueueManyAsync(std::vector<NewTask> tasks, EnqueueManyCallback done) override {
+    const bool blocking = BlockingCall::Consume(this);
     failures_->Watch(tasks.size(), done);
     if (tasks.empty()) return CallBack(done, std::vector<EnqueueResult>());
     if (tasks.size() > 10'000) return CallBack(done, InvalidField("tasks", "must be at most 10,000"));
@@ -146,7 +149,7 @@ class GrpcClient : public Client {
         next(std::move(results));
       };
     }
-    AddToStream(std::move(specs), deadline, std::move(done));
+    AddToStream(std::move(specs), deadline, blocking, std::move(done));
   }
 
   absl::Status Flush(absl::Duration timeout) override {
@@ -158,6 +161,7 @@ class GrpcClient : public Client {
   }
 
   void WaitAsync(TaskId id, absl::Duration timeout, WaitCallback done) override {
+    if (BlockingCall::Consume(this)) return done(waits_->Await(id, ElapsedNow() + timeout));
     waits_->Add(id, ElapsedNow() + timeout, std::move(done));
   }
 
@@ -399,7 +403,7 @@ class GrpcClient : public Client {
   absl::Status ApplyMiddleware(NewTask& task) const { return enqueue_chain::Apply(options_.enqueue_middleware, task); }
 
   template <class Done>
-  void AddToStream(std::vector<v1::TaskSpec> tasks, absl::Duration deadline, Done done) {
+  void AddToStream(std::vector<v1::TaskSpec> tasks, absl::Duration deadline, bool blocking, Done done) {
     const PendingEnqueues::Ticket ticket = pending_->Begin(tasks.size());
     stream_->Add(
         std::move(tasks), deadline,
@@ -407,7 +411,8 @@ class GrpcClient : public Client {
           const absl::Cleanup end = [&] { pending->End(ticket); };
           pending->OnResult(ticket, results.status());
           done(std::move(results));
-        });
+        },
+        blocking);
   }
 
   // Client::Fetch would apply the middleware again.
@@ -416,7 +421,8 @@ class GrpcClient : public Client {
     const absl::Duration deadline = ElapsedNow() + timeout;
     const auto promise = std::make_shared<std::promise<absl::StatusOr<EnqueueResult>>>();
     auto future = promise->get_future();
-    Send(std::move(task), [promise](absl::StatusOr<EnqueueResult> result) { promise->set_value(std::move(result)); });
+    Send(std::move(task), /*blocking=*/true,
+         [promise](absl::StatusOr<EnqueueResult> result) { promise->set_value(std::move(result)); });
     ASSIGN_OR_RETURN(const EnqueueResult enqueued, future.get());
     return cache_client::ToFetchResult(WaitTask(enqueued.id, deadline - ElapsedNow()));
   }

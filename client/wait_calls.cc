@@ -57,12 +57,29 @@ void WaitCalls::Stop() {
   while (!waits_.empty()) ended_.Wait(mu_);
 }
 
-void WaitCalls::Add(TaskId task, absl::Duration deadline, Done done, bool until_failure) {
+absl::StatusOr<TaskInfo> WaitCalls::Await(TaskId task, absl::Duration deadline, bool until_failure) {
+  if (ForkGuard::InChild()) return ForkGuard::Error();
+  absl::StatusOr<TaskInfo> result;
+  const auto queue = std::make_shared<grpc::CompletionQueue>();  // Stop may call `done` on another thread
+  const auto done = [&result, queue](absl::StatusOr<TaskInfo> info) {
+    result = std::move(info);
+    queue->Shutdown();
+  };
+  Start(task, deadline, done, until_failure, queue.get());
+  void* tag = nullptr;
+  bool ok = false;
+  while (queue->Next(&tag, &ok)) std::exchange(*static_cast<Reaction*>(tag), nullptr)();
+  return result;
+}
+
+void WaitCalls::Start(TaskId task, absl::Duration deadline, Done done, bool until_failure,
+                      grpc::CompletionQueue* queue) {
   if (!ForkGuard::InChild()) {
     MutexLock lock(mu_);
     if (!stopping_) {
       const Waits::iterator wait = waits_.emplace(waits_.end());
       wait->deadline = deadline;
+      wait->queue = queue;
       wait->done = std::move(done);
       wait->request.set_task_id(task.ToString());
       wait->request.set_until_failure(until_failure);
@@ -93,17 +110,24 @@ void WaitCalls::Call(Waits::iterator wait) {
   wait->context = std::make_unique<MonitoredContext>(wait->attempt->monitor());
   wait->response.Clear();
   wait->context->set_deadline(GrpcDeadline(time + kAnswer));
-  KeepGrpcCallbacks();
   ForkGuard::KeepForever();
-  wait->attempt->stub<v1::TaskService::Stub>().async()->WaitTask(
-      wait->context.get(), &wait->request, &wait->response, [this, wait](const grpc::Status& status) {
-        // gRPC's callback API reports OK if a proxy ends the call with OK trailers but no response.
-        const bool truncated = status.ok() && !wait->response.has_task() && !wait->response.finished();
-        OnAnswer(wait, truncated ? absl::UnavailableError("the call ended without a response") : CallStatus(status));
-      });
+  auto& stub = wait->attempt->stub<v1::TaskService::Stub>();
+  if (wait->queue != nullptr) {
+    wait->on_status = [this, wait] { OnAnswer(wait, wait->status); };
+    stub.AsyncWaitTask(wait->context.get(), wait->request, wait->queue)
+        ->Finish(&wait->response, &wait->status, &wait->on_status);
+    return;
+  }
+  KeepGrpcCallbacks();
+  stub.async()->WaitTask(wait->context.get(), &wait->request, &wait->response,
+                         [this, wait](const grpc::Status& status) { OnAnswer(wait, status); });
 }
 
-void WaitCalls::OnAnswer(Waits::iterator wait, const absl::Status& status) {
+void WaitCalls::OnAnswer(Waits::iterator wait, const grpc::Status& answer) {
+  // gRPC's asynchronous APIs report OK if a proxy ends the call with OK trailers but no response.
+  const bool truncated = answer.ok() && !wait->response.has_task() && !wait->response.finished();
+  const absl::Status status =
+      truncated ? absl::UnavailableError("the call ended without a response") : CallStatus(answer);
   std::optional<absl::StatusOr<TaskInfo>> result;
   {
     MutexLock lock(mu_);

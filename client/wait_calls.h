@@ -6,6 +6,7 @@
 #include <memory>
 #include <optional>
 #include <thread>
+#include <utility>
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
@@ -35,8 +36,11 @@ class WaitCalls {
   ~WaitCalls() { Stop(); }
 
   // `done` is called once: with the task when it is finished or the deadline (by ElapsedNow) has passed, or with an
-  // error. With `until_failure`, a failed attempt also ends the wait.
-  void Add(TaskId task, absl::Duration deadline, Done done, bool until_failure = false);
+  // error.
+  void Add(TaskId task, absl::Duration deadline, Done done) { Start(task, deadline, std::move(done), false, nullptr); }
+  // Blocks instead. This does not start gRPC's callback threads, which add thread switches to all later calls of the
+  // process. With `until_failure`, a failed attempt also ends the wait.
+  absl::StatusOr<TaskInfo> Await(TaskId task, absl::Duration deadline, bool until_failure = false);
   // Fails what is under way, and what comes later, with Cancelled; waits for callbacks under way. Safe twice.
   void Stop();
 
@@ -45,6 +49,8 @@ class WaitCalls {
     std::shared_ptr<Route> route;
     int waits = 0;
   };
+  // The thread in Await runs each tag of its queue as a Reaction.
+  using Reaction = std::function<void()>;
   struct Wait {
     absl::Duration deadline;
     Done done;
@@ -56,12 +62,16 @@ class WaitCalls {
     absl::Duration again_at = absl::InfiniteDuration();  // finite: it pauses
     v1::WaitTaskRequest request;
     v1::WaitTaskResponse response;
+    grpc::CompletionQueue* queue = nullptr;  // null: gRPC calls back
+    grpc::Status status;
+    Reaction on_status;
   };
   using Waits = std::list<Wait>;
 
+  void Start(TaskId task, absl::Duration deadline, Done done, bool until_failure, grpc::CompletionQueue* queue);
   Connection* FindConnection() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void Call(Waits::iterator wait) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
-  void OnAnswer(Waits::iterator wait, const absl::Status& status);
+  void OnAnswer(Waits::iterator wait, const grpc::Status& answer);
   // What the wait ends with; nullopt: it goes on.
   std::optional<absl::StatusOr<TaskInfo>> ResultOf(Waits::iterator wait, const absl::Status& status)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);

@@ -1,7 +1,6 @@
 #include "worker/broker_session.h"
 
 #include <algorithm>
-#include <atomic>
 #include <optional>
 #include <utility>
 
@@ -29,6 +28,13 @@ constexpr absl::Duration kGoodbye = absl::Seconds(2);
 // The keeper sleeps at least so long, for a write may be under way; and at most so long, for KeepGrpcAwake.
 constexpr absl::Duration kKeeperMin = absl::Milliseconds(5);
 constexpr absl::Duration kKeeperMax = absl::Milliseconds(400);
+// While tasks start. At most the core's delay for reporting a start, or each start would have to wake the keeper.
+constexpr absl::Duration kKeeperActive = absl::Milliseconds(100);
+// After this many quick runs, the stream need not be polled during the next one. The core then delays start reports.
+constexpr int kQuickRuns = 16;
+constexpr absl::Duration kQuickRun = absl::Milliseconds(1);
+// If that run is slow after all, polling resumes after this time. The background thread wakes up that often to check.
+constexpr absl::Duration kMaxUnattended = absl::Milliseconds(50);
 
 // The configuration of the worker or the broker has to change before a Hello can succeed.
 bool IsRejection(const absl::Status& status) {
@@ -44,60 +50,13 @@ std::vector<TaskId> ToIds(const google::protobuf::RepeatedPtrField<std::string>&
 
 }  // namespace
 
-// One stream. Deletes itself when it is over, and keeps the session alive until then.
-class BrokerSession::Reactor : public grpc::ClientBidiReactor<v1::WorkRequest, v1::WorkResponse> {
- public:
-  Reactor(std::shared_ptr<BrokerSession> session, Route& route, Route::Attempt attempt)
-      : session_(std::move(session)), route_(route), attempt_(std::move(attempt)) {
-    route_.PrepareStream(&context_);
-    attempt_->stub<v1::WorkerService::Stub>().async()->Work(&context_, this);
-    AddHold();  // writes come from other threads than gRPC's
-    StartRead(&response_);
-    StartCall();
-  }
-  void Cancel() { context_.TryCancel(); }
-  // The same, and says that nobody has answered the Hello.
-  void GiveUp() {
-    unanswered_ = true;
-    Cancel();
-  }
-  void Release() {
-    if (!std::exchange(released_, true)) RemoveHold();
-  }
-  void OnReadInitialMetadataDone(bool ok) override {
-    if (ok) route_.OnResponse(attempt_, context_);
-  }
-  void OnReadDone(bool ok) override {
-    if (!ok) return session_->OnEnd(this);
-    session_->OnRead(this, &response_);
-    StartRead(&response_);
-  }
-  void OnWriteDone(bool ok) override { session_->OnWriteDone(this, ok); }
-  void OnDone(const grpc::Status& status) override {
-    const std::shared_ptr<BrokerSession> session = session_;
-    absl::Status result = unanswered_ ? absl::DeadlineExceededError("no response") : CallStatus(status);
-    if (attempt_->moved()) result = absl::UnavailableError("it stopped responding and now has another IP address");
-    session->OnDone(this, result);
-    delete this;
-    session->OnGone();
-  }
-
- private:
-  const std::shared_ptr<BrokerSession> session_;
-  Route& route_;
-  const Route::Attempt attempt_;
-  MonitoredContext context_{attempt_->monitor()};
-  v1::WorkResponse response_;
-  bool released_ = false;  // guarded by the session's mutex
-  std::atomic<bool> unanswered_ = false;
-};
-
 BrokerSession::BrokerSession(const WorkerOptions& options, WorkerCore::Options core_options,
                              std::map<std::string, int> types, Declarations declarations)
     : options_(options),
       types_(std::move(types)),
       declarations_(std::move(declarations)),
-      core_(std::move(core_options)) {}
+      core_(std::move(core_options)),
+      rpc_(mu_, *this, response_, kMaxUnattended) {}
 
 BrokerSession::~BrokerSession() = default;
 
@@ -115,7 +74,6 @@ absl::Status BrokerSession::Start(Executor* executor) {
   connection.token_file = options_.token_file;
   ASSIGN_OR_RETURN(route_, Route::Open(std::move(connection)));
   step_transport_ = std::make_unique<steps::GrpcTransport>(route_);
-  KeepGrpcCallbacks();
   {
     MutexLock lock(mu_);
     Connect();
@@ -127,24 +85,34 @@ absl::Status BrokerSession::Start(Executor* executor) {
 // --- the stream ---
 
 void BrokerSession::Connect() {
-  ended_ = false;
+  unanswered_ = false;
   welcomed_ = false;
-  ++reactors_;
   attempt_ = route_->Current();
   // The core says how long to wait between attempts; gRPC would wait for longer by itself.
   grpc::experimental::ChannelResetConnectionBackoff(&attempt_->channel());
-  reactor_ = new Reactor(shared_from_this(), *route_, attempt_);
+  context_ = std::make_unique<MonitoredContext>(attempt_->monitor());
+  route_->PrepareStream(context_.get());
+  const absl::Status started = rpc_.Start(attempt_->channel(), "/penstock.v1.WorkerService/Work", *context_);
+  if (!started.ok()) {
+    context_.reset();
+    return ScheduleReconnect(started, /*was_connected=*/false);
+  }
   request_.Clear();
   FillHello(options_, types_, session_id_, core_.Held(), request_.mutable_hello());
   v1::DeclaredSchedules* const declared = request_.mutable_hello()->mutable_declared_schedules();
   for (const std::string& name : declarations_.schedules) declared->add_names(name);
   writing_ = true;
-  reactor_->StartWrite(&request_);
+  rpc_.Write(request_);
   core_.OnHello(ElapsedNow());
 }
 
 void BrokerSession::WriteNext(bool flush) {
-  if (reactor_ == nullptr || ended_ || !welcomed_ || writing_) return;
+  if (!rpc_.writable() || !welcomed_) return;
+  if (writing_) {
+    // Only polling completes the write, and reports must not wait for a handler to return.
+    if (rpc_.paused() && core_.running() > 0 && core_.WantsFrame(ElapsedNow())) rpc_.Resume();
+    return;
+  }
   const absl::Duration now = ElapsedNow();
   if (core_.WantsFrame(now)) {
     request_.Clear();
@@ -166,44 +134,49 @@ void BrokerSession::WriteNext(bool flush) {
     return;
   }
   writing_ = true;
-  reactor_->StartWrite(&request_);
+  rpc_.Write(request_);
 }
 
-void BrokerSession::OnWriteDone(Reactor* reactor, bool ok) {
-  MutexLock lock(mu_);
-  if (reactor != reactor_) return;
+void BrokerSession::OnWriteDone(bool ok) {
   writing_ = false;
   if (ok) WriteNext();
 }
 
-void BrokerSession::OnEnd(Reactor* reactor) {
-  MutexLock lock(mu_);
-  if (reactor == reactor_) ended_ = true;
-  reactor->Release();
+void BrokerSession::OnInitialMetadata() { route_->OnResponse(attempt_, *context_); }
+
+void BrokerSession::ChoosePoller() {
+  // Other slots need tasks while a handler runs, and a backlog needs credit to be sent meanwhile.
+  const bool alternates = options_.concurrency == 1 && core_.running() == 0 && core_.held() <= 2;
+  if (alternates && quick_runs_ == kQuickRuns && !core_.draining()) {
+    rpc_.Pause();
+  } else {
+    rpc_.Resume();
+  }
 }
 
-void BrokerSession::OnRead(Reactor* reactor, v1::WorkResponse* response) {
+void BrokerSession::OnRead() {
+  mu_.Unlock();
   std::vector<TaskDelivery> tasks;
   std::vector<WorkerCore::Cancel> cancels;
-  tasks.reserve(static_cast<size_t>(response->deliveries_size()));
-  for (v1::Delivery& delivery : *response->mutable_deliveries()) tasks.push_back(ToDelivery(&delivery));
+  tasks.reserve(static_cast<size_t>(response_.deliveries_size()));
+  for (v1::Delivery& delivery : *response_.mutable_deliveries()) tasks.push_back(ToDelivery(&delivery));
   {
     MutexLock lock(mu_);
-    if (reactor != reactor_) return;
-    if (response->has_welcome()) TakeWelcome(response->welcome(), &cancels);
+    if (response_.has_welcome()) TakeWelcome(response_.welcome(), &cancels);
     const absl::Duration now = ElapsedNow();
     std::erase_if(tasks, [&](const TaskDelivery& task)
                              ABSL_NO_THREAD_SAFETY_ANALYSIS { return !core_.OnDelivery(task, now, &cancels); });
-    for (const v1::Refusal& refusal : response->refusals()) TakeRefusal(refusal, &cancels);
-    if (response->acknowledged_frame() != 0) core_.OnAcknowledged(response->acknowledged_frame());
-    for (TaskId task : ToIds(response->cancelled_task_ids())) {
+    for (const v1::Refusal& refusal : response_.refusals()) TakeRefusal(refusal, &cancels);
+    if (response_.acknowledged_frame() != 0) core_.OnAcknowledged(response_.acknowledged_frame());
+    for (TaskId task : ToIds(response_.cancelled_task_ids())) {
       if (auto cancel = core_.OnCancelled(task)) cancels.push_back(*cancel);
     }
-    if (response->drain() && !std::exchange(asked_to_drain_, true)) {
+    if (response_.drain() && !std::exchange(asked_to_drain_, true)) {
       LogFor("worker").info("drain requested running={}", core_.running());
       DrainLocked();
     }
     acknowledged_.SignalAll();
+    if (!tasks.empty()) ChoosePoller();
     if (core_.NextDeadline() < keeper_wakes_at_) keeper_due_.Signal();
     WriteNext();
     if (core_.draining()) changed_.SignalAll();
@@ -211,6 +184,7 @@ void BrokerSession::OnRead(Reactor* reactor, v1::WorkResponse* response) {
   // After the lock, and before what they name may be delivered again: reads are one after the other.
   CancelAll(cancels);
   if (!tasks.empty()) executor_->Submit(std::move(tasks));
+  mu_.Lock();
 }
 
 void BrokerSession::TakeWelcome(const v1::Welcome& welcome, std::vector<WorkerCore::Cancel>* cancels) {
@@ -249,36 +223,35 @@ void BrokerSession::TakeRefusal(const v1::Refusal& refusal, std::vector<WorkerCo
   if (auto cancel = core_.OnStale(task, refusal.fencing_token(), ElapsedNow())) cancels->push_back(*cancel);
 }
 
-void BrokerSession::OnDone(Reactor* reactor, const absl::Status& status) {
+void BrokerSession::OnDone(const grpc::Status& result) {
+  absl::Status status = unanswered_ ? absl::DeadlineExceededError("no response") : CallStatus(result);
+  if (attempt_->moved()) status = absl::UnavailableError("it stopped responding and now has another IP address");
   std::vector<WorkerCore::Cancel> cancels;
-  {
-    MutexLock lock(mu_);
-    if (reactor != reactor_) return;
-    reactor_ = nullptr;
-    ended_ = true;
-    const bool was_connected = std::exchange(welcomed_, false);
-    writing_ = false;
-    core_.OnDisconnected();
-    if (const std::optional<size_t> limit = MessageMaxIn(status); limit && was_connected) {
-      // An old broker reveals its limit only by ending the stream.
-      ReportLimits limits = core_.limits();
-      limits.message = std::min(limits.message, *limit);
-      core_.SetLimits(limits);
-    }
-    if (absl::IsNotFound(status) && !session_id_.empty()) {
-      // The session has ended: what we hold was given to others. A new one begins with the next Hello.
-      session_id_.clear();
-      cancels = core_.OnSessionLost(ElapsedNow());
-      acknowledged_.SignalAll();
-      LogFor("worker").warn("session lost broker={} running={}; starting a new one", options_.broker, cancels.size());
-    }
-    if (!was_connected && IsRejection(status)) {
-      OnRejected(status);
-    } else {
-      ScheduleReconnect(status, was_connected);
-    }
+  context_.reset();
+  const bool was_connected = std::exchange(welcomed_, false);
+  writing_ = false;
+  core_.OnDisconnected();
+  if (const std::optional<size_t> limit = MessageMaxIn(status); limit && was_connected) {
+    // An old broker reveals its limit only by ending the stream.
+    ReportLimits limits = core_.limits();
+    limits.message = std::min(limits.message, *limit);
+    core_.SetLimits(limits);
   }
+  if (absl::IsNotFound(status) && !session_id_.empty()) {
+    // The session has ended: what we hold was given to others. A new one begins with the next Hello.
+    session_id_.clear();
+    cancels = core_.OnSessionLost(ElapsedNow());
+    acknowledged_.SignalAll();
+    LogFor("worker").warn("session lost broker={} running={}; starting a new one", options_.broker, cancels.size());
+  }
+  if (!was_connected && IsRejection(status)) {
+    OnRejected(status);
+  } else {
+    ScheduleReconnect(status, was_connected);
+  }
+  mu_.Unlock();
   CancelAll(cancels);
+  mu_.Lock();
   keeper_due_.Signal();
   changed_.SignalAll();
 }
@@ -318,12 +291,6 @@ void BrokerSession::OnRejected(const absl::Status& status) {
   }
 }
 
-void BrokerSession::OnGone() {
-  MutexLock lock(mu_);
-  --reactors_;
-  changed_.SignalAll();
-}
-
 void BrokerSession::CancelAll(const std::vector<WorkerCore::Cancel>& cancels) {
   for (const WorkerCore::Cancel& cancel : cancels) executor_->Cancel(cancel.task, cancel.token, cancel.reason);
 }
@@ -338,9 +305,11 @@ void BrokerSession::Keep() {
       MutexLock lock(mu_);
       if (closing_) return;
       absl::Duration now = ElapsedNow();
-      keeper_wakes_at_ = std::min(core_.NextDeadline(), now + kKeeperMax);
-      if (reactor_ == nullptr && refused_.ok()) keeper_wakes_at_ = std::min(keeper_wakes_at_, reconnect_at_);
+      keeper_wakes_at_ =
+          std::min(core_.NextDeadline(), now + (std::exchange(active_, false) ? kKeeperActive : kKeeperMax));
+      if (context_ == nullptr && refused_.ok()) keeper_wakes_at_ = std::min(keeper_wakes_at_, reconnect_at_);
       keeper_due_.WaitFor(mu_, std::max(keeper_wakes_at_ - now, kKeeperMin));
+      rpc_.CatchUp();  // renewals continue while a stop callback blocks the polling thread
       if (closing_) return;
       now = ElapsedNow();
       cancels = core_.OnTime(now);
@@ -349,9 +318,13 @@ void BrokerSession::Keep() {
       }
       HandleStuck(now);
       if (core_.draining()) changed_.SignalAll();
-      if (reactor_ == nullptr && now >= reconnect_at_ && refused_.ok()) Connect();
-      if (reactor_ != nullptr && core_.GiveUpHello(now)) reactor_->GiveUp();
-      WriteNext(/*flush=*/!core_.settled());  // so that the metrics count the last completions
+      if (context_ == nullptr && now >= reconnect_at_ && refused_.ok()) Connect();
+      if (context_ != nullptr && core_.GiveUpHello(now)) {
+        unanswered_ = true;
+        context_->TryCancel();
+      }
+      // So that the metrics count the last completions. An active worker gets its acknowledgements with deliveries.
+      WriteNext(/*flush=*/!core_.settled() && !active_);
     }
     CancelAll(cancels);
   }
@@ -374,6 +347,8 @@ void BrokerSession::HandleStuck(absl::Duration now) {
 // --- the handlers' side ---
 
 void BrokerSession::AwaitRecordedStarts(std::span<const TaskDelivery> tasks) {
+  quick_runs_ = 0;
+  rpc_.Resume();
   for (const TaskDelivery& task : tasks) core_.AnnounceStart(task.id, task.fencing_token);
   WriteNext();
   for (const TaskDelivery& task : tasks) {
@@ -393,7 +368,10 @@ std::vector<bool> BrokerSession::OnTurn(std::span<Executor::Ended> ended, std::s
   }
   MutexLock lock(mu_);
   absl::Duration now = ElapsedNow();
-  for (Executor::Ended& run : ended) core_.OnFinish(run.task, run.token, std::move(run.outcome), now, run.ran);
+  for (Executor::Ended& run : ended) {
+    core_.OnFinish(run.task, run.token, std::move(run.outcome), now, run.ran);
+    quick_runs_ = run.ran < kQuickRun ? std::min(quick_runs_ + 1, kQuickRuns) : 0;
+  }
   if (std::any_of(next.begin(), next.end(), [](const auto& task) { return task.attempt >= task.max_attempts; })) {
     AwaitRecordedStarts(next);
     now = ElapsedNow();
@@ -402,9 +380,13 @@ std::vector<bool> BrokerSession::OnTurn(std::span<Executor::Ended> ended, std::s
   for (size_t i = 0; i < hooks.size(); ++i) {
     if (start[i]) core_.SetHooks(next[i].id, next[i].fencing_token, std::move(hooks[i]));
   }
-  if (!next.empty() && core_.NextDeadline() < keeper_wakes_at_) keeper_due_.Signal();
+  if (quick_runs_ < kQuickRuns || (!start.empty() && !start.front())) rpc_.Resume();
   WriteNext();
+  active_ |= !next.empty();
+  if (!next.empty() && core_.NextDeadline() < keeper_wakes_at_) keeper_due_.Signal();
   if (!ended.empty() && core_.draining()) changed_.SignalAll();
+  while (next.empty() && core_.held() == 0 && rpc_.Poll()) {
+  }
   return start;
 }
 
@@ -453,6 +435,7 @@ void BrokerSession::Drain() {
 }
 
 void BrokerSession::DrainLocked() {
+  rpc_.Resume();
   core_.Drain();
   executor_->Clear();
   WriteNext();
@@ -507,17 +490,17 @@ void BrokerSession::Stop(absl::Duration grace) {
                             core_.unconfirmed());
     }
     closing_ = true;
-    if (reactor_ != nullptr && welcomed_) {
+    if (context_ != nullptr && welcomed_) {
       goodbye_ = true;
       WriteNext();
-      WaitUntil(kGoodbye, [this]() ABSL_NO_THREAD_SAFETY_ANALYSIS { return reactor_ == nullptr; });
+      WaitUntil(kGoodbye, [this]() ABSL_NO_THREAD_SAFETY_ANALYSIS { return context_ == nullptr; });
     }
-    if (reactor_ != nullptr) reactor_->Cancel();
-    while (reactors_ > 0) changed_.Wait(mu_);
+    if (context_ != nullptr) context_->TryCancel();
   }
   keeper_due_.SignalAll();
   if (keeper_.joinable()) keeper_.join();
-  // Not in the destructor, which may run on gRPC's thread: if the last channel is closed there, gRPC waits for itself.
+  rpc_.Shutdown();
+  // Not in the destructor, which waits for the last stuck handler.
   route_.reset();
   {
     MutexLock lock(mu_);

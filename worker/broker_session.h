@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "common/grpc/polled_stream.h"
 #include "common/grpc/route.h"
 #include "common/mutex.h"
 #include "penstock/v1/worker_service.grpc.pb.h"
@@ -22,12 +23,14 @@
 
 namespace penstock {
 
-// A worker's connection to the broker. Owned by Worker and kept alive by its stream and by handlers that do not return.
+// A worker's connection to the broker. Owned by Worker and kept alive by handlers that do not return.
 //
 // Drives the core from the stream's reactions, the handlers' threads and a keeper thread for what is due by time
 // (renewals, timeouts, connecting again). One mutex guards the core; nothing is called out to under it but the
 // executor's Clear and ReplaceSlot. At most one write is under way, and what gathers meanwhile goes in the next frame.
-class BrokerSession : public Executor::Observer, public std::enable_shared_from_this<BrokerSession> {
+//
+// In a worker with one slot and very short tasks, the slot's thread reads the stream itself between tasks.
+class BrokerSession : public Executor::Observer, private PolledStream::Handler {
  public:
   struct Declarations {
     std::vector<std::string> schedules;
@@ -69,23 +72,21 @@ class BrokerSession : public Executor::Observer, public std::enable_shared_from_
   std::span<const EnqueueMiddleware> enqueue_middleware() const override { return options_.enqueue_middleware; }
 
  private:
-  class Reactor;
-
   void Connect() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   // `flush`: asks for the acknowledgements that the broker holds back.
   void WriteNext(bool flush = false) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
-  void OnRead(Reactor* reactor, v1::WorkResponse* response);
+  void OnInitialMetadata() override ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  void OnRead() override ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  void OnWriteDone(bool ok) override ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  void OnDone(const grpc::Status& result) override ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  // Decides which thread reads the message after a delivery.
+  void ChoosePoller() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void TakeWelcome(const v1::Welcome& welcome, std::vector<WorkerCore::Cancel>* cancels)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void TakeRefusal(const v1::Refusal& refusal, std::vector<WorkerCore::Cancel>* cancels)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
-  void OnWriteDone(Reactor* reactor, bool ok);
-  void OnEnd(Reactor* reactor);
-  void OnDone(Reactor* reactor, const absl::Status& status);
   void ScheduleReconnect(const absl::Status& status, bool was_connected) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void OnRejected(const absl::Status& status) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
-  // The stream's reactor has been deleted.
-  void OnGone();
   void Keep();
   WorkerHealth HealthLocked() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void DrainLocked() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
@@ -110,10 +111,11 @@ class BrokerSession : public Executor::Observer, public std::enable_shared_from_
   CondVar acknowledged_;  // for AwaitRecordedStarts
   WorkerCore core_ ABSL_GUARDED_BY(mu_);
   std::string session_id_ ABSL_GUARDED_BY(mu_);
-  Route::Attempt attempt_ ABSL_GUARDED_BY(mu_);  // of the last stream
-  Reactor* reactor_ ABSL_GUARDED_BY(mu_) = nullptr;
-  int reactors_ ABSL_GUARDED_BY(mu_) = 0;   // not deleted yet
-  bool ended_ ABSL_GUARDED_BY(mu_) = true;  // the reactor takes no more writes
+  Route::Attempt attempt_ ABSL_GUARDED_BY(mu_);                     // of the last stream
+  std::unique_ptr<MonitoredContext> context_ ABSL_GUARDED_BY(mu_);  // null: there is no stream
+  bool unanswered_ ABSL_GUARDED_BY(mu_) = false;                    // the Hello has timed out
+  int quick_runs_ ABSL_GUARDED_BY(mu_) = 0;                         // consecutive
+  bool active_ ABSL_GUARDED_BY(mu_) = false;                        // a task has started since the keeper's last turn
   bool welcomed_ ABSL_GUARDED_BY(mu_) = false;
   bool ever_welcomed_ ABSL_GUARDED_BY(mu_) = false;
   uint64_t reconnects_ ABSL_GUARDED_BY(mu_) = 0;
@@ -132,6 +134,8 @@ class BrokerSession : public Executor::Observer, public std::enable_shared_from_
   absl::Duration reconnect_at_ ABSL_GUARDED_BY(mu_);
   absl::Duration keeper_wakes_at_ ABSL_GUARDED_BY(mu_);
   v1::WorkRequest request_ ABSL_GUARDED_BY(mu_);  // being written while writing_
+  v1::WorkResponse response_;
+  PolledStream rpc_;
   std::thread keeper_;
 };
 

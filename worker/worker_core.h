@@ -188,6 +188,8 @@ class WorkerCore {
   Frame BuildFrame(absl::Duration now, size_t bytes);
 
   bool draining() const { return draining_; }
+  // Tasks that wait or run here.
+  size_t held() const { return tasks_.size(); }
   // Handlers that run, given up or not.
   int running() const { return running_; }
   // Those of them that are past their run timeout.

@@ -1,7 +1,6 @@
 #include "client/cache/calls.h"
 
 #include <algorithm>
-#include <future>
 #include <utility>
 
 #include "absl/strings/match.h"
@@ -43,8 +42,8 @@ absl::StatusOr<FetchResult> Calls::Fetch(NewTask task, absl::Duration timeout) {
 absl::StatusOr<FetchResult> Calls::Resolve(const std::string& queue, TaskId id, const v1::CacheLookup& lookup,
                                            absl::Duration deadline) {
   if (lookup.has_cached()) return Read(lookup.cached(), lookup.status() == v1::CACHE_STATUS_STALE);
-  if (!lookup.has_fallback_max_age()) return ToFetchResult(Await(id, deadline));
-  ASSIGN_OR_RETURN(TaskInfo task, Await(id, deadline, /*until_failure=*/true));
+  if (!lookup.has_fallback_max_age()) return ToFetchResult(waits_.Await(id, deadline));
+  ASSIGN_OR_RETURN(TaskInfo task, waits_.Await(id, deadline, /*until_failure=*/true));
   const bool has_result = task.state == TaskState::kCompleted && !IsUnavailableResult(task.result_content_type);
   if (has_result || task.state == TaskState::kCancelled) return ToFetchResult(std::move(task));
   // The previous result may have been invalidated since the enqueue.
@@ -55,7 +54,7 @@ absl::StatusOr<FetchResult> Calls::Resolve(const std::string& queue, TaskId id, 
   const auto fallback = calls_.Ask(&v1::TaskService::Stub::GetCachedResult, request);
   if (fallback.ok()) return Read(fallback->cached(), fallback->cached().task_id() != id.ToString());
   if (!absl::IsNotFound(fallback.status())) return fallback.status();
-  return task.finished() ? ToFetchResult(std::move(task)) : ToFetchResult(Await(id, deadline));
+  return task.finished() ? ToFetchResult(std::move(task)) : ToFetchResult(waits_.Await(id, deadline));
 }
 
 absl::StatusOr<FetchResult> Calls::Read(const v1::CachedResult& cached, bool stale) {
@@ -69,14 +68,6 @@ absl::StatusOr<FetchResult> Calls::Read(const v1::CachedResult& cached, bool sta
   }
   fetched.stale = stale;
   return fetched;
-}
-
-absl::StatusOr<TaskInfo> Calls::Await(TaskId id, absl::Duration deadline, bool until_failure) {
-  auto promise = std::make_shared<std::promise<absl::StatusOr<TaskInfo>>>();
-  auto future = promise->get_future();
-  const auto done = [promise](absl::StatusOr<TaskInfo> task) { promise->set_value(std::move(task)); };
-  waits_.Add(id, deadline, done, until_failure);
-  return future.get();
 }
 
 absl::StatusOr<bool> Calls::Invalidate(const v1::InvalidateCacheRequest& request) {

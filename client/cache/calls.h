@@ -27,7 +27,6 @@ class Calls {
   absl::StatusOr<FetchResult> Resolve(const std::string& queue, TaskId id, const v1::CacheLookup& lookup,
                                       absl::Duration deadline);
   absl::StatusOr<FetchResult> Read(const v1::CachedResult& cached, bool stale);
-  absl::StatusOr<TaskInfo> Await(TaskId id, absl::Duration deadline, bool until_failure = false);
 
   GrpcCalls& calls_;
   WaitCalls& waits_;

@@ -20,9 +20,9 @@ namespace {
 
 // Between two callbacks that keep a thread awake.
 constexpr int64_t kPauseMicros = 400'000;
-// When there was the last of them, by ElapsedNow; kNever: nobody uses the threads yet.
-constexpr int64_t kNever = -1;
-std::atomic<int64_t> g_awake_at = kNever;
+// When there was the last of them, by ElapsedNow.
+std::atomic<int64_t> g_awake_at = 0;
+std::atomic<bool> g_uses_callbacks = false;
 // What the wall clock shows beyond the elapsed time changes by more than this only if somebody sets it.
 constexpr absl::Duration kStep = absl::Milliseconds(5);
 
@@ -96,7 +96,7 @@ void KeepGrpcCallbacks() {
   // Whoever comes second waits for the first.
   [[maybe_unused]] static const bool kept = [] {
     CallBackOnGrpcThread([] {});
-    g_awake_at = 0;
+    g_uses_callbacks = true;
     return true;
   }();
 }
@@ -110,11 +110,10 @@ void CorrectTimersOf(const std::shared_ptr<grpc::Channel>& channel) {
 
 void KeepGrpcAwake() {
   int64_t before = g_awake_at.load(std::memory_order_relaxed);
-  if (before == kNever) return;
   const int64_t now = absl::ToInt64Microseconds(ElapsedNow());
   if (now - before < kPauseMicros || !g_awake_at.compare_exchange_strong(before, now)) return;
   CorrectTimers();
-  CallBackOnGrpcThread([] {});
+  if (g_uses_callbacks) CallBackOnGrpcThread([] {});
 }
 
 }  // namespace penstock
