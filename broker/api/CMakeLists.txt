@@ -60,6 +60,12 @@ penstock_library(penstock_api
     tasks/watch_task.cc
     tasks/where.cc
   UNIT
+    outbound/admit.cc
+    outbound/budget.cc
+    outbound/budgeted_call.cc
+    outbound/retained_results.cc
+    outbound/sockets.cc
+  UNIT
     cursors/convert.cc
     cursors/source_calls.cc
     cursors/source_status.cc
@@ -73,6 +79,12 @@ penstock_library(penstock_api
     workflows/task_overview.cc
     workflows/validate.cc
     workflows/workflow_calls.cc
+  UNIT
+    admin/queue_feed.cc
+    admin/queue_history.cc
+    admin/rate_meter.cc
+    stats/backlogs.cc
+    stats/interval.cc
   COLD
     admin/backup_calls.cc
     admin/cluster_calls.cc
@@ -82,8 +94,6 @@ penstock_library(penstock_api
     admin/convert_throttle.cc
     admin/merge_status.cc
     admin/queue_calls.cc
-    admin/queue_history.cc
-    admin/rate_meter.cc
     admin/schedule_calls.cc
     admin/status_calls.cc
     admin/status_feed.cc
@@ -100,7 +110,6 @@ penstock_library(penstock_api
     quota/exchange.cc
     quota/quota_calls.cc
     stats/history.cc
-    stats/interval.cc
     stats/recorder.cc
     stats/report.cc
     stats/stats_calls.cc

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "broker/api/outbound/memory.h"
 #include "broker/api/router.h"
 #include "broker/api/sign_out/revocation.h"
 #include "broker/api/stats/recorder.h"
@@ -13,7 +14,8 @@ constexpr size_t kReadThreads = 2;
 
 Api::Api(ApiOptions options, CommandDoor& door, TicketTable& tickets, const BrokerFacts& broker_facts,
          const Clock& clock)
-    : reads(kReadThreads, options.reads_waiting),
+    : outbound_memory(std::make_shared<outbound::Memory>(options.memory_bytes)),
+      reads(kReadThreads, options.reads_waiting),
       held_back(options.limits.held_back),
       context{door, tickets, calls, reads, clock, options.limits, held_back, options.version, options.limits.partition},
       facts(broker_facts),
@@ -27,7 +29,7 @@ Api::Api(ApiOptions options, CommandDoor& door, TicketTable& tickets, const Brok
       recorder(std::make_shared<stats::Recorder>(context, options.record_stats, options.bulk.tenant_of)),
       status(door, tickets),
       bulk_jobs(context, options.bulk),
-      queues_(door, tickets, /*with_workers=*/false) {}
+      queues_(door, tickets, [this](const std::vector<QueueSample>& changes) { OnQueueChanges(changes); }) {}
 
 absl::Status ApiContext::Read(std::function<void(std::unique_ptr<TaskReader> reader)> read, bool admitted) {
   return reads.Submit(
@@ -38,14 +40,15 @@ absl::Status ApiContext::Read(std::function<void(std::unique_ptr<TaskReader> rea
       admitted);
 }
 
+void Api::OnQueueChanges(const std::vector<QueueSample>& changes) {
+  const Now now = context.clock.Read();
+  rates.Sample(changes, now);
+  history.Sample(changes, now, context.door.WallOffset());
+  recorder->Observe(changes);
+}
+
 void Api::Housekeep() {
-  queues_.Get([this](const StatusFeed::Answer& answer) {
-    if (!answer.ok()) return;
-    const Now now = context.clock.Read();
-    rates.Sample(**answer, now);
-    history.Sample(**answer, now);
-    recorder->Observe(**answer);
-  });
+  queues_.Poll();
   shared_answers.Forget(ElapsedNow());
   audit.Expire();
 }
@@ -76,6 +79,7 @@ void Api::LeaveEngine() {
 }
 
 void Api::StopCalls() {
+  outbound_memory->Stop();
   calls.StopAll();
   bulk_jobs.Stop();
 }

@@ -11,6 +11,7 @@
 #include "broker/api/access/signing_key.h"
 #include "broker/api/admin/backup_door.h"
 #include "broker/api/admin/cluster_door.h"
+#include "broker/api/admin/queue_feed.h"
 #include "broker/api/admin/queue_history.h"
 #include "broker/api/admin/rate_meter.h"
 #include "broker/api/admin/status_feed.h"
@@ -25,6 +26,9 @@ namespace penstock::broker {
 
 class Router;
 class StorageDoor;
+namespace outbound {
+struct Memory;
+}  // namespace outbound
 namespace stats {
 class Recorder;
 }  // namespace stats
@@ -48,6 +52,7 @@ struct ApiOptions {
   AuditOptions audit;
   bool record_stats = true;
   std::shared_ptr<const AccessPolicy> access;  // null: everybody may do everything
+  size_t memory_bytes = 1 << 30;               // limits.memory
 };
 
 // What the methods work with (methods.h), once for all transports and for each partition. Transports hand their calls
@@ -77,6 +82,7 @@ class Api {
   void StopReads() { reads.Stop(); }
 
   // For the methods and streams of all transports. In the order in which they depend on each other.
+  const std::shared_ptr<outbound::Memory> outbound_memory;  // see outbound::MemoryOf
   OpenCalls calls;
   ReadPool reads;
   Allowance held_back;
@@ -105,7 +111,9 @@ class Api {
   CallTotals web_calls;
 
  private:
-  StatusFeed queues_;  // for the rates
+  void OnQueueChanges(const std::vector<QueueSample>& changes);
+
+  QueueFeed queues_;
 };
 
 }  // namespace penstock::broker

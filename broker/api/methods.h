@@ -18,6 +18,14 @@
 
 namespace penstock::broker {
 
+// A unary response's share of the memory budget (outbound/README.md).
+struct ResponseSlot {
+  // The transport keeps it until the response has been sent.
+  std::shared_ptr<outbound::Reservation> reservation;
+  // Set by a poll that found no room and requeued its tasks. It runs again when there is room.
+  size_t needed_bytes = 0;
+};
+
 // One call of a method, whatever transport has brought it. Its request and response live as long as it
 // does: until End.
 class Call {
@@ -35,6 +43,9 @@ class Call {
   // Calls `wake` after `time` and when the caller is gone: on any thread, up to twice, perhaps after End, never from
   // within this function. Once, and before End.
   virtual void WakeAfter(absl::Duration time, std::function<void()> wake) = 0;
+  // Null: the response does not count against the budget. Otherwise it must not be on an arena, unless it is an
+  // enqueue's.
+  virtual ResponseSlot* response_slot() { return nullptr; }
   // Answers, with the response if `status` is OK. Once, from any thread.
   virtual void End(const absl::Status& status) = 0;
 };

@@ -3,8 +3,14 @@
 #include <utility>
 
 #include "broker/api/access/withhold.h"
+#include "broker/api/outbound/admit.h"
 
 namespace penstock::broker {
+
+void OutStream::SetRecipient(Api& api, const Caller& caller) {
+  recipient_api_ = &api;
+  recipient_ = caller;
+}
 
 void OutStream::Begin(OpenCalls& calls, std::shared_ptr<const Pass> pass, std::string queue) {
   queue_ = std::move(queue);
@@ -38,16 +44,33 @@ void OutStream::Say(std::unique_ptr<google::protobuf::Message> message, bool las
   {
     MutexLock lock(mu_);
     if (end_) return;
-    next_ = std::move(message);
+    ++awaiting_room_;
     if (last) end_ = absl::OkStatus();
   }
-  Go();
+  const auto held = std::make_shared<std::unique_ptr<google::protobuf::Message>>(std::move(message));
+  const auto on_room = [this, self = shared_from_this(),
+                        held](const absl::StatusOr<std::shared_ptr<outbound::Reservation>>& room) {
+    {
+      MutexLock lock(mu_);
+      --awaiting_room_;
+      if (end_ && !end_->ok()) return;
+      if (room.ok()) {
+        next_ = std::move(*held);
+        next_reservation_ = *room;
+      } else {
+        end_ = room.status();
+      }
+    }
+    Go();
+  };
+  if (recipient_api_ == nullptr) return on_room(std::shared_ptr<outbound::Reservation>());
+  outbound::AdmitMessage(*recipient_api_, recipient_, held->get(), on_room);
 }
 
 void OutStream::End(const absl::Status& status) {
   {
     MutexLock lock(mu_);
-    if (!end_) end_ = status;
+    if (!end_ || (end_->ok() && awaiting_room_ > 0)) end_ = status;
   }
   Go();
 }
@@ -57,6 +80,7 @@ void OutStream::Written(bool ok) {
   {
     MutexLock lock(mu_);
     writing_ = false;
+    write_reservation_ = nullptr;
     has_written_ = true;
     if (!ok && (!end_ || end_->ok())) end_ = CallerIsGone();
     source = source_;
@@ -76,7 +100,10 @@ void OutStream::Go() {
     if (next_ != nullptr && (!end_ || end_->ok())) {
       writing_ = true;
       message = std::move(next_);
-    } else if (end_) {
+      write_reservation_ = std::move(next_reservation_);
+    } else if (end_ && (!end_->ok() || awaiting_room_ == 0)) {
+      next_ = nullptr;
+      next_reservation_ = nullptr;
       finished_ = true;
       end = *end_;
       source = std::move(source_);

@@ -13,6 +13,11 @@
 
 namespace penstock::broker {
 
+class Api;
+namespace outbound {
+class Reservation;
+}  // namespace outbound
+
 // One call that is answered by a stream of messages; each transport has a class of it that writes them. What is said
 // while another message is being written waits, and replaces what waited: a slow reader sees the newest. Any thread.
 class OutStream : public OpenCall, public std::enable_shared_from_this<OutStream> {
@@ -26,6 +31,8 @@ class OutStream : public OpenCall, public std::enable_shared_from_this<OutStream
     virtual void OnEnd() {}
   };
 
+  // Counts messages against the memory budget (outbound/README.md). Call it before Begin.
+  void SetRecipient(Api& api, const Caller& caller);
   // The caller was let in; `queue` as for WithholdPayloads. Before anything is said.
   void Begin(OpenCalls& calls, std::shared_ptr<const Pass> pass, std::string queue);
   const std::shared_ptr<const Pass>& pass() const { return pass_; }
@@ -52,11 +59,16 @@ class OutStream : public OpenCall, public std::enable_shared_from_this<OutStream
   // Constant after Begin.
   std::shared_ptr<const Pass> pass_;
   std::string queue_;
+  Api* recipient_api_ = nullptr;
+  Caller recipient_;
 
   Mutex mu_;
   OpenCalls* calls_ ABSL_GUARDED_BY(mu_) = nullptr;  // that it is among
   std::shared_ptr<Source> source_ ABSL_GUARDED_BY(mu_);
   std::unique_ptr<google::protobuf::Message> next_ ABSL_GUARDED_BY(mu_);
+  std::shared_ptr<outbound::Reservation> next_reservation_ ABSL_GUARDED_BY(mu_);
+  std::shared_ptr<outbound::Reservation> write_reservation_ ABSL_GUARDED_BY(mu_);
+  int awaiting_room_ ABSL_GUARDED_BY(mu_) = 0;  // messages that a successful end must wait for
   bool writing_ ABSL_GUARDED_BY(mu_) = false;
   bool has_written_ ABSL_GUARDED_BY(mu_) = false;
   std::optional<absl::Status> end_ ABSL_GUARDED_BY(mu_);

@@ -25,7 +25,7 @@ std::shared_ptr<grpc::ChannelCredentials> ClusterCredentials(const TlsOptions& t
 
 std::shared_ptr<grpc::Channel> ClusterChannel(const std::string& address,
                                               const std::shared_ptr<grpc::ChannelCredentials>& credentials,
-                                              absl::Duration ping_after) {
+                                              absl::Duration ping_after, int window_bytes) {
   const auto ping = static_cast<int>(absl::ToInt64Milliseconds(ping_after));
   grpc::ChannelArguments arguments;
   arguments.SetMaxReceiveMessageSize(-1);  // a commit has no upper bound
@@ -39,6 +39,10 @@ std::shared_ptr<grpc::Channel> ClusterChannel(const std::string& address,
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
   arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
   arguments.SetInt(GRPC_ARG_ENABLE_RETRIES, 0);  // they would keep a copy of what is sent
+  if (window_bytes > 0) {
+    arguments.SetInt(GRPC_ARG_HTTP2_BDP_PROBE, 0);
+    arguments.SetInt(GRPC_ARG_HTTP2_STREAM_LOOKAHEAD_BYTES, window_bytes);
+  }
   KeepGrpcCallbacks();
   std::shared_ptr<grpc::Channel> channel = grpc::CreateCustomChannel("dns:///" + address, credentials, arguments);
   CorrectTimersOf(channel);
@@ -46,8 +50,12 @@ std::shared_ptr<grpc::Channel> ClusterChannel(const std::string& address,
 }
 
 RefreshingChannel::RefreshingChannel(std::string address, std::shared_ptr<grpc::ChannelCredentials> credentials,
-                                     absl::Duration ping_after)
-    : address_(std::move(address)), credentials_(std::move(credentials)), ping_after_(ping_after), refresh_(address_) {
+                                     absl::Duration ping_after, int window_bytes)
+    : address_(std::move(address)),
+      credentials_(std::move(credentials)),
+      ping_after_(ping_after),
+      window_bytes_(window_bytes),
+      refresh_(address_) {
   Replace();
 }
 
@@ -63,7 +71,7 @@ void RefreshingChannel::OnNoResponse() {
 }
 
 void RefreshingChannel::Replace() {
-  channel_ = ClusterChannel(address_, credentials_, ping_after_);
+  channel_ = ClusterChannel(address_, credentials_, ping_after_, window_bytes_);
   refresh_ = DnsRefresh(address_);
   created_at_ = ElapsedNow();
 }

@@ -17,15 +17,16 @@ namespace penstock::broker {
 std::shared_ptr<grpc::ChannelCredentials> ClusterCredentials(const TlsOptions& tls);
 
 // A connection of its own to host:port, past any proxy. It is asked whether it lives after `ping_after` of silence.
+// `window_bytes` fixes the receive window; with 0, gRPC adapts it to the link.
 std::shared_ptr<grpc::Channel> ClusterChannel(const std::string& address,
                                               const std::shared_ptr<grpc::ChannelCredentials>& credentials,
-                                              absl::Duration ping_after);
+                                              absl::Duration ping_after, int window_bytes = 0);
 
 // A long-lived ClusterChannel that follows changes of its DNS address. One thread at a time.
 class RefreshingChannel {
  public:
   RefreshingChannel(std::string address, std::shared_ptr<grpc::ChannelCredentials> credentials,
-                    absl::Duration ping_after);
+                    absl::Duration ping_after, int window_bytes = 0);
 
   // The channel for the next call.
   std::shared_ptr<grpc::Channel> Get();
@@ -38,6 +39,7 @@ class RefreshingChannel {
   std::string address_;
   std::shared_ptr<grpc::ChannelCredentials> credentials_;
   absl::Duration ping_after_;
+  int window_bytes_;
   DnsRefresh refresh_;
   std::shared_ptr<grpc::Channel> channel_;
   absl::Duration created_at_;

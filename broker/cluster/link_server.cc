@@ -13,6 +13,7 @@
 #include "common/status.h"
 #include "fmt/format.h"
 #include "grpcpp/grpcpp.h"
+#include "grpcpp/resource_quota.h"
 #include "penstock/internal/v1/link.grpc.pb.h"
 
 namespace penstock::broker {
@@ -73,6 +74,7 @@ class GrpcLinkServer final : public LinkServer, private LinkService {
     builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, ping);
     builder.AddChannelArgument(GRPC_ARG_MAX_METADATA_SIZE, 64 << 10);  // a forwarded caller may have many groups
     builder.SetMaxReceiveMessageSize(-1);  // the broker that passes a call on has checked its size
+    builder.SetResourceQuota(grpc::ResourceQuota("link").Resize(passed_on_.buffer_bytes));
     builder.RegisterService(this);
     for (const auto& service : passed_on_.api.services) builder.RegisterService(service.get());
     server_ = builder.BuildAndStart();

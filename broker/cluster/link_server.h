@@ -33,6 +33,7 @@ class LinkServer {
     Add<wire::AuditEntry> add_audit_entry;
     Add<wire::Coolings> add_coolings;
     Add<wire::Revocations> add_revocations;
+    size_t buffer_bytes = 512 << 20;  // limits the requests that gRPC has received and the broker has not read
   };
 
   // With a certificate, callers have to show one too. Unavailable: the address cannot be listened on.

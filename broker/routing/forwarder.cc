@@ -13,6 +13,7 @@
 #include "grpcpp/client_context.h"
 #include "grpcpp/impl/codegen/proto_utils.h"
 #include "grpcpp/support/client_callback.h"
+#include "penstock/v1/task_service.pb.h"
 
 namespace penstock::broker {
 namespace {
@@ -23,6 +24,8 @@ constexpr char kCallerKey[] = "caller-bin";
 // A leader that stands still is given up by the time another one has taken over.
 constexpr absl::Duration kForwardPing = absl::Seconds(1);
 constexpr absl::Duration kAddPatience = absl::Seconds(5);
+// What this broker buffers of a stream while its client does not read. gRPC's automatic window is 4 MiB or more.
+constexpr int kPausableWindowBytes = 128 << 10;
 
 void EncodeIdentity(const OidcIdentity& identity, wire::Caller::OidcIdentity* out) {
   out->set_issuer(identity.issuer);
@@ -105,7 +108,8 @@ Caller CallerPassedOn(const grpc::CallbackServerContext& context, const Api&) {
       .vouched = in.vouched(),
       .passed_on = Caller::PassedOn{in.cluster(), in.partition()},
       .dashboard = in.dashboard(),
-      .untyped_binary_queue = in.has_untyped_binary_queue() ? std::optional(in.untyped_binary_queue()) : std::nullopt};
+      .untyped_binary_queue = in.has_untyped_binary_queue() ? std::optional(in.untyped_binary_queue()) : std::nullopt,
+      .peer = Peer::FromUri(context.peer()).value_or(Peer())};
 }
 
 // One call, read as a stream, since an answer of one message is the same on the wire. Owns itself until OnDone.
@@ -200,10 +204,11 @@ Forwarder::~Forwarder() {
   while (under_way_ > 0) ended_.Wait(mu_);
 }
 
-std::shared_ptr<grpc::Channel> Forwarder::Acquire(const std::string& address) {
+std::shared_ptr<grpc::Channel> Forwarder::Acquire(const std::string& address, int window_bytes) {
   MutexLock lock(mu_);
   ++under_way_;
-  return channels_.try_emplace(address, address, credentials_, kForwardPing).first->second.Get();
+  return channels_.try_emplace({address, window_bytes}, address, credentials_, kForwardPing, window_bytes)
+      .first->second.Get();
 }
 
 void Forwarder::Release() {
@@ -235,8 +240,8 @@ void Forwarder::AwaitChanges(absl::Duration timeout) {
 }
 
 std::shared_ptr<Forwarder::Passed> Forwarder::Begin(const std::string& address, const Caller* caller,
-                                                    absl::Duration patience) {
-  auto passed = std::make_shared<Passed>(*this, address, Acquire(address));
+                                                    absl::Duration patience, int window_bytes) {
+  auto passed = std::make_shared<Passed>(*this, address, Acquire(address, window_bytes));
   if (caller != nullptr) passed->context.AddMetadata(kCallerKey, EncodeCaller(*caller));
   if (patience != absl::InfiniteDuration()) passed->context.set_deadline(GrpcDeadline(patience));
   return passed;
@@ -268,18 +273,22 @@ std::function<void()> Forwarder::Ask(const std::string& address, const Method& m
 void Forwarder::Open(const std::string& address, const Method& method, std::shared_ptr<const Message> request,
                      const Caller& caller, std::shared_ptr<const Pass> pass, const std::shared_ptr<OutStream>& stream,
                      MapStatus map_status) {
-  const std::shared_ptr<Passed> passed = Begin(address, &caller, absl::InfiniteDuration());
+  // A watch needs only its newest message. It never pauses, so that the leader does not hold a slow client's result.
+  const bool pauses = method.response != &v1::WatchTaskResponse::default_instance();
+  const std::shared_ptr<Passed> passed =
+      Begin(address, &caller, absl::InfiniteDuration(), pauses ? kPausableWindowBytes : 0);
   passed->leader_calls = &CallsTo(address, caller);
   const std::shared_ptr<Message> read(method.response->New());
   calls_.Add(stream, std::move(pass));  // only this broker knows when a JWT's key is withdrawn
   // The leader has withheld what the caller may not see, and ends the call when the caller's rights change.
   stream->Begin(calls_, nullptr, "");
   stream->Attach(passed);
-  const auto say = [stream, read, call = passed.get()] {
+  const auto say = [stream, read, pauses, call = passed.get()] {
     std::unique_ptr<Message> message(read->New());
     read->GetReflection()->Swap(read.get(), message.get());
-    call->Pause();
+    if (pauses) call->Pause();
     stream->Say(std::move(message));
+    if (!pauses) call->StartRead(read.get());
   };
   const Message& asked = *request;
   passed->Start(method.name, asked, read.get(), say,
@@ -288,8 +297,9 @@ void Forwarder::Open(const std::string& address, const Method& method, std::shar
 }
 
 StreamHandler* Forwarder::Proxy(const std::string& address, const Method& method, const Caller& caller,
-                                std::shared_ptr<const Pass> pass, StreamTransport& client, MapStatus map_status) {
-  const auto proxy = std::make_shared<StreamProxy>(client);
+                                std::shared_ptr<const Pass> pass, StreamTransport& client, outbound::Budget& budget,
+                                MapStatus map_status) {
+  const auto proxy = std::make_shared<StreamProxy>(client, budget);
   proxy->context().AddMetadata(kCallerKey, EncodeCaller(caller));
   OpenCalls& leader_calls = CallsTo(address, caller);
   leader_calls.Add(proxy);
@@ -302,7 +312,7 @@ StreamHandler* Forwarder::Proxy(const std::string& address, const Method& method
     Release();
     return ToGrpc(status);
   };
-  proxy->Start(Acquire(address), PathOf(method.name), std::move(on_end));
+  proxy->Start(Acquire(address, kPausableWindowBytes), PathOf(method.name), std::move(on_end));
   return proxy.get();
 }
 

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "broker/api/methods.h"
+#include "broker/api/outbound/budget.h"
 #include "broker/cluster/channels.h"
 #include "broker/cluster/wire.h"
 #include "broker/rpc/guard/tls_files.h"
@@ -41,7 +42,8 @@ class Forwarder {
             MapStatus map_status);
   // The same for a bidirectional stream.
   StreamHandler* Proxy(const std::string& address, const Method& method, const Caller& caller,
-                       std::shared_ptr<const Pass> pass, StreamTransport& client, MapStatus map_status);
+                       std::shared_ptr<const Pass> pass, StreamTransport& client, outbound::Budget& budget,
+                       MapStatus map_status);
   void AddAuditEntry(const std::string& address, wire::AuditEntry entry, Done done);
   void AddCoolings(const std::string& address, wire::Coolings coolings, Done done);
   void AddRevocations(const std::string& address, wire::Revocations revocations, Done done);
@@ -56,9 +58,10 @@ class Forwarder {
 
   template <class Request>
   void Add(const std::string& address, std::string_view method, Request request, Done done);
-  std::shared_ptr<Passed> Begin(const std::string& address, const Caller* caller, absl::Duration patience);
+  std::shared_ptr<Passed> Begin(const std::string& address, const Caller* caller, absl::Duration patience,
+                                int window_bytes = 0);
   // Each Acquire is followed by one Release, after which the forwarder may be destroyed.
-  std::shared_ptr<grpc::Channel> Acquire(const std::string& address);
+  std::shared_ptr<grpc::Channel> Acquire(const std::string& address, int window_bytes);
   void Release();
   // The calls that CancelStale cancels once `address` no longer leads the caller's partition.
   OpenCalls& CallsTo(const std::string& address, const Caller& caller);
@@ -67,8 +70,8 @@ class Forwarder {
   OpenCalls& calls_;
   Mutex mu_;
   CondVar ended_;
-  std::map<std::string, RefreshingChannel> channels_ ABSL_GUARDED_BY(mu_);
-  std::map<std::pair<uint32_t, std::string>, OpenCalls> by_leader_ ABSL_GUARDED_BY(mu_);  // never erased
+  std::map<std::pair<std::string, int>, RefreshingChannel> channels_ ABSL_GUARDED_BY(mu_);  // by address and window
+  std::map<std::pair<uint32_t, std::string>, OpenCalls> by_leader_ ABSL_GUARDED_BY(mu_);    // never erased
   size_t changes_in_flight_ ABSL_GUARDED_BY(mu_) = 0;
   size_t under_way_ ABSL_GUARDED_BY(mu_) = 0;
 };

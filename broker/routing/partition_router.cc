@@ -7,6 +7,7 @@
 #include "broker/api/access/claims.h"
 #include "broker/api/access/guard.h"
 #include "broker/api/out_stream.h"
+#include "broker/api/outbound/memory.h"
 #include "broker/api/own_call.h"
 #include "broker/api/sign_out/revocation.h"
 #include "broker/api/tasks/task_filter.h"
@@ -192,7 +193,7 @@ StreamHandler* PartitionRouter::Forward(const Method& method, uint8_t partition,
   const std::string leader = LeaderFor(method, partition, &caller);
   if (leader.empty()) return nullptr;
   return forwarder_.Proxy(
-      leader, method, caller, std::move(pass), transport,
+      leader, method, caller, std::move(pass), transport, *outbound::MemoryOf(front()).clients,
       [this, partition](const absl::Status& status) { return RedirectIfUnserved(partition, status); });
 }
 

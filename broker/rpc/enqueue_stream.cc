@@ -10,6 +10,7 @@
 #include "broker/api/access/producer_audit.h"
 #include "broker/api/command_poster.h"
 #include "broker/api/fields.h"
+#include "broker/api/outbound/memory.h"
 #include "broker/api/quota/quota_calls.h"
 #include "broker/api/tasks/convert.h"
 #include "broker/rpc/message_bytes.h"
@@ -30,6 +31,9 @@ constexpr size_t kFramesMax = 256;
 constexpr size_t kBytesMax = 2 << 20;
 // A request that was larger gives its memory back, so that an idle stream costs little.
 constexpr size_t kRequestBytesKept = 256 << 10;
+// One read in so many is not deferred, to find out whether the client pipelines its requests.
+constexpr uint64_t kPipeliningProbeInterval = 16;
+constexpr size_t kResultBytesEstimate = 128;
 
 // One EnqueueStream call: frames in, one answer for each out, in order. It reads while the mailbox has room and not too
 // many answers are outstanding; a frame for which there is no room waits, as long as those of all streams together are
@@ -58,6 +62,8 @@ class EnqueueStream final : public StreamHandler,
     {
       MutexLock lock(mu_);
       reading_ = false;
+      ++reads_;
+      pipelines_ |= !frames_.empty() && !frames_.back().answered;
       if (!ok && !end_) end_ = absl::OkStatus();
       take = !end_ && !finished_;
       taking_ = take;
@@ -100,6 +106,7 @@ class EnqueueStream final : public StreamHandler,
                                 [&](const Frame& candidate) { return candidate.ticket == reply.ticket; });
       if (frame == frames_.end()) return;
       FillAnswer(reply.status, std::get_if<EnqueueReply>(&reply.value), &*frame);
+      if (writing_) ChargeBacklog(&*frame);
     }
     Pump();
   }
@@ -120,6 +127,7 @@ class EnqueueStream final : public StreamHandler,
     bool answered = false;
     bool spans_quotas = false;
     v1::EnqueueStreamResponse response;
+    std::shared_ptr<outbound::Reservation> reservation;
   };
 
   ApiContext& context() const { return seat_.context(); }
@@ -243,6 +251,16 @@ class EnqueueStream final : public StreamHandler,
     if (frame->spans_quotas && LimitOf(status).starts_with("quota.")) return;
     if (const auto delay = RetryAfterOf(status)) SetDuration(ToMicros(*delay), frame->response.mutable_retry_delay());
   }
+  // Counts responses that wait behind a write, several at a time. See outbound::AdmitMessage for forwarded streams.
+  void ChargeBacklog(Frame* frame) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_) {
+    uncharged_bytes_ += frame->task_count * kResultBytesEstimate;
+    if (uncharged_bytes_ <= outbound::kUncountedBytes || caller_.passed_on) return;
+    frame->reservation =
+        outbound::BudgetOf(seat_.front(), caller_).Charge({caller_.peer}, std::exchange(uncharged_bytes_, 0));
+  }
+  bool ClientAwaitsResponseLocked() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_) {
+    return !pipelines_ && tasks_ == 1 && reads_ > kPipeliningProbeInterval && reads_ % kPipeliningProbeInterval != 0;
+  }
   bool MayReadLocked() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_) {
     return !reading_ && !taking_ && !end_ && !broken_ && frames_.size() < kFramesMax && tasks_ < window_ &&
            bytes_ < kBytesMax;
@@ -268,7 +286,7 @@ class EnqueueStream final : public StreamHandler,
       if (finish) finished_ = true;
       if (!finish && MayReadLocked()) {
         reading_ = true;
-        transport_.Read(&request_bytes_);
+        ClientAwaitsResponseLocked() ? transport_.ReadAfterWrite(&request_bytes_) : transport_.Read(&request_bytes_);
       }
     }
     if (response != nullptr) {
@@ -295,6 +313,9 @@ class EnqueueStream final : public StreamHandler,
   size_t tasks_ ABSL_GUARDED_BY(mu_) = 0;          // of frames_
   size_t bytes_ ABSL_GUARDED_BY(mu_) = 0;          // of frames_
   size_t window_ ABSL_GUARDED_BY(mu_) = 1;         // for tasks_, as the door said last
+  size_t uncharged_bytes_ ABSL_GUARDED_BY(mu_) = 0;
+  uint64_t reads_ ABSL_GUARDED_BY(mu_) = 0;
+  bool pipelines_ ABSL_GUARDED_BY(mu_) = false;  // a request has arrived before the previous one was answered
   bool reading_ ABSL_GUARDED_BY(mu_) = false;
   bool taking_ ABSL_GUARDED_BY(mu_) = false;   // a request was read and is not yet with the engine
   bool writing_ ABSL_GUARDED_BY(mu_) = false;  // the front of frames_

@@ -39,7 +39,7 @@ using grpc::internal::RpcMethod;
 Caller CallerOf(const CallbackServerContext& context, const Api& api) {
   const std::string uri = context.peer();
   const std::optional<Peer> peer = Peer::FromUri(uri);
-  Caller caller = {.address = peer ? peer->HostText() : uri, .via = "grpc"};
+  Caller caller = {.address = peer ? peer->HostText() : uri, .via = "grpc", .peer = peer.value_or(Peer())};
   if (!api.gate.controlled()) return caller;
   const auto& metadata = context.client_metadata();
   if (const auto found = metadata.find("authorization"); found != metadata.end()) {
@@ -64,7 +64,8 @@ Caller CallerOf(const CallbackServerContext& context, const Api& api) {
 struct Entrance {
   Api& api;
   CallerReader caller_of;
-  StreamForwarder* forwarder;  // null: the broker is standalone
+  StreamForwarder* forwarder;                     // null: the broker is standalone
+  std::shared_ptr<DeferredReadTimer> read_timer;  // null: there are no bidirectional streams
 };
 
 // A call of a method that is no stream. Owns itself until OnDone.
@@ -76,7 +77,8 @@ class UnaryCall final : public grpc::ServerUnaryReactor, private Call {
         caller_of_(entrance.caller_of),
         context_(context),
         response_bytes_(*response),
-        response_(method.response->New(&arena_)) {}
+        heap_response_(IsProducerRight(method.right) && method.changes ? nullptr : method.response->New()),
+        response_(heap_response_ != nullptr ? heap_response_.get() : method.response->New(&arena_)) {}
 
   void Start(const ByteBuffer& request) {
     if (api_.gate.controlled()) caller_ = caller_of_(context_, api_);
@@ -129,6 +131,7 @@ class UnaryCall final : public grpc::ServerUnaryReactor, private Call {
   bool has_conditions() const override { return caller_of_ != CallerOf; }
   absl::Duration Patience() const override { return TimeUntil(context_.raw_deadline()); }
   bool IsGone() const override { return context_.IsCancelled(); }
+  ResponseSlot* response_slot() override { return &slot_; }
   void WakeAfter(absl::Duration time, std::function<void()> wake) override {
     {
       MutexLock lock(mu_);
@@ -142,6 +145,7 @@ class UnaryCall final : public grpc::ServerUnaryReactor, private Call {
   }
   void End(const absl::Status& status) override {
     if (status.ok()) WriteResponse(*response_, &response_bytes_);
+    heap_response_ = nullptr;
     if (status.ok() && method_.of_leader) AddLeaderHint(api_, context_);
     if (caller_of_ == CallerOf) api_.grpc_calls.Add(method_, status.code());
     Finish(ToGrpc(status));
@@ -152,8 +156,10 @@ class UnaryCall final : public grpc::ServerUnaryReactor, private Call {
   const CallerReader caller_of_;
   CallbackServerContext& context_;
   ByteBuffer& response_bytes_;
-  google::protobuf::Arena arena_;  // of both messages
+  google::protobuf::Arena arena_;           // of the request, and of an enqueue's response
+  std::unique_ptr<Message> heap_response_;  // may be large, so it is freed early
   Message* const response_;
+  ResponseSlot slot_;
   std::optional<grpc::Alarm> alarm_;
   std::optional<Caller> caller_;  // only with an access file
 
@@ -181,7 +187,10 @@ class StreamCall final : public grpc::ServerWriteReactor<ByteBuffer>, public Out
     });
   }
 
-  void OnWriteDone(bool ok) override { Written(ok); }
+  void OnWriteDone(bool ok) override {
+    response_.Clear();
+    Written(ok);
+  }
   void OnCancel() override { End(CallerIsGone()); }
   void OnDone() override { self_.reset(); }
 
@@ -205,7 +214,7 @@ MethodHandler* ServeBothWays(const Entrance& entrance, const BidiMethod& method)
   return new grpc::internal::CallbackBidiHandler<ByteBuffer, ByteBuffer>(
       [entrance, method](CallbackServerContext* context) {
         return StartBidiCall(method, entrance.api, entrance.forwarder, entrance.caller_of(*context, entrance.api),
-                             *context);
+                             *context, *entrance.read_timer);
       });
 }
 
@@ -263,11 +272,12 @@ struct Served {
 
 ApiServices MakeApiServices(Api& api, CallerReader caller_of, StreamForwarder* forwarder) {
   ApiServices made;
+  const Entrance entrance = {api, caller_of, forwarder, std::make_shared<DeferredReadTimer>()};
   for (const Method& method : Methods()) {
     const std::string name(method.name.substr(0, method.name.rfind('.')));
     if (std::find(made.names.begin(), made.names.end(), name) != made.names.end()) continue;
     const auto* service = google::protobuf::DescriptorPool::generated_pool()->FindServiceByName(name);
-    made.services.push_back(std::make_unique<ApiService>(Entrance{api, caller_of, forwarder}, *service, Methods()));
+    made.services.push_back(std::make_unique<ApiService>(entrance, *service, Methods()));
     made.names.push_back(name);
   }
   return made;
@@ -275,7 +285,7 @@ ApiServices MakeApiServices(Api& api, CallerReader caller_of, StreamForwarder* f
 
 std::unique_ptr<grpc::Service> MakeService(absl::Span<const Method> methods, Api& api, CallerReader caller_of) {
   const auto* service = methods.front().request->GetDescriptor()->file()->service(0);
-  return std::make_unique<ApiService>(Entrance{api, caller_of, nullptr}, *service, methods);
+  return std::make_unique<ApiService>(Entrance{api, caller_of, nullptr, nullptr}, *service, methods);
 }
 
 absl::StatusOr<std::shared_ptr<GrpcServer>> ServeApi(const GrpcServerOptions& options, Api& api,

@@ -1,3 +1,4 @@
+#include <algorithm>
 #include <cstdint>
 #include <deque>
 #include <memory>
@@ -8,13 +9,17 @@
 #include "broker/api/access/producer_audit.h"
 #include "broker/api/command_poster.h"
 #include "broker/api/fields.h"
+#include "broker/api/outbound/memory.h"
+#include "broker/api/outbound/sockets.h"
 #include "broker/api/workers/convert_worker.h"
-#include "broker/api/workers/delivery_wire.h"
+#include "broker/rpc/eviction_notice.h"
 #include "broker/rpc/message_bytes.h"
 #include "broker/rpc/stream_seat.h"
 #include "broker/rpc/streams.h"
 #include "broker/rpc/work_stream_outbox.h"
+#include "common/clock.h"
 #include "common/grpc/status_grpc.h"
+#include "common/logging.h"
 #include "common/mutex.h"
 #include "common/random.h"
 #include "common/status.h"
@@ -24,6 +29,8 @@ namespace {
 
 // A worker keeps what is not acknowledged: acknowledgements of more than this do not wait.
 constexpr size_t kUnacknowledgedBytesMax = 64 << 10;
+// If a cancelled write is still pending after this time, its connection is closed.
+constexpr absl::Duration kCancelTimeout = absl::Milliseconds(1'500);
 
 // One Work call: a worker's session as long as this stream lives. Requests become SessionInputs, in order and none
 // lost: with a full mailbox it stops reading. What the core has for the session goes out in frames.
@@ -49,6 +56,7 @@ class WorkStream final : public StreamHandler,
   }
 
   void OnReadDone(bool ok) override {
+    if (ok && caller_.passed_on && IsEvictionNotice(request_bytes_)) LeaveSession(/*stalled=*/true);
     bool take = false;
     bool leave = false;
     absl::Status parsed;
@@ -84,6 +92,7 @@ class WorkStream final : public StreamHandler,
     {
       MutexLock lock(mu_);
       writing_ = false;
+      writing_bytes_ = 0;
       if (!ok) broken_ = true;
     }
     if (!ok) LeaveSession();
@@ -98,7 +107,10 @@ class WorkStream final : public StreamHandler,
     Pump();
   }
   void OnDone() override {
-    if (!ticket_.empty()) context().tickets.Remove(ticket_);
+    if (!ticket_.empty()) {
+      context().tickets.Remove(ticket_);
+      Report({.stream = ticket_, .closed = true});
+    }
     seat_.Leave(this);
     self_.reset();  // may destroy this
   }
@@ -106,11 +118,18 @@ class WorkStream final : public StreamHandler,
     if (!message.changes.empty()) AuditChanges(seat_.front(), caller_, seat_.pass(), message.changes, [] {});
     for (const StartedCooldown& cooldown : message.cooldowns)
       AuditCooldown(seat_.front(), caller_, seat_.pass(), cooldown);
+    if (message.stall_timeout != 0) CancelIfStalled(ToDuration(message.stall_timeout));
+    const int deliveries = static_cast<int>(message.deliveries.size());
+    WorkStreamOutbox::Entry entry(std::move(message));
     {
       MutexLock lock(mu_);
-      if (end_ || broken_) return;
-      if (message.end) session_ = Session::kOver;
-      outbox_.Add(std::move(message));
+      held_tasks_ += deliveries;
+      received_bytes_ += entry.bytes;
+      if (entry.message.report_release) report_until_ = received_bytes_;
+      if (!end_ && !broken_) {
+        if (entry.message.end) session_ = Session::kOver;
+        outbox_.Add(std::move(entry));
+      }
     }
     Pump();
   }
@@ -197,6 +216,7 @@ class WorkStream final : public StreamHandler,
       MutexLock lock(mu_);
       if (session_ != Session::kNone) return absl::OkStatus();  // cut or stopped meanwhile
       session_ = Session::kOpen;
+      held_tasks_ = request_->hello().held_tasks_size();
       late_acknowledgements_ = request_->hello().late_acknowledgements();
     }
     Post(std::move(sized.command), sized.bytes);
@@ -214,6 +234,9 @@ class WorkStream final : public StreamHandler,
       if (session_ != Session::kOpen) return absl::OkStatus();
       goodbye_ |= work.input.goodbye;
       sign_of_life_ = sign_of_life;
+      held_tasks_ = std::max(0, held_tasks_ - request_->outcomes_size());
+      asked_for_next_ = request_->outcomes_size() > 0 && request_->credit() > 0;
+      work.input.released_bytes = ReleasedBytesLocked();
       if (late_acknowledgements_ && work.input.frame_number != 0) {
         unacknowledged_.emplace_back(work.input.frame_number, work.bytes);
         unacknowledged_bytes_ += work.bytes;
@@ -232,6 +255,34 @@ class WorkStream final : public StreamHandler,
     }
     seat_.poster().Post(std::move(command), bytes, shared_from_this());
   }
+  void Report(DeliveriesReleased released) { seat_.poster().Post(released, kSmallCommandBytes, shared_from_this()); }
+  uint64_t ReleasedBytesLocked() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_) {
+    return received_bytes_ - outbox_.delivery_bytes() - writing_bytes_;
+  }
+  void CancelIfStalled(absl::Duration timeout) {
+    bool cancel = false;
+    {
+      MutexLock lock(mu_);
+      if (!writing_ || ElapsedNow() - write_start_ < timeout + (broken_ ? kCancelTimeout : absl::ZeroDuration()))
+        return;
+      cancel = cancelling_ = !std::exchange(broken_, true);
+      write_start_ = ElapsedNow() - timeout;
+    }
+    if (!cancel) {
+      // gRPC keeps a cancelled write for as long as the socket is full.
+      if (caller_.passed_on) return;  // other calls of the cluster share its connection
+      const absl::Status status = outbound::VisitSockets({caller_.peer}, [](auto& socket) { socket.Abort(); });
+      if (!status.ok()) LogFor("rpc").warn("cannot close a stalled connection error=\"{}\"", status.ToString());
+      return;
+    }
+    LogFor("rpc").warn(
+        "disconnecting a worker that does not read its deliveries, because others need the memory from={} timeout={}",
+        caller_.address, absl::FormatDuration(timeout));
+    LeaveSession(/*stalled=*/true);
+    transport_.Cancel();
+    MutexLock lock(mu_);
+    cancelling_ = false;
+  }
   // Nothing more is read; what waits to be sent is dropped. The first end counts.
   void End(const absl::Status& status) {
     {
@@ -242,14 +293,15 @@ class WorkStream final : public StreamHandler,
     Pump();
   }
   // Tells the core, once, that the stream ended without the core's doing.
-  void LeaveSession() {
+  void LeaveSession(bool stalled = false) {
     {
       MutexLock lock(mu_);
       const bool open = session_ == Session::kOpen;
       session_ = Session::kOver;
       if (!open) return;
     }
-    Post(SessionBroken{ticket_}, kSmallCommandBytes);
+    stalled |= outbound::BudgetOf(seat_.front(), caller_).HasClosed(caller_.peer);
+    Post(SessionBroken{ticket_, stalled}, kSmallCommandBytes);
   }
   void NoteAcknowledged(uint64_t frame) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_) {
     while (!unacknowledged_.empty() && unacknowledged_.front().first <= frame) {
@@ -258,7 +310,7 @@ class WorkStream final : public StreamHandler,
     }
   }
 
-  grpc::ByteBuffer ToResponse(const WorkStreamOutbox::Frame& frame) const {
+  grpc::ByteBuffer ToResponse(WorkStreamOutbox::Frame& frame) const {
     const SessionMessage& message = frame.message;
     v1::WorkResponse rest;
     if (message.welcome) ToProto(*message.welcome, context().limits, context().version, rest.mutable_welcome());
@@ -267,11 +319,16 @@ class WorkStream final : public StreamHandler,
     for (const v1::Refusal& refusal : frame.invalid) *rest.add_refusals() = refusal;
     for (TaskId task : message.cancelled_tasks) rest.add_cancelled_task_ids(task.ToString());
     rest.set_drain(message.drain);
-    auto bytes = std::make_unique<std::string>(SerializeResponse(rest, message.deliveries));
-    std::string& text = *bytes;
-    const grpc::Slice slice(
-        text.data(), text.size(), [](void* owner) { delete static_cast<std::string*>(owner); }, bytes.release());
-    return {&slice, 1};
+    // Concatenated messages parse as one.
+    absl::InlinedVector<grpc::Slice, 2> slices;
+    if (rest.ByteSizeLong() > 0) slices.emplace_back(rest.SerializeAsString());
+    for (WorkStreamOutbox::Chunk& chunk : frame.chunks) {
+      auto bytes = std::make_unique<std::string>(std::move(chunk.wire));
+      std::string& text = *bytes;
+      slices.emplace_back(
+          text.data(), text.size(), [](void* owner) { delete static_cast<std::string*>(owner); }, bytes.release());
+    }
+    return {slices.data(), slices.size()};
   }
 
   bool MayWriteLocked() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_) {
@@ -287,10 +344,12 @@ class WorkStream final : public StreamHandler,
   void Pump() {
     std::optional<WorkStreamOutbox::Frame> frame;
     std::optional<grpc::Status> finish;
+    uint64_t report = 0;
     {
       MutexLock lock(mu_);
       if (finished_) return;
-      if (!writing_) {
+      if (broken_) outbox_.Clear();
+      if (!writing_ && !cancelling_) {
         if (MayWriteLocked()) {
           frame = outbox_.Take();
           NoteAcknowledged(frame->message.acknowledged_frame);
@@ -298,6 +357,8 @@ class WorkStream final : public StreamHandler,
         }
         if (frame && !frame->empty()) {
           writing_ = true;
+          writing_bytes_ = frame->bytes;
+          write_start_ = ElapsedNow();
         } else if (broken_) {
           finish = grpc::Status::CANCELLED;
         } else if (end_) {
@@ -305,11 +366,16 @@ class WorkStream final : public StreamHandler,
         }
       }
       if (finish) finished_ = true;
+      if (reported_bytes_ < report_until_ && reported_bytes_ < ReleasedBytesLocked()) {
+        report = reported_bytes_ = ReleasedBytesLocked();
+      }
       if (!finish && MayReadLocked()) {
         reading_ = true;
-        transport_.Read(&request_bytes_);
+        const bool awaits_delivery = asked_for_next_ && held_tasks_ == 0;
+        awaits_delivery ? transport_.ReadAfterWrite(&request_bytes_) : transport_.Read(&request_bytes_);
       }
     }
+    if (report != 0) Report({.stream = ticket_, .bytes = report});
     if (frame && !frame->empty()) {
       response_ = ToResponse(*frame);
       transport_.Write(&response_);
@@ -338,11 +404,20 @@ class WorkStream final : public StreamHandler,
   // With late_acknowledgements_: the sizes of requests whose frames were not acknowledged, and their sum.
   std::deque<std::pair<uint64_t, size_t>> unacknowledged_ ABSL_GUARDED_BY(mu_);
   size_t unacknowledged_bytes_ ABSL_GUARDED_BY(mu_) = 0;
-  bool sign_of_life_ ABSL_GUARDED_BY(mu_) = false;  // an empty request came: the worker has nothing else to do
+  bool sign_of_life_ ABSL_GUARDED_BY(mu_) = false;    // an empty request came: the worker has nothing else to do
+  int held_tasks_ ABSL_GUARDED_BY(mu_) = 0;           // deliveries without an outcome
+  bool asked_for_next_ ABSL_GUARDED_BY(mu_) = false;  // the last request had an outcome and credit
   bool reading_ ABSL_GUARDED_BY(mu_) = false;
   bool taking_ ABSL_GUARDED_BY(mu_) = false;   // request_ is being looked at
   bool posting_ ABSL_GUARDED_BY(mu_) = false;  // what it said waits for room in the mailbox
   bool writing_ ABSL_GUARDED_BY(mu_) = false;
+  bool cancelling_ ABSL_GUARDED_BY(mu_) = false;  // the stream must not close, because that ends transport_
+  absl::Duration write_start_ ABSL_GUARDED_BY(mu_);
+  // Sums of Delivery::bytes(), for the send budget.
+  size_t writing_bytes_ ABSL_GUARDED_BY(mu_) = 0;
+  uint64_t received_bytes_ ABSL_GUARDED_BY(mu_) = 0;
+  uint64_t reported_bytes_ ABSL_GUARDED_BY(mu_) = 0;
+  uint64_t report_until_ ABSL_GUARDED_BY(mu_) = 0;
   bool half_closed_ ABSL_GUARDED_BY(mu_) = false;
   std::optional<absl::Status> end_ ABSL_GUARDED_BY(mu_);
   bool broken_ ABSL_GUARDED_BY(mu_) = false;

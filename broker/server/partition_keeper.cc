@@ -45,6 +45,7 @@ ApiOptions MakeApiOptions(const BrokerOptions& options, uint8_t partition) {
   api.limits.held_back = options.mailbox.bytes;
   api.limits.placement = options.cluster.placement();
   api.limits.partition = partition;
+  api.memory_bytes = options.grpc.memory_max;
   api.reads_waiting = options.reads;
   api.bulk.tenant_of = options.core.tenant_of;
   api.bulk.running_max = options.bulk_jobs;

@@ -286,6 +286,7 @@ absl::Status Server::Parts::StartLink() {
       [this](const auto& entry, const auto& done) { router->TakeAuditEntry(entry, done); },
       [this](const auto& coolings, const auto& done) { router->TakeCoolings(coolings, done); },
       [this](const auto& revocations, const auto& done) { router->TakeRevocations(revocations, done); }};
+  passed_on.buffer_bytes = options.grpc.memory_max / 2;
   std::vector<backup::ClusterBackups*> backups;
   backups.reserve(partitions.size());
   for (const auto& partition : partitions) backups.push_back(partition->cluster_backups());

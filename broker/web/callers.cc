@@ -19,7 +19,8 @@ Callers::Callers(const Api& api, const OriginGuard& origins, const WebOptions& o
       url_is_https_(url.origin.starts_with("https:")) {}
 
 Caller Callers::Identify(const HttpRequest& request) const {
-  Caller caller = {.address = proxies_.ClientAddress(request), .via = "web", .read_only = read_only_};
+  Caller caller = {
+      .address = proxies_.ClientAddress(request), .via = "web", .read_only = read_only_, .peer = request.peer};
   if (api_.gate.controlled()) {
     caller.credentials = ReadCredentials(request);
     caller.credentials.certificate_names = request.certificate_names;

@@ -166,24 +166,26 @@ void ConnectCall::SetHeaders() {
   for (const auto& [name, value] : trailers) exchange_->headers.emplace_back("Trailer-" + name, value);
 }
 
-void ConnectCall::Answer(MessagePointer response) {
-  exchange_->Post([this, self = shared_from_this(), response = std::move(response)] {
-    if (ended_) return;
-    absl::StatusOr<std::string> body = Encode(*response);
-    if (!body.ok()) return FinishNow(body.status());
-    ended_ = true;
-    if (on_end_) on_end_(absl::StatusCode::kOk);
-    on_gone_.clear();
-    SetHeaders();
-    if (json_) *body += '\n';
-    if (body->size() >= kPackedFrom && AcceptsGzip(http().Header("accept-encoding"))) {
-      if (std::string packed = Gzip(*body, GzipEffort::kFast); !packed.empty()) {
-        *body = std::move(packed);
-        exchange_->SetHeader("Content-Encoding", "gzip");
-      }
-    }
-    exchange_->Answer(200, *std::move(body));
-  });
+void ConnectCall::Answer(MessagePointer response, std::shared_ptr<void> reservation) {
+  exchange_->Post(
+      [this, self = shared_from_this(), response = std::move(response), reservation = std::move(reservation)] {
+        if (ended_) return;
+        exchange_->reservation = reservation;
+        absl::StatusOr<std::string> body = Encode(*response);
+        if (!body.ok()) return FinishNow(body.status());
+        ended_ = true;
+        if (on_end_) on_end_(absl::StatusCode::kOk);
+        on_gone_.clear();
+        SetHeaders();
+        if (json_) *body += '\n';
+        if (body->size() >= kPackedFrom && AcceptsGzip(http().Header("accept-encoding"))) {
+          if (std::string packed = Gzip(*body, GzipEffort::kFast); !packed.empty()) {
+            *body = std::move(packed);
+            exchange_->SetHeader("Content-Encoding", "gzip");
+          }
+        }
+        exchange_->Answer(200, *std::move(body));
+      });
 }
 
 void ConnectCall::Write(MessagePointer message, std::function<void(bool ok)> written) {

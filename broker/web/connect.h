@@ -41,8 +41,8 @@ class ConnectCall : public std::enable_shared_from_this<ConnectCall> {
   // Unless the call is over by then.
   void After(absl::Duration time, std::function<void()> work);
 
-  // Ends a unary call.
-  void Answer(MessagePointer response);
+  // Ends a unary call. See Exchange::reservation.
+  void Answer(MessagePointer response, std::shared_ptr<void> reservation = nullptr);
   // The next message of a stream, when the one before it is `written`; false: the caller is gone.
   void Write(MessagePointer message, std::function<void(bool ok)> written);
   // Ends a stream; or a unary call, with an error.

@@ -54,6 +54,7 @@ class UnaryOverConnect final : public Call {
   }
   absl::Duration Patience() const override { return call_->Patience(); }
   bool IsGone() const override { return call_->IsGone() || (leases_tasks_ && call_->HasDisconnected()); }
+  ResponseSlot* response_slot() override { return &slot_; }
   void WakeAfter(absl::Duration time, std::function<void()> wake) override {
     call_->After(time, wake);
     call_->OnGone(std::move(wake));
@@ -61,7 +62,7 @@ class UnaryOverConnect final : public Call {
   void End(const absl::Status& status) override {
     const std::unique_ptr<UnaryOverConnect> self(this);
     if (status.ok() && !web_url_.empty()) ReplaceWebUrl(web_url_, response_.get());
-    status.ok() ? call_->Answer(response_) : call_->Finish(status);
+    status.ok() ? call_->Answer(response_, std::move(slot_.reservation)) : call_->Finish(status);
   }
 
  private:
@@ -70,6 +71,7 @@ class UnaryOverConnect final : public Call {
   const std::shared_ptr<Message> response_;
   const std::string web_url_;  // empty: the response keeps the configured URL
   const bool leases_tasks_;
+  ResponseSlot slot_;
 };
 
 class StreamOverConnect final : public OutStream {

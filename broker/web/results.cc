@@ -111,6 +111,7 @@ class ResultCall final : public Call, public std::enable_shared_from_this<Result
   Caller caller() const override { return caller_; }
   absl::Duration Patience() const override { return absl::InfiniteDuration(); }
   bool IsGone() const override { return gone_; }
+  ResponseSlot* response_slot() override { return &slot_; }
   void WakeAfter(absl::Duration time, std::function<void()> wake) override {
     exchange_->Post([self = shared_from_this(), time, wake = std::move(wake)] {
       self->exchange_->After(time, wake);
@@ -134,6 +135,7 @@ class ResultCall final : public Call, public std::enable_shared_from_this<Result
   }
 
   void Answer(absl::Status status, const ReadingTime& time) {
+    exchange_->reservation = std::move(slot_.reservation);
     v1::Task& task = *response_.mutable_task();
     const auto stored = [&time](const auto& shown) {
       return TimeUtil::TimestampToMicroseconds(shown) - time.wall_offset;
@@ -175,6 +177,7 @@ class ResultCall final : public Call, public std::enable_shared_from_this<Result
   std::shared_ptr<ResultCall> self_;
   v1::WaitTaskRequest request_;
   v1::WaitTaskResponse response_;
+  ResponseSlot slot_;
   int64_t wait_ = 0;  // seconds
   std::atomic<bool> gone_ = false;
 };
@@ -229,7 +232,7 @@ void ServeLink(Api& front, std::string_view link, const std::shared_ptr<Exchange
     return exchange->AnswerText(503, "This result is temporarily unavailable. Try again later.");
   if (!read) return exchange->AnswerText(404, "This link is invalid. Check that it was copied in full.");
   if (api.context.ReadingNow().now >= read->end) return AnswerLinkEnded(*exchange);
-  Caller caller = {.address = exchange->request.address, .via = "web", .vouched = true};
+  Caller caller = {.address = exchange->request.address, .via = "web", .vouched = true, .peer = exchange->request.peer};
   std::make_shared<ResultCall>(api, std::move(caller), read, exchange)->Start(read->task.ToString());
 }
 

@@ -6,6 +6,7 @@
 #include "broker/api/access/audit_choice.h"
 #include "broker/api/calls.h"
 #include "broker/api/fields.h"
+#include "broker/api/outbound/budget.h"
 #include "broker/api/page_token.h"
 #include "broker/api/quota/quota_calls.h"
 #include "common/access/rule_message.h"
@@ -94,10 +95,14 @@ class AuditFollower final : public OutStream::Source, public std::enable_shared_
   absl::Status SayNext(const TaskReader& reader, uint64_t stored) {
     auto response = std::make_unique<v1::FollowAuditResponse>();
     int seen = 0;
+    size_t bytes = 0;
     RETURN_IF_ERROR(AuditLog::Scan(reader, position_, /*backward=*/false, [&](v1::AuditEntry entry) {
       position_ = entry.position();
-      if (choice_.Fits(entry)) *response->add_entries() = std::move(entry);
-      return ++seen < kEntriesRead && response->entries_size() < kEntriesSaid;
+      if (choice_.Fits(entry)) {
+        bytes += entry.ByteSizeLong();
+        *response->add_entries() = std::move(entry);
+      }
+      return ++seen < kEntriesRead && response->entries_size() < kEntriesSaid && bytes < outbound::kUncountedBytes;
     }));
     if (seen == 0) position_ = stored;
     response->entries().empty() ? OnWritten() : stream_->Say(std::move(response));

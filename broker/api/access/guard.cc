@@ -11,6 +11,7 @@
 #include "broker/api/access/withhold.h"
 #include "broker/api/admin/convert_queue.h"
 #include "broker/api/lookup/task_key.h"
+#include "broker/api/outbound/budgeted_call.h"
 #include "broker/api/router.h"
 #include "common/logging.h"
 #include "common/status.h"
@@ -154,6 +155,7 @@ class GuardedCall final : public Call {
   std::shared_ptr<const Pass> pass() const override { return admission_.pass; }
   absl::Duration Patience() const override { return call_.Patience(); }
   bool IsGone() const override { return call_.IsGone(); }
+  ResponseSlot* response_slot() override { return call_.response_slot(); }
   void WakeAfter(absl::Duration time, std::function<void()> wake) override { call_.WakeAfter(time, std::move(wake)); }
   void End(const absl::Status& status) override {
     if (status.ok() && admission_.as_producer) {
@@ -227,16 +229,23 @@ class GuardedCall final : public Call {
   Call& call_;
 };
 
-}  // namespace
-
-void Run(const Method& method, Api& api, const Message& request, Message* response, Call& call) {
+void RouteCall(const Method& method, Api& api, const Message& request, Message* response, Call& call) {
   if (method.resolve_name != nullptr && RunWithTeamName(method, api, request, response, call)) return;
   if (api.router != nullptr) return api.router->Run(method, request, response, call);
   RunHere(method, api, request, response, call);
 }
 
+}  // namespace
+
+void Run(const Method& method, Api& api, const Message& request, Message* response, Call& call) {
+  const bool always_small = method.request == &v1::EnqueueRequest::default_instance();
+  if (always_small || call.response_slot() == nullptr) return RouteCall(method, api, request, response, call);
+  outbound::RunWithinBudget(RouteCall, method, api, request, response, call);
+}
+
 void Open(const Method& method, Api& api, std::shared_ptr<const Message> request, Caller caller,
           std::shared_ptr<OutStream> stream) {
+  stream->SetRecipient(api, caller);
   if (api.router != nullptr) return api.router->Open(method, std::move(request), std::move(caller), std::move(stream));
   OpenHere(method, api, std::move(request), std::move(caller), std::move(stream));
 }

@@ -1,6 +1,7 @@
 #include "broker/api/pull/poll_call.h"
 
 #include <algorithm>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -9,6 +10,7 @@
 
 #include "broker/api/calls.h"
 #include "broker/api/command_poster.h"
+#include "broker/api/outbound/memory.h"
 #include "common/mutex.h"
 #include "fmt/format.h"
 
@@ -25,9 +27,13 @@ class AbandonPoster final : public CommandPoster::Owner {
   AbandonPoster(ApiContext& context, Ticket poll)
       : tickets_(context.tickets), poll_(poll), poster_(context.door, *this) {}
 
-  static void Post(ApiContext& context, AbandonCommand command) {
+  static void Post(ApiContext& context, AbandonCommand command, std::function<void()> on_posted = nullptr) {
     const auto self = std::make_shared<AbandonPoster>(context, command.poll);
+    self->on_posted_ = std::move(on_posted);
     self->poster_.Post(std::move(command), kSmallCommandBytes, self);
+  }
+  void OnAllPosted() override {
+    if (on_posted_ != nullptr) std::exchange(on_posted_, nullptr)();
   }
   // The engine has stopped. Its polls are gone, and their leases expire by their deadlines.
   void OnCommandRefused(const absl::Status&) override { tickets_.Remove(poll_); }
@@ -36,6 +42,7 @@ class AbandonPoster final : public CommandPoster::Owner {
   TicketTable& tickets_;
   const Ticket poll_;
   CommandPoster poster_;
+  std::function<void()> on_posted_;
 };
 
 size_t MailboxBytes(const PollerIdentity& poller) {
@@ -48,9 +55,15 @@ size_t MailboxBytes(const PollerIdentity& poller) {
 // Owned by its ticket until the core replies, which may be after the call has ended.
 class PollWaiter final : public Waiter, public OpenCall, public std::enable_shared_from_this<PollWaiter> {
  public:
-  PollWaiter(ApiContext& context, Call& call, PollDone done) : context_(context), call_(call), done_(std::move(done)) {}
+  PollWaiter(Api& api, Call& call, PollDone done)
+      : api_(api), context_(api.context), call_(call), done_(std::move(done)) {}
 
   void Start(PollCommand command) {
+    if (const ResponseSlot* slot = call_.response_slot(); slot != nullptr && slot->reservation != nullptr) {
+      command.max_bytes = std::min(command.max_bytes, slot->reservation->bytes());
+      // While this poll waited for room, the client's retry may have received the same leases.
+      may_abandon_ = command.request == 0;
+    }
     command.ticket = ticket_ = context_.tickets.Add(shared_from_this());
     call_.WakeAfter(ToDuration(command.wait + kReplyTimeout), [weak = weak_from_this()] {
       if (const auto self = weak.lock()) self->Interrupt(absl::UnavailableError("the poll timed out; retry it"));
@@ -72,18 +85,35 @@ class PollWaiter final : public Waiter, public OpenCall, public std::enable_shar
     auto* leased = std::get_if<PollReply>(&reply.value);
     const bool ends_call = Claim();
     if (ends_call && !reply.status.ok()) return done_(reply.status);
-    if (ends_call && !call_.IsGone()) return done_(std::move(*leased));
-    if (leased != nullptr && !leased->tasks.empty()) {
-      AbandonCommand abandon{ticket_, {}};
-      for (const LeasedTask& task : leased->tasks) abandon.tasks.push_back(task.delivery.task);
-      AbandonPoster::Post(context_, std::move(abandon));
+    if (ends_call && !call_.IsGone()) {
+      if (ReserveResponse(*leased)) return done_(std::move(*leased));
+      return Abandon(*leased, [done = done_] { done(PollReply()); });
     }
+    if (leased != nullptr && !leased->tasks.empty() && may_abandon_) Abandon(*leased, nullptr);
     if (ends_call) done_(CallerIsGone());
   }
 
   void Stop() override { Interrupt(StoppingError()); }
 
  private:
+  // False: there is no room, and the call will run again when there is.
+  bool ReserveResponse(const PollReply& reply) {
+    size_t bytes = 0;
+    for (const LeasedTask& task : reply.tasks) bytes += task.delivery.spec.size() + task.delivery.checkpoint.size();
+    ResponseSlot* const slot = call_.response_slot();
+    if (bytes <= outbound::kUncountedBytes || slot == nullptr || slot->reservation != nullptr) return true;
+    const Caller caller = call_.caller();
+    slot->reservation = outbound::BudgetOf(api_, caller).TryReserve(outbound::RecipientOf(caller), bytes);
+    if (slot->reservation == nullptr) slot->needed_bytes = bytes;
+    return slot->reservation != nullptr;
+  }
+
+  void Abandon(const PollReply& reply, std::function<void()> on_posted) {
+    AbandonCommand abandon{ticket_, {}};
+    for (const LeasedTask& task : reply.tasks) abandon.tasks.push_back(task.delivery.task);
+    AbandonPoster::Post(context_, std::move(abandon), std::move(on_posted));
+  }
+
   void Interrupt(const absl::Status& reason) {
     {
       // The withdrawal must follow the poll in the mailbox.
@@ -106,10 +136,12 @@ class PollWaiter final : public Waiter, public OpenCall, public std::enable_shar
     return true;
   }
 
+  Api& api_;
   ApiContext& context_;
   Call& call_;  // valid until done_ is called
   const PollDone done_;
-  Ticket ticket_;  // constant after Start
+  Ticket ticket_;            // constant after Start
+  bool may_abandon_ = true;  // constant after Start
 
   Mutex mu_;
   bool posted_ ABSL_GUARDED_BY(mu_) = false;
@@ -120,7 +152,7 @@ class PollWaiter final : public Waiter, public OpenCall, public std::enable_shar
 }  // namespace
 
 void Poll(Api& api, Call& call, PollCommand command, PollDone done) {
-  std::make_shared<PollWaiter>(api.context, call, std::move(done))->Start(std::move(command));
+  std::make_shared<PollWaiter>(api, call, std::move(done))->Start(std::move(command));
 }
 
 uint64_t HashPollRequest(const Call& call, std::string_view request_id) {

@@ -6,6 +6,7 @@
 #include "broker/api/calls.h"
 #include "broker/api/command_poster.h"
 #include "broker/api/fields.h"
+#include "broker/api/outbound/memory.h"
 #include "broker/api/tasks/convert.h"
 #include "common/status.h"
 
@@ -14,6 +15,8 @@ namespace {
 
 // In one message.
 constexpr size_t kEventsPerMessage = 1'000;
+
+size_t BufferedSize(const TaskEvent& event) { return sizeof(event) + event.type_name.size(); }
 
 void ToProto(const TaskEvent& event, v1::TaskEvent* out) {
   out->set_task_id(event.task.ToString());
@@ -32,10 +35,11 @@ class Subscription final : public OutStream::Source,
                            private CommandPoster::Owner,
                            public std::enable_shared_from_this<Subscription> {
  public:
-  Subscription(ApiContext& context, const v1::SubscribeTasksRequest& request, std::shared_ptr<OutStream> stream)
+  Subscription(Api& api, const v1::SubscribeTasksRequest& request, std::shared_ptr<OutStream> stream)
       : stream_(std::move(stream)),
-        context_(context),
-        poster_(context.door, *this),
+        context_(api.context),
+        memory_(outbound::MemoryOf(api)),
+        poster_(api.context.door, *this),
         states_(request.states().begin(), request.states().end()) {}
 
   void Subscribe(SubscribeCommand command) {
@@ -63,10 +67,12 @@ class Subscription final : public OutStream::Source,
     {
       MutexLock lock(mu_);
       if (!known_) return;
-      if (events_.size() >= context_.limits.subscription_events) {
+      if (events_.size() >= context_.limits.subscription_events || !HasRoom()) {
         ++missed_;
         return;
       }
+      bytes_ += BufferedSize(event);
+      memory_.event_bytes += BufferedSize(event);
       events_.push_back(std::move(event));
     }
     SayNext();
@@ -75,6 +81,11 @@ class Subscription final : public OutStream::Source,
   void OnWatchEvent(WatchEvent event) override { Refused(event.status); }
 
  private:
+  // A subscription leaves at least as much free as it holds, so stalled ones cannot take everything.
+  bool HasRoom() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_) {
+    return bytes_ < outbound::kUncountedBytes || memory_.event_bytes + bytes_ < memory_.event_bytes_limit;
+  }
+
   // The core has no such subscription, or none any more.
   void Refused(const absl::Status& status) {
     {
@@ -94,6 +105,7 @@ class Subscription final : public OutStream::Source,
       greet_ = false;
       for (size_t i = 0; i < kEventsPerMessage && !events_.empty(); ++i) {
         ToProto(events_.front(), response->add_events());
+        saying_bytes_ += BufferedSize(events_.front());
         events_.pop_front();
       }
       // Events that were dropped came after those that still wait: they are told of when these have been.
@@ -105,6 +117,8 @@ class Subscription final : public OutStream::Source,
     {
       MutexLock lock(mu_);
       saying_ = false;
+      bytes_ -= saying_bytes_;
+      memory_.event_bytes -= std::exchange(saying_bytes_, 0);
     }
     SayNext();
   }
@@ -114,6 +128,8 @@ class Subscription final : public OutStream::Source,
     {
       MutexLock lock(mu_);
       events_.clear();
+      saying_bytes_ = 0;
+      memory_.event_bytes -= std::exchange(bytes_, 0);
       unwatch = std::exchange(known_, false);
     }
     context_.tickets.Remove(ticket_);
@@ -122,12 +138,15 @@ class Subscription final : public OutStream::Source,
 
   const std::shared_ptr<OutStream> stream_;
   ApiContext& context_;
+  outbound::Memory& memory_;
   CommandPoster poster_;
   const std::vector<int> states_;  // none: all
   Ticket ticket_;                  // constant after Subscribe
 
   Mutex mu_;
   std::deque<TaskEvent> events_ ABSL_GUARDED_BY(mu_);
+  size_t bytes_ ABSL_GUARDED_BY(mu_) = 0;  // of events_ and the message being written
+  size_t saying_bytes_ ABSL_GUARDED_BY(mu_) = 0;
   uint64_t missed_ ABSL_GUARDED_BY(mu_) = 0;
   bool known_ ABSL_GUARDED_BY(mu_) = false;   // to the core, or will be
   bool greet_ ABSL_GUARDED_BY(mu_) = false;   // the empty first message is to be sent
@@ -139,7 +158,7 @@ class Subscription final : public OutStream::Source,
 absl::Status SubscribeTasks(Api& api, const v1::SubscribeTasksRequest& request,
                             const std::shared_ptr<OutStream>& stream) {
   ASSIGN_OR_RETURN(SubscribeCommand command, ToCommand(request, api.context.limits));
-  const auto subscription = std::make_shared<Subscription>(api.context, request, stream);
+  const auto subscription = std::make_shared<Subscription>(api, request, stream);
   subscription->Subscribe(std::move(command));
   stream->Attach(subscription);
   return absl::OkStatus();

@@ -9,7 +9,7 @@ namespace penstock::broker {
 namespace {
 
 // The task as it is, then as it becomes, until it is finished. A reader that is slower than the changes sees the newest
-// (TaskWatch keeps it).
+// (OutStream keeps it).
 class WatchSource final : public OutStream::Source, public TaskWatch::Listener {
  public:
   explicit WatchSource(std::shared_ptr<OutStream> stream) : stream_(std::move(stream)) {}
@@ -18,9 +18,9 @@ class WatchSource final : public OutStream::Source, public TaskWatch::Listener {
     auto response = std::make_unique<v1::WatchTaskResponse>();
     *response->mutable_task() = std::move(task);
     stream_->Say(std::move(response), finished);
+    watch->Next();  // an unread change would hold its result outside the memory budget
   }
   void OnWatchFailed(const absl::Status& status) override { stream_->End(status); }
-  void OnWritten() override { watch->Next(); }
   void OnEnd() override { watch->Leave(); }
 
   std::shared_ptr<TaskWatch> watch;  // constant once it has started

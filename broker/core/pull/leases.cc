@@ -102,6 +102,7 @@ absl::StatusOr<PollReply> Leases::Replay(const Session& poller, const PollReques
                       .spec = stored->spec(),
                       .keepalive = stored,
                       .checkpoint = lifecycle_.LoadCheckpoint(task, record).value_or("")};
+    delivery.has_steps = record.has_steps();
     terms.poll = poll.ticket;
     reply.tasks.push_back({std::move(delivery), Renew(lease, terms, poll.duration), FirstReceiveTime(*lease, &record),
                            IdSaltOf(context_, task)});

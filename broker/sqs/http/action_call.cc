@@ -55,6 +55,7 @@ class ActionCall final : public Call, public std::enable_shared_from_this<Action
   Caller caller() const override { return caller_; }
   absl::Duration Patience() const override { return absl::InfiniteDuration(); }
   bool IsGone() const override { return gone_ || (action_.long_poll && exchange().HasDisconnected()); }
+  ResponseSlot* response_slot() override { return &slot_; }
   void WakeAfter(absl::Duration time, std::function<void()> wake) override {
     exchange().Post([self = shared_from_this(), time, wake = std::move(wake)] {
       if (self->gone_) return wake();
@@ -87,6 +88,7 @@ class ActionCall final : public Call, public std::enable_shared_from_this<Action
 
   void OnAttemptEnded(absl::Status status) {
     wake_ = nullptr;
+    exchange().reservation = std::move(slot_.reservation);
     // Any messages in the result stay hidden, because the SDK's retry may already have received the same ones.
     if (gone_) return;
     if (status.ok()) return responder_.Succeed(*result_);
@@ -125,6 +127,7 @@ class ActionCall final : public Call, public std::enable_shared_from_this<Action
   const Caller caller_;
   const Responder responder_;
   std::shared_ptr<ActionCall> running_;  // from Attempt until End
+  ResponseSlot slot_;
   std::atomic<bool> gone_ = false;
 
   std::function<void()> wake_;

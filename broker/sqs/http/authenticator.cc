@@ -30,7 +30,7 @@ absl::Status CheckNotFromWebPage(const HttpRequest& http, bool verified) {
 
 absl::StatusOr<Caller> Authenticator::Identify(const HttpRequest& http, const Form& query, const Signature& signature,
                                                std::string_view action) {
-  Caller caller = {.address = http.address, .via = "sqs"};
+  Caller caller = {.address = http.address, .via = "sqs", .peer = http.peer};
   if (gate_.controlled()) {
     const absl::Status status = Authenticate(http, query, signature, &caller.credentials);
     gate_.CountRefusal(caller, action, status);

@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <utility>
 
 #include "common/clock.h"
 
@@ -52,7 +53,7 @@ void EventLoop::RunPosted() {
     eventfd_read(wake_, &count);
     posted.swap(posted_);
   }
-  for (const std::function<void()>& work : posted) work();
+  for (std::function<void()>& work : posted) std::exchange(work, nullptr)();  // frees its response at once
 }
 
 void EventLoop::RunOnce(absl::Duration time) {

@@ -3,12 +3,14 @@
 
 #include <functional>
 #include <map>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "absl/time/time.h"
+#include "common/peer.h"
 
 namespace penstock::broker {
 
@@ -26,6 +28,7 @@ struct HttpRequest {
   std::string address;
   bool tls = false;
   std::vector<std::string> certificate_names;  // of a verified certificate
+  Peer peer = {};
 
   // The first of that name. Empty: there is none.
   std::string_view Header(std::string_view name) const {
@@ -83,7 +86,8 @@ class Exchange {
 
   HttpRequest request;  // but for its body, constant once the server has handed it over
   HttpHeaders headers;
-  std::string_view route = "other";  // a string literal: the label in metrics
+  std::string_view route = "other";   // a string literal: the label in metrics
+  std::shared_ptr<void> reservation;  // of the response's memory; released when the exchange is over
 };
 
 }  // namespace penstock::broker

@@ -126,7 +126,8 @@ class WebConnection::Current final : public Exchange {
       if (!answered) Soon(gone);
     }
     request.body = std::string();
-    out = std::string();
+    std::string().swap(out);
+    reservation = nullptr;
   }
 
   WebConnection* connection;  // null: the exchange is over
@@ -174,7 +175,8 @@ WebConnection::WebConnection(WebPort& port, MHD_Connection* connection, WebTls* 
   sockaddr_storage address{};
   socklen_t size = sizeof(address);
   getpeername(fd_, reinterpret_cast<sockaddr*>(&address), &size);
-  address_ = Peer::From(address).HostText();
+  peer_ = Peer::From(address);
+  address_ = peer_.HostText();
   Allow(port_.options.handshake_time_max);
   if (tls == nullptr) return;
   credentials_ = tls->SetUp(TlsSessionOf(connection_));
@@ -243,6 +245,7 @@ bool WebConnection::OnHead(std::string_view method, std::string_view path) {
     });
   }
   request.address = address_;
+  request.peer = peer_;
   request.tls = credentials_ != nullptr;
   if (request.tls) request.certificate_names = WebTls::NamesOfClient(TlsSessionOf(connection_));
   Allow(port_.options.body_time_max);
@@ -320,7 +323,7 @@ ssize_t WebConnection::ReadStream(char* out, size_t size) {
   std::memcpy(out, current.out.data() + current.taken, size);
   current.taken += size;
   if (current.taken == current.out.size()) {
-    current.out = std::string();
+    std::string().swap(current.out);  // an assignment would keep the capacity
     current.taken = 0;
     Hold(0);
     current.TellWritten(true);

@@ -67,6 +67,7 @@ class WebConnection {
   MHD_Connection* const connection_;
   const int fd_;
   std::shared_ptr<const void> credentials_;  // of its TLS session, which only points to them
+  Peer peer_;
   std::string address_;
   std::string target_;
   // Every request moves the deadline several times, so the timer follows only when it fires too early.

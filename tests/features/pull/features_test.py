@@ -94,7 +94,9 @@ class Dispatch(PullCase):
         self.assertEqual(self.finish(handler, snoozed={"steps": ["s"]}), [])
         self.signal(handler["taskId"], "go")
         self.assertEqual(self.lease(), [])
-        self.finish(self.one(durableSteps=True), **completed(3))
+        first, retried = (self.one(durableSteps=True, requestId="r") for _ in range(2))
+        self.assertEqual([first.get("hasSteps"), retried.get("hasSteps")], [True, True])
+        self.finish(retried, **completed(3))
         self.assertEqual(self.result(root), 3)
 
     def test_a_poll_for_any_type_gets_no_graph(self) -> None:
