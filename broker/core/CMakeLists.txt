@@ -19,11 +19,14 @@ penstock_library(penstock_core
     answers/queries.cc
     dispatch/deliverer.cc
     dispatch/dispatcher.cc
+    dispatch/dispatcher_budget.cc
     dispatch/lane_order.cc
     dispatch/meters.cc
     dispatch/ready_index.cc
+    dispatch/ready_index_subscriptions.cc
     dispatch/sessions.cc
     dispatch/throttle_rules.cc
+    send_budget/budget.cc
   UNIT
     recovery/audit.cc
     recovery/rebuild.cc

@@ -336,7 +336,8 @@ void BrokerCore::Parts::TakeClock() {
 
 void BrokerCore::Parts::Apply(Command& command) {
   // Tasks that a command names by id, or counts, must be in their lanes.
-  if (!std::holds_alternative<EnqueueCommand>(command) && !std::holds_alternative<SessionInput>(command)) {
+  if (!std::holds_alternative<EnqueueCommand>(command) && !std::holds_alternative<SessionInput>(command) &&
+      !std::holds_alternative<DeliveriesReleased>(command)) {
     enqueuer.CloseBlock();
   }
   std::visit(
@@ -359,9 +360,10 @@ void BrokerCore::Parts::Apply(Command& command) {
           },
           [&](OpenSessionCommand& open) { OpenSession(open); },
           [&](SessionBroken& broken) {
-            sessions.Broken(broken.stream);
+            sessions.Broken(broken);
             declared_schedules.CheckSoon();
           },
+          [&](DeliveriesReleased& released) { sessions.Release(released); },
           [&](DrainWorkerCommand& drain) { sessions.Drain(drain); },
           [&](GetTaskCommand& get) {
             ShowRecord(get.task);
@@ -406,11 +408,15 @@ void BrokerCore::Parts::Apply(Command& command) {
             if (!schedule.read_only()) declared_schedules.CheckSoon();
           },
           [&](ListSchedulesCommand& list) { schedules.Answer(list); },
-          [&](ThrottleCommand& throttle) { throttles.Apply(throttle); },
+          [&](ThrottleCommand& throttle) {
+            throttles.Apply(throttle);
+            if (!throttle.read_only()) dispatcher.ThrottlesChanged();
+          },
           [&](ListThrottlesCommand& list) { throttles.Answer(list); },
           [&](FollowCoolingsCommand& follow) { coolings.Apply(follow); },
           [&](CoolCommand& cool) { coolings.Apply(cool); },
           [&](TakeStatsCommand& take) { context.ReplyTo(take.ticket, context.stats.Take(context.now.wall)); },
+          [&](SampleQueuesCommand& sample) { queries.Answer(sample, estimator); },
           [&](GetStepsCommand& get) { workflows.Apply(get); },
           [&](ListChildrenCommand& list) { workflows.Apply(list); },
           [&](ApplyStepCommand& step) {
@@ -705,6 +711,7 @@ CoreBatch BrokerCore::Parts::Seal() {
     }
     started = true;
     checkpointer.Store();
+    context.stats.MarkBatch();
     context.state.ClearChanges();
     const std::string key = AppliedKey(context.keys.partition());
     applied.sequence = context.sequence;

@@ -172,6 +172,7 @@ struct SessionInput {
   std::vector<TaskId> stuck_tasks;
   bool draining = false;
   bool goodbye = false;
+  uint64_t released_bytes = 0;  // as in DeliveriesReleased
   std::shared_ptr<const void> keepalive;
   static bool read_only() { return false; }
 };
@@ -179,7 +180,16 @@ struct SessionInput {
 // The stream ended without a goodbye: the session's grace begins.
 struct SessionBroken {
   Ticket stream;
+  bool stalled = false;  // the broker cancelled it to free memory, so the session keeps its whole lease
   static bool read_only() { return false; }
+};
+
+// Returns bytes to the send budget (send_budget/README.md). It does not renew the session's lease.
+struct DeliveriesReleased {
+  Ticket stream;
+  uint64_t bytes = 0;   // the sum of Delivery::bytes() that the stream has ever sent or discarded
+  bool closed = false;  // the stream is gone, with all its deliveries
+  static bool read_only() { return true; }
 };
 
 struct DrainWorkerCommand {
@@ -485,6 +495,14 @@ struct TakeStatsCommand {
   static bool read_only() { return true; }
 };
 
+// Returns a page of the queues that have changed since they were last returned. Only QueueFeed may send this command.
+struct SampleQueuesCommand {
+  Ticket ticket;
+  QueueId after = {};
+  bool restart = false;  // treats every queue as changed
+  static bool read_only() { return true; }
+};
+
 // Returns `count`, extended by one step.
 struct DemandCommand {
   Ticket ticket;
@@ -579,12 +597,12 @@ using Command =
                  SubscribeCommand, PutRecordsCommand, ListLanesCommand, ListRunningCommand, RecentBlocksCommand,
                  QueueCommand, DeadTasksCommand, ListKeysCommand, ReleaseKeyCommand, StatusCommand, ScheduleCommand,
                  ListSchedulesCommand, ThrottleCommand, ListThrottlesCommand, FollowCoolingsCommand, CoolCommand,
-                 TakeStatsCommand, DemandCommand, GetStepsCommand, ListChildrenCommand, ApplyStepCommand, SignalCommand,
-                 RetryWorkflowCommand, OpenCallbackCommand, FinishCallbackCommand, pull::PollCommand,
-                 pull::AbandonCommand, pull::ReportCommand, pull::ReceiptsCommand, result_cache::GetCommand,
-                 result_cache::InvalidateCommand, cursors::CursorCommand, cursors::ListCommand, cursors::SourceCommand,
-                 compaction::StartCommand, compaction::BudgetCommand, erasure::EraseCommand, RaiseWarningCommand,
-                 DismissWarningCommand>;
+                 TakeStatsCommand, SampleQueuesCommand, DemandCommand, GetStepsCommand, ListChildrenCommand,
+                 ApplyStepCommand, SignalCommand, RetryWorkflowCommand, OpenCallbackCommand, FinishCallbackCommand,
+                 pull::PollCommand, pull::AbandonCommand, pull::ReportCommand, pull::ReceiptsCommand,
+                 result_cache::GetCommand, result_cache::InvalidateCommand, cursors::CursorCommand,
+                 cursors::ListCommand, cursors::SourceCommand, compaction::StartCommand, compaction::BudgetCommand,
+                 erasure::EraseCommand, RaiseWarningCommand, DismissWarningCommand, DeliveriesReleased>;
 
 }  // namespace penstock::broker
 

@@ -306,6 +306,21 @@ struct StatusReply {
   std::vector<quota::View> quotas = {};
 };
 
+// What rates, charts and statistics need to know about a queue.
+struct QueueSample {
+  QueueId id;
+  std::string name = {};
+  QueueCounters counters = {};
+  Time oldest_available = kNever;  // partition time, also outside the core
+  bool deleted = false;
+};
+
+struct QueueSamplesReply {
+  std::vector<QueueSample> queues;  // sorted by ID; deleted queues have no name
+  bool restarted = false;           // this page and the following ones list every queue
+  bool more = false;
+};
+
 struct QueueReply {
   QueueView queue;
   uint64_t purged = 0;
@@ -387,6 +402,8 @@ struct Delivery {
   std::shared_ptr<const void> keepalive;
   std::string checkpoint;
   Span clock_offset = 0;  // included in create_time
+
+  size_t bytes() const { return spec.size() + checkpoint.size(); }
 };
 
 enum class RefusalReason : uint8_t { kStaleLease = 1, kAlreadyFinished = 2, kInvalid = 3 };
@@ -445,9 +462,9 @@ struct Reply {
   std::variant<std::monostate, EnqueueReply, TaskReply, ResolveKeyReply, ListByKeyReply, CancelReply, RetryReply,
                UpdateReply, MoveReply, ExplainReply, LanesReply, RunningReply, RecentBlocksReply, QueueReply,
                DeadTasksReply, KeysReply, StatusReply, ScheduleReply, SchedulesReply, ThrottleReply, ThrottlesReply,
-               CoolingsReply, stats::Sample, demand::Count, WorkflowReply, pull::PollReply, pull::ReportReply,
-               pull::ReceiptsReply, result_cache::CachedResult, result_cache::InvalidateReply, erasure::EraseReply,
-               cursors::Page>
+               CoolingsReply, stats::Sample, QueueSamplesReply, demand::Count, WorkflowReply, pull::PollReply,
+               pull::ReportReply, pull::ReceiptsReply, result_cache::CachedResult, result_cache::InvalidateReply,
+               erasure::EraseReply, cursors::Page>
       value;
 };
 
@@ -476,6 +493,10 @@ struct SessionMessage {
   std::optional<absl::Status> end;
   std::vector<StartedCooldown> cooldowns = {};  // not sent to the worker
   tenancy::ProducerChanges changes = {};        // by follow-up tasks; not sent to the worker
+  // The stream must post DeliveriesReleased after each write, until it has released these deliveries.
+  bool report_release = false;
+  // Not 0: the stream must be cancelled if its current write has been pending for this long.
+  Span stall_timeout = 0;
 };
 
 // --- to watchers ---

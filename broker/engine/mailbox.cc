@@ -38,7 +38,7 @@ Mailbox::Class Mailbox::ClassOf(const Command& command) {
   if (std::holds_alternative<SessionInput>(command) || std::holds_alternative<OpenSessionCommand>(command) ||
       std::holds_alternative<SessionBroken>(command) || std::holds_alternative<pull::PollCommand>(command) ||
       std::holds_alternative<pull::AbandonCommand>(command) || std::holds_alternative<pull::ReportCommand>(command) ||
-      std::holds_alternative<pull::ReceiptsCommand>(command)) {
+      std::holds_alternative<pull::ReceiptsCommand>(command) || std::holds_alternative<DeliveriesReleased>(command)) {
     return kWorkers;
   }
   return std::holds_alternative<EnqueueCommand>(command) ? kProducers : kOperators;

@@ -1,5 +1,9 @@
 #include "broker/rpc/grpc_server.h"
 
+#include <linux/tcp.h>
+#include <netinet/in.h>
+#include <sys/socket.h>
+
 #include <utility>
 
 #include "broker/rpc/guard/probe.h"
@@ -35,6 +39,16 @@ class WithoutReflection : public grpc::ServerBuilderOption {
     std::erase_if(*plugins, [](const auto& plugin) { return plugin->name() == "proto_server_reflection"; });
   }
 };
+
+// Without these options, the kernel keeps 4 MB for each peer that does not read, which counts against a container's
+// memory. Data in flight is not limited. A kernel that lacks an option only buffers more.
+void LimitUnsentData(int fd) {
+  constexpr int kUnsentBytesMax = 256 << 10;
+  // Equal to the keepalive's time and timeout, because a ping cannot pass a full socket.
+  constexpr int kBlockedMillisMax = 30'000;
+  setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &kUnsentBytesMax, sizeof(kUnsentBytesMax));
+  setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &kBlockedMillisMax, sizeof(kBlockedMillisMax));
+}
 
 void SetArguments(const GrpcServerOptions& options, grpc::ServerBuilder* builder) {
   const auto millis = [](absl::Duration time) { return static_cast<int>(absl::ToInt64Milliseconds(time)); };
@@ -113,6 +127,7 @@ absl::StatusOr<std::unique_ptr<GrpcServer>> GrpcServer::Start(const GrpcServerOp
   made->service_names_ = std::move(service_names);
   made->SetServing(true);
   made->listener_->Start([self = made.get()](int fd, bool own) {
+    LimitUnsentData(fd);
     grpc::experimental::ExternalConnectionAcceptor::NewConnectionParameters connection;
     connection.fd = fd;
     connection.listener_fd = fd;  // only custom handshakers read it, but current gRPC rejects the default of -1

@@ -4,10 +4,15 @@
 #include <iterator>
 #include <utility>
 
+#include "absl/types/span.h"
+#include "broker/api/workers/delivery_wire.h"
+
 namespace penstock::broker {
 namespace {
 
 constexpr size_t kFrameBytesMax = 1 << 20;
+// A worker needs its welcome to resume the session if a large write is cancelled.
+constexpr size_t kBytesBesideWelcomeMax = 16 << 10;
 constexpr size_t kDeliveryOverheadBytes = 64;
 
 template <class T>
@@ -17,11 +22,41 @@ void Append(std::vector<T>& to, std::vector<T>& from) {
 
 }  // namespace
 
-void WorkStreamOutbox::Add(SessionMessage message) {
-  pressing_ |= message.welcome || !message.deliveries.empty() || !message.refusals.empty() ||
-               !message.cancelled_tasks.empty() || message.drain || message.end;
+WorkStreamOutbox::Entry::Entry(SessionMessage from) : message(std::move(from)) {
+  const std::vector<Delivery> deliveries = std::exchange(message.deliveries, {});
+  for (absl::Span<const Delivery> rest = deliveries; !rest.empty();) {
+    size_t count = 1;
+    size_t size = rest[0].bytes();
+    while (count < rest.size() && size + rest[count].bytes() + (count + 1) * kDeliveryOverheadBytes <= kFrameBytesMax) {
+      size += rest[count++].bytes();
+    }
+    chunks.push_back({SerializeResponse(v1::WorkResponse(), rest.first(count)), size});
+    bytes += size;
+    rest.remove_prefix(count);
+  }
+}
+
+void WorkStreamOutbox::Add(Entry entry) {
+  const SessionMessage& message = entry.message;
+  if (message.welcome || !entry.chunks.empty() || !message.refusals.empty() || !message.cancelled_tasks.empty() ||
+      message.drain || message.end) {
+    pressing_ = true;
+  } else {
+    if (message.acknowledged_frame == 0) return;
+    ++acknowledgements_;
+    // Merged, so that they cannot pile up for a worker that does not read.
+    if (!messages_.empty()) {
+      uint64_t& acknowledged = messages_.back().message.acknowledged_frame;
+      acknowledged = std::max(acknowledged, message.acknowledged_frame);
+      return;
+    }
+  }
   refusals_ += message.refusals.size();
-  messages_.push_back(std::move(message));
+  delivery_bytes_ += entry.bytes;
+  messages_.push_back(std::move(entry));
+  if (!messages_.back().message.end) return;
+  for (Entry& queued : messages_) queued.chunks.clear();
+  delivery_bytes_ = 0;
 }
 
 void WorkStreamOutbox::AddInvalid(std::vector<v1::Refusal> refusals) {
@@ -32,7 +67,8 @@ void WorkStreamOutbox::AddInvalid(std::vector<v1::Refusal> refusals) {
 void WorkStreamOutbox::Clear() {
   messages_.clear();
   invalid_.clear();
-  next_delivery_ = 0;
+  delivery_bytes_ = 0;
+  acknowledgements_ = 0;
   refusals_ = 0;
   pressing_ = false;
 }
@@ -40,34 +76,34 @@ void WorkStreamOutbox::Clear() {
 WorkStreamOutbox::Frame WorkStreamOutbox::Take() {
   Frame frame;
   SessionMessage& taken = frame.message;
-  size_t bytes = 0;
-  bool cut = false;
-  while (!messages_.empty() && !taken.end && !cut) {
-    SessionMessage& front = messages_.front();
+  size_t wire_bytes = 0;
+  while (!messages_.empty() && !taken.end) {
+    SessionMessage& front = messages_.front().message;
+    Chunks& chunks = messages_.front().chunks;
     // A worker reads a frame's deliveries before its cancellations: a later delivery must not overtake an earlier
     // cancellation.
-    if (!taken.cancelled_tasks.empty() && !front.deliveries.empty()) break;
+    if (!taken.cancelled_tasks.empty() && !chunks.empty()) break;
     if (front.welcome) {
       taken.welcome = std::move(front.welcome);
       front.welcome.reset();
     }
-    for (; next_delivery_ < front.deliveries.size(); ++next_delivery_) {
-      Delivery& delivery = front.deliveries[next_delivery_];
-      const size_t size = delivery.spec.size() + delivery.checkpoint.size() + kDeliveryOverheadBytes;
-      cut = !taken.deliveries.empty() && bytes + size > kFrameBytesMax;
-      if (cut) break;
-      bytes += size;
-      taken.deliveries.push_back(std::move(delivery));
+    while (!chunks.empty() && (wire_bytes == 0 || wire_bytes + chunks.front().wire.size() <= kFrameBytesMax)) {
+      if (taken.welcome && wire_bytes + chunks.front().wire.size() > kBytesBesideWelcomeMax) break;
+      wire_bytes += chunks.front().wire.size();
+      frame.bytes += chunks.front().bytes;
+      frame.chunks.push_back(std::move(chunks.front()));
+      chunks.erase(chunks.begin());
     }
-    if (cut) break;
+    if (!chunks.empty()) break;
     taken.acknowledged_frame = std::max(taken.acknowledged_frame, front.acknowledged_frame);
     Append(taken.refusals, front.refusals);
     Append(taken.cancelled_tasks, front.cancelled_tasks);
     taken.drain |= front.drain;
     taken.end = std::move(front.end);
     messages_.pop_front();
-    next_delivery_ = 0;
   }
+  delivery_bytes_ -= frame.bytes;
+  acknowledgements_ = 0;
   frame.invalid = std::exchange(invalid_, {});
   refusals_ -= taken.refusals.size() + frame.invalid.size();
   pressing_ = !messages_.empty();

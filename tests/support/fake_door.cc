@@ -17,6 +17,10 @@ absl::Status FakeDoor::MayEnqueue(size_t bytes, absl::Duration patience) {
 }
 
 absl::Status FakeDoor::Post(Command&& command, size_t bytes, absl::Duration patience) {
+  // Every work stream ends with this command, at a moment that tests cannot control.
+  if (const auto* released = std::get_if<DeliveriesReleased>(&command); released != nullptr && released->closed) {
+    return absl::OkStatus();
+  }
   Script script;
   {
     MutexLock lock(mu_);

@@ -46,6 +46,7 @@ bool EndsByItself(const WaitReason& reason) {
     case Code::kUniqueKeyHeld:
     case Code::kStuckHandler:
       return false;
+    case Code::kWorkersBusy:
     case Code::kKeyHeld:
       return reason.until != kNever;
     case Code::kQueuePaused:
@@ -58,11 +59,9 @@ bool EndsByItself(const WaitReason& reason) {
 // Whether one of the workers would take a suspect of this type now.
 bool CanIsolate(CoreState& state, const Dispatcher& dispatcher, const Dispatcher::WorkersFor& workers, TypeId type,
                 const TaskPlace& place) {
-  const auto& sessions = dispatcher.sessions().all();
-  return std::any_of(sessions.begin(), sessions.end(), [&](const auto& entry) {
-    const Session& session = *entry.second;
-    const auto& fitting = workers.subscriptions;
-    if (std::find(fitting.begin(), fitting.end(), session.subscription) == fitting.end()) return false;
+  const std::vector<const Session*> sessions = workers.ListSessions();
+  return std::any_of(sessions.begin(), sessions.end(), [&](const Session* entry) {
+    const Session& session = *entry;
     if (dispatcher.WhyNot(session, place) != Unwilling::kNo) return false;
     if (session.pull) return true;
     const LeaseList& leases = state.LeasesOf(session.number);
@@ -86,6 +85,22 @@ void AddObstacle(const Lifecycle::Obstacle& obstacle, Time now, std::vector<Wait
   if (obstacle.hold != nullptr) return AddStuckHandler(obstacle.hold, now, reasons);
   std::string text = fmt::format("it runs after task {}, which holds its unique key", obstacle.task.ToString());
   reasons->push_back({Code::kUniqueKeyHeld, std::move(text), {obstacle.task}, "", 0});
+}
+
+WaitReason SendBudgetReason(const Session& session, size_t budget) {
+  const std::string worker = fmt::format("worker {} (w{})", session.worker_name, session.number.value());
+  const send_budget::Account& account = *session.send_account;
+  if (account.wait_number == 0) {
+    return Reason(Code::kWorkersBusy,
+                  fmt::format("the connection of {} has yet to accept {} of earlier deliveries", worker,
+                              FormatSize(account.unsent())),
+                  kNever);
+  }
+  return Reason(Code::kWorkersBusy,
+                fmt::format("{} is waiting for memory, because deliveries to slow or stalled workers fill the budget "
+                            "of {}; check those workers, or raise limits.memory",
+                            worker, FormatSize(budget)),
+                kNever);
 }
 
 // Describes the error of the task's last attempt, if it had one.
@@ -167,7 +182,6 @@ absl::StatusOr<ExplainReply> Explainer::Explain(TaskId task) {
     return reply;
   }
   reply.waits = true;
-  dispatcher_.CountWorkers();
   const Estimator::Place place = estimator_.PlaceOf(lane, *stored, since);
   reply.before = place.in_queue.expected;
   reply.before_low = place.in_queue.low;
@@ -196,7 +210,6 @@ absl::StatusOr<ExplainReply> Explainer::Explain(TaskId task) {
 std::string Explainer::WaitingReason(const Lifecycle::StoredTask& task) {
   Lane* lane = context_.state.FindLane(task.lane);
   if (lane == nullptr || task.block == nullptr) return "";
-  dispatcher_.CountWorkers();
   const auto reasons = Reasons(task, lane, context_.now.wall, 0);
   return reasons.empty() ? "" : reasons.front().text;
 }
@@ -206,6 +219,11 @@ std::string Explainer::WaitingReason(const Lease& lease) const {
   const auto& sessions = dispatcher_.sessions().all();
   const auto session = sessions.find(lease.session);
   if (session == sessions.end()) return "";
+  if (const send_budget::Account* account = session->second->send_account;
+      account != nullptr && account->owes_report()) {
+    return fmt::format("it is assigned to worker {} (w{}), whose connection has yet to accept {} of deliveries",
+                       session->second->worker_name, lease.session.value(), FormatSize(account->unsent()));
+  }
   return fmt::format("worker {} (w{}) has prefetched it and has not started it yet", session->second->worker_name,
                      lease.session.value());
 }
@@ -304,26 +322,28 @@ void Explainer::AddBusy(const Lifecycle::StoredTask& task, const Lane& lane, con
   const TaskPlace place = dispatcher_.deliverer().PlaceOf(lane, task.type);
   uint32_t busy = 0, slots = 0, held = 0, isolating = 0;
   const Session* poller = nullptr;  // the most recently active one
-  for (const auto& [number, session] : dispatcher_.sessions().all()) {
-    const auto& fitting = workers.subscriptions;
-    if (std::find(fitting.begin(), fitting.end(), session->subscription) == fitting.end()) continue;
+  const Session* over_budget = nullptr;
+  for (const Session* session : workers.ListSessions()) {
     switch (dispatcher_.WhyNot(*session, place)) {
       case Unwilling::kNo:
         return;
       case Unwilling::kAway:
       case Unwilling::kDraining:
         continue;
+      case Unwilling::kSendBudget:
+        if (over_budget == nullptr || session->send_account->wait_number != 0) over_budget = session;
+        continue;
       case Unwilling::kIsolating:
         ++isolating;
         [[fallthrough]];
       default:
         if (session->pull) {
-          if (poller == nullptr || session->last_heard > poller->last_heard) poller = session.get();
+          if (poller == nullptr || session->last_heard > poller->last_heard) poller = session;
           continue;
         }
         ++busy;
         slots += session->concurrency;
-        held += context_.state.LeasesOf(number).count;
+        held += context_.state.LeasesOf(session->number).count;
     }
   }
   if (poller != nullptr) {
@@ -334,11 +354,15 @@ void Explainer::AddBusy(const Lifecycle::StoredTask& task, const Lane& lane, con
                     poller->worker_name, penstock::FormatDuration(ToDuration(silence / kSecond * kSecond)),
                     Counted(context_.state.LeasesOf(poller->number).count, "task"))));
   }
+  if (over_budget != nullptr) {
+    reasons->push_back(SendBudgetReason(*over_budget, dispatcher_.sessions().budget().limit()));
+  }
   if (busy == 0) return;
   reasons->push_back(
-      Reason(Code::kWorkersBusy, fmt::format("all workers that handle type {} in queue {} are busy ({}, {}, {})",
-                                             context_.state.TypeName(task.type), lane.queue->name,
-                                             Counted(busy, "worker"), Counted(slots, "slot"), Counted(held, "task"))));
+      Reason(Code::kWorkersBusy,
+             fmt::format("all {}workers that handle type {} in queue {} are busy ({}, {}, {})",
+                         over_budget != nullptr ? "other " : "", context_.state.TypeName(task.type), lane.queue->name,
+                         Counted(busy, "worker"), Counted(slots, "slot"), Counted(held, "task"))));
   if (isolating > 0) {
     reasons->back().text += fmt::format("; {} reserved for a task that is suspected of crashing workers", isolating);
   }

@@ -43,6 +43,7 @@ absl::StatusOr<std::shared_ptr<const TaskBlock>> BlockCache::Load(BlockId id, bo
   ASSIGN_OR_RETURN(std::string value, store_.Get(compacted ? Family::kTasks : Family::kBlocks, key));
   RETURN_IF_ERROR(OpenValue(key, value).status());
   value.erase(0, kEnvelopeBytes);
+  read_bytes_ += value.size();
   ASSIGN_OR_RETURN(std::shared_ptr<const TaskBlock> block, TaskBlock::Parse(std::move(value)));
   Add(KeyOf(id), block);
   return block;

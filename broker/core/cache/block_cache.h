@@ -50,6 +50,8 @@ class BlockCache {
   const ShelfCounts& shelf_counts() const { return shelves_.counts(); }
   // How many were read from the store.
   uint64_t reads() const { return reads_; }
+  // The total size of the whole blocks among them.
+  uint64_t read_bytes() const { return read_bytes_; }
 
   // As CommitBuilder::Seal and Committed: blocks are pinned while their batch is in flight.
   void Seal();
@@ -96,6 +98,7 @@ class BlockCache {
   CoreState& state_;
   const size_t capacity_;
   uint64_t reads_ = 0;
+  uint64_t read_bytes_ = 0;
   Pool wholes_;
   // Rests and parts hold little but what is still needed, so whole blocks leave them half of the memory.
   Pool parts_;

@@ -13,6 +13,8 @@ namespace {
 
 // Taken from a lane in one go at most: a lane of expired tasks may be long.
 constexpr uint32_t kTries = 256;
+// A delivery keeps its whole block in memory. Once a batch has read this much, small tasks are copied instead.
+constexpr uint64_t kPinnedBytesMax = 4 << 20;
 
 }  // namespace
 
@@ -213,8 +215,10 @@ uint32_t Deliverer::DeliverNext(Lane* lane, const Head& head, Session* session, 
     *others = type != head.type || priority != head.priority;
     return *others;
   };
-  auto is_throttled = [&](const SlotExtras& extras) {
-    *others = IsThrottled(*lane, head.type, extras);
+  auto must_wait = [&](const Lifecycle::StoredTask& task) {
+    // A checkpoint's size is unknown until it is loaded.
+    const size_t bytes = task.record && task.record->has_checkpoint() ? SIZE_MAX : task.spec().size();
+    *others = IsThrottled(*lane, head.type, task.extras()) || StopsAtSize(bytes);
     return *others;
   };
   if (lane->key.fifo && NextHold(*lane) != nullptr) {
@@ -223,7 +227,7 @@ uint32_t Deliverer::DeliverNext(Lane* lane, const Head& head, Session* session, 
       *others = true;
       return 0;
     }
-    if (is_throttled(stored->extras())) return 0;
+    if (must_wait(*stored)) return 0;
     ++taken_;
     const bool retryable = stored->record->state() == static_cast<uint32_t>(State::kRetryable);
     const Time due = stored->record->run_time();
@@ -244,7 +248,7 @@ uint32_t Deliverer::DeliverNext(Lane* lane, const Head& head, Session* session, 
   const auto [due, task] = timer->position;
   auto stored = LoadStored(task);
   if (stored && lane->key.fifo && is_other(stored->type, stored->priority)) return 0;
-  if (stored && is_throttled(stored->extras())) return 0;
+  if (stored && must_wait(*stored)) return 0;
   ++taken_;
   timers_.Take(lane);
   return stored && DeliverStored(lane, *std::move(stored), due, session, message) ? 1 : 0;
@@ -298,7 +302,7 @@ uint32_t Deliverer::DeliverFresh(Lane* lane, Session* session, SessionMessage& m
     const uint16_t slot = slots[position];
     if (state != nullptr && state->is_gone(slot)) continue;
     const SlotExtras& extras = block->extras(slot);
-    *others = IsThrottled(*lane, type, extras);
+    *others = IsThrottled(*lane, type, extras) || StopsAtSize(block->spec(slot).size());
     if (*others) break;
     const Lifecycle::Deadline deadline = Lifecycle::DeadlineOf(extras, block->create_time(), nullptr, lane->queue);
     if (deadline.time <= context_.now.wall) {
@@ -434,16 +438,20 @@ void Deliverer::Lend(Lane* lane, Session* session, SessionMessage& message, cons
   if (record != nullptr) delivery.has_steps = record->has_steps();
   if (record != nullptr && record->has_checkpoint()) {
     delivery.checkpoint = lifecycle_.LoadCheckpoint(loan.task, *record).value_or("");
-    context_.delivered_bytes += delivery.checkpoint.size();
   }
   if (loan.stored != nullptr && loan.stored->changed != nullptr) {
     delivery.spec = loan.stored->spec();
     delivery.keepalive = loan.stored->changed;
+  } else if (context_.blocks.read_bytes() - read_before_batch_ > kPinnedBytesMax &&
+             lease.slot_size < loan.block->memory_bytes() / 2) {
+    auto copy = std::make_shared<const std::string>(loan.block->spec(loan.task.slot()));
+    delivery.spec = *copy;
+    delivery.keepalive = std::move(copy);
   } else {
     delivery.spec = loan.block->spec(loan.task.slot());
     delivery.keepalive = loan.block;
   }
-  context_.delivered_bytes += delivery.spec.size();
+  context_.delivered_bytes += delivery.bytes();
   if (record != nullptr || loan.task.block() <= context_.last_block_with_identifiers) {
     context_.state.KeepIdentifiers(added, delivery.spec);
   }

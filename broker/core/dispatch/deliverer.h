@@ -71,6 +71,13 @@ class Deliverer {
   void set_bytes_limit(size_t limit) { bytes_limit_ = limit; }
   size_t bytes_limit() const { return bytes_limit_; }
   bool full() const { return context_.delivered_bytes >= bytes_limit_; }
+  // Deliver stops at a task that may be larger than this, which met_large_task() then reports.
+  void LimitTaskSize(size_t bytes) {
+    max_task_bytes_ = bytes;
+    met_large_task_ = false;
+  }
+  bool met_large_task() const { return met_large_task_; }
+  void EndBatch() { read_before_batch_ = context_.blocks.read_bytes(); }
 
  private:
   // What is lent, from where.
@@ -105,6 +112,10 @@ class Deliverer {
   bool IsThrottled(const Lane& lane, TypeId type, const SlotExtras& extras) {
     return meters_.any() && !meters_.Fits(PlaceOf(lane, type), extras.cost);
   }
+  bool StopsAtSize(size_t bytes) {
+    met_large_task_ = bytes > max_task_bytes_;
+    return met_large_task_;
+  }
   void Lend(Lane* lane, Session* session, SessionMessage& message, const Loan& loan);
   // The lane's FIFO key is held by a task that is due; nullopt if it is not, or cannot be read.
   std::optional<Lifecycle::StoredTask> DueHolder(Lane* lane);
@@ -124,6 +135,9 @@ class Deliverer {
   uint64_t taken_ = 0;
   size_t batch_size_ = 0;   // in DeliverBehind: the holders that are leased already, so that the head is behind them
   size_t bytes_limit_ = 0;  // of context_.delivered_bytes
+  size_t max_task_bytes_ = SIZE_MAX;
+  bool met_large_task_ = false;
+  uint64_t read_before_batch_ = 0;  // BlockCache::read_bytes
 };
 
 }  // namespace penstock::broker

@@ -41,7 +41,6 @@ void Dispatcher::SessionConnected(Session* session) {
   std::sort(types.begin(), types.end());
   std::string labels = LabelText(session->labels);
   if (session->durable_steps) labels = flows::WithStepsLabel(labels);
-  // The prefix sorts pull subscriptions last.
   const std::string key =
       fmt::format("{}{}|{}|{}", session->pull ? "~" : "", fmt::join(queues, ","), fmt::join(types, ","), labels);
   std::unique_ptr<Subscription>& subscription = subscriptions_[key];
@@ -49,34 +48,39 @@ void Dispatcher::SessionConnected(Session* session) {
   if (added) {
     subscription = std::make_unique<Subscription>();
     subscription->id = next_subscription_++;
+    subscription->key = key;
     subscription->pull = session->pull;
     subscription->queues = {queues.begin(), queues.end()};
     subscription->types = {types.begin(), types.end()};
     for (std::string_view label : SplitLabels(labels)) subscription->labels.emplace(label);
   }
   session->subscription = subscription.get();
-  ++subscription->sessions;
+  subscription->sessions[session->number] = session;
   if (added) ready_.Add(subscription.get());
   SessionChanged(session);
 }
 
 void Dispatcher::SessionEnds(Session* session) {
-  workers_counted_ = false;
+  ++version_;
   Delist(session);
   reservations_.Release(session->number);
   Subscription* subscription = session->subscription;
   session->subscription = nullptr;
-  if (subscription == nullptr || --subscription->sessions > 0) return;
+  if (subscription == nullptr) return;
+  subscription->sessions.erase(session->number);
+  if (!subscription->sessions.empty()) return;
   ready_.Remove(subscription);
-  for (auto it = subscriptions_.begin(); it != subscriptions_.end(); ++it) {
-    if (it->second.get() != subscription) continue;
-    subscriptions_.erase(it);
-    return;
+  subscriptions_.erase(subscriptions_.find(subscription->key));
+}
+
+void Dispatcher::ThrottlesChanged() {
+  for (const auto& [key, subscription] : subscriptions_) {
+    if (subscription->refusals > 0) ready_.Wake(subscription.get());
   }
 }
 
 void Dispatcher::SessionChanged(Session* session) {
-  workers_counted_ = false;
+  ++version_;
   if (!session->connected() || session->draining) reservations_.Release(session->number);
   Delist(session);
   Enlist(session);
@@ -88,6 +92,7 @@ Unwilling Dispatcher::WhyNot(const Session& session, const LeaseList& leases) co
   if (session.draining) return Unwilling::kDraining;
   if (leases.alone > 0) return Unwilling::kIsolating;
   if (session.credit == 0) return Unwilling::kNoCredit;
+  if (session.send_account != nullptr && session.send_account->blocked()) return Unwilling::kSendBudget;
   return leases.count >= context_.options.max_tasks_per_worker ? Unwilling::kManyTasks : Unwilling::kNo;
 }
 
@@ -114,7 +119,7 @@ void Dispatcher::Enlist(Session* session) {
   session->turn = next_turn_++;
   session->subscription->takers.insert({session->tier, session->load, session->turn, session->number});
   if (session->tier == 0) ++session->subscription->free_takers;
-  if (session->pull) ready_.pull_candidates().emplace(session->subscription->id, session->subscription);
+  ready_.Wake(session->subscription);
 }
 
 void Dispatcher::Delist(Session* session) {
@@ -135,6 +140,7 @@ void Dispatcher::Restore() {
 }
 
 void Dispatcher::Refresh(Lane* lane) {
+  context_.stats.MarkChanged(lane->queue);  // its oldest task may change without its counters
   const auto head = deliverer_.HeadOf(lane);
   if (head) {
     ready_.Put(lane, head->type, head->priority, head->since);
@@ -249,27 +255,24 @@ bool Dispatcher::StartGraphs() {
 
 bool Dispatcher::Run() {
   const bool done = Deal();
+  deliverer_.EndBatch();
   return std::exchange(graphs_started_, 0) < kGraphsPerRun && done;
 }
 
 bool Dispatcher::Deal() {
-  workers_counted_ = false;
+  ++version_;
   Prepare();
   if (stopped_) return true;
   const uint64_t taken_before = deliverer_.taken();
   deliverer_.set_bytes_limit(context_.delivered_bytes + kBytesPerRun);
   meters_.Wake();
   Unpark();
+  if (!ServeBudgetWaiters()) return false;
   int unparked = 0;
   bool progress = true;
   while (progress) {
     progress = StartGraphs();
-    // Polls go first, because a streaming worker might only prefetch the task.
-    if (!ready_.pull_candidates().empty() && ServePolls()) progress = true;
-    for (const auto& [key, subscription] : subscriptions_) {
-      if (subscription->pull) break;
-      if (ServeOne(subscription.get())) progress = true;
-    }
+    if (ready_.ServeCandidates([this](Subscription* subscription) { return Serve(subscription); })) progress = true;
     if (deliverer_.taken() - taken_before >= kTasksPerRun || deliverer_.full()) return !progress;
     if (!progress && Unpark()) {
       if (++unparked == kUnparkedPerRun) return false;
@@ -277,6 +280,17 @@ bool Dispatcher::Deal() {
     }
   }
   return true;
+}
+
+ReadyIndex::Served Dispatcher::Serve(Subscription* subscription) {
+  using Served = ReadyIndex::Served;
+  if (subscription->pull) {
+    if (deliverer_.full()) return Served::kSome;  // makes Deal request another batch
+    return serve_poll_(sessions_->Find(subscription->takers.begin()->session)) ? Served::kSome : Served::kNone;
+  }
+  revisit_ = false;
+  if (ServeOne(subscription)) return Served::kSome;
+  return revisit_ ? Served::kNone : Served::kNoneUntilChange;
 }
 
 bool Dispatcher::Unpark() {
@@ -307,6 +321,7 @@ bool Dispatcher::ParkIfClosed(Lane* lane) {
     meters_.Wait(verdict, {lane->id, QueueId(), TypeId(), 0});
     ready_.Remove(lane);
     HoldBack(lane);
+    context_.stats.MarkChanged(lane->queue);
   }
   return true;
 }
@@ -351,10 +366,12 @@ Lane* Dispatcher::ReservedLane(const Subscription& subscription, const Session& 
 }
 
 Lane* Dispatcher::FirstTaken(const Session& session, const LaneClass& lane_class) const {
+  if (IsSuspect(lane_class.type)) revisit_ = true;
   if (IsSuspect(lane_class.type) && !TakesSuspect(session, lane_class)) return nullptr;
   const TypeId type = WithoutIsolation(lane_class.type);
   if (WhyNot(session, session.tier, {lane_class.queue, type}) != Unwilling::kNo) return nullptr;
   if (session.tier == 0 || !meters_.CountsParts(lane_class.queue, type)) return ready_.FirstOf(lane_class);
+  revisit_ = true;
   // Ahead of a free slot it takes what no throttle counts, past a few others.
   Lane* first = nullptr;
   int left = kPassedOver;
@@ -399,7 +416,6 @@ uint32_t Dispatcher::ResumeTurn(Lane** lane) {
 }
 
 bool Dispatcher::ServeOne(Subscription* subscription) {
-  if (!ReadyIndex::HasReady(*subscription)) return false;
   // By position: a session that takes nothing of what is ready is passed over, not served.
   for (const Taker& taker : subscription->takers) {
     const int tier = taker.tier;
@@ -414,6 +430,7 @@ bool Dispatcher::ServeOne(Subscription* subscription) {
       if (session->type_credits.empty() && takes_suspects) return false;
       continue;
     }
+    revisit_ = true;
     const uint32_t group_turn = lower_turn ? kSharedChunk : ResumeTurn(&lane);
     const Turn turn = BeginTurn(*session, lane);
     lane = turn.lane;
@@ -448,8 +465,7 @@ bool Dispatcher::ServeOne(Subscription* subscription) {
       if (limited != session->type_credits.end()) count = std::min(count, limited->second);
     }
     count = std::min<uint64_t>(count, context_.options.max_tasks_per_worker - running);
-    const uint32_t given =
-        deliverer_.Deliver(lane, head, session, context_.MessageFor(session->stream), static_cast<uint32_t>(count));
+    const uint32_t given = DeliverWithinBudget(lane, head, session, static_cast<uint32_t>(count));
     EndTurn(turn, given);
     if (!lower_turn && lane->queue->shared && given > 0 && given < group_turn) {
       cut_turn_ = {lane->id, group_turn - given};
@@ -457,6 +473,9 @@ bool Dispatcher::ServeOne(Subscription* subscription) {
     session->credit -= given;
     if (limited != session->type_credits.end()) limited->second -= given;
     subscription->burst = others && !lower_turn ? subscription->burst + given : 0;
+    if (lower_turn && session->send_account != nullptr && session->send_account->blocked()) {
+      subscription->burst = context_.options.priority_burst;  // the lower priority keeps its turn
+    }
     Refresh(lane);
     SessionChanged(session);
     return true;
@@ -473,20 +492,13 @@ void Dispatcher::Settle(const Lease& lease) {
 
 // --- views ---
 
-void Dispatcher::CountWorkers() {
-  if (workers_counted_) return;
-  workers_counted_ = true;
-  for (const auto& [key, subscription] : subscriptions_) {
-    Subscription::Workers& workers = subscription->workers;
-    workers = {};
-    for (const std::string& name : subscription->queues) {
-      const QueueState* queue = context_.state.FindQueue(name);
-      if (queue != nullptr) workers.waiting += queue->counters.available;
-    }
-  }
-  for (const auto& [number, session] : sessions_->all()) {
-    if (session->subscription == nullptr || !session->connected()) continue;
-    Subscription::Workers& workers = session->subscription->workers;
+Subscription::Workers& Dispatcher::CountWorkers(Subscription* subscription) const {
+  Subscription::Workers& workers = subscription->workers;
+  if (workers.version == version_) return workers;
+  workers = {};
+  workers.version = version_;
+  for (const auto& [number, session] : subscription->sessions) {
+    if (!session->connected()) continue;
     ++workers.connected;
     if (session->draining) {
       ++workers.draining;
@@ -502,34 +514,56 @@ void Dispatcher::CountWorkers() {
     workers.started += std::min(leases.started, session->concurrency);
     workers.prefetched += leases.count - std::min(leases.count, session->concurrency);
   }
+  return workers;
+}
+
+uint64_t Dispatcher::CountAvailable(Subscription* subscription) const {
+  std::optional<uint64_t>& cached = CountWorkers(subscription).available;
+  if (cached) return *cached;
+  uint64_t available = 0;
+  for (const std::string& name : subscription->queues) {
+    if (const QueueState* queue = context_.state.FindQueue(name)) available += queue->counters.available;
+  }
+  return cached.emplace(available);
+}
+
+std::vector<const Session*> Dispatcher::WorkersFor::ListSessions() const {
+  std::vector<const Session*> all;
+  for (const Subscription* subscription : subscriptions) {
+    for (const auto& [number, session] : subscription->sessions) all.push_back(session);
+  }
+  std::sort(all.begin(), all.end(), [](const Session* a, const Session* b) { return a->number < b->number; });
+  return all;
 }
 
 Dispatcher::WorkersFor Dispatcher::FindWorkers(const QueueState& queue, TypeId type) const {
   WorkersFor found;
-  for (const auto& [key, subscription] : subscriptions_) {
-    const Subscription::Workers& workers = subscription->workers;
+  for (Subscription* subscription : ready_.FindFitting(queue, type)) {
+    const Subscription::Workers& workers = CountWorkers(subscription);
     if (workers.connected == 0) continue;
-    const Fit fit = FitOf(context_.state, *subscription, queue, type);
-    if (fit == Fit::kYes) {
-      found.fitting.connected += workers.connected;
-      found.fitting.draining += workers.draining;
-      const auto closed = workers.closed.find(ToAbsl(context_.state.TypeName(type)));
-      const uint32_t slots = workers.slots - (closed == workers.closed.end() ? 0 : closed->second);
-      found.fitting.slots += slots;
-      found.fitting.free += std::min(workers.free, slots);
-      found.fitting.started += workers.started;
-      found.fitting.prefetched += workers.prefetched;
-      found.subscriptions.push_back(subscription.get());
-    } else if (fit == Fit::kLabelsMissing) {
-      std::vector<std::string> missing;
-      for (std::string_view label : SplitLabels(context_.state.TypeLabels(type))) {
-        // The reserved label comes last, and is reported only if no other is missing.
-        if (label == flows::kStepsLabel && !missing.empty()) break;
-        if (!subscription->labels.contains(ToAbsl(label))) missing.emplace_back(label);
-      }
-      if (found.without_labels == 0 || missing.size() < found.missing.size()) found.missing = std::move(missing);
-      found.without_labels += workers.connected;
+    found.fitting.connected += workers.connected;
+    found.fitting.draining += workers.draining;
+    const auto closed = workers.closed.find(ToAbsl(context_.state.TypeName(type)));
+    const uint32_t slots = workers.slots - (closed == workers.closed.end() ? 0 : closed->second);
+    found.fitting.slots += slots;
+    found.fitting.free += std::min(workers.free, slots);
+    found.fitting.started += workers.started;
+    found.fitting.prefetched += workers.prefetched;
+    found.subscriptions.push_back(subscription);
+  }
+  if (found.fitting.connected > 0) return found;
+  for (const auto& [key, subscription] : ready_.SubscribersOf(queue)) {
+    if (FitOf(context_.state, *subscription, queue, type) != Fit::kLabelsMissing) continue;
+    const Subscription::Workers& workers = CountWorkers(subscription);
+    if (workers.connected == 0) continue;
+    std::vector<std::string> missing;
+    for (std::string_view label : SplitLabels(context_.state.TypeLabels(type))) {
+      // The reserved label comes last, and is reported only if no other is missing.
+      if (label == flows::kStepsLabel && !missing.empty()) break;
+      if (!subscription->labels.contains(ToAbsl(label))) missing.emplace_back(label);
     }
+    if (found.without_labels == 0 || missing.size() < found.missing.size()) found.missing = std::move(missing);
+    found.without_labels += workers.connected;
   }
   return found;
 }

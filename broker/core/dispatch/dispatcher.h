@@ -32,6 +32,7 @@ enum class Unwilling : uint8_t {
   kNoTypeCredit,  // it runs as many of the type as it wants to
   kNoFreeSlot,    // it would have to wait at the worker, but a throttle counts it
   kIsolating,     // it runs a suspect alone, or is being emptied for that
+  kSendBudget,    // too many bytes of deliveries are unsent, to it or in total
 };
 
 // Chooses the next lane for whoever has credit: the most urgent priority first; within it, queue by queue, the group
@@ -64,6 +65,12 @@ class Dispatcher : public SessionObserver {
   bool StartGraphs();
   // Leases ready tasks to one poll, adding them to `message`. False: it found no lane to serve.
   bool FillPoll(Session* poller, uint32_t max_tasks, size_t max_bytes, SessionMessage& message);
+  bool HasReady(const Session& session) {
+    ready_.Attach(session.subscription);
+    return ReadyIndex::HasReady(*session.subscription);
+  }
+  // Workers may now prefetch tasks that a throttle counted before.
+  void ThrottlesChanged();
   // After a recovery: which lanes have something to give.
   void Restore();
   // The queue was paused or resumed, or its settings changed.
@@ -73,7 +80,7 @@ class Dispatcher : public SessionObserver {
   // The queue was deleted.
   void Forget(const QueueState& queue) {
     sessions_->stuck_holds().EndInQueue(queue.id);
-    ready_.Forget(queue.id);
+    ready_.Forget(queue);
     drop_order_.Forget(queue.id);
     held_back_.Forget(queue.id);
   }
@@ -101,19 +108,24 @@ class Dispatcher : public SessionObserver {
   const Cooldowns& cooldowns() const { return cooldowns_; }
   const ReadyIndex& ready() const { return ready_; }
   const Sessions& sessions() const { return *sessions_; }
-  // Counts Subscription::workers anew, if anything has changed since it did so last.
-  void CountWorkers();
-  // Workers for a queue and type, as CountWorkers found them.
+  // The workers for a queue and type.
   struct WorkersFor {
     Subscription::Workers fitting;
-    std::vector<const Subscription*> subscriptions;  // of these
-    uint32_t without_labels = 0;                     // connected workers that only lack labels
-    std::vector<std::string> missing;                // labels that the best of those lacks
+    std::vector<Subscription*> subscriptions;  // of these
+    uint32_t without_labels = 0;               // if none fits: connected workers that only lack labels
+    std::vector<std::string> missing;          // labels that the best of those lacks
+
+    // The sessions of `subscriptions`, sorted by number.
+    std::vector<const Session*> ListSessions() const;
   };
   WorkersFor FindWorkers(const QueueState& queue, TypeId type) const;
+  // The available tasks in the subscription's queues.
+  uint64_t CountAvailable(Subscription* subscription) const;
+  // Since when the oldest available task has waited, or kNever. REQUIRES: Prepare was called.
+  Time OldestSince(QueueState* queue);
 
   // What only the dispatcher knows of a queue: since when its oldest task has waited, types that wait and that nobody
-  // handles, and what is cooled. REQUIRES: Prepare and CountWorkers were called.
+  // handles, and what is cooled. REQUIRES: Prepare was called.
   void Describe(QueueState* queue, QueueView* view);
 
   void SessionConnected(Session* session) override;
@@ -138,13 +150,17 @@ class Dispatcher : public SessionObserver {
   void Refresh(Lane* lane);
   // Something keeps the lane's tasks from being ready: they wait all the same.
   void HoldBack(Lane* lane);
-  Time OldestSince(QueueState* queue);
   // Lanes that changed in this batch.
   void RefreshChanged(QueueId only);
   // Gives one session tasks of one lane. False: it takes nothing that is ready.
   bool ServeOne(Subscription* subscription);
-  // Serves one poll of each pull subscription. False: nothing changed.
-  bool ServePolls();
+  // Serves one session or poll.
+  ReadyIndex::Served Serve(Subscription* subscription);
+  Subscription::Workers& CountWorkers(Subscription* subscription) const;
+  // As Deliverer::Deliver. If the send budget allows nothing, the session's account is blocked afterwards.
+  uint32_t DeliverWithinBudget(Lane* lane, const Deliverer::Head& head, Session* session, uint32_t count);
+  // Gives free send budget to the sessions that have waited for it. False: the batch is full.
+  bool ServeBudgetWaiters();
   // How many tasks the next turn of a group has. It may be the rest of another lane's, which then replaces `lane`.
   uint32_t ResumeTurn(Lane** lane);
   // The lane to serve next; null: none that the session takes. `lower_turn`: it is the turn of a lower priority.
@@ -202,7 +218,9 @@ class Dispatcher : public SessionObserver {
   uint64_t next_turn_ = 1;
   uint32_t next_subscription_ = 1;
   bool stopped_ = false;
-  bool workers_counted_ = false;
+  uint64_t version_ = 1;  // a change invalidates Subscription::workers
+  // Set if ServeOne depended on more than the ready classes, the credit of its sessions and the throttles' definitions.
+  mutable bool revisit_ = false;
   Cooldowns cooldowns_{context_, lifecycle_, meters_};
   std::function<bool(Session*)> serve_poll_;
 };

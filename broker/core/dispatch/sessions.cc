@@ -179,12 +179,13 @@ void Sessions::Open(const OpenSessionCommand& command) {
 void Sessions::Resume(Session* session, const OpenSessionCommand& command) {
   if (session->connected()) {
     context_.MessageFor(session->stream).end = absl::AbortedError("the session was resumed by another stream");
-    by_stream_.erase(session->stream);
+    LeaveStream(session);
   }
   observer_.SessionEnds(session);  // leaves its subscription, which may be another from now on
   session->stream = command.stream;
   session->awaited = false;
   by_stream_[command.stream] = session;
+  session->send_account = budget_.Open(command.stream, session->number, session->stall_timeout);
   session->worker_name = command.worker_name;
   session->queues = command.queues;
   session->types = command.types;
@@ -483,10 +484,34 @@ void Sessions::Input(const SessionInput& input) {
     auto limited = session->type_credits.find(std::string(credit.type));
     if (limited != session->type_credits.end()) limited->second += credit.credit;
   }
+  const bool unpaused = session->send_account != nullptr && UpdateAccount(session->send_account, input);
   // Outcomes too: they free slots, and room below the limit of tasks a worker.
-  if (input.credit > 0 || !input.type_credits.empty() || !input.outcomes.empty() || input.draining) {
+  if (input.credit > 0 || !input.type_credits.empty() || !input.outcomes.empty() || input.draining || unpaused) {
     observer_.SessionChanged(session);
   }
+}
+
+bool Sessions::UpdateAccount(send_budget::Account* account, const SessionInput& input) {
+  const bool working = !input.starts.empty() || !input.outcomes.empty();
+  budget_.RaiseLevel(account, working ? send_budget::kWorking : send_budget::kAlive);
+  return budget_.Release(account, input.released_bytes);
+}
+
+void Sessions::Release(const DeliveriesReleased& released) {
+  send_budget::Account* account = budget_.Find(released.stream);
+  if (account == nullptr) return;  // the session was rejected, or belonged to an earlier engine
+  Session* session = Find(account->session);
+  if (released.closed) {
+    budget_.Close(account);
+  } else if (!budget_.Release(account, released.bytes)) {
+    return;
+  }
+  if (session != nullptr) observer_.SessionChanged(session);
+}
+
+void Sessions::LeaveStream(Session* session) {
+  by_stream_.erase(session->stream);
+  if (session->send_account != nullptr) budget_.Leave(std::exchange(session->send_account, nullptr));
 }
 
 void Sessions::SetStuckTasks(Session* session, std::vector<TaskId> tasks) {
@@ -509,18 +534,24 @@ void Sessions::TakeBack(Session* session, Lease* lease) {
   if (!ApplyCallbackOutcome(session, *lease)) lifecycle_.Interrupt(lease, session->worker_name, false);
 }
 
-void Sessions::Broken(Ticket stream) {
-  auto found = by_stream_.find(stream);
+void Sessions::Broken(const SessionBroken& broken) {
+  auto found = by_stream_.find(broken.stream);
   if (found == by_stream_.end()) return;
   Session* session = found->second;
-  by_stream_.erase(found);
+  Span grace = context_.options.session_grace;
+  if (broken.stalled) {
+    grace = std::max(grace, session->deadline - context_.now.begin());
+    // A connection that is only slow must get its task eventually.
+    session->stall_timeout = std::min(2 * session->stall_timeout, 16 * send_budget::kFirstStallTimeout);
+  }
+  LeaveStream(session);
   session->stream = Ticket();
   session->credit = 0;
-  context_.Fact(LogFact::Kind::kSessionBroken,
-                FormatLogMessage("worker={} session=w{} running={} grace={}", session->worker_name,
-                                 session->number.value(), context_.state.LeasesOf(session->number).count,
-                                 absl::FormatDuration(ToDuration(context_.options.session_grace))));
-  SetDeadline(session, context_.now.begin() + context_.options.session_grace);
+  context_.Fact(
+      LogFact::Kind::kSessionBroken,
+      FormatLogMessage("worker={} session=w{} running={} grace={}", session->worker_name, session->number.value(),
+                       context_.state.LeasesOf(session->number).count, absl::FormatDuration(ToDuration(grace))));
+  SetDeadline(session, context_.now.begin() + grace);
   observer_.SessionChanged(session);
 }
 
@@ -549,13 +580,16 @@ void Sessions::End(Session* session, bool goodbye) {
   observer_.SessionEnds(session);
   context_.state.ForgetSession(session->number);
   context_.commit.Delete(Family::kMeta, context_.keys.Session(session->number));
-  if (session->connected()) by_stream_.erase(session->stream);
+  if (session->connected()) LeaveStream(session);
   by_id_.erase(session->id);
   ForgetDeadline(*session);
   sessions_.erase(session->number);
 }
 
 bool Sessions::Tick() {
+  budget_.CheckStalls(context_.now.elapsed, [this](const send_budget::Account& account) {
+    context_.MessageFor(account.stream).stall_timeout = account.stall_timeout;
+  });
   stuck_holds_.Tick([this](SessionNumber number) {
     if (const Session* session = Find(number)) Record(*session);
   });

@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_BROKER_CORE_DISPATCH_SESSIONS_H_
 #define PENSTOCK_BROKER_CORE_DISPATCH_SESSIONS_H_
 
+#include <algorithm>
 #include <functional>
 #include <map>
 #include <memory>
@@ -11,6 +12,7 @@
 #include "absl/container/btree_map.h"
 #include "absl/container/btree_set.h"
 #include "absl/container/flat_hash_map.h"
+#include "broker/core/send_budget/budget.h"
 #include "broker/core/state/core_context.h"
 #include "broker/core/stuck/holds.h"
 #include "broker/core/tasks/enqueuer.h"
@@ -56,6 +58,8 @@ struct Session {
   uint64_t turn = 0;
   int tier = 0;
   uint32_t load = 0;
+  send_budget::Account* send_account = nullptr;  // of its stream; null without a stream or a budget
+  Span stall_timeout = send_budget::kFirstStallTimeout;
 
   // A poller (core/pull/README.md) has no ID, stream or deadline, and counts as connected while it exists.
   bool pull = false;
@@ -109,7 +113,8 @@ class Sessions {
 
   void Open(const OpenSessionCommand& command);
   void Input(const SessionInput& input);
-  void Broken(Ticket stream);
+  void Broken(const SessionBroken& broken);
+  void Release(const DeliveriesReleased& released);
   void Drain(const DrainWorkerCommand& command);
 
   // A recorded session, after a restart of the broker: it has the reclaim window to come back.
@@ -120,9 +125,13 @@ class Sessions {
   // Ends sessions whose time has run out; bounded work. False: there is more to do.
   bool Tick();
   // Elapsed time of the next deadline, or kNever.
-  Span next_deadline() const { return deadlines_.empty() ? kNever : deadlines_.begin()->first; }
+  Span next_deadline() const {
+    return std::min(deadlines_.empty() ? kNever : deadlines_.begin()->first, budget_.next_check());
+  }
 
   stuck::Holds& stuck_holds() { return stuck_holds_; }
+  send_budget::Budget& budget() { return budget_; }
+  const send_budget::Budget& budget() const { return budget_; }
 
   Session* Find(SessionNumber number);
   const absl::btree_map<SessionNumber, std::unique_ptr<Session>>& all() const { return sessions_; }
@@ -154,6 +163,9 @@ class Sessions {
   void ForgetDeadline(const Session& session);
   void Resume(Session* session, const OpenSessionCommand& command);
   void End(Session* session, bool goodbye);
+  void LeaveStream(Session* session);
+  // Returns whether the request ends a pause of its deliveries.
+  bool UpdateAccount(send_budget::Account* account, const SessionInput& input);
   // The worker no longer has the task, and has reported no outcome.
   void TakeBack(Session* session, Lease* lease);
   void SetStuckTasks(Session* session, std::vector<TaskId> tasks);
@@ -205,6 +217,7 @@ class Sessions {
   absl::flat_hash_map<TaskId, Progress> progress_;
   Span unanswered_redelivery_ = 0;  // elapsed time; see MayBeDown
   tenancy::SharedLimit count_limit_{context_, context_.options.max_sessions};
+  send_budget::Budget budget_{context_.options.send_budget_bytes};
 };
 
 }  // namespace penstock::broker

@@ -64,9 +64,14 @@ class MixedSimulationTest : public ::testing::Test {
 };
 
 TEST_F(MixedSimulationTest, Standalone) {
-  std::vector<std::string> required = {"task replaced",           "successor parked",   "retry parked",
-                                       "operator: dismiss",       "error: interrupted", "operator: retry from a step",
-                                       "operator: delete a queue"};
+  std::vector<std::string> required = {"task replaced",
+                                       "successor parked",
+                                       "retry parked",
+                                       "operator: dismiss",
+                                       "error: interrupted",
+                                       "operator: retry from a step",
+                                       "operator: delete a queue",
+                                       "stalled stream cancelled"};
   for (int reason = 1; reason <= v1::DeadReason_MAX; ++reason) required.push_back(v1::DeadReason_Name(reason));
   RunSeeds(RunStandalone, 100, required);
 }

@@ -11,6 +11,11 @@ void StreamWorker::Tick() {
   if (stream_.empty()) return Connect();
   if (context_.Misbehaves(40)) return Crash();
   if (context_.Misbehaves(40)) return Disconnect();
+  if (context_.world.config().core.send_budget_bytes != 0) {
+    outbox_.stalled = !context_.world.quiet() && outbox_.stalled != context_.random.OneIn(outbox_.stalled ? 4 : 12);
+    Flush();
+    if (stream_.empty()) return;
+  }
   SessionInput heartbeat;
   heartbeat.goodbye = context_.Misbehaves(40);
   Send(std::move(heartbeat));
@@ -41,6 +46,15 @@ void StreamWorker::OnCut(Ticket stream) {
   if (stream != stream_) return;
   stream_ = Ticket();
   unacknowledged_.clear();
+  outbox_ = {};
+  if (context_.world.config().core.send_budget_bytes != 0) PostToCore(DeliveriesReleased{stream, 0, /*closed=*/true});
+}
+
+void StreamWorker::PostToCore(const Command& command) {
+  SimBroker& broker = context_.world.broker();
+  if (broker.up() && absl::IsResourceExhausted(broker.Post(Command(command), 100))) {
+    context_.After(20 * kMilli, [this, command] { PostToCore(command); });
+  }
 }
 
 void StreamWorker::Disconnect() {
@@ -57,6 +71,7 @@ void StreamWorker::Crash() {
 
 void StreamWorker::Send(SessionInput input) {
   input.stream = stream_;
+  input.released_bytes = outbox_.released;
   input.stuck_changed = true;
   for (const auto& [token, task] : stuck_) input.stuck_tasks.push_back(task);
   context_.world.Send(stream_, std::move(input));
@@ -64,6 +79,33 @@ void StreamWorker::Send(SessionInput input) {
 
 void StreamWorker::Arrive(Ticket stream, SessionMessage message) {
   if (stream != stream_) return;
+  const size_t budget = context_.world.config().core.send_budget_bytes;
+  if (budget == 0) return Receive(message);
+  for (const Delivery& delivery : message.deliveries) {
+    context_.Expect(outbox_.received - outbox_.released < budget / 4, "send budget", delivery.task,
+                    "it was dispatched to a full stream");
+    outbox_.received += delivery.bytes();
+  }
+  if (message.stall_timeout != 0 && !outbox_.messages.empty()) {
+    context_.Count("stalled stream cancelled");
+    PostToCore(SessionBroken{stream_, /*stalled=*/true});
+    return Disconnect();
+  }
+  outbox_.messages.push_back(std::move(message));
+  Flush();
+}
+
+void StreamWorker::Flush() {
+  while (!outbox_.stalled && !outbox_.messages.empty()) {
+    const SessionMessage message = std::move(outbox_.messages.front());
+    outbox_.messages.pop_front();
+    for (const Delivery& delivery : message.deliveries) outbox_.released += delivery.bytes();
+    if (message.report_release) PostToCore(DeliveriesReleased{stream_, outbox_.released});
+    Receive(message);
+  }
+}
+
+void StreamWorker::Receive(const SessionMessage& message) {
   if (message.welcome) session_ = message.welcome->session_id;
   for (const Refusal& refusal : message.refusals) unacknowledged_.erase(refusal.token);
   std::erase_if(unacknowledged_, [&](const auto& entry) {

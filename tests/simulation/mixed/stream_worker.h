@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_TESTS_SIMULATION_MIXED_STREAM_WORKER_H_
 #define PENSTOCK_TESTS_SIMULATION_MIXED_STREAM_WORKER_H_
 
+#include <deque>
 #include <functional>
 #include <map>
 #include <string>
@@ -11,7 +12,7 @@
 
 namespace penstock::broker::mixed {
 
-// A worker with a session. It takes every task, and crashes, disconnects and shuts down at random.
+// A worker with a session. It takes every task, and crashes, stalls, disconnects and shuts down at random.
 class StreamWorker final : public SimStreamClient {
  public:
   StreamWorker(Context& context, std::string name) : context_(context), name_(std::move(name)) {}
@@ -27,6 +28,10 @@ class StreamWorker final : public SimStreamClient {
   void Connect();
   void Disconnect();
   void Crash();
+  void Receive(const SessionMessage& message);
+  // These two act as the broker's end of the stream under a send budget.
+  void Flush();
+  void PostToCore(const Command& command);
   void Run(const Delivery& delivery);
   void Send(SessionInput input);
 
@@ -41,6 +46,13 @@ class StreamWorker final : public SimStreamClient {
     std::function<void()> accepted;
   };
   std::map<FencingToken, SentOutcome> unacknowledged_;  // of this stream
+  struct Outbox {
+    std::deque<SessionMessage> messages;
+    uint64_t received = 0;
+    uint64_t released = 0;
+    bool stalled = false;
+  };
+  Outbox outbox_;
 };
 
 }  // namespace penstock::broker::mixed

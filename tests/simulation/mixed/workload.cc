@@ -77,6 +77,7 @@ SimConfig DrawWorld(uint64_t seed) {
     }});
     config.core.quota_inputs = [inputs] { return inputs; };
   }
+  if (random.OneIn(3)) config.core.send_budget_bytes = size_t{64} << random.Below(5);
   return config;
 }
 

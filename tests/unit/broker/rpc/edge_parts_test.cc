@@ -173,17 +173,27 @@ SessionMessage Deliveries(int count, const std::string& spec) {
   return message;
 }
 
+int DeliveriesIn(const WorkStreamOutbox::Frame& frame) {
+  int count = 0;
+  for (const WorkStreamOutbox::Chunk& chunk : frame.chunks) {
+    google::protobuf::UnknownFieldSet fields;  // the specs of these tests do not parse
+    EXPECT_TRUE(fields.ParseFromString(chunk.wire));
+    count += fields.field_count();
+  }
+  return count;
+}
+
 TEST(WorkStreamOutboxTest, MessagesTravelTogether) {
   WorkStreamOutbox outbox;
   SessionMessage message = Deliveries(2, "spec");
   message.acknowledged_frame = 4;
-  outbox.Add(std::move(message));
+  outbox.Add(WorkStreamOutbox::Entry(std::move(message)));
   message = Deliveries(1, "spec");
   message.acknowledged_frame = 5;
   message.drain = true;
-  outbox.Add(std::move(message));
+  outbox.Add(WorkStreamOutbox::Entry(std::move(message)));
   const WorkStreamOutbox::Frame frame = outbox.Take();
-  EXPECT_EQ(frame.message.deliveries.size(), 3u);
+  EXPECT_EQ(DeliveriesIn(frame), 3);
   EXPECT_EQ(frame.message.acknowledged_frame, 5u);
   EXPECT_TRUE(frame.message.drain);
   EXPECT_TRUE(outbox.empty());
@@ -195,16 +205,16 @@ TEST(WorkStreamOutboxTest, FramesAreCutAtOneMebibyteOrOneDelivery) {
   const std::string huge(3 << 20, 's');
   SessionMessage message = Deliveries(2, large);
   message.acknowledged_frame = 9;
-  outbox.Add(std::move(message));
-  outbox.Add(Deliveries(1, huge));
+  outbox.Add(WorkStreamOutbox::Entry(std::move(message)));
+  outbox.Add(WorkStreamOutbox::Entry(Deliveries(1, huge)));
   WorkStreamOutbox::Frame frame = outbox.Take();
-  EXPECT_EQ(frame.message.deliveries.size(), 1u);
+  EXPECT_EQ(DeliveriesIn(frame), 1);
   EXPECT_EQ(frame.message.acknowledged_frame, 0u);  // comes with the rest of its message
   frame = outbox.Take();
-  EXPECT_EQ(frame.message.deliveries.size(), 1u);
+  EXPECT_EQ(DeliveriesIn(frame), 1);
   EXPECT_EQ(frame.message.acknowledged_frame, 9u);
   frame = outbox.Take();
-  EXPECT_EQ(frame.message.deliveries.size(), 1u);
+  EXPECT_EQ(DeliveriesIn(frame), 1);
   EXPECT_TRUE(outbox.empty());
 }
 
@@ -212,10 +222,10 @@ TEST(WorkStreamOutboxTest, LaterDeliveryDoesNotOvertakeACancellation) {
   WorkStreamOutbox outbox;
   SessionMessage cancel;
   cancel.cancelled_tasks.push_back(TaskId(0, 1, 0));
-  outbox.Add(std::move(cancel));
-  outbox.Add(Deliveries(1, "spec"));
-  EXPECT_TRUE(outbox.Take().message.deliveries.empty());
-  EXPECT_EQ(outbox.Take().message.deliveries.size(), 1u);
+  outbox.Add(WorkStreamOutbox::Entry(std::move(cancel)));
+  outbox.Add(WorkStreamOutbox::Entry(Deliveries(1, "spec")));
+  EXPECT_TRUE(outbox.Take().chunks.empty());
+  EXPECT_EQ(DeliveriesIn(outbox.Take()), 1);
 }
 
 TEST(WorkStreamOutboxTest, NothingFollowsTheEnd) {
@@ -223,11 +233,11 @@ TEST(WorkStreamOutboxTest, NothingFollowsTheEnd) {
   SessionMessage last;
   last.acknowledged_frame = 3;
   last.end = absl::OkStatus();
-  outbox.Add(std::move(last));
-  outbox.Add(Deliveries(1, "spec"));
+  outbox.Add(WorkStreamOutbox::Entry(std::move(last)));
+  outbox.Add(WorkStreamOutbox::Entry(Deliveries(1, "spec")));
   const WorkStreamOutbox::Frame frame = outbox.Take();
   EXPECT_TRUE(frame.message.end.has_value());
-  EXPECT_TRUE(frame.message.deliveries.empty());
+  EXPECT_TRUE(frame.chunks.empty());
 }
 
 TEST(WorkStreamOutboxTest, IsFullOfRefusalsThatNobodyReads) {
@@ -236,19 +246,39 @@ TEST(WorkStreamOutboxTest, IsFullOfRefusalsThatNobodyReads) {
   EXPECT_FALSE(outbox.full());
   SessionMessage message;
   message.refusals.emplace_back();
-  outbox.Add(std::move(message));
+  outbox.Add(WorkStreamOutbox::Entry(std::move(message)));
   EXPECT_TRUE(outbox.full());
   EXPECT_EQ(outbox.Take().invalid.size(), 9'999u);
   EXPECT_FALSE(outbox.full());
 }
 
-StatusReply Totals(uint64_t enqueued, uint64_t finished) {
-  StatusReply status;
-  QueueView& queue = status.queues.emplace_back();
-  queue.id = QueueId(1);
-  queue.counters.enqueued_total = enqueued;
-  queue.counters.completed_total = finished;
-  return status;
+TEST(WorkStreamOutboxTest, TheWelcomePrecedesALargeDelivery) {
+  const std::string spec(100 << 10, 's');
+  SessionMessage message = Deliveries(1, spec);
+  message.welcome.emplace();
+  WorkStreamOutbox outbox;
+  outbox.Add(WorkStreamOutbox::Entry(std::move(message)));
+  EXPECT_TRUE(outbox.Take().message.welcome.has_value());
+  EXPECT_EQ(DeliveriesIn(outbox.Take()), 1);
+}
+
+TEST(WorkStreamOutboxTest, KeepsNoBlockAndDiscardsDeliveriesAtTheEnd) {
+  const auto block = std::make_shared<std::string>("spec");
+  SessionMessage message = Deliveries(2, *block);
+  message.deliveries[0].keepalive = block;
+  WorkStreamOutbox outbox;
+  outbox.Add(WorkStreamOutbox::Entry(std::move(message)));
+  EXPECT_EQ(block.use_count(), 1);
+  EXPECT_EQ(outbox.delivery_bytes(), 8u);
+  SessionMessage last;
+  last.end = absl::AbortedError("the lease has expired");
+  outbox.Add(WorkStreamOutbox::Entry(std::move(last)));
+  EXPECT_EQ(outbox.delivery_bytes(), 0u);
+  EXPECT_EQ(DeliveriesIn(outbox.Take()), 0);
+}
+
+std::vector<QueueSample> Totals(uint64_t enqueued, uint64_t finished) {
+  return {{QueueId(1), "q", {.enqueued_total = enqueued, .completed_total = finished}}};
 }
 
 TEST(RateMeterTest, AveragesOverTheLastTenSeconds) {
@@ -280,15 +310,27 @@ TEST(RateMeterTest, OneTaskEveryTwentySecondsHasASteadyRateUntilItStops) {
   EXPECT_EQ(meter.OfAll().enqueue, 0);
 }
 
+TEST(RateMeterTest, AChangeThatIsReportedOnceCountsUntilItLeavesTheWindow) {
+  ManualClock clock;
+  RateMeter meter;
+  meter.Sample(Totals(7, 0), clock.Read());
+  meter.Sample(Totals(107, 0), clock.Read());
+  for (int second = 1; second <= 12; ++second) {
+    clock.Advance(absl::Seconds(1));
+    meter.Sample({}, clock.Read());
+    EXPECT_DOUBLE_EQ(meter.OfAll().enqueue, second <= 10 ? 100.0 / second : 0);
+  }
+}
+
 TEST(RateMeterTest, NewQueueCountsFromNothingAndADeletedOneNotAtAll) {
   ManualClock clock;
   RateMeter meter;
-  meter.Sample(StatusReply(), clock.Read());
+  meter.Sample({}, clock.Read());
   clock.Advance(absl::Seconds(2));
   meter.Sample(Totals(50, 0), clock.Read());
   EXPECT_DOUBLE_EQ(meter.OfQueue(QueueId(1)).enqueue, 25);
   clock.Advance(absl::Seconds(2));
-  meter.Sample(StatusReply(), clock.Read());
+  meter.Sample({{.id = QueueId(1), .deleted = true}}, clock.Read());
   EXPECT_EQ(meter.OfQueue(QueueId(1)).enqueue, 0);
   EXPECT_EQ(meter.OfAll().enqueue, 0);
 }
@@ -296,13 +338,13 @@ TEST(RateMeterTest, NewQueueCountsFromNothingAndADeletedOneNotAtAll) {
 TEST(RateMeterTest, ADeletedQueueDoesNotHideWhatTheOthersDo) {
   ManualClock clock;
   RateMeter meter;
-  StatusReply both = Totals(100, 100);
-  both.queues.push_back(both.queues[0]);
-  both.queues[1].id = QueueId(2);
-  both.queues[1].counters.enqueued_total = 1'000'000;
+  std::vector<QueueSample> both = Totals(100, 100);
+  both.push_back(both[0]);
+  both[1].id = QueueId(2);
+  both[1].counters.enqueued_total = 1'000'000;
   meter.Sample(both, clock.Read());
   clock.Advance(absl::Seconds(2));
-  meter.Sample(Totals(300, 200), clock.Read());
+  meter.Sample({{.id = QueueId(2), .deleted = true}, Totals(300, 200)[0]}, clock.Read());
   EXPECT_DOUBLE_EQ(meter.OfAll().enqueue, 100);
   EXPECT_DOUBLE_EQ(meter.OfAll().finish, 50);
 }
