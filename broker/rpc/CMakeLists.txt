@@ -1,6 +1,7 @@
 penstock_library(penstock_rpc
   SOURCES
     bidi_call.cc
+    deferred_read.cc
     enqueue_stream.cc
     grpc_process.cc
     grpc_server.cc

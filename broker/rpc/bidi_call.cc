@@ -19,8 +19,13 @@ namespace {
 class BidiCall final : public ByteStream, public OpenCall, private StreamTransport {
  public:
   BidiCall(const BidiMethod& method, Api& api, StreamForwarder* forwarder, Caller caller,
-           grpc::CallbackServerContext& context)
-      : method_(method), api_(api), forwarder_(forwarder), caller_(std::move(caller)), context_(context) {}
+           grpc::CallbackServerContext& context, DeferredReadTimer& timer)
+      : method_(method),
+        api_(api),
+        forwarder_(forwarder),
+        caller_(std::move(caller)),
+        context_(context),
+        deferred_read_(std::make_shared<DeferredRead>(timer)) {}
 
   void Start(const std::shared_ptr<BidiCall>& self) {
     self_ = self;
@@ -105,6 +110,9 @@ class BidiCall final : public ByteStream, public OpenCall, private StreamTranspo
   void Read(grpc::ByteBuffer* request) override {
     std::exchange(replays_first_, false) ? request->Swap(&first_) : StartRead(request);
   }
+  void ReadAfterWrite(grpc::ByteBuffer* request) override {
+    deferred_read_->Defer([this, request] { StartRead(request); });
+  }
   void Write(const grpc::ByteBuffer* response) override {
     if (std::exchange(announce_forwarding_, false)) {
       context_.AddInitialMetadata(kForwardedKey, "1");
@@ -114,8 +122,10 @@ class BidiCall final : public ByteStream, public OpenCall, private StreamTranspo
   }
   void Close(const grpc::Status& status) override {
     if (!caller_.passed_on) api_.grpc_calls.Add(method_.method, static_cast<absl::StatusCode>(status.error_code()));
+    deferred_read_->Cancel();
     Finish(status);
   }
+  void Cancel() override { context_.TryCancel(); }
   const Caller& caller() const override { return caller_; }
 
   void OnReadDone(bool ok) override {
@@ -124,7 +134,10 @@ class BidiCall final : public ByteStream, public OpenCall, private StreamTranspo
     open_calls().Remove(this);
     if (awaited) OnFirstRequest(ok);
   }
-  void OnWriteDone(bool ok) override { handler_->OnWriteDone(ok); }
+  void OnWriteDone(bool ok) override {
+    handler_->OnWriteDone(ok);
+    deferred_read_->OnWritten();
+  }
   void OnCancel() override {
     {
       MutexLock lock(mu_);
@@ -143,6 +156,7 @@ class BidiCall final : public ByteStream, public OpenCall, private StreamTranspo
   StreamForwarder* const forwarder_;
   Caller caller_;  // constant once authorized
   grpc::CallbackServerContext& context_;
+  const std::shared_ptr<DeferredRead> deferred_read_;
   std::shared_ptr<BidiCall> self_;
   std::shared_ptr<const Pass> pass_;
   std::atomic<bool> awaits_first_ = false;
@@ -159,8 +173,8 @@ class BidiCall final : public ByteStream, public OpenCall, private StreamTranspo
 }  // namespace
 
 ByteStream* StartBidiCall(const BidiMethod& method, Api& api, StreamForwarder* forwarder, Caller caller,
-                          grpc::CallbackServerContext& context) {
-  const auto call = std::make_shared<BidiCall>(method, api, forwarder, std::move(caller), context);
+                          grpc::CallbackServerContext& context, DeferredReadTimer& timer) {
+  const auto call = std::make_shared<BidiCall>(method, api, forwarder, std::move(caller), context, timer);
   call->Start(call);
   return call.get();
 }

@@ -18,8 +18,12 @@ namespace penstock::broker {
 class StreamTransport {
  public:
   virtual void Read(grpc::ByteBuffer* request) = 0;
+  // Like Read, for a peer that probably waits for a response first. See deferred_read.h. Close discards the read.
+  virtual void ReadAfterWrite(grpc::ByteBuffer* request) = 0;
   virtual void Write(const grpc::ByteBuffer* response) = 0;
   virtual void Close(const grpc::Status& status) = 0;
+  // Resets the stream, which completes a pending write. Close must follow. Call it without holding a lock.
+  virtual void Cancel() = 0;
   virtual const Caller& caller() const = 0;
 
  protected:

@@ -16,6 +16,6 @@ penstock_test(rpc_subscribe_test
 
 penstock_test(rpc_server_test
   SOURCES connection_guard_test.cc grpc_process_test.cc grpc_server_test.cc listener_test.cc stall_detector_test.cc
-          unfinished_budget_test.cc
+          deferred_read_test.cc unfinished_budget_test.cc
   DEPENDS penstock_rpc penstock_test_network
   LABELS quick)

@@ -233,6 +233,28 @@ TEST_F(EnqueueStreamTest, AnswersComeInTheOrderOfTheFrames) {
   EXPECT_EQ(tickets.size(), 0u);
 }
 
+TEST_F(EnqueueStreamTest, AClientMayStartPipeliningAfterManySingleRequests) {
+  constexpr uint64_t kSingles = 40;
+  Open();
+  for (uint64_t frame = 1; frame <= kSingles; ++frame) {
+    ASSERT_TRUE(Write(frame));
+    AnswerWith(door.Take<EnqueueCommand>(), frame);
+    EXPECT_EQ(Read().frame_number(), frame);
+  }
+  std::vector<EnqueueCommand> unanswered;
+  for (uint64_t frame = kSingles + 1; frame <= 2 * kSingles; ++frame) {
+    ASSERT_TRUE(Write(frame));
+    unanswered.push_back(door.Take<EnqueueCommand>());
+  }
+  stream_->WritesDone();
+  uint64_t frame = kSingles;
+  for (const EnqueueCommand& command : unanswered) {
+    AnswerWith(command, ++frame);
+    EXPECT_EQ(Read().frame_number(), frame);
+  }
+  EXPECT_TRUE(stream_->Finish().ok());
+}
+
 TEST_F(EnqueueStreamTest, RepeatedFrameHasTheSameRequestId) {
   Open();
   ASSERT_TRUE(Write(1));

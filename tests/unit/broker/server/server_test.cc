@@ -84,6 +84,27 @@ TEST(ServerTest, FullDiskFailsCallsUntilThereIsRoomAgainAndLosesNothing) {
   server->Stop();
 }
 
+TEST(ServerTest, StalledDiskBlocksNeitherNewConnectionsNorCallsThatNeedNoCommit) {
+  GatedStore store;
+  auto server = Server::StartOn(OnLoopback(), store, SystemClock()).value();
+  auto client = Connect(*server);
+  ASSERT_TRUE(client->Enqueue("q", "t", "x").ok());
+  store.Hold();
+  auto stalled = std::async(std::launch::async, [&client] { return client->Enqueue("q", "t", "x").status(); });
+  store.AwaitHeld();
+
+  const auto stub = v1::AdminService::NewStub(
+      grpc::CreateChannel("127.0.0.1:" + std::to_string(server->grpc_port()), grpc::InsecureChannelCredentials()));
+  grpc::ClientContext context;
+  context.set_deadline(std::chrono::system_clock::now() + std::chrono::minutes(1));
+  v1::GetQueueResponse response;
+  EXPECT_EQ(stub->GetQueue(&context, {}, &response).error_code(), grpc::StatusCode::INVALID_ARGUMENT);
+
+  store.Open();
+  EXPECT_TRUE(stalled.get().ok());
+  server->Stop();
+}
+
 TEST(ServerTest, FailingDiskEndsTheBrokerWithItsOwnExitCode) {
   GatedStore store;
   auto server = Server::StartOn(OnLoopback(), store, SystemClock()).value();
