@@ -7,6 +7,7 @@
 
 #include "broker/api/outbound/admit.h"
 #include "broker/api/outbound/memory.h"
+#include "common/logging.h"
 #include "common/protobuf_compat.h"
 #include "common/random.h"
 #include "penstock/v1/worker_service.pb.h"
@@ -71,7 +72,13 @@ class BudgetedCall final : public Call {
     }
     // The leases of a forwarded poll keep running while it waits.
     slot_.reservation = BudgetOf(api_, recipient).TryReserve(RecipientOf(recipient), bytes, /*urgent=*/is_poll());
-    slot_.reservation != nullptr ? Send(bytes) : RepeatWhenRoom(bytes);
+    if (slot_.reservation != nullptr) return Send(bytes);
+    if (is_poll()) {
+      LogFor("api").warn(
+          "no memory for a forwarded poll's response, so its leases may expire; raise limits.memory from={} bytes={}",
+          recipient.address, bytes);
+    }
+    RepeatWhenRoom(bytes);
   }
 
  private:
