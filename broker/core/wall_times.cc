@@ -42,6 +42,7 @@ class Shifter {
   void operator()(DeadTasksReply&) const {}
   void operator()(CoolingsReply&) const {}
   void operator()(stats::Sample&) const {}
+  void operator()(QueueSamplesReply&) const {}
   void operator()(demand::Count&) const {}
   void operator()(WorkflowReply&) const {}
   void operator()(result_cache::CachedResult&) const {}

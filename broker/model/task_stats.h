@@ -57,6 +57,9 @@ struct QueueCursor {
   // Caches the last lookup.
   TypeId type = {};
   Tally* tally = nullptr;
+  // Whether the queue is in the collector's lists of the same names.
+  bool active = false;
+  bool unsampled = false;
 };
 
 }  // namespace penstock::broker::stats

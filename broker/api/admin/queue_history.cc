@@ -27,25 +27,31 @@ void QueueHistory::Series::Add(const Point& point) {
   while (points.front().number + kSteps <= point.number) points.pop_front();
 }
 
-QueueHistory::Point QueueHistory::PointOf(const QueueView& queue, const Now& now) const {
-  Point point;
-  point.available = static_cast<float>(queue.counters.available);
-  if (queue.oldest_available != kNever) {
-    const Span age = std::max<Span>(0, ToMicros(now.wall) - queue.oldest_available);
-    point.oldest_seconds = static_cast<float>(absl::ToDoubleSeconds(ToDuration(age)));
+void QueueHistory::Apply(const QueueSample& queue) {
+  if (queue.deleted) {
+    latest_.erase(queue.name);
+    return;
   }
+  const QueueCounters& counters = queue.counters;
+  Latest& latest = latest_[queue.name];
+  latest.available = counters.available;
+  latest.oldest_available = queue.oldest_available;
+  latest.totals = {counters.enqueued_total, counters.completed_total + counters.cancelled_total + counters.dead_total,
+                   counters.failed_total};
+}
+
+QueueHistory::Point QueueHistory::PointOf(const Latest& queue, Time now, double seconds) const {
+  Point point;
+  point.available = static_cast<float>(queue.available);
+  point.oldest_seconds = static_cast<float>(static_cast<double>(now - std::min(now, queue.oldest_available)) / kSecond);
   if (all_.points.empty()) return point;
-  const auto found = counters_.find(queue.id);
-  const QueueCounters before = found == counters_.end() ? QueueCounters() : found->second;
-  const QueueCounters& after = queue.counters;
   // Totals shrink when a commit is lost.
-  const auto rate = [seconds = absl::ToDoubleSeconds(now.elapsed - last_elapsed_)](uint64_t from, uint64_t to) {
+  const auto rate = [seconds](uint64_t from, uint64_t to) {
     return static_cast<float>(static_cast<double>(to - std::min(from, to)) / seconds);
   };
-  const auto finished = [](const QueueCounters& of) { return of.completed_total + of.cancelled_total + of.dead_total; };
-  point.enqueue_rate = rate(before.enqueued_total, after.enqueued_total);
-  point.finish_rate = rate(finished(before), finished(after));
-  point.fail_rate = rate(before.failed_total, after.failed_total);
+  point.enqueue_rate = rate(queue.at_last_point.enqueued, queue.totals.enqueued);
+  point.finish_rate = rate(queue.at_last_point.finished, queue.totals.finished);
+  point.fail_rate = rate(queue.at_last_point.failed, queue.totals.failed);
   return point;
 }
 
@@ -60,25 +66,27 @@ QueueHistory::Series* QueueHistory::BeginSeries(const std::string& queue, uint64
   return &queues_[queue];
 }
 
-void QueueHistory::Sample(const StatusReply& status, const Now& now) {
+void QueueHistory::Sample(const std::vector<QueueSample>& changes, const Now& now, Span wall_offset) {
   MutexLock lock(mu_);
+  for (const QueueSample& queue : changes) Apply(queue);
   if (all_.points.empty()) {
     first_number_ = static_cast<uint64_t>(std::max<int64_t>(1, (now.wall - absl::UnixEpoch()) / kStep));
     first_elapsed_ = now.elapsed;
   }
   Point all = {.number = first_number_ + static_cast<uint64_t>((now.elapsed - first_elapsed_) / kStep)};
   if (!all_.points.empty() && all.number <= all_.points.back().number) return;
-  absl::flat_hash_map<QueueId, QueueCounters> counters;
+  const Time time = ToMicros(now.wall) - wall_offset;
+  const double seconds = absl::ToDoubleSeconds(now.elapsed - last_elapsed_);
   bool full = false;
-  for (const QueueView& queue : status.queues) {
-    Point point = PointOf(queue, now);
+  for (auto& [name, queue] : latest_) {
+    Point point = PointOf(queue, time, seconds);
     point.number = all.number;
     all.Add(point);
-    counters[queue.id] = queue.counters;
-    const auto found = queues_.find(queue.name);
+    queue.at_last_point = queue.totals;
+    const auto found = queues_.find(name);
     Series* series = found == queues_.end() ? nullptr : &found->second;
     if (series == nullptr && !point.idle() && !full) {
-      series = BeginSeries(queue.name, all.number);
+      series = BeginSeries(name, all.number);
       full = series == nullptr;
     }
     if (series != nullptr) series->Add(point);
@@ -86,7 +94,6 @@ void QueueHistory::Sample(const StatusReply& status, const Now& now) {
   // These queues were deleted.
   std::erase_if(queues_, [&](const auto& entry) { return entry.second.points.back().number != all.number; });
   all_.Add(all);
-  counters_ = std::move(counters);
   last_elapsed_ = now.elapsed;
 }
 

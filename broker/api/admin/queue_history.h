@@ -6,8 +6,8 @@
 #include <map>
 #include <string>
 #include <string_view>
+#include <vector>
 
-#include "absl/container/flat_hash_map.h"
 #include "absl/functional/function_ref.h"
 #include "broker/core/effects.h"
 #include "common/clock.h"
@@ -23,8 +23,8 @@ class QueueHistory {
   static constexpr uint64_t kSteps = 1'080;
   static constexpr size_t kQueuesMax = 200;
 
-  // The status as it is at `now`. Of those of one step the first counts.
-  void Sample(const StatusReply& status, const Now& now);
+  // Takes the changes from a QueueFeed. The first call in each step adds a point.
+  void Sample(const std::vector<QueueSample>& changes, const Now& now, Span wall_offset = 0);
 
   void ShowAll(uint64_t after, const Now& now, v1::GetQueueHistoryResponse* out) const;
   // The sum of the queues that are `wanted`.
@@ -49,8 +49,21 @@ class QueueHistory {
 
     void Add(const Point& point);
   };
+  struct Totals {
+    uint64_t enqueued = 0;
+    uint64_t finished = 0;
+    uint64_t failed = 0;
+  };
+  struct Latest {
+    uint64_t available = 0;
+    Time oldest_available = kNever;
+    Totals totals;
+    Totals at_last_point;
+  };
 
-  Point PointOf(const QueueView& queue, const Now& now) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  void Apply(const QueueSample& queue) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  // `now` is partition time, and `seconds` have passed since the last point.
+  Point PointOf(const Latest& queue, Time now, double seconds) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   // Null: as many as may be kept were busy lately.
   Series* BeginSeries(const std::string& queue, uint64_t number) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void ShowPoint(const Point& point, const Now& now, v1::GetQueueHistoryResponse* out) const
@@ -62,7 +75,7 @@ class QueueHistory {
   absl::Duration first_elapsed_ ABSL_GUARDED_BY(mu_);
   // Of the last one.
   absl::Duration last_elapsed_ ABSL_GUARDED_BY(mu_);
-  absl::flat_hash_map<QueueId, QueueCounters> counters_ ABSL_GUARDED_BY(mu_);
+  std::map<std::string, Latest> latest_ ABSL_GUARDED_BY(mu_);
   Series all_ ABSL_GUARDED_BY(mu_);
   std::map<std::string, Series> queues_ ABSL_GUARDED_BY(mu_);
 };

@@ -25,46 +25,61 @@ void RateMeter::Total::Update(uint64_t total, Span now) {
   value = total;
 }
 
-double RateMeter::Total::RateSince(const Total& before, Span then, Span now) const {
+double RateMeter::Total::RateSince(Span then, Span now) const {
   const auto rate = [](uint64_t count, Span span) {
     return static_cast<double>(count) * kSecond / static_cast<double>(span);
   };
   const bool trickles = increase <= kTrickleTasksMax && gap > ToMicros(kWindow) && gap <= kTrickleGapMax;
   if (trickles && now - increased_at < 2 * gap) return rate(increase, std::max(gap, now - increased_at));
   // Totals shrink when a commit is lost.
-  return rate(value - std::min(value, before.value), now - then);
+  return rate(value - std::min(value, base), now - then);
 }
 
-void RateMeter::Sample(const StatusReply& status, const Now& now) {
+void RateMeter::Sample(const std::vector<QueueSample>& changes, const Now& now) {
   MutexLock lock(mu_);
-  if (!moments_.empty() && now.elapsed - moments_.back().elapsed < kShortestStep) return;
-  Moment moment;
-  moment.elapsed = now.elapsed;
-  moment.queues.reserve(status.queues.size());
-  for (const QueueView& queue : status.queues) {
-    const QueueCounters& counters = queue.counters;
-    Totals totals = moments_.empty() ? Totals() : moments_.back().Of(queue.id);
-    totals.enqueued.Update(counters.enqueued_total, ToMicros(now.elapsed));
-    totals.finished.Update(counters.completed_total + counters.cancelled_total + counters.dead_total,
-                           ToMicros(now.elapsed));
-    moment.queues.emplace(queue.id, totals);
+  for (const QueueSample& queue : changes) {
+    if (queue.deleted) {
+      queues_.erase(queue.id);
+      pending_.erase(queue.id);
+      for (Moment& moment : moments_) moment.changes.erase(queue.id);
+    } else {
+      const QueueCounters& counters = queue.counters;
+      pending_[queue.id] = {counters.enqueued_total,
+                            counters.completed_total + counters.cancelled_total + counters.dead_total};
+    }
   }
-  moments_.push_back(std::move(moment));
+  if (!moments_.empty() && now.elapsed - moments_.back().elapsed < kShortestStep) return;
+  for (const auto& [id, values] : pending_) {
+    Totals& totals = queues_[id];
+    totals.enqueued.Update(values.enqueued, ToMicros(now.elapsed));
+    totals.finished.Update(values.finished, ToMicros(now.elapsed));
+  }
+  moments_.push_back({now.elapsed, std::exchange(pending_, {})});
+  if (moments_.size() == 1) UpdateBases();
   // The oldest stays until the next is old enough to stand for the window.
-  while (moments_.size() > 2 && now.elapsed - moments_[1].elapsed >= kWindow) moments_.pop_front();
+  while (moments_.size() > 2 && now.elapsed - moments_[1].elapsed >= kWindow) {
+    moments_.pop_front();
+    UpdateBases();
+  }
+}
+
+void RateMeter::UpdateBases() {
+  for (const auto& [id, values] : moments_.front().changes) {
+    Totals& totals = queues_[id];
+    totals.enqueued.base = values.enqueued;
+    totals.finished.base = values.finished;
+  }
 }
 
 Rates RateMeter::OfQueue(QueueId queue) const {
   MutexLock lock(mu_);
-  if (moments_.empty()) return {};
-  const Queues& queues = moments_.back().queues;
-  const auto found = queues.find(queue);
-  return found == queues.end() ? Rates() : Of(found, std::next(found));
+  const auto found = queues_.find(queue);
+  return found == queues_.end() ? Rates() : Of(found, std::next(found));
 }
 
 Rates RateMeter::OfAll() const {
   MutexLock lock(mu_);
-  return moments_.empty() ? Rates() : Of(moments_.back().queues.begin(), moments_.back().queues.end());
+  return Of(queues_.begin(), queues_.end());
 }
 
 Rates RateMeter::Of(Queues::const_iterator begin, Queues::const_iterator end) const {
@@ -74,9 +89,8 @@ Rates RateMeter::Of(Queues::const_iterator begin, Queues::const_iterator end) co
   const Span now = ToMicros(moments_.back().elapsed);
   Rates sum;
   for (auto queue = begin; queue != end; ++queue) {
-    const Totals before = moments_.front().Of(queue->first);
-    sum.enqueue += queue->second.enqueued.RateSince(before.enqueued, then, now);
-    sum.finish += queue->second.finished.RateSince(before.finished, then, now);
+    sum.enqueue += queue->second.enqueued.RateSince(then, now);
+    sum.finish += queue->second.finished.RateSince(then, now);
   }
   return sum;
 }

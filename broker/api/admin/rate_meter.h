@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <vector>
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/time/time.h"
@@ -19,11 +20,11 @@ struct Rates {
 };
 
 // How fast tasks come and go, from the totals that it was shown during about the last 10 s. The server shows it the
-// status once a second. If tasks are further apart than that, the rate comes from the gap between them. Any thread.
+// changes once a second. If tasks are further apart than that, the rate comes from the gap between them. Any thread.
 class RateMeter {
  public:
-  // The totals as they are at `now`. Samples that come sooner than half a second after the last are left out.
-  void Sample(const StatusReply& status, const Now& now);
+  // Takes the changes from a QueueFeed. Those that come within half a second of the last sample count with the next.
+  void Sample(const std::vector<QueueSample>& changes, const Now& now);
 
   // 0 as long as there are no two samples.
   Rates OfQueue(QueueId queue) const;
@@ -33,32 +34,36 @@ class RateMeter {
   // A counter, and its latest increase.
   struct Total {
     uint64_t value = 0;
+    uint64_t base = 0;  // the value at the oldest moment
     uint64_t increase = 0;
     Span increased_at = 0;  // elapsed time
     Span gap = 0;           // since the increase before; 0: unknown
 
     void Update(uint64_t total, Span now);
-    double RateSince(const Total& before, Span then, Span now) const;
+    double RateSince(Span then, Span now) const;
   };
   struct Totals {
     Total enqueued;
     Total finished;
   };
   using Queues = absl::flat_hash_map<QueueId, Totals>;
+  struct Values {
+    uint64_t enqueued = 0;
+    uint64_t finished = 0;
+  };
+  using Changes = absl::flat_hash_map<QueueId, Values>;
   struct Moment {
     absl::Duration elapsed;
-    Queues queues;
-
-    Totals Of(QueueId queue) const {
-      const auto found = queues.find(queue);
-      return found == queues.end() ? Totals() : found->second;
-    }
+    Changes changes;
   };
 
-  // Of queues of the last moment.
+  // Call it whenever another moment has become the oldest.
+  void UpdateBases() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   Rates Of(Queues::const_iterator begin, Queues::const_iterator end) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
 
   mutable Mutex mu_;
+  Queues queues_ ABSL_GUARDED_BY(mu_);
+  Changes pending_ ABSL_GUARDED_BY(mu_);
   std::deque<Moment> moments_ ABSL_GUARDED_BY(mu_);  // oldest first
 };
 

@@ -45,7 +45,6 @@ void StatusFeed::GetRecent(absl::Duration max_age, absl::Duration now, Done done
 
 void StatusFeed::AskNow(StatusCommand command) {
   command.limit = kStatusPart;
-  command.with_workers = with_workers_;
   Ask(door_, tickets_, std::move(command), kSmallCommandBytes, [this](Reply reply) { OnReply(std::move(reply)); });
 }
 

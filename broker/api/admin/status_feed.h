@@ -22,9 +22,7 @@ class StatusFeed {
   using Answer = absl::StatusOr<std::shared_ptr<const StatusReply>>;
   using Done = std::function<void(const Answer&)>;
 
-  // Without workers it costs as much as there are queues, and no more.
-  StatusFeed(CommandDoor& door, TicketTable& tickets, bool with_workers = true)
-      : door_(door), tickets_(tickets), with_workers_(with_workers) {}
+  StatusFeed(CommandDoor& door, TicketTable& tickets) : door_(door), tickets_(tickets) {}
 
   // Calls `done` once, from the commit thread or, if the door refuses, from this one.
   void Get(Done done);
@@ -38,7 +36,6 @@ class StatusFeed {
 
   CommandDoor& door_;
   TicketTable& tickets_;
-  const bool with_workers_;
   Mutex mu_;
   bool asking_ ABSL_GUARDED_BY(mu_) = false;
   StatusReply parts_;                               // of the question under way; only its replies touch it

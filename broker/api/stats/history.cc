@@ -62,12 +62,12 @@ void History::Seal(size_t tier) {
   unsaved_.insert(number);
 }
 
-void History::Add(Sample sample, const std::vector<Backlog>& backlogs, const TenantOf& tenant_of) {
+void History::Add(Sample sample, const Backlogs* backlogs, const TenantOf& tenant_of) {
   // An interval names queues and types in their order of arrival.
   std::stable_sort(sample.types.begin(), sample.types.end(), [](const Sample::Type& a, const Sample::Type& b) {
     return a.tally.outcomes() > b.tally.outcomes();
   });
-  const bool has_data = !sample.empty() || !backlogs.empty();
+  const bool has_data = !sample.empty() || (backlogs != nullptr && backlogs->available() > 0);
   has_data_ |= has_data;
   for (size_t tier = 0; tier < kTiers.size(); ++tier) {
     OpenInterval& open = open_[tier];

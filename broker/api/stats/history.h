@@ -47,7 +47,7 @@ class History {
   // Call once, before Add. After an error, the history has all the records that could be read.
   absl::Status Load(const StoreReader& store, const Keys& keys);
 
-  void Add(Sample sample, const std::vector<Backlog>& backlogs, const TenantOf& tenant_of = nullptr);
+  void Add(Sample sample, const Backlogs* backlogs, const TenantOf& tenant_of = nullptr);
   // Reads the finest tier that reaches back to `start`. REQUIRES: start < end <= now.
   Excerpt Read(Time start, Time end, Time now);
 

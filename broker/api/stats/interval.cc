@@ -45,7 +45,7 @@ std::pair<const std::string, Interval::Queue>& Interval::Admit(const std::string
   return *(named ? queues_.try_emplace(queue) : queues_.try_emplace(kOther)).first;
 }
 
-void Interval::Add(const Sample& sample, const std::vector<Backlog>& backlogs, const TenantOf& tenant_of) {
+void Interval::Add(const Sample& sample, const Backlogs* backlogs, const TenantOf& tenant_of) {
   Reserve queue_reserve(kQueuesMax, tenant_of);
   Reserve type_reserve(kTypesMax, tenant_of);
   const auto type_usage = [this](Reserve::Count count) {
@@ -64,12 +64,31 @@ void Interval::Add(const Sample& sample, const std::vector<Backlog>& backlogs, c
     found->second.Merge(type.tally);
   }
   for (const auto& [queue, count] : sample.enqueued) Admit(queue, &queue_reserve).second.load.enqueued += count;
-  uint64_t other_available = 0;
-  for (const Backlog& backlog : backlogs) {
-    auto& [name, queue] = Admit(backlog.queue, &queue_reserve);
-    if (name.empty()) other_available += backlog.available;
-    queue.load.available = std::max(queue.load.available, name.empty() ? other_available : backlog.available);
-    queue.load.oldest_age = std::max(queue.load.oldest_age, backlog.oldest_age);
+  if (backlogs != nullptr) AddBacklogs(*backlogs, &queue_reserve);
+}
+
+void Interval::AddBacklogs(const Backlogs& backlogs, Reserve* reserve) {
+  if (std::exchange(backlogs_admitted_, true)) {
+    for (const std::string& name : backlogs.added()) Admit(name, reserve);
+  } else {
+    for (const auto& [name, backlog] : backlogs.by_queue()) {
+      if (Admit(name, reserve).first.empty() && !reserve->has_teams()) break;
+    }
+  }
+  const auto record = [&](uint64_t available, Time since, QueueLoad* load) {
+    load->available = std::max(load->available, available);
+    load->oldest_age = std::max(load->oldest_age, backlogs.AgeOf(since));
+  };
+  uint64_t other_available = backlogs.available();
+  for (auto& [name, queue] : queues_) {
+    const auto found = backlogs.by_queue().find(name);
+    if (found == backlogs.by_queue().end()) continue;
+    record(found->second.available, found->second.since, &queue.load);
+    other_available -= found->second.available;
+  }
+  if (other_available == 0) return;
+  for (const auto& [since, name] : backlogs.oldest_first()) {
+    if (!queues_.contains(name)) return record(other_available, since, &queues_[kOther].load);
   }
 }
 

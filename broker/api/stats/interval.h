@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "broker/api/stats/backlogs.h"
 #include "broker/api/stats/reserve.h"
 #include "broker/model/task_stats.h"
 
@@ -18,13 +19,6 @@ namespace penstock::broker::stats {
 
 // The name of the entry that sums up the queues or types beyond a limit.
 inline constexpr char kOther[] = "";
-
-// A queue's available tasks at one moment.
-struct Backlog {
-  std::string queue;
-  uint64_t available = 0;
-  Span oldest_age = 0;
-};
 
 // The figures that are recorded per queue rather than per type; see penstock.v1.StatsPoint.
 struct QueueLoad {
@@ -53,7 +47,8 @@ class Interval {
     std::map<std::string, Tally> types;
   };
 
-  void Add(const Sample& sample, const std::vector<Backlog>& backlogs, const TenantOf& tenant_of = nullptr);
+  // Pass `backlogs` after each of their updates, and otherwise null.
+  void Add(const Sample& sample, const Backlogs* backlogs, const TenantOf& tenant_of = nullptr);
   const std::map<std::string, Queue>& queues() const { return queues_; }
   // Patterns that match all queues in the entry kOther.
   const std::set<std::string>& overflowed() const { return overflowed_; }
@@ -64,10 +59,12 @@ class Interval {
 
  private:
   std::pair<const std::string, Queue>& Admit(const std::string& queue, Reserve* reserve);
+  void AddBacklogs(const Backlogs& backlogs, Reserve* reserve);
 
   std::map<std::string, Queue> queues_;
   std::set<std::string> overflowed_;
   size_t types_ = 0;  // excluding kOther
+  bool backlogs_admitted_ = false;
 };
 
 }  // namespace penstock::broker::stats

@@ -31,25 +31,23 @@ void Recorder::EnterEngine() {
   history_ = std::move(history);
   now_ = now;
   save_due_ = kNever;
-  if (enabled_) history_.Add({now_, {}, {}}, {});
+  if (enabled_) history_.Add({now_, {}, {}}, nullptr);
 }
 
-void Recorder::Observe(const StatusReply& status) {
-  const Time now = context_.WallNow();
-  std::vector<Backlog> backlogs;
-  for (const QueueView& queue : status.queues) {
-    if (queue.counters.available == 0) continue;
-    backlogs.push_back({queue.name, queue.counters.available, now - std::min(now, queue.oldest_available)});
-  }
+void Recorder::Observe(const std::vector<QueueSample>& changes) {
+  const Time now = context_.ReadingNow().now;
   MutexLock lock(inbox_mu_);
-  backlogs_ = std::move(backlogs);
+  Backlogs::Update& update = update_ ? *update_ : update_.emplace();
+  update.time = now;
+  for (const QueueSample& queue : changes)
+    update.changes[queue.name] = {queue.counters.available, queue.oldest_available};
 }
 
 void Recorder::Collect(std::function<void(const absl::Status&)> done, absl::Duration patience) {
   auto receive = [this, done = std::move(done)](Reply reply) {
     if (auto* sample = std::get_if<Sample>(&reply.value)) {
       MutexLock lock(inbox_mu_);
-      samples_.emplace_back(std::move(*sample), std::exchange(backlogs_, {}));
+      samples_.emplace_back(std::move(*sample), std::exchange(update_, std::nullopt));
     }
     done(reply.status);
   };
@@ -57,21 +55,22 @@ void Recorder::Collect(std::function<void(const absl::Status&)> done, absl::Dura
 }
 
 void Recorder::DrainInboxLocked() {
-  std::vector<std::pair<Sample, std::vector<Backlog>>> samples;
+  std::vector<std::pair<Sample, std::optional<Backlogs::Update>>> samples;
   std::optional<absl::Status> saved;
   {
     MutexLock lock(inbox_mu_);
     samples.swap(samples_);
     saved.swap(saved_);
   }
-  for (auto& [sample, backlogs] : samples) {
+  for (auto& [sample, update] : samples) {
     // A sample from an earlier term counts as of now.
     sample.time = now_ = std::max(now_, sample.time);
     if (!enabled_) continue;
     if (!sample.empty()) save_due_ = std::min(save_due_, now_ + kSaveDelay);
-    if (!backlogs.empty()) save_due_ = std::min(save_due_, now_ + kBacklogSaveDelay);
+    if (update) backlogs_.Apply(*update);
+    if (update && backlogs_.available() > 0) save_due_ = std::min(save_due_, now_ + kBacklogSaveDelay);
     totals_.Add(sample, tenant_of_);
-    history_.Add(std::move(sample), backlogs, tenant_of_);
+    history_.Add(std::move(sample), update ? &backlogs_ : nullptr, tenant_of_);
   }
   if (!saved) return;
   history_.EndSave(saved->ok());

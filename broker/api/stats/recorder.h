@@ -25,8 +25,8 @@ class Recorder {
 
   // Loads the history, which another leader may have extended.
   void EnterEngine();
-  // Notes the queues' backlogs for the next sample.
-  void Observe(const StatusReply& status);
+  // Takes the changes from a QueueFeed, so that the next sample records the backlogs.
+  void Observe(const std::vector<QueueSample>& changes);
   // Call once per second while leading. Does not wait.
   void Tick(bool may_write);
   // Saves the latest counts before a shutdown. Returns false if that takes more than a second.
@@ -55,6 +55,7 @@ class Recorder {
 
   Mutex mu_;
   History history_ ABSL_GUARDED_BY(mu_);
+  Backlogs backlogs_ ABSL_GUARDED_BY(mu_);
   TypeTotals totals_ ABSL_GUARDED_BY(mu_);
   Time now_ ABSL_GUARDED_BY(mu_) = 0;
   Time save_due_ ABSL_GUARDED_BY(mu_) = kNever;
@@ -62,8 +63,8 @@ class Recorder {
   Mutex inbox_mu_ ABSL_ACQUIRED_AFTER(mu_);
   CondVar done_;
   int in_flight_ ABSL_GUARDED_BY(inbox_mu_) = 0;
-  std::vector<Backlog> backlogs_ ABSL_GUARDED_BY(inbox_mu_);
-  std::vector<std::pair<Sample, std::vector<Backlog>>> samples_ ABSL_GUARDED_BY(inbox_mu_);
+  std::optional<Backlogs::Update> update_ ABSL_GUARDED_BY(inbox_mu_);
+  std::vector<std::pair<Sample, std::optional<Backlogs::Update>>> samples_ ABSL_GUARDED_BY(inbox_mu_);
   std::optional<absl::Status> saved_ ABSL_GUARDED_BY(inbox_mu_);
 };
 

@@ -30,6 +30,7 @@ class Reserve {
     return true;
   }
 
+  bool has_teams() const { return tenant_of_ != nullptr; }
   // The pattern of the queue's team.
   std::string Tenant(std::string_view queue) const { return tenant_of_ == nullptr ? "*" : tenant_of_(queue); }
 

@@ -92,7 +92,6 @@ QueueView QueueAdmin::View(QueueState* of) {
 void QueueAdmin::Apply(const QueueCommand& command) {
   QueueReply reply;
   dispatcher_.Prepare();
-  dispatcher_.CountWorkers();
   if (command.settings.dead_letter_queue || command.verb == QueueVerb::kDelete) dead_letters_.Invalidate();
   absl::Status status = Change(command, &reply);
   if (!status.ok()) return context_.ReplyTo(command.ticket, std::move(status));
@@ -127,7 +126,9 @@ absl::Status QueueAdmin::Change(const QueueCommand& command, QueueReply* reply) 
     case QueueVerb::kGet:
       reply->queue = View(queue);
       dispatcher_.cooldowns().DescribeShared(*queue, &reply->queue);
-      reply->dead_letter_sources = dead_letter::SourcesOf(context_.state, queue->name);
+      if (!reply->queue.dead_letter_sources.empty()) {
+        reply->dead_letter_sources = dead_letter::SourcesOf(context_.state, queue->name);
+      }
       return absl::OkStatus();
     case QueueVerb::kUpdate: {
       RETURN_IF_ERROR(CheckSettings(command.settings, queue->settings));
@@ -235,7 +236,6 @@ void QueueAdmin::Apply(const ListKeysCommand& command) {
   const QueueState* queue = Find(command.ticket, command.queue);
   if (queue == nullptr) return;
   KeysReply reply;
-  dispatcher_.CountWorkers();
   int looked = 0;
   for (auto it = queue->lanes.lower_bound(command.from_lane); it != queue->lanes.end(); ++it) {
     if (reply.keys.size() == command.limit || ++looked > kLanesLooked) {
@@ -327,6 +327,7 @@ absl::Status QueueAdmin::Delete(QueueState* queue, bool force) {
   enqueuer_.Forget(queue->name);
   dispatcher_.Forget(*queue);
   estimator_.Forget(queue->id);
+  context_.stats.MarkChanged(queue);
   context_.stats.Close(queue);
   RememberDeletedQueue(context_, *queue);
   context_.state.RemoveQueue(queue);

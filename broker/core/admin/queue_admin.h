@@ -44,7 +44,7 @@ class QueueAdmin {
 
   // Null: there is none, and who asked is told so.
   QueueState* Find(Ticket ticket, std::string_view name);
-  // The queue as operators see it. REQUIRES: Dispatcher::CountWorkers was called.
+  // The queue as operators see it.
   QueueView View(QueueState* queue);
 
  private:

@@ -18,11 +18,15 @@ constexpr Span kRatedOverMax = 30 * kSecond;
 // The most urgent tasks of a backlog pay for the shelves of all others, which then go two or three times as fast. A
 // time in which more than so many tasks are shelved for each that ends says nothing of the rest.
 constexpr uint64_t kShelvedMax = 2;
+// A changing queue is updated every second, so a longer gap means that nothing has happened.
+constexpr Span kUpdateGapMax = 3 * kSecond / 2;
 
 }  // namespace
 
 double BacklogRate::Update(const Counts& now) {
-  if (!begin_ || (now.running == 0 && now.ended == begin_->ended)) {
+  const bool was_idle = now.time - kUpdateGapMax > idle_since_;
+  idle_since_ = now.running == 0 ? now.time : kNever;
+  if (!begin_ || was_idle || (now.running == 0 && now.ended == begin_->ended)) {
     begin_ = now;
   } else if (now.time - begin_->time >= kRatedOver + longer_ && now.ended - begin_->ended >= kRatedMin) {
     Measure(*begin_, now);

@@ -29,8 +29,9 @@ class BacklogRate {
 
   std::optional<Counts> begin_;
   double rate_ = 0;
-  Span longer_ = 0;     // the next rate is counted over so much more than the least time
-  Span believed_ = -1;  // the rate holds until then
+  Span longer_ = 0;           // the next rate is counted over so much more than the least time
+  Span believed_ = -1;        // the rate holds until then
+  Span idle_since_ = kNever;  // the time of the last update, if no task was running
 };
 
 }  // namespace penstock::broker

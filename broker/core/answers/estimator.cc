@@ -111,6 +111,14 @@ double Estimator::RateOf(const QueueState& queue) {
                                   .shelved = context_.blocks.shelved_tasks()});
 }
 
+void Estimator::Observe(const QueueState& queue) {
+  if (queue.counters.running > 0) {
+    RateOf(queue);
+  } else {
+    DrainedIn(queue);  // also discards the rate of a queue without workers
+  }
+}
+
 Estimator::Place Estimator::PlaceOf(Lane* lane, const Lifecycle::StoredTask& task, Time since) {
   const Time now = context_.now.wall;
   const QueueState& queue = *lane->queue;
@@ -389,8 +397,8 @@ SpanEstimate Estimator::DrainedIn(const QueueState& queue) {
     most_of_key = std::max(most_of_key, waiting);
   }
   Work work;
-  absl::btree_map<uint32_t, const Subscription*> subscriptions;  // by id
-  std::vector<std::pair<double, double>> type_slots;             // and the work for them
+  absl::btree_map<uint32_t, Subscription*> subscriptions;  // by id
+  std::vector<std::pair<double, double>> type_slots;       // and the work for them
   const double scale = visited == 0 ? 0 : static_cast<double>(counters.available) / visited;
   for (const auto& [type, waiting] : types) {
     const RunSketch* sketch = SketchOf(type);
@@ -399,16 +407,16 @@ SpanEstimate Estimator::DrainedIn(const QueueState& queue) {
     if (workers.fitting.slots == 0 && counters.running == 0) Forget(queue.id);
     if (sketch == nullptr || workers.fitting.slots == 0) return {};
     work.Add(*sketch, waiting * scale);
-    for (const Subscription* of : workers.subscriptions) subscriptions.emplace(of->id, of);
+    for (Subscription* of : workers.subscriptions) subscriptions.emplace(of->id, of);
     type_slots.emplace_back(workers.fitting.slots, waiting * sketch->mean());
   }
   if (visited == 0 && counters.available > 0) return {};
   // Workers that take other queues, too, give each its part.
   double slots = 0;
   for (const auto& [id, subscription] : subscriptions) {
-    const Subscription::Workers& workers = subscription->workers;
-    if (workers.waiting == 0) continue;
-    slots += workers.slots * static_cast<double>(counters.available) / static_cast<double>(workers.waiting);
+    const uint64_t waiting = dispatcher_.CountAvailable(subscription);
+    if (waiting == 0) continue;
+    slots += subscription->workers.slots * static_cast<double>(counters.available) / static_cast<double>(waiting);
   }
   const double running = static_cast<double>(counters.running);
   if (work.tasks <= 0) return {};  // only what runs is left: of whichever types

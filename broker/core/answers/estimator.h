@@ -27,16 +27,18 @@ class Estimator {
     CountEstimate in_queue;  // those of its queue
     SpanEstimate starts_in;  // unless a reason keeps it back that only a person ends
   };
-  // REQUIRES: the task waits in `lane` since then, or is due then; Dispatcher::Prepare and CountWorkers were called.
+  // REQUIRES: the task waits in `lane` since then, or is due then; Dispatcher::Prepare was called.
   Place PlaceOf(Lane* lane, const Lifecycle::StoredTask& task, Time since);
 
   // Looked at for a queue's drain; what is beyond counts as those.
   static constexpr size_t kLanesOfDrain = 256;
-  // When all that waits in the queue and is due will have run. REQUIRES: CountWorkers was called.
+  // When all that waits in the queue and is due will have run.
   SpanEstimate DrainedIn(const QueueState& queue);
+  // Updates the measured rate of a queue. Call it about once per second while the queue changes.
+  void Observe(const QueueState& queue);
   // The queue was deleted.
   void Forget(QueueId queue) { rates_.erase(queue); }
-  // The same of a FIFO key that a task holds. REQUIRES: as above.
+  // The same of a FIFO key that a task holds.
   SpanEstimate DrainedIn(const Lane& lane);
 
  private:

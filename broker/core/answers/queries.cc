@@ -297,7 +297,6 @@ WorkerView Queries::ViewOf(SessionNumber number, const Session& session) const {
 void Queries::Answer(const StatusCommand& command, uint64_t epoch, cursors::SourceTable& sources) {
   StatusReply reply;
   dispatcher_.Prepare();
-  dispatcher_.CountWorkers();
   uint64_t looked_at = 0;
   if (!command.after_worker) {
     const auto& queues = context_.state.queues();
@@ -329,6 +328,30 @@ void Queries::Answer(const StatusCommand& command, uint64_t epoch, cursors::Sour
     reply.cooled_waiting = meters.CooledWaiting();
     reply.sources = sources.Summarize();
     reply.quotas = context_.quotas.Views();
+  }
+  context_.ReplyTo(command.ticket, std::move(reply));
+}
+
+void Queries::Answer(const SampleQueuesCommand& command, Estimator& estimator) {
+  QueueSamplesReply reply;
+  reply.restarted = !std::exchange(sampled_, true) || command.restart;
+  if (reply.restarted) {
+    for (const auto& [name, queue] : context_.state.queues()) context_.stats.MarkChanged(queue.get());
+  }
+  dispatcher_.Prepare();
+  QueueId id = reply.restarted ? QueueId() : command.after;
+  const uint64_t reads = context_.blocks.reads();
+  for (uint64_t work = 1; !reply.more; ++work) {
+    id = context_.stats.TakeUnsampled(id);
+    if (id.empty()) break;
+    if (QueueState* queue = context_.state.FindQueue(id)) {
+      reply.queues.push_back({id, queue->name, queue->counters, dispatcher_.OldestSince(queue)});
+      estimator.Observe(*queue);
+      work += std::min(queue->lanes.size(), Estimator::kLanesOfDrain) / kLanesAsOne;
+    } else {
+      reply.queues.push_back({.id = id, .deleted = true});
+    }
+    reply.more = work + kReadAs * (context_.blocks.reads() - reads) >= kStatusPart;
   }
   context_.ReplyTo(command.ticket, std::move(reply));
 }

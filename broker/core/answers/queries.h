@@ -30,6 +30,7 @@ class Queries {
   void Answer(const ListRunningCommand& command);
   void Answer(const RecentBlocksCommand& command);
   void Answer(const StatusCommand& command, uint64_t epoch, cursors::SourceTable& sources);
+  void Answer(const SampleQueuesCommand& command, Estimator& estimator);
 
  private:
   TaskSnapshot RunningSnapshot(const Lease& lease);
@@ -45,6 +46,7 @@ class Queries {
   Dispatcher& dispatcher_;
   Explainer& explainer_;
   QueueAdmin& queues_;
+  bool sampled_ = false;
 };
 
 }  // namespace penstock::broker

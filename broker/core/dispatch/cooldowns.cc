@@ -88,7 +88,7 @@ void Cooldowns::Show(const QueueState& queue, const QueuePart& part, QueueView* 
 }
 
 void Cooldowns::Describe(const QueueState& queue, const std::vector<TypeId>& waiting_types, QueueView* view) const {
-  if (!meters_.any()) return;
+  if (!meters_.any_cooldown()) return;
   Show(queue, QueuePart(), view);
   for (const TypeId type : waiting_types)
     Show(queue, {CoolScope::kType, std::string(context_.state.TypeName(type))}, view);
@@ -96,7 +96,7 @@ void Cooldowns::Describe(const QueueState& queue, const std::vector<TypeId>& wai
 }
 
 void Cooldowns::DescribeShared(const QueueState& queue, QueueView* view) const {
-  if (context_.options.isolates_queues() || !meters_.any()) return;
+  if (context_.options.isolates_queues() || !meters_.any_cooldown()) return;
   absl::flat_hash_set<uint64_t> groups;
   int lanes_left = kLanesSearchedForGroups;
   for (auto lane = queue.lanes.begin(); lane != queue.lanes.end() && lanes_left-- > 0; ++lane) {

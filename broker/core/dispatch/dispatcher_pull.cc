@@ -6,23 +6,6 @@
 
 namespace penstock::broker {
 
-bool Dispatcher::ServePolls() {
-  auto& candidates = ready_.pull_candidates();
-  bool progress = false;
-  // By ID, because serving a poll changes the map.
-  for (auto next = candidates.begin(); next != candidates.end();) {
-    if (deliverer_.full()) return true;
-    const Subscription& subscription = *next->second;
-    if (subscription.takers.empty() || !ReadyIndex::HasReady(subscription)) {
-      candidates.erase(next);
-    } else if (serve_poll_(sessions_->Find(subscription.takers.begin()->session))) {
-      progress = true;
-    }
-    next = candidates.upper_bound(subscription.id);
-  }
-  return progress;
-}
-
 bool Dispatcher::FillPoll(Session* poller, uint32_t max_tasks, size_t max_bytes, SessionMessage& message) {
   // Bounds the work if lanes are full of expired tasks.
   constexpr int kEmptyTurnsMax = 16;

@@ -51,6 +51,7 @@ class Meters {
 
   // False: nothing is throttled, so nothing needs to be asked.
   bool any() const { return !rules_.empty() || left_alone_until_ > context_.now.wall; }
+  bool any_cooldown() const { return cooled_until_ > context_.now.wall; }
   // Whether a throttle is about a task. Such tasks are not handed out before a slot is free for them: what is admitted
   // runs at once. Without group and key: about all tasks of its queue and type.
   bool Counted(const TaskPlace& place) const;

@@ -46,15 +46,6 @@ uint64_t NewcomersName(const LaneClass& lane_class, Span floor) {
   return mixed | 1;  // 0 is taken by tasks without a group
 }
 
-void ListOvertaker(Subscription* subscription, const LaneClass& lane_class, bool ready) {
-  const std::tuple key(lane_class.urgency, lane_class.queue, lane_class.type);
-  if (ready) {
-    subscription->overtakers.emplace(key, &lane_class);
-  } else {
-    subscription->overtakers.erase(key);
-  }
-}
-
 }  // namespace
 
 // --- subscriptions ---
@@ -75,36 +66,6 @@ bool ReadyIndex::Matches(const Subscription& subscription, const LaneClass& lane
   return queue != nullptr && FitOf(state_, subscription, *queue, lane_class.type) == Fit::kYes;
 }
 
-void ReadyIndex::Join(Subscription* subscription, LaneClass* lane_class) {
-  std::unique_ptr<Share>& share = subscription->shares[{lane_class->queue, lane_class->urgency}];
-  if (share == nullptr) {
-    share = std::make_unique<Share>();
-    share->subscription = subscription;
-    share->queue = lane_class->queue;
-    share->urgency = lane_class->urgency;
-  }
-  lane_class->shares.push_back(share.get());
-  if (!lane_class->rank) return;
-  if (lane_class->precedence > 0) ListOvertaker(subscription, *lane_class, true);
-  share->classes.Insert(*lane_class->rank);
-  Publish(share.get());
-}
-
-void ReadyIndex::Add(Subscription* subscription) {
-  subscriptions_[subscription->id] = subscription;
-  for (const auto& [key, lane_class] : classes_) {
-    if (Matches(*subscription, *lane_class)) Join(subscription, lane_class.get());
-  }
-}
-
-void ReadyIndex::Remove(Subscription* subscription) {
-  subscriptions_.erase(subscription->id);
-  pull_candidates_.erase(subscription->id);
-  for (const auto& [key, lane_class] : classes_) {
-    std::erase_if(lane_class->shares, [&](const Share* share) { return share->subscription == subscription; });
-  }
-}
-
 // --- lanes ---
 
 LaneClass* ReadyIndex::ClassFor(QueueId queue, TypeId type, int urgency) {
@@ -116,7 +77,8 @@ LaneClass* ReadyIndex::ClassFor(QueueId queue, TypeId type, int urgency) {
     lane_class->urgency = urgency;
     lane_class->precedence = state_.PrecedenceOf(type);
     lane_class->blocked = IsBlocked(*state_.FindQueue(queue));
-    for (const auto& [id, subscription] : subscriptions_) {
+    if (graphs_ != nullptr && Matches(*graphs_, *lane_class)) Join(graphs_, lane_class.get());
+    for (const auto& [key, subscription] : SubscribersOf(*state_.FindQueue(queue))) {
       if (Matches(*subscription, *lane_class)) Join(subscription, lane_class.get());
     }
   }
@@ -240,14 +202,7 @@ void ReadyIndex::Publish(LaneClass* lane_class) {
     const ReadyGroup::Rank& first = lane_class->order.first();
     rank = {first.used, first.since, lane_class->type, lane_class};
   }
-  if (rank == lane_class->rank) return;
-  for (Share* share : lane_class->shares) {
-    if (lane_class->rank) share->classes.Erase(*lane_class->rank);
-    if (rank) share->classes.Insert(*rank);
-    Publish(share);
-    if (lane_class->precedence > 0) ListOvertaker(share->subscription, *lane_class, rank.has_value());
-  }
-  lane_class->rank = rank;
+  if (rank != lane_class->rank) SetRank(lane_class, rank);
 }
 
 void ReadyIndex::Publish(Share* share) {
@@ -255,11 +210,7 @@ void ReadyIndex::Publish(Share* share) {
   if (!share->classes.empty()) rank = {share->classes.first().since, share->queue, share};
   if (rank == share->rank) return;
   auto& level = share->subscription->levels[static_cast<size_t>(share->urgency)];
-  if (share->rank) {
-    level.Erase(*share->rank);
-  } else if (share->subscription->pull) {
-    pull_candidates_.emplace(share->subscription->id, share->subscription);
-  }
+  if (share->rank) level.Erase(*share->rank);
   if (rank) level.Insert(*rank);
   share->rank = rank;
 }
@@ -272,23 +223,10 @@ void ReadyIndex::SetParked(QueueId queue, TypeId type, int urgency, bool parked)
 }
 
 void ReadyIndex::RefreshBlocked(const QueueState& queue) {
-  for (auto it = classes_.lower_bound({queue.id, TypeId(), 0}); it != classes_.end(); ++it) {
-    if (std::get<0>(it->first) != queue.id) break;
-    it->second->blocked = IsBlocked(queue);
-    Publish(it->second.get());
-  }
-}
-
-void ReadyIndex::Forget(QueueId queue) {
-  const auto begin = classes_.lower_bound({queue, TypeId(), 0});
-  const auto end = classes_.lower_bound({QueueId(queue.value() + 1), TypeId(), 0});
-  classes_.erase(begin, end);
-  for (const auto& [id, subscription] : subscriptions_) {
-    const auto first = subscription->shares.lower_bound({queue, 0});
-    const auto last = subscription->shares.lower_bound({QueueId(queue.value() + 1), 0});
-    subscription->shares.erase(first, last);
-  }
-  groups_.erase(queue);
+  ForEachClass(queue.id, [&](LaneClass* lane_class) {
+    lane_class->blocked = IsBlocked(queue);
+    Publish(lane_class);
+  });
 }
 
 void ReadyIndex::SetWeights(const QueueState& queue) {

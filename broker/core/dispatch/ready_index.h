@@ -5,7 +5,9 @@
 #include <compare>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
+#include <string_view>
 #include <tuple>
 #include <utility>
 #include <vector>
@@ -27,7 +29,13 @@ inline constexpr int kUrgencies = 10;  // 9 - priority: 0 is the most urgent
 struct GroupAccount;
 struct LaneClass;
 struct QueueGroups;
+struct Session;
 struct Subscription;
+
+// The order in which subscriptions are served. Polls go first, because a streaming worker might only prefetch the task.
+struct ServingOrder {
+  bool operator()(const Subscription* a, const Subscription* b) const;
+};
 
 // The ready lanes of one group in one class, or of many newcomers, the oldest head first. There may be a million: what
 // is here and in GroupAccount counts by the byte.
@@ -154,7 +162,10 @@ struct LaneClass {
   Heap<ReadyGroup::Rank> order;
   Heap<ReadyGroup::Age> by_since;
   std::vector<Share*> shares;
-  std::optional<Share::ClassRank> rank;  // its place in its shares
+  // See ready_index_subscriptions.cc.
+  std::vector<Share*> attached;                          // the shares that know `rank`
+  absl::btree_set<Subscription*, ServingOrder> waiters;  // the subscriptions that had credit when they were detached
+  std::optional<Share::ClassRank> rank;                  // its place in its shares
 };
 
 // A session that waits for tasks, in the order in which sessions are served.
@@ -170,13 +181,14 @@ struct Taker {
 // Workers that take the same types from the same queues and have the same labels.
 struct Subscription {
   uint32_t id = 0;
+  std::string key;  // its queues, types and labels
   absl::flat_hash_set<std::string> queues;
   absl::flat_hash_set<std::string> types;
-  absl::flat_hash_set<std::string> labels;  // lines of LabelText
-  bool takes_graphs = false;                // the core's own subscription, which takes nothing else
-  bool pull = false;                        // of pollers; without types, it takes any type
-  uint32_t sessions = 0;                    // that belong to it, connected or within their grace
-  // What it has: counted when somebody asks (Dispatcher::CountWorkers).
+  absl::flat_hash_set<std::string> labels;                  // lines of LabelText
+  bool takes_graphs = false;                                // the core's own subscription, which takes nothing else
+  bool pull = false;                                        // of pollers; without types, it takes any type
+  absl::btree_map<SessionNumber, const Session*> sessions;  // connected, or within their grace period
+  // Counted on demand by Dispatcher::FindWorkers.
   struct Workers {
     uint32_t connected = 0;
     uint32_t draining = 0;                              // of those connected
@@ -184,7 +196,8 @@ struct Subscription {
     uint32_t free = 0;                                  // slots without a task
     uint32_t started = 0;                               // tasks that run
     uint32_t prefetched = 0;                            // tasks that wait at a worker for a slot
-    uint64_t waiting = 0;                               // available tasks of its queues
+    uint64_t version = 0;                               // of the dispatcher when they were counted
+    std::optional<uint64_t> available;                  // tasks in its queues; see Dispatcher::CountAvailable
     absl::flat_hash_map<std::string, uint32_t> closed;  // slots that are not for a type, by its name
   };
   Workers workers;
@@ -199,6 +212,9 @@ struct Subscription {
   std::array<MinSet<Share::Rank>, kUrgencies> levels;
   // The classes in `levels` whose precedence is not 0, by urgency, queue and type.
   absl::btree_map<std::tuple<int, QueueId, TypeId>, const LaneClass*> overtakers;
+  std::vector<std::pair<LaneClass*, Share*>> detached;  // missing from `levels` until ReadyIndex::Attach
+  bool candidate = false;
+  uint32_t refusals = 0;  // consecutive visits in which it had credit and a ready lane, but took nothing
 };
 
 // Whether workers of a subscription run tasks of a queue and type.
@@ -227,6 +243,25 @@ class ReadyIndex {
   void Add(Subscription* subscription);
   // Its shares go with it.
   void Remove(Subscription* subscription);
+  // The subscriptions that name the queue, by key.
+  using Subscribers = absl::btree_map<std::string_view, Subscription*>;
+  const Subscribers& SubscribersOf(const QueueState& queue) const;
+  // Those that run the type.
+  std::vector<Subscription*> FindFitting(const QueueState& queue, TypeId type) const;
+
+  // Call it when one of the subscription's sessions may accept more than before.
+  void Wake(Subscription* subscription);
+  enum class Served : uint8_t {
+    kSome,
+    kNone,
+    kNoneUntilChange,  // only a change of its lanes, or a call of Wake, can give another result
+  };
+  // One round: visits the subscriptions that have both credit and a ready lane. Returns whether any was served.
+  bool ServeCandidates(absl::FunctionRef<Served(Subscription*)> serve);
+  // Serves one subscription between rounds. Returns false if it lacks credit or a ready lane, or if `serve` does.
+  bool ServeOutOfTurn(Subscription* subscription, absl::FunctionRef<bool()> serve);
+  // Brings the subscription's levels up to date. Call it before reading them outside ServeCandidates.
+  void Attach(Subscription* subscription);
 
   // The lane has something to give: its head is of this type and priority and has been available since then.
   void Put(Lane* lane, TypeId type, uint8_t priority, Time since);
@@ -240,7 +275,7 @@ class ReadyIndex {
   // The weights of the queue's groups changed.
   void SetWeights(const QueueState& queue);
   // The queue was deleted. REQUIRES: none of its lanes is ready.
-  void Forget(QueueId queue);
+  void Forget(const QueueState& queue);
 
   // Of a class that has ready lanes the one that is taken next; null: none is.
   using Choose = absl::FunctionRef<Lane*(const LaneClass&)>;
@@ -254,9 +289,6 @@ class ReadyIndex {
   void VisitLanes(const LaneClass& lane_class, absl::FunctionRef<bool(Lane* lane)> visit) const;
   static bool HasReady(const Subscription& subscription) { return HasLower(subscription, -1); }
   static bool HasLower(const Subscription& subscription, int urgency);
-  // By ID, the pull subscriptions that may have both a waiting poll and a ready lane. The index adds those that get a
-  // ready lane; the dispatcher adds those that get a poll, and removes entries.
-  absl::btree_map<uint32_t, Subscription*>& pull_candidates() { return pull_candidates_; }
 
   // --- precedence (broker/model/precedence.h) ---
   // Whether precedence applies between two lanes. It must not move worker time from one group to another.
@@ -298,6 +330,15 @@ class ReadyIndex {
 
   bool Matches(const Subscription& subscription, const LaneClass& lane_class) const;
   void Join(Subscription* subscription, LaneClass* lane_class);
+  void ForEachClass(QueueId queue, absl::FunctionRef<void(LaneClass*)> visit) const;
+  void ForEachClass(const Subscription& subscription, absl::FunctionRef<void(LaneClass*)> visit) const;
+  void AddCandidate(Subscription* subscription);
+  void AttachShare(Share* share, LaneClass* lane_class);
+  void DetachIdle(LaneClass* lane_class);
+  void WakeWaiters(const LaneClass& lane_class);
+  using OptionalRank = std::optional<Share::ClassRank>;
+  void SetRank(LaneClass* lane_class, const OptionalRank& rank);
+  void MoveInShare(Share* share, const LaneClass& lane_class, const OptionalRank& from, const OptionalRank& to);
   LaneClass* ClassFor(QueueId queue, TypeId type, int urgency);
   ReadyGroup* GroupFor(LaneClass* lane_class, const Lane& lane);
   // The group's oldest ready lane in the class, or null.
@@ -314,7 +355,7 @@ class ReadyIndex {
   // After a change of a group's lanes or account: its place, its class's, its shares'.
   void Update(ReadyGroup* group);
   void Publish(LaneClass* lane_class);
-  void Publish(Share* share);
+  static void Publish(Share* share);
   void MoveAccount(GroupAccount* account, Span used);
   // Puts the class's first group where its account belongs now, and the next, until the first is the right one.
   static void SortFirst(LaneClass* lane_class);
@@ -322,11 +363,13 @@ class ReadyIndex {
   static void RaiseFloor(QueueGroups& groups, Span used);
 
   CoreState& state_;
-  absl::btree_map<uint32_t, Subscription*> subscriptions_;
+  Subscription* graphs_ = nullptr;
+  absl::flat_hash_map<std::string, Subscribers> subscribers_;  // by queue name
   absl::btree_map<ClassKey, std::unique_ptr<LaneClass>> classes_;
   absl::btree_map<QueueId, std::unique_ptr<QueueGroups>> groups_;
   absl::flat_hash_map<TypeId, Span> usual_run_;
-  absl::btree_map<uint32_t, Subscription*> pull_candidates_;
+  std::set<Subscription*, ServingOrder> candidates_;  // grows during iteration
+  Subscription* serving_ = nullptr;
 };
 
 }  // namespace penstock::broker

@@ -164,7 +164,7 @@ void Polls::Tick(bool dispatch_done) {
     if (deadline > now) break;
     // If the batch was full before the poll's turn, the next batch serves it.
     const Poller& poller = *waiting_.at(ticket).poller;
-    if (dispatch_done || !poller.line.contains(ticket) || !ReadyIndex::HasReady(*poller.session->subscription)) {
+    if (dispatch_done || !poller.line.contains(ticket) || !dispatcher_.HasReady(*poller.session)) {
       over.push_back(ticket);
     }
   }

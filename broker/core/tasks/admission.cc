@@ -72,7 +72,7 @@ QueueState* Admission::CreateQueue(std::string_view name) {
   queue->quotas = context_.quotas.Covering(name);
   queue->create_time = context_.now.wall;
   context_.Fact(LogFact::Kind::kQueueCreated, FormatLogMessage("queue={}", name));
-  context_.state.Count(queue, Counter::kEnqueuedTotal, 0);
+  context_.stats.MarkChanged(queue);
   PutQueueRecord(context_, *queue);
   CheckRecreatedQueue(context_, *queue);
   return queue;

@@ -11,7 +11,10 @@ void Watchers::Add(const WatchTaskCommand& command) {
 }
 
 void Watchers::Remove(Ticket ticket) {
-  if (subscribers_.erase(ticket) > 0) return;
+  if (const auto subscriber = subscribers_.extract(ticket)) {
+    subscribed_types_.erase({subscriber.mapped(), ticket});
+    return;
+  }
   auto found = tasks_.find(ticket);
   if (found == tasks_.end()) return;
   auto watchers = watchers_.find(found->second);
@@ -21,25 +24,24 @@ void Watchers::Remove(Ticket ticket) {
 }
 
 void Watchers::Subscribe(Ticket ticket, QueueId queue, std::string type) {
-  subscribers_[ticket] = {queue, std::move(type)};
+  subscribers_[ticket] = queue;
+  subscribed_types_[{queue, ticket}] = std::move(type);
 }
 
 void Watchers::Tell(QueueId queue, const TaskEvent& event) {
-  for (const auto& [ticket, subscriber] : subscribers_) {
-    if (subscriber.queue != queue || (!subscriber.type.empty() && subscriber.type != event.type_name)) continue;
+  auto it = subscribed_types_.lower_bound({queue, Ticket()});
+  for (; it != subscribed_types_.end() && it->first.first == queue; ++it) {
+    if (!it->second.empty() && it->second != event.type_name) continue;
     context_.effects.task_events.push_back(event);
-    context_.effects.task_events.back().ticket = ticket;
+    context_.effects.task_events.back().ticket = it->first.second;
   }
 }
 
 void Watchers::EndSubscriptions(QueueId queue, const absl::Status& status) {
-  for (auto it = subscribers_.begin(); it != subscribers_.end();) {
-    if (it->second.queue != queue) {
-      ++it;
-      continue;
-    }
-    context_.effects.watch_events.push_back({it->first, status, {}});
-    it = subscribers_.erase(it);
+  auto it = subscribed_types_.lower_bound({queue, Ticket()});
+  for (; it != subscribed_types_.end() && it->first.first == queue; it = subscribed_types_.erase(it)) {
+    context_.effects.watch_events.push_back({it->first.second, status, {}});
+    subscribers_.erase(it->first.second);
   }
 }
 

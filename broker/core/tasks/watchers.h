@@ -46,11 +46,8 @@ class Watchers {
   CoreContext& context_;
   absl::flat_hash_map<TaskId, std::vector<Watcher>> watchers_;
   absl::flat_hash_map<Ticket, TaskId> tasks_;
-  struct Subscriber {
-    QueueId queue;
-    std::string type;  // empty: all
-  };
-  absl::btree_map<Ticket, Subscriber> subscribers_;
+  absl::flat_hash_map<Ticket, QueueId> subscribers_;
+  absl::btree_map<std::pair<QueueId, Ticket>, std::string> subscribed_types_;  // empty: all types
 };
 
 }  // namespace penstock::broker

@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "broker/api/admin/queue_feed.h"
 #include "broker/api/stats/recorder.h"
 #include "broker/api/stats/report.h"
 #include "broker/storage/memory_store.h"
@@ -191,15 +192,15 @@ TEST_F(StatsRecorderTest, ACorruptCurrentIntervalIsReportedUntilItExpires) {
 }
 
 TEST_F(StatsRecorderTest, ExcessQueuesCountOnlyForReadersOfAllQueues) {
-  StatusReply status;
+  std::vector<QueueSample> changes;
   for (int i = 0; i < 250; ++i) {
-    QueueView& queue = status.queues.emplace_back();
+    QueueSample& queue = changes.emplace_back();
     queue.name = "q" + std::to_string(i);
     queue.counters.available = 2;
     Complete(queue.name);
   }
   for (int i = 0; i < 2; ++i) {
-    recorder_.Observe(status);
+    recorder_.Observe(changes);
     Tick(1, 0);
   }
   const v1::GetStatsResponse all = Get(kHour);
@@ -209,6 +210,49 @@ TEST_F(StatsRecorderTest, ExcessQueuesCountOnlyForReadersOfAllQueues) {
   EXPECT_EQ(Get(kHour, 0, /*reads_all=*/false).total().completed(), 1u);
   request_.set_queue("q249");
   EXPECT_TRUE(Get(kHour).incomplete());
+}
+
+TEST_F(StatsRecorderTest, UnchangedBacklogsCountInEveryInterval) {
+  std::vector<QueueSample> changes;
+  for (uint32_t i = 100; i < 350; ++i) {
+    changes.push_back({QueueId(i), "q" + std::to_string(i), {.available = 2}, context_.WallNow() - i * kSecond});
+  }
+  const auto observe = [&](absl::Duration later) {
+    clock_.Advance(later);
+    recorder_.Observe(std::exchange(changes, {}));
+    Tick(1, 0);
+    const v1::StatsPoint point = *Get(kHour).points().rbegin();
+    return std::pair<int, int>(point.available(), point.oldest_age().seconds());
+  };
+  EXPECT_EQ(observe(absl::Minutes(1)), std::pair(500, 349 + 60));
+  EXPECT_EQ(observe(absl::Minutes(1)), std::pair(500, 349 + 120));
+  changes = {{QueueId(1), "new", {.available = 5}, context_.WallNow()}};
+  EXPECT_EQ(observe(absl::ZeroDuration()), std::pair(505, 349 + 120));
+  changes = {{.id = QueueId(349), .name = "q349", .deleted = true}};
+  EXPECT_EQ(observe(absl::Minutes(1)), std::pair(503, 348 + 180));
+}
+
+TEST(QueueFeedTest, ReportsTheDifferenceAfterALostPage) {
+  TicketTable tickets;
+  FakeDoor door(tickets);
+  std::string seen;
+  QueueFeed feed(door, tickets, [&](const std::vector<QueueSample>& changes) {
+    for (const QueueSample& queue : changes) seen += (queue.deleted ? "-" : "+") + queue.name;
+    seen += ";";
+  });
+  const auto answer = [&](std::vector<QueueSample> queues, bool more = false) {
+    feed.Poll();
+    const auto command = door.Take<SampleQueuesCommand>();
+    door.Answer(command.ticket, QueueSamplesReply{std::move(queues), command.restart, more});
+    return command.after;
+  };
+  answer({{QueueId(1), "a"}, {QueueId(2), "b"}}, /*more=*/true);
+  EXPECT_EQ(answer({{QueueId(3), "c"}}), QueueId(2));
+  answer({{.id = QueueId(2), .deleted = true}, {.id = QueueId(9), .deleted = true}});
+  answer({{QueueId(4), "lost"}}, /*more=*/true);
+  door.Fail(door.Take<SampleQueuesCommand>().ticket, absl::UnavailableError("the engine has stopped"));
+  answer({{QueueId(1), "a"}, {QueueId(3), "d"}});
+  EXPECT_EQ(seen, "+a+b+c;-b;-c+a+d;");
 }
 
 TEST_F(StatsRecorderTest, PartitionsWithDifferentClocksMergeTheirHistograms) {

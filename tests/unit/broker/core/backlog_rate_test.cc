@@ -41,5 +41,14 @@ TEST_F(BacklogRateTest, HalfTheRateIsBelievedWhenItIsSeenAgain) {
   EXPECT_DOUBLE_EQ(After(100'000), 100'000);
 }
 
+TEST_F(BacklogRateTest, AnIdleHourWithoutUpdatesIsNotMeasured) {
+  counts_.running = 0;
+  After(0);
+  counts_.time += kHour;
+  counts_.running = 64;
+  EXPECT_EQ(After(1'000), 0);
+  EXPECT_DOUBLE_EQ(After(1'000), 1'000);
+}
+
 }  // namespace
 }  // namespace penstock::broker

@@ -54,6 +54,10 @@ class AdminServiceTest : public EdgeFixture {
   bool Answer(const Command& command, Effects* effects) {
     if (const auto* status = std::get_if<StatusCommand>(&command)) {
       effects->replies.push_back({status->ticket, absl::OkStatus(), PartOf(*status)});
+    } else if (const auto* sample = std::get_if<SampleQueuesCommand>(&command)) {
+      QueueSamplesReply reply;
+      for (const QueueView& known : status_.queues) reply.queues.push_back({known.id, known.name, known.counters});
+      effects->replies.push_back({sample->ticket, absl::OkStatus(), reply});
     } else if (const auto* queue = std::get_if<QueueCommand>(&command)) {
       queue_ = *queue;
       QueueReply reply;

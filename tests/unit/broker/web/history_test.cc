@@ -12,14 +12,14 @@ namespace {
 
 class HistoryTest : public ::testing::Test {
  protected:
-  QueueView& AddQueue(const std::string& name) {
-    QueueView& queue = status_.queues.emplace_back();
-    queue.id = QueueId(static_cast<uint32_t>(status_.queues.size()));
+  QueueSample& AddQueue(const std::string& name) {
+    QueueSample& queue = queues_.emplace_back();
+    queue.id = QueueId(static_cast<uint32_t>(queues_.size()));
     queue.name = name;
     return queue;
   }
   void Step() {
-    history_.Sample(status_, now_);
+    history_.Sample(queues_, now_);
     now_.wall += QueueHistory::kStep;
     now_.elapsed += QueueHistory::kStep;
   }
@@ -30,14 +30,14 @@ class HistoryTest : public ::testing::Test {
   }
 
   QueueHistory history_;
-  StatusReply status_;
+  std::vector<QueueSample> queues_;
   Now now_ = ManualClock().Read();
 };
 
 TEST_F(HistoryTest, RatesAreSinceThePointBeforeAndAddUp) {
   for (const char* name : {"a1", "a2", "b"}) AddQueue(name).counters = {.available = 1, .enqueued_total = 1'000};
   Step();
-  for (QueueView& queue : status_.queues) queue.counters.enqueued_total += 50;
+  for (QueueSample& queue : queues_) queue.counters.enqueued_total += 50;
   Step();
   const auto points = Of("a").points();
   ASSERT_EQ(points.size(), 2);
@@ -45,6 +45,19 @@ TEST_F(HistoryTest, RatesAreSinceThePointBeforeAndAddUp) {
   EXPECT_EQ(points[1].enqueue_rate(), 10);
   EXPECT_EQ(points[1].available(), 2);
   EXPECT_EQ(Of("a", points[0].number()).points_size(), 1);
+}
+
+TEST_F(HistoryTest, AnUnchangedBacklogAgesUntilItsQueueIsDeleted) {
+  AddQueue("a").counters.available = 3;
+  queues_[0].oldest_available = ToMicros(now_.wall);
+  Step();
+  queues_.clear();
+  Step();
+  EXPECT_EQ(Of("a").points(1).available(), 3);
+  EXPECT_EQ(Of("a").points(1).oldest_seconds(), 10);
+  AddQueue("a").deleted = true;
+  Step();
+  EXPECT_EQ(Of("a").points_size(), 0);
 }
 
 TEST_F(HistoryTest, ThePastMovesWithAClockThatIsSet) {
@@ -66,7 +79,7 @@ TEST_F(HistoryTest, ItKeepsSoManyHoursAndQueues) {
   AddQueue("late").counters.available = 1;
   Step();
   EXPECT_EQ(Of("late").points_size(), 0);
-  status_.queues.front().counters.available = 0;
+  queues_.front().counters.available = 0;
   for (int i = 0; i < 61; ++i) Step();
   EXPECT_GT(Of("late").points_size(), 0);
   EXPECT_EQ(Of("old").points_size(), 0);
