@@ -71,8 +71,11 @@ void GrpcCallCounts::FindServers() {
 uint64_t GrpcCallCounts::Started() {
   if (servers_.empty() || ++asked_ == kAskedMax) FindServers();
   uint64_t started = 0;
+  succeeded_ = 0;
   for (const intptr_t id : servers_) {
-    started += Number(Parse(grpc_channelz_get_server(id)), "/server/data/callsStarted");
+    const Json server = Parse(grpc_channelz_get_server(id));
+    started += Number(server, "/server/data/callsStarted");
+    succeeded_ += Number(server, "/server/data/callsSucceeded");
   }
   return started;
 }

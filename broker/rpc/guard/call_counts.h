@@ -24,6 +24,8 @@ class CallCounts {
   virtual ~CallCounts() = default;
   // Calls begun so far, of all connections. Cheap.
   virtual uint64_t Started() = 0;
+  // How many had ended with the status OK when Started was last called.
+  virtual uint64_t succeeded() const { return 0; }
   // A connection that has not said that it speaks HTTP/2, or is closed, is left out.
   virtual std::map<Peer, CallsOfConnection> Of(const std::vector<Peer>& peers) = 0;
 };
@@ -34,6 +36,7 @@ class CallCounts {
 class GrpcCallCounts : public CallCounts {
  public:
   uint64_t Started() override;
+  uint64_t succeeded() const override { return succeeded_; }
   std::map<Peer, CallsOfConnection> Of(const std::vector<Peer>& peers) override;
 
  private:
@@ -44,6 +47,7 @@ class GrpcCallCounts : public CallCounts {
   std::vector<intptr_t> servers_;
   int asked_ = 0;                     // since they were looked for
   std::map<Peer, intptr_t> sockets_;  // gRPC's numbers for them; never used again for others
+  uint64_t succeeded_ = 0;
 };
 
 }  // namespace penstock::broker

@@ -54,9 +54,12 @@ uint64_t ResidentBytes() {
 
 }  // namespace
 
-bool CallBudget::Due(uint64_t started) {
-  if (started - started_ < calls_max_ / 4) return false;
-  started_ = started;
+bool CallBudget::Due(uint64_t started, uint64_t succeeded) {
+  constexpr uint64_t kSuccessesAsOne = 16;
+  const uint64_t weighted = Above(started, succeeded) + succeeded / kSuccessesAsOne;
+  lowest_ = std::min(lowest_, weighted);
+  if (weighted - lowest_ < calls_max_ / 4) return false;
+  lowest_ = weighted;
   return true;
 }
 
@@ -110,7 +113,8 @@ bool ConnectionGuard::Shut(const OpenConnections::Connection& connection) {
 bool ConnectionGuard::Due(absl::Duration now) {
   if (now < next_) return false;
   next_ = now + kLookAgain;
-  const bool many_calls = budget_.Due(calls_.Started());
+  const uint64_t started = calls_.Started();
+  const bool many_calls = budget_.Due(started, calls_.succeeded());
   grown_ = unfinished_.Due(ResidentBytes());
   return grown_ || many_calls;
 }

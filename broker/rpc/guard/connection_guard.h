@@ -36,7 +36,8 @@ class CallBudget {
   explicit CallBudget(uint64_t calls_max) : calls_max_(calls_max) {}
 
   // Whether so many calls were begun since the last time it said yes that a connection may hold too many.
-  bool Due(uint64_t started);
+  // Successful calls count for little: they are neither held nor empty, and a check also visits every idle connection.
+  bool Due(uint64_t started, uint64_t succeeded = 0);
   // Those of the open connections that may hold too many, by the bytes that were read of each.
   std::vector<ino_t> Doubtful(const std::map<ino_t, uint64_t>& read);
   // Takes note of a doubtful connection. True: it has too many.
@@ -56,7 +57,7 @@ class CallBudget {
   };
 
   const uint64_t calls_max_;
-  uint64_t started_ = 0;
+  uint64_t lowest_ = 0;  // weighted count of calls since the last check
   std::map<ino_t, Seen> seen_;
 };
 

@@ -25,6 +25,15 @@ TEST(CallBudgetTest, NoLookIsDueWhileFewCallsBegin) {
   EXPECT_TRUE(budget.Due(5'000));
 }
 
+TEST(CallBudgetTest, SuccessfulCallsCauseFewChecksAndHideNoOthers) {
+  CallBudget budget(1'000);
+  EXPECT_FALSE(budget.Due(3'999, 3'999));
+  EXPECT_TRUE(budget.Due(4'000, 4'000));
+  EXPECT_TRUE(budget.Due(9'000, 4'000));
+  EXPECT_FALSE(budget.Due(9'000, 9'000));
+  EXPECT_TRUE(budget.Due(9'250, 9'000));
+}
+
 TEST(CallBudgetTest, ConnectionIsDoubtfulOnceItSentEnoughForTooManyCalls) {
   CallBudget budget(1'000);
   EXPECT_THAT(budget.Doubtful({{kOne, 9'000}, {kTwo, 9'009}}), ElementsAre(kTwo));
