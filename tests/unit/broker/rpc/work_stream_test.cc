@@ -115,6 +115,21 @@ TEST_F(WorkStreamTest, WrongFieldOfTheFirstRequestOpensNoSession) {
   EXPECT_EQ(door.waiting(), 0u);
 }
 
+TEST_F(WorkStreamTest, HeartbeatOfAnIdleWorkerArrivesWhileItsOutcomeIsNotCommitted) {
+  Connect();
+  v1::WorkRequest request;
+  request.set_frame_number(1);
+  request.set_credit(1);
+  v1::TaskOutcome* outcome = request.add_outcomes();
+  outcome->set_task_id(kTask.ToString());
+  outcome->set_fencing_token(9);
+  outcome->mutable_completed();
+  ASSERT_TRUE(stream_->Write(request));
+  EXPECT_EQ(door.Take<SessionInput>().frame_number, 1U);
+  ASSERT_TRUE(stream_->Write({}));
+  EXPECT_EQ(door.Take<SessionInput>().frame_number, 0U);
+}
+
 // Of a worker that takes late acknowledgements.
 class LateAcknowledgementTest : public WorkStreamTest {
  protected:
