@@ -1,9 +1,11 @@
 #include "tests/reliability/chaos/session_tap.h"
 
 #include <algorithm>
+#include <cstdlib>
 #include <cstring>
 
 #include "common/task_id.h"
+#include "grpcpp/impl/codegen/proto_utils.h"
 #include "grpcpp/support/client_interceptor.h"
 
 namespace penstock::chaos {
@@ -216,9 +218,12 @@ class Interceptor : public grpc::experimental::Interceptor {
     using Point = grpc::experimental::InterceptionHookPoints;
     if (work_) {
       if (methods->QueryInterceptionHookPoint(Point::PRE_SEND_MESSAGE)) {
-        const auto* request = static_cast<const v1::WorkRequest*>(methods->GetSendMessage());
-        if (request->has_hello()) tap_ = taps_.Of(request->hello().worker_name());
-        tap_->OnRequest(*request);
+        // Calls on a completion queue provide only the serialized message.
+        grpc::ByteBuffer bytes = *methods->GetSerializedSendMessage();
+        v1::WorkRequest request;
+        if (!grpc::SerializationTraits<v1::WorkRequest>::Deserialize(&bytes, &request).ok()) std::abort();
+        if (request.has_hello()) tap_ = taps_.Of(request.hello().worker_name());
+        tap_->OnRequest(request);
       }
       // Null: the stream has ended.
       if (methods->QueryInterceptionHookPoint(Point::POST_RECV_MESSAGE) && methods->GetRecvMessage() != nullptr) {
