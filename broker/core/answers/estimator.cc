@@ -61,6 +61,14 @@ double PartBefore(const Lane& lane, Time since, BlockId block) {
 
 uint64_t Waiting(const Lane& lane) { return lane.fresh_count + lane.timed_due(); }
 
+// Then the network determines the throughput, and run times say nothing about it.
+bool IsLimitedBySendBudget(const Subscription& subscription) {
+  return std::all_of(subscription.sessions.begin(), subscription.sessions.end(), [](const auto& entry) {
+    const send_budget::Account* account = entry.second->send_account;
+    return !entry.second->connected() || (account != nullptr && account->blocked());
+  });
+}
+
 TypeId TypeOf(const Lane& lane) {
   if (!lane.key.fifo) return lane.key.type;
   if (lane.runs.has_front()) return lane.runs.front().type();
@@ -413,7 +421,9 @@ SpanEstimate Estimator::DrainedIn(const QueueState& queue) {
   if (visited == 0 && counters.available > 0) return {};
   // Workers that take other queues, too, give each its part.
   double slots = 0;
+  bool network_limited = true;
   for (const auto& [id, subscription] : subscriptions) {
+    network_limited = network_limited && IsLimitedBySendBudget(*subscription);
     const uint64_t waiting = dispatcher_.CountAvailable(subscription);
     if (waiting == 0) continue;
     slots += subscription->workers.slots * static_cast<double>(counters.available) / static_cast<double>(waiting);
@@ -431,7 +441,7 @@ SpanEstimate Estimator::DrainedIn(const QueueState& queue) {
     limit(counted.pace.at_once, counted.time);
     interval = std::max(interval, counted.pace.interval * counted.tasks * scale);
   }
-  if (mean < kShortRun && work.tasks > slots) {
+  if (network_limited || (mean < kShortRun && work.tasks > slots)) {
     if (rate == 0) return {};
     const double drained = std::max(work.tasks / rate, interval) + static_cast<double>(last_wait);
     return Around(drained, drained * drained * BacklogRate::kError * BacklogRate::kError, interval);

@@ -122,6 +122,23 @@ TEST_F(SendBudgetTest, TasksBeyondAStreamsBudgetGoToOtherWorkers) {
   EXPECT_EQ(stalled.stall_timeout, 0);
 }
 
+TEST_F(SendBudgetTest, FreeSlotsBehindASlowLinkPromiseNoQuickDrain) {
+  Peer& peer = Connect("q");
+  Enqueue("q", 10, 20);
+  SessionInput input;
+  for (const Delivery& delivery : peer.deliveries) {
+    input.starts.push_back({delivery.task, delivery.token});
+    TaskOutcome& outcome = input.outcomes.emplace_back();
+    outcome.task = delivery.task;
+    outcome.token = delivery.token;
+    outcome.run_duration = 50 * kMilli;
+  }
+  Receive(driver_.Advance(50 * kMilli));
+  Send(peer, input);
+  Enqueue("q", kLarge, 30);
+  EXPECT_FALSE(std::get<StatusReply>(Do(StatusCommand{}).replies.at(0).value).queues.at(0).drained_in.known());
+}
+
 TEST_F(SendBudgetTest, TasksLargerThanTheBudgetAreSentOneByOne) {
   Enqueue("q", 2 * kBudget, 3);
   Peer& peer = Connect("q");
