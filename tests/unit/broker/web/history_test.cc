@@ -76,6 +76,7 @@ TEST_F(HistoryTest, ItKeepsSoManyHoursAndQueues) {
   for (uint64_t i = 0; i < 2 * QueueHistory::kSteps; ++i) Step();
   EXPECT_EQ(Of("old").points_size(), QueueHistory::kSteps);
   for (size_t i = 1; i < QueueHistory::kQueuesMax; ++i) AddQueue("q" + std::to_string(i)).counters.available = 1;
+  Step();
   AddQueue("late").counters.available = 1;
   Step();
   EXPECT_EQ(Of("late").points_size(), 0);
