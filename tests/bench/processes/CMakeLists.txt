@@ -1,4 +1,5 @@
 penstock_program(penstock_load SOURCES load/penstock_load.cc DEPENDS penstock_client penstock_worker)
+penstock_prefer_optimized(penstock_load)
 penstock_program(redis_load SOURCES load/redis_load.cc DEPENDS penstock_common)
 penstock_tool(penstock_load redis_load)
 

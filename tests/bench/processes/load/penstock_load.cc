@@ -5,12 +5,14 @@
 #include <utility>
 
 #include "client/client.h"
+#include "common/lock_checks.h"
 #include "tests/bench/processes/load/load.h"
 #include "worker/worker.h"
 
 int main(int argc, char** argv) {
   using penstock::bench_load::Require;
   Require(argc == 3, "usage: penstock_load produce|work PORT");
+  penstock::TurnOffLockChecks();
   const std::string address = std::string("127.0.0.1:") + argv[2];
   if (std::string_view(argv[1]) == "produce") {
     const auto client = penstock::Client::Connect(address).value();
