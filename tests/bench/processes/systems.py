@@ -7,7 +7,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-import servers
+import queue_servers
 from harness.paths import BIN, BUILD
 
 LOAD = Path(__file__).resolve().parent / "load"
@@ -19,7 +19,7 @@ NODE = ["node", f"{LOAD}/node_load.cjs"]
 class System(NamedTuple):
     name: str
     language: str
-    start_server: Callable[[ExitStack, Path], servers.Server]
+    start_server: Callable[[ExitStack, Path], queue_servers.Server]
     load: list[str]  # the role and the port are appended
 
 
@@ -30,18 +30,18 @@ def penstock_systems(prefix: str, build: Path) -> list[System]:
         "node": ["env", f"NODE_PATH={build}/bench/libraries", *NODE, "penstock"],
     }
     return [
-        System(f"{prefix}-{language}", language, partial(servers.penstock, build), loads[language])
+        System(f"{prefix}-{language}", language, partial(queue_servers.penstock, build), loads[language])
         for language in LANGUAGES
     ]
 
 
 def all_systems(appendfsync: str = "always", baseline: Path | None = None) -> list[System]:
-    redis = partial(servers.redis, appendfsync)
+    redis = partial(queue_servers.redis, appendfsync)
     return [
         *penstock_systems("penstock", BUILD),
         *(penstock_systems("baseline", baseline.resolve()) if baseline else []),
         System("redis-list", "cpp", redis, [f"{BIN}/redis_load"]),
-        System("rabbitmq", "cpp", servers.rabbitmq, [f"{BIN}/rabbitmq_load"]),
+        System("rabbitmq", "cpp", queue_servers.rabbitmq, [f"{BIN}/rabbitmq_load"]),
         System("celery", "python", redis, [*PYTHON, "celery"]),
         System("bullmq", "node", redis, ["env", f"NODE_PATH={BUILD}/bench/node_modules", *NODE, "bullmq"]),
     ]
