@@ -15,6 +15,7 @@
 #include "grpcpp/impl/client_unary_call.h"
 #include "penstock/v1/access_service.pb.h"
 #include "penstock/v1/admin_service.pb.h"
+#include "penstock/v1/broadcast_service.pb.h"
 #include "penstock/v1/bulk_service.pb.h"
 #include "penstock/v1/cluster_service.pb.h"
 #include "penstock/v1/dev_service.pb.h"
@@ -39,7 +40,7 @@ absl::StatusOr<const google::protobuf::MethodDescriptor*> FindUnaryMethod(const 
         v1::GetClusterRequest::descriptor(), v1::AdvanceClockRequest::descriptor(),
         v1::GetScheduleRequest::descriptor(), v1::GetStatsRequest::descriptor(), v1::GetTaskRequest::descriptor(),
         v1::GetThrottleRequest::descriptor(), v1::WorkRequest::descriptor(), v1::GetWorkflowRequest::descriptor(),
-        v1::GetCursorRequest::descriptor()}) {
+        v1::GetCursorRequest::descriptor(), v1::ReadBroadcastRequest::descriptor()}) {
     const google::protobuf::ServiceDescriptor& service = *anchor->file()->service(0);
     for (int i = 0; i < service.method_count(); ++i) {
       const google::protobuf::MethodDescriptor* method = service.method(i);

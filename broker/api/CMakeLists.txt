@@ -68,6 +68,8 @@ penstock_library(penstock_api
   UNIT
     cursors/convert.cc
     cursors/source_calls.cc
+    broadcast/broadcast_calls.cc
+    broadcast/channels.cc
     cursors/source_status.cc
     pull/poll_call.cc
     pull/pull_calls.cc

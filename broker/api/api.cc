@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "broker/api/broadcast/channels.h"
 #include "broker/api/outbound/memory.h"
 #include "broker/api/router.h"
 #include "broker/api/sign_out/revocation.h"
@@ -27,6 +28,7 @@ Api::Api(ApiOptions options, CommandDoor& door, TicketTable& tickets, const Brok
       policy_audit(context, gate, audit),
       signing_key(context),
       recorder(std::make_shared<stats::Recorder>(context, options.record_stats, options.bulk.tenant_of)),
+      broadcasts(std::make_shared<broadcast::Channels>(options.max_polls)),
       status(door, tickets),
       bulk_jobs(context, options.bulk),
       queues_(door, tickets, [this](const std::vector<QueueSample>& changes) { OnQueueChanges(changes); }) {}
@@ -51,6 +53,7 @@ void Api::Housekeep() {
   queues_.Poll();
   shared_answers.Forget(ElapsedNow());
   audit.Expire();
+  broadcasts->Expire(context.clock.Read().elapsed);
 }
 
 void Api::CheckOpenCalls(absl::Time now) {
@@ -73,6 +76,7 @@ void Api::EnterEngine() {
 
 void Api::LeaveEngine() {
   calls.StopOpen();
+  broadcasts->Reset();
   policy_audit.LeaveEngine();
   bulk_jobs.LeaveEngine();
   reads.AwaitIdle();

@@ -26,6 +26,9 @@ namespace penstock::broker {
 
 class Router;
 class StorageDoor;
+namespace broadcast {
+class Channels;
+}  // namespace broadcast
 namespace outbound {
 struct Memory;
 }  // namespace outbound
@@ -53,6 +56,7 @@ struct ApiOptions {
   bool record_stats = true;
   std::shared_ptr<const AccessPolicy> access;  // null: everybody may do everything
   size_t memory_bytes = 1 << 30;               // limits.memory
+  size_t max_polls = 20'000;                   // limits.polls
 };
 
 // What the methods work with (methods.h), once for all transports and for each partition. Transports hand their calls
@@ -103,6 +107,7 @@ class Api {
   RateMeter rates;
   QueueHistory history;
   const std::shared_ptr<stats::Recorder> recorder;
+  const std::shared_ptr<broadcast::Channels> broadcasts;
   StatusFeed status;
   SharedAnswers shared_answers;
   BulkJobs bulk_jobs;

@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "broker/api/broadcast/broadcast_calls.h"
 #include "broker/api/calls.h"
 #include "broker/api/own_call.h"
 #include "penstock/v1/worker_service.pb.h"
@@ -39,7 +40,7 @@ absl::Span<const Method> Methods() {
     for (const std::vector<Method>& part :
          {TaskMethods(), StatusMethods(), QueueMethods(), BackupMethods(), StorageMethods(), ScheduleMethods(),
           ThrottleMethods(), BulkMethods(), AccessMethods(), ClusterMethods(), StatsMethods(), WorkflowMethods(),
-          PullMethods(), SourceMethods()}) {
+          PullMethods(), SourceMethods(), broadcast::BroadcastMethods()}) {
       all.insert(all.end(), part.begin(), part.end());
     }
     return all;

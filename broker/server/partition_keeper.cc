@@ -46,6 +46,7 @@ ApiOptions MakeApiOptions(const BrokerOptions& options, uint8_t partition) {
   api.limits.placement = options.cluster.placement();
   api.limits.partition = partition;
   api.memory_bytes = options.grpc.memory_max;
+  api.max_polls = options.core.max_polls;
   api.reads_waiting = options.reads;
   api.bulk.tenant_of = options.core.tenant_of;
   api.bulk.running_max = options.bulk_jobs;

@@ -16,6 +16,8 @@ namespace {
 
 constexpr Span kReplayWindow = 5 * kMinute;
 constexpr int kExpiriesPerStep = 1'024;
+constexpr Span kRestartGrace = 30 * kSecond;
+constexpr char kRestartGraceLabel[] = "penstock.restart-grace";
 
 Time FirstReceiveTime(const Lease& lease, const records::TaskRecord* record) {
   return record != nullptr && record->first_receive_time() != 0 ? record->first_receive_time() : lease.start_time;
@@ -281,9 +283,22 @@ void Leases::Expire(Lease* lease) {
   lifecycle_.ExpireLease(lease, WorkerNameOf(poller), error, sqs, sessions_.CountOutcome(*lease, &error));
 }
 
+bool Leases::GrantRestartGrace(Lease* lease) {
+  const Time now = context_.now.wall;
+  const Span remaining = first_tick_ + kRestartGrace - now;
+  const LeaseTerms& terms = *table().Find(lease->task);
+  if (remaining <= 0 || lease->start_time >= first_tick_ || terms.limit <= now) return false;
+  const Session* poller = sessions_.Find(lease->session);
+  if (poller == nullptr || !poller->labels.contains(kRestartGraceLabel)) return false;
+  Renew(lease, terms, remaining);
+  return true;
+}
+
 bool Leases::Tick() {
+  if (first_tick_ == 0) first_tick_ = context_.now.wall;
   for (int i = 0; i < kExpiriesPerStep && next_deadline() <= context_.now.wall; ++i) {
-    Expire(context_.state.FindLease(table().next_to_expire()));
+    Lease* lease = context_.state.FindLease(table().next_to_expire());
+    if (!GrantRestartGrace(lease)) Expire(lease);
   }
   return next_deadline() > context_.now.wall;
 }

@@ -58,6 +58,8 @@ class Leases {
   // Returns the new deadline.
   Time Renew(Lease* lease, LeaseTerms terms, Span duration);
   void Finish(Session* poller, TaskOutcome outcome, SessionMessage* message);
+  // Extends a lease that is due, if its worker may still be reconnecting. False: nothing changed.
+  bool GrantRestartGrace(Lease* lease);
   void Expire(Lease* lease);
   void Recall(TaskId task);
   absl::StatusOr<ReceiptResult> ApplyReceipt(QueueId queue, bool fenced, const ReceiptsCommand::Entry& entry);
@@ -69,6 +71,7 @@ class Leases {
   CoreContext& context_;
   Lifecycle& lifecycle_;
   Sessions& sessions_;
+  Time first_tick_ = 0;
   tenancy::SharedLimit total_limit_{context_, uint64_t{context_.options.max_pull_leases} * kFullQueues};
 };
 
