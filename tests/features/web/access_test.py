@@ -37,6 +37,8 @@ NEEDS = {
         {"hello": {"workerName": "w", "queues": ["mail-a"], "types": [{"type": "x"}], "concurrency": 1}},
     ),
     "Lease": ("work", "its", {"queues": ["mail-a"], "types": ["x"]}),
+    "PublishBroadcast": ("work", "its", {"channel": "mail-a", "messages": [{"key": "k"}]}),
+    "ReadBroadcast": ("work", "its", {"channel": "mail-a"}),
     "Extend": ("work", "its", IN_QUEUE | {"leases": [TASK]}),
     "Finish": ("work", "its", IN_QUEUE | {"outcomes": [TASK | {"completed": {}}]}),
     "ValidateWorkflow": (

@@ -163,6 +163,8 @@ def stories(classes):
                   call("ExplainTask", **task), wait(60), wait(2), call("ListStepChildren", **task, step="a"),
                   call("RetryWorkflow", **task, from_step="a"), call("SignalTask", **task, name="go"),
                   call("GetWorkflow", **task), call("CancelTask", **task)],
+        "broadcast": [call("PublishBroadcast", channel="c", messages=[{"key": "k", "data": "eA=="}], retention="5s"),
+                      call("ReadBroadcast", channel="c", cursor="e.0", key_prefix="k")],
         "pull": [call("Lease", queues=["mail"], wait="20s", request_id="r"), enqueue(), enqueue(key="k"),
                  call("Lease", queues=["mail"], request_id="r"), call("Lease", queues=["mail"], max_tasks=5),
                  call("Extend", queue="mail", leases=[{**task, "checkpoint": "eA=="}]), call("GetStatus"),
