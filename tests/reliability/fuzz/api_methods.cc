@@ -68,14 +68,15 @@ void RunHandler(const Method& method, std::unique_ptr<google::protobuf::Message>
   recorder.clock.Advance(absl::FromUnixMicros(world.now()) - recorder.clock.Read().wall);
   const std::unique_ptr<google::protobuf::Message> response(method.response->New());
   const auto ended = std::make_shared<std::promise<absl::Status>>();
-  method.run(
-      recorder.api, *request, response.get(),
-      *new OwnCall({}, absl::InfiniteDuration(), [ended](const absl::Status& status) { ended->set_value(status); }));
+  const std::string_view name = method.request->GetDescriptor()->name();
+  // A broadcast read would wait for a timer, which OwnCall lacks.
+  const absl::Duration patience = name == "ReadBroadcastRequest" ? absl::ZeroDuration() : absl::InfiniteDuration();
+  method.run(recorder.api, *request, response.get(),
+             *new OwnCall({}, patience, [ended](const absl::Status& status) { ended->set_value(status); }));
   const absl::Status status = ended->get_future().get();
   request.reset();  // the command must own its data
   if (std::optional<Command> command = std::exchange(recorder.posted, std::nullopt))
     return world.Post(*std::move(command));
-  const std::string_view name = method.request->GetDescriptor()->name();
   if (name == "CompactStorageRequest" || name == "GetStorageStatusRequest") {
     FUZZ_CHECK(absl::IsFailedPrecondition(status));  // this API has no files
     return;

@@ -70,7 +70,7 @@ def fill(message, depth=6):
         if field.message_type is not None:
             if field.message_type.GetOptions().map_entry:
                 value = field.message_type.fields_by_name["value"]
-                getattr(message, field.name)["name"] = 1.0 if value.type == Field.TYPE_DOUBLE else "value"
+                getattr(message, field.name)["name"] = {Field.TYPE_DOUBLE: 1.0, Field.TYPE_UINT64: 1}.get(value.type, "value")
             elif depth > 0:
                 part = getattr(message, field.name)
                 part = part.add() if repeated else part
@@ -125,6 +125,10 @@ def stories(classes):
                  work(outcomes=[{"fencing_token": 0, "run_duration": "1s",
                                  "completed": {"result": "eA==", "enqueue": [{"queue": "mail", "type": "send"}]}}]),
                  call("GetTask", **task), call("ListTasks", filter={"queue": "mail"}, page_size=1)],
+        "output": [enqueue(), hello, call("StreamOutput", **task), call("CreateStreamLink", **task),
+                   call("Emit", queue="mail", batches=[{**task, "fencing_token": 0, "offset": 0, "writes": [
+                       {"text": "a", "point": {"ordinal": 1}}, {"keep": True}, {"json": "[1]", "step": "s"},
+                       {"restart_step": "s"}, {"checkpoint": "eA=="}]}])],
         "cursor": [call("AdvanceCursor", queue="mail", name="s", tasks=[{"queue": "mail", "type": "send"}]),
                    *(call(f"{verb}Cursor", queue="mail", name="s") for verb in ("Get", "Reset", "Delete"))],
         "source": [call("ReportSource", queue="mail", name="s", kind="k", relay={"instance": "i", "state": 2},
