@@ -1,6 +1,7 @@
-# The Celery transport, with real Celery workers of each supported version.
+# The Celery transport, with real Celery workers of each supported version, and the broadcast channels that it uses.
 set(run ${CMAKE_CURRENT_SOURCE_DIR}/run)
-set(options FILTER unittest BUILDS programs REQUIRES python-venv)
+set(needs BUILDS programs REQUIRES python-venv)
+set(options FILTER unittest ${needs})
 set(newest 5.7)
 foreach(version 5.6 ${newest})
   set(tier FULL_ONLY)
@@ -8,9 +9,13 @@ foreach(version 5.6 ${newest})
     set(tier DEFAULT --skip-slow)
   endif()
   string(REPLACE "." "_" prefix celery_${version})
-  foreach(name application connection)
-    penstock_check(${prefix}_${name} COMMAND ${run} ${version} ${name}_test.py ${tier} ${options})
+  foreach(name application connection control)
+    penstock_check(${prefix}_${name} COMMAND ${run} ${version} ${name}_test.py ${tier} ${options}
+      FULL_REQUIRES redis-server)
   endforeach()
   penstock_check(${prefix}_failures COMMAND ${run} ${version} failures_test.py FULL_ONLY COST 300 ${options})
+  penstock_check(${prefix}_suite COMMAND ${run} ${version} suite/compare.py FULL_ONLY COST 600 PROCESSORS 3 TIMEOUT 3600
+    ${needs} root ip redis-server)
 endforeach()
-penstock_check(celery_cluster COMMAND ${run} ${newest} cluster_test.py FULL_ONLY ${options} etcd)
+penstock_check(celery_broadcast COMMAND ${run} ${newest} broadcast_test.py ${options})
+penstock_check(celery_cluster COMMAND ${run} ${newest} cluster_test.py FULL_ONLY COST 300 PROCESSORS 4 ${options} etcd)

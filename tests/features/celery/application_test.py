@@ -3,7 +3,8 @@
 from datetime import datetime, timedelta
 from fractions import Fraction
 
-from kombu.common import Broadcast
+from celery.exceptions import ImproperlyConfigured
+from kombu import Queue
 from penstock.celery import BrokerError
 
 import shop
@@ -17,7 +18,7 @@ from harness.waiting import LIMIT, until
 class Application(CeleryCase):
     def check_pool(self, *options, **config):
         self.serve(accept_content=["json", "pickle"], result_serializer="pickle", **config)
-        worker = self.worker(*options, "--task-events", concurrency=2)
+        worker = self.worker(*options, concurrency=2)
         expected = [
             ((shop.add.s(1, 2) | shop.add.s(4))(), 7),
             (chord(shop.add.s(n, n) for n in range(3))(shop.total.s()), 6),
@@ -39,14 +40,13 @@ class Application(CeleryCase):
         self.allow("tea")
         self.call("RedriveDeadTasks", queue="celery")
         self.ends(listed["taskId"], "completed")
+        self.assertEqual(decode(self.get(listed["taskId"], includePayload=True)["spec"]["payload"])[0], ["tea"])
 
         later = shop.add.apply_async((1, 1), countdown=86_400)
         self.assertEqual(self.state(self.task_of(later)), "scheduled")
         self.call("RetryTask", taskId=self.task_of(later))
         self.assertEqual(self.value(later), 2)
 
-        self.await_log(worker, "does not support remote control")
-        self.await_log(worker, "Dropping task events")
         worker.terminate()
         self.assertEqual(worker.wait(LIMIT), 0)
         self.assertEqual([self.count(state, "celery") for state in ("running", "available", "dead")], [0, 0, 0])
@@ -108,18 +108,24 @@ class Application(CeleryCase):
             self.assertEqual([spec["type"], spec["queue"]], ["shop.record", "w:40host"])
             self.assertEqual(spec["runTime"], eta.isoformat() + "Z")
 
-    def test_unsupported_features_fail_and_create_no_queue(self):
-        self.serve(task_send_sent_event=True)
-        result = shop.record.delay("x")
-        for command in (result.revoke, self.app.control.ping, self.app.control.inspect().active):
-            self.assertRaisesRegex(BrokerError, "does not support remote control", command)
-        with self.app.connection() as connection, self.assertRaisesRegex(BrokerError, "does not support events"):
-            self.app.events.Receiver(connection).capture(timeout=1)
-        self.connect(self.url() + "/broadcast", task_queues=[Broadcast("everyone")])
-        self.assertRaisesRegex(BrokerError, "Broadcast queues", shop.record.apply_async, ["x"], queue="everyone")
-        self.connect(self.url(), result_backend="rpc://")
-        self.assertRaisesRegex(BrokerError, "rpc://", shop.record.delay, "x")
-        self.assertEqual([queue["name"] for queue in self.call("ListQueues")["queues"]], ["celery"])
+    def test_unsupported_options_are_reported(self):
+        self.serve(
+            broker_transport_options={"queue_order_strategy": "priority", "visibility_timeout": 1},
+            task_queues=[Queue("celery", message_ttl=5)],
+        )
+        with self.assertLogs("penstock.celery") as logs:
+            shop.record.delay("x")
+        self.assertRegex("\n".join(logs.output), "options: queue_order_strategy\n.*ignores x-message-ttl")
+        self.connect(self.url(), broker_transport_options={"global_keyprefix": "shop"})
+        self.assertRaisesRegex(ImproperlyConfigured, "global_keyprefix", shop.record.delay, "x")
+        self.connect(self.url(), result_backend="rpc://", result_persistent=True)
+        self.assertRaisesRegex(ImproperlyConfigured, "result_persistent", shop.record.delay, "x")
+
+    def test_scheduled_tasks_may_share_an_id(self):
+        self.serve()
+        for _ in range(2):
+            shop.record.apply_async(["x"], countdown=3_600, task_id="shared")
+        self.assertEqual(self.count("scheduled", "celery"), 2)
 
     def test_exchanges_route_by_the_configured_queues(self):
         self.serve(with_exchanges=True)

@@ -1,15 +1,15 @@
 """BroadcastService, and the restart grace of pull leases."""
 
 import base64
-import signal
-import time
 from concurrent.futures import ThreadPoolExecutor, as_completed
+
+import grpc
 
 from harness.broker import b64
 from harness.messages import lease_of
 from harness.task_case import TaskCase
 from harness.tiers import main
-from harness.waiting import until
+from harness.waiting import LIMIT, until
 
 
 class Broadcast(TaskCase):
@@ -31,7 +31,7 @@ class Broadcast(TaskCase):
         executor, cursor = self.enterContext(ThreadPoolExecutor()), self.subscribe()
         reads = {executor.submit(self.read, cursor, wait="50s", **fields) for _ in range(2)}
         rejected = next(as_completed(reads))
-        self.assertIn("limits.polls", self.refused("resource_exhausted", rejected.result))
+        self.assertIn("already waiting", self.refused("resource_exhausted", rejected.result))
         return (reads - {rejected}).pop()
 
     def test_every_reader_gets_the_messages_after_its_cursor(self):
@@ -107,22 +107,24 @@ class RestartGrace(TaskCase):
         self.start({"type": "t"})
         return self.call("Lease", queues=["q"], duration=duration, **fields)["deliveries"][0]
 
-    def test_only_a_worker_with_the_label_keeps_its_lease(self):
-        self.on_disk()
-        plain, labeled = self.lease("4s"), self.lease("4s", labels={"penstock.restart-grace": "true"})
-        self.b.stop(signal.SIGKILL)
-        time.sleep(4)  # the outage
-        self.b.start()
-        until(lambda: self.state(plain["taskId"]) == "available")
-        self.assertNotIn("refusals", self.call("Extend", queue="q", leases=[lease_of(labeled)]))
+    def restart(self):
+        self.b.advance(0)  # finds the endpoint
+        with grpc.insecure_channel(self.b._dev, [("grpc.enable_http_proxy", 0)]) as channel:
+            channel.unary_unary("/penstock.v1.DevService/StopBroker")(b"", timeout=LIMIT)
+            channel.unary_unary("/penstock.v1.DevService/StartBroker")(b"", timeout=LIMIT)
 
-    def test_the_grace_period_ends(self):
+    def test_a_worker_with_the_label_has_30_seconds_to_extend_its_lease(self):
         self.with_clock()
-        task = self.lease("600s", labels={"penstock.restart-grace": "true"})["taskId"]
-        self.b.advance(700)
-        self.assertEqual(self.state(task), "running")
-        self.b.advance(30)
-        until(lambda: self.state(task) == "available")
+        extended, abandoned = (self.lease("600s", labels={"penstock.restart-grace": "true"}) for _ in range(2))
+        plain = self.lease("600s")
+        self.b.advance(585)
+        self.restart()
+        self.b.advance(15)
+        until(lambda: self.state(plain["taskId"]) == "available")
+        self.assertNotIn("refusals", self.call("Extend", queue="q", leases=[lease_of(extended) | {"duration": "600s"}]))
+        self.b.advance(15)
+        until(lambda: self.state(abandoned["taskId"]) == "available")
+        self.assertEqual(self.state(extended["taskId"]), "running")
 
 
 if __name__ == "__main__":

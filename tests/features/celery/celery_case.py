@@ -37,6 +37,15 @@ class CeleryCase(TaskCase):
         self.on_disk("--web.address", f"127.0.0.1:{self.reserve_port()}", *options, access=access)
         self.connect(self.url(self.token), **config)
 
+    def start_redis(self):
+        port, log = self.reserve_port(), self.directory / "redis.log"
+        log.touch()
+        command = ["redis-server", "--bind", "127.0.0.1", "--port", str(port), "--logfile", log, "--save", ""]
+        command += ["--dir", self.directory, "--appendonly", "yes", "--appendfsync", "always"]
+        self.addCleanup(self.enterContext(subprocess.Popen(command)).terminate)
+        until(lambda: "Ready to accept" in log.read_text())
+        return f"redis://127.0.0.1:{port}"
+
     def url(self, token=None):
         return f"penstock://{f':{token}@' if token else ''}127.0.0.1:{self.b.web_port}"
 
@@ -62,9 +71,9 @@ class CeleryCase(TaskCase):
         self.addCleanup(self._end, process)
         return process
 
-    def worker(self, pool="prefork", *options, concurrency=1, **config):
-        options += ("-P", pool, "-c", str(concurrency), "-n", f"w{self.process_count + 1}@test")
-        worker = self.celery("worker", "-l", "info", *options, **config)
+    def worker(self, pool="prefork", *options, concurrency=1, mingle=False, **config):
+        options += ("-P", pool, "-c", str(concurrency), "-n", f"w{self.process_count + 1}@test", "-l", "info")
+        worker = self.celery("worker", *options, *([] if mingle else ["--without-mingle"]), **config)
         self.await_log(worker, "@test ready.")
         return worker
 

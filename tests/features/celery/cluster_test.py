@@ -1,4 +1,4 @@
-"""Celery on a cluster: partitions, and load while workers and leaders are killed."""
+"""Celery on a cluster: partitions, and 20,000 tasks while workers and leaders are killed."""
 
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
@@ -7,27 +7,29 @@ import shop
 from celery_case import CeleryCase
 from harness.task_cluster import TaskCluster
 from harness.tiers import main
-from harness.waiting import until
+from harness.waiting import LIMIT, until
 from local_cluster import WEB
 
-TASKS = 800
-TASKS_PER_KILL = 400
+TASKS = 20_000
 
 
 class Cluster(CeleryCase, TaskCluster):
     def connect_to_all(self, **config):
         urls = [f"penstock://127.0.0.1:{self.cluster.port(name, WEB)}" for name in self.cluster.brokers]
-        self.connect(";".join(urls), broker_transport_options={"lease_seconds": 30, "publish_timeout": 120}, **config)
+        self.connect(";".join(urls), broker_transport_options={"lease_seconds": 20, "publish_timeout": 120}, **config)
 
     def test_one_worker_serves_several_partitions(self):
-        self.begin("--cluster.partitions", "apart")
+        self.begin("--cluster.partitions", "apart *.pidbox")
         self.lead("b", "c")
         self.connect_to_all()
         self.worker("prefork", "-Q", "celery,apart")
-        for leaders in (("b", "c"), ("c", "a")):
+        for leaders in (("b", "c"), ("c", "a"), ("b", "c")):
             self.lead(*leaders)
             for queue in ("celery", "apart"):
                 self.assertEqual(self.value(shop.add.apply_async((1, 2), queue=queue)), 3)
+                (later := shop.record.apply_async(["x"], queue=queue, countdown=86_400)).revoke()
+                self.ends(self.task_of(later), "cancelled")
+            self.assertTrue(self.app.control.ping(limit=1, timeout=LIMIT))
 
     def test_no_task_is_lost_when_workers_and_leaders_are_killed(self):
         cluster = self.begin()
@@ -43,9 +45,9 @@ class Cluster(CeleryCase, TaskCluster):
                 self.app.send_task("shop.record_late" if number % 2 else "shop.record", [number], task_id=str(number))
 
         with ThreadPoolExecutor(4) as executor:
-            for step, first in enumerate(range(0, TASKS, TASKS_PER_KILL)):
-                producers = [executor.submit(produce, range(first + n, first + TASKS_PER_KILL, 4)) for n in range(4)]
-                until(lambda first=first: len(self.runs()) > first + 100)
+            for step, first in enumerate(range(0, TASKS, 2_500)):
+                producers = [executor.submit(produce, range(first + n, first + 2_500, 4)) for n in range(4)]
+                until(lambda first=first: len(self.runs()) > first + 300)
                 self.kill(workers.pop(0))
                 if step % 4 == 1:
                     cluster.end(leader := cluster.await_well())
@@ -69,6 +71,7 @@ class Cluster(CeleryCase, TaskCluster):
         print(f"{len(dead)} tasks are dead, and {sum(count > 1 for count in runs.values())} with acks_late ran again")
         self.allow("long")
         self.assert_ran_once(long)
+        self.assertEqual(len(self.app.control.ping(limit=3, timeout=LIMIT)), 3)
         self.verify()
 
 

@@ -60,10 +60,19 @@ class Connection(CeleryCase):
         self.assertIn("set the token", rejected.log())
 
         worker = self.worker(broker_url=self.url("worker-secret"))
-        self.assertNotIn("worker-secret", worker.log())
+        self.app.control.revoke("unwanted", reply=True, limit=1, timeout=LIMIT)
+        self.assertNotIn("worker-secret", worker.log() + str(self.app.control.inspect(limit=1, timeout=LIMIT).stats()))
+        self.await_log(worker, "will stay pending in Celery")
+        self.connect(self.url("worker-secret"))
+        with self.assertLogs("penstock.celery") as logs:
+            shop.record.apply_async(["x"], countdown=3_600).revoke()
+        self.assertIn("revocation is not stored", logs.output[0])
         (self.directory / "token").write_text("web\n")
         self.connect(self.url(), broker_transport_options={"token_file": str(self.directory / "token")})
         self.assertEqual(self.value(shop.retry_once.delay()), "retried")
+        self.assertEqual(self.error_of(shop.record.apply_async(["x"], task_id="unwanted"))["type"], "revoked")
+        with self.assertRaisesRegex(OperationalError, "work.*celery.broadcast.celery.pidbox"):
+            self.app.control.shutdown()
 
     @slow
     def test_tls_with_a_client_certificate(self):

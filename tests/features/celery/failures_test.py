@@ -1,11 +1,12 @@
 """Long tasks, lost workers, broker outages and silent connections."""
 
 import signal
+import time
 
 from celery.exceptions import WorkerLostError
 
 import shop
-from celery_case import SHORT_LEASE, CeleryCase
+from celery_case import LEASE, SHORT_LEASE, CeleryCase
 from harness.tiers import main
 from harness.waiting import LIMIT, until
 from silent_proxy import SilentProxy
@@ -70,18 +71,19 @@ class Pool:
             self.assertEqual(self.ends(self.task_of(result), "completed")["attempt"], 1)
         self.assertEqual(len(self.runs()), 3)
 
-    def test_a_broker_restart(self):
-        worker = self.worker(self.pool, broker_transport_options={})
+    def test_a_broker_outage_that_outlasts_the_lease(self):
+        self.worker(self.pool)
         chain = (shop.hold.s("a") | shop.add.s("b"))()
         self.await_runs("a")
         prefetched = self.prefetch()
         self.b.stop(signal.SIGKILL)
         self.allow("a")
-        self.await_log(worker, "Cannot receive tasks")
+        time.sleep(LEASE + 1)  # the outage
         self.b.start()
         self.assertEqual(self.value(chain), "ab")
         for result in (chain.parent, *prefetched):
             self.assert_ran_once(result)
+        self.assertEqual(self.app.control.ping(limit=1, timeout=LIMIT), [{"w1@test": {"ok": "pong"}}])
 
     def test_a_worker_that_was_cut_off_repeats_nothing(self):
         proxy = self.enterContext(SilentProxy(self.b.web_port))
@@ -111,17 +113,35 @@ class Prefork(Pool, CeleryCase):
         self.ends(self.task_of(shop.record.apply_async(["after"], countdown=0.1)), "completed")
         self.assertEqual((self.runs(), self.count("enqueuedTotal", "celery")), (["before", "after"], 2))
 
+    def test_a_frozen_broker(self):
+        self.worker()
+        result = shop.hold_late.delay("long")
+        self.await_runs("long")
+        self.b.process.send_signal(signal.SIGSTOP)
+        time.sleep(2 * LEASE)  # the outage
+        self.b.process.send_signal(signal.SIGCONT)
+        self.outlast_lease()
+        self.allow("long")
+        self.assert_ran_once(result)
+
     def test_a_killed_child_process(self):
         self.worker(worker_lost_wait=0.1)
         error = self.error_of(shop.crash.delay())
         self.assertEqual(error["type"], "WorkerLostError")
         self.assertIn("SIGKILL", error["message"])
 
+    def test_a_task_that_keeps_killing_child_processes(self):
+        self.worker(worker_lost_wait=0.1, task_acks_late=True, task_reject_on_worker_lost=True)
+        result = shop.crash.delay()
+        for count in range(1, 11):
+            until(lambda count=count: len(self.runs()) >= count)
+        self.assertIn("repeatedly", self.error_of(result)["message"])
+        self.assertEqual((result.state, len(self.runs())), ("FAILURE", 10))
+
     def test_a_cold_shutdown(self):
-        worker = self.worker(concurrency=3)
+        worker = self.worker(concurrency=2)
         early, late = shop.hold.delay("early"), shop.hold_late.delay("late")
-        self.await_runs("early", "late")
-        self.assert_ran_once(shop.add.delay(1, 1))  # the pool has now reported both starts
+        until(lambda: len(self.app.control.inspect(limit=1, timeout=LIMIT).active()["w1@test"]) == 2)
         worker.send_signal(signal.SIGQUIT)
         worker.wait(LIMIT)
         self.assertEqual(self.error_of(early)["type"], "interrupted")
@@ -143,7 +163,7 @@ class Solo(Pool, CeleryCase):
         self.connect(self.url(), task_acks_late=True, broker_transport_options={"lease_seconds": 3})
         poison, innocent = self.task_of(shop.crash.delay()), shop.add.delay(1, 1)
         while self.state(poison) != "dead":
-            worker = self.celery("worker", "-P", "solo")
+            worker = self.celery("worker", "-P", "solo", "--without-mingle")
             until(lambda worker=worker: worker.poll() is not None or self.state(poison) == "dead")
         self.assertEqual((len(self.runs()), self.value(innocent)), (11, 2))
 

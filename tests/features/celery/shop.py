@@ -9,6 +9,7 @@ from pathlib import Path
 import penstock.celery  # noqa: F401
 from celery.exceptions import Reject
 from kombu import Exchange, Queue
+from kombu.common import Broadcast
 
 from celery import Celery, shared_task
 
@@ -18,7 +19,7 @@ def create_app(config):
     app.conf.update(config)
     if config.get("with_exchanges"):
         orders = Queue("orders", Exchange("shop", "topic"), "order.#")
-        app.conf.task_queues = [Queue("celery"), orders]
+        app.conf.task_queues = [Queue("celery"), orders, Broadcast("everyone")]
     return app
 
 
@@ -72,6 +73,17 @@ def retry_once(self):
     if not self.request.retries:
         raise self.retry(countdown=0.1)
     return "retried"
+
+
+@shared_task(bind=True)
+def hold_then_retry(self, name):
+    hold(name)
+    raise self.retry(countdown=86_400)
+
+
+@shared_task
+def repeat(text, count):
+    return text * count
 
 
 @shared_task(bind=True, acks_late=True)

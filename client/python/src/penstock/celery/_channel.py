@@ -5,22 +5,31 @@ from __future__ import annotations
 import functools
 import os
 import weakref
+from collections import OrderedDict
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from celery.exceptions import ImproperlyConfigured
+from celery.worker import state
 from kombu.transport import base
 
-from penstock.celery._envelope import Envelope, from_spec, is_withheld, new_id
-from penstock.celery._http import BrokerError
+from penstock.celery._broadcast import RESULTS, Subscription
+from penstock.celery._cancellation import NOTICE_TYPE, Watcher, cancelled_message
+from penstock.celery._envelope import REVOKED_TAG, Envelope, from_spec, is_withheld, new_id
+from penstock.celery._http import BrokerError, BrokerUnavailable
 from penstock.celery._lease import Lease
 from penstock.celery._message import Message
 from penstock.celery._prefetch import Prefetcher
 from penstock.celery._publisher import publish
-from penstock.celery._routing import is_result_queue, unsupported
-from penstock.celery._threads import log
+from penstock.celery._routing import apps_of, is_result_queue
+from penstock.celery._threads import PerProcess, log
 
 if TYPE_CHECKING:
     from penstock.celery._transport import Transport
+
+# The rpc:// backend declares, polls and consumes a result queue on different connections.
+_result_queues: PerProcess[OrderedDict[str, Subscription]] = PerProcess(lambda _: OrderedDict())
+_RESULT_QUEUES_KEPT = 10_000
 
 
 class _DeclaredQueue(NamedTuple):
@@ -33,6 +42,7 @@ class _Consumer(NamedTuple):
     queue: str
     no_ack: bool
     callback: Callable[[Message], None]
+    subscription: Subscription | None
 
 
 class Channel(base.StdChannel):
@@ -44,6 +54,8 @@ class Channel(base.StdChannel):
         self._pid = os.getpid()
         self._consumers: dict[str, _Consumer] = {}
         self._task_consumers: dict[str, _Consumer] = {}  # by the queue's name in the broker
+        self._subscriptions: dict[str, Subscription] = {}
+        self._watcher: Watcher | None = None
         self._messages: weakref.WeakValueDictionary[str, Message] = weakref.WeakValueDictionary()
 
     @functools.cached_property
@@ -58,6 +70,8 @@ class Channel(base.StdChannel):
         if self._pid == os.getpid():
             for tag in list(self._consumers):
                 self.basic_cancel(tag)
+            if self._watcher is not None:
+                self._watcher.stop()
             if "_prefetcher" in vars(self):
                 self._prefetcher.close()
 
@@ -70,30 +84,45 @@ class Channel(base.StdChannel):
         self.transport.routes.bindings.pop(exchange, None)
 
     def prepare_queue_arguments(self, arguments: Any, **options: Any) -> Any:
-        return {"x-max-priority": options.get("max_priority"), **arguments}
+        return base.to_rabbitmq_queue_arguments(arguments, **options)
 
     def queue_declare(self, queue: str = "", passive: bool = False, **options: Any) -> _DeclaredQueue:
         queue = queue or f"amq.gen-{new_id()}"
         is_temporary = bool(options.get("auto_delete") or options.get("exclusive"))
         if is_temporary and is_result_queue(queue):
-            raise unsupported("the rpc:// result backend")
-        self.transport.routes.declare_queue(queue, is_temporary, options.get("arguments"))
+            self._subscribe_to_results(queue)
+        else:
+            self.transport.routes.declare_queue(queue, is_temporary, options.get("arguments"))
         # Celery declares all the time and ignores the count, which requires the read permission.
         return _DeclaredQueue(queue, self._size(queue) if passive else 0)
 
     def queue_bind(self, queue: str, exchange: str = "", routing_key: str = "", **_: Any) -> None:
-        self.transport.routes.check_supported(exchange, [queue])
-        self.transport.routes.bindings[exchange].add((queue, routing_key))
+        routes = self.transport.routes
+        if not routes.is_subscription(queue, exchange):
+            routes.bindings[exchange].add((queue, routing_key))
+        elif queue not in self._subscriptions:
+            self._subscriptions[queue] = self._subscribe(exchange, "#" if routes.is_fanout(exchange) else routing_key)
 
     def queue_unbind(self, queue: str, exchange: str = "", routing_key: str = "", **_: Any) -> None:
         self.transport.routes.bindings[exchange].discard((queue, routing_key))
 
     def queue_purge(self, queue: str, **_: Any) -> int:
-        return int(self._call_for_queue("PurgeQueue", queue).get("purged", 0))
+        if (subscription := self._subscription(queue)) is None:
+            return int(self._call_for_queue("PurgeQueue", queue).get("purged", 0))
+        count = len(subscription.messages)
+        subscription.messages.clear()
+        return count
 
     def queue_delete(self, queue: str, if_empty: bool = False, **_: Any) -> None:
-        if not if_empty:
+        if queue in self._subscriptions:
+            self.after_reply_message_received(queue)
+        elif not if_empty:
             self.queue_purge(queue)
+
+    def after_reply_message_received(self, queue: str) -> None:
+        self.transport.routes.temporary_queues.discard(queue)
+        if (subscription := self._subscriptions.pop(queue, None)) is not None:
+            subscription.stop()
 
     def prepare_message(
         self,
@@ -119,15 +148,26 @@ class Channel(base.StdChannel):
     def basic_consume(
         self, queue: str, no_ack: bool, callback: Callable[[Message], None], consumer_tag: str, **_: Any
     ) -> None:
-        self._consumers[consumer_tag] = _Consumer(queue, no_ack, callback)
-        self._update_task_consumers()
+        consumer = self._consumers[consumer_tag] = _Consumer(queue, no_ack, callback, self._subscription(queue))
+        if consumer.subscription is not None:
+            consumer.subscription.listen(self.transport.waker.wake)
+        else:
+            self._update_task_consumers()
 
     def basic_cancel(self, consumer_tag: str) -> None:
-        if self._consumers.pop(consumer_tag, None) is not None and self._pid == os.getpid():
+        if (consumer := self._consumers.pop(consumer_tag, None)) is None or self._pid != os.getpid():
+            return
+        if consumer.subscription is not None:
+            consumer.subscription.stop()
+        else:
             self._update_task_consumers()
 
     def basic_get(self, queue: str, no_ack: bool = False, **_: Any) -> Message | None:
         with self.transport.http() as http:
+            if (subscription := self._subscription(queue)) is not None:
+                if not subscription.messages:
+                    subscription.read(http, retry_for=self._settings.publish_timeout)
+                return self._next_broadcast(subscription)
             leases = self._prefetcher.lease(http, self._prefetcher.request([self._settings.queue_name(queue)], 1))
         return self._message_of(leases[0], no_ack) if leases else None
 
@@ -142,19 +182,59 @@ class Channel(base.StdChannel):
     def message_to_python(self, message: Message) -> Message:
         return message
 
+    def deliver_broadcast(self) -> bool:
+        for consumer in list(self._consumers.values()):
+            if consumer.subscription is not None and (message := self._next_broadcast(consumer.subscription)):
+                consumer.callback(message)
+                return True
+        return False
+
     def deliver_task(self) -> bool:
         if not self._task_consumers:
             return False
         self._prefetcher.poll()
+        is_worker = self._prefetcher.keeper.is_worker
+        if is_worker and self._watcher is None:
+            self._watcher = Watcher(self._settings, lambda: list(self._task_consumers))
         while self._prefetcher.ready:
             lease = self._prefetcher.ready.popleft()
             consumer = self._task_consumers.get(lease.delivery.spec.queue)
             if consumer is None or not lease.is_active:
                 lease.release()
+            elif is_worker and lease.delivery.spec.type == NOTICE_TYPE:
+                self._deliver_cancellation(lease, consumer)
+                return True
             elif (message := self._message_of(lease, consumer.no_ack)) is not None:
                 consumer.callback(message)
                 return True
         return False
+
+    def _deliver_cancellation(self, notice: Lease, consumer: _Consumer) -> None:
+        try:
+            with self.transport.http() as http:
+                envelope = cancelled_message(http, notice.delivery.spec)
+        except (BrokerError, ValueError) as error:
+            log.warning("Cannot tell Celery about a cancelled task: %s", error)
+            if isinstance(error, BrokerUnavailable):
+                notice.release()
+            else:
+                notice.fail(type(error).__name__, str(error))
+            return
+        if envelope is not None and (celery_id := envelope.task_fields().get("id")):
+            was_revoked = celery_id in state.revoked
+            state.revoked.add(celery_id)
+            consumer.callback(Message(self, envelope, None))
+            if not was_revoked:  # an operator may run the task again
+                state.revoked.discard(celery_id)
+        notice.complete()
+
+    def _next_broadcast(self, subscription: Subscription) -> Message | None:
+        if not subscription.messages:
+            return None
+        message = Message(self, subscription.messages.popleft(), None)
+        message.put_back = subscription.messages.appendleft
+        self._messages[str(message.delivery_tag)] = message
+        return message
 
     def _message_of(self, lease: Lease, no_ack: bool) -> Message | None:
         if is_withheld(lease.delivery.spec):  # by a broker before storage format 6
@@ -169,16 +249,39 @@ class Channel(base.StdChannel):
             return None
         message = self._messages[lease.tag] = Message(self, envelope, lease)
         lease.can_withdraw = False
+        if REVOKED_TAG in lease.delivery.spec.tags[1:]:
+            state.revoked.add(envelope.task_fields().get("id"))
         if no_ack:
             lease.complete()
         return message
 
     def _update_task_consumers(self) -> None:
-        consumers = self._consumers.values()
+        consumers = [consumer for consumer in self._consumers.values() if consumer.subscription is None]
         self._task_consumers = {self._settings.queue_name(consumer.queue): consumer for consumer in consumers}
         self._prefetcher.set_queues(list(self._task_consumers))
 
+    def _subscription(self, queue: str) -> Subscription | None:
+        return self._subscriptions.get(queue) or _result_queues.get(self._settings).get(queue)
+
+    def _subscribe(self, exchange: str, pattern: str) -> Subscription:
+        with self.transport.http() as http:
+            return Subscription(self._settings, http, self._settings.channel_name(exchange), pattern)
+
+    def _subscribe_to_results(self, queue: str) -> None:
+        queues = _result_queues.get(self._settings)
+        if queue not in queues:
+            if any(app.conf.result_persistent for app in apps_of(self._settings)):
+                raise ImproperlyConfigured(
+                    "Penstock keeps rpc:// results in memory; unset result_persistent, or use another result backend"
+                )
+            queues.setdefault(queue, self._subscribe(RESULTS, queue))
+        queues.move_to_end(queue)
+        if len(queues) > _RESULT_QUEUES_KEPT:
+            queues.popitem(last=False)
+
     def _size(self, queue: str) -> int:
+        if (subscription := self._subscription(queue)) is not None:
+            return len(subscription.messages)
         return int(self._call_for_queue("GetQueue", queue).get("queue", {}).get("stats", {}).get("available", 0))
 
     def _call_for_queue(self, method: str, queue: str) -> Any:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-import uuid
+import os
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
@@ -13,6 +13,8 @@ from kombu.utils.json import dumps, loads
 from penstock._proto import task_pb2
 from penstock.celery._settings import INVALID_IN_NAME, Settings
 
+# Follows the tag with Celery's ID.
+REVOKED_TAG = "revoked"
 _HEADER = "celery"
 # A task's headers are limited to 8 KiB. Larger metadata precedes the body in the payload.
 _HEADER_BYTES = 6 << 10
@@ -50,7 +52,11 @@ class Envelope:
 
 
 def new_id() -> str:
-    return uuid.uuid4().hex
+    return os.urandom(16).hex()
+
+
+def tag_of(celery_id: object) -> str:
+    return str(celery_id).encode()[:128].decode(errors="ignore")
 
 
 def unpack(data: bytes) -> Envelope:
@@ -89,7 +95,11 @@ def to_spec(envelope: Envelope, queue: str, max_priority: int | None, settings: 
     spec.run_timeout.seconds = _RUN_TIMEOUT_SECONDS
     spec.retry_policy.max_attempts = _MAX_ATTEMPTS
     if fields.get("id"):
-        spec.tags.append(str(fields["id"]).encode()[:128].decode(errors="ignore"))
+        spec.tags.append(tag := tag_of(fields["id"]))
+        # Unique keys have an index, in which a revocation finds the task.
+        spec.unique_key.key, spec.unique_key.scope = settings.prefix + tag, task_pb2.UNIQUE_SCOPE_WAITING
+    if settings.keep_input:
+        spec.keep_input = True
     if fields.get("eta"):
         spec.run_time.FromDatetime(datetime.fromisoformat(str(fields["eta"])))  # a naive time is UTC, as in Celery
     if (group := envelope.headers.get(settings.group_header)) is not None:

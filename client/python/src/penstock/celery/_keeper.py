@@ -18,12 +18,16 @@ from penstock.celery._threads import NativeLock, PerProcess, Retries, Waker, log
 
 _BATCH = 100
 _RENEWALS_PER_LEASE = 6
+# The pause after reporting outcomes, so that those of short tasks share a call.
+_REPORT_PAUSE = 0.02
 _LOST_LEASES_KEPT = 1_000
 
 
 class Keeper:
     def __init__(self, settings: Settings) -> None:
         self.worker_name = f"celery@{socket.gethostname()}:{os.getpid()}"
+        # Other consumers, such as `celery migrate`, would take a cancelled task for a live one.
+        self.is_worker = False
         self._settings = settings
         self._lock = NativeLock()
         self._waker = Waker()
@@ -56,6 +60,13 @@ class Keeper:
             lease = self._held[delivery.task_id] = Lease(delivery, self.worker_name, self._on_outcome)
             return lease
 
+    def prepare_start(self, lease: Lease) -> None:
+        """The next call that confirms any task's start also saves this one's marker."""
+        with self._lock:
+            if lease.is_active:
+                lease.mark_start()
+                self._starting.add(lease)
+
     def confirm_start(self, lease: Lease, give_up: Callable[[], bool]) -> bool:
         """Waits until the lease is known to be valid and its checkpoint is on disk. False: the task must not start."""
         while lease.is_active and (lease.unsaved_checkpoint is not None or self._is_overdue(lease)):
@@ -76,6 +87,17 @@ class Keeper:
         with self._lock:
             if lease.can_withdraw:
                 lease.release()
+
+    def revoke(self, lease: Lease) -> bool:
+        """Cancels a task, unless it has started."""
+        with self._lock:
+            if can_revoke := lease.can_withdraw and lease.is_active:
+                lease.revoke(expired=False)
+            return can_revoke
+
+    def held(self) -> list[Lease]:
+        with self._lock:
+            return list(self._held.values())
 
     def flush(self) -> None:
         deadline = monotonic() + self._settings.lease_seconds / 4
@@ -123,13 +145,14 @@ class Keeper:
                     finished = list(self._finished)
                 _for_each_batch(self._finish, http, finished)
                 reports.succeeded()
+                if finished:
+                    time.sleep(_REPORT_PAUSE)
                 self._waker.wait(next_renewal - monotonic())
             except Exception as error:
                 time.sleep(reports.failed(error))
 
     def _renew(self, http: Http) -> None:
-        with self._lock:
-            leases = list(self._held.values())
+        leases = self.held()
         for lease in leases:
             # Celery drops requests without notice, for example when a rate limit changes.
             if lease.request is not None and lease.request() is None:
@@ -171,6 +194,8 @@ class Keeper:
             assert lease.outcome is not None
             outcome = request.outcomes.add(task_id=delivery.task_id, fencing_token=delivery.fencing_token)
             outcome.MergeFrom(lease.outcome)
+            if lease.cancel_reason and _request_cancellation(http, lease):
+                outcome.cancelled.SetInParent()
         response = pb.FinishResponse.FromString(http.call("WorkerService/Finish", request))
         refusals = {refusal.fencing_token: refusal for refusal in response.refusals}
         for lease, delivery in sent:
@@ -197,6 +222,19 @@ def _continues(lease: Lease, delivery: pb.Delivery) -> bool:
     is_released = lease.outcome is not None and lease.outcome.HasField("released")
     has_expired = series_of(delivery) == series_of(lease.delivery) and delivery.attempt > lease.delivery.attempt
     return lease.started_at is not None and has_expired and not is_released
+
+
+def _request_cancellation(http: Http, lease: Lease) -> bool:
+    """False if the worker lacks the operate permission, or the task has ended."""
+    if not lease.cancel_requested:
+        request = {"taskId": lease.delivery.task_id, "reason": lease.cancel_reason, "requestId": lease.tag}
+        try:
+            http.call("TaskService/CancelTask", request)
+            lease.cancel_requested = True
+        except BrokerError as error:
+            if error.code not in ("permission_denied", "not_found", "failed_precondition"):
+                raise
+    return lease.cancel_requested
 
 
 def _for_each_batch(send: Callable[[Http, str, list[Lease]], None], http: Http, leases: Iterable[Lease]) -> None:

@@ -10,6 +10,7 @@ from typing import Any
 from penstock._clock import monotonic
 from penstock._proto import worker_service_pb2 as pb
 
+REVOKED_REASON = "revoked through Celery"
 _TEXT_BYTES = 7 << 10
 
 
@@ -25,6 +26,8 @@ class Lease:
         self.cancel_requested = False
         # Whether the task can still be kept from starting.
         self.can_withdraw = True
+        # Why the task should be cancelled in the broker before its outcome is reported.
+        self.cancel_reason = ""
         self.unsaved_checkpoint: bytes | None = None
         self.outcome: pb.TaskOutcome | None = None
         # Celery's request, which reports the outcome. Without one, the message's acknowledgement does.
@@ -46,9 +49,15 @@ class Lease:
 
     def mark_start(self) -> None:
         """Prepares the checkpoint that tells the next worker that this run began."""
-        marker = {"series": series_of(self.delivery), "attempt": self.delivery.attempt, "runs": self.lost_runs + 1}
-        self._is_marked = True
-        self.unsaved_checkpoint = json.dumps(marker | {"worker": self._worker}).encode()
+        if not self._is_marked:
+            self._is_marked = True
+            self._mark(self.delivery.attempt)
+
+    def release_after_crash(self) -> None:
+        """Counts a lost run, although a release uses no attempt."""
+        if self.outcome is None:
+            self._mark(self.delivery.attempt - 1)
+        self._end(pb.TaskOutcome(released={"interrupted": False}))
 
     def complete(self, result: str = "") -> None:
         completed = pb.TaskOutcome.Completed()
@@ -64,14 +73,20 @@ class Lease:
         if expired:
             self.fail("expired", "the task did not start before the time in its `expires` option")
         elif self.cancel_requested:
-            self._end(pb.TaskOutcome(cancelled=pb.TaskOutcome.Cancelled()))
-        else:
+            # The broker cancels the task whatever its outcome. A failure tells other workers that Celery knows.
+            self.fail("revoked", "the task was cancelled")
+        elif self.outcome is None:
+            self.cancel_reason = REVOKED_REASON
             self.fail("revoked", "the task was revoked through Celery")
 
     def release(self, *, redelivered: bool = False) -> None:
         if self.outcome is None and (redelivered or self._is_marked):
             self.unsaved_checkpoint = b"{}"
         self._end(pb.TaskOutcome(released={"interrupted": False}))
+
+    def _mark(self, attempt: int) -> None:
+        marker = {"series": series_of(self.delivery), "attempt": attempt, "runs": self.lost_runs + 1}
+        self.unsaved_checkpoint = json.dumps(marker | {"worker": self._worker}).encode()
 
     def _end(self, outcome: pb.TaskOutcome) -> None:
         if self.outcome is not None:
@@ -89,7 +104,7 @@ def series_of(delivery: pb.Delivery) -> str:
 
 
 def _lost_runs(delivery: pb.Delivery) -> tuple[int, str]:
-    """Returns how many marked runs ended with an expired lease, and the worker of the last one."""
+    """Returns how many marked runs were lost, and the worker of the last one."""
     if not delivery.checkpoint:
         return 0, ""
     try:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any
 
@@ -13,13 +14,16 @@ from penstock.celery._lease import Lease
 
 
 class Message(kombu.message.Message):
-    def __init__(self, channel: Any, envelope: Envelope, lease: Lease) -> None:
+    def __init__(self, channel: Any, envelope: Envelope, lease: Lease | None) -> None:
         self.envelope = envelope
         self.lease = lease
+        # Requeues a broadcast message, which has no lease.
+        self.put_back: Callable[[Envelope], None] | None = None
         self._decode_error: BaseException | None = None
         properties = envelope.properties
-        properties["delivery_tag"] = lease.tag
-        properties["delivery_info"]["redelivered"] = lease.is_redelivery
+        if lease is not None:
+            properties["delivery_tag"] = lease.tag
+            properties["delivery_info"]["redelivered"] = lease.is_redelivery
         super().__init__(
             channel=channel,
             delivery_tag=properties.get("delivery_tag"),
@@ -37,8 +41,10 @@ class Message(kombu.message.Message):
             raise
 
     def settle(self, *, accepted: bool, requeue: bool = False) -> None:
+        if requeue and self.put_back is not None:
+            self.put_back(self.envelope)
         lease = self.lease
-        if lease.request is not None:
+        if lease is None or lease.request is not None:
             return
         fields = self.envelope.task_fields()
         if requeue:

@@ -1,19 +1,20 @@
-"""Sends a message to the queues that its exchange selects."""
+"""Sends a message to the queues or the broadcast channel that its exchange selects."""
 
 from __future__ import annotations
 
-import dataclasses
-import functools
-
 from celery import _state
+from kombu.exceptions import EncodeError
 
 from penstock._proto import task_service_pb2 as pb
+from penstock.celery import _broadcast
 from penstock.celery._envelope import Envelope, new_id, to_spec
 from penstock.celery._http import BrokerError, Http
-from penstock.celery._routing import Routes, is_result_queue, unsupported
+from penstock.celery._routing import Routes, is_control, is_result_queue
 from penstock.celery._settings import Settings
-from penstock.celery._threads import log
+from penstock.celery._threads import warn_once
 
+_RESULT_RETENTION = 86_400
+_CONTROL_RETENTION = 300
 # A running task outwaits an outage, since a failed publish would break its chain or lose its retry. With kombu's three
 # retries, this stays within the 10 minutes for which the broker remembers a request ID.
 _TASK_PUBLISH_TIMEOUT = 120
@@ -25,42 +26,53 @@ def is_in_task() -> bool:
 
 
 def publish(http: Http, settings: Settings, routes: Routes, envelope: Envelope, exchange: str, key: str) -> None:
-    if exchange in routes.event_exchanges:
-        # After an exception, Celery would buffer events without limit. Every worker sends heartbeats by default.
-        if not key.startswith("worker."):
-            _warn_about_events()
-        return
-    queues = routes.queues_for(exchange, key)
-    routes.check_supported(exchange, queues)
-    if not exchange and is_result_queue(key) and not envelope.task_fields():
-        raise unsupported("the rpc:// result backend")
-    if not queues:
-        raise BrokerError(
-            f"no queue is bound to the exchange {exchange!r} with the routing key {key!r}; "
-            "add the queue to task_queues in the sending application",
-            "not_found",
-        )
-
     # kombu passes the same properties to each of its retries, so they share this ID.
     publish_id = envelope.properties.setdefault(_PUBLISH_ID, new_id())
     properties = {name: value for name, value in envelope.properties.items() if name != _PUBLISH_ID}
     properties.update(delivery_tag=publish_id, delivery_info={"exchange": exchange, "routing_key": key})
-    envelope = dataclasses.replace(envelope, properties=properties)
+    envelope = Envelope(envelope.body, envelope.content_type, envelope.content_encoding, envelope.headers, properties)
     timeout = _TASK_PUBLISH_TIMEOUT if is_in_task() else settings.publish_timeout
 
-    for index, queue in enumerate(queues):
-        spec = to_spec(envelope, queue, routes.max_priorities.get(queue), settings)
-        _enqueue(http, pb.EnqueueRequest(request_id=f"{publish_id}.{index}", task=spec), timeout)
+    def broadcast(name: str, retention: int) -> None:
+        _broadcast.publish(http, settings.channel_name(name), [_broadcast.encode(key, envelope)], retention, timeout)
 
-
-@functools.cache
-def _warn_about_events() -> None:
-    log.warning("Dropping task events: %s", unsupported("events"))
+    if exchange in routes.event_exchanges:
+        _broadcast.event_senders.get(settings).send(settings.channel_name(exchange), _broadcast.encode(key, envelope))
+    elif is_control(exchange):
+        broadcast(exchange, _CONTROL_RETENTION)
+    elif not exchange and is_result_queue(key) and "task" not in envelope.headers:
+        try:
+            broadcast(_broadcast.RESULTS, _RESULT_RETENTION)
+        except BrokerError as error:
+            if error.code not in ("invalid_argument", "resource_exhausted") or error.retry_after:
+                raise
+            # Celery sends this kind of error to the caller in place of the result.
+            raise EncodeError(f"cannot send the result ({len(envelope.body):,} bytes): {error}") from error
+    else:
+        queues = routes.queues_for(exchange, key)
+        stored = [queue for queue in queues if not routes.is_subscription(queue, exchange)]
+        if routes.is_fanout(exchange) and (not queues or stored != queues):
+            if not queues and "task" in envelope.headers:
+                warn_once(f"No queue in task_queues is bound to {exchange!r}, so only Broadcast queues get its tasks")
+            broadcast(exchange, _CONTROL_RETENTION)
+        elif not queues:
+            raise BrokerError(
+                f"no queue is bound to the exchange {exchange!r} with the routing key {key!r}; "
+                "add the queue to task_queues in the sending application",
+                "not_found",
+            )
+        for index, queue in enumerate(stored):
+            spec = to_spec(envelope, queue, routes.max_priorities.get(queue), settings)
+            _enqueue(http, pb.EnqueueRequest(request_id=f"{publish_id}.{index}", task=spec), timeout)
 
 
 def _enqueue(http: Http, request: pb.EnqueueRequest, timeout: float) -> None:
     try:
-        http.call("TaskService/Enqueue", request, retry_for=timeout)
+        response = pb.EnqueueResponse.FromString(http.call("TaskService/Enqueue", request, retry_for=timeout))
+        if response.result.duplicate:  # Celery lets tasks share an ID
+            request.task.ClearField("unique_key")
+            request.request_id += ".shared"
+            http.call("TaskService/Enqueue", request, retry_for=timeout)
     except BrokerError as error:
         error.args = (f"cannot enqueue {request.task.type} ({len(request.task.payload):,} bytes): {error}",)
         raise

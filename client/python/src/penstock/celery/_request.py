@@ -13,9 +13,10 @@ from typing import Any, NoReturn
 
 from billiard.einfo import ExceptionInfo
 from celery.backends.base import DisabledBackend
-from celery.exceptions import Ignore, TaskRevokedError, WorkerLostError
+from celery.exceptions import Ignore, MaxRetriesExceededError, TaskRevokedError, WorkerLostError
 from celery.worker import state
 
+from penstock.celery import _revocation
 from penstock.celery._keeper import Keeper, keepers
 from penstock.celery._lease import Lease
 from penstock.celery._threads import log
@@ -35,8 +36,18 @@ def track(request: Any, consumer: Any, lease: Lease) -> None:
         gevent = sys.modules["gevent"]
         call_soon = functools.partial(gevent.get_hub().loop.run_callback_threadsafe, gevent.spawn)
     lease.on_cancel = functools.partial(call_soon, functools.partial(_terminate, lease.request))
-    if request.eta and lease.delivery.spec.HasField("run_time") and request.eta > datetime.now(UTC) + _CLOCK_TOLERANCE:
+    was_scheduled = request.eta and request.message.envelope.task_fields().get("eta")
+    if was_scheduled and request.eta > datetime.now(UTC) + _CLOCK_TOLERANCE:
         request._eta = None  # an operator has told the broker to run the task early
+
+
+def discard_revoked() -> None:
+    """Celery would keep revoked requests until their turn, and forget their revocation if it stopped earlier."""
+    for keeper in keepers.all():
+        for lease in keeper.held():
+            request = lease.request and lease.request()
+            if request is not None and request.id in state.revoked and keeper.revoke(lease):
+                request.revoked()
 
 
 class _Run:
@@ -44,6 +55,8 @@ class _Run:
         self.lease = lease
         self.pool = consumer.pool
         self.last_event = ""
+        self.has_crashed = False
+        self._was_deferred = False
         self._keeper = keeper
         self._controller = consumer.controller
 
@@ -55,8 +68,17 @@ class _Run:
     def waits_for_free_process(self) -> bool:
         return self.is_prefork and self._controller.use_eventloop and bool(self._controller.pool_putlocks)
 
+    def defer_start(self, request: Any) -> bool:
+        """Lets the tasks that get a process in one turn of the event loop share a call. False: start now."""
+        if self._was_deferred or not self._needs_marker(request):
+            return False
+        self._was_deferred = True
+        self._keeper.prepare_start(self.lease)
+        request.message.channel.transport.call_soon(functools.partial(self._controller._process_task, request))
+        return True
+
     def confirm_start(self, request: Any) -> bool:
-        if not request.task.acks_late or self.lease.delivery.attempt > 1:
+        if self._needs_marker(request):
             self.lease.mark_start()
         return self._keeper.confirm_start(self.lease, _is_stopping)
 
@@ -81,25 +103,26 @@ class _Run:
 
     def report_lost_run(self, request: Any) -> None:
         """Fails the task in Celery too, so that callers and chords stop waiting for it."""
-        reason = f"it was lost {self.lease.lost_runs + 1} times" if request.task.acks_late else "acks_late is off"
+        reason = "this has happened repeatedly" if request.task.acks_late else "acks_late is off"
         message = f"the worker {self.lease.lost_worker} was lost while running the task, which is not rerun: {reason}"
         request.acknowledged = True
         try:
             if _has_succeeded(request):
                 self.lease.complete()
                 return
+            # With this option, Celery would take a WorkerLostError for a requeue, and record nothing.
+            requeues = request.task.acks_late and request.task.reject_on_worker_lost
+            kind = MaxRetriesExceededError if requeues else WorkerLostError
             try:
-                raise WorkerLostError(message)
-            except WorkerLostError:
+                raise kind(message)
+            except kind:
                 request.on_failure(ExceptionInfo())
         except Exception:
             log.exception("Cannot record the failure of task %s in the result backend", request.id)
             self.lease.fail("WorkerLostError", message)
 
     def report_failure(self, exc_info: Any) -> None:
-        error = exc_info.exception
-        if type(error).__name__ == "ExceptionWithTraceback":
-            error = error.exc
+        error = _error_of(exc_info)
         if isinstance(error, Ignore) or self.last_event == "task-succeeded":
             self.lease.complete()
         elif self.last_event == "task-retried":
@@ -107,6 +130,9 @@ class _Run:
         else:
             kind = getattr(error, "exc_cls_name", type(error).__name__)  # Celery wraps what it cannot pickle
             self.lease.fail(kind, _text_of(error), exc_info.traceback or "")
+
+    def _needs_marker(self, request: Any) -> bool:
+        return not request.task.acks_late or self.lease.delivery.attempt > 1
 
     def _drop(self, request: Any) -> None:
         self.lease.release()
@@ -130,6 +156,8 @@ def _tracked_class(base: Any) -> type:
                 run.report_lost_run(self)
                 run.skip(self)
             if run.waits_for_free_process:
+                if run.defer_start(self):
+                    return None
                 run.start_or_skip(self)
             elif run.is_prefork:
                 run.lease.can_withdraw = False
@@ -156,10 +184,16 @@ def _tracked_class(base: Any) -> type:
             return super().on_success(outcome, **options)
 
         def on_failure(self, exc_info: Any, *args: Any, **options: Any) -> Any:
+            self.penstock_run.has_crashed = isinstance(_error_of(exc_info), WorkerLostError | SystemExit)
             try:
                 return super().on_failure(exc_info, *args, **options)
             finally:
                 self.penstock_run.report_failure(exc_info)
+
+        def on_retry(self, exc_info: Any) -> None:
+            super().on_retry(exc_info)
+            if self.id in state.revoked:
+                _revocation.store(self.message.channel.transport, [self.id])
 
         def on_timeout(self, soft: bool, timeout: float) -> None:
             try:
@@ -180,7 +214,9 @@ def _tracked_class(base: Any) -> type:
 
         def reject(self, requeue: bool = False) -> None:
             lease = self.penstock_run.lease
-            if requeue and not self.acknowledged:
+            if requeue and not self.acknowledged and self.penstock_run.has_crashed:
+                lease.release_after_crash()
+            elif requeue and not self.acknowledged:
                 lease.release(redelivered=True)
             elif lease.started_at is None and not self.acknowledged:
                 lease.fail("rejected", "the worker rejected the task before it started; see the worker's log")
@@ -198,6 +234,11 @@ def _tracked_class(base: Any) -> type:
             super()._announce_cancelled(*args, **options)
 
     return Request
+
+
+def _error_of(exc_info: Any) -> Any:
+    error = exc_info.exception
+    return error.exc if type(error).__name__ == "ExceptionWithTraceback" else error
 
 
 def _text_of(error: BaseException) -> str:

@@ -9,9 +9,10 @@ from typing import Any
 
 from celery import _state
 
-from penstock.celery._http import BrokerError
 from penstock.celery._settings import Settings, settings_of
+from penstock.celery._threads import warn_once
 
+_HARMLESS_ARGUMENTS = {"x-max-priority", "x-queue-type", "x-queue-mode", "x-expires"}
 _UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
 
@@ -25,8 +26,8 @@ def _topic_regex(pattern: str) -> re.Pattern[str]:
     return re.compile("".join(wildcards.get(word, re.escape("." + word)) for word in pattern.split(".")))
 
 
-def unsupported(feature: str) -> BrokerError:
-    return BrokerError(f"Penstock's Celery transport does not support {feature}", "unimplemented")
+def is_control(exchange: str) -> bool:
+    return exchange.endswith(".pidbox")
 
 
 def is_result_queue(queue: str) -> bool:
@@ -62,17 +63,19 @@ class Routes:
     def declare_queue(self, queue: str, is_temporary: bool, arguments: dict[str, Any] | None) -> None:
         if is_temporary:
             self.temporary_queues.add(queue)
+        elif ignored := sorted(set(arguments or ()) - _HARMLESS_ARGUMENTS):
+            warn_once(f"Penstock ignores {', '.join(ignored)} of the queue {queue}; see `penstock queue update --help`")
         if arguments and arguments.get("x-max-priority"):
             self.max_priorities[queue] = int(arguments["x-max-priority"])
 
-    def check_supported(self, exchange: str, queues: list[str]) -> None:
-        """Rejects what needs a temporary queue for each listener, which would stay in the broker."""
-        if exchange.endswith(".pidbox"):
-            raise unsupported("remote control, such as revoke and inspect; use Penstock's dashboard or CLI")
-        if exchange in self.event_exchanges:
-            raise unsupported("events or Flower; use Penstock's dashboard")
-        if self.exchange_types.get(exchange) == "fanout" and self.temporary_queues.intersection(queues):
-            raise unsupported("Broadcast queues")
+    def is_fanout(self, exchange: str) -> bool:
+        return self.exchange_types.get(exchange) == "fanout"
+
+    def is_subscription(self, queue: str, exchange: str) -> bool:
+        """Whether the queue listens to a broadcast channel, instead of being a queue in the broker."""
+        if is_control(exchange) or exchange in self.event_exchanges:
+            return True
+        return self.is_fanout(exchange) and queue in self.temporary_queues
 
     def queues_for(self, exchange: str, key: str) -> list[str]:
         if not exchange:

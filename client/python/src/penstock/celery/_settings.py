@@ -13,7 +13,12 @@ from penstock._tls import Tls, tls_from_environment
 
 DEFAULT_PORT = 7423
 INVALID_IN_NAME = re.compile(r"[^A-Za-z0-9._:/-]")
-_OPTIONS = ("token_file", "lease_seconds", "publish_timeout", "priority_order", "group_header")
+_OPTIONS = ("token_file", "lease_seconds", "publish_timeout", "priority_order", "group_header", "keep_input")
+# kombu applies these itself, or they tune a connection or a redelivery that works without tuning here.
+_HARMLESS_OPTION = re.compile(
+    "max_retries|interval_.*|connect_retries_timeout|retry_.*|errback|callback|"
+    "visibility_timeout|confirm_publish|polling_interval|socket_.*|health_check_interval|fanout_.*|priority_steps|sep"
+)
 
 
 @dataclass(frozen=True, repr=False)
@@ -27,6 +32,7 @@ class Settings:
     publish_timeout: float = 15
     priority_order: str | None = None
     group_header: str = "penstock_group"
+    keep_input: bool = True
 
     def __post_init__(self) -> None:
         for name, low, high in (("lease_seconds", 2, 43_200), ("publish_timeout", 0, 120)):
@@ -49,9 +55,19 @@ class Settings:
         """Escapes what Penstock does not allow, such as the @ of a worker's direct queue."""
         return INVALID_IN_NAME.sub(lambda found: ":" + found[0].encode().hex(), self.prefix + queue)
 
+    def channel_name(self, exchange: str) -> str:
+        return self.queue_name(f"celery.broadcast.{exchange}")
+
+
+def ignored_options(connection: Any) -> list[str]:
+    """The options of other transports whose absence an application could notice."""
+    return [
+        name for name in connection.transport_options if name not in _OPTIONS and not _HARMLESS_OPTION.fullmatch(name)
+    ]
+
 
 def settings_of(connection: Any) -> Settings:
-    """Reads a kombu Connection. Options of other transports, such as visibility_timeout, are ignored."""
+    """Reads a kombu Connection."""
     urls: list[Any] = [url_to_parts(url if "://" in url else f"penstock://{url}") for url in connection.alt]
     token = next((url.password for url in urls if url.password), connection.password)
     if connection.userid and not token:

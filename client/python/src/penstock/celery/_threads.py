@@ -5,6 +5,7 @@ from __future__ import annotations
 import _socket
 import _thread
 import contextlib
+import functools
 import logging
 import os
 import select
@@ -22,6 +23,11 @@ log = logging.getLogger("penstock.celery")
 
 # gevent does not patch this lock, so never hold it across I/O. It is reentrant for Celery's signal handlers.
 NativeLock: Callable[[], contextlib.AbstractContextManager[Any]] = vars(_thread)["RLock"]
+
+
+@functools.lru_cache(maxsize=1_024)
+def warn_once(message: str) -> None:
+    log.warning("%s", message)
 
 
 def start_thread(target: Callable[[], None]) -> None:

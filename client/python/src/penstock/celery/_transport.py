@@ -10,6 +10,7 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from celery.exceptions import ImproperlyConfigured
 from kombu.transport import base
 
 from penstock._clock import monotonic
@@ -17,8 +18,8 @@ from penstock.celery._channel import Channel
 from penstock.celery._http import BrokerUnavailable, Http
 from penstock.celery._publisher import is_in_task
 from penstock.celery._routing import Routes
-from penstock.celery._settings import DEFAULT_PORT, settings_of
-from penstock.celery._threads import Waker
+from penstock.celery._settings import DEFAULT_PORT, ignored_options, settings_of
+from penstock.celery._threads import Waker, warn_once
 
 # How long deliveries may keep the event loop from its other work, in seconds.
 _DELIVERY_SLICE = 0.005
@@ -28,12 +29,18 @@ class Transport(base.Transport):
     driver_type = driver_name = "penstock"
     default_port = DEFAULT_PORT
     connection_errors = recoverable_connection_errors = (*base.Transport.connection_errors, BrokerUnavailable)
-    # Without "fanout", Celery's worker turns remote control off.
-    implements = base.Transport.implements.extend(asynchronous=True, exchange_type=frozenset(["direct", "topic"]))
+    implements = base.Transport.implements.extend(
+        asynchronous=True, exchange_type=frozenset(["direct", "topic", "fanout"])
+    )
 
     def __init__(self, client: Any, **options: Any) -> None:
         super().__init__(client, **options)
         self.settings = settings_of(client)
+        for name in ("global_keyprefix", "queue_name_prefix"):
+            if client.transport_options.get(name) and not self.settings.prefix:
+                raise ImproperlyConfigured(f"{name} is not supported; put it in the URL: penstock://HOST:PORT/PREFIX")
+        if ignored := ignored_options(client):
+            warn_once(f"Penstock ignores these broker_transport_options: {', '.join(ignored)}")
         self.channels: list[Channel] = []
         self._channel_ids = itertools.count(1)
         self._idle_connections: list[Http] = []
@@ -131,4 +138,6 @@ class Transport(base.Transport):
     def _deliver_one(self) -> bool:
         while self._actions:
             self._actions.popleft()()
-        return any(map(Channel.deliver_task, list(self.channels)))
+        # Broadcasts go first, so that a revocation overtakes its task.
+        channels = list(self.channels)
+        return any(map(Channel.deliver_broadcast, channels)) or any(map(Channel.deliver_task, channels))

@@ -3,39 +3,59 @@
 from __future__ import annotations
 
 import atexit
+import functools
+from collections.abc import Callable
 from typing import Any
 
 from celery import signals
+from celery.app.control import Control
+from celery.worker.consumer import Gossip, Mingle
+from celery.worker.control import Panel
 
-from penstock.celery import _request
+from penstock.celery import _request, _revocation, _scheduled
+from penstock.celery._broadcast import event_senders
 from penstock.celery._keeper import keepers
 from penstock.celery._message import Message
-from penstock.celery._threads import log
 from penstock.celery._transport import Transport
 
 
 def install() -> None:
     signals.worker_init.connect(_on_worker_init)
     signals.task_received.connect(_on_task_received)
+    signals.worker_process_shutdown.connect(_flush)
     atexit.register(_flush)
+    Gossip.compatible_transports.add(Transport.driver_type)
+    Mingle.compatible_transports.add(Transport.driver_type)
+    Panel.data["scheduled"] = _scheduled.extend_command(Panel.data["scheduled"])
+    for command in ("revoke", "terminate"):
+        Panel.data[command] = _extend_revoke(Panel.data[command])
+    Control.broadcast = _revocation.extend_broadcast(Control.broadcast)
+
+
+def _extend_revoke(original: Callable[..., Any]) -> Callable[..., Any]:
+    @functools.wraps(original)
+    def revoke(*args: Any, **options: Any) -> Any:
+        reply = original(*args, **options)
+        _request.discard_revoked()
+        return reply
+
+    return revoke
 
 
 def _on_worker_init(sender: Any, **_: Any) -> None:
     transport = sender.app.connection_for_read().transport
     if isinstance(transport, Transport):
-        keepers.get(transport.settings).worker_name = sender.hostname
-        if sender.app.conf.worker_enable_remote_control:
-            log.warning(
-                "Penstock's Celery transport does not support remote control (revoke, inspect) or events (Flower). "
-                "Set worker_enable_remote_control to False to hide this warning"
-            )
+        keeper = keepers.get(transport.settings)
+        keeper.worker_name, keeper.is_worker = sender.hostname, True
 
 
 def _on_task_received(sender: Any, request: Any, **_: Any) -> None:
-    if isinstance(request.message, Message):
+    if isinstance(request.message, Message) and request.message.lease is not None:
         _request.track(request, sender, request.message.lease)
 
 
-def _flush() -> None:
+def _flush(**_: Any) -> None:
     for keeper in keepers.all():
         keeper.flush()
+    for sender in event_senders.all():
+        sender.flush()

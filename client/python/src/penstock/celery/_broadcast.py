@@ -1,0 +1,178 @@
+"""Transient messages on the broker's broadcast channels: remote control, events and rpc:// results."""
+
+from __future__ import annotations
+
+import base64
+import time
+from collections import deque
+from collections.abc import Callable
+from typing import Any
+
+from penstock._clock import monotonic
+from penstock.celery._envelope import Envelope, unpack
+from penstock.celery._http import BrokerError, BrokerUnavailable, Http
+from penstock.celery._routing import topic_matches
+from penstock.celery._settings import Settings
+from penstock.celery._threads import NativeLock, PerProcess, Retries, Waker, log, start_thread
+
+RESULTS = "results"
+_BUFFERED_MESSAGES = 10_000
+_REMEMBERED_IDS = 2_000
+_BATCH = 500
+_BATCH_BYTES = 256 << 10
+_EVENT_LINGER = 0.02
+_EVENT_RETENTION = 60
+
+
+def encode(key: str, envelope: Envelope) -> dict[str, str]:
+    return {"key": key, "data": base64.b64encode(envelope.pack()).decode()}
+
+
+def publish(http: Http, channel: str, messages: list[dict[str, str]], retention: int, retry_for: float = 0) -> None:
+    request = {"channel": channel, "messages": messages, "retention": f"{retention}s"}
+    _call(http, "PublishBroadcast", request, retry_for=retry_for)
+
+
+def _call(http: Http, method: str, request: dict[str, Any], **timing: float) -> Any:
+    try:
+        return http.call(f"BroadcastService/{method}", request, **timing)
+    except BrokerError as error:
+        if error.code in ("unimplemented", "not_found"):
+            raise BrokerError(f"Celery's remote control and events need a newer broker: {error}", error.code) from None
+        raise
+
+
+class Subscription:
+    """Receives the messages that are published after its creation. The broker keeps no state for it."""
+
+    def __init__(self, settings: Settings, http: Http, channel: str, pattern: str) -> None:
+        self.messages: deque[Envelope] = deque()
+        self._settings = settings
+        self._channel = channel
+        self._pattern = pattern
+        self._lock = NativeLock()
+        self._cursor = ""
+        self._seen: dict[str, None] = {}
+        self._listener: Http | None = None
+        self.read(http, retry_for=settings.publish_timeout)
+
+    def read(self, http: Http, *, wait: float = 0, retry_for: float = 0) -> None:
+        prefix = self._pattern.replace("#", "*").partition("*")[0].rstrip(".")
+        request = {"channel": self._channel, "keyPrefix": prefix, "cursor": self._cursor, "wait": f"{int(wait)}s"}
+        response = _call(http, "ReadBroadcast", request, wait=wait, retry_for=retry_for)
+        envelopes = []
+        for message in response.get("messages", ()):
+            try:
+                if topic_matches(self._pattern, message.get("key", "")):
+                    envelopes.append(unpack(base64.b64decode(message.get("data", ""))))
+            except ValueError as error:
+                log.warning("Ignoring a message on %s: %s", self._channel, error)
+        with self._lock:
+            if self._cursor != request["cursor"]:
+                return  # another thread has read the same messages
+            self._cursor = response["cursor"]
+            self.messages.extend(filter(self._is_new, envelopes))
+        if response.get("missed"):
+            problem = f"Messages on {self._channel} may be lost: the broker restarted, or this reader fell behind"
+            if self._channel == self._settings.channel_name(RESULTS):
+                problem += (
+                    ". A lost rpc:// result stays pending; pass a timeout to get(), or use another result backend"
+                )
+            log.warning("%s", problem)
+
+    def listen(self, on_ready: Callable[[], None]) -> None:
+        self.stop()
+        http = self._listener = Http(self._settings)
+        start_thread(lambda: self._run(http, on_ready))
+
+    def stop(self) -> None:
+        http, self._listener = self._listener, None
+        if http is not None:
+            http.interrupt()
+
+    def _is_new(self, envelope: Envelope) -> bool:
+        """A publisher repeats a message if the response is lost."""
+        tag = str(envelope.properties.get("delivery_tag"))
+        if tag in self._seen:
+            return False
+        self._seen[tag] = None
+        if len(self._seen) > _REMEMBERED_IDS:
+            del self._seen[next(iter(self._seen))]
+        return True
+
+    def _run(self, http: Http, on_ready: Callable[[], None]) -> None:
+        retries = Retries(f"receive from {self._channel}")
+        while self._listener is http:
+            if self.messages:
+                on_ready()
+            if len(self.messages) >= _BUFFERED_MESSAGES:
+                time.sleep(0.1)
+                continue
+            try:
+                self.read(http, wait=self._settings.poll_seconds)
+                retries.succeeded()
+            except Exception as error:
+                if self._listener is http:
+                    time.sleep(retries.failed(error))
+        http.close()
+
+
+class EventSender:
+    """Publishes events in batches in the background, so that monitoring never delays a worker."""
+
+    def __init__(self, settings: Settings) -> None:
+        self._settings = settings
+        self._waker = Waker()
+        self._waiting: deque[tuple[str, dict[str, str]]] = deque()
+        self._next_warning = 0.0
+        start_thread(self._run)
+
+    def send(self, channel: str, message: dict[str, str]) -> None:
+        if len(self._waiting) < _BUFFERED_MESSAGES:
+            self._waiting.append((channel, message))
+            self._waker.wake()
+        else:
+            self._warn("too many are waiting for the broker")
+
+    def flush(self) -> None:
+        deadline = monotonic() + 1
+        while self._waiting and monotonic() < deadline:
+            time.sleep(0.005)
+
+    def _warn(self, reason: object) -> None:
+        if monotonic() >= self._next_warning:
+            self._next_warning = monotonic() + 60
+            log.warning("Dropping Celery events: %s", reason)
+
+    def _next_batch(self) -> tuple[str, list[dict[str, str]]]:
+        channel, first = self._waiting[0]
+        batch, size = [first], len(first["data"])
+        for index in range(1, min(len(self._waiting), _BATCH)):
+            other_channel, message = self._waiting[index]
+            size += len(message["data"])
+            if other_channel != channel or size > _BATCH_BYTES:
+                break
+            batch.append(message)
+        return channel, batch
+
+    def _run(self) -> None:
+        http, retries = Http(self._settings), Retries("publish events")
+        while True:
+            while not self._waiting:
+                self._waker.wait()
+            if len(self._waiting) < _BATCH:
+                time.sleep(_EVENT_LINGER)
+            channel, batch = self._next_batch()
+            try:
+                publish(http, channel, batch, _EVENT_RETENTION)
+                retries.succeeded()
+            except BrokerUnavailable as error:
+                time.sleep(retries.failed(error))
+                continue
+            except Exception as error:
+                self._warn(error)
+            for _ in batch:
+                self._waiting.popleft()
+
+
+event_senders = PerProcess(EventSender)

@@ -1,0 +1,83 @@
+"""Makes `inspect scheduled` include the tasks that wait in the broker."""
+
+from __future__ import annotations
+
+import functools
+import itertools
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from penstock._clock import monotonic
+from penstock._proto import task_service_pb2 as pb
+from penstock.celery._envelope import Envelope, from_spec
+from penstock.celery._http import BrokerError, Http
+from penstock.celery._threads import log
+from penstock.celery._transport import Transport
+
+# The command blocks the worker's event loop, and its caller waits for one second.
+_MAX_TASKS = 200
+_MAX_SECONDS = 0.5
+_MAX_ARGUMENT_BYTES = 2_048
+# The priority of the timers that Celery sets for ETAs.
+_TIMER_PRIORITY = 6
+
+
+def extend_command(original: Callable[..., list[Any]]) -> Callable[..., list[Any]]:
+    @functools.wraps(original)
+    def scheduled(state: Any, **options: Any) -> list[Any]:
+        entries = original(state, **options)
+        transport = getattr(state.consumer.connection, "transport", None)
+        if not isinstance(transport, Transport):
+            return entries
+        queues = [transport.settings.queue_name(queue.name) for queue in state.consumer.task_consumer.queues]
+        deadline = monotonic() + _MAX_SECONDS
+        with transport.http() as http:
+            for envelope in itertools.chain.from_iterable(_scheduled_in(http, queue) for queue in queues):
+                entries.append(_entry(envelope, state.hostname, bool(options.get("safe"))))
+                if len(entries) >= _MAX_TASKS or monotonic() > deadline:
+                    log.warning("`inspect scheduled` stops at %d tasks; `penstock task list` shows all", len(entries))
+                    break
+        return entries
+
+    return scheduled
+
+
+def _scheduled_in(http: Http, queue: str) -> Iterator[Envelope]:
+    request = {"filter": {"queue": queue, "states": ["TASK_STATE_SCHEDULED"]}, "pageSize": _MAX_TASKS}
+    try:
+        while True:
+            page = http.call("TaskService/ListTasks", request)
+            for listed in page.get("tasks", ()):
+                get = pb.GetTaskRequest(task_id=listed["taskId"], include_payload=True)
+                task = pb.GetTaskResponse.FromString(http.call("TaskService/GetTask", get)).task
+                if task.withheld:
+                    raise BrokerError("the worker lacks the read-payloads permission")
+                try:
+                    yield from_spec(task.spec)
+                except ValueError:
+                    continue  # it has just finished, or is not a Celery task
+            if "nextPageToken" not in page:
+                return
+            request["pageToken"] = page["nextPageToken"]
+    except BrokerError as error:
+        if error.code != "not_found":
+            log.warning("`inspect scheduled` omits the tasks of the queue %s: %s", queue, error)
+
+
+def _entry(envelope: Envelope, hostname: str, safe: bool) -> dict[str, Any]:
+    fields, properties = envelope.task_fields(), envelope.properties
+    body = None if safe or len(envelope.body) > _MAX_ARGUMENT_BYTES else envelope.json_body()
+    args, kwargs = body[:2] if isinstance(body, list) else (fields.get("argsrepr"), fields.get("kwargsrepr"))
+    request = {
+        "id": fields.get("id"),
+        "name": fields.get("shadow") or fields.get("task"),
+        "args": args,
+        "kwargs": kwargs,
+        "type": fields.get("task"),
+        "hostname": hostname,
+        "time_start": None,
+        "acknowledged": False,
+        "delivery_info": properties["delivery_info"] | {"priority": properties.get("priority"), "redelivered": False},
+        "worker_pid": None,
+    }
+    return {"eta": fields.get("eta"), "priority": _TIMER_PRIORITY, "request": request}
