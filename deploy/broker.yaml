@@ -302,6 +302,11 @@ limits:
   # Valid: 0 B to 16 MiB.
   log_bytes_per_task: 64 KiB
 
+  # Maximum size of a task's output stream, over all attempts; further items are rejected. Each item
+  # counts its JSON, its step name and 16 bytes.
+  # Valid: 1 KiB to 1 GiB.
+  output_bytes_per_task: 64 MiB
+
   # Maximum size of the checkpoint that a handler saves for the next attempt; larger ones are
   # rejected. Every checkpoint is written to disk, so save only the position to resume from and
   # store large data elsewhere.
@@ -406,7 +411,7 @@ limits:
   # Maximum number of concurrent connections to the web port; additional ones are closed
   # immediately. A browser opens up to six, and each long-polling call uses one.
   # Valid: 4 to 100000.
-  web_connections: 1000
+  web_connections: 2000
 
   # Maximum total size of the commands that are received but not yet applied. A larger value absorbs
   # longer bursts; a smaller one applies backpressure sooner. Enqueue streams may buffer the same

@@ -45,6 +45,7 @@ penstock_library(penstock_api
     workers/delivery_wire.cc
   UNIT
     spool/enqueue.cc
+    costs/convert.cc
     tasks/convert.cc
     tasks/rerun.cc
     tasks/result_links.cc
@@ -65,6 +66,9 @@ penstock_library(penstock_api
     outbound/budgeted_call.cc
     outbound/retained_results.cc
     outbound/sockets.cc
+    output/emit.cc
+    output/output_calls.cc
+    output/stream_output.cc
   UNIT
     cursors/convert.cc
     cursors/source_calls.cc

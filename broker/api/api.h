@@ -18,6 +18,7 @@
 #include "broker/api/api_context.h"
 #include "broker/api/bulk/bulk_jobs.h"
 #include "broker/api/call_totals.h"
+#include "broker/api/output/counters.h"
 #include "broker/api/shared_answers.h"
 #include "broker/api/warnings/reporter.h"
 #include "penstock/v1/admin_service.pb.h"
@@ -114,6 +115,7 @@ class Api {
   // Calls from clients, not those that another broker has forwarded. Partition 0 counts for all.
   CallTotals grpc_calls;
   CallTotals web_calls;
+  output::Counters output_counters;
 
  private:
   void OnQueueChanges(const std::vector<QueueSample>& changes);

@@ -6,6 +6,7 @@
 
 #include "broker/api/broadcast/broadcast_calls.h"
 #include "broker/api/calls.h"
+#include "broker/api/output/output_calls.h"
 #include "broker/api/own_call.h"
 #include "penstock/v1/worker_service.pb.h"
 
@@ -40,7 +41,7 @@ absl::Span<const Method> Methods() {
     for (const std::vector<Method>& part :
          {TaskMethods(), StatusMethods(), QueueMethods(), BackupMethods(), StorageMethods(), ScheduleMethods(),
           ThrottleMethods(), BulkMethods(), AccessMethods(), ClusterMethods(), StatsMethods(), WorkflowMethods(),
-          PullMethods(), SourceMethods(), broadcast::BroadcastMethods()}) {
+          PullMethods(), SourceMethods(), broadcast::BroadcastMethods(), output::OutputMethods()}) {
       all.insert(all.end(), part.begin(), part.end());
     }
     return all;

@@ -39,7 +39,8 @@ void OutStream::Attach(std::shared_ptr<Source> source) {
   if (has_written) source->OnWritten();
 }
 
-void OutStream::Say(std::unique_ptr<google::protobuf::Message> message, bool last) {
+void OutStream::Say(std::unique_ptr<google::protobuf::Message> message, bool last,
+                    std::shared_ptr<outbound::Reservation> reserved) {
   if (const absl::Status shown = WithholdPayloads(pass_.get(), queue_, message.get()); !shown.ok()) return End(shown);
   {
     MutexLock lock(mu_);
@@ -63,7 +64,7 @@ void OutStream::Say(std::unique_ptr<google::protobuf::Message> message, bool las
     }
     Go();
   };
-  if (recipient_api_ == nullptr) return on_room(std::shared_ptr<outbound::Reservation>());
+  if (recipient_api_ == nullptr || reserved != nullptr) return on_room(std::move(reserved));
   outbound::AdmitMessage(*recipient_api_, recipient_, held->get(), on_room);
 }
 

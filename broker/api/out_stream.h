@@ -36,11 +36,14 @@ class OutStream : public OpenCall, public std::enable_shared_from_this<OutStream
   // The caller was let in; `queue` as for WithholdPayloads. Before anything is said.
   void Begin(OpenCalls& calls, std::shared_ptr<const Pass> pass, std::string queue);
   const std::shared_ptr<const Pass>& pass() const { return pass_; }
+  const std::string& queue() const { return queue_; }
+  const Caller& recipient() const { return recipient_; }
   // Owns a source that has started, until the end, and tells it what it has missed.
   void Attach(std::shared_ptr<Source> source);
 
-  // Nothing after an end. `last`: the stream ends with it.
-  void Say(std::unique_ptr<google::protobuf::Message> message, bool last = false);
+  // Nothing after an end. `last`: the stream ends with it. `reserved`: the source has already counted it.
+  void Say(std::unique_ptr<google::protobuf::Message> message, bool last = false,
+           std::shared_ptr<outbound::Reservation> reserved = nullptr);
   // The first end counts; it comes after what is being written.
   void End(const absl::Status& status);
   void Stop() override { End(StoppingError()); }

@@ -152,11 +152,12 @@ class Forwarder::Passed final : public grpc::ClientReadReactor<Message>,
     if (std::exchange(paused_, false)) StartRead(response_);
   }
 
-  // To be called before the message that was read is said.
-  void Pause() {
+  // To be called before the message that was read is said. False: the call is stopping, and reads on without pauses.
+  bool Pause() {
     MutexLock lock(mu_);
-    if (stopped_) return StartRead(response_);
-    paused_ = true;
+    paused_ = !stopped_;
+    if (stopped_) StartRead(response_);
+    return paused_;
   }
 
   // Set before Start.
@@ -286,7 +287,8 @@ void Forwarder::Open(const std::string& address, const Method& method, std::shar
   const auto say = [stream, read, pauses, call = passed.get()] {
     std::unique_ptr<Message> message(read->New());
     read->GetReflection()->Swap(read.get(), message.get());
-    if (pauses) call->Pause();
+    // Without the pause, this message could replace an unsent one and leave a gap.
+    if (pauses && !call->Pause()) return stream->Stop();
     stream->Say(std::move(message));
     if (!pauses) call->StartRead(read.get());
   };

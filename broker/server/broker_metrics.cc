@@ -489,6 +489,9 @@ std::vector<MetricFamily> OfPartition(const MetricsSnapshot& snapshot, QueueSeri
     AddTypes(snapshot.types, status, &out);
   }
   AddBulk(snapshot.bulk, &out);
+  out.Set("penstock_output_items_total", "Items appended to output streams.", snapshot.streams.items);
+  out.Set("penstock_output_bytes_total", "Size of the items appended to output streams.", snapshot.streams.bytes);
+  out.Set("penstock_output_readers", "Open readers of output streams.", snapshot.streams.readers);
   out.Start("penstock_rejects_total", "Commands rejected before processing, by reason.");
   for (const auto& [reason, count] : snapshot.rejects) out.Add({{"reason", reason}}, count);
   out.Set("penstock_commits_total", "Commits written.", snapshot.commits.commits);

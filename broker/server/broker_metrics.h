@@ -59,6 +59,7 @@ struct MetricsSnapshot {
   uint64_t clock_set = 0;
   std::map<std::string, uint64_t> rejects;  // by reason: the limit, or a status code
   BulkJobs::Figures bulk;
+  output::Figures streams;
   ListenerFigures connections;
   std::map<std::string, std::vector<CallTotals::Row>> calls;  // by transport
   ProcessUsage process;

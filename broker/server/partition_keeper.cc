@@ -493,6 +493,7 @@ MetricsSnapshot PartitionKeeper::ReadMetrics() const {
   }
   snapshot.clock_set = partition_.clock().figures().times_set;
   snapshot.rejects = partition_.door().rejects();
+  snapshot.streams = api_->output_counters.Read();
   snapshot.bulk = api_->bulk_jobs.figures();
   if (cluster_ != nullptr) snapshot.cluster = cluster_->figures();
   if (backups_ != nullptr) snapshot.backup = ReadBackups();

@@ -43,6 +43,7 @@ absl::StatusOr<std::unique_ptr<WebEdge>> WebEdge::Open(const BrokerOptions& opti
   }
   RETURN_IF_ERROR(Annotate(server.status(), "web.address"));
   std::unique_ptr<WebEdge> edge(new WebEdge(options));
+  edge->connections_max_ = connections_max;
   edge->server_ = *std::move(server);
   ASSIGN_OR_RETURN(const ListenAddress address, ParseListenAddress(listening.address));
   const std::string own =
@@ -52,8 +53,8 @@ absl::StatusOr<std::unique_ptr<WebEdge>> WebEdge::Open(const BrokerOptions& opti
 }
 
 void WebEdge::Serve(Api& api, std::function<Health()> health) {
-  site_ =
-      std::make_unique<WebSite>(api, options_.web, url_, options_.grpc.receive_message_bytes_max, std::move(health));
+  site_ = std::make_unique<WebSite>(api, options_.web, url_, options_.grpc.receive_message_bytes_max, connections_max_,
+                                    std::move(health));
   server_->Serve([this](const std::shared_ptr<Exchange>& exchange) { site_->Handle(exchange); });
 }
 

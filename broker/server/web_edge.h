@@ -35,6 +35,7 @@ class WebEdge {
 
   const BrokerOptions& options_;
   WebUrl url_;
+  size_t connections_max_ = 0;
   std::unique_ptr<WebSite> site_;
   std::unique_ptr<WebServer> server_;
 };

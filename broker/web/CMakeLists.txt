@@ -11,7 +11,7 @@ penstock_embed(ApiDescriptorFiles ${CMAKE_CURRENT_BINARY_DIR}/api_descriptors.cc
 # What the broker serves with them.
 penstock_library(penstock_web
   SOURCES callbacks.cc callers.cc connect_api.cc dashboard.cc header_fields.cc openapi.cc origin_guard.cc resources.cc results.cc routes.cc
-          session_cookies.cc sign_in.cc untyped_binary.cc web_site.cc
+          session_cookies.cc sign_in.cc signed_links.cc untyped_binary.cc web_site.cc output/event_streams.cc output/events.cc
   UNIT    ${CMAKE_CURRENT_BINARY_DIR}/api_descriptors.cc
   COLD    sso/code_flow.cc sso/provider_sign_in.cc sso/session.cc
   DEPENDS penstock_api penstock_web_server

@@ -14,6 +14,7 @@
 #include "common/protobuf_compat.h"
 #include "common/status.h"
 #include "common/text.h"
+#include "penstock/v1/output_service.pb.h"
 
 namespace penstock::broker {
 namespace {
@@ -22,14 +23,19 @@ using google::protobuf::Message;
 
 bool HasWebUrl(const Method& method) {
   const auto* type = method.response->GetDescriptor();
-  return type == v1::CreateResultLinkResponse::descriptor() || type == v1::GetStatusResponse::descriptor();
+  return type == v1::CreateResultLinkResponse::descriptor() || type == v1::CreateStreamLinkResponse::descriptor() ||
+         type == v1::GetStatusResponse::descriptor();
 }
 
 // Applied here rather than in the handler, which may run on another broker.
 void ReplaceWebUrl(const std::string& url, Message* response) {
-  if (auto* link = MessageAs<v1::CreateResultLinkResponse>(response)) {
-    const size_t path = link->url().rfind(kLinksPath);
-    if (path != std::string::npos) link->mutable_url()->replace(0, path, url);
+  const auto replace = [&url](const LinkKind& kind, std::string* link) {
+    if (const size_t path = link->rfind(kind.path); path != std::string::npos) link->replace(0, path, url);
+  };
+  if (auto* result = MessageAs<v1::CreateResultLinkResponse>(response)) {
+    replace(kResultLink, result->mutable_url());
+  } else if (auto* stream = MessageAs<v1::CreateStreamLinkResponse>(response)) {
+    replace(kStreamLink, stream->mutable_url());
   } else if (auto* status = MessageAs<v1::GetStatusResponse>(response)) {
     status->mutable_broker()->set_web_url(url);
   }

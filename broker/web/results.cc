@@ -9,10 +9,10 @@
 #include "absl/strings/str_split.h"
 #include "broker/api/access/guard.h"
 #include "broker/api/fields.h"
-#include "broker/api/router.h"
 #include "broker/api/tasks/result_links.h"
 #include "broker/web/connect_error.h"
 #include "broker/web/resources.h"
+#include "broker/web/signed_links.h"
 #include "common/status_details.h"
 #include "common/text.h"
 #include "common/unavailable_result.h"
@@ -190,24 +190,6 @@ bool BeginResult(Exchange& exchange) {
   return IsRead(exchange);
 }
 
-// Each partition has a key and a time of its own.
-Api& SignerOf(Api& front, std::string_view link) {
-  const size_t partitions = front.context.limits.placement.partitions();
-  for (uint8_t partition = 1; partition < partitions; ++partition) {
-    Api& api = front.router->api(partition);
-    if (ReadResultLink(api.signing_key, link)) return api;
-  }
-  return front;
-}
-
-bool HasAllSigningKeys(const Api& front) {
-  if (front.router == nullptr) return true;
-  for (size_t partition = 0; partition < front.router->placement().partitions(); ++partition) {
-    if (!front.router->api(static_cast<uint8_t>(partition)).signing_key.stored()) return false;
-  }
-  return true;
-}
-
 }  // namespace
 
 std::string CacheControlFor(absl::Duration left, bool link) {
@@ -225,15 +207,14 @@ void ServeResult(Api& api, std::string_view task_id, Caller caller, const std::s
 
 void ServeLink(Api& front, std::string_view link, const std::shared_ptr<Exchange>& exchange) {
   if (!BeginResult(*exchange)) return;
-  const bool can_verify = HasAllSigningKeys(front);
-  Api& api = SignerOf(front, link);
-  const std::optional<ResultLink> read = ReadResultLink(api.signing_key, link);
-  if (!read && !can_verify)
+  const absl::StatusOr<web::VerifiedLink> read = web::VerifyLink(front, kResultLink, link);
+  if (absl::IsUnavailable(read.status()))
     return exchange->AnswerText(503, "This result is temporarily unavailable. Try again later.");
-  if (!read) return exchange->AnswerText(404, "This link is invalid. Check that it was copied in full.");
-  if (api.context.ReadingNow().now >= read->end) return AnswerLinkEnded(*exchange);
+  if (!read.ok()) return exchange->AnswerText(404, "This link is invalid. Check that it was copied in full.");
+  if (read->TimeLeft() <= absl::ZeroDuration()) return AnswerLinkEnded(*exchange);
   Caller caller = {.address = exchange->request.address, .via = "web", .vouched = true, .peer = exchange->request.peer};
-  std::make_shared<ResultCall>(api, std::move(caller), read, exchange)->Start(read->task.ToString());
+  std::make_shared<ResultCall>(*read->signer, std::move(caller), read->content, exchange)
+      ->Start(read->content.task.ToString());
 }
 
 }  // namespace penstock::broker

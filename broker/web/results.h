@@ -15,7 +15,7 @@ namespace penstock::broker {
 
 // Without `task_id`, the query parameters queue and uniqueKey select the task.
 void ServeResult(Api& api, std::string_view task_id, Caller caller, const std::shared_ptr<Exchange>& exchange);
-// `link`: what follows kLinksPath.
+// `link`: what follows kResultLink.path.
 void ServeLink(Api& front, std::string_view link, const std::shared_ptr<Exchange>& exchange);
 
 // The value of Cache-Control for a result that may be shown for `left` more. A shared cache may keep only a link. It

@@ -21,13 +21,19 @@ RouteMatch MatchUnprefixed(std::string_view path) {
   }
   if (path == "openapi.json") return {Endpoint::kOpenApi, "openapi"};
   if (path == "readyz" || path == "servingz") return {Endpoint::kProbe, "probe", path};
-  if (path.starts_with(kLinksPath)) return {Endpoint::kLink, "link", path.substr(kLinksPath.size())};
+  if (path.starts_with(kResultLink.path)) return {Endpoint::kLink, "link", path.substr(kResultLink.path.size())};
+  if (path.starts_with(kStreamLink.path)) {
+    return {Endpoint::kSignedStream, "stream_link", path.substr(kStreamLink.path.size())};
+  }
   if (path.starts_with(workflows::kCallbacksPath)) {
     return {Endpoint::kCallback, "callback", path.substr(workflows::kCallbacksPath.size())};
   }
   if (path == "tasks/result") return {Endpoint::kResult, "result"};
   if (absl::string_view id = ToAbsl(path); absl::ConsumePrefix(&id, "tasks/") && absl::ConsumeSuffix(&id, "/result")) {
     return {Endpoint::kResult, "result", ToStd(id)};
+  }
+  if (absl::string_view id = ToAbsl(path); absl::ConsumePrefix(&id, "tasks/") && absl::ConsumeSuffix(&id, "/stream")) {
+    return {Endpoint::kStream, "stream", ToStd(id)};
   }
   if (Dashboard::IsFileName(path)) return {Endpoint::kDashboard, "dashboard", path};
   return {};

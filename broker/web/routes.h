@@ -11,6 +11,8 @@ enum class Endpoint {
   kOpenApi,
   kResult,
   kLink,
+  kStream,
+  kSignedStream,
   kCallback,
   kSession,
   kSso,

@@ -27,7 +27,7 @@ struct WebOptions {
   std::string environment_color = "gray";
   bool read_only = false;
   std::string dashboard_dir;  // empty: the built-in files
-  size_t connections_max = 1'000;
+  size_t connections_max = 2'000;
 };
 
 // http(s)://host[:port][/path], in its parts.

@@ -32,7 +32,7 @@ void RejectRequest(Exchange& exchange, std::string_view route, const absl::Statu
 }  // namespace
 
 WebSite::WebSite(Api& api, const WebOptions& options, const WebUrl& url, size_t message_bytes_max,
-                 std::function<Health()> health)
+                 size_t connections_max, std::function<Health()> health)
     : api_(api),
       prefix_(url.prefix),
       origins_(options, url),
@@ -40,6 +40,7 @@ WebSite::WebSite(Api& api, const WebOptions& options, const WebUrl& url, size_t 
       sign_in_(api, origins_, callers_),
       provider_sign_in_(api, origins_, callers_, sign_in_, options.url.empty() ? "" : url.ToString()),
       connect_(message_bytes_max, [this](const HttpRequest& request) { return Authenticate(request); }),
+      event_streams_(api, connections_max),
       dashboard_(options),
       health_(std::move(health)) {
   AddApiMethods(api, callers_, &connect_);
@@ -62,7 +63,9 @@ absl::Status WebSite::Authenticate(const HttpRequest& request) const {
 absl::Status WebSite::CheckHost(const HttpRequest& request, Endpoint endpoint) const {
   absl::Status status = origins_.CheckHost(request);
   if (status.ok() || !api_.gate.controlled()) return status;
-  const bool needs_token = (endpoint == Endpoint::kApi || endpoint == Endpoint::kResult) && request.method != "OPTIONS";
+  const bool needs_token =
+      (endpoint == Endpoint::kApi || endpoint == Endpoint::kResult || endpoint == Endpoint::kStream) &&
+      request.method != "OPTIONS";
   // A request with a token is authenticated by that token alone.
   return needs_token && callers_.Identify(request).credentials.token_hash.empty() ? status : absl::OkStatus();
 }
@@ -87,6 +90,7 @@ void WebSite::Handle(const std::shared_ptr<Exchange>& exchange) {
     exchange->SetHeader("Access-Control-Allow-Origin", "*");
     return ServeLink(api_, match.argument, exchange);
   }
+  if (match.endpoint == Endpoint::kSignedStream) return event_streams_.ServeLink(match.argument, exchange);
   exchange->SetHeader("Cross-Origin-Resource-Policy", "same-origin");
   exchange->SetHeader("X-Frame-Options", "DENY");
   if (match.endpoint == Endpoint::kSsoRedirect) return web::sso::RedirectToDashboard(match.argument, *exchange);
@@ -126,6 +130,9 @@ void WebSite::Serve(const web::RouteMatch& match, const std::shared_ptr<Exchange
   if (match.endpoint == Endpoint::kSso) return provider_sign_in_.Handle(match.argument, exchange);
   if (match.endpoint == Endpoint::kResult) {
     return ServeResult(api_, match.argument, callers_.Identify(exchange->request), exchange);
+  }
+  if (match.endpoint == Endpoint::kStream) {
+    return event_streams_.ServeTask(match.argument, callers_.Identify(exchange->request), exchange);
   }
   if (match.endpoint == Endpoint::kCallback) {
     return web::ServeCallback(api_, match.argument, callers_.Identify(exchange->request), exchange);

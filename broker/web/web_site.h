@@ -12,6 +12,7 @@
 #include "broker/web/connect.h"
 #include "broker/web/dashboard.h"
 #include "broker/web/origin_guard.h"
+#include "broker/web/output/event_streams.h"
 #include "broker/web/routes.h"
 #include "broker/web/sign_in.h"
 #include "broker/web/sso/provider_sign_in.h"
@@ -23,6 +24,7 @@ namespace penstock::broker {
 //   /penstock.v1.SERVICE/METHOD   the API, by the Connect protocol
 //   /openapi.json                 its description
 //   /tasks/ID/result, /links/...  results
+//   /tasks/ID/stream, /streams/   output streams
 //   /callbacks/...                outcomes of pushed tasks
 //   /session                      sign-in and sign-out of browsers
 //   /oidc-..., /oidc/...          sign-in through an OpenID Connect provider
@@ -31,7 +33,7 @@ namespace penstock::broker {
 // Each also below the path of the port's URL. Of the web server's thread; `api` outlives that.
 class WebSite {
  public:
-  WebSite(Api& api, const WebOptions& options, const WebUrl& url, size_t message_bytes_max,
+  WebSite(Api& api, const WebOptions& options, const WebUrl& url, size_t message_bytes_max, size_t connections_max,
           std::function<Health()> health);
 
   void Handle(const std::shared_ptr<Exchange>& exchange);
@@ -51,6 +53,7 @@ class WebSite {
   const SignIn sign_in_;
   web::sso::ProviderSignIn provider_sign_in_;
   ConnectHandler connect_;
+  web::EventStreams event_streams_;
   Dashboard dashboard_;
   const std::function<Health()> health_;
   std::string openapi_;  // once it was asked for

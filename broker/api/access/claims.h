@@ -28,6 +28,7 @@ struct ResourceType {
 };
 
 extern const ResourceType kTaskResource;
+extern const ResourceType kLeasedTaskResource;
 
 struct Subject {
   const ResourceType* type;
@@ -42,7 +43,7 @@ struct Claim {
   std::optional<Subject> subject = {};
   std::optional<std::string> enqueues_into = {};  // it also needs the submit permission there
   bool audited = false;
-  bool or_producer = false;  // WaitTask: the principal that enqueued the task needs only the submit permission
+  bool or_producer = false;  // the principal that enqueued the task needs only the submit permission
   // Permissions for the queues of a workflow's children.
   std::set<std::pair<Right, std::string>> extra = {};
   // Queues whose results go to the subject. Each needs read-payloads, unless it is the subject's own.

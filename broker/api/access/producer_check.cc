@@ -4,7 +4,6 @@
 #include <optional>
 
 namespace penstock::broker {
-namespace {
 
 absl::StatusOr<bool> ReadIsProducer(const TaskReader& reader, TaskId task, const std::string& principal) {
   const auto record = GetRecord<records::ProducersRecord>(reader.store(), Family::kIndex,
@@ -17,8 +16,6 @@ absl::StatusOr<bool> ReadIsProducer(const TaskReader& reader, TaskId task, const
   }
   return false;
 }
-
-}  // namespace
 
 void IsProducerOf(ApiContext& context, const std::string& task_id, const std::string& principal,
                   const std::function<void(const absl::StatusOr<bool>&)>& done) {

@@ -12,6 +12,8 @@ namespace penstock::broker {
 // Whether `principal` enqueued the task (broker/core/tenancy/producers.h). Calls `done` once, from any thread.
 void IsProducerOf(ApiContext& context, const std::string& task_id, const std::string& principal,
                   const std::function<void(const absl::StatusOr<bool>&)>& done);
+// Like IsProducerOf, for code that already runs in the read pool.
+absl::StatusOr<bool> ReadIsProducer(const TaskReader& reader, TaskId task, const std::string& principal);
 
 }  // namespace penstock::broker
 

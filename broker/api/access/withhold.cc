@@ -6,6 +6,7 @@
 
 #include "absl/functional/function_ref.h"
 #include "common/protobuf_compat.h"
+#include "penstock/v1/output_service.pb.h"
 #include "penstock/v1/task.pb.h"
 #include "penstock/v1/task_service.pb.h"
 #include "penstock/v1/workflow_service.pb.h"
@@ -69,6 +70,12 @@ void WithholdPayloadsUnless(absl::FunctionRef<bool(const std::string& queue)> al
 
 absl::Status WithholdPayloads(const Pass* pass, std::string_view queue, Message* response) {
   if (Allows(pass, Right::kReadPayloads, kAllQueues)) return absl::OkStatus();
+  if (const auto* stream = MessageAs<v1::StreamOutputResponse>(response)) {
+    // StreamOutput checks the task's queue itself. A caller without read-payloads there is the task's producer.
+    if (!stream->has_task() || !Allows(pass, Right::kReadPayloads, stream->task().spec().queue())) {
+      return absl::OkStatus();
+    }
+  }
   const auto* field = response->GetDescriptor()->FindFieldByName("task");
   if (field != nullptr && field->message_type() == v1::Task::descriptor()) {
     v1::TaskSpec& spec =

@@ -9,6 +9,7 @@
 #include "broker/api/own_call.h"
 #include "common/protobuf_compat.h"
 #include "fmt/format.h"
+#include "penstock/v1/output_service.pb.h"
 #include "penstock/v1/task_service.pb.h"
 
 namespace penstock::broker::outbound {
@@ -19,6 +20,9 @@ constexpr Span kSafeRetention = 10 * kMinute;
 
 v1::Task* WatchedTask(google::protobuf::Message* message) {
   if (auto* wait = MessageAs<v1::WaitTaskResponse>(message)) return wait->mutable_task();
+  if (auto* stream = MessageAs<v1::StreamOutputResponse>(message)) {
+    return stream->has_task() ? stream->mutable_task() : nullptr;
+  }
   auto* const watch = MessageAs<v1::WatchTaskResponse>(message);
   return watch == nullptr ? nullptr : watch->mutable_task();
 }
@@ -68,6 +72,13 @@ void AdmitMessage(Api& api, const Caller& caller, google::protobuf::Message* mes
   if (bytes <= kUncountedBytes) return done(std::shared_ptr<Reservation>());
   Budget& budget = BudgetOf(api, caller);
   v1::Task* const task = WatchedTask(message);
+  if (MessageAs<v1::StreamOutputResponse>(message) != nullptr) {
+    if (caller.passed_on) return done(std::shared_ptr<Reservation>());
+    // A follower cannot read entries again, but the reader loses nothing by reconnecting.
+    if (task == nullptr && budget.overdrawn()) {
+      return done(absl::UnavailableError("too many responses are waiting for slow clients; reconnect"));
+    }
+  }
   if (task == nullptr || task->result().empty()) {
     // A forwarded stream stalls with its client, which must not count against the broker in between.
     return done(caller.passed_on ? nullptr : budget.Charge(RecipientOf(caller), bytes));

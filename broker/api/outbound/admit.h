@@ -8,8 +8,8 @@
 namespace penstock::broker::outbound {
 
 // Counts a message that cannot be built again, and calls `done` when it may be sent. The reservation may be null.
-// Only the last message of a wait or watch is ever delayed; it waits without its result. `message` must stay valid
-// until `done` is called.
+// Only the last message of a wait, watch or output stream is ever delayed; it waits without its result. `message` must
+// stay valid until `done` is called.
 void AdmitMessage(Api& api, const Caller& caller, google::protobuf::Message* message, const Budget::Granted& done);
 
 }  // namespace penstock::broker::outbound

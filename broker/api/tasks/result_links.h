@@ -2,18 +2,28 @@
 #define PENSTOCK_BROKER_API_TASKS_RESULT_LINKS_H_
 
 #include <optional>
+#include <string>
 #include <string_view>
 
 #include "broker/api/access/signing_key.h"
+#include "broker/api/fields.h"
 #include "broker/model/types.h"
 #include "penstock/v1/task_service.pb.h"
 
 namespace penstock::broker {
 
-// Below the web port's URL.
-inline constexpr std::string_view kLinksPath = "links/";
+class Api;
+class Call;
 
-// What a link to a result says. Nothing of it is stored.
+// A link of one kind is invalid as any other.
+struct LinkKind {
+  std::string_view purpose;  // of its signature
+  std::string_view path;     // below the web port's URL
+};
+inline constexpr LinkKind kResultLink = {"result link", "links/"};
+inline constexpr LinkKind kStreamLink = {"stream link", "streams/"};
+
+// What a link to a result or an output stream says. Nothing of it is stored.
 struct ResultLink {
   TaskId task;
   // Both in partition time, so that setting the machine's clock neither ends a link nor lengthens it.
@@ -21,10 +31,18 @@ struct ResultLink {
   Time end = 0;
 };
 
-absl::StatusOr<Span> ToLinkLifetime(const v1::CreateResultLinkRequest& request);
+template <class Request>
+absl::StatusOr<Span> ToLinkLifetime(const Request& request) {
+  if (!request.has_lifetime()) return kDay;
+  return CheckSpan(FieldPath("lifetime"), request.lifetime(), kSecond, 30 * kDay);
+}
 
-// Of what follows kLinksPath. Nothing: this broker has not made it.
-std::optional<ResultLink> ReadResultLink(const SigningKey& key, std::string_view text);
+// Fills the two fields of the response, and ends the call.
+void CreateLink(Api& api, LinkKind kind, const std::string& task_id, const absl::StatusOr<Span>& lifetime,
+                std::string* url, google::protobuf::Timestamp* expire_time, Call& call);
+
+// Of what follows LinkKind::path. Nothing: this broker has not made it.
+std::optional<ResultLink> ReadLink(const SigningKey& key, const LinkKind& kind, std::string_view text);
 
 }  // namespace penstock::broker
 

@@ -27,6 +27,7 @@ class EventLoop {
   Timer After(absl::Duration time, std::function<void()> work);
   // Safe for one that has fired, or is none.
   void Cancel(const Timer& timer) { timers_.erase(timer); }
+  bool IsPending(const Timer& timer) const { return timers_.contains(timer); }
   // `events` as for epoll.
   void Watch(int fd, uint32_t events, std::function<void()> work);
   void Unwatch(int fd);

@@ -66,7 +66,9 @@ class WebConnection::Current final : public Exchange {
     connection == nullptr ? work() : connection->port_.deferred.push_back(std::move(work));
   }
   void After(absl::Duration time, std::function<void()> work) override {
-    if (connection != nullptr) timers_.push_back(loop_->After(time, std::move(work)));
+    if (connection == nullptr) return;
+    std::erase_if(timers_, [this](const EventLoop::Timer& timer) { return !loop_->IsPending(timer); });
+    timers_.push_back(loop_->After(time, std::move(work)));
   }
   void OnGone(std::function<void()> gone) override {
     if (connection == nullptr) {

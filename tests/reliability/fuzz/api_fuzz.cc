@@ -27,6 +27,7 @@
 #include "broker/api/tasks/update_task.h"
 #include "broker/model/schedule.h"
 #include "broker/model/throttle.h"
+#include "penstock/v1/output_service.pb.h"
 #include "tests/reliability/fuzz/api_methods.h"
 #include "tests/reliability/fuzz/api_world.h"
 #include "tests/reliability/fuzz/fuzz_input.h"
@@ -129,6 +130,10 @@ void Send(Owned<v1::ListTaskLogLinesRequest> request, ApiWorld& world) {
 void Send(Owned<v1::WatchTaskRequest> request, ApiWorld& world) {
   const std::optional<TaskId> task = TaskOf(*request);
   if (task) world.Post(WatchTaskCommand{{}, *task});
+}
+void Send(Owned<v1::StreamOutputRequest> request, ApiWorld& world) {
+  const std::optional<TaskId> task = TaskOf(*request);
+  if (task) world.Post(output::FollowCommand{{}, *task});
 }
 void Send(Owned<v1::WaitTaskRequest> request, ApiWorld& world) {
   const absl::StatusOr<TaskWait> wait = ToWait(*request, kLimits);
@@ -276,6 +281,7 @@ constexpr CustomCheck kCustomChecks[] = {
     Of<v1::GetTaskRequest>(),
     Of<v1::ListTaskLogLinesRequest>(),
     Of<v1::WatchTaskRequest>(),
+    Of<v1::StreamOutputRequest>(),
     Of<v1::WaitTaskRequest>(),
     Of<v1::UpdateTaskRequest>(),
     Of<v1::RerunTaskRequest>(),

@@ -58,8 +58,12 @@ void ApiWorld::Post(Command command) {
   };
   use_lease(std::get_if<ApplyStepCommand>(&command));
   use_lease(std::get_if<OpenCallbackCommand>(&command));
+  use_lease(std::get_if<costs::ReportCommand>(&command));
   use_lease(std::get_if<GetStepsCommand>(&command));
   use_lease(std::get_if<ListChildrenCommand>(&command));
+  if (auto* emit = std::get_if<output::EmitCommand>(&command)) {
+    for (output::Batch& batch : emit->batches) use_lease(&batch);
+  }
   if (auto* report = std::get_if<pull::ReportCommand>(&command)) {
     for (pull::Extension& extension : report->extensions) use_lease(&extension);
     if (report->input != nullptr) {

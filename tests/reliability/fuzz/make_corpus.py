@@ -198,6 +198,9 @@ def stories(classes):
                      call("UpdateThrottle", name="t", circuit_breaker={"window": 1}),
                      call("ResetThrottle", name="t", scope="g"),
                      call("ListThrottles"), call("DeleteThrottle", name="t")],
+        "costs": [call("CreateThrottle", throttle={"name": "t", "unit": "u", "rate": {"tasks": 100, "period": "10s"}}),
+                  *(enqueue(named_costs={"u": amount}) for amount in (60, 101, 70)), hello,
+                  call("ReportCost", **task, costs={"u": 150}), wait(30), call("UpdateThrottle", name="t", unit="v")],
         "bulk": [enqueue(payload="eyJhIjoxfQ=="), enqueue(delay="60s"), enqueue(),
                  call("StartBulkJob", request_id="r", spec={
                      "action": "BULK_ACTION_CANCEL", "filter": {"queue": "mail", "where": "payload.a == 1"}}),

@@ -13,6 +13,7 @@
 #include "penstock/v1/admin_service.pb.h"
 #include "penstock/v1/broadcast_service.pb.h"
 #include "penstock/v1/bulk_service.pb.h"
+#include "penstock/v1/output_service.pb.h"
 #include "penstock/v1/schedule_service.pb.h"
 #include "penstock/v1/source_service.pb.h"
 #include "penstock/v1/stats_service.pb.h"
@@ -27,13 +28,13 @@ namespace {
 // A method that is in the contract and not in the table would be answered by nobody, and have no right.
 TEST(MethodsTest, TheTableIsTheContract) {
   size_t count = 0;
-  for (const auto* file :
-       {v1::EnqueueRequest::descriptor()->file(), v1::WorkRequest::descriptor()->file(),
-        v1::GetStatusRequest::descriptor()->file(), v1::GetScheduleRequest::descriptor()->file(),
-        v1::GetThrottleRequest::descriptor()->file(), v1::GetStatsRequest::descriptor()->file(),
-        v1::GetBulkJobRequest::descriptor()->file(), v1::GetCallerRequest::descriptor()->file(),
-        v1::GetClusterRequest::descriptor()->file(), v1::GetWorkflowRequest::descriptor()->file(),
-        v1::GetCursorRequest::descriptor()->file(), v1::ReadBroadcastRequest::descriptor()->file()}) {
+  for (const auto* file : {v1::EnqueueRequest::descriptor()->file(), v1::WorkRequest::descriptor()->file(),
+                           v1::GetStatusRequest::descriptor()->file(), v1::GetScheduleRequest::descriptor()->file(),
+                           v1::GetThrottleRequest::descriptor()->file(), v1::GetStatsRequest::descriptor()->file(),
+                           v1::GetBulkJobRequest::descriptor()->file(), v1::GetCallerRequest::descriptor()->file(),
+                           v1::GetClusterRequest::descriptor()->file(), v1::GetWorkflowRequest::descriptor()->file(),
+                           v1::GetCursorRequest::descriptor()->file(), v1::ReadBroadcastRequest::descriptor()->file(),
+                           v1::EmitRequest::descriptor()->file()}) {
     ASSERT_EQ(file->service_count(), 1) << file->name();
     for (int i = 0; i < file->service(0)->method_count(); ++i, ++count) {
       const google::protobuf::MethodDescriptor& contract = *file->service(0)->method(i);
