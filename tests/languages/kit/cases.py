@@ -31,6 +31,8 @@ STEPS = {
     "proxy",
     "tls_files",
     "scrape",
+    "output",
+    "pending",
 }
 """What a step is named by: its first field."""
 _FIELDS = ("rule", "each", "slow", "broker", "access", "cluster", "partitions", "given", "when", "then")

@@ -86,6 +86,10 @@ class Driver:
                 raise self._gone()
             return self._answers.pop(number)
 
+    def has_response(self, number: int) -> bool:
+        with self._changed:
+            return number in self._answers
+
     def ask(self, request: Json) -> Json:
         return self.answer(self.send(request), request["do"])
 

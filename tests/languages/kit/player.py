@@ -14,6 +14,7 @@ from kit.certificates import Certificates
 from kit.cluster import Cluster
 from kit.driver import Driver, Json
 from kit.nginx import Nginx
+from kit.output import read_output
 from kit.problem import LIMIT, BadCase, Problem
 from kit.producer import Producer
 from kit.proxy import Proxy
@@ -101,6 +102,8 @@ class Player:
             "proxy": self._steer_proxies,
             "tls_files": self._write_tls_files,
             "scrape": self._scrape,
+            "output": self._output,
+            "pending": self._pending,
         }
 
     def play(self, step: Json) -> None:
@@ -228,6 +231,17 @@ class Player:
     def _answer(self, step: Json) -> None:
         numbers, what = self._later.pop(step["answer"])
         self._compare_answers(step, numbers, what)
+
+    def _pending(self, step: Json) -> None:
+        numbers, what = self._later[step["pending"]]
+        if any(map(self._driver.has_response, numbers)):
+            raise Problem(f"{what}: expected it to wait, but it has returned")
+
+    def _output(self, step: Json) -> None:
+        expected = self._names.fill(step)
+        request = {"do": "stream", "client": "c", "task_id": expected.pop("output"), "after": expected.pop("after", 0)}
+        self._begin(request)
+        self._explain("output", expected, read_output(self._driver, request))
 
     def _compare_answers(self, step: Json, numbers: list[int], what: str) -> None:
         for number in numbers:

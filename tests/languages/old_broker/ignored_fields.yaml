@@ -42,3 +42,12 @@
     - {do: wait, task_id: $task}
   then:
     - {do: workflow.get, task_id: $task, include_values: true, fails: UNIMPLEMENTED}
+
+- rule: an ignored unit and a missing output stream are errors
+  given:
+    - {do: enqueue, task: {}, ok: {task_id: !as task}}
+  then:
+    - {do: throttle.create, throttle: &tokens {name: $name, unit: tokens, rate: {tasks: 100, period: 60}}, fails: FAILED_PRECONDITION}
+    - {do: throttle.upsert, throttle: *tokens, fails: FAILED_PRECONDITION}
+    - {do: stream, task_id: $task}
+    - {event: output, error: {code: UNIMPLEMENTED}}
