@@ -22,6 +22,7 @@ type taskContext struct {
 	journal   atomic.Pointer[durable.Journal] // nil until the first step
 	cleanedUp atomic.Bool                     // the handler did I/O after its suspension
 	overLimit bool                            // it started beyond the MaxConcurrency of its type
+	reports   runReports
 
 	mu     sync.Mutex
 	cause  error // why it has ended

@@ -195,7 +195,7 @@ func (w *Worker) execute(one *session.Run, run Handler, leaveBatch func()) (*pb.
 			return
 		}
 		// User code called runtime.Goexit, as t.FailNow in a test does: this goroutine ends here.
-		err := &panicError{errGoexit.message, string(debug.Stack())}
+		err := task.flushReports(&panicError{errGoexit.message, string(debug.Stack())})
 		outcome := outcomeOf(Payload{}, err)
 		endSpan(spanFailure(outcome))
 		w.logFailure(ctx, task, err)
@@ -217,6 +217,7 @@ func (w *Worker) execute(one *session.Run, run Handler, leaveBatch func()) (*pb.
 	if journal := own.journal.Load(); journal != nil {
 		err = settleSteps(own, journal, err)
 	}
+	err = task.flushReports(err)
 	outcome = outcomeOf(result, err)
 	endSpan(spanFailure(outcome))
 	if outcome.GetFailed() != nil && own.Err() == nil {

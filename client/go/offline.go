@@ -99,13 +99,32 @@ func (r offlineRunner) Run(deliveries []*pb.Delivery) *pb.WorkRequest {
 func (r offlineRunner) Stop() { r.worker.onStop(r.ctx) }
 
 func (testSupport) NewTask(ctx context.Context, delivery *pb.Delivery, backend bridge.Backend) (context.Context, func() *pb.WorkRequest) {
-	w := NewWorker(WorkerOptions{})
+	w := NewWorker(WorkerOptions{Logger: slog.Default()})
 	w.backend, w.handlers[delivery.Spec.Type] = backend, &handler{}
 	run := w.startOffline(ctx, []*pb.Delivery{delivery})[0]
 	own := run.Value.(*taskContext)
 	own.task = newTask(w, run)
 	own.task.ctx = own
 	return own, w.takeReports
+}
+
+func (testSupport) Flush(task *Task) (map[string]int64, error) {
+	reports := &task.context().reports
+	if stream := reports.output.Load(); stream != nil {
+		if err := stream.Flush(context.Background()); err != nil {
+			return nil, err
+		}
+	}
+	reports.mu.Lock()
+	defer reports.mu.Unlock()
+	if reports.costs == nil {
+		return nil, nil
+	}
+	costs := map[string]int64{}
+	for unit, amount := range reports.costs.totals {
+		costs[unit] = int64(amount)
+	}
+	return costs, nil
 }
 
 func (testSupport) FollowUps(task *Task) []*pb.TaskSpec {

@@ -191,7 +191,7 @@ func (s stepScope) runBody(ctx context.Context, body stepBody, timeout time.Dura
 	}
 	var value any
 	failure := &stepFailure{err: errGoexit} // unless the body returns or panics
-	running := s.journal.StartBody(func() {
+	running := s.journal.StartBody(ctx, s.Name, func(ctx context.Context) {
 		defer func() {
 			if failure.thrown = recover(); failure.thrown != nil {
 				failure.err = &panicError{panicText(failure.thrown), string(debug.Stack())}
@@ -199,6 +199,7 @@ func (s stepScope) runBody(ctx context.Context, body stepBody, timeout time.Dura
 		}()
 		value, failure.err = body(ctx)
 	})
+	defer running.End()
 	select {
 	case <-running.Done:
 	case <-expired:

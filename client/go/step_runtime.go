@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"penstock.internal/penstock/internal/durable"
+	"penstock.internal/penstock/internal/output"
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/rpc"
 	"penstock.internal/penstock/internal/session"
@@ -165,8 +166,25 @@ func (h stepHost) Warn(code warning.Code, step, problem string) {
 	h.task.warn(code, fmt.Sprintf("step %q: %s", step, problem))
 }
 
+func (h stepHost) Output() *output.Stream {
+	if stream := h.task.context().reports.output.Load(); stream != nil {
+		return stream.Stream
+	}
+	return nil
+}
+
+func (h stepHost) ReportCost(unit string, amount uint64) {
+	if err := h.task.addCost(unit, amount); err != nil {
+		h.task.logCostError(err)
+	}
+}
+
 func (h stepHost) Call(method string, request, response proto.Message) error {
-	w := h.task.worker
+	return h.task.worker.call(h.run, method, request, response)
+}
+
+// call retries an idempotent RPC through outages and overload, until the context ends or the worker has stopped.
+func (w *Worker) call(ctx context.Context, method string, request, response proto.Message) error {
 	if w.backend != nil {
 		return w.backend.Call(method, request, response)
 	}
@@ -175,12 +193,12 @@ func (h stepHost) Call(method string, request, response proto.Message) error {
 		return err
 	}
 	for failures := 1; ; failures++ {
-		err := caller.Call(h.run, method, request, response, false)
+		err := caller.Call(ctx, method, request, response, false)
 		delay, busy := rpc.RetryAfter(err)
-		if h.run.Err() != nil || !busy && status.Code(err) != codes.DeadlineExceeded {
+		if ctx.Err() != nil || !busy && status.Code(err) != codes.DeadlineExceeded {
 			return err
 		}
-		pause(h.run, delay+caller.Pause(failures))
+		pause(ctx, delay+caller.Pause(failures))
 	}
 }
 
@@ -192,8 +210,7 @@ func (h stepHost) Abort(err error) error {
 	case err == ErrSuspended:
 		return &decision{err: err, kind: snooze}
 	case code == codes.Aborted:
-		stale := &pb.Refusal{TaskId: h.task.ID, FencingToken: h.task.FencingToken, Reason: pb.Refusal_REASON_STALE_LEASE}
-		w.tell(func(core *session.Core) { w.cancel(core.OnRefusal(stale, nil)) })
+		h.task.loseLease()
 		return ErrLeaseLost
 	case code == codes.Unimplemented && w.backend == nil:
 		h.task.warn(warning.OldBroker, "the broker does not support these durable steps; snoozing the task until the broker is upgraded: "+status.Convert(err).Message())
@@ -202,6 +219,12 @@ func (h stepHost) Abort(err error) error {
 		return Reject(fromStatus(err))
 	}
 	return fromStatus(err)
+}
+
+// loseLease stops the handler after the broker has rejected its fencing token.
+func (t *Task) loseLease() {
+	stale := &pb.Refusal{TaskId: t.ID, FencingToken: t.FencingToken, Reason: pb.Refusal_REASON_STALE_LEASE}
+	t.worker.tell(func(core *session.Core) { t.worker.cancel(core.OnRefusal(stale, nil)) })
 }
 
 // stepCaller opens the worker's connection for steps on first use.

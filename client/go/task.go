@@ -122,15 +122,26 @@ func (w logWriter) Write(line []byte) (int, error) {
 }
 
 // SaveCheckpoint keeps how far the task is for its next attempt, should there be one, whatever ends this one. It replaces
-// what was saved before. A []byte is kept as it is, and all else as a payload would be.
+// what was saved before. A []byte is kept as it is, and all else as a payload would be. The items emitted so far stay
+// valid in the attempt that resumes from it.
 func (t *Task) SaveCheckpoint(value any) error {
 	saved, err := encode(value)
 	if err != nil {
 		return invalid("checkpoint", "%v", err)
 	}
-	t.worker.tell(func(core *session.Core) { err = core.OnCheckpoint(t.run, saved.Bytes) })
+	var stream *runOutput
+	t.worker.tell(func(core *session.Core) {
+		if stream = t.context().reports.output.Load(); stream != nil {
+			err = core.CheckCheckpoint(saved.Bytes)
+		} else {
+			err = core.OnCheckpoint(t.run, saved.Bytes)
+		}
+	})
 	if err != nil {
 		return invalid("checkpoint", "%v", err)
+	}
+	if stream != nil {
+		return stream.Checkpoint(saved.Bytes)
 	}
 	return nil
 }

@@ -55,6 +55,8 @@ type Throttle struct {
 	Note       string // for people
 
 	CircuitBreaker *CircuitBreaker
+	// Unit makes the limits count this entry of each task's NamedCosts instead of its Cost.
+	Unit string
 
 	// From here on the broker's; what a new one says of them does not count.
 
@@ -93,6 +95,7 @@ type ThrottleChange struct {
 
 	CircuitBreaker   *CircuitBreaker // replaces all settings of the circuit breaker
 	NoCircuitBreaker bool            // removes the circuit breaker
+	Unit             *string         // an empty string removes the unit
 }
 
 // Throttles makes and changes throttles; see Client.Throttles.
@@ -110,12 +113,18 @@ func throttleOf(throttle *pb.Throttle, err error) (*Throttle, error) {
 	return made, nil
 }
 
-// checkBreakerSupport detects an older broker, which ignores a circuit breaker.
-func checkBreakerSupport(sent *CircuitBreaker, stored *pb.Throttle) error {
-	if sent == nil || stored.GetCircuitBreaker() != nil {
+// checkThrottleSupport detects an older broker, which ignores a circuit breaker or a unit.
+func checkThrottleSupport(breaker *CircuitBreaker, unit string, stored *pb.Throttle) error {
+	var ignored string
+	switch {
+	case breaker != nil && stored.GetCircuitBreaker() == nil:
+		ignored = "circuit breaker"
+	case unit != "" && stored.GetUnit() == "":
+		ignored = "unit"
+	default:
 		return nil
 	}
-	return fromStatus(status.Errorf(codes.FailedPrecondition, "throttle %s was saved without its circuit breaker, which the broker does not support; upgrade the broker", stored.GetName()))
+	return fromStatus(status.Errorf(codes.FailedPrecondition, "throttle %s was saved without its %s, which the broker does not support; upgrade the broker", stored.GetName(), ignored))
 }
 
 // Create makes a throttle, which counts at once. ErrExists: there is one of that name, perhaps of this very call, when its
@@ -127,7 +136,7 @@ func (t Throttles) Create(ctx context.Context, throttle Throttle) (*Throttle, er
 	}
 	response, err := ask[pb.CreateThrottleResponse](ctx, t.client, "ThrottleService/CreateThrottle", &pb.CreateThrottleRequest{Throttle: made})
 	if err == nil {
-		err = checkBreakerSupport(throttle.CircuitBreaker, response.Throttle)
+		err = checkThrottleSupport(throttle.CircuitBreaker, throttle.Unit, response.Throttle)
 	}
 	return throttleOf(response.GetThrottle(), err)
 }
@@ -150,7 +159,7 @@ func (t Throttles) Update(ctx context.Context, name string, change ThrottleChang
 	}
 	response, err := ask[pb.UpdateThrottleResponse](ctx, t.client, "ThrottleService/UpdateThrottle", request)
 	if err == nil {
-		err = checkBreakerSupport(change.CircuitBreaker, response.Throttle)
+		err = checkThrottleSupport(change.CircuitBreaker, request.GetUnit(), response.Throttle)
 	}
 	return throttleOf(response.GetThrottle(), err)
 }

@@ -94,6 +94,7 @@ type TaskSpec struct {
 	Workflow        *WorkflowSpec // nil unless the task is a graph
 	Parent          *TaskParent   // nil unless a workflow enqueued the task
 	Cache           *CachePolicy
+	NamedCosts      map[string]int64
 }
 
 // A TaskFailure is why an attempt failed.
@@ -165,6 +166,7 @@ type TaskInfo struct {
 	CurrentStep       string // that a workflow is running or waiting for, or else the one that failed; empty between steps
 	PreviousStep      string // without a CurrentStep: the step that ended last
 	DeadLetterSource  string // the queue from which the task was dead-lettered
+	OutputEntries     uint64 // the last position of its output stream
 }
 
 // LastError is why the last attempt that failed did so; nil: none has.

@@ -38,7 +38,7 @@ func (t Throttles) Upsert(ctx context.Context, throttle Throttle) (*Throttle, er
 	change := ThrottleChange{
 		Queues: orAll(throttle.Queues), Types: orAll(throttle.Types), Groups: orAll(throttle.Groups), Keys: orAll(throttle.Keys),
 		Per: cmp.Or(throttle.Per, PerAll), MaxRunning: &throttle.MaxRunning, Rate: cmp.Or(throttle.Rate, &ThrottleRate{}), Note: &throttle.Note,
-		CircuitBreaker: throttle.CircuitBreaker, NoCircuitBreaker: throttle.CircuitBreaker == nil,
+		CircuitBreaker: throttle.CircuitBreaker, NoCircuitBreaker: throttle.CircuitBreaker == nil, Unit: &throttle.Unit,
 	}
 	return upsert(ctx, t.client,
 		func(ctx context.Context) (*Throttle, error) {

@@ -16,7 +16,7 @@ func (t Throttle) settings() Throttle {
 	}
 	return Throttle{
 		Queues: t.Queues, Types: t.Types, Groups: t.Groups, Keys: t.Keys, Per: t.Per,
-		MaxRunning: t.MaxRunning, Rate: t.Rate, Note: t.Note, CircuitBreaker: t.CircuitBreaker,
+		MaxRunning: t.MaxRunning, Rate: t.Rate, Note: t.Note, CircuitBreaker: t.CircuitBreaker, Unit: t.Unit,
 	}
 }
 

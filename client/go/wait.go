@@ -252,19 +252,26 @@ func repeat[Response any, P interface {
 	*Response
 	proto.Message
 }](ctx context.Context, c *Client, method string, request proto.Message) iter.Seq2[told[P], error] {
+	if c.backend != nil {
+		return func(yield func(told[P], error) bool) { yield(told[P]{}, fromStatus(bridge.Unsupported(method))) }
+	}
+	return repeatOn[Response, P](ctx, c, c.caller.Channel, method, request)
+}
+
+// repeatOn is repeat on a given channel.
+func repeatOn[Response any, P interface {
+	*Response
+	proto.Message
+}](ctx context.Context, c *Client, channel *rpc.Channel, method string, request proto.Message) iter.Seq2[told[P], error] {
 	return func(yield func(told[P], error) bool) {
-		if c.backend != nil {
-			yield(told[P]{}, fromStatus(bridge.Unsupported(method)))
-			return
-		}
 		ctx, cancel := c.scope(ctx)
 		defer cancel()
 		heardBefore := false
 		var search rpc.Search
-		route := c.caller.Channel.Route
+		route := channel.Route
 		for failures := 1; ; failures++ {
 			heard, goOn, began := false, true, time.Now()
-			turn, err := c.caller.Channel.Use(func(conn *grpc.ClientConn, _ rpc.Turn) (err error) {
+			turn, err := channel.Use(func(conn *grpc.ClientConn, _ rpc.Turn) (err error) {
 				heard, goOn, err = read(ctx, conn, method, request, func(message P, first bool) bool {
 					route.Reached()
 					return yield(told[P]{message, first && heardBefore}, nil)

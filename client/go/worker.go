@@ -17,6 +17,7 @@ import (
 
 	"penstock.internal/penstock/internal/bridge"
 	"penstock.internal/penstock/internal/metrics"
+	"penstock.internal/penstock/internal/output"
 	"penstock.internal/penstock/internal/rpc"
 	"penstock.internal/penstock/internal/session"
 	"penstock.internal/penstock/internal/warning"
@@ -92,11 +93,12 @@ type Worker struct {
 	keeper chan struct{} // something is due earlier than the keeper thinks
 
 	mu        sync.Mutex
-	core      *session.Core      // nil: not started
-	wakesAt   time.Duration      // when the keeper looks again
-	changed   chan struct{}      // closed when somebody who waits is to look again; nil: nobody waits
-	attempts  []metrics.Attempts // sorted by type
-	steps     *rpc.Caller        // nil until the first durable step
+	core      *session.Core             // nil: not started
+	wakesAt   time.Duration             // when the keeper looks again
+	changed   chan struct{}             // closed when somebody who waits is to look again; nil: nobody waits
+	attempts  []metrics.Attempts        // sorted by type
+	steps     *rpc.Caller               // nil until the first durable step, output item or cost report
+	senders   map[string]*output.Sender // by queue
 	welcomes  int
 	connected bool
 	goodbye   bool // is to be said
@@ -123,7 +125,7 @@ func NewWorker(options WorkerOptions) *Worker {
 	options.Token = ""
 	return &Worker{
 		options: options, token: func() Token { return token }, handlers: map[string]*handler{}, start: time.Now(),
-		wake: make(chan struct{}, 1), keeper: make(chan struct{}, 1), ended: make(chan struct{}),
+		wake: make(chan struct{}, 1), keeper: make(chan struct{}, 1), ended: make(chan struct{}), senders: map[string]*output.Sender{},
 		slots: orDefault(options.Concurrency, defaultConcurrency), stopHealth: func() {}, warnings: &warning.Log{Logger: options.Logger},
 	}
 }
@@ -233,7 +235,7 @@ func (w *Worker) prepare() (session.Options, error) {
 	}
 	return session.Options{
 		Concurrency: o.Concurrency, Prefetch: prefetch, PrefetchMax: most, KeepPrefetched: o.Prefetch != 0,
-		Lease: o.Lease, Types: types, OnFailure: w.onFailure, OnSettled: w.onSettled,
+		Lease: o.Lease, Types: types, OnFailure: w.onFailure, OnSettled: w.onSettled, OnGiveUp: abortReports,
 	}, w.checkPeriodic()
 }
 

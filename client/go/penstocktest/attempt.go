@@ -3,6 +3,7 @@ package penstocktest
 import (
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"sync"
 	"testing"
 
@@ -23,6 +24,8 @@ type Attempt struct {
 	Cancel context.CancelCauseFunc
 
 	take     func() *pb.WorkRequest
+	store    *store
+	id       string
 	mu       sync.Mutex
 	reported Reported
 }
@@ -32,6 +35,8 @@ type Reported struct {
 	Progress   penstock.Progress // the latest
 	Checkpoint []byte            // the latest
 	Log        []string
+	Output     []json.RawMessage // without the items of retried step bodies
+	Costs      map[string]int64  // the totals
 }
 
 // NewAttempt creates a fake handler context for a task. It needs neither a broker nor a worker.
@@ -48,12 +53,12 @@ func NewAttempt(tb testing.TB, newTask penstock.NewTask) *Attempt {
 		TaskId: id, FencingToken: 1, Attempt: 1, MaxAttempts: maxAttempts(spec),
 		CreateTime: timestamppb.Now(), Spec: spec, RunTimeout: spec.RunTimeout,
 	}, store)
-	attempt := &Attempt{Context: ctx, Task: penstock.TaskFrom(ctx), Cancel: cancel, take: take}
+	attempt := &Attempt{Context: ctx, Task: penstock.TaskFrom(ctx), Cancel: cancel, take: take, store: store, id: id}
 	attempt.recorder = recorder{tb, func() []*pb.TaskSpec { return append(store.specs(), library.FollowUps(attempt.Task)...) }}
 	return attempt
 }
 
-// Reported returns the handler's progress, checkpoint and log so far.
+// Reported returns the handler's progress, checkpoint, log, output and costs so far.
 func (a *Attempt) Reported() Reported {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -69,5 +74,12 @@ func (a *Attempt) Reported() Reported {
 			a.reported.Log = append(a.reported.Log, line.Text)
 		}
 	}
-	return a.reported
+	costs, err := library.Flush(a.Task)
+	if err != nil {
+		a.tb.Fatal(err)
+	}
+	reported := a.reported
+	reported.Costs = costs
+	a.store.copyOutput(a.id, &reported)
+	return reported
 }

@@ -79,6 +79,7 @@ func (s *store) dispatch() (bridge.Runner, []*pb.Delivery, error) {
 		s.token++
 		t.Attempt++
 		t.forgetFailures()
+		t.restartOutput()
 		t.State = pb.TaskState_TASK_STATE_RUNNING
 		deliveries = append(deliveries, proto.Clone(&pb.Delivery{
 			TaskId: t.TaskId, FencingToken: s.token, Attempt: t.Attempt, MaxAttempts: t.MaxAttempts,
@@ -99,8 +100,8 @@ func (s *store) apply(request *pb.WorkRequest) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, report := range request.ProgressReports {
-		if report.Checkpoint != nil {
-			s.byID[report.TaskId].Checkpoint = report.Checkpoint
+		if t := s.byID[report.TaskId]; report.Checkpoint != nil && report.FencingToken != t.writer {
+			t.Checkpoint = report.Checkpoint
 		}
 	}
 	for _, report := range request.LogReports {
@@ -127,7 +128,8 @@ func (s *store) apply(request *pb.WorkRequest) error {
 }
 
 func (s *store) finishAttempt(t *task, outcome *pb.TaskOutcome) {
-	if t.awaited = outcome.GetSnoozed().GetSteps(); len(t.awaited) > 0 {
+	t.awaited = outcome.GetSnoozed().GetSteps()
+	if t.wakes = len(t.awaited) > 0; t.wakes {
 		t.State, t.suspended = pb.TaskState_TASK_STATE_BLOCKED, proto.Uint32(t.sequence)
 		t.Attempt--
 		return

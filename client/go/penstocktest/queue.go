@@ -30,7 +30,7 @@ func NewQueue(tb testing.TB, options QueueOptions) *Queue {
 	return &Queue{recorder{tb, store.specs}, store, library.NewClient(store)}
 }
 
-// Client returns a client that can enqueue and signal tasks, and read their state, steps, result and log.
+// Client returns a client that can enqueue and signal tasks, and read their state, steps, result, log and output.
 func (q *Queue) Client() *penstock.Client { return q.client }
 
 // Work adds the handlers of a worker, which does not connect. Its OnStart hook runs now, and OnStop when the test ends.

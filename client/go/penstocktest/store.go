@@ -44,6 +44,7 @@ type store struct {
 type task struct {
 	*pb.Task
 	journal
+	stream
 	firstDue, due time.Duration // on the scale of store.advanced, so that real time decides nothing
 	log           []*pb.LogLine
 	completed     time.Duration // on the same scale
@@ -163,11 +164,17 @@ func (s *store) Call(method string, request, response proto.Message) error {
 		}
 		return err
 	}
-	if request, ok := request.(*pb.InvalidateCacheRequest); ok {
+	switch request := request.(type) {
+	case *pb.EmitRequest:
+		s.emit(request, response.(*pb.EmitResponse))
+		return nil
+	case *pb.ReportCostRequest: // there are no throttles to correct
+		return nil
+	case *pb.InvalidateCacheRequest:
 		proto.Merge(response, &pb.InvalidateCacheResponse{Found: s.invalidateCache(request)})
 		return nil
 	}
-	if !slices.Contains([]string{"TaskService/GetTask", "TaskService/WaitTask", "TaskService/ListTaskLogLines"}, method) {
+	if !slices.Contains([]string{"TaskService/GetTask", "TaskService/WaitTask", "TaskService/ListTaskLogLines", "OutputService/StreamOutput"}, method) {
 		return bridge.Unsupported(method)
 	}
 	s.mu.Lock()
@@ -191,6 +198,8 @@ func (s *store) Call(method string, request, response proto.Message) error {
 			return status.Errorf(codes.FailedPrecondition, "task %s has not finished; call Queue.RunUntilIdle, after Queue.Advance if the task is delayed", found.TaskId)
 		}
 		proto.Merge(response, &pb.WaitTaskResponse{Task: shown, Finished: true})
+	case *pb.StreamOutputRequest:
+		return found.readOutput(request.AfterPosition, shown, response)
 	case *pb.ListTaskLogLinesRequest:
 		last := uint64(len(found.log))
 		proto.Merge(response, &pb.ListTaskLogLinesResponse{Lines: found.log[min(request.AfterPosition, last):], LastPosition: last})

@@ -111,6 +111,9 @@ var calls = map[string]call{
 	"log": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
 		return shown(c.Log(ctx, text(r, "task_id"), uint64(get(r, "after_position", 0))))
 	},
+	"stream_link": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
+		return shown(c.StreamLink(ctx, text(r, "task_id"), get(r, "lifetime", time.Duration(0))))
+	},
 
 	"fetch": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
 		got, err := penstock.Fetch[penstock.Payload](ctx, c, taskOf(r["task"].(object)))

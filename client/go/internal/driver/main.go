@@ -187,7 +187,7 @@ func (d *driver) do(request object) (any, error) {
 		d.mu.Unlock()
 		d.worker(request).Stop()
 		return object{}, nil
-	case "watch", "subscribe":
+	case "watch", "subscribe", "stream":
 		d.watch(request)
 		return object{}, nil
 	case "unwatch":
@@ -261,6 +261,10 @@ func (d *driver) watch(request object) {
 	}
 	go func() {
 		defer close(begun.ended)
+		if request["do"] == "stream" {
+			readStream(ctx, client, request, tell)
+			return
+		}
 		if request["do"] == "watch" {
 			changes := client.Watch(ctx, text(request, "task_id"))
 			if request["unique_key"] != nil {

@@ -95,6 +95,8 @@ func optionsOf(spec object, update bool) []penstock.TaskOption {
 			add(penstock.Group(get(spec, name, "")))
 		case "cost":
 			add(penstock.Cost(get(spec, name, 0)))
+		case "named_costs":
+			add(penstock.NamedCosts(get(spec, name, map[string]int64{})))
 		case "worker_labels":
 			add(penstock.WorkerLabels(get(spec, name, map[string]string{})))
 		default:

@@ -138,6 +138,10 @@ func (r *run) obey(order object) error {
 		r.task.Log(get(order, "text", ""))
 	case "checkpoint":
 		return r.task.SaveCheckpoint(get(order, "checkpoint", []byte(nil)))
+	case "emit":
+		return r.emitValues(order)
+	case "report_cost":
+		return r.reportCosts(order, "costs")
 	case "block":
 		time.Sleep(get(order, "seconds", time.Duration(0)))
 	case "end":

@@ -34,14 +34,13 @@ func (r *run) runStep(ctx context.Context, step object) (any, error) {
 	seconds := get(step, "seconds", time.Duration(0))
 	switch {
 	case step["run"] != nil:
-		return penstock.Step(ctx, text(step, "run"), func(context.Context) (any, error) {
-			r.emit("step", step["run"])
-			time.Sleep(seconds)
-			if step["error"] != nil {
-				return nil, errors.New(text(step, "error"))
-			}
-			return step["json"], nil
-		})
+		return r.runBody(ctx, step)
+	case step["emit"] != nil:
+		return nil, r.task.Emit(ctx, step["emit"])
+	case step["report_cost"] != nil:
+		return nil, r.reportCosts(step, "report_cost")
+	case step["raise"] != nil:
+		return nil, errors.New(text(step, "raise"))
 	case step["sleep"] != nil:
 		return nil, penstock.Sleep(ctx, text(step, "sleep"), seconds)
 	case step["signal"] != nil:
@@ -68,6 +67,28 @@ func (r *run) runStep(ctx context.Context, step object) (any, error) {
 		return values, penstock.Parallel(ctx, branches...)
 	}
 	return nil, fmt.Errorf("unknown step: %v", step)
+}
+
+func (r *run) runBody(ctx context.Context, step object) (any, error) {
+	backoff, executions := get(step, "backoff", time.Duration(0)), 0
+	options := penstock.RunOptions{MaxAttempts: get(step, "max_attempts", 0), Retry: penstock.RetryPolicy{InitialBackoff: backoff, MaxBackoff: backoff}}
+	return penstock.Step(ctx, text(step, "run"), func(ctx context.Context) (any, error) {
+		values, _ := step["emits"].([]any)
+		for _, value := range values {
+			if err := r.task.Emit(ctx, value); err != nil {
+				return nil, err
+			}
+		}
+		if err := r.reportCosts(step, "costs"); err != nil {
+			return nil, err
+		}
+		r.emit("step", step["run"])
+		time.Sleep(get(step, "seconds", time.Duration(0)))
+		if executions++; step["error"] != nil && executions <= get(step, "failures", executions) {
+			return nil, errors.New(text(step, "error"))
+		}
+		return step["json"], nil
+	}, options)
 }
 
 func (r *run) runMap(ctx context.Context, step object) (any, error) {

@@ -1,6 +1,7 @@
 package durable
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"slices"
@@ -24,13 +25,18 @@ type Body struct {
 	Done chan struct{}
 
 	journal   *Journal
+	step      string
+	ended     bool
 	followUps []*pb.TaskSpec
 	bytes     int
 }
 
 // StartBody runs code as a Body.
-func (j *Journal) StartBody(code func()) *Body {
-	b := &Body{Done: make(chan struct{}), journal: j}
+func (j *Journal) StartBody(ctx context.Context, step string, code func(context.Context)) *Body {
+	if stream := j.host.Output(); stream != nil {
+		stream.RestartStep(step)
+	}
+	b := &Body{Done: make(chan struct{}), journal: j, step: step}
 	registered := make(chan struct{})
 	go func() {
 		defer close(b.Done)
@@ -40,10 +46,17 @@ func (j *Journal) StartBody(code func()) *Body {
 		j.bodies[id] = b
 		close(registered)
 		defer delete(j.bodies, id)
-		j.unlocked(code)
+		j.unlocked(func() { code(context.WithValue(ctx, bodyKey{j}, b)) })
 	}()
 	<-registered
 	return b
+}
+
+// End rejects further output from a body that has returned or timed out.
+func (b *Body) End() {
+	b.journal.mu.Lock()
+	defer b.journal.mu.Unlock()
+	b.ended = true
 }
 
 // RunningBodies returns the bodies that have not returned. After Close, these have outlasted their timeouts.

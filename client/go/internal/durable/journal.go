@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"penstock.internal/penstock/internal/goroutines"
+	"penstock.internal/penstock/internal/output"
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/warning"
 )
@@ -32,6 +33,10 @@ type Host interface {
 	Abort(err error) error
 	// Log adds text to the task's log.
 	Log(at time.Time, text string)
+	// ReportCost adds to the run's costs.
+	ReportCost(unit string, amount uint64)
+	// Output returns the run's stream, or nil if it has emitted nothing.
+	Output() *output.Stream
 	// Warn reports a problem of the handler's code.
 	Warn(code warning.Code, step, problem string)
 }
@@ -132,8 +137,14 @@ func (j *Journal) apply(request *pb.ApplyStepRequest, handled []*Failure) (err e
 		request.Handled = append(request.Handled, failure.Step)
 	}
 	response := &pb.ApplyStepResponse{}
+	if run := request.GetRun(); run != nil && run.Error == nil {
+		j.keepOutput()
+	}
 	j.requests++
 	j.unlocked(func() {
+		if err = j.flushOutput(); err != nil {
+			return
+		}
 		if j.legacy != nil {
 			err = j.legacy.apply(request, response)
 		} else {

@@ -8,7 +8,7 @@ import (
 
 const heldBytesMax = 1 << 20
 
-// heldLogs keeps the lines of a replay until it is clear whether an earlier run has logged them.
+// heldLogs keeps the lines and cost reports of a replay until it is clear whether an earlier run has sent them.
 type heldLogs struct {
 	replaying bool
 	loaded    bool
@@ -17,6 +17,7 @@ type heldLogs struct {
 	uncalled  int
 	lines     []heldLine
 	bytes     int
+	costs     map[string]uint64
 }
 
 type heldLine struct {
@@ -36,17 +37,38 @@ func (l *heldLogs) load(response *pb.ReadStepsResponse) {
 func (j *Journal) Log(at time.Time, text string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	l := &j.logs
-	if l.replaying && (!l.loaded || l.uncalled > 0 || j.history.seen < l.reached || j.wasSuspendedHere()) {
-		if body, known := j.currentBody(); body == nil && known {
-			l.lines, l.bytes = append(l.lines, heldLine{at, text}), l.bytes+len(text)+1
-			if l.bytes > heldBytesMax {
-				j.releaseLogs(false)
-			}
-			return
-		}
+	if !j.mayBeReplayed() {
+		j.host.Log(at, text)
+		return
 	}
-	j.host.Log(at, text)
+	l := &j.logs
+	l.lines, l.bytes = append(l.lines, heldLine{at, text}), l.bytes+len(text)+1
+	if l.bytes > heldBytesMax {
+		j.releaseLines(false)
+	}
+}
+
+// HoldCost takes over a cost report that an earlier run may have made, and reports whether it did.
+func (j *Journal) HoldCost(unit string, amount uint64) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if !j.mayBeReplayed() {
+		return false
+	}
+	if j.logs.costs == nil {
+		j.logs.costs = map[string]uint64{}
+	}
+	j.logs.costs[unit] += amount
+	return true
+}
+
+// mayBeReplayed reports whether an earlier run may have executed the calling code.
+func (j *Journal) mayBeReplayed() bool {
+	if l := &j.logs; l.replaying && (!l.loaded || l.uncalled > 0 || j.history.seen < l.reached || j.wasSuspendedHere()) {
+		body, known := j.currentBody()
+		return body == nil && known
+	}
+	return false
 }
 
 func (j *Journal) wasSuspendedHere() bool {
@@ -54,6 +76,16 @@ func (j *Journal) wasSuspendedHere() bool {
 }
 
 func (j *Journal) releaseLogs(repeated bool) {
+	if !repeated {
+		for unit, amount := range j.logs.costs {
+			j.host.ReportCost(unit, amount)
+		}
+	}
+	j.logs.costs = nil
+	j.releaseLines(repeated)
+}
+
+func (j *Journal) releaseLines(repeated bool) {
 	if !repeated {
 		for _, line := range j.logs.lines {
 			j.host.Log(line.time, line.text)

@@ -66,6 +66,9 @@ type Options struct {
 	OnEnd func(taskType string, outcome *pb.TaskOutcome, started time.Duration)
 	// OnSettled, if set, is called once for each outcome of a handler, when its verdict is known. It must not call the core.
 	OnSettled func(*Run, *pb.TaskOutcome, Verdict)
+	// OnGiveUp, if set, is called when a task is no longer ours although its handler has not returned. It must not call the
+	// core.
+	OnGiveUp func(*Run, Reason)
 }
 
 // A Core belongs to its owner's lock.

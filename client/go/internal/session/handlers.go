@@ -177,6 +177,9 @@ func (c *Core) drop(run *Run, stuck bool) {
 		run.state, run.stuck = givenUp, stuck
 		c.givenUp[run] = struct{}{}
 		c.stuckChanged = c.stuckChanged || stuck
+		if c.options.OnGiveUp != nil {
+			c.options.OnGiveUp(run, run.reason)
+		}
 		return
 	}
 	if run.state == starting {
@@ -221,13 +224,21 @@ func (c *Core) OnProgress(run *Run, percent float64, text string) {
 	next.Percent, next.Text = last.Percent, last.Text
 }
 
-// OnCheckpoint keeps what a handler saves for the next attempt. An error: it is too large, and what was saved stays.
-func (c *Core) OnCheckpoint(run *Run, checkpoint []byte) error {
+// CheckCheckpoint fails if a checkpoint is too large.
+func (c *Core) CheckCheckpoint(checkpoint []byte) error {
 	if len(checkpoint) > c.limits.Checkpoint {
 		return fmt.Errorf("must be at most %d bytes (the broker's limits.checkpoint), got %d; store it elsewhere and save a reference", c.limits.Checkpoint, len(checkpoint))
 	}
 	if !c.limits.fitsCheckpoint(checkpoint) {
 		return fmt.Errorf("has %d bytes and does not fit into a message of %d (the broker's limits.message); store it elsewhere and save a reference", len(checkpoint), c.limits.Message)
+	}
+	return nil
+}
+
+// OnCheckpoint keeps what a handler saves for the next attempt. An error: it is too large, and what was saved stays.
+func (c *Core) OnCheckpoint(run *Run, checkpoint []byte) error {
+	if err := c.CheckCheckpoint(checkpoint); err != nil {
+		return err
 	}
 	if run.state == running {
 		next, last := c.reportOf(run)

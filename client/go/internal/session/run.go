@@ -57,6 +57,9 @@ type Run struct {
 // TimedOut reports whether the run timeout has passed.
 func (r *Run) TimedOut() bool { return r.reason == TimedOut }
 
+// Checkpoint returns the checkpoint that the session reports for this run, or nil.
+func (r *Run) Checkpoint() []byte { return r.report.GetCheckpoint() }
+
 // A Cancel is a handler to be asked to end.
 type Cancel struct {
 	Run    *Run

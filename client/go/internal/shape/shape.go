@@ -95,7 +95,7 @@ func readField(value protoreflect.Value, field protoreflect.FieldDescriptor, int
 	case field.IsMap():
 		made := reflect.MakeMapWithSize(into.Type(), value.Map().Len())
 		value.Map().Range(func(key protoreflect.MapKey, of protoreflect.Value) bool {
-			made.SetMapIndex(reflect.ValueOf(key.String()), reflect.ValueOf(of.Interface()))
+			made.SetMapIndex(reflect.ValueOf(key.String()), reflect.ValueOf(of.Interface()).Convert(into.Type().Elem()))
 			return true
 		})
 		into.Set(made)
@@ -195,7 +195,11 @@ func writeField(value reflect.Value, field protoreflect.FieldDescriptor, into pr
 	case field.IsMap():
 		out := into.Mutable(field).Map()
 		for entries := value.MapRange(); entries.Next(); {
-			out.Set(protoreflect.ValueOfString(entries.Key().String()).MapKey(), protoreflect.ValueOf(entries.Value().Interface()))
+			one, err := writeOne(entries.Value(), field.MapValue(), protoreflect.Value{})
+			if err != nil {
+				return err
+			}
+			out.Set(protoreflect.ValueOfString(entries.Key().String()).MapKey(), one)
 		}
 	case field.IsList():
 		out := into.Mutable(field).List()

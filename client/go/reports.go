@@ -1,0 +1,73 @@
+package penstock
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"penstock.internal/penstock/internal/session"
+)
+
+var errRunEnded = &Error{Message: "the attempt has ended; emit output and report costs before the handler returns", code: codes.FailedPrecondition, kind: ErrState}
+
+// runReports are the output and costs of a run. They use their own RPCs, and must reach the broker before the outcome.
+type runReports struct {
+	output atomic.Pointer[runOutput] // nil until the first Emit; set under mu and the worker's lock
+
+	mu    sync.Mutex
+	costs *costReporter // nil until the first ReportCost
+	ended error
+}
+
+// end rejects later reports.
+func (r *runReports) end(err error) (*runOutput, *costReporter) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.ended = err
+	return r.output.Load(), r.costs
+}
+
+func (r *runReports) hasEnded() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.ended != nil
+}
+
+// abortReports ends all waits of a run whose outcome no longer counts. The core calls it under the worker's lock.
+func abortReports(run *session.Run, reason session.Reason) {
+	cause := orDefault(causes[reason], ErrLeaseLost)
+	stream, costs := run.Value.(*taskContext).reports.end(cause)
+	if stream != nil {
+		stream.Abort(cause)
+	}
+	if costs != nil {
+		costs.cancel()
+	}
+}
+
+// flushReports waits while the run has its lease, and returns the error that decides the outcome.
+func (t *Task) flushReports(returned error) error {
+	stream, costs := t.context().reports.end(errRunEnded)
+	if costs != nil {
+		costs.sending.Wait()
+		costs.cancel()
+	}
+	if stream == nil {
+		return returned
+	}
+	stream.Close(errRunEnded)
+	err := stream.Flush(context.Background())
+	if err == nil || includesError(returned, err) {
+		return returned
+	}
+	if isFailure(returned) && isFailure(err) {
+		t.sendLog(time.Now(), "the output stream is incomplete: "+err.Error())
+		return returned
+	}
+	return err
+}
+
+func isFailure(err error) bool { return outcomeOf(Payload{}, err).GetFailed() != nil }
