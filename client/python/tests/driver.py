@@ -17,7 +17,7 @@ import queue
 import sys
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 import penstock
@@ -66,6 +66,7 @@ def show_task(task: Any) -> Json:
     shown["spec"] = {name: shown.pop(name) for name in names if name in shown}
     if isinstance(task, penstock.TaskInfo):
         shown["error"] = show(task.error)
+        shown["spec"] |= {"cost": task.cost, "named_costs": task.named_costs}
         shown["spec"]["unique_key"] = {"key": task.unique_key} if task.unique_key else None
     return shown
 
@@ -209,11 +210,23 @@ class Conversation:
         number = order["run"]
         try:
             self._obey(number, order)
-        except penstock.Error as error:
+        except (penstock.Error, penstock.Cancelled) as error:
             write({"id": order["id"], "error": show_error(error)})
         else:
             write({"id": order["id"], "ok": {}})
         return len(self.ended) == len(self.contexts)
+
+    async def aobey(self, order: Json | None) -> bool:
+        if order is None or order["do"] != "emit":
+            return self.obey(order)
+        try:
+            for value in emitted_values(order):
+                await self.contexts[order["run"]].emit(value)
+        except (penstock.Error, penstock.Cancelled, asyncio.CancelledError) as error:
+            write({"id": order["id"], "error": show_error(error)})
+        else:
+            write({"id": order["id"], "ok": {}})
+        return False
 
     def _obey(self, number: int, order: Json) -> None:
         context = self.contexts[number]
@@ -224,6 +237,11 @@ class Conversation:
             context.log(order.get("text", ""))
         elif what == "checkpoint":
             context.save_checkpoint(base64.b64decode(order.get("checkpoint", "")))
+        elif what == "emit":
+            for value in emitted_values(order):
+                context.emit(value)
+        elif what == "report_cost":
+            context.report_cost(**order["costs"])
         elif what == "block":
             time.sleep(order["seconds"])
         elif order["outcome"] == "steps":
@@ -236,6 +254,12 @@ class Conversation:
 
     def answers(self) -> list[Any]:
         return [self.ended[number] for number in self.contexts]
+
+
+def emitted_values(order: Json) -> Iterable[Any]:
+    if "invalid" in order:
+        return [{"nan": float("nan"), "bytes": b"raw"}[order["invalid"]]]
+    return (order.get("json", index) for index in range(order.get("count", 1)))
 
 
 def outcome_of(order: Json) -> Any:
@@ -271,7 +295,7 @@ def handler_of(worker: str) -> Callable[..., Any]:
 
     async def ahandle(context: Context, payload: bytes) -> Any:
         talk = Conversation(worker, [context], False)
-        while not talk.obey(await talk.orders.aget()):
+        while not await talk.aobey(await talk.orders.aget()):
             pass
         answer = unwrap(talk)
         return await answer.arun(answer.steps) if isinstance(answer, Script) else answer
@@ -295,7 +319,7 @@ def batch_handler_of(worker: str) -> Callable[..., Any]:
 
     async def ahandle(contexts: list[Context], payloads: list[bytes]) -> Any:
         talk = Conversation(worker, contexts, True)
-        while not talk.obey(await talk.orders.aget()):
+        while not await talk.aobey(await talk.orders.aget()):
             pass
         return talk.answers()
 
@@ -443,6 +467,21 @@ def follow(request: Json, stream: Any, kind: str, shown: Callable[[Any], Json]) 
     return {}
 
 
+def stream_output(client: Any, request: Json) -> Json:
+    items: list[penstock.OutputItem] = []
+
+    def shown(event: penstock.OutputEvent) -> Json:
+        if event.kind == "end":
+            return {"kind": "end", "task": show_task(event.task)}
+        if event.kind == "restart":
+            return {**show(event), "discards": [item.position for item in items if event.discards(item)]}
+        items.append(event)
+        return dataclasses.asdict(event)
+
+    stream = client.stream(request["task_id"], after=request.get("after", 0), timeout=request.get("timeout"))
+    return follow(request, stream, "output", shown)
+
+
 def unwatch(request: Json) -> Json:
     stream, thread = _watches.pop(request["of"])
     now(stream.close())
@@ -552,6 +591,8 @@ CALLS: dict[str, Callable[[Any, Json], Any]] = {
         "told",
         show_update,
     ),
+    "stream": stream_output,
+    "stream_link": lambda c, r: show(now(c.stream_link(r["task_id"], lifetime=r.get("lifetime")))),
     "signal": signal,
     "workflow.get": lambda c, r: show(
         now(c.get_workflow(r["task_id"], include_values=r.get("include_values", False), step=r.get("step")))

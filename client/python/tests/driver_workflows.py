@@ -6,15 +6,17 @@ import asyncio
 import contextlib
 import threading
 import time
+from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from penstock import ChildFailed, Context, NewTask, Signal, Step, Workflow
 
 Json = dict[str, Any]
 ToTask = Callable[[Json], NewTask[Any]]
+_PLAIN = {"emit", "report_cost", "raise"}
 
 
 def build_graph(graph: Json, root: NewTask, to_task: ToTask) -> NewTask:
@@ -43,6 +45,7 @@ class Script:
     steps: list[Json]
     emit: Callable[[Json], None]
     to_task: ToTask
+    executions: Counter[str] = field(default_factory=Counter)
 
     def run(self, steps: list[Json]) -> list[Any]:
         values: list[Any] = []
@@ -50,6 +53,8 @@ class Script:
             with _catching(step, values):
                 if "parallel" in step:
                     values.append(self._on_threads(step["parallel"]))
+                elif step.keys() & _PLAIN:
+                    values.append(self._plain(step))
                 else:
                     value = self._start(step, self._body)
                     values.append(_shown(step, list(value.with_errors()) if "map" in step else value))
@@ -61,6 +66,8 @@ class Script:
             with _catching(step, values):
                 if "parallel" in step:
                     values.append(await asyncio.gather(*map(self.arun, step["parallel"])))
+                elif step.keys() & _PLAIN:
+                    values.append(await self._plain(step) if "emit" in step else self._plain(step))
                 else:
                     value = await self._start(step, lambda step: asyncio.to_thread(self._body, step))
                     values.append(_shown(step, [x async for x in value.with_errors()] if "map" in step else value))
@@ -71,8 +78,18 @@ class Script:
         with ThreadPoolExecutor(len(branches), initializer=started.wait) as pool:
             return list(pool.map(self.run, branches))
 
+    def _plain(self, step: Json) -> Any:
+        if "raise" in step:
+            raise RuntimeError(step["raise"])
+        if "emit" in step:
+            return self.context.emit(step["emit"])
+        return self.context.report_cost(**step["report_cost"])
+
     def _start(self, step: Json, body: Callable[[Json], Any]) -> Any:
         steps: Any = self.context.step
+        if "max_attempts" in step:
+            backoff = step.get("backoff")
+            steps = steps.options(max_attempts=step["max_attempts"], initial_backoff=backoff, max_backoff=backoff)
         if "run" in step:
             return steps.run(step["run"], body, step)
         if "sleep" in step:
@@ -89,9 +106,13 @@ class Script:
         )
 
     def _body(self, step: Json) -> Any:
+        for value in step.get("emits", ()):
+            self.context.emit(value)
+        self.context.report_cost(**step.get("costs", {}))
+        self.executions[step["run"]] += 1
         self.emit({"event": "step", "step": step["run"]})
         time.sleep(step.get("seconds", 0))
-        if "error" in step:
+        if "error" in step and self.executions[step["run"]] <= step.get("failures", float("inf")):
             raise RuntimeError(step["error"])
         return step.get("json")
 

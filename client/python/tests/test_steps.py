@@ -123,7 +123,7 @@ def test_a_result_is_stored_after_an_outage_that_outlasts_the_call(
         until((tmp_path / "log").exists)
         penstock_broker.stop()
         with monkeypatch.context() as patch:
-            patch.setattr("penstock._workflows.transport._CALL_TIMEOUT", 0.02)
+            patch.setattr("penstock._workflows.transport.CALL_TIMEOUT", 0.02)
             (tmp_path / "go").touch()
             until(lambda: "retrying until the call times out" in caplog.text)
         penstock_broker.start()

@@ -74,6 +74,8 @@ from penstock._operations import FinishedState, TaskChange, TaskFilter
 from penstock._options import EnqueueOptions
 from penstock._outcome import Cancelled, Reject, Release, Result, Retry, Snooze
 from penstock._outgoing import on_enqueue
+from penstock._output.models import OutputEnd, OutputEvent, OutputItem, OutputRestart, StreamLink
+from penstock._output.reader import AsyncOutputStream, OutputStream
 from penstock._registry import Handlers
 from penstock._spool.directory import SpoolStatus
 from penstock._streams import Stream
@@ -101,6 +103,7 @@ __all__ = [
     "AsyncBulk",
     "AsyncClient",
     "AsyncMapResults",
+    "AsyncOutputStream",
     "AsyncQueues",
     "AsyncSchedules",
     "AsyncSteps",
@@ -145,6 +148,11 @@ __all__ = [
     "NewTask",
     "OnSignal",
     "OutboxRow",
+    "OutputEnd",
+    "OutputEvent",
+    "OutputItem",
+    "OutputRestart",
+    "OutputStream",
     "Overlap",
     "Page",
     "Part",
@@ -177,6 +185,7 @@ __all__ = [
     "StepOptions",
     "Steps",
     "Stream",
+    "StreamLink",
     "Suspended",
     "Task",
     "TaskChange",

@@ -292,6 +292,8 @@ def _throttle(response: Any) -> models.Throttle:
 def _stored_throttle(settings: Mapping[str, Any], response: Any) -> models.Throttle:
     if settings.get("circuit_breaker") is not None and not response.throttle.HasField("circuit_breaker"):
         raise FailedPrecondition("the broker stored the throttle without its circuit breaker; upgrade the broker")
+    if settings.get("unit") and not response.throttle.unit:
+        raise FailedPrecondition("the broker stored the throttle without its unit; upgrade the broker")
     return _throttle(response)
 
 
@@ -310,6 +312,8 @@ def update_throttle(name: str, settings: Mapping[str, Any]) -> Operation[models.
     for setting, value in settings.items():
         if value is None and setting in _WITHOUT:
             setattr(request, _WITHOUT[setting], True)
+    if settings.get("unit", "") is None:
+        request.unit = ""
     return Operation(_UPDATE_THROTTLE, request, lambda response: _stored_throttle(settings, response))
 
 

@@ -210,6 +210,8 @@ class ThrottleSettings(TypedDict, total=False):
     rate: ThrottleRate | None
     circuit_breaker: CircuitBreaker | None
     note: str
+    unit: str | None
+    """Counts this named cost of each task, such as "tokens", instead of its numeric cost."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -249,6 +251,7 @@ class Throttle:
     circuit_breaker: CircuitBreaker | None = None
     open_circuits: int = 0
     """The circuits that are open or half-open."""
+    unit: str = ""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

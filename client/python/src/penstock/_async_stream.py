@@ -58,6 +58,9 @@ class AsyncStream(Generic[S]):
 
     async def close(self) -> None:
         """Ends the iteration, also one that waits."""
+        self._close()
+
+    def _close(self) -> None:
         self._stream.close()
         self._wanted.put(lambda answer: None)  # so that the thread sees it
 

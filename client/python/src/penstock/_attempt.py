@@ -39,7 +39,8 @@ def run_inline(handler: BoundHandler, contexts: list[Context]) -> list[Outcome]:
     if handler.where == "loop" and asyncio._get_running_loop() is None:
         with asyncio.Runner(loop_factory=asyncio.new_event_loop) as runner:
             return runner.run(run_inline_async(handler, contexts), context=contextvars.Context())
-    contexts[0]._blocked_loop = asyncio._get_running_loop()
+    for context in contexts:
+        context._blocked_loop = asyncio._get_running_loop()
     variables = contextvars.Context()
     with contextlib.closing(EventLoop()) as loop:
         outcomes = variables.run(_run, handler, contexts, loop)
@@ -93,6 +94,9 @@ def _run(handler: BoundHandler, contexts: list[Context], loop: EventLoop) -> lis
         outcome, raised = of_error(error), error
     if context._scheduler is not None:
         wait_unless_cancelled(context, context._scheduler.close())
+    context._ended = True
+    if context._output is not None:
+        context._output.drain()
     return [settle(context, outcome or Outcome("done"), raised)]  # none: a middleware suppressed the exception
 
 
@@ -138,6 +142,9 @@ async def _run_async(handler: BoundHandler, contexts: list[Context]) -> list[Out
     if context._scheduler is not None and not (stored := context._scheduler.close()).done():
         with contextlib.suppress(asyncio.CancelledError):  # the handler has ended, and `settle` sees the cancellation
             await asyncio.shield(asyncio.wrap_future(stored))
+    context._ended = True
+    if context._output is not None:
+        await context._output.drain_async()
     return [settle(context, outcome or Outcome("done"), raised)]
 
 

@@ -55,6 +55,14 @@ class _Batch:
             for context in self._contexts:
                 if context not in self._outcomes:
                     self._outcomes[context] = of_error(error)
+        for context in self._contexts:
+            context._ended = True
+            if context._output is None:
+                continue
+            if self._loop is None:
+                await context._output.drain_async()
+            else:
+                context._output.drain()
 
     async def _enter(self, context: Context) -> None:
         try:

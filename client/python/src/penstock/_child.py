@@ -9,6 +9,7 @@ import os
 import signal
 import sys
 import threading
+from collections.abc import Mapping
 from multiprocessing.connection import Connection
 from pathlib import Path
 from typing import Any, Literal, NamedTuple
@@ -184,6 +185,15 @@ class _Child:
     def checkpoint(self, run: Any, data: bytes) -> None:
         self.limits.check_checkpoint(data)
         self.send("checkpoint", data)
+
+    def write_output(self, run: Any, write: bytes) -> None:
+        self.send("write_output", write)
+
+    def report_cost(self, run: Any, amounts: Mapping[str, int]) -> None:
+        self.send("report_cost", amounts)
+
+    def flush_output(self, run: Any, done: Done) -> None:
+        self.send("flush_output", self._replies.expect(done))
 
     def step_call(self, run: Any, method: str, request: bytes, done: Done) -> None:
         self.send("step_call", method, request, self._replies.expect(done))

@@ -24,6 +24,8 @@ from penstock._names import check_names, suggest_names
 from penstock._new_task import NewTask, explain_queue_option, new_task, require_new_task
 from penstock._operations import FINISHED, FinishedState, Operation, T, TaskChange, TaskFilter
 from penstock._options import EnqueueOptions
+from penstock._output.models import StreamLink
+from penstock._output.reader import OutputStream, create_link
 from penstock._proto import task_service_pb2 as pb
 from penstock._spool.directory import SpoolStatus
 from penstock._spool.spool import open_spool
@@ -272,6 +274,17 @@ class Client:
     def watch(self, task: str) -> Stream[models.TaskInfo]:
         """The task as it is and after every change, until it is finished."""
         return operations.watch(self._core, pb.WatchTaskRequest(task_id=task))
+
+    def stream(self, task: str, *, after: int = 0, timeout: Seconds | None = None) -> OutputStream:
+        """Yields the task's output after a position, live or later, and then the finished task. It reconnects by itself.
+
+        `timeout` limits the whole iteration, which then raises `errors.DeadlineExceeded`.
+        """
+        return OutputStream(self._core, task, after, timeout)
+
+    def stream_link(self, task: str, *, lifetime: Seconds | None = None) -> StreamLink:
+        """Returns a signed URL from which an EventSource reads the task's output and outcome, by default for 24 h."""
+        return self._do(create_link(task, lifetime))
 
     def subscribe(
         self, queue: str, *, type: str = "", states: Iterable[FinishedState] = FINISHED

@@ -13,11 +13,13 @@ from typing import TYPE_CHECKING, Any, Protocol, Unpack, cast
 from penstock import _payload
 from penstock._clock import monotonic
 from penstock._convert import read
+from penstock._costs import checked_costs
 from penstock._models import TaskParent
 from penstock._new_task import NewTask, explain_queue_option, new_task
 from penstock._options import POSITIONAL_HEADER, EnqueueOptions
 from penstock._outcome import Cancelled, Limits, TooManyFollowUps
 from penstock._outgoing import write_follow_up
+from penstock._output.writer import Writer
 from penstock._times import Seconds, to_datetime, to_seconds
 from penstock._worker_core import CancelReason
 
@@ -29,6 +31,7 @@ _log = logging.getLogger("penstock.worker")
 # What a completion may enqueue.
 _TASKS_MAX = 1_000
 _TASK_BYTES_MAX = 2 << 20
+_writer_creation = threading.RLock()
 
 
 class Reporter(Protocol):
@@ -37,6 +40,15 @@ class Reporter(Protocol):
     def progress(self, run: Any, percent: float, text: str) -> None: ...
     def log(self, run: Any, line: str) -> None: ...
     def checkpoint(self, run: Any, data: bytes) -> None: ...
+
+    def write_output(self, run: Any, write: bytes) -> None:
+        """Queues a serialized OutputWrite."""
+
+    def report_cost(self, run: Any, amounts: Mapping[str, int]) -> None:
+        """Adds to the run's totals."""
+
+    def flush_output(self, run: Any, done: Callable[[Any], None]) -> None:
+        """After all earlier writes and cost reports, `done` receives None or a write's Error, on any thread."""
 
     def step_call(self, run: Any, method: str, request: bytes, done: Callable[[Any], None]) -> None:
         """Starts a call of WorkflowService. `done` receives the serialized response or an Error, on any thread."""
@@ -58,6 +70,8 @@ class Context:
         "_callbacks",
         "_delivery",
         "_detached",
+        "_ended",
+        "_output",
         "_reason",
         "_reporter",
         "_root",
@@ -84,6 +98,8 @@ class Context:
         self._attempts_reset = False
         self._detached: set[Future[Any]] | None = None
         self._scheduler: Scheduler | None = None
+        self._output: Writer | None = None
+        self._ended = False
         self._root: Any = None  # the thread or asyncio task that runs the handler
         self.payload: bytes = delivery.spec.payload
         """The task's payload as it came. A middleware may put another in its place, for instance decrypted."""
@@ -237,12 +253,38 @@ class Context:
 
     def log(self, line: str) -> None:
         """Kept with the task: 4 KiB a line, 64 KiB in all. A replay of durable steps does not repeat a line."""
-        if self._root is not None and (self._scheduler is not None or self._delivery.has_steps):
-            from penstock._workflows.scheduler import scheduler_of  # which imports this module
-
-            scheduler_of(self).log(line)
+        if (scheduler := self._durable_scheduler()) is not None:
+            scheduler.log(line)
         else:
             self._reporter.log(self._run, line)
+
+    def emit(self, value: Any) -> Any:
+        """Appends a JSON value to the task's output stream. In async code, await the call.
+
+        It waits while 256 KiB are unconfirmed, and raises the error of an earlier write that has failed.
+        """
+        return (self._output or self._open_output()).emit(value)
+
+    def report_cost(self, /, **amounts: int) -> None:
+        """Corrects throttles with what this run has really used, as in `tokens=830`. Calls add up and never block."""
+        if amounts := checked_costs(amounts, "report_cost"):
+            self._open_output().count_cost(amounts)
+            if (scheduler := self._durable_scheduler()) is not None:
+                scheduler.report_cost(amounts)
+            else:
+                self._reporter.report_cost(self._run, amounts)
+
+    def _durable_scheduler(self) -> Scheduler | None:
+        if self._root is None or (self._scheduler is None and not self._delivery.has_steps):
+            return None
+        from penstock._workflows.scheduler import scheduler_of  # which imports this module
+
+        return scheduler_of(self)
+
+    def _open_output(self) -> Writer:
+        with _writer_creation:
+            self._output = self._output or Writer(self)
+            return self._output
 
     @property
     def checkpoint(self) -> bytes:
@@ -259,7 +301,11 @@ class Context:
 
         At most 64 KiB. Saving often is cheap: only the newest travels.
         """
-        self._reporter.checkpoint(self._run, _payload.encode(value, "checkpoint")[0])
+        data = _payload.encode(value, "checkpoint")[0]
+        if self._output is None:
+            self._reporter.checkpoint(self._run, data)
+        else:
+            self._output.checkpoint(data)
 
     @explain_queue_option
     def enqueue(

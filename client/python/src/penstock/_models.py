@@ -122,6 +122,10 @@ class TaskInfo:
     """Without a `current_step`: the step that ended last."""
     dead_letter_source: str = ""
     """The queue from which the task was dead-lettered."""
+    cost: int | None = field(default=None, metadata={"source": "spec.cost"})
+    named_costs: dict[str, int] = field(default_factory=dict, metadata={"source": "spec.named_costs"})
+    output_entries: int = 0
+    """The number of items and restart markers in the task's output stream."""
     _listed_error: TaskError | None = field(default=None, repr=False, metadata={"source": "last_error"})
 
     @property

@@ -12,6 +12,7 @@ from penstock import _payload
 from penstock._calls import Method
 from penstock._convert import assign, read
 from penstock._core import Core
+from penstock._costs import normalize_costs
 from penstock._names import check_names
 from penstock._options import EnqueueOptions, fill_spec
 from penstock._proto import task_pb2 as task_pb
@@ -186,7 +187,7 @@ def rerun(task: str, request_id: str) -> Operation[str]:
 def update(task: str, revision: int | None, options: Mapping[str, Any]) -> Operation[models.Changed]:
     request = pb.UpdateTaskRequest(task_id=task, revision=revision)
     check_names(options, {*TaskChange.__annotations__, "revision"}, "an update")
-    changes = dict(options)
+    changes = normalize_costs(options)
     mask = request.update_mask.paths
     if "payload" in changes:
         request.spec.payload, request.spec.content_type = _payload.encode(changes.pop("payload"))

@@ -11,6 +11,7 @@ from typing import Any, Literal, TypedDict, cast
 from penstock import _payload
 from penstock._cache.policy import CachePolicy, fill_cache, sort_arguments
 from penstock._convert import assign
+from penstock._costs import checked_costs, normalize_costs
 from penstock._names import check_names
 from penstock._proto import task_pb2 as task_pb
 from penstock._times import Seconds, set_duration, to_seconds
@@ -31,8 +32,10 @@ class EnqueueOptions(TypedDict, total=False):
     """Tasks of a queue with the same key run one at a time and in order."""
     group: str | None
     """Groups share the queue's worker time."""
-    cost: int | None
-    """What the task counts for in throttles. Default 1."""
+    cost: int | Mapping[str, int] | None
+    """What the task counts for in throttles without a unit. Default 1. A dict is short for `named_costs`."""
+    named_costs: Mapping[str, int] | None
+    """The estimated amounts of one run for throttles with a unit, such as `{"tokens": 12000}`."""
     worker_labels: Mapping[str, str] | None
     """Only a worker with all of these labels runs the task."""
     run_timeout: Seconds | None
@@ -118,6 +121,8 @@ def keep_positional(old: Mapping[str, Any], new: dict[str, Any]) -> None:
 def override(defaults: EnqueueOptions, options: Mapping[str, Any]) -> EnqueueOptions:
     """`cache` is merged by key, so that a call can set its cache key and keep the definition's durations."""
     merged = {**defaults, **options}
+    if "cost" in merged:
+        merged = normalize_costs(defaults) | normalize_costs(options)
     keep_positional(defaults, merged)
     default, cache = defaults.get("cache"), options.get("cache")
     if isinstance(default, dict) and isinstance(cache, dict):
@@ -145,6 +150,8 @@ def fill_spec(spec: task_pb.TaskSpec, options: Mapping[str, Any]) -> None:
                 spec.unique_key.scope = task_pb.UNIQUE_SCOPE_WAITING
         elif name == "cache":
             fill_cache(spec, value)
+        elif name == "named_costs" or (name == "cost" and isinstance(value, Mapping)):
+            spec.named_costs.update(checked_costs(normalize_costs(options)["named_costs"], name))
         elif name in PLACES:
             part, own_name = PLACES[name]
             assign(getattr(spec, part), own_name, value, name)

@@ -16,6 +16,7 @@ Kind = Literal["done", "retry", "reject", "snooze", "release", "cancelled"]
 # The longest that a task may be put off, and that a handler can keep others waiting.
 SNOOZE_MAX = 365 * 86_400.0
 COOL_MAX = 3_600.0
+OLD_BROKER_SNOOZE = 30.0
 # What a frame with one checkpoint needs besides: the progress text and the scalar fields.
 REPORT_OVERHEAD = 2 << 10
 _BASE_TYPES_MAX = 32
@@ -40,6 +41,15 @@ class Limits:
                 f"checkpoint: must be at most {most:,} bytes (the broker's {limit}), got {len(data):,}; store it "
                 "elsewhere and save its location",
                 field="checkpoint",
+                limit=limit,
+            )
+
+    def check_output_item(self, data: bytes) -> None:
+        most, limit = min((self.result, "limits.result"), (self.message - REPORT_OVERHEAD, "limits.message"))
+        if len(data) > most:
+            raise OutputRejected(
+                f"an output item must be at most {most:,} bytes of JSON (the broker's {limit}), got {len(data):,}; "
+                "emit it in smaller parts",
                 limit=limit,
             )
 
@@ -180,6 +190,10 @@ class Cancelled(Decision):
 
 class TooManyFollowUps(ResourceExhausted):
     """Rejects the task unless the handler catches it, because a retry would repeat the work and fail again."""
+
+
+class OutputRejected(ResourceExhausted):
+    """An item or the stream exceeds a limit. Rejects the task unless the handler catches it."""
 
 
 def base_types_of(error: BaseException) -> tuple[str, ...]:

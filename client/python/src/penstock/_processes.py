@@ -120,6 +120,7 @@ class Processes:
 
     def run(self, handler: BoundHandler, context: Context) -> Outcome:
         """Blocks until the attempt or its process has ended."""
+        context._ended = True  # only hooks see this context; the handler has its own
         child = self._take_idle() or self._fork(context)
         if child is None:
             if context.cancelled:
@@ -142,6 +143,10 @@ class Processes:
         else:
             with self._lock:
                 self._idle.append(child)
+        if context._run.output is not None:  # a child that has died could not wait for its writes
+            flushed = threading.Event()
+            context._reporter.flush_output(context._run, lambda _: flushed.set())
+            flushed.wait()
         return outcome
 
     def _take_idle(self) -> _Process | None:
@@ -250,6 +255,8 @@ class _Process:
                 if kind == "step_call":
                     method, request, call_id = values
                     values = (method, request, functools.partial(self._replies.send, call_id))
+                elif kind == "flush_output":
+                    values = (functools.partial(self._replies.send, *values),)
                 getattr(context._reporter, kind)(context._run, *values)
         except (EOFError, OSError):
             self.end(_POLL)

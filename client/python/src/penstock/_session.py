@@ -27,6 +27,7 @@ from penstock._health import Health
 from penstock._hooks import FailureHooks
 from penstock._metrics import Snapshot
 from penstock._outcome import Limits, clean
+from penstock._output.sender import OutputSender
 from penstock._proto import worker_service_pb2 as pb
 from penstock._times import to_timedelta
 from penstock._transport.standard import Duplex
@@ -79,6 +80,7 @@ class Session:
     def __init__(self, connection: Connection, options: SessionOptions, core: WorkerCore) -> None:
         self._connection = connection
         self._step_calls = Calls(connection, fail_fast=False)
+        self._output = OutputSender(self._step_calls, core.limits, self.log)
         self._options = options
         self.core = core
         self.lock = threading.Lock()
@@ -354,6 +356,7 @@ class Session:
                 with self.lock:
                     self._count_abandoned(run, "lost")
             self.executor.cancel(run, reason)
+            self._output.confirm(run)
 
     def _count_abandoned(self, run: Run, kind: str) -> None:
         self.core.attempts[run.type].record(kind, monotonic() - run.start)
@@ -447,12 +450,23 @@ class Session:
 
     def checkpoint(self, run: Run, data: bytes) -> None:
         self.core.limits.check_checkpoint(data)
+        if self._output.checkpoint(run, data):
+            return
         with self.lock:
             self.core.on_checkpoint(run, data)
             self.told(monotonic())
 
+    def write_output(self, run: Run, write: bytes) -> None:
+        self._output.write(run, write)
+
+    def report_cost(self, run: Run, amounts: Mapping[str, int]) -> None:
+        self._output.report_cost(run, amounts)
+
+    def flush_output(self, run: Run, done: Done) -> None:
+        self._output.flush(run, done)
+
     def step_call(self, run: Run, method: str, request: bytes, done: Done) -> None:
-        call_broker(self._step_calls, method, request, done, lambda: run.ours)
+        call_broker(self._step_calls, f"WorkflowService/{method}", request, done, lambda: run.ours)
 
     def attempts_reset(self, run: Run) -> None:
         if (context := run.context) is not None:  # a child process has set this only on its own context
@@ -551,4 +565,7 @@ class Session:
             if self._call is not None:
                 self._call.cancel()
             self.executor.stop()
+        for run, _ in cancels:
+            self._output.confirm(run)
+        self._output.close()
         self._thread.join(5)

@@ -21,7 +21,7 @@ _CLASSES: dict[int, type[errors.Error]] = {
     8: errors.ResourceExhausted,
     9: errors.FailedPrecondition,
     10: errors.Aborted,
-    11: errors.InvalidArgument,
+    11: errors.OutOfRange,
     12: errors.Unimplemented,
     14: errors.Unavailable,
     15: errors.DataLoss,

@@ -117,6 +117,8 @@ class Stream(Generic[T]):
                     method = self._way.link.method("unary_stream", self._path)
                     self._call = method(self._request.SerializeToString(), metadata=self._connection.token.metadata())
                     self._way.link.keep_open_for(self._call)
+                if self._closed.is_set():  # `close` has found no call to cancel
+                    self._call.cancel()
             return self._call
 
     def close(self) -> None:

@@ -15,6 +15,7 @@ from penstock._options import EnqueueOptions
 if TYPE_CHECKING:
     from penstock._async_client import AsyncClient
     from penstock._client import Client
+    from penstock._output.reader import AsyncOutputStream, OutputStream
     from penstock._times import Seconds
 
 R = TypeVar("R")
@@ -65,6 +66,10 @@ class TaskId(EnqueuedTask, Generic[R]):
             result = _call_sequence.run(steps, lambda call: call()).value
         return result
 
+    def stream(self, *, after: int = 0, timeout: Seconds | None = None) -> OutputStream:
+        """The task's output, as `Client.stream`."""
+        return self._client.stream(self, after=after, timeout=timeout)
+
 
 class AsyncTaskId(EnqueuedTask, Generic[R]):
     """Of an `AsyncClient`."""
@@ -83,6 +88,10 @@ class AsyncTaskId(EnqueuedTask, Generic[R]):
             steps = results.resolve(self._client, self._queue, self, self._lookup, self._result, deadline)
             result = (await _call_sequence.run_async(steps, lambda call: call())).value
         return result
+
+    def stream(self, *, after: int = 0, timeout: Seconds | None = None) -> AsyncOutputStream:
+        """The task's output, as `AsyncClient.stream`."""
+        return self._client.stream(self, after=after, timeout=timeout)
 
 
 Made = TypeVar("Made", TaskId[Any], AsyncTaskId[Any])

@@ -7,6 +7,7 @@ from typing import Any
 
 from penstock._admin import ScheduleSettings, Times
 from penstock._admin_models import ThrottleSettings
+from penstock._costs import normalize_costs
 from penstock._new_task import NewTask
 from penstock._options import OPTION_NAMES, PLACES
 from penstock._proto.schedule_service_pb2 import Schedule
@@ -31,7 +32,8 @@ def of_schedule(old: Schedule, new: Schedule, task: NewTask, given: Mapping[str,
         omitted.discard("time_zone")
     times = Times.__annotations__.keys()
     names = _changed(old, new, omitted - times) + _changed(old.times, new.times, omitted & times)
-    for option in OPTION_NAMES - task.options.keys() - {"content_type", "timeout", "unique_while_waiting"}:
+    options = normalize_costs(task.options)
+    for option in OPTION_NAMES - options.keys() - {"content_type", "timeout", "unique_while_waiting"}:
         part, field = PLACES.get(option, ("", option))
         if _changed(getattr(old.task, part, old.task), getattr(new.task, part, new.task), [field]):
             names.append(option)

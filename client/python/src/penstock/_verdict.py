@@ -13,6 +13,7 @@ from penstock._outcome import (
     Cancelled,
     Decision,
     Outcome,
+    OutputRejected,
     Reject,
     Release,
     Result,
@@ -24,7 +25,7 @@ from penstock._outcome import (
 )
 from penstock._workflows.exceptions import ChildFailed, Suspended, UndecodableValue
 
-_REJECTIONS = (Reject, TooManyFollowUps, UndecodableValue)
+_REJECTIONS = (Reject, OutputRejected, TooManyFollowUps, UndecodableValue)
 _CONTENT_TYPE_MAX = 128
 # For each frame and each message in a traceback, so that no message displaces the frames.
 _TRACE_PART_MAX = 2 << 10
@@ -92,6 +93,8 @@ def settle(context: Context, outcome: Outcome, raised: BaseException | None = No
     """Adds the follow-up tasks. A handler that was asked to stop counts as cancelled unless it finished its work."""
     if context._scheduler is not None:
         outcome = context._scheduler.journal.decide(outcome, raised)
+    if context._output is not None:
+        outcome = context._output.decide(outcome)
     if outcome.kind == "done":
         outcome.tasks = context._tasks
         return outcome

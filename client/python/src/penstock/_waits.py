@@ -6,8 +6,9 @@ that are many have connections of their own.
 
 from __future__ import annotations
 
+import contextlib
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from penstock import _models as models
@@ -32,7 +33,7 @@ class Waits:
     def __init__(self, calls: Calls, connect: Callable[[], Connection]) -> None:
         self._calls = [calls]
         self._connect = connect
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()  # the garbage collector may release the connection of a stream
         self._counts = [0]
 
     def _begin(self) -> int:
@@ -50,6 +51,15 @@ class Waits:
     def _end(self, index: int) -> None:
         with self._lock:
             self._counts[index] -= 1
+
+    @contextlib.contextmanager
+    def connection(self) -> Iterator[Connection]:
+        """Reserves room for one other long call."""
+        index = self._begin()
+        try:
+            yield self._calls[index].connection
+        finally:
+            self._end(index)
 
     def ask(self, task: str, deadline: float, until_failure: bool) -> models.TaskInfo:
         """The task when it is finished or the deadline has passed, or with `until_failure` after a failed attempt."""

@@ -53,7 +53,8 @@ class Run:
 
     __slots__ = (
         "announced", "cancel_requested", "checkpoint", "context", "deadline", "delivery", "entered", "id", "is_last",
-        "log_bytes", "ours", "percent", "since", "start", "started", "stuck", "text", "timed_out", "token", "type",
+        "log_bytes", "ours", "output", "percent", "since", "start", "started", "stuck", "text", "timed_out", "token",
+        "type",
     )  # fmt: skip
 
     def __init__(self, delivery: Any) -> None:
@@ -80,6 +81,7 @@ class Run:
         self.text = ""
         self.checkpoint: bytes | None = None
         self.context: Any = None
+        self.output: Any = None  # its channel in the OutputSender
 
 
 @dataclass(frozen=True)

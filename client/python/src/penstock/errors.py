@@ -20,6 +20,7 @@ __all__ = [
     "FailedPrecondition",
     "InvalidArgument",
     "NotFound",
+    "OutOfRange",
     "PayloadError",
     "PermissionDenied",
     "ResourceExhausted",
@@ -73,6 +74,12 @@ class InvalidArgument(Error, ValueError):
 
 class PayloadError(InvalidArgument, TypeError):
     """A payload or result cannot be written or read; `field` is the place in it, for instance `payload.items[2].price`."""
+
+
+class OutOfRange(InvalidArgument):
+    """The position is beyond the end of an output stream."""
+
+    code = "OUT_OF_RANGE"
 
 
 class NotFound(Error, LookupError):

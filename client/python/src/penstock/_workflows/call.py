@@ -11,7 +11,16 @@ from penstock._clock import monotonic
 from penstock._proto import workflow_service_pb2 as pb
 from penstock._workflows.branches import Branch
 
-enclosing_step: ContextVar[str | None] = ContextVar("penstock.step", default=None)
+
+@dataclass(eq=False, slots=True)
+class Body:
+    """One execution of a step's application code."""
+
+    name: str
+    ended: bool = False
+
+
+enclosing_step: ContextVar[Body | None] = ContextVar("penstock.step", default=None)
 
 State = Literal["active", "starting", "body", "waiting", "resumed"]
 """active: in the library, or waiting for a response. starting: the scheduler has yet to find the failures that the step

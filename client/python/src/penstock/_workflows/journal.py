@@ -8,7 +8,7 @@ from concurrent.futures import Future
 from typing import Any, NoReturn
 
 from penstock._context import Context
-from penstock._outcome import Cancelled, Outcome, Reject
+from penstock._outcome import OLD_BROKER_SNOOZE, Cancelled, Outcome, Reject
 from penstock._proto import workflow_service_pb2 as pb
 from penstock._warnings import warn_task
 from penstock._workflows.audit import Audit
@@ -18,8 +18,6 @@ from penstock._workflows.history import History, has_ended, with_result
 from penstock._workflows.legacy import LegacyBroker, Receive
 from penstock._workflows.replay_log import ReplayLog
 from penstock.errors import Aborted, FailedPrecondition, InvalidArgument, Unimplemented
-
-_OLD_BROKER_SNOOZE = 30.0
 
 
 class Journal:
@@ -109,7 +107,24 @@ class Journal:
 
         context = self.context
         request.task_id, request.fencing_token = context.id, context.fencing_token
-        context._reporter.step_call(context._run, method, request.SerializeToString(), done)
+        data, output = request.SerializeToString(), context._output if method == "ApplyStep" else None
+
+        def send(_: object = None) -> None:
+            if output is not None and (outcome := output.forced_outcome()) is not None:
+                self.halt(outcome)
+                done(Aborted("the output before this step was not stored"))
+            else:
+                context._reporter.step_call(context._run, method, data, done)
+
+        if output is None:
+            send()
+        else:
+            output.flush().add_done_callback(send)
+
+    def keep_output(self) -> None:
+        """Does nothing once the handler unwinds, because a later run takes another path from there."""
+        if (output := self.context._output) is not None and not self.closed and self.outcome is None:
+            output.keep()
 
     def require_current_broker(self, feature: str) -> None:
         if self._legacy is not None:
@@ -117,9 +132,9 @@ class Journal:
             self.check()
 
     def _snooze_for_upgrade(self, feature: str) -> None:
-        self.halt(Outcome("snooze", delay=_OLD_BROKER_SNOOZE))
+        self.halt(Outcome("snooze", delay=OLD_BROKER_SNOOZE))
         self.warn(
-            "old-broker", f"the broker does not support {feature}; upgrade it. Snoozing for {_OLD_BROKER_SNOOZE:g} s"
+            "old-broker", f"the broker does not support {feature}; upgrade it. Snoozing for {OLD_BROKER_SNOOZE:g} s"
         )
 
     def warn(self, code: str, message: str) -> None:

@@ -17,14 +17,14 @@ from penstock._clock import monotonic
 from penstock._convert import read
 from penstock._models import TaskError
 from penstock._new_task import NewTask
-from penstock._outcome import Decision, Reject, Result, Retry
+from penstock._outcome import Decision, OutputRejected, Reject, Result, Retry
 from penstock._outgoing import write_follow_up
 from penstock._proto import workflow_service_pb2 as pb
 from penstock._signature import ReturnType
 from penstock._times import Seconds, set_duration, to_seconds, to_timedelta
 from penstock._workflows import failures, run_options
 from penstock._workflows.branches import Branch
-from penstock._workflows.call import Call, enclosing_step
+from penstock._workflows.call import Body, Call, enclosing_step
 from penstock._workflows.children import child_task
 from penstock._workflows.exceptions import ChildFailed, UndecodableValue
 from penstock._workflows.fan_out import FanOut
@@ -66,8 +66,10 @@ def timed_out(name: str, seconds: float) -> TimeoutError:
 
 def _is_retryable(error: BaseException) -> bool:
     if isinstance(error, BaseExceptionGroup):
-        return error.subgroup((Reject, UndecodableValue)) is None and any(map(_is_retryable, error.exceptions))
-    return isinstance(error, Retry) or not isinstance(error, Decision | UndecodableValue)
+        return error.subgroup((Reject, UndecodableValue, OutputRejected)) is None and any(
+            map(_is_retryable, error.exceptions)
+        )
+    return isinstance(error, Retry) or not isinstance(error, Decision | UndecodableValue | OutputRejected)
 
 
 class Runtime(ABC):
@@ -150,7 +152,9 @@ class Runtime(ABC):
                 )
             with warn_if_interrupted(journal.context, call.name) if is_single else contextlib.nullcontext():
                 run, error = await self._attempt(call, function, returns, policy.timeout)
-            if error is not None and policy.retries is not None and _is_retryable(error):
+            if error is None:
+                journal.keep_output()
+            elif policy.retries is not None and _is_retryable(error):
                 run.retry_policy.CopyFrom(policy.retries)
                 run.attempt = step.attempts + 1
             step = await self._apply(call, pb.ApplyStepRequest(run=run), _CANCEL_GRACE if error is None else 0)
@@ -357,11 +361,14 @@ class Runtime(ABC):
     @contextlib.contextmanager
     def _body(self, call: Call) -> Iterator[None]:
         """Wraps application code that later runs skip."""
-        token = enclosing_step.set(call.name)
+        if (output := self._journal.context._output) is not None:
+            output.restart_step(call.name)
+        token = enclosing_step.set(body := Body(call.name))
         self._scheduler.set_state(call, "body")
         try:
             yield
         finally:
+            body.ended = True
             self._scheduler.set_state(call, "active")
             enclosing_step.reset(token)
 

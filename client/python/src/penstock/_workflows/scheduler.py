@@ -12,7 +12,7 @@ import logging
 import math
 import threading
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from concurrent.futures import Future
 from typing import Any
 
@@ -90,16 +90,39 @@ class Scheduler:
     # The context's side.
 
     def log(self, line: str) -> None:
-        if enclosing_step.get() is not None or self.journal.closed or self._context.cancelled:
+        if self._bypasses_replay():
             self._context._reporter.log(self._context._run, line)
         else:
             with self._lock:
                 self.journal.log.write(line)
 
+    def report_cost(self, amounts: Mapping[str, int]) -> None:
+        if self._bypasses_replay():
+            self._context._reporter.report_cost(self._context._run, amounts)
+        else:
+            with self._lock:
+                self.journal.log.report_cost(amounts)
+
+    def _bypasses_replay(self) -> bool:
+        return enclosing_step.get() is not None or self.journal.closed or self._context.cancelled
+
+    @contextlib.contextmanager
+    def holding(self) -> Iterator[None]:
+        """Neither delivers an outcome nor suspends while the caller waits inside the block."""
+        left: Future[None] = Future()
+        self.hold_until(left)
+        try:
+            yield
+        finally:
+            with self._lock:
+                left.set_result(None)
+                self._progress_time = monotonic()
+                self._wake()
+
     def forbid_in_body(self, what: str) -> None:
-        if (name := enclosing_step.get()) is not None:
+        if (body := enclosing_step.get()) is not None:
             problem = f"{what} cannot be used inside a step, which later runs skip; move it to the handler"
-            self.journal.reject(name, problem)
+            self.journal.reject(body.name, problem)
 
     def close(self) -> Future[None]:
         """Starts no further step. The future finishes when the steps in flight are stored."""
@@ -107,6 +130,7 @@ class Scheduler:
             if not self.journal.has_ended:
                 self.journal.audit.on_overtaken([call.name for call in self._calls.values() if call.state != "resumed"])
             self.journal.closed = True
+            self.journal.log.flush()
             self._unwind()
         return self._drained
 
@@ -118,6 +142,8 @@ class Scheduler:
             if name in self._history.called:
                 problem = "the name is used twice in one run; give each step its own, such as f'send-{index}'"
                 self.journal.reject(name, problem)
+            if not self._context.cancelled:
+                self.journal.keep_output()
             self._progress_time = monotonic()
             origin = pb.StepOrigin(after_sequence=self._history.received)
             set_duration(origin.delay, self._progress_time - self._received_time, "delay")
@@ -479,6 +505,7 @@ class Scheduler:
                 "ended; release the resource in a step, and register it with step.defer for failures",
             )
         self.journal.log.on_suspended()
+        self.journal.keep_output()
         self._stranded = {branch: survey.position(branch) for branch in survey.in_state("message") & survey.awaited}
         self._progress_time = monotonic()
         self.journal.halt(Outcome("snooze", steps=[call.name for call in calls]))

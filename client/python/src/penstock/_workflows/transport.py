@@ -15,30 +15,30 @@ from penstock._clock import monotonic
 from penstock._status import is_refused_for_now
 from penstock.errors import DeadlineExceeded, Error, Unauthenticated, Unavailable
 
-_CALL_TIMEOUT = 30.0
-_RETRY_DELAY = 0.5
+CALL_TIMEOUT = 30.0
+RETRY_DELAY = 0.5
 
 
 class _Unparsed:
     FromString = bytes
 
 
-def call_broker(calls: Calls, method: str, request: bytes, done: Done, wanted: Callable[[], bool]) -> None:
+def call_broker(calls: Calls, path: str, request: bytes, done: Done, wanted: Callable[[], bool]) -> None:
     """Retries an idempotent call through outages and token rotations for as long as its response is wanted."""
 
     def send() -> None:
-        calls.start(Method(f"WorkflowService/{method}", _Unparsed), request, monotonic() + _CALL_TIMEOUT, on_response)
+        calls.start(Method(path, _Unparsed), request, monotonic() + CALL_TIMEOUT, on_response)
 
     def on_response(response: bytes | Error) -> None:
-        if isinstance(response, Error) and _is_transient(response) and wanted():
-            _timer.call_at(monotonic() + _RETRY_DELAY, send)
+        if isinstance(response, Error) and is_transient(response) and wanted():
+            _timer.call_at(monotonic() + RETRY_DELAY, send)
         else:
             done(response)
 
     send()
 
 
-def _is_transient(error: Error) -> bool:
+def is_transient(error: Error) -> bool:
     return isinstance(error, Unavailable | DeadlineExceeded | Unauthenticated) or is_refused_for_now(error)
 
 

@@ -11,6 +11,7 @@ from penstock._names import suggest_names
 from penstock._new_task import NewTask, explain_queue_option, new_task
 from penstock._options import EnqueueOptions, fill_spec
 from penstock._outcome import Limits
+from penstock._proto import task_pb2 as task_pb
 from penstock._proto import worker_service_pb2 as worker_pb
 from penstock._worker_core import CancelReason
 from penstock.testing._steps import MemorySteps
@@ -29,7 +30,7 @@ class FakeContext(Context):
     It keeps what the handler says. `cancel` asks the handler to stop.
     """
 
-    __slots__ = ("enqueued", "lines", "reports", "saved")
+    __slots__ = ("_recorded", "enqueued", "lines", "reports", "saved")
 
     def __init__(
         self,
@@ -50,7 +51,9 @@ class FakeContext(Context):
         fill_spec(delivery.spec, {"headers": headers, "key": key, "group": group, "tags": tags})
         if checkpoint is not None:
             delivery.checkpoint = _payload.encode(checkpoint, "checkpoint")[0]
-        super().__init__(delivery, _Nobody("FakeContext"))
+        reporter = _Nobody("FakeContext")
+        super().__init__(delivery, reporter, task_pb.Task(task_id=id))
+        self._recorded = reporter.outputs[id]
         self.reports: list[tuple[float, str]] = []
         """What `progress` was called with."""
         self.lines: list[str] = []
@@ -59,6 +62,15 @@ class FakeContext(Context):
         """Checkpoints."""
         self.enqueued: list[NewTask] = []
         """Tasks that come with the completion."""
+
+    @property
+    def output(self) -> list[Any]:
+        """The emitted values, as a reader decodes them."""
+        return self._recorded.values()
+
+    @property
+    def reported_costs(self) -> dict[str, int]:
+        return dict(self._recorded.costs)
 
     def cancel(self, reason: CancelReason = "cancelled") -> None:
         self._cancel(reason)

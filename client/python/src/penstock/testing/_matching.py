@@ -10,6 +10,7 @@ from google.protobuf.message import Message
 from google.protobuf.text_format import MessageToString
 
 from penstock import _payload
+from penstock._costs import normalize_costs
 from penstock._new_task import NewTask
 from penstock._options import POSITIONAL_HEADER, fill_spec
 from penstock._proto import task_pb2 as pb
@@ -33,9 +34,10 @@ class Pattern:
             definition = task._definition
             if task._queue is not definition._queue:
                 self.spec.queue = task._queue()
+            own, defined = normalize_costs(task._options), normalize_costs(definition._options)
             fill_spec(
                 self.spec,
-                {name: value for name, value in task._options.items() if value != definition._options.get(name)},
+                {name: value for name, value in own.items() if value != defined.get(name)},
             )
         else:
             raise TypeError(f"expected task.with_args(...), a task function or the name of a task type, got {task!r}")

@@ -52,6 +52,14 @@ class TestQueue:
         """The current state of every task, including finished ones, in the order of their enqueues."""
         return [read(TaskInfo, task) for task in self._store.tasks()]
 
+    def output(self, task: str) -> list[Any]:
+        """The values that a task has emitted, without those that a retry has made obsolete."""
+        return self._store.outputs[self._store.get(task).task_id].values()
+
+    def reported_costs(self, task: str) -> dict[str, int]:
+        """The totals that a task has reported in all its runs."""
+        return dict(self._store.outputs[self._store.get(task).task_id].costs)
+
     def assert_enqueued(
         self, task: NewTask[Any] | Task[..., Any] | str, *, count: int = 1, **options: Unpack[EnqueueOptions]
     ) -> None:

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from penstock._outcome import Limits
 from penstock._proto import workflow_service_pb2 as pb
+from penstock.testing._output import RecordedOutput
 
 _MAX_ATTEMPTS = 20
 
@@ -17,8 +18,12 @@ class NotModeled(NotImplementedError):
         super().__init__(f"{helper} does not model {what}; use TestBroker or the penstock_broker fixture")
 
 
+def _runs_again(step: pb.Step) -> bool:
+    return step.state == pb.STEP_STATE_FAILED and not step.handled and not step.attempts
+
+
 class MemorySteps:
-    """The part of a `Reporter` that serves steps."""
+    """The part of a `Reporter` that serves steps, output and cost reports."""
 
     limits = Limits()
 
@@ -26,6 +31,21 @@ class MemorySteps:
         self._helper = helper
         self._steps: dict[str, dict[str, pb.Step]] = defaultdict(dict)
         self._histories: dict[str, pb.StepHistory] = defaultdict(pb.StepHistory)
+        self.outputs: dict[str, RecordedOutput] = defaultdict(RecordedOutput)
+
+    def write_output(self, run: Any, write: bytes) -> None:
+        self.outputs[run.task_id].write(write)
+
+    def report_cost(self, run: Any, amounts: Mapping[str, int]) -> None:
+        self.outputs[run.task_id].costs.update(amounts)
+
+    def flush_output(self, run: Any, done: Callable[[Any], None]) -> None:
+        done(None)
+
+    def _restart_output(self, task_id: str) -> None:
+        if task_id in self.outputs:
+            steps = self._steps.get(task_id, {}).values()
+            self.outputs[task_id].restart({step.name for step in steps if step.sequence and not _runs_again(step)})
 
     def step_call(self, run: Any, method: str, request: bytes, done: Callable[[Any], None]) -> None:
         if method == "ReadSteps":
@@ -38,7 +58,7 @@ class MemorySteps:
     def _read_steps(self, request: pb.ReadStepsRequest) -> pb.ReadStepsResponse:
         steps = self._steps[request.task_id].values()
         for step in () if request.results_from else steps:
-            if step.state == pb.STEP_STATE_FAILED and not step.handled and not step.attempts:
+            if _runs_again(step):
                 step.state, step.sequence = pb.STEP_STATE_PENDING, 0
         return pb.ReadStepsResponse(steps=steps, history=self._histories[request.task_id])
 
@@ -65,5 +85,4 @@ class MemorySteps:
         return pb.ApplyStepResponse(step=step, history=history)
 
     def attempts_reset(self, run: Any) -> None:
-        if run is not None:
-            run.attempt, run.is_workflow = 1, True
+        run.attempt, run.is_workflow = 1, True

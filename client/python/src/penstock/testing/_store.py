@@ -178,6 +178,7 @@ class Store(MemorySteps):
     def start(self, task: pb.Task) -> Context:
         with self._lock:
             self._deliveries += 1
+            self._restart_output(task.task_id)
             del self._available[task.priority][task.task_id]
             task.state = pb.TASK_STATE_RUNNING
             task.attempt += 1
@@ -246,6 +247,7 @@ class Store(MemorySteps):
     def checkpoint(self, run: Any, data: bytes) -> None:
         Limits().check_checkpoint(data)
         run.checkpoint = data
+        self.outputs[run.task_id].keep_items()
 
 
 def _unique_key(spec: pb.TaskSpec) -> tuple[str, str]:

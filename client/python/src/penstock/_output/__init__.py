@@ -1,0 +1,1 @@
+"""Output streams, and the cost reports that are flushed with them."""
