@@ -365,7 +365,7 @@ export class Throttles {
 
   async update(name: string, change: ThrottleChange, options?: CallSettings): Promise<Throttle> {
     checkResource(change, shapes.throttle, throttleStatus);
-    const { queues, types, groups, keys, maxRunning, rate, circuitBreaker, per, note } = change;
+    const { queues, types, groups, keys, maxRunning, rate, unit, circuitBreaker, per, note } = change;
     const request: api.UpdateThrottleRequestInit = {
       name,
       per,
@@ -382,6 +382,7 @@ export class Throttles {
       noMaxRunning: maxRunning === null,
       rate: rate ?? undefined,
       noRate: rate === null,
+      unit: unit === null ? '' : unit,
       circuitBreaker: circuitBreaker ?? undefined,
       noCircuitBreaker: circuitBreaker === null,
     };
@@ -391,8 +392,8 @@ export class Throttles {
   /** Creates the throttle or replaces its definition; omitted and null settings are removed. An unchanged rate keeps its buckets. */
   async upsert(name: string, throttle: ThrottleChange, options?: CallSettings): Promise<Throttle> {
     checkResource(throttle, shapes.throttle, throttleStatus);
-    const { per = 'all', note = '', maxRunning = null, rate = null, circuitBreaker = null } = throttle;
-    const change: ThrottleChange = { per, note, maxRunning, rate, circuitBreaker };
+    const { per = 'all', note = '', maxRunning = null, rate = null, unit = null, circuitBreaker = null } = throttle;
+    const change: ThrottleChange = { per, note, maxRunning, rate, unit, circuitBreaker };
     for (const list of ['queues', 'types', 'groups', 'keys'] as const) {
       change[list] = throttle[list]?.length === 0 ? null : (throttle[list] ?? null);
     }
@@ -431,6 +432,11 @@ const toThrottle = (response: { throttle?: api.Throttle | undefined }): Throttle
 
 function storedThrottle(sent: ThrottleChange, response: { throttle?: api.Throttle | undefined }): Throttle {
   const throttle = toThrottle(response);
+  if (sent.unit && !throttle.unit)
+    throw new PenstockError(
+      'FAILED_PRECONDITION',
+      'the broker stored the throttle without its unit; upgrade the broker',
+    );
   if (!sent.circuitBreaker || throttle.circuitBreaker !== undefined) return throttle;
   const message = 'the broker stored the throttle without its circuit breaker; upgrade the broker';
   throw new PenstockError('FAILED_PRECONDITION', message);

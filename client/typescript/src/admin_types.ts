@@ -226,6 +226,8 @@ export interface NewThrottle {
   maxRunning?: number | undefined;
   /** Tasks that start in a time. */
   rate?: ThrottleRate | undefined;
+  /** `rate` or `maxRunning` counts this named cost, such as `tokens`, instead of tasks. */
+  unit?: string | undefined;
   circuitBreaker?: CircuitBreaker | undefined;
   note?: string | undefined;
 }
@@ -244,6 +246,7 @@ export interface Throttle {
   per?: 'all' | 'queue' | 'type' | 'group' | 'key' | undefined;
   maxRunning?: number | undefined;
   rate?: ThrottleRate | undefined;
+  unit?: string;
   note: string;
   createTime?: Date | undefined;
   updateTime?: Date | undefined;

@@ -10,6 +10,8 @@ import { checkNotExiting } from './exit_warning';
 import { Feeds } from './feed';
 import {
   encodeTaskSpec,
+  outputServiceCreateStreamLink,
+  outputServiceStreamOutput,
   taskServiceCancelTask,
   taskServiceCreateResultLink,
   taskServiceEnqueue,
@@ -40,6 +42,8 @@ import { checkConditions, checkOptions, isRecord, type AnyShape } from './option
 import { inserterFor } from './outbox/drivers';
 import { toRow } from './outbox/row';
 import type { OutboxOptions, Transaction } from './outbox/types';
+import { readOutput, type OutputSource } from './output/reader';
+import type { OutputEvent, StreamOptions } from './output/types';
 import { Pages, type PageOptions } from './pages';
 import { checkCodecs, decodeValue, encodeValue, Raw, type Codecs } from './payload';
 import { checkAvailable } from './unavailable_result';
@@ -145,6 +149,11 @@ export class EnqueuedTask<Result = unknown> {
   /** Waits for what its handler returns; as `Client.result`. It also applies `staleIfError`. */
   async result(options?: CallSettings): Promise<Result> {
     return (await this.fetch(options ?? {})).value;
+  }
+
+  /** Reads what its handler emits; as `Client.stream`. */
+  stream<Value = unknown>(options?: StreamOptions): AsyncGenerator<OutputEvent<Value>, void, undefined> {
+    return this.#client.stream(this.id, options);
   }
 
   /** @internal */
@@ -477,11 +486,30 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     return { url, expireTime: expireTime! };
   }
 
+  /**
+   * Reads a task's output: stored and new items, restarts, and finally the finished task. It reconnects by itself, and
+   * yields each event once.
+   */
+  stream<Value = unknown>(
+    target: TaskTarget,
+    options: StreamOptions = {},
+  ): AsyncGenerator<OutputEvent<Value>, void, undefined> {
+    return readOutput(this.outputResponses.bind(this), target, options, this.codecs);
+  }
+
+  /** A signed URL that serves the task's output and outcome as server-sent events. Default lifetime: 24 h. */
+  async streamLink(target: TaskTarget, options: CallSettings & { lifetime?: Span } = {}): Promise<ResultLink> {
+    const { taskId, settings } = await this.resolveTarget(target, options, { ...shapes.call, lifetime: true });
+    const request = { taskId, lifetime: options.lifetime };
+    const { url, expireTime } = await this.calls.ask(outputServiceCreateStreamLink, request, settings);
+    return { url, expireTime: expireTime! };
+  }
+
   /** The task as it is, and after every change, until it is finished. */
   async *watch(target: TaskTarget, options: { signal?: AbortSignal } = {}): AsyncGenerator<Task, void, undefined> {
     checkOptions(options, ['signal']);
     const { taskId } = await this.resolveTarget(target, options);
-    for await (const { response } of this.feeds.read(taskServiceWatchTask, { taskId }, options.signal)) {
+    for await (const { response } of this.feeds.read(taskServiceWatchTask, () => ({ taskId }), options.signal)) {
       const task = toTask(response.task!, this.codecs);
       yield task;
       if (isFinished(task.state)) return;
@@ -498,7 +526,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   ): AsyncGenerator<SubscriptionUpdate, void, undefined> {
     checkOptions(options, ['type', 'states', 'signal']);
     const request = { queue, type: options.type, states: options.states };
-    for await (const { response, again } of this.feeds.read(taskServiceSubscribeTasks, request, options.signal)) {
+    for await (const { response, again } of this.feeds.read(taskServiceSubscribeTasks, () => request, options.signal)) {
       const tasks = response.events.map(({ taskId, state, ...rest }) => ({ id: taskId, state: state!, ...rest }));
       yield { tasks, missed: response.missed, gap: again };
     }
@@ -662,6 +690,11 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     const task = await callFor(target, (selector) => this.waits.wait(selector, waitTimeOf(options), options.signal));
     if (isFinished(task.state)) return task;
     throw new PenstockError('DEADLINE_EXCEEDED', `task ${task.taskId} is not finished yet: it is ${task.state}`);
+  }
+
+  /** @internal */
+  protected outputResponses(...[request, signal]: Parameters<OutputSource>): ReturnType<OutputSource> {
+    return this.waits.stream((channel) => this.feeds.read(outputServiceStreamOutput, request, signal, channel));
   }
 
   /**

@@ -1,6 +1,6 @@
 // Reads what a broker streams, and opens the stream anew when the broker was away.
 import { PenstockError } from './errors';
-import { gone } from './rpc/calls';
+import { gone, isRefusedForNow } from './rpc/calls';
 import type { Channel } from './rpc/channel';
 import { backoff } from './rpc/pause';
 import { onAbort, Stops } from './rpc/stops';
@@ -29,53 +29,62 @@ export class Feeds {
     this.closing.abort(gone());
   }
 
+  /** `request` is called for each attempt. */
   async *read<Request, Response>(
     method: Method<Request, Response>,
-    request: Request,
+    request: () => Request,
     signal: AbortSignal | undefined,
+    channel = this.channel,
   ): AsyncGenerator<Told<Response>, void, undefined> {
     const stop = signal === undefined ? this.closing.signal : AbortSignal.any([signal, this.closing.signal]);
-    const writer = messageWriter();
-    method.encode(writer, request);
-    const message = sealMessage(writer);
-    this.channel.hold();
+    channel.hold();
     try {
-      const since = this.channel.route.turn;
+      const since = channel.route.turn;
       let heardBefore = false;
       for (let failures = 1; ; failures++) {
         stop.throwIfAborted();
+        const writer = messageWriter();
+        method.encode(writer, request());
+        const message = sealMessage(writer);
         let heard = false;
         try {
-          await this.channel.ready();
+          if (!channel.connected) await this.stops.within(() => channel.ready(), Infinity, stop);
           stop.throwIfAborted();
-          for await (const bytes of this.messages(method.path, message, stop)) {
+          for await (const bytes of this.messages(channel, method.path, message, stop)) {
             yield { response: method.decode(new Reader(bytes), bytes.length), again: heardBefore && !heard };
             heard = true;
           }
         } catch (error) {
           stop.throwIfAborted();
+          if (!(error instanceof PenstockError)) throw error;
+          // All readers reconnect at once after an outage, which can overload the broker.
+          const isOverloaded = heardBefore && isRefusedForNow(error);
           // The call has no deadline, so DEADLINE_EXCEEDED is a proxy's limit.
-          if (!(error instanceof PenstockError) || !['UNAVAILABLE', 'DEADLINE_EXCEEDED'].includes(error.code))
-            throw error;
-          if (this.failFast && !heard && !heardBefore && this.channel.route.triedAll(since)) throw error;
+          if (!isOverloaded && !['UNAVAILABLE', 'DEADLINE_EXCEEDED'].includes(error.code)) throw error;
+          if (this.failFast && !heard && !heardBefore && channel.route.triedAll(since)) throw error;
         }
         if (heard) failures = 1;
         heardBefore ||= heard;
-        const wait = this.channel.pause(backoff(this.channel.options.reconnect, failures));
+        const wait = channel.pause(backoff(channel.options.reconnect, failures));
         await this.stops.sleep(wait, stop);
       }
     } finally {
-      this.channel.release();
+      channel.release();
     }
   }
 
   /** The messages of one call, until the broker ends it. */
-  private async *messages(path: string, request: Buffer, stop: AbortSignal): AsyncGenerator<Buffer, void, undefined> {
+  private async *messages(
+    channel: Channel,
+    path: string,
+    request: Buffer,
+    stop: AbortSignal,
+  ): AsyncGenerator<Buffer, void, undefined> {
     const unread: Buffer[] = [];
     let ended = false;
     let failure: PenstockError | undefined;
     let wake = (): void => undefined;
-    const stream: Stream = this.channel.open(path, {
+    const stream: Stream = channel.open(path, {
       message: (bytes) => {
         // The message shares its bytes with others, which the reader may keep for long.
         if (unread.push(Buffer.from(bytes)) >= unreadMax) stream.pause();

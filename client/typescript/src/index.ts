@@ -6,6 +6,7 @@ export type { EnqueueMiddleware } from './enqueue_middleware';
 export { PenstockError, type ErrorCode, type ErrorDetails } from './errors';
 export type { JsonObject, JsonRequest, JsonValue } from './generic/types';
 export type * from './outbox/types';
+export type * from './output/types';
 export { Pages, type Page, type PageOptions } from './pages';
 export { Raw, type Codec, type Codecs } from './payload';
 export type { TlsOptions } from './rpc/endpoint';

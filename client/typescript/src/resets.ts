@@ -1,5 +1,6 @@
 // Warns when a declaration resets a stored setting that it omits, such as one that an operator has made.
 import type { NewSchedule, QueueSettings, Schedule, Throttle, ThrottleChange } from './admin_types';
+import { splitCost } from './costs/check';
 import { isRecord } from './options';
 import * as shapes from './shapes';
 import { hasCode } from './upsert';
@@ -19,7 +20,7 @@ export async function ifReadable<Resource>(read: Promise<Resource>): Promise<Res
 }
 
 export function checkScheduleResets(before: Schedule, after: Schedule, given: NewSchedule, logger?: Logger): void {
-  const task = { retryPolicy: given.task.maxAttempts, ...given.task };
+  const task = { retryPolicy: given.task.maxAttempts, ...given.task, ...splitCost(given.task) };
   const names = [
     ...resets(before, after, { startWithin: task.startWithin, ...given }, '', shapes.scheduleChange),
     ...resets(before.times, after.times, given.times, 'times.', { timeZone: true, startTime: true, endTime: true }),

@@ -44,6 +44,7 @@ export const taskOptions: Shape<tasks.TaskOptions> = {
   uniqueKey: true,
   cache,
   cost: true,
+  namedCosts: true,
   workerLabels: true,
   resultRetention: true,
   keepInput: true,
@@ -166,6 +167,7 @@ export const throttle: Shape<admin.NewThrottle> = {
   per: true,
   maxRunning: true,
   rate,
+  unit: true,
   circuitBreaker,
   note: true,
 };

@@ -1,5 +1,6 @@
 // A task's queue, type, default options and TypeScript types, declared once for producers and workers.
 import { checkFixedKey } from './cache/policy';
+import { splitCost } from './costs/check';
 import { brand } from './identity';
 import { checkOptions, isRecord } from './options';
 import * as shapes from './shapes';
@@ -42,7 +43,7 @@ export class TaskDefinition<Payload extends TaskArguments = void, Result = unkno
     this.options = Object.freeze({ ...options });
   }
 
-  /** Prepares one task. `options` override the definition's; `headers`, `retryPolicy` and `cache` are merged by key. */
+  /** Prepares one task. `options` override the definition's; `headers`, `retryPolicy`, `cache` and named costs are merged by key. */
   with(payload: Payload, options?: TaskOptions & { queue?: string | undefined }): PreparedTask<Result> {
     const task: NewTask = { queue: this.queue, type: this.type, payload, ...this.options };
     if (this.workflow !== undefined) task.workflow = this.workflow;
@@ -66,7 +67,7 @@ const overrides = { ...shapes.taskOptions, queue: true } as const;
 /** @internal */
 export function override(task: TaskOptions, options: TaskOptions): void {
   checkOptions(options, overrides);
-  const { headers, retryPolicy, cache } = task;
+  const { headers, retryPolicy, cache, cost, namedCosts } = task;
   // An override also replaces the default's other spelling.
   if (options.runTime !== undefined) task.delay = undefined;
   if (options.delay !== undefined) task.runTime = undefined;
@@ -75,6 +76,11 @@ export function override(task: TaskOptions, options: TaskOptions): void {
   if (headers && isRecord(options.headers)) task.headers = { ...headers, ...options.headers };
   if (retryPolicy && options.retryPolicy) task.retryPolicy = assignDefined({ ...retryPolicy }, options.retryPolicy);
   if (cache && options.cache) task.cache = assignDefined({ ...cache }, options.cache);
+  if (options.cost === undefined && options.namedCosts === undefined) return;
+  const [defaults, given] = [splitCost({ cost, namedCosts }), splitCost(options)];
+  if (defaults.namedCosts === undefined && given.namedCosts === undefined) return;
+  task.cost = given.cost ?? defaults.cost;
+  task.namedCosts = { ...defaults.namedCosts, ...given.namedCosts };
 }
 
 function assignDefined<Target extends object>(target: Target, source: Target): Target {

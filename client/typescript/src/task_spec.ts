@@ -1,5 +1,6 @@
 // Between the tasks of users and those of the API.
 import { toCachePolicy } from './cache/policy';
+import { splitCost } from './costs/check';
 import { invalidField, PenstockError, shown } from './errors';
 import {
   decodeTaskSpec,
@@ -114,6 +115,7 @@ export function addOptions(spec: TaskSpecInit, options: TaskOptions): void {
     if (options.maxAttempts !== undefined) spec.retryPolicy.maxAttempts = options.maxAttempts;
   }
   if (options.uniqueKey !== undefined) spec.uniqueKey = toUniqueKey(options.uniqueKey);
+  if (typeof options.cost === 'object' || options.namedCosts !== undefined) Object.assign(spec, splitCost(options));
   if (options.cache) spec.cache = toCachePolicy(options.cache);
 }
 

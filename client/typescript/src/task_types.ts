@@ -63,6 +63,9 @@ export interface UniqueKey {
   conflict?: 'keep' | 'replace' | 'debounce' | undefined;
 }
 
+/** Integer amounts by unit, such as `{ tokens: 12000 }`. */
+export type NamedCosts = Readonly<Record<string, number>>;
+
 /** What a task may ask for. Names, defaults and limits are those of TaskSpec in `proto/penstock/v1/task.proto`. */
 export interface TaskOptions {
   /** Not before this long from now. A negative delay means now. */
@@ -89,8 +92,10 @@ export interface TaskOptions {
   uniqueKey?: string | UniqueKey | undefined;
   /** Reuses the result of an equal task. `null` turns off the cache of a task definition. */
   cache?: CachePolicy | null | undefined;
-  /** What it counts for in throttles. */
-  cost?: number | undefined;
+  /** A number is its weight in throttles without a unit. An object is short for `namedCosts`. */
+  cost?: number | NamedCosts | undefined;
+  /** What one run is expected to use in throttles with a unit. */
+  namedCosts?: NamedCosts | undefined;
   /** Only a worker with all of these labels runs it. */
   workerLabels?: Readonly<Record<string, string>> | undefined;
   resultRetention?: Span | undefined;
@@ -131,7 +136,7 @@ export type NewTask<Types extends TaskMap<Types> = AnyTasks> = {
       : { payload: PayloadOf<Types, Type> });
 }[keyof Types & string];
 
-/** What to change of a task that waits. What is not named stays; headers, tags, labels and the retry policy are replaced as a whole. */
+/** What to change of a task that waits. What is not named stays; headers, tags, labels, named costs and the retry policy are replaced as a whole. */
 export interface TaskChange extends Omit<TaskOptions, 'key' | 'uniqueKey' | 'keepInput' | 'cache'> {
   /** It moves there. */
   queue?: string | undefined;
@@ -151,6 +156,7 @@ export type ClearableOption =
   | 'priority'
   | 'group'
   | 'cost'
+  | 'namedCosts'
   | 'workerLabels'
   | 'resultRetention'
   | 'headers'
@@ -219,6 +225,7 @@ export interface TaskSpec {
       }
     | undefined;
   cost?: number | undefined;
+  namedCosts?: NamedCosts;
   workerLabels: Record<string, string>;
   resultRetention?: number | undefined;
   keepInput?: boolean | undefined;
@@ -262,6 +269,8 @@ export interface Task {
   /** The lost runs that count towards the queue's `maxCrashes`. */
   crashes: number;
   progress?: Progress | undefined;
+  /** The number of items and restarts in its output stream. */
+  outputEntries?: number;
   /** The worker that runs it. */
   worker: string;
   deadReason?: DeadReason | undefined;

@@ -71,6 +71,17 @@ export class Waits {
     }
   }
 
+  /** Runs a long stream on a connection that has room for it. */
+  async *stream<Item>(read: (channel: Channel) => AsyncIterable<Item>): AsyncIterable<Item> {
+    const connection = this.connection();
+    connection.waits++;
+    try {
+      yield* read(connection.channel);
+    } finally {
+      connection.waits--;
+    }
+  }
+
   close(): void {
     for (const { channel, calls } of this.connections) {
       calls.close();

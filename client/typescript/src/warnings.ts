@@ -19,6 +19,7 @@ const codes = [
   'implausible-duration',
   'incomplete-deletion',
   'interrupted-step',
+  'late-output',
   'late-step',
   'naive-datetime',
   'old-broker',

@@ -3,10 +3,10 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import type { PenstockError } from '../errors';
 import { clearTimeout, setTimeout } from '../timers';
 import type { Logger } from '../worker/logger';
-import type { StepRequest, ToThread } from '../worker/protocol';
+import type { ContextLinks } from '../worker/protocol';
 import type { TaskContext } from '../worker/task_context';
 import { sandboxArguments } from './bootstrap';
-import type { Envelope, Finished, FromChild, Ready, ToChild } from './protocol';
+import type { Envelope, Finished, FromChild, Ready, RelayedCall, ToChild } from './protocol';
 
 const hasProcessGroups = process.platform !== 'win32';
 const loadTimeout = 60_000;
@@ -25,7 +25,7 @@ export class Child {
   exited = false;
   private readonly process: ChildProcess;
   private pending: { resolve: (message: FromChild) => void; reject: (error: Error) => void } | undefined;
-  private onReport: ((report: ToThread) => void) | undefined;
+  private links: ContextLinks | undefined;
   private task: TaskContext | undefined;
   private killTimer: NodeJS.Timeout | undefined;
   private problem: string | undefined;
@@ -64,14 +64,10 @@ export class Child {
   }
 
   /** Rejects if the process ends first. */
-  run(
-    task: TaskContext,
-    message: Extract<ToChild, { kind: 'run' }>,
-    onReport: (report: ToThread) => void,
-  ): Promise<Finished> {
+  run(task: TaskContext, message: Extract<ToChild, { kind: 'run' }>, links: ContextLinks): Promise<Finished> {
     this.tasks++;
     this.task = task;
-    this.onReport = onReport;
+    this.links = links;
     this.send(message);
     return this.response() as Promise<Finished>;
   }
@@ -114,19 +110,28 @@ export class Child {
   }
 
   private onMessage(message: FromChild | undefined): void {
-    if (message?.kind === 'report') this.onReport?.(message.report);
-    else if (message?.kind === 'step') void this.relayStep(message.id, message.request);
+    if (message?.kind === 'report') this.links?.tell(message.report);
+    else if (message?.kind === 'call') void this.relay(message.id, message.call);
     // The application's own handler of uncaught errors may keep the process alive, with a task that never ends.
     else if (message?.kind === 'crash') this.killAfter(1000, (this.problem = message.text));
     else if (message !== undefined) this.pending?.resolve(message);
   }
 
-  private async relayStep(id: number, request: StepRequest): Promise<void> {
-    const response = await this.task!.sendStep(request).catch((error: unknown) => {
-      const { code, message } = error as PenstockError;
-      return { code, message };
-    });
-    if (this.process.connected) this.send({ kind: 'step', id, response });
+  private async relay(id: number, call: RelayedCall): Promise<void> {
+    const result = await this.forward(call).then(
+      (response) => ({ response }),
+      (error: unknown) => {
+        const { code, message } = error as PenstockError;
+        return { error: { code, message } };
+      },
+    );
+    if (this.process.connected) this.send({ kind: 'response', id, ...result });
+  }
+
+  private async forward(call: RelayedCall): Promise<unknown> {
+    if ('step' in call) return this.task!.sendStep(call.step);
+    const { reports } = this.links!;
+    return 'output' in call ? reports.emit(call.output) : reports.reportCost(call.cost);
   }
 
   /** Before it is ready, this means that the signal came while Node.js itself was starting. */

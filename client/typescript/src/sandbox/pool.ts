@@ -57,7 +57,7 @@ export class SandboxPool {
     await Promise.all([...this.all].map(({ closed }) => closed));
   }
 
-  private async runIn(child: Child, task: TaskContext, { limits, tell }: ContextLinks): Promise<Finished> {
+  private async runIn(child: Child, task: TaskContext, links: ContextLinks): Promise<Finished> {
     const { killGrace, maxTasks, maxMemory } = this.settings;
     const cancel = (): void => {
       const reason = task.cancelReason!;
@@ -67,7 +67,7 @@ export class SandboxPool {
     task.signal.addEventListener('abort', cancel);
     const delivery = { ...task.delivery, runTimeout: task.timeLeft };
     const finished = await child
-      .run(task, { kind: 'run', delivery, index: task.index, limits }, tell)
+      .run(task, { kind: 'run', delivery, index: task.index, limits: links.limits }, links)
       .finally(() => task.signal.removeEventListener('abort', cancel));
     this.busy.delete(child);
     const { residentBytes } = finished;

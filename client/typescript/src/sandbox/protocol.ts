@@ -1,6 +1,7 @@
 // Messages between a worker and its sandbox processes. Each travels as `{ penstock: message }`, because application
 // code may call `process.send` too.
-import type { Delivery } from '../gen/messages';
+import type { Delivery, ReportCostRequestInit } from '../gen/messages';
+import type { OutputBatch } from '../output/sender';
 import type { ErrorReport } from '../worker/error_report';
 import type { CancelReason } from '../worker/outcomes';
 import type { Limits, PlainError, StepRequest, ToThread } from '../worker/protocol';
@@ -8,7 +9,7 @@ import type { Limits, PlainError, StepRequest, ToThread } from '../worker/protoc
 export type ToChild =
   | { kind: 'run'; delivery: Delivery; index: number; limits: Limits }
   | { kind: 'cancel'; reason: CancelReason }
-  | { kind: 'step'; id: number; response: Buffer | Omit<PlainError, 'field'> }
+  | { kind: 'response'; id: number; response?: unknown; error?: Omit<PlainError, 'field'> }
   | { kind: 'stop' };
 
 export interface Ready {
@@ -29,13 +30,15 @@ export interface Finished {
   residentBytes: number;
 }
 
+export type RelayedCall = { step: StepRequest } | { output: OutputBatch } | { cost: ReportCostRequestInit };
+
 export type FromChild =
   | Ready
   | Finished
   /** Progress, a log line or a checkpoint. */
   | { kind: 'report'; report: ToThread }
   /** The worker sends it on its own connection, and responds with the same `id`. */
-  | { kind: 'step'; id: number; request: StepRequest }
+  | { kind: 'call'; id: number; call: RelayedCall }
   /** An uncaught error, which is about to end the process. */
   | { kind: 'crash'; text: string };
 

@@ -5,11 +5,11 @@ import { Writer } from '../wire';
 import { reportError, toError } from '../worker/error_report';
 import { Executor } from '../worker/executor';
 import { writeOutcome } from '../worker/outcome_bytes';
-import type { ContextLinks, StepRequest } from '../worker/protocol';
+import type { ContextLinks } from '../worker/protocol';
 import type { Registry } from '../worker/registry';
 import type { Settings } from '../worker/settings';
 import { TaskContext } from '../worker/task_context';
-import type { Envelope, FromChild, ToChild } from './protocol';
+import type { Envelope, FromChild, RelayedCall, ToChild } from './protocol';
 
 /** The worker is gone, so nothing else would end the programs that handlers have started. */
 function killOwnGroup(): void {
@@ -20,15 +20,15 @@ function send(message: FromChild): void {
   process.send!({ penstock: message }, (error: Error | null) => error && killOwnGroup());
 }
 
-const stepResponses = new EventEmitter();
-let lastStepRequest = 0;
+const responses = new EventEmitter();
+let lastCall = 0;
 
-async function sendStep(request: StepRequest): Promise<Buffer> {
-  const id = ++lastStepRequest;
-  send({ kind: 'step', id, request });
-  const [{ response }] = (await once(stepResponses, String(id))) as [Extract<ToChild, { kind: 'step' }>];
-  if (Buffer.isBuffer(response)) return response;
-  throw new PenstockError(response.code, response.message);
+async function relay<Response>(call: RelayedCall): Promise<Response> {
+  const id = ++lastCall;
+  send({ kind: 'call', id, call });
+  const [{ response, error }] = (await once(responses, String(id))) as [Extract<ToChild, { kind: 'response' }>];
+  if (error !== undefined) throw new PenstockError(error.code, error.message);
+  return response as Response;
 }
 
 export async function serveSandbox(registry: Registry, { codecs, enqueueMiddleware, logger }: Settings): Promise<void> {
@@ -41,7 +41,8 @@ export async function serveSandbox(registry: Registry, { codecs, enqueueMiddlewa
       codecs,
       enqueueMiddleware,
       logger,
-      steps: { send: sendStep },
+      steps: { send: (step) => relay({ step }) },
+      reports: { emit: (output) => relay({ output }), reportCost: (cost) => relay({ cost }) },
     };
     current = new TaskContext(delivery, index, links);
     executor.run(current, (task, returned, value) => {
@@ -68,7 +69,7 @@ export async function serveSandbox(registry: Registry, { codecs, enqueueMiddlewa
     const message = (envelope as Envelope<ToChild>)?.penstock;
     if (message?.kind === 'run') run(message);
     else if (message?.kind === 'cancel') current?.cancel(message.reason);
-    else if (message?.kind === 'step') stepResponses.emit(String(message.id), message);
+    else if (message?.kind === 'response') responses.emit(String(message.id), message);
     else if (message?.kind === 'stop') void stop();
   });
   await registry.hooks.start();

@@ -1,4 +1,4 @@
-// The connection on which a worker sends the step RPCs of its handlers.
+// The connection on which a worker sends the step RPCs, output and cost reports of its handlers.
 import { PenstockError } from '../errors';
 import { Calls, isRefusedForNow } from '../rpc/calls';
 import { Channel } from '../rpc/channel';
@@ -25,16 +25,24 @@ export class StepConnection {
     this.#calls = new Calls(this.#channel, false);
   }
 
-  /** Step RPCs are idempotent, so they are retried until `signal` ends the run. */
-  async send({ path, bytes }: StepRequest, signal: AbortSignal): Promise<Buffer> {
+  send({ path, bytes }: StepRequest, signal: AbortSignal): Promise<Buffer> {
     const method: Method<Uint8Array, Buffer> = {
       path,
       encode: (w, request) => w.copy(request),
       decode: (r) => r.buffer,
     };
+    return this.call(method, bytes, signal);
+  }
+
+  /** All calls are idempotent, so they are retried until `signal` is aborted. */
+  async call<Request, Response>(
+    method: Method<Request, Response>,
+    request: Request,
+    signal: AbortSignal,
+  ): Promise<Response> {
     for (;;) {
       try {
-        return await this.#calls.ask(method, bytes, { timeout: callTimeout, signal });
+        return await this.#calls.ask(method, request, { timeout: callTimeout, signal });
       } catch (error) {
         if (!(error instanceof PenstockError && (error.code === 'DEADLINE_EXCEEDED' || isRefusedForNow(error))))
           throw error;

@@ -52,6 +52,7 @@ export class RunStep implements Action {
     operation.header = { name, origin };
     operation.spontaneous = false;
     if (this.previousBody !== undefined) await this.previousBody;
+    this.task.output?.restartStep(name);
     const attempt = (operation.step?.attempts ?? 0) + 1;
     const start = performance.now();
     const store = (run: api.ApplyStepRequestRunInit): Promise<api.Step> =>
@@ -64,6 +65,7 @@ export class RunStep implements Action {
       value = await this.callBody(name, scope, attempt);
       if (scope.pendingFollowUps !== undefined) await Promise.all(scope.pendingFollowUps);
     } catch (error) {
+      scope.failed = true;
       if (this.task.cancelReason !== undefined) throw new ApplicationError(error);
       operation.failure = { error };
       await copyResponseBody(error);
@@ -77,6 +79,7 @@ export class RunStep implements Action {
         'old-broker',
         `a replay loses the follow-up tasks of step ${name}; enqueue them outside it, or upgrade the broker`,
       );
+    this.task.scheduler!.keepOutput();
     return store((this.outcome = { result: this.encodeResult(value), followUps }));
   }
 

@@ -42,6 +42,8 @@ export class Scheduler {
   });
   /** The bodies that still run after their timeout. */
   readonly stuckBodies = new Set<Promise<unknown>>();
+  /** The sequence of the last outcome that the handler has received. */
+  delivered = 0;
   /** The new steps that this run has started while stored ones were uncalled. */
   private readonly inserted: Operation[] = [];
   private readonly gate = new ReplayGate();
@@ -53,7 +55,6 @@ export class Scheduler {
   private loading: Promise<void> | undefined;
   /** A read or a poll is in flight that may return outcomes. */
   private fetching = false;
-  private delivered = 0;
   private deliveredAt = performance.now();
   /** The last outcome, if it was a failure. */
   private lastFailed: Operation | undefined;
@@ -85,6 +86,7 @@ export class Scheduler {
     if (this.stopped) this.reportLate(`called the step ${name}`);
     else {
       operation.header.handled = this.failures.caught();
+      this.keepOutput();
       this.gate.onCall(name);
       this.races.unrecorded.clear();
       try {
@@ -110,6 +112,11 @@ export class Scheduler {
   /** The handler has ended, so the losers of its races must not suspend its middleware. */
   releaseWaits(): void {
     for (const operation of this.open) operation.released = true;
+  }
+
+  /** What a handler emits while its run ends, as in a `finally` block, is not part of a replay. */
+  keepOutput(): void {
+    if (!this.stopped) this.task.output?.keep();
   }
 
   reportLate(action: string): void {
@@ -288,7 +295,7 @@ export class Scheduler {
 
   // --- turns ---
 
-  private schedule(): void {
+  schedule(): void {
     if (this.scheduled) return;
     this.scheduled = true;
     setImmediate(() => void scopes.run({}, () => this.turn()));
@@ -297,6 +304,10 @@ export class Scheduler {
   /** Does one thing, and lets the handler run until it blocks. */
   private async turn(): Promise<void> {
     clearTimeout(this.timer);
+    if (this.task.output?.blocksHandler && !this.stopped) {
+      this.scheduled = false;
+      return;
+    }
     const next = this.stopped || this.fetching ? undefined : this.nextOutcome();
     if (next !== undefined) await this.deliver(next);
     this.scheduled = false;
@@ -439,6 +450,7 @@ export class Scheduler {
     if (hasOtherWork && this.task.cancelReason === undefined)
       this.task.warn('busy-branch', `the task is suspended although its handler also awaits a timer or I/O; ${remedy}`);
     this.settleLog();
+    this.keepOutput();
     this.halt = ownedBy(this.task, new Suspended(listed.map(({ name }) => name)));
     this.endIfIdle();
   }

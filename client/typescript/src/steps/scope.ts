@@ -8,6 +8,8 @@ export interface Scope {
   tracker?: Tracker;
   /** The step whose body or iterator is running. */
   operation?: Operation;
+  /** This attempt of the body has thrown or timed out. */
+  failed?: boolean;
   /** Takes the encoded follow-up tasks of a body. */
   addFollowUp?: ((spec: Buffer) => void) | undefined;
   /** Those that pass through enqueue middleware. */

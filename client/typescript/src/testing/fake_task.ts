@@ -1,13 +1,14 @@
 import { randomUUID } from 'node:crypto';
 import { decodeDelivery, decodeTaskOutcomeCompleted, encodeDelivery } from '../gen/messages';
+import { fromJson } from '../json/decode';
 import { checkOptions } from '../options';
 import { checkCodecs, type Codecs } from '../payload';
 import type { Span } from '../span';
-import type { AnyTasks, TaskMap } from '../task_types';
+import type { AnyTasks, NamedCosts, TaskMap } from '../task_types';
 import { noBytes, Reader } from '../wire';
 import { taskStorage } from '../worker/current_task';
 import type { CancelReason } from '../worker/outcomes';
-import { defaultLimits, type ToThread } from '../worker/protocol';
+import { defaultLimits, type ReportLinks, type ToThread } from '../worker/protocol';
 import { TaskContext } from '../worker/task_context';
 import { overTheWire, toRecorded, type RecordedTask } from './recorded';
 
@@ -32,6 +33,10 @@ export interface FakeTask<Types extends TaskMap<Types> = AnyTasks> extends TaskC
     readonly logs: string[];
     readonly checkpoints: Buffer[];
     readonly enqueued: RecordedTask[];
+    /** The emitted values, as a reader would receive them. */
+    readonly output: unknown[];
+    /** The reported totals. */
+    readonly costs: NamedCosts;
   };
   /** Aborts `signal`. */
   cancel(reason?: CancelReason): void;
@@ -74,6 +79,8 @@ export function fakeTask<Types extends TaskMap<Types> = AnyTasks>(options: FakeT
     progress: [],
     logs: [],
     checkpoints: [],
+    output: [],
+    costs: {},
     get enqueued() {
       const bytes = task.followUps?.written() ?? noBytes;
       return decodeTaskOutcomeCompleted(new Reader(bytes), bytes.length).enqueue.map((each) =>
@@ -81,13 +88,29 @@ export function fakeTask<Types extends TaskMap<Types> = AnyTasks>(options: FakeT
       );
     },
   };
+  let lastCheckpoint: Uint8Array | string | undefined;
+  const saveCheckpoint = (saved: Uint8Array | string): void => {
+    // The first `emit` sends the latest checkpoint again.
+    if (saved !== lastCheckpoint) recorded.checkpoints.push(Buffer.from(saved));
+    lastCheckpoint = saved;
+  };
+  const reports: ReportLinks = {
+    emit({ writes = [] }): undefined {
+      for (const write of writes) {
+        if (write.json !== undefined) recorded.output.push(fromJson(Buffer.from(write.json), 'value'));
+        if (write.checkpoint !== undefined) saveCheckpoint(write.checkpoint);
+      }
+    },
+    reportCost: ({ costs }) => void Object.assign(recorded.costs, costs),
+  };
   const tell = (report: ToThread): void => {
     if (report.kind === 'progress') recorded.progress.push({ percent: report.percent, text: report.text });
     else if (report.kind === 'log') recorded.logs.push(report.line);
-    else if (report.kind === 'checkpoint') recorded.checkpoints.push(Buffer.from(report.checkpoint));
+    else if (report.kind === 'checkpoint') saveCheckpoint(report.checkpoint);
   };
   const task = new TaskContext(overTheWire(delivery, encodeDelivery, decodeDelivery), 0, {
     tell,
+    reports,
     limits: defaultLimits,
     codecs,
     enqueueMiddleware: [],

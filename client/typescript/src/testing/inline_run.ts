@@ -71,10 +71,12 @@ export class InlineRun {
       if (report.kind === 'checkpoint') stored[report.index]!.checkpoint = Buffer.from(report.checkpoint);
     };
     const { codecs, enqueueMiddleware, logger } = this.settings;
-    const links: ContextLinks = { tell, limits: defaultLimits, codecs, enqueueMiddleware, logger };
+    const reports = { emit: this.store.emit.bind(this.store), reportCost: () => undefined };
+    const links: ContextLinks = { tell, reports, limits: defaultLimits, codecs, enqueueMiddleware, logger };
     const tasks = stored.map((task, index) => {
       task.state = 'running';
       task.attempt++;
+      this.store.outputs.get(task.taskId)!.restart(task.attempt);
       return new TaskContext(
         {
           ...task,

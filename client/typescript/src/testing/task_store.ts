@@ -5,6 +5,7 @@ import * as api from '../gen/messages';
 import type { Selector } from '../lookup';
 import { checkSpec } from '../task_spec';
 import { overTheWire } from './recorded';
+import { RecordedOutput } from './recorded_output';
 
 const payloadMax = 1 << 20;
 const defaultMaxAttempts = 20;
@@ -24,6 +25,7 @@ export class TaskStore {
   /** In the order of their enqueues. */
   readonly tasks = new Map<string, StoredTask>();
   readonly unfinished = new Set<StoredTask>();
+  readonly outputs = new Map<string, RecordedOutput>();
   /** Moves only by `advance`. */
   private advanced = 0;
   private readonly origin = Date.now();
@@ -81,6 +83,13 @@ export class TaskStore {
     }
   }
 
+  emit({ taskId, writes = [] }: api.OutputBatchInit): undefined {
+    for (const write of writes) {
+      this.outputs.get(taskId!)!.apply(write);
+      if (write.checkpoint !== undefined) this.tasks.get(taskId!)!.checkpoint = Buffer.from(write.checkpoint);
+    }
+  }
+
   finish(task: StoredTask, { completed, failed, snoozed }: api.TaskOutcome): void {
     if (completed) {
       this.end(task, { state: 'completed', result: completed.result, resultContentType: completed.contentType });
@@ -121,6 +130,7 @@ export class TaskStore {
     ) as StoredTask;
     this.schedule(task, spec.runTime === undefined ? (spec.delay ?? 0) : this.delayUntil(spec.runTime));
     this.tasks.set(task.taskId, task);
+    this.outputs.set(task.taskId, new RecordedOutput());
     this.unfinished.add(task);
     return task;
   }

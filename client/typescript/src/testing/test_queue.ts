@@ -177,8 +177,17 @@ export class TestQueue<Types extends TaskMap<Types> = AnyTasks> {
       );
     };
     const get: Client['get'] = async (target) => toTask(await this.#task(target), this.#codecs);
+    const { outputs } = this.#store;
+    const outputResponses: Client['outputResponses'] = async function* (request) {
+      const { afterPosition, ...selector } = request();
+      const task = await finished('taskId' in selector ? selector.taskId : selector, {});
+      const { entries } = outputs.get(task.taskId)!;
+      if (afterPosition > entries.length)
+        throw new PenstockError('OUT_OF_RANGE', `the stream has only ${entries.length} entries`);
+      yield { response: { taskId: task.taskId, entries: entries.slice(afterPosition), task } };
+    };
     const other = (): never => {
-      throw notModeled('calls other than enqueue, enqueueMany, get, wait and result');
+      throw notModeled('calls other than enqueue, enqueueMany, get, stream, wait and result');
     };
     const unmodeled = { settings: other, watch: other, subscribe: other };
     return {
@@ -190,6 +199,7 @@ export class TestQueue<Types extends TaskMap<Types> = AnyTasks> {
       checkVariant: () => undefined,
       finished,
       get,
+      outputResponses,
       ...unmodeled,
     };
   }

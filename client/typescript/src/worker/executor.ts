@@ -121,10 +121,19 @@ function settleAfterSteps(settle: Settle, task: TaskContext, returned: boolean, 
 
 function settleAfterFollowUps(settle: Settle, task: TaskContext, returned: boolean, value: unknown): void {
   const pending = task.pendingFollowUps?.splice(0);
-  if (!returned || !pending?.length) return settle(task, returned, value);
+  if (!returned || !pending?.length) return settleAfterReports(settle, task, returned, value);
   Promise.all(pending).then(
     () => settleAfterFollowUps(settle, task, true, value),
-    (error: unknown) => settle(task, false, error),
+    (error: unknown) => settleAfterReports(settle, task, false, error),
+  );
+}
+
+function settleAfterReports(settle: Settle, task: TaskContext, returned: boolean, value: unknown): void {
+  const { output, costs } = task;
+  if (output === undefined && costs === undefined) return settle(task, returned, value);
+  task.end();
+  void Promise.all([output?.finish(returned, value), costs?.flush()]).then(([error]) =>
+    error === undefined ? settle(task, returned, value) : settle(task, false, error),
   );
 }
 

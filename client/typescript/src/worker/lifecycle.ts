@@ -4,7 +4,9 @@ import { hostname } from 'node:os';
 import { MessageChannel, Worker as Thread } from 'node:worker_threads';
 import { Client } from '../client';
 import { PenstockError } from '../errors';
+import { outputServiceEmit, throttleServiceReportCost } from '../gen/messages';
 import { sessionCode } from '../gen/session_code';
+import { OutputSender } from '../output/sender';
 import { SandboxPool } from '../sandbox/pool';
 import { StepConnection } from '../steps/connection';
 import { settlesWithin } from '../timers';
@@ -69,6 +71,11 @@ export class Lifecycle {
     const executor = new Executor(registry, settings.codecs);
     this.pool = new SandboxPool(settings.sandbox, logger);
     this.reporter = new Reporter(logger, settings.options.logger !== undefined, registry.hooks, executor);
+    const connection = (): StepConnection => (this.steps ??= new StepConnection(settings));
+    const output = new OutputSender(
+      (request) => connection().call(outputServiceEmit, request, this.ended.signal),
+      () => this.runner.limits,
+    );
     this.runner = new Runner({
       concurrency: settings.concurrency,
       maxStuck,
@@ -78,7 +85,11 @@ export class Lifecycle {
       pool: this.pool,
       reporter: this.reporter,
       metrics: this.metrics,
-      steps: { send: (request, signal) => (this.steps ??= new StepConnection(settings)).send(request, signal) },
+      steps: { send: (request, signal) => connection().send(request, signal) },
+      reports: {
+        emit: (batch) => output.send(batch),
+        reportCost: (request) => connection().call(throttleServiceReportCost, request, this.ended.signal),
+      },
       enqueueMiddleware: settings.enqueueMiddleware,
       logger,
       claims,

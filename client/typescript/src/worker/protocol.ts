@@ -1,7 +1,8 @@
 // What the main thread and the thread that talks to the broker tell each other.
 import type { EnqueueMiddleware } from '../enqueue_middleware';
 import type { ErrorCode } from '../errors';
-import type { HelloInit, Warning } from '../gen/messages';
+import type { HelloInit, OutputBatchResult, ReportCostRequestInit, Warning } from '../gen/messages';
+import type { OutputBatch } from '../output/sender';
 import type { Bounds } from '../rpc/pause';
 import type { Endpoint, TlsOptions } from '../rpc/endpoint';
 import type { TokenSource } from '../rpc/token';
@@ -135,6 +136,12 @@ export interface StepLinks {
   send: (request: StepRequest, signal: AbortSignal) => Promise<Buffer>;
 }
 
+/** The calls retry outages. Test helpers record synchronously, and return nothing. */
+export interface ReportLinks {
+  emit: (batch: OutputBatch) => Promise<OutputBatchResult> | undefined;
+  reportCost: (request: ReportCostRequestInit) => Promise<unknown> | undefined;
+}
+
 /** What the context of a task needs of its worker. */
 export interface ContextLinks {
   tell: (message: ToThread) => void;
@@ -142,6 +149,7 @@ export interface ContextLinks {
   codecs: Codecs | undefined;
   enqueueMiddleware?: readonly EnqueueMiddleware[] | undefined;
   logger?: Logger;
+  reports: ReportLinks;
   /** Absent in tests without a broker. */
   steps?: StepLinks;
 }

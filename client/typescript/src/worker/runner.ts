@@ -19,6 +19,7 @@ import {
   outcomeDone,
   outcomeOther,
   type ContextLinks,
+  type ReportLinks,
   type StepLinks,
   type ToMain,
   type ToThread,
@@ -60,6 +61,7 @@ export interface RunnerOptions {
   metrics: Metrics;
   codecs: Codecs | undefined;
   steps: StepLinks;
+  reports: ReportLinks;
   enqueueMiddleware: readonly EnqueueMiddleware[] | undefined;
   logger: Logger;
   claims: Claims;
@@ -96,8 +98,12 @@ export class Runner {
   constructor(private readonly options: RunnerOptions) {
     this.slots = options.concurrency;
     this.callTimes = new Float64Array(options.claims.size);
-    const { post: tell, codecs, steps, enqueueMiddleware, logger } = options;
-    this.links = { tell, limits: defaultLimits, codecs, steps, enqueueMiddleware, logger };
+    const { post: tell, codecs, steps, reports, enqueueMiddleware, logger } = options;
+    this.links = { tell, limits: defaultLimits, codecs, steps, reports, enqueueMiddleware, logger };
+  }
+
+  get limits(): ContextLinks['limits'] {
+    return this.links.limits;
   }
 
   set limits(limits: ContextLinks['limits']) {

@@ -1,7 +1,9 @@
+import { CostReporter } from '../costs/reporter';
 import { invalidField, PenstockError, shown } from '../errors';
-import { encodeTaskSpec, type Delivery, type TaskSpecInit } from '../gen/messages';
+import { encodeTaskSpec, workflowServiceApplyStep, type Delivery, type TaskSpecInit } from '../gen/messages';
 import { brand } from '../identity';
 import { checkOptions } from '../options';
+import { OutputWriter } from '../output/writer';
 import { Descendants } from '../propagation/descendants';
 import { checkDescendant } from '../propagation/losses';
 import * as shapes from '../shapes';
@@ -12,7 +14,7 @@ import type { Steps } from '../steps/types';
 import { checkSpec, specOf, toSpec } from '../task_spec';
 import type { PreparedTask } from '../task_definition';
 import { performance } from '../timers';
-import type { AnyTasks, PayloadOf, TaskMap, TaskOptions, TaskParent } from '../task_types';
+import type { AnyTasks, NamedCosts, PayloadOf, TaskMap, TaskOptions, TaskParent } from '../task_types';
 import { injectTrace } from '../tracing';
 import { hasCode } from '../upsert';
 import { warn, type WarningCode } from '../warnings';
@@ -62,6 +64,9 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   #steps: TaskSteps | undefined;
   #descendants: Descendants | undefined;
   #createdStep = false;
+  #output: OutputWriter | undefined;
+  #costs: CostReporter | undefined;
+  #savedCheckpoint: Uint8Array | undefined;
   #cancelListeners: Set<() => void> | undefined;
   /**
    * The promise of the handler, or of its middleware while the handler is not running.
@@ -172,8 +177,33 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
 
   /** A line that is kept with the task. */
   log(line: string): void {
-    if (this.#ended) return;
-    const send = this.#logLine(line);
+    if (!this.#ended) this.#unlessReplayed(this.#logLine(line));
+  }
+
+  /**
+   * Appends a JSON value to the task's output stream. The promise resolves once the buffer has room, and the item is
+   * stored before the task's outcome. If nothing awaits a call that fails, the task fails instead of completing.
+   */
+  emit(value: unknown): Promise<void> {
+    if (this.#output === undefined) {
+      this.#output = new OutputWriter(this, this.#links);
+      // The session may still be sending this checkpoint, and the broker would ignore it after the first item.
+      if (this.#savedCheckpoint !== undefined && !this.#ended) this.#output.saveCheckpoint(this.#savedCheckpoint);
+    }
+    return this.#output.emit(value, this.#body);
+  }
+
+  /** Corrects throttles with the amounts that were really used, such as `{ tokens: 9500 }`. Calls in one run add up. */
+  reportCost(costs: NamedCosts): void {
+    const count = (this.#costs ??= new CostReporter(this, this.#links)).prepare(costs);
+    if (!this.#ended) return this.#unlessReplayed(count);
+    this.warn(
+      'late-output',
+      'the handler called reportCost after its run had ended, so the report is lost; await the work that reports',
+    );
+  }
+
+  #unlessReplayed(send: () => void): void {
     if (this.#delivery.hasSteps && this.#body === undefined) this.openSteps().scheduler.log.add(send);
     else send();
   }
@@ -204,7 +234,9 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
       const problem = `must be at most ${max} bytes (the broker's limits.checkpoint), got ${bytes.length}; store it elsewhere and save a reference`;
       throw invalidField('checkpoint', problem, { limit: 'limits.checkpoint' });
     }
-    if (!this.#ended) this.#links.tell({ kind: 'checkpoint', index: this.#index, checkpoint: bytes });
+    if (this.#ended || this.#output?.saveCheckpoint(bytes)) return;
+    this.#savedCheckpoint = bytes;
+    this.#links.tell({ kind: 'checkpoint', index: this.#index, checkpoint: bytes });
   }
 
   /** Enqueues a task if, and only if, this one is completed. */
@@ -298,6 +330,29 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   }
 
   /** @internal */
+  get output(): OutputWriter | undefined {
+    return this.#output;
+  }
+
+  /** @internal */
+  get costs(): CostReporter | undefined {
+    return this.#costs;
+  }
+
+  /** @internal */
+  get hasEnded(): boolean {
+    return this.#ended;
+  }
+
+  /**
+   * A cancellation or a shutdown leaves the lease with the worker until it reports an outcome.
+   * @internal
+   */
+  get holdsLease(): boolean {
+    return this.cancelReason !== 'lease_lost' && this.cancelReason !== 'timeout';
+  }
+
+  /** @internal */
   openSteps(): TaskSteps {
     if (this.#steps !== undefined) return this.#steps;
     this.#steps = new TaskSteps(this, this.#links);
@@ -322,6 +377,8 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
     const { steps } = this.#links;
     if (steps === undefined) throw new PenstockError('FAILED_PRECONDITION', 'steps need a broker; use TestBroker');
     if (this.#ended) throw new PenstockError('FAILED_PRECONDITION', `the attempt of task ${this.id} has ended`);
+    if (this.#output !== undefined && request.path === workflowServiceApplyStep.path)
+      await this.#output.flushBeforeStep();
     try {
       const response = await steps.send(request, this.signal).catch((error: unknown) => {
         if (error !== this.#cancelled || this.cancelReason !== 'cancelled') throw error;

@@ -1,5 +1,13 @@
 // What the kit asks a client to do.
-import { Client, PenstockError, Raw, type EnqueuedTask, type Task, type TaskOptions } from '../../src/index';
+import {
+  Client,
+  PenstockError,
+  Raw,
+  type EnqueuedTask,
+  type OutputItem,
+  type Task,
+  type TaskOptions,
+} from '../../src/index';
 import { errorToKit, fromKit, tlsOption, toKit, type Json } from './json';
 import { buildWorkflow } from './workflows';
 
@@ -158,6 +166,18 @@ export async function clientRequest(request: Request, send: Send): Promise<unkno
           yield { event: 'told', tasks, gap: update.gap, missed: update.missed };
         }
       });
+    case 'stream':
+      return follow(request.id, 'output', send, async function* (signal) {
+        const items: OutputItem[] = [];
+        for await (const event of client.stream(id, { after: r.after, timeout: r.timeout, signal })) {
+          if (event.kind === 'item') items.push(event);
+          const discards =
+            event.kind === 'restart' ? items.filter(event.discards).map((item) => item.position) : undefined;
+          yield { event: 'output', ...event, discards, task: event.kind === 'end' ? kitTask(event.task) : undefined };
+        }
+      });
+    case 'stream_link':
+      return toKit(await client.streamLink(id, { lifetime: r.lifetime && r.lifetime * 1000 }));
     case 'unwatch':
       feeds.get(r.of)?.abort();
       return {};

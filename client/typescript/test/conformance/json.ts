@@ -18,7 +18,7 @@ const durations = new Set(
   ).split(' '),
 );
 /** Their keys are texts of users. */
-const maps = new Set(['headers', 'worker_labels', 'group_weights', 'labels']);
+const maps = new Set(['headers', 'worker_labels', 'group_weights', 'labels', 'named_costs']);
 const bytes = new Set(['payload', 'result', 'checkpoint']);
 
 export const snake = (name: string): string => name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);

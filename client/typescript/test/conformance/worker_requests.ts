@@ -116,7 +116,7 @@ function end({ task, end: finish }: Run, request: Request, send: Send): Json {
       finish(r.json ?? (r.result && new Raw(r.result, r.contentType ?? '')));
       return {};
     case 'steps':
-      finish(runSteps(task.step, request.steps, (event, step) => send({ event, step, run: r.run, task_id: task.id })));
+      finish(runSteps(task, request.steps, (event, step) => send({ event, step, run: r.run, task_id: task.id })));
       return {};
     case 'retry':
       finish(undefined, new RetryError(message, { delay: r.delay, cool: r.cool }));
@@ -133,6 +133,11 @@ function end({ task, end: finish }: Run, request: Request, send: Send): Json {
     default:
       throw new PenstockError('UNIMPLEMENTED', `the driver does not know the outcome ${r.outcome}`);
   }
+}
+
+async function emit(task: TaskContext, request: Request): Promise<void> {
+  if (request.invalid) return task.emit(request.invalid === 'nan' ? NaN : Buffer.of(1));
+  for (let i = 0; i < (request.count ?? 1); i++) await task.emit('json' in request ? request.json : i);
 }
 
 /** The answer; undefined: it is no request of a worker's. */
@@ -155,6 +160,8 @@ export async function workerRequest(request: Request, send: Send): Promise<unkno
   if (request.do === 'progress') task.progress(r.percent, r.text);
   else if (request.do === 'log') task.log(r.text);
   else if (request.do === 'checkpoint') task.saveCheckpoint(r.checkpoint);
+  else if (request.do === 'emit') await emit(task, request);
+  else if (request.do === 'report_cost') task.reportCost(request.costs);
   else if (request.do === 'block') {
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, request.seconds * 1000);
   } else return end(run, request, send);

@@ -1,6 +1,6 @@
 // Runs the kit's scripts of durable steps, and builds its graphs.
 import { setTimeout } from 'node:timers/promises';
-import { ChildFailed, Workflow, type StepRef, type Steps } from '../../src/index';
+import { ChildFailed, Workflow, type StepRef, type TaskContext } from '../../src/index';
 import { fromKit } from './json';
 
 type Request = any;
@@ -8,11 +8,11 @@ type Emit = (event: string, step: string) => void;
 
 const millis = (seconds: number | undefined): number | undefined => seconds && seconds * 1000;
 
-export async function runSteps(step: Steps, script: Request[], emit: Emit): Promise<unknown[]> {
+export async function runSteps(task: TaskContext, script: Request[], emit: Emit): Promise<unknown[]> {
   const values: unknown[] = [];
   for (const each of script) {
     try {
-      values.push((await runStep(step, each, emit)) ?? null);
+      values.push((await runStep(task, each, emit)) ?? null);
     } catch (error) {
       if (each.catch === 'all') values.push('caught');
       else if (each.catch === 'child_failed' && error instanceof ChildFailed) values.push(error.message);
@@ -22,21 +22,18 @@ export async function runSteps(step: Steps, script: Request[], emit: Emit): Prom
   return values;
 }
 
-async function runStep(step: Steps, r: Request, emit: Emit): Promise<unknown> {
-  if ('parallel' in r) return Promise.all(r.parallel.map((branch: Request[]) => runSteps(step, branch, emit)));
+async function runStep(task: TaskContext, r: Request, emit: Emit): Promise<unknown> {
+  if ('emit' in r) return task.emit(r.emit);
+  if ('report_cost' in r) return task.reportCost(r.report_cost);
+  if ('raise' in r) throw new Error(r.raise);
+  const { step } = task;
+  if ('parallel' in r) return Promise.all(r.parallel.map((branch: Request[]) => runSteps(task, branch, emit)));
   if ('sleep' in r) return step.sleep(r.sleep, millis(r.seconds)!);
   if ('signal' in r) {
     const signal = await step.waitForSignal(r.signal, { signalName: r.name, timeout: millis(r.timeout) });
     return signal ? signal.value : 'timed out';
   }
-  if ('run' in r) {
-    return step.run(r.run, async () => {
-      emit('step', r.run);
-      if (r.seconds) await setTimeout(millis(r.seconds));
-      if (r.error) throw new Error(r.error);
-      return r.json;
-    });
-  }
+  if ('run' in r) return runBody(task, r, emit);
   const { type, json, ...options } = fromKit(r.task) as Request;
   if ('call' in r) return step.call(r.call, type as string, json, options);
   const values: unknown[] = [];
@@ -44,6 +41,24 @@ async function runStep(step: Steps, r: Request, emit: Emit): Promise<unknown> {
   for await (const result of results.settled())
     values.push(result.status === 'rejected' ? 'failed' : (result.value ?? null));
   return values;
+}
+
+function runBody(task: TaskContext, r: Request, emit: Emit): Promise<unknown> {
+  let failures = r.failures ?? Infinity;
+  const body = async (): Promise<unknown> => {
+    for (const value of r.emits ?? []) await task.emit(value);
+    if (r.costs) task.reportCost(r.costs);
+    emit('step', r.run);
+    if (r.seconds) await setTimeout(millis(r.seconds));
+    if (r.error && failures-- > 0) throw new Error(r.error);
+    return r.json;
+  };
+  if (r.max_attempts === undefined) return task.step.run(r.run, body);
+  const backoff = millis(r.backoff);
+  return task.step.run(r.run, body, {
+    maxAttempts: r.max_attempts,
+    retryPolicy: { initialBackoff: backoff, maxBackoff: backoff },
+  });
 }
 
 function* itemsOf(r: Request, emit: Emit): Iterable<unknown> {

@@ -1,0 +1,243 @@
+// What the shared conformance cases cannot show of output streams and named costs.
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { defineTask, Worker, type EnqueuedTask, type OutputItem, type TaskContext } from '../src/index';
+import { fakeTask, TestQueue, waitForStep } from '../src/testing';
+import {
+  broker,
+  client,
+  latch,
+  makeWorker,
+  noBackoff,
+  standardError,
+  until,
+  useBroker,
+  warningsIn,
+} from './worker_setup';
+
+useBroker('--limits.output-bytes-per-task', '24MiB');
+
+const range = (length: number): number[] => Array.from({ length }, (_, at) => at);
+const large = 'x'.repeat(1_000_000);
+
+async function valuesOf(task: EnqueuedTask): Promise<unknown[]> {
+  let items: OutputItem[] = [];
+  for await (const event of task.stream()) {
+    if (event.kind === 'item') items.push(event);
+    if (event.kind === 'restart') items = items.filter((item) => !event.discards(item));
+  }
+  return items.map(({ value }) => value);
+}
+
+test('output: a forgotten await loses, reorders and changes nothing', async (t) => {
+  const { worker, queue } = makeWorker(t);
+  worker.handle('write', (_, task) => {
+    for (const item = { n: 0 }; item.n < 20_000; item.n++) void task.emit(item);
+  });
+  worker.start();
+  assert.deepEqual(
+    await valuesOf(await client.enqueue(queue, 'write')),
+    range(20_000).map((n) => ({ n })),
+  );
+});
+
+const rejections: Record<string, [RegExp, (task: TaskContext) => unknown]> = {
+  'an unawaited invalid value': [/emit: value: is NaN/, (task) => void task.emit(NaN)],
+  'an unawaited invalid value in a step': [/value: is NaN/, (task) => task.step.run('a', () => void task.emit(NaN))],
+  'unawaited output without end': [/await task.emit/, (task) => range(30).forEach(() => void task.emit(large))],
+  'an uncaught full stream': [
+    /output_bytes_per_task/,
+    async (task) => {
+      for (;;) await task.emit(large);
+    },
+  ],
+};
+for (const [name, [message, handler]] of Object.entries(rejections)) {
+  test(`output: ${name} rejects the task`, async (t) => {
+    const { worker, queue } = makeWorker(t);
+    worker.handle('write', (_, task) => handler(task)).start();
+    const task = await client.wait(await client.enqueue(queue, 'write', {}, { maxAttempts: 1 }));
+    assert.equal(task.deadReason, 'rejected');
+    assert.match(task.error!.message, message);
+  });
+}
+
+test('output: a timed-out body and an ended run cannot emit', async (t) => {
+  const { worker, queue, lines } = makeWorker(t);
+  const [timedOut, context] = [latch(), latch<TaskContext>()];
+  worker.handle('write', async (_, task) => {
+    context.open(task);
+    let late: Promise<void> | undefined;
+    await assert.rejects(task.step.run('a', () => (late = timedOut.then(() => task.emit('late'))), { timeout: 1 }));
+    timedOut.open();
+    await assert.rejects(late!, /attempt of step a had ended/);
+  });
+  worker.start();
+  const task = await client.enqueue(queue, 'write', {}, { maxAttempts: 1 });
+  await task.result();
+  void (await context).emit('unawaited');
+  await assert.rejects((await context).emit('late'), { code: 'FAILED_PRECONDITION' });
+  assert.deepEqual(await valuesOf(task), []);
+  assert.ok(warningsIn(lines).includes('late-output'), lines.join('\n'));
+});
+
+test('output: a handler that awaits only emit is live', async (t) => {
+  const { worker, queue } = makeWorker(t);
+  let received = false;
+  worker.handle('write', async (_, task) => {
+    // These items never fill the buffer.
+    for (let i = 0; i < 4000 && !received; i++) {
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
+      await task.emit(0);
+    }
+    return received;
+  });
+  worker.start();
+  const task = await client.enqueue(queue, 'write');
+  for await (const { kind } of task.stream()) received ||= kind === 'item';
+  assert.equal(await task.result(), true);
+});
+
+test('output: back pressure in one branch does not change what a replay skips', async (t) => {
+  const { worker, queue } = makeWorker(t);
+  worker.handle('write', async (_, task) => {
+    const other = task.step.run('other', () => 1).then(() => task.emit('other'));
+    for (const at of range(8)) await task.emit(`${at}${large}`);
+    await other;
+    await task.step.sleep('pause', '1h');
+    await task.emit('end');
+  });
+  worker.start();
+  const task = await client.enqueue(queue, 'write');
+  await waitForStep(client, task.id, 'pause');
+  await broker.advance('1h');
+  assert.equal((await valuesOf(task)).map((value) => (value as string)[0]).join(''), '01234567oe');
+});
+
+test('output: nested steps and the iterator of a map emit once', async (t) => {
+  const { worker, queue } = makeWorker(t);
+  let failures = 1;
+  worker
+    .handle('child', () => 1)
+    .handle('write', async (_, task) => {
+      await task.step.run('outer', async () => {
+        await task.emit('outer');
+        await task.step.sleep('pause', '1h');
+      });
+      async function* items(): AsyncIterable<object> {
+        await task.emit('listing');
+        // More than one page, so that the step exists when the iterator fails.
+        for (const at of range(3)) yield { at, large };
+        if (failures-- > 0) throw new Error('broken');
+      }
+      await task.step.map('all', 'child', items());
+    });
+  worker.start();
+  const task = await client.enqueue(queue, 'write', {}, noBackoff);
+  await waitForStep(client, task.id, 'pause');
+  await broker.advance('1h');
+  assert.deepEqual(await valuesOf(task), ['outer', 'listing']);
+});
+
+test('output: the iterator of a map keeps its items while its children run', async (t) => {
+  const { worker, queue } = makeWorker(t);
+  worker.handle('write', async (_, task) => {
+    async function* items(): AsyncIterable<number> {
+      await task.emit('listing');
+      yield 1;
+    }
+    await Promise.race([task.step.map('all', 'unserved', items()), task.step.sleep('pause', '1h')]);
+  });
+  worker.start();
+  const task = await client.enqueue(queue, 'write');
+  await until(async () => (await client.get(task)).state === 'blocked');
+  await broker.advance('1h');
+  assert.deepEqual(await valuesOf(task), ['listing']);
+});
+
+test('output: a sandboxed handler emits and reports costs through its worker', async (t) => {
+  const { worker, queue } = makeWorker(t, { sandbox: { module: join(__dirname, 'programs/output_app.js') } });
+  await client.throttles.create(queue, {
+    queues: [queue],
+    unit: 'tokens',
+    rate: { tasks: 10, period: '1d', burst: 300 },
+  });
+  worker.handle('write', () => assert.fail('not in the sandbox'), { sandboxed: true }).start();
+  const task = await client.enqueue(queue, 'write', {}, { cost: { tokens: 100 } });
+  await waitForStep(client, task.id, 'pause');
+  await broker.advance('1h');
+  assert.deepEqual(await valuesOf(task), ['title', ...range(3).map((i) => String(i).repeat(200_000)), 'end']);
+  assert.equal((await client.throttles.get(queue)).meters[0]!.available, 250);
+});
+
+test('output: more readers than one connection allows do not block other calls', async (t) => {
+  const { worker, queue } = makeWorker(t);
+  const release = latch();
+  worker.handle('write', (_, task) => task.emit('a').then(() => release)).start();
+  const task = await client.enqueue(queue, 'write', {}, { uniqueKey: 'report' });
+  const stop = new AbortController();
+  const readers = range(1100).map(() => client.stream({ queue, uniqueKey: 'report' }, { signal: stop.signal }));
+  for (const { value } of await Promise.all(readers.map((reader) => reader.next()))) assert.equal(value!.kind, 'item');
+  assert.equal((await client.get(task)).outputEntries, 1);
+  stop.abort(new Error('enough'));
+  for (const reader of readers) await assert.rejects(reader.next(), /enough/);
+  release.open();
+});
+
+test('output: fakeTask validates and records items and costs', async () => {
+  const task = fakeTask();
+  task.saveCheckpoint('1');
+  const values = ['🙂', '\\ud83d', 2n ** 60n, null];
+  for (const value of values) void task.emit(value);
+  task.saveCheckpoint('2');
+  task.reportCost({ tokens: 1 });
+  task.reportCost({ tokens: 2, constructor: 0 });
+  for (const value of [undefined, Buffer.of(1), '🙂'[0], large + large])
+    await assert.rejects(task.emit(value), { field: 'value' });
+  assert.throws(() => task.reportCost({ tokens: 1.5 }), /'tokens' must be an integer/);
+  assert.throws(() => task.reportCost(Object.fromEntries(range(7).map((at) => [at, 1]))), /at most 8 units/);
+  assert.deepEqual(task.recorded.output, values);
+  assert.deepEqual(task.recorded.checkpoints.map(String), ['1', '2']);
+  assert.deepEqual(task.recorded.costs, { tokens: 3, constructor: 0 });
+});
+
+test('output: TestQueue has the same stream as a broker', async (t) => {
+  const handler = async (_: unknown, task: TaskContext): Promise<void> => {
+    if (task.checkpoint === undefined) await task.emit('kept');
+    task.saveCheckpoint('1');
+    await task.emit(task.attempt);
+    if (task.attempt < 3) throw new Error('again');
+  };
+  const { worker, queue } = makeWorker(t);
+  worker.handle('write', handler).start();
+  const inline = new TestQueue({ worker: new Worker().handle('write', handler), inline: true });
+  t.after(() => inline.close());
+  for (const each of [client, inline.client])
+    assert.deepEqual(await valuesOf(await each.enqueue(queue, 'write', {}, noBackoff)), ['kept', 3]);
+});
+
+test('named costs: both spellings reach the broker, and overrides are merged by unit', async (t) => {
+  const lines = standardError(t);
+  const ask = defineTask('costs', 'ask', { cost: { requests: 1, tokens: 100 } });
+  const costsOf = async (task: EnqueuedTask): Promise<unknown> => {
+    const { spec } = await client.get(task);
+    return [spec.cost, spec.namedCosts];
+  };
+  const merged = await client.enqueue(ask.with(undefined, { cost: { tokens: 5 } }));
+  assert.deepEqual(await costsOf(merged), [undefined, { requests: 1, tokens: 5 }]);
+  const task = await client.enqueue(ask.with(undefined, { cost: 2, namedCosts: { tokens: 6 } }));
+  assert.deepEqual(await costsOf(task), [2, { requests: 1, tokens: 6 }]);
+  await client.update(task, { cost: { tokens: 7 } });
+  assert.deepEqual(await costsOf(task), [2, { tokens: 7 }]);
+  await client.update(task, { clear: ['namedCosts'] });
+  assert.deepEqual(await costsOf(task), [2, {}]);
+  assert.throws(() => defineTask('costs', 'ask', { cost: { tokens: -1 } }), { field: 'cost' });
+
+  for (const tokens of [1, 2])
+    await client.schedules.upsert('ask', {
+      times: { interval: '1d' },
+      task: { queue: 'costs', type: 'ask', cost: { tokens } },
+    });
+  assert.deepEqual(warningsIn(lines), []);
+});
