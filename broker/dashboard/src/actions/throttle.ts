@@ -3,7 +3,7 @@ import { toDuration } from '../api/values';
 import type { Throttle, ThrottlePer } from '../gen/api';
 import { href } from '../state/route';
 import { may, mayChange, maySomewhere, session } from '../state/session';
-import { command } from '../text/command';
+import { command, keepingEmpty } from '../text/command';
 import { throttleRate } from '../text/format';
 import { ifGiven, parseCount, parseRate } from '../text/parse';
 import { changed, requireChange, type Action, type Values } from './action';
@@ -14,9 +14,10 @@ const mayManage = (queues = ['*']) => queues.every((queue) => mayChange('adminis
 
 const namesIn = (text = '') => text.split(/[\s,]+/).filter(Boolean);
 
-const limitFields = ({ maxRunning, rate }: Throttle) => [
+const limitFields = ({ maxRunning, rate, unit }: Throttle) => [
   { name: 'max-running', label: 'Concurrency limit', hint: 'Unlimited', initial: maxRunning?.toString() },
   { name: 'rate', label: 'Rate limit', hint: 'e.g. 100/s', initial: rate && throttleRate(rate) },
+  { name: 'unit', label: 'Unit', hint: 'Tasks, or a named cost such as tokens', initial: unit },
 ];
 
 export function createThrottle(): Action {
@@ -43,7 +44,7 @@ export function createThrottle(): Action {
       return command('throttle create', [name || 'NAME'], options);
     },
     async run({ values }) {
-      const { name = '', group, key, per = 'all', note } = values;
+      const { name = '', group, key, per = 'all', unit, note } = values;
       const rate = ifGiven(values.rate, parseRate);
       const burst = ifGiven(values.burst, parseCount);
       if (burst !== undefined && (!rate || burst === 0))
@@ -51,6 +52,7 @@ export function createThrottle(): Action {
       const throttle = {
         name,
         note,
+        unit,
         queues: namesIn(values.queue),
         types: namesIn(values.type),
         groups: group ? [group] : [],
@@ -66,9 +68,9 @@ export function createThrottle(): Action {
   };
 }
 
-export function changeThrottle({ name = '', queues, maxRunning, rate, circuitBreaker }: Throttle): Action {
+export function changeThrottle({ name = '', queues, maxRunning, rate, unit, circuitBreaker }: Throttle): Action {
   const breaker = breakerFields(circuitBreaker);
-  const fields = [...limitFields({ maxRunning, rate }), ...breaker];
+  const fields = [...limitFields({ maxRunning, rate, unit }), ...breaker];
   // The circuit breaker is replaced as a whole, and only if it was edited.
   const breakerValues = (values: Values): Values => (Object.keys(changed(breaker, values)).length > 0 ? values : {});
   // A burst that was chosen stays; one that was the default follows the rate.
@@ -86,7 +88,7 @@ export function changeThrottle({ name = '', queues, maxRunning, rate, circuitBre
     fields,
     line(values) {
       const changes = changed(fields, values);
-      const kept = { burst: changes.rate && burst?.toString() };
+      const kept = { burst: changes.rate && burst?.toString(), ...keepingEmpty({ unit: changes.unit }) };
       const options = { ...changes, ...kept, ...breakerOptions(breakerValues(values)), ...removed(values) };
       return command('throttle update', [name], options);
     },
@@ -97,6 +99,7 @@ export function changeThrottle({ name = '', queues, maxRunning, rate, circuitBre
         name,
         maxRunning: ifGiven(changes['max-running'], parseCount),
         rate: newRate && { tasks: newRate.tasks, period: toDuration(newRate.period), burst },
+        unit: changes.unit,
         noMaxRunning: removed(values)['no-max-running'],
         noRate: removed(values)['no-rate'],
         circuitBreaker: parseBreaker(breakerValues(values)),

@@ -124,11 +124,17 @@ export async function* stream<M extends keyof Streams>(
   const reader = response.body?.getReader();
   let bytes = new Uint8Array();
   for (;;) {
-    const end = bytes.length < envelopeBytes ? Infinity : envelopeBytes + new DataView(bytes.buffer).getUint32(1);
+    const end =
+      bytes.length < envelopeBytes
+        ? Infinity
+        : envelopeBytes + new DataView(bytes.buffer, bytes.byteOffset).getUint32(1);
     if (bytes.length < end) {
       const chunk = await reader?.read().catch(() => undefined);
       if (!chunk?.value) throw noAnswer();
-      bytes = Uint8Array.from([...bytes, ...chunk.value]);
+      const joined = new Uint8Array(bytes.length + chunk.value.length);
+      joined.set(bytes);
+      joined.set(chunk.value, bytes.length);
+      bytes = joined;
       continue;
     }
     const value: unknown = JSON.parse(new TextDecoder().decode(bytes.subarray(envelopeBytes, end)));
@@ -138,6 +144,6 @@ export async function* stream<M extends keyof Streams>(
       return;
     }
     yield value as Streams[M]['response'];
-    bytes = bytes.slice(end);
+    bytes = bytes.subarray(end);
   }
 }

@@ -2,6 +2,7 @@ import { taskActions } from '../actions/task';
 import { call } from '../api/connect';
 import { isFinal, isUnfinished, seconds, stateOf } from '../api/values';
 import type { ExplainTaskResponse, GetWorkflowResponse, Progress, Task, WaitReasonCode } from '../gen/api';
+import { Output } from '../output/card';
 import { Actions, Badge, Bar, Card, Copyable, Empty, Facts, Heading, Note, StateBadge } from '../parts/bits';
 import { TaskCache } from '../parts/cache';
 import { Content } from '../parts/content';
@@ -15,7 +16,7 @@ import { may } from '../state/session';
 import { sqsOnlySettings, status } from '../state/status';
 import { stripAnsi } from '../text/ansi';
 import { command } from '../text/command';
-import { count, duration, estimate, sentence, some, span } from '../text/format';
+import { count, duration, estimate, namedCosts, sentence, some, span } from '../text/format';
 import { currentStepOf, deadHeadline } from '../text/task';
 import { ParentLink } from '../workflow/parent_link';
 import { readWorkflow } from '../workflow/read';
@@ -190,6 +191,7 @@ function Details({ task, workflow }: Story) {
           ['Unique key', among('unique-key', spec.uniqueKey?.key)],
           ['Worker labels', pairs(workerLabels)],
           ['Cost', spec.cost],
+          ['Named costs', namedCosts(spec.namedCosts)],
           ['Attempts', !workflow?.graph && `${task.attempt ?? 0}${maxAttempts ? ` of ${maxAttempts}` : ''}`],
           ['Run timeout', !workflow?.graph && !sqs && task.runTimeout && duration(task.runTimeout)],
           ['Life timeout', spec.lifeTimeout && duration(spec.lifeTimeout)],
@@ -293,6 +295,7 @@ export function OneTask({ id }: { id: string }) {
               {workflow && <WorkflowView task={task} workflow={workflow} />}
               <div class="columns uneven">
                 <div class="stack">
+                  <Output task={task} />
                   {!workflow?.graph && <Attempts task={task} />}
                   {(workflow ? !workflow.graph : !!task.attempt) && <Log task={task} />}
                   <Contents task={task} />

@@ -1,8 +1,9 @@
-import { useLayoutEffect, useRef } from 'preact/hooks';
+import { useLayoutEffect } from 'preact/hooks';
 import { call } from '../api/connect';
 import type { ListTaskLogLinesResponse, Task } from '../gen/api';
 import { Ansi } from '../parts/ansi';
 import { Badge, Card } from '../parts/bits';
+import { FollowingText } from '../parts/following_text';
 import { Loading } from '../parts/loading';
 import { useLoader } from '../state/load';
 import { zone } from '../state/preferences';
@@ -28,13 +29,6 @@ export function Log({ task: { taskId, state, attempt } }: { task: Task }) {
   // An attempt may begin and end between two looks at the task.
   useLayoutEffect(() => loader.reload(), [state, attempt]);
 
-  // The log follows its end unless the reader has scrolled up.
-  const box = useRef<HTMLPreElement>(null);
-  const follows = useRef(true);
-  useLayoutEffect(() => {
-    if (box.current && follows.current) box.current.scrollTop = box.current.scrollHeight;
-  }, [loader.value.data?.lines?.length]);
-
   return (
     <Card title="Log" tools={running && <Badge tone="busy">live</Badge>}>
       <Loading of={loader.value}>
@@ -43,13 +37,7 @@ export function Log({ task: { taskId, state, attempt } }: { task: Task }) {
             {lines.length === 0 ? (
               <p class="muted">No log output.</p>
             ) : (
-              <pre
-                ref={box}
-                tabIndex={0}
-                onScroll={({ currentTarget: { scrollHeight, scrollTop, clientHeight } }) => {
-                  follows.current = scrollHeight - scrollTop - clientHeight < 24;
-                }}
-              >
+              <FollowingText version={lines.length}>
                 {lines.map(({ time, attempt, text }, at) => (
                   <span key={at}>
                     <span class="muted">
@@ -58,7 +46,7 @@ export function Log({ task: { taskId, state, attempt } }: { task: Task }) {
                     <Ansi text={`  ${text ?? ''}\n`} />
                   </span>
                 ))}
-              </pre>
+              </FollowingText>
             )}
             {truncated && <small>The log was truncated at the limit of 64 KiB per task.</small>}
           </>

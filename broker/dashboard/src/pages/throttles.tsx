@@ -28,8 +28,11 @@ function countsOf({ queues, types, groups, keys }: Throttle): string {
 }
 
 function limitOf(throttle: Throttle): string {
-  const { maxRunning, rate } = throttle;
-  const limits = [maxRunning && `${count(maxRunning)} concurrent`, rate && throttleRate(rate)].filter(Boolean);
+  const { maxRunning, rate, unit } = throttle;
+  const limits = [
+    maxRunning && `${count(maxRunning)} concurrent${unit ? ` ${unit}` : ''}`,
+    rate && throttleRate(rate, unit),
+  ].filter(Boolean);
   if (throttle.circuitBreaker) limits.push('circuit breaker');
   return limits.join(', ') + (perOf(throttle) === 'all' ? '' : ` per ${perOf(throttle)}`);
 }
@@ -140,7 +143,11 @@ const meterColumns = (throttle: Throttle): Column<ThrottleMeter>[] => [
   },
   { title: 'Next start', cell: ({ openTime }) => openTime && <Ago time={openTime} /> },
   { title: 'Running', kind: 'number', cell: ({ running }) => throttle.maxRunning && count(running) },
-  { title: 'Tokens left', kind: 'number', cell: ({ available }) => throttle.rate && count(available) },
+  {
+    title: throttle.unit ? `Available (${throttle.unit})` : 'Tokens left',
+    kind: 'number',
+    cell: ({ available }) => throttle.rate && count(available),
+  },
   { title: 'Waiting lanes', kind: 'number', cell: ({ waiting }) => count(waiting) },
   ...(throttle.circuitBreaker ? circuitColumns(throttle) : []),
 ];

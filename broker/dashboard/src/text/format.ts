@@ -110,8 +110,15 @@ export function estimate({ expected, low, high }: TimeEstimate): string {
 }
 
 /** "100/s" or "5/10m", exactly, as `--rate` takes it. */
-export function throttleRate({ tasks = 0, period }: ThrottleRate): string {
-  return `${tasks}/${exactSpan(seconds(period)).replace(/^1(?=\D+$)/, '')}`;
+export const namedCosts = (costs: Record<string, string> = {}): string =>
+  Object.keys(costs)
+    .toSorted(compareText)
+    .map((unit) => `${unit} = ${count(costs[unit])}`)
+    .join(', ');
+
+export function throttleRate({ tasks = 0, period }: ThrottleRate, unit?: string): string {
+  const amount = unit ? `${count(tasks)} ${unit}` : tasks;
+  return `${amount}/${exactSpan(seconds(period)).replace(/^1(?=\D+$)/, '')}`;
 }
 
 /** A span in one unit and without rounding, for a field that is read again. */

@@ -132,8 +132,9 @@ export async function openTab(t: TestContext, base: string, options: BrowserCont
     if (tab.allowed.some((prefix) => request.url().startsWith(prefix))) return;
     const path = request.url().startsWith(base) ? request.url().slice(base.length) : undefined;
     const [, method] = /^penstock\.v1\.\w+\/(\w+)$/.exec(path ?? '') ?? [];
-    if (method && method !== 'CreateBackup')
-      tab.calls.push({ method, request: JSON.parse(request.postData() ?? '{}') });
+    // The request of a stream starts with an envelope.
+    const body = request.postDataBuffer()?.subarray(method === 'StreamOutput' ? 5 : 0);
+    if (method && method !== 'CreateBackup') tab.calls.push({ method, request: JSON.parse(body?.toString() ?? '{}') });
     if (!method && !/^(|app\.js|app\.css|icon\.svg|session)(#.*)?$/.test(path ?? '-')) faults.push(request.url());
   });
   t.after(async () => {
