@@ -87,6 +87,14 @@ absl::StatusOr<std::string> Client::ResultLink(TaskId, absl::Duration) {
   return absl::UnimplementedError("this client does not support signed URLs");
 }
 
+absl::Status Client::Stream(TaskId, const TaskStreamCallback&, const TaskStreamOptions&) {
+  return absl::UnimplementedError("this client does not support output streams");
+}
+
+absl::StatusOr<std::string> Client::StreamLink(TaskId, absl::Duration) {
+  return absl::UnimplementedError("this client does not support output streams");
+}
+
 absl::StatusOr<std::string> Client::Call(const std::string&, const std::string&) {
   return absl::UnimplementedError("this client does not support generic calls; use a TestBroker in tests");
 }

@@ -20,6 +20,7 @@
 #include "client/cursors.h"
 #include "client/deletion.h"
 #include "client/explanation.h"
+#include "client/output/events.h"
 #include "client/queues.h"
 #include "client/schedules.h"
 #include "client/spool/status.h"
@@ -304,6 +305,15 @@ class Client {
   // GetWorkflow with the results of steps and the values of signals. With `step`, returns only the step and the unread
   // signals of that name, and does not shorten their values.
   virtual absl::StatusOr<WorkflowInfo> GetWorkflowWithValues(TaskId id, const std::string& step = "");
+
+  // Output streams. Unimplemented: the broker is too old, or this client has none, as FakeClient.
+  //
+  // Calls `visit` on this thread with each stored or new entry, once and in order, and finally with the finished task.
+  // Reconnects by itself. An error from `visit` ends the call and is returned. NotFound. OutOfRange: `after` is beyond
+  // the end. DeadlineExceeded. Cancelled: a stop was requested.
+  virtual absl::Status Stream(TaskId id, const TaskStreamCallback& visit, const TaskStreamOptions& options = {});
+  // A signed URL that serves the stream as server-sent events. The lifetime and errors are those of ResultLink.
+  virtual absl::StatusOr<std::string> StreamLink(TaskId id, absl::Duration lifetime);
 
   // Converts the outcome of WaitTask or WaitAsync to that of Wait.
   static absl::StatusOr<std::string> ResultOf(absl::StatusOr<TaskInfo> task);

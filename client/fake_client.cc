@@ -43,6 +43,7 @@ TaskInfo FakeClient::Known::Tell() const {
   all.payload = task.payload;
   all.content_type = options.content_type;
   all.headers = options.headers;
+  all.named_costs = options.named_costs;
   all.max_attempts = options.max_attempts == 0 ? 20 : options.max_attempts;
   return all;
 }

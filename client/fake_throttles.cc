@@ -32,6 +32,12 @@ absl::Status Check(const NewThrottle& throttle, const std::string& at) {
   if (!throttle.max_running && !throttle.rate && !throttle.circuit_breaker) {
     return InvalidField(at + "max_running", "must be at least 1 unless a rate or a circuit breaker is set");
   }
+  if (!throttle.unit.empty()) {
+    if (const std::string problem = ProblemOfName(throttle.unit, 64); !problem.empty())
+      return InvalidField(at + "unit", problem);
+    if (throttle.rate.has_value() == throttle.max_running.has_value())
+      return InvalidField(at + "unit", "needs either a rate or max_running");
+  }
   for (const std::vector<std::string>* names : {&throttle.groups, &throttle.keys}) {
     const auto wrong = std::find_if(names->begin(), names->end(),
                                     [](const std::string& name) { return name.empty() || name.size() > 256; });
@@ -81,6 +87,7 @@ absl::StatusOr<ThrottleInfo> FakeThrottles::Update(const std::string& name, Thro
   if (change.max_running || change.no_max_running) changed.max_running = change.max_running;
   if (change.rate || change.no_rate) changed.rate = change.rate;
   if (change.circuit_breaker || change.no_circuit_breaker) changed.circuit_breaker = change.circuit_breaker;
+  if (change.unit) changed.unit = *std::move(change.unit);
   if (change.note) changed.note = *std::move(change.note);
   RETURN_IF_ERROR(Check(changed, ""));
   found->second = changed;

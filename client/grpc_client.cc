@@ -32,6 +32,7 @@
 #include "common/status_details.h"
 #include "common/warnings/log.h"
 #include "fmt/format.h"
+#include "penstock/v1/output_service.grpc.pb.h"
 
 namespace penstock {
 namespace {
@@ -219,6 +220,18 @@ class GrpcClient : public Client {
     request.set_task_id(id.ToString());
     SetProto(lifetime, request.mutable_lifetime());
     ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::CreateResultLink, request));
+    return response.url();
+  }
+
+  absl::Status Stream(TaskId id, const TaskStreamCallback& visit, const TaskStreamOptions& options) override {
+    return StreamTaskOutput(options_, route_, id, visit, options);
+  }
+
+  absl::StatusOr<std::string> StreamLink(TaskId id, absl::Duration lifetime) override {
+    v1::CreateStreamLinkRequest request;
+    request.set_task_id(id.ToString());
+    SetProto(lifetime, request.mutable_lifetime());
+    ASSIGN_OR_RETURN(const auto response, calls_.Ask(&v1::OutputService::Stub::CreateStreamLink, request));
     return response.url();
   }
 

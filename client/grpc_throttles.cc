@@ -42,6 +42,7 @@ ThrottleInfo ToThrottleInfo(const v1::Throttle& throttle) {
   if (throttle.has_circuit_breaker()) info.circuit_breaker = ToCircuitBreaker(throttle.circuit_breaker());
   info.open_circuits = throttle.open_circuits();
   info.note = throttle.note();
+  info.unit = throttle.unit();
   info.running = throttle.running();
   info.waiting_meters = throttle.waiting_meters();
   for (const v1::ThrottleMeter& from : throttle.meters()) {
@@ -76,8 +77,10 @@ class GrpcThrottles final : public ThrottleClient {
     if (throttle.rate) Fill(*throttle.rate, out->mutable_rate());
     if (throttle.circuit_breaker) Fill(*throttle.circuit_breaker, out->mutable_circuit_breaker());
     out->set_note(throttle.note);
+    out->set_unit(throttle.unit);
     ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::CreateThrottle, request));
     RETURN_IF_ERROR(CheckBreakerSaved(request.throttle().has_circuit_breaker(), response.throttle()));
+    RETURN_IF_ERROR(CheckUnitSaved(throttle.unit, response.throttle()));
     return ToThrottleInfo(response.throttle());
   }
 
@@ -100,9 +103,11 @@ class GrpcThrottles final : public ThrottleClient {
     request.set_no_rate(change.no_rate);
     if (change.circuit_breaker) Fill(*change.circuit_breaker, request.mutable_circuit_breaker());
     request.set_no_circuit_breaker(change.no_circuit_breaker);
+    if (change.unit) request.set_unit(*change.unit);
     if (change.note) request.set_note(*change.note);
     ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::UpdateThrottle, request));
     RETURN_IF_ERROR(CheckBreakerSaved(request.has_circuit_breaker(), response.throttle()));
+    RETURN_IF_ERROR(CheckUnitSaved(request.unit(), response.throttle()));
     return ToThrottleInfo(response.throttle());
   }
 

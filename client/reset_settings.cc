@@ -47,6 +47,7 @@ SettingNames CustomSettings(const ThrottleInfo& throttle) {
   if (!throttle.keys.empty()) names.insert("keys");
   if (throttle.per != ThrottlePer::kAll) names.insert("per");
   if (throttle.max_running) names.insert("max_running");
+  if (!throttle.unit.empty()) names.insert("unit");
   if (!throttle.note.empty()) names.insert("note");
   if (const auto& rate = throttle.rate) {
     names.insert("rate");

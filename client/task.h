@@ -65,6 +65,9 @@ struct EnqueueOptions {
   std::optional<CacheOptions> cache = {};  // reuses the result of an equal task; see Client::Fetch
 
   absl::Duration timeout = {};  // of this call; 0: the client's
+
+  // Amounts by unit, such as {{"tokens", 12'000}}, for the throttles that count that unit.
+  std::map<std::string, uint64_t> named_costs = {};
 };
 
 struct Workflow;  // client/workflow.h
@@ -188,6 +191,9 @@ struct TaskInfo {
   std::string current_step = {};        // the step that the workflow is running or waiting for, or that failed
   std::string previous_step = {};       // between steps: the one that ended last
   std::string dead_letter_source = {};  // the queue from which the task was dead-lettered
+  uint64_t output_entries = 0;          // the last position of its output stream
+  // As in EnqueueOptions.
+  std::map<std::string, uint64_t> named_costs = {};
 
   bool finished() const {
     return state == TaskState::kCompleted || state == TaskState::kCancelled || state == TaskState::kDead;

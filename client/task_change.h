@@ -47,6 +47,8 @@ struct TaskChange {
 
   // Only if it is this revision (TaskInfo::revision); absent: whatever it is.
   std::optional<uint32_t> revision = {};
+
+  std::optional<std::map<std::string, uint64_t>> named_costs = {};  // replaces all units
 };
 
 struct ChangedTask {

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "client/named_costs.h"
 #include "client/proto_time.h"
 #include "client/workflow_spec.h"
 #include "common/names.h"
@@ -169,6 +170,7 @@ CacheOptions ToCacheOptions(const v1::CachePolicy& policy) {
 // --- the options that are one field each ---
 
 using TextMap = std::map<std::string, std::string>;
+using CostAmounts = std::map<std::string, uint64_t>;
 
 // A field of TaskSpec, which takes and gives the library's types.
 struct SpecField {
@@ -190,6 +192,9 @@ struct SpecField {
   void Put(TextMap entries, Spec* spec) const {
     for (auto& [key, value] : entries) (*(spec->*map)())[key] = std::move(value);
   }
+  void Put(const CostAmounts& costs, Spec* spec) const {
+    spec->mutable_named_costs()->insert(costs.begin(), costs.end());
+  }
 
   bool IsAbsent(const Spec& spec) const {
     return !field()->is_repeated() && !Spec::GetReflection()->HasField(spec, field());
@@ -207,6 +212,7 @@ struct SpecField {
     }
   }
   void Get(Spec* spec, TextMap* out) const { out->insert((spec->*map)()->begin(), (spec->*map)()->end()); }
+  void Get(Spec* spec, CostAmounts* out) const { out->insert(spec->named_costs().begin(), spec->named_costs().end()); }
 
   const google::protobuf::FieldDescriptor* field() const { return Spec::descriptor()->FindFieldByName(name); }
   template <class Message>
@@ -295,6 +301,7 @@ void VisitOptions(Visit visit) {
   visit({"keep_input"}, &O::keep_input, &C::keep_input, kAnyValue);
   visit({"worker_labels", &v1::TaskSpec::mutable_worker_labels}, &O::worker_labels, &C::worker_labels, CheckLabels);
   visit({"tags"}, &O::tags, &C::tags, CheckTags);
+  visit({"named_costs"}, &O::named_costs, &C::named_costs, ValidateCostAmounts);
 }
 
 }  // namespace
@@ -528,6 +535,8 @@ TaskInfo ToTaskInfo(v1::Task task) {
   info.tags.assign(spec.tags().begin(), spec.tags().end());
   info.key = spec.key();
   info.group = spec.group();
+  info.named_costs.insert(spec.named_costs().begin(), spec.named_costs().end());
+  info.output_entries = task.output_entries();
   info.create_time = FromProto(task.create_time());
   if (task.has_run_time()) info.run_time = FromProto(task.run_time());
   if (task.has_end_time()) info.end_time = FromProto(task.end_time());

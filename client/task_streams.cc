@@ -1,17 +1,22 @@
 #include "client/task_streams.h"
 
 #include <algorithm>
+#include <exception>
 #include <optional>
 #include <thread>
 #include <utility>
 
 #include "client/backoff.h"
 #include "client/call_status.h"
+#include "client/callback_scope.h"
 #include "client/fork_guard.h"
 #include "client/task_spec.h"
+#include "common/clock.h"
+#include "common/grpc/grpc_time.h"
 #include "common/mutex.h"
 #include "common/status.h"
 #include "common/text.h"
+#include "penstock/v1/output_service.grpc.pb.h"
 #include "penstock/v1/task_service.grpc.pb.h"
 
 namespace penstock {
@@ -25,7 +30,7 @@ class RepeatedStream {
   virtual ~RepeatedStream() = default;
 
   // Returns when nothing more is to come.
-  void Run();
+  void Run(absl::Duration deadline = absl::InfiniteDuration());
   // Nobody is to be told of anything any more.
   void Stop() {
     MutexLock lock(mu_);
@@ -36,7 +41,7 @@ class RepeatedStream {
 
  protected:
   // Makes one call and reads it to its end, which it returns.
-  virtual absl::Status Read(v1::TaskService::Stub& stub, grpc::ClientContext* context) = 0;
+  virtual absl::Status Read(Way& way, grpc::ClientContext* context) = 0;
   // Is told of an error that no repetition mends.
   virtual void Fail(const absl::Status& status) = 0;
   bool Stopped() {
@@ -58,18 +63,19 @@ class RepeatedStream {
   grpc::ClientContext* context_ ABSL_GUARDED_BY(mu_) = nullptr;  // of the call under way
 };
 
-void RepeatedStream::Run() {
+void RepeatedStream::Run(absl::Duration deadline) {
   if (ForkGuard::InChild()) return Fail(ForkGuard::Error());
   for (int failures = 0;;) {
     const Route::Attempt attempt = route_->Current();
     MonitoredContext context(attempt->monitor());
+    context.set_deadline(GrpcDeadline(deadline - ElapsedNow()));
     {
       MutexLock lock(mu_);
       if (stopped_) return;
       context_ = &context;
     }
     heard_ = false;
-    const absl::Status status = Read(attempt->stub<v1::TaskService::Stub>(), &context);
+    const absl::Status status = Read(*attempt.way, &context);
     {
       MutexLock lock(mu_);
       context_ = nullptr;
@@ -91,17 +97,18 @@ void RepeatedStream::Run() {
       failures = 0;
       again_ = true;
     }
+    if (ElapsedNow() >= deadline) return Fail(absl::DeadlineExceededError(status.message()));
     const absl::Duration pause = std::min(Backoff(options_, ++failures), next.pause_max);
     MutexLock lock(mu_);
-    if (!stopped_) stopped_now_.WaitFor(mu_, pause);
+    if (!stopped_) stopped_now_.WaitFor(mu_, std::min(pause, deadline - ElapsedNow()));
   }
 }
 
 struct WatchStream final : RepeatedStream {
   using RepeatedStream::RepeatedStream;
 
-  absl::Status Read(v1::TaskService::Stub& stub, grpc::ClientContext* context) override {
-    auto reader = stub.WatchTask(context, request);
+  absl::Status Read(Way& way, grpc::ClientContext* context) override {
+    auto reader = way.stub<v1::TaskService::Stub>().WatchTask(context, request);
     v1::WatchTaskResponse response;
     while (reader->Read(&response)) {
       heard_ = true;
@@ -120,8 +127,8 @@ struct WatchStream final : RepeatedStream {
 struct SubscriptionStream final : RepeatedStream {
   using RepeatedStream::RepeatedStream;
 
-  absl::Status Read(v1::TaskService::Stub& stub, grpc::ClientContext* context) override {
-    auto reader = stub.SubscribeTasks(context, request);
+  absl::Status Read(Way& way, grpc::ClientContext* context) override {
+    auto reader = way.stub<v1::TaskService::Stub>().SubscribeTasks(context, request);
     v1::SubscribeTasksResponse response;
     while (reader->Read(&response)) {
       SubscriptionUpdate update;
@@ -137,6 +144,69 @@ struct SubscriptionStream final : RepeatedStream {
 
   v1::SubscribeTasksRequest request;
   SubscribeCallback told;
+};
+
+TaskStreamEvent TakeStreamEvent(v1::OutputEntry& entry) {
+  if (entry.has_json()) {
+    return {.position = entry.position(), .json = std::move(*entry.mutable_json()), .step = entry.step()};
+  }
+  const v1::OutputRestart& restart = entry.restart();
+  return {.kind = TaskStreamEvent::Kind::kRestart,
+          .position = entry.position(),
+          .attempt = restart.attempt(),
+          .keep_through = restart.keep_through(),
+          .steps = {restart.steps().begin(), restart.steps().end()}};
+}
+
+struct TaskOutputStream final : RepeatedStream {
+  using RepeatedStream::RepeatedStream;
+
+  absl::Status Read(Way& way, grpc::ClientContext* context) override {
+    const auto reader = way.stub<v1::OutputService::Stub>().StreamOutput(context, request);
+    for (v1::StreamOutputResponse response; reader->Read(&response);) {
+      heard_ = true;
+      Deliver(response);
+    }
+    const absl::Status status = CallStatus(reader->Finish());
+    if (status.ok() && heard_ && request.stored_only() && !Stopped()) End(status);
+    // The next call reads the token file again.
+    const bool token_expired = heard_ && absl::IsUnauthenticated(status);
+    return token_expired || ((heard_ || again_) && IsRefusedForNow(status)) ? absl::UnavailableError(status.message())
+                                                                            : status;
+  }
+  void Fail(const absl::Status& status) override {
+    result = absl::IsDeadlineExceeded(status) ? Annotate(status, "the stream did not end within the timeout") : status;
+  }
+
+  void Deliver(v1::StreamOutputResponse& response) {
+    for (v1::OutputEntry& entry : *response.mutable_entries()) {
+      request.set_after_position(entry.position());
+      if (entry.has_json() || entry.has_restart()) Visit(TakeStreamEvent(entry));
+    }
+    if (!response.has_task()) return;
+    Visit({.kind = TaskStreamEvent::Kind::kEnd,
+           .position = request.after_position(),
+           .task = std::make_shared<TaskInfo>(ToTaskInfo(std::move(*response.mutable_task())))});
+  }
+  void Visit(const TaskStreamEvent& event) {
+    if (Stopped()) return;
+    try {
+      const absl::Status status = (*visit)(event);
+      if (!status.ok() || event.kind == TaskStreamEvent::Kind::kEnd) End(status);
+    } catch (...) {
+      thrown = std::current_exception();  // the call must finish first
+      Stop();
+    }
+  }
+  void End(const absl::Status& status) {
+    result = status;
+    Stop();
+  }
+
+  v1::StreamOutputRequest request;
+  const TaskStreamCallback* visit = nullptr;
+  absl::Status result = absl::CancelledError("a stop of the stream was requested");
+  std::exception_ptr thrown;
 };
 
 // Runs a stream on a thread of its own, which outlives this if the stream's callback destroys it.
@@ -174,6 +244,20 @@ std::shared_ptr<void> WatchTask(const ClientOptions& options, std::shared_ptr<Ro
   stream->request.set_task_id(id.ToString());
   stream->changed = std::move(changed);
   return StartStream(stream);
+}
+
+absl::Status StreamTaskOutput(const ClientOptions& options, std::shared_ptr<Route> route, TaskId id,
+                              const TaskStreamCallback& visit, const TaskStreamOptions& stream_options) {
+  RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
+  TaskOutputStream stream(options, std::move(route));
+  stream.request.set_task_id(id.ToString());
+  stream.request.set_after_position(stream_options.after);
+  stream.request.set_stored_only(stream_options.stored_only);
+  stream.visit = &visit;
+  const std::stop_callback on_stop(stream_options.stop, [&stream] { stream.Stop(); });
+  stream.Run(ElapsedNow() + stream_options.timeout);
+  if (stream.thrown) std::rethrow_exception(stream.thrown);
+  return stream.result;
 }
 
 std::shared_ptr<void> SubscribeTasks(const ClientOptions& options, std::shared_ptr<Route> route,

@@ -17,6 +17,10 @@ std::shared_ptr<void> SubscribeTasks(const ClientOptions& options, std::shared_p
                                      const std::string& queue, const SubscribeOptions& subscribe,
                                      SubscribeCallback told);
 
+// Client::Stream.
+absl::Status StreamTaskOutput(const ClientOptions& options, std::shared_ptr<Route> route, TaskId id,
+                              const TaskStreamCallback& visit, const TaskStreamOptions& stream_options);
+
 }  // namespace penstock
 
 #endif  // PENSTOCK_CLIENT_TASK_STREAMS_H_

@@ -47,6 +47,7 @@ struct NewThrottle {
   std::vector<std::string> groups = {};
   std::vector<std::string> keys = {};
   std::optional<CircuitBreaker> circuit_breaker = {};
+  std::string unit = {};  // counts this entry of EnqueueOptions::named_costs; empty: `cost`
 };
 
 // What is not set stays as it is.
@@ -63,6 +64,7 @@ struct ThrottleChange {
   std::optional<std::vector<std::string>> keys = {};
   std::optional<CircuitBreaker> circuit_breaker = {};  // replaces all its settings
   bool no_circuit_breaker = false;
+  std::optional<std::string> unit = {};  // empty: counts `cost`
 };
 
 enum class MeterState { kOpen = 1, kFull = 2, kRate = 3, kCooled = 4 };
@@ -98,7 +100,7 @@ class ThrottleClient {
   virtual ~ThrottleClient() = default;
 
   // AlreadyExists: one of that name exists, perhaps of this very call, when its answer got lost. ResourceExhausted:
-  // limits.throttles. FailedPrecondition, also from Update: an old broker saved it without its circuit breaker.
+  // limits.throttles. FailedPrecondition, also from Update: an old broker saved it without its circuit breaker or unit.
   virtual absl::StatusOr<ThrottleInfo> Create(NewThrottle throttle) = 0;
   // At once, for what waits already. NotFound.
   virtual absl::StatusOr<ThrottleInfo> Update(const std::string& name, ThrottleChange change) = 0;

@@ -88,7 +88,8 @@ absl::StatusOr<ThrottleInfo> ThrottleClient::Upsert(const NewThrottle& throttle)
                                  .groups = throttle.groups,
                                  .keys = throttle.keys,
                                  .circuit_breaker = throttle.circuit_breaker,
-                                 .no_circuit_breaker = !throttle.circuit_breaker.has_value()};
+                                 .no_circuit_breaker = !throttle.circuit_breaker.has_value(),
+                                 .unit = throttle.unit};
   return ReplaceOrCreate(*this, throttle, [&] { return Update(throttle.name, change); });
 }
 

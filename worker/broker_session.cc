@@ -74,6 +74,8 @@ absl::Status BrokerSession::Start(Executor* executor) {
   connection.token_file = options_.token_file;
   ASSIGN_OR_RETURN(route_, Route::Open(std::move(connection)));
   step_transport_ = std::make_unique<steps::GrpcTransport>(route_);
+  output_sender_ = std::make_unique<worker_output::Sender>(*step_transport_);
+  cost_reporter_ = std::make_unique<worker_output::CostReporter>(*step_transport_);
   {
     MutexLock lock(mu_);
     Connect();
@@ -403,6 +405,11 @@ absl::Status BrokerSession::OnCheckpoint(TaskId task, uint64_t token, std::strin
   return absl::OkStatus();
 }
 
+absl::Status BrokerSession::OnOutputCheckpoint(const std::string& checkpoint) {
+  MutexLock lock(mu_);
+  return core_.CheckCheckpoint(checkpoint);
+}
+
 void BrokerSession::OnLog(TaskId task, uint64_t token, std::string line) {
   MutexLock lock(mu_);
   core_.OnLog(task, token, WallNow(), std::move(line));
@@ -500,6 +507,8 @@ void BrokerSession::Stop(absl::Duration grace) {
   keeper_due_.SignalAll();
   if (keeper_.joinable()) keeper_.join();
   rpc_.Shutdown();
+  output_sender_->Stop();
+  cost_reporter_->pool.Stop();
   // Not in the destructor, which waits for the last stuck handler.
   route_.reset();
   {

@@ -18,6 +18,8 @@
 #include "worker/executor.h"
 #include "worker/health.h"
 #include "worker/options.h"
+#include "worker/output/costs.h"
+#include "worker/output/sender.h"
 #include "worker/steps/grpc_transport.h"
 #include "worker/worker_core.h"
 
@@ -70,6 +72,9 @@ class BrokerSession : public Executor::Observer, private PolledStream::Handler {
   void OnLeaseLost(TaskId task, uint64_t token) override;
   void OnAttemptsReset(TaskId task, uint64_t token) override;
   std::span<const EnqueueMiddleware> enqueue_middleware() const override { return options_.enqueue_middleware; }
+  worker_output::Sender* output_sender() override { return output_sender_.get(); }
+  worker_output::CostReporter* cost_reporter() override { return cost_reporter_.get(); }
+  absl::Status OnOutputCheckpoint(const std::string& checkpoint) override;
 
  private:
   void Connect() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
@@ -103,6 +108,8 @@ class BrokerSession : public Executor::Observer, private PolledStream::Handler {
   Executor* executor_ = nullptr;
   std::shared_ptr<Route> route_;
   std::unique_ptr<steps::GrpcTransport> step_transport_;
+  std::unique_ptr<worker_output::Sender> output_sender_;
+  std::unique_ptr<worker_output::CostReporter> cost_reporter_;
   std::atomic<size_t> result_bytes_max_ = ReportLimits().result;
 
   mutable Mutex mu_;

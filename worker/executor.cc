@@ -22,6 +22,7 @@
 #include "worker/follow_ups.h"
 #include "worker/handler_run.h"
 #include "worker/run_queue.h"
+#include "worker/run_state.h"
 #include "worker/steps/body.h"
 #include "worker/steps/journal.h"
 
@@ -40,31 +41,23 @@ bool AsksToRunAgain(const Outcome& outcome) {
 // After these a handler has next to no time: it runs beside another, or the process ends.
 bool IsUrgent(CancelReason reason) { return reason == CancelReason::kLeaseLost || reason == CancelReason::kShutdown; }
 
-}  // namespace
-
-struct TaskContext::Shared {
-  mutable Mutex mu;
-  mutable CondVar changed;
-  CancelReason reason ABSL_GUARDED_BY(mu) = CancelReason::kNone;
-  std::optional<std::stop_source> stop ABSL_GUARDED_BY(mu);     // once it was asked for: most handlers never do
-  std::shared_ptr<FollowUps> follow_ups ABSL_GUARDED_BY(mu);    // null: none
-  std::unique_ptr<steps::Journal> journal ABSL_GUARDED_BY(mu);  // null until the first step
-  const pid_t handler_thread = steps::CurrentThreadId();
-  TaskContext* context = nullptr;  // the original, which outlives any copies that the handler makes
-};
-
-namespace {
-
-// Null until the first step.
-steps::Journal* JournalOf(TaskContext::Shared& run) {
-  MutexLock lock(run.mu);
-  return run.journal.get();
+// Waits until the run's output and costs are stored. Releases the lock meanwhile.
+void FlushRun(TaskContext::Shared& run, Outcome* outcome) ABSL_EXCLUSIVE_LOCKS_REQUIRED(run.mu) {
+  steps::Unlocked(run.mu, [&, output = run.output.get(), costs = run.costs.get()] {
+    const absl::Duration start = ElapsedNow();
+    if (output != nullptr) *outcome = output->Finish(std::move(*outcome), *run.context, start);
+    if (costs != nullptr) costs->Finish(*run.context, start);
+  });
 }
+
+}  // namespace
 
 void CancelRun(TaskContext::Shared* run, CancelReason reason) {
   std::optional<std::stop_source> stop;
   {
     MutexLock lock(run->mu);
+    if (run->output != nullptr) run->output->OnCancel(reason);
+    if (run->costs != nullptr) run->costs->OnCancel(reason);
     if (run->reason != CancelReason::kNone && !IsUrgent(reason)) return;
     run->reason = reason;
     stop = run->stop;
@@ -72,8 +65,6 @@ void CancelRun(TaskContext::Shared* run, CancelReason reason) {
   run->changed.SignalAll();
   if (stop) stop->request_stop();  // calls the handler's callbacks
 }
-
-}  // namespace
 
 TaskContext::TaskContext(const TaskDelivery& task, std::shared_ptr<Shared> shared, absl::Time deadline, Sink& sink)
     : task_(task),
@@ -118,11 +109,15 @@ void TaskContext::Progress(double percent, std::string text) {
   sink_.OnProgress(task_.id, task_.fencing_token, percent, std::move(text));
 }
 
-void TaskContext::Log(std::string line) {
+steps::Journal* TaskContext::ReplayingJournal() {
   steps::Journal* const replay = task_.has_steps ? OpenJournal().value_or(nullptr) : nullptr;
-  if (replay != nullptr && steps::Body::Current(*replay) == nullptr && !steps::Body::MayBeHelper(*replay)) {
-    return replay->log.Add(std::move(line));
-  }
+  if (replay == nullptr || steps::Body::Current(*replay) != nullptr || steps::Body::MayBeHelper(*replay))
+    return nullptr;
+  return replay;
+}
+
+void TaskContext::Log(std::string line) {
+  if (steps::Journal* const replay = ReplayingJournal()) return replay->log.Add(std::move(line));
   sink_.OnLog(task_.id, task_.fencing_token, std::move(line));
 }
 
@@ -130,10 +125,6 @@ void TaskContext::Warn(std::string_view code, const std::string& message) const 
   std::optional<std::string> line =
       LogWarning("worker", code, task_.type, "task " + task_.id.ToString() + ": " + message);
   if (line) sink_.OnLog(task_.id, task_.fencing_token, *std::move(line));
-}
-
-absl::Status TaskContext::SaveCheckpoint(std::string checkpoint) {
-  return sink_.OnCheckpoint(task_.id, task_.fencing_token, std::move(checkpoint));
 }
 
 absl::Status TaskContext::Enqueue(std::string queue, std::string type, std::string payload, EnqueueOptions options) {
@@ -177,12 +168,11 @@ absl::StatusOr<steps::Journal*> TaskContext::OpenJournal() {
     return absl::UnimplementedError("durable steps need a Worker with the option durable_steps");
   MutexLock lock(shared_->mu);
   if (shared_->journal == nullptr) {
-    shared_->journal =
-        std::make_unique<steps::Journal>(*shared_->context, sink_, shared_->handler_thread, task_.has_steps,
-                                         [&sink = sink_, &task = task_, run = shared_.get()] {
-                                           sink.OnLeaseLost(task.id, task.fencing_token);
-                                           CancelRun(run, CancelReason::kLeaseLost);
-                                         });
+    shared_->journal = std::make_unique<steps::Journal>(*shared_, sink_, task_.has_steps,
+                                                        [&sink = sink_, &task = task_, run = shared_.get()] {
+                                                          sink.OnLeaseLost(task.id, task.fencing_token);
+                                                          CancelRun(run, CancelReason::kLeaseLost);
+                                                        });
   }
   return shared_->journal.get();
 }
@@ -436,6 +426,8 @@ void Executor::Shared::Run(std::vector<TaskDelivery>& tasks, Runs& runs, std::ve
     if (journal != nullptr) outcomes[i] = journal->Finish(std::move(outcomes[i]));
     {
       MutexLock lock(runs[i]->mu);
+      runs[i]->ended = true;
+      if (runs[i]->output != nullptr || runs[i]->costs != nullptr) FlushRun(*runs[i], &outcomes[i]);
       if (outcomes[i].kind() == Outcome::Kind::kDone) {
         outcomes[i].follow_ups_ = std::move(runs[i]->follow_ups);
       } else if (runs[i]->reason == CancelReason::kShutdown) {

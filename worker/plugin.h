@@ -186,6 +186,14 @@ typedef struct penstock_run {
    * (PENSTOCK_COOL_...) with the task is left alone as well ("429, retry after 30 s"). Without effect on other
    * outcomes; other numbers are ignored. */
   void (*cool)(penstock_run_context* context, int32_t scope);
+
+  /* Check PENSTOCK_HAS_FIELD for these too. They return 0, or not 0 after writing the error to the task's log. */
+
+  /* Append a string, or a serialized JSON value, to the task's output stream. They wait while the buffer is full. */
+  int (*emit)(penstock_run_context* context, penstock_text text);
+  int (*emit_json)(penstock_run_context* context, penstock_text json);
+  /* Adds to the amount of a unit, such as "tokens", that this run has used. The total corrects the throttles. */
+  int (*report_cost)(penstock_run_context* context, penstock_text unit, int64_t amount);
 } penstock_run;
 
 /* Runs one attempt. user_data is what was registered. */

@@ -156,6 +156,17 @@ class Task {
            run_.enqueue(run_.context, ToText(queue), ToText(type), ToText(payload), ToText(options_json)) == 0;
   }
 
+  // Output streams and named costs; see plugin.h. False: the task's log has the error, or the host is too old.
+  [[nodiscard]] bool Emit(std::string_view text) {
+    return PENSTOCK_HAS_FIELD(&run_, emit) && run_.emit(run_.context, ToText(text)) == 0;
+  }
+  [[nodiscard]] bool EmitJson(std::string_view json) {
+    return PENSTOCK_HAS_FIELD(&run_, emit_json) && run_.emit_json(run_.context, ToText(json)) == 0;
+  }
+  [[nodiscard]] bool ReportCost(std::string_view unit, int64_t amount) {
+    return PENSTOCK_HAS_FIELD(&run_, report_cost) && run_.report_cost(run_.context, ToText(unit), amount) == 0;
+  }
+
   // How far it is: 0 to 100.
   void Progress(double percent, std::string_view text = {}) { run_.progress(run_.context, percent, ToText(text)); }
   // A line that is kept with the task.

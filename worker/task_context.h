@@ -40,6 +40,15 @@ namespace penstock {
 namespace v1 {
 class TaskSpec;
 }
+namespace worker_output {
+class CostReporter;
+class Sender;
+}  // namespace worker_output
+namespace internal {
+template <class T>
+concept EmittedAsJson =
+    JsonDocument<T> || std::is_null_pointer_v<T> || !std::is_convertible_v<const T&, std::string_view>;
+}  // namespace internal
 namespace steps {
 class Callback;
 class Transport;
@@ -100,6 +109,13 @@ class TaskContext {
     // A new step has reset the task's count of attempts.
     virtual void OnAttemptsReset(TaskId /*task*/, uint64_t /*token*/) {}
     virtual std::span<const EnqueueMiddleware> enqueue_middleware() const { return {}; }
+    // Null: output streams or cost reports are not supported.
+    virtual worker_output::Sender* output_sender() { return nullptr; }
+    virtual worker_output::CostReporter* cost_reporter() { return nullptr; }
+    // Replaces OnCheckpoint once a run has emitted. It only validates, because the output stream sends the checkpoint.
+    virtual absl::Status OnOutputCheckpoint(const std::string& /*checkpoint*/) { return absl::OkStatus(); }
+    // Lets tests record the reported costs.
+    virtual void OnCost(const std::string& /*unit*/, uint64_t /*amount*/) {}
   };
   struct Shared;  // with the runtime
 
@@ -148,6 +164,25 @@ class TaskContext {
   void Log(std::string line);
   // For the runtime: writes a rate-limited warning about this task's type to the worker's log and the task's.
   void Warn(std::string_view code, const std::string& message) const;
+
+  // Appends a string to the task's output stream (Client::Stream). Returns once the item is buffered, and waits while
+  // the buffer is full. All items are stored before the outcome of the task or step.
+  //
+  // InvalidArgument: the value has no JSON form or is too large; later calls can succeed. Any other error ends this
+  // run's output, so return it. OutOfRange: the stream is full. If a write fails after the last call, the task is
+  // rejected.
+  [[nodiscard]] absl::Status Emit(std::string_view text);
+  // Emits a Protobuf message, an nlohmann::json, or another type whose ValueCodec writes JSON.
+  template <internal::EmittedAsJson T>
+  [[nodiscard]] absl::Status Emit(const T& value) {
+    return EmitEncoded(penstock::EncodeValue(value, internal::kJsonContentType));
+  }
+  // Emits a value that is already serialized.
+  [[nodiscard]] absl::Status EmitJson(std::string json);
+
+  // Adds to the amount of a unit that this run has used. In throttles, the total replaces the task's estimate
+  // (EnqueueOptions::named_costs). Does not block. InvalidArgument: the unit or the amount is invalid.
+  [[nodiscard]] absl::Status ReportCost(const std::string& unit, int64_t amount);
 
   // What an attempt before this one saved last; empty: nothing.
   const std::string& checkpoint() const { return task_.checkpoint; }
@@ -237,6 +272,10 @@ class TaskContext {
  private:
   friend class steps::Callback;
 
+  absl::Status EmitEncoded(absl::StatusOr<StepValue> value);
+  absl::Status EmitValid(std::string json);
+  // Null unless the calling thread may be repeating code of an earlier run.
+  steps::Journal* ReplayingJournal();
   absl::StatusOr<steps::Journal*> OpenJournal();
   absl::StatusOr<StepValue> RunStep(const std::string& name, const StepRunOptions& options,
                                     const steps::BodyFunction& body);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <iterator>
 
+#include "common/status.h"
 #include "common/status_details.h"
 #include "common/warnings/log.h"
 #include "fmt/format.h"
@@ -363,7 +364,7 @@ void WorkerCore::OnProgress(TaskId id, uint64_t token, double percent, std::stri
   report.text = task->text;
 }
 
-absl::Status WorkerCore::OnCheckpoint(TaskId id, uint64_t token, std::string checkpoint) {
+absl::Status WorkerCore::CheckCheckpoint(const std::string& checkpoint) const {
   if (checkpoint.size() > CheckpointMax()) {
     return InvalidField("checkpoint",
                         fmt::format("must be at most {} bytes (the broker's limits.{}), got {}; store it "
@@ -371,6 +372,11 @@ absl::Status WorkerCore::OnCheckpoint(TaskId id, uint64_t token, std::string che
                                     CheckpointMax(), CheckpointMax() < limits_.checkpoint ? "message" : "checkpoint",
                                     checkpoint.size()));
   }
+  return absl::OkStatus();
+}
+
+absl::Status WorkerCore::OnCheckpoint(TaskId id, uint64_t token, std::string checkpoint) {
+  RETURN_IF_ERROR(CheckCheckpoint(checkpoint));
   if (Task* task = Find(id, token); task != nullptr) {
     task->checkpoint = std::move(checkpoint);
     ReportOf(id, *task).checkpoint = task->checkpoint;

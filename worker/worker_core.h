@@ -160,6 +160,7 @@ class WorkerCore {
   void OnProgress(TaskId task, uint64_t token, double percent, std::string text);
   // InvalidArgument: it is too large, and what was saved stays.
   absl::Status OnCheckpoint(TaskId task, uint64_t token, std::string checkpoint);
+  absl::Status CheckCheckpoint(const std::string& checkpoint) const;
   void OnLog(TaskId task, uint64_t token, absl::Time time, std::string line);
 
   // --- time ---

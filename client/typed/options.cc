@@ -14,11 +14,11 @@ auto TieOptions(Options& options) {
   auto& [unique_key, unique_window, unique_while_waiting, unique_conflict, key, group, cost, max_attempts, priority,
          delay, run_time, expire_time, start_within, life_timeout, run_timeout, initial_backoff, backoff_multiplier,
          max_backoff, backoff_jitter, backoff, result_retention, keep_input, headers, tags, worker_labels, content_type,
-         cache, timeout] = options;
+         cache, timeout, named_costs] = options;
   return std::tie(unique_key, unique_window, unique_while_waiting, unique_conflict, key, group, cost, max_attempts,
                   priority, delay, run_time, expire_time, start_within, life_timeout, run_timeout, initial_backoff,
                   backoff_multiplier, max_backoff, backoff_jitter, backoff, result_retention, keep_input, headers, tags,
-                  worker_labels, content_type, cache, timeout);
+                  worker_labels, content_type, cache, timeout, named_costs);
 }
 
 template <class T, class Option>
@@ -32,7 +32,8 @@ void OverrideOption(const std::optional<T>& value, const std::optional<T>&, Opti
 }
 
 template <class T>
-void OverrideOption(const std::map<T, T>& entries, const std::map<T, T>&, std::map<T, T>& option) {
+void OverrideOption(const std::map<std::string, T>& entries, const std::map<std::string, T>&,
+                    std::map<std::string, T>& option) {
   for (const auto& [key, value] : entries) option[key] = value;
 }
 

@@ -6,7 +6,7 @@
 namespace penstock {
 
 // Options that replace the defaults of a TaskDefinition in one call; see EnqueueOptions. Zero and an empty string also
-// replace a default. Headers and worker labels are merged, and tags apply if there are any.
+// replace a default. Headers, worker labels and named costs are merged, and tags apply if there are any.
 struct EnqueueOverrides {
   std::optional<std::string> unique_key = {};
   std::optional<absl::Duration> unique_window = {};
@@ -36,6 +36,7 @@ struct EnqueueOverrides {
   std::optional<std::string> content_type = {};
   std::optional<CacheOptions> cache = {};
   std::optional<absl::Duration> timeout = {};
+  std::map<std::string, uint64_t> named_costs = {};
 };
 
 namespace internal {

@@ -20,7 +20,8 @@ constexpr auto kLibraryWarningCodes = std::to_array<std::string_view>({
     "upsert-resets-setting", "busy-branch",         "compensated-retry",   "exceeded-concurrency",
     "inexact-error",         "interrupted-step",    "native-timer",        "old-broker",
     "renamed-step",          "stuck-step",          "unread-step-error",   "unstored-follow-up",
-    "ignored-suspension",    "incomplete-deletion", "cancel-side-effect",
+    "ignored-suspension",    "incomplete-deletion", "cancel-side-effect",  "unordered-output",
+    "unreported-cost",
 });
 
 WarningFilter FilterFromEnvironment() {

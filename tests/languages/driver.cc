@@ -17,6 +17,7 @@
 #include "client/client.h"
 #include "common/mutex.h"
 #include "tests/languages/driver_json.h"
+#include "tests/languages/driver_output.h"
 #include "tests/languages/driver_steps.h"
 #include "worker/health_server.h"
 #include "worker/worker.h"
@@ -215,6 +216,10 @@ class Runs {
       context.Log(order.value("text", ""));
     } else if (what == "checkpoint") {
       return context.SaveCheckpoint(ToBytes(order, "checkpoint"));
+    } else if (what == "emit") {
+      return EmitValues(order, context);
+    } else if (what == "report_cost") {
+      return ReportCosts(order.at("costs"), context);
     } else if (what == "block") {
       absl::SleepFor(ToDuration(order, "seconds", {}));
     } else {
@@ -417,6 +422,11 @@ const std::map<std::string, Call>& TaskCalls() {
        }},
       {"workflow.retry",
        [](Client& c, const Json& r) { return Answer(c.RetryWorkflow(IdOf(r), r.value("from_step", ""))); }},
+      {"stream_link",
+       [](Client& c, const Json& r) {
+         const absl::StatusOr<std::string> url = c.StreamLink(IdOf(r), ToDuration(r, "lifetime", absl::Hours(24)));
+         return url.ok() ? Ok({{"url", *url}}) : Error(url.status());
+       }},
       {"enqueue_or_spool", EnqueueOrSpool},
       {"spool.status", [](Client& c, const Json&) { return Answer(c.GetSpoolStatus()); }},
       {"spool.flush",
@@ -628,6 +638,7 @@ class Driver {
     if (what == "health") return Health(request);
     if (what == "metrics") return Metrics(request);
     if (what == "watch") return BeginWatch(request);
+    if (what == "stream") return BeginStream(request);
     if (what == "subscribe") return Subscribe(request);
     if (what == "unwatch") return Unwatch(request);
     for (const auto* calls : {&TaskCalls(), &AdminCalls()}) {
@@ -714,6 +725,14 @@ class Driver {
       event["of"] = id;
       output_.Write(event);
     }));
+    return Ok();
+  }
+
+  Json BeginStream(const Json& request) {
+    const auto follow = [this, request, id = IdOf(request), client = ClientOf(request)](const std::stop_token& stop) {
+      FollowStream(*client, id, request, stop, [this](const Json& event) { output_.Write(event); });
+    };
+    Keep(request, std::make_shared<std::jthread>(follow));
     return Ok();
   }
 

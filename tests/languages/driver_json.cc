@@ -428,6 +428,7 @@ NewTask ToNewTask(const Json& spec) {
   Take(spec, "key", &options.key);
   Take(spec, "group", &options.group);
   Take(spec, "cost", &options.cost);
+  Take(spec, "named_costs", &options.named_costs);
   Take(spec, "priority", &options.priority);
   Take(spec, "delay", &options.delay);
   Take(spec, "run_time", &options.run_time);
@@ -479,6 +480,7 @@ TaskChange ToTaskChange(const Json& change) {
   Take(change, "result_retention", &out.result_retention);
   Take(change, "group", &out.group);
   Take(change, "cost", &out.cost);
+  Take(change, "named_costs", &out.named_costs);
   Take(change, "worker_labels", &out.worker_labels);
   return out;
 }
@@ -581,6 +583,7 @@ ScheduleChange ToScheduleChange(const Json& schedule) {
 NewThrottle ToNewThrottle(const Json& throttle) {
   NewThrottle out;
   Take(throttle, "name", &out.name);
+  Take(throttle, "unit", &out.unit);
   Take(throttle, "circuit_breaker", &out.circuit_breaker);
   Take(throttle, "queues", &out.queues);
   Take(throttle, "types", &out.types);
@@ -602,6 +605,7 @@ ThrottleChange ToThrottleChange(const Json& throttle) {
   Take(throttle, "no_max_running", &out.no_max_running);
   Take(throttle, "rate", &out.rate);
   Take(throttle, "no_rate", &out.no_rate);
+  Take(throttle, "unit", &out.unit);
   Take(throttle, "circuit_breaker", &out.circuit_breaker);
   Take(throttle, "no_circuit_breaker", &out.no_circuit_breaker);
   Take(throttle, "note", &out.note);
@@ -666,6 +670,7 @@ Json ToJson(const TaskInfo& task) {
   Put("tags", task.tags, &spec);
   Put("key", task.key, &spec);
   Put("group", task.group, &spec);
+  if (!task.named_costs.empty()) spec["named_costs"] = task.named_costs;
   Put("parent", task.parent, &spec);
   if (!task.unique_key.empty()) spec["unique_key"] = {{"key", task.unique_key}};
   json["spec"] = std::move(spec);
@@ -797,6 +802,8 @@ Json ToJson(const ThrottleInfo& throttle) {
   }
   Put("open_circuits", throttle.open_circuits, &json);
   Put("note", throttle.note, &json);
+  Put("unit", throttle.unit, &json);
+  for (const ThrottleMeter& meter : throttle.meters) json["meters"].push_back({{"available", meter.available}});
   Put("running", throttle.running, &json);
   Put("waiting_meters", throttle.waiting_meters, &json);
   return json;

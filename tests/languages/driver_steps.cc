@@ -2,6 +2,7 @@
 
 #include "absl/time/clock.h"
 #include "common/status.h"
+#include "tests/languages/driver_output.h"
 #include "worker/json_handler.h"
 
 namespace penstock::languages {
@@ -35,6 +36,12 @@ class StepScript {
     if (step.contains("call")) return context_.Call<Json>(step.value("call", ""), ToNewTask(step.at("task")));
     if (step.contains("map")) return Map(step.value("map", ""), step);
     if (step.contains("parallel")) return Parallel(step.at("parallel"));
+    if (step.contains("raise")) return absl::UnavailableError(step.value("raise", ""));
+    if (step.contains("emit") || step.contains("report_cost")) {
+      RETURN_IF_ERROR(step.contains("emit") ? context_.Emit(step.at("emit"))
+                                            : ReportCosts(step.at("report_cost"), context_));
+      return Json();
+    }
     if (step.contains("sleep")) {
       RETURN_IF_ERROR(context_.Sleep(step.value("sleep", ""), ToDuration(step, "seconds", {})));
       return Json();
@@ -45,10 +52,16 @@ class StepScript {
   }
 
   absl::StatusOr<Json> Run(const std::string& name, const Json& step) {
-    return context_.Step(name, [&]() -> absl::StatusOr<Json> {
+    StepRunOptions options;
+    options.max_attempts = step.value("max_attempts", 0);
+    options.initial_backoff = options.max_backoff = ToDuration(step, "backoff", {});
+    int failures = step.value("failures", INT32_MAX);
+    return context_.Step(name, options, [&]() -> absl::StatusOr<Json> {
+      for (const Json& value : step.value("emits", Json::array())) RETURN_IF_ERROR(context_.Emit(value));
+      RETURN_IF_ERROR(ReportCosts(step.value("costs", Json::object()), context_));
       emit_("step", name);
       absl::SleepFor(ToDuration(step, "seconds", {}));
-      if (step.contains("error")) return absl::UnavailableError(step.value("error", ""));
+      if (step.contains("error") && failures-- > 0) return absl::UnavailableError(step.value("error", ""));
       return step.value("json", Json());
     });
   }

@@ -59,8 +59,13 @@ void WarnForEveryTask(TaskContext& context, std::string_view code, const std::st
   context.Log(message);
 }
 
-void SaveCheckpoint(std::optional<std::string> checkpoint, TaskContext& context) {
-  if (!checkpoint) return;
+void SaveCheckpoint(std::optional<std::string> checkpoint, const OutputLines& output, TaskContext& context) {
+  if (!checkpoint || !output.error().ok()) return;  // a checkpoint must not skip lost items
+  if (output.has_emitted()) {
+    context.Warn("unordered-output",
+                 "a retry may repeat items, because PENSTOCK_CHECKPOINT_FILE is read after a delay; write a "
+                 "penstock-checkpoint line instead");
+  }
   if (const absl::Status saved = context.SaveCheckpoint(*std::move(checkpoint)); !saved.ok()) {
     WarnForEveryTask(context, "unsaved-checkpoint", fmt::format("checkpoint not saved: {}", ToStd(saved.message())));
   }
@@ -98,13 +103,13 @@ Outcome RunCommand(const CommandOptions& options, TaskContext& context, std::str
   bool killed = false;
   while (program.Turn(kLook, &payload, take_result, take_errors)) {
     const absl::Duration now = ElapsedNow();
-    if (told_to_end == absl::InfiniteDuration() && (context.cancelled() || too_large)) {
+    if (told_to_end == absl::InfiniteDuration() && (context.cancelled() || too_large || !lines.output().error().ok())) {
       told_to_end = now;
       program.TellToEnd();
     }
     if (now >= look_at) {
       look_at = now + kLookAtCheckpoint;
-      SaveCheckpoint(files.NewCheckpoint(false), context);
+      SaveCheckpoint(files.NewCheckpoint(false), lines.output(), context);
     }
     // A later reason may be in more of a hurry.
     if (!killed && now >= told_to_end + KillGrace(options, context.cancel_reason())) {
@@ -116,12 +121,14 @@ Outcome RunCommand(const CommandOptions& options, TaskContext& context, std::str
     return Outcome::Retry({"command", Describe(program.end(), options), ""});
   }
   const int status = program.end().wait_status;
-  lines.Flush();
   const bool ended_well = WIFEXITED(status) && WEXITSTATUS(status) == 0;
   // Many programs end with 0 at SIGTERM, however far they are: that is no completion, unless they ended before it.
   const bool stopped = told_to_end != absl::InfiniteDuration() && context.cancelled();
-  if (!ended_well || stopped) SaveCheckpoint(files.NewCheckpoint(true), context);
+  if (!ended_well || stopped) lines.DropPartialOutput();
+  lines.Flush();
+  if (!ended_well || stopped) SaveCheckpoint(files.NewCheckpoint(true), lines.output(), context);
   if (stopped) return Outcome::Cancelled();
+  if (!lines.output().error().ok()) return Outcome::FromStatus(lines.output().error());
   if (too_large) {
     return Outcome::Reject(
         {"result too large",

@@ -41,10 +41,15 @@ void ErrorLines::Add(std::string_view text) {
   for (char c : text) {
     if (c == '\n') {
       Flush();
-    } else if (line_.size() < kLineBytes) {
+    } else if (line_.size() < kLineBytes ||
+               (OutputLines::Matches(line_) && line_.size() < OutputLines::kLineBytesMax)) {
       line_.push_back(c);
     }
   }
+}
+
+void ErrorLines::DropPartialOutput() {
+  if (OutputLines::Matches(line_)) line_.clear();
 }
 
 void ErrorLines::Flush() {
@@ -56,6 +61,8 @@ void ErrorLines::Flush() {
     TakeWait(rest, false);
   } else if (TakePrefix("penstock-snooze:", &rest)) {
     TakeWait(rest, true);
+  } else if (OutputLines::Matches(line_)) {
+    output_.Take(line_);
   } else {
     tail_ += StripAnsi(line_) + '\n';
     if (tail_.size() > 2 * kTraceBytes) tail_.erase(0, tail_.size() - kTraceBytes);

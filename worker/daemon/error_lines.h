@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "absl/time/time.h"
+#include "worker/daemon/output_lines.h"
 #include "worker/outcome.h"
 #include "worker/task_context.h"
 
@@ -29,11 +30,13 @@ class ErrorLines {
     bool snooze = false;
   };
 
-  explicit ErrorLines(TaskContext& context) : context_(context) {}
+  explicit ErrorLines(TaskContext& context) : context_(context), output_(context) {}
 
   void Add(std::string_view text);
   // A last line without its end.
   void Flush();
+  // Drops an unfinished line for OutputLines, because the program may have been interrupted in it.
+  void DropPartialOutput();
 
   // These ignore the lines for the daemon, and contain no ANSI sequences.
   // One line that says why the command failed; empty if it wrote nothing.
@@ -41,12 +44,14 @@ class ErrorLines {
   // The last 4 KiB. If the last line equals `message`, it is left out.
   std::string tail(std::string_view message = {}) const;
   const std::optional<Wait>& wait() const { return wait_; }
+  const OutputLines& output() const { return output_; }
 
  private:
   void TakeProgress(std::string_view text);
   void TakeWait(std::string_view text, bool snooze);
 
   TaskContext& context_;
+  OutputLines output_;
   std::string line_;
   std::string tail_;
   size_t logged_ = 0;  // bytes

@@ -31,6 +31,12 @@ absl::Duration Seconds(double seconds) {
   return absl::Seconds(std::min(seconds, kSecondsMax));
 }
 
+// The return code of an ABI function.
+int LogUnlessOk(TaskContext& context, std::string_view what, const absl::Status& status) {
+  if (!status.ok()) context.Log(fmt::format("{}: {}", what, ToStd(status.message())));
+  return status.ok() ? 0 : 1;
+}
+
 CoolScope ToScope(int32_t scope) {
   static_assert(static_cast<int>(CoolScope::kKey) == PENSTOCK_COOL_KEY, "the ABI's numbers are ours");
   return scope >= 0 && scope <= PENSTOCK_COOL_KEY ? static_cast<CoolScope>(scope) : CoolScope::kTask;
@@ -115,21 +121,27 @@ Call::Call(TaskContext& context, std::string_view payload) : context_(context), 
     Of(run).Tell(Outcome::Reject({String(type), String(message), ""}));
   };
   functions_.save_checkpoint = [](penstock_run_context* run, penstock_text checkpoint) {
-    const absl::Status saved = Of(run).context_.SaveCheckpoint(String(checkpoint));
-    if (!saved.ok()) Of(run).context_.Log(fmt::format("checkpoint not saved: {}", ToStd(saved.message())));
-    return saved.ok() ? 0 : 1;
+    return LogUnlessOk(Of(run).context_, "checkpoint not saved", Of(run).context_.SaveCheckpoint(String(checkpoint)));
   };
   functions_.enqueue = [](penstock_run_context* run, penstock_text queue, penstock_text type, penstock_text bytes,
                           penstock_text options_json) {
     const absl::Status enqueued =
         Enqueue(Of(run).context_, String(queue), String(type), String(bytes), String(options_json));
-    if (!enqueued.ok()) Of(run).context_.Log(fmt::format("not enqueued: {}", ToStd(enqueued.message())));
-    return enqueued.ok() ? 0 : 1;
+    return LogUnlessOk(Of(run).context_, "not enqueued", enqueued);
   };
   functions_.cool = [](penstock_run_context* run, int32_t scope) {
     Call& call = Of(run);
     MutexLock lock(call.mu_);
     call.cool_ = ToScope(scope);
+  };
+  functions_.emit = [](penstock_run_context* run, penstock_text text) {
+    return LogUnlessOk(Of(run).context_, "not emitted", Of(run).context_.Emit(String(text)));
+  };
+  functions_.emit_json = [](penstock_run_context* run, penstock_text json) {
+    return LogUnlessOk(Of(run).context_, "not emitted", Of(run).context_.EmitJson(String(json)));
+  };
+  functions_.report_cost = [](penstock_run_context* run, penstock_text unit, int64_t amount) {
+    return LogUnlessOk(Of(run).context_, "cost not reported", Of(run).context_.ReportCost(String(unit), amount));
   };
 }
 

@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_WORKER_STEPS_BODY_H_
 #define PENSTOCK_WORKER_STEPS_BODY_H_
 
+#include <string>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -25,18 +26,20 @@ class Body {
     Body* const outer_;
   };
 
-  explicit Body(const Journal& journal) : journal_(journal) {}
+  Body(const Journal& journal, const std::string& step) : journal_(journal), step_(step) {}
 
   // The body of this journal in which the calling thread is, or null.
   static Body* Current(const Journal& journal);
   // Whether the calling thread may have been started by a body that is still running.
   static bool MayBeHelper(Journal& journal);
 
+  const std::string& step() const { return step_; }
   absl::Status AddFollowUp(v1::TaskSpec task);
   std::vector<v1::TaskSpec> TakeFollowUps();
 
  private:
   const Journal& journal_;
+  const std::string& step_;
   Mutex mu_;
   FollowUps follow_ups_ ABSL_GUARDED_BY(mu_);
 };

@@ -4,6 +4,7 @@
 
 #include "client/middleware/apply.h"
 #include "common/status.h"
+#include "worker/run_state.h"
 
 namespace penstock::steps {
 namespace {
@@ -13,8 +14,14 @@ constexpr char kErrorType[] = "step";
 
 }  // namespace
 
-Connection::Connection(TaskContext& context, TaskContext::Sink& sink, std::function<void()> on_lease_lost)
-    : context_(context), sink_(sink), transport_(*sink.step_transport()), on_lease_lost_(std::move(on_lease_lost)) {}
+Connection::Connection(TaskContext::Shared& run, TaskContext::Sink& sink, std::function<void()> on_lease_lost)
+    : run_(run),
+      context_(*run.context),
+      sink_(sink),
+      transport_(*sink.step_transport()),
+      on_lease_lost_(std::move(on_lease_lost)) {}
+
+worker_output::Writer* Connection::output() { return OutputWriterOf(run_); }
 
 template <class Target, class Request>
 auto Connection::Send(Target& target, const std::string& step, Request& request) {
@@ -49,6 +56,11 @@ absl::StatusOr<v1::ReadStepResultsResponse> Connection::ReadChildren(const std::
 }
 
 absl::StatusOr<v1::ApplyStepResponse> Connection::Apply(const std::string& step, v1::ApplyStepRequest& request) {
+  // A cleanup is registered even if the output has failed.
+  worker_output::Writer* const writer = output();
+  if (const auto failure = writer != nullptr ? writer->Flush(step) : std::nullopt; failure && !request.has_deferred()) {
+    return Halt(failure->status, failure->outcome);
+  }
   auto response = old_broker_ ? Send(*old_broker_, step, request) : Send(transport_, step, request);
   // After a failover to an older broker, the next run continues without the history.
   if (response.ok() && !response->has_history()) return Halt(SuspendedStatus(), Outcome::Release());

@@ -10,6 +10,7 @@
 #include "absl/status/statusor.h"
 #include "common/mutex.h"
 #include "worker/outcome.h"
+#include "worker/output/writer.h"
 #include "worker/steps/old_broker.h"
 #include "worker/steps/transport.h"
 #include "worker/task_context.h"
@@ -22,7 +23,7 @@ namespace penstock::steps {
 // that ignores a status cannot complete with steps missing. `step` names the step in errors.
 class Connection {
  public:
-  Connection(TaskContext& context, TaskContext::Sink& sink, std::function<void()> on_lease_lost);
+  Connection(TaskContext::Shared& run, TaskContext::Sink& sink, std::function<void()> on_lease_lost);
 
   absl::StatusOr<v1::ReadStepsResponse> ReadSteps(const std::string& step);
   absl::StatusOr<v1::ReadStepsResponse> ReadResultsFrom(const std::string& step);
@@ -50,6 +51,8 @@ class Connection {
   bool broker_is_old() const { return old_broker_ != nullptr; }
   size_t message_bytes_max() const { return transport_.message_bytes_max(); }
   TaskContext& context() { return context_; }
+  // Null until the run emits.
+  worker_output::Writer* output();
 
  private:
   template <class Target, class Request>
@@ -57,6 +60,7 @@ class Connection {
   absl::Status OnCallFailed(const std::string& step, const absl::Status& status);
   absl::Status Halt(absl::Status status, Outcome outcome);
 
+  TaskContext::Shared& run_;
   TaskContext& context_;
   TaskContext::Sink& sink_;
   Transport& transport_;

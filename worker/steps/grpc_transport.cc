@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <type_traits>
 
 #include "client/call_status.h"
 #include "common/grpc/grpc_time.h"
@@ -9,6 +10,8 @@
 #include "common/random.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
+#include "penstock/v1/output_service.grpc.pb.h"
+#include "penstock/v1/throttle_service.grpc.pb.h"
 #include "penstock/v1/workflow_service.grpc.pb.h"
 
 namespace penstock::steps {
@@ -33,10 +36,12 @@ void SleepUnlessStopped(absl::Duration duration, const std::stop_token& stop) {
   if (!stop.stop_requested()) stopped.WaitFor(mu, duration);
 }
 
-template <class Request, class Response>
+template <class Service, class Request, class Response>
 absl::StatusOr<Response> CallWithRetries(const std::shared_ptr<Route>& route,
-                                         grpc::Status (Stub::*method)(grpc::ClientContext*, const Request&, Response*),
+                                         grpc::Status (Service::*method)(grpc::ClientContext*, const Request&,
+                                                                         Response*),
                                          const Request& request, const std::stop_token& stop) {
+  constexpr bool kIsStep = std::is_same_v<Service, Stub>;
   if (route == nullptr) return absl::CancelledError("the worker has stopped");
   for (absl::Duration backoff = kBackoffMin;; backoff = std::min(2 * backoff, kBackoffMax)) {
     const bool last = stop.stop_requested();
@@ -45,9 +50,10 @@ absl::StatusOr<Response> CallWithRetries(const std::shared_ptr<Route>& route,
     context.set_deadline(GrpcDeadline(last ? kLastCallTimeout : kCallTimeout));
     const std::stop_callback cancel(last ? std::stop_token() : stop, [&] { context.TryCancel(); });
     Response response;
-    const absl::Status status = CallStatus((attempt->stub<Stub>().*method)(&context, request, &response));
+    const absl::Status status = CallStatus((attempt->stub<Service>().*method)(&context, request, &response));
     if (status.ok()) return response;
     if (const std::optional<size_t> limit = MessageMaxIn(status)) {
+      if (!kIsStep) return status;
       return absl::InvalidArgumentError(
           fmt::format("the step needs {} bytes, but the broker's limits.message is {}; store large data elsewhere and "
                       "pass a reference",
@@ -55,7 +61,8 @@ absl::StatusOr<Response> CallWithRetries(const std::shared_ptr<Route>& route,
     }
     const bool unreachable = absl::IsUnavailable(status) || absl::IsDeadlineExceeded(status);
     const std::optional<absl::Duration> retry_after = RetryAfterOf(status);
-    if (last || (!unreachable && !retry_after)) return status;
+    const bool busy = retry_after || (!kIsStep && absl::IsResourceExhausted(status));
+    if (last || (!unreachable && !busy)) return status;
     absl::Duration pause = retry_after.value_or(absl::ZeroDuration()) + backoff * RandomFraction();
     if (unreachable && !stop.stop_requested()) pause = std::min(pause, route->OnFailure(attempt, status).pause_max);
     SleepUnlessStopped(pause, stop);
@@ -80,6 +87,20 @@ absl::StatusOr<v1::ReadStepResultsResponse> GrpcTransport::Send(const v1::ReadSt
 absl::StatusOr<v1::OpenCallbackResponse> GrpcTransport::Send(const v1::OpenCallbackRequest& request,
                                                              std::stop_token stop) {
   return CallWithRetries(route_.lock(), &Stub::OpenCallback, request, stop);
+}
+
+absl::StatusOr<v1::EmitResponse> GrpcTransport::Emit(const v1::EmitRequest& request, std::stop_token stop) {
+  auto response = CallWithRetries(route_.lock(), &v1::OutputService::Stub::Emit, request, stop);
+  const std::optional<size_t> limit = MessageMaxIn(response.status());
+  if (!limit) return response;
+  if (*limit >= request.ByteSizeLong()) return absl::InternalError(response.status().message());
+  set_message_bytes_max(*limit);
+  return response;
+}
+
+absl::StatusOr<v1::ReportCostResponse> GrpcTransport::ReportCost(const v1::ReportCostRequest& request,
+                                                                 std::stop_token stop) {
+  return CallWithRetries(route_.lock(), &v1::ThrottleService::Stub::ReportCost, request, stop);
 }
 
 }  // namespace penstock::steps

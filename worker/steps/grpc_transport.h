@@ -6,13 +6,15 @@
 #include <utility>
 
 #include "common/grpc/route.h"
+#include "worker/output/transport.h"
 #include "worker/report_text.h"
 #include "worker/steps/transport.h"
 
 namespace penstock::steps {
 
-// Sends steps over the worker's own connection. Calls fail once the worker has stopped and released its route.
-class GrpcTransport final : public Transport {
+// Sends steps, output and costs over the worker's own connection. Calls fail once the worker has stopped and released
+// its route.
+class GrpcTransport final : public Transport, public worker_output::Transport {
  public:
   explicit GrpcTransport(std::weak_ptr<Route> route) : route_(std::move(route)) {}
 
@@ -21,6 +23,9 @@ class GrpcTransport final : public Transport {
   absl::StatusOr<v1::ReadStepResultsResponse> Send(const v1::ReadStepResultsRequest& request,
                                                    std::stop_token stop) override;
   absl::StatusOr<v1::OpenCallbackResponse> Send(const v1::OpenCallbackRequest& request, std::stop_token stop) override;
+  absl::StatusOr<v1::EmitResponse> Emit(const v1::EmitRequest& request, std::stop_token stop) override;
+  absl::StatusOr<v1::ReportCostResponse> ReportCost(const v1::ReportCostRequest& request,
+                                                    std::stop_token stop) override;
 
   size_t message_bytes_max() const override { return message_bytes_max_; }
   void set_message_bytes_max(size_t bytes) { message_bytes_max_ = bytes; }

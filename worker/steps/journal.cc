@@ -5,6 +5,7 @@
 
 #include "absl/strings/match.h"
 #include "common/status.h"
+#include "worker/run_state.h"
 
 namespace penstock::steps {
 namespace {
@@ -13,14 +14,13 @@ constexpr size_t kLateStepsMax = 1'000;
 
 }  // namespace
 
-Journal::Journal(TaskContext& context, TaskContext::Sink& sink, pid_t handler_thread, bool has_steps,
-                 std::function<void()> on_lease_lost)
-    : connection(context, sink, std::move(on_lease_lost)),
+Journal::Journal(TaskContext::Shared& run, TaskContext::Sink& sink, bool has_steps, std::function<void()> on_lease_lost)
+    : connection(run, sink, std::move(on_lease_lost)),
       log(connection, has_steps),
-      handler_id(handler_thread),
-      expected(TakeLateSteps(context.id())),
-      threads{{handler_thread, {.id = handler_thread, .managed = true}}},
-      seen_by(handler_thread) {}
+      handler_id(run.handler_thread),
+      expected(TakeLateSteps(run.context->id())),
+      threads{{handler_id, {.id = handler_id, .managed = true}}},
+      seen_by(handler_id) {}
 
 absl::Status Journal::Load(const std::string& step) {
   MutexLock load_lock(load_mu_);

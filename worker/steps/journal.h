@@ -6,6 +6,7 @@
 #include <list>
 #include <map>
 #include <optional>
+#include <set>
 #include <stop_token>
 #include <string>
 #include <vector>
@@ -49,8 +50,7 @@ struct OpenStep {
 // The state that the steps of one run share. See README.md.
 class Journal {
  public:
-  Journal(TaskContext& context, TaskContext::Sink& sink, pid_t handler_thread, bool has_steps,
-          std::function<void()> on_lease_lost);
+  Journal(TaskContext::Shared& run, TaskContext::Sink& sink, bool has_steps, std::function<void()> on_lease_lost);
 
   // Reads the stored steps, unless that has been done.
   absl::Status Load(const std::string& step) ABSL_LOCKS_EXCLUDED(mu);
@@ -103,6 +103,11 @@ class Journal {
   // The latest replayed failure that differs from the original. Its sequence is 0 if there is none.
   Failure lossy ABSL_GUARDED_BY(mu);
   uint32_t lossy_sequence ABSL_GUARDED_BY(mu) = 0;
+
+  // The paths of the branches that have neither called a step nor returned.
+  std::set<std::vector<size_t>> starting_branches ABSL_GUARDED_BY(mu);
+  // Whether the order of the unkept items depends on timing.
+  bool unordered_output ABSL_GUARDED_BY(mu) = false;
 
   // The scheduler's state.
   OpenStep* driver ABSL_GUARDED_BY(mu) = nullptr;

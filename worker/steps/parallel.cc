@@ -34,6 +34,9 @@ class BranchGroup {
     if (parent.suspended || journal_.awaited.empty()) RETURN_IF_ERROR(journal_.Interruption());
     inherited_ = parent;
     inherited_.parent = parent.id;
+    if (parent.id == journal_.handler_id) inherited_.seen = journal_.seen;
+    journal_.starting_branches.erase(parent.path);
+    for (size_t i = 0; i < branches_.size() && body_ == nullptr; ++i) journal_.starting_branches.insert(PathOf(i));
     try {
       for (size_t i = 0; i < branches_.size(); ++i) running.emplace_back([this, i] { RunBranch(i); });
     } catch (const std::system_error& error) {
@@ -56,7 +59,7 @@ class BranchGroup {
   void RunBranch(size_t index) {
     const TraceScope trace(trace_);
     const Body::Scope body(body_);
-    Enter();
+    Enter(index);
     std::optional<BodyError> error;
     try {
       if (absl::Status status = branches_[index](); !status.ok()) error.emplace(std::move(status));
@@ -66,10 +69,17 @@ class BranchGroup {
     Leave(index, std::move(error));
   }
 
-  void Enter() {
+  std::vector<size_t> PathOf(size_t index) const {
+    std::vector<size_t> path = inherited_.path;
+    path.push_back(index);
+    return path;
+  }
+
+  void Enter(size_t index) {
     MutexLock lock(journal_.mu);
     Participant& branch = journal_.CurrentThread() = inherited_;
     branch.id = CurrentThreadId();
+    branch.path = PathOf(index);
     branch.place = Participant::Place::kHandler;
     if (++started_ == branches_.size()) scope_.thread().place = Participant::Place::kStep;
     journal_.Changed();
@@ -88,6 +98,8 @@ class BranchGroup {
     parent.joined_failure |= failed;
     if (++ended_ == branches_.size()) parent.place = Participant::Place::kTransit;
     journal_.failures.OnBranchEnd(branch, parent, failed ? &message : nullptr);
+    parent.seen = std::max(parent.seen, branch.seen);
+    journal_.starting_branches.erase(branch.path);
     journal_.threads.erase(branch.id);
     journal_.Changed();
   }

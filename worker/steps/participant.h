@@ -1,6 +1,10 @@
 #ifndef PENSTOCK_WORKER_STEPS_PARTICIPANT_H_
 #define PENSTOCK_WORKER_STEPS_PARTICIPANT_H_
 
+#include <cstddef>
+#include <cstdint>
+#include <vector>
+
 #include "worker/steps/threads.h"
 
 namespace penstock::steps {
@@ -23,6 +27,8 @@ struct Participant {
   bool joined_failure = false;  // its latest call was a Parallel with a failed branch
   // Since when it has been running outside steps whenever it was observed.
   absl::Duration running_since = absl::InfiniteDuration();
+  std::vector<size_t> path = {};  // of a branch: its index in each enclosing Parallel
+  uint32_t seen = 0;              // the latest outcome that its code follows
 };
 
 }  // namespace penstock::steps

@@ -17,7 +17,7 @@ void ReplayLog::Resolve(bool send, Predicate matches) {
   for (Line& line : held_) {
     if (!matches(line)) continue;
     held_bytes_ -= sizeof line + line.text.size();
-    if (send) connection_.Log(std::move(line.text));
+    if (send) line.report ? line.report() : connection_.Log(std::move(line.text));
   }
   std::erase_if(held_, matches);
 }
@@ -25,8 +25,18 @@ void ReplayLog::Resolve(bool send, Predicate matches) {
 void ReplayLog::Add(std::string text) {
   MutexLock lock(mu_);
   if (!replaying_) return connection_.Log(std::move(text));
-  held_bytes_ += sizeof(Line) + text.size();
-  held_.push_back({std::move(text), CurrentThreadId(), seen_});
+  Hold({std::move(text), CurrentThreadId(), seen_});
+}
+
+void ReplayLog::AddReport(std::function<void()> report) {
+  MutexLock lock(mu_);
+  if (!replaying_) return report();
+  Hold({"", CurrentThreadId(), seen_, std::move(report)});
+}
+
+void ReplayLog::Hold(Line line) {
+  held_bytes_ += sizeof line + line.text.size();
+  held_.push_back(std::move(line));
   if (held_bytes_ > kHeldLogBytesMax) Resolve(/*send=*/true, [](const Line&) { return true; });
 }
 

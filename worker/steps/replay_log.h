@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <string>
 
 #include "common/mutex.h"
@@ -12,12 +13,14 @@
 
 namespace penstock::steps {
 
-// Holds back the lines that a replay logs outside bodies, until it is known whether they are new. Thread-safe.
+// Holds back the log lines and costs that a replay reports outside bodies, until it is known whether they are new.
+// Thread-safe.
 class ReplayLog {
  public:
   ReplayLog(Connection& connection, bool replaying) : connection_(connection), replaying_(replaying) {}
 
   void Add(std::string text);
+  void AddReport(std::function<void()> report);
 
   void OnLoad(const v1::ReadStepsResponse& stored);
   void OnStoredStep(const v1::Step& step);
@@ -30,8 +33,10 @@ class ReplayLog {
     std::string text;
     pid_t thread = 0;
     uint32_t seen = 0;
+    std::function<void()> report = {};  // replaces the text
   };
 
+  void Hold(Line line) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   // Sends or drops the lines that match.
   template <class Predicate>
   void Resolve(bool send, Predicate matches) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);

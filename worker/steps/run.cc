@@ -8,6 +8,7 @@
 #include "client/task_spec.h"
 #include "client/workflow_spec.h"
 #include "common/status.h"
+#include "worker/output/writer.h"
 #include "worker/steps/body.h"
 #include "worker/steps/body_error.h"
 #include "worker/steps/scheduler.h"
@@ -78,7 +79,8 @@ std::optional<BodyError> CallBody(StepCall& call, const BodyFunction& function, 
   const std::stop_callback on_step_cancelled(call.stop(), request_stop);
   const std::stop_callback on_run_cancelled(call.journal().connection.context().stop_token(), request_stop);
   const absl::Duration deadline = ElapsedNow() + timeout;
-  Body body(call.journal());
+  if (worker_output::Writer* const output = call.journal().connection.output()) output->RestartStep(call.name());
+  Body body(call.journal(), call.name());
   absl::StatusOr<StepValue> value;
   std::optional<BodyError> error;
   try {

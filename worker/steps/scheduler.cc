@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "worker/steps/emit.h"
 #include "worker/steps/observer.h"
 
 namespace penstock::steps {
@@ -150,6 +151,7 @@ void Deliver(Journal& journal, HandlerObserver& observer, OpenStep& step) ABSL_E
   journal.seen = std::max(journal.seen, sequence);
   journal.seen_at = ElapsedNow();
   journal.seen_by = step.thread->id;
+  step.thread->seen = journal.seen;
   if (!step.thread->managed) journal.last_race = journal.seen;
   Release(journal, step, absl::OkStatus());
 }
@@ -194,6 +196,7 @@ bool IsIdle(Journal& journal, Activity activity) ABSL_EXCLUSIVE_LOCKS_REQUIRED(j
 }
 
 void SuspendRun(Journal& journal, Activity activity) ABSL_EXCLUSIVE_LOCKS_REQUIRED(journal.mu) {
+  KeepOutput(journal);
   for (const OpenStep* step : ListParked(journal)) journal.awaited.push_back(step->name);
   journal.signal_waits = ListSignalWaits(journal, /*idle=*/true);
   journal.Changed();

@@ -12,6 +12,7 @@
 #include "common/unavailable_result.h"
 #include "common/utf8.h"
 #include "fmt/format.h"
+#include "worker/steps/emit.h"
 #include "worker/steps/scheduler.h"
 
 namespace penstock::steps {
@@ -73,6 +74,7 @@ absl::Status StepCall::CheckMayStart() {
 
 absl::Status StepCall::Begin() {
   MutexLock lock(journal_.mu);
+  if (journal_.starting_branches.erase(open_.thread->path) > 0) journal_.Changed();
   // After Parallel, a thread can be suspended and still handle the error of another branch.
   if (open_.thread->suspended) journal_.failures.OnStep(journal_.Owner(*open_.thread));
   RETURN_IF_ERROR(CheckMayStart());
@@ -87,6 +89,7 @@ absl::Status StepCall::Begin() {
     return StepCancelledStatus(name());
   }
   RETURN_IF_ERROR(CheckMayStart());
+  KeepOutput(journal_);
   open_.thread->place = Participant::Place::kStep;
   journal_.Changed();
   return absl::OkStatus();
@@ -165,6 +168,7 @@ absl::Status StepCall::Apply(v1::ApplyStepRequest& request) {
   // A body has already had its effect, so its outcome is stored even if another thread has ended the run.
   if (request.has_run() && open_.thread->suspended) return SuspendedStatus();
   if (!request.has_run() && !IsLastDefer()) RETURN_IF_ERROR(journal_.Interruption());
+  if (request.has_run() && !request.run().has_error()) KeepOutput(journal_);
   open_.phase = OpenStep::Phase::kStarting;
   open_.thread->place = Participant::Place::kStep;
   RETURN_IF_ERROR(journal_.Apply(name(), request));

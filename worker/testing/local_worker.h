@@ -46,6 +46,11 @@ class RunObserver : public Executor::Observer {
   steps::Transport* callback_transport() override { return session_->callback_transport(); }
   size_t result_bytes_max() const override { return session_->result_bytes_max(); }
   std::span<const EnqueueMiddleware> enqueue_middleware() const override { return session_->enqueue_middleware(); }
+  worker_output::Sender* output_sender() override { return session_->output_sender(); }
+  worker_output::CostReporter* cost_reporter() override { return session_->cost_reporter(); }
+  absl::Status OnOutputCheckpoint(const std::string& checkpoint) override {
+    return session_->OnOutputCheckpoint(checkpoint);
+  }
 
  private:
   std::shared_ptr<Executor::Observer> session_;

@@ -39,6 +39,7 @@ class RunRecorder : public RunObserver {
     std::vector<TestContext::Progress> progress;
     std::vector<std::string> logs;
     std::vector<std::string> checkpoints;
+    std::map<std::string, uint64_t> costs;
     std::optional<Outcome> outcome;
   };
 
@@ -84,6 +85,16 @@ class RunRecorder : public RunObserver {
     MutexLock lock(reports_mu_);
     reports_.checkpoints.push_back(std::move(checkpoint));
     return absl::OkStatus();
+  }
+  absl::Status OnOutputCheckpoint(const std::string& checkpoint) override {
+    RETURN_IF_ERROR(RunObserver::OnOutputCheckpoint(checkpoint));
+    MutexLock lock(reports_mu_);
+    reports_.checkpoints.push_back(checkpoint);
+    return absl::OkStatus();
+  }
+  void OnCost(const std::string& unit, uint64_t amount) override {
+    MutexLock lock(reports_mu_);
+    reports_.costs[unit] += amount;
   }
 
  private:
@@ -257,6 +268,25 @@ std::vector<TestContext::Progress> TestContext::progress() const { return attemp
 std::vector<std::string> TestContext::logs() const { return attempt_->reports().logs; }
 
 std::vector<std::string> TestContext::checkpoints() const { return attempt_->reports().checkpoints; }
+
+std::map<std::string, uint64_t> TestContext::reported_costs() const { return attempt_->reports().costs; }
+
+std::vector<std::string> TestContext::output() const {
+  std::vector<TaskStreamEvent> items;
+  const auto collect = [&items](const TaskStreamEvent& event) {
+    if (event.kind == TaskStreamEvent::Kind::kItem) {
+      items.push_back(event);
+    } else {
+      std::erase_if(items, [&event](const TaskStreamEvent& item) { return event.Discards(item); });
+    }
+    return absl::OkStatus();
+  };
+  const absl::Status status = attempt_->queue().client().Stream(attempt_->id(), collect, {.stored_only = true});
+  if (!status.ok()) throw std::runtime_error("TestContext: " + status.ToString());
+  std::vector<std::string> values;
+  for (TaskStreamEvent& item : items) values.push_back(std::move(item.json));
+  return values;
+}
 
 Outcome TestContext::outcome() const {
   std::optional<Outcome> reported = attempt_->reports().outcome;

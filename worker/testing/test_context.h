@@ -1,7 +1,9 @@
 #ifndef PENSTOCK_WORKER_TESTING_TEST_CONTEXT_H_
 #define PENSTOCK_WORKER_TESTING_TEST_CONTEXT_H_
 
+#include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -92,6 +94,10 @@ class TestContext {
   std::vector<Progress> progress() const;
   std::vector<std::string> logs() const;
   std::vector<std::string> checkpoints() const;
+  // The totals of ReportCost, by unit.
+  std::map<std::string, uint64_t> reported_costs() const;
+  // The stored items of the output stream as JSON, without those that the retry of a step has made obsolete.
+  std::vector<std::string> output() const;
 
   // What the worker reported to the broker. Throws before Run.
   Outcome outcome() const;

@@ -44,6 +44,13 @@ void Register(Registry& registry) {
     told += " " + said(task.Enqueue("next", "step.two", "", R"({"priorty": 3})"));
     return Outcome::Done(told, "text/plain");
   });
+  registry.Handle("emit", [](Task& task) {
+    std::string accepted;
+    for (const bool ok : {task.Emit("text"), task.EmitJson("{"), task.EmitJson("[1]"), task.ReportCost("tokens", 30)}) {
+      accepted += ok ? '1' : '0';
+    }
+    return Outcome::Done(accepted, "text/plain");
+  });
   registry.Handle("resume", [](Task& task) {
     task.SaveCheckpoint(std::string(task.checkpoint()) + " " + std::string(task.key()) + "+");
     return Outcome::RetryAfter(std::chrono::seconds(30), "429", "slow down", penstock::plugin::Cool::kKey);

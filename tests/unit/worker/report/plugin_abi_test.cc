@@ -103,6 +103,10 @@ TEST(PluginCppTest, WhatAnOlderHostDoesNotKnowIsToldToThePlugin) {
   FakeRun run;
   host.Run(task, &run);
   EXPECT_EQ(run.text, "no no no");
+  task.type = "emit";
+  FakeRun emit;
+  host.Run(task, &emit);
+  EXPECT_EQ(emit.text, "0000");
   task.type = "resume";
   FakeRun resume;
   host.Run(task, &resume);

@@ -27,6 +27,6 @@ penstock_test(worker_steps_test
   DEPENDS penstock_client penstock_test_broker penstock_worker
   LABELS quick)
 penstock_test(worker_step_threads_test
-  SOURCES races_test.cc step_errors_test.cc step_threads_test.cc
+  SOURCES output_threads_test.cc races_test.cc step_errors_test.cc step_threads_test.cc
   DEPENDS penstock_worker_core
   LABELS quick tsan)

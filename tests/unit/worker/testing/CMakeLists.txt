@@ -1,4 +1,4 @@
 penstock_test(worker_testing_test
-  SOURCES test_context_test.cc test_queue_test.cc thrown_status_test.cc
+  SOURCES output_test.cc test_context_test.cc test_queue_test.cc thrown_status_test.cc
   DEPENDS penstock_testing
   LABELS quick)

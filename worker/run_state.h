@@ -1,0 +1,52 @@
+#ifndef PENSTOCK_WORKER_RUN_STATE_H_
+#define PENSTOCK_WORKER_RUN_STATE_H_
+
+#include <memory>
+#include <optional>
+#include <stop_token>
+#include <string>
+
+#include "common/mutex.h"
+#include "worker/follow_ups.h"
+#include "worker/output/costs.h"
+#include "worker/output/writer.h"
+#include "worker/steps/journal.h"
+#include "worker/task_context.h"
+
+namespace penstock {
+
+// The state of one run, which the executor shares with all copies of its context.
+struct TaskContext::Shared {
+  mutable Mutex mu;
+  mutable CondVar changed;
+  CancelReason reason ABSL_GUARDED_BY(mu) = CancelReason::kNone;
+  bool ended ABSL_GUARDED_BY(mu) = false;
+  // These are created on first use.
+  std::optional<std::stop_source> stop ABSL_GUARDED_BY(mu);
+  std::shared_ptr<FollowUps> follow_ups ABSL_GUARDED_BY(mu);
+  std::unique_ptr<steps::Journal> journal ABSL_GUARDED_BY(mu);
+  std::shared_ptr<worker_output::Writer> output ABSL_GUARDED_BY(mu);
+  std::shared_ptr<worker_output::RunCosts> costs ABSL_GUARDED_BY(mu);
+  std::optional<std::string> checkpoint ABSL_GUARDED_BY(mu);  // the latest one, until there is output
+  const pid_t handler_thread = steps::CurrentThreadId();
+  TaskContext* context = nullptr;  // the original, which outlives any copies that the handler makes
+};
+
+// Null until the first step.
+inline steps::Journal* JournalOf(TaskContext::Shared& run) {
+  MutexLock lock(run.mu);
+  return run.journal.get();
+}
+
+// Null until the first item.
+inline worker_output::Writer* OutputWriterOf(TaskContext::Shared& run) {
+  MutexLock lock(run.mu);
+  return run.output.get();
+}
+
+// Runs the handler's stop callbacks.
+void CancelRun(TaskContext::Shared* run, CancelReason reason);
+
+}  // namespace penstock
+
+#endif  // PENSTOCK_WORKER_RUN_STATE_H_
