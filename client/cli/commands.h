@@ -20,6 +20,7 @@ void AddTaskCommands(const CommandGroup& root);
 void AddTaskListCommand(const CommandGroup& group);
 void AddTaskUpdateCommand(const CommandGroup& group);
 void AddTaskDeleteCommand(const CommandGroup& group);
+void AddTaskStreamCommand(const CommandGroup& group);
 void AddWorkflowCommands(const CommandGroup& root);
 // list, into the group `workflow`.
 void AddWorkflowListCommand(const CommandGroup& group);

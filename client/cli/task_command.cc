@@ -308,6 +308,8 @@ void AddTaskCommands(const CommandGroup& root) {
                                   "penstock task tail 0000000004000", TailTask);
   AddSingleTaskSelector(tail, &tailed);
 
+  AddTaskStreamCommand(group);
+
   auto [payload, payloads] = group.Add("payload", "Print a task's payload",
                                        "penstock task payload 0000000004000 --out payload.json", PrintPayload);
   AddPartArguments(payload, &payloads);

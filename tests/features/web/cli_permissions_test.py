@@ -76,6 +76,8 @@ submit> task wait {done} => completed
 submit> task result {done} => private-text
 submit> task result {done} --wait => private-text
 task link {done}
+task stream {done}
+task stream {done} --link
 task rerun {done}
 task update {waiting} --max-attempts 3
 operate.enqueue> task update {waiting} --payload 1

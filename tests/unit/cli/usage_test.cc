@@ -95,9 +95,10 @@ bool IsYaml(const std::string& text) {
 TEST_F(UsageTest, EveryCommandPrintsJsonAndYaml) {
   // Commands whose output is no data for programs, and why.
   const std::set<std::string> no_data = {
-      "completion",  // prints a script
-      "top",         // is a screen
-      "stats",       // needs a real broker; tested in cli_formats
+      "completion",   // prints a script
+      "top",          // is a screen
+      "stats",        // needs a real broker; tested in cli_formats
+      "task stream",  // needs a real broker; tested in output_programs
       "bench enqueue",
       "bench drain",
       "bench both",  // load a real broker; their output is tested in bench_test

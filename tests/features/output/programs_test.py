@@ -1,0 +1,140 @@
+#!/usr/bin/python3
+"""Programs and plug-ins emit output and report costs, and `penstock task stream` prints the output."""
+
+import json
+import os
+import subprocess
+from typing import Any
+from urllib.parse import urlsplit
+
+import yaml
+from harness.broker import b64
+from harness.cli import CliCase
+from harness.paths import BIN, BUILD
+from harness.tiers import main
+from harness.waiting import LIMIT
+
+PLUGIN = BUILD / "tests/unit/worker/report/test_lambda_plugin.so"
+RETRY = "echo 'penstock-retry-after: 1ms'; exit 1"
+
+
+class Programs(CliCase):
+    OPTIONS = ("--limits.output-bytes-per-task", "2MiB")
+
+    def spawn(self, program: str, *args: str) -> "subprocess.Popen[str]":
+        process = subprocess.Popen([BIN / program, *args], env=self.environment(), stdout=subprocess.PIPE, text=True)
+        self.enterContext(process)
+        self.addCleanup(process.kill)
+        return process
+
+    def work(self, handler: dict[str, Any]) -> None:
+        config = self.b.folder / f"{self.queue}.yaml"
+        config.write_text(
+            json.dumps({"queues": [self.queue], "handlers": [handler], "concurrency": 4, "log": {"level": "error"}})
+        )
+        self.spawn("penstock-worker", "--config", str(config))
+
+    def start(self, script: str, **options: Any) -> str:
+        """Runs a shell script whose output goes to standard error."""
+        self.work({"type": "t", "command": ["sh"]})
+        return str(self.b.enqueue(self.queue, payload=b64(f"exec >&2\n{script}\n"), **options))
+
+    def stream(self, task: str, *args: str, code: int = 0) -> tuple[str, str]:
+        return self.cli("task", "stream", task, *args, code=code)
+
+    def log(self, task: str) -> str:
+        return self.cli("task", "tail", task)[0]
+
+    def limit_tokens(self) -> None:
+        limit = ("--unit", "tokens", "--rate", "1/24h", "--burst", "100")
+        self.cli("throttle", "create", self.queue, "--queue", self.queue, *limit)
+
+    def tokens_left(self) -> int:
+        return int(self.b.web("GetThrottle", {"name": self.queue})["throttle"]["meters"][0]["available"])
+
+    def test_formats(self) -> None:
+        big = 2**70 + 1
+        task = self.start(f"""printf 'penstock-emit-line:  a "b"\\npenstock-emit: "c"\\npenstock-emit: [{big}]'""")
+        self.assertEqual(self.stream(task), (f' a "b"\nc\n[{big}]\n', ""))
+        events = [json.loads(line) for line in self.stream(task, "--after", "2", "-o", "json")[0].splitlines()]
+        self.assertEqual(events[0], {"kind": "item", "position": 3, "step": "", "value": [big]})
+        self.assertEqual((events[1]["kind"], events[1]["task"]["task_id"]), ("end", task))
+        self.assertEqual(list(yaml.safe_load_all(self.stream(task, "--after", "2", "-o", "yaml")[0])), events)
+        self.assertEqual(self.log(task), "")
+        link = urlsplit(self.stream(task, "--link", "--for", "1h")[0].strip())
+        self.assertIn(b'"value":"c"', self.b.http("GET", link.path).body)
+
+    def test_exit_codes(self) -> None:
+        task = self.b.enqueue(self.queue)
+        self.assertEqual(self.stream(task, "--no-follow"), ("", ""))
+        self.stream(task, "--timeout", "200ms", code=5)
+        self.stream("0000000000001", code=3)
+        for args in (["--after", "1"], ["--for", "1h"], ["--link", "--no-follow"], ["-o", "name"]):
+            self.stream(task, *args, code=2)
+        self.cli("task", "cancel", task)
+        self.assertIn("cancelled", self.stream(task, code=1)[1])
+
+    def test_long_lines_and_fast_programs_lose_nothing(self) -> None:
+        task = self.start("printf 'penstock-emit-line: %0500000d\\n' 0; seq -f 'penstock-emit: %.0f' 20000")
+        self.assertEqual(self.stream(task)[0].splitlines(), ["0" * 500_000, *map(str, range(1, 20_001))])
+
+    def test_an_error_stops_the_program_and_rejects_the_task(self) -> None:
+        for script, problem in [
+            ("echo 'penstock-emit: words'", "not JSON"),
+            ("printf 'penstock-emit-line: \\377\\n'", "not UTF-8"),
+            ("printf 'penstock-emit-line: %02000000d\\n' 0", "limits.result"),
+            ("yes \"$(printf 'penstock-emit-line: %01000d' 0)\"", "limits.output_bytes_per_task"),
+        ]:
+            self.queue += "x"
+            error = self.stream(self.start(f"{script}; sleep 3600"), code=1)[1]
+            self.assertRegex(error, f"rejected.*{problem}")
+
+    def test_a_checkpoint_line_keeps_exactly_the_earlier_items(self) -> None:
+        task = self.start(f"""
+            if [ -s "$PENSTOCK_CHECKPOINT_FILE" ]; then
+              echo "penstock-emit-line: after $(cat "$PENSTOCK_CHECKPOINT_FILE")"; exit
+            fi
+            printf 'penstock-emit-line: kept\\npenstock-checkpoint: page 1\\npenstock-emit-line: lost\\n'
+            ({RETRY}); printf 'penstock-emit: "interrupted'; exit 1""")
+        note = "-- restart: attempt 2 replaces the output after position 1\n"
+        self.assertEqual(self.stream(task), ("kept\nlost\nafter page 1\n", note))
+        restart = json.loads(self.stream(task, "-o", "jsonl")[0].splitlines()[2])
+        self.assertEqual(restart, {"kind": "restart", "position": 3, "attempt": 2, "keep_through": 1, "steps": []})
+
+    def test_a_checkpoint_file_with_output_causes_a_warning(self) -> None:
+        script = f"[ $PENSTOCK_ATTEMPT = 2 ] && exit; echo penstock-emit: 1; echo 1 >$PENSTOCK_CHECKPOINT_FILE; {RETRY}"
+        self.assertIn("unordered-output", self.log(self.start(script)))
+
+    def test_costs_add_up(self) -> None:
+        self.limit_tokens()
+        task = self.start("printf 'penstock-cost: tokens=%s\\n' 10 many 5", namedCosts={"tokens": 60})
+        self.assertIn("unreported-cost", self.log(task))
+        self.assertEqual(self.tokens_left(), 85)
+
+    def test_plugin(self) -> None:
+        self.limit_tokens()
+        self.work({"plugin": str(PLUGIN)})
+        task = self.b.enqueue(self.queue, type="emit", namedCosts={"tokens": 60})
+        self.assertEqual(self.stream(task)[0], "text\n[1]\n")
+        self.assertEqual(self.cli("task", "result", task)[0], "1011")
+        self.assertIn("not emitted", self.log(task))
+        self.assertEqual(self.tokens_left(), 70)
+
+    def test_the_cli_prints_live_and_continues_after_a_restart(self) -> None:
+        self.b = self.broker("--sessions.grace", "25s")
+        gate = self.b.folder / "gate"
+        os.mkfifo(gate)
+        task = self.start(f"echo penstock-emit: 1; cat {gate}")
+        reader = self.spawn("penstock", "task", "stream", task)
+        assert reader.stdout
+        self.assertEqual(reader.stdout.readline(), "1\n")
+        self.b.options[self.b.options.index("--grpc.address") + 1] = f"127.0.0.1:{self.b.grpc_port}"
+        self.b.stop()
+        gate.write_text("penstock-emit: 2\n")
+        self.b.start()
+        self.assertEqual(reader.stdout.read(), "2\n")
+        self.assertEqual(reader.wait(LIMIT), 0)
+
+
+if __name__ == "__main__":
+    main()
