@@ -8,6 +8,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 import yaml
+
 from harness.broker import b64
 from harness.cli import CliCase
 from harness.paths import BIN, BUILD
