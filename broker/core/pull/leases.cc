@@ -17,6 +17,8 @@ namespace {
 constexpr Span kReplayWindow = 5 * kMinute;
 constexpr int kExpiriesPerStep = 1'024;
 constexpr Span kRestartGrace = 30 * kSecond;
+// A deadline that is overdue by this much means that the broker was frozen, which counts as a restart.
+constexpr Span kStall = 2 * kSecond;
 constexpr char kRestartGraceLabel[] = "penstock.restart-grace";
 
 Time FirstReceiveTime(const Lease& lease, const records::TaskRecord* record) {
@@ -295,7 +297,7 @@ bool Leases::GrantRestartGrace(Lease* lease) {
 }
 
 bool Leases::Tick() {
-  if (first_tick_ == 0) first_tick_ = context_.now.wall;
+  if (first_tick_ == 0 || next_deadline() < context_.now.wall - kStall) first_tick_ = context_.now.wall;
   for (int i = 0; i < kExpiriesPerStep && next_deadline() <= context_.now.wall; ++i) {
     Lease* lease = context_.state.FindLease(table().next_to_expire());
     if (!GrantRestartGrace(lease)) Expire(lease);

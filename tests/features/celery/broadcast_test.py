@@ -8,7 +8,7 @@ import grpc
 from harness.broker import b64
 from harness.messages import lease_of
 from harness.task_case import TaskCase
-from harness.tiers import main
+from harness.tiers import main, slow
 from harness.waiting import LIMIT, until
 
 
@@ -31,7 +31,7 @@ class Broadcast(TaskCase):
         executor, cursor = self.enterContext(ThreadPoolExecutor()), self.subscribe()
         reads = {executor.submit(self.read, cursor, wait="50s", **fields) for _ in range(2)}
         rejected = next(as_completed(reads))
-        self.assertIn("already waiting", self.refused("resource_exhausted", rejected.result))
+        self.assertIn("limits.polls", self.refused("resource_exhausted", rejected.result))
         return (reads - {rejected}).pop()
 
     def test_every_reader_gets_the_messages_after_its_cursor(self):
@@ -85,6 +85,20 @@ class Broadcast(TaskCase):
         self.assertEqual((list(map(int, texts)), missed), ([7], True))
         self.assertEqual(int(self.read(self.next_cursor)[0][0]), 8)
 
+    @slow
+    def test_abandoned_channels_displace_no_messages(self):
+        self.with_clock()
+        for number in range(21_000):
+            self.publish("", channel=f"old-{number}", retention="1s")
+        self.b.advance(2)
+
+        def is_delivered():
+            cursor = self.subscribe()
+            self.publish("x" * 2_000_000)
+            return not self.read(cursor)[1]
+
+        until(is_delivered)
+
     def test_a_reader_continues_after_a_restart(self):
         self.on_disk()
         cursor = self.subscribe()
@@ -122,9 +136,15 @@ class RestartGrace(TaskCase):
         self.b.advance(15)
         until(lambda: self.state(plain["taskId"]) == "available")
         self.assertNotIn("refusals", self.call("Extend", queue="q", leases=[lease_of(extended) | {"duration": "600s"}]))
-        self.b.advance(15)
-        until(lambda: self.state(abandoned["taskId"]) == "available")
+        until(lambda: self.b.advance(1) or self.state(abandoned["taskId"]) == "available")
         self.assertEqual(self.state(extended["taskId"]), "running")
+
+    def test_a_freeze_counts_as_a_restart(self):
+        self.with_clock()
+        labeled, plain = self.lease("600s", labels={"penstock.restart-grace": "true"}), self.lease("600s")
+        self.b.advance(700)
+        until(lambda: self.state(plain["taskId"]) == "available")
+        self.assertEqual(self.state(labeled["taskId"]), "running")
 
 
 if __name__ == "__main__":
