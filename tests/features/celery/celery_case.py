@@ -106,15 +106,15 @@ class CeleryCase(TaskCase):
         for name in names:
             (self.directory / name).touch()
 
-    def task_of(self, result):
+    def task_of(self, result, **selection):
         """Finds the task by Celery's ID, as the dashboard's search does."""
-        return self.call("SearchTasks", filter={"text": result.id})["tasks"][0]["taskId"]
+        return self.call("SearchTasks", filter={"text": result.id, **selection})["tasks"][0]["taskId"]
 
     def error_of(self, result):
         return self.ends(self.task_of(result), "dead")["attempts"][-1]["error"]
 
-    def assert_ran_once(self, result):
-        task = self.ends(self.task_of(result), "completed")
+    def assert_ran_once(self, result, **selection):
+        task = self.ends(self.task_of(result, **selection), "completed")
         self.assertEqual([word(attempt["outcome"]) for attempt in task["attempts"]], ["completed"])
 
     def outlast_lease(self):

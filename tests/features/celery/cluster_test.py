@@ -21,6 +21,7 @@ class Cluster(CeleryCase, TaskCluster):
     def test_one_worker_serves_several_partitions(self):
         self.begin("--cluster.partitions", "apart *.pidbox")
         self.lead("b", "c")
+        self.use("a")
         self.connect_to_all()
         self.worker("prefork", "-Q", "celery,apart")
         for leaders in (("b", "c"), ("c", "a"), ("b", "c")):
@@ -70,7 +71,7 @@ class Cluster(CeleryCase, TaskCluster):
                 self.assertIn((runs[name], dead.get(name)), [(1, None), (0, "WorkerLostError"), (1, "WorkerLostError")])
         print(f"{len(dead)} tasks are dead, and {sum(count > 1 for count in runs.values())} with acks_late ran again")
         self.allow("long")
-        self.assert_ran_once(long)
+        self.assert_ran_once(long, queue="long")
         self.assertEqual(len(self.app.control.ping(limit=3, timeout=LIMIT)), 3)
         self.verify()
 

@@ -15,7 +15,7 @@ import celery
 # The tests mostly wait.
 PARALLEL = 8
 CANVAS_SHARDS = 6
-RERUNS = 3
+RERUNS = 6
 OMITTED = {
     # Tests of Redis itself.
     "test_connection_recovery.py",  # kombu's Redis transport; skips itself with any other broker
@@ -66,16 +66,18 @@ def failed_in(outcomes):
     return [name for name, outcome in outcomes.items() if outcome in ("failed", "deferred")]
 
 
-def rerun_failures(source, session, outcomes):
-    """Many tests allow one second for a reply, which the other sessions can use up."""
-    for _ in range(RERUNS):
-        if not (names := failed_in(outcomes)):
+def run_alone(source, session, outcomes, names, times):
+    """Many tests allow one second or less for a reply, which the other sessions can use up."""
+    for attempt in range(times):
+        if not names:
             return
         print("Running alone:", *names, flush=True)
-        again, output = run_session(source, "penstock", **session, names=names)
+        selection = {} if attempt % 2 else {"names": names}  # a test may depend on earlier ones
+        again, output = run_session(source, "penstock", **session, **selection)
+        again = {name: again[name] for name in names}
         outcomes |= again
-    if failed_in(outcomes):
-        print(output, flush=True)
+        if names := failed_in(again):
+            print(output[-10_000:], flush=True)
 
 
 def outcomes_with_redis(source, session, outcomes):
@@ -95,14 +97,17 @@ def main():
         sessions = list(sessions_of(source))
         results = list(executor.map(lambda session: run_session(source, "penstock", **session)[0], sessions))
         for session, outcomes in zip(sessions, results, strict=True):
-            rerun_failures(source, session, outcomes)
+            run_alone(source, session, outcomes, failed_in(outcomes), 1)
         with_redis = ChainMap(*executor.map(functools.partial(outcomes_with_redis, source), sessions, results))
+        for session, outcomes in zip(sessions, results, strict=True):
+            names = [name for name in failed_in(outcomes) if with_redis[name] == "passed"]
+            run_alone(source, session, outcomes, names, RERUNS)
     with_penstock = ChainMap(*results)
     for name in sorted(with_redis):
         print(f"{name}: {with_penstock[name]} with Penstock, {with_redis[name]} with Redis")
     counts = Counter(with_penstock.values())
     print(f"Celery {celery.__version__} with Penstock: {dict(counts)}")
-    if regressions := [name for name, outcome in with_redis.items() if outcome == "passed"]:
+    if regressions := [name for name, outcome in with_redis.items() if outcome == "passed" != with_penstock[name]]:
         sys.exit(f"these tests pass only with Redis: {regressions}")
     if counts["passed"] <= 0.85 * len(with_penstock):
         sys.exit("too few tests pass with either broker for a comparison")

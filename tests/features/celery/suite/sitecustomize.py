@@ -1,3 +1,6 @@
 """Adds the one import that an application needs to every process of Celery's suite."""
 
-import penstock.celery  # noqa: F401
+import os
+
+if os.environ.get("TEST_BROKER", "").startswith("penstock"):
+    import penstock.celery  # noqa: F401

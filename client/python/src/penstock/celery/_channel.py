@@ -84,7 +84,7 @@ class Channel(base.StdChannel):
         self.transport.routes.bindings.pop(exchange, None)
 
     def prepare_queue_arguments(self, arguments: Any, **options: Any) -> Any:
-        return base.to_rabbitmq_queue_arguments(arguments, **options)
+        return vars(base)["to_rabbitmq_queue_arguments"](arguments, **options)
 
     def queue_declare(self, queue: str = "", passive: bool = False, **options: Any) -> _DeclaredQueue:
         queue = queue or f"amq.gen-{new_id()}"

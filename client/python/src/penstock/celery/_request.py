@@ -45,7 +45,7 @@ def discard_revoked() -> None:
     """Celery would keep revoked requests until their turn, and forget their revocation if it stopped earlier."""
     for keeper in keepers.all():
         for lease in keeper.held():
-            request = lease.request and lease.request()
+            request = None if lease.request is None else lease.request()
             if request is not None and request.id in state.revoked and keeper.revoke(lease):
                 request.revoked()
 

@@ -11,6 +11,7 @@ import os
 import select
 import socket
 import sys
+import time
 from collections.abc import Callable
 from typing import Any, Generic, TypeVar
 
@@ -23,6 +24,10 @@ log = logging.getLogger("penstock.celery")
 
 # gevent does not patch this lock, so never hold it across I/O. It is reentrant for Celery's signal handlers.
 NativeLock: Callable[[], contextlib.AbstractContextManager[Any]] = vars(_thread)["RLock"]
+
+# By process ID, the gevent hubs of the background threads.
+_hubs: dict[int, set[Any]] = {}
+_hub_lock = NativeLock()
 
 
 @functools.lru_cache(maxsize=1_024)
@@ -38,12 +43,35 @@ def start_thread(target: Callable[[], None]) -> None:
 
     def run_with_hub() -> None:
         hub = sys.modules["gevent"].get_hub()
+        hubs = _hubs.setdefault(os.getpid(), set())
+        hubs.add(hub)
         try:
             target()
         finally:
-            hub.destroy(destroy_loop=True)
+            with _hub_lock:
+                hub.destroy(destroy_loop=True)
+                hubs.discard(hub)
 
     monkey.get_original("_thread", "start_new_thread")(run_with_hub, ())
+
+
+def park_threads() -> None:
+    """Blocks the background threads forever under gevent, where one that wakes during Python's exit crashes it."""
+    if not (hubs := _hubs.get(os.getpid(), set())):
+        return
+    never = sys.modules["gevent.monkey"].get_original("_thread", "allocate_lock")()
+    never.acquire()
+
+    def park(hub: Any) -> None:
+        hubs.discard(hub)
+        never.acquire()
+
+    with _hub_lock:
+        for hub in list(hubs):
+            hub.loop.run_callback_threadsafe(park, hub)
+    deadline = monotonic() + 2
+    while hubs and monotonic() < deadline:
+        time.sleep(0.005)
 
 
 def is_readable(descriptor: int, timeout: float | None) -> bool:

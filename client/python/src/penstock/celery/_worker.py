@@ -16,6 +16,7 @@ from penstock.celery import _request, _revocation, _scheduled
 from penstock.celery._broadcast import event_senders
 from penstock.celery._keeper import keepers
 from penstock.celery._message import Message
+from penstock.celery._threads import park_threads
 from penstock.celery._transport import Transport
 
 
@@ -23,13 +24,14 @@ def install() -> None:
     signals.worker_init.connect(_on_worker_init)
     signals.task_received.connect(_on_task_received)
     signals.worker_process_shutdown.connect(_flush)
-    atexit.register(_flush)
+    atexit.register(park_threads)
+    atexit.register(_flush)  # runs first
     Gossip.compatible_transports.add(Transport.driver_type)
     Mingle.compatible_transports.add(Transport.driver_type)
     Panel.data["scheduled"] = _scheduled.extend_command(Panel.data["scheduled"])
     for command in ("revoke", "terminate"):
         Panel.data[command] = _extend_revoke(Panel.data[command])
-    Control.broadcast = _revocation.extend_broadcast(Control.broadcast)
+    Control.broadcast = _revocation.extend_broadcast(Control.broadcast)  # type: ignore[method-assign]
 
 
 def _extend_revoke(original: Callable[..., Any]) -> Callable[..., Any]:
