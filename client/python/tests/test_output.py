@@ -152,7 +152,7 @@ def test_a_timed_out_step_and_an_ended_run_cannot_emit() -> None:
             contexts[0].report_cost(tokens=1)
 
 
-def test_a_run_timeout_interrupts_a_waiting_emit(penstock_broker: TestBroker) -> None:
+def test_a_run_timeout_interrupts_a_waiting_emit(penstock_broker: TestBroker, caplog: pytest.LogCaptureFixture) -> None:
     worker = Worker(queues=["q"])
     emitted: Future[int] = Future()
 
@@ -170,6 +170,7 @@ def test_a_run_timeout_interrupts_a_waiting_emit(penstock_broker: TestBroker) ->
     flood.enqueue()
     with worker:
         assert emitted.result(PATIENCE) <= 3
+        until(lambda: not emitted.result() or f"items={emitted.result()}" in caplog.text)
         until(lambda: (worker.health().running, worker.health().stuck) == (0, 0))
         penstock_broker.start()
 
@@ -293,3 +294,73 @@ def test_cost_takes_a_number_or_a_dict(caplog: pytest.LogCaptureFixture) -> None
     for tokens in (1, 2):
         client.schedules.upsert("s", penstock.NewTask("q", "t", cost={"tokens": tokens}), interval=3_600)
     assert warnings_in(caplog) == []
+
+
+@with_broker
+@pytest.mark.parametrize("is_shared", [False, True])
+def test_a_retry_discards_the_items_of_threads_or_warns(is_shared: bool, caplog: pytest.LogCaptureFixture) -> None:
+    worker, attempts = Worker(queues=["q"]), iter([1, 2])
+
+    @worker.task
+    def write(context: Context) -> None:
+        def draft() -> None:
+            attempt = next(attempts)
+            with ThreadPoolExecutor(1) as own:
+                (shared if is_shared else own).submit(context.emit, attempt).result()
+            if attempt == 1:
+                raise RuntimeError("again")
+
+        context.step.options(max_attempts=2, initial_backoff=0.001).run("draft", draft)
+        shared.submit(context.emit, "after").result()
+
+    with ThreadPoolExecutor(1) as shared, worker:
+        shared.submit(int).result()
+        assert values_of(write.enqueue()) == ([1, 2, "after"] if is_shared else [2, "after"])
+    assert warnings_in(caplog) == ["unordered-output"] * is_shared
+
+
+@with_broker
+def test_items_whose_step_is_unknown_cause_a_warning(caplog: pytest.LogCaptureFixture) -> None:
+    worker = Worker(queues=["q"])
+
+    @worker.task
+    async def parallel(context: Context) -> None:
+        async def draft() -> None:
+            await asyncio.get_running_loop().run_in_executor(None, context.emit, 1)
+
+        await asyncio.gather(context.astep.run("a", draft), context.astep.run("b", draft))
+
+    @worker.task
+    async def callback(context: Context) -> None:
+        token = asyncio.get_running_loop().create_future()
+        token.add_done_callback(lambda _: context.emit(1))
+
+        async def draft() -> None:
+            token.set_result(None)
+            await asyncio.wait([token])
+            raise RuntimeError("again")
+
+        with pytest.raises(RuntimeError):
+            await context.astep.run("a", draft)
+
+    with worker:
+        assert (values_of(parallel.enqueue()), values_of(callback.enqueue())) == ([1, 1], [1])
+    assert warnings_in(caplog) == ["unordered-output"] * 2
+
+
+def test_discarded_items_are_logged(penstock_broker: TestBroker, caplog: pytest.LogCaptureFixture) -> None:
+    worker, emitted = Worker(queues=["q"], drain_grace=0), threading.Event()
+
+    @worker.task
+    def write(context: Context) -> None:
+        penstock_broker.stop()
+        for number in range(3):
+            context.emit(number)
+            context.save_checkpoint(number)
+        emitted.set()
+
+    task = write.enqueue()
+    with worker:
+        assert emitted.wait(PATIENCE)
+    penstock_broker.start()
+    until(lambda: f"task={task} items=3" in caplog.text)

@@ -46,6 +46,7 @@ _CODES = (
     "undeclared-schedule",
     "unflushed-spool",
     "unknown-fields",
+    "unordered-output",
     "unread-step-error",
     "upsert-resets-setting",
 )

@@ -36,6 +36,7 @@ class Channel:
     """What one run has yet to store."""
 
     unsent: deque[bytes] = field(default_factory=deque)
+    in_flight: list[bytes] = field(default_factory=list)
     last_is_checkpoint: bool = False
     written: int = 0
     stored: int = 0
@@ -112,10 +113,10 @@ class OutputSender:
         """Completes the flushes that have nothing left to wait for. Also call it when the run loses its lease."""
         if (channel := run.output) is None:
             return
+        if not run.ours:
+            self._fail(run, channel, Aborted(_LEASE_ENDED))
         due = []
         with self._lock:
-            if not run.ours:
-                channel.error = Aborted(_LEASE_ENDED)
             while channel.flushes:
                 writes, reports, _ = channel.flushes[0]
                 if (writes > channel.stored and not channel.error) or (reports > channel.settled_reports and run.ours):
@@ -164,14 +165,30 @@ class OutputSender:
             _log.exception("cannot send output queue=%s", queue)
             errors = [Error(f"{type(bug).__name__}: {bug}")] * len(batches)
         for (run, channel, writes), error in zip(batches, errors, strict=True):
-            with self._lock:
-                if error is None:
+            if error is None:
+                with self._lock:
                     channel.stored += len(writes)
-                else:
-                    channel.error = error
-                    channel.unsent.clear()
-                    lane.runs.pop(run, None)
+                    channel.in_flight = []
+            else:
+                self._fail(run, channel, error)
             self.confirm(run)
+
+    def _fail(self, run: Run, channel: Channel, error: Error) -> None:
+        """Drops the pending writes. Without a lease, the task's outcome cannot report that, so it is logged."""
+        with self._lock:
+            dropped = [*channel.in_flight, *channel.unsent]
+            channel.error, channel.in_flight = error, []
+            channel.unsent.clear()
+            if (lane := self._lanes.get(run.delivery.spec.queue)) is not None:
+                lane.runs.pop(run, None)
+        if isinstance(error, Aborted) and (
+            items := sum(pb.OutputWrite.FromString(write).HasField("json") for write in dropped)
+        ):
+            _log.warning(
+                "discarding unconfirmed output after a run timeout, shutdown or lost lease task=%s items=%d",
+                run.id,
+                items,
+            )
 
     def _take(self, lane: _Lane) -> list[tuple[Run, Channel, list[bytes]]]:
         """Fills one request. A run that does not fit entirely continues after the others."""
@@ -185,6 +202,7 @@ class OutputSender:
                 room -= len(writes[-1]) + _WRITE_OVERHEAD
             if not writes:
                 break
+            channel.in_flight = writes
             batches.append((run, channel, writes))
             del lane.runs[run]
             if channel.unsent:

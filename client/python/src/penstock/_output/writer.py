@@ -59,13 +59,16 @@ class Writer:
         return _Room(self) if on_loop else None
 
     def _append(self, data: bytes, capacity: int) -> bool:
+        body, scheduler = enclosing_step.get(), self._context._scheduler
+        inferred = scheduler.attribution.infer_body() if body is None and scheduler is not None else None
         with self._lock:
             self._check()
             if self._written_bytes - self._stored_bytes >= capacity:
                 return False
             write = pb.OutputWrite(json=data.decode())
-            if (body := enclosing_step.get()) is None:
-                scheduler = self._context._scheduler
+            if inferred is not None and not inferred.ended:
+                body = inferred
+            if body is None:
                 if scheduler is not None and (received := scheduler.journal.history.received) > self._after_sequence:
                     self._after_sequence, self._ordinal = received, 0
                 self._ordinal += 1

@@ -366,7 +366,8 @@ class Runtime(ABC):
         token = enclosing_step.set(body := Body(call.name))
         self._scheduler.set_state(call, "body")
         try:
-            yield
+            with self._scheduler.attribution.watching(call, body):
+                yield
         finally:
             body.ended = True
             self._scheduler.set_state(call, "active")

@@ -19,6 +19,7 @@ from typing import Any
 from penstock._clock import monotonic
 from penstock._context import Context
 from penstock._outcome import Outcome
+from penstock._output.attribution import Attribution
 from penstock._payload import JSON
 from penstock._proto import workflow_service_pb2 as pb
 from penstock._times import set_duration, to_timedelta
@@ -77,6 +78,7 @@ class Scheduler:
         self._calls: dict[str, Call] = {}
         self._states: Counter[State] = Counter()
         self._branches: dict[Branch, None] = {}  # that have called a step, apart from the handler's own
+        self.attribution = Attribution(context, self._calls, self._branches)
         self._last_branch = context._root
         self._abandoned: list[Call] = []  # whose cancellation has yet to be stored
         self._has_abandoned = False  # since the last outcome
