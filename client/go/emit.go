@@ -40,7 +40,7 @@ func (t *Task) Emit(ctx context.Context, value any) error {
 	if err := stream.AwaitRoom(ctx); err != nil {
 		return err
 	}
-	return stream.Append(string(json), "", 0)
+	return stream.AppendOutsideSteps(string(json), 0)
 }
 
 func encodeItem(value any) ([]byte, error) {

@@ -188,13 +188,16 @@ func TestOutputOfEachGoroutineKeepsItsOrder(t *testing.T) {
 }
 
 func TestOutputDuringAnOutageEndsWithItsContextAndRunTimeout(t *testing.T) {
-	broker, worker := penstocktest.Start(t), newOrderWorker()
+	book, emitted := &logBook{}, 0
+	broker, worker := penstocktest.Start(t), penstock.NewWorker(penstock.WorkerOptions{Logger: book.logger()})
 	enqueued, blocked := make(chan struct{}), make(chan error, 1)
 	durableTask.Handle(worker, func(ctx context.Context, task *penstock.Task, _ penstock.None) (_ any, err error) {
 		<-enqueued
 		broker.Stop()
 		for err == nil {
-			err = task.Emit(ctx, strings.Repeat("x", 100_000))
+			if err = task.Emit(ctx, strings.Repeat("x", 100_000)); err == nil {
+				emitted++
+			}
 		}
 		blocked <- err
 		return nil, err
@@ -206,5 +209,38 @@ func TestOutputDuringAnOutageEndsWithItsContextAndRunTimeout(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	eventually(func() bool { return worker.Running() == 0 })
+	if emitted > 0 && !book.has(fmt.Sprintf("items=%d ", emitted)) {
+		t.Errorf("the %d discarded items were not logged", emitted)
+	}
 	broker.Restart()
+}
+
+func TestOutputOfConcurrentBranchesWarnsIfItsOrderCanChange(t *testing.T) {
+	for beforeStep, want := range map[bool]string{true: "unordered-output", false: ""} {
+		book, queue := &logBook{}, penstocktest.NewQueue(t, penstocktest.QueueOptions{Inline: true})
+		worker := penstock.NewWorker(penstock.WorkerOptions{Logger: book.logger()})
+		durableTask.Handle(worker, func(ctx context.Context, task *penstock.Task, _ penstock.None) (any, error) {
+			var started sync.WaitGroup
+			started.Add(2)
+			step := func(ctx context.Context, name string) error {
+				_, err := penstock.Step(ctx, name, func(ctx context.Context) (any, error) { return nil, task.Emit(ctx, name) })
+				return err
+			}
+			branch := func(name string) func(context.Context) error {
+				return func(ctx context.Context) (err error) {
+					if beforeStep {
+						err = task.Emit(ctx, name)
+					}
+					started.Done()
+					started.Wait()
+					return errors.Join(err, step(ctx, name), task.Emit(ctx, name))
+				}
+			}
+			return nil, errors.Join(task.Emit(ctx, 1), penstock.Parallel(ctx, branch("a"), branch("b")), task.Emit(ctx, 2), step(ctx, "c"))
+		})
+		queue.Work(worker)
+		id := must(durableTask.Enqueue(t.Context(), queue.Client(), penstock.None{}))(t)
+		must(collect(t.Context(), queue.Client(), id))(t)
+		book.expectWarnings(t, want)
+	}
 }

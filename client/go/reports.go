@@ -37,11 +37,13 @@ func (r *runReports) hasEnded() bool {
 }
 
 // abortReports ends all waits of a run whose outcome no longer counts. The core calls it under the worker's lock.
-func abortReports(run *session.Run, reason session.Reason) {
+func (w *Worker) abortReports(run *session.Run, reason session.Reason) {
 	cause := orDefault(causes[reason], ErrLeaseLost)
 	stream, costs := run.Value.(*taskContext).reports.end(cause)
 	if stream != nil {
-		stream.Abort(cause)
+		if items := stream.Abort(cause); items > 0 {
+			w.options.Logger.Warn("penstock: discarding unconfirmed output", "task", run.Delivery.TaskId, "items", items, "reason", cause)
+		}
 	}
 	if costs != nil {
 		costs.cancel()

@@ -235,7 +235,7 @@ func (w *Worker) prepare() (session.Options, error) {
 	}
 	return session.Options{
 		Concurrency: o.Concurrency, Prefetch: prefetch, PrefetchMax: most, KeepPrefetched: o.Prefetch != 0,
-		Lease: o.Lease, Types: types, OnFailure: w.onFailure, OnSettled: w.onSettled, OnGiveUp: abortReports,
+		Lease: o.Lease, Types: types, OnFailure: w.onFailure, OnSettled: w.onSettled, OnGiveUp: w.abortReports,
 	}, w.checkPeriodic()
 }
 

@@ -81,7 +81,7 @@ func (j *Journal) Begin(ctx context.Context, name string, kind pb.StepKind, hasD
 		j.added = append(j.added, name)
 	}
 	j.logsBeforeStep(c.Stored != nil)
-	j.keepOutput()
+	j.keepOutput(name)
 	j.notify()
 	return c, nil
 }

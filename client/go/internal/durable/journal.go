@@ -138,7 +138,7 @@ func (j *Journal) apply(request *pb.ApplyStepRequest, handled []*Failure) (err e
 	}
 	response := &pb.ApplyStepResponse{}
 	if run := request.GetRun(); run != nil && run.Error == nil {
-		j.keepOutput()
+		j.keepOutput(request.Name)
 	}
 	j.requests++
 	j.unlocked(func() {

@@ -84,7 +84,7 @@ func (j *Journal) suspend(waits []*Call) {
 	}
 	s.watched = len(s.uncertain) == 0
 	j.logsBeforeSuspension()
-	j.keepOutput()
+	j.keepOutput(waits[0].Name)
 	for _, c := range waits {
 		s.awaited = append(s.awaited, c.Name)
 		if c.hasDeadline && c.kind != pb.StepKind_STEP_KIND_RUN {

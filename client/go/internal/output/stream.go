@@ -24,10 +24,11 @@ type Stream struct {
 	scheduled bool   // waiting for its turn, or in flight
 	changed   chan struct{}
 
-	point  *pb.ReplayPoint // of the last item without a step
-	kept   *pb.ReplayPoint
-	unkept bool
-	steps  map[string]bool // that have items since their last restart
+	point   *pb.ReplayPoint // of the last item without a step
+	kept    *pb.ReplayPoint
+	unkept  bool
+	writers writers
+	steps   map[string]bool // that have items since their last restart
 
 	closed    error
 	failure   error
@@ -128,21 +129,30 @@ func (s *Stream) Close(err error) {
 	s.closed = err
 }
 
-// Abort fails the stream of a run that no longer has its lease.
-func (s *Stream) Abort(err error) { s.setFailure(err, false) }
+// Abort fails the stream of a run that no longer has its lease, and returns the number of unacknowledged items.
+func (s *Stream) Abort(err error) (items int) {
+	for _, dropped := range s.setFailure(err, false) {
+		if dropped.message.GetJson() != "" {
+			items++
+		}
+	}
+	return items
+}
 
 func (s *Stream) fail(cause error) {
 	_, ignorable := cause.(*WriteError)
 	s.setFailure(s.convert(cause), ignorable)
 }
 
-func (s *Stream) setFailure(err error, ignorable bool) {
+func (s *Stream) setFailure(err error, ignorable bool) (dropped []write) {
 	s.sender.mu.Lock()
 	defer s.sender.mu.Unlock()
 	if s.failure == nil {
+		dropped = s.pending
 		s.failure, s.ignorable, s.pending = err, ignorable, nil
 		s.notify()
 	}
+	return dropped
 }
 
 func (s *Stream) acknowledge(count int, kept *pb.ReplayPoint) {

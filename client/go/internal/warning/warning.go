@@ -47,6 +47,7 @@ var (
 	StuckStep           = define("stuck-step")
 	UnflushedSpool      = define("unflushed-spool")
 	UnknownFields       = define("unknown-fields")
+	UnorderedOutput     = define("unordered-output")
 	UpsertResetsSetting = define("upsert-resets-setting")
 )
 
