@@ -34,6 +34,7 @@ const codes = [
   'undeclared-schedule',
   'unflushed-spool',
   'unknown-fields',
+  'unordered-output',
   'upsert-resets-setting',
 ] as const;
 

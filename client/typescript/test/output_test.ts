@@ -1,5 +1,6 @@
 // What the shared conformance cases cannot show of output streams and named costs.
 import assert from 'node:assert/strict';
+import { AsyncResource } from 'node:async_hooks';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { defineTask, Worker, type EnqueuedTask, type OutputItem, type TaskContext } from '../src/index';
@@ -241,3 +242,46 @@ test('named costs: both spellings reach the broker, and overrides are merged by 
     });
   assert.deepEqual(warningsIn(lines), []);
 });
+
+for (const bound of [false, true]) {
+  test(`output: a callback ${bound ? 'that is bound belongs to its step' : 'without its step warns'}`, async (t) => {
+    const { worker, queue, lines } = makeWorker(t);
+    const socket = new AsyncResource('socket');
+    worker.handle(queue, async (_, task) => {
+      const onToken = (): Promise<void> => task.emit('token');
+      const branch = async (name: string): Promise<void> => {
+        await task.emit(name);
+        await task.step.run(name, async () => {
+          await new Promise(setImmediate);
+          await socket.runInAsyncScope(bound ? AsyncResource.bind(onToken) : onToken);
+        });
+        await task.emit(name);
+      };
+      await Promise.all(['a', 'b'].map(branch));
+    });
+    worker.start();
+    assert.equal((await valuesOf(await client.enqueue(queue, queue))).length, 6);
+    assert.deepEqual(warningsIn(lines), bound ? [] : ['unordered-output']);
+  });
+}
+
+for (const cause of ['run timeout', 'forced shutdown']) {
+  test(`output: a ${cause} logs the number of discarded items`, async (t) => {
+    const { worker, queue, lines } = makeWorker(t);
+    const emitted = latch<boolean>();
+    worker.handle('write', async (_, task) => {
+      await broker.stop();
+      for (const item of range(3)) void task.emit(item);
+      emitted.open(!task.signal.aborted);
+    });
+    await client.enqueue(queue, 'write', {}, { maxAttempts: 1, runTimeout: cause === 'run timeout' ? '1s' : '1h' });
+    worker.start();
+    try {
+      const accepted = await emitted;
+      if (cause === 'forced shutdown') await worker.stop();
+      await until(() => !accepted || lines.some((line) => line.includes('discarding 3 unconfirmed output items')));
+    } finally {
+      await broker.restart();
+    }
+  });
+}

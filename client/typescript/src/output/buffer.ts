@@ -4,7 +4,7 @@ import type { Delivery, OutputWriteInit, ReplayPoint } from '../gen/messages';
 import { scopes } from '../steps/scope';
 import { performance } from '../timers';
 import type { ContextLinks } from '../worker/protocol';
-import { requestRoom, sizeOf } from './sizes';
+import { countItems, requestRoom, sizeOf } from './sizes';
 
 export const bufferBytes = 256 << 10;
 const failureCodes = { stale_lease: 'ABORTED', invalid: 'INVALID_ARGUMENT', too_large: 'RESOURCE_EXHAUSTED' } as const;
@@ -29,6 +29,7 @@ export class OutputBuffer {
   kept: ReplayPoint | undefined;
   private unsent: Entry[] = [];
   private readonly flushes: { through: number; resolve: () => void }[] = [];
+  private unconfirmedItems = 0;
   private lastId = 0;
   private offset = 0;
   private sending = false;
@@ -46,6 +47,7 @@ export class OutputBuffer {
     const size = sizeOf(write);
     this.unsent.push({ id: ++this.lastId, write, size });
     this.bytes += size;
+    if (write.json !== undefined) this.unconfirmedItems++;
     if (!this.sending) void scopes.run({}, () => this.drain());
   }
 
@@ -56,6 +58,9 @@ export class OutputBuffer {
 
   /** The lease is gone, so nothing more can be stored. */
   close(): void {
+    const fields = { taskId: this.delivery.taskId, items: this.unconfirmedItems };
+    const message = `task ${fields.taskId}: discarding ${fields.items} unconfirmed output items after a run timeout, shutdown or lost lease`;
+    if (!this.closed && fields.items > 0) this.links.logger?.warn(fields, message);
     this.closed = true;
     this.clear();
   }
@@ -92,6 +97,7 @@ export class OutputBuffer {
             throw new PenstockError(failureCodes[failure], `cannot store the output: ${message}`);
         }
         this.bytes -= bytes;
+        this.unconfirmedItems -= countItems(writes);
         this.resolveFlushes(entries.at(-1)!.id);
         this.events.onAcknowledged();
       }

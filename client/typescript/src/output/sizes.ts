@@ -11,6 +11,10 @@ export function sizeOf({ json = '', checkpoint = '', restartStep = '', step = re
   return Buffer.byteLength(json) + checkpoint.length + Buffer.byteLength(step) + writeOverhead;
 }
 
+export function countItems(writes: readonly OutputWriteInit[]): number {
+  return writes.filter(({ json }) => json !== undefined).length;
+}
+
 /** The room for values in one request. */
 export function requestRoom({ message }: Limits): number {
   return message - requestOverhead;

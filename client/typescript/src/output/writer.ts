@@ -31,6 +31,8 @@ export class OutputWriter {
   private hasUnkeptItems = false;
   private readonly stepsWithItems = new Set<string>();
   private waiting: Receipt | undefined;
+  /** The last `afterSequence` at which code outside steps has waited for room. */
+  private blockedAfter: number | undefined;
   private yieldedAt = 0;
   /** No item is accepted after it, because the stream would have a gap. */
   private failure: Error | undefined;
@@ -112,8 +114,19 @@ export class OutputWriter {
     return isPermanent ? new RejectError(`emit: ${error.message}`, { cause: error }) : error;
   }
 
+  /** The worker has stopped before the run. */
+  discard(): void {
+    this.buffer.close();
+    this.fail(this.task.signal.reason as Error);
+  }
+
   private addOutsideSteps(json: string): void {
     const afterSequence = this.task.scheduler?.delivered ?? 0;
+    if (afterSequence !== this.blockedAfter && this.task.scheduler?.racesWithBody)
+      this.task.warn(
+        'unordered-output',
+        'a retry or replay may repeat or skip items, because a callback emits outside the running step; emit in its body, or wrap the callback there with AsyncResource.bind',
+      );
     const ordinal = afterSequence === this.point.afterSequence ? this.point.ordinal + 1 : 1;
     this.point = { afterSequence, ordinal };
     const { kept } = this.buffer;
@@ -127,6 +140,7 @@ export class OutputWriter {
     if (bytes > bufferBytes) {
       if (this.task.cancelReason !== undefined) return this.rejected(this.task.signal.reason as Error);
       this.blocksHandler ||= outsideSteps;
+      if (outsideSteps) this.blockedAfter = this.point.afterSequence;
       return (this.waiting ??= this.receipt()).promise;
     }
     if (bytes === 0 || (outsideSteps && this.task.scheduler !== undefined)) return accepted;

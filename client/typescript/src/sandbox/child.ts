@@ -1,6 +1,7 @@
 // A sandbox process as the worker sees it. It leads a process group, which is killed when it exits.
 import { spawn, type ChildProcess } from 'node:child_process';
 import type { PenstockError } from '../errors';
+import { countItems } from '../output/sizes';
 import { clearTimeout, setTimeout } from '../timers';
 import type { Logger } from '../worker/logger';
 import type { ContextLinks } from '../worker/protocol';
@@ -27,6 +28,8 @@ export class Child {
   private pending: { resolve: (message: FromChild) => void; reject: (error: Error) => void } | undefined;
   private links: ContextLinks | undefined;
   private task: TaskContext | undefined;
+  /** Undefined unless a handler that has emitted is running. The process may have buffered further items. */
+  private itemsInFlight: number | undefined;
   private killTimer: NodeJS.Timeout | undefined;
   private problem: string | undefined;
 
@@ -55,6 +58,7 @@ export class Child {
         const error = new SandboxError(
           `the sandbox process ${how}${this.problem === undefined ? '' : `: ${this.problem}`}`,
         );
+        this.logLostOutput();
         this.pending?.reject(error);
         resolve(error);
       });
@@ -69,7 +73,7 @@ export class Child {
     this.task = task;
     this.links = links;
     this.send(message);
-    return this.response() as Promise<Finished>;
+    return this.response().finally(() => (this.itemsInFlight = undefined)) as Promise<Finished>;
   }
 
   send(message: ToChild): void {
@@ -131,7 +135,18 @@ export class Child {
   private async forward(call: RelayedCall): Promise<unknown> {
     if ('step' in call) return this.task!.sendStep(call.step);
     const { reports } = this.links!;
-    return 'output' in call ? reports.emit(call.output) : reports.reportCost(call.cost);
+    if ('cost' in call) return reports.reportCost(call.cost);
+    this.itemsInFlight = countItems(call.output.writes ?? []);
+    const result = await reports.emit(call.output);
+    this.itemsInFlight &&= 0;
+    return result;
+  }
+
+  private logLostOutput(): void {
+    if (this.itemsInFlight === undefined) return;
+    const [taskId, items] = [this.task!.id, this.itemsInFlight];
+    const message = `task ${taskId}: its sandbox process has ended; discarding ${items} unconfirmed output items, and any that it had not passed on`;
+    this.logger.warn({ taskId, items }, message);
   }
 
   /** Before it is ready, this means that the signal came while Node.js itself was starting. */

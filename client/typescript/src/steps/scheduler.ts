@@ -119,6 +119,13 @@ export class Scheduler {
     if (!this.stopped) this.task.output?.keep();
   }
 
+  /** Whether I/O or a timer, rather than an outcome, has resumed the calling code while a body runs. */
+  get racesWithBody(): boolean {
+    if (this.reacting || this.stopped) return false;
+    for (const { kind, phase } of this.open) if (kind === 'run' && phase === 'working') return true;
+    return false;
+  }
+
   reportLate(action: string): void {
     if (this.onFinished !== undefined)
       this.task.warn('late-step', `the handler ${action} after its run had ended; ${remedy}`);

@@ -143,7 +143,10 @@ export class Runner {
     this.slots = 0;
     for (const task of this.contexts) if (task && !this.abandoned.has(task)) this.count(task, 'released');
     this.closed = true;
-    for (const task of this.contexts) task?.cancel('shutdown');
+    for (const task of this.contexts) {
+      task?.cancel('shutdown');
+      task?.output?.discard();
+    }
     for (const { timer } of [...this.abandoned.values(), ...this.gathering.values()]) clearTimeout(timer);
   }
 
