@@ -74,6 +74,14 @@ class Control(CeleryCase):
         until(lambda: self.count("cancelledTotal", "celery") == 2)
         self.assertEqual(self.runs(), ["running"])
 
+    def test_a_revocation_reaches_every_task_with_the_id(self):
+        self.serve()
+        for _ in range(4):
+            result = shop.record.apply_async(["x"], countdown=86_400, task_id="order-1")
+        result.revoke()
+        tasks = self.call("ListTasks", filter={"queue": "celery"})["tasks"]
+        self.assertEqual([task["spec"]["tags"] for task in tasks], [["order-1", "revoked"]] * 4)
+
     def test_a_revocation_spares_other_applications(self):
         self.serve()
         for path in ("/other", ""):

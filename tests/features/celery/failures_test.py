@@ -113,6 +113,20 @@ class Prefork(Pool, CeleryCase):
         self.ends(self.task_of(shop.record.apply_async(["after"], countdown=0.1)), "completed")
         self.assertEqual((self.runs(), self.count("enqueuedTotal", "celery")), (["before", "after"], 2))
 
+    def test_time_limits_apply_during_an_outage(self):
+        worker = self.worker(concurrency=2)
+        shop.hold.delay("short")
+        self.await_runs("short")
+        shop.hold.apply_async(["stuck"], time_limit=15)
+        self.await_runs("stuck")
+        waiting = shop.record.delay("waiting")
+        self.await_log(worker, f"{waiting.id}] received")
+        self.b.stop(signal.SIGKILL)
+        self.allow("short")
+        self.await_log(worker, "Hard time limit")
+        self.b.start()
+        self.assert_ran_once(waiting)
+
     def test_a_frozen_broker(self):
         self.worker()
         result = shop.hold_late.delay("long")

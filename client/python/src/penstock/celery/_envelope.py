@@ -15,6 +15,8 @@ from penstock.celery._settings import INVALID_IN_NAME, Settings
 
 # Follows the tag with Celery's ID.
 REVOKED_TAG = "revoked"
+# Ends the unique key of a task that was sent while another with the same Celery ID was waiting.
+SHARED_ID_SUFFIX = "/shared"
 _HEADER = "celery"
 # A task's headers are limited to 8 KiB. Larger metadata precedes the body in the payload.
 _HEADER_BYTES = 6 << 10

@@ -158,7 +158,7 @@ class Http:
             return f"the connection failed: {error}"
         if isinstance(error, ConnectionResetError | http.client.HTTPException):
             advice = "it may require a client certificate" if self._settings.tls else "use penstocks:// if it has TLS"
-            return f"no HTTP response; {_WRONG_PORT}, not its gRPC port; {advice}"
+            return f"no HTTP response; check that the broker is running; {_WRONG_PORT}, not its gRPC port; {advice}"
         return f"{error}; check that the broker is running; {_WRONG_PORT}"
 
     def _error_of(self, response: Response) -> BrokerError:

@@ -67,16 +67,29 @@ class Keeper:
                 lease.mark_start()
                 self._starting.add(lease)
 
-    def confirm_start(self, lease: Lease, give_up: Callable[[], bool]) -> bool:
-        """Waits until the lease is known to be valid and its checkpoint is on disk. False: the task must not start."""
-        while lease.is_active and (lease.unsaved_checkpoint is not None or self._is_overdue(lease)):
+    def try_confirm(self, lease: Lease) -> bool:
+        """Like `confirm`, with one attempt, or none during a known outage."""
+        if self._start_retries.is_failing:
+            return not self._needs_confirmation(lease)
+        return self.confirm(lease, give_up=lambda: True)
+
+    def confirm(self, lease: Lease, give_up: Callable[[], bool]) -> bool:
+        """Waits until the lease has ended, or is known to be valid with its checkpoint on disk. False: gave up."""
+        while self._needs_confirmation(lease):
             try:
                 self._extend_starting(lease)
                 self._start_retries.succeeded()
             except BrokerError as error:
+                delay = self._start_retries.failed(error)
                 if give_up():
                     return False
-                time.sleep(self._start_retries.failed(error))
+                time.sleep(delay)
+        return True
+
+    def confirm_start(self, lease: Lease, give_up: Callable[[], bool]) -> bool:
+        """False: the task must not start."""
+        if not self.confirm(lease, give_up):
+            return False
         with self._lock:
             if lease.is_active:
                 lease.started_at, lease.can_withdraw = monotonic(), False
@@ -111,12 +124,17 @@ class Keeper:
             self._starting.add(lease)
         with self._start_lock:
             with self._lock:
-                if lease not in self._starting:
+                if not self._needs_confirmation(lease):
+                    self._starting.discard(lease)
                     return
+                self._starting.add(lease)  # another thread's call may have taken it and failed
                 leases, self._starting = self._starting, set()
                 if self._is_overdue(lease):
                     leases.update(filter(self._is_overdue, self._held.values()))
             _for_each_batch(self._extend, self._start_http, leases)
+
+    def _needs_confirmation(self, lease: Lease) -> bool:
+        return lease.is_active and (lease.unsaved_checkpoint is not None or self._is_overdue(lease))
 
     def _is_overdue(self, lease: Lease) -> bool:
         return monotonic() - lease.confirmed_at > self._settings.lease_seconds / 2

@@ -7,17 +7,18 @@ from kombu.exceptions import EncodeError
 
 from penstock._proto import task_service_pb2 as pb
 from penstock.celery import _broadcast
-from penstock.celery._envelope import Envelope, new_id, to_spec
+from penstock.celery._envelope import SHARED_ID_SUFFIX, Envelope, new_id, to_spec
 from penstock.celery._http import BrokerError, Http
 from penstock.celery._routing import Routes, is_control, is_result_queue
 from penstock.celery._settings import Settings
-from penstock.celery._threads import warn_once
+from penstock.celery._threads import log, warn_once
 
 _RESULT_RETENTION = 86_400
 _CONTROL_RETENTION = 300
 # A running task outwaits an outage, since a failed publish would break its chain or lose its retry. With kombu's three
 # retries, this stays within the 10 minutes for which the broker remembers a request ID.
 _TASK_PUBLISH_TIMEOUT = 120
+_MAX_KEY_CONFLICTS = 20
 _PUBLISH_ID = "penstock_publish_id"
 
 
@@ -67,12 +68,20 @@ def publish(http: Http, settings: Settings, routes: Routes, envelope: Envelope, 
 
 
 def _enqueue(http: Http, request: pb.EnqueueRequest, timeout: float) -> None:
+    request_id, key = request.request_id, request.task.unique_key.key
     try:
-        response = pb.EnqueueResponse.FromString(http.call("TaskService/Enqueue", request, retry_for=timeout))
-        if response.result.duplicate:  # Celery lets tasks share an ID
+        for conflicts in range(_MAX_KEY_CONFLICTS + 2):
+            response = pb.EnqueueResponse.FromString(http.call("TaskService/Enqueue", request, retry_for=timeout))
+            if not response.result.duplicate:
+                return
+            # Celery lets tasks share an ID. This key is free again at once, but stays in the index for revocations.
             request.task.ClearField("unique_key")
-            request.request_id += ".shared"
-            http.call("TaskService/Enqueue", request, retry_for=timeout)
+            if conflicts < _MAX_KEY_CONFLICTS:
+                request.task.unique_key.key = key + SHARED_ID_SUFFIX
+                request.task.unique_key.window.FromMilliseconds(1)
+            else:
+                log.warning("Too many tasks were sent at once with the ID %s; a revocation may miss this one", key)
+            request.request_id = f"{request_id}.{conflicts}"
     except BrokerError as error:
         error.args = (f"cannot enqueue {request.task.type} ({len(request.task.payload):,} bytes): {error}",)
         raise

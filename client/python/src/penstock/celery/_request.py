@@ -19,7 +19,7 @@ from celery.worker import state
 from penstock.celery import _revocation
 from penstock.celery._keeper import Keeper, keepers
 from penstock.celery._lease import Lease
-from penstock.celery._threads import log
+from penstock.celery._threads import log, start_thread
 
 # A task with acks_late that keeps killing workers is dead after this many reruns.
 _MAX_LOST_RERUNS = 10
@@ -74,7 +74,21 @@ class _Run:
             return False
         self._was_deferred = True
         self._keeper.prepare_start(self.lease)
-        request.message.channel.transport.call_soon(functools.partial(self._controller._process_task, request))
+        self._resume(request)
+        return True
+
+    def defer_during_outage(self, request: Any) -> bool:
+        """Waits for the broker on a thread, because the event loop must enforce time limits. False: start now."""
+        if _is_stopping() or self._keeper.try_confirm(self.lease):
+            return False
+
+        def wait() -> None:
+            try:
+                self._keeper.confirm(self.lease, _is_stopping)
+            finally:
+                self._resume(request)
+
+        start_thread(wait)
         return True
 
     def confirm_start(self, request: Any) -> bool:
@@ -131,6 +145,9 @@ class _Run:
             kind = getattr(error, "exc_cls_name", type(error).__name__)  # Celery wraps what it cannot pickle
             self.lease.fail(kind, _text_of(error), exc_info.traceback or "")
 
+    def _resume(self, request: Any) -> None:
+        request.message.channel.transport.call_soon(functools.partial(self._controller._process_task, request))
+
     def _needs_marker(self, request: Any) -> bool:
         return not request.task.acks_late or self.lease.delivery.attempt > 1
 
@@ -156,7 +173,7 @@ def _tracked_class(base: Any) -> type:
                 run.report_lost_run(self)
                 run.skip(self)
             if run.waits_for_free_process:
-                if run.defer_start(self):
+                if run.defer_start(self) or run.defer_during_outage(self):
                     return None
                 run.start_or_skip(self)
             elif run.is_prefork:

@@ -123,6 +123,10 @@ class Retries:
         self._failures = 0
         self._next_log = 0.0
 
+    @property
+    def is_failing(self) -> bool:
+        return self._failures > 0
+
     def failed(self, error: Exception) -> float:
         """Returns the seconds to wait before the next attempt."""
         self._failures += 1
