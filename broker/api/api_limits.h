@@ -52,9 +52,8 @@ struct ApiLimits {
   uint32_t attempts = 1'000;
   uint32_t page = 1'000;
   uint32_t page_default = 100;
-  uint32_t dead_tasks = 10'000;  // of one redrive or purge
-  uint16_t cost = 1'000;         // of a task
-  uint32_t throttle_units = 1'000'000;
+  uint32_t dead_tasks = 10'000;   // of one redrive or purge
+  uint16_t cost = 1'000;          // of a task
   size_t throttle_names = 1'000;  // queues of a throttle; types of a throttle
   uint32_t previewed_ticks = 100;
   uint32_t previewed_ticks_default = 10;

@@ -134,6 +134,11 @@ penstock_library(penstock_core
     recovery/journal_parts.cc
     recovery/journal_repair.cc
   UNIT
+    costs/claims.cc
+    costs/ledger.cc
+    costs/messages.cc
+    costs/unit_meters.cc
+  UNIT
     quota/accounts.cc
     quota/enforce.cc
     usage/backfill.cc
@@ -151,6 +156,14 @@ penstock_library(penstock_core
     erasure/request.cc
     erasure/task_remover.cc
     erasure/tree_walk.cc
+  UNIT
+    output/collector.cc
+    output/outcomes.cc
+    output/read.cc
+    output/readers.cc
+    output/recovery.cc
+    output/streams.cc
+    output/writer.cc
   UNIT
     admin/queue_warnings.cc
     admin/throttle_bypass.cc

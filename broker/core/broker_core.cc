@@ -33,6 +33,7 @@
 #include "broker/core/flows/successor.h"
 #include "broker/core/lookup/backfill.h"
 #include "broker/core/lookup/key_queries.h"
+#include "broker/core/output/streams.h"
 #include "broker/core/pull/leases.h"
 #include "broker/core/pull/polls.h"
 #include "broker/core/quota/enforce.h"
@@ -66,6 +67,11 @@ constexpr uint64_t kSessionsSkipped = 1 << 10;
 // Young keys that a step writes to the store, at most: that takes some milliseconds.
 constexpr int kSettledPerStep = 4'096;
 
+bool HasFinished(const TaskSnapshot& snapshot) {
+  return snapshot.place == TaskSnapshot::Place::kFinished || snapshot.place == TaskSnapshot::Place::kGone ||
+         IsFinal(snapshot.state);
+}
+
 template <class... Visitors>
 struct Overloaded : Visitors... {
   using Visitors::operator()...;
@@ -98,6 +104,7 @@ struct BrokerCore::Parts {
                   [this](TaskId task, const std::string& reason) { return CancelTask(task, reason).status(); }),
         checkpointer(context) {
     lifecycle.set_workflows(&workflows);
+    lifecycle.set_streams(&streams);
     lifecycle.set_has_worker([this](const QueueState& queue, TypeId type) {
       return dispatcher.FindWorkers(queue, type).fitting.connected > 0;
     });
@@ -140,6 +147,9 @@ struct BrokerCore::Parts {
   void ApplyToQueue(const QueueCommand& command);
   void Erase();
   void Watch(const WatchTaskCommand& command);
+  absl::StatusOr<output::FollowReply> Follow(const output::FollowCommand& command);
+  absl::Status TooManyWatchers() const;
+  void Sweep();
   void Subscribe(const SubscribeCommand& command);
   // Answers what was asked for in this step, just before the dispatcher would do as it is said.
   void Explain();
@@ -184,6 +194,7 @@ struct BrokerCore::Parts {
   result_cache::Entries cache_entries{context, lifecycle};
   lookup::Backfill key_backfill{context};
   erasure::Eraser eraser{workflows.env()};
+  output::Streams streams{context, lifecycle, watchers, workflows.env().journals};
   cursors::CursorTable cursor_table{context};
   cursors::SourceTable source_table{context};
   compaction::Sweeper compaction_sweeper{context, lifecycle, dispatcher.cooldowns(), checkpointer};
@@ -248,6 +259,7 @@ absl::StatusOr<std::unique_ptr<BrokerCore>> BrokerCore::Recover(const CoreOption
   parts->declared_schedules.Restore();
   RETURN_IF_ERROR(parts->workflows.Restore());
   RETURN_IF_ERROR(parts->eraser.Restore());
+  RETURN_IF_ERROR(parts->streams.collector().Restore());
   if (epoch == 0) epoch = NextEpoch(parts->applied.epoch, now.wall, options.numbers_begin);
   if (epoch <= parts->applied.epoch) {
     return absl::FailedPreconditionError(
@@ -306,9 +318,8 @@ CoreBatch BrokerCore::Step(absl::Span<Command> commands, CoreNow now) {
   if (!parts_->moments.Tick()) parts_->more_work = true;
   parts_->AdvanceTimers();
   if (!parts_->janitor.Tick()) parts_->more_work = true;
-  if (auto& sweeper = parts_->compaction_sweeper; sweeper.next_due() <= context.now.wall) {
-    sweeper.Tick(parts_->eraser.IsBusy(sweeper.request_sequence()));
-  }
+  if (parts_->streams.collector().next_due() <= context.now.wall) parts_->streams.collector().Tick();
+  if (parts_->compaction_sweeper.next_due() <= context.now.wall) parts_->Sweep();
   if (parts_->eraser.next_due() <= context.now.wall) parts_->Erase();
   parts_->AdvanceWorkflows();
   parts_->EnqueueEvents();
@@ -372,7 +383,12 @@ void BrokerCore::Parts::Apply(Command& command) {
           [&](ResolveKeyCommand& key) { context.ReplyTo(key.ticket, lookup::ResolveKey(workflows.env(), key)); },
           [&](ListByKeyCommand& list) { context.ReplyTo(list.ticket, lookup::ListByKey(context, queries, list)); },
           [&](WatchTaskCommand& watch) { Watch(watch); },
-          [&](UnwatchCommand& unwatch) { watchers.Remove(unwatch.ticket); },
+          [&](UnwatchCommand& unwatch) {
+            watchers.Remove(unwatch.ticket);
+            streams.Unfollow(unwatch.ticket);
+          },
+          [&](output::EmitCommand& emit) { context.ReplyTo(emit.ticket, streams.Emit(emit)); },
+          [&](output::FollowCommand& follow) { context.ReplyTo(follow.ticket, Follow(follow)); },
           [&](CancelTaskCommand& cancel) { Cancel(cancel); },
           [&](RetryTaskCommand& retry) { Retry(retry); },
           [&](UpdateTaskCommand& update) { Update(update); },
@@ -413,6 +429,9 @@ void BrokerCore::Parts::Apply(Command& command) {
             if (!throttle.read_only()) dispatcher.ThrottlesChanged();
           },
           [&](ListThrottlesCommand& list) { throttles.Answer(list); },
+          [&](costs::ReportCommand& report) {
+            context.ReplyTo(report.ticket, throttles.meters().ledger().Report(report));
+          },
           [&](FollowCoolingsCommand& follow) { coolings.Apply(follow); },
           [&](CoolCommand& cool) { coolings.Apply(cool); },
           [&](TakeStatsCommand& take) { context.ReplyTo(take.ticket, context.stats.Take(context.now.wall)); },
@@ -421,6 +440,7 @@ void BrokerCore::Parts::Apply(Command& command) {
           [&](ListChildrenCommand& list) { workflows.Apply(list); },
           [&](ApplyStepCommand& step) {
             workflows.Apply(step);
+            throttles.meters().ledger().NoteStep(step);
             if (context.quotas.any()) PaceParent(step);
           },
           [&](SignalCommand& signal) { workflows.Apply(signal); },
@@ -582,19 +602,32 @@ void BrokerCore::Parts::Erase() {
   if (eraser.next_due() <= context.now.wall) more_work = true;
 }
 
+void BrokerCore::Parts::Sweep() {
+  output::Collector& collector = streams.collector();
+  collector.Hurry();
+  collector.Tick();
+  compaction_sweeper.Tick(eraser.IsBusy(compaction_sweeper.request_sequence()) || !collector.idle());
+}
+
+absl::Status BrokerCore::Parts::TooManyWatchers() const {
+  return LimitReached("limits.watchers",
+                      fmt::format("{} calls are already waiting for tasks; retry later", context.options.max_watchers),
+                      absl::Seconds(1));
+}
+
+absl::StatusOr<output::FollowReply> BrokerCore::Parts::Follow(const output::FollowCommand& command) {
+  if (watchers.full() || streams.reader_count() >= context.options.max_watchers) return TooManyWatchers();
+  ShowRecord(command.task);
+  ASSIGN_OR_RETURN(output::FollowReply reply, streams.Follow(command.ticket, queries.Snapshot(command.task)));
+  if (!HasFinished(reply.snapshot)) watchers.Add({command.ticket, command.task, /*only_end=*/true});
+  return reply;
+}
+
 void BrokerCore::Parts::Watch(const WatchTaskCommand& command) {
-  if (watchers.full()) {
-    context.ReplyTo(command.ticket, LimitReached("limits.watchers",
-                                                 fmt::format("{} calls are already waiting for tasks; retry later",
-                                                             context.options.max_watchers),
-                                                 absl::Seconds(1)));
-    return;
-  }
+  if (watchers.full()) return context.ReplyTo(command.ticket, TooManyWatchers());
   ShowRecord(command.task);
   TaskSnapshot snapshot = queries.Snapshot(command.task);
-  const bool over = snapshot.place == TaskSnapshot::Place::kFinished || snapshot.place == TaskSnapshot::Place::kGone ||
-                    IsFinal(snapshot.state);
-  if (!over) watchers.Add(command);
+  if (!HasFinished(snapshot)) watchers.Add(command);
   context.ReplyTo(command.ticket, TaskReply{std::move(snapshot)});
 }
 
@@ -604,13 +637,7 @@ void BrokerCore::Parts::Subscribe(const SubscribeCommand& command) {
     context.ReplyTo(command.ticket, absl::NotFoundError(fmt::format("queue {} not found", command.queue)));
     return;
   }
-  if (watchers.full()) {
-    context.ReplyTo(command.ticket, LimitReached("limits.watchers",
-                                                 fmt::format("{} calls are already waiting for tasks; retry later",
-                                                             context.options.max_watchers),
-                                                 absl::Seconds(1)));
-    return;
-  }
+  if (watchers.full()) return context.ReplyTo(command.ticket, TooManyWatchers());
   watchers.Subscribe(command.ticket, queue->id, command.type);
   context.ReplyTo(command.ticket, absl::OkStatus());
 }
@@ -735,12 +762,12 @@ void BrokerCore::Committed() {
 CoreNow BrokerCore::next_deadline() const {
   if (parts_->context.options.paused) return {kNever, kNever};
   if (parts_->more_work || !parts_->started || parts_->checkpointer.unfinished()) return {0, 0};
-  return {
-      std::min({parts_->timers.next_wake(), parts_->janitor.next_due(), parts_->compaction_sweeper.next_due(),
-                parts_->key_backfill.next_due(), parts_->schedules.next_due(), parts_->throttles.meters().next_wake(),
-                parts_->queue_admin.next_due(), parts_->workflows.next_due(), parts_->eraser.next_due(),
-                parts_->pull_leases.next_deadline(), parts_->sessions.stuck_holds().next_due()}),
-      std::min(parts_->sessions.next_deadline(), parts_->polls.next_deadline())};
+  return {std::min({parts_->timers.next_wake(), parts_->janitor.next_due(), parts_->compaction_sweeper.next_due(),
+                    parts_->key_backfill.next_due(), parts_->schedules.next_due(),
+                    parts_->throttles.meters().next_wake(), parts_->queue_admin.next_due(),
+                    parts_->workflows.next_due(), parts_->eraser.next_due(), parts_->streams.collector().next_due(),
+                    parts_->pull_leases.next_deadline(), parts_->sessions.stuck_holds().next_due()}),
+          std::min(parts_->sessions.next_deadline(), parts_->polls.next_deadline())};
 }
 
 void BrokerCore::StopDispatch() { parts_->dispatcher.Stop(); }

@@ -16,8 +16,10 @@
 
 #include "absl/status/status.h"
 #include "broker/core/compaction/commands.h"
+#include "broker/core/costs/commands.h"
 #include "broker/core/cursors/commands.h"
 #include "broker/core/erasure/commands.h"
+#include "broker/core/output/commands.h"
 #include "broker/core/pull/commands.h"
 #include "broker/core/result_cache/commands.h"
 #include "broker/model/cooling.h"
@@ -602,7 +604,8 @@ using Command =
                  pull::PollCommand, pull::AbandonCommand, pull::ReportCommand, pull::ReceiptsCommand,
                  result_cache::GetCommand, result_cache::InvalidateCommand, cursors::CursorCommand,
                  cursors::ListCommand, cursors::SourceCommand, compaction::StartCommand, compaction::BudgetCommand,
-                 erasure::EraseCommand, RaiseWarningCommand, DismissWarningCommand, DeliveriesReleased>;
+                 erasure::EraseCommand, output::EmitCommand, output::FollowCommand, RaiseWarningCommand,
+                 DismissWarningCommand, DeliveriesReleased, costs::ReportCommand>;
 
 }  // namespace penstock::broker
 

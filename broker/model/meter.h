@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <compare>
 #include <cstdint>
+#include <string_view>
 
 #include "broker/model/types.h"
 
@@ -49,26 +50,35 @@ struct MeterTimes {
   friend bool operator==(const MeterTimes&, const MeterTimes&) = default;
 };
 
-// A token bucket: a unit every `interval` nanoseconds, `burst` at most. A task that costs more than the burst needs a
-// full bucket, and leaves a debt.
+// A token bucket that gains `units` every `interval` nanoseconds, up to `burst`. A task that costs more than the burst
+// needs a full bucket, and leaves a debt.
 struct Bucket {
+  // Ten years, which keeps all times within 64 bits.
+  static constexpr int64_t kMaxDebt = kHour * 24 * 3'650 * 1'000;
+
   int64_t interval = 0;  // 0: there is none, everything passes
   uint32_t burst = 1;
+  uint32_t units = 1;
 
+  // The nanoseconds in which it gains this amount. Rounding per amount, and not per unit, keeps high rates exact.
+  int64_t TimeFor(uint64_t amount) const {
+    return static_cast<int64_t>(std::min<__int128_t>(__int128_t{interval} * amount / units, kMaxDebt));
+  }
   // The moment from which on `cost` units are there.
-  Time AvailableAt(int64_t full, uint32_t cost) const {
-    const int64_t unneeded = static_cast<int64_t>(burst) - std::min(cost, burst);
-    const int64_t nanos = full - unneeded * interval;
+  Time AvailableAt(int64_t full, uint64_t cost) const {
+    const uint64_t unneeded = burst - std::min<uint64_t>(cost, burst);
+    const int64_t nanos = full - TimeFor(unneeded);
     return nanos <= 0 ? 0 : (nanos + 999) / 1'000;
   }
   // When it is full again after `cost` units were taken.
-  int64_t Take(int64_t full, Time now, uint32_t cost) const {
-    return std::max(full, now * 1'000) + static_cast<int64_t>(cost) * interval;
+  int64_t Take(int64_t full, Time now, uint64_t cost) const {
+    return std::min(std::max(full, now * 1'000) + TimeFor(cost), now * 1'000 + kMaxDebt);
   }
   // Units that are there; negative: a debt.
   int64_t Available(int64_t full, Time now) const {
-    const int64_t lacking = std::max<int64_t>(full - now * 1'000, 0);
-    return static_cast<int64_t>(burst) - (lacking + interval - 1) / interval;
+    const __int128_t lacking = std::max<int64_t>(full - now * 1'000, 0);
+    return int64_t{burst} -
+           static_cast<int64_t>(std::min<__int128_t>((lacking * units + interval - 1) / interval, INT64_MAX));
   }
 };
 
@@ -88,6 +98,13 @@ struct TaskPlace {
   TypeId type;         // its base type
   uint64_t group = 0;  // NameHash; 0: none
   uint64_t key = 0;
+  LaneId lane = {};  // only of a waiting task
+};
+
+// What a task counts as.
+struct TaskCost {
+  uint16_t plain = 1;
+  std::string_view named = {};  // see broker/storage/named_costs.h
 };
 
 }  // namespace penstock::broker

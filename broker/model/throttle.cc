@@ -1,5 +1,7 @@
 #include "broker/model/throttle.h"
 
+#include <utility>
+
 #include "common/status_details.h"
 #include "common/units.h"
 #include "fmt/format.h"
@@ -22,6 +24,20 @@ absl::Status Validate(const ThrottleDefinition& definition, std::string_view at)
     return invalid("max_running",
                    "has no effect per key, because tasks with the same FIFO key already run one at a time; set a rate, "
                    "or limit per group");
+  }
+  if (definition.unit.empty()) {
+    for (const auto& [field, limit] :
+         {std::pair{"max_running", definition.max_running}, std::pair{"rate.tasks", definition.rate.tasks},
+          std::pair{"rate.burst", definition.rate.burst}}) {
+      if (limit > kMaxPlainLimit) {
+        return invalid(field, fmt::format("must be 1 to {}, got {}; higher limits need a unit", kMaxPlainLimit, limit));
+      }
+    }
+  } else if ((definition.max_running == 0) == (definition.rate.tasks == 0)) {
+    // A max_running that is meant in tasks would reject every task.
+    return invalid("unit",
+                   "needs either a rate or max_running, but not both; to limit the number of running tasks too, create "
+                   "a second throttle without a unit");
   }
   const Bucket bucket = MakeBucket(definition.rate);
   if (bucket.interval > 0 && bucket.interval / 1'000 > kFillMax / bucket.burst) {

@@ -22,6 +22,10 @@ namespace penstock::broker {
 // What has a meter of its own. The numbers are stored and equal penstock.v1.ThrottlePer.
 enum class ThrottlePer : uint8_t { kAll = 1, kQueue = 2, kType = 3, kGroup = 4, kKey = 5 };
 
+// The highest rate, burst and concurrency limit of a throttle without and with a unit.
+inline constexpr uint32_t kMaxPlainLimit = 1'000'000;
+inline constexpr uint32_t kMaxUnitLimit = 2'000'000'000;
+
 struct ThrottleRate {
   uint32_t tasks = 0;  // units in a period; 0: no rate
   Span period = 0;
@@ -40,6 +44,7 @@ struct ThrottleDefinition {
   ThrottleRate rate;
   std::string note;
   std::optional<breaker::Settings> circuit_breaker = {};
+  std::string unit = {};  // the named cost that it counts; empty: the plain cost
 };
 
 // Some parts of a definition; the rest stays, or is the default.
@@ -54,6 +59,7 @@ struct ThrottleChange {
   std::optional<std::string> note;
   std::optional<breaker::Settings> circuit_breaker = {};
   bool no_circuit_breaker = false;
+  std::optional<std::string> unit = {};
 };
 
 // Whether a definition says something that can be kept. InvalidArgument names the field; `at`: what its path begins
@@ -64,6 +70,12 @@ absl::Status Validate(const ThrottleDefinition& definition, std::string_view at)
 inline Bucket MakeBucket(const ThrottleRate& rate) {
   if (rate.tasks == 0) return {};
   return {std::max<int64_t>(rate.period * 1'000 / rate.tasks, 1), rate.burst != 0 ? rate.burst : rate.tasks};
+}
+
+inline Bucket MakeBucket(const ThrottleDefinition& definition) {
+  const Bucket plain = MakeBucket(definition.rate);
+  if (definition.unit.empty() || plain.interval == 0) return plain;
+  return {definition.rate.period * 1'000, plain.burst, definition.rate.tasks};
 }
 
 enum class MeterState : uint8_t { kOpen = 1, kFull = 2, kRate = 3, kCooled = 4 };

@@ -6,6 +6,7 @@ penstock_library(penstock_storage
     envelope.cc
     history.cc
     identifiers.cc
+    named_costs.cc
     memory_store.cc
     reclaim_plan.cc
     task_block.cc

@@ -93,16 +93,16 @@ CLI::Option* AddMoment(CLI::App& app, const std::string& name, const Sink<Moment
   });
 }
 
-CLI::Option* AddRate(CLI::App& app, const std::string& name, const Sink<Rate>& out, const std::string& help) {
-  static constexpr uint32_t kTasksMax = 1'000'000;
-  return AddParsed<Rate>(app, name, out, "TASKS/PERIOD", help, [](const std::string& text) -> absl::StatusOr<Rate> {
+CLI::Option* AddRate(CLI::App& app, const std::string& name, const Sink<Rate>& out, const std::string& help,
+                     uint32_t max) {
+  return AddParsed<Rate>(app, name, out, "TASKS/PERIOD", help, [max](const std::string& text) -> absl::StatusOr<Rate> {
     const absl::Status wrong = absl::InvalidArgumentError(fmt::format(
         "invalid rate '{}'; expected TASKS/PERIOD such as 100/s, with at most {} tasks and a period from 1ms to 24h",
-        text, kTasksMax));
+        text, max));
     const size_t slash = text.find('/');
     if (slash == std::string::npos || slash + 1 == text.size()) return wrong;
     const auto tasks = ParseCount(std::string_view(text).substr(0, slash));
-    if (!tasks.ok() || *tasks == 0 || *tasks > kTasksMax) return wrong;
+    if (!tasks.ok() || *tasks == 0 || *tasks > max) return wrong;
     std::string period(absl::StripAsciiWhitespace(text.substr(slash + 1)));
     if (period.empty() || period[0] < '0' || period[0] > '9') period = "1" + period;
     const auto duration = ParseDuration(period);

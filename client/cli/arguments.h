@@ -45,7 +45,8 @@ struct Rate {
   absl::Duration period;
   double PerSecond() const { return tasks / absl::ToDoubleSeconds(period); }
 };
-CLI::Option* AddRate(CLI::App& app, const std::string& name, const Sink<Rate>& out, const std::string& help);
+CLI::Option* AddRate(CLI::App& app, const std::string& name, const Sink<Rate>& out, const std::string& help,
+                     uint32_t max = 1'000'000);
 // A whole number from `min` to `max`.
 CLI::Option* AddNumber(CLI::App& app, const std::string& name, const Sink<int>& out, int min, int max,
                        const std::string& help);

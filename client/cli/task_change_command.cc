@@ -118,10 +118,11 @@ void AddTaskUpdateCommand(const CommandGroup& group) {
   AddTaskFields(update, FieldsOf::kTask, &updated);
   // What the other options cannot say.
   const auto clear = [given](int word) {
-    constexpr const char* kFields[] = {"headers", "tags", "worker_labels", "retry_policy", "expire_time"};
+    constexpr const char* kFields[] = {"headers",      "tags",        "worker_labels",
+                                       "retry_policy", "expire_time", "named_costs"};
     given->add_paths(kFields[word]);
   };
-  AddWords(update, "--clear", "headers|tags|worker-labels|retry-policy|expire-at", clear,
+  AddWords(update, "--clear", "headers|tags|worker-labels|retry-policy|expire-at|named-costs", clear,
            "Remove this field or reset it to the queue's default (repeatable)");
   AddField(update, &updated.request, "--retry", "retry", "Update a dead task and run it again");
   AddField(update, &updated.request, "--revision NUMBER", "revision",

@@ -5,6 +5,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_split.h"
 #include "client/cli/arguments.h"
+#include "client/cli/cost_option.h"
 #include "client/proto_time.h"
 #include "common/input.h"
 #include "common/units.h"
@@ -70,8 +71,9 @@ constexpr TaskField kTaskFields[] = {
         .ShownAs("key"),
     TaskField{"--group GROUP", "group", "Assign the task to a group (tenant); groups share worker time by weight"}
         .ShownAs("group"),
-    TaskField{"--cost NUMBER", "cost", "Count the task as this many units in throttles", " [1]", "", 1, 1'000}.ShownAs(
-        "cost"),
+    TaskField{"--cost", "cost", "Set the task's weight in throttles, or a named cost such as tokens=12000",
+              " (repeatable) [1]", "; named costs replace all existing ones (repeatable)"}
+        .ShownAs("cost"),
     {"--retention DURATION", "result_retention", "Keep the completed task and its result for this long",
      " [queue setting, 24h]"},
     TaskField{"--keep-input yes|no", "keep_input",
@@ -93,11 +95,17 @@ void Add(CLI::App& command, FieldsOf of, const TaskField& field, google::protobu
   AddField(command, message, field.option, field.field, std::string(field.help) + end, field.min, field.max, given);
 }
 
+void AddTaskField(CLI::App& command, FieldsOf of, const TaskField& field, TaskArguments* out) {
+  if (std::string_view(field.field) != "cost") return Add(command, of, field, &out->spec, &out->given);
+  AddCostOption(command, std::string(field.help) + (of == FieldsOf::kNewTask ? field.of_new : field.of_old), out);
+}
+
 // As the option takes it. Empty: the task says nothing of it, or has the least number, as most tasks do.
 std::string ValueText(const v1::TaskSpec& spec, const TaskField& of) {
   using google::protobuf::FieldDescriptor;
   const FieldDescriptor* const field = spec.GetDescriptor()->FindFieldByName(of.field);
   const google::protobuf::Reflection& values = *spec.GetReflection();
+  if (field->name() == "cost") return Printable(CostText(spec));
   if (!values.HasField(spec, field)) return "";
   switch (field->cpp_type()) {
     case FieldDescriptor::CPPTYPE_BOOL:
@@ -151,14 +159,14 @@ absl::Status CheckStart(const TaskArguments& arguments) {
 }
 
 void AddTaskFields(CLI::App& command, FieldsOf of, TaskArguments* out) {
-  for (const TaskField& field : kTaskFields) Add(command, of, field, &out->spec, &out->given);
+  for (const TaskField& field : kTaskFields) AddTaskField(command, of, field, out);
 }
 
 void AddGraphFields(CLI::App& command, TaskArguments* out) {
   for (const TaskField& field : kTaskFields) {
     const std::string_view name = field.field;
     if (name.starts_with("retry_policy.") || name == "run_timeout" || name == "worker_labels") continue;
-    Add(command, FieldsOf::kNewTask, field, &out->spec, &out->given);
+    AddTaskField(command, FieldsOf::kNewTask, field, out);
   }
 }
 

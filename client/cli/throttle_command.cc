@@ -9,7 +9,7 @@
 namespace penstock::cli {
 namespace {
 
-constexpr int kUnitsMax = 1'000'000;
+constexpr int kUnitsMax = 2'000'000'000;  // the broker allows less without a unit
 
 std::string PerText(v1::ThrottlePer per) {
   return per == v1::THROTTLE_PER_UNSPECIFIED ? "all" : Word(v1::ThrottlePer_Name(per), "THROTTLE_PER_");
@@ -26,8 +26,13 @@ std::string StateText(const v1::ThrottleMeter& meter) {
   return state == v1::METER_STATE_UNSPECIFIED ? "open" : Word(v1::MeterState_Name(state), "METER_STATE_");
 }
 
-std::string RateText(const v1::ThrottleRate& rate) {
-  return fmt::format("{}/{}", FormatCount(rate.tasks()), penstock::FormatDuration(FromProto(rate.period())));
+std::string LimitText(const v1::Throttle& throttle, uint32_t limit) {
+  return FormatCount(limit) + (throttle.unit().empty() ? "" : " " + Printable(throttle.unit()));
+}
+
+std::string RateText(const v1::Throttle& throttle) {
+  return fmt::format("{}/{}", LimitText(throttle, throttle.rate().tasks()),
+                     penstock::FormatDuration(FromProto(throttle.rate().period())));
 }
 
 std::string NamesText(const google::protobuf::RepeatedPtrField<std::string>& names) {
@@ -70,11 +75,11 @@ std::string RenderThrottle(const CommandContext& context, const v1::Throttle& th
   if (!throttle.keys().empty()) facts.Add("keys", NamesText(throttle.keys()));
   facts.Add("per", PerText(throttle.per()));
   if (throttle.has_max_running()) {
-    facts.Add("max running",
-              fmt::format("{}, {} running", FormatCount(throttle.max_running()), FormatCount(throttle.running())));
+    facts.Add("max running", fmt::format("{}, {} running", LimitText(throttle, throttle.max_running()),
+                                         FormatCount(throttle.running())));
   }
   if (throttle.has_rate()) {
-    facts.Add("rate", fmt::format("{}, burst {}", RateText(throttle.rate()), FormatCount(throttle.rate().burst())));
+    facts.Add("rate", fmt::format("{}, burst {}", RateText(throttle), FormatCount(throttle.rate().burst())));
   }
   if (throttle.has_circuit_breaker()) {
     const v1::CircuitBreaker& breaker = throttle.circuit_breaker();
@@ -106,9 +111,9 @@ Row ThrottleRow(const v1::Throttle& throttle, absl::Time) {
       {{.title = "TYPES", .shrink_to = 10, .optional = 1}, NamesText(throttle.types())},
       {{.title = "GROUPS/KEYS", .shrink_to = 12}, OfText(throttle)},
       {{.title = "PER"}, PerText(throttle.per())},
-      {{.title = "MAX", .right = true}, caps ? FormatCount(throttle.max_running()) : "-"},
+      {{.title = "MAX", .right = true}, caps ? LimitText(throttle, throttle.max_running()) : "-"},
       {{.title = "RUNNING", .right = true}, caps ? FormatCount(throttle.running()) : "-"},
-      {{.title = "RATE", .right = true}, throttle.has_rate() ? RateText(throttle.rate()) : "-"},
+      {{.title = "RATE", .right = true}, throttle.has_rate() ? RateText(throttle) : "-"},
       {{.title = "BURST", .right = true, .optional = 3},
        throttle.has_rate() ? FormatCount(throttle.rate().burst()) : "-"},
       {{.title = "WAITING METERS", .right = true},
@@ -133,6 +138,7 @@ absl::Status CheckRate(const v1::ThrottleRate& rate) {
 absl::Status CreateThrottle(CommandContext& context, const v1::CreateThrottleRequest& request) {
   RETURN_IF_ERROR(CheckRate(request.throttle().rate()));
   ASSIGN_OR_RETURN(const auto response, Call(context, &ThrottleStub::CreateThrottle, request));
+  RETURN_IF_ERROR(CheckUnitSaved(request.throttle().unit(), response.throttle()));
   RETURN_IF_ERROR(CheckBreakerSaved(request.throttle().has_circuit_breaker(), response.throttle()));
   return PrintThrottle(context, response.throttle());
 }
@@ -180,6 +186,7 @@ absl::Status UpdateThrottle(CommandContext& context, const ThrottleUpdate& given
     RETURN_IF_ERROR(KeepBreakerSettings(context, request.name(), request.mutable_circuit_breaker()));
   }
   ASSIGN_OR_RETURN(const auto response, Call(context, &ThrottleStub::UpdateThrottle, request));
+  RETURN_IF_ERROR(CheckUnitSaved(request.unit(), response.throttle()));
   RETURN_IF_ERROR(CheckBreakerSaved(request.has_circuit_breaker(), response.throttle()));
   return PrintThrottle(context, response.throttle());
 }
@@ -206,7 +213,9 @@ void AddThrottleFields(CLI::App& command, Message* out) {
     out->mutable_rate()->set_tasks(rate.tasks);
     SetProto(rate.period, out->mutable_rate()->mutable_period());
   };
-  AddRate(command, "--rate", set_rate, "Limit the rate at which tasks start, for example 100/s or 5/10m");
+  AddRate(command, "--rate", set_rate, "Limit the rate at which tasks start, for example 100/s or 5/10m", kUnitsMax);
+  AddField(command, out, "--unit NAME", "unit",
+           "Count this named cost, such as tokens, in --rate or --max-running; use '' to count tasks");
   AddField(command, out, "--burst NUMBER", "rate.burst",
            "Let this many tasks start at once after an idle period [the count in --rate]", 1, kUnitsMax);
   AddField(command, out, "--failure-percent NUMBER", "circuit_breaker.failure_percent",
@@ -242,6 +251,7 @@ void AddThrottleCommands(const CommandGroup& root) {
   auto [create, created] =
       group.Add("create", "Create a throttle, effective immediately",
                 "penstock throttle create mail-api --type mail.send --max-running 10 --rate 100/s\n"
+                "penstock throttle create llm --queue chat --unit tokens --rate 200000/m\n"
                 "penstock throttle create polite --per key --rate 1/10s\n"
                 "penstock throttle create crm --type crm.sync --per group --circuit-breaker\n"
                 "penstock throttle create acme --queue mail --group acme --rate 5/s",

@@ -21,6 +21,14 @@ void FindQueuesOfTask(Api& api, const std::string& id, absl::Duration max_age, F
       api, request, max_age, [](auto& found) { return QueueNames{found.task().spec().queue()}; }, std::move(done));
 }
 
+// For a worker, a task that no longer exists is a lost lease.
+void FindQueuesOfLeasedTask(Api& api, const std::string& id, absl::Duration max_age, FoundQueues done) {
+  FindQueuesOfTask(api, id, max_age, [done = std::move(done)](absl::StatusOr<QueueNames> queues) {
+    if (absl::IsNotFound(queues.status())) return done(absl::AbortedError(queues.status().message()));
+    done(std::move(queues));
+  });
+}
+
 absl::Status CheckAnyRight(const Grant& grant, const Claim& claim) {
   for (const std::string& queue : claim.queues) {
     if (!HasAnyRight(grant, queue)) return grant.Check(claim.rights.front(), queue);
@@ -37,6 +45,7 @@ bool HasAnyRight(const Grant& grant, std::string_view queue) {
 }
 
 const ResourceType kTaskResource = {"task", FindQueuesOfTask};
+const ResourceType kLeasedTaskResource = {"task", FindQueuesOfLeasedTask};
 
 Claim ClaimOf(const Method& method, const google::protobuf::Message& request) {
   Claim claim = {.rights = {method.right}, .audited = method.audited};

@@ -40,6 +40,9 @@ inline constexpr auto kClaimQueue = [](const auto& request, Claim* claim) { clai
 inline constexpr auto kClaimTask = [](const auto& request, Claim* claim) {
   claim->subject = {&kTaskResource, request.task_id()};
 };
+inline constexpr auto kClaimLeasedTask = [](const auto& request, Claim* claim) {
+  claim->subject = {&kLeasedTaskResource, request.task_id()};
+};
 inline void ClaimAllQueues(const google::protobuf::Message&, Claim* claim) {
   claim->queues = {std::string(kAllQueues)};
 }

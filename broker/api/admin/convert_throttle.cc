@@ -31,13 +31,13 @@ absl::Status ReadNames(const FieldPath* parent, std::string_view field,
   return absl::OkStatus();
 }
 
-absl::StatusOr<ThrottleRate> ToRate(const FieldPath& at, const v1::ThrottleRate& request, const ApiLimits& limits) {
+absl::StatusOr<ThrottleRate> ToRate(const FieldPath& at, const v1::ThrottleRate& request, uint32_t max) {
   ThrottleRate rate;
-  RETURN_IF_ERROR(CheckNumber(FieldPath(at, "tasks"), request.tasks(), 1, limits.throttle_units));
+  RETURN_IF_ERROR(CheckNumber(FieldPath(at, "tasks"), request.tasks(), 1, max));
   rate.tasks = request.tasks();
   ASSIGN_OR_RETURN(rate.period, CheckSpan(FieldPath(at, "period"), request.period(), kMilli, kDay));
   if (request.burst() != 0) {
-    RETURN_IF_ERROR(CheckNumber(FieldPath(at, "burst"), request.burst(), 1, limits.throttle_units));
+    RETURN_IF_ERROR(CheckNumber(FieldPath(at, "burst"), request.burst(), 1, max));
   }
   rate.burst = request.burst();
   return rate;
@@ -93,12 +93,15 @@ absl::Status ReadCommon(const FieldPath* parent, const Request& request, const A
   RETURN_IF_ERROR(CheckEnum(at("per"), v1::ThrottlePer_IsValid, request.per(),
                             "not a valid throttle scope; expected all, queue, type, group or key"));
   if (request.per() != v1::THROTTLE_PER_UNSPECIFIED) change->per = static_cast<ThrottlePer>(request.per());
+  if (!request.unit().empty()) RETURN_IF_ERROR(CheckName(at("unit"), request.unit(), costs::kMaxUnitBytes));
+  // If an update keeps the unit, only the core knows which limit applies.
+  const uint32_t max = change->unit == "" ? kMaxPlainLimit : kMaxUnitLimit;
   if (request.has_max_running()) {
-    RETURN_IF_ERROR(CheckNumber(at("max_running"), request.max_running(), 1, limits.throttle_units));
+    RETURN_IF_ERROR(CheckNumber(at("max_running"), request.max_running(), 1, max));
     change->max_running = request.max_running();
   }
   if (request.has_rate()) {
-    ASSIGN_OR_RETURN(change->rate, ToRate(at("rate"), request.rate(), limits));
+    ASSIGN_OR_RETURN(change->rate, ToRate(at("rate"), request.rate(), max));
   }
   if (request.has_circuit_breaker()) {
     ASSIGN_OR_RETURN(change->circuit_breaker, ToBreaker(at("circuit_breaker"), request.circuit_breaker()));
@@ -128,6 +131,7 @@ absl::StatusOr<ThrottleCommand> ToCommand(const v1::CreateThrottleRequest& reque
   const std::string first_queue = throttle.queues().empty() ? "" : throttle.queues(0);
   RETURN_IF_ERROR(CheckNewQualifiedName(FieldPath(at, "name"), throttle.name(), first_queue, limits.name));
   ThrottleChange change;
+  change.unit = throttle.unit();
   RETURN_IF_ERROR(ReadCommon(&at, throttle, limits, &change));
   if (limits.placement.divided() && !change.queues) return NoThrottleForAll(FieldPath(at, "queues"));
   change.note = throttle.note();
@@ -144,6 +148,7 @@ absl::StatusOr<ThrottleCommand> ToCommand(const v1::UpdateThrottleRequest& reque
     return BadField(FieldPath("circuit_breaker"), "cannot be combined with no_circuit_breaker");
   }
   ThrottleChange change;
+  if (request.has_unit()) change.unit = request.unit();
   RETURN_IF_ERROR(ReadCommon(nullptr, request, limits, &change));
   const auto give_up = [](bool all, std::string_view field, auto* names) {
     if (all && *names) return BadField(FieldPath(field), fmt::format("cannot be combined with all_{}", field));
@@ -187,6 +192,7 @@ void ToProto(const ThrottleView& throttle, v1::Throttle* out) {
   out->set_open_circuits(throttle.open_circuits);
   for (const auto& [queue, warning] : throttle.warnings) ShowWarning(queue, warning, out->add_warnings());
   out->set_note(definition.note);
+  out->set_unit(definition.unit);
   SetTimestamp(throttle.create_time, out->mutable_create_time());
   SetTimestamp(throttle.update_time, out->mutable_update_time());
   out->set_running(throttle.running);

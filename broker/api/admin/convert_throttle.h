@@ -5,6 +5,7 @@
 
 #include "absl/status/statusor.h"
 #include "broker/api/api_limits.h"
+#include "broker/api/costs/convert.h"
 #include "broker/api/tasks/convert.h"
 #include "broker/core/command.h"
 #include "broker/core/effects.h"
@@ -24,6 +25,7 @@ inline auto ToCommand(const v1::DeleteThrottleRequest& request, const ApiLimits&
 inline auto ToCommand(const v1::ListThrottlesRequest& request, const ApiLimits& limits) {
   return ToNamePage<ListThrottlesCommand>(request, "ListThrottles", limits);
 }
+inline auto ToCommand(const v1::ReportCostRequest& request, const ApiLimits&) { return costs::ToReport(request); }
 
 // Names of groups and keys are left out: see MeterView::sample.
 void ToProto(const ThrottleView& throttle, v1::Throttle* out);

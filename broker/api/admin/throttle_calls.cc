@@ -121,6 +121,8 @@ std::vector<Method> ThrottleMethods() {
       ByCore<v1::ResetThrottleRequest, v1::ResetThrottleResponse, ThrottleReply>(
           kChanges, Right::kOperate, scope::Named<kThrottleResource>(), route::ByName<kLookUpThrottle>(),
           ShowClosedCircuits),
+      Unaudited(ByCore<v1::ReportCostRequest, v1::ReportCostResponse>(
+          kChanges, Right::kWork, scope::Of<scope::kClaimLeasedTask>(), route::ByTask())),
   });
 }
 

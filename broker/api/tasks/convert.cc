@@ -4,6 +4,7 @@
 #include <cstring>
 #include <memory>
 
+#include "broker/api/costs/convert.h"
 #include "broker/api/fields.h"
 #include "broker/api/result_cache/convert.h"
 #include "broker/api/wire_writer.h"
@@ -153,6 +154,9 @@ absl::Status ConvertOptions(const FieldPath& at, const v1::TaskSpec& spec, const
   if (spec.has_cost()) {
     RETURN_IF_ERROR(CheckNumber(FieldPath(at, "cost"), spec.cost(), 1, limits.cost));
     task->cost = static_cast<uint16_t>(spec.cost());
+  }
+  if (!spec.named_costs().empty()) {
+    RETURN_IF_ERROR(costs::CheckAmounts(FieldPath(at, "named_costs"), spec.named_costs()));
   }
   if (!spec.worker_labels().empty()) {
     RETURN_IF_ERROR(

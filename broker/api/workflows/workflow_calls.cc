@@ -86,18 +86,7 @@ void FinishCallback(Api& api, const v1::FinishCallbackRequest& request, v1::Fini
 
 // --- scopes ---
 
-// For a worker, a task that no longer exists is a lost lease.
-void FindQueuesOfLeasedTask(Api& api, const std::string& id, absl::Duration max_age, FoundQueues done) {
-  kTaskResource.find_queues(api, id, max_age, [done = std::move(done)](absl::StatusOr<QueueNames> queues) {
-    if (absl::IsNotFound(queues.status())) return done(absl::AbortedError(queues.status().message()));
-    done(std::move(queues));
-  });
-}
-
-constexpr ResourceType kLeasedTaskResource = {"task", FindQueuesOfLeasedTask};
-constexpr auto kClaimLeasedTask = [](const auto& request, Claim* claim) {
-  claim->subject = {&kLeasedTaskResource, request.task_id()};
-};
+using scope::kClaimLeasedTask;
 
 void ClaimValidateWorkflow(const v1::ValidateWorkflowRequest& request, Claim* claim) {
   claim->queues = {request.task().queue()};

@@ -154,6 +154,7 @@ records::ThrottleRecord ToRecord(const ThrottleView& throttle, ThrottleId id, co
   record.set_rate_tasks(definition.rate.tasks);
   record.set_rate_period(definition.rate.period);
   record.set_rate_burst(definition.rate.burst);
+  record.set_unit(definition.unit);
   if (const auto& settings = definition.circuit_breaker) {
     records::ThrottleRecord::Breaker* stored = record.mutable_breaker();
     stored->set_failure_percent(settings->failure_percent);
@@ -178,6 +179,7 @@ void ReadRecord(const records::ThrottleRecord& record, ThrottleView* throttle) {
   definition.keys.assign(record.keys().begin(), record.keys().end());
   definition.per = static_cast<ThrottlePer>(record.per() != 0 ? record.per() : record.per_of_parts());
   definition.max_running = record.max_running();
+  definition.unit = record.unit();
   definition.rate = {record.rate_tasks(), record.rate_period(), record.rate_burst()};
   if (record.has_breaker()) {
     const records::ThrottleRecord::Breaker& stored = record.breaker();

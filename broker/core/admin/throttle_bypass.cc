@@ -1,7 +1,10 @@
 #include "broker/core/admin/throttle_bypass.h"
 
+#include <algorithm>
+#include <array>
 #include <string_view>
 
+#include "broker/core/costs/messages.h"
 #include "broker/core/warnings/warnings.h"
 #include "fmt/format.h"
 
@@ -9,6 +12,8 @@ namespace penstock::broker {
 namespace {
 
 constexpr std::string_view kBypassedThrottle = "bypassed-throttle";
+// Their subject is the throttle.
+constexpr std::array kThrottleWarnings = {kBypassedThrottle, costs::kMissingCost, costs::kOversizedCost};
 
 }  // namespace
 
@@ -30,7 +35,8 @@ std::vector<WarningOfQueue> ListThrottleBypasses(CoreContext& context, const std
   for (const auto& [name, queue] : context.state.queues()) {
     if (queue->warnings == nullptr) continue;
     for (const Warning& warning : queue->warnings->raised) {
-      if (warning.code == kBypassedThrottle && warning.subject == throttle && warning.IsCurrentAt(context.WallNow())) {
+      if (std::count(kThrottleWarnings.begin(), kThrottleWarnings.end(), warning.code) == 0) continue;
+      if (found.size() < kMaxListed && warning.subject == throttle && warning.IsCurrentAt(context.WallNow())) {
         found.push_back({name, warning});
       }
     }
@@ -40,8 +46,9 @@ std::vector<WarningOfQueue> ListThrottleBypasses(CoreContext& context, const std
 }
 
 void ClearThrottleBypasses(CoreContext& context, const std::string& throttle) {
-  for (const auto& [name, queue] : context.state.queues())
-    warnings::Clear(context, *queue, kBypassedThrottle, throttle);
+  for (const auto& [name, queue] : context.state.queues()) {
+    for (const std::string_view code : kThrottleWarnings) warnings::Clear(context, *queue, code, throttle);
+  }
 }
 
 }  // namespace penstock::broker

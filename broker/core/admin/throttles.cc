@@ -120,14 +120,17 @@ absl::Status Throttles::Update(const ThrottleChange& change, std::string_view at
   if (change.per) definition.per = *change.per;
   if (change.max_running) definition.max_running = *change.max_running;
   if (change.rate) definition.rate = *change.rate;
+  if (change.unit) definition.unit = *change.unit;
   if (change.note) definition.note = *change.note;
   if (change.circuit_breaker || change.no_circuit_breaker) definition.circuit_breaker = change.circuit_breaker;
   RETURN_IF_ERROR(Validate(definition, at));
   const ThrottleDefinition& before = throttle->view.definition;
-  const bool new_rate = definition.rate != before.rate || definition.per != before.per;
+  const bool new_unit = definition.unit != before.unit;
+  const bool new_rate = definition.rate != before.rate || definition.per != before.per || new_unit;
+  if (new_rate) meters_.ledger().CancelRefunds(throttle->id, new_unit);
   if (!definition.circuit_breaker || definition.per != before.per) meters_.circuits().Remove(throttle->id);
   const auto scope = [](const ThrottleDefinition& of) {
-    return std::tie(of.queues, of.types, of.groups, of.keys, of.per);
+    return std::tie(of.queues, of.types, of.groups, of.keys, of.per, of.unit);
   };
   if (scope(definition) != scope(before)) ClearThrottleBypasses(context_, throttle->view.name);
   throttle->view.definition = std::move(definition);

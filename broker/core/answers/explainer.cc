@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "broker/core/costs/messages.h"
 #include "broker/core/dead_letter/overview.h"
 #include "broker/core/flows/json_values.h"
 #include "broker/core/result_cache/entries.h"
@@ -48,6 +49,7 @@ bool EndsByItself(const WaitReason& reason) {
       return false;
     case Code::kWorkersBusy:
     case Code::kKeyHeld:
+    case Code::kThrottled:
       return reason.until != kNever;
     case Code::kQueuePaused:
       return reason.until != 0;
@@ -182,6 +184,8 @@ absl::StatusOr<ExplainReply> Explainer::Explain(TaskId task) {
     return reply;
   }
   reply.waits = true;
+  dispatcher_.meters().SeedAverageCost(dispatcher_.deliverer().PlaceOf(*lane, stored->type),
+                                       [&] { return std::optional(task); });
   const Estimator::Place place = estimator_.PlaceOf(lane, *stored, since);
   reply.before = place.in_queue.expected;
   reply.before_low = place.in_queue.low;
@@ -435,7 +439,14 @@ void Explainer::AddMeters(const Lifecycle::StoredTask& task, const Lane& lane, s
   Meters& meters = dispatcher_.meters();
   if (!meters.any()) return;
   const TaskPlace place = dispatcher_.deliverer().PlaceOf(lane, task.type);
-  for (const MeterVerdict& closed : meters.CheckAll(place, task.extras().cost)) {
+  const TaskCost cost{task.extras().cost, task.spec()};
+  const ThrottleRule* exceeded = meters.FindExceeded(place, cost, task.record.get());
+  if (exceeded != nullptr) {
+    std::string text = "it will be rejected, because " + costs::DescribeOversizedCost(*exceeded, cost);
+    reasons->push_back({Code::kThrottled, std::move(text), {}, exceeded->name, kNever});
+  }
+  for (const MeterVerdict& closed : meters.CheckAll(place, cost)) {
+    if (exceeded != nullptr && closed.key.throttle == exceeded->id) continue;
     if (closed.paused()) {
       const std::string what = closed.key.throttle == kPausedType
                                    ? fmt::format("type {}", context_.state.TypeName(task.type))
@@ -445,7 +456,7 @@ void Explainer::AddMeters(const Lifecycle::StoredTask& task, const Lane& lane, s
       continue;
     }
     WaitReason reason = Reason(closed.state == MeterState::kCooled ? Code::kCooling : Code::kThrottled,
-                               meters.Explain(closed), closed.opens);
+                               meters.Explain(closed, cost), closed.opens);
     reason.throttle = meters.ThrottleOf(closed);
     if (closed.by_circuit) {
       reason.code = Code::kCircuitOpen;

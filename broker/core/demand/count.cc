@@ -78,6 +78,10 @@ class CountStep {
   uint64_t Admit(const TaskPlace& place, uint64_t tasks) {
     Meters& meters = dispatcher_.meters();
     if (meters.LeftAloneUntil(place) != 0) return 0;
+    if (meters.has_units()) {
+      meters.SeedAverageCost(place,
+                             [&] { return dispatcher_.deliverer().FirstOf(context_.state.FindLane(place.lane)); });
+    }
     const std::vector<Meters::Capacity> capacities = meters.CapacitiesOf(place, kRateLookahead);
     budget_ -= static_cast<int>(capacities.size());
     for (const Meters::Capacity& capacity : capacities) {
@@ -92,7 +96,7 @@ class CountStep {
   }
 
   bool AwaitsOnlySlots(const TaskPlace& place) {
-    const std::vector<MeterVerdict> closed = dispatcher_.meters().CheckAll(place, 1);
+    const std::vector<MeterVerdict> closed = dispatcher_.meters().CheckAll(place, TaskCost());
     return std::all_of(closed.begin(), closed.end(), [](const MeterVerdict& verdict) {
       return verdict.state == MeterState::kFull && !verdict.by_circuit;
     });

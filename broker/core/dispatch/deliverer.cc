@@ -5,6 +5,8 @@
 #include <utility>
 #include <vector>
 
+#include "broker/core/costs/messages.h"
+#include "broker/core/output/streams.h"
 #include "broker/core/state/state_codec.h"
 #include "fmt/format.h"
 
@@ -175,7 +177,25 @@ bool Deliverer::FrontIsBefore(const Lane& lane, const TimerPosition& timer) cons
 // --- delivery ---
 
 TaskPlace Deliverer::PlaceOf(const Lane& lane, TypeId type) const {
-  return {lane.key.queue, context_.state.BaseType(type), lane.group, lane.key.fifo ? lane.key.name : 0};
+  return {lane.key.queue, context_.state.BaseType(type), lane.group, lane.key.fifo ? lane.key.name : 0, lane.id};
+}
+
+Deliverer::Admission Deliverer::Admit(const Lane& lane, TypeId type, const TaskCost& cost,
+                                      const records::TaskRecord* record) {
+  const TaskPlace place = PlaceOf(lane, type);
+  if (meters_.has_units() && meters_.FindExceeded(place, cost, record) != nullptr) return Admission::kReject;
+  return meters_.Fits(place, cost) ? Admission::kStart : Admission::kWait;
+}
+
+bool Deliverer::RejectIfOversized(Lane* lane, const Lifecycle::StoredTask& task) {
+  const TaskPlace place = PlaceOf(*lane, task.type);
+  const TaskCost cost{task.extras().cost, task.spec()};
+  const ThrottleRule* rule = meters_.FindExceeded(place, cost, task.record.get());
+  if (rule == nullptr) return false;
+  costs::WarnOfOversizedCost(context_, *rule, place, cost);
+  if (lane->key.fifo) context_.state.PutHold(lane, KeyHold{task.id});  // a dead task may block its key
+  lifecycle_.RejectUndelivered(task, {"cost exceeds limit", costs::DescribeOversizedCost(*rule, cost), ""});
+  return true;
 }
 
 uint32_t Deliverer::Deliver(Lane* lane, const Head& head, Session* session, SessionMessage& message, uint32_t count) {
@@ -218,7 +238,7 @@ uint32_t Deliverer::DeliverNext(Lane* lane, const Head& head, Session* session, 
   auto must_wait = [&](const Lifecycle::StoredTask& task) {
     // A checkpoint's size is unknown until it is loaded.
     const size_t bytes = task.record && task.record->has_checkpoint() ? SIZE_MAX : task.spec().size();
-    *others = IsThrottled(*lane, head.type, task.extras()) || StopsAtSize(bytes);
+    *others = IsThrottled(*lane, task) || StopsAtSize(bytes);
     return *others;
   };
   if (lane->key.fifo && NextHold(*lane) != nullptr) {
@@ -302,7 +322,13 @@ uint32_t Deliverer::DeliverFresh(Lane* lane, Session* session, SessionMessage& m
     const uint16_t slot = slots[position];
     if (state != nullptr && state->is_gone(slot)) continue;
     const SlotExtras& extras = block->extras(slot);
-    *others = IsThrottled(*lane, type, extras) || StopsAtSize(block->spec(slot).size());
+    const Admission admission =
+        meters_.any() ? Admit(*lane, type, {extras.cost, block->spec(slot)}, nullptr) : Admission::kStart;
+    if (admission == Admission::kReject) {
+      if (lent == 0) RejectIfOversized(lane, TakeFront(lane));
+      break;
+    }
+    *others = admission == Admission::kWait || StopsAtSize(block->spec(slot).size());
     if (*others) break;
     const Lifecycle::Deadline deadline = Lifecycle::DeadlineOf(extras, block->create_time(), nullptr, lane->queue);
     if (deadline.time <= context_.now.wall) {
@@ -339,20 +365,21 @@ std::optional<TaskId> Deliverer::DropHead(Lane* lane) {
 }
 
 void Deliverer::TakeGraph(Lane* lane) {
-  const auto may_start = [&](TypeId type, const SlotExtras& extras) {
-    return context_.state.IsGraph(type) && !IsThrottled(*lane, type, extras);
-  };
   const bool held = lane->hold() != nullptr;
   const auto timer = held ? std::nullopt : timers_.Peek(lane);
   std::optional<Lifecycle::StoredTask> task;
   if (!held && LoadFront(lane) && (!timer || FrontIsBefore(*lane, timer->position))) {
     const FreshRun& front = lane->runs.front();
     const TaskBlock& block = *lane->head->block;
-    if (!may_start(block.entry(front.entry).type, block.extras(block.FreshSlots(front.entry)[front.position]))) return;
+    const TypeId type = block.entry(front.entry).type;
+    const uint16_t slot = block.FreshSlots(front.entry)[front.position];
+    if (!context_.state.IsGraph(type)) return;
+    if (meters_.any() && Admit(*lane, type, {block.extras(slot).cost, block.spec(slot)}, nullptr) == Admission::kWait)
+      return;
     task = TakeFront(lane);
   } else {
     task = held ? DueHolder(lane) : timer ? LoadStored(timer->position.task) : std::nullopt;
-    if (task && !may_start(task->type, task->extras())) return;
+    if (task && (!context_.state.IsGraph(task->type) || IsThrottled(*lane, *task))) return;
     if (timer) timers_.Take(lane);
     if (!task) return;
     if (held) timers_.Remove(lane, task->record->run_time(), task->id, TimerKind::kReturned);
@@ -363,10 +390,12 @@ void Deliverer::TakeGraph(Lane* lane) {
   const Lifecycle::Deadline deadline = Lifecycle::DeadlineOf(extras, task->block->create_time(), task->record.get());
   if (deadline.time <= context_.now.wall) return lifecycle_.Expire(*task, false, deadline.reason);
   if (lifecycle_.ParkIfObstructed(*task)) return;
+  if (meters_.has_units() && RejectIfOversized(lane, *task)) return;
   if (extras.unique_waiting) lifecycle_.ReleaseKeyOfWaiting(lane->queue->id, task->id, extras);
   // A start counts in rate limits, but a blocked task occupies no concurrency.
   const TaskPlace place = PlaceOf(*lane, task->type);
-  if (meters_.any() && !task->blocked() && meters_.Take(place, extras.cost)) meters_.GiveBack(place, extras.cost);
+  const TaskCost cost{extras.cost, task->spec()};
+  if (meters_.any() && !task->blocked() && meters_.Take(place, cost)) meters_.GiveBack(place, cost);
   if (lane->key.fifo) context_.state.PutHold(lane, KeyHold{task->id});
   lifecycle_.StartGraph(*task);
 }
@@ -383,9 +412,19 @@ bool Deliverer::DeliverStored(Lane* lane, Lifecycle::StoredTask&& stored, Time d
     return false;
   }
   if (record != nullptr && lifecycle_.ParkIfObstructed(stored)) return false;
+  if (meters_.has_units() && RejectIfOversized(lane, stored)) return false;
   Lend(lane, session, message, {stored.id, stored.type, stored.priority, due, stored.block, &stored});
+  if (record != nullptr && record->has_output()) lifecycle_.streams().Delivered(context_.state.FindLease(stored.id));
   if (stored.record) context_.state.KeepRecord(stored.id, std::move(stored.record));
   return true;
+}
+
+void Deliverer::Meter(const Lane& lane, const Loan& loan, Lease* lease) {
+  const TaskPlace place = PlaceOf(lane, loan.type);
+  const std::string_view spec = loan.stored != nullptr ? loan.stored->spec() : loan.block->spec(loan.task.slot());
+  lease->metered = meters_.Take(place, {lease->cost, spec}, lease);
+  if (!meters_.has_units()) return;
+  meters_.ledger().BeginRun(lease, place, spec, loan.stored != nullptr && loan.stored->blocked());
 }
 
 void Deliverer::Lend(Lane* lane, Session* session, SessionMessage& message, const Loan& loan) {
@@ -413,13 +452,13 @@ void Deliverer::Lend(Lane* lane, Session* session, SessionMessage& message, cons
     lifecycle_.ReleaseKeyOfWaiting(queue.id, loan.task, extras);
     lease.has_unique_key = false;
   }
-  if (meters_.any()) lease.metered = meters_.Take(PlaceOf(*lane, loan.type), extras.cost, &lease);
   if (queue.shared) {
     lease.group = lane->group;
     lease.charged = expected_;
     ++charged_;
   }
   Lease* const added = context_.state.AddLease(lease);
+  if (meters_.any()) Meter(*lane, loan, added);
   context_.state.Count(lane->queue, Counter::kRunning, 1);
   if (lane->key.fifo) context_.state.PutHold(lane, KeyHold{loan.task});
 

@@ -108,14 +108,21 @@ class Deliverer {
                        bool* others);
   uint32_t DeliverFresh(Lane* lane, Session* session, SessionMessage& message, uint32_t count, bool* others);
   bool DeliverStored(Lane* lane, Lifecycle::StoredTask&& stored, Time due, Session* session, SessionMessage& message);
-  // Throttles let no more of a task's cost.
-  bool IsThrottled(const Lane& lane, TypeId type, const SlotExtras& extras) {
-    return meters_.any() && !meters_.Fits(PlaceOf(lane, type), extras.cost);
+  enum class Admission : uint8_t { kStart, kWait, kReject };
+  // What throttles say about a task. `record` may be null.
+  Admission Admit(const Lane& lane, TypeId type, const TaskCost& cost, const records::TaskRecord* record);
+  bool IsThrottled(const Lane& lane, const Lifecycle::StoredTask& task) {
+    return meters_.any() &&
+           Admit(lane, task.type, {task.extras().cost, task.spec()}, task.record.get()) == Admission::kWait;
   }
+  // For a task that has left its lane. True: it can never fit a throttle, and is dead now.
+  bool RejectIfOversized(Lane* lane, const Lifecycle::StoredTask& task);
   bool StopsAtSize(size_t bytes) {
     met_large_task_ = bytes > max_task_bytes_;
     return met_large_task_;
   }
+  // Counts a new lease in its throttles.
+  void Meter(const Lane& lane, const Loan& loan, Lease* lease);
   void Lend(Lane* lane, Session* session, SessionMessage& message, const Loan& loan);
   // The lane's FIFO key is held by a task that is due; nullopt if it is not, or cannot be read.
   std::optional<Lifecycle::StoredTask> DueHolder(Lane* lane);

@@ -169,7 +169,10 @@ void Dispatcher::RefreshChanged(QueueId only) {
   for (size_t i = 0; i < context_.state.changes().lanes.size(); ++i) {
     const auto& change = context_.state.changes().lanes[i];
     if (!only.empty() && change.key.queue != only) continue;
-    if (Lane* lane = context_.state.FindLane(change.lane)) Refresh(lane);
+    Lane* lane = context_.state.FindLane(change.lane);
+    if (lane == nullptr) continue;
+    Refresh(lane);
+    if (meters_.has_claims()) meters_.RecheckClaim(*lane);
   }
 }
 
@@ -185,6 +188,7 @@ void Dispatcher::RefreshDropOrder(const QueueState& queue) {
 }
 
 void Dispatcher::Drop(Lane* lane) {
+  meters_.DropLane(lane->id);
   ready_.Remove(lane);
   drop_order_.Remove(*lane);
   held_back_.Remove(*lane);
@@ -312,8 +316,10 @@ Lane* Dispatcher::FirstOpen(const Subscription& subscription, int urgency, Ready
 
 bool Dispatcher::ParkIfClosed(Lane* lane) {
   const LaneClass& lane_class = *lane->ready->owner;
-  const MeterVerdict verdict = meters_.Check(deliverer_.PlaceOf(*lane, lane_class.type), 0);
+  const TaskPlace place = deliverer_.PlaceOf(*lane, lane_class.type);
+  MeterVerdict verdict = meters_.Check(place, nullptr);
   if (verdict.open()) return false;
+  if (meters_.has_claims()) meters_.NoteRefusal(place, &verdict);
   if (verdict.whole_class) {
     meters_.Wait(verdict, {LaneId(), lane_class.queue, lane_class.type, lane_class.urgency});
     ready_.SetParked(lane_class.queue, lane_class.type, lane_class.urgency, true);
@@ -484,7 +490,9 @@ bool Dispatcher::ServeOne(Subscription* subscription) {
 }
 
 void Dispatcher::Settle(const Lease& lease) {
-  if (lease.metered) meters_.GiveBack(Meters::PlaceOf(context_.state, lease), lease.cost, &lease);
+  if (lease.metered) {
+    meters_.GiveBack(Meters::PlaceOf(context_.state, lease), Meters::CostOf(context_.state, lease), &lease);
+  }
   if (lease.charged == 0) return;
   const Span used = lease.started ? std::max<Span>(context_.now.wall - lease.start_time, 1) : 0;
   ready_.Settle(lease.queue, lease.group, lease.charged, used);

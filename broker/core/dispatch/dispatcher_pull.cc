@@ -47,6 +47,7 @@ bool Dispatcher::FillPoll(Session* poller, uint32_t max_tasks, size_t max_bytes,
     EndTurn(turn, given);
     subscription->burst = bursts ? subscription->burst + given : 0;
     Refresh(lane);
+    if (!lane->is_ready() && meters_.has_claims()) meters_.RecheckClaim(*lane);
     if (given == 0) ++empty_turns;
     left = suspect && given > 0 ? 0 : left - given;
   }

@@ -48,6 +48,7 @@ Meters::Meter* Meters::Find(const MeterKey& key) {
 void Meters::DropIfIdle(const MeterKey& key) {
   auto found = meters_.find(key);
   if (found == meters_.end() || found->second->running > 0 || !found->second->waiting.empty()) return;
+  if (!found->second->claimant.empty()) return;
   SetWake(key, *found->second, kNever);
   opening_.erase(key);
   meters_.erase(found);
@@ -119,7 +120,7 @@ Time Meters::LeftAloneUntil(const TaskPlace& place) {
   return until;
 }
 
-MeterVerdict Meters::Judge(const ThrottleRule& rule, const MeterKey& key, uint16_t cost) {
+MeterVerdict Meters::Judge(const ThrottleRule& rule, const MeterKey& key, uint64_t cost) {
   MeterVerdict verdict;
   verdict.key = key;
   verdict.whole_class = key.throttle == kCooledQueue || key.throttle == kCooledType ||
@@ -128,7 +129,7 @@ MeterVerdict Meters::Judge(const ThrottleRule& rule, const MeterKey& key, uint16
   if (rule.circuit_breaker && BlockedByCircuit(&verdict)) return verdict;
   const Time now = context_.now.wall;
   const Meter* meter = Find(key);
-  if (cost == 0) cost = meter == nullptr ? 1 : meter->need;
+  if (cost == 0) cost = meter == nullptr ? 1 : std::max(meter->need, meter->claimed);
   const MeterTimes times = context_.state.TimesOf(key);
   if (const Time until = verdict.paused() ? PausedUntil(key) : times.cooled_until; until > now) {
     verdict.state = MeterState::kCooled;
@@ -167,25 +168,26 @@ bool Meters::HasOpenCircuit(const TaskPlace& place) {
   return open;
 }
 
-MeterVerdict Meters::JudgeByKey(const MeterKey& key, uint16_t cost) {
+MeterVerdict Meters::JudgeByKey(const MeterKey& key) {
   const ThrottleRule* rule = rules_.Find(key.throttle);
-  return Judge(rule == nullptr ? kLeftAlone : *rule, key, cost);
+  return JudgeLane(rule == nullptr ? kLeftAlone : *rule, key, nullptr, LaneId());
 }
 
-MeterVerdict Meters::Check(const TaskPlace& place, uint16_t cost) {
+MeterVerdict Meters::Check(const TaskPlace& place, const TaskCost* cost) {
   MeterVerdict closed;
   ForEach(place, [&](const ThrottleRule& rule, const MeterKey& key) {
-    closed = Judge(rule, key, cost);
+    closed = JudgeLane(rule, key, cost, place.lane);
     return closed.open();
   });
   return closed;
 }
 
-std::vector<MeterVerdict> Meters::CheckAll(const TaskPlace& place, uint16_t cost) {
+std::vector<MeterVerdict> Meters::CheckAll(const TaskPlace& place, const TaskCost& cost) {
   std::vector<MeterVerdict> closed;
   ForEach(place, [&](const ThrottleRule& rule, const MeterKey& key) {
-    MeterVerdict verdict = Judge(rule, key, 0);
-    if (verdict.open()) verdict = Judge(rule, key, cost);
+    MeterVerdict verdict = JudgeLane(rule, key, nullptr, place.lane);
+    const MeterVerdict own = JudgeLane(rule, key, &cost, place.lane);
+    if (verdict.open() || (!rule.unit.empty() && own.opens > verdict.opens)) verdict = own;
     if (!verdict.open()) closed.push_back(verdict);
     return true;
   });
@@ -210,12 +212,11 @@ std::vector<Meters::Pace> Meters::PacesOf(const TaskPlace& place) {
   std::vector<Pace> paces;
   ForEachCounting(place, [&](const ThrottleRule& rule, const MeterKey& key) {
     if (rule.max_running == 0 && rule.bucket.interval == 0) return true;
-    const Load load = LoadOf(rule.id);
-    const double cost = load.taken == 0 ? 1 : static_cast<double>(load.cost) / static_cast<double>(load.taken);
+    const double cost = LoadOf(rule.id).average();
     Pace& pace = paces.emplace_back();
     pace.meter = key;
     if (rule.max_running > 0) pace.at_once = std::max(rule.max_running / cost, 1.0);
-    pace.interval = static_cast<double>(rule.bucket.interval) * cost / 1'000;
+    pace.interval = static_cast<double>(rule.bucket.interval) * cost / 1'000 / rule.bucket.units;
     pace.of_parts = rule.is_apart();
     const Meter* meter = Find(key);
     if (meter == nullptr) return true;
@@ -245,8 +246,7 @@ std::vector<Meters::Capacity> Meters::CapacitiesOf(const TaskPlace& place, Span 
     }
     if (rule.bucket.interval > 0)
       units = std::min(units, rule.bucket.Available(context_.state.TimesOf(key).full, horizon));
-    const Load load = LoadOf(rule.id);
-    const double cost = load.cost == 0 ? 1 : static_cast<double>(load.cost) / static_cast<double>(load.taken);
+    const double cost = LoadOf(rule.id).average();
     capacity.tasks = static_cast<uint64_t>(std::max(static_cast<double>(units) / cost, 1.0));
     if (const breaker::Circuit* circuit = circuits_.Find(key); circuit != nullptr && !circuit->closed()) {
       capacity.tasks = std::min<uint64_t>(capacity.tasks, circuit->FreeProbes());
@@ -256,10 +256,15 @@ std::vector<Meters::Capacity> Meters::CapacitiesOf(const TaskPlace& place, Span 
   return capacities;
 }
 
-bool Meters::Fits(const TaskPlace& place, uint16_t cost) {
-  const MeterVerdict verdict = Check(place, cost);
-  if (!verdict.open() && cost > 1) At(verdict.key).need = cost;
-  return verdict.open();
+bool Meters::Fits(const TaskPlace& place, const TaskCost& cost) {
+  const MeterVerdict verdict = Check(place, &cost);
+  if (verdict.open()) return true;
+  if (const ThrottleRule* rule = rules_.Find(verdict.key.throttle); rule != nullptr && !rule->unit.empty()) {
+    ClaimOrWait(place, cost, verdict);
+  } else if (cost.plain > 1) {
+    At(verdict.key).need = cost.plain;
+  }
+  return false;
 }
 
 // --- waiting ---
@@ -269,10 +274,17 @@ void Meters::Wait(const MeterVerdict& closed, const Parked& waiter) {
   if (meter.waiting.empty()) ++meter.load->waiting;
   meter.waiting.insert(waiter);
   SetWake(closed.key, meter, closed.opens == 0 ? kNever : closed.opens);
+  if (meter.claimant.empty()) return;
+  if (!closed.admits_claimant) {
+    meter.claimant_parked = true;
+  } else if (meter.claimant_parked) {
+    NoteOpening(closed.key, meter);  // the claimant's wake has just been replaced
+  }
 }
 
 void Meters::Wake() {
   if (circuits_.next_expiry() <= context_.now.wall) circuits_.Expire();
+  if (has_claims()) ReviewClaims();
   while (!wakes_.empty() && wakes_.begin()->first <= context_.now.wall) {
     const MeterKey key = wakes_.begin()->second;
     Meter& meter = At(key);
@@ -293,9 +305,15 @@ bool Meters::Unpark(absl::FunctionRef<void(const Parked&)> visit) {
   const std::vector<MeterKey> opening(opening_.begin(), opening_.end());
   for (const MeterKey& key : opening) {
     Meter& meter = At(key);
-    if (const MeterVerdict verdict = JudgeByKey(key, 0); !verdict.open()) {
+    meter.yielding = false;
+    if (meter.claimant_parked && UnparkClaimant(key, meter, visit)) {
+      ++unparked;
+      continue;
+    }
+    if (const MeterVerdict verdict = JudgeByKey(key); !verdict.open()) {
       opening_.erase(key);
       SetWake(key, meter, verdict.opens == 0 ? kNever : verdict.opens);
+      DropIfIdle(key);
       continue;
     }
     meter.need = 1;
@@ -335,15 +353,21 @@ TaskPlace Meters::PlaceOf(CoreState& state, const Lease& lease) {
   return place;
 }
 
+TaskCost Meters::CostOf(const CoreState& state, const Lease& lease) {
+  const costs::RunCosts* run = state.FindRunCosts(lease.task);
+  return run == nullptr ? TaskCost{lease.cost} : TaskCost{lease.cost, run->declared};
+}
+
 TaskPlace Meters::PlaceOf(CoreState& state, QueueId queue, const QueuePart& part) {
   const uint64_t name = NameHash(part.name);
   return {queue, part.scope == CoolScope::kType ? state.FindBaseType(part.name) : TypeId(), name, name};
 }
 
-bool Meters::Take(const TaskPlace& place, uint16_t cost, const Lease* lease) {
+bool Meters::Take(const TaskPlace& place, const TaskCost& task, const Lease* lease) {
   bool counted = false;
   const Time now = context_.now.wall;
   ForEachCounting(place, [&](const ThrottleRule& rule, const MeterKey& key) {
+    const uint64_t cost = rule.AmountOf(task);
     Load& load = loads_[rule.id];
     ++load.taken;
     load.cost += cost;
@@ -365,6 +389,7 @@ bool Meters::Take(const TaskPlace& place, uint16_t cost, const Lease* lease) {
     }
     return true;
   });
+  if (has_units()) FinishClaim(place.lane);
   if (lease == nullptr || rules_.empty()) return counted;
   for (const ThrottleRule* rule : rules_.Of(place.queue, place.type)) {
     if (MeterKey key; !rule->KeyOf(place, &key)) CheckThrottleBypass(context_, *rule, place);
@@ -372,13 +397,13 @@ bool Meters::Take(const TaskPlace& place, uint16_t cost, const Lease* lease) {
   return counted;
 }
 
-void Meters::GiveBack(const TaskPlace& place, uint16_t cost, const Lease* lease) {
+void Meters::GiveBack(const TaskPlace& place, const TaskCost& cost, const Lease* lease) {
   ForEachCounting(place, [&](const ThrottleRule& rule, const MeterKey& key) {
     if (rule.circuit_breaker && lease != nullptr) circuits_.RemoveLease(key, lease->task);
     if (rule.max_running == 0) return true;
     Meter* meter = Find(key);
     if (meter == nullptr) return true;
-    const uint64_t less = std::min<uint64_t>(cost, meter->running);
+    const uint64_t less = std::min(rule.AmountOf(cost), meter->running);
     meter->running -= less;
     meter->load->running -= less;
     NoteOpening(key, *meter);
@@ -391,8 +416,9 @@ void Meters::CountStuck(const stuck::Hold& hold, ThrottleId only) {
   ForEachCounting(hold.place, [&](const ThrottleRule& rule, const MeterKey& key) {
     if (rule.max_running == 0 || (!only.empty() && rule.id != only)) return true;
     Meter& meter = At(key);
-    meter.running += hold.cost;
-    meter.load->running += hold.cost;
+    const uint64_t amount = rule.AmountOf({hold.cost, hold.named_costs});
+    meter.running += amount;
+    meter.load->running += amount;
     return true;
   });
 }
@@ -498,6 +524,7 @@ MeterKey Meters::PauseKey(QueueId queue, CoolScope scope, uint64_t name) {
 }
 
 void Meters::Recount(ThrottleId throttle, bool new_rate) {
+  EndClaimsOn(throttle);
   const MeterKey first{throttle, 0};
   const MeterKey past{ThrottleId(throttle.value() + 1), 0};
   for (auto it = meters_.lower_bound(first); it != meters_.end() && it->first < past;) {
@@ -532,9 +559,13 @@ void Meters::Recount(ThrottleId throttle, bool new_rate) {
     counted->metered = true;
     if (rule->circuit_breaker) circuits_.AddLease(key, lease);
     if (rule->max_running == 0) return;
+    if (!rule->unit.empty() && context_.state.FindRunCosts(lease.task) == nullptr) {
+      context_.state.SetRunCosts(counted, ledger_.CostsOf(lease));
+    }
+    const uint64_t amount = rule->AmountOf(CostOf(context_.state, lease));
     Meter& meter = At(key);
-    meter.running += counted->cost;
-    meter.load->running += counted->cost;
+    meter.running += amount;
+    meter.load->running += amount;
   });
 }
 
@@ -582,7 +613,7 @@ std::string Meters::ThrottleOf(const MeterVerdict& closed) const {
   return rule == nullptr ? std::string() : rule->name;
 }
 
-std::string Meters::Explain(const MeterVerdict& closed) {
+std::string Meters::Explain(const MeterVerdict& closed, const TaskCost& cost) {
   const ThrottleRule* rule = rules_.Find(closed.key.throttle);
   const std::string who = rule == nullptr ? CooledName(closed.key) : "throttle " + rule->name;
   const std::string opens = penstock::FormatDuration(ToDuration(std::max<Span>(closed.opens - context_.now.wall, 0)));
@@ -592,6 +623,7 @@ std::string Meters::Explain(const MeterVerdict& closed) {
                              opens)
                : fmt::format("the circuit breaker of {} is half-open and is waiting for its probes to finish", who);
   }
+  if (rule != nullptr && !rule->unit.empty()) return ExplainUnits(*rule, closed, rule->AmountOf(cost));
   switch (closed.state) {
     case MeterState::kFull: {
       const Meter* meter = Find(closed.key);

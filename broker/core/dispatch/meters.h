@@ -12,8 +12,11 @@
 
 #include "absl/container/btree_map.h"
 #include "absl/container/btree_set.h"
+#include "absl/container/flat_hash_map.h"
+#include "absl/container/inlined_vector.h"
 #include "absl/functional/function_ref.h"
 #include "broker/core/breaker/circuits.h"
+#include "broker/core/costs/ledger.h"
 #include "broker/core/dispatch/throttle_rules.h"
 #include "broker/core/state/core_context.h"
 #include "broker/core/tasks/lifecycle.h"
@@ -32,6 +35,9 @@ struct MeterVerdict {
   bool whole_class = true;
   // The cause is a circuit that is open (kCooled), or half-open with all its probes running (kFull).
   bool by_circuit = false;
+  // Another lane has claimed the meter, and whether that lane may proceed.
+  bool by_claim = false;
+  bool admits_claimant = false;
 
   bool open() const { return state == MeterState::kOpen; }
   // By an operator, not by a throttle or a handler.
@@ -58,12 +64,12 @@ class Meters {
   // Whether some tasks of a queue and type may be counted and others not.
   bool CountsParts(QueueId queue, TypeId type) const;
 
-  // The first meter that keeps a task of this place and cost back. 0: the next task, whatever it costs; the cost of a
-  // task that did not fit is waited for.
-  MeterVerdict Check(const TaskPlace& place, uint16_t cost);
+  // The first meter that keeps a task of this place and cost back. Null: the next task, whatever it costs; the cost
+  // of a task that did not fit is waited for.
+  MeterVerdict Check(const TaskPlace& place, const TaskCost* cost);
   // All of them: those that keep back the next task of its place, whichever that is, and those that have no room for
   // this one.
-  std::vector<MeterVerdict> CheckAll(const TaskPlace& place, uint16_t cost);
+  std::vector<MeterVerdict> CheckAll(const TaskPlace& place, const TaskCost& cost);
   // Up to `max` running tasks that a throttle's meter counts.
   std::vector<TaskId> RunningOf(const MeterKey& key, size_t max);
   // How many tasks of a place a throttle lets run together, and how fast they may start, where they cost what tasks
@@ -87,14 +93,14 @@ class Meters {
   // One for each throttle that counts the place. Rate limits include the tokens that arrive within `lookahead`.
   std::vector<Capacity> CapacitiesOf(const TaskPlace& place, Span lookahead);
   // As Check; one that does not fit is remembered, so that smaller ones do not pass it for ever.
-  bool Fits(const TaskPlace& place, uint16_t cost);
+  bool Fits(const TaskPlace& place, const TaskCost& cost);
   // `waiter` is to look again when the meter may be open. REQUIRES: it is closed.
   void Wait(const MeterVerdict& closed, const Parked& waiter);
 
   // The task is lent. True: it is counted as running, so GiveBack is to be called at its end. `lease` is null for
   // a graph, which no worker runs and which therefore cannot be a probe.
-  bool Take(const TaskPlace& place, uint16_t cost, const Lease* lease = nullptr);
-  void GiveBack(const TaskPlace& place, uint16_t cost, const Lease* lease = nullptr);
+  bool Take(const TaskPlace& place, const TaskCost& cost, const Lease* lease = nullptr);
+  void GiveBack(const TaskPlace& place, const TaskCost& cost, const Lease* lease = nullptr);
   // Counts a stuck handler in concurrency limits until GiveBack. `only`: the throttle, or empty for all.
   void CountStuck(const stuck::Hold& hold, ThrottleId only = {});
   // A stuck handler that the meter counts, or null.
@@ -105,9 +111,32 @@ class Meters {
   bool HasOpenCircuit(const TaskPlace& place);
   breaker::Circuits& circuits() { return circuits_; }
   static TaskPlace PlaceOf(CoreState& state, const Lease& lease);
+  static TaskCost CostOf(const CoreState& state, const Lease& lease);
   // Valid only for the scope of the part.
   static TaskPlace PlaceOf(CoreState& state, QueueId queue, const QueuePart& part);
 
+  // --- throttles with a unit (broker/core/costs/README.md) ---
+  bool has_units() const { return rules_.has_units(); }
+  costs::Ledger& ledger() { return ledger_; }
+  using UnitMeters = absl::InlinedVector<std::pair<const ThrottleRule*, MeterKey>, 4>;
+  UnitMeters UnitMetersOf(const TaskPlace& place);
+  // The throttle that rejects a task because it can never fit, or null. A started workflow is never rejected.
+  const ThrottleRule* FindExceeded(const TaskPlace& place, const TaskCost& cost, const records::TaskRecord* record);
+  void ChargeExcess(const ThrottleRule& rule, const MeterKey& key, uint64_t amount);
+  void Refund(const ThrottleRule& rule, const MeterKey& key, uint64_t amount);
+  // Bases the estimates of throttles that have not counted a task yet on a waiting one.
+  void SeedAverageCost(const TaskPlace& place, absl::FunctionRef<std::optional<TaskId>()> sample);
+  bool has_claims() const { return !claims_.empty(); }
+  // Precedes Wait. Narrows the verdict to the ready lane if parking its class would stop the claimant.
+  void NoteRefusal(const TaskPlace& place, MeterVerdict* closed);
+  // The lane has been refreshed, and may have another first task.
+  void RecheckClaim(const Lane& lane);
+  void DropLane(LaneId lane) {
+    if (!refusals_.empty()) refusals_.erase(lane);
+    if (has_claims()) EndClaim(lane);
+  }
+
+  // --- cooldowns and pauses ---
   // Nothing of the meter is handed out before then.
   void Cool(const MeterKey& key, Time until);
   // The same by an operator, whatever was said before; kNever: until Resume.
@@ -139,13 +168,16 @@ class Meters {
   // Up to a bounded number of those who wait for what may be open: each is out of its waiting. False: nobody.
   bool Unpark(absl::FunctionRef<void(const Parked&)> visit);
   // When a meter that somebody waits for opens by itself, or a circuit expires.
-  Time next_wake() const { return std::min(wakes_.empty() ? kNever : wakes_.begin()->first, circuits_.next_expiry()); }
+  Time next_wake() const {
+    return std::min({wakes_.empty() ? kNever : wakes_.begin()->first, circuits_.next_expiry(),
+                     has_claims() ? claim_reviews_.begin()->first : kNever});
+  }
 
   // --- views ---
   // The throttle's name; empty: it belongs to none.
   std::string ThrottleOf(const MeterVerdict& closed) const;
   // Why a closed meter keeps a task back, for people.
-  std::string Explain(const MeterVerdict& closed);
+  std::string Explain(const MeterVerdict& closed, const TaskCost& cost);
   void Describe(ThrottleId throttle, size_t max_meters, ThrottleView* view);
   // Of every throttle; and of cooling. They cost nothing but the throttles, however many meters there are.
   std::vector<ThrottleLoad> Loads() const;
@@ -160,18 +192,59 @@ class Meters {
     uint64_t running = 0;  // units
     uint64_t taken = 0;    // tasks that were lent since the broker started
     uint64_t cost = 0;     // of these
+
+    double average() const {
+      return taken == 0 ? 1 : std::max(static_cast<double>(cost) / static_cast<double>(taken), 1.0);
+    }
   };
   struct Meter {
     Load* load = nullptr;  // of its throttle
     uint64_t running = 0;  // units
-    uint16_t need = 1;     // what the next task costs at least
+    uint64_t need = 1;     // what the next task costs at least
     Time wake = kNever;    // its place in wakes_
     absl::btree_set<Parked> waiting;
     Parked turn;  // whoever stands behind it is next
+    LaneId claimant;
+    uint64_t claimed = 0;
+    bool claimant_parked = false;  // it may be in `waiting`, itself or with its class
+    bool recheck = false;          // `claimed` may be outdated
+    bool yielding = false;         // closed until the next Unpark
+  };
+  struct Claim {
+    struct Heir {
+      TaskPlace place;
+      Parked lane_class;
+      MeterKey meter;  // that refused it
+      uint32_t refusals = 0;
+    };
+    Parked lane_class;
+    std::vector<MeterKey> meters;
+    Time review = 0;
+    bool waiting = true;  // for capacity, at or since the last review
+    bool inherited = false;
+    Heir heir;
   };
   using MeterMap = absl::btree_map<MeterKey, std::unique_ptr<Meter>>;
 
-  MeterVerdict Judge(const ThrottleRule& rule, const MeterKey& key, uint16_t cost);
+  MeterVerdict Judge(const ThrottleRule& rule, const MeterKey& key, uint64_t cost);
+  // As Judge, but respects claims. `cost` is as in Check.
+  MeterVerdict JudgeLane(const ThrottleRule& rule, const MeterKey& key, const TaskCost* cost, LaneId lane) {
+    if (rule.unit.empty()) return Judge(rule, key, cost == nullptr ? 0 : cost->plain);
+    return JudgeWithClaim(rule, key, cost == nullptr ? 0 : std::max<uint64_t>(rule.AmountOf(*cost), 1), lane);
+  }
+  MeterVerdict JudgeWithClaim(const ThrottleRule& rule, const MeterKey& key, uint64_t amount, LaneId lane);
+  // A task does not fit. Afterwards, Check refuses its lane.
+  void ClaimOrWait(const TaskPlace& place, const TaskCost& cost, const MeterVerdict& closed);
+  Claim& AddToClaim(LaneId lane, const Parked& lane_class, const MeterKey& key, uint64_t amount);
+  void Unclaim(const MeterKey& key);
+  void EndClaim(LaneId lane);
+  void EndClaimsOn(ThrottleId throttle);
+  // A task of the lane has started.
+  void FinishClaim(LaneId lane);
+  void ReviewClaims();
+  // False: its amount is not available yet.
+  bool UnparkClaimant(const MeterKey& key, Meter& meter, absl::FunctionRef<void(const Parked&)> visit);
+  std::string ExplainUnits(const ThrottleRule& rule, const MeterVerdict& closed, uint64_t amount);
   // Sets `verdict` if its circuit lets no task start.
   bool BlockedByCircuit(MeterVerdict* verdict) const;
   using Visit = absl::FunctionRef<bool(const ThrottleRule& rule, const MeterKey& key)>;
@@ -189,7 +262,7 @@ class Meters {
   // It may be open.
   void NoteOpening(const MeterKey& key, Meter& meter);
   void SetWake(const MeterKey& key, Meter& meter, Time wake);
-  MeterVerdict JudgeByKey(const MeterKey& key, uint16_t cost);
+  MeterVerdict JudgeByKey(const MeterKey& key);
   // What is cooled, for people.
   std::string CooledName(const MeterKey& key);
   // Until when what a throttle's meter counts is cooled as a whole; 0: it is not.
@@ -207,6 +280,10 @@ class Meters {
   Time cooled_until_ = 0;      // the latest of all
   Time left_alone_until_ = 0;  // the same; kNever while anything is paused
   breaker::Circuits circuits_;
+  costs::Ledger ledger_{context_, lifecycle_, *this};
+  std::map<LaneId, Claim> claims_;
+  absl::btree_set<std::pair<Time, LaneId>> claim_reviews_;
+  absl::flat_hash_map<LaneId, uint32_t> refusals_;  // by claims, since the lane was last served
 };
 
 }  // namespace penstock::broker

@@ -330,6 +330,7 @@ void Sessions::ApplyOutcome(Session* session, const TaskOutcome& reported, Sessi
   if (lease->stuck && std::binary_search(session->stuck_tasks.begin(), session->stuck_tasks.end(), lease->task)) {
     stuck_holds_.Begin(lease);
   }
+  if (lease->metered) cost_ledger_.EndRun(*lease, outcome);
   switch (outcome.kind) {
     case OutcomeKind::kCompleted:
       if (lease->metered) observer_.CountOutcome(*lease, nullptr);

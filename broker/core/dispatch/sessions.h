@@ -96,7 +96,8 @@ class Sessions {
         lifecycle_(lifecycle),
         watchers_(watchers),
         observer_(observer),
-        stuck_holds_(context, lifecycle, meters) {}
+        stuck_holds_(context, lifecycle, meters),
+        cost_ledger_(meters.ledger()) {}
 
   // Returns the outcome that a callback has reported for the running attempt, or null. It replaces the worker's.
   using FindCallbackOutcome = std::function<std::shared_ptr<TaskOutcome>(const Lease&)>;
@@ -207,6 +208,7 @@ class Sessions {
   Watchers& watchers_;
   SessionObserver& observer_;
   stuck::Holds stuck_holds_;
+  costs::Ledger& cost_ledger_;
   FindCallbackOutcome find_callback_outcome_;
   CompleteWithFollowUps complete_with_follow_ups_;
   KeepProgress keep_progress_;

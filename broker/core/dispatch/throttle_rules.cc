@@ -18,6 +18,13 @@ std::vector<uint64_t> HashesOf(const std::vector<std::string>& names) {
   return hashes;
 }
 
+// Narrow and slow limits come first, so that no lane holds a shared or fast one while it waits for them.
+// Concurrency limits follow rates, because a claim keeps their capacity idle.
+std::pair<int, int64_t> ClaimOrder(const ThrottleRule* rule) {
+  if (rule->unit.empty()) return {0, 0};
+  return {rule->is_apart() ? 1 : 2, rule->max_running > 0 ? 0 : -rule->bucket.TimeFor(rule->bucket.burst)};
+}
+
 }  // namespace
 
 const ThrottleRule* ThrottleRules::Find(ThrottleId id) const {
@@ -42,12 +49,16 @@ void ThrottleRules::Set(ThrottleId id, const std::string& name, const ThrottleDe
   rule->rule.keys = HashesOf(definition.keys);
   rule->rule.per = definition.per;
   rule->rule.max_running = definition.max_running;
-  rule->rule.bucket = MakeBucket(definition.rate);
+  rule->rule.bucket = MakeBucket(definition);
+  if (!rule->rule.unit.empty()) --with_unit_;
+  if (!definition.unit.empty()) ++with_unit_;
+  rule->rule.unit = definition.unit;
   rule->rule.circuit_breaker = definition.circuit_breaker;
   matches_.clear();
 }
 
 void ThrottleRules::Remove(ThrottleId id) {
+  if (const ThrottleRule* rule = Find(id); rule != nullptr && !rule->unit.empty()) --with_unit_;
   rules_.erase(id);
   matches_.clear();
 }
@@ -61,6 +72,8 @@ absl::Span<const ThrottleRule* const> ThrottleRules::Of(QueueId queue, TypeId ty
         found->second.push_back(&rule->rule);
       }
     }
+    std::stable_sort(found->second.begin(), found->second.end(),
+                     [](const ThrottleRule* a, const ThrottleRule* b) { return ClaimOrder(a) < ClaimOrder(b); });
   }
   return found->second;
 }

@@ -15,6 +15,7 @@
 #include "broker/core/state/core_state.h"
 #include "broker/model/meter.h"
 #include "broker/model/throttle.h"
+#include "broker/storage/named_costs.h"
 
 namespace penstock::broker {
 
@@ -29,7 +30,13 @@ struct ThrottleRule {
   uint32_t max_running = 0;
   Bucket bucket;
   std::optional<breaker::Settings> circuit_breaker = {};
+  std::string unit = {};
 
+  uint64_t AmountOf(const TaskCost& cost) const {
+    return unit.empty() ? cost.plain : FindNamedCost(cost.named, unit).value_or(1);
+  }
+  // The highest amount that fits. REQUIRES: it has a unit.
+  uint64_t capacity() const { return max_running > 0 ? max_running : bucket.burst; }
   // Of a queue and type it may count some groups or keys and not others.
   bool of_parts() const { return !groups.empty() || !keys.empty(); }
   // It keeps back some of these, or each apart, not all of a queue and type alike.
@@ -69,11 +76,13 @@ class ThrottleRules {
   explicit ThrottleRules(CoreState& state) : state_(state) {}
 
   bool empty() const { return rules_.empty(); }
+  bool has_units() const { return with_unit_ > 0; }
   const ThrottleRule* Find(ThrottleId id) const;
   std::vector<ThrottleId> ids() const;
   void Set(ThrottleId id, const std::string& name, const ThrottleDefinition& definition);
   void Remove(ThrottleId id);
-  // Those that count tasks of a queue and type, in the order of their making.
+  // Those that count tasks of a queue and type, in the order of their making. Those with a unit come last, in
+  // the order in which a lane claims them (broker/core/costs/README.md).
   absl::Span<const ThrottleRule* const> Of(QueueId queue, TypeId type) const;
 
  private:
@@ -83,6 +92,7 @@ class ThrottleRules {
     std::vector<std::string> types;
   };
   CoreState& state_;
+  int with_unit_ = 0;
   absl::btree_map<ThrottleId, std::unique_ptr<Rule>> rules_;
   mutable absl::flat_hash_map<std::pair<QueueId, TypeId>, std::vector<const ThrottleRule*>> matches_;
 };

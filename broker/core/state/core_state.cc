@@ -356,6 +356,9 @@ void CoreState::RemoveLease(uint32_t index) {
   if (lease.pulled) [[unlikely]] {
     pull_leases_.Remove(lease);
   }
+  if (lease.metered) [[unlikely]] {
+    run_costs_.erase(lease.task);
+  }
   lease_index_.erase(lease.task);
   if (lease.exceptional) records_.erase(lease.task);
   if (last_lease_ == index) last_lease_ = kNoLease;
@@ -388,6 +391,17 @@ void CoreState::SetPullTerms(Lease* lease, const pull::LeaseTerms& terms) {
   pull_leases_.Set(*lease, terms);
   lease->pulled = true;
   changes_.pull_terms.push_back(lease->task);
+}
+
+void CoreState::SetRunCosts(Lease* lease, costs::RunCosts run) {
+  run_costs_[lease->task] = std::move(run);
+  lease->metered = true;
+  changes_.run_costs.push_back(lease->task);
+}
+
+const costs::RunCosts* CoreState::FindRunCosts(TaskId task) const {
+  const auto found = run_costs_.find(task);
+  return found == run_costs_.end() ? nullptr : &found->second;
 }
 
 void CoreState::RequestCancel(Lease* lease) {
@@ -441,6 +455,7 @@ void CoreState::Changes::Clear() {
   leased.clear();
   updated_leases.clear();
   pull_terms.clear();
+  run_costs.clear();
   endings.clear();
   purge_operations.clear();
   purged_lanes = 0;
@@ -453,7 +468,7 @@ bool CoreState::Changes::empty() const {
   return queues.empty() && lanes.empty() && removed_lanes.empty() && touched_blocks.empty() && gone.empty() &&
          compacted_blocks.empty() && leased.empty() && updated_leases.empty() && pull_terms.empty() &&
          endings.empty() && purge_operations.empty() && purged_lanes == 0 && meters.empty() && run_sketches.empty() &&
-         !coverage;
+         run_costs.empty() && !coverage;
 }
 
 void CoreState::ClearChanges() {

@@ -24,6 +24,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/hash/hash.h"
 #include "broker/core/cache/young_keys.h"
+#include "broker/core/costs/run_costs.h"
 #include "broker/core/effects.h"
 #include "broker/core/pull/lease_table.h"
 #include "broker/core/quota/account.h"
@@ -357,6 +358,10 @@ class CoreState {
   // Makes it a pull lease, or changes its terms. They end with the lease.
   void SetPullTerms(Lease* lease, const pull::LeaseTerms& terms);
   const pull::LeaseTable& pull_leases() const { return pull_leases_; }
+  // They end with the lease, which becomes metered.
+  void SetRunCosts(Lease* lease, costs::RunCosts run);
+  const costs::RunCosts* FindRunCosts(TaskId task) const;
+  const std::map<TaskId, costs::RunCosts>& run_costs() const { return run_costs_; }
   // The task has a TaskRecord from now on.
   void MakeExceptional(Lease* lease);
   // The record that a running task was delivered with, as long as nothing was written to it; null: it is to be read.
@@ -435,6 +440,7 @@ class CoreState {
     std::vector<uint32_t> leased;        // for LeaseAt: nothing ends in the batch that delivers it
     std::vector<TaskId> updated_leases;  // started, asked to cancel, made exceptional
     std::vector<TaskId> pull_terms;
+    std::vector<TaskId> run_costs;
     std::vector<std::pair<TaskId, Ending>> endings;
     // Purge: lane and operation, as in LaneChange::operations; an empty list of operations: the lane was removed.
     std::string purge_operations;
@@ -515,6 +521,7 @@ class CoreState {
   pull::LeaseTable pull_leases_;
   std::deque<std::string> lease_identifiers_;  // by index in leases_; leases point into the strings
   usage::Coverage coverage_;
+  std::map<TaskId, costs::RunCosts> run_costs_;
 };
 
 // Everything that a recovery restores, as text, a line for each queue, lane, block and lease; for tests and diagnoses.

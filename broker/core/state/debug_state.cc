@@ -59,6 +59,13 @@ std::string RenderState(const CoreState& state) {
     out += fmt::format("meter {}/{:016x} full={} cooled={}\n", key.throttle.value(), key.scope, times.full,
                        times.cooled_until);
   }
+  for (const auto& [task, run] : state.run_costs()) {
+    out += fmt::format("costs {} bytes={} only_replays={}\n", task.ToString(), run.declared.size(), run.only_replays);
+    for (const auto& [throttle, charge] : run.charges) {
+      out += fmt::format("  throttle={} reserved={} reported={}\n", throttle.value(), charge.reserved,
+                         charge.reported ? std::to_string(*charge.reported) : "none");
+    }
+  }
   std::vector<const Lease*> leases;
   state.ForEachLease([&](const Lease& lease) { leases.push_back(&lease); });
   std::sort(leases.begin(), leases.end(), [](const Lease* a, const Lease* b) { return a->task < b->task; });

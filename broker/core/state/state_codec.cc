@@ -37,6 +37,7 @@ enum Section : char {
   kPullLease = 22,
   kStoredBytes = 30,
   kCoverage = 31,
+  kRunCosts = 40,
 };
 
 enum LeaseFlag : uint8_t {
@@ -325,6 +326,32 @@ void PutPullLease(std::string* out, const CoreState& state, TaskId task) {
   PutSection(out, kPullLease, task.value(), ZigZag(terms->deadline), ZigZag(terms->limit), terms->request);
 }
 
+void PutRunCosts(std::string* out, const CoreState& state, TaskId task) {
+  const costs::RunCosts* run = state.FindRunCosts(task);
+  if (run == nullptr) return;
+  PutSection(out, kRunCosts, task.value());
+  PutBytes(out, run->declared);
+  out->push_back(static_cast<char>(run->only_replays));
+  PutVarint(out, run->charges.size());
+  for (const auto& [throttle, charge] : run->charges) {
+    PutVarint(out, throttle.value());
+    PutVarint(out, charge.reserved);
+    PutVarint(out, charge.reported ? *charge.reported + 1 : 0);
+  }
+}
+
+costs::RunCosts GetRunCosts(Decoder& decoder) {
+  costs::RunCosts run;
+  run.declared = decoder.Bytes();
+  run.only_replays = decoder.Byte() != 0;
+  for (uint64_t left = decoder.Varint(); left > 0 && decoder.ok(); --left) {
+    costs::Charge& charge = run.charges[ThrottleId(decoder.Varint())];
+    charge.reserved = decoder.Varint();
+    if (const uint64_t reported = decoder.Varint(); reported != 0) charge.reported = reported - 1;
+  }
+  return run;
+}
+
 void GetLeases(Decoder& decoder, CoreState* state) {
   const uint64_t count = decoder.Varint();
   TaskDifferences tasks;
@@ -493,6 +520,7 @@ std::string EncodeDelta(CoreState& state) {
     out += updates;
   }
   for (TaskId task : changes.pull_terms) PutPullLease(&out, state, task);
+  for (const TaskId task : changes.run_costs) PutRunCosts(&out, state, task);
   for (const MeterKey& key : changes.meters) PutMeter(&out, key, state.TimesOf(key));
   for (TypeId type : changes.run_sketches) PutRunTimes(&out, state, type);
   if (changes.coverage) PutCoverage(&out, state.coverage());
@@ -518,6 +546,7 @@ std::string EncodePiece(CoreState& state, bool first) {
   LeaseWriter leases(&out, state.lease_count());
   state.ForEachLease([&](const Lease& lease) { leases.Put(lease); });
   for (const auto& [position, task] : state.pull_leases().by_position()) PutPullLease(&out, state, task);
+  for (const auto& [task, run] : state.run_costs()) PutRunCosts(&out, state, task);
   for (const auto& [key, times] : state.meter_times()) PutMeter(&out, key, times);
   for (const auto& [type, texts] : state.types()) PutRunTimes(&out, state, type);
   return out;
@@ -652,6 +681,12 @@ absl::Status ApplyDelta(std::string_view body, uint64_t sequence, SegmentReader 
         const pull::LeaseTerms terms{decoder.Signed(), decoder.Signed(), decoder.Varint()};
         if (lease == nullptr) return absl::DataLossError("a delta sets the deadline of a lease that does not exist");
         state->SetPullTerms(lease, terms);
+        break;
+      }
+      case kRunCosts: {
+        Lease* lease = state->FindLease(TaskId(decoder.Varint()));
+        if (lease == nullptr) return absl::DataLossError("a delta sets the costs of a lease that does not exist");
+        state->SetRunCosts(lease, GetRunCosts(decoder));
         break;
       }
       case kLeasesUpdated: {

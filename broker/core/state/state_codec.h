@@ -37,6 +37,8 @@
 //    30  stored bytes     varint(queue) signed(bytes) varint(open bucket) signed(its bytes); follows the counters of a
 //                         queue that has any
 //    31  coverage         6 x varint: the fields of usage::Coverage
+//    40  run costs        varint(task) bytes(named costs) only replays:1 varint(n) n x (varint(throttle)
+//                         varint(reserved) varint(0, or 1 + reported)); follows the lease
 //   and in checkpoints only:
 //    20  lane             varint(lane) lane-key varint(first segment) varint(end segment)
 //                         varint(deleted segments) runs(front, or none) packed(before the segments) packed(back) counts

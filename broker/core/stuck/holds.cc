@@ -12,8 +12,12 @@ void Holds::Begin(Lease* lease) {
   if (context_.options.stuck_hold == 0) return;
   lifecycle_.LoadDetails(lease);
   const Span duration = std::max(context_.options.stuck_hold, context_.now.wall - lease->start_time);
-  const Hold hold{lease->task, lease->session, context_.now.wall + duration, Meters::PlaceOf(context_.state, *lease),
-                  lease->cost};
+  const Hold hold{lease->task,
+                  lease->session,
+                  context_.now.wall + duration,
+                  Meters::PlaceOf(context_.state, *lease),
+                  lease->cost,
+                  meters_.ledger().CostsOf(*lease).declared};
   Add(hold);
   meters_.CountStuck(hold);
   changed_.insert(hold.session);
@@ -30,7 +34,7 @@ void Holds::End(TaskId task) {
   deadlines_.erase({hold.until, task});
   by_session_.erase({hold.session, task});
   changed_.insert(hold.session);
-  meters_.GiveBack(hold.place, hold.cost);
+  meters_.GiveBack(hold.place, {hold.cost, hold.named_costs});
   if (Lane* lane = context_.state.FindLane(hold.fifo_lane())) context_.state.MarkDirty(lane);
   lifecycle_.WakeAfterStuckHandler(task);
 }
@@ -94,13 +98,15 @@ void Holds::WriteRecord(SessionNumber session, records::SessionRecord* record) c
     stored.set_group(hold.place.group);
     stored.set_key(hold.place.key);
     stored.set_cost(hold.cost);
+    stored.set_named_costs(hold.named_costs);
   }
 }
 
 void Holds::ReadRecord(SessionNumber session, const records::SessionRecord& record) {
   for (const auto& stored : record.stuck_handlers()) {
     const TaskPlace place{QueueId(stored.queue_id()), TypeId(stored.type_id()), stored.group(), stored.key()};
-    Add({TaskId(stored.task_id()), session, stored.until(), place, static_cast<uint16_t>(stored.cost())});
+    Add({TaskId(stored.task_id()), session, stored.until(), place, static_cast<uint16_t>(stored.cost()),
+         stored.named_costs()});
   }
 }
 

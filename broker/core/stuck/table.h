@@ -2,6 +2,7 @@
 #define PENSTOCK_BROKER_CORE_STUCK_TABLE_H_
 
 #include <cstdint>
+#include <string>
 
 #include "absl/container/btree_map.h"
 #include "absl/container/flat_hash_map.h"
@@ -17,6 +18,7 @@ struct Hold {
   Time until = 0;
   TaskPlace place;
   uint16_t cost = 1;
+  std::string named_costs = {};  // see broker/storage/named_costs.h
 
   LaneKey fifo_lane() const { return LaneKey::Fifo(place.queue, place.key); }
 };
@@ -43,7 +45,7 @@ class Table {
   }
 
   Hold Take(TaskId task) {
-    const Hold hold = holds_.at(task);
+    Hold hold = holds_.at(task);
     holds_.erase(task);
     keys_.erase(hold.fifo_lane());
     return hold;

@@ -22,6 +22,10 @@
 
 namespace penstock::broker {
 
+namespace output {
+class Streams;
+}  // namespace output
+
 // Every way a task's state changes after its enqueue and delivery: docs/reference/task-lifecycle.md shows the picture.
 // The plain path (completed at the first attempt) writes nothing of its own: a bit, and a line in the commit's history.
 // Everything else writes a TaskRecord, which goes into that line when the task completes.
@@ -85,6 +89,8 @@ class Lifecycle {
     virtual absl::StatusOr<Time> Await(TaskId task, const std::vector<std::string>& steps) = 0;
   };
   void set_workflows(Workflows* workflows) { workflows_ = workflows; }
+  void set_streams(output::Streams* streams) { streams_ = streams; }
+  output::Streams& streams() { return *streams_; }
   events::Emitter& emitter() { return emitter_; }
   using AdmitDeadLetter = std::function<absl::Status(const Place& place, uint64_t bytes)>;
   void set_admit_dead_letter(AdmitDeadLetter admit) { admit_dead_letter_ = std::move(admit); }
@@ -114,9 +120,11 @@ class Lifecycle {
   // Keeps log lines with the task, up to its limit.
   void AddLog(Lease* lease, const LogReport& report);
   // Keeps it for the task's next attempt, in place of what was kept before.
-  void SaveCheckpoint(Lease* lease, std::string_view checkpoint);
+  void SaveCheckpoint(Lease* lease, std::string_view checkpoint, bool from_stream = false);
+  // The task has an output stream from now on.
+  void NoteOutput(Lease* lease);
   // Gives a task that was just enqueued the checkpoint of the task that it replaces.
-  absl::Status InheritCheckpoint(const StoredTask& task, std::string_view checkpoint);
+  absl::Status InheritCheckpoint(const StoredTask& task, std::string_view checkpoint, bool has_output);
   // What its handler saved last, if it did.
   std::optional<std::string> LoadCheckpoint(TaskId task, const records::TaskRecord& record);
   bool HasCheckpoint(const Lease& lease) { return lease.exceptional && RecordOf(lease).has_checkpoint(); }
@@ -129,6 +137,8 @@ class Lifecycle {
   void Expire(const StoredTask& task, bool in_lane, DeadReason reason);
   // Its queue was full, and it the oldest. It is out of its lane already.
   void Drop(const StoredTask& task);
+  // The broker rejects a task that has left its lane, as a handler would.
+  void RejectUndelivered(const StoredTask& task, const ErrorText& error);
   // What a task that waits is to be from now on.
   struct TaskChange {
     const NewTask* task = nullptr;  // but for its names and start, and its unique key, which stays
@@ -348,7 +358,8 @@ class Lifecycle {
   void BeginLife(const StoredTask& task, records::TaskRecord* record);
   // Nothing else is stored with it that is kept for a completed task: the history may have it.
   static bool FitsHistory(const records::TaskRecord& record) {
-    return record.attempt_records() == 0 && record.log_records() == 0 && !record.log_truncated();
+    return record.attempt_records() == 0 && record.log_records() == 0 && !record.log_truncated() &&
+           !record.has_output();
   }
   // How a task's life ends.
   struct End {
@@ -430,6 +441,7 @@ class Lifecycle {
   Timers& timers_;
   Watchers& watchers_;
   Workflows* workflows_ = nullptr;
+  output::Streams* streams_ = nullptr;
   records::AttemptRecord attempt_;  // AddAttempt keeps its strings from call to call
   AdmitDeadLetter admit_dead_letter_;
   HasWorker has_worker_;

@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "broker/core/output/streams.h"
 #include "broker/core/quarantine/suspicion.h"
 #include "broker/core/tasks/lifecycle.h"
 #include "penstock/v1/task.pb.h"
@@ -76,10 +77,20 @@ void Lifecycle::EndAttempt(const Lease& lease, const AttemptEnd& end, records::T
   if (end.reported && rule.clears_suspicion) quarantine::ClearSuspicion(record);
   if (rule.outcome != v1::ATTEMPT_OUTCOME_UNSPECIFIED) AddAttempt(lease, end.worker, rule.outcome, end.error, record);
   if (rule.closes_callback && record->has_steps()) workflows_->AttemptEnded(lease.task, record);
+  if (record->has_output()) streams_->AttemptEnded(lease.task);
   if (!rule.counts_failure) return;
   context_.state.Count(queue, Counter::kFailedTotal, 1);
   ++context_.stats.Of(queue, lease.type).failed;
   if (rule.outcome == v1::ATTEMPT_OUTCOME_LOST) ++queue->times.attempts_lost;
+}
+
+void Lifecycle::RejectUndelivered(const StoredTask& task, const ErrorText& error) {
+  records::TaskRecord record = task.record ? *task.record : NewRecord(task);
+  Lease lease = Borrow(task, record);
+  lease.start_time = context_.now.wall;
+  ++lease.attempt;
+  EndAttempt(lease, {.kind = AttemptEnd::kFailed, .error = error}, &record);
+  EndWithRecord(&lease, std::move(record), State::kDead, DeadReason::kRejected);
 }
 
 Lifecycle::RetryDecision Lifecycle::DecideRetry(const Lease& lease, bool refund, records::TaskRecord* record) {

@@ -6,6 +6,7 @@
 #include "client/cli/json_payload.h"
 #include "client/cli/workflow/yaml_document.h"
 #include "common/status.h"
+#include "common/written_values.h"
 #include "fmt/format.h"
 
 namespace penstock::cli::workflow {
@@ -22,6 +23,17 @@ absl::StatusOr<std::string> ReadPayloadValue(const YamlEntry& entry) {
   std::string bytes;
   if (!absl::Base64Unescape(text, &bytes)) return ErrorAt(entry.value, "payload_base64: expected Base64");
   return bytes;
+}
+
+absl::Status ReadNamedCosts(const YamlNode& map, v1::TaskSpec* task) {
+  for (const YamlEntry& cost : map.entries) {
+    ASSIGN_OR_RETURN(const std::string text, ReadString(cost.value, cost.key));
+    const absl::StatusOr<uint64_t> amount = ParseCount(text);
+    if (!amount.ok())
+      return ErrorAt(cost.value, fmt::format("cost: expected a whole number of {}, got '{}'", cost.key, text));
+    (*task->mutable_named_costs())[cost.key] = *amount;
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace
@@ -65,7 +77,7 @@ TaskOptionReader::TaskOptionReader() {
   AddTimeFields(flags_, FieldsOf::kNewTask, &parsed_, nullptr);
   AddTaskFields(flags_, FieldsOf::kNewTask, &parsed_);
   for (const CLI::Option* flag : flags_.get_options()) {
-    const bool repeatable = flag->get_items_expected_max() > 1;
+    const bool repeatable = flag->get_items_expected_max() > 1 && !flag->check_lname("cost");
     keys_.push_back(absl::StrReplaceAll(flag->get_lnames().front(), {{"-", "_"}}) + (repeatable ? "s" : ""));
   }
 }
@@ -79,6 +91,9 @@ absl::StatusOr<std::string> TaskOptionReader::Read(const YamlEntry& entry, v1::T
     RETURN_IF_ERROR(ReadStringMap(entry, task->mutable_headers()));
   } else if (entry.key == "worker_labels") {
     RETURN_IF_ERROR(ReadStringMap(entry, task->mutable_worker_labels()));
+  } else if (entry.key == "cost" && entry.value.kind == YamlNode::Kind::kMap) {
+    RETURN_IF_ERROR(ReadNamedCosts(entry.value, task));
+    return "named_costs";
   } else if (entry.key.starts_with("payload")) {
     ASSIGN_OR_RETURN(*task->mutable_payload(), ReadPayloadValue(entry));
     return "payload";

@@ -8,7 +8,7 @@
 namespace penstock::broker::mixed {
 
 Handler::Handler(Context& context, const Delivery& delivery)
-    : context_(context), result_(fmt::format("\"run {}\"", delivery.token.value())) {
+    : context_(context), output_(context, delivery), result_(fmt::format("\"run {}\"", delivery.token.value())) {
   context.Expect(spec_.ParseFromString(std::string(delivery.spec)), "delivery", delivery.task, "its spec is corrupt");
   if (spec_.queue() != kEvents) context.Saw(delivery.task);
   outcome_.task = delivery.task;
@@ -18,6 +18,7 @@ Handler::Handler(Context& context, const Delivery& delivery)
 void Handler::Start(Report report) {
   report_ = std::move(report);
   if (spec_.queue() == kEvents) return End(OutcomeKind::kCompleted);
+  if (spec_.named_costs().contains("tokens") && context_.random.OneIn(2)) ReportCost();
   context_.After(context_.random.About(100 * kMilli), [this, self = shared_from_this()] {
     if (spec_.type() == "callback") return OpenCallback();
     if (spec_.type() == "durable") program_ = ProgramOf(spec_.payload());
@@ -26,6 +27,7 @@ void Handler::Start(Report report) {
 }
 
 void Handler::RunPlain() {
+  output_.Finish(result_, /*use_checkpoint=*/program_.empty());
   const bool outage = !spec_.group().empty() && spec_.group() == context_.failing_group;
   if (context_.Misbehaves(outage ? 1 : 4)) return End(OutcomeKind::kFailed);
   if (context_.Misbehaves(4)) {
@@ -58,8 +60,11 @@ void Handler::RunStep(size_t index) {
     request->mutable_run()->set_attempt(static_cast<uint32_t>(context_.random.Between(1, 2)));
   }
   request->mutable_handled()->Assign(caught_.begin(), caught_.end());
-  context_.CallUntilAnswered(ApplyStepCommand{Ticket(), outcome_.task, outcome_.token, request},
-                             [self = shared_from_this(), index](const Reply& reply) { self->OnStep(index, reply); });
+  output_.BeforeStep(index);
+  output_.Flush(spec_.queue(), [this, self = shared_from_this(), request, index] {
+    context_.CallUntilAnswered(ApplyStepCommand{Ticket(), outcome_.task, outcome_.token, request},
+                               [self, index](const Reply& reply) { self->OnStep(index, reply); });
+  });
 }
 
 void Handler::OnStep(size_t index, const Reply& reply) {
@@ -80,6 +85,7 @@ void Handler::OnStep(size_t index, const Reply& reply) {
     return Poll(index, response);
   }
   if (waiting) return Suspend(step.name());
+  output_.AfterStep(response, result_);
   if (step.state() != v1::STEP_STATE_FAILED) return RunStep(index + 1);
   if (response.has_history() && index % 2 == 0) {
     caught_.push_back(step.name());
@@ -111,6 +117,16 @@ void Handler::CheckReplay(const v1::Step& step) {
   if (!added) context_.Count("step replayed");
   if (step.handled()) context_.Count("failure replayed");
   if (!step.winner().empty()) context_.Count("select decided");
+}
+
+// The report races with the outcome.
+void Handler::ReportCost() {
+  const uint64_t used = context_.random.Below(2 * spec_.named_costs().at("tokens") + 1);
+  const costs::ReportCommand report{Ticket(), outcome_.task, outcome_.token, {{"tokens", used}}};
+  context_.CallUntilAnswered(report, [&context = context_, task = outcome_.task](const Reply& reply) {
+    context.Expect(reply.status.ok() || absl::IsAborted(reply.status), "cost", task, reply.status.ToString());
+    if (reply.status.ok()) context.Count("cost reported");
+  });
 }
 
 void Handler::OpenCallback() {
@@ -156,6 +172,10 @@ void Handler::Suspend(const std::string& step) {
 }
 
 void Handler::End(OutcomeKind kind) {
+  output_.Flush(spec_.queue(), [self = shared_from_this(), kind] { self->SendOutcome(kind); });
+}
+
+void Handler::SendOutcome(OutcomeKind kind) {
   outcome_.kind = kind;
   outcome_.result = result_;
   outcome_.content_type = "application/json";
@@ -164,9 +184,12 @@ void Handler::End(OutcomeKind kind) {
   input.keepalive = shared_from_this();
   input.outcomes.push_back(outcome_);
   if (context_.Misbehaves(10)) input.log_reports.push_back({outcome_.task, outcome_.token, {{0, "line"}}});
-  if (context_.Misbehaves(10)) input.progress_reports.push_back({outcome_.task, outcome_.token, 50, "", "checkpoint"});
+  if (!output_.enabled() && context_.Misbehaves(10)) {
+    input.progress_reports.push_back({outcome_.task, outcome_.token, 50, "", "checkpoint"});
+  }
   report_(std::move(input), [this, self = shared_from_this()] {
     if (outcome_.kind != OutcomeKind::kCompleted || spec_.type() == "callback") return;
+    output_.Completed();
     const bool first = context_.ledger.results.emplace(outcome_.task, result_).second;
     context_.Expect(first, "completion", outcome_.task, "two runs have completed it");
   });

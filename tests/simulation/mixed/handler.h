@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "tests/simulation/mixed/context.h"
+#include "tests/simulation/mixed/output.h"
 #include "tests/simulation/mixed/specs.h"
 
 namespace penstock::broker::mixed {
@@ -29,12 +30,15 @@ class Handler : public std::enable_shared_from_this<Handler> {
   // Sends a poll, and then applies the step again.
   void Poll(size_t index, const v1::ApplyStepResponse& last);
   void CheckReplay(const v1::Step& step);
+  void ReportCost();
   void OpenCallback();
   void FinishCallback(uint64_t id);
   void Suspend(const std::string& step);
   void End(OutcomeKind kind);
+  void SendOutcome(OutcomeKind kind);
 
   Context& context_;
+  RunOutput output_;
   v1::TaskSpec spec_;
   std::vector<HandlerStep> program_;
   Report report_;

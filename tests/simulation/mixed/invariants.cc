@@ -7,6 +7,7 @@
 
 #include "broker/model/isolation.h"
 #include "broker/storage/identifiers.h"
+#include "tests/simulation/mixed/output.h"
 #include "tests/simulation/mixed/specs.h"
 
 namespace penstock::broker::mixed {
@@ -185,6 +186,20 @@ void CheckSuspicion(Context& context, TaskId id, const CensusTask& task) {
   context.Expect(!handler_returned || record.lost_runs() == 0, "quarantine", id, "an outcome did not clear its losses");
 }
 
+void CheckNamedCosts(Context& context, const Census& census) {
+  uint64_t gpus = 0;
+  for (const auto& [id, task] : census.tasks) {
+    const auto& amounts = task.spec.named_costs();
+    if (task.state == State::kRunning && task.queue == kOrders)
+      gpus += amounts.contains("gpus") ? amounts.at("gpus") : 1;
+    if (task.state != State::kDead || task.attempts.empty() || task.record.revision() != 0) continue;
+    const bool oversized = amounts.contains("tokens") && amounts.at("tokens") > kTokensPerSecond;
+    context.Expect(oversized || task.attempts.back().error_type() != "cost exceeds limit", "cost", id,
+                   "it was rejected although it fits");
+  }
+  context.Expect(gpus <= kMaxGpus, "cost", TaskId(), "running tasks use too many GPUs");
+}
+
 void CheckOverlap(Context& context, const Census& census, TaskId id, const CensusTask& task) {
   const records::TaskRecord& record = task.record;
   if (record.parked_until() != 0) context.Count(record.handed_out() ? "retry parked" : "successor parked");
@@ -218,6 +233,7 @@ void CheckInvariants(Context& context, const Census& census) {
   CheckAcknowledged(context, census);
   CheckEvents(context, census);
   CheckCache(context, census);
+  CheckNamedCosts(context, census);
   for (const auto& [name, counters] : census.queues) {
     context.Expect(counters.running <= kMaxRunning, "throttle", TaskId(), "too many tasks are running");
   }
@@ -229,6 +245,7 @@ void CheckInvariants(Context& context, const Census& census) {
     CheckDeadLetterRoute(context, id, task);
     CheckOverlap(context, census, id, task);
     CheckSuspicion(context, id, task);
+    CheckOutput(context, id, task);
   }
 }
 

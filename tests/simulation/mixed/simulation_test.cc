@@ -59,6 +59,8 @@ class MixedSimulationTest : public ::testing::Test {
                                      "operator: erase by key", "related tasks erased",  "erasure pending",
                                      "operator: signal",       "operator: compact",     "operator: purge",
                                      "operator: release a key"});
+    required.insert(required.end(), {"output fenced", "output restarted"});
+    required.insert(required.end(), {"cost reported", "error: cost exceeds limit"});
     for (const std::string& event : required) EXPECT_GT(counts[event], 0u) << "never happened: " << event;
   }
 };
@@ -79,6 +81,7 @@ TEST_F(MixedSimulationTest, Standalone) {
 TEST_F(MixedSimulationTest, InCluster) {
   std::vector<std::string> required = {"repairs", "lost disks", "rebuilds"};
   for (const cluster_sim::RecordKind& kind : cluster_sim::kRecordKinds) {
+    if (kind.name == "output garbage") continue;  // lasts for one commit here, and only a recovery reads it
     if (kind.writer == cluster_sim::Writer::kMixed) required.push_back(fmt::format("failed reads: {}", kind.name));
   }
   RunSeeds(RunInCluster, 50, required);

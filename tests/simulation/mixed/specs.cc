@@ -23,6 +23,11 @@ void DrawOptions(SimRandom& random, v1::TaskSpec* spec) {
   if (random.OneIn(6)) SetDuration(random.Between(1, 3) * kSecond, spec->mutable_delay());
   if (random.OneIn(6)) SetDuration(random.Between(1, 8) * kSecond, spec->mutable_life_timeout());
   if (random.OneIn(10)) SetDuration(random.Between(1, 3) * kSecond, spec->mutable_start_within());
+  if (random.OneIn(3)) {
+    (*spec->mutable_named_costs())["tokens"] =
+        random.Below(random.OneIn(5) ? 2 * kTokensPerSecond : kTokensPerSecond / 8);
+  }
+  if (random.OneIn(6)) (*spec->mutable_named_costs())["gpus"] = random.Below(kMaxGpus + 1);
 }
 
 v1::TaskSpec DrawHandlerTask(SimRandom& random, int levels) {
@@ -99,6 +104,11 @@ QueueCommand DrawQueue(SimRandom& random, const std::string& name) {
   return create;
 }
 
+ThrottleCommand UnitThrottle(const std::string& name, ThrottleChange change, const std::string& unit) {
+  change.unit = unit;
+  return {Ticket(), ThrottleVerb::kCreate, name, std::make_shared<ThrottleChange>(change)};
+}
+
 // One of the steps that only a worker with origins has.
 void DrawOrderedStep(SimRandom& random, int levels, v1::ApplyStepRequest* request) {
   if (random.OneIn(3)) {
@@ -134,12 +144,24 @@ std::vector<Command> DrawSetup(SimRandom& random) {
   circuits->groups.emplace(std::begin(kTenants), std::end(kTenants));
   circuits->per = ThrottlePer::kGroup;
   circuits->circuit_breaker = breaker::Settings{.window = 4, .open_for = kSecond, .max_open_for = 2 * kSecond};
+  ThrottleChange all_tokens;
+  all_tokens.rate = ThrottleRate{2 * kTokensPerSecond, kSecond};
+  ThrottleChange tenant_tokens;
+  tenant_tokens.groups = circuits->groups;
+  tenant_tokens.per = ThrottlePer::kGroup;
+  tenant_tokens.rate = ThrottleRate{kTokensPerSecond, kSecond};
+  ThrottleChange gpus;
+  gpus.queues.emplace(1, kOrders);
+  gpus.max_running = kMaxGpus;
   return {events,
           DrawQueue(random, kFailed),
           DrawQueue(random, kOrders),
           DrawQueue(random, kInbox),
           ThrottleCommand{Ticket(), ThrottleVerb::kCreate, "slots", slots},
-          ThrottleCommand{Ticket(), ThrottleVerb::kCreate, kBreaker, circuits}};
+          ThrottleCommand{Ticket(), ThrottleVerb::kCreate, kBreaker, circuits},
+          UnitThrottle("all-tokens", all_tokens, "tokens"),
+          UnitThrottle("tenant-tokens", tenant_tokens, "tokens"),
+          UnitThrottle("gpus", gpus, "gpus")};
 }
 
 v1::TaskSpec DrawTask(SimRandom& random) {

@@ -25,7 +25,9 @@ inline constexpr const char* kOrderingKeys[] = {"k1", "k2", "k3", "k4"};
 inline constexpr char kSignal[] = "go";
 inline constexpr char kCleanupPrefix[] = "undo-";  // of the names of deferred steps
 inline constexpr char kBreaker[] = "breaker";
-inline constexpr uint32_t kMaxRunning = 4;  // per queue
+inline constexpr uint32_t kMaxRunning = 4;           // per queue
+inline constexpr uint32_t kTokensPerSecond = 4'000;  // per tenant, and twice that for all
+inline constexpr uint32_t kMaxGpus = 8;              // in kOrders
 
 // Creates the queues and throttles, in this order.
 std::vector<Command> DrawSetup(SimRandom& random);

@@ -32,10 +32,10 @@ class MixedCluster(TaskCluster):
         self.cluster.start(name)
         self.cluster.await_well()
 
-    def begin_mixed(self) -> None:
+    def begin_mixed(self, release: str = FORMAT_4_RELEASE) -> None:
         """Starts the old leaders a and b, and the upgraded follower c."""
         cluster = self.make(*TWO_PARTITIONS)
-        cluster.setup["programs"] = str(old_programs(FORMAT_4_RELEASE))
+        cluster.setup["programs"] = str(old_programs(release))
         cluster.start()
         cluster.begin()
         self.lead("a", "b")

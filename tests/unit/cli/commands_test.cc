@@ -761,7 +761,8 @@ TEST_F(CommandsTest, WrongUpdatesOfTasksSayWhatWouldBeRight) {
   const std::vector<std::pair<std::vector<std::string>, std::string>> cases = {
       {{}, "penstock: nothing to update; specify a field, for example --priority 9\n"},
       {{"--clear", "priority"},
-       "penstock: --clear: 'priority' is invalid; expected one of headers|tags|worker-labels|retry-policy|expire-at\n"},
+       "penstock: --clear: 'priority' is invalid; expected one of "
+       "headers|tags|worker-labels|retry-policy|expire-at|named-costs\n"},
       {{"--start-within", "1m", "--expire-at", "2027-01-16T08:00:00Z"},
        "penstock: use either --start-within or --expire-at, not both\n"},
       {{"--header", "x"}, "penstock: --header: 'x' is invalid; expected KEY=VALUE\n"},

@@ -133,7 +133,7 @@ TEST(ConvertThrottleTest, AnUpdateHasWhatIsGivenAndNoMore) {
   EXPECT_EQ(FieldOf(ToCommand(request, kLimits).status()), "max_running") << "and none";
   request.set_no_max_running(false);
   EXPECT_TRUE(ToCommand(request, kLimits).ok());
-  for (uint32_t wrong : {0u, 1'000'001u}) {
+  for (uint32_t wrong : {0U, kMaxUnitLimit + 1}) {
     request.set_max_running(wrong);
     EXPECT_EQ(FieldOf(ToCommand(request, kLimits).status()), "max_running");
   }

@@ -1,0 +1,79 @@
+// The parts of Meters that correct and explain throttles with a unit.
+
+#include <algorithm>
+#include <string>
+
+#include "broker/core/costs/messages.h"
+#include "broker/core/dispatch/meters.h"
+#include "common/units.h"
+#include "fmt/format.h"
+
+namespace penstock::broker {
+
+Meters::UnitMeters Meters::UnitMetersOf(const TaskPlace& place) {
+  UnitMeters found;
+  ForEachCounting(place, [&](const ThrottleRule& rule, const MeterKey& key) {
+    if (!rule.unit.empty()) found.emplace_back(&rule, key);
+    return true;
+  });
+  return found;
+}
+
+const ThrottleRule* Meters::FindExceeded(const TaskPlace& place, const TaskCost& cost,
+                                         const records::TaskRecord* record) {
+  if (record != nullptr && record->has_steps()) return nullptr;
+  for (const auto& [rule, key] : UnitMetersOf(place)) {
+    if (rule->AmountOf(cost) > rule->capacity()) return rule;
+  }
+  return nullptr;
+}
+
+void Meters::ChargeExcess(const ThrottleRule& rule, const MeterKey& key, uint64_t amount) {
+  MeterTimes times = context_.state.TimesOf(key);
+  times.full = rule.bucket.Take(times.full, context_.now.wall, amount);
+  context_.state.SetTimes(key, times);
+  if (Load& load = loads_[rule.id]; load.taken > 0) load.cost += amount;
+}
+
+void Meters::Refund(const ThrottleRule& rule, const MeterKey& key, uint64_t amount) {
+  Load& load = loads_[rule.id];
+  load.cost -= std::min(load.cost, amount);
+  MeterTimes times = context_.state.TimesOf(key);
+  times.full = std::max<int64_t>(times.full - rule.bucket.TimeFor(amount), 0);
+  context_.state.SetTimes(key, times);
+  if (Meter* meter = Find(key)) NoteOpening(key, *meter);
+}
+
+void Meters::SeedAverageCost(const TaskPlace& place, absl::FunctionRef<std::optional<TaskId>()> sample) {
+  for (const auto& [rule, key] : UnitMetersOf(place)) {
+    Load& load = loads_[rule->id];
+    if (load.taken > 0) continue;
+    const std::optional<TaskId> id = sample();
+    if (!id) return;
+    const auto task = lifecycle_.Load(*id);
+    if (!task.ok() || task->block == nullptr) return;  // its delivery reports the error
+    load.taken = 1;
+    load.cost = std::min(rule->AmountOf({.named = task->spec()}), rule->capacity());
+  }
+}
+
+std::string Meters::ExplainUnits(const ThrottleRule& rule, const MeterVerdict& closed, uint64_t amount) {
+  const Time now = context_.now.wall;
+  const Meter* meter = Find(closed.key);
+  std::string text = fmt::format("throttle {} is at its {}", rule.name, costs::DescribeLimit(rule));
+  if (closed.opens > now) text += " for another " + penstock::FormatDuration(ToDuration(closed.opens - now));
+  text += fmt::format(": the task needs {}, and ", amount);
+  if (rule.max_running > 0) {
+    text += fmt::format("running tasks use {}", meter == nullptr ? 0 : meter->running);
+  } else if (const int64_t level = rule.bucket.Available(context_.state.TimesOf(closed.key).full, now); level < 0) {
+    text += fmt::format("earlier tasks have left a debt of {}", -level);
+  } else {
+    text += fmt::format("the bucket has {}", level);
+  }
+  if (meter != nullptr && !meter->claimant.empty() && (closed.by_claim || meter->claimed != amount)) {
+    text += fmt::format("; a task ahead of it needs {}", meter->claimed);
+  }
+  return text;
+}
+
+}  // namespace penstock::broker

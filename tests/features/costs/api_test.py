@@ -1,0 +1,249 @@
+#!/usr/bin/python3
+"""Named costs through the API and the CLI of a real broker."""
+
+import tempfile
+from pathlib import Path
+
+from cost_case import BURST, RATE, SECONDS_PER_TOKEN, CostCase, costing, report
+from harness.cli import CliCase
+from harness.messages import child, graph, lease_of, step
+from harness.tiers import main
+
+
+class Limits(CostCase):
+    def setUp(self) -> None:
+        self.with_clock()
+        self.create()
+
+    def test_invalid_values_name_their_field(self) -> None:
+        run = self.running(1)
+        for costs in {"": 1}, {"a b": 1}, {"u" * 65: 1}, {"tokens": 10**12 + 1}, dict.fromkeys("abcdefghi", 1):
+            for spec in child(namedCosts=costs), graph(step("c", task={"namedCosts": costs})):
+                self.assertIn("task.named_costs:", self.refused("invalid_argument", self.start, spec))
+            self.assertIn("costs:", self.refused("invalid_argument", report, run, **costs))
+        self.refused("invalid_argument", report, run)
+        self.call("UpdateThrottle", name="llm", rate={"tasks": 2 * 10**9, "period": "60s"})
+        for field, change in (
+            ("unit", {"unit": "a b"}),
+            ("unit", {"maxRunning": 5}),
+            ("rate.tasks", {"unit": ""}),
+            ("rate.tasks", {"rate": {"tasks": 2 * 10**9 + 1, "period": "60s"}}),
+        ):
+            self.assertIn(
+                f"{field}:", self.refused("invalid_argument", self.call, "UpdateThrottle", name="llm", **change)
+            )
+
+    def test_plain_and_named_costs_are_independent(self) -> None:
+        self.call("CreateThrottle", throttle={"name": "plain", "maxRunning": 10})
+        self.running(3000, cost=4)
+        self.assertEqual((self.used(), self.call("GetThrottle", name="plain")["throttle"]["running"]), (3000, "4"))
+
+    def test_an_excess_is_charged_at_once_and_only_once(self) -> None:
+        run = self.running(3000)
+        for total in 12_000, 12_000, 5:
+            report(run, tokens=total)
+            self.assertEqual(self.used(), 12_000)
+        run.complete()
+        self.refused("aborted", report, run, tokens=20_000)
+        task = self.start(costing(10))
+        self.assertRegex(self.reason(task), "rate limit of 100 tokens per .*needs 10, .*debt of 2000")
+        self.b.advance(2009 * SECONDS_PER_TOKEN)
+        self.assertEqual(self.poll(), [])
+        self.b.advance(SECONDS_PER_TOKEN)
+        self.assertEqual(len(self.poll()), 1)
+
+    def test_a_huge_report_does_not_overflow(self) -> None:
+        for run in [self.running(1) for _ in range(3)]:
+            report(run, tokens=10**12)
+        self.assertEqual(self.used(), 100 * 3650)
+
+    def test_a_refund_comes_with_the_outcome_and_starts_the_next_task(self) -> None:
+        run = self.running(BURST)
+        task = self.start(costing(9000))
+        report(run, tokens=1000)
+        self.assertEqual(self.poll(), [])
+        run.reject()
+        self.assertEqual(self.take("c").complete(), task)
+        self.assertEqual(self.used(), BURST)
+
+    def test_an_expired_lease_gets_no_refund(self) -> None:
+        self.start(costing(3000))
+        [first] = self.poll()
+        self.call("ReportCost", **lease_of(first), costs={"tokens": 1})
+        self.b.advance(400)
+        self.take("c")
+        self.refused("aborted", self.call, "ReportCost", **lease_of(first), costs={"tokens": 9000})
+        self.assertEqual(self.used(), 6000)
+
+    def test_a_refilled_bucket_gets_no_refund(self) -> None:
+        run = self.running(3000)
+        report(run, tokens=100)
+        self.call("UpdateThrottle", name="llm", rate=RATE | {"tasks": 99})
+        self.running(5000)
+        report(run, tokens=150)
+        run.complete()
+        self.assertEqual(self.used(), 5050)
+
+    def test_only_wakes_that_work_pay_again(self) -> None:
+        run = self.running(3000)
+        for name, used in ("first", 3000), ("idle", 3000), ("working", 6000):
+            if name == "working":
+                run.apply("body", run={})
+            run.apply(name, sleep="60s")
+            run.suspend(name)
+            self.assertEqual(self.used(), used)
+            self.b.advance(60)
+            run = self.take("c")
+            self.assertEqual(self.used(), used + 3000)
+        run.complete()
+        self.assertEqual(self.used(), 6000)
+
+    def test_a_started_workflow_survives_a_lower_limit(self) -> None:
+        run = self.running(3000)
+        run.apply("nap", sleep="60s")
+        run.suspend("nap")
+        self.call("UpdateThrottle", name="llm", rate=RATE | {"burst": 100})
+        self.b.advance(60)
+        self.assertEqual(self.take("c").complete(), run.id)
+
+    def test_a_large_task_without_a_worker_delays_others_only_briefly(self) -> None:
+        self.running(1).complete()
+        self.start(costing(BURST, "large"))
+        self.assertEqual(self.poll("large"), [])
+        small = self.start(costing(10))
+        self.assertEqual(self.poll("c"), [])
+        self.assertIn("a task ahead of it needs 10000", self.reason(small))
+        self.b.advance(SECONDS_PER_TOKEN)
+        self.b.advance(30)
+        self.assertEqual(len(self.poll("c")), 1)
+
+    def test_a_large_task_outlasts_a_worker_that_polls_rarely(self) -> None:
+        self.call("UpdateThrottle", name="llm", noRate=True, maxRunning=8)
+        run = self.running(1)
+        self.start(costing(8, "large"))
+        self.call("EnqueueMany", tasks=[costing(1, queue="q")] * 50)
+        self.assertEqual(self.poll("large"), [])
+        run.complete()
+        for _ in range(4):
+            for _ in range(5):
+                self.b.advance(16)
+            small = self.poll("c")
+            if self.poll("large"):
+                return
+            self.call("Finish", queue="q", outcomes=[lease_of(small[0]) | {"completed": {}}])
+        self.fail("the large task never started")
+
+    def test_a_task_that_waits_for_tokens_holds_no_gpus(self) -> None:
+        self.call("CreateThrottle", throttle={"name": "gpus", "unit": "gpus", "maxRunning": 8})
+        self.running(5000).complete()
+        self.start(child(namedCosts={"tokens": BURST, "gpus": 8}))
+        self.assertEqual(self.poll(), [])
+        self.start(child(queue="other", namedCosts={"gpus": 1}))
+        self.assertIn("deliveries", self.call("Lease", queues=["other"], workerName="w", wait="0s"))
+
+    def test_a_run_that_outlasts_the_refill_gets_a_partial_refund(self) -> None:
+        self.call("UpdateThrottle", name="llm", rate=RATE | {"burst": 10})
+        run = self.running(10)
+        report(run, tokens=0)
+        self.b.advance(40 * SECONDS_PER_TOKEN)
+        self.running(10)
+        run.complete()
+        self.assertEqual(self.throttle()["meters"][0]["available"], "2")
+
+    def test_missing_and_misspelled_units_warn(self) -> None:
+        self.start(child(namedCosts={"tokens": 0, "requests": 1}))
+        report(self.take("c"), requests=2)
+        self.assertEqual((self.used(), self.warnings()), (0, []))
+        self.start(child(namedCosts={"token": 500}))
+        report(self.take("c"), tokns=2)
+        self.assertEqual((self.used(), sorted(self.warnings())), (1, ["missing-cost", "unknown-cost-unit"]))
+        self.assertIn("no cost in tokens (only in token)", self.throttle()["warnings"][0]["message"])
+
+    def test_demand_counts_tokens_before_any_task_has_run(self) -> None:
+        self.call("EnqueueMany", tasks=[costing(2500, queue="q")] * 50)
+        self.assertEqual(self.call("GetDemand", queues=["q"])["startable"], "4")
+
+
+class Stored(CostCase):
+    def setUp(self) -> None:
+        self.on_disk()
+
+    def test_a_task_that_can_never_fit_says_so(self) -> None:
+        self.create()
+        large, small = self.start(costing(BURST + 1, key="k")), self.start(costing(5, key="k"))
+        message = "10001 tokens can never fit throttle llm, whose burst is 10000"
+        self.assertIn(message, self.reason(large))
+        self.assertEqual(self.take("c").complete(), small)
+        self.assertIn(message, self.ends(large, "dead")["attempts"][0]["error"]["message"])
+        self.assertEqual(self.warnings(), ["oversized-cost"])
+        self.call("UpdateTask", taskId=large, spec={"namedCosts": {"tokens": 7}}, retry=True)
+        self.assertEqual((self.take("c").complete(), self.used()), (large, 12))
+
+        self.ends(self.start(graph(step("c")), namedCosts={"tokens": BURST + 1}), "dead")
+        parent = self.start(graph(step("c", task={"namedCosts": {"tokens": BURST + 1}})))
+        self.session("c").say({"credit": 1})
+        self.assertIn(message, self.failure(parent))
+
+    def test_crashes_keep_charges_and_refund_once(self) -> None:
+        self.create()
+        leases = []
+        for actual in 5000, 1000:
+            self.start(costing(3000))
+            leases.append(lease_of(self.poll()[0]))
+            self.call("ReportCost", **leases[-1], costs={"tokens": actual})
+        self.crash()
+        self.call("ReportCost", **leases[0], costs={"tokens": 5000})
+        self.assertEqual(self.used(), 8000)
+        for _ in range(2):
+            self.crash()
+            self.call("Finish", queue="q", outcomes=[lease | {"completed": {}} for lease in leases])
+            self.assertEqual(self.used(), 6000)
+
+    def test_a_concurrency_limit_counts_declared_amounts(self) -> None:
+        self.start(costing(6))
+        lease = lease_of(self.poll()[0])
+        self.create(rate=None, maxRunning=8)
+        self.call("ReportCost", **lease, costs={"tokens": 1})
+        self.crash()
+        task = self.start(costing(3))
+        self.assertIn("concurrency limit of 8 tokens: the task needs 3, and running tasks use 6", self.reason(task))
+        self.call("Finish", queue="q", outcomes=[lease | {"completed": {}}])
+        self.assertEqual((self.take("c").id, self.throttle()["running"]), (task, "3"))
+
+
+class Cli(CostCase, CliCase):
+    def test_throttles(self) -> None:
+        flags = ("--queue=unused", "--rate=300000000/m")
+        self.cli("throttle", "create", "llm", *flags, code=2)
+        self.assertIn("300,000,000 tokens/1m", self.cli("throttle", "create", "llm", *flags, "--unit=tokens")[0])
+        self.assertEqual(self.cli_json("throttle", "update", "llm", "--rate=2000000/m")["unit"], "tokens")
+        self.assertFalse(self.cli_json("throttle", "update", "llm", "--rate=5/m", "--unit", "").get("unit"))
+
+    def test_tasks(self) -> None:
+        task = self.cli("enqueue", "--cost", "tokens=12000", "--cost=3", "--cost", "requests=0", "q", "t")[0].strip()
+        self.assertIn(" 3, requests=0, tokens=12000\n", self.cli("task", "get", task)[0])
+        self.cli("task", "update", task, "--cost", "tokens=5")
+        self.assertIn(" 3, tokens=5\n", self.cli("task", "get", task)[0])
+        self.cli("task", "update", task, "--clear", "named-costs")
+        self.assertNotIn("tokens", self.cli("task", "get", task)[0])
+        for wrong in "tokens", "tokens=", "=5", "tokens=-1", "tokens=1.5", "0", "12000":
+            self.assertIn("such as tokens=12000", self.cli("enqueue", "q", "t", "--cost", wrong, code=2)[1])
+
+    def test_schedules(self) -> None:
+        self.cli("schedule", "create", "nightly", "q", "t", "--every=24h", "--cost=tokens=5")
+        for flag, costs in ("--priority=1", {"tokens": "5"}), ("--cost=gpus=2", {"gpus": "2"}):
+            self.cli("schedule", "update", "nightly", flag)
+            self.assertEqual(self.call("GetSchedule", name="nightly")["schedule"]["task"]["namedCosts"], costs)
+
+    def test_workflow_files(self) -> None:
+        file = Path(self.enterContext(tempfile.TemporaryDirectory())) / "flow.yaml"
+        file.write_text("name: f\nqueue: q\nsteps:\n  a: {type: t, cost: {tokens: 9}}\n  b: {type: t, cost: 2}\n")
+        root = self.cli("workflow", "run", str(file))[0].strip()
+        self.assertEqual(self.get(self.child_of(root, "a"))["spec"]["namedCosts"], {"tokens": "9"})
+        self.assertEqual(self.get(self.child_of(root, "b"))["spec"]["cost"], 2)
+        file.write_text(file.read_text().replace("9", "many"))
+        self.assertRegex(self.cli("workflow", "run", str(file), code=2)[1], ":4:.*expected a whole number of tokens")
+
+
+if __name__ == "__main__":
+    main()
