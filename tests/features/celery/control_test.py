@@ -32,6 +32,8 @@ class Control(CeleryCase):
         until(lambda: [task["id"] for task in inspect.active()["w1@test"]] == [running.id])
         [entry] = inspect.scheduled()["w1@test"]
         self.assertEqual((entry["request"]["id"], entry["request"]["args"]), (later.id, ["later"]))
+        found = inspect.query_task(later.id, "unknown")["w1@test"]
+        self.assertEqual(found, {later.id: ["scheduled", entry["request"]]})
         self.await_runs("running")
         self.command("revoke", [later.id])
         until(lambda: "revoked" in self.get(self.task_of(later))["spec"]["tags"])

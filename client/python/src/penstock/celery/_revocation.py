@@ -11,8 +11,9 @@ from typing import Any
 
 from kombu.utils.functional import maybe_list
 
-from penstock.celery._envelope import REVOKED_TAG, SHARED_ID_SUFFIX, tag_of
+from penstock.celery._envelope import REVOKED_TAG, tag_of
 from penstock.celery._http import BrokerError, Http
+from penstock.celery._lookup import find_tasks
 from penstock.celery._settings import Settings
 from penstock.celery._threads import log
 
@@ -54,15 +55,7 @@ def store(transport: Any, celery_ids: list[str]) -> None:
 def _tag_tasks(http: Http, settings: Settings, tag: str) -> bool:
     """Returns whether the broker has a task with this ID, in any state."""
     call = functools.partial(http.call, retry_for=settings.publish_timeout)
-    tasks = []
-    for suffix in ("", SHARED_ID_SUFFIX):
-        request: dict[str, Any] = {"filter": {"uniqueKey": settings.prefix + tag + suffix}}
-        while True:
-            page = call("TaskService/SearchTasks", request)
-            tasks += page.get("tasks", [])
-            if "nextPageToken" not in page:
-                break
-            request["pageToken"] = page["nextPageToken"]
+    tasks = find_tasks(http, settings, tag, settings.publish_timeout)
     for task in tasks:
         if task["state"] not in _WAITING or task["spec"].get("tags", [])[:1] != [tag]:
             continue

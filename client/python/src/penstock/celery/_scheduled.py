@@ -1,4 +1,4 @@
-"""Makes `inspect scheduled` include the tasks that wait in the broker."""
+"""Makes `inspect scheduled` and `inspect query_task` include the tasks that wait in the broker."""
 
 from __future__ import annotations
 
@@ -7,10 +7,13 @@ import itertools
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from kombu.utils.functional import maybe_list
+
 from penstock._clock import monotonic
 from penstock._proto import task_service_pb2 as pb
-from penstock.celery._envelope import Envelope, from_spec
+from penstock.celery._envelope import Envelope, from_spec, tag_of
 from penstock.celery._http import BrokerError, Http
+from penstock.celery._lookup import find_tasks
 from penstock.celery._threads import log
 from penstock.celery._transport import Transport
 
@@ -29,7 +32,7 @@ def extend_command(original: Callable[..., list[Any]]) -> Callable[..., list[Any
         transport = getattr(state.consumer.connection, "transport", None)
         if not isinstance(transport, Transport):
             return entries
-        queues = [transport.settings.queue_name(queue.name) for queue in state.consumer.task_consumer.queues]
+        queues = _queues_of(state, transport)
         deadline = monotonic() + _MAX_SECONDS
         with transport.http() as http:
             for envelope in itertools.chain.from_iterable(_scheduled_in(http, queue) for queue in queues):
@@ -42,20 +45,53 @@ def extend_command(original: Callable[..., list[Any]]) -> Callable[..., list[Any
     return scheduled
 
 
+def extend_query(original: Callable[..., dict[str, Any]]) -> Callable[..., dict[str, Any]]:
+    @functools.wraps(original)
+    def query_task(state: Any, ids: Any, **options: Any) -> dict[str, Any]:
+        found = original(state, ids, **options)
+        transport = getattr(state.consumer.connection, "transport", None)
+        if not isinstance(transport, Transport):
+            return found
+        queues = _queues_of(state, transport)
+        try:
+            with transport.http() as http:
+                for name in set(maybe_list(ids)) - found.keys():
+                    scheduled = [
+                        task
+                        for task in find_tasks(http, transport.settings, tag_of(name))
+                        if task["state"] == "TASK_STATE_SCHEDULED" and task["spec"]["queue"] in queues
+                    ]
+                    for envelope in _envelopes_of(http, scheduled):
+                        found[name] = ("scheduled", _entry(envelope, state.hostname, safe=False)["request"])
+        except BrokerError as error:
+            log.warning("`inspect query_task` omits scheduled tasks: %s", error)
+        return found
+
+    return query_task
+
+
+def _queues_of(state: Any, transport: Transport) -> list[str]:
+    return [transport.settings.queue_name(queue.name) for queue in state.consumer.task_consumer.queues]
+
+
+def _envelopes_of(http: Http, tasks: list[dict[str, Any]]) -> Iterator[Envelope]:
+    for listed in tasks:
+        get = pb.GetTaskRequest(task_id=listed["taskId"], include_payload=True)
+        task = pb.GetTaskResponse.FromString(http.call("TaskService/GetTask", get)).task
+        if task.withheld:
+            raise BrokerError("the worker lacks the read-payloads permission")
+        try:
+            yield from_spec(task.spec)
+        except ValueError:
+            continue  # it has just finished, or is not a Celery task
+
+
 def _scheduled_in(http: Http, queue: str) -> Iterator[Envelope]:
     request = {"filter": {"queue": queue, "states": ["TASK_STATE_SCHEDULED"]}, "pageSize": _MAX_TASKS}
     try:
         while True:
             page = http.call("TaskService/ListTasks", request)
-            for listed in page.get("tasks", ()):
-                get = pb.GetTaskRequest(task_id=listed["taskId"], include_payload=True)
-                task = pb.GetTaskResponse.FromString(http.call("TaskService/GetTask", get)).task
-                if task.withheld:
-                    raise BrokerError("the worker lacks the read-payloads permission")
-                try:
-                    yield from_spec(task.spec)
-                except ValueError:
-                    continue  # it has just finished, or is not a Celery task
+            yield from _envelopes_of(http, page.get("tasks", []))
             if "nextPageToken" not in page:
                 return
             request["pageToken"] = page["nextPageToken"]

@@ -29,6 +29,7 @@ def install() -> None:
     Gossip.compatible_transports.add(Transport.driver_type)
     Mingle.compatible_transports.add(Transport.driver_type)
     Panel.data["scheduled"] = _scheduled.extend_command(Panel.data["scheduled"])
+    Panel.data["query_task"] = _scheduled.extend_query(Panel.data["query_task"])
     for command in ("revoke", "terminate"):
         Panel.data[command] = _extend_revoke(Panel.data[command])
     Control.broadcast = _revocation.extend_broadcast(Control.broadcast)  # type: ignore[method-assign]
