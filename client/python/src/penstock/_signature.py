@@ -91,7 +91,7 @@ class Signature(ReturnType):
         self.periodic: list[Declaration] = []
         self.is_async = inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(type(function).__call__)
         if inspect.isasyncgenfunction(function) or (inspect.isgeneratorfunction(function) and not batch):
-            raise TypeError(f"{self._name}: a generator cannot be a handler; return a list instead of yielding")
+            raise TypeError(f"{self._name}: a generator cannot be a handler; return a list, or call context.emit")
         self._shape = call_shape(function) if fields else CallShape(list(signature_of(function).parameters.values()))
         self.decorated = self._shape.decorated
         parameters = [self._resolve_wrapper_annotation(each) for each in self._shape.parameters]
