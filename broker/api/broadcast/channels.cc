@@ -13,6 +13,8 @@ constexpr size_t kChannelOverhead = 1'536;
 constexpr size_t kItemOverhead = 160;
 // An empty channel stays this long, to tell late readers that they have missed messages.
 constexpr absl::Duration kEmptyChannelLifetime = absl::Hours(24);
+// Beyond this many channels, empty ones are removed early, so that they cannot displace messages.
+constexpr size_t kRememberedChannels = 4'096;
 
 size_t BytesOf(const Item& item) { return kItemOverhead + item.key.size() + item.data.size(); }
 
@@ -73,9 +75,10 @@ absl::Status Channels::Watch(const Query* query, const std::function<void()>& wa
   {
     const MutexLock lock(mu_);
     if (watcher_count_ >= max_watchers_) {
-      return LimitReached("limits.polls",
-                          fmt::format("{} broadcast reads are already waiting; retry later", watcher_count_),
-                          absl::Seconds(1));
+      return LimitReached(
+          "limits.polls",
+          fmt::format("{} broadcast reads are already waiting (limits.polls); retry later", watcher_count_),
+          absl::Seconds(1));
     }
     watchers_[query->channel].emplace(query, wake);
     ++watcher_count_;
@@ -98,7 +101,8 @@ void Channels::Expire(absl::Duration now) {
     const auto channel = next++;
     const std::deque<Entry>& entries = channel->second.entries;
     while (!entries.empty() && entries.front().expiry <= now) DropOldest(channel);
-    if (entries.empty() && channel->second.last_expiry + kEmptyChannelLifetime <= now) DropOldest(channel);
+    const bool is_old = channel->second.last_expiry + kEmptyChannelLifetime <= now;
+    if (entries.empty() && (is_old || channels_.size() > kRememberedChannels)) DropOldest(channel);
   }
 }
 
