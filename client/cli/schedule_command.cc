@@ -1,5 +1,6 @@
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
+#include "client/cli/cost_option.h"
 #include "client/cli/json_payload.h"
 #include "client/cli/permissions.h"
 #include "client/cli/task_fields.h"
@@ -93,6 +94,7 @@ std::string RenderSchedule(const CommandContext& context, const v1::Schedule& sc
     facts.Add("must start",
               "within " + penstock::FormatDuration(FromProto(schedule.start_within())) + ", or the task expires");
   }
+  facts.Add("cost", Printable(CostText(schedule.task())));
   facts.Add("catch-up", CatchUpText(schedule.catch_up()));
   facts.Add("overlap", OverlapText(schedule.overlap()));
   facts.Add("runs", fmt::format("{} enqueued, {} skipped, {} missed, {} failed", FormatCount(schedule.fired_total()),

@@ -152,6 +152,10 @@ absl::Status ConvertOptions(const FieldPath& at, const v1::TaskSpec& spec, const
   if (!spec.group().empty())
     RETURN_IF_ERROR(CheckLimit(FieldPath(at, "group"), spec.group(), limits.key, "limits.key"));
   if (spec.has_cost()) {
+    if (spec.cost() > limits.cost) {
+      return BadField(FieldPath(at, "cost"), fmt::format("must be 1 to {}, got {}; use named_costs for larger amounts",
+                                                         limits.cost, spec.cost()));
+    }
     RETURN_IF_ERROR(CheckNumber(FieldPath(at, "cost"), spec.cost(), 1, limits.cost));
     task->cost = static_cast<uint16_t>(spec.cost());
   }

@@ -22,6 +22,7 @@ class Limits(CostCase):
                 self.assertIn("task.named_costs:", self.refused("invalid_argument", self.start, spec))
             self.assertIn("costs:", self.refused("invalid_argument", report, run, **costs))
         self.refused("invalid_argument", report, run)
+        self.assertIn("use named_costs", self.refused("invalid_argument", self.start, child(cost=12_000)))
         self.call("UpdateThrottle", name="llm", rate={"tasks": 2 * 10**9, "period": "60s"})
         for field, change in (
             ("unit", {"unit": "a b"}),
@@ -231,6 +232,7 @@ class Cli(CostCase, CliCase):
 
     def test_schedules(self) -> None:
         self.cli("schedule", "create", "nightly", "q", "t", "--every=24h", "--cost=tokens=5")
+        self.assertIn("tokens=5", self.cli("schedule", "get", "nightly")[0])
         for flag, costs in ("--priority=1", {"tokens": "5"}), ("--cost=gpus=2", {"gpus": "2"}):
             self.cli("schedule", "update", "nightly", flag)
             self.assertEqual(self.call("GetSchedule", name="nightly")["schedule"]["task"]["namedCosts"], costs)
