@@ -455,6 +455,16 @@ struct ReceiptsReply {
 
 }  // namespace pull
 
+namespace output {
+
+struct FollowReply {
+  TaskSnapshot snapshot;
+  TaskId stream;  // for ReadEntries
+  uint64_t last_position = 0;
+};
+
+}  // namespace output
+
 // The answer to the command with this ticket. With a status that is not OK, `value` is monostate.
 struct Reply {
   Ticket ticket;
@@ -464,7 +474,7 @@ struct Reply {
                DeadTasksReply, KeysReply, StatusReply, ScheduleReply, SchedulesReply, ThrottleReply, ThrottlesReply,
                CoolingsReply, stats::Sample, QueueSamplesReply, demand::Count, WorkflowReply, pull::PollReply,
                pull::ReportReply, pull::ReceiptsReply, result_cache::CachedResult, result_cache::InvalidateReply,
-               erasure::EraseReply, cursors::Page>
+               erasure::EraseReply, output::EmitReply, output::FollowReply, cursors::Page>
       value;
 };
 
@@ -506,6 +516,7 @@ struct WatchEvent {
   Ticket ticket;
   absl::Status status;
   TaskSnapshot snapshot;
+  std::shared_ptr<const output::Entries> output = nullptr;  // instead of the snapshot; see output::FollowCommand
 };
 
 // A task has finished; for subscribers of its queue.

@@ -45,6 +45,7 @@ struct CoreOptions {
   uint32_t max_polls = 20'000;         // waiting polls, and separately pollers
   uint32_t max_pull_leases = 120'000;  // per queue
   uint64_t max_log_bytes_per_task = 64 << 10;
+  uint64_t max_output_bytes_per_task = 64 << 20;
   // For the inputs and the output of a graph, which the core assembles.
   size_t max_payload_bytes = 1 << 20;
   size_t max_result_bytes = 1 << 20;

@@ -48,6 +48,8 @@ class Shifter {
   void operator()(result_cache::CachedResult&) const {}
   void operator()(result_cache::InvalidateReply&) const {}
   void operator()(cursors::Page&) const {}
+  void operator()(output::EmitReply&) const {}
+  void operator()(output::FollowReply& reply) const { Shift(&reply.snapshot); }
   void operator()(pull::ReceiptsReply&) const {}
   void operator()(pull::PollReply& reply) const {
     for (pull::LeasedTask& task : reply.tasks) {

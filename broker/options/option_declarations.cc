@@ -265,6 +265,9 @@ void DeclareLimits(BrokerOptions* o, OptionSet* set) {
   size("log_bytes_per_task", &o->core.max_log_bytes_per_task, 0, 16 * kMiB,
        "Maximum log size per task; further lines are dropped, and the log is marked as truncated.",
        "Raise it if handler logs are not stored anywhere else.");
+  size("output_bytes_per_task", &o->core.max_output_bytes_per_task, kKiB, 1024 * kMiB,
+       "Maximum size of a task's output stream, over all attempts; further items are rejected.",
+       "Each item counts its JSON, its step name and 16 bytes.");
   size("checkpoint", &o->api.checkpoint, 1, kMiB,
        "Maximum size of the checkpoint that a handler saves for the next attempt; larger ones are rejected.",
        "Every checkpoint is written to disk, so save only the position to resume from and store large data elsewhere.");

@@ -49,6 +49,7 @@ class Keys {
   std::string Result(TaskId task) const { return Make(task.value(), 'O'); }
   std::string Spec(TaskId task) const { return Make(task.value(), 'S'); }
   std::string Checkpoint(TaskId task) const { return Make(task.value(), 'P'); }
+  std::string OutputHead(TaskId task) const { return Make(task.value(), 'T'); }
   std::string Journal(TaskId task) const { return Make(task.value(), 'J'); }
   // A page of children, a chunk of results or a large value; see core/flows/journals.h.
   std::string JournalPart(TaskId task, uint32_t owner, char kind, uint32_t number) const {
@@ -81,6 +82,11 @@ class Keys {
   std::string Producers(BlockId block) const { return Make('P', block.value()); }
   std::string Relation(TaskId owner, TaskId first) const { return Make('L', owner.value(), first.value()); }
   std::string Erasure(TaskId task) const { return Make('Z', task.value()); }
+  // See core/output/records.h.
+  std::string OutputPart(TaskId stream, char kind, uint64_t position) const {
+    return Make('O', stream.value(), kind, position);
+  }
+  std::string OutputGarbage(TaskId stream) const { return Make('G', stream.value()); }
   std::string JournalWork(TaskId task) const { return Make('W', task.value()); }
   std::string ExpiryList(uint32_t bucket, uint64_t sequence) const { return Make('X', bucket, sequence); }
   std::string BucketBytes(uint32_t bucket, QueueId queue) const { return Make('Y', bucket, queue.value()); }

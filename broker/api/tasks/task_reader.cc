@@ -7,9 +7,11 @@
 #include "broker/api/tasks/convert.h"
 #include "broker/api/workflows/specs.h"
 #include "broker/api/workflows/task_overview.h"
+#include "broker/core/output/read.h"
 #include "broker/model/labels.h"
 #include "broker/model/precedence.h"
 #include "broker/storage/task_records.h"
+#include "common/logging.h"
 #include "common/status.h"
 
 namespace penstock::broker {
@@ -148,6 +150,13 @@ absl::Status TaskReader::ShowRecord(TaskId task, const records::TaskRecord& reco
     RETURN_IF_ERROR(workflows::ShowOverview(*this, task, record, out));
   }
   out->set_attempt(static_cast<int32_t>(record.attempt()));
+  if (record.has_output()) {
+    const absl::StatusOr<uint64_t> entries = output::CountEntries(*store_, keys_, task);
+    // A corrupt stream must not hide the task's result.
+    if (!absl::IsDataLoss(entries.status())) RETURN_IF_ERROR(entries.status());
+    if (!entries.ok()) LogFor("api").error("the output stream is corrupt task={}", task.ToString());
+    out->set_output_entries(entries.value_or(0));
+  }
   out->set_lost_runs(record.lost_runs());
   out->set_crashes(record.crashes());
   // Lost runs and those before its last redrive do not count.

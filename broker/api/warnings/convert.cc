@@ -21,6 +21,7 @@ constexpr auto kWarningCodes = std::to_array<std::string_view>({
     "bypassed-throttle",
     "cancelled-shared-task",
     "capped-retention",
+    "changed-output-replay",
     "checkpointed-step-output",
     "compensated-retry",
     "cross-group-duplicate",

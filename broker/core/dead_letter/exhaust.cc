@@ -6,6 +6,7 @@
 #include "broker/core/dead_letter/relocate.h"
 #include "broker/core/dead_letter/sqs_rules.h"
 #include "broker/core/lookup/key_index.h"
+#include "broker/core/output/streams.h"
 #include "broker/core/quarantine/suspicion.h"
 #include "broker/core/quota/enforce.h"
 #include "broker/core/tasks/lifecycle.h"
@@ -126,13 +127,15 @@ bool Lifecycle::DeadLetter(Lease* lease, const StoredTask& stored, QueueState* t
   if (block != nullptr && !block->is_gone(task.slot())) context_.state.MarkGone(block, task.slot());
   NoteDeadline(task, DeadlineOf(extras, record->create_time(), record).time);
   context_.state.End(task, {.lease_removed = true}, nullptr, context_.sequence);
+  streams_->QueueChanged(task);
   NotifyWatchers(task, State::kAvailable, record->attempt());
   return true;
 }
 
-absl::Status Lifecycle::InheritCheckpoint(const StoredTask& task, std::string_view checkpoint) {
+absl::Status Lifecycle::InheritCheckpoint(const StoredTask& task, std::string_view checkpoint, bool has_output) {
   ASSIGN_OR_RETURN(records::TaskRecord record, NewRecordWithTimer(task));
   record.set_has_checkpoint(true);
+  record.set_has_output(has_output);
   records::CheckpointRecord saved;
   saved.set_checkpoint(std::string(checkpoint));
   context_.Put(Family::kTasks, context_.keys.Checkpoint(task.id), saved);

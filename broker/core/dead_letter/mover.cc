@@ -9,6 +9,7 @@
 #include "broker/core/erasure/relations.h"
 #include "broker/core/flows/child_task.h"
 #include "broker/core/flows/successor.h"
+#include "broker/core/output/streams.h"
 #include "broker/model/labels.h"
 #include "common/status.h"
 #include "fmt/format.h"
@@ -143,6 +144,11 @@ absl::StatusOr<MoveReply> Mover::Replace(const MoveTaskCommand& command, const L
 absl::Status Mover::Exchange(const Lifecycle::StoredTask& task, const std::vector<NewTask>& copies) {
   const std::optional<std::string> checkpoint =
       task.record ? lifecycle_.LoadCheckpoint(task.id, *task.record) : std::nullopt;
+  // The copy does not emit the items before the checkpoint again.
+  std::optional<output::Head> stream;
+  if (checkpoint && task.record->has_output()) {
+    ASSIGN_OR_RETURN(stream, output::ReadHead(context_.commit, context_.keys, task.id));
+  }
   flows::UnreadSignals signals;
   if (task.record && task.record->has_journal()) {
     ASSIGN_OR_RETURN(signals, flows::CopySignals(env_, task.id));
@@ -153,7 +159,8 @@ absl::Status Mover::Exchange(const Lifecycle::StoredTask& task, const std::vecto
   if (checkpoint) {
     env_.enqueuer.CloseBlock();
     ASSIGN_OR_RETURN(const Lifecycle::StoredTask copy, lifecycle_.Load(id));
-    RETURN_IF_ERROR(lifecycle_.InheritCheckpoint(copy, *checkpoint));
+    RETURN_IF_ERROR(lifecycle_.InheritCheckpoint(copy, *checkpoint, stream.has_value()));
+    if (stream) lifecycle_.streams().Inherit(id, *std::move(stream));
   }
   if (!signals.empty()) RETURN_IF_ERROR(flows::PassSignals(env_, id, signals));
   return erasure::CopyRelations(context_, task.id, id, context_.state.FindQueue(copies.front().queue)->id);

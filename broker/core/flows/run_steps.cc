@@ -59,10 +59,14 @@ void StoreRun(Env& env, Flow* flow, StepRecord* step, const Lease& lease, const 
   env.journals.SetValue(flow, run.result().data(), run.result().content_type(), step->mutable_value());
 }
 
+bool IsUnhandledFailure(const StepRecord& step, FencingToken current) {
+  if (step.state() != v1::STEP_STATE_FAILED || step.handled() || step.attempts() > 0) return false;
+  return step.failure_token() != 0 && step.failure_token() != current.value();
+}
+
 void ForgetUnhandledFailures(Env& env, Flow* flow, FencingToken current) {
   for (StepRecord& step : *flow->journal.mutable_steps()) {
-    if (step.state() != v1::STEP_STATE_FAILED || step.handled() || step.attempts() > 0) continue;
-    if (step.failure_token() == 0 || step.failure_token() == current.value()) continue;
+    if (!IsUnhandledFailure(step, current)) continue;
     ResetStep(flow, &step);
     env.journals.Changed(flow);
     env.work.Add(flow->id);

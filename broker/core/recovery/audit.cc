@@ -10,6 +10,7 @@
 #include "broker/core/erasure/relations.h"
 #include "broker/core/lookup/backfill.h"
 #include "broker/core/lookup/key_index.h"
+#include "broker/core/output/recovery.h"
 #include "broker/core/recovery/journal_audit.h"
 #include "broker/core/state/checkpoint.h"
 #include "broker/core/state/clock_note.h"
@@ -65,6 +66,7 @@ class Audit {
     CheckExpiry();
     CheckNamed();
     CheckWorkflows();
+    output::AuditStreams(context_, records_, &report_);
     CompareQueues();
     CompareStoredBytes();
     report_.types = context_.state.type_count();
@@ -203,6 +205,8 @@ class Audit {
         break;
       case 'O':
         Read<records::ResultRecord>(key, value, "a result", task);
+        break;
+      case 'T':  // AuditStreams reads it
         break;
       case 'P':
         Read<records::CheckpointRecord>(key, value, "a checkpoint", task);

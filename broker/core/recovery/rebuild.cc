@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "broker/core/erasure/backlog.h"
+#include "broker/core/output/recovery.h"
 #include "broker/core/quarantine/suspicion.h"
 #include "broker/core/recovery/journal_repair.h"
 #include "broker/core/state/checkpoint.h"
@@ -46,6 +47,7 @@ struct Facts : Lifecycle::StoredTask {
   uint32_t attempts = 0;
   uint32_t log_records = 0;
   bool checkpoint = false;
+  bool has_output = false;
   flows::JournalRepair::Journal journal;
 
   State state() const { return record ? static_cast<State>(record->state()) : State::kAvailable; }
@@ -95,6 +97,9 @@ class Rebuilder {
     RETURN_IF_ERROR(ForEachBlock([this](const auto& block, bool compacted) { return RebuildBlock(block, compacted); }));
     RETURN_IF_ERROR(SaveWithoutBlock());
     RETURN_IF_ERROR(journals_.Finish([this] { return FlushIfFull(); }));
+    for (const TaskId task : streams_) {
+      RETURN_IF_ERROR(output::RepairStream(known_, new_, task, [this] { return FlushIfFull(); }));
+    }
     RETURN_IF_ERROR(SaveKeys());
     RETURN_IF_ERROR(SaveProducers());
     RETURN_IF_ERROR(SaveErasures());
@@ -348,6 +353,7 @@ class Rebuilder {
         if (kind == 'A') facts.attempts = decoder.Big32() + 1;
         if (kind == 'L') facts.log_records = decoder.Big32() + 1;
         facts.checkpoint = facts.checkpoint || kind == 'P';
+        facts.has_output = facts.has_output || kind == 'T';
       }
       return absl::OkStatus();
     };
@@ -451,6 +457,8 @@ class Rebuilder {
 
   // With all that belongs to it.
   void SaveRecord(const Facts& facts) {
+    if (facts.has_output) facts.record->set_has_output(true);
+    if (facts.record->has_output()) streams_.push_back(facts.id);
     new_.Put(Family::kTasks, keys_.TaskRecord(facts.id), *facts.record);
     for (const auto& [key, value] : facts.belongings) new_.commit.Put(Family::kTasks, key, value);
     const bool ended = facts.state() == State::kCompleted || facts.state() == State::kCancelled;
@@ -912,6 +920,7 @@ class Rebuilder {
   std::set<TaskId> holders_;                             // of unique keys without a window
   std::set<TaskId> enqueued_;                            // that request ids name
   std::set<TaskId> lost_;
+  std::vector<TaskId> streams_;  // saved tasks that have one
   uint64_t epoch_seen_ = 0;
   Time time_seen_ = 0;
 };

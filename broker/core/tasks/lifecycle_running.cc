@@ -4,6 +4,7 @@
 
 #include "broker/core/dead_letter/sqs_rules.h"
 #include "broker/core/lookup/key_index.h"
+#include "broker/core/output/streams.h"
 #include "broker/core/quarantine/suspicion.h"
 #include "broker/core/result_cache/entries.h"
 #include "broker/core/state/lane_head.h"
@@ -268,9 +269,17 @@ void Lifecycle::AppendLog(TaskId task, uint32_t attempt, const std::vector<LogTe
   PutRecord(task, *record);
 }
 
-void Lifecycle::SaveCheckpoint(Lease* lease, std::string_view checkpoint) {
+void Lifecycle::NoteOutput(Lease* lease) {
+  records::TaskRecord record = RecordOf(*lease);
+  MakeExceptional(lease, &record);
+  record.set_has_output(true);
+  PutRecord(lease->task, record);
+}
+
+void Lifecycle::SaveCheckpoint(Lease* lease, std::string_view checkpoint, bool from_stream) {
   context_.Promise(*context_.state.FindQueue(lease->queue));
   records::TaskRecord record = RecordOf(*lease);
+  if (record.has_output() && !from_stream && !streams_->AcceptCheckpoint(lease)) return;
   const bool known = lease->exceptional && record.has_checkpoint();
   MakeExceptional(lease, &record);
   record.set_has_checkpoint(true);

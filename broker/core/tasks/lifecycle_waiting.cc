@@ -1,6 +1,7 @@
 // Waiting tasks that leave their lane other than to a worker, and finished ones that come back or are forgotten.
 
 #include "broker/core/lookup/key_index.h"
+#include "broker/core/output/streams.h"
 #include "broker/core/quarantine/suspicion.h"
 #include "broker/core/state/lane_head.h"
 #include "broker/core/tasks/lifecycle.h"
@@ -229,6 +230,7 @@ void Lifecycle::Forget(TaskId task, const records::TaskRecord& record, Forgettin
     context_.commit.Delete(Family::kTasks, context_.keys.Log(task, i));
   }
   if (record.has_journal()) workflows_->Deleted(task);
+  if (record.has_output()) streams_->Deleted(task, why);
   if (record.has_result()) context_.commit.Delete(Family::kTasks, context_.keys.Result(task));
   if (record.has_checkpoint()) context_.commit.Delete(Family::kTasks, context_.keys.Checkpoint(task));
   if (IsFinal(state)) {

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "broker/core/lookup/key_index.h"
+#include "broker/core/output/streams.h"
 #include "broker/core/quarantine/suspicion.h"
 #include "broker/core/tasks/lifecycle.h"
 #include "broker/core/usage/limits.h"
@@ -87,6 +88,7 @@ absl::StatusOr<UpdateReply> Lifecycle::Change(const StoredTask& stored, const Ta
   lookup::RemoveEntries(context_, lookup::EntriesOf(context_.keys, stored.id, from->id, stored.spec(), &record));
   lookup::AddEntries(context_, lookup::EntriesOf(context_.keys, stored.id, to->id, task.spec, &record));
   if (to != from) record.clear_predecessor_id();
+  if (to != from) streams_->QueueChanged(stored.id);
   if (stored.parked()) record.set_run_time(now);
   record.clear_parked_until();
   Lane* lane = LaneFor(place.lane, place.group);
@@ -162,6 +164,8 @@ absl::Status Lifecycle::Delete(TaskId task) {
 }
 
 bool Lifecycle::MayBeReplaced(const StoredTask& task) {
+  // A moved task may have inherited output, which the producer of a replacement must not read.
+  if (task.record && task.record->has_output()) return false;
   return task.block != nullptr && context_.state.FindLease(task.id) == nullptr &&
          (!task.record || (!IsFinal(static_cast<State>(task.record->state())) && !WasHandedOut(*task.record)));
 }

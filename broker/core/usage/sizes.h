@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <string_view>
 
+#include "broker/core/output/read.h"
 #include "broker/model/types.h"
 #include "broker/storage/history.h"
 #include "common/coding.h"
@@ -16,7 +17,8 @@ namespace penstock::broker::usage {
 inline int64_t SlotBytes(size_t spec_size) { return static_cast<int64_t>(spec_size) + kTaskOverheadBytes; }
 
 inline int64_t RecordBytes(std::string_view key, std::string_view value) {
-  return static_cast<int64_t>(key.size() + value.size());
+  const bool is_output_head = key.size() == 1 + 8 + 1 && key.back() == 'T';
+  return static_cast<int64_t>(key.size() + value.size()) + (is_output_head ? output::EntryBytesOfHead(key, value) : 0);
 }
 
 // A key of Family::kTasks. The keys of a task form two groups, each with a head that names their queue: the journal

@@ -28,6 +28,7 @@ TaskId TaskOfKey(Family family, std::string_view key) {
   const uint8_t partition = decoder.Byte();
   if (family == Family::kTasks) return TaskId(decoder.Big64());
   if (family == Family::kBlocks) return TaskId(partition, decoder.Big64(), 0);
+  if (family == Family::kIndex && key[1] == 'O') return TaskId(Decoder(key.substr(2)).Big64());
   const bool ends_with_task = key[1] == 'T' || key[1] == 'D' || key[1] == 'R';
   if (family != Family::kIndex || !ends_with_task) return TaskId();
   return TaskId(Decoder(key.substr(key.size() - 8)).Big64());

@@ -54,6 +54,7 @@ broker:
   - limits.key
   - limits.lanes
   - limits.log_bytes_per_task
+  - limits.output_bytes_per_task
   - limits.log_line
   - limits.mailbox
   - limits.mailbox_commands

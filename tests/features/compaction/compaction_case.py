@@ -12,6 +12,7 @@ KINDS = [
     "result",
     "error",
     "log",
+    "output",
     "checkpoint",
     "step",
     "signal",
@@ -66,6 +67,7 @@ class CompactionCase(TaskCase):
         error = {"message": MARKER["error"]}
         run = self.take("dies", queue)
         lease = lease_of(run.delivery)
+        self.call("Emit", queue=queue, batches=[lease | {"writes": [{"text": MARKER["output"]}]}])
         run.stream.say({"logReports": [lease | {"lines": [{"text": MARKER["log"]}]}]})
         run.stream.say({"progressReports": [lease | {"checkpoint": encode(MARKER["checkpoint"])}]})
         run.end({"failed": {"reject": True, "error": error}})

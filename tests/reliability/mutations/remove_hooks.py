@@ -25,6 +25,7 @@ HOOKS = {
     "dead-letter routes": r"DeadLetter|admit_dead_letter_",
     "throttles and breakers": r"context_\.settle|RefundAttempt",
     "unique keys": r"(?:Release|Drop|Move|Pass|Retake)UniqueKey\w*",
+    "output streams": r"streams_->\w+",
     "parked tasks": r"Unpark",
     "FIFO keys": r"ReleaseKey|MoveHold|context_\.state\.(?:Put|Remove)Hold",
 }

@@ -4,6 +4,8 @@
 
 #include "broker/core/erasure/backlog.h"
 #include "broker/core/flows/journal_entries.h"
+#include "broker/core/output/read.h"
+#include "broker/core/output/records.h"
 #include "broker/core/state/checkpoint.h"
 #include "broker/core/tasks/lifecycle.h"
 #include "broker/storage/applied.h"
@@ -103,6 +105,11 @@ class CensusReader {
       ASSIGN_OR_RETURN(task->journal,
                        GetRecord<records::JournalRecord>(core_.commit, Family::kTasks, core_.keys.Journal(id)));
       RETURN_IF_ERROR(flows::ReadEntries(core_, id, &task->journal));
+    }
+    if (task->record.has_output()) {
+      ASSIGN_OR_RETURN(const output::Head head, output::ReadHead(store_, core_.keys, id));
+      ASSIGN_OR_RETURN(task->output, output::ReadEntries(store_, core_.keys, TaskId(head.stream_id()), 0,
+                                                         head.tail().position(), SIZE_MAX));
     }
     if (task->record.has_result()) {
       ASSIGN_OR_RETURN(const auto stored,

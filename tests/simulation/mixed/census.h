@@ -25,6 +25,7 @@ struct CensusTask {
   std::vector<records::AttemptRecord> attempts;
   records::JournalRecord journal;
   std::string result;
+  output::Entries output;
 };
 
 // The decoded contents of a store, without purged tasks.

@@ -21,6 +21,11 @@ struct Ledger {
   std::map<TaskId, std::string> callback_results;  // the task may still be cancelled or time out
   std::map<std::pair<TaskId, std::string>, std::string> step_results;
   uint64_t source_position = 0;
+  struct Output {
+    std::string text;                          // of the items without a step
+    std::map<std::string, std::string> steps;  // the only item that each step may have
+  };
+  std::map<TaskId, Output> outputs;  // as the completing run would have emitted it alone
 
   std::set<TaskId> removed;    // a deletion or a move was sent
   std::set<TaskId> restarted;  // a retry from an earlier step was sent

@@ -1,0 +1,173 @@
+#include "broker/core/output/streams.h"
+
+#include <utility>
+
+#include "broker/core/warnings/warnings.h"
+#include "fmt/format.h"
+
+namespace penstock::broker::output {
+namespace {
+
+// How long readers can keep a stream beyond its task's retention period.
+constexpr Span kReaderGrace = 10 * kMinute;
+
+Failure FailureOf(const absl::Status& status) {
+  if (absl::IsAborted(status)) return Failure::kStaleLease;
+  return absl::IsOutOfRange(status) ? Failure::kTooLarge : Failure::kInvalid;
+}
+
+void WarnOfChangedReplay(CoreContext& context, Lifecycle& lifecycle, const QueueState& queue, Lease* lease) {
+  constexpr std::string_view kCode = "changed-output-replay";
+  if (warnings::Ignores(queue, kCode)) return;
+  const std::string message = fmt::format(
+      "the output of task {} may lack or repeat items, because a replay emitted other items outside steps than an "
+      "earlier run; emit values that vary between runs inside a step",
+      lease->task.ToString());
+  warnings::Raise(context, queue, kCode, context.state.TypeName(lease->type), [&] { return message; });
+  lifecycle.AddLog(lease, {lease->task, lease->token, {{0, message}}});
+}
+
+}  // namespace
+
+void Streams::ReportUnreadable(TaskId task, const absl::Status& status) {
+  context_.Unreadable(status, "the output of task " + task.ToString());
+}
+
+absl::StatusOr<Writer*> Streams::WriterOf(Lease* lease) {
+  if (const auto found = writers_.find(lease->task); found != writers_.end()) return found->second.get();
+  records::TaskRecord record;
+  if (lease->exceptional) {
+    ASSIGN_OR_RETURN(
+        record, GetRecord<records::TaskRecord>(context_.commit, Family::kTasks, context_.keys.TaskRecord(lease->task)));
+  }
+  auto writer = std::make_unique<Writer>(context_, journals_, readers_, *lease);
+  if (record.has_output()) {
+    // A handler whose checkpoint is corrupt starts from the beginning.
+    if (!lifecycle_.LoadCheckpoint(lease->task, record)) record.clear_has_checkpoint();
+    RETURN_IF_ERROR(writer->Open(record));
+  } else {
+    writer->Create(record);
+    lifecycle_.NoteOutput(lease);
+  }
+  writer->Flush();
+  return writers_.emplace(lease->task, std::move(writer)).first->second.get();
+}
+
+absl::StatusOr<EmitReply> Streams::Emit(const EmitCommand& command) {
+  context_.effects.needs_leadership = true;  // a deposed leader does not know the latest leases
+  collector_.AddCredit(command.batches.size());
+  const QueueState* queue = context_.state.FindQueue(command.queue);
+  EmitReply reply;
+  reply.results.reserve(command.batches.size());
+  for (const Batch& batch : command.batches) {
+    BatchResult& result = reply.results.emplace_back();
+    const absl::Status status = Apply(queue, batch, &reply);
+    if (status.ok()) continue;
+    result.failure = FailureOf(status);
+    result.message = std::string(status.message());
+    if (result.failure != Failure::kInvalid || absl::IsInvalidArgument(status)) continue;
+    ReportUnreadable(batch.task, status);
+    result.message = "the broker cannot read the output stream: " + result.message;
+    // Corruption is permanent, so a retry of the whole request would block its other batches forever.
+    if (!absl::IsDataLoss(status) && !absl::IsNotFound(status)) return absl::UnavailableError(result.message);
+  }
+  return reply;
+}
+
+absl::Status Streams::Apply(const QueueState* queue, const Batch& batch, EmitReply* reply) {
+  Lease* lease = context_.state.FindLease(batch.task);
+  if (queue == nullptr || lease == nullptr || lease->queue != queue->id || lease->token != batch.token) {
+    return absl::AbortedError("this worker no longer holds the lease of task " + batch.task.ToString());
+  }
+  ASSIGN_OR_RETURN(Writer * writer, WriterOf(lease));
+  absl::Status status = ApplyWrites(lease, batch, writer, reply);
+  writer->Flush();
+  reply->results.back().next_offset = writer->head().tail().next_offset();
+  reply->results.back().kept = writer->Skippable();
+  if (writer->TakeReplayMismatch()) WarnOfChangedReplay(context_, lifecycle_, *queue, lease);
+  return status;
+}
+
+absl::Status Streams::ApplyWrites(Lease* lease, const Batch& batch, Writer* writer, EmitReply* reply) {
+  const uint64_t applied = writer->head().tail().next_offset();
+  const uint64_t offset = batch.offset.value_or(applied);
+  if (offset > applied) {
+    return absl::InvalidArgumentError(
+        fmt::format("offset must be at most {}, the number of writes that this delivery has stored", applied));
+  }
+  for (uint64_t i = applied - offset; i < batch.writes.size(); ++i) {
+    const Write& write = batch.writes[i];
+    RETURN_IF_ERROR(writer->Apply(write));
+    if (write.kind == Write::Kind::kCheckpoint) lifecycle_.SaveCheckpoint(lease, write.data, /*from_stream=*/true);
+    if (write.kind != Write::Kind::kItem || writer->IsReplay(write)) continue;
+    ++reply->items;
+    reply->bytes += write.data.size();
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<FollowReply> Streams::Follow(Ticket ticket, TaskSnapshot snapshot) {
+  context_.effects.needs_leadership = true;  // a deposed leader's stream may end before the reader's position
+  const TaskId task = snapshot.task;
+  const auto head = ReadHead(context_.commit, context_.keys, task);
+  if (!absl::IsNotFound(head.status())) RETURN_IF_ERROR(head.status());
+  readers_.Add(ticket, task);
+  if (!head.ok()) return FollowReply{std::move(snapshot), task, 0};
+  return FollowReply{std::move(snapshot), TaskId(head->stream_id()), head->tail().position()};
+}
+
+void Streams::Unfollow(Ticket ticket) {
+  const std::optional<TaskId> unread = readers_.Remove(ticket);
+  if (!unread) return;
+  if (const auto held = held_streams_.extract(*unread)) collector_.Reschedule(held.mapped(), context_.now.wall);
+}
+
+void Streams::QueueChanged(TaskId task) {
+  if (readers_.Has(task)) readers_.Fail(task, absl::UnavailableError("the task has moved to another queue; reconnect"));
+}
+
+void Streams::Delivered(Lease* lease) {
+  writers_.erase(lease->task);
+  if (const auto writer = WriterOf(lease); !writer.ok()) ReportUnreadable(lease->task, writer.status());
+}
+
+bool Streams::AcceptCheckpoint(Lease* lease) {
+  const auto writer = WriterOf(lease);
+  if (!writer.ok()) {
+    ReportUnreadable(lease->task, writer.status());
+    return true;
+  }
+  // A Work frame may have been overtaken by later items, whereas a pull worker orders its calls itself.
+  if (!lease->pulled) return !(*writer)->head().has_ordered_checkpoint();
+  (*writer)->KeepForCheckpoint();
+  (*writer)->Flush();
+  return true;
+}
+
+void Streams::AttemptEnded(TaskId task) {
+  if (const auto writer = writers_.extract(task)) return writer.mapped()->Close();
+  const auto head = ReadHead(context_.commit, context_.keys, task);
+  if (!head.ok()) return ReportUnreadable(task, head.status());
+  context_.Put(Family::kTasks, context_.keys.OutputHead(task), *head);
+}
+
+void Streams::Deleted(TaskId task, Lifecycle::Forgetting why) {
+  writers_.erase(task);
+  const std::string key = context_.keys.OutputHead(task);
+  const auto head = GetRecord<Head>(context_.commit, Family::kTasks, key);
+  if (!head.ok()) ReportUnreadable(task, head.status());
+  const TaskId stream = head.ok() ? TaskId(head->stream_id()) : task;
+  context_.commit.Delete(Family::kTasks, key);
+  if (why == Lifecycle::Forgetting::kPurged) readers_.Fail(task, absl::NotFoundError("the task was deleted"));
+  const bool held = readers_.Has(task);
+  if (held) held_streams_[task] = stream;
+  collector_.Add(stream, context_.now.wall + (held ? kReaderGrace : 0));
+}
+
+void Streams::Inherit(TaskId task, Head head) {
+  collector_.Remove(TaskId(head.stream_id()));
+  head.clear_kept();
+  context_.Put(Family::kTasks, context_.keys.OutputHead(task), head);
+}
+
+}  // namespace penstock::broker::output
