@@ -14,7 +14,7 @@ from tempfile import TemporaryDirectory
 
 from .bundle import Bundle, assemble, assemble_relay, make_tarball
 from .image import RELAY, base_components, make_image, make_rootfs
-from .language_packages import make_npm_packages, make_wheels
+from .language_packages import make_go_proxy, make_npm_packages, make_wheels
 from .sbom import SBOM, debian_packages
 from .tools import PackagingError, copy, sha256, write
 from .updates import update_warnings
@@ -24,6 +24,7 @@ BUILDERS: Builders = {
     "tarball": make_tarball,
     "wheel": make_wheels,
     "npm": make_npm_packages,
+    "go": make_go_proxy,
     "rootfs": make_rootfs,
     "image": make_image,
 }

@@ -1,6 +1,7 @@
-"""Builds two wheels and two npm packages: penstock-queue is the library, and penstock-queue-bin has the programs.
+"""Builds two wheels, two npm packages and the Go module.
 
-Neither depends on the other. They are unpublished, so an installer would fetch someone else's package of that name.
+penstock-queue is the library, and penstock-queue-bin has the programs. Neither depends on the other.
+They are unpublished, so an installer would fetch someone else's package of that name.
 """
 
 import json
@@ -11,7 +12,7 @@ from pathlib import Path
 from .bundle import PROGRAMS, SUMMARY, Bundle
 from .elf import manylinux_version
 from .sbom import NOTICES, SBOM
-from .tools import SOURCE, copy, run, write
+from .tools import SOURCE, copy, run, tar, write
 
 
 def make_wheels(bundle: Bundle, work: Path, out: Path) -> None:
@@ -61,6 +62,11 @@ def make_npm_packages(bundle: Bundle, work: Path, out: Path) -> None:
     run("npm", "pack", cwd=tree)
     name = f"penstock-queue-bin-{bundle.version}"
     shutil.move(tree / f"{name}.tgz", out / f"{name}-linux-{cpu}.tgz")
+
+
+def make_go_proxy(bundle: Bundle, work: Path, out: Path) -> None:
+    run(SOURCE / "client/go/package", work / "goproxy")
+    tar("-cf", out / f"penstock-{bundle.version}.goproxy.tar", "-C", work, "goproxy")
 
 
 def _copy_library(language: str, work: Path) -> Path:

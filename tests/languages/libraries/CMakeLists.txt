@@ -5,13 +5,13 @@ function(penstock_package_check area directory)
     PROPERTIES RESOURCE_LOCK ${area})
 endfunction()
 
-# Also the tutorial, which packages the library in the same directory.
+# Also the tutorial, which installs the release packages.
 function(penstock_library_check language)
   string(TOLOWER ${language} area)
   penstock_package_check(${area} client/${area} python-grpc openssl etcd nginx postgresql ${ARGN})
   penstock_check(${area}_quick_start
     COMMAND Python3::Interpreter ${PROJECT_SOURCE_DIR}/tests/release/docs/readme.py ${PROJECT_SOURCE_DIR} ${PROJECT_BINARY_DIR}/bin ${language}
-    AREA ${area} BUILDS programs REQUIRES ${ARGN} COST 30 TIMEOUT 900 PROPERTIES RESOURCE_LOCK ${area})
+    AREA ${area} BUILDS programs REQUIRES ${ARGN} patchelf COST 60 TIMEOUT 900 PROPERTIES RESOURCE_LOCK ${area})
 endfunction()
 
 penstock_library_check(Python python-venv)
