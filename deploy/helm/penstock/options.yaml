@@ -54,7 +54,6 @@ broker:
   - limits.key
   - limits.lanes
   - limits.log_bytes_per_task
-  - limits.output_bytes_per_task
   - limits.log_line
   - limits.mailbox
   - limits.mailbox_commands
@@ -62,6 +61,7 @@ broker:
   - limits.memory
   - limits.message
   - limits.name
+  - limits.output_bytes_per_task
   - limits.payload
   - limits.polls
   - limits.pull_leases

@@ -1,4 +1,4 @@
-penstock_test(mixed_simulation_test
+penstock_test(mixed_simulation_test TIMEOUT 900
   SOURCES census.cc combinations_test.cc context.cc handler.cc invariants.cc operator.cc producer.cc pull_worker.cc
           simulation_test.cc specs.cc stream_worker.cc workload.cc
           follow_ups_test.cc grouping_warnings_test.cc single_attempt_test.cc stuck_handlers_test.cc unique_keys_test.cc

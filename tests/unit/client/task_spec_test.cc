@@ -52,7 +52,7 @@ TEST(TaskSpecTest, WhatWasAskedForComesBack) {
                         jitter: 0 backoff: BACKOFF_EXPONENTIAL }
          unique_key { key: "u" scope: UNIQUE_SCOPE_WAITING conflict: UNIQUE_CONFLICT_DEBOUNCE } tags: "a" tags: "b"
          key: "k" group: "g" cost: 5 life_timeout { seconds: 70 } worker_labels { key: "gpu" value: "yes" }
-         keep_input: false)",
+         keep_input: false named_costs { key: "tokens" value: 12000 })",
       &spec));
   // A new field of the API fails here until it stands above. Only delay, start_within and cache come below.
   // `parent` is output only, and `workflow` has its own builder.
@@ -151,6 +151,7 @@ TEST(TaskSpecTest, EveryFieldThatTheApiLetsChangeCanBeChanged) {
   change.keep_input = true;
   change.group = "g";
   change.cost = 2;
+  change.named_costs.emplace();
   change.worker_labels.emplace();
   v1::UpdateTaskRequest request;
   ASSERT_TRUE(FillUpdate(TaskId(0, 1, 0), change, &request).ok());
