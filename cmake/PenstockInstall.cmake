@@ -119,7 +119,7 @@ foreach(folder broker/api broker/api/outbound broker/cluster broker/compaction b
                tests/features/replay tests/bench/processes tests/features/sqs tests/compat tests/simulation/mixed tests/cluster/simulation)
   penstock_install_doc(cli FILES ${folder}/README.md DESTINATION ${PENSTOCK_DOC_DIR}/${folder})
 endforeach()
-file(GLOB library_pages RELATIVE ${PROJECT_SOURCE_DIR} client/*/docs/*.md client/*/examples/*/README.md)
+file(GLOB library_pages RELATIVE ${PROJECT_SOURCE_DIR} client/docs/*.md client/*/docs/*.md client/*/examples/*/README.md)
 foreach(page IN LISTS library_pages)
   cmake_path(GET page PARENT_PATH folder)
   penstock_install_doc(cli FILES ${page} DESTINATION ${PENSTOCK_DOC_DIR}/${folder})

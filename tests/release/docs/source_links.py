@@ -7,7 +7,7 @@ from pathlib import Path
 
 from names_exist import headings_of
 
-LINK = r"((client/[a-z]+/docs|docs/[a-z]+)/[A-Za-z0-9_-]+|(docs|deploy)/README)\.md(#[a-z0-9_-]+)?"
+LINK = r"((client(/[a-z]+)?/docs|docs/[a-z]+)/[A-Za-z0-9_-]+|(docs|deploy)/README)\.md(#[a-z0-9_-]+)?"
 # names_exist.py checks Markdown files. The compatibility probes are frozen.
 EXCLUDED = (":!*.md", ":!tests/compat/probes")
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""embed_test.py BUILD_FOLDER FOLDER COMPILER: other projects build Penstock with themselves, as docs/guides/cpp.md says, and get its libraries alone. Of Penstock
+"""embed_test.py BUILD_FOLDER FOLDER COMPILER: other projects build Penstock with themselves, as client/docs/cpp.md says, and get its libraries alone. Of Penstock
 only a part is compiled once more; the other libraries are taken from BUILD_FOLDER. Works in FOLDER."""
 import pathlib
 import re
@@ -12,7 +12,7 @@ build, folder, compiler = pathlib.Path(sys.argv[1]), pathlib.Path(sys.argv[2]), 
 shutil.rmtree(folder, ignore_errors=True)
 
 # What the README says, between two looks at what the project knows.
-links = "".join(re.findall(r"^target_link_libraries.*\n", block("docs/guides/cpp.md", "cmake", "find_package(Penstock"), re.M))
+links = "".join(re.findall(r"^target_link_libraries.*\n", block("client/docs/cpp.md", "cmake", "find_package(Penstock"), re.M))
 fetch = fetch_content(folder / "penstock")
 mail = Project(folder / "mail", compiler)
 shutil.copytree(SOURCE / "tests/release/install/mail", mail.folder)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""find_package_test.py PREFIX FOLDER COMPILER: other projects find and use the Penstock that is installed in PREFIX, as docs/guides/cpp.md says; what they
+"""find_package_test.py PREFIX FOLDER COMPILER: other projects find and use the Penstock that is installed in PREFIX, as client/docs/cpp.md says; what they
 ask for in vain is named. Works in FOLDER."""
 import pathlib
 import shutil
@@ -14,7 +14,7 @@ shutil.rmtree(folder, ignore_errors=True)
 mail = Project(folder / "mail", compiler)
 shutil.copytree(SOURCE / "tests/release/install/mail", mail.folder)
 (mail.folder / "build").mkdir()
-(mail.folder / "build/penstock.cmake").write_text(block("docs/guides/cpp.md", "cmake", "find_package(Penstock"))
+(mail.folder / "build/penstock.cmake").write_text(block("client/docs/cpp.md", "cmake", "find_package(Penstock"))
 mail.configure(f"-DCMAKE_PREFIX_PATH={prefix}")
 mail.build()
 for program in "service", "worker", "letter":

@@ -18,7 +18,7 @@ from harness.waiting import LIMIT
 from outside import SOURCE, Project, fetch_content, run
 
 TEMPLATES = Path(__file__).parent / "guides"
-PAGES = [SOURCE / "README.md", *sorted(SOURCE.glob("docs/**/*.md"))]
+PAGES = [SOURCE / "README.md", *sorted(SOURCE.glob("docs/**/*.md")), *sorted(SOURCE.glob("client/docs/*.md"))]
 BLOCK = re.compile(r"^ *```(\S*)\n(.*?)^ *```", re.MULTILINE | re.DOTALL)
 # Names from Abseil, the standard library, the system and CMake.
 FOREIGN_NAMES = {

@@ -59,7 +59,7 @@ def fetch_content(repository):
     run("git", "init", "--quiet", "--initial-branch=main", env=git)
     run("git", "add", "--all", env=git, cwd=SOURCE)
     run("git", "-c", "user.name=test", "-c", "user.email=test@localhost", "commit", "--quiet", "--message=test", env=git)
-    return block("docs/guides/cpp.md", "cmake", "FetchContent").replace("/path/to/penstock", f"file://{repository}")
+    return block("client/docs/cpp.md", "cmake", "FetchContent").replace("/path/to/penstock", f"file://{repository}")
 
 
 class Project:
