@@ -40,7 +40,7 @@ test('single sign-on works as documented, and an expired proxy session is report
   const options = ['--web.url', url, '--web.trusted-proxies', '127.0.0.1', '--web.user-header', 'X-Forwarded-User'];
   const broker = await startBroker(t, { rules, options });
   writeFileSync(join(nginx.directory, 'htpasswd'), passwords);
-  const manual = readFileSync('../../docs/operations/reverse-proxy.md', 'utf8');
+  const manual = readFileSync('../../docs/operations/load-balancers.md', 'utf8');
   const [location] = /location [^}]*auth_basic[^}]*\}/.exec(manual)!;
   const expiries = { redirect: '302 http://127.0.0.1:1/login', denied: `401 '{"code":401}'`, form: '200 "<form>"' };
   const switches = Object.entries(expiries).map(

@@ -105,7 +105,7 @@ class Scraping(InstallationCase):
         used = {name for rule in alert_rules() for name in re.findall(r"penstock_\w+", rule["expr"])}
         of_relay = {name for name in used if name.startswith("penstock_relay_")}
         for name in of_relay:
-            self.assertIn(f"`{name}`", (ROOT / "docs/reference/relay.md").read_text())
+            self.assertIn(f"`{name}`", (ROOT / "docs/reference/connectors.md").read_text())
         for name in used - of_relay - CONDITIONAL_METRICS:
             self.prometheus.await_data(name)
         for name in CONDITIONAL_METRICS:

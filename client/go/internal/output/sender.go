@@ -1,4 +1,4 @@
-// Package output buffers the writes of task output streams and sends them, as docs/reference/output-protocol.md specifies.
+// Package output buffers the writes of task output streams and sends them, as docs/reference/worker-protocol.md specifies.
 package output
 
 import (
