@@ -1,7 +1,7 @@
 #ifndef PENSTOCK_CLIENT_WORKFLOW_H_
 #define PENSTOCK_CLIENT_WORKFLOW_H_
 
-// Workflow graphs and their progress. See docs/guides/cpp-workflows.md, and proto/penstock/v1/task.proto for limits.
+// Workflow graphs and their progress. See client/docs/cpp-workflows.md, and proto/penstock/v1/task.proto for limits.
 
 #include <cstdint>
 #include <map>

@@ -210,7 +210,7 @@ class TaskContext {
   // The same for the runtime's own, who have it in the API's form.
   [[nodiscard]] absl::Status EnqueueSpec(v1::TaskSpec spec);
 
-  // Durable steps; see docs/guides/cpp-workflows.md. A woken or retried handler runs from the top, and its stored steps
+  // Durable steps; see client/docs/cpp-workflows.md. A woken or retried handler runs from the top, and its stored steps
   // return at once. Names must be unique in a run. A step that has to wait returns a status for which IsSuspended is
   // true; return it from the handler. T is std::string, a Protobuf message, or another type with a ValueCodec.
 
