@@ -1,13 +1,17 @@
 """Remote control, events, Flower, and the other users of broadcast channels."""
 
 import contextlib
+import gc
 import json
 import os
+import sys
+from concurrent.futures import ThreadPoolExecutor
 from http.client import HTTPConnection
 from unittest import mock
 
 from celery.exceptions import ChordError, TaskRevokedError
 from kombu.exceptions import EncodeError
+from penstock.celery import BrokerError
 
 import shop
 from celery import chord
@@ -100,6 +104,18 @@ class Control(CeleryCase):
         self.assertRegex("\n".join(logs.output), "has the task unsent\n.*only by their IDs")
 
     @slow
+    def test_a_revoked_stamp_applies_to_a_task_that_waits_in_the_broker(self):
+        self.serve()
+        self.worker("solo")
+        signature = shop.record.s("x")
+        signature.stamp(order="1")
+        result = signature.apply_async(countdown=86_400)
+        self.command("revoke_by_stamped_headers", {"order": "1"})
+        self.call("RetryTask", taskId=self.task_of(result))
+        self.assertRaises(TaskRevokedError, self.value, result)
+        self.ends(self.task_of(result), "cancelled")
+
+    @slow
     def test_celery_learns_of_each_cancellation_once(self):
         self.serve(result_backend=self.start_redis(), **SHORT_LEASE)
         total = chord([shop.add.s(1, 1), shop.add.s(2, 2).set(countdown=86_400)])(shop.total.s())
@@ -174,11 +190,51 @@ class Control(CeleryCase):
         self.assertEqual(self.value(polled), 4)
         for size in (2_500_000, 9_000_000):
             self.assertRaisesRegex(EncodeError, "cannot send the result", self.value, shop.repeat.delay("x", size))
-        with self.assertLogs("penstock.celery") as logs:
-            self.crash()
-            self.assertEqual(self.value(shop.add.delay(3, 3)), 6)
-            until(lambda: "A lost rpc:// result" in str(logs.output))
         self.assert_no_leaked_queue()
+
+    @slow
+    def test_waiting_for_a_lost_rpc_result_fails(self):
+        self.token = "admin"
+        reader = [
+            {"who": ["web"], "queues": ["celery"], "rights": ["submit", "read"]},
+            {"who": ["web"], "queues": ["celery.broadcast.results"], "rights": ["work"]},
+        ]
+        access = [{"who": ["admin"], "queues": ["*"], "rights": ["all"]}, *reader]
+        self.serve(access=access, result_backend="rpc://", task_track_started=True, **SHORT_LEASE)
+        worker = self.worker(concurrency=2)
+        self.connect(self.url("web"), result_backend="rpc://")
+        cancelled, later = (shop.record.apply_async(["x"], countdown=86_400) for _ in range(2))
+        self.call("CancelTask", taskId=self.task_of(cancelled))
+        done, broken = shop.add.delay(1, 1), (shop.require.s("tea") | shop.add.s(1))()
+        replaced = shop.replace_with_hold.delay("held")
+        until(lambda: (self.count("completedTotal", "celery"), self.count("dead", "celery")) == (3, 1))
+        self.crash()
+        for result in (done, broken, cancelled, self.app.ResultSet([shop.add.delay(2, 2), done])):
+            self.assertRaisesRegex(BrokerError, "result of .* was lost", self.value, result)
+        self.assertRaisesRegex(BrokerError, self.task_of(done), done.ready)
+
+        self.assertFalse(replaced.ready() or later.ready())
+        self.allow("held")
+        self.assertEqual(self.value(replaced), "held!")
+        until(shop.retry_once.delay().ready)
+        self.kill(worker)
+        self.call("CancelTask", taskId=self.task_of(later))
+        self.assertFalse(later.ready())
+
+    @slow
+    def test_finished_threads_stop_listening_for_rpc_results(self):
+        self.serve(result_backend="rpc://", **SHORT_LEASE)
+        self.worker("solo")
+
+        def thread_count():
+            gc.collect()
+            return len(sys._current_frames())
+
+        before = thread_count()
+        with ThreadPoolExecutor(8) as executor:
+            sums = executor.map(lambda number: self.value(self.app.send_task("shop.add", (number, 0))), range(8))
+        self.assertEqual(list(sums), list(range(8)))
+        until(lambda: thread_count() <= before, interval=0.5)
 
     @slow
     def test_flower(self):
@@ -206,6 +262,10 @@ class Control(CeleryCase):
         await_state(shop.require.delay("tea"), "FAILURE")
         self.crash()
         await_state(running := shop.hold.delay("running"), "STARTED")
+        shop.record.apply_async(["later"], countdown=86_400)
+        lengths = {"name": "celery", "messages": 2, "messages_ready": 0, "messages_unacknowledged": 1}
+        until(lambda: fetch("/api/queues/length")["active_queues"] == [lengths])
+        self.assertIn(b"<td>celery</td>", fetch("/broker"))
         fetch(f"/api/task/revoke/{running.id}?terminate=true", "POST")
         await_state(running, "REVOKED")
         for page in ("/", "/tasks", "/worker/w1@test", f"/task/{running.id}"):

@@ -1,12 +1,11 @@
 """Long tasks, lost workers, broker outages and silent connections."""
 
 import signal
-import time
 
 from celery.exceptions import WorkerLostError
 
 import shop
-from celery_case import LEASE, SHORT_LEASE, CeleryCase
+from celery_case import SHORT_LEASE, CeleryCase
 from harness.tiers import main
 from harness.waiting import LIMIT, until
 from silent_proxy import SilentProxy
@@ -23,6 +22,10 @@ class Pool:
         results = [shop.record.delay(f"prefetched{number}") for number in range(2)]
         until(lambda: all(self.state(self.task_of(result)) == "running" for result in results))
         return results
+
+    def await_missed_renewals(self, worker, leases):
+        """Waits for an outage of this many lease periods. A worker warns at most twice in each."""
+        until(lambda: worker.log().count("Cannot renew leases") > 2 * leases)
 
     def test_a_long_task_keeps_its_lease(self):
         self.worker(self.pool)
@@ -72,13 +75,13 @@ class Pool:
         self.assertEqual(len(self.runs()), 3)
 
     def test_a_broker_outage_that_outlasts_the_lease(self):
-        self.worker(self.pool)
+        worker = self.worker(self.pool)
         chain = (shop.hold.s("a") | shop.add.s("b"))()
         self.await_runs("a")
         prefetched = self.prefetch()
         self.b.stop(signal.SIGKILL)
         self.allow("a")
-        time.sleep(LEASE + 1)  # the outage
+        self.await_missed_renewals(worker, leases=1)
         self.b.start()
         self.assertEqual(self.value(chain), "ab")
         for result in (chain.parent, *prefetched):
@@ -128,11 +131,11 @@ class Prefork(Pool, CeleryCase):
         self.assert_ran_once(waiting)
 
     def test_a_frozen_broker(self):
-        self.worker()
+        worker = self.worker()
         result = shop.hold_late.delay("long")
         self.await_runs("long")
         self.b.process.send_signal(signal.SIGSTOP)
-        time.sleep(2 * LEASE)  # the outage
+        self.await_missed_renewals(worker, leases=2)
         self.b.process.send_signal(signal.SIGCONT)
         self.outlast_lease()
         self.allow("long")

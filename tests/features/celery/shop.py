@@ -81,6 +81,11 @@ def hold_then_retry(self, name):
     raise self.retry(countdown=86_400)
 
 
+@shared_task(bind=True)
+def replace_with_hold(self, name):
+    return self.replace(hold.s(name) | add.s("!").set(reply_to=self.request.reply_to))
+
+
 @shared_task
 def repeat(text, count):
     return text * count

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import base64
 import time
-from collections import deque
-from collections.abc import Callable
+import weakref
+from collections import OrderedDict, deque
 from typing import Any
 
 from penstock._clock import monotonic
@@ -47,7 +47,8 @@ class Subscription:
 
     def __init__(self, settings: Settings, http: Http, channel: str, pattern: str) -> None:
         self.messages: deque[Envelope] = deque()
-        self._settings = settings
+        self.settings = settings
+        self.has_gap = False
         self._channel = channel
         self._pattern = pattern
         self._lock = NativeLock()
@@ -56,7 +57,8 @@ class Subscription:
         self._listener: Http | None = None
         self.read(http, retry_for=settings.publish_timeout)
 
-    def read(self, http: Http, *, wait: float = 0, retry_for: float = 0) -> None:
+    def read(self, http: Http, *, wait: float = 0, retry_for: float = 0) -> int:
+        """Returns the number of messages."""
         prefix = self._pattern.replace("#", "*").partition("*")[0].rstrip(".")
         request = {"channel": self._channel, "keyPrefix": prefix, "cursor": self._cursor, "wait": f"{int(wait)}s"}
         response = _call(http, "ReadBroadcast", request, wait=wait, retry_for=retry_for)
@@ -69,21 +71,33 @@ class Subscription:
                 log.warning("Ignoring a message on %s: %s", self._channel, error)
         with self._lock:
             if self._cursor != request["cursor"]:
-                return  # another thread has read the same messages
+                return len(envelopes)  # another thread has read the same messages
             self._cursor = response["cursor"]
             self.messages.extend(filter(self._is_new, envelopes))
         if response.get("missed"):
+            self.has_gap = True
             problem = f"Messages on {self._channel} may be lost: the broker restarted, or this reader fell behind"
-            if self._channel == self._settings.channel_name(RESULTS):
-                problem += (
-                    ". A lost rpc:// result stays pending; pass a timeout to get(), or use another result backend"
-                )
+            if self._channel == self.settings.channel_name(RESULTS):
+                problem += ". Waiting for a lost rpc:// result raises an error only with the read permission"
             log.warning("%s", problem)
+        return len(envelopes)
 
-    def listen(self, on_ready: Callable[[], None]) -> None:
+    def requeue(self, envelope: Envelope) -> None:
+        envelope.properties["delivery_info"]["redelivered"] = True
+        self.messages.appendleft(envelope)
+
+    def is_drained(self, http: Http) -> bool:
+        """Whether all messages have reached a consumer, which may have requeued them."""
+        return self.read(http) == 0 and all(
+            "redelivered" in one.properties["delivery_info"] for one in list(self.messages)
+        )
+
+    def listen(self, waker: Waker) -> None:
+        """Ends with the waker, because the rpc:// backend of a finished thread never closes its connection."""
         self.stop()
-        http = self._listener = Http(self._settings)
-        start_thread(lambda: self._run(http, on_ready))
+        http = self._listener = Http(self.settings)
+        reference = weakref.ref(waker)
+        start_thread(lambda: self._run(http, reference))
 
     def stop(self) -> None:
         http, self._listener = self._listener, None
@@ -100,16 +114,17 @@ class Subscription:
             del self._seen[next(iter(self._seen))]
         return True
 
-    def _run(self, http: Http, on_ready: Callable[[], None]) -> None:
+    def _run(self, http: Http, reference: weakref.ref[Waker]) -> None:
         retries = Retries(f"receive from {self._channel}")
-        while self._listener is http:
+        while self._listener is http and (waker := reference()) is not None:
             if self.messages:
-                on_ready()
+                waker.wake()
+            del waker
             if len(self.messages) >= _BUFFERED_MESSAGES:
                 time.sleep(0.1)
                 continue
             try:
-                self.read(http, wait=self._settings.poll_seconds)
+                self.read(http, wait=self.settings.poll_seconds)
                 retries.succeeded()
             except Exception as error:
                 if self._listener is http:
@@ -176,3 +191,5 @@ class EventSender:
 
 
 event_senders = PerProcess(EventSender)
+# The rpc:// backend declares, polls and consumes a result queue on different connections.
+result_queues: PerProcess[OrderedDict[str, Subscription]] = PerProcess(lambda _: OrderedDict())

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
+from typing import Any
 
 from penstock._proto import task_pb2
 from penstock._proto import task_service_pb2 as pb
@@ -77,6 +78,15 @@ def _notice_of(task: task_pb2.Task) -> task_pb2.TaskSpec:
     notice.unique_key.key = f"{NOTICE_TYPE}/{task.task_id}"
     notice.unique_key.window.seconds = _LOOKBACK_SECONDS + 86_400
     return notice
+
+
+def awaits_notice(http: Http, task: dict[str, Any]) -> bool:
+    """Whether a worker has yet to tell Celery about this cancelled task."""
+    if task.get("cancelReason") == REVOKED_REASON:
+        return False
+    selection = {"queue": task["spec"]["queue"], "uniqueKey": f"{NOTICE_TYPE}/{task['taskId']}"}
+    notices = http.call("TaskService/SearchTasks", {"filter": selection}).get("tasks", [])
+    return not any("endTime" in notice for notice in notices)
 
 
 def cancelled_message(http: Http, notice: task_pb2.TaskSpec) -> Envelope | None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import functools
 import os
 import weakref
-from collections import OrderedDict
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -13,7 +12,7 @@ from celery.exceptions import ImproperlyConfigured
 from celery.worker import state
 from kombu.transport import base
 
-from penstock.celery._broadcast import RESULTS, Subscription
+from penstock.celery._broadcast import RESULTS, Subscription, result_queues
 from penstock.celery._cancellation import NOTICE_TYPE, Watcher, cancelled_message
 from penstock.celery._envelope import REVOKED_TAG, Envelope, from_spec, is_withheld, new_id
 from penstock.celery._http import BrokerError, BrokerUnavailable
@@ -22,13 +21,11 @@ from penstock.celery._message import Message
 from penstock.celery._prefetch import Prefetcher
 from penstock.celery._publisher import publish
 from penstock.celery._routing import apps_of, is_result_queue
-from penstock.celery._threads import PerProcess, log
+from penstock.celery._threads import log
 
 if TYPE_CHECKING:
     from penstock.celery._transport import Transport
 
-# The rpc:// backend declares, polls and consumes a result queue on different connections.
-_result_queues: PerProcess[OrderedDict[str, Subscription]] = PerProcess(lambda _: OrderedDict())
 _RESULT_QUEUES_KEPT = 10_000
 
 
@@ -119,6 +116,9 @@ class Channel(base.StdChannel):
         elif not if_empty:
             self.queue_purge(queue)
 
+    def queue_stats(self, queue: str) -> Any:
+        return self._call_for_queue("GetQueue", queue).get("queue", {}).get("stats", {})
+
     def after_reply_message_received(self, queue: str) -> None:
         self.transport.routes.temporary_queues.discard(queue)
         if (subscription := self._subscriptions.pop(queue, None)) is not None:
@@ -150,7 +150,7 @@ class Channel(base.StdChannel):
     ) -> None:
         consumer = self._consumers[consumer_tag] = _Consumer(queue, no_ack, callback, self._subscription(queue))
         if consumer.subscription is not None:
-            consumer.subscription.listen(self.transport.waker.wake)
+            consumer.subscription.listen(self.transport.waker)
         else:
             self._update_task_consumers()
 
@@ -232,7 +232,7 @@ class Channel(base.StdChannel):
         if not subscription.messages:
             return None
         message = Message(self, subscription.messages.popleft(), None)
-        message.put_back = subscription.messages.appendleft
+        message.put_back = subscription.requeue
         self._messages[str(message.delivery_tag)] = message
         return message
 
@@ -261,14 +261,14 @@ class Channel(base.StdChannel):
         self._prefetcher.set_queues(list(self._task_consumers))
 
     def _subscription(self, queue: str) -> Subscription | None:
-        return self._subscriptions.get(queue) or _result_queues.get(self._settings).get(queue)
+        return self._subscriptions.get(queue) or result_queues.get(self._settings).get(queue)
 
     def _subscribe(self, exchange: str, pattern: str) -> Subscription:
         with self.transport.http() as http:
             return Subscription(self._settings, http, self._settings.channel_name(exchange), pattern)
 
     def _subscribe_to_results(self, queue: str) -> None:
-        queues = _result_queues.get(self._settings)
+        queues = result_queues.get(self._settings)
         if queue not in queues:
             if any(app.conf.result_persistent for app in apps_of(self._settings)):
                 raise ImproperlyConfigured(
@@ -282,7 +282,7 @@ class Channel(base.StdChannel):
     def _size(self, queue: str) -> int:
         if (subscription := self._subscription(queue)) is not None:
             return len(subscription.messages)
-        return int(self._call_for_queue("GetQueue", queue).get("queue", {}).get("stats", {}).get("available", 0))
+        return int(self.queue_stats(queue).get("available", 0))
 
     def _call_for_queue(self, method: str, queue: str) -> Any:
         """A queue does not exist before its first task. The response is then empty."""

@@ -147,7 +147,8 @@ class Keeper:
 
     def _run(self) -> None:
         http = Http(self._settings)
-        renewals, reports = Retries("renew leases"), Retries("report the outcomes of tasks")
+        log_interval = min(self._settings.lease_seconds / 2, 30)
+        renewals, reports = Retries("renew leases", log_interval), Retries("report the outcomes of tasks")
         interval = min(self._settings.lease_seconds / _RENEWALS_PER_LEASE, 10)
         next_renewal = monotonic() + interval
         while True:

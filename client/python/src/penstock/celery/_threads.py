@@ -116,10 +116,9 @@ class Waker:
 class Retries:
     """Paces and logs the failures of an activity that never gives up."""
 
-    _LOG_INTERVAL = 30
-
-    def __init__(self, activity: str) -> None:
+    def __init__(self, activity: str, log_interval: float = 30) -> None:
         self._activity = activity
+        self._log_interval = log_interval
         self._failures = 0
         self._next_log = 0.0
 
@@ -131,7 +130,7 @@ class Retries:
         """Returns the seconds to wait before the next attempt."""
         self._failures += 1
         if monotonic() >= self._next_log:
-            self._next_log = monotonic() + self._LOG_INTERVAL
+            self._next_log = monotonic() + self._log_interval
             log.warning("Cannot %s, retrying: %s", self._activity, error)
         return pause(self._failures, longest=1)
 

@@ -1,4 +1,4 @@
-"""Connects the transport to Celery's worker. Workers of other brokers are unaffected."""
+"""Connects the transport to Celery's worker, its callers and Flower. Applications on other brokers are unaffected."""
 
 from __future__ import annotations
 
@@ -9,10 +9,11 @@ from typing import Any
 
 from celery import signals
 from celery.app.control import Control
+from celery.backends.rpc import RPCBackend
 from celery.worker.consumer import Gossip, Mingle
 from celery.worker.control import Panel
 
-from penstock.celery import _request, _revocation, _scheduled
+from penstock.celery import _flower, _lost_results, _request, _revocation, _scheduled
 from penstock.celery._broadcast import event_senders
 from penstock.celery._keeper import keepers
 from penstock.celery._message import Message
@@ -33,6 +34,10 @@ def install() -> None:
     for command in ("revoke", "terminate"):
         Panel.data[command] = _extend_revoke(Panel.data[command])
     Control.broadcast = _revocation.extend_broadcast(Control.broadcast)  # type: ignore[method-assign]
+    backend: Any = RPCBackend
+    backend._wait_for_pending = _lost_results.extend_wait(backend._wait_for_pending)
+    backend.get_task_meta = _lost_results.extend_poll(backend.get_task_meta)
+    _flower.install()
 
 
 def _extend_revoke(original: Callable[..., Any]) -> Callable[..., Any]:
