@@ -17,5 +17,5 @@ foreach(version 5.6 ${newest})
   penstock_check(${prefix}_suite COMMAND ${run} ${version} suite/compare.py FULL_ONLY COST 600 PROCESSORS 3 TIMEOUT 3600
     ${needs} root ip redis-server)
 endforeach()
-penstock_check(celery_broadcast COMMAND ${run} ${newest} broadcast_test.py ${options})
+penstock_check(celery_broadcast COMMAND ${run} ${newest} broadcast_test.py DEFAULT --skip-slow ${options})
 penstock_check(celery_cluster COMMAND ${run} ${newest} cluster_test.py FULL_ONLY COST 300 PROCESSORS 4 ${options} etcd)

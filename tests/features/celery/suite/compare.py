@@ -15,7 +15,14 @@ import celery
 # The tests mostly wait.
 PARALLEL = 8
 CANVAS_SHARDS = 6
-RERUNS = 6
+# These also fail intermittently with Redis, or depend on speed alone. No other test gets the extra reruns.
+FLAKY = (
+    "::test_replaced_task_nesting_level_0",  # resets its flag after the worker may have set it
+    "::test_trace_log_arguments::test_task_failed",  # always fails alone, and sometimes after the earlier tests
+    "_fail_multiple_on_body_failure",  # allows 42 errbacks no time after the first
+    "::test_mem_leak_",  # measures RSS, and uses no broker
+)
+FLAKY_RERUNS = 6
 OMITTED = {
     # Tests of Redis itself.
     "test_connection_recovery.py",  # kombu's Redis transport; skips itself with any other broker
@@ -49,6 +56,9 @@ def run_session(source, broker, file, **selection):
     output = (directory / "log").read_text(errors="replace")
     if code not in (0, 1) or not (directory / "outcomes.json").exists():
         raise RuntimeError(f"pytest did not finish with {broker}:\n{output}")
+    for line in output.splitlines():
+        if " RERUN " in line:
+            print(f"Repeated by Celery's flaky marker with {broker}: {line}", flush=True)
     return json.loads((directory / "outcomes.json").read_text()), output
 
 
@@ -66,18 +76,26 @@ def failed_in(outcomes):
     return [name for name, outcome in outcomes.items() if outcome in ("failed", "deferred")]
 
 
-def run_alone(source, session, outcomes, names, times):
-    """Many tests allow one second or less for a reply, which the other sessions can use up."""
-    for attempt in range(times):
-        if not names:
-            return
+def run_first(source, session):
+    outcomes, output = run_session(source, "penstock", **session)
+    if "failed" in outcomes.values():
+        print(output[-10_000:], flush=True)
+    return outcomes
+
+
+def run_alone(source, session, outcomes, names, *, in_order=False):
+    """Many tests allow one second or less for a reply, which the other sessions can use up.
+
+    Returns the tests that this repeats. `in_order` also runs the earlier tests, on which one may depend.
+    """
+    repeated = [name for name in names if outcomes[name] == "failed"]
+    if names:
         print("Running alone:", *names, flush=True)
-        selection = {} if attempt % 2 else {"names": names}  # a test may depend on earlier ones
-        again, output = run_session(source, "penstock", **session, **selection)
-        again = {name: again[name] for name in names}
-        outcomes |= again
-        if names := failed_in(again):
+        again, output = run_session(source, "penstock", **session, **({} if in_order else {"names": names}))
+        outcomes |= {name: again[name] for name in names}
+        if any(again[name] == "failed" for name in names):
             print(output[-10_000:], flush=True)
+    return repeated
 
 
 def outcomes_with_redis(source, session, outcomes):
@@ -95,14 +113,19 @@ def main():
     with tempfile.TemporaryDirectory(prefix="penstock_celery_") as directory, ThreadPoolExecutor(PARALLEL) as executor:
         source = download(Path(directory))
         sessions = list(sessions_of(source))
-        results = list(executor.map(lambda session: run_session(source, "penstock", **session)[0], sessions))
+        results = list(executor.map(functools.partial(run_first, source), sessions))
+        reruns = Counter()
         for session, outcomes in zip(sessions, results, strict=True):
-            run_alone(source, session, outcomes, failed_in(outcomes), 1)
+            reruns.update(run_alone(source, session, outcomes, failed_in(outcomes)))
         with_redis = ChainMap(*executor.map(functools.partial(outcomes_with_redis, source), sessions, results))
         for session, outcomes in zip(sessions, results, strict=True):
-            names = [name for name in failed_in(outcomes) if with_redis[name] == "passed"]
-            run_alone(source, session, outcomes, names, RERUNS)
+            for attempt in range(FLAKY_RERUNS):
+                flaky = [name for name in failed_in(outcomes) if any(part in name for part in FLAKY)]
+                names = [name for name in flaky if with_redis[name] == "passed"]
+                reruns.update(run_alone(source, session, outcomes, names, in_order=attempt % 2 == 0))
     with_penstock = ChainMap(*results)
+    for name, count in sorted(reruns.items()):
+        print(f"{name}: {with_penstock[name]} in run {count + 1}, after failing in the earlier ones")
     for name in sorted(with_redis):
         print(f"{name}: {with_penstock[name]} with Penstock, {with_redis[name]} with Redis")
     counts = Counter(with_penstock.values())
