@@ -1,6 +1,7 @@
 penstock_program(shares SOURCES shares.cc DEPENDS penstock_client penstock_worker)
 penstock_tool(shares)
 add_subdirectory(processes)
+penstock_check(bench_report COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/report/report_test.py FILTER unittest IMPORTS bench/processes)
 
 # Instruction counts mean something with one compiler and its flags only: those of the preset dev, which sets this.
 if(PENSTOCK_INSTRUCTION_BUDGET)

@@ -9,6 +9,7 @@
 """
 
 import argparse
+import json
 import pathlib
 import re
 import subprocess
@@ -50,7 +51,7 @@ def first_delivery(broker, queue):
     listening = time.monotonic() - began
     config = broker.folder / "worker.yaml"
     config.write_text(f"broker: {broker.address}\nqueues: [{queue}]\nconcurrency: 1\nprefetch: 0\n"
-                      "handlers:\n  - type: bench\n    command: [/bin/sh, -c, 'echo ran >&2; exec sleep 1000']\n")
+                      "handlers:\n  - type: bench\n    command: [/bin/sh, -c, 'echo ran >&2; exec tail --pid=$PPID -f /dev/null']\n")
     worker = subprocess.Popen([broker.bin / "penstock-worker", "--config", config], stdout=subprocess.DEVNULL,
                               stderr=subprocess.DEVNULL)
     while '"running": "1"' not in broker.penstock("queue", "get", queue, "-o", "json"):
@@ -70,9 +71,19 @@ def main():
     parser.add_argument("--payload", type=int, default=256)
     parser.add_argument("--delay")
     parser.add_argument("--bin", default=ROOT / "build/release/bin", help="folder of the programs")
+    parser.add_argument("--no-rates", action="store_true", help="do not measure the rates of another queue")
+    parser.add_argument("--rounds", type=int, default=1)
+    parser.add_argument("--json", type=pathlib.Path, metavar="FILE", help="also write every round's figures to FILE")
     arguments = parser.parse_args()
+    rounds = [measure(arguments) for _ in range(arguments.rounds)]
+    if arguments.json:
+        arguments.json.write_text(json.dumps({"systems": {"penstock": rounds}}))
+
+
+def measure(arguments):
     with Broker(arguments.bin, options=["--limits.queues", str(max(10_000, arguments.queues + 10))]) as broker:
-        rates(broker, "empty broker")
+        if not arguments.no_rates:
+            rates(broker, "empty broker")
         written, cpu = broker.written(), broker.cpu()
         fill = ["fill", "--tasks", arguments.tasks, "--batch", 100, "--queues", arguments.queues]
         for option in ("delay", "keys", "groups", "payload"):
@@ -81,11 +92,13 @@ def main():
         filled = broker.bench(*fill)
         print(f"filled in: {filled['tasks_per_second']:,.0f}/s, S {filled['broker']['cpu_seconds_per_million']:.2f}", flush=True)
         settle(broker)
+        figures = {"memory_mib": broker.rss() / 2**20, "disk_mib": broker.disk() / 2**20}
         payload = arguments.tasks * arguments.payload
         print(f"settled: {broker.rss() / 2**20:.0f} MiB resident, {broker.disk() / 2**20:.0f} MiB on disk, written "
               f"{(broker.written() - written) / payload:.2f} times the payload, S {(broker.cpu() - cpu) / arguments.tasks * 1e6:.2f}")
         print(f"penstock status: {min(status_seconds(broker) for _ in range(5)) * 1e3:.0f} ms", flush=True)
-        rates(broker, "beside it")
+        if not arguments.no_rates:
+            rates(broker, "beside it")
         print(f"then: {broker.rss() / 2**20:.0f} MiB resident")
         broker.kill()
         if arguments.delay:
@@ -97,8 +110,10 @@ def main():
         else:
             queue = "penstock-bench" if arguments.queues == 1 else "penstock-bench-1"
             listening, delivered = first_delivery(broker, queue)
+            figures["first_delivery_seconds"] = delivered
             print(f"killed and started again: listens after {listening:.2f} s, first delivery after {delivered:.2f} s, "
                   f"{broker.rss() / 2**20:.0f} MiB resident")
+        return figures | {"restart_memory_mib": broker.rss() / 2**20}
 
 
 if __name__ == "__main__":

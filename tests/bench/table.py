@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The table of docs/reference/performance.md: every scenario several times, each on a fresh broker, as medians.
+"""Throughput and latency: every scenario several times, each on a fresh broker, as medians.
 
   table.py                           all rows, 5 runs each (about 5 minutes)
   table.py --runs 3 enqueue both     only these rows
@@ -9,6 +9,7 @@ tasks), resident memory, bytes written to the disk for each byte of payload.
 """
 
 import argparse
+import json
 import pathlib
 import statistics
 import subprocess
@@ -44,11 +45,30 @@ def full_queue(broker):
     return load
 
 
-def run(bin, name):
+def scaled(row, scale):
+    row = list(row)
+    for index, option in enumerate(row[:-1], 1):
+        if option == "--tasks":
+            row[index] = max(1, round(row[index] * scale))
+        elif option == "--duration":
+            row[index] = f"{max(100, round(int(row[index][:-1]) * 1000 * scale))}ms"
+    return row
+
+
+def summary(run):
+    figures = {"tasks_per_second": run["tasks_per_second"], "server_cpu_us": run["broker"]["cpu_seconds_per_million"]}
+    if "start_seconds" in run:
+        figures |= {f"start_{key}_ms": run["start_seconds"][key] * 1e3 for key in ("p50", "p99")}
+    return figures
+
+
+def run(bin, name, scale):
     with Broker(bin) as broker:
         load = full_queue(broker) if name == "latency_beside_a_full_queue" else None
-        figures = broker.bench(*ROWS[name])
+        figures = broker.bench(*scaled(ROWS[name], scale))
         if load:
+            if load.poll() is not None:
+                raise SystemExit(f"the load on the other queue exited early with code {load.returncode}")
             load.terminate()
             load.wait()
         return figures
@@ -85,13 +105,20 @@ def describe(name, runs):
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("rows", nargs="*", choices=[[], *ROWS], help="default: all")
-    parser.add_argument("--runs", type=int, default=5)
+    parser.add_argument("--runs", "--rounds", type=int, default=5)
     parser.add_argument("--bin", default=ROOT / "build/release/bin", help="folder of the programs")
+    parser.add_argument("--scale", type=float, default=1, help="scale the task counts and durations")
+    parser.add_argument("--json", type=pathlib.Path, metavar="FILE", help="also write every round's figures to FILE")
     arguments = parser.parse_args()
+    results = {name: [] for name in arguments.rows or ROWS}
+    for _ in range(arguments.runs):
+        for name, runs in results.items():
+            runs.append(run(arguments.bin, name, arguments.scale))
+    if arguments.json:
+        arguments.json.write_text(json.dumps({"systems": {name: list(map(summary, results[name])) for name in results}}))
     print("| scenario | result | S | memory | written a payload byte |\n|---|---|---|---|---|")
     syncs = []
-    for name in arguments.rows or ROWS:
-        runs = [run(arguments.bin, name) for _ in range(arguments.runs)]
+    for name, runs in results.items():
         syncs += [json["machine"]["fdatasync_seconds"] for json in runs]
         print(f"| {name} | " + " | ".join(describe(name, runs)) + " |", flush=True)
     for key in ("p50", "p99"):

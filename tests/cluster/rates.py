@@ -14,6 +14,13 @@ from bench_broker import Broker
 from harness.paths import BIN
 from local_cluster import LocalCluster
 
+# The arguments of `penstock bench`, and the divisor of --tasks.
+LOADS = {
+    "enqueue": (["enqueue"], 1),
+    "both": (["both"], 1),
+    "one_at_a_time": (["both", "--producers=32", "--in-flight=32", "--workers=32", "--slots=1"], 30),
+}
+
 
 def standalone(arguments):
     with Broker(BIN) as broker:
@@ -41,20 +48,28 @@ def clustered(arguments):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--tasks", default="1000000")
+    parser.add_argument("--tasks", type=int, default=1_000_000, help="one_at_a_time runs a thirtieth of them")
+    parser.add_argument("--loads", nargs="+", choices=LOADS, default=list(LOADS))
+    parser.add_argument("--json", type=Path, metavar="FILE", help="also write every round's figures to FILE")
     asked = parser.parse_args()
     rates = defaultdict(list)
     for _ in range(asked.rounds):
-        for load in ("enqueue", "both"):
-            alone, together = (
-                run([load, "--tasks", asked.tasks])["tasks_per_second"] for run in (standalone, clustered)
-            )
+        for load in asked.loads:
+            arguments, divisor = LOADS[load]
+            arguments = [*arguments, f"--tasks={max(1, asked.tasks // divisor)}"]
+            alone, together = (run(arguments)["tasks_per_second"] for run in (standalone, clustered))
             rates[load].append((alone, together, together / alone))
             print(f"{load}: {alone:,.0f}/s standalone, {together:,.0f}/s in a cluster", flush=True)
+    if asked.json:
+        systems = {
+            name: [{load: rates[load][number][column] for load in rates} for number in range(asked.rounds)]
+            for column, name in enumerate(["standalone", "cluster"])
+        }
+        asked.json.write_text(json.dumps({"systems": systems}))
     for load, rounds in rates.items():
         alone, together, ratio = map(statistics.median, zip(*rounds, strict=True))
         ratios = [one[2] for one in rounds]
-        print(f"{load:8}{alone:10,.0f}{together:10,.0f}  {ratio:.2f} ({min(ratios):.2f} to {max(ratios):.2f})")
+        print(f"{load:14}{alone:10,.0f}{together:10,.0f}  {ratio:.2f} ({min(ratios):.2f} to {max(ratios):.2f})")
 
 
 if __name__ == "__main__":

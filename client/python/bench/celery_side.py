@@ -10,6 +10,7 @@ import sys
 import threading
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
@@ -48,19 +49,25 @@ def started(at: int, expected: int) -> None:
 
 
 def in_flight(count: int, threads: int) -> float:
-    def enqueue() -> None:
-        for _ in range(count // threads):
-            nothing.delay("ada@example.org", 0)
+    warm = threading.Barrier(threads + 1, timeout=60)
+    per_thread = max(count // threads, 1)
 
-    threads = min(threads, count)
+    def enqueue() -> None:
+        with app.producer_pool.acquire(block=True) as producer:
+            for _ in range(per_thread // 10 + 1):
+                nothing.apply_async(("ada@example.org", 0), producer=producer)
+            warm.wait()
+            for _ in range(per_thread):
+                nothing.apply_async(("ada@example.org", 0), producer=producer)
+
     nothing.delay("ada@example.org", 0)  # connects
-    all_threads = [threading.Thread(target=enqueue) for _ in range(threads)]
-    before = time.perf_counter()
-    for thread in all_threads:
-        thread.start()
-    for thread in all_threads:
-        thread.join()
-    return count // threads * threads / (time.perf_counter() - before)
+    with ThreadPoolExecutor(threads) as pool:
+        futures = [pool.submit(enqueue) for _ in range(threads)]
+        warm.wait()
+        before = time.perf_counter()
+        for future in futures:
+            future.result()
+        return per_thread * threads / (time.perf_counter() - before)
 
 
 def many(count: int, expected: int = 0) -> float:

@@ -20,15 +20,17 @@ HERE = Path(__file__).parent
 POOLS = ["--pool solo", "--pool threads --concurrency 8", "--pool prefork --concurrency 1"]
 # Name, tasks of Penstock, tasks of Celery, and the variants of Celery.
 ROWS: dict[str, tuple[int, int, list[str]]] = {
-    "in_flight": (50_000, 3_000, ["8", "64", "1000"]),
+    "in_flight": (50_000, 2_000, ["1", "8", "64"]),
     "many": (100_000, 2_000, [""]),
     "handlers": (50_000, 2_000, POOLS),
     "start": (550, 550, POOLS),
 }
+APPENDFSYNC = {"celery": "always", "celery-everysec": "everysec"}
+Figures = dict[str, float]
 
 
 class Servers:
-    def __init__(self, options: argparse.Namespace) -> None:
+    def __init__(self, options: argparse.Namespace, appendfsync: str = "always") -> None:
         self.folder = Path(tempfile.mkdtemp(prefix="bench-", dir=options.data))
         log = (self.folder / "broker.log").open("w")
         broker = [options.bin / "penstock-broker", "--data-dir", self.folder / "data"]
@@ -36,7 +38,7 @@ class Servers:
         # By a socket in the folder, which nobody else has.
         redis_socket = self.folder / "redis.sock"
         redis = [options.redis, "--port", "0", "--unixsocket", redis_socket, "--dir", self.folder, "--save", ""]
-        redis += ["--appendonly", "yes", "--appendfsync", options.appendfsync]
+        redis += ["--appendonly", "yes", "--appendfsync", appendfsync, "--auto-aof-rewrite-percentage", "0"]
         self.processes = [
             subprocess.Popen(broker, stdout=log, stderr=log),
             subprocess.Popen(redis, stdout=subprocess.DEVNULL),
@@ -69,33 +71,40 @@ class Servers:
         shutil.rmtree(self.folder)
 
 
-def measure(row: str, options: argparse.Namespace) -> None:
-    ours_count, theirs_count, variants = ROWS[row]
-
-    def run(side: str, count: int, *variant: str) -> Any:
-        # Fresh ones each time, so that no backlog of one round is in the next.
-        with closing(Servers(options)) as servers:
-            return servers.run(side, row, round(count * options.scale), *variant)
-
-    # The first round finds Celery's best variant.
-    tried = {variant: run("celery", theirs_count, variant) for variant in variants}
-    best = max(tried, key=lambda variant: -quantile(tried[variant], 0.5) if row == "start" else tried[variant])
-    theirs, ours = [tried[best]], [run("penstock", ours_count)]
-    for _ in range(options.rounds - 1):
-        theirs.append(run("celery", theirs_count, best))
-        ours.append(run("penstock", ours_count))
+def run_once(options: argparse.Namespace, row: str, system: str, variant: str = "") -> Figures:
+    side, count = ("penstock", ROWS[row][0]) if system == "penstock" else ("celery", ROWS[row][1])
+    # Fresh ones each time, so that no backlog of one round is in the next.
+    with closing(Servers(options, APPENDFSYNC.get(system, "always"))) as servers:
+        result = servers.run(side, row, round(count * options.scale), variant)
     if row == "start":
-        for name, place in (("p50", 0.5), ("p99", 0.99)):
-            value = statistics.median(quantile(round_, place) for round_ in ours)
-            peer = statistics.median(quantile(round_, place) for round_ in theirs)
-            print(f"start {name}: Penstock {value:.2f} ms, Celery {peer:.2f} ms ({best})", flush=True)
-        return
-    value = statistics.median(ours)
-    peer = statistics.median(theirs)
-    print(
-        f"{row}: Penstock {value:,.0f}/s, Celery {peer:,.0f}/s ({best or 'one producer'}): {value / peer:.1f} x",
-        flush=True,
-    )
+        return {"start_p50_ms": quantile(result, 0.5), "start_p99_ms": quantile(result, 0.99)}
+    return {f"{row}_per_second": result}
+
+
+def best_variant(options: argparse.Namespace, row: str, system: str) -> tuple[str, Figures]:
+    tried = [(variant, run_once(options, row, system, variant)) for variant in ROWS[row][2]]
+    if row == "start":
+        return min(tried, key=lambda each: each[1]["start_p50_ms"])
+    return max(tried, key=lambda each: each[1][f"{row}_per_second"])
+
+
+def measure(row: str, options: argparse.Namespace, results: dict[str, list[Figures]]) -> dict[str, str]:
+    """Add the row's figures to each round of `results`, and return Celery's best variants."""
+    best: dict[str, str] = {}
+    order = list(results)
+    for number in range(options.rounds):
+        for system in order:
+            if number == 0 and system != "penstock":
+                best[system], figures = best_variant(options, row, system)
+            else:
+                figures = run_once(options, row, system, best.get(system, ""))
+            results[system][number] |= figures
+        order.reverse()
+    for key in figures:
+        for system, rounds in results.items():
+            variant = f" ({best[system]})" if best.get(system) else ""
+            print(f"{key}: {system} {statistics.median(each[key] for each in rounds):,.2f}{variant}", flush=True)
+    return best
 
 
 def quantile(values: list[float], place: float) -> float:
@@ -107,20 +116,19 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--bin", type=Path, required=True, help="find penstock-broker in this directory")
     parser.add_argument("--redis", default="redis-server", help="run this Redis executable (default: %(default)s)")
-    parser.add_argument(
-        "--appendfsync",
-        default="always",
-        choices=["always", "everysec"],
-        help="set the fsync policy of Redis (default: %(default)s)",
-    )
+    parser.add_argument("--json", type=Path, metavar="FILE", help="also write every round's figures to FILE")
     parser.add_argument("--data", type=Path, default=Path(), help="store data in this directory (default: .)")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--scale", type=float, default=1, help="scale the task counts; use 0.1 for a quick run")
     parser.add_argument("rows", nargs="*", help=f"run these benchmarks: {', '.join(ROWS)} (default: all)")
     options = parser.parse_args()
     options.bin, options.data = options.bin.resolve(), options.data.resolve()
-    for row in options.rows or ROWS:
-        measure(row, options)
+    results: dict[str, list[Figures]] = {
+        system: [{} for _ in range(options.rounds)] for system in ("penstock", *APPENDFSYNC)
+    }
+    variants = {row: measure(row, options, results) for row in options.rows or ROWS}
+    if options.json:
+        options.json.write_text(json.dumps({"systems": results, "variants": variants}))
 
 
 if __name__ == "__main__":

@@ -35,7 +35,8 @@ def started(at: int) -> None:
 
 def in_flight(count: int) -> float:
     under_way: deque[Future[Any]] = deque()
-    nothing.enqueue("ada@example.org")  # connects
+    for future in [nothing.submit("ada@example.org") for _ in range(min(count, 1_000))]:  # warms up
+        future.result()
     before = time.perf_counter()
     for _ in range(count):
         if len(under_way) == 1_000:
@@ -62,7 +63,7 @@ def handlers(count: int) -> float:
     with penstock.Worker(bench):
         all_began.wait()
     skipped = count // 10  # until all is warm
-    return (count - skipped) / ((began[-1] - began[skipped]) / 1e9)
+    return (count - skipped) / ((began[count - 1] - began[skipped]) / 1e9)
 
 
 def pace(count: int) -> None:

@@ -101,7 +101,6 @@ def main() -> None:
     parser.add_argument("--keys", type=int, default=1_000_000, help="cache this many results")
     parser.add_argument("--settle", type=float, default=30, help="idle this many seconds before reading the memory use")
     parser.add_argument("benchmark", choices=benchmarks)
-    parser.set_defaults(appendfsync="always")
     options = parser.parse_args()
     options.bin, options.data = options.bin.resolve(), options.data.resolve()
     benchmarks[options.benchmark](options)

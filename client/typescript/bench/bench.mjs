@@ -1,10 +1,10 @@
-// Compares this library with BullMQ on Redis, both with fsync before an answer: node bench/bench.mjs [SCENARIO...]
+// Compares this library with BullMQ on Redis, with appendfsync always and everysec: node bench/bench.mjs [SCENARIO...]
 //
 // Build the library, run `npm install` in this folder, and have redis-server in PATH and Penstock's programs in
 // PENSTOCK_BIN. Each round starts both servers anew, with their data in the folder for temporary files, which has to be
-// on a disk.
+// on a disk. JSON_FILE names a file for every round's figures.
 import { execFile, spawn } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -17,9 +17,9 @@ const bin = process.env.PENSTOCK_BIN ?? join(here, '../../../build/release/bin')
 const rounds = Number(process.env.ROUNDS ?? 3);
 const scale = Number(process.env.SCALE ?? 1); // of the numbers of tasks: 0.1 to try it out
 const counts = {
-  enqueue: [200_000, 30_000],
-  many: [400_000, 30_000],
-  drain: [200_000, 20_000],
+  enqueue: [100_000, 20_000],
+  many: [200_000, 20_000],
+  drain: [100_000, 16_000],
   latency: [550, 550],
   chain: [50_000, 5000], // workflows of 3 steps
   'fan-out': [10_000, 10_000], // children of one workflow
@@ -36,6 +36,8 @@ const variants = {
   chain: [{ concurrency: 100 }, { concurrency: 500, pipelining: true }, { concurrency: 500, chainsPerCall: 100 }],
   'fan-out': [{ concurrency: 100 }, { concurrency: 500 }, { concurrency: 500, pipelining: true }],
 };
+const appendfsync = { bullmq: 'always', 'bullmq-everysec': 'everysec' };
+const products = ['penstock', ...Object.keys(appendfsync)];
 const wanted = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(counts);
 
 const freePort = () =>
@@ -80,7 +82,9 @@ async function withServer(product, work) {
             '--appendonly',
             'yes',
             '--appendfsync',
-            'always',
+            appendfsync[product],
+            '--auto-aof-rewrite-percentage',
+            0,
           ],
         ];
   const server = spawn(program, options.map(String), { stdio: 'ignore' });
@@ -113,24 +117,30 @@ function measure(product, scenario, settings = {}) {
 
 const median = (values) => values.sort((a, b) => a - b)[Math.floor(values.length / 2)];
 
-for (const scenario of wanted) {
+async function bestVariant(product, scenario) {
   const tried = [];
-  for (const settings of variants[scenario])
-    tried.push({ settings, result: await measure('bullmq', scenario, settings) });
-  const [best] = tried.sort((a, b) => b.result.perSecond - a.result.perSecond);
-  if (tried.length > 1) console.log(`${scenario}: BullMQ is fastest with ${JSON.stringify(best.settings)}`);
-  const results = { penstock: [await measure('penstock', scenario)], bullmq: [best.result] };
-  for (let round = 1; round < rounds; round++) {
-    results.bullmq.push(await measure('bullmq', scenario, best.settings));
-    results.penstock.push(await measure('penstock', scenario));
+  for (const settings of variants[scenario]) tried.push([settings, await measure(product, scenario, settings)]);
+  return tried.sort(([, a], [, b]) => b.perSecond - a.perSecond)[0];
+}
+
+const systems = Object.fromEntries(products.map((product) => [product, Array.from({ length: rounds }, () => ({}))]));
+const chosen = {};
+
+for (const scenario of wanted) {
+  const best = (chosen[scenario] = {});
+  let result;
+  for (let round = 0; round < rounds; round++) {
+    for (const product of round % 2 ? products.toReversed() : products) {
+      if (round === 0 && product !== 'penstock') [best[product], result] = await bestVariant(product, scenario);
+      else result = await measure(product, scenario, best[product]);
+      for (const [figure, value] of Object.entries(result)) systems[product][round][`${scenario} ${figure}`] = value;
+    }
   }
-  for (const figure of Object.keys(results.penstock[0])) {
-    const [ours, theirs] = ['penstock', 'bullmq'].map((product) => median(results[product].map((one) => one[figure])));
-    const unit =
-      { perSecond: ' a second', cpuMicros: ` µs of CPU a ${scenario === 'chain' ? 'chain' : 'task'}` }[figure] ??
-      ` ms ${figure}`;
-    const show = (value) => value.toLocaleString('en', { maximumFractionDigits: figure === 'perSecond' ? 0 : 2 });
-    const ratio = (ours / theirs).toFixed(2);
-    console.log(`${scenario}: Penstock ${show(ours)}, BullMQ ${show(theirs)}${unit}: ${ratio} x`);
+  console.log(`${scenario}: BullMQ is fastest with ${JSON.stringify(best)}`);
+  for (const figure of Object.keys(result)) {
+    const key = `${scenario} ${figure}`;
+    const show = (product) => `${product} ${median(systems[product].map((one) => one[key])).toFixed(2)}`;
+    console.log(`${key}: ${products.map(show).join(', ')}`);
   }
 }
+if (process.env.JSON_FILE) writeFileSync(process.env.JSON_FILE, JSON.stringify({ systems, variants: chosen }));

@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto';
 
 const [product, scenario, port, countText, settings = '{}'] = process.argv.slice(2);
 const count = Number(countText);
+const warmUp = Math.floor(count / 4); // tasks for the JIT compiler
 const inFlight = 1000;
 const { perCall = 1000, calls = 4, concurrency = 200, pipelining = false, chainsPerCall = 1 } = JSON.parse(settings);
 const rate = 100;
@@ -101,13 +102,13 @@ async function inParallel(calls, width, call) {
 const queue = await (product === 'penstock' ? openPenstock() : openBullmq());
 const result = {};
 
-/** Runs `count` tasks, and measures from the first to the last. */
+/** Runs `count` tasks, and measures from the end of the warm-up to the last. */
 async function drain(concurrency, onTask = () => undefined) {
   let done = 0;
   let first = 0;
   await new Promise((resolve) => {
     queue.work(async (data) => {
-      if (done === 0) first = clock();
+      if (done === warmUp) first = clock();
       onTask(data);
       if (++done === count) resolve();
     }, concurrency);
@@ -154,18 +155,20 @@ if (scenario === 'chain' || scenario === 'fan-out') {
   for (let i = 0; i < repeats; i++) await run(count);
   result.perSecond = ((repeats * count) / (clock() - begin)) * 1000;
 } else if (scenario === 'enqueue') {
-  await inParallel(inFlight, inFlight, (n) => queue.add(n)); // warm
+  await inParallel(warmUp, inFlight, (n) => queue.add(n));
+  warmUpCpu = process.cpuUsage();
   const begin = clock();
   await inParallel(count, inFlight, (n) => queue.add(n));
   result.perSecond = (count / (clock() - begin)) * 1000;
 } else if (scenario === 'many' || scenario === 'fill') {
   const size = perCall;
-  if (scenario === 'many') await queue.addMany(0, size);
+  if (scenario === 'many') await inParallel(warmUp / size, calls, (n) => queue.addMany(n * size, size));
+  warmUpCpu = process.cpuUsage();
   const begin = clock();
   await inParallel(count / size, calls, (n) => queue.addMany(n * size, size));
   result.perSecond = (count / (clock() - begin)) * 1000;
 } else if (scenario === 'drain') {
-  result.perSecond = (count / (await drain(concurrency))) * 1000;
+  result.perSecond = ((count - warmUp) / (await drain(concurrency))) * 1000;
 } else if (scenario === 'latency') {
   const waits = [];
   await drain(10, ({ time }) => waits.push(clock() - time));

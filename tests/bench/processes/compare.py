@@ -31,7 +31,6 @@ def parse_arguments() -> tuple[argparse.Namespace, list[System]]:
     add("--rounds", type=int, default=5, help="measure each system this many times (default: 5)")
     add("--seconds", type=float, default=2, help="enqueue for this long per measurement (default: 2)")
     add("--warmup", type=int, help="first run this many tasks per producer (default: 200, and 3000 for Node.js)")
-    add("--appendfsync", choices=["always", "everysec"], default="always", help="configure Redis (default: always)")
     add("--baseline", type=Path, metavar="BUILD", help="also measure another build that has run this benchmark")
     add("--data-dir", type=Path, default=BUILD, help="store data below this directory (default: the build directory)")
     add("--json", type=Path, metavar="FILE", help="also write the figures of every round to FILE")
@@ -45,7 +44,7 @@ def parse_arguments() -> tuple[argparse.Namespace, list[System]]:
     ):
         if directory not in (None, BUILD) and not directory.is_dir():
             parser.error(f"{directory} is not a directory")
-    systems = all_systems(options.appendfsync, options.baseline)
+    systems = all_systems(options.baseline)
     selected = set(options.only or LANGUAGES)
     if unknown := selected - {*LANGUAGES, *(system.name for system in systems)}:
         parser.error(f"unknown name {min(unknown)}; choose from {names}")
@@ -91,7 +90,7 @@ def main() -> None:
     cores, fsync_ms = len(os.sched_getaffinity(0)), measure_fsync_ms(options.data_dir)
     print(f"{options.processes} producers and {options.processes} workers share {cores} cores with the server.")
     print(f"Start latency is measured at {PACED_RATE} tasks/s.")
-    print(f"A 4 KiB fdatasync takes {fsync_ms:.2f} ms. Redis uses appendfsync {options.appendfsync}.\n", flush=True)
+    print(f"A 4 KiB fdatasync takes {fsync_ms:.2f} ms.\n", flush=True)
     if fsync_ms < MIN_FSYNC_MS:
         print(f"Warning: syncs in {options.data_dir} do not reach a disk. Choose another --data-dir.\n", flush=True)
 

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import queue_servers
-from harness.paths import BIN, BUILD
+from harness.paths import BIN, BUILD, ROOT
 
 LOAD = Path(__file__).resolve().parent / "load"
 LANGUAGES = ("cpp", "python", "node")
@@ -35,13 +35,20 @@ def penstock_systems(prefix: str, build: Path) -> list[System]:
     ]
 
 
-def all_systems(appendfsync: str = "always", baseline: Path | None = None) -> list[System]:
-    redis = partial(queue_servers.redis, appendfsync)
+def redis_systems(name: str, language: str, load: list[str]) -> list[System]:
+    return [
+        System(name, language, partial(queue_servers.redis, "always"), load),
+        System(f"{name}-everysec", language, partial(queue_servers.redis, "everysec"), load),
+    ]
+
+
+def all_systems(baseline: Path | None = None) -> list[System]:
+    node_modules = ROOT / "client/typescript/bench/node_modules"
     return [
         *penstock_systems("penstock", BUILD),
         *(penstock_systems("baseline", baseline.resolve()) if baseline else []),
-        System("redis-list", "cpp", redis, [f"{BIN}/redis_load"]),
+        *redis_systems("redis-list", "cpp", [f"{BIN}/redis_load"]),
         System("rabbitmq", "cpp", queue_servers.rabbitmq, [f"{BIN}/rabbitmq_load"]),
-        System("celery", "python", redis, [*PYTHON, "celery"]),
-        System("bullmq", "node", redis, ["env", f"NODE_PATH={BUILD}/bench/node_modules", *NODE, "bullmq"]),
+        *redis_systems("celery", "python", [*PYTHON, "celery"]),
+        *redis_systems("bullmq", "node", ["env", f"NODE_PATH={node_modules}", *NODE, "bullmq"]),
     ]

@@ -40,7 +40,8 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--rate", type=int, default=30, help="items per second and stream")
     parser.add_argument("--seconds", type=int, default=5, help="per round, after a warm-up of 1 s")
     parser.add_argument("--rounds", type=int, default=3, help="rounds per system, each with a new server")
-    parser.add_argument("--length", type=int, default=500, help="N, for the streams of N and 10 N items")
+    parser.add_argument("--length", type=int, default=500, help="N, for the streams of N and 10 N items; 0 skips them")
+    parser.add_argument("--json", type=Path, metavar="FILE", help="also write every round's figures to FILE")
     return parser.parse_args()
 
 
@@ -79,6 +80,9 @@ def compare_latency(options: argparse.Namespace, load: Path) -> None:
             rounds[system].append(measure(options, load, system, **sizes))
             print_row(f"{system} {number}", *(rounds[system][-1][column] for column in COLUMNS))
 
+    if options.json:
+        options.json.write_text(json.dumps({"systems": rounds}))
+
     def median(system: str, column: str) -> float:
         return statistics.median(figures[column] for figures in rounds[system])
 
@@ -105,7 +109,8 @@ def main() -> None:
     load = ROOT / "client/go/build/stream_load"
     subprocess.run(["go", "build", "-C", ROOT / "client/go", "-o", load, *sorted(HERE.glob("load/*.go"))], check=True)
     compare_latency(options, load)
-    compare_lengths(options, load)
+    if options.length:
+        compare_lengths(options, load)
     print("\nEvery item arrived once and in order.")
 
 

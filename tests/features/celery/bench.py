@@ -1,10 +1,14 @@
-"""Compares throughput with Redis (appendfsync always), and measures worker memory with a million scheduled tasks.
+"""Compares throughput with Redis, and measures worker memory with a million scheduled tasks.
 
 Usage: run VERSION bench.py [-k throughput | -k memory]. TASKS, ROUNDS and SCHEDULED in the environment set the sizes.
+ACKS_LATE=1 sets task_acks_late, and JSON_FILE names a file for every round's figures.
 """
 
+import json
 import os
+import signal
 import statistics
+import sys
 import time
 import uuid
 from pathlib import Path
@@ -20,6 +24,8 @@ from harness.waiting import LIMIT, until
 TASKS = int(os.environ.get("TASKS", "1500"))
 ROUNDS = int(os.environ.get("ROUNDS", "3"))
 SCHEDULED = int(os.environ.get("SCHEDULED", "1000000"))
+ACKS_LATE = os.environ.get("ACKS_LATE") == "1"
+WARMUP_TASKS = TASKS // 10 + 1
 
 
 def resident_mib(process):
@@ -31,21 +37,22 @@ class Benchmark(CeleryCase):
         until(lambda: (self.directory / "runs").stat().st_size >= 2 * count, interval=0.01)
         return time.monotonic()
 
-    def enqueue_all(self):
+    def enqueue(self, count):
         (self.directory / "runs").write_text("")
         start = time.monotonic()
-        for _ in range(TASKS):
+        for _ in range(count):
             shop.record.delay("x")
         return start
 
-    def measure(self, url, acks_late):
-        self.connect(url, result_backend=None, task_acks_late=acks_late)
-        start = self.enqueue_all()
+    def measure(self, url):
+        self.connect(url, result_backend=None, task_acks_late=ACKS_LATE)
+        self.enqueue(WARMUP_TASKS)
+        start = self.enqueue(TASKS)
         rates = {"enqueue": TASKS / (time.monotonic() - start)}
         worker = self.celery("worker", "-c", "4", "--without-mingle")
-        start = self.await_count(1)
-        rates["drain"] = TASKS / (self.await_count(TASKS) - start)
-        start = self.enqueue_all()
+        start = self.await_count(WARMUP_TASKS)
+        rates["drain"] = TASKS / (self.await_count(WARMUP_TASKS + TASKS) - start)
+        start = self.enqueue(TASKS)
         rates["end to end"] = TASKS / (self.await_count(TASKS) - start)
         worker.terminate()
         worker.wait()
@@ -54,13 +61,17 @@ class Benchmark(CeleryCase):
 
     def test_throughput(self):
         self.serve()
-        urls = {"Penstock": self.url(), "Redis": self.start_redis()}
-        for acks_late in (False, True):
-            rounds = [{name: self.measure(url, acks_late) for name, url in urls.items()} for _ in range(ROUNDS)]
-            for name in urls:
-                for phase in rounds[0][name]:
-                    rates = [round(one[name][phase]) for one in rounds]
-                    print(f"{acks_late=} {name} {phase}: {statistics.median(rates)} tasks/s, the median of {rates}")
+        urls = {"penstock": self.url(), "redis": self.start_redis(), "redis-everysec": self.start_redis("everysec")}
+        systems = {name: [] for name in urls}
+        for number in range(ROUNDS):
+            for name in reversed(urls) if number % 2 else urls:
+                systems[name].append(self.measure(urls[name]))
+        for name, rounds in systems.items():
+            for phase in rounds[0]:
+                rates = [round(one[phase]) for one in rounds]
+                print(f"{name} {phase}: {statistics.median(rates)} tasks/s, the median of {rates}")
+        if file := os.environ.get("JSON_FILE"):
+            Path(file).write_text(json.dumps({"systems": systems}))
 
     def test_memory(self):
         self.serve()
@@ -83,4 +94,6 @@ class Benchmark(CeleryCase):
 
 
 if __name__ == "__main__":
+    # Ctrl-C then fails the case, so that its cleanups stop the workers.
+    signal.signal(signal.SIGINT, lambda *_: sys.exit("interrupted"))
     main()

@@ -37,11 +37,12 @@ class CeleryCase(TaskCase):
         self.on_disk("--web.address", f"127.0.0.1:{self.reserve_port()}", *options, access=access)
         self.connect(self.url(self.token), **config)
 
-    def start_redis(self):
-        port, log = self.reserve_port(), self.directory / "redis.log"
+    def start_redis(self, appendfsync="always"):
+        directory = Path(tempfile.mkdtemp(dir=self.directory))
+        port, log = self.reserve_port(), directory / "redis.log"
         log.touch()
         command = ["redis-server", "--bind", "127.0.0.1", "--port", str(port), "--logfile", log, "--save", ""]
-        command += ["--dir", self.directory, "--appendonly", "yes", "--appendfsync", "always"]
+        command += ["--dir", directory, "--appendonly", "yes", "--appendfsync", appendfsync]
         self.addCleanup(self.enterContext(subprocess.Popen(command)).terminate)
         until(lambda: "Ready to accept" in log.read_text())
         return f"redis://127.0.0.1:{port}"

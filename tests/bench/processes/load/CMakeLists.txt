@@ -1,0 +1,6 @@
+penstock_program(penstock_load SOURCES penstock_load.cc DEPENDS penstock_client penstock_worker)
+penstock_prefer_optimized(penstock_load)
+penstock_program(redis_load SOURCES redis_load.cc DEPENDS penstock_common)
+if(TARGET PkgConfig::PENSTOCK_RABBITMQ)
+  penstock_program(rabbitmq_load SOURCES rabbitmq_load.cc DEPENDS penstock_common PkgConfig::PENSTOCK_RABBITMQ)
+endif()
