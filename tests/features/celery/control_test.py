@@ -80,6 +80,14 @@ class Control(CeleryCase):
         until(lambda: self.count("cancelledTotal", "celery") == 2)
         self.assertEqual(self.runs(), ["running"])
 
+    def test_revoking_the_task_of_an_unreachable_worker_warns(self):
+        self.serve()
+        result = shop.record.delay("x")
+        self.take(shop.record.name, "celery")
+        with self.assertLogs("penstock.celery") as logs:
+            result.revoke()
+        self.assertRegex(logs.output[0], f"not stored.*a worker has already taken the task {result.id}")
+
     def test_a_revocation_reaches_every_task_with_the_id(self):
         self.serve()
         for _ in range(4):

@@ -41,21 +41,27 @@ def extend_broadcast(original: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def store(transport: Any, celery_ids: list[str]) -> None:
+    unstored: dict[str, list[str]] = {}
     try:
         with transport.http() as http:
-            missing = [name for name in celery_ids if not _tag_tasks(http, transport.settings, tag_of(name))]
+            for name in celery_ids:
+                if reason := _tag_tasks(http, transport.settings, tag_of(name)):
+                    unstored.setdefault(reason, []).append(name)
     except BrokerError as error:
         _warn(str(error))
         return
-    if missing:
-        others = f" or {len(missing) - 1} others" if len(missing) > 1 else ""
-        _warn(f"no queue that this caller may read has the task {missing[0]}{others}")
+    for reason, names in unstored.items():
+        others = f" (and {len(names) - 1} more)" if len(names) > 1 else ""
+        _warn(f"{reason} the task {names[0]}{others}")
 
 
-def _tag_tasks(http: Http, settings: Settings, tag: str) -> bool:
-    """Returns whether the broker has a task with this ID, in any state."""
+def _tag_tasks(http: Http, settings: Settings, tag: str) -> str | None:
+    """Returns why the revocation could not be stored, or None."""
     call = functools.partial(http.call, retry_for=settings.publish_timeout)
     tasks = find_tasks(http, settings, tag, settings.publish_timeout)
+    if not tasks:
+        return "no queue that this caller may read has"
+    is_taken = any(task["state"] == "TASK_STATE_RUNNING" for task in tasks)
     for task in tasks:
         if task["state"] not in _WAITING or task["spec"].get("tags", [])[:1] != [tag]:
             continue
@@ -63,9 +69,10 @@ def _tag_tasks(http: Http, settings: Settings, tag: str) -> bool:
         try:
             call("TaskService/UpdateTask", {"taskId": task["taskId"], **change})
         except BrokerError as error:
-            if error.code not in ("not_found", "failed_precondition"):  # a worker has taken it
+            if error.code not in ("not_found", "failed_precondition"):
                 raise
-    return bool(tasks)
+            is_taken = True
+    return "a worker has already taken" if is_taken else None
 
 
 def _warn(reason: str) -> None:
