@@ -35,7 +35,7 @@ func checkSpec(spec *pb.TaskSpec) error {
 		checks = append(checks, invalid("priority", "must be 0 to 9, got %d", *spec.Priority))
 	}
 	if spec.Cost != nil && (*spec.Cost < 1 || *spec.Cost > 1000) {
-		checks = append(checks, invalid("cost", "must be 1 to 1,000, got %d", *spec.Cost))
+		checks = append(checks, invalid("cost", "must be 1 to 1,000, got %d; use NamedCosts for larger amounts", *spec.Cost))
 	}
 	if spec.ExpireTime != nil && spec.StartWithin != nil {
 		checks = append(checks, invalid("start_within", "set StartWithin or ExpireAt, not both"))

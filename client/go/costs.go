@@ -20,19 +20,22 @@ const (
 	costAmountMax = 1_000_000_000_000
 )
 
-// NamedCosts sets the amounts that the task uses up in throttles with a Unit, such as "tokens". It replaces earlier ones.
+// NamedCosts sets the amounts that the task uses up in throttles with a Unit, such as "tokens". It keeps the other units
+// of earlier options, such as a definition's. In Client.Update, it replaces all stored units.
 func NamedCosts(costs map[string]int64) TaskOption {
 	return checked("named_costs", func(spec *pb.TaskSpec) error {
-		if len(costs) > costUnitsMax {
-			return fmt.Errorf("must have at most %d units, got %d", costUnitsMax, len(costs))
-		}
-		spec.NamedCosts = make(map[string]uint64, len(costs))
+		merged := map[string]uint64{}
+		maps.Copy(merged, spec.NamedCosts)
 		for unit, amount := range costs {
 			if err := checkCost(unit, amount); err != nil {
 				return err
 			}
-			spec.NamedCosts[unit] = uint64(amount)
+			merged[unit] = uint64(amount)
 		}
+		if len(merged) > costUnitsMax {
+			return fmt.Errorf("must have at most %d units, got %d", costUnitsMax, len(merged))
+		}
+		spec.NamedCosts = merged
 		return nil
 	})
 }

@@ -3,6 +3,8 @@ package penstock
 import (
 	"context"
 	"errors"
+	"io"
+	"reflect"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -40,7 +42,10 @@ func (t *Task) Emit(ctx context.Context, value any) error {
 	if err := stream.AwaitRoom(ctx); err != nil {
 		return err
 	}
-	return stream.AppendOutsideSteps(string(json), 0)
+	if t.run.Delivery.HasSteps { // identifying the goroutine is slow, and only a replay depends on the order
+		return stream.AppendOutsideSteps(string(json), 0)
+	}
+	return stream.Append(string(json), "", 0)
 }
 
 func encodeItem(value any) ([]byte, error) {
@@ -52,7 +57,17 @@ func encodeItem(value any) ([]byte, error) {
 	case proto.Message:
 		return protojson.Marshal(value)
 	}
-	return exactjson.Marshal(value)
+	json, err := exactjson.Marshal(value)
+	if err != nil && isStream(value) {
+		return nil, errors.New("must be a JSON value, not a reader, channel or iterator; loop over it, and emit each item")
+	}
+	return json, err
+}
+
+func isStream(value any) bool {
+	_, isReader := value.(io.Reader)
+	kind := reflect.TypeOf(value).Kind()
+	return isReader || kind == reflect.Chan || kind == reflect.Func
 }
 
 type runOutput struct {

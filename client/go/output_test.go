@@ -244,3 +244,40 @@ func TestOutputOfConcurrentBranchesWarnsIfItsOrderCanChange(t *testing.T) {
 		book.expectWarnings(t, want)
 	}
 }
+
+func TestOutputOfGoroutinesBeforeTheFirstStepWarnsInTheReplay(t *testing.T) {
+	book, queue := &logBook{}, penstocktest.NewQueue(t, penstocktest.QueueOptions{Inline: true})
+	worker := penstock.NewWorker(penstock.WorkerOptions{Logger: book.logger()})
+	durableTask.Handle(worker, func(ctx context.Context, task *penstock.Task, _ penstock.None) (any, error) {
+		other := make(chan error)
+		go func() { other <- task.Emit(ctx, 1) }()
+		if err := errors.Join(task.Emit(ctx, 2), <-other); err != nil {
+			return nil, err
+		}
+		return penstock.WaitForSignal[any](ctx, "go")
+	})
+	queue.Work(worker)
+	id := must(durableTask.Enqueue(t.Context(), queue.Client(), penstock.None{}))(t)
+	book.expectWarnings(t, "") // so far it looked like a plain handler, whose goroutines are not identified
+	must(0, queue.Client().Signal(t.Context(), id, "go", 1))(t)
+	book.expectWarnings(t, "unordered-output")
+}
+
+func TestOutputRejectsStreams(t *testing.T) {
+	attempt := penstocktest.NewAttempt(t, Recite.With(""))
+	for _, value := range []any{strings.Lines("a"), make(chan string), strings.NewReader("a")} {
+		if err := attempt.Task.Emit(attempt.Context, value); !strings.Contains(fmt.Sprint(err), "emit each item") {
+			t.Errorf("%T: got %v", value, err)
+		}
+	}
+}
+
+func TestNamedCostsAreMergedWithThoseOfTheDefinition(t *testing.T) {
+	client := penstocktest.NewQueue(t, penstocktest.QueueOptions{}).Client()
+	for unit, want := range map[string]string{"pages": "map[pages:1 tokens:12000]", "tokens": "map[tokens:1]"} {
+		id := must(Recite.Enqueue(t.Context(), client, "", penstock.NamedCosts(map[string]int64{unit: 1})))(t)
+		if got := fmt.Sprint(must(client.Get(t.Context(), id))(t).Spec.NamedCosts); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
