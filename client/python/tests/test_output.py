@@ -8,10 +8,13 @@ import threading
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
 
+import grpc
 import pytest
 
 import penstock
 from penstock import Context, Handlers, OutputItem, Worker, default_client, errors
+from penstock._proto import error_details_pb2 as details_pb
+from penstock._proto import output_service_pb2 as pb
 from penstock.testing import FakeContext, TestBroker, TestQueue
 from worker_support import PATIENCE, death_of, until, warnings_in
 
@@ -282,7 +285,9 @@ def test_cost_takes_a_number_or_a_dict(caplog: pytest.LogCaptureFixture) -> None
         return client.get(task).cost, client.get(task).named_costs
 
     assert costs(ask.enqueue()) == (None, {"tokens": 5})
-    assert costs(ask.options(named_costs={"pages": 1}).enqueue()) == (None, {"pages": 1})
+    assert costs(ask.options(named_costs={"pages": 1}).enqueue()) == (None, {"tokens": 5, "pages": 1})
+    assert costs(client.enqueue(ask.with_args(), cost={"pages": 1})) == (None, {"tokens": 5, "pages": 1})
+    assert costs(ask.options(named_costs=None).enqueue()) == (None, {})
     task = ask.options(cost=3).enqueue()
     assert costs(task) == (3, {"tokens": 5})
     client.update(task, cost={"pages": 2})
@@ -364,3 +369,53 @@ def test_discarded_items_are_logged(penstock_broker: TestBroker, caplog: pytest.
         assert emitted.wait(PATIENCE)
     penstock_broker.start()
     until(lambda: f"task={task} items=3" in caplog.text)
+
+
+def test_errors_name_the_remedy() -> None:
+    for value, remedy in ((b"raw", "emit decoded text"), ((word for word in "ab"), "emit each item")):
+        with pytest.raises(errors.PayloadError, match=remedy):
+            FakeContext().emit(value)
+    with pytest.raises(errors.InvalidArgument, match="use named_costs"):
+        penstock.NewTask("q", "t", cost=12_000).write()
+
+
+@with_broker
+def test_middleware_reads_a_numeric_cost_and_its_own_named_costs(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("penstock._outgoing._middleware", [])
+
+    @penstock.on_enqueue
+    def double(task: penstock.NewTask) -> penstock.NewTask:
+        task.options["cost"] = 2 * (task.options.get("cost") or 1)  # mypy checks this too
+        costs: Any = task.options["named_costs"]
+        costs["tokens"] *= 2
+        return task
+
+    client, task = default_client(), penstock.NewTask("q", "t", cost={"tokens": 5})
+    for _ in range(2):
+        stored = client.get(client.enqueue(task))
+        assert (stored.cost, stored.named_costs) == (2, {"tokens": 10})
+
+
+def test_a_reader_that_reconnects_waits_for_an_overloaded_broker() -> None:
+    positions = []
+    overloaded = details_pb.Status()
+    overloaded.details.add(type_url="type.googleapis.com/google.rpc.RetryInfo")
+
+    def serve(request: bytes, call: Any) -> Any:
+        positions.append(after := pb.StreamOutputRequest.FromString(request).after_position)
+        if len(positions) == 2:
+            call.set_trailing_metadata([("grpc-status-details-bin", overloaded.SerializeToString())])
+            call.abort(grpc.StatusCode.RESOURCE_EXHAUSTED, "overloaded")
+        yield pb.StreamOutputResponse(entries=[pb.OutputEntry(position=after + 1, json="0")]).SerializeToString()
+
+    methods: Any = {"StreamOutput": grpc.unary_stream_rpc_method_handler(serve)}
+    with ThreadPoolExecutor(1) as pool:
+        server = grpc.server(pool, [grpc.method_handlers_generic_handler("penstock.v1.OutputService", methods)])
+        port = server.add_insecure_port("127.0.0.1:0")
+        server.start()
+        try:
+            with penstock.Client(f"127.0.0.1:{port}") as client, client.stream("id", timeout=PATIENCE) as stream:
+                assert [next(stream), next(stream)] == [OutputItem(position=n, value=0) for n in (1, 2)]
+        finally:
+            server.stop(None).wait()
+    assert positions == [0, 1, 1]

@@ -109,5 +109,6 @@ def test_retrying_a_compensated_graph_is_skipped_or_reported(penstock_broker: Te
         client.wait_task(task := flow.enqueue(), PATIENCE)
     job = client.bulk.start("retry", "q", states=["dead"])
     assert client.bulk.wait(job.job_id).compensated_workflow_ids == [task]
+    assert len({job, job}) == 1  # its lists leave it hashable
     client.retry_workflow(task)
     assert warnings_in(caplog) == ["compensated-retry"]

@@ -267,9 +267,9 @@ class BulkJob:
     changed: int
     skipped: int
     error: str
-    compensated_workflow_ids: list[str] = field(default_factory=list)
+    compensated_workflow_ids: list[str] = field(default_factory=list, hash=False)
     """The first 100 workflows that a retry has skipped, because their compensation has run."""
-    warnings: list[str] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list, hash=False)
     related: RelatedTasks | None = None
     """For a deletion that includes completed tasks: their children and events."""
     running: int = 0

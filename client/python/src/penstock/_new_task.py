@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, Unpack, cast
 
+from penstock._costs import normalize_costs
 from penstock._names import check_names, wrap_like
 from penstock._options import GRAPH, OPTION_NAMES, EnqueueOptions, override, write_task
 
@@ -28,6 +29,8 @@ class NewTask(Generic[R]):
     def __init__(self, queue: str, type: str, payload: Any = None, **options: Unpack[EnqueueOptions]) -> None:
         if options:
             check_names(options.keys() - {GRAPH} if GRAPH in options else options, OPTION_NAMES, "a task")
+            if "cost" in options:
+                options = cast(EnqueueOptions, normalize_costs(options))
         self.queue = queue
         self.type = type
         self.payload = payload

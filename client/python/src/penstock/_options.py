@@ -32,7 +32,7 @@ class EnqueueOptions(TypedDict, total=False):
     """Tasks of a queue with the same key run one at a time and in order."""
     group: str | None
     """Groups share the queue's worker time."""
-    cost: int | Mapping[str, int] | None
+    cost: int | Any | None  # Any admits a dict, while code that reads the option still gets a number
     """What the task counts for in throttles without a unit. Default 1. A dict is short for `named_costs`."""
     named_costs: Mapping[str, int] | None
     """The estimated amounts of one run for throttles with a unit, such as `{"tokens": 12000}`."""
@@ -119,14 +119,17 @@ def keep_positional(old: Mapping[str, Any], new: dict[str, Any]) -> None:
 
 
 def override(defaults: EnqueueOptions, options: Mapping[str, Any]) -> EnqueueOptions:
-    """`cache` is merged by key, so that a call can set its cache key and keep the definition's durations."""
+    """`cache` and named costs are merged by key, so that a call can set one entry and keep the definition's others."""
     merged = {**defaults, **options}
     if "cost" in merged:
-        merged = normalize_costs(defaults) | normalize_costs(options)
+        defaults, options = cast(EnqueueOptions, normalize_costs(defaults)), normalize_costs(options)
+        merged = {**defaults, **options}
     keep_positional(defaults, merged)
     default, cache = defaults.get("cache"), options.get("cache")
     if isinstance(default, dict) and isinstance(cache, dict):
         merged["cache"] = dict(default) | cache
+    if (costs := defaults.get("named_costs")) and isinstance(options.get("named_costs"), Mapping):
+        merged["named_costs"] = {**costs, **options["named_costs"]}
     return cast(EnqueueOptions, merged)
 
 
@@ -142,7 +145,8 @@ def fill_spec(spec: task_pb.TaskSpec, options: Mapping[str, Any]) -> None:
         if name in _RANGES and isinstance(value, int | float):
             low, high = _RANGES[name]
             if not low <= value <= high:
-                raise InvalidArgument(f"{name}: must be {low} to {high:,}, got {value}", field=name)
+                advice = "; use named_costs for larger amounts" if name == "cost" else ""
+                raise InvalidArgument(f"{name}: must be {low} to {high:,}, got {value}{advice}", field=name)
         if name == "delay":
             set_duration(spec.delay, max(to_seconds(value, name), 0), name)
         elif name == "unique_while_waiting":

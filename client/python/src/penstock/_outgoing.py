@@ -47,6 +47,8 @@ def _apply_middleware(task: NewTask) -> NewTask:
         options["tags"] = list(tags or ())
     if isinstance(cache := options.get("cache"), dict):
         options["cache"] = cache.copy()
+    if isinstance(costs := options.get("named_costs"), dict):
+        options["named_costs"] = costs.copy()
     graph = cast("dict[str, Any]", options).pop(GRAPH, None)
     for middleware in _middleware:
         task = middleware(task)

@@ -13,6 +13,7 @@ from google.protobuf.message import Message
 from penstock import _backoff, _fork, _intercept
 from penstock._clock import monotonic
 from penstock._connection import Connection, Way
+from penstock._status import is_refused_for_now
 from penstock.errors import Cancelled, Error, InvalidArgument, Unavailable
 
 T = TypeVar("T")
@@ -101,6 +102,8 @@ class Stream(Generic[T]):
             if self._closed.is_set():
                 break
             lost = isinstance(error, Unavailable) or error.code == "CANCELLED"
+            # All readers reconnect at once after an outage, which can overload the broker.
+            lost = lost or (self._heard_before and is_refused_for_now(error))
             first_way = first_way or self._way
             if not lost or (self._fail_fast and not self._heard_before and self._connection.tried_all(first_way)):
                 self._over = True

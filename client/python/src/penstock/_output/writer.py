@@ -7,17 +7,20 @@ import contextlib
 import copy
 import threading
 from collections import Counter
-from collections.abc import Awaitable, Generator, Mapping
+from collections.abc import AsyncIterable, Awaitable, Generator, Iterator, Mapping
 from concurrent.futures import Future
 from typing import TYPE_CHECKING, Any
 
+from google.protobuf.message import Message
+
+from penstock._codecs.base import reject
 from penstock._codecs.untyped import dumps
 from penstock._costs import checked_costs
 from penstock._outcome import OLD_BROKER_SNOOZE, Cancelled, Outcome, OutputRejected
 from penstock._proto import output_service_pb2 as pb
 from penstock._warnings import warn_task
 from penstock._workflows.call import enclosing_step
-from penstock.errors import Aborted, Error, FailedPrecondition, Unimplemented
+from penstock.errors import Aborted, Error, FailedPrecondition, PayloadError, Unimplemented
 
 if TYPE_CHECKING:
     from penstock._context import Context
@@ -26,6 +29,19 @@ _BUFFER_BYTES = 256 << 10
 # Only calls on an event loop that nobody awaits get this far.
 _UNAWAITED_BYTES_MAX = 16 << 20
 _KEEP = pb.OutputWrite(keep=True).SerializeToString()
+
+
+def _encode(value: Any) -> bytes:
+    try:
+        return dumps(value, "value")
+    except PayloadError:
+        if isinstance(value, bytes | bytearray | memoryview):
+            reject("value", "is binary data, but output items are JSON; emit decoded text or a Base64 str")
+        if isinstance(value, Iterator | AsyncIterable):
+            reject("value", "is a generator or stream; loop over it, and emit each item")
+        if isinstance(value, Message):
+            reject("value", "is a Protobuf message, but output items are JSON; use json_format.MessageToDict")
+        raise
 
 
 class Writer:
@@ -48,7 +64,7 @@ class Writer:
 
     def emit(self, value: Any) -> Awaitable[None] | None:
         context = self._context
-        data = dumps(value, "value")
+        data = _encode(value)
         context._reporter.limits.check_output_item(data)
         on_loop = asyncio._get_running_loop() not in (None, getattr(context, "_blocked_loop", None))
         while not self._append(data, _UNAWAITED_BYTES_MAX if on_loop else _BUFFER_BYTES):
