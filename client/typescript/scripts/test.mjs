@@ -20,7 +20,13 @@ const { values, positionals } = parseArgs({
   options: { full: { type: 'boolean' }, 'build-only': { type: 'boolean' } },
   allowPositionals: true,
 });
-const fullTierOnly = ['frameworks_test.ts', 'package_test.ts', 'recipes_test.ts', 'workflow_features_test.ts'];
+const fullTierOnly = [
+  'frameworks_test.ts',
+  'output_slow_test.ts',
+  'package_test.ts',
+  'recipes_test.ts',
+  'workflow_features_test.ts',
+];
 const tests = readdirSync(join(root, 'test')).filter(
   (file) => file.endsWith('_test.ts') && (values.full || !fullTierOnly.includes(file)),
 );

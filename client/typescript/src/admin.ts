@@ -28,7 +28,7 @@ import { elapsed } from './rpc/pause';
 import * as shapes from './shapes';
 import { toMillis, type Span } from './span';
 import { protoName, specOf } from './task_spec';
-import type { CallSettings } from './task_types';
+import type { AnyCost, CallSettings } from './task_types';
 import { hasCode, sameTimes, sharedDeadline, upsert } from './upsert';
 import type { Method } from './wire';
 import type { Logger } from './worker/logger';
@@ -235,14 +235,14 @@ export class Schedules {
     this.#links = links;
   }
 
-  async create(name: string, schedule: NewSchedule, options?: CallSettings): Promise<Schedule> {
+  async create(name: string, schedule: NewSchedule<AnyCost>, options?: CallSettings): Promise<Schedule> {
     checkResource(schedule, shapes.newSchedule, scheduleStatus);
     const request = { schedule: this.#message(name, schedule) };
     return (await this.#ask(api.scheduleServiceCreateSchedule, request, options)).schedule!;
   }
 
   /** Changes what is given; `times` and `task` are replaced as a whole. */
-  async update(name: string, change: ScheduleChange, options?: CallSettings): Promise<Schedule> {
+  async update(name: string, change: ScheduleChange<AnyCost>, options?: CallSettings): Promise<Schedule> {
     checkResource(change, shapes.scheduleChange, [...scheduleStatus, 'paused']);
     const request = this.#message(name, change);
     return (await this.#ask(api.scheduleServiceUpdateSchedule, request, options)).schedule!;
@@ -252,14 +252,14 @@ export class Schedules {
    * Creates the schedule or replaces its definition; omitted settings return to their defaults. Unchanged times keep
    * their ticks. `paused` applies only to a new schedule.
    */
-  async upsert(name: string, schedule: NewSchedule, options?: CallSettings): Promise<Schedule> {
+  async upsert(name: string, schedule: NewSchedule<AnyCost>, options?: CallSettings): Promise<Schedule> {
     return this.declare(name, schedule, options);
   }
 
   /** @internal */
   async declare(
     name: string,
-    schedule: NewSchedule,
+    schedule: NewSchedule<AnyCost>,
     options?: CallSettings,
     periodic?: { logger: Logger },
   ): Promise<Schedule> {
@@ -331,7 +331,7 @@ export class Schedules {
     return (await this.#ask(api.scheduleServicePreviewSchedule, request, options, known)).tickTimes;
   }
 
-  #message(name: string, { task, ...rest }: ScheduleChange): api.ScheduleInit {
+  #message(name: string, { task, ...rest }: ScheduleChange<AnyCost>): api.ScheduleInit {
     if (task === undefined) return { ...rest, name };
     // A task definition may have `startWithin`, which the API keeps on the schedule.
     const { startWithin, ...spec } = specOf(task, this.#links.codecs);

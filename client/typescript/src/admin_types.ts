@@ -143,16 +143,16 @@ export interface ScheduleTimes {
 }
 
 /** The task of a schedule. */
-export interface ScheduledTask extends Omit<TaskOptions, 'delay' | 'runTime' | 'expireTime'> {
+export interface ScheduledTask<Cost = number> extends Omit<TaskOptions<Cost>, 'delay' | 'runTime' | 'expireTime'> {
   queue: string;
   type: string;
   payload?: unknown;
 }
 
-export interface ScheduleChange {
+export interface ScheduleChange<Cost = number> {
   times?: ScheduleTimes | undefined;
   /** What each tick enqueues. */
-  task?: ScheduledTask | undefined;
+  task?: ScheduledTask<Cost> | undefined;
   /** A task that was not started this long after it was made is dead. */
   startWithin?: Span | undefined;
   /** What becomes of ticks that came while the broker was away. */
@@ -162,9 +162,9 @@ export interface ScheduleChange {
   note?: string | undefined;
 }
 
-export interface NewSchedule extends ScheduleChange {
+export interface NewSchedule<Cost = number> extends ScheduleChange<Cost> {
   times: ScheduleTimes;
-  task: ScheduledTask;
+  task: ScheduledTask<Cost>;
   /** It begins paused. */
   paused?: boolean | undefined;
 }

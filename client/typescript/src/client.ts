@@ -3,6 +3,7 @@ import { checkFixedKey, checkVariant } from './cache/policy';
 import { resolveCached, toLookup, type ResultSource } from './cache/results';
 import type { CacheKeys, CacheLookup, Fetched } from './cache/types';
 import { deleteTasks, previewDeletion } from './deletion';
+import { withNumericCost } from './costs/check';
 import { enqueueThrough, type EnqueueMiddleware } from './enqueue_middleware';
 import { EnqueueStreams } from './enqueue_stream';
 import { invalidField, PenstockError, shown, withField } from './errors';
@@ -60,6 +61,7 @@ import type { SpoolOptions, SpoolStatus } from './spool/types';
 import type { PreparedTask, TaskArguments, TaskDefinition } from './task_definition';
 import { addOptions, checkIsTask, protoName, specOf, toSpec, toTask } from './task_spec';
 import type {
+  AnyCost,
   AnyTasks,
   CallSettings,
   Deletion,
@@ -235,14 +237,14 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     queue: string,
     type: Type,
     ...rest: undefined extends PayloadOf<Types, Type>
-      ? [payload?: PayloadOf<Types, Type>, options?: EnqueueOptions]
-      : [payload: PayloadOf<Types, Type>, options?: EnqueueOptions]
+      ? [payload?: PayloadOf<Types, Type>, options?: EnqueueOptions<AnyCost>]
+      : [payload: PayloadOf<Types, Type>, options?: EnqueueOptions<AnyCost>]
   ): Promise<EnqueuedTask<ResultOf<Types, Type>>>;
   enqueue(
     first: string | NewTask,
     second?: string | CallSettings,
     payload?: unknown,
-    options?: EnqueueOptions,
+    options?: EnqueueOptions<AnyCost>,
   ): Promise<EnqueuedTask> {
     return new Promise((resolve, reject) => {
       if (typeof first === 'object') return this.enqueueOne(first, second as CallSettings | undefined, resolve, reject);
@@ -253,7 +255,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
       }
       checkOptions(options ?? {}, shapes.enqueueOptions);
       const { timeout, signal, ...rest } = options ?? {};
-      this.enqueueOne({ queue: first, type, payload, ...rest }, { timeout, signal }, resolve, reject);
+      this.enqueueOne({ queue: first, type, payload, ...withNumericCost(rest) }, { timeout, signal }, resolve, reject);
     });
   }
 
@@ -264,7 +266,10 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   ): Promise<{
     -readonly [At in keyof Tasks]: EnqueuedTask<Tasks[At] extends PreparedTask<infer Result> ? Result : unknown>;
   }>;
-  enqueueMany(tasks: readonly (NewTask<Types> | PreparedTask)[], options?: CallSettings): Promise<EnqueuedTask[]>;
+  enqueueMany(
+    tasks: readonly (NewTask<Types, AnyCost> | PreparedTask)[],
+    options?: CallSettings,
+  ): Promise<EnqueuedTask[]>;
   async enqueueMany(tasks: readonly unknown[], options?: CallSettings): Promise<EnqueuedTask[]> {
     checkOptions(options ?? {}, shapes.call);
     if (!Array.isArray(tasks) || tasks.length > 10_000)
@@ -287,7 +292,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
    * with the row's uid, which becomes a tag of the task. It needs no broker. Await it before you commit.
    */
   enqueueIn<Result>(tx: Transaction, task: PreparedTask<Result>, options?: OutboxOptions): Promise<string>;
-  enqueueIn(tx: Transaction, task: NewTask<Types>, options?: OutboxOptions): Promise<string>;
+  enqueueIn(tx: Transaction, task: NewTask<Types, AnyCost>, options?: OutboxOptions): Promise<string>;
   async enqueueIn(tx: Transaction, task: unknown, options: OutboxOptions = {}): Promise<string> {
     const insert = inserterFor(tx, options);
     const uid = randomUUID();
@@ -303,7 +308,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
    * while earlier tasks are pending, which preserves their order.
    */
   enqueueOrSpool<Result>(task: PreparedTask<Result>, options?: CallSettings): Promise<EnqueuedTask<Result> | undefined>;
-  enqueueOrSpool(task: NewTask<Types>, options?: CallSettings): Promise<EnqueuedTask | undefined>;
+  enqueueOrSpool(task: NewTask<Types, AnyCost>, options?: CallSettings): Promise<EnqueuedTask | undefined>;
   async enqueueOrSpool(task: unknown, options?: CallSettings): Promise<EnqueuedTask | undefined> {
     const enqueued = await this.enqueueAlone(task as NewTask, (spec) => this.sendOrSpool(spec, options));
     return enqueued.id === '' ? undefined : enqueued;
@@ -322,7 +327,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
 
   /** Enqueues a task and waits for its result, as `result` does. A small cached result takes one round trip. */
   fetch<Result>(task: PreparedTask<Result>, options?: CallSettings): Promise<Fetched<Result>>;
-  fetch(task: NewTask<Types>, options?: CallSettings): Promise<Fetched>;
+  fetch(task: NewTask<Types, AnyCost>, options?: CallSettings): Promise<Fetched>;
   async fetch(task: unknown, options: CallSettings = {}): Promise<Fetched> {
     const deadline = performance.now() + waitTimeOf(options);
     const enqueued = await this.enqueueAlone(task as NewTask, (spec) => this.sendUnary(spec, options));
@@ -333,7 +338,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
    * Removes the cached result of a task, of one key, or all results of a queue. Resolves with whether there was a
    * result or an unfinished task, and for `all` with whether the queue exists.
    */
-  invalidateCache(target: PreparedTask | NewTask<Types> | CacheKeys, options?: CallSettings): Promise<boolean>;
+  invalidateCache(target: PreparedTask | NewTask<Types, AnyCost> | CacheKeys, options?: CallSettings): Promise<boolean>;
   async invalidateCache(target: unknown, options?: CallSettings): Promise<boolean> {
     const task = target as NewTask;
     checkIsTask(task);
@@ -354,12 +359,12 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   enqueueWorkflow<Steps extends TaskMap<Steps>, Input extends TaskArguments, Result = unknown>(
     workflow: Workflow<Steps, Input>,
     ...rest: undefined extends Input
-      ? [options?: WorkflowRunOptions<Result> & CallSettings & { input?: Given<Input> }]
-      : [options: WorkflowRunOptions<Result> & CallSettings & { input: Given<Input> }]
+      ? [options?: WorkflowRunOptions<Result, AnyCost> & CallSettings & { input?: Given<Input> }]
+      : [options: WorkflowRunOptions<Result, AnyCost> & CallSettings & { input: Given<Input> }]
   ): Promise<EnqueuedTask<Result>>;
   enqueueWorkflow(
     workflow: Workflow,
-    options: WorkflowRunOptions & CallSettings & { input?: unknown } = {},
+    options: WorkflowRunOptions<unknown, AnyCost> & CallSettings & { input?: unknown } = {},
   ): Promise<EnqueuedTask> {
     return new Promise((resolve, reject) => {
       if (!(workflow instanceof Workflow)) throw invalidField('workflow', `must be a Workflow, got ${shown(workflow)}`);
@@ -565,7 +570,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   /** Changes a task that waits, and returns its new revision. */
   async update(
     target: TaskTarget,
-    change: TaskChange,
+    change: TaskChange<AnyCost>,
     options?: CallSettings,
   ): Promise<{ revision: number; runTime: Date }> {
     checkOptions(change, shapes.taskChange);

@@ -1,4 +1,5 @@
 import type { EnqueuedTask } from './client';
+import { withNumericCost } from './costs/check';
 import { invalidField, shown } from './errors';
 import { withStepHeaders } from './propagation/graphs';
 import { recordAdditions } from './propagation/losses';
@@ -20,7 +21,7 @@ export function enqueueThrough(
   send: (tasks: readonly NewTask[]) => Promise<EnqueuedTask[]>,
 ): Promise<EnqueuedTask[]> {
   if (middleware.length === 0) return enter(middleware, tasks, send);
-  return enter(middleware, tasks, (final) => {
+  return enter(middleware, tasks.map(withNumericCost), (final) => {
     recordAdditions(tasks[0], final[0]);
     return send(final.map((task, at) => withStepHeaders(tasks[at]!, task)));
   });

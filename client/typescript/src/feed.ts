@@ -36,7 +36,13 @@ export class Feeds {
     signal: AbortSignal | undefined,
     channel = this.channel,
   ): AsyncGenerator<Told<Response>, void, undefined> {
-    const stop = signal === undefined ? this.closing.signal : AbortSignal.any([signal, this.closing.signal]);
+    // In Node.js 20, each `AbortSignal.any` would leave an entry in the client's signal.
+    const sources = signal === undefined ? [this.closing.signal] : [signal, this.closing.signal];
+    const stopping = new AbortController();
+    const stop = stopping.signal;
+    const forward = (): void => stopping.abort(sources.find(({ aborted }) => aborted)!.reason);
+    for (const source of sources) source.throwIfAborted();
+    for (const source of sources) onAbort(source, forward);
     channel.hold();
     try {
       const since = channel.route.turn;
@@ -69,6 +75,7 @@ export class Feeds {
         await this.stops.sleep(wait, stop);
       }
     } finally {
+      for (const source of sources) source.removeEventListener('abort', forward);
       channel.release();
     }
   }

@@ -3,6 +3,7 @@ import type { NewSchedule, QueueSettings, Schedule, Throttle, ThrottleChange } f
 import { splitCost } from './costs/check';
 import { isRecord } from './options';
 import * as shapes from './shapes';
+import type { AnyCost } from './task_types';
 import { hasCode } from './upsert';
 import { warn } from './warnings';
 import type { Logger } from './worker/logger';
@@ -19,7 +20,12 @@ export async function ifReadable<Resource>(read: Promise<Resource>): Promise<Res
   }
 }
 
-export function checkScheduleResets(before: Schedule, after: Schedule, given: NewSchedule, logger?: Logger): void {
+export function checkScheduleResets(
+  before: Schedule,
+  after: Schedule,
+  given: NewSchedule<AnyCost>,
+  logger?: Logger,
+): void {
   const task = { retryPolicy: given.task.maxAttempts, ...given.task, ...splitCost(given.task) };
   const names = [
     ...resets(before, after, { startWithin: task.startWithin, ...given }, '', shapes.scheduleChange),

@@ -1,11 +1,11 @@
 // A task's queue, type, default options and TypeScript types, declared once for producers and workers.
 import { checkFixedKey } from './cache/policy';
-import { splitCost } from './costs/check';
+import { splitCost, withNumericCost } from './costs/check';
 import { brand } from './identity';
 import { checkOptions, isRecord } from './options';
 import * as shapes from './shapes';
 import { checkDefinition } from './task_spec';
-import type { NewTask, TaskOptions, WorkflowGraph } from './task_types';
+import type { AnyCost, NewTask, TaskOptions, WorkflowGraph } from './task_types';
 
 /** The payload of a defined task: an object of named arguments, or `void` for none. */
 // eslint-disable-next-line @typescript-eslint/no-invalid-void-type -- makes the parameter of `with` optional
@@ -35,16 +35,16 @@ export class TaskDefinition<Payload extends TaskArguments = void, Result = unkno
   readonly workflow: WorkflowGraph | undefined;
 
   /** @internal */
-  constructor(queue: string, type: string, options: TaskOptions, workflow?: WorkflowGraph) {
+  constructor(queue: string, type: string, options: TaskOptions<AnyCost>, workflow?: WorkflowGraph) {
     checkDefinition(queue, type, options);
     this.queue = queue;
     this.type = type;
     this.workflow = workflow;
-    this.options = Object.freeze({ ...options });
+    this.options = Object.freeze({ ...withNumericCost(options) });
   }
 
   /** Prepares one task. `options` override the definition's; `headers`, `retryPolicy`, `cache` and named costs are merged by key. */
-  with(payload: Payload, options?: TaskOptions & { queue?: string | undefined }): PreparedTask<Result> {
+  with(payload: Payload, options?: TaskOptions<AnyCost> & { queue?: string | undefined }): PreparedTask<Result> {
     const task: NewTask = { queue: this.queue, type: this.type, payload, ...this.options };
     if (this.workflow !== undefined) task.workflow = this.workflow;
     if (options !== undefined) override(task, options);
@@ -57,7 +57,7 @@ export class TaskDefinition<Payload extends TaskArguments = void, Result = unkno
 export function defineTask<Payload extends TaskArguments = void, Result = unknown>(
   queue: string,
   type: string,
-  options: TaskOptions = {},
+  options: TaskOptions<AnyCost> = {},
 ): TaskDefinition<Payload, Result> {
   return new TaskDefinition(queue, type, options);
 }
@@ -65,7 +65,7 @@ export function defineTask<Payload extends TaskArguments = void, Result = unknow
 const overrides = { ...shapes.taskOptions, queue: true } as const;
 
 /** @internal */
-export function override(task: TaskOptions, options: TaskOptions): void {
+export function override(task: TaskOptions, options: TaskOptions<AnyCost>): void {
   checkOptions(options, overrides);
   const { headers, retryPolicy, cache, cost, namedCosts } = task;
   // An override also replaces the default's other spelling.

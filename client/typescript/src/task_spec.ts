@@ -15,7 +15,7 @@ import { decodeValue, encodeValue, type Codecs } from './payload';
 import { checkAvailable, unavailableType } from './unavailable_result';
 import * as shapes from './shapes';
 import { toDelay } from './span';
-import type { NewTask, Task, TaskOptions, UniqueKey } from './task_types';
+import type { AnyCost, AnyTasks, NewTask, Task, TaskOptions, UniqueKey } from './task_types';
 import { noBytes, Reader, Writer } from './wire';
 
 /** Options that are fields of TaskSpec under the same name. */
@@ -32,7 +32,7 @@ export function toSpec(
   queue: string,
   type: string,
   payload: unknown,
-  options: TaskOptions | undefined,
+  options: TaskOptions<AnyCost> | undefined,
   codecs: Codecs | undefined,
   known = shapes.taskOptions,
 ): TaskSpecInit {
@@ -45,14 +45,14 @@ export function toSpec(
   return spec;
 }
 
-export function checkIsTask(task: NewTask): void {
+export function checkIsTask(task: NewTask<AnyTasks, AnyCost>): void {
   if (typeof task !== 'object' || task === null || 'with' in task) {
     throw invalidField('task', `must be definition.with(payload) or { queue, type, payload }, got ${shown(task)}`);
   }
 }
 
 /** The spec of a task that is given as one object. */
-export function specOf(task: NewTask, codecs: Codecs | undefined): TaskSpecInit {
+export function specOf(task: NewTask<AnyTasks, AnyCost>, codecs: Codecs | undefined): TaskSpecInit {
   checkIsTask(task);
   if (!mayHaveOptions(task)) return toSpec(task.queue, task.type, task.payload, undefined, codecs);
   const spec = toSpec(task.queue, task.type, task.payload, task, codecs, shapes.newTask);
@@ -85,13 +85,13 @@ function stepOf(step: DraftStep, codecs: Codecs | undefined): WorkflowStepInit {
 }
 
 /** Most tasks of a large batch have none, and skip checking and copying them. */
-function mayHaveOptions(task: NewTask): boolean {
+function mayHaveOptions(task: NewTask<AnyTasks, AnyCost>): boolean {
   for (const key in task) if (key !== 'queue' && key !== 'type' && key !== 'payload') return true;
   return Object.getPrototypeOf(task) !== Object.prototype;
 }
 
 /** Throws what the first enqueue of a defined task would throw. */
-export function checkDefinition(queue: string, type: string, options: TaskOptions): void {
+export function checkDefinition(queue: string, type: string, options: TaskOptions<AnyCost>): void {
   const spec = toSpec(queue, type, undefined, options, undefined);
   checkSpec(spec, 0);
   encodeTaskSpec(new Writer(), spec);
@@ -103,7 +103,7 @@ export function protoName(field: string): string {
 }
 
 /** Copies task options, whose names the caller has checked. */
-export function addOptions(spec: TaskSpecInit, options: TaskOptions): void {
+export function addOptions(spec: TaskSpecInit, options: TaskOptions<AnyCost>): void {
   for (const name in options) {
     const value = options[name as keyof TaskOptions];
     if (value === undefined) continue;
@@ -143,7 +143,7 @@ export function checkSpec(spec: TaskSpecInit, payloadMax: number): void {
     throw invalidField('priority', `must be 0 to 9, got ${shown(priority)}`);
   }
   if (cost !== undefined && !(cost >= 1 && cost <= 1000))
-    throw invalidField('cost', `must be 1 to 1000, got ${shown(cost)}`);
+    throw invalidField('cost', `must be 1 to 1000, got ${shown(cost)}; use namedCosts for larger amounts`);
   if (tags !== undefined && (tags.length > 16 || tags.includes(''))) {
     throw invalidField('tags', 'must be at most 16, and none may be empty');
   }

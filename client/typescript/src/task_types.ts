@@ -66,8 +66,11 @@ export interface UniqueKey {
 /** Integer amounts by unit, such as `{ tokens: 12000 }`. */
 export type NamedCosts = Readonly<Record<string, number>>;
 
+/** The `cost` that calls accept. An object is short for `namedCosts`, so options that the library returns have a number. */
+export type AnyCost = number | NamedCosts;
+
 /** What a task may ask for. Names, defaults and limits are those of TaskSpec in `proto/penstock/v1/task.proto`. */
-export interface TaskOptions {
+export interface TaskOptions<Cost = number> {
   /** Not before this long from now. A negative delay means now. */
   delay?: Span | undefined;
   /** Not before; instead of `delay`. */
@@ -93,7 +96,7 @@ export interface TaskOptions {
   /** Reuses the result of an equal task. `null` turns off the cache of a task definition. */
   cache?: CachePolicy | null | undefined;
   /** A number is its weight in throttles without a unit. An object is short for `namedCosts`. */
-  cost?: number | NamedCosts | undefined;
+  cost?: Cost | undefined;
   /** What one run is expected to use in throttles with a unit. */
   namedCosts?: NamedCosts | undefined;
   /** Only a worker with all of these labels runs it. */
@@ -107,7 +110,7 @@ export interface TaskOptions {
   contentType?: string | undefined;
 }
 
-export interface EnqueueOptions extends TaskOptions, CallSettings {}
+export interface EnqueueOptions<Cost = number> extends TaskOptions<Cost>, CallSettings {}
 
 /** A graph of steps, as `Workflow` builds it. */
 export interface WorkflowGraph {
@@ -126,8 +129,8 @@ export interface TaskParent {
 }
 
 /** A task to enqueue with others. */
-export type NewTask<Types extends TaskMap<Types> = AnyTasks> = {
-  [Type in keyof Types & string]: TaskOptions & {
+export type NewTask<Types extends TaskMap<Types> = AnyTasks, Cost = number> = {
+  [Type in keyof Types & string]: TaskOptions<Cost> & {
     queue: string;
     type: Type;
     workflow?: WorkflowGraph | undefined;
@@ -137,7 +140,10 @@ export type NewTask<Types extends TaskMap<Types> = AnyTasks> = {
 }[keyof Types & string];
 
 /** What to change of a task that waits. What is not named stays; headers, tags, labels, named costs and the retry policy are replaced as a whole. */
-export interface TaskChange extends Omit<TaskOptions, 'key' | 'uniqueKey' | 'keepInput' | 'cache'> {
+export interface TaskChange<Cost = number> extends Omit<
+  TaskOptions<Cost>,
+  'key' | 'uniqueKey' | 'keepInput' | 'cache'
+> {
   /** It moves there. */
   queue?: string | undefined;
   payload?: unknown;

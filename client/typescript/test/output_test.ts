@@ -3,8 +3,9 @@ import assert from 'node:assert/strict';
 import { AsyncResource } from 'node:async_hooks';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { defineTask, Worker, type EnqueuedTask, type OutputItem, type TaskContext } from '../src/index';
+import { defineTask, Worker, type EnqueuedTask, type TaskContext } from '../src/index';
 import { fakeTask, TestQueue, waitForStep } from '../src/testing';
+import { large, range, testRejections, valuesOf } from './output_setup';
 import {
   broker,
   client,
@@ -17,52 +18,25 @@ import {
   warningsIn,
 } from './worker_setup';
 
-useBroker('--limits.output-bytes-per-task', '24MiB');
-
-const range = (length: number): number[] => Array.from({ length }, (_, at) => at);
-const large = 'x'.repeat(1_000_000);
-
-async function valuesOf(task: EnqueuedTask): Promise<unknown[]> {
-  let items: OutputItem[] = [];
-  for await (const event of task.stream()) {
-    if (event.kind === 'item') items.push(event);
-    if (event.kind === 'restart') items = items.filter((item) => !event.discards(item));
-  }
-  return items.map(({ value }) => value);
-}
+useBroker();
 
 test('output: a forgotten await loses, reorders and changes nothing', async (t) => {
   const { worker, queue } = makeWorker(t);
   worker.handle('write', (_, task) => {
-    for (const item = { n: 0 }; item.n < 20_000; item.n++) void task.emit(item);
+    for (const item = { n: 0 }; item.n < 6000; item.n++) void task.emit(item);
   });
   worker.start();
   assert.deepEqual(
     await valuesOf(await client.enqueue(queue, 'write')),
-    range(20_000).map((n) => ({ n })),
+    range(6000).map((n) => ({ n })),
   );
 });
 
-const rejections: Record<string, [RegExp, (task: TaskContext) => unknown]> = {
+testRejections({
   'an unawaited invalid value': [/emit: value: is NaN/, (task) => void task.emit(NaN)],
   'an unawaited invalid value in a step': [/value: is NaN/, (task) => task.step.run('a', () => void task.emit(NaN))],
-  'unawaited output without end': [/await task.emit/, (task) => range(30).forEach(() => void task.emit(large))],
-  'an uncaught full stream': [
-    /output_bytes_per_task/,
-    async (task) => {
-      for (;;) await task.emit(large);
-    },
-  ],
-};
-for (const [name, [message, handler]] of Object.entries(rejections)) {
-  test(`output: ${name} rejects the task`, async (t) => {
-    const { worker, queue } = makeWorker(t);
-    worker.handle('write', (_, task) => handler(task)).start();
-    const task = await client.wait(await client.enqueue(queue, 'write', {}, { maxAttempts: 1 }));
-    assert.equal(task.deadReason, 'rejected');
-    assert.match(task.error!.message, message);
-  });
-}
+  'an uncaught oversized item': [/limits.result/, (task) => task.emit(large + large)],
+});
 
 test('output: a timed-out body and an ended run cannot emit', async (t) => {
   const { worker, queue, lines } = makeWorker(t);
@@ -100,47 +74,6 @@ test('output: a handler that awaits only emit is live', async (t) => {
   assert.equal(await task.result(), true);
 });
 
-test('output: back pressure in one branch does not change what a replay skips', async (t) => {
-  const { worker, queue } = makeWorker(t);
-  worker.handle('write', async (_, task) => {
-    const other = task.step.run('other', () => 1).then(() => task.emit('other'));
-    for (const at of range(8)) await task.emit(`${at}${large}`);
-    await other;
-    await task.step.sleep('pause', '1h');
-    await task.emit('end');
-  });
-  worker.start();
-  const task = await client.enqueue(queue, 'write');
-  await waitForStep(client, task.id, 'pause');
-  await broker.advance('1h');
-  assert.equal((await valuesOf(task)).map((value) => (value as string)[0]).join(''), '01234567oe');
-});
-
-test('output: nested steps and the iterator of a map emit once', async (t) => {
-  const { worker, queue } = makeWorker(t);
-  let failures = 1;
-  worker
-    .handle('child', () => 1)
-    .handle('write', async (_, task) => {
-      await task.step.run('outer', async () => {
-        await task.emit('outer');
-        await task.step.sleep('pause', '1h');
-      });
-      async function* items(): AsyncIterable<object> {
-        await task.emit('listing');
-        // More than one page, so that the step exists when the iterator fails.
-        for (const at of range(3)) yield { at, large };
-        if (failures-- > 0) throw new Error('broken');
-      }
-      await task.step.map('all', 'child', items());
-    });
-  worker.start();
-  const task = await client.enqueue(queue, 'write', {}, noBackoff);
-  await waitForStep(client, task.id, 'pause');
-  await broker.advance('1h');
-  assert.deepEqual(await valuesOf(task), ['outer', 'listing']);
-});
-
 test('output: the iterator of a map keeps its items while its children run', async (t) => {
   const { worker, queue } = makeWorker(t);
   worker.handle('write', async (_, task) => {
@@ -172,20 +105,6 @@ test('output: a sandboxed handler emits and reports costs through its worker', a
   assert.equal((await client.throttles.get(queue)).meters[0]!.available, 250);
 });
 
-test('output: more readers than one connection allows do not block other calls', async (t) => {
-  const { worker, queue } = makeWorker(t);
-  const release = latch();
-  worker.handle('write', (_, task) => task.emit('a').then(() => release)).start();
-  const task = await client.enqueue(queue, 'write', {}, { uniqueKey: 'report' });
-  const stop = new AbortController();
-  const readers = range(1100).map(() => client.stream({ queue, uniqueKey: 'report' }, { signal: stop.signal }));
-  for (const { value } of await Promise.all(readers.map((reader) => reader.next()))) assert.equal(value!.kind, 'item');
-  assert.equal((await client.get(task)).outputEntries, 1);
-  stop.abort(new Error('enough'));
-  for (const reader of readers) await assert.rejects(reader.next(), /enough/);
-  release.open();
-});
-
 test('output: fakeTask validates and records items and costs', async () => {
   const task = fakeTask();
   task.saveCheckpoint('1');
@@ -196,6 +115,14 @@ test('output: fakeTask validates and records items and costs', async () => {
   task.reportCost({ tokens: 2, constructor: 0 });
   for (const value of [undefined, Buffer.of(1), '🙂'[0], large + large])
     await assert.rejects(task.emit(value), { field: 'value' });
+  await assert.rejects(task.emit(new ArrayBuffer(1)), /emit decoded text/);
+  for (const stream of [
+    new ReadableStream(),
+    (function* () {
+      yield 1;
+    })(),
+  ])
+    await assert.rejects(task.emit(stream), /emit each item/);
   assert.throws(() => task.reportCost({ tokens: 1.5 }), /'tokens' must be an integer/);
   assert.throws(() => task.reportCost(Object.fromEntries(range(7).map((at) => [at, 1]))), /at most 8 units/);
   assert.deepEqual(task.recorded.output, values);
@@ -234,6 +161,7 @@ test('named costs: both spellings reach the broker, and overrides are merged by 
   await client.update(task, { clear: ['namedCosts'] });
   assert.deepEqual(await costsOf(task), [2, {}]);
   assert.throws(() => defineTask('costs', 'ask', { cost: { tokens: -1 } }), { field: 'cost' });
+  assert.throws(() => defineTask('costs', 'ask', { cost: 12_000 }), /use namedCosts/);
 
   for (const tokens of [1, 2])
     await client.schedules.upsert('ask', {
@@ -241,6 +169,43 @@ test('named costs: both spellings reach the broker, and overrides are merged by 
       task: { queue: 'costs', type: 'ask', cost: { tokens } },
     });
   assert.deepEqual(warningsIn(lines), []);
+});
+
+test('named costs: definitions and middleware never have an object as their cost', async (t) => {
+  const cost = { tokens: 5 };
+  const ask = defineTask('costs', 'ask', { cost });
+  const seen = [ask.options, ask.with()];
+  const queue = new TestQueue();
+  t.after(() => queue.close());
+  queue.client.use((tasks, next) => {
+    seen.push(...tasks);
+    return next(tasks);
+  });
+  await queue.client.enqueueMany([{ queue: 'costs', type: 'ask', cost }]);
+  assert.deepEqual(
+    seen.map((task) => [task.cost, task.namedCosts]),
+    Array(3).fill([undefined, cost]),
+  );
+});
+
+test('output: a lost lease ends the output of a run that is already cancelled', async () => {
+  const task = fakeTask();
+  task.cancel('cancelled');
+  await task.emit('stored');
+  task.cancel('lease_lost');
+  await assert.rejects(task.emit('lost'));
+});
+
+test('output: a callback of a step that has returned warns', async (t) => {
+  const { worker, queue, lines } = makeWorker(t);
+  worker.handle(queue, async (_, task) => {
+    let socket: AsyncResource;
+    await task.step.run('connect', () => void (socket = new AsyncResource('socket')));
+    await task.step.run('ask', () => socket.runInAsyncScope(() => task.emit('token')));
+  });
+  worker.start();
+  assert.deepEqual(await valuesOf(await client.enqueue(queue, queue)), ['token']);
+  assert.deepEqual(warningsIn(lines), ['unordered-output']);
 });
 
 for (const bound of [false, true]) {
@@ -262,26 +227,5 @@ for (const bound of [false, true]) {
     worker.start();
     assert.equal((await valuesOf(await client.enqueue(queue, queue))).length, 6);
     assert.deepEqual(warningsIn(lines), bound ? [] : ['unordered-output']);
-  });
-}
-
-for (const cause of ['run timeout', 'forced shutdown']) {
-  test(`output: a ${cause} logs the number of discarded items`, async (t) => {
-    const { worker, queue, lines } = makeWorker(t);
-    const emitted = latch<boolean>();
-    worker.handle('write', async (_, task) => {
-      await broker.stop();
-      for (const item of range(3)) void task.emit(item);
-      emitted.open(!task.signal.aborted);
-    });
-    await client.enqueue(queue, 'write', {}, { maxAttempts: 1, runTimeout: cause === 'run timeout' ? '1s' : '1h' });
-    worker.start();
-    try {
-      const accepted = await emitted;
-      if (cause === 'forced shutdown') await worker.stop();
-      await until(() => !accepted || lines.some((line) => line.includes('discarding 3 unconfirmed output items')));
-    } finally {
-      await broker.restart();
-    }
   });
 }

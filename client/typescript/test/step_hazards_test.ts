@@ -1,13 +1,13 @@
 // Mistakes in durable handlers that would otherwise lose or repeat work silently.
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { Release, RetryError, Snooze, type Steps } from '../src/index';
+import { Release, RetryError, Snooze, type DurableSteps } from '../src/index';
 import { waitForStep } from '../src/testing';
 import { broker, client, forever, makeWorker, noBackoff, until, useBroker, warningsIn } from './worker_setup';
 
 useBroker();
 
-type Program = (step: Steps, run: number) => unknown;
+type Program = (step: DurableSteps, run: number) => unknown;
 
 async function start(t: TestContext, program: Program) {
   const { worker, queue, lines } = makeWorker(t);

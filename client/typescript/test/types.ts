@@ -1,4 +1,5 @@
 // What TypeScript accepts and refuses: `tsc` checks this file, and nobody runs it.
+import type * as penstock from '../src/index';
 import { defineTask, Workflow, type Client, type StepRef, type TaskContext, type Worker } from '../src/index';
 
 interface Tasks {
@@ -90,3 +91,47 @@ export async function graphs(client: Client<Tasks>): Promise<void> {
   // @ts-expect-error -- no input
   await client.enqueueWorkflow(flow);
 }
+
+type WithCost =
+  | penstock.TaskOptions
+  | penstock.EnqueueOptions
+  | penstock.NewTask
+  | penstock.PreparedTask
+  | penstock.TaskChange
+  | penstock.ChildOptions
+  | penstock.MapOptions
+  | penstock.WorkflowRunOptions
+  | penstock.NewSchedule['task']
+  | penstock.TaskDefinition['options']
+  | Parameters<penstock.EnqueueMiddleware>[0][number];
+
+export const readCost = ({ cost = 1 }: WithCost): number => cost;
+
+export const forward = <Types extends penstock.TaskMap<Types>>(
+  client: Client<Types>,
+  tasks: penstock.NewTask<Types>[],
+): Promise<unknown> => client.enqueueMany(tasks);
+
+export async function namedCosts(client: Client<Tasks>, context: TaskContext<Tasks>): Promise<void> {
+  const cost = { tokens: 1 };
+  const task = { queue: 'mail', type: 'mail.clean', cost } as const;
+  defineTask('mail', 'a', { cost }).with(undefined, { cost });
+  await client.update(await client.enqueue('mail', 'mail.clean', undefined, { cost }), { cost });
+  await client.enqueueMany([task]);
+  await client.enqueueOrSpool(task);
+  await client.schedules.upsert('a', { times: { interval: '1d' }, task });
+  context.enqueue('mail', 'mail.clean', undefined, { cost });
+  await context.step.call('a', 'mail.clean', undefined, { cost });
+  (await context.step.map('a', listUsers, [], { cost })) satisfies string[][];
+  new Workflow<Tasks>('a', { queue: 'mail' }).add('a', 'mail.clean', undefined, { cost });
+  // @ts-expect-error -- an amount is a number
+  defineTask('mail', 'a', { cost: { tokens: '1' } });
+}
+
+// Test doubles have only the members that these types had when they were released.
+export const fakeSteps = (rest: Pick<penstock.Steps, 'sleep' | 'waitForSignal' | 'call' | 'map'>): penstock.Steps => ({
+  ...rest,
+  run: async (_, body) => body(),
+});
+export const fakeStatus = (status: Omit<penstock.StepStatus, 'winner' | 'attempts' | 'handled'>): penstock.StepStatus =>
+  status;

@@ -1,7 +1,7 @@
 // What is specific to promises and to the builder. tests/languages/cases/workflow_*.yaml has the shared behavior.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ChildFailed, defineTask, RejectError, Suspended, Workflow, type Steps } from '../src/index';
+import { ChildFailed, defineTask, RejectError, Suspended, Workflow, type DurableSteps } from '../src/index';
 import { crc32, portableCrc32 } from '../src/steps/crc32';
 import { fakeTask, TestQueue, waitForStep } from '../src/testing';
 import { broker, client, latch, makeWorker, until, useBroker } from './worker_setup';
@@ -101,7 +101,7 @@ test('a map can feed a map, and run returns the decoded value the first time', a
 
 test('an invalid step rejects the task, even inside a try block', async (t) => {
   const { worker, queue } = makeWorker(t);
-  const cases: [(step: Steps) => PromiseLike<unknown>, RegExp][] = [
+  const cases: [(step: DurableSteps) => PromiseLike<unknown>, RegExp][] = [
     [(step) => step.run('', () => assert.fail('the body ran')), /name: must be 1 to 256 bytes/],
     [(step) => step.run('a', 5 as never), /step a: body: must be a function/],
     [(step) => step.run('a', () => new Map()), /step a: result: is a Map/],

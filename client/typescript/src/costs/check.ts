@@ -1,7 +1,7 @@
 // Validates named costs. The limits are those of TaskSpec.named_costs.
 import { invalidField, shown } from '../errors';
 import { isRecord } from '../options';
-import type { NamedCosts, TaskOptions } from '../task_types';
+import type { AnyCost, NamedCosts, TaskOptions } from '../task_types';
 
 export const amountMax = 1e12;
 const unitsMax = 8;
@@ -21,10 +21,17 @@ export function checkCosts(costs: NamedCosts, field: string): void {
 }
 
 /** Moves the units of the option `cost` to `namedCosts`. */
-export function splitCost({ cost, namedCosts }: TaskOptions): { cost?: number; namedCosts?: NamedCosts } {
+export function splitCost({ cost, namedCosts }: TaskOptions<AnyCost>): { cost?: number; namedCosts?: NamedCosts } {
   if (namedCosts !== undefined) checkCosts(namedCosts, 'namedCosts');
   if (!isRecord(cost)) return { cost, namedCosts };
   const merged = { ...namedCosts, ...cost };
   checkCosts(merged, 'cost');
   return { cost: undefined, namedCosts: merged };
+}
+
+/** For options that the application can read back, in which `cost` is a number. */
+export function withNumericCost<Options extends TaskOptions<AnyCost>>(
+  options: Options,
+): Omit<Options, 'cost'> & Pick<TaskOptions, 'cost'> {
+  return (isRecord(options?.cost) ? { ...options, ...splitCost(options) } : options) as Options & TaskOptions;
 }

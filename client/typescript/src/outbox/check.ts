@@ -39,7 +39,7 @@ const label = /^[\w.:\-/]{1,64}$/;
 /** The limits are those of task.proto. */
 export function checkTaskOptions(spec: JsonSpec): void {
   checkRange('priority', spec.priority, 0, 9);
-  checkRange('cost', spec.cost, 1, 1000);
+  checkRange('cost', spec.cost, 1, 1000, '; use namedCosts for larger amounts');
   checkTexts(spec);
   checkTimes(spec);
   checkLabels(spec.workerLabels ?? {});
@@ -98,9 +98,9 @@ function checkRetryPolicy(policy: JsonRetryPolicy): void {
   }
 }
 
-function checkRange(field: string, value: number | undefined, min: number, max: number): void {
+function checkRange(field: string, value: number | undefined, min: number, max: number, advice = ''): void {
   if (value === undefined || (value >= min && value <= max)) return;
-  throw invalidField(field, `must be ${min} to ${max}, got ${value}`);
+  throw invalidField(field, `must be ${min} to ${max}, got ${value}${advice}`);
 }
 
 function checkSeconds(field: string, text: string | undefined, min: number, max: number): void {

@@ -1,3 +1,4 @@
+import { types } from 'node:util';
 import { invalidField } from '../errors';
 import { toJson } from '../json/encode';
 import type { Limits } from '../worker/protocol';
@@ -8,8 +9,10 @@ const loneSurrogate = /(?<!\\)(?:\\\\)*\\ud[89a-f]/;
 
 /** Serializes an emitted value, or throws `INVALID_ARGUMENT`. */
 export function encodeItem(value: unknown, limits: Limits): string {
-  if (ArrayBuffer.isView(value))
+  if (ArrayBuffer.isView(value) || types.isAnyArrayBuffer(value))
     throw invalidField('value', 'is binary data, but output items are JSON; emit decoded text or a Base64 string');
+  if (types.isGeneratorObject(value) || (Symbol.asyncIterator in Object(value) && !('toJSON' in Object(value))))
+    throw invalidField('value', 'is a generator or stream; loop over it, and emit each item');
   const json = toJson(value, 'value');
   if (json.includes('\\ud') && loneSurrogate.test(json))
     throw invalidField('value', 'contains half of a surrogate pair; split text only between code points');

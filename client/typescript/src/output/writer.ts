@@ -38,6 +38,8 @@ export class OutputWriter {
   private failure: Error | undefined;
   /** The errors that have not reached the handler. */
   private readonly unseen = new Set<Error>();
+  /** The errors that reject the task if the handler throws them, because a retry would fail again. */
+  private readonly overLimit = new WeakSet<Error>();
   /** Decides the outcome, whatever the handler does. */
   private fatal: Error | undefined;
 
@@ -64,11 +66,13 @@ export class OutputWriter {
     try {
       json = encodeItem(value, this.links.limits);
     } catch (error) {
+      if ((error as PenstockError).limit) this.overLimit.add(error as Error);
       if (this.unseen.size < unseenMax) this.unseen.add(error as Error);
       return this.rejected(error as Error);
     }
     if (step === undefined) this.addOutsideSteps(json);
     else {
+      if (body!.returned) this.warnUnordered(`after its step ${step} has returned`);
       this.stepsWithItems.add(step);
       this.buffer.add({ json, step });
     }
@@ -107,7 +111,8 @@ export class OutputWriter {
   async finish(returned: boolean, value: unknown): Promise<Error | undefined> {
     await this.buffer.flush();
     const succeeded = returned || isInstance(value, Suspended);
-    const error = this.fatal ?? (succeeded ? [...this.unseen][0] : value === this.failure ? this.failure : undefined);
+    const rethrown = value === this.failure || this.overLimit.has(value as Error) ? (value as Error) : undefined;
+    const error = this.fatal ?? (succeeded ? [...this.unseen][0] : rethrown);
     if (!(error instanceof PenstockError)) return error;
     if (error.code === 'UNIMPLEMENTED') return new Snooze('30s');
     const isPermanent = error.code === 'INVALID_ARGUMENT' || error.code === 'RESOURCE_EXHAUSTED';
@@ -123,16 +128,20 @@ export class OutputWriter {
   private addOutsideSteps(json: string): void {
     const afterSequence = this.task.scheduler?.delivered ?? 0;
     if (afterSequence !== this.blockedAfter && this.task.scheduler?.racesWithBody)
-      this.task.warn(
-        'unordered-output',
-        'a retry or replay may repeat or skip items, because a callback emits outside the running step; emit in its body, or wrap the callback there with AsyncResource.bind',
-      );
+      this.warnUnordered('outside the running step');
     const ordinal = afterSequence === this.point.afterSequence ? this.point.ordinal + 1 : 1;
     this.point = { afterSequence, ordinal };
     const { kept } = this.buffer;
     if (kept !== undefined && (afterSequence - kept.afterSequence || ordinal - kept.ordinal) <= 0) return;
     this.hasUnkeptItems = true;
     this.buffer.add({ json, point: this.point });
+  }
+
+  private warnUnordered(when: string): void {
+    this.task.warn(
+      'unordered-output',
+      `a retry or replay may repeat or skip items, because a callback emits ${when}; emit in the running step's body, or wrap the callback there with AsyncResource.bind`,
+    );
   }
 
   private backPressure(outsideSteps: boolean): Promise<void> {

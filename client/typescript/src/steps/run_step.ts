@@ -73,6 +73,7 @@ export class RunStep implements Action {
     } finally {
       unwatch?.();
     }
+    scope.returned = true;
     operation.failure = scope.addFollowUp = undefined;
     if (this.journal.legacy && followUps.length > 0)
       this.task.warn(

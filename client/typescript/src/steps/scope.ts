@@ -10,6 +10,8 @@ export interface Scope {
   operation?: Operation;
   /** This attempt of the body has thrown or timed out. */
   failed?: boolean;
+  /** This attempt of the body has succeeded. */
+  returned?: boolean;
   /** Takes the encoded follow-up tasks of a body. */
   addFollowUp?: ((spec: Buffer) => void) | undefined;
   /** Those that pass through enqueue middleware. */

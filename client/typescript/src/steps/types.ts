@@ -1,7 +1,7 @@
 // The public types of durable steps.
 import type { Span } from '../span';
 import type { PreparedTask, TaskArguments, TaskDefinition } from '../task_definition';
-import type { AnyTasks, Given, PayloadOf, ResultOf, RetryPolicy, TaskMap } from '../task_types';
+import type { AnyCost, AnyTasks, Given, PayloadOf, ResultOf, RetryPolicy, TaskMap } from '../task_types';
 import type { ChildOptions, Tolerated } from '../workflows/types';
 
 /** A signal that a step has received. */
@@ -59,7 +59,7 @@ export type Selected<Cases> = {
   [Name in keyof Cases & string]: { case: Name; value: CaseValue<Cases[Name]>; sender: string };
 }[keyof Cases & string];
 
-export interface MapOptions<MaxFailures extends number = number> extends ChildOptions {
+export interface MapOptions<MaxFailures extends number = number, Cost = number> extends ChildOptions<Cost> {
   /** How many children may fail without failing the step. Their results are `null`. Default 0. */
   maxFailures?: MaxFailures | undefined;
 }
@@ -77,12 +77,6 @@ export type Items<Item> = Iterable<Item> | AsyncIterable<Item>;
 export interface Steps<Types extends TaskMap<Types> = AnyTasks> {
   /** Calls `body` unless its result is stored, and resolves with the decoded stored result. */
   run<Result>(name: string, body: () => Result | PromiseLike<Result>): Promise<Result>;
-  /** With its own retries or timeout. */
-  run<Result>(
-    name: string,
-    body: (attempt: StepAttempt) => Result | PromiseLike<Result>,
-    options: StepOptions,
-  ): Promise<Result>;
 
   /** Waits without a worker slot. A negative duration means no wait. */
   sleep(name: string, duration: Span): Promise<void>;
@@ -102,9 +96,36 @@ export interface Steps<Types extends TaskMap<Types> = AnyTasks> {
     name: string,
     type: Type,
     ...rest: undefined extends PayloadOf<Types, Type>
-      ? [payload?: PayloadOf<Types, Type>, options?: ChildOptions]
-      : [payload: PayloadOf<Types, Type>, options?: ChildOptions]
+      ? [payload?: PayloadOf<Types, Type>, options?: ChildOptions<AnyCost>]
+      : [payload: PayloadOf<Types, Type>, options?: ChildOptions<AnyCost>]
   ): Promise<ResultOf<Types, Type>>;
+
+  /** Enqueues one child per payload, and waits for all of them. `items` must be the same in every run. */
+  map<Payload extends TaskArguments, Result, MaxFailures extends number = 0>(
+    name: string,
+    definition: TaskDefinition<Payload, Result>,
+    items: Items<Given<Payload>>,
+    options?: MapOptions<MaxFailures, AnyCost>,
+  ): MapResults<Result, Tolerated<MaxFailures>>;
+  /** The queue defaults to this task's. */
+  map<Type extends keyof Types & string, MaxFailures extends number = 0>(
+    name: string,
+    type: Type,
+    items: Items<PayloadOf<Types, Type>>,
+    options?: MapOptions<MaxFailures, AnyCost>,
+  ): MapResults<ResultOf<Types, Type>, Tolerated<MaxFailures>>;
+}
+
+/** The type of `task.step`. New methods belong here, because applications may implement `Steps`. */
+export interface DurableSteps<Types extends TaskMap<Types> = AnyTasks> extends Steps<Types> {
+  /** Calls `body` unless its result is stored, and resolves with the decoded stored result. */
+  run<Result>(name: string, body: () => Result | PromiseLike<Result>): Promise<Result>;
+  /** With its own retries or timeout. */
+  run<Result>(
+    name: string,
+    body: (attempt: StepAttempt) => Result | PromiseLike<Result>,
+    options: StepOptions,
+  ): Promise<Result>;
 
   /** Waits for the first case, and cancels the others. Rejects with `ChildFailed` if that is a child's failure. */
   select<Cases extends Record<string, SelectCase>>(name: string, cases: Cases): Promise<Selected<Cases>>;
@@ -116,22 +137,7 @@ export interface Steps<Types extends TaskMap<Types> = AnyTasks> {
     name: string,
     type: Type,
     ...rest: undefined extends PayloadOf<Types, Type>
-      ? [payload?: PayloadOf<Types, Type>, options?: ChildOptions]
-      : [payload: PayloadOf<Types, Type>, options?: ChildOptions]
+      ? [payload?: PayloadOf<Types, Type>, options?: ChildOptions<AnyCost>]
+      : [payload: PayloadOf<Types, Type>, options?: ChildOptions<AnyCost>]
   ): Promise<void>;
-
-  /** Enqueues one child per payload, and waits for all of them. `items` must be the same in every run. */
-  map<Payload extends TaskArguments, Result, MaxFailures extends number = 0>(
-    name: string,
-    definition: TaskDefinition<Payload, Result>,
-    items: Items<Given<Payload>>,
-    options?: MapOptions<MaxFailures>,
-  ): MapResults<Result, Tolerated<MaxFailures>>;
-  /** The queue defaults to this task's. */
-  map<Type extends keyof Types & string, MaxFailures extends number = 0>(
-    name: string,
-    type: Type,
-    items: Items<PayloadOf<Types, Type>>,
-    options?: MapOptions<MaxFailures>,
-  ): MapResults<ResultOf<Types, Type>, Tolerated<MaxFailures>>;
 }

@@ -1,3 +1,4 @@
+import { withNumericCost } from '../costs/check';
 import { CostReporter } from '../costs/reporter';
 import { invalidField, PenstockError, shown } from '../errors';
 import { encodeTaskSpec, workflowServiceApplyStep, type Delivery, type TaskSpecInit } from '../gen/messages';
@@ -10,11 +11,11 @@ import * as shapes from '../shapes';
 import type { Scheduler } from '../steps/scheduler';
 import { scopes, type Scope } from '../steps/scope';
 import { TaskSteps } from '../steps/task_steps';
-import type { Steps } from '../steps/types';
+import type { DurableSteps } from '../steps/types';
 import { checkSpec, specOf, toSpec } from '../task_spec';
 import type { PreparedTask } from '../task_definition';
 import { performance } from '../timers';
-import type { AnyTasks, NamedCosts, PayloadOf, TaskMap, TaskOptions, TaskParent } from '../task_types';
+import type { AnyCost, AnyTasks, NamedCosts, PayloadOf, TaskMap, TaskOptions, TaskParent } from '../task_types';
 import { injectTrace } from '../tracing';
 import { hasCode } from '../upsert';
 import { warn, type WarningCode } from '../warnings';
@@ -64,6 +65,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   #steps: TaskSteps | undefined;
   #descendants: Descendants | undefined;
   #createdStep = false;
+  #holdsLease = true;
   #output: OutputWriter | undefined;
   #costs: CostReporter | undefined;
   #savedCheckpoint: Uint8Array | undefined;
@@ -152,8 +154,8 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   }
 
   /** Durable steps: stored results, sleeps, signals and children. */
-  get step(): Steps<Types> {
-    return this.openSteps() as unknown as Steps<Types>;
+  get step(): DurableSteps<Types> {
+    return this.openSteps() as unknown as DurableSteps<Types>;
   }
 
   /** Is aborted when the handler should end; its reason is a TaskCancelled. Pass it on to `fetch` and the like. */
@@ -245,9 +247,9 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
     queue: string,
     type: Type,
     payload?: PayloadOf<Types, Type>,
-    options?: TaskOptions,
+    options?: TaskOptions<AnyCost>,
   ): void;
-  enqueue(first: string | PreparedTask, type?: string, payload?: unknown, options?: TaskOptions): void {
+  enqueue(first: string | PreparedTask, type?: string, payload?: unknown, options?: TaskOptions<AnyCost>): void {
     if (this.#ended) {
       throw new PenstockError(
         'FAILED_PRECONDITION',
@@ -269,7 +271,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
     checkOptions(options ?? {}, shapes.taskOptions);
     const body = this.#body?.addFollowUp && this.#body;
     const prepared = descendants.prepare(
-      typeof first === 'string' ? { ...options, queue: first, type: type!, payload } : first,
+      typeof first === 'string' ? { ...withNumericCost(options ?? {}), queue: first, type: type!, payload } : first,
       (final) => toFollowUp(specOf(final, codecs)),
       (spec) => scopes.run(body ?? {}, () => this.addFollowUp(spec)),
     );
@@ -349,7 +351,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
    * @internal
    */
   get holdsLease(): boolean {
-    return this.cancelReason !== 'lease_lost' && this.cancelReason !== 'timeout';
+    return this.#holdsLease;
   }
 
   /** @internal */
@@ -428,6 +430,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
 
   /** @internal */
   cancel(reason: CancelReason = 'cancelled'): void {
+    if (reason === 'lease_lost' || reason === 'timeout') this.#holdsLease = false;
     this.#cancelled ??= new TaskCancelled(reason);
     this.#abort?.abort(this.#cancelled);
     this.#cancelListeners?.forEach((listener) => listener());

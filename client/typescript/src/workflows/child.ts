@@ -1,9 +1,10 @@
 // Checks the arguments that steps of graphs and of durable handlers have in common.
+import { withNumericCost } from '../costs/check';
 import { invalidField, shown } from '../errors';
 import { checkOptions } from '../options';
 import * as shapes from '../shapes';
 import { TaskDefinition, type TaskArguments } from '../task_definition';
-import type { NewTask } from '../task_types';
+import type { AnyCost, NewTask } from '../task_types';
 import type { ChildOptions } from './types';
 
 export type ChildTarget = string | TaskDefinition<TaskArguments>;
@@ -18,9 +19,15 @@ export function checkStepName(name: string, used: { has(name: string): boolean }
   if (used.has(name)) throw invalidField('name', `'${name}' is used twice; give each step its own name`);
 }
 
-export function childTask(target: ChildTarget, payload: unknown, options: ChildOptions, defaultQueue: string): NewTask {
+export function childTask(
+  target: ChildTarget,
+  payload: unknown,
+  options: ChildOptions<AnyCost>,
+  defaultQueue: string,
+): NewTask {
   checkOptions(options, shapes.childOptions);
-  if (typeof target === 'string') return { ...options, queue: options.queue ?? defaultQueue, type: target, payload };
+  if (typeof target === 'string')
+    return { ...withNumericCost(options), queue: options.queue ?? defaultQueue, type: target, payload };
   if (target instanceof TaskDefinition) return target.with(payload as object, options);
   throw invalidField('type', `must be a task type, a task definition or workflow.define(), got ${shown(target)}`);
 }

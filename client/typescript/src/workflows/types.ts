@@ -2,7 +2,7 @@
 import type { TaskError, TaskOptions, TaskState, TaskTarget } from '../task_types';
 
 /** A child has one parent, so it cannot have a unique key. */
-export interface ChildOptions extends Omit<TaskOptions, 'uniqueKey'> {
+export interface ChildOptions<Cost = number> extends Omit<TaskOptions<Cost>, 'uniqueKey'> {
   /** Default: the queue of the task definition, or else the parent's. */
   queue?: string | undefined;
 }
@@ -52,11 +52,11 @@ export interface StepStatus {
   when?: StepCondition | undefined;
   allowFailure: boolean;
   /** The case that ended a select. Each case is a step named `SELECT/CASE`. */
-  winner: string;
+  winner?: string;
   /** The failed attempts of a `run` step that has its own retry policy. */
-  attempts: number;
+  attempts?: number;
   /** Whether the handler has continued after the step's failure, which makes the failure final. */
-  handled: boolean;
+  handled?: boolean;
   /** With `includeValues`: the result of a completed step, or its signal. Absent for a sleep, timeout or fan-out. */
   value?: ValueView | undefined;
 }

@@ -1,4 +1,5 @@
 // The builder of graphs. A step can refer only to earlier steps, so a graph cannot have a cycle.
+import { withNumericCost } from '../costs/check';
 import { invalidField, shown } from '../errors';
 import type { WorkflowStepInit } from '../gen/messages';
 import { brand } from '../identity';
@@ -8,7 +9,7 @@ import { toDelay, type Span } from '../span';
 import type { MapOptions, SignalWaitOptions } from '../steps/types';
 import { override, TaskDefinition, type TaskArguments } from '../task_definition';
 import { checkName, type DraftStep } from '../task_spec';
-import type { AnyTasks, Given, NewTask, PayloadOf, ResultOf, TaskMap, TaskOptions } from '../task_types';
+import type { AnyCost, AnyTasks, Given, NewTask, PayloadOf, ResultOf, TaskMap, TaskOptions } from '../task_types';
 import { checkStepName, childTask, type ChildTarget } from './child';
 import type { ChildOptions, StepCondition, Tolerated } from './types';
 
@@ -74,8 +75,8 @@ export interface WorkflowError {
 }
 
 /** The options of the graph's own task. It has no handler, so retries and run timeouts belong to its steps. */
-export interface WorkflowOptions extends Omit<
-  TaskOptions,
+export interface WorkflowOptions<Cost = number> extends Omit<
+  TaskOptions<Cost>,
   'maxAttempts' | 'retryPolicy' | 'runTimeout' | 'workerLabels'
 > {
   queue: string;
@@ -83,7 +84,7 @@ export interface WorkflowOptions extends Omit<
   failFast?: boolean | undefined;
 }
 
-export interface WorkflowRunOptions<Result = unknown> extends Partial<WorkflowOptions> {
+export interface WorkflowRunOptions<Result = unknown, Cost = number> extends Partial<WorkflowOptions<Cost>> {
   /** The step whose result is the workflow's. Default: the last step that runs on success, unless it is a map. */
   output?: StepRef<Result> | undefined;
 }
@@ -98,8 +99,8 @@ export interface GraphStepOptions<AllowFailure extends boolean = boolean> {
 }
 
 type AddArguments<Payload, AllowFailure extends boolean> = undefined extends Payload
-  ? [payload?: StepPayload<Payload>, options?: ChildOptions & GraphStepOptions<AllowFailure>]
-  : [payload: StepPayload<Payload>, options?: ChildOptions & GraphStepOptions<AllowFailure>];
+  ? [payload?: StepPayload<Payload>, options?: ChildOptions<AnyCost> & GraphStepOptions<AllowFailure>]
+  : [payload: StepPayload<Payload>, options?: ChildOptions<AnyCost> & GraphStepOptions<AllowFailure>];
 
 interface ItemPayload<Item, Payload> {
   /** Builds the payload from an element. Default: the element is the payload. */
@@ -107,8 +108,8 @@ interface ItemPayload<Item, Payload> {
 }
 
 type MapArguments<Item, Payload, MaxFailures extends number, AllowFailure extends boolean> = [Item] extends [Payload]
-  ? [options?: MapOptions<MaxFailures> & GraphStepOptions<AllowFailure> & Partial<ItemPayload<Item, Payload>>]
-  : [options: MapOptions<MaxFailures> & GraphStepOptions<AllowFailure> & ItemPayload<Item, Payload>];
+  ? [options?: MapOptions<MaxFailures, AnyCost> & GraphStepOptions<AllowFailure> & Partial<ItemPayload<Item, Payload>>]
+  : [options: MapOptions<MaxFailures, AnyCost> & GraphStepOptions<AllowFailure> & ItemPayload<Item, Payload>];
 
 const stepShape: AnyShape = { dependsOn: true, when: true, allowFailure: true };
 const addShape: AnyShape = { ...shapes.childOptions, ...stepShape };
@@ -136,12 +137,12 @@ export class Workflow<Types extends TaskMap<Types> = AnyTasks, Input extends Tas
   constructor(
     /** Serves as the type of the workflow's task. */
     readonly name: string,
-    options: WorkflowOptions,
+    options: WorkflowOptions<AnyCost>,
   ) {
     checkName(name, 'name');
     checkOptions(options, shapes.workflowOptions);
     checkName(options.queue, 'queue');
-    this.#options = { ...options };
+    this.#options = { ...withNumericCost(options) };
   }
 
   /** Adds a step that runs a defined task, or a nested workflow from `define`. */
@@ -156,7 +157,12 @@ export class Workflow<Types extends TaskMap<Types> = AnyTasks, Input extends Tas
     type: Type,
     ...rest: AddArguments<PayloadOf<Types, Type>, AllowFailure>
   ): StepRef<ResultOf<Types, Type> | Tolerated<AllowFailure>>;
-  add(name: string, target: ChildTarget, payload?: unknown, options: ChildOptions & GraphStepOptions = {}): StepRef {
+  add(
+    name: string,
+    target: ChildTarget,
+    payload?: unknown,
+    options: ChildOptions<AnyCost> & GraphStepOptions = {},
+  ): StepRef {
     checkOptions(options, addShape);
     return this.#addTask({ name }, target, payload, options);
   }
@@ -184,7 +190,7 @@ export class Workflow<Types extends TaskMap<Types> = AnyTasks, Input extends Tas
     name: string,
     target: ChildTarget,
     items: StepRef,
-    options: MapOptions & GraphStepOptions & Partial<ItemPayload<unknown, unknown>> = {},
+    options: MapOptions<number, AnyCost> & GraphStepOptions & Partial<ItemPayload<unknown, unknown>> = {},
   ): StepRef {
     checkOptions(options, mapShape);
     const { maxFailures, payload = (item: StepRef) => item, ...rest } = options;
@@ -209,14 +215,14 @@ export class Workflow<Types extends TaskMap<Types> = AnyTasks, Input extends Tas
   }
 
   /** Returns the steps added so far as a task definition, for schedules, batch enqueues and steps of other workflows. */
-  define<Result = unknown>(options: WorkflowRunOptions<Result> = {}): TaskDefinition<Input, Result> {
+  define<Result = unknown>(options: WorkflowRunOptions<Result, AnyCost> = {}): TaskDefinition<Input, Result> {
     checkOptions(options, shapes.workflowRun);
     const { queue, type, workflow, ...rest } = this.toTask(options);
     return new TaskDefinition(queue, type, rest, workflow);
   }
 
   /** @internal */
-  toTask({ output, failFast, ...overrides }: WorkflowRunOptions): NewTask {
+  toTask({ output, failFast, ...overrides }: WorkflowRunOptions<unknown, AnyCost>): NewTask {
     const { failFast: defaultFailFast, ...options } = this.#options;
     override(options, overrides);
     const workflow = {
@@ -228,7 +234,12 @@ export class Workflow<Types extends TaskMap<Types> = AnyTasks, Input extends Tas
     return { ...options, type: this.name, workflow };
   }
 
-  #addTask(step: DraftStep, target: ChildTarget, payload: unknown, options: ChildOptions & GraphStepOptions): StepRef {
+  #addTask(
+    step: DraftStep,
+    target: ChildTarget,
+    payload: unknown,
+    options: ChildOptions<AnyCost> & GraphStepOptions,
+  ): StepRef {
     const { dependsOn, when, allowFailure, ...childOptions } = options;
     // The broker replaces an empty queue with the workflow's.
     step.draft = childTask(target, this.#extractInputs(step, payload), childOptions, '');
