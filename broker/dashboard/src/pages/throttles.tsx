@@ -39,6 +39,8 @@ function limitOf(throttle: Throttle): string {
 
 /** The available tasks that a meter counts, as far as a filter can name them. */
 function Waiters({ throttle, meter: { scope } }: { throttle: Throttle; meter: ThrottleMeter }) {
+  // The broker forgets the name of a group or key with its last task.
+  if (!scope && perOf(throttle) !== 'all') return <span class="muted">unknown {perOf(throttle)}</span>;
   const only = (names: string[] | undefined) => (names?.length === 1 ? names[0] : undefined);
   const { queues, types, groups, keys } = throttle;
   const filter: Params = { queue: only(queues), type: only(types), group: only(groups), key: only(keys) };

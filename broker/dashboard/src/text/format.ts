@@ -109,13 +109,13 @@ export function estimate({ expected, low, high }: TimeEstimate): string {
   return rough(low) === rough(high) ? rough(expected) : `${rough(expected)} (${rough(low)} to ${rough(high)})`;
 }
 
-/** "100/s" or "5/10m", exactly, as `--rate` takes it. */
 export const namedCosts = (costs: Record<string, string> = {}): string =>
   Object.keys(costs)
     .toSorted(compareText)
     .map((unit) => `${unit} = ${count(costs[unit])}`)
     .join(', ');
 
+/** Without a unit: "100/s" or "5/10m", exactly, as `--rate` takes it. */
 export function throttleRate({ tasks = 0, period }: ThrottleRate, unit?: string): string {
   const amount = unit ? `${count(tasks)} ${unit}` : tasks;
   return `${amount}/${exactSpan(seconds(period)).replace(/^1(?=\D+$)/, '')}`;

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
+import { test } from 'node:test';
 import { bothWays } from '../support/both_ways';
-import { checkView } from '../support/browser';
+import { checkView, openTab, startBroker } from '../support/browser';
 
 bothWays('a throttle gets, keeps and loses its unit', async (broker, tab, act) => {
   const unit = async () => (await broker.call('ThrottleService/GetThrottle', { name: 'model' })).throttle!.unit;
@@ -22,4 +23,17 @@ bothWays('a throttle gets, keeps and loses its unit', async (broker, tab, act) =
 
   await act('Edit', { fill: { Unit: '' } });
   assert.equal(await unit(), undefined);
+});
+
+test('the meter of an idle group is not shown as that of all tasks', async (t) => {
+  const broker = await startBroker(t);
+  await broker.call('ThrottleService/CreateThrottle', {
+    throttle: { name: 'model', per: 'THROTTLE_PER_GROUP', unit: 'tokens', rate: { tasks: 100, period: '86400s' } },
+  });
+  const id = await broker.enqueue({ queue: 'q', type: 'write', group: 'acme', namedCosts: { tokens: '60' } });
+  await broker.worker('w', ['q'], { write: 'true' });
+  await broker.reaches('completed', id);
+  const tab = await openTab(t, broker.url);
+  await tab.open('throttles/model');
+  await tab.see('unknown group', tab.region('Current usage'));
 });
