@@ -36,8 +36,14 @@ class Sysroot:
         raise PackagingError(f"cannot find {name} in {directories[0]}. Install its package, or set --sysroot.")
 
     def packages_of(self, libraries: Iterable[str]) -> set[str]:
-        patterns = [f"*/{self.architecture.triplet}/{name}" for name in libraries]
-        return set(re.findall(r"^(\S+): /", self._query("--search", *patterns), re.MULTILINE))
+        # A single pattern, because dpkg-query scans all installed files for each one.
+        directory = f"/{self.architecture.triplet}/"
+        files = self._query("--search", f"*{directory}*.so*")
+        owners = {name: package for package, name in re.findall(rf"^(\S+): \S*{directory}(.+)", files, re.MULTILINE)}
+        try:
+            return {owners[name] for name in libraries}
+        except KeyError as name:
+            raise PackagingError(f"no Debian package contains {name}, so its license is unknown.") from None
 
     def components(self, packages: Iterable[str]) -> list[Component]:
         words = shlex.split((self.root / "usr/lib/os-release").read_text(encoding="utf-8"), comments=True)

@@ -60,6 +60,8 @@ class Contents(unittest.TestCase):
         tarball = self.unpack_tarball()
         image = unpack(artifact("*.oci.tar"), self.directory / "image") / "rootfs"
         relay = unpack(artifact("*.relay-oci.tar"), self.directory / "relay") / "rootfs"
+        installed = re.findall(r"^([^:\s]+):.*-linux-gnu/(.+)", run("dpkg", "--search", "*.so.*"), re.MULTILINE)
+        owners = {name: package for package, name in installed}
         for root, prefix, sbom in (
             (tarball, tarball, "*64.cdx.json"),
             (image, image / "opt/penstock", "*.oci.cdx.json"),
@@ -69,9 +71,8 @@ class Contents(unittest.TestCase):
             run("cmp", share / "sbom.cdx.json", artifact(sbom))
             run("cmp", prefix / "LICENSE", SOURCE / "LICENSE")
             components = {entry["name"]: entry for entry in json.loads(artifact(sbom).read_bytes())["components"]}
-            owners = run("dpkg", "--search", *(f"*-linux-gnu/{file.name}" for file in root.rglob("*.so.*")))
             dashboard = json.loads((SOURCE / "broker/dashboard/package.json").read_bytes())["dependencies"]
-            expected = set(re.findall(r"^([^:]+):", owners, re.MULTILINE))
+            expected = {owners[file.name] for file in root.rglob("*.so.*")}
             if root != relay:
                 expected |= dashboard.keys() - {"esbuild"}
             for library in ("libpq5", "libmariadb3", "librdkafka1", "librabbitmq4"):
