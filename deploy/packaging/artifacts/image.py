@@ -10,6 +10,7 @@ from .sbom import SBOM, Component, debian_packages, write_notices, write_sbom
 from .tools import SOURCE, PackagingError, copy, run, tar, write
 
 UID = 65532
+COMPRESSION = ("--compression-format=gzip", "--compression-level=7")
 WRITABLE_DIRECTORIES = ("./var/lib/penstock", "./var/backups/penstock")
 
 
@@ -45,7 +46,7 @@ def make_image(bundle: Bundle, work: Path, out: Path, image: Image = MAIN) -> No
     ]
     try:
         run(*buildah, "build", *options, "--tag", name, context)
-        run(*buildah, "push", name, f"oci:{layout.name}:{name}", cwd=work)
+        run(*buildah, "push", *COMPRESSION, name, f"oci:{layout.name}:{name}", cwd=work)
         # Without root, only buildah can delete the files that belong to the image's user.
         run(*buildah, "rmi", "--all", "--force")
     except PackagingError as error:
@@ -64,7 +65,11 @@ def base_components(bundle: Bundle) -> list[Component]:
 
 def _archive_rootfs(bundle: Bundle, image: Image, root: Path, archive: Path) -> None:
     sysroot, architecture, prefix = bundle.sysroot, bundle.sysroot.architecture, root / "opt/penstock"
-    shutil.copytree(bundle.directory, prefix)
+    # Only deploy/demo runs report_demo, and the image has no shell for that script.
+    shutil.copytree(bundle.directory, prefix, ignore=shutil.ignore_patterns("report_demo"))
+    if image is MAIN:
+        # Only profiles need symbols, and the CLI has no profiler.
+        run(f"{architecture.triplet}-strip", prefix / "bin/penstock")
     loader = root / architecture.loader
     copy(sysroot.library(loader.name), loader, 0o755)
     for name in set(bundle.host_libraries) - {loader.name}:
