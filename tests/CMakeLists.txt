@@ -44,7 +44,7 @@ endforeach()
 add_suites(unit common broker cli client worker conformance)
 add_suites(simulation scenario breaker cursors dead_letter events result_cache)
 add_suites(features admin breaker celery compaction costs cursors dead_letter deletion events integration lookup oidc operations output producers pull push quotas replay result_cache sqs typed usage warnings web workflows)
-add_suites(reliability chaos checker faults fuzz hostile memory mutations overload)
+add_suites(reliability chaos checker faults fuzz hostile memory mutations overload soak)
 add_suites(release artifacts docs install kubernetes monitoring portability profiling)
 add_suites(compat golden)
 add_suites(languages libraries)
@@ -57,3 +57,7 @@ else()
   endif()
   penstock_check(relay COMMAND sh -c "echo 'penstock-relay is not built: ${reason}' && exit 77" AREA relay)
 endif()
+
+# These spend their time in the product's code, which runs half as fast with the tests' unoptimized copies of templates.
+penstock_prefer_optimized(cluster_simulation_test core_tests mixed_simulation_test model_tests penstock-sim replica_test simulation_test
+                          storage_tests)

@@ -43,7 +43,7 @@ def red_tests(build, test, texts, arguments, **environment):
         source.write_text("".join(f'#include "broker/cluster/{file}.cc"\n' for file in sources))
         link[link.index("-o") + 1] = program
         # The first definition wins, so the libraries supply only the rest.
-        link.insert(link.index("-o"), compiled)
+        link.insert(1, compiled)
         link.append("-Wl,--allow-multiple-definition")
         for command in ([*compiler, "-O1", "-g0", "-w", "-iquote", folder, "-c", source, "-o", compiled], link):
             subprocess.run(command, cwd=build, check=True)

@@ -76,7 +76,7 @@ def build_program(build: Path, source: str, directory: Path) -> Path:
     subprocess.run([*compiler, "-O1", "-g0", "-w", "-c", unit, "-o", compiled], cwd=build, check=True)
     # The first definition wins, so the libraries supply only the rest.
     link[link.index("-o") + 1] = program
-    link.insert(link.index("-o"), compiled)
+    link.insert(1, compiled)
     subprocess.run([*link, "-Wl,--allow-multiple-definition"], cwd=build, check=True)
     return program
 
