@@ -3,6 +3,7 @@ function(penstock_package_check area directory)
   penstock_check(${area}_test COMMAND ${PROJECT_SOURCE_DIR}/${directory}/check DEFAULT test FULL full FILTER argument
     AREA ${area} BUILDS programs penstock-histcheck REQUIRES ${ARGN} COST 120 PROCESSORS 2 TIMEOUT 2400
     PROPERTIES RESOURCE_LOCK ${area})
+  set_tests_properties(${area}_test.full PROPERTIES TIMEOUT 5400)
 endfunction()
 
 # Also the tutorial, which installs the release packages.

@@ -6,11 +6,11 @@ set(needs FULL_ONLY BUILDS programs REQUIRES root buildah patchelf runc umoci)
 penstock_check(image_build COMMAND ${here}/make_image ${PROJECT_BINARY_DIR} ${PROJECT_BINARY_DIR}/tests/image
   ${needs} COST 100 PROPERTIES FIXTURES_SETUP image)
 
-list(APPEND needs node>=20 npm python-venv)
+list(APPEND needs node>=20 npm go>=1.25 python-venv)
 penstock_check(artifacts_build COMMAND ${PROJECT_SOURCE_DIR}/deploy/package --build-dir ${PROJECT_BINARY_DIR}
-  --only tarball,wheel,npm,image,relay-image --out ${PROJECT_BINARY_DIR}/tests/artifacts ${needs} COST 100 PROPERTIES FIXTURES_SETUP artifacts)
+  --only tarball,wheel,npm,go,image,relay-image --out ${PROJECT_BINARY_DIR}/tests/artifacts ${needs} COST 100 PROPERTIES FIXTURES_SETUP artifacts)
 foreach(suite contents clean_debian image)
-  penstock_check(artifacts_${suite} COMMAND Python3::Interpreter ${here}/${suite}_test.py ${needs} curl go>=1.25 mmdebstrap
+  penstock_check(artifacts_${suite} COMMAND Python3::Interpreter ${here}/${suite}_test.py ${needs} curl mmdebstrap
     FILTER unittest COST 100 PROPERTIES FIXTURES_REQUIRED artifacts RESOURCE_LOCK minimal_debian)
 endforeach()
 penstock_check(artifacts_scan COMMAND Python3::Interpreter ${here}/scan_images.py ${needs} micromamba

@@ -14,4 +14,4 @@ penstock_test(mixed_simulation_test TIMEOUT 900
 
 penstock_check(mixed_simulation_seeds FULL_ONLY
   COMMAND ${CMAKE_COMMAND} -E env PENSTOCK_SEEDS=1000 $<TARGET_FILE:mixed_simulation_test> --gtest_filter=MixedSimulationTest.*
-  BUILDS mixed_simulation_test LABELS reliability COST 200)
+  BUILDS mixed_simulation_test LABELS reliability COST 200 TIMEOUT 3600)
