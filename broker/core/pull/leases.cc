@@ -287,9 +287,9 @@ void Leases::Expire(Lease* lease) {
 
 bool Leases::GrantRestartGrace(Lease* lease) {
   const Time now = context_.now.wall;
-  const Span remaining = first_tick_ + kRestartGrace - now;
+  const Span remaining = grace_start_ + kRestartGrace - now;
   const LeaseTerms& terms = *table().Find(lease->task);
-  if (remaining <= 0 || lease->start_time >= first_tick_ || terms.limit <= now) return false;
+  if (remaining <= 0 || lease->start_time >= grace_start_ || terms.limit <= now) return false;
   const Session* poller = sessions_.Find(lease->session);
   if (poller == nullptr || !poller->labels.contains(kRestartGraceLabel)) return false;
   Renew(lease, terms, remaining);
@@ -297,7 +297,7 @@ bool Leases::GrantRestartGrace(Lease* lease) {
 }
 
 bool Leases::Tick() {
-  if (first_tick_ == 0 || next_deadline() < context_.now.wall - kStall) first_tick_ = context_.now.wall;
+  if (grace_start_ == 0 || next_deadline() < context_.now.wall - kStall) grace_start_ = context_.now.wall;
   for (int i = 0; i < kExpiriesPerStep && next_deadline() <= context_.now.wall; ++i) {
     Lease* lease = context_.state.FindLease(table().next_to_expire());
     if (!GrantRestartGrace(lease)) Expire(lease);

@@ -71,7 +71,7 @@ class Leases {
   CoreContext& context_;
   Lifecycle& lifecycle_;
   Sessions& sessions_;
-  Time first_tick_ = 0;
+  Time grace_start_ = 0;  // the first tick after a restart or a stall
   tenancy::SharedLimit total_limit_{context_, uint64_t{context_.options.max_pull_leases} * kFullQueues};
 };
 
