@@ -29,6 +29,10 @@ penstock_library(penstock_core
     send_budget/budget.cc
   UNIT
     recovery/audit.cc
+    recovery/deduplication_repair.cc
+    recovery/feature_audit.cc
+    recovery/feature_repair.cc
+    recovery/key_index_audit.cc
     recovery/rebuild.cc
     cache/block_cache.cc
     state/checkpoint.cc

@@ -7,11 +7,13 @@
 #include <string_view>
 #include <utility>
 
-#include "broker/core/erasure/relations.h"
 #include "broker/core/lookup/backfill.h"
 #include "broker/core/lookup/key_index.h"
 #include "broker/core/output/recovery.h"
+#include "broker/core/recovery/audit_reader.h"
+#include "broker/core/recovery/feature_audit.h"
 #include "broker/core/recovery/journal_audit.h"
+#include "broker/core/recovery/key_index_audit.h"
 #include "broker/core/state/checkpoint.h"
 #include "broker/core/state/clock_note.h"
 #include "broker/core/state/core_context.h"
@@ -47,12 +49,13 @@ struct Place {
   }
 };
 
-class Audit {
+class Audit : public AuditReader {
  public:
-  Audit(const CoreOptions& options, const StoreReader& store) : store_(store), context_(options, store) {}
+  Audit(const StoreReader& store, CoreContext& context, AuditReport& report)
+      : AuditReader(context, report), store_(store), context_(context), report_(report) {}
 
-  AuditReport Run() {
-    if (!Load()) return std::move(report_);
+  void Run() {
+    if (!Load()) return;
     ReadTasks();
     CountLeases();
     CountLanes();
@@ -64,7 +67,7 @@ class Audit {
     CheckIndexes();
     CheckKeyIndex();
     CheckExpiry();
-    CheckNamed();
+    AuditFeatureRecords(*this);
     CheckWorkflows();
     output::AuditStreams(context_, records_, &report_);
     CompareQueues();
@@ -73,50 +76,9 @@ class Audit {
     report_.sessions = sessions_.size();
     report_.blocks = blocks_.size();
     report_.task_records = records_.size();
-    return std::move(report_);
   }
 
  private:
-  using Visit = absl::FunctionRef<void(std::string_view key, std::string_view value)>;
-
-  template <class... Args>
-  void Problem(fmt::format_string<Args...> text, Args&&... args) {
-    report_.findings.push_back({fmt::format(text, std::forward<Args>(args)...), TaskId()});
-  }
-  // One that concerns a task: the text's first argument.
-  template <class... Args>
-  void ProblemOf(TaskId task, fmt::format_string<std::string, Args...> text, Args&&... args) {
-    report_.findings.push_back({fmt::format(text, task.ToString(), std::forward<Args>(args)...), task});
-  }
-  void Need(const absl::Status& status, std::string_view what, TaskId task = TaskId()) {
-    if (!status.ok()) report_.findings.push_back({fmt::format("{}: {}", what, ToStd(status.message())), task});
-  }
-  void Scan(Family family, std::string_view begin, std::string_view end, std::string_view what, Visit visit) {
-    Need(context_.commit.Scan(family, begin, end,
-                              [&](std::string_view key, std::string_view value) {
-                                visit(key, value);
-                                return true;
-                              }),
-         fmt::format("scan {}", what));
-  }
-  // Visits the keys of one kind: partition byte, kind byte.
-  void Each(Family family, char kind, Visit visit) {
-    Scan(family, context_.keys.First(kind), context_.keys.Past(kind), std::string_view(&kind, 1), visit);
-  }
-  std::string_view Open(std::string_view key, std::string_view value, std::string_view what) {
-    auto body = OpenValue(key, value);
-    Need(body.status(), what);
-    return body.ok() ? *body : std::string_view();
-  }
-  // nullopt: it cannot be read.
-  template <class Record>
-  std::optional<Record> Read(std::string_view key, std::string_view value, std::string_view what,
-                             TaskId task = TaskId()) {
-    auto record = OpenRecord<Record>(key, value);
-    Need(record.status(), what, task);
-    return record.ok() ? std::optional(*std::move(record)) : std::nullopt;
-  }
-
   // The state as a recovery rebuilds it.
   bool Load() {
     const std::string applied_key = AppliedKey(context_.options.partition);
@@ -466,7 +428,7 @@ class Audit {
                           // The janitor deletes the entries of a bucket before its history.
                           const bool retained =
                               EndOfBucket(Decoder(key.substr(1)).Big32()) > report_.applied.time_micros;
-                          ExpectKeyEntries(lookup::EntriesOf(context_.keys, finished), retained);
+                          key_index_.Expect(lookup::EntriesOf(context_.keys, finished), retained);
                           stored_bytes_.AddFinished(key, finished);
                           return true;
                         }),
@@ -532,39 +494,20 @@ class Audit {
     }
   }
 
-  void ExpectKeyEntries(const lookup::Entries& entries, bool required) {
-    for (const std::string& entry : entries) key_entries_.emplace_back(entry, required);
-  }
-
   void CheckKeyIndex() {
     Need(lookup::Backfill(context_).Restore(), "the progress of the key index");
     for (const auto& [task, place] : places_) {
       const auto block = blocks_.find(BlockId(task.block()));
       if (const records::TaskRecord* record = RecordOf(task)) {
         // Other checks report a missing spec.
-        ExpectKeyEntries(lookup::ReadEntries(context_, task, *record).value_or(lookup::Entries()), true);
+        key_index_.Expect(lookup::ReadEntries(context_, task, *record).value_or(lookup::Entries()), true);
       } else if (block != blocks_.end() && task.slot() < block->second->slot_count()) {
         const QueueId queue = block->second->lane_of(task.slot()).queue;
-        ExpectKeyEntries(lookup::EntriesOf(context_.keys, task, queue, block->second->spec(task.slot()), nullptr),
-                         true);
+        key_index_.Expect(lookup::EntriesOf(context_.keys, task, queue, block->second->spec(task.slot()), nullptr),
+                          true);
       }
     }
-    std::sort(key_entries_.begin(), key_entries_.end());
-    auto expected = key_entries_.begin();
-    const auto skip_to = [&](std::string_view key) {
-      for (; expected != key_entries_.end() && expected->first < key; ++expected) {
-        if (!expected->second || !context_.key_index_built) continue;
-        ProblemOf(lookup::TaskOfEntry(expected->first), "task {} is missing from the key index");
-      }
-    };
-    Each(Family::kIndex, 'I', [&](std::string_view key, std::string_view) {
-      skip_to(key);
-      if (expected == key_entries_.end() || expected->first != key) {
-        return ProblemOf(lookup::TaskOfEntry(key), "the key index has a stale entry for {}");
-      }
-      ++expected;
-    });
-    skip_to(context_.keys.Past('I'));
+    key_index_.Compare(*this);
   }
 
   void CheckIndexes() {
@@ -580,34 +523,6 @@ class Audit {
       const auto record = Read<records::UniqueRecord>(key, value, "unique key");
       if (record && record->until() == 0) CheckHolder(TaskId(record->task_id()), key.substr(6));
     });
-    Each(Family::kIndex, 'Q', [&](std::string_view key, std::string_view value) {
-      ++report_.request_ids;
-      Read<records::RequestRecord>(key, value, "request id");
-    });
-    Each(Family::kIndex, 'P', [&](std::string_view key, std::string_view value) {
-      Read<records::ProducersRecord>(key, value, "the producers of a block");
-    });
-    absl::flat_hash_set<std::string> unlisted_cache_keys;
-    Each(Family::kIndex, 'C', [&](std::string_view key, std::string_view value) {
-      Read<records::CacheRecord>(key, value, "a cache entry");
-      unlisted_cache_keys.insert(std::string(key));
-    });
-    std::set<std::string> unlisted_relations;
-    Each(Family::kIndex, 'L', [&](std::string_view key, std::string_view value) {
-      Read<records::RelationRecord>(key, value, "a task's relations");
-      unlisted_relations.emplace(key);
-    });
-    Each(Family::kIndex, 'X', [&](std::string_view key, std::string_view value) {
-      Decoder decoder(OpenValue(key, value).value_or(""));  // the next scan reports corruption
-      while (decoder.ok() && !decoder.done()) unlisted_relations.erase(std::string(decoder.Bytes()));
-    });
-    if (!unlisted_relations.empty()) Problem("{} relations are on no expiry list", unlisted_relations.size());
-    Each(Family::kIndex, 'X', [&](std::string_view key, std::string_view value) {
-      Decoder decoder(Open(key, value, "expiry list"));
-      while (decoder.ok() && !decoder.done()) unlisted_cache_keys.erase(std::string(decoder.Bytes()));
-      if (!decoder.ok()) Problem("an expiry list is corrupt");
-    });
-    if (!unlisted_cache_keys.empty()) Problem("{} cache entries are on no expiry list", unlisted_cache_keys.size());
     Each(Family::kIndex, 'F', [&](std::string_view key, std::string_view value) {
       Need(DecodeAddresses(Open(key, value, "history addresses")).status(), "history addresses");
       const BlockId block(Decoder(key.substr(2)).Big64());
@@ -646,77 +561,6 @@ class Audit {
       if (found == known.end() || (found->second > deadline && !extras.follows_retention))
         ProblemOf(task, "task {} would never expire");
     }
-  }
-
-  bool Has(const std::string& key) { return context_.commit.Get(Family::kMeta, key).ok(); }
-
-  // Records of what operators made, by their names. A schedule has two: what it is, and how far it is.
-  void CheckNamed() {
-    Each(Family::kMeta, 'd', [&](std::string_view key, std::string_view value) {
-      const std::string name(key.substr(2));
-      ++report_.schedules;
-      Read<records::ScheduleRecord>(key, value, "schedule " + name);
-      if (!Has(context_.keys.ScheduleProgress(name))) {
-        Problem("the progress record of schedule {} is missing", name);
-      }
-    });
-    Each(Family::kMeta, 'n', [&](std::string_view key, std::string_view value) {
-      const std::string name(key.substr(2));
-      Read<records::ScheduleProgressRecord>(key, value, "progress of schedule " + name);
-      if (!Has(context_.keys.Schedule(name))) {
-        Problem("found a progress record for schedule {}, which does not exist", name);
-      }
-    });
-    std::set<uint64_t> breakers;
-    Each(Family::kMeta, 'l', [&](std::string_view key, std::string_view value) {
-      const std::string name(key.substr(2));
-      const auto record = Read<records::ThrottleRecord>(key, value, "throttle " + name);
-      if (record && record->id() < kThrottleIdsBegin) {
-        Problem("throttle {} has the invalid number {}", name, record->id());
-      }
-      if (record && record->has_breaker()) breakers.insert(record->id());
-    });
-    Each(Family::kMeta, 'i', [&](std::string_view key, std::string_view value) {
-      Read<records::CircuitRecord>(key, value, "a circuit");
-      const uint64_t throttle = Decoder(key.substr(2)).Big64();
-      if (!breakers.contains(throttle)) {
-        Problem("found a circuit of throttle number {}, which has no circuit breaker", throttle);
-      }
-    });
-    Each(Family::kIndex, 'H', [&](std::string_view key, std::string_view value) {
-      Read<records::SourceRecord>(key, value, "source " + std::string(key.substr(2)));
-    });
-    Each(Family::kIndex, 'K', [&](std::string_view key, std::string_view value) {
-      Read<records::CursorRecord>(key, value, "source cursor " + std::string(key.substr(2)));
-    });
-    Each(Family::kIndex, 'Z', [&](std::string_view key, std::string_view value) {
-      Read<records::ErasureRecord>(key, value, "an unfinished deletion");
-    });
-    Each(Family::kMeta, 'e', [&](std::string_view key, std::string_view value) {
-      Read<records::SweepRecord>(key, value, "the record of deleted queues");
-    });
-    Each(Family::kMeta, 'b', [&](std::string_view key, std::string_view value) {
-      Read<records::BulkJobRecord>(key, value, "bulk job " + std::string(key.substr(2)));
-    });
-    Each(Family::kMeta, 'u', [&](std::string_view key, std::string_view value) {
-      Read<records::AuditRecord>(key, value, "an audit log entry");
-    });
-    Each(Family::kMeta, 'h', [&](std::string_view key, std::string_view value) {
-      Read<records::StatsRecord>(key, value, "a statistics record");
-    });
-    Each(Family::kMeta, 'r', [&](std::string_view key, std::string_view value) {
-      Read<records::AccessRecord>(key, value, "the audited permissions");
-    });
-    Each(Family::kMeta, 'o',
-         [&](std::string_view key, std::string_view value) { Read<records::SignOutRecord>(key, value, "a sign-out"); });
-    Each(Family::kMeta, 'z',
-         [&](std::string_view key, std::string_view value) { Read<records::IdSaltRecord>(key, value, "an ID salt"); });
-    Each(Family::kMeta, 'v', [&](std::string_view key, std::string_view value) {
-      Read<records::CompactionRecord>(key, value, "the compaction request");
-    });
-    Each(Family::kMeta, 'g', [&](std::string_view key, std::string_view value) {
-      Read<records::SigningKeyRecord>(key, value, "the signing key");
-    });
   }
 
   void CheckWorkflows() {
@@ -770,7 +614,7 @@ class Audit {
   }
 
   const StoreReader& store_;
-  CoreContext context_;
+  CoreContext& context_;
   usage::Recount stored_bytes_{context_};
   std::set<SessionNumber> sessions_;
   std::set<SessionNumber> pollers_;
@@ -783,13 +627,18 @@ class Audit {
   std::map<TaskId, Place> places_;
   std::set<std::string> finished_;  // what indexes say of finished tasks, and no record
   std::map<QueueId, QueueCounters> counters_;
-  std::vector<std::pair<std::string, bool>> key_entries_;  // false: the index may lack it
+  KeyIndexAudit key_index_;
   flows::WorkflowCensus workflows_;
-  AuditReport report_;
+  AuditReport& report_;
 };
 
 }  // namespace
 
-AuditReport AuditStore(const CoreOptions& options, const StoreReader& store) { return Audit(options, store).Run(); }
+AuditReport AuditStore(const CoreOptions& options, const StoreReader& store) {
+  CoreContext context(options, store);
+  AuditReport report;
+  Audit(store, context, report).Run();
+  return report;
+}
 
 }  // namespace penstock::broker

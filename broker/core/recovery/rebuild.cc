@@ -11,7 +11,10 @@
 #include "broker/core/erasure/backlog.h"
 #include "broker/core/output/recovery.h"
 #include "broker/core/quarantine/suspicion.h"
+#include "broker/core/recovery/deduplication_repair.h"
+#include "broker/core/recovery/feature_repair.h"
 #include "broker/core/recovery/journal_repair.h"
+#include "broker/core/recovery/record_copier.h"
 #include "broker/core/state/checkpoint.h"
 #include "broker/core/state/core_context.h"
 #include "broker/core/state/epochs.h"
@@ -32,7 +35,6 @@
 namespace penstock::broker {
 namespace {
 
-constexpr size_t kCommitBytes = 1 << 20;
 constexpr size_t kKeysPerList = 1'000;
 
 // What history says of a block's tasks.
@@ -96,27 +98,15 @@ class Rebuilder {
     }));
     RETURN_IF_ERROR(ForEachBlock([this](const auto& block, bool compacted) { return RebuildBlock(block, compacted); }));
     RETURN_IF_ERROR(SaveWithoutBlock());
-    RETURN_IF_ERROR(journals_.Finish([this] { return FlushIfFull(); }));
+    RETURN_IF_ERROR(journals_.Finish([this] { return copier_.FlushIfFull(); }));
     for (const TaskId task : streams_) {
-      RETURN_IF_ERROR(output::RepairStream(known_, new_, task, [this] { return FlushIfFull(); }));
+      RETURN_IF_ERROR(output::RepairStream(known_, new_, task, [this] { return copier_.FlushIfFull(); }));
     }
-    RETURN_IF_ERROR(SaveKeys());
+    RETURN_IF_ERROR(deduplication_.Save());
     RETURN_IF_ERROR(SaveProducers());
-    RETURN_IF_ERROR(SaveErasures());
     RETURN_IF_ERROR(KeepQueuesOfHistory());
-    RETURN_IF_ERROR(SaveSchedules());
-    RETURN_IF_ERROR(SaveCursors());
-    RETURN_IF_ERROR(SaveSources());
-    // These hold as they are. Throttles: their buckets are full again, for what started before is not known. Bulk jobs
-    // that ran go on: what they look at next is found by its place, which is still where it was. How the clocks stood.
-    // Statistics, the audit, sign-outs, ID salts, and the key that signs links.
-    // Circuits ('i') are left out and so closed, because they refer to fencing tokens that may be issued again.
-    for (const char kind : {'l', 'b', 'w', 'u', 'g', 'o', 'r', 'h', 'z'}) {
-      RETURN_IF_ERROR(EachOf(Family::kMeta, kind, [this](std::string_view key, std::string_view value) {
-        new_.commit.Put(Family::kMeta, key, value);
-        return absl::OkStatus();
-      }));
-    }
+    ASSIGN_OR_RETURN(const uint64_t cursor_version, RepairFeatureRecords(copier_, time_seen_, &report_));
+    See(cursor_version, 0);
     RETURN_IF_ERROR(FindLost());
     RETURN_IF_ERROR(SaveLists());
     RETURN_IF_ERROR(SaveState());
@@ -124,24 +114,6 @@ class Rebuilder {
   }
 
  private:
-  using Visit = absl::FunctionRef<absl::Status(std::string_view key, std::string_view value)>;
-
-  absl::Status Each(Family family, std::string_view begin, std::string_view end, Visit visit) {
-    return ScanEach(known_.commit, family, begin, end, [&](std::string_view key, std::string_view value) {
-      const absl::Status status = visit(key, value);
-      return status.ok() ? FlushIfFull() : status;
-    });
-  }
-  absl::Status EachOf(Family family, char kind, Visit visit) {
-    return Each(family, keys_.First(kind), keys_.Past(kind), visit);
-  }
-  absl::Status FlushIfFull() { return new_.commit.bytes() < kCommitBytes ? absl::OkStatus() : Flush(/*sync=*/false); }
-  absl::Status Flush(bool sync) {
-    RETURN_IF_ERROR(to_.Commit(new_.commit.Seal(), sync));
-    new_.commit.Committed();
-    return absl::OkStatus();
-  }
-
   void Saved(TaskId task, QueueId queue, State state, std::string_view note) {
     ++report_.saved;
     listener_.OnSaved({task, new_.state.FindQueue(queue)->name, state, note});
@@ -167,7 +139,7 @@ class Rebuilder {
         RETURN_IF_ERROR(restore(key, value, &known_.state));
         return restore(key, value, &new_.state);
       };
-      RETURN_IF_ERROR(EachOf(Family::kMeta, kind, load));
+      RETURN_IF_ERROR(copier_.EachOf(Family::kMeta, kind, load));
     }
     return absl::OkStatus();
   }
@@ -209,7 +181,7 @@ class Rebuilder {
   }
 
   absl::Status LoadHistory() {
-    return Each(Family::kHistory, "", "", [&](std::string_view key, std::string_view value) -> absl::Status {
+    return copier_.Each(Family::kHistory, "", "", [&](std::string_view key, std::string_view value) -> absl::Status {
       Decoder decoder(key.substr(1));
       HistoryAddress address;
       address.bucket = decoder.Big32();
@@ -231,7 +203,7 @@ class Rebuilder {
 
   // Finished tasks whose record is lost: the index tells how they ended.
   absl::Status LoadDone() {
-    return EachOf(Family::kIndex, 'D', [&](std::string_view key, std::string_view) {
+    return copier_.EachOf(Family::kIndex, 'D', [&](std::string_view key, std::string_view) {
       Decoder decoder(key.substr(2));
       decoder.Raw(4);
       const auto state = static_cast<State>(decoder.Byte());
@@ -243,11 +215,11 @@ class Rebuilder {
   }
 
   absl::Status FindBlocks() {
-    RETURN_IF_ERROR(Each(Family::kBlocks, "", "", [&](std::string_view key, std::string_view) {
+    RETURN_IF_ERROR(copier_.Each(Family::kBlocks, "", "", [&](std::string_view key, std::string_view) {
       blocks_[BlockId(Decoder(key.substr(1)).Big64())] = false;
       return absl::OkStatus();
     }));
-    RETURN_IF_ERROR(Each(Family::kTasks, "", "", [&](std::string_view key, std::string_view) {
+    RETURN_IF_ERROR(copier_.Each(Family::kTasks, "", "", [&](std::string_view key, std::string_view) {
       Decoder decoder(key.substr(1));
       const TaskId task(decoder.Big64());
       // A block may be there twice if the commit that compacted it was lost in part; the later form is enough.
@@ -293,34 +265,6 @@ class Rebuilder {
     return queue;
   }
 
-  absl::Status SaveErasures() {
-    for (const auto& [family, kind] : {std::pair(Family::kIndex, 'L'), {Family::kIndex, 'Z'}, {Family::kMeta, 'e'}}) {
-      RETURN_IF_ERROR(EachOf(family, kind, [this, to = family](std::string_view key, std::string_view value) {
-        new_.commit.Put(to, key, value);
-        if (key[1] == 'L') new_.forgotten[0].emplace_back(key);
-        return absl::OkStatus();
-      }));
-    }
-    return absl::OkStatus();
-  }
-
-  absl::Status SaveSources() {
-    return EachOf(Family::kIndex, 'H', [this](std::string_view key, std::string_view value) -> absl::Status {
-      RETURN_IF_ERROR(OpenRecord<records::SourceRecord>(key, value).status());
-      new_.commit.Put(Family::kIndex, key, value);
-      return absl::OkStatus();
-    });
-  }
-
-  absl::Status SaveCursors() {
-    return EachOf(Family::kIndex, 'K', [this](std::string_view key, std::string_view value) -> absl::Status {
-      ASSIGN_OR_RETURN(const auto record, OpenRecord<records::CursorRecord>(key, value));
-      See(record.version(), 0);  // it starts with the epoch, like a token
-      new_.commit.Put(Family::kIndex, key, value);
-      return absl::OkStatus();
-    });
-  }
-
   // --- tasks ---
 
   // Takes one task after the other of [begin, end) of kTasks.
@@ -357,7 +301,7 @@ class Rebuilder {
       }
       return absl::OkStatus();
     };
-    RETURN_IF_ERROR(Each(Family::kTasks, begin, end, read));
+    RETURN_IF_ERROR(copier_.Each(Family::kTasks, begin, end, read));
     finish();
     return absl::OkStatus();
   }
@@ -565,7 +509,7 @@ class Rebuilder {
       return SaveInterrupted(*lease, facts);
     }
     Lane* lane = LaneOf(facts.lane, facts.group);
-    NoteUnique(facts);
+    deduplication_.NoteTask(facts);
     const records::TaskRecord* record = had_record ? &*facts.record : nullptr;
     *expiry = std::min(*expiry, Lifecycle::DeadlineOf(facts.extras(), block.create_time(), record).time);
     // The old state may be from before the task was suspended.
@@ -628,7 +572,7 @@ class Rebuilder {
       state = new_.state.TouchBlock(id, block.slot_count());
       new_.state.MarkGone(state, slot);
       if (fate == Fate::kOver) new_.state.End(task, {false, true, 0}, state, 0);
-      RETURN_IF_ERROR(FlushIfFull());
+      RETURN_IF_ERROR(copier_.FlushIfFull());
     }
     if (state != nullptr && state->alive == 0) {
       new_.state.RemoveBlock(state);  // nobody needs it any more
@@ -701,24 +645,9 @@ class Rebuilder {
 
   // --- keys ---
 
-  void NoteUnique(const Facts& facts) {
-    const SlotExtras& extras = facts.extras();
-    if (extras.unique_key.empty()) return;
-    // It may have given the key up.
-    const bool had =
-        known_.state.FindLease(facts.id) != nullptr || (facts.record && Lifecycle::WasHandedOut(*facts.record));
-    if (extras.unique_waiting && had) return;
-    records::UniqueRecord& record = unique_[keys_.Unique(facts.lane.queue, extras.unique_key)];
-    record.set_task_id(facts.id.value());
-    record.set_until(extras.unique_window > 0 ? facts.block->create_time() + extras.unique_window : 0);
-    if (extras.unique_window == 0) holders_.insert(facts.id);
-  }
-
-  void ForgetLater(Time until, const std::string& key) { new_.forgotten[BucketOf(until)].push_back(key); }
-
   // The records of deleted blocks stay until the last retained result is gone.
   absl::Status SaveProducers() {
-    return EachOf(Family::kIndex, 'P', [&](std::string_view key, std::string_view value) {
+    return copier_.EachOf(Family::kIndex, 'P', [&](std::string_view key, std::string_view value) {
       new_.commit.Put(Family::kIndex, key, value);
       const BlockId block(Decoder(key.substr(2)).Big64());
       if (blocks_.contains(block)) return absl::OkStatus();
@@ -731,55 +660,6 @@ class Rebuilder {
     });
   }
 
-  absl::Status SaveKeys() {
-    RETURN_IF_ERROR(EachOf(Family::kIndex, 'U', [&](std::string_view key, std::string_view value) -> absl::Status {
-      ASSIGN_OR_RETURN(const records::UniqueRecord record, OpenRecord<records::UniqueRecord>(key, value));
-      // Without a window the key is its living task's.
-      if (record.until() != 0 || holders_.contains(TaskId(record.task_id()))) unique_[std::string(key)] = record;
-      return absl::OkStatus();
-    }));
-    for (const auto& [key, record] : unique_) {
-      if (record.until() != 0) ForgetLater(record.until(), key);
-      new_.Put(Family::kIndex, key, record);
-      RETURN_IF_ERROR(FlushIfFull());
-    }
-    return EachOf(Family::kIndex, 'Q', [&](std::string_view key, std::string_view value) -> absl::Status {
-      ASSIGN_OR_RETURN(const records::RequestRecord record, OpenRecord<records::RequestRecord>(key, value));
-      ForgetLater(record.until(), std::string(key));
-      for (const auto& run : record.runs()) {
-        if (run.duplicate()) continue;  // another request made them
-        for (uint32_t i = 0; i < run.count(); ++i) enqueued_.insert(TaskId(run.first_task_id() + i));
-      }
-      new_.commit.Put(Family::kIndex, key, value);
-      return absl::OkStatus();
-    });
-  }
-
-  // What a schedule is, is worth keeping without how far it was: it waits for an operator then.
-  absl::Status SaveSchedules() {
-    RETURN_IF_ERROR(EachOf(Family::kMeta, 'd', [&](std::string_view key, std::string_view value) {
-      const std::string name(key.substr(2));
-      const std::string progress_key = keys_.ScheduleProgress(name);
-      new_.commit.Put(Family::kMeta, key, value);
-      if (const auto progress = from_.Get(Family::kMeta, progress_key); progress.ok()) {
-        new_.commit.Put(Family::kMeta, progress_key, *progress);
-        return absl::OkStatus();
-      }
-      records::ScheduleProgressRecord lost;
-      lost.set_paused(true);
-      lost.set_error("its progress was lost; it is paused until you resume it");
-      lost.set_error_time(time_seen_);
-      new_.Put(Family::kMeta, progress_key, lost);
-      report_.schedules_paused.push_back(name);
-      return absl::OkStatus();
-    }));
-    return EachOf(Family::kMeta, 'n', [&](std::string_view key, std::string_view) {
-      const std::string name(key.substr(2));
-      if (!from_.Get(Family::kMeta, keys_.Schedule(name)).ok()) report_.schedules_lost.push_back(name);
-      return absl::OkStatus();
-    });
-  }
-
   // What is forgotten when its time has passed; among it where the history of blocks stands that are gone.
   absl::Status SaveLists() {
     for (const auto& [id, block] : history_) {
@@ -788,7 +668,7 @@ class Rebuilder {
       const std::string key = keys_.Finishes(id);
       new_.PutBody(Family::kIndex, key, AddressList(block.addresses).body());
       new_.forgotten[last].push_back(key);
-      RETURN_IF_ERROR(FlushIfFull());
+      RETURN_IF_ERROR(copier_.FlushIfFull());
     }
     uint64_t number = 0;
     for (const auto& [bucket, keys] : new_.forgotten) {
@@ -796,7 +676,7 @@ class Rebuilder {
         std::string body;
         for (size_t i = begin; i < std::min(keys.size(), begin + kKeysPerList); ++i) PutBytes(&body, keys[i]);
         new_.PutBody(Family::kIndex, keys_.ExpiryList(bucket, number++), body);
-        RETURN_IF_ERROR(FlushIfFull());
+        RETURN_IF_ERROR(copier_.FlushIfFull());
       }
     }
     return absl::OkStatus();
@@ -854,8 +734,8 @@ class Rebuilder {
     known_.state.ForEachLease([&](const Lease& lease) { look(lease.task, "its block is lost; it was running"); });
     for (const auto& [id, lane] : known_.state.lanes()) RETURN_IF_ERROR(FindLostOf(*lane));
     // With the old state they are finished and forgotten, or named.
-    if (!report_.state_known) std::for_each(enqueued_.begin(), enqueued_.end(), look);
-    return EachOf(Family::kIndex, 'T', [&](std::string_view key, std::string_view value) {
+    if (!report_.state_known) std::for_each(deduplication_.enqueued().begin(), deduplication_.enqueued().end(), look);
+    return copier_.EachOf(Family::kIndex, 'T', [&](std::string_view key, std::string_view value) {
       const LaneId lane(Decoder(key.substr(2)).Big32());
       TimerRun run;
       const auto body = OpenValue(key, value);
@@ -890,14 +770,14 @@ class Rebuilder {
       const size_t piece_bytes = piece.size() + new_.options.checkpoint_piece_bytes;
       if (number + 1 >= blocks.size()) lane = AddLanes(new_.state, lane, applied.sequence, piece_bytes, &piece);
       new_.PutBody(Family::kMeta, keys_.CheckpointPiece(applied.sequence, number), piece);
-      RETURN_IF_ERROR(FlushIfFull());
+      RETURN_IF_ERROR(copier_.FlushIfFull());
     }
     std::string in_use;
     PutVarint(&in_use, applied.sequence);
     new_.PutBody(Family::kMeta, keys_.CheckpointInUse(), in_use);
     const std::string key = AppliedKey(keys_.partition());
     new_.commit.Put(Family::kMeta, key, EncodeApplied(key, applied));
-    return Flush(/*sync=*/true);
+    return copier_.Flush(/*sync=*/true);
   }
 
   const StoreReader& from_;
@@ -907,6 +787,8 @@ class Rebuilder {
   CoreContext known_;  // the old state, as far as it is known
   CoreContext new_;
   const Keys& keys_ = new_.keys;
+  RecordCopier copier_{known_, new_, to_};
+  DeduplicationRepair deduplication_{copier_};
   Timers timers_{new_};
   flows::JournalRepair journals_{known_, new_};
   RebuildReport report_;
@@ -916,9 +798,6 @@ class Rebuilder {
   std::map<BlockId, BlockHistory> history_;
   std::map<TaskId, std::pair<State, Time>> done_;
   std::map<LaneKey, LaneId> lane_numbers_;
-  std::map<std::string, records::UniqueRecord> unique_;  // that living tasks ask for, and stored ones
-  std::set<TaskId> holders_;                             // of unique keys without a window
-  std::set<TaskId> enqueued_;                            // that request ids name
   std::set<TaskId> lost_;
   std::vector<TaskId> streams_;  // saved tasks that have one
   uint64_t epoch_seen_ = 0;
