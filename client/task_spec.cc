@@ -249,6 +249,11 @@ auto NumberFrom(int64_t least, int64_t most) {
   };
 }
 
+absl::Status CheckPlainCost(std::string_view field, int64_t cost) {
+  if (cost >= 1 && cost <= 1'000) return absl::OkStatus();
+  return InvalidField(field, "must be 1 to 1,000; use named_costs for larger amounts");
+}
+
 absl::Status CheckHeaders(std::string_view field, const TextMap& headers) {
   size_t bytes = 0;
   for (const auto& [key, value] : headers) {
@@ -296,7 +301,7 @@ void VisitOptions(Visit visit) {
   visit({"run_timeout"}, &O::run_timeout, &C::run_timeout, SpanFrom(kShortest, kMonth));
   visit({"key"}, &O::key, nullptr, TextUpTo(256));
   visit({"group"}, &O::group, &C::group, TextUpTo(256));
-  visit({"cost"}, &O::cost, &C::cost, NumberFrom(1, 1'000));
+  visit({"cost"}, &O::cost, &C::cost, CheckPlainCost);
   visit({"result_retention"}, &O::result_retention, &C::result_retention, SpanFrom(absl::ZeroDuration(), kYear));
   visit({"keep_input"}, &O::keep_input, &C::keep_input, kAnyValue);
   visit({"worker_labels", &v1::TaskSpec::mutable_worker_labels}, &O::worker_labels, &C::worker_labels, CheckLabels);

@@ -211,6 +211,13 @@ TEST(TaskSpecTest, AStuckTaskThatIsAskedToStopSaysSo) {
   EXPECT_EQ(ToTaskInfo(task).priority, 0);
 }
 
+TEST(TaskSpecTest, ALargeCostSuggestsNamedCosts) {
+  NewTask task = Good();
+  task.options.cost = 1'001;
+  v1::TaskSpec spec;
+  EXPECT_NE(FillTaskSpec(task, &spec).message().find("use named_costs"), std::string::npos);
+}
+
 TEST(TaskSpecTest, WrongFieldsAreNamed) {
   struct Case {
     std::string field;
