@@ -77,7 +77,10 @@ void Lifecycle::EndAttempt(const Lease& lease, const AttemptEnd& end, records::T
   if (end.reported && rule.clears_suspicion) quarantine::ClearSuspicion(record);
   if (rule.outcome != v1::ATTEMPT_OUTCOME_UNSPECIFIED) AddAttempt(lease, end.worker, rule.outcome, end.error, record);
   if (rule.closes_callback && record->has_steps()) workflows_->AttemptEnded(lease.task, record);
-  if (record->has_output()) streams_->AttemptEnded(lease.task);
+  if (record->has_output()) {
+    const std::string warning = streams_->AttemptEnded(lease, end.kind == AttemptEnd::kCompleted);
+    if (!warning.empty()) AppendLog(lease.task, lease.attempt, {{0, warning}}, record);
+  }
   if (!rule.counts_failure) return;
   context_.state.Count(queue, Counter::kFailedTotal, 1);
   ++context_.stats.Of(queue, lease.type).failed;
@@ -90,7 +93,7 @@ void Lifecycle::RejectUndelivered(const StoredTask& task, const ErrorText& error
   lease.start_time = context_.now.wall;
   ++lease.attempt;
   EndAttempt(lease, {.kind = AttemptEnd::kFailed, .error = error}, &record);
-  EndWithRecord(&lease, std::move(record), State::kDead, DeadReason::kRejected);
+  Reject(&lease, std::move(record), DeadReason::kRejected);
 }
 
 Lifecycle::RetryDecision Lifecycle::DecideRetry(const Lease& lease, bool refund, records::TaskRecord* record) {

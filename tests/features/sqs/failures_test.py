@@ -27,6 +27,17 @@ class Retention(SharedSqsCase):
             self.advance(2 * DAY)
             self.assertEqual([message["MessageId"] for message in self.receive(failed)], [sent["MessageId"]])
 
+    def test_a_task_that_can_never_fit_a_throttle_follows_the_redrive_policy(self):
+        for options in {}, {"key": "k"}, {"delay": "1s", "group": "g"}:
+            failed = self.create()
+            queue = name_of(self.create_with_redrive(failed, 5))
+            self.b.web("CreateThrottle", {"throttle": {"name": queue, "queues": [queue], "unit": "u", "maxRunning": 1}})
+            for body, amount in ("large", 2), ("small", 1):
+                self.b.enqueue(queue, payload=b64(body), namedCosts={"u": amount}, **options)
+            self.advance(1)
+            self.assertIn("deliveries", self.b.web("Lease", {"queues": [queue], "wait": "10s"}))
+            self.assertEqual([message["Body"] for message in self.receive(failed)], ["large"])
+
     def test_a_quarantined_task_follows_the_redrive_policy(self):
         failed = self.create()
         queue = name_of(self.create_with_redrive(failed, 50))
