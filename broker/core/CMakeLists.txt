@@ -141,6 +141,7 @@ penstock_library(penstock_core
     costs/claims.cc
     costs/ledger.cc
     costs/messages.cc
+    costs/refund_limits.cc
     costs/unit_meters.cc
   UNIT
     quota/accounts.cc

@@ -105,6 +105,7 @@ struct TaskPlace {
 struct TaskCost {
   uint16_t plain = 1;
   std::string_view named = {};  // see broker/storage/named_costs.h
+  std::string_view spent = {};  // of a woken task: what its earlier runs have reported, encoded like `named`
 };
 
 }  // namespace penstock::broker

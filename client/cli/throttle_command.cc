@@ -54,7 +54,8 @@ std::string CircuitsText(const v1::Throttle& throttle) {
 
 Row MeterRow(const v1::Throttle& throttle, const v1::ThrottleMeter& meter, absl::Time now) {
   std::string scope = meter.scope();
-  if (scope.empty()) scope = throttle.per() <= v1::THROTTLE_PER_ALL ? "all" : "?";
+  if (scope.empty())
+    scope = throttle.per() <= v1::THROTTLE_PER_ALL ? "all" : fmt::format("(unknown {})", PerText(throttle.per()));
   const bool admits = meter.state() <= v1::METER_STATE_OPEN && meter.circuit() <= v1::CIRCUIT_STATE_CLOSED;
   return {{{.title = "METER", .shrink_to = 12}, {scope, Style::kBold}},
           {{.title = "RUNNING", .right = true}, throttle.has_max_running() ? FormatCount(meter.running()) : "-"},

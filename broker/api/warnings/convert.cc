@@ -38,6 +38,7 @@ constexpr auto kWarningCodes = std::to_array<std::string_view>({
     "undeclared-schedule",   "uninherited-headers",
     "unknown-cost-unit",     "unread-signals",
     "untyped-binary",        "unusable-dead-letter-queue",
+    "unused-capacity",
 });
 
 }  // namespace

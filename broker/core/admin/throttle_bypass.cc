@@ -13,7 +13,8 @@ namespace {
 
 constexpr std::string_view kBypassedThrottle = "bypassed-throttle";
 // Their subject is the throttle.
-constexpr std::array kThrottleWarnings = {kBypassedThrottle, costs::kMissingCost, costs::kOversizedCost};
+constexpr std::array kThrottleWarnings = {kBypassedThrottle, costs::kMissingCost, costs::kOversizedCost,
+                                          costs::kUnusedCapacity};
 
 }  // namespace
 

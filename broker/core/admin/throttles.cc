@@ -192,6 +192,7 @@ void Throttles::FindSamples(const Throttle& throttle, ThrottleView* view) {
     auto found = nameless.find(NameHash(name));
     if (found == nameless.end()) continue;
     found->second->scope = name;
+    found->second->sample = TaskId();
     nameless.erase(found);
   }
   const auto find = [&](uint64_t group, uint64_t key) {

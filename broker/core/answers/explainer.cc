@@ -439,7 +439,7 @@ void Explainer::AddMeters(const Lifecycle::StoredTask& task, const Lane& lane, s
   Meters& meters = dispatcher_.meters();
   if (!meters.any()) return;
   const TaskPlace place = dispatcher_.deliverer().PlaceOf(lane, task.type);
-  const TaskCost cost{task.extras().cost, task.spec()};
+  const TaskCost cost = meters.ledger().CostOf(task);
   const ThrottleRule* exceeded = meters.FindExceeded(place, cost, task.record.get());
   if (exceeded != nullptr) {
     std::string text = "it will be rejected, because " + costs::DescribeOversizedCost(*exceeded, cost);

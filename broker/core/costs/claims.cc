@@ -4,21 +4,22 @@
 #include <utility>
 #include <vector>
 
+#include "broker/core/costs/messages.h"
 #include "broker/core/dispatch/meters.h"
 #include "broker/core/dispatch/ready_index.h"
 
 namespace penstock::broker {
 namespace {
 
-// An available claim that no worker uses ends at its second review.
 constexpr Span kClaimReviewInterval = 15 * kSecond;
 constexpr uint32_t kRefusalsBeforeInheriting = 8;
 constexpr uint32_t kRefusalsPerUnusedClaim = 1'000;
-constexpr uint32_t kMaxReviewDoublings = 6;
+constexpr uint32_t kMaxHoldDoublings = 6;
 
-// Doubles with each unused claim, so that a lane whose workers are rarely free still gets its turn.
-Span ReviewInterval(uint32_t refusals) {
-  return kClaimReviewInterval << std::min(refusals / kRefusalsPerUnusedClaim, kMaxReviewDoublings);
+// How long an available amount is held. It doubles with each unused claim, so that a lane whose workers are rarely
+// free still gets its turn.
+Span HoldTime(uint32_t refusals) {
+  return kClaimReviewInterval << std::min(refusals / kRefusalsPerUnusedClaim, kMaxHoldDoublings);
 }
 
 // REQUIRES: the lane is ready.
@@ -60,7 +61,7 @@ Meters::Claim& Meters::AddToClaim(LaneId lane, const Parked& lane_class, const M
   const auto [entry, is_new] = claims_.try_emplace(lane);
   Claim& claim = entry->second;
   if (is_new) {
-    claim.review = context_.now.wall + ReviewInterval(refusals_[lane]);
+    claim.review = context_.now.wall + kClaimReviewInterval;
     claim_reviews_.insert({claim.review, lane});
   }
   claim.lane_class = lane_class;
@@ -167,13 +168,23 @@ void Meters::RecheckClaim(const Lane& lane) {
   }
 }
 
-void Meters::ReviewClaims() {
+void Meters::ReviewClaims(absl::FunctionRef<bool(const QueueState&, TypeId)> has_worker) {
   while (!claim_reviews_.empty() && claim_reviews_.begin()->first <= context_.now.wall) {
     const LaneId id = claim_reviews_.begin()->second;
     Claim& claim = claims_.at(id);
     const Lane* lane = context_.state.FindLane(id);
-    if (!claim.waiting || lane == nullptr || lane->queue->paused()) {
-      if (!claim.waiting) refusals_[id] += kRefusalsPerUnusedClaim;
+    if (lane == nullptr || lane->queue->paused()) {
+      EndClaim(id);
+      continue;
+    }
+    uint32_t& refusals = refusals_[id];
+    const bool abandoned = !has_worker(*lane->queue, claim.lane_class.type);
+    if ((abandoned || !claim.waiting) && refusals >= kRefusalsPerUnusedClaim) {
+      costs::WarnOfUnusedClaim(context_, *rules_.Find(claim.meters.back().throttle), claim.lane_class);
+    }
+    if (claim.waiting) claim.available_since = context_.now.wall;
+    if (abandoned || claim.available_since + HoldTime(refusals) <= context_.now.wall) {
+      refusals += kRefusalsPerUnusedClaim;
       EndClaim(id);
       continue;
     }
@@ -181,7 +192,7 @@ void Meters::ReviewClaims() {
       return !Judge(*rules_.Find(key.throttle), key, At(key).claimed).open();
     });
     claim_reviews_.erase(claim_reviews_.begin());
-    claim.review = context_.now.wall + ReviewInterval(refusals_[id]);
+    claim.review = context_.now.wall + kClaimReviewInterval;
     claim_reviews_.insert({claim.review, id});
   }
 }

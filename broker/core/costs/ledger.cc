@@ -1,32 +1,57 @@
 #include "broker/core/costs/ledger.h"
 
 #include <algorithm>
+#include <map>
 #include <optional>
 #include <utility>
 
 #include "broker/core/costs/messages.h"
 #include "broker/core/dispatch/meters.h"
 #include "broker/storage/named_costs.h"
+#include "penstock/v1/task.pb.h"
 #include "penstock/v1/workflow_service.pb.h"
 
 namespace penstock::broker::costs {
-namespace {
 
-// The refill has replaced an old reservation. If many long runs ended together, full refunds would admit many bursts.
-uint64_t DiscountLateRefund(const Bucket& bucket, uint64_t unused, Span run_time) {
-  const Span fill_time = bucket.TimeFor(bucket.burst) / 1'000;
-  return run_time <= fill_time ? unused : static_cast<uint64_t>(__int128_t{unused} * fill_time / run_time);
+int64_t Ledger::DeficitOf(const MeterKey& key) const {
+  return std::max<int64_t>(context_.state.TimesOf(key).full - context_.now.wall * 1'000, 0);
 }
 
-}  // namespace
+std::string_view Ledger::SpentBy(TaskId task) const {
+  const std::string* spent = spent_.Find(task);
+  return spent == nullptr ? std::string_view() : *spent;
+}
 
-void Ledger::BeginRun(Lease* lease, const TaskPlace& place, std::string_view spec, bool woken) {
+// The history of the buckets is lost, so this assumes that all of the refill has gone to each reservation.
+void Ledger::Restore() {
+  std::map<FencingToken, TaskId> tasks;
+  for (const auto& [task, run] : context_.state.run_costs()) tasks[context_.state.FindLease(task)->token] = task;
+  std::map<MeterKey, int64_t> deficits;
+  for (const auto& [token, task] : tasks) {
+    const Lease& lease = *context_.state.FindLease(task);
+    const auto& charges = context_.state.FindRunCosts(task)->charges;
+    const int64_t refill = (context_.now.wall - lease.start_time) * 1'000;
+    for (const auto& [rule, key] : meters_.UnitMetersOf(Meters::PlaceOf(context_.state, lease))) {
+      const auto charge = charges.find(rule->id);
+      if (charge == charges.end()) continue;
+      const int64_t left = std::max<int64_t>(rule->bucket.TimeFor(charge->second.reserved) - refill, 0);
+      int64_t& deficit = deficits[key];
+      deficit = std::min(deficit + left, DeficitOf(key));
+      refund_limits_.AddRun(key, token, deficit);
+    }
+  }
+}
+
+void Ledger::BeginRun(Lease* lease, const TaskPlace& place, const TaskCost& cost, bool woken) {
   const Meters::UnitMeters counting = meters_.UnitMetersOf(place);
   if (counting.empty()) return;
-  RunCosts run{ExtractNamedCosts(spec), woken};
+  RunCosts run{ExtractNamedCosts(cost.named), woken};
+  if (!woken) spent_.Erase(lease->task);
   for (const auto& [rule, key] : counting) {
     if (!FindNamedCost(run.declared, rule->unit)) WarnOfMissingCost(context_, *rule, place, run.declared);
-    if (rule->bucket.interval > 0) run.charges[rule->id].reserved = rule->AmountOf({.named = run.declared});
+    if (rule->bucket.interval == 0) continue;
+    run.charges[rule->id].reserved = rule->AmountOf(cost);
+    refund_limits_.AddRun(key, lease->token, DeficitOf(key));
   }
   context_.state.SetRunCosts(lease, std::move(run));
 }
@@ -74,18 +99,27 @@ void Ledger::NoteStep(const ApplyStepCommand& step) {
 void Ledger::EndRun(const Lease& lease, const TaskOutcome& outcome) {
   const RunCosts* run = context_.state.FindRunCosts(lease.task);
   if (run == nullptr || lease.stuck) return;
-  // Any other outcome may have interrupted a step's body before it was stored.
-  const bool orderly = outcome.kind == OutcomeKind::kCompleted || outcome.steps != nullptr;
-  const bool idle = !lease.started || (run->only_replays && orderly);
+  const bool suspends = outcome.steps != nullptr;
+  v1::TaskSpec totals;
   for (const auto& [rule, key] : meters_.UnitMetersOf(Meters::PlaceOf(context_.state, lease))) {
     const auto found = run->charges.find(rule->id);
     if (found == run->charges.end()) continue;
     const Charge& charge = found->second;
-    const uint64_t used = charge.reported.value_or(idle ? 0 : charge.reserved);
+    const std::optional<uint64_t> spent = FindNamedCost(SpentBy(lease.task), rule->unit);
+    // The code after the last wait can work outside steps, so only a handler that reports is trusted there. Any other
+    // outcome may have interrupted a step's body before it was stored.
+    const bool trusted = suspends || (outcome.kind == OutcomeKind::kCompleted && spent.has_value());
+    const bool idle = !lease.started || (run->only_replays && trusted);
+    if (!charge.reported && !idle) continue;
+    const uint64_t used = charge.reported.value_or(0);
+    if (suspends && (charge.reported || spent)) (*totals.mutable_named_costs())[rule->unit] = spent.value_or(0) + used;
     if (used >= charge.reserved) continue;
-    const Span run_time = context_.now.wall - lease.start_time;
-    meters_.Refund(*rule, key, DiscountLateRefund(rule->bucket, charge.reserved - used, run_time));
+    const uint64_t unused = charge.reserved - used;
+    NoteRefill(key);
+    meters_.Refund(key, unused, refund_limits_.TakeRefund(key, lease.token, rule->bucket.TimeFor(unused)));
   }
+  if (totals.named_costs().empty()) return spent_.Erase(lease.task);
+  spent_.Set(lease.task, totals.SerializeAsString());
 }
 
 void Ledger::CancelRefunds(ThrottleId throttle, bool new_unit) {

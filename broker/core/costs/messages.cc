@@ -38,8 +38,17 @@ void WarnOfMissingCost(CoreContext& context, const ThrottleRule& rule, const Tas
 
 void WarnOfOversizedCost(CoreContext& context, const ThrottleRule& rule, const TaskPlace& place, const TaskCost& cost) {
   warnings::Raise(context, *context.state.FindQueue(place.queue), kOversizedCost, rule.name, [&] {
-    return fmt::format("a task of type {} is dead, because {}, and then redrive it", context.state.TypeName(place.type),
-                       DescribeOversizedCost(rule, cost));
+    return fmt::format("a task of type {} was rejected, because {}, and then redrive it",
+                       context.state.TypeName(place.type), DescribeOversizedCost(rule, cost));
+  });
+}
+
+void WarnOfUnusedClaim(CoreContext& context, const ThrottleRule& rule, const Parked& lane_class) {
+  warnings::Raise(context, *context.state.FindQueue(lane_class.queue), kUnusedCapacity, rule.name, [&] {
+    return fmt::format(
+        "throttle {} repeatedly saved up {} for a task of type {} that no worker took, which delays it and other "
+        "tasks; add workers for that type, or keep them polling",
+        rule.name, rule.unit, context.state.TypeName(lane_class.type));
   });
 }
 

@@ -29,17 +29,18 @@ const ThrottleRule* Meters::FindExceeded(const TaskPlace& place, const TaskCost&
 }
 
 void Meters::ChargeExcess(const ThrottleRule& rule, const MeterKey& key, uint64_t amount) {
+  ledger_.NoteRefill(key);
   MeterTimes times = context_.state.TimesOf(key);
   times.full = rule.bucket.Take(times.full, context_.now.wall, amount);
   context_.state.SetTimes(key, times);
   if (Load& load = loads_[rule.id]; load.taken > 0) load.cost += amount;
 }
 
-void Meters::Refund(const ThrottleRule& rule, const MeterKey& key, uint64_t amount) {
-  Load& load = loads_[rule.id];
-  load.cost -= std::min(load.cost, amount);
+void Meters::Refund(const MeterKey& key, uint64_t unused, int64_t refill) {
+  Load& load = loads_[key.throttle];
+  load.cost -= std::min(load.cost, unused);
   MeterTimes times = context_.state.TimesOf(key);
-  times.full = std::max<int64_t>(times.full - rule.bucket.TimeFor(amount), 0);
+  times.full -= refill;
   context_.state.SetTimes(key, times);
   if (Meter* meter = Find(key)) NoteOpening(key, *meter);
 }

@@ -187,6 +187,16 @@ Deliverer::Admission Deliverer::Admit(const Lane& lane, TypeId type, const TaskC
   return meters_.Fits(place, cost) ? Admission::kStart : Admission::kWait;
 }
 
+bool Deliverer::PassesClaims(Lane* lane) {
+  if (context_.state.PrecedenceOf(lane->ready->owner->type) != kStartedPrecedence) return false;
+  const std::optional<TaskId> id = lane->hold() != nullptr ? lane->hold()->task : FirstOf(lane);
+  if (!id) return false;
+  const auto task = lifecycle_.Load(*id);
+  if (!task.ok() || task->block == nullptr) return false;  // its delivery reports the error
+  const TaskCost cost = meters_.ledger().CostOf(*task);
+  return !cost.spent.empty() && meters_.Check(PlaceOf(*lane, task->type), &cost).open();
+}
+
 bool Deliverer::RejectIfOversized(Lane* lane, const Lifecycle::StoredTask& task) {
   const TaskPlace place = PlaceOf(*lane, task.type);
   const TaskCost cost{task.extras().cost, task.spec()};
@@ -421,10 +431,11 @@ bool Deliverer::DeliverStored(Lane* lane, Lifecycle::StoredTask&& stored, Time d
 
 void Deliverer::Meter(const Lane& lane, const Loan& loan, Lease* lease) {
   const TaskPlace place = PlaceOf(lane, loan.type);
-  const std::string_view spec = loan.stored != nullptr ? loan.stored->spec() : loan.block->spec(loan.task.slot());
-  lease->metered = meters_.Take(place, {lease->cost, spec}, lease);
+  const TaskCost cost = loan.stored != nullptr ? meters_.ledger().CostOf(*loan.stored)
+                                               : TaskCost{lease->cost, loan.block->spec(loan.task.slot())};
+  lease->metered = meters_.Take(place, cost, lease);
   if (!meters_.has_units()) return;
-  meters_.ledger().BeginRun(lease, place, spec, loan.stored != nullptr && loan.stored->blocked());
+  meters_.ledger().BeginRun(lease, place, cost, loan.stored != nullptr && loan.stored->blocked());
 }
 
 void Deliverer::Lend(Lane* lane, Session* session, SessionMessage& message, const Loan& loan) {

@@ -44,6 +44,8 @@ class Deliverer {
   // The task that the lane gives next, whether its time has come or not, or another holds its key; nullopt: none is
   // known.
   std::optional<TaskId> FirstOf(Lane* lane);
+  // Whether the next task of a ready lane is a wake that can start despite another lane's claim.
+  bool PassesClaims(Lane* lane);
 
   // How the lane's head is counted by throttles.
   TaskPlace PlaceOf(const Lane& lane, TypeId type) const;
@@ -113,7 +115,7 @@ class Deliverer {
   Admission Admit(const Lane& lane, TypeId type, const TaskCost& cost, const records::TaskRecord* record);
   bool IsThrottled(const Lane& lane, const Lifecycle::StoredTask& task) {
     return meters_.any() &&
-           Admit(lane, task.type, {task.extras().cost, task.spec()}, task.record.get()) == Admission::kWait;
+           Admit(lane, task.type, meters_.ledger().CostOf(task), task.record.get()) == Admission::kWait;
   }
   // For a task that has left its lane. True: it can never fit a throttle, and is dead now.
   bool RejectIfOversized(Lane* lane, const Lifecycle::StoredTask& task);

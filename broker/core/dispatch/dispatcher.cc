@@ -269,6 +269,11 @@ bool Dispatcher::Deal() {
   if (stopped_) return true;
   const uint64_t taken_before = deliverer_.taken();
   deliverer_.set_bytes_limit(context_.delivered_bytes + kBytesPerRun);
+  if (meters_.has_claims()) {
+    meters_.ReviewClaims([this](const QueueState& queue, TypeId type) {
+      return context_.state.IsGraph(type) || FindWorkers(queue, type).fitting.connected > 0;
+    });
+  }
   meters_.Wake();
   Unpark();
   if (!ServeBudgetWaiters()) return false;
@@ -318,7 +323,7 @@ bool Dispatcher::ParkIfClosed(Lane* lane) {
   const LaneClass& lane_class = *lane->ready->owner;
   const TaskPlace place = deliverer_.PlaceOf(*lane, lane_class.type);
   MeterVerdict verdict = meters_.Check(place, nullptr);
-  if (verdict.open()) return false;
+  if (verdict.open() || (verdict.by_claim && deliverer_.PassesClaims(lane))) return false;
   if (meters_.has_claims()) meters_.NoteRefusal(place, &verdict);
   if (verdict.whole_class) {
     meters_.Wait(verdict, {LaneId(), lane_class.queue, lane_class.type, lane_class.urgency});

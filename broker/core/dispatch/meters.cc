@@ -284,7 +284,6 @@ void Meters::Wait(const MeterVerdict& closed, const Parked& waiter) {
 
 void Meters::Wake() {
   if (circuits_.next_expiry() <= context_.now.wall) circuits_.Expire();
-  if (has_claims()) ReviewClaims();
   while (!wakes_.empty() && wakes_.begin()->first <= context_.now.wall) {
     const MeterKey key = wakes_.begin()->second;
     Meter& meter = At(key);
@@ -382,6 +381,10 @@ bool Meters::Take(const TaskPlace& place, const TaskCost& task, const Lease* lea
       counted = true;
     }
     if (rule.bucket.interval > 0) {
+      if (!rule.unit.empty()) ledger_.NoteRefill(key);
+      if (lease != nullptr && (rule.per == ThrottlePer::kGroup || rule.per == ThrottlePer::kKey)) {
+        last_started_.Set({rule.id.value(), key.scope}, lease->task);
+      }
       MeterTimes times = context_.state.TimesOf(key);
       if (times == MeterTimes()) context_.state.PruneTimes(now);
       times.full = rule.bucket.Take(times.full, now, cost);
@@ -398,6 +401,7 @@ bool Meters::Take(const TaskPlace& place, const TaskCost& task, const Lease* lea
 }
 
 void Meters::GiveBack(const TaskPlace& place, const TaskCost& cost, const Lease* lease) {
+  if (lease != nullptr) ledger_.EndLease(*lease);
   ForEachCounting(place, [&](const ThrottleRule& rule, const MeterKey& key) {
     if (rule.circuit_breaker && lease != nullptr) circuits_.RemoveLease(key, lease->task);
     if (rule.max_running == 0) return true;
@@ -575,6 +579,7 @@ void Meters::Restore() {
   }
   left_alone_until_ = cooled_until_;
   for (ThrottleId id : rules_.ids()) Recount(id, false);
+  ledger_.Restore();
 }
 
 // --- views ---
@@ -688,6 +693,10 @@ void Meters::Describe(ThrottleId throttle, size_t max_meters, ThrottleView* view
     }
     if (rule->bucket.interval > 0) {
       meter_view.available = rule->bucket.Available(context_.state.TimesOf(key).full, context_.now.wall);
+    }
+    if (const TaskId* task = last_started_.Find({throttle.value(), key.scope});
+        task != nullptr && meter_view.scope.empty()) {
+      meter_view.sample = *task;
     }
     if (rule->per == ThrottlePer::kQueue) {
       const QueueState* queue = context_.state.FindQueue(QueueId(static_cast<uint32_t>(key.scope)));

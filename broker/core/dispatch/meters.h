@@ -16,6 +16,7 @@
 #include "absl/container/inlined_vector.h"
 #include "absl/functional/function_ref.h"
 #include "broker/core/breaker/circuits.h"
+#include "broker/core/cache/recent_map.h"
 #include "broker/core/costs/ledger.h"
 #include "broker/core/dispatch/throttle_rules.h"
 #include "broker/core/state/core_context.h"
@@ -123,10 +124,13 @@ class Meters {
   // The throttle that rejects a task because it can never fit, or null. A started workflow is never rejected.
   const ThrottleRule* FindExceeded(const TaskPlace& place, const TaskCost& cost, const records::TaskRecord* record);
   void ChargeExcess(const ThrottleRule& rule, const MeterKey& key, uint64_t amount);
-  void Refund(const ThrottleRule& rule, const MeterKey& key, uint64_t amount);
+  // `refill`: the nanoseconds that the bucket gains.
+  void Refund(const MeterKey& key, uint64_t unused, int64_t refill);
   // Bases the estimates of throttles that have not counted a task yet on a waiting one.
   void SeedAverageCost(const TaskPlace& place, absl::FunctionRef<std::optional<TaskId>()> sample);
   bool has_claims() const { return !claims_.empty(); }
+  // Ends the claims that no worker uses. Precedes Wake.
+  void ReviewClaims(absl::FunctionRef<bool(const QueueState&, TypeId)> has_worker);
   // Precedes Wait. Narrows the verdict to the ready lane if parking its class would stop the claimant.
   void NoteRefusal(const TaskPlace& place, MeterVerdict* closed);
   // The lane has been refreshed, and may have another first task.
@@ -220,7 +224,8 @@ class Meters {
     Parked lane_class;
     std::vector<MeterKey> meters;
     Time review = 0;
-    bool waiting = true;  // for capacity, at or since the last review
+    Time available_since = 0;  // unless it is waiting
+    bool waiting = true;       // for capacity, at or since the last review
     bool inherited = false;
     Heir heir;
   };
@@ -230,7 +235,12 @@ class Meters {
   // As Judge, but respects claims. `cost` is as in Check.
   MeterVerdict JudgeLane(const ThrottleRule& rule, const MeterKey& key, const TaskCost* cost, LaneId lane) {
     if (rule.unit.empty()) return Judge(rule, key, cost == nullptr ? 0 : cost->plain);
-    return JudgeWithClaim(rule, key, cost == nullptr ? 0 : std::max<uint64_t>(rule.AmountOf(*cost), 1), lane);
+    if (cost == nullptr) return JudgeWithClaim(rule, key, 0, lane);
+    const uint64_t amount = std::max<uint64_t>(rule.AmountOf(*cost), 1);
+    if (rule.PassesClaims(*cost)) {
+      if (const MeterVerdict verdict = Judge(rule, key, amount); verdict.open()) return verdict;
+    }
+    return JudgeWithClaim(rule, key, amount, lane);
   }
   MeterVerdict JudgeWithClaim(const ThrottleRule& rule, const MeterKey& key, uint64_t amount, LaneId lane);
   // A task does not fit. Afterwards, Check refuses its lane.
@@ -241,7 +251,6 @@ class Meters {
   void EndClaimsOn(ThrottleId throttle);
   // A task of the lane has started.
   void FinishClaim(LaneId lane);
-  void ReviewClaims();
   // False: its amount is not available yet.
   bool UnparkClaimant(const MeterKey& key, Meter& meter, absl::FunctionRef<void(const Parked&)> visit);
   std::string ExplainUnits(const ThrottleRule& rule, const MeterVerdict& closed, uint64_t amount);
@@ -284,6 +293,8 @@ class Meters {
   std::map<LaneId, Claim> claims_;
   absl::btree_set<std::pair<Time, LaneId>> claim_reviews_;
   absl::flat_hash_map<LaneId, uint32_t> refusals_;  // by claims, since the lane was last served
+  // By throttle and scope. Meters know groups and keys only by hash, so views read the names from these tasks.
+  RecentMap<std::pair<uint64_t, uint64_t>, TaskId, 10'000> last_started_;
 };
 
 }  // namespace penstock::broker

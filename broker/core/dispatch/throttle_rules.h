@@ -33,7 +33,15 @@ struct ThrottleRule {
   std::string unit = {};
 
   uint64_t AmountOf(const TaskCost& cost) const {
-    return unit.empty() ? cost.plain : FindNamedCost(cost.named, unit).value_or(1);
+    if (unit.empty()) return cost.plain;
+    const uint64_t estimate = FindNamedCost(cost.named, unit).value_or(1);
+    const uint64_t spent = max_running > 0 ? 0 : FindNamedCost(cost.spent, unit).value_or(0);
+    // Reserving the overrun keeps a handler that works in every wake from bypassing the limit.
+    return spent <= estimate ? estimate - spent : std::min(spent - estimate, estimate);
+  }
+  // A wake that needs only a part of its estimate has had its turn already.
+  bool PassesClaims(const TaskCost& cost) const {
+    return !cost.spent.empty() && AmountOf(cost) < AmountOf({cost.plain, cost.named});
   }
   // The highest amount that fits. REQUIRES: it has a unit.
   uint64_t capacity() const { return max_running > 0 ? max_running : bucket.burst; }

@@ -7,7 +7,9 @@ from pathlib import Path
 from cost_case import BURST, RATE, SECONDS_PER_TOKEN, CostCase, costing, report
 from harness.cli import CliCase
 from harness.messages import child, graph, lease_of, step
+from harness.task_case import Run
 from harness.tiers import main
+from harness.waiting import until
 
 
 class Limits(CostCase):
@@ -96,8 +98,55 @@ class Limits(CostCase):
             self.b.advance(60)
             run = self.take("c")
             self.assertEqual(self.used(), used + 3000)
+        run.complete()  # it may have worked after its last step
+        self.assertEqual(self.used(), 9000)
+
+    def nap(self, run: Run, name: str = "nap") -> None:
+        run.apply(name, sleep="60s")
+        run.suspend(name)
+        self.b.advance(60)
+
+    def test_a_wake_reserves_the_rest_of_the_estimate_or_the_overrun(self) -> None:
+        self.call("CreateThrottle", throttle={"name": "at-once", "unit": "tokens", "maxRunning": BURST})
+        run, total = self.running(1000), 0
+        for number, (used, reserved) in enumerate([(600, 400), (0, 400), (400, 0), (100, 100), (1500, 1000)]):
+            if used:
+                report(run, tokens=used)
+            total += used
+            self.nap(run, f"nap{number}")
+            run = self.take("c")
+            self.assertEqual(self.used(), total + reserved)
+            self.assertEqual(self.call("GetThrottle", name="at-once")["throttle"]["running"], "1000")
         run.complete()
-        self.assertEqual(self.used(), 6000)
+        self.assertEqual(self.used(), total)
+
+    def test_unreported_steps_do_not_run_free_repeatedly(self) -> None:
+        run = self.running(1000)
+        report(run, tokens=1000)
+        for name, used in ("first", 1000), ("second", 2000):
+            self.nap(run, name)
+            run = self.take("c")
+            self.assertEqual(self.used(), used)
+            run.apply(f"{name}-body", run={})
+
+    def test_a_wake_finishes_ahead_of_a_task_that_waits_for_tokens(self) -> None:
+        runs = [self.running(4500), self.running(4500, key="k")]
+        self.start(costing(BURST, "large"))
+        self.session("large").say({"credit": 1})
+        self.assertEqual(self.poll(), [])
+        for run in runs:
+            report(run, tokens=4400)
+            self.nap(run)
+            self.assertEqual(self.take("c").complete(), run.id)
+        self.assertEqual(self.used(), 8800)
+
+    def test_a_wake_waits_for_the_rest_of_its_estimate(self) -> None:
+        run = self.running(3000)
+        report(run, tokens=1000)
+        self.nap(run)
+        self.start(costing(9000, "other"))
+        self.take("other").complete()
+        self.assertIn("the task needs 2000, and the bucket has 0", self.reason(run.id))
 
     def test_a_started_workflow_survives_a_lower_limit(self) -> None:
         run = self.running(3000)
@@ -109,16 +158,19 @@ class Limits(CostCase):
 
     def test_a_large_task_without_a_worker_delays_others_only_briefly(self) -> None:
         self.running(1).complete()
-        self.start(costing(BURST, "large"))
-        self.assertEqual(self.poll("large"), [])
-        small = self.start(costing(10))
-        self.assertEqual(self.poll("c"), [])
-        self.assertIn("a task ahead of it needs 10000", self.reason(small))
-        self.b.advance(SECONDS_PER_TOKEN)
-        self.b.advance(30)
-        self.assertEqual(len(self.poll("c")), 1)
+        large = self.start(costing(BURST, "large"))
+        small = [self.start(costing(10)) for _ in range(2)]
+        for warnings in [], ["unused-capacity"]:
+            with self.session("large") as worker:
+                worker.say({"credit": 1})
+                until(lambda: "a task ahead of it needs 10000" in str(self.call("ExplainTask", taskId=small[1])))
+            until(lambda: "no connected worker" in str(self.call("ExplainTask", taskId=large)))
+            self.assertEqual(self.poll("c"), [])
+            self.b.advance(15)
+            self.assertEqual((len(self.poll("c")), self.warnings()), (1, warnings))
 
-    def test_a_large_task_outlasts_a_worker_that_polls_rarely(self) -> None:
+    def test_a_large_task_outlasts_a_busy_worker_with_a_warning(self) -> None:
+        self.session("large")  # without credit
         self.call("UpdateThrottle", name="llm", noRate=True, maxRunning=8)
         run = self.running(1)
         self.start(costing(8, "large"))
@@ -130,6 +182,7 @@ class Limits(CostCase):
                 self.b.advance(16)
             small = self.poll("c")
             if self.poll("large"):
+                self.assertEqual(self.warnings(), ["unused-capacity"])
                 return
             self.call("Finish", queue="q", outcomes=[lease_of(small[0]) | {"completed": {}}])
         self.fail("the large task never started")
@@ -142,14 +195,23 @@ class Limits(CostCase):
         self.start(child(queue="other", namedCosts={"gpus": 1}))
         self.assertIn("deliveries", self.call("Lease", queues=["other"], workerName="w", wait="0s"))
 
-    def test_a_run_that_outlasts_the_refill_gets_a_partial_refund(self) -> None:
-        self.call("UpdateThrottle", name="llm", rate=RATE | {"burst": 10})
+    def test_a_refund_omits_what_a_full_bucket_would_have_lost(self) -> None:
         run = self.running(10)
         report(run, tokens=0)
-        self.b.advance(40 * SECONDS_PER_TOKEN)
-        self.running(10)
+        self.b.advance(7 * SECONDS_PER_TOKEN)
+        self.running(5000)
         run.complete()
-        self.assertEqual(self.throttle()["meters"][0]["available"], "2")
+        self.assertEqual(self.used(), 5000)
+
+    def test_a_long_run_is_refunded_in_full_while_the_bucket_stays_low(self) -> None:
+        self.call("UpdateThrottle", name="llm", rate=RATE | {"burst": 10})
+        run = self.running(10)
+        report(run, tokens=5)
+        for _ in range(8):
+            self.b.advance(5 * SECONDS_PER_TOKEN)
+            self.running(5).complete()
+        run.complete()
+        self.assertEqual(self.throttle()["meters"][0]["available"], "5")
 
     def test_missing_and_misspelled_units_warn(self) -> None:
         self.start(child(namedCosts={"tokens": 0, "requests": 1}))
@@ -219,6 +281,14 @@ class Cli(CostCase, CliCase):
         self.assertIn("300,000,000 tokens/1m", self.cli("throttle", "create", "llm", *flags, "--unit=tokens")[0])
         self.assertEqual(self.cli_json("throttle", "update", "llm", "--rate=2000000/m")["unit"], "tokens")
         self.assertFalse(self.cli_json("throttle", "update", "llm", "--rate=5/m", "--unit", "").get("unit"))
+
+    def test_an_idle_meter_keeps_its_name(self) -> None:
+        self.cli("throttle", "create", "tenants", "--queue=idle", "--per=group", "--rate=1/24h")
+        self.running(1, "idle", group="acme").complete()
+        self.running(1, "idle", group="initech", resultRetention="0s").complete()
+        shown = self.cli("throttle", "get", "tenants")[0]
+        self.assertIn("acme", shown)
+        self.assertIn("(unknown group)", shown)
 
     def test_tasks(self) -> None:
         task = self.cli("enqueue", "--cost", "tokens=12000", "--cost=3", "--cost", "requests=0", "q", "t")[0].strip()

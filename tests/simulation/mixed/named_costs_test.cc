@@ -1,7 +1,10 @@
 // Named costs under a simulated clock: exact amounts, and fairness between large and small tasks.
 
+#include <algorithm>
+#include <iterator>
 #include <map>
 #include <memory>
+#include <random>
 #include <string>
 #include <tuple>
 
@@ -76,6 +79,35 @@ TEST_F(NamedCostsTest, AStuckHandlerKeepsItsAmountAcrossARestart) {
   EXPECT_EQ(Delivered(), (Tasks{stuck, fitting}));
   Restart({fitting});
   EXPECT_EQ(Delivered(), Tasks{waiting});
+}
+
+TEST_F(NamedCostsTest, RefundsNeverLetUsageExceedTheBurst) {
+  Limit("llm", "tokens", {1'000, kSecond});
+  std::seed_seq seed{64};
+  std::mt19937 random(seed);
+  std::map<TaskId, uint64_t> running;
+  Time full = 0;  // of a bucket that is charged the actual amounts when the runs start
+  int waiting = 0;
+  for (int turn = 0; turn < 600; ++turn) {
+    if (random() % 8 == 0) Advance(static_cast<Span>(random() % 900) * kMilli);
+    if (waiting == 0 && random() % 2 == 0) {
+      Enqueue(Tokens(400));
+      ++waiting;
+    }
+    if (!running.empty() && random() % 4 == 0) {
+      const auto run = running.extract(std::next(running.begin(), static_cast<int>(random() % running.size())));
+      Do(costs::ReportCommand{{}, run.key(), tokens_[run.key()], {{"tokens", run.mapped()}}});
+      Complete(run.key());
+    }
+    for (const TaskId task : Delivered()) {
+      --waiting;
+      running[task] = random() % 2 * 400;
+      full = std::max(full, driver_.now().wall) + static_cast<Span>(running[task]) * kMilli;
+      // A start is seen a few commands late.
+      ASSERT_LE(full - driver_.now().wall, kSecond + 5 * kMilli) << "turn " << turn;
+    }
+  }
+  EXPECT_GT(tokens_.size(), 50U);
 }
 
 // Each of the queues "a" and "b" has a worker, whose tasks run for one to three ticks.
