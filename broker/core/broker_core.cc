@@ -440,6 +440,7 @@ void BrokerCore::Parts::Apply(Command& command) {
           [&](ListChildrenCommand& list) { workflows.Apply(list); },
           [&](ApplyStepCommand& step) {
             workflows.Apply(step);
+            streams.StepApplied(step.task);
             throttles.meters().ledger().NoteStep(step);
             if (context.quotas.any()) PaceParent(step);
           },

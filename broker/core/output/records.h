@@ -46,6 +46,10 @@ absl::StatusOr<Head> ReadHead(const Reader& reader, const Keys& keys, TaskId tas
   return head;
 }
 
+// Whether the latest run has yet to send some of the kept items. Until then, the count and digest of `live` cover only
+// those that it has sent.
+inline bool IsReplaying(const Head& head) { return head.tail().live().count() < head.kept().count(); }
+
 inline uint64_t PositionBefore(const Chunk& chunk) {
   return chunk.tail().position() - static_cast<uint64_t>(chunk.entries_size());
 }

@@ -16,15 +16,17 @@ Failure FailureOf(const absl::Status& status) {
   return absl::IsOutOfRange(status) ? Failure::kTooLarge : Failure::kInvalid;
 }
 
-void WarnOfChangedReplay(CoreContext& context, Lifecycle& lifecycle, const QueueState& queue, Lease* lease) {
+// Returns the line for the task's log, or an empty string if the queue ignores the warning.
+std::string WarnOfChangedReplay(CoreContext& context, const Lease& lease) {
   constexpr std::string_view kCode = "changed-output-replay";
-  if (warnings::Ignores(queue, kCode)) return;
-  const std::string message = fmt::format(
+  const QueueState& queue = *context.state.FindQueue(lease.queue);
+  if (warnings::Ignores(queue, kCode)) return "";
+  std::string message = fmt::format(
       "the output of task {} may lack or repeat items, because a replay emitted other items outside steps than an "
       "earlier run; emit values that vary between runs inside a step",
-      lease->task.ToString());
-  warnings::Raise(context, queue, kCode, context.state.TypeName(lease->type), [&] { return message; });
-  lifecycle.AddLog(lease, {lease->task, lease->token, {{0, message}}});
+      lease.task.ToString());
+  warnings::Raise(context, queue, kCode, context.state.TypeName(lease.type), [&] { return message; });
+  return message;
 }
 
 }  // namespace
@@ -80,11 +82,15 @@ absl::Status Streams::Apply(const QueueState* queue, const Batch& batch, EmitRep
     return absl::AbortedError("this worker no longer holds the lease of task " + batch.task.ToString());
   }
   ASSIGN_OR_RETURN(Writer * writer, WriterOf(lease));
+  const bool warned = writer->replay_changed();
   absl::Status status = ApplyWrites(lease, batch, writer, reply);
   writer->Flush();
   reply->results.back().next_offset = writer->head().tail().next_offset();
-  reply->results.back().kept = writer->Skippable();
-  if (writer->TakeReplayMismatch()) WarnOfChangedReplay(context_, lifecycle_, *queue, lease);
+  if (!writer->replay_changed()) return status;
+  reply->results.back().kept = writer->kept();  // there is nothing more to compare
+  if (const std::string line = warned ? "" : WarnOfChangedReplay(context_, *lease); !line.empty()) {
+    lifecycle_.AddLog(lease, {lease->task, lease->token, {{0, line}}});
+  }
   return status;
 }
 
@@ -126,6 +132,10 @@ void Streams::QueueChanged(TaskId task) {
   if (readers_.Has(task)) readers_.Fail(task, absl::UnavailableError("the task has moved to another queue; reconnect"));
 }
 
+void Streams::StepApplied(TaskId task) {
+  if (const auto found = writers_.find(task); found != writers_.end()) found->second->FlushHead();
+}
+
 void Streams::Delivered(Lease* lease) {
   writers_.erase(lease->task);
   if (const auto writer = WriterOf(lease); !writer.ok()) ReportUnreadable(lease->task, writer.status());
@@ -144,11 +154,22 @@ bool Streams::AcceptCheckpoint(Lease* lease) {
   return true;
 }
 
-void Streams::AttemptEnded(TaskId task) {
-  if (const auto writer = writers_.extract(task)) return writer.mapped()->Close();
-  const auto head = ReadHead(context_.commit, context_.keys, task);
-  if (!head.ok()) return ReportUnreadable(task, head.status());
-  context_.Put(Family::kTasks, context_.keys.OutputHead(task), *head);
+std::string Streams::AttemptEnded(const Lease& lease, bool completed) {
+  const auto check_replay = [&](const Head& head) {
+    const bool partial = IsReplaying(head) && head.tail().live().count() > 0;
+    return completed && partial ? WarnOfChangedReplay(context_, lease) : "";
+  };
+  if (const auto writer = writers_.extract(lease.task)) {
+    writer.mapped()->FlushHead();
+    return check_replay(writer.mapped()->head());
+  }
+  const auto head = ReadHead(context_.commit, context_.keys, lease.task);
+  if (!head.ok()) {
+    ReportUnreadable(lease.task, head.status());
+    return "";
+  }
+  context_.Put(Family::kTasks, context_.keys.OutputHead(lease.task), *head);
+  return check_replay(*head);
 }
 
 void Streams::Deleted(TaskId task, Lifecycle::Forgetting why) {

@@ -2,6 +2,7 @@
 #define PENSTOCK_BROKER_CORE_OUTPUT_STREAMS_H_
 
 #include <memory>
+#include <string>
 
 #include "absl/container/flat_hash_map.h"
 #include "broker/core/output/collector.h"
@@ -25,12 +26,15 @@ class Streams {
   void Unfollow(Ticket ticket);
   // Makes the task's readers reconnect, which checks their permissions again.
   void QueueChanged(TaskId task);
+  // Lets a repair detect the loss of items that no later run emits again.
+  void StepApplied(TaskId task);
 
   // The following are for tasks with TaskRecord.has_output.
   void Delivered(Lease* lease);
   // For a checkpoint that did not come through the stream. False: a newer one is stored.
   bool AcceptCheckpoint(Lease* lease);
-  void AttemptEnded(TaskId task);
+  // Returns a warning for the task's log, or an empty string.
+  std::string AttemptEnded(const Lease& lease, bool completed);
   void Deleted(TaskId task, Lifecycle::Forgetting why);
   // Gives a task the stream of the task that it replaces, which was deleted by the same command.
   void Inherit(TaskId task, Head head);

@@ -15,8 +15,6 @@ constexpr size_t kChunkBytes = 32 << 10;
 // Bounds what ReadHead scans, and how far stored bytes lag behind.
 constexpr uint64_t kHeadIntervalBytes = 4 << 10;
 constexpr size_t kMaxDependencies = 4 * flows::kMaxSteps;
-// Workers send replays of up to this size in full.
-constexpr uint64_t kComparedBytes = 64 << 10;
 
 uint32_t DigestOf(const Write& item) { return static_cast<uint32_t>(NameHash(item.data)); }
 
@@ -55,14 +53,14 @@ absl::Status Writer::BeginRun(const records::TaskRecord& task) {
   }
   if (task.has_checkpoint() && (kept().ordinal != 0 || !repeated_steps.empty())) WarnOfCheckpoint(task);
   RollBack(task, outcomes);
-  unreplayed_count_ = task.has_checkpoint() ? 0 : head_.kept().count();
-  unreplayed_digest_ = head_.kept().digest();
 
   records::OutputTailRecord& tail = *head_.mutable_tail();
   const uint64_t keep_through = std::max(head_.kept().position(), head_.checkpoint_position());
   const bool discards = keep_through < tail.live().position() || !repeated_steps.empty();
   *tail.mutable_live() = head_.kept();
   tail.mutable_live()->set_position(keep_through);
+  tail.mutable_live()->clear_count();
+  tail.mutable_live()->clear_digest();
   tail.clear_next_offset();
   head_.set_token(token_.value());
   head_.set_revision(task.revision());
@@ -108,7 +106,8 @@ absl::Status Writer::Apply(const Write& write) {
       }
       break;
     case Write::Kind::kKeep:
-      *head_.mutable_kept() = head_.tail().live();
+      if (!IsReplaying(head_)) *head_.mutable_kept() = head_.tail().live();
+      head_.mutable_kept()->set_position(head_.tail().live().position());
       break;
     case Write::Kind::kRestartStep:
       if (live_steps_.contains(write.step)) AppendMarker({write.step});
@@ -124,14 +123,22 @@ absl::Status Writer::Apply(const Write& write) {
   return absl::OkStatus();
 }
 
-Point Writer::Skippable() const {
-  return unreplayed_count_ > 0 && head_.kept().bytes() <= kComparedBytes ? Point() : kept();
+void Writer::CompareReplay(const Write& item) {
+  if (!IsReplaying(head_)) {
+    replay_changed_ = true;
+    return;
+  }
+  records::OutputPrefixRecord& live = *head_.mutable_tail()->mutable_live();
+  live.set_count(live.count() + 1);
+  live.set_digest(live.digest() + DigestOf(item));
+  if (!IsReplaying(head_)) EndReplay();
 }
 
-void Writer::CompareReplay(const Write& item) {
-  if (unreplayed_count_ == 0) return;
-  unreplayed_digest_ -= DigestOf(item);
-  if (--unreplayed_count_ == 0) replay_mismatch_ = unreplayed_digest_ != 0;
+void Writer::EndReplay() {
+  records::OutputPrefixRecord& live = *head_.mutable_tail()->mutable_live();
+  if (live.digest() != head_.kept().digest()) replay_changed_ = true;
+  live.set_count(head_.kept().count());
+  live.set_digest(head_.kept().digest());
 }
 
 void Writer::KeepForCheckpoint() {
@@ -147,6 +154,7 @@ absl::Status Writer::AppendItem(const Write& item) {
                     "which covers all attempts and redrives; raise the limit, or emit less in a new task",
                     head_.tail().bytes(), bytes, limit));
   }
+  if (item.point.ordinal != 0 && IsReplaying(head_)) EndReplay();
   RETURN_IF_ERROR(AddDependency(item));
   Chunk::Entry* entry = AppendEntry(bytes);
   entry->set_json(item.data);
@@ -233,7 +241,7 @@ void Writer::Flush() {
   stored_bytes_ = head_.tail().bytes();
 }
 
-void Writer::Close() {
+void Writer::FlushHead() {
   if (head_.tail().bytes() != stored_bytes_) head_changed_ = true;
   Flush();
 }

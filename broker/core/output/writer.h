@@ -35,17 +35,15 @@ class Writer {
     return item.step.empty() && item.point.ordinal != 0 && item.point <= kept();
   }
 
-  // The point up to which the worker need not send items. None while a short replay is being compared.
-  Point Skippable() const;
-  // True once if this run has replayed other items than the kept ones.
-  bool TakeReplayMismatch() { return std::exchange(replay_mismatch_, false); }
+  // Whether this run has replayed other items than the kept ones.
+  bool replay_changed() const { return replay_changed_; }
 
   // OutOfRange: the stream is full. The caller stores the data of a checkpoint.
   absl::Status Apply(const Write& write);
   void KeepForCheckpoint();
   void Flush();
   // Also brings the stored head up to date.
-  void Close();
+  void FlushHead();
 
  private:
   absl::Status BeginRun(const records::TaskRecord& task);
@@ -53,6 +51,7 @@ class Writer {
   void RollBack(const records::TaskRecord& task, const Outcomes& outcomes);
   void WarnOfCheckpoint(const records::TaskRecord& task);
   void CompareReplay(const Write& item);
+  void EndReplay();
   absl::Status AppendItem(const Write& item);
   absl::Status AddDependency(const Write& item);
   void AppendMarker(const std::vector<std::string>& steps);
@@ -74,10 +73,7 @@ class Writer {
   uint64_t stored_bytes_ = 0;  // according to the stored head
   Chunk chunk_;                // not yet written
   size_t chunk_bytes_ = 0;
-  // The kept items that this run has yet to replay. A restart of the broker ends the comparison.
-  uint64_t unreplayed_count_ = 0;
-  uint32_t unreplayed_digest_ = 0;
-  bool replay_mismatch_ = false;
+  bool replay_changed_ = false;
   // The stored dependencies with their keys: by step, and the others in the order of their sequences.
   std::map<std::string, std::string> live_steps_;
   std::vector<std::pair<std::string, Dependency>> sequence_starts_;

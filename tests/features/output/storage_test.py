@@ -5,8 +5,9 @@ import signal
 import subprocess
 from typing import Any
 
-from harness.messages import encode, lease_of
+from harness.messages import Json, encode, lease_of
 from harness.paths import BIN
+from harness.task_case import Run
 from harness.tiers import main
 from harness.waiting import LIMIT, until
 from reader_case import ReaderCase, values
@@ -37,23 +38,6 @@ class StorageTest(ReaderCase):
         self.call("PurgeQueue", name="q")
         until(lambda: self.count("storedBytes") == 0)
 
-    def test_a_changed_replay_raises_a_warning(self) -> None:
-        self.on_disk()
-        task = self.start({"type": "h"})
-        for texts in (["a", "b"], ["a", "b"], ["retrying", "a", "b"]):
-            self.assertEqual(self.warnings(), [])
-            run = self.take("h")
-            skippable = 0
-            for ordinal, text in enumerate(texts, 1):
-                if ordinal > skippable:  # as in the libraries
-                    result = self.write(run, {"text": text, "point": {"ordinal": ordinal}})
-                    skippable = int(result.get("kept", {}).get("ordinal", 0))
-            self.write(run, {"keep": True})
-            run.apply("step", run={"result": {}})
-            run.end({"failed": {"retryAfter": "0s", "error": {"message": "again"}}})
-        self.assertEqual(self.warnings(), ["changed-output-replay"])
-        self.assertIn("may lack or repeat items", str(self.call("ListTaskLogLines", taskId=task)))
-
     def test_a_cache_hit_has_the_original_stream(self) -> None:
         self.on_disk()
         options = {"cache": {"ttl": "3600s"}, "resultRetention": "0s"}
@@ -78,6 +62,78 @@ class StorageTest(ReaderCase):
         self.assertEqual(self.stored(task), ["kept", "obsolete", "restart"])
         marker = next(self.events(self.link(task), last_id="2"))
         self.assertEqual(marker.data["keepThrough"], 1)
+
+
+class Replays(ReaderCase):
+    def setUp(self) -> None:
+        self.on_disk()
+
+    def send(self, run: Run, *groups: list[str]) -> None:
+        """Emits one group before each step outcome. Like the libraries, it omits what the broker would skip."""
+        skippable = (0, 0)
+        for sequence, texts in enumerate(groups):
+            for ordinal, text in enumerate(texts, 1):
+                if (sequence, ordinal) > skippable:
+                    point = {"afterSequence": sequence, "ordinal": ordinal}
+                    kept = self.write(run, {"text": text, "point": point}).get("kept", {})
+                    skippable = (int(kept.get("afterSequence", 0)), int(kept.get("ordinal", 0)))
+            self.write(run, {"keep": True})
+            run.apply(f"step{sequence}", run={"result": {}}, origin={})
+
+    def fail_after(self, run: Run, *groups: list[str]) -> None:
+        self.send(run, *groups)
+        run.end({"failed": {"retryAfter": "0s", "error": {"message": "again"}}})
+
+    def check(self, queue: str, task: str) -> None:
+        count = 0 if queue == "equal" else 1
+        self.assertEqual(self.warnings(queue), ["changed-output-replay"] * count)
+        self.assertEqual(str(self.call("ListTaskLogLines", taskId=task)).count("may lack or repeat items"), count)
+
+    def test_a_changed_replay_raises_one_warning(self) -> None:
+        large = "x" * 70_000
+        for queue, first, last in [
+            ("equal", [[large, "a"], ["b"]], [[large, "a"], ["b"], ["c"]]),
+            ("inserted", [["a", "b"]], [["retrying", "a", "b"]]),
+            ("repeated", [["a"], ["a"]], [["a", "a"], ["a"]]),
+            ("fewer", [["a", "b"]], [["c"]]),
+            ("later", [["a", "b"]], [["a"], ["b"]]),
+            ("large", [[large, "a"]], [[large, "b"]]),
+        ]:
+            with self.subTest(queue):
+                task = self.start({"type": "h"}, queue=queue)
+                for groups in first, [first[0][:1]], first:
+                    self.fail_after(self.take("h", queue), *groups)
+                self.assertEqual(self.warnings(queue), [])
+                run = self.take("h", queue)
+                self.send(run, *last)
+                run.complete()
+                self.check(queue, task)
+
+    def test_the_comparison_survives_a_restart(self) -> None:
+        def take(queue: str) -> Json:
+            return lease_of(self.call("Lease", queues=[queue], duration="1h")["deliveries"][0])
+
+        def send(queue: str, lease: Json, texts: str, start: int = 1) -> None:
+            items = [{"text": text, "point": {"ordinal": ordinal}} for ordinal, text in enumerate(texts, start)]
+            response = self.call("Emit", queue=queue, batches=[lease | {"writes": [*items, {"keep": True}]}])
+            self.assertNotIn("failure", response["results"][0])
+
+        rest = {"equal": "b", "changed": "c", "fewer": ""}
+        leases = {}
+        for queue in rest:
+            self.start({"type": "h"}, queue=queue)
+            first = take(queue)
+            send(queue, first, "ab")
+            self.call("Finish", queue=queue, outcomes=[first | {"released": {}}])
+            leases[queue] = take(queue)
+            send(queue, leases[queue], "a")
+        self.crash()
+        for queue, lease in leases.items():
+            with self.subTest(queue):
+                if rest[queue]:
+                    send(queue, lease, rest[queue], start=2)
+                self.call("Finish", queue=queue, outcomes=[lease | {"completed": {}}])
+                self.check(queue, lease["taskId"])
 
 
 if __name__ == "__main__":

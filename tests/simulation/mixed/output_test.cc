@@ -308,6 +308,14 @@ TEST_F(OutputTest, ARepairKeepsPositionsAndReportsTheGap) {
   EXPECT_EQ(Show(Read(2, 4).value()), "c<1,0,>");
 }
 
+TEST_F(OutputTest, ARepairReportsTheLostItemsOfAStoredStep) {
+  Emit({InStep("A", "a")});
+  Step("name: 'A' run { result {} }");
+  Lose(Family::kIndex, keys_.OutputPart(task_, 'C', 1));
+  Repair();
+  EXPECT_TRUE(absl::IsDataLoss(Read(0, 1).status()));
+}
+
 TEST_F(OutputTest, ARepairRebuildsTheHead) {
   Emit({Item("a"), InStep("A", "b")});
   Lose(Family::kTasks, keys_.OutputHead(task_));
