@@ -13,6 +13,7 @@
 #include "grpcpp/client_context.h"
 #include "grpcpp/impl/codegen/proto_utils.h"
 #include "grpcpp/support/client_callback.h"
+#include "penstock/v1/output_service.pb.h"
 #include "penstock/v1/task_service.pb.h"
 
 namespace penstock::broker {
@@ -26,6 +27,8 @@ constexpr absl::Duration kForwardPing = absl::Seconds(1);
 constexpr absl::Duration kAddPatience = absl::Seconds(5);
 // What this broker buffers of a stream while its client does not read. gRPC's automatic window is 4 MiB or more.
 constexpr int kPausableWindowBytes = 128 << 10;
+// Each window size has its own connection. The leader closes this one if too many readers of output streams stall.
+constexpr int kOutputWindowBytes = 127 << 10;
 
 void EncodeIdentity(const OidcIdentity& identity, wire::Caller::OidcIdentity* out) {
   out->set_issuer(identity.issuer);
@@ -276,8 +279,9 @@ void Forwarder::Open(const std::string& address, const Method& method, std::shar
                      MapStatus map_status) {
   // A watch needs only its newest message. It never pauses, so that the leader does not hold a slow client's result.
   const bool pauses = method.response != &v1::WatchTaskResponse::default_instance();
-  const std::shared_ptr<Passed> passed =
-      Begin(address, &caller, absl::InfiniteDuration(), pauses ? kPausableWindowBytes : 0);
+  const int window_bytes =
+      method.response == &v1::StreamOutputResponse::default_instance() ? kOutputWindowBytes : kPausableWindowBytes;
+  const std::shared_ptr<Passed> passed = Begin(address, &caller, absl::InfiniteDuration(), pauses ? window_bytes : 0);
   passed->leader_calls = &CallsTo(address, caller);
   const std::shared_ptr<Message> read(method.response->New());
   calls_.Add(stream, std::move(pass));  // only this broker knows when a JWT's key is withdrawn

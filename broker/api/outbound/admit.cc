@@ -48,8 +48,7 @@ void ReloadResult(Api& api, const Caller& caller, v1::Task* task, size_t size, c
 void WaitWithoutResult(Api& api, const Caller& caller, v1::Task* task, size_t bytes, const Budget::Granted& done) {
   std::string result = std::move(*task->mutable_result());
   const size_t size = result.size();
-  const bool expires_soon = task->forget_time().seconds() * kSecond < api.context.WallNow() + kSafeRetention;
-  const auto retained = expires_soon ? MemoryOf(api).results->Retain(std::move(result)) : nullptr;
+  const auto retained = ExpiresSoon(api, *task) ? MemoryOf(api).results->Retain(std::move(result)) : nullptr;
   const auto on_room = [&api, caller, task, bytes, size, retained,
                         done](const absl::StatusOr<std::shared_ptr<Reservation>>& room) {
     if (!room.ok()) return done(room);
@@ -67,17 +66,18 @@ void WaitWithoutResult(Api& api, const Caller& caller, v1::Task* task, size_t by
 
 }  // namespace
 
+bool ExpiresSoon(const Api& api, const v1::Task& task) {
+  return task.forget_time().seconds() * kSecond < api.context.WallNow() + kSafeRetention;
+}
+
 void AdmitMessage(Api& api, const Caller& caller, google::protobuf::Message* message, const Budget::Granted& done) {
   const size_t bytes = message->ByteSizeLong();
   if (bytes <= kUncountedBytes) return done(std::shared_ptr<Reservation>());
   Budget& budget = BudgetOf(api, caller);
   v1::Task* const task = WatchedTask(message);
-  if (MessageAs<v1::StreamOutputResponse>(message) != nullptr) {
-    if (caller.passed_on) return done(std::shared_ptr<Reservation>());
-    // A follower cannot read entries again, but the reader loses nothing by reconnecting.
-    if (task == nullptr && budget.overdrawn()) {
-      return done(absl::UnavailableError("too many responses are waiting for slow clients; reconnect"));
-    }
+  // A follower cannot read entries again, but the reader loses nothing by reconnecting.
+  if (task == nullptr && MessageAs<v1::StreamOutputResponse>(message) != nullptr && budget.overdrawn()) {
+    return done(absl::UnavailableError("too many responses are waiting for slow clients; reconnect"));
   }
   if (task == nullptr || task->result().empty()) {
     // A forwarded stream stalls with its client, which must not count against the broker in between.

@@ -8,11 +8,13 @@
 #include "broker/api/access/producer_check.h"
 #include "broker/api/command_poster.h"
 #include "broker/api/fields.h"
+#include "broker/api/outbound/admit.h"
 #include "broker/api/outbound/memory.h"
 #include "broker/core/output/read.h"
 #include "common/mutex.h"
 #include "common/status.h"
 #include "fmt/format.h"
+#include "google/protobuf/util/time_util.h"
 
 namespace penstock::broker::output {
 namespace {
@@ -243,10 +245,24 @@ class OutputSource final : public OutStream::Source,
     // A slow reader must not hold a large result outside the memory budget.
     outcome_deferred_ =
         (first || buffer_ != nullptr || taken_ < last_) && task.ByteSizeLong() > outbound::kUncountedBytes;
-    if (outcome_deferred_) return absl::OkStatus();
-    outcome_ = std::make_unique<Response>();
-    *outcome_->mutable_task() = std::move(task);
+    if (outcome_deferred_) {
+      RetainResult(std::move(task));
+    } else {
+      outcome_ = std::make_unique<Response>();
+      *outcome_->mutable_task() = std::move(task);
+    }
     return absl::OkStatus();
+  }
+
+  // Puts a result that expires soon into the snapshot, as the core does for a reader that saw the task complete.
+  void RetainResult(v1::Task task) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_) {
+    if (snapshot_.shared_result != nullptr || task.result().empty() || !outbound::ExpiresSoon(api_, task)) return;
+    snapshot_.shared_result = outbound::MemoryOf(api_).results->Retain(std::move(*task.mutable_result()));
+    if (snapshot_.shared_result == nullptr) return;
+    snapshot_.state = State::kCompleted;
+    snapshot_.attempt = static_cast<uint32_t>(task.attempt());
+    snapshot_.end_time = google::protobuf::util::TimeUtil::TimestampToMicroseconds(task.end_time());
+    snapshot_.result_content_type = task.result_content_type();
   }
 
   struct Range {
@@ -266,9 +282,8 @@ class OutputSource final : public OutStream::Source,
     auto response = std::make_unique<Response>();
     AddEntries(entries, response.get());
     const size_t bytes = response->ByteSizeLong();
-    // The broker that holds the client's connection counts a forwarded stream.
-    if (const Caller& caller = call_->recipient();
-        room == nullptr && bytes > outbound::kUncountedBytes && !caller.passed_on) {
+    if (room == nullptr && bytes > outbound::kUncountedBytes) {
+      const Caller& caller = call_->recipient();
       outbound::Budget& budget = outbound::BudgetOf(api_, caller);
       room = budget.TryReserve(outbound::RecipientOf(caller), bytes);
       if (room == nullptr) {

@@ -7,6 +7,7 @@ from harness.broker import b64
 from harness.messages import Json, child, decode, lease_of
 from harness.scrape import scrape
 from harness.tiers import main
+from harness.waiting import until
 from reader_case import ReaderCase, end, item, values
 
 COMPLETED = "TASK_STATE_COMPLETED"
@@ -100,6 +101,18 @@ class Reading(ReaderCase):
             self.emit(run, value)
         run.complete(items[0])
         self.assertTrue(list(events) == [*(item(*pair) for pair in enumerate(items, 1)), end(result=items[0])])
+
+    def test_a_large_result_outlasts_its_retention_for_a_late_reader(self) -> None:
+        self.with_clock()
+        run = self.handler(resultRetention="120s")
+        large = "x" * 500_000
+        for _ in range(30):  # more than the sockets hold
+            self.emit(run, large)
+        run.complete(large)
+        events = self.events(f"/tasks/{run.id}/stream")
+        self.b.advance(300)
+        until("the task has expired", lambda: self.b.http("GET", f"/tasks/{run.id}/result").status == 404)
+        self.assertTrue(list(events) == [*(item(number, large) for number in range(1, 31)), end(result=large)])
 
     def test_readers_count_as_watchers_until_they_leave(self) -> None:
         self.with_clock("--limits.watchers=1")

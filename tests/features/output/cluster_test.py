@@ -1,11 +1,12 @@
 #!/usr/bin/python3
 """Output streams through a follower, with partitions and across a failover."""
 
+from harness.memory_cap import peak_bytes
 from harness.messages import child, completed, lease_of
 from harness.task_cluster import TWO_PARTITIONS, TaskCluster
 from harness.tiers import main
 from harness.waiting import until
-from reader_case import ReaderCase, end, item, values
+from reader_case import MEMORY, SMALL, ReaderCase, end, item, values
 
 
 class Cluster(ReaderCase, TaskCluster):  # type: ignore[misc]  # both fixtures define `refused`
@@ -42,6 +43,32 @@ class Cluster(ReaderCase, TaskCluster):  # type: ignore[misc]  # both fixtures d
         self.call("Finish", queue="apart", outcomes=[lease | completed(texts[-1])])
         self.assertEqual(list(events), [*expected[50:], end(result=texts[-1])])
         self.verify()
+
+    def test_stalled_readers_on_a_follower_use_bounded_memory_on_the_leader(self) -> None:
+        self.begin(*SMALL.split())
+        self.lead("a")
+        self.use("a")
+        run = self.handler()
+        link = self.link(run.id)
+        self.use("b")
+        bystander = self.handler()
+        until("the follower has the signing key", lambda: self.b.http("GET", f"{link}?after=1").status == 400)
+        self.stall(link, 200)
+        self.use("a")
+        self.await_readers(200)
+        self.use("b")
+        events = self.events(link)
+        # These fill the sockets, so the follower holds only small messages and has no reason to close them.
+        for position in range(1, 15):
+            self.emit(run, "x" * 10_000)
+            self.assertEqual(next(events).id, str(position))
+        large = "x" * 1_000_000
+        self.emit(run, large)
+        run.complete("done")
+        rest = [item(15, large), end(result="done")]
+        until("another reader gets the rest", lambda: list(self.events(link, last_id="14")) == rest)
+        self.assertLess(peak_bytes(self.cluster.pid("a") or 0), MEMORY)
+        bystander.complete()
 
 
 if __name__ == "__main__":

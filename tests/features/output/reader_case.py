@@ -1,6 +1,7 @@
 """Writes output streams, and reads them over gRPC and as server-sent events."""
 
 import json
+import socket
 from collections.abc import Iterable, Iterator
 from http.client import HTTPResponse
 from typing import Any, NamedTuple
@@ -11,6 +12,11 @@ from harness.messages import Json, lease_of
 from harness.scrape import scrape
 from harness.task_case import Run, TaskCase
 from harness.waiting import until
+
+MEMORY = 256 << 20
+SMALL = (
+    f"--limits.memory={MEMORY >> 20}MiB --limits.mailbox=16MiB --storage.block-cache=32MiB --storage.memtables=24MiB"
+)
 
 
 class Event(NamedTuple):
@@ -70,6 +76,15 @@ class ReaderCase(TaskCase):
         response = self.enterContext(self.b.send("GET", path, headers=headers, token=token))
         self.assertEqual((response.status, response.getheader("Content-Type")), (200, "text/event-stream"))
         return parse_events(response)
+
+    def stall(self, link: str, count: int) -> None:
+        """Opens readers that never read."""
+        for _ in range(count):
+            stalled = self.enterContext(socket.socket())
+            stalled.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 1400)  # keeps the kernel's buffers small
+            stalled.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+            stalled.connect(("127.0.0.1", self.b.web_port))
+            stalled.sendall(f"GET {link} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
 
     def await_readers(self, count: int) -> None:
         until(f"{count} readers are open", lambda: scrape(self.b).values("output_readers") == [count])

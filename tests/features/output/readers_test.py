@@ -2,17 +2,11 @@
 """Many, stalled and idle readers."""
 
 import resource
-import socket
 
 from harness.memory_cap import peak_bytes
 from harness.messages import child
 from harness.tiers import main
-from reader_case import ReaderCase, end, item
-
-MEMORY = 256 << 20
-SMALL = (
-    f"--limits.memory={MEMORY >> 20}MiB --limits.mailbox=16MiB --storage.block-cache=32MiB --storage.memtables=24MiB"
-)
+from reader_case import MEMORY, SMALL, ReaderCase, end, item
 
 
 class Readers(ReaderCase):
@@ -33,11 +27,7 @@ class Readers(ReaderCase):
         self.on_disk(*SMALL.split())
         run = self.handler()
         link = self.link(run.id)
-        for _ in range(200):
-            stalled = self.enterContext(socket.socket())
-            stalled.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 1400)  # keeps the kernel's buffers small
-            stalled.connect(("127.0.0.1", self.b.web_port))
-            stalled.sendall(f"GET {link} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
+        self.stall(link, 200)
         self.await_readers(200)
         large = "x" * 1_000_000
         for _ in range(10):

@@ -9,7 +9,7 @@ from harness.broker import Broker, path_of
 from harness.cluster_case import PATIENT, ClusterCase
 from harness.task_case import TaskCase
 from harness.waiting import until
-from local_cluster import WEB, LocalCluster
+from local_cluster import HTTP, WEB, LocalCluster
 
 TWO_PARTITIONS = ("--cluster.partitions", "apart*")
 
@@ -18,6 +18,7 @@ class Member(Broker):
     """A broker that the cluster has started."""
 
     def __init__(self, cluster: LocalCluster, name: str) -> None:
+        self.http_port = cluster.port(name, HTTP)
         self.web_port = cluster.port(name, WEB)
         options = [("grpc.enable_http_proxy", 0), ("grpc.use_local_subchannel_pool", 1)]
         self.channel = grpc.insecure_channel(cluster.address(name), options)
