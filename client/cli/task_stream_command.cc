@@ -77,6 +77,19 @@ class StreamPrinter {
     if (!as_text()) PrintJson(fmt::format(R"({{"kind":"end","task":{}}})", MessageJson(task)));
   }
 
+  // Says once that the output of children is not included, if the task has any.
+  void NoteChildren(const std::string& id) {
+    if (children_checked_) return;
+    const auto workflow = Call(context_, &WorkflowStub::GetWorkflow, id);
+    children_checked_ = absl::IsPermissionDenied(workflow.status());  // a producer may read only the stream
+    if (!workflow.ok()) return;  // the stream itself reports an outage or a deleted task
+    children_checked_ = std::ranges::any_of(workflow->steps(), [](const v1::Step& step) {
+      return step.kind() == v1::STEP_KIND_CALL || step.kind() == v1::STEP_KIND_MAP;
+    });
+    if (!children_checked_) return;
+    context_.Note("-- each child of this workflow has its own stream; find their IDs with penstock workflow get " + id);
+  }
+
   void EndLine() {
     if (std::exchange(in_line_, false)) context_.console.out << std::endl;
   }
@@ -103,6 +116,7 @@ class StreamPrinter {
   CommandContext& context_;
   const bool resumed_;
   bool in_line_ = false;
+  bool children_checked_ = false;
   // What a restart can make obsolete.
   uint64_t last_without_step_ = 0;
   std::set<std::string> steps_;
@@ -117,6 +131,7 @@ absl::StatusOr<std::optional<v1::Task>> ReadOutputStream(CommandContext& context
   for (bool ever_responded = false;;) {
     bool responded = false;
     const auto print = [&](const v1::StreamOutputResponse& response) {
+      if (!ever_responded) printer.NoteChildren(request.task_id());
       responded = ever_responded = true;
       for (const v1::OutputEntry& entry : response.entries()) {
         if (entry.has_json()) printer.PrintItem(entry);
@@ -159,6 +174,7 @@ absl::StatusOr<int> StreamTask(CommandContext& context, const StreamArguments& a
   RETURN_IF_ERROR(end.status());
   const std::optional<v1::Task>& task = *end;
   if (!task) return kExitOk;
+  if (task->is_workflow()) printer.NoteChildren(id);
   printer.PrintEnd(*task);
   return ReportOutcome(context, *task);
 }

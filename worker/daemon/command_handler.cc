@@ -59,6 +59,21 @@ void WarnForEveryTask(TaskContext& context, std::string_view code, const std::st
   context.Log(message);
 }
 
+void WarnOfLostItems(const ErrorLines& lines, const ProgramEnd& end, TaskContext& context) {
+  if (lines.has_misplaced_item()) {
+    WarnForEveryTask(
+        context, "incomplete-output",
+        "the output stream is incomplete: an item was logged instead, because other text preceded it on its line; "
+        "write a newline first, or disable progress bars");
+  }
+  if (end.errors_cut && lines.output().has_emitted()) {
+    WarnForEveryTask(
+        context, "incomplete-output",
+        "the output stream may be incomplete: a background process still had the standard error open, and was "
+        "killed; wait for that process, or redirect its output");
+  }
+}
+
 void SaveCheckpoint(std::optional<std::string> checkpoint, const OutputLines& output, TaskContext& context) {
   if (!checkpoint || !output.error().ok()) return;  // a checkpoint must not skip lost items
   if (output.has_emitted()) {
@@ -124,8 +139,9 @@ Outcome RunCommand(const CommandOptions& options, TaskContext& context, std::str
   const bool ended_well = WIFEXITED(status) && WEXITSTATUS(status) == 0;
   // Many programs end with 0 at SIGTERM, however far they are: that is no completion, unless they ended before it.
   const bool stopped = told_to_end != absl::InfiniteDuration() && context.cancelled();
-  if (!ended_well || stopped) lines.DropPartialOutput();
+  if (!ended_well || stopped || (program.end().errors_cut && lines.output().has_emitted())) lines.DropPartialOutput();
   lines.Flush();
+  WarnOfLostItems(lines, program.end(), context);
   if (!ended_well || stopped) SaveCheckpoint(files.NewCheckpoint(true), lines.output(), context);
   if (stopped) return Outcome::Cancelled();
   if (!lines.output().error().ok()) return Outcome::FromStatus(lines.output().error());

@@ -64,6 +64,7 @@ void ErrorLines::Flush() {
   } else if (OutputLines::Matches(line_)) {
     output_.Take(line_);
   } else {
+    has_misplaced_item_ |= OutputLines::HasMisplacedItem(line_);
     tail_ += StripAnsi(line_) + '\n';
     if (tail_.size() > 2 * kTraceBytes) tail_.erase(0, tail_.size() - kTraceBytes);
     if (logged_ <= kLogBytesMax) context_.Log(line_);

@@ -45,6 +45,7 @@ class ErrorLines {
   std::string tail(std::string_view message = {}) const;
   const std::optional<Wait>& wait() const { return wait_; }
   const OutputLines& output() const { return output_; }
+  bool has_misplaced_item() const { return has_misplaced_item_; }
 
  private:
   void TakeProgress(std::string_view text);
@@ -52,6 +53,7 @@ class ErrorLines {
 
   TaskContext& context_;
   OutputLines output_;
+  bool has_misplaced_item_ = false;
   std::string line_;
   std::string tail_;
   size_t logged_ = 0;  // bytes

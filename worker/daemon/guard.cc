@@ -30,7 +30,7 @@ constexpr absl::Duration kEndMax = absl::Seconds(5);
 // How often what is left is looked for again: processes that began meanwhile were missed.
 constexpr absl::Duration kLookAgain = absl::Milliseconds(20);
 // A filter, as in `exec > >(tee log)`, writes the end of the result after the program has exited.
-constexpr int kOutputGraceMilliseconds = 1'000;
+constexpr absl::Duration kOutputGrace = absl::Seconds(1);
 
 std::vector<char*> Pointers(std::vector<std::string>& texts) {
   std::vector<char*> pointers;
@@ -93,6 +93,11 @@ void LimitCpu(uint64_t seconds) {
   _exit(127);
 }
 
+// A second read end of a pipe, which only detects that its last writer is gone.
+int OpenReadEnd(int write_end) {
+  return open(("/proc/self/fd/" + std::to_string(write_end)).c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+}
+
 class Guard {
  public:
   explicit Guard(const GuardFiles& files) : files_(files) {}
@@ -104,8 +109,8 @@ class Guard {
   bool Reap();
   void Signal(int number) const;
   void WaitForChild(absl::Duration at_most) const;
-  // False if the pipe still has a writer after the grace period, or when the worker stops the run.
-  bool AwaitLastWriter(int read_end) const;
+  // False if the pipe still has a writer at the deadline, or when the worker stops the run.
+  bool AwaitLastWriter(int read_end, absl::Duration deadline) const;
 
   const GuardFiles& files_;
   int children_ = -1;  // readable when a child has ended
@@ -140,9 +145,9 @@ void Guard::WaitForChild(absl::Duration at_most) const {
   poll(&child, 1, static_cast<int>(absl::ToInt64Milliseconds(at_most)));
 }
 
-bool Guard::AwaitLastWriter(int read_end) const {
+bool Guard::AwaitLastWriter(int read_end, absl::Duration deadline) const {
   pollfd fds[] = {{read_end, 0, 0}, {files_.control, POLLIN, 0}, {files_.worker, POLLIN, 0}};
-  poll(fds, 3, kOutputGraceMilliseconds);
+  poll(fds, 3, std::max(0, static_cast<int>(absl::ToInt64Milliseconds(deadline - ElapsedNow()))));
   return (fds[0].revents & POLLHUP) != 0;
 }
 
@@ -160,8 +165,8 @@ ProgramEnd Guard::Run(ProgramStart start) {
     return end;
   }
   if (program_ == 0) BecomeProgram(start, files_, report[1], guard);
-  // A second read end, which only detects the end of the output.
-  const int output = open(("/proc/self/fd/" + std::to_string(files_.out)).c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+  const int output = OpenReadEnd(files_.out);
+  const int errors = OpenReadEnd(files_.err);
   for (int fd : {files_.in, files_.out, files_.err, report[1]}) close(fd);
   // Of what was told to end nothing is killed for the program's own end: a shell ends at once, and what it runs may
   // still clean up.
@@ -177,7 +182,10 @@ ProgramEnd Guard::Run(ProgramStart start) {
     told = true;
     Signal(SIGTERM);
   }
-  const bool output_cut = !told && wait_status_ == 0 && Reap() && !AwaitLastWriter(output);
+  const bool may_have_filter = !told && wait_status_ == 0 && Reap();
+  const absl::Duration deadline = ElapsedNow() + kOutputGrace;
+  const bool output_cut = may_have_filter && !AwaitLastWriter(output, deadline);
+  const bool errors_cut = may_have_filter && !AwaitLastWriter(errors, deadline);
   // The program's group at once, and mostly that is all. To find who has left it takes a look at every process of the
   // machine, which many guards at a time should not do in vain.
   const bool runs = program_ != 0;
@@ -194,6 +202,7 @@ ProgramEnd Guard::Run(ProgramStart start) {
   if (read(report[0], &end, sizeof(end)) != sizeof(end)) end = {};
   end.wait_status = wait_status_;
   end.output_cut = output_cut;
+  end.errors_cut = errors_cut;
   return end;
 }
 

@@ -30,6 +30,7 @@ struct ProgramEnd {
   int error = 0;            // errno of that
   int wait_status = 0;      // as waitpid gives it
   bool output_cut = false;  // the program succeeded, but a process that still had its standard output was killed
+  bool errors_cut = false;  // likewise for its standard error
 };
 
 // One byte from the worker to the guard.

@@ -1,5 +1,6 @@
 #include "worker/daemon/output_lines.h"
 
+#include <algorithm>
 #include <cstdint>
 #include <string>
 
@@ -20,6 +21,11 @@ constexpr std::string_view kCostPrefix = "penstock-cost:";
 bool OutputLines::Matches(std::string_view line) {
   return line.starts_with(kEmitPrefix) || line.starts_with(kEmitLinePrefix) || line.starts_with(kCheckpointPrefix) ||
          line.starts_with(kCostPrefix);
+}
+
+bool OutputLines::HasMisplacedItem(std::string_view line) {
+  const size_t at = std::min(line.find(kEmitPrefix), line.find(kEmitLinePrefix));
+  return at != std::string_view::npos && at > 0 && line[0] != '+' && line[at - 1] != '"' && line[at - 1] != '\'';
 }
 
 void OutputLines::Take(std::string_view line) {

@@ -23,6 +23,8 @@ class OutputLines {
   explicit OutputLines(TaskContext& context) : context_(context) {}
 
   static bool Matches(std::string_view line);
+  // Whether an item follows other text, such as a progress bar. Shell traces and quoted source code do not count.
+  static bool HasMisplacedItem(std::string_view line);
   // Waits while the output buffer is full, and so does the program once its pipe is full.
   void Take(std::string_view line);
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/logging.h"
 #include "common/status.h"
 #include "fmt/format.h"
 #include "worker/output/sender.h"
@@ -129,7 +130,21 @@ Outcome Writer::Finish(Outcome outcome, const TaskContext& context, absl::Durati
                                    absl::FormatDuration(kUpgradeSnooze) + " until it is upgraded");
     return failure->outcome;
   }
-  return outcome.kind() == Outcome::Kind::kDone || !outcome.awaited_steps().empty() ? failure->outcome : outcome;
+  LogUnconfirmedItems(failure->status);
+  const bool replaced = outcome.kind() == Outcome::Kind::kDone || outcome.kind() == Outcome::Kind::kSnooze ||
+                        !outcome.awaited_steps().empty();
+  return replaced ? failure->outcome : outcome;
+}
+
+void Writer::LogUnconfirmedItems(const absl::Status& cause) {
+  size_t count = 0;
+  {
+    MutexLock lock(mu_);
+    count = unconfirmed_items_;
+  }
+  if (count == 0) return;
+  LogFor("worker").warn("discarded unconfirmed output task={} items={} error=\"{}\"", lease_.task_id, count,
+                        std::string(cause.message()));
 }
 
 void Writer::OnCancel(CancelReason reason) {
@@ -201,6 +216,7 @@ void Writer::Fail(absl::Status status, Outcome outcome) {
   closed_ = status;
   failure_ = WriteFailure{std::move(status), std::move(outcome)};
   for (const v1::OutputWrite& write : writes_) {
+    if (write.has_json()) ++unconfirmed_items_;
     if (!write.step().empty()) unaware_steps_.insert(write.step());
   }
   writes_.clear();

@@ -61,6 +61,7 @@ class Writer : public std::enable_shared_from_this<Writer> {
  private:
   using Point = std::pair<uint64_t, uint64_t>;  // as in ReplayPoint
 
+  void LogUnconfirmedItems(const absl::Status& cause);
   absl::Status CheckFits(const v1::OutputWrite& write) const;
   void Append(v1::OutputWrite write) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void Fail(absl::Status status, Outcome outcome) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
@@ -86,6 +87,7 @@ class Writer : public std::enable_shared_from_this<Writer> {
   FlushLimit limit_ ABSL_GUARDED_BY(mu_);
   absl::Status closed_ ABSL_GUARDED_BY(mu_);  // why new writes are rejected
   std::optional<WriteFailure> failure_ ABSL_GUARDED_BY(mu_);
+  size_t unconfirmed_items_ ABSL_GUARDED_BY(mu_) = 0;  // at the failure
   bool failure_seen_ ABSL_GUARDED_BY(mu_) = false;
   std::set<std::string> unaware_steps_ ABSL_GUARDED_BY(mu_);  // their bodies do not know that they have lost items
 };

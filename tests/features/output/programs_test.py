@@ -11,6 +11,7 @@ import yaml
 
 from harness.broker import b64
 from harness.cli import CliCase
+from harness.messages import graph, step
 from harness.paths import BIN, BUILD
 from harness.tiers import main
 from harness.waiting import LIMIT
@@ -105,6 +106,31 @@ class Programs(CliCase):
     def test_a_checkpoint_file_with_output_causes_a_warning(self) -> None:
         script = f"[ $PENSTOCK_ATTEMPT = 2 ] && exit; echo penstock-emit: 1; echo 1 >$PENSTOCK_CHECKPOINT_FILE; {RETRY}"
         self.assertIn("unordered-output", self.log(self.start(script)))
+
+    def test_a_background_filter_finishes_or_causes_a_warning(self) -> None:
+        after_exit = "while kill -0 $$ 2>/dev/null; do sleep 0.01; done"
+        task = self.start(f"echo penstock-emit: 1; ({after_exit}; echo penstock-emit: 2) &")
+        if self.stream(task)[0] != "1\n2\n":  # an overloaded machine can exceed the grace period
+            self.assertIn("output stream may be incomplete", self.log(task))
+        task = self.start("printf 'penstock-emit: 1\\npenstock-emit: 2'; sleep 3600 &")
+        self.assertIn("output stream may be incomplete", self.log(task))
+        self.assertEqual(self.stream(task)[0], "1\n")
+
+    def test_an_item_after_a_progress_bar_causes_a_warning(self) -> None:
+        self.assertIn("output stream is incomplete", self.log(self.start("printf '\\r50%%'; echo penstock-emit: 1")))
+        self.assertNotIn("incomplete", self.log(self.start("set -x; echo penstock-emit: 1")))
+
+    def test_a_snooze_does_not_hide_a_full_stream(self) -> None:
+        task = self.start("printf 'penstock-emit-line: %0800000d\\n' 1 2 3; echo penstock-snooze: 1h; exit 1")
+        self.assertRegex(self.stream(task, code=1)[1], "rejected.*limits.output_bytes_per_task")
+
+    def test_the_stream_of_a_graph_points_to_its_children(self) -> None:
+        task = self.b.web("Enqueue", {"task": {"queue": self.queue, **graph(step("t"))}})["result"]["taskId"]
+        hint = f"-- each child of this workflow has its own stream; find their IDs with penstock workflow get {task}\n"
+        self.assertEqual(self.stream(task, "--no-follow"), ("", hint))
+        self.work({"type": "t", "command": ["true"]})
+        for _ in range(2):  # live, and after the end
+            self.assertEqual(self.stream(task), ("", hint))
 
     def test_costs_add_up(self) -> None:
         self.limit_tokens()
