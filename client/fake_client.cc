@@ -38,6 +38,7 @@ TaskInfo FakeClient::Known::Tell() const {
   all.tags = options.tags;
   all.key = options.key;
   all.group = options.group;
+  all.output_entries = output.size();
   // A broker keeps no more of these.
   if (info.state == TaskState::kCompleted || info.state == TaskState::kCancelled) return all;
   all.payload = task.payload;
@@ -108,7 +109,7 @@ EnqueueResult FakeClient::AddLocked(NewTask task) {
     if (found != tasks_.end() && !found->second.info.finished()) {
       if (options.unique_conflict == UniqueConflict::kKeep) return {holder, true};
       // Nobody runs tasks of a fake: each that is not ended waits.
-      auto& [before, info, log_lines, waiters] = found->second;
+      auto& [before, info, log_lines, waiters, output] = found->second;
       if (options.unique_conflict == UniqueConflict::kReplace) {
         options.run_time = before.options.run_time;
         options.delay = before.options.delay;
@@ -286,6 +287,48 @@ void FakeClient::AddLogLine(TaskId id, std::string text) {
   known.log_lines.push_back({WallNow(), std::max(known.info.attempt, 1), std::move(text)});
 }
 
+void FakeClient::AddOutput(TaskId id, std::string json, std::string step) {
+  MutexLock lock(mu_);
+  std::vector<TaskStreamEvent>& output = tasks_[id].output;
+  output.push_back({.position = output.size() + 1, .json = std::move(json), .step = std::move(step)});
+  changed_.SignalAll();
+}
+
+absl::Status FakeClient::Stream(TaskId id, const TaskStreamCallback& visit, const TaskStreamOptions& options) {
+  RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
+  const absl::Duration deadline = ElapsedNow() + options.timeout;
+  const std::stop_callback on_stop(options.stop, [this] {
+    MutexLock lock(mu_);
+    changed_.SignalAll();
+  });
+  for (uint64_t after = options.after;; ++after) {
+    ASSIGN_OR_RETURN(const std::optional<TaskStreamEvent> event, AwaitEvent(id, after, options, deadline));
+    if (!event) return absl::OkStatus();
+    if (event->kind == TaskStreamEvent::Kind::kEnd) return visit(*event);
+    RETURN_IF_ERROR(visit(*event));
+  }
+}
+
+absl::StatusOr<std::optional<TaskStreamEvent>> FakeClient::AwaitEvent(TaskId id, uint64_t after,
+                                                                      const TaskStreamOptions& options,
+                                                                      absl::Duration deadline) {
+  MutexLock lock(mu_);
+  while (!options.stop.stop_requested()) {
+    ASSIGN_OR_RETURN(TaskInfo info, InfoLocked(id));
+    if (after > info.output_entries) return absl::OutOfRangeError("the position is beyond the end of the stream");
+    if (after < info.output_entries) return std::optional(tasks_[id].output[after]);
+    if (info.finished()) {
+      info.payload.clear();
+      return std::optional(TaskStreamEvent{
+          .kind = TaskStreamEvent::Kind::kEnd, .position = after, .task = std::make_shared<TaskInfo>(std::move(info))});
+    }
+    if (options.stored_only) return std::optional<TaskStreamEvent>();
+    if (ElapsedNow() >= deadline) return absl::DeadlineExceededError("the stream did not end within the timeout");
+    changed_.WaitFor(mu_, deadline - ElapsedNow());
+  }
+  return absl::CancelledError("a stop of the stream was requested");
+}
+
 std::shared_ptr<void> FakeClient::Watch(TaskId id, WatchCallback changed) {
   absl::StatusOr<TaskInfo> info;
   {
@@ -386,7 +429,7 @@ absl::StatusOr<ChangedTask> FakeClient::UpdateTask(TaskId id, const TaskChange& 
     return absl::AbortedError("the task is at revision " + std::to_string(before.revision));
   }
   if (change.queue.value_or(before.queue) != before.queue) RETURN_IF_ERROR(queues_.Admit(*change.queue));
-  auto& [task, info, log_lines, waiters] = tasks_[id];
+  auto& [task, info, log_lines, waiters, output] = tasks_[id];
   ApplyChange(change, &task);
   if (change.run_time || change.delay) info.run_time = RunTimeOf(task.options);
   return ChangedTask{++info.revision, info.run_time.value_or(WallNow())};

@@ -3,6 +3,7 @@
 
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -56,6 +57,9 @@ class FakeClient : public Client {
   // What the test said that handlers logged.
   absl::StatusOr<TaskLog> ListTaskLogLines(TaskId id, uint64_t after_position = 0) override;
   void AddLogLine(TaskId id, std::string text);
+  // Visits the items of AddOutput, and waits until the test ends the task. There are no restart markers.
+  absl::Status Stream(TaskId id, const TaskStreamCallback& visit, const TaskStreamOptions& options = {}) override;
+  void AddOutput(TaskId id, std::string json, std::string step = "");
   // Calls `changed` once, with the task as it is.
   std::shared_ptr<void> Watch(TaskId id, WatchCallback changed) override;
   // Tells of tasks that the test ends or the code under test cancels, from the thread that does it.
@@ -93,6 +97,7 @@ class FakeClient : public Client {
     TaskInfo info;  // what became of it
     std::vector<TaskLogLine> log_lines;
     std::vector<WaitCallback> waiters;
+    std::vector<TaskStreamEvent> output = {};
 
     TaskInfo Tell() const;  // both together, as a broker tells it
   };
@@ -109,6 +114,9 @@ class FakeClient : public Client {
   // Oldest first. NotFound if there are none.
   absl::StatusOr<std::vector<TaskId>> FindAllByKey(const std::string& queue, const std::string& unique_key) const;
   absl::Status Forget(TaskId id);
+  // Empty: there is no event yet, and `options` asks only for stored ones.
+  absl::StatusOr<std::optional<TaskStreamEvent>> AwaitEvent(TaskId id, uint64_t after, const TaskStreamOptions& options,
+                                                            absl::Duration deadline);
   // Ends a task with its result, its error or the reason, and tells those who wait for it or have subscribed. An error:
   // it is to be cancelled, and is unknown or finished.
   absl::Status End(TaskId id, TaskState state, std::string text);

@@ -28,6 +28,32 @@ TEST(FakeClientTest, DeadTaskTellsItsError) {
   EXPECT_EQ(std::string(result.status().message()), "the task is dead: rejected; last error: no such mailbox");
 }
 
+TEST(FakeClientTest, StreamsItemsAndThenTheOutcome) {
+  FakeClient client;
+  const TaskId id = client.Enqueue("mail", "mail.welcome", "ann").value();
+  std::string seen;
+  const auto collect = [&](const TaskStreamEvent& event) {
+    seen += event.task == nullptr ? event.step + event.json : event.task->result;
+    return absl::OkStatus();
+  };
+  client.AddOutput(id, "1");
+  EXPECT_EQ(client.Stream(id, collect, {.stored_only = true}), absl::OkStatus());
+  EXPECT_TRUE(absl::IsOutOfRange(client.Stream(id, collect, {.after = 2})));
+  EXPECT_TRUE(absl::IsDeadlineExceeded(client.Stream(id, collect, {.after = 1, .timeout = absl::ZeroDuration()})));
+  const auto follow = [&](std::stop_token stop) {
+    return client.Stream(id, collect, {.after = 1, .stop = std::move(stop)});
+  };
+  std::stop_source stop;
+  auto stopped = std::async(std::launch::async, follow, stop.get_token());
+  stop.request_stop();
+  EXPECT_TRUE(absl::IsCancelled(stopped.get()));
+  auto live = std::async(std::launch::async, follow, std::stop_token());
+  client.AddOutput(id, "2", "step");
+  client.Complete(id, "sent");
+  EXPECT_EQ(live.get(), absl::OkStatus());
+  EXPECT_EQ(seen, "1step2sent");
+}
+
 TEST(FakeClientTest, FailsAsTold) {
   FakeClient client;
   client.FailEnqueues(absl::UnavailableError("down"));
