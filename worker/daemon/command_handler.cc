@@ -25,6 +25,8 @@ namespace {
 constexpr absl::Duration kLook = absl::Milliseconds(50);
 // How often its checkpoint's file is looked at.
 constexpr absl::Duration kLookAtCheckpoint = absl::Milliseconds(500);
+// Emitting for longer than this indicates back pressure from the broker.
+constexpr absl::Duration kSlowEmit = absl::Milliseconds(200);
 // At the worker's end the runtime waits for a second after the drain grace. And when another worker has the task, each
 // moment more is one beside its next attempt.
 constexpr absl::Duration kShortKillGrace = absl::Milliseconds(500);
@@ -112,7 +114,11 @@ Outcome RunCommand(const CommandOptions& options, TaskContext& context, std::str
     result += text.substr(0, room);
   };
   ErrorLines lines(context);
-  const auto take_errors = [&](std::string_view text) { lines.Add(text); };
+  const auto take_errors = [&](std::string_view text) {
+    const absl::Duration before = ElapsedNow();
+    lines.Add(text);
+    if (lines.output().has_emitted() && ElapsedNow() - before > kSlowEmit) program.NoteSlowRead();
+  };
   absl::Duration look_at = ElapsedNow() + kLookAtCheckpoint;
   absl::Duration told_to_end = absl::InfiniteDuration();  // when
   bool killed = false;

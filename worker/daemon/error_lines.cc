@@ -17,6 +17,8 @@ constexpr size_t kTailBytes = 4 << 10;
 // Most runtimes print the cause above the stack frames, of which there can be thousands.
 constexpr size_t kTraceBytes = 512 << 10;
 constexpr size_t kLineBytes = 4 << 10;
+// The rest of a longer line is searched for items in pieces, which overlap by more than an item's prefix.
+constexpr size_t kOverlapBytes = 32;
 // The most that a broker can be set to keep of a task's log (limits.log_bytes_per_task). Of a program that writes
 // without end the runtime need not hear more.
 constexpr size_t kLogBytesMax = 16 << 20;
@@ -41,10 +43,13 @@ void ErrorLines::Add(std::string_view text) {
   for (char c : text) {
     if (c == '\n') {
       Flush();
-    } else if (line_.size() < kLineBytes ||
-               (OutputLines::Matches(line_) && line_.size() < OutputLines::kLineBytesMax)) {
-      line_.push_back(c);
+      continue;
     }
+    if (line_.size() == 2 * kLineBytes && !OutputLines::Matches(line_)) {
+      has_misplaced_item_ |= OutputLines::HasMisplacedItem(line_);
+      line_.erase(kLineBytes, kLineBytes - kOverlapBytes);
+    }
+    if (line_.size() < OutputLines::kLineBytesMax) line_.push_back(c);
   }
 }
 
@@ -54,6 +59,11 @@ void ErrorLines::DropPartialOutput() {
 
 void ErrorLines::Flush() {
   if (line_.empty()) return;
+  const bool is_output = OutputLines::Matches(line_);
+  if (!is_output) {
+    has_misplaced_item_ |= OutputLines::HasMisplacedItem(line_);
+    line_.resize(std::min(line_.size(), kLineBytes));
+  }
   std::string_view rest = line_;
   if (TakePrefix("penstock-progress:", &rest)) {
     TakeProgress(rest);
@@ -61,10 +71,9 @@ void ErrorLines::Flush() {
     TakeWait(rest, false);
   } else if (TakePrefix("penstock-snooze:", &rest)) {
     TakeWait(rest, true);
-  } else if (OutputLines::Matches(line_)) {
+  } else if (is_output) {
     output_.Take(line_);
   } else {
-    has_misplaced_item_ |= OutputLines::HasMisplacedItem(line_);
     tail_ += StripAnsi(line_) + '\n';
     if (tail_.size() > 2 * kTraceBytes) tail_.erase(0, tail_.size() - kTraceBytes);
     if (logged_ <= kLogBytesMax) context_.Log(line_);

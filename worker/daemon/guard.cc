@@ -111,6 +111,8 @@ class Guard {
   void WaitForChild(absl::Duration at_most) const;
   // False if the pipe still has a writer at the deadline, or when the worker stops the run.
   bool AwaitLastWriter(int read_end, absl::Duration deadline) const;
+  // Blocks until the worker responds or ends.
+  bool WorkerWasSlow() const;
 
   const GuardFiles& files_;
   int children_ = -1;  // readable when a child has ended
@@ -151,6 +153,15 @@ bool Guard::AwaitLastWriter(int read_end, absl::Duration deadline) const {
   return (fds[0].revents & POLLHUP) != 0;
 }
 
+bool Guard::WorkerWasSlow() const {
+  const ProgramEnd pending = {.is_pending = true};
+  if (send(files_.control, &pending, sizeof(pending), MSG_NOSIGNAL) != sizeof(pending)) return false;
+  pollfd fds[] = {{files_.control, POLLIN, 0}, {files_.worker, POLLIN, 0}};
+  poll(fds, 2, -1);
+  char word = 0;
+  return fds[0].revents != 0 && read(files_.control, &word, 1) == 1 && word == kWait;
+}
+
 ProgramEnd Guard::Run(ProgramStart start) {
   ProgramEnd end;
   int report[2] = {-1, -1};
@@ -183,9 +194,13 @@ ProgramEnd Guard::Run(ProgramStart start) {
     Signal(SIGTERM);
   }
   const bool may_have_filter = !told && wait_status_ == 0 && Reap();
-  const absl::Duration deadline = ElapsedNow() + kOutputGrace;
-  const bool output_cut = may_have_filter && !AwaitLastWriter(output, deadline);
-  const bool errors_cut = may_have_filter && !AwaitLastWriter(errors, deadline);
+  bool output_cut = false;
+  bool errors_cut = false;
+  for (bool waits = may_have_filter; waits; waits = (output_cut || errors_cut) && WorkerWasSlow()) {
+    const absl::Duration deadline = ElapsedNow() + kOutputGrace;
+    output_cut = !AwaitLastWriter(output, deadline);
+    errors_cut = !AwaitLastWriter(errors, deadline);
+  }
   // The program's group at once, and mostly that is all. To find who has left it takes a look at every process of the
   // machine, which many guards at a time should not do in vain.
   const bool runs = program_ != 0;

@@ -83,6 +83,10 @@ bool Program::Turn(absl::Duration wait, std::string_view* input, const Take& out
   if (fds[3].revents != 0) {
     // Without an answer the guard was killed; the launcher kills what it guarded.
     if (recv(control_.get(), &end_, sizeof(end_), MSG_WAITALL) != sizeof(end_)) end_ = {{}, 0, SIGKILL};
+    if (end_.is_pending) {
+      Tell(std::exchange(was_slow_, false) ? kWait : kKill);
+      return true;
+    }
     ReadRest(out_, output);
     ReadRest(err_, errors);
     return false;

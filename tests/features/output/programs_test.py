@@ -3,7 +3,9 @@
 
 import json
 import os
+import signal
 import subprocess
+import time
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -13,7 +15,7 @@ from harness.broker import b64
 from harness.cli import CliCase
 from harness.messages import graph, step
 from harness.paths import BIN, BUILD
-from harness.tiers import main
+from harness.tiers import main, slow
 from harness.waiting import LIMIT
 
 PLUGIN = BUILD / "tests/unit/worker/report/test_lambda_plugin.so"
@@ -116,8 +118,21 @@ class Programs(CliCase):
         self.assertIn("output stream may be incomplete", self.log(task))
         self.assertEqual(self.stream(task)[0], "1\n")
 
+    @slow
+    def test_a_background_filter_outlasts_an_outage(self) -> None:
+        gate = self.b.folder / "gate"
+        os.mkfifo(gate)
+        task = self.start(f"cat {gate}; seq -f 'penstock-emit-line: %01000.0f' 1500 &")
+        with gate.open("w"):
+            self.b.process.send_signal(signal.SIGSTOP)
+        time.sleep(2.5)  # The outage is longer than two of the filter's grace periods.
+        self.b.process.send_signal(signal.SIGCONT)
+        self.assertEqual(list(map(int, self.stream(task)[0].split())), list(range(1, 1501)))
+
     def test_an_item_after_a_progress_bar_causes_a_warning(self) -> None:
-        self.assertIn("output stream is incomplete", self.log(self.start("printf '\\r50%%'; echo penstock-emit: 1")))
+        for width in 3, 4090, 5000, 8185, 100_000:
+            task = self.start(f"printf '\\r%0{width}d' 0; printf 'penstock-emit: %09000d\\n' 1")
+            self.assertIn("output stream is incomplete", self.log(task), width)
         self.assertNotIn("incomplete", self.log(self.start("set -x; echo penstock-emit: 1")))
 
     def test_a_snooze_does_not_hide_a_full_stream(self) -> None:
