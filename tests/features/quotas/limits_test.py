@@ -4,7 +4,7 @@
 import subprocess
 
 from harness.broker import b64
-from harness.messages import JSON_TYPE, Json, completed, decode, encode, graph, step
+from harness.messages import JSON_TYPE, Json, completed, decode, encode, graph, lease_of, step
 from harness.paths import BIN
 from harness.scrape import scrape
 from harness.tiers import main
@@ -57,6 +57,15 @@ class StoredBytes(QuotaCase):
         self.rejects(graph(step("s", task={"queue": "q-new"})), "billing")
         self.assertEqual(self.start(LARGE, uniqueKey={"key": "k"}), own)
         self.call("UpdateTask", taskId=own, spec={"queue": "q2"}, updateMask="queue")
+
+    def test_an_output_stream_counts_until_its_task_is_deleted(self) -> None:
+        self.limit(stored_bytes=5_000)
+        run = self.handler()
+        batch = lease_of(run.delivery) | {"writes": [{"text": "x" * 6_000}]}
+        self.assertNotIn("failure", self.call("Emit", queue="q", batches=[batch])["results"][0])
+        self.rejects(SMALL)
+        self.call("DeleteTask", taskId=run.complete())
+        self.start(SMALL)
 
     def test_accepted_work_finishes_over_the_quota(self) -> None:
         self.configure("q-failed")
