@@ -151,6 +151,18 @@ class Application(CeleryCase):
         self.assertLess(self.runs().index("small"), 100)
 
     @slow
+    def test_due_countdowns_respect_the_prefetch_limit(self):
+        self.serve()
+        for _ in range(30):
+            shop.hold.apply_async(["held"], countdown=0.01)
+        until(lambda: self.count("available", "celery") == 30)
+        worker = self.worker("gevent")
+        until(lambda: worker.log().count("] received") >= 2)
+        stats = self.app.control.inspect(limit=1, timeout=LIMIT).stats()["w1@test"]
+        self.assertLessEqual(self.count("running", "celery"), 5)
+        self.assertEqual(stats["prefetch_count"], 4)
+
+    @slow
     def test_cancellation_in_a_full_gevent_pool(self):
         self.serve(**SHORT_LEASE)
         running, _ = shop.hold.delay("running"), shop.record.delay("next")

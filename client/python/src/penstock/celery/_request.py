@@ -37,8 +37,9 @@ def track(request: Any, consumer: Any, lease: Lease) -> None:
         call_soon = functools.partial(gevent.get_hub().loop.run_callback_threadsafe, gevent.spawn)
     lease.on_cancel = functools.partial(call_soon, functools.partial(_terminate, lease.request))
     was_scheduled = request.eta and request.message.envelope.task_fields().get("eta")
-    if was_scheduled and request.eta > datetime.now(UTC) + _CLOCK_TOLERANCE:
-        request._eta = None  # an operator has told the broker to run the task early
+    # Celery raises the prefetch limit for each ETA, even a past one. A distant one means that an operator ran the task.
+    if was_scheduled and not timedelta() < request.eta - datetime.now(UTC) <= _CLOCK_TOLERANCE:
+        request._eta = None
 
 
 def discard_revoked() -> None:
