@@ -163,6 +163,14 @@ class Application(CeleryCase):
         self.assertEqual(stats["prefetch_count"], 4)
 
     @slow
+    def test_a_custom_strategy_completes_a_task_by_acknowledging_it(self):
+        self.serve(**SHORT_LEASE)
+        self.worker("solo")
+        task = self.task_of(shop.acknowledge_only.delay())
+        until(lambda: self.state(task) == "completed" or len(self.runs()) > 1)
+        self.assertEqual(self.runs(), ["acknowledged"])
+
+    @slow
     def test_cancellation_in_a_full_gevent_pool(self):
         self.serve(**SHORT_LEASE)
         running, _ = shop.hold.delay("running"), shop.record.delay("next")

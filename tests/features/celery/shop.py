@@ -8,10 +8,11 @@ from pathlib import Path
 
 import penstock.celery  # noqa: F401
 from celery.exceptions import Reject
+from celery.worker.request import Request
 from kombu import Exchange, Queue
 from kombu.common import Broadcast
 
-from celery import Celery, shared_task
+from celery import Celery, shared_task, signals
 
 
 def create_app(config):
@@ -101,6 +102,23 @@ def requeue_once(self):
 @shared_task(bind=True)
 def header(self, name):
     return self.request.get(name)
+
+
+def acknowledging_strategy(task, app, consumer):
+    """Like the strategy of celery-batches, it announces its requests but does not execute them."""
+
+    def handle(message, body, ack, reject, callbacks):
+        request = Request(message, on_ack=ack, on_reject=reject, app=app, task=task)
+        signals.task_received.send(sender=consumer, request=request)
+        record("acknowledged")
+        request.acknowledge()
+
+    return handle
+
+
+@shared_task(Strategy="shop:acknowledging_strategy")
+def acknowledge_only():
+    pass
 
 
 @shared_task

@@ -58,7 +58,9 @@ def _on_worker_init(sender: Any, **_: Any) -> None:
 
 
 def _on_task_received(sender: Any, request: Any, **_: Any) -> None:
-    if isinstance(request.message, Message) and request.message.lease is not None:
+    # Another strategy may run the task without its request, so only the acknowledgement shows that it is done.
+    is_ordinary = request.task.Strategy == "celery.worker.strategy:default"
+    if is_ordinary and isinstance(request.message, Message) and request.message.lease is not None:
         _request.track(request, sender, request.message.lease)
 
 
