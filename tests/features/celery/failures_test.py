@@ -155,6 +155,21 @@ class Prefork(Pool, CeleryCase):
         self.assertIn("repeatedly", self.error_of(result)["message"])
         self.assertEqual((result.state, len(self.runs())), ("FAILURE", 10))
 
+    def test_a_warm_shutdown_returns_a_task_that_no_process_has_received(self):
+        worker = self.worker("prefork", "--max-tasks-per-child", "1", worker_proc_alive_timeout=LIMIT)
+        self.allow("holds_processes")
+        shop.record.delay("first")
+        self.await_runs("process")
+        task = self.task_of(shop.record.delay("second"))
+        until("the start is saved", lambda: self.get(task, includePayload=True).get("checkpoint"))
+        worker.terminate()
+        self.await_log(worker, "Warm shutdown")
+        self.allow("process")
+        self.assertEqual(worker.wait(LIMIT), 0)
+        self.worker("solo")
+        self.assertEqual(self.ends(task, "completed")["attempt"], 1)
+        self.assertEqual(self.runs().count("second"), 1)
+
     def test_a_cold_shutdown(self):
         worker = self.worker(concurrency=2)
         early, late = shop.hold.delay("early"), shop.hold_late.delay("late")

@@ -121,6 +121,12 @@ def acknowledge_only():
     pass
 
 
+@signals.worker_process_init.connect
+def hold_new_process(**_):
+    if Path("holds_processes").exists():
+        hold("process")
+
+
 @shared_task
 def crash():
     record("crash")

@@ -175,7 +175,7 @@ class Keeper:
         for lease in leases:
             # Celery drops requests without notice, for example when a rate limit changes.
             if lease.request is not None and lease.request() is None:
-                if lease.started_at is None:
+                if lease.started_at is None or lease.awaits_process:
                     lease.release()
                 else:
                     lease.fail("WorkerLostError", "the worker's pool ended the task without an outcome")

@@ -26,6 +26,8 @@ class Lease:
         self.cancel_requested = False
         # Whether the task can still be kept from starting.
         self.can_withdraw = True
+        # Whether the prefork pool has the task, but none of its processes has accepted it.
+        self.awaits_process = False
         # Why the task should be cancelled in the broker before its outcome is reported.
         self.cancel_reason = ""
         self.unsaved_checkpoint: bytes | None = None

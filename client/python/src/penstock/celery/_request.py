@@ -177,6 +177,7 @@ def _tracked_class(base: Any) -> type:
                 if run.defer_start(self) or run.defer_during_outage(self):
                     return None
                 run.start_or_skip(self)
+                run.lease.awaits_process = True
             elif run.is_prefork:
                 run.lease.can_withdraw = False
             return super().execute_using_pool(pool, **options)
@@ -184,6 +185,7 @@ def _tracked_class(base: Any) -> type:
         def on_accepted(self, *args: Any, **options: Any) -> None:
             """Prefork calls this when the task is already running; other pools call it just before, on its thread."""
             run = self.penstock_run
+            run.lease.awaits_process = False
             if not run.is_prefork:
                 try:
                     run.start_or_skip(self)

@@ -24,6 +24,7 @@ from penstock.celery._transport import Transport
 def install() -> None:
     signals.worker_init.connect(_on_worker_init)
     signals.task_received.connect(_on_task_received)
+    signals.worker_shutdown.connect(_flush)
     signals.worker_process_shutdown.connect(_flush)
     atexit.register(park_threads)
     atexit.register(_flush)  # runs first
@@ -66,6 +67,9 @@ def _on_task_received(sender: Any, request: Any, **_: Any) -> None:
 
 def _flush(**_: Any) -> None:
     for keeper in keepers.all():
+        for lease in keeper.held():
+            if lease.awaits_process:  # the pool has stopped without running it
+                lease.release()
         keeper.flush()
     for sender in event_senders.all():
         sender.flush()
