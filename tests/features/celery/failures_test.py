@@ -170,6 +170,20 @@ class Prefork(Pool, CeleryCase):
         self.assertEqual(self.ends(task, "completed")["attempt"], 1)
         self.assertEqual(self.runs().count("second"), 1)
 
+    def test_replacing_a_process_starts_no_prefetched_task(self):
+        worker = self.worker("prefork", "--max-tasks-per-child", "1")
+        shop.hold.delay("first")
+        self.await_runs("first")
+        results = {name: shop.hold.delay(name) for name in ("a", "b")}
+        until(lambda: worker.log().count("] received") == 3)
+        self.allow("first")
+        del results[until(lambda: self.runs()[1:])[0]]
+        self.kill(worker)
+        self.allow("a", "b")
+        self.worker("solo")
+        [prefetched] = results.values()
+        self.ends(self.task_of(prefetched), "completed")
+
     def test_a_cold_shutdown(self):
         worker = self.worker(concurrency=2)
         early, late = shop.hold.delay("early"), shop.hold_late.delay("late")

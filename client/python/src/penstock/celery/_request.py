@@ -25,6 +25,9 @@ from penstock.celery._threads import log, start_thread
 _MAX_LOST_RERUNS = 10
 _CLOCK_TOLERANCE = timedelta(seconds=5)
 
+# The runs that have claimed a prefork process, and are saving their start markers.
+_claims: weakref.WeakSet[_Run] = weakref.WeakSet()
+
 
 def track(request: Any, consumer: Any, lease: Lease) -> None:
     transport = request.message.channel.transport
@@ -58,6 +61,7 @@ class _Run:
         self.last_event = ""
         self.has_crashed = False
         self._was_deferred = False
+        self._has_claim = False
         self._keeper = keeper
         self._controller = consumer.controller
 
@@ -71,10 +75,19 @@ class _Run:
 
     def defer_start(self, request: Any) -> bool:
         """Lets the tasks that get a process in one turn of the event loop share a call. False: start now."""
-        if self._was_deferred or not self._needs_marker(request):
+        if self._has_claim or not self._needs_marker(request):
             return False
-        self._was_deferred = True
-        self._keeper.prepare_start(self.lease)
+        if not self._was_deferred:
+            self._was_deferred = True  # the pool still counts the task whose end has released the semaphore
+        elif self._is_pool_full():
+            # The pool also releases the semaphore when it replaces or adds a process. This drops the surplus.
+            self._was_deferred = False
+            self._controller.semaphore._waiting.appendleft((self._controller._process_task, (request,), {}))
+            return True
+        else:
+            self._has_claim = True
+            _claims.add(self)
+            self._keeper.prepare_start(self.lease)
         self._resume(request)
         return True
 
@@ -146,6 +159,12 @@ class _Run:
             kind = getattr(error, "exc_cls_name", type(error).__name__)  # Celery wraps what it cannot pickle
             self.lease.fail(kind, _text_of(error), exc_info.traceback or "")
 
+    def _is_pool_full(self) -> bool:
+        """Counts only tasks that will release the semaphore."""
+        jobs = sum(not job.ready() for job in self.pool._pool._cache.values())
+        claims = sum(run.pool is self.pool and run.lease.is_active for run in _claims)
+        return bool(jobs + claims >= max(self.pool.num_processes, 1))
+
     def _resume(self, request: Any) -> None:
         request.message.channel.transport.call_soon(functools.partial(self._controller._process_task, request))
 
@@ -176,6 +195,7 @@ def _tracked_class(base: Any) -> type:
             if run.waits_for_free_process:
                 if run.defer_start(self) or run.defer_during_outage(self):
                     return None
+                _claims.discard(run)
                 run.start_or_skip(self)
                 run.lease.awaits_process = True
             elif run.is_prefork:
