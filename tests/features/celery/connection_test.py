@@ -1,5 +1,6 @@
 """Tokens, TLS, several brokers, and errors that name their cause."""
 
+import operator
 import subprocess
 
 from celery.exceptions import ImproperlyConfigured
@@ -10,6 +11,7 @@ from celery_case import CeleryCase
 from harness.paths import BIN
 from harness.tiers import main, slow
 from harness.waiting import LIMIT
+from silent_proxy import SilentProxy
 
 ACCESS = [
     {"who": ["admin"], "queues": ["*"], "rights": ["all"]},
@@ -50,6 +52,19 @@ class Connection(CeleryCase):
         self.serve()
         self.connect(f"penstock://127.0.0.1:{self.reserve_port()};{self.url()}", task_publish_retry=False)
         self.assertEqual(self.state(self.task_of(shop.record.delay("x"))), "available")
+
+    @slow
+    def test_celerys_own_retries_create_no_duplicates(self):
+        self.serve()
+        proxy = self.enterContext(SilentProxy(self.b.web_port))
+        self.connect(proxy.url, broker_transport_options={"lease_seconds": 4, "publish_timeout": 0})
+        shop.record.delay("connects")
+        proxy.drop_responses()
+        shop.record.delay("ordinary")
+        proxy.drop_responses()
+        # Celery 5.7 sends the next task of a chain and the body of a chord through this method.
+        getattr(self.app.amqp, "_retry_publish", operator.call)(shop.record.delay, "callback")
+        self.assertEqual(self.count("enqueuedTotal", "celery"), 3)
 
     @slow
     def test_least_permissions(self):

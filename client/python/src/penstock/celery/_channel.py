@@ -136,7 +136,7 @@ class Channel(base.StdChannel):
         properties = {} if properties is None else properties
         properties["priority"] = priority or 0
         data = body.encode() if isinstance(body, str) else bytes(body)
-        return Envelope(data, content_type, content_encoding, headers or {}, properties)
+        return Envelope(data, content_type, content_encoding, {} if headers is None else headers, properties)
 
     def basic_publish(self, message: Envelope, exchange: str = "", routing_key: str = "", **_: Any) -> None:
         with self.transport.http() as http:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextvars import ContextVar
+
 from celery import _state
 from kombu.exceptions import EncodeError
 
@@ -19,7 +21,9 @@ _CONTROL_RETENTION = 300
 # retries, this stays within the 10 minutes for which the broker remembers a request ID.
 _TASK_PUBLISH_TIMEOUT = 120
 _MAX_KEY_CONFLICTS = 20
-_PUBLISH_ID = "penstock_publish_id"
+
+# The last publish that failed on this thread or greenlet: its headers, its body and destination, and its ID.
+_failed: ContextVar[tuple[object, object, str]] = ContextVar("failed_publish", default=(None, None, ""))
 
 
 def is_in_task() -> bool:
@@ -27,9 +31,24 @@ def is_in_task() -> bool:
 
 
 def publish(http: Http, settings: Settings, routes: Routes, envelope: Envelope, exchange: str, key: str) -> None:
-    # kombu passes the same properties to each of its retries, so they share this ID.
-    publish_id = envelope.properties.setdefault(_PUBLISH_ID, new_id())
-    properties = {name: value for name, value in envelope.properties.items() if name != _PUBLISH_ID}
+    """The retries of kombu and Celery pass the same headers object again. They keep their ID, to be deduplicated."""
+    content = (envelope.body, exchange, key)
+    failed_headers, failed_content, publish_id = _failed.get()
+    if failed_headers is envelope.headers and failed_content == content:
+        _failed.set((None, None, ""))
+    else:
+        publish_id = new_id()
+    try:
+        _route(http, settings, routes, envelope, exchange, key, publish_id)
+    except BrokerError:
+        _failed.set((envelope.headers, content, publish_id))
+        raise
+
+
+def _route(
+    http: Http, settings: Settings, routes: Routes, envelope: Envelope, exchange: str, key: str, publish_id: str
+) -> None:
+    properties = dict(envelope.properties)
     properties.update(delivery_tag=publish_id, delivery_info={"exchange": exchange, "routing_key": key})
     envelope = Envelope(envelope.body, envelope.content_type, envelope.content_encoding, envelope.headers, properties)
     timeout = _TASK_PUBLISH_TIMEOUT if is_in_task() else settings.publish_timeout
