@@ -57,6 +57,12 @@ MeterVerdict Meters::JudgeWithClaim(const ThrottleRule& rule, const MeterKey& ke
   return verdict;
 }
 
+bool Meters::HasOverdueClaim(const ThrottleRule& rule, const MeterKey& key) {
+  const Meter* meter = Find(key);
+  if (meter == nullptr || meter->claimant.empty()) return false;
+  return context_.now.wall - meter->claimed_at >= rule.bucket.TimeFor(rule.bucket.burst) / 1'000;
+}
+
 Meters::Claim& Meters::AddToClaim(LaneId lane, const Parked& lane_class, const MeterKey& key, uint64_t amount) {
   const auto [entry, is_new] = claims_.try_emplace(lane);
   Claim& claim = entry->second;
@@ -67,7 +73,10 @@ Meters::Claim& Meters::AddToClaim(LaneId lane, const Parked& lane_class, const M
   claim.lane_class = lane_class;
   claim.waiting = true;
   Meter& meter = At(key);
-  if (std::exchange(meter.claimant, lane).empty()) claim.meters.push_back(key);
+  if (std::exchange(meter.claimant, lane).empty()) {
+    claim.meters.push_back(key);
+    meter.claimed_at = context_.now.wall;
+  }
   meter.claimed = amount;
   meter.recheck = false;
   meter.yielding = false;
@@ -178,7 +187,8 @@ void Meters::ReviewClaims(absl::FunctionRef<bool(const QueueState&, TypeId)> has
       continue;
     }
     uint32_t& refusals = refusals_[id];
-    const bool abandoned = !has_worker(*lane->queue, claim.lane_class.type);
+    // Each claim needs a worker, so a third one shows that an absent worker keeps coming back.
+    const bool abandoned = refusals < 2 * kRefusalsPerUnusedClaim && !has_worker(*lane->queue, claim.lane_class.type);
     if ((abandoned || !claim.waiting) && refusals >= kRefusalsPerUnusedClaim) {
       costs::WarnOfUnusedClaim(context_, *rules_.Find(claim.meters.back().throttle), claim.lane_class);
     }

@@ -187,7 +187,8 @@ std::vector<MeterVerdict> Meters::CheckAll(const TaskPlace& place, const TaskCos
   ForEach(place, [&](const ThrottleRule& rule, const MeterKey& key) {
     MeterVerdict verdict = JudgeLane(rule, key, nullptr, place.lane);
     const MeterVerdict own = JudgeLane(rule, key, &cost, place.lane);
-    if (verdict.open() || (!rule.unit.empty() && own.opens > verdict.opens)) verdict = own;
+    const bool passes = verdict.by_claim && own.open() && rule.PassesClaims(cost);
+    if (verdict.open() || passes || (!rule.unit.empty() && own.opens > verdict.opens)) verdict = own;
     if (!verdict.open()) closed.push_back(verdict);
     return true;
   });

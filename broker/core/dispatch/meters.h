@@ -210,6 +210,7 @@ class Meters {
     Parked turn;  // whoever stands behind it is next
     LaneId claimant;
     uint64_t claimed = 0;
+    Time claimed_at = 0;
     bool claimant_parked = false;  // it may be in `waiting`, itself or with its class
     bool recheck = false;          // `claimed` may be outdated
     bool yielding = false;         // closed until the next Unpark
@@ -237,12 +238,14 @@ class Meters {
     if (rule.unit.empty()) return Judge(rule, key, cost == nullptr ? 0 : cost->plain);
     if (cost == nullptr) return JudgeWithClaim(rule, key, 0, lane);
     const uint64_t amount = std::max<uint64_t>(rule.AmountOf(*cost), 1);
-    if (rule.PassesClaims(*cost)) {
+    if (rule.PassesClaims(*cost) && !HasOverdueClaim(rule, key)) {
       if (const MeterVerdict verdict = Judge(rule, key, amount); verdict.open()) return verdict;
     }
     return JudgeWithClaim(rule, key, amount, lane);
   }
   MeterVerdict JudgeWithClaim(const ThrottleRule& rule, const MeterKey& key, uint64_t amount, LaneId lane);
+  // The claim has lasted long enough to fill an empty bucket.
+  bool HasOverdueClaim(const ThrottleRule& rule, const MeterKey& key);
   // A task does not fit. Afterwards, Check refuses its lane.
   void ClaimOrWait(const TaskPlace& place, const TaskCost& cost, const MeterVerdict& closed);
   Claim& AddToClaim(LaneId lane, const Parked& lane_class, const MeterKey& key, uint64_t amount);

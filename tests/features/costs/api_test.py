@@ -140,6 +140,26 @@ class Limits(CostCase):
             self.assertEqual(self.take("c").complete(), run.id)
         self.assertEqual(self.used(), 8800)
 
+    def test_overlapping_wakes_do_not_starve_a_large_task(self) -> None:
+        self.call("UpdateThrottle", name="llm", rate={"tasks": BURST, "period": "600s", "burst": BURST})
+        run, other = self.running(3000), self.running(3000)
+        report(run, tokens=100)
+        report(other, tokens=100)
+        large = self.start(costing(BURST, "large"))
+        self.session("large").say({"credit": 1})
+        self.nap(other)
+        for number in range(15):
+            stream = self.session("c")
+            if "a task ahead of it" in str(self.call("ExplainTask", taskId=other.id)):
+                break
+            other = Run(self.b, stream, None)
+            self.nap(run, f"nap{number}")
+            run, other = other, run
+        self.assertIn(number, range(5, 14))
+        run.complete()
+        self.b.advance(600)
+        self.assertEqual(self.state(large), "running")
+
     def test_a_wake_waits_for_the_rest_of_its_estimate(self) -> None:
         run = self.running(3000)
         report(run, tokens=1000)
@@ -183,6 +203,22 @@ class Limits(CostCase):
             small = self.poll("c")
             if self.poll("large"):
                 self.assertEqual(self.warnings(), ["unused-capacity"])
+                return
+            self.call("Finish", queue="q", outcomes=[lease_of(small[0]) | {"completed": {}}])
+        self.fail("the large task never started")
+
+    def test_a_large_task_outlasts_a_worker_that_polls_rarely(self) -> None:
+        self.call("UpdateThrottle", name="llm", noRate=True, maxRunning=8)
+        run = self.running(1)
+        self.start(costing(8, "large"))
+        self.call("EnqueueMany", tasks=[costing(1, queue="q")] * 50)
+        self.assertEqual(self.poll("large"), [])
+        run.complete()
+        for _ in range(6):
+            for _ in range(10):
+                self.b.advance(16)
+            small = self.poll("c")
+            if self.poll("large"):
                 return
             self.call("Finish", queue="q", outcomes=[lease_of(small[0]) | {"completed": {}}])
         self.fail("the large task never started")
