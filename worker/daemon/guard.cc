@@ -159,7 +159,7 @@ bool Guard::WorkerWasSlow() const {
   pollfd fds[] = {{files_.control, POLLIN, 0}, {files_.worker, POLLIN, 0}};
   poll(fds, 2, -1);
   char word = 0;
-  return fds[0].revents != 0 && read(files_.control, &word, 1) == 1 && word == kWait;
+  return fds[0].revents != 0 && read(files_.control, &word, 1) == 1 && word == kExtendGrace;
 }
 
 ProgramEnd Guard::Run(ProgramStart start) {

@@ -31,13 +31,13 @@ struct ProgramEnd {
   int wait_status = 0;      // as waitpid gives it
   bool output_cut = false;  // the program succeeded, but a process that still had its standard output was killed
   bool errors_cut = false;  // likewise for its standard error
-  bool is_pending = false;  // not the end yet: the guard is about to kill such a process, and awaits kWait or kKill
+  bool is_pending = false;  // not the end yet: the guard is about to kill such a process, and asks first
 };
 
 // One byte from the worker to the guard.
-inline constexpr char kTellToEnd = 't';  // SIGTERM to all that the program started
-inline constexpr char kKill = 'k';       // SIGKILL
-inline constexpr char kWait = 'w';       // the worker was slow to read, so filters get more time
+inline constexpr char kTellToEnd = 't';    // SIGTERM to all that the program started
+inline constexpr char kKill = 'k';         // SIGKILL
+inline constexpr char kExtendGrace = 'w';  // the worker was slow to read, so filters get more time
 
 // What a guard is given: descriptors of its own.
 struct GuardFiles {

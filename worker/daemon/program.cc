@@ -84,7 +84,7 @@ bool Program::Turn(absl::Duration wait, std::string_view* input, const Take& out
     // Without an answer the guard was killed; the launcher kills what it guarded.
     if (recv(control_.get(), &end_, sizeof(end_), MSG_WAITALL) != sizeof(end_)) end_ = {{}, 0, SIGKILL};
     if (end_.is_pending) {
-      Tell(std::exchange(was_slow_, false) ? kWait : kKill);
+      Tell(std::exchange(was_slow_, false) ? kExtendGrace : kKill);
       return true;
     }
     ReadRest(out_, output);
