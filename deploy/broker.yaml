@@ -199,9 +199,8 @@ sessions:
 
 # Default retry policy, for tasks and queues that do not set their own.
 retry:
-  # Maximum attempts per task, including the first, before it moves to the dead-letter queue. With
-  # the default backoff, 20 attempts take about 4 hours (at most 8), which leaves time to fix the
-  # cause.
+  # Maximum attempts per task, including the first, before it becomes dead. With the default
+  # backoff, 20 attempts take about 4 hours (at most 8), which leaves time to fix the cause.
   # Valid: 1 to 1000.
   max_attempts: 20
 
@@ -243,8 +242,8 @@ retention:
   # Valid: 0s to 365d.
   completed: 24h
 
-  # Retention period for dead tasks (the dead-letter queue), including their payloads and errors.
-  # Allow enough time to investigate and redrive them.
+  # Retention period for dead tasks, including their payloads and errors. Allow enough time to
+  # investigate and redrive them.
   # Valid: 0s to 3650d.
   dead: 30d
 

@@ -186,8 +186,7 @@ void DeclareTasks(BrokerOptions* o, OptionSet* set) {
 
   set->Section("retry", "Default retry policy, for tasks and queues that do not set their own.");
   set->Integer(
-      {"retry.max_attempts",
-       "Maximum attempts per task, including the first, before it moves to the dead-letter queue.",
+      {"retry.max_attempts", "Maximum attempts per task, including the first, before it becomes dead.",
        "With the default backoff, 20 attempts take about 4 hours (at most 8), which leaves time to fix the cause."},
       &queues.retry_policy.max_attempts, 1, 1'000);
   set->Choice(
@@ -222,8 +221,7 @@ void DeclareTasks(BrokerOptions* o, OptionSet* set) {
   set->Duration({"retention.completed", "Retention period for completed and cancelled tasks and their results.",
                  "A shorter period saves disk space, but results that are not fetched in time are lost."},
                 &queues.result_retention, absl::ZeroDuration(), Days(365));
-  set->Duration({"retention.dead",
-                 "Retention period for dead tasks (the dead-letter queue), including their payloads and errors.",
+  set->Duration({"retention.dead", "Retention period for dead tasks, including their payloads and errors.",
                  "Allow enough time to investigate and redrive them."},
                 &queues.dead_retention, absl::ZeroDuration(), Days(3'650));
   set->Duration({"retention.max",
