@@ -13,6 +13,8 @@ TOLERANCES = {
     "threads": (4, 0.0),
 }
 MIN_SAMPLES = 10
+# The broker deletes its deltas at 8 MiB, which does not include the overhead of their files.
+MAX_DELTA_BYTES = 16 * MIB
 
 
 def judge(
@@ -33,6 +35,8 @@ def judge(
             continue
         if len({row["pid"] for third in thirds for row in third}) > 1:
             problems.append(f"{process} restarted, which could hide a leak")
+        if any(int(row.get("delta_bytes") or 0) > MAX_DELTA_BYTES for row in thirds[2]):
+            problems.append(f"delta_bytes of {process} exceed {MAX_DELTA_BYTES // MIB} MiB")
         for metric, (amount, fraction) in TOLERANCES.items():
             if not thirds[0][0][metric]:
                 continue

@@ -7,10 +7,10 @@ import threading
 from ledger import Ledger
 from leveling import MIB, TOLERANCES
 from soak_cluster import SoakCluster
-from usage import directory_bytes, process_usage
+from usage import disk_usage, process_usage
 
 INTERVAL = 5
-COLUMNS = ["seconds", "process", "pid", "leadership", *TOLERANCES, "cpu_ms"]
+COLUMNS = ["seconds", "process", "pid", "leadership", *TOLERANCES, "cpu_ms", "delta_bytes"]
 # The brokers must compact etcd's history. The rest of etcd's usage is not theirs to bound.
 ETCD_DATABASE = "etcd-database"
 
@@ -38,8 +38,8 @@ def monitor(cluster: SoakCluster, ledger: Ledger, stop: threading.Event) -> None
 def _sample(cluster: SoakCluster) -> dict[str, dict[str, int]]:
     rows = {name: row for name in cluster.processes if (pid := cluster.pid(name)) and (row := process_usage(pid))}
     for name in rows.keys() & cluster.brokers:
-        rows[name]["disk_bytes"] = directory_bytes(cluster.data(name))
-    rows[ETCD_DATABASE] = {"disk_bytes": directory_bytes(cluster.data("etcd-a") / "member/snap")}
+        rows[name] |= disk_usage(cluster.data(name))
+    rows[ETCD_DATABASE] = disk_usage(cluster.data("etcd-a") / "member/snap")
     rows["driver"] = process_usage(os.getpid())
     return rows
 

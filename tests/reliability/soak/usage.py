@@ -6,6 +6,9 @@ from pathlib import Path
 
 # RocksDB's text log rotates at a fixed size, which takes hours to reach.
 DIAGNOSTIC_LOGS = {"LOG", "LOG.old"}
+# A table's properties, which are near its end, name its column family.
+DELTA_PROPERTY = b"namedeltas"
+PROPERTIES_BYTES = 4096
 
 
 def process_usage(pid: int) -> dict[str, int]:
@@ -29,10 +32,14 @@ def process_usage(pid: int) -> dict[str, int]:
     }
 
 
-def directory_bytes(directory: Path) -> int:
-    total = 0
+def disk_usage(directory: Path) -> dict[str, int]:
+    """Counts deltas separately, because they accumulate for longer than an hour before a checkpoint deletes them."""
+    usage = {"disk_bytes": 0, "delta_bytes": 0}
     for parent, _, names in os.walk(directory):
         for name in set(names) - DIAGNOSTIC_LOGS:
-            with contextlib.suppress(FileNotFoundError):
-                total += Path(parent, name).stat().st_size
-    return total
+            with contextlib.suppress(FileNotFoundError), Path(parent, name).open("rb") as file:
+                size = os.fstat(file.fileno()).st_size
+                file.seek(max(size - PROPERTIES_BYTES, 0))
+                is_delta = name.endswith(".sst") and DELTA_PROPERTY in file.read()
+                usage["delta_bytes" if is_delta else "disk_bytes"] += size
+    return usage

@@ -12,7 +12,7 @@ from pathlib import Path
 from ledger import Ledger
 from leveling import MIB, judge
 from transcript import Transcript
-from usage import directory_bytes, process_usage
+from usage import disk_usage, process_usage
 
 LEVEL = {
     "anonymous_bytes": 60 * MIB,
@@ -129,10 +129,11 @@ class LevelingTest(unittest.TestCase):
         for second in range(30):
             self.enterContext(mmap.mmap(-1, MIB, mmap.MAP_PRIVATE)).write(b"x" * MIB)
             self.enterContext((directory / f"db/{second}").open("wb")).truncate(MIB)
+            (directory / f"db/{second}.sst").write_bytes(bytes(MIB) + b"rocksdb.column.family.namedeltas")
             threading.Thread(target=done.wait).start()
-            row = {"seconds": second, "process": "a", "leadership": 1, "disk_bytes": directory_bytes(directory)}
+            row = {"seconds": second, "process": "a", "leadership": 1, **disk_usage(directory)}
             samples.append({name: str(value) for name, value in (row | process_usage(os.getpid())).items()})
-        self.assertEqual([problem.split()[0] for problem in judge(samples, ["a"], 0, 30)[1]], list(LEVEL))
+        self.assertEqual([problem.split()[0] for problem in judge(samples, ["a"], 0, 30)[1]], ["delta_bytes", *LEVEL])
 
 
 if __name__ == "__main__":
