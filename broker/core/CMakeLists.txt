@@ -154,6 +154,7 @@ penstock_library(penstock_core
     usage/slots.cc
   UNIT
     erasure/backlog.cc
+    erasure/celery_warning.cc
     erasure/eraser.cc
     erasure/history_editor.cc
     erasure/queue_sweep.cc

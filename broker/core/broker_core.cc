@@ -22,6 +22,7 @@
 #include "broker/core/demand/count.h"
 #include "broker/core/dispatch/dispatcher.h"
 #include "broker/core/dispatch/sessions.h"
+#include "broker/core/erasure/celery_warning.h"
 #include "broker/core/erasure/eraser.h"
 #include "broker/core/erasure/relations.h"
 #include "broker/core/flows/callbacks.h"
@@ -581,7 +582,7 @@ void BrokerCore::Parts::Retry(const RetryTaskCommand& command) {
 }
 
 void BrokerCore::Parts::Delete(const DeleteTaskCommand& command) {
-  absl::Status status = lifecycle.Delete(command.task);
+  absl::Status status = erasure::DeleteWithWarning(context, lifecycle, command.task);
   if (status.ok()) context.effects.needs_sync = true;
   context.ReplyTo(command.ticket, std::move(status));
 }

@@ -197,6 +197,15 @@ class Application(CeleryCase):
         self.call("ResumeQueue", name="celery", type="shop.record")
         self.await_runs("second", "paused")
 
+    def test_deleting_a_waiting_task_warns(self):
+        self.serve()
+        self.call("DeleteTask", taskId=self.start({"type": "native"}, queue="celery"))
+        first, _ = shop.add.delay(1, 1), shop.record.delay("x")
+        self.assertEqual(self.warnings("celery"), [])
+        self.call("DeleteTask", taskId=self.task_of(first))
+        self.await_bulk(self.start_bulk("BULK_ACTION_DELETE", queue="celery"))
+        self.assertEqual(self.warnings("celery"), ["deleted-celery-task"] * 2)
+
 
 if __name__ == "__main__":
     main()
