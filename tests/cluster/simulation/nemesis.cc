@@ -1,5 +1,6 @@
 #include "tests/cluster/simulation/nemesis.h"
 
+#include <algorithm>
 #include <iterator>
 
 #include "tests/cluster/random_faults.h"
@@ -113,10 +114,15 @@ void Nemesis::TryRebuild() {
   refusal_ = Rebuild(cluster_);
   if (!absl::IsFailedPrecondition(refusal_)) return;
   cluster_.Count("refused rebuilds");
-  // Two empty logs cannot show that the third has every commit.
-  int empty_logs = 0;
-  for (int broker = 0; broker < SimCluster::kBrokers; ++broker) empty_logs += cluster_.log(broker).last().sequence == 0;
-  if (!cluster_.diverged() && empty_logs < 2) return;
+  // With as many empty logs as a commit has copies, the others cannot show that they have every commit. A broker may
+  // still remember the single copy of a new cluster.
+  uint32_t empty_logs = 0, copies = 2;
+  for (int broker = 0; broker < SimCluster::kBrokers; ++broker) {
+    empty_logs += cluster_.log(broker).last().sequence == 0;
+    const ClusterRecord& noted = cluster_.node(broker).noted;
+    if (noted.cluster != 0) copies = std::min(copies, noted.copies);
+  }
+  if (!cluster_.diverged() && empty_logs < copies) return;
   for (int broker = 0; broker < SimCluster::kBrokers; ++broker) {
     if (cluster_.HasSynced(broker, cluster_.last_acknowledged()) && Rebuild(cluster_, std::to_string(broker)).ok())
       return cluster_.AcceptLoss();
