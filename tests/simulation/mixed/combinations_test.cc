@@ -116,6 +116,25 @@ TEST_F(CombinationTest, MessageDeletedWithAnOldReceiptReleasesItsUniqueKey) {
   EXPECT_NE(Enqueue("unique_key { key: 'u' }"), task);
 }
 
+TEST_F(CombinationTest, MessageDeletedWithAnOldReceiptLeavesNoPendingCacheEntry) {
+  const auto pending = [&] {
+    return TaskId(TakeCensus(driver_.options(), driver_.store()).value().cache.at(0).pending_task_id());
+  };
+  const TaskId task = Enqueue("cache { ttl { seconds: 60 } }");
+  const FencingToken token = ReceiveAndLetExpire().token;
+  ASSERT_EQ(pending(), task);
+  Do(pull::ReceiptsCommand{{}, "q", false, {{task, token}}});
+  EXPECT_EQ(pending(), TaskId());
+}
+
+TEST_F(CombinationTest, StoredStepClearsSuspicion) {
+  const TaskId task = Enqueue();
+  MakeSuspect(task);
+  const auto step = FromText<v1::ApplyStepRequest>("name: 's' run { result {} }");
+  Do(ApplyStepCommand{{}, task, Poll(/*sqs=*/false).token, std::make_shared<v1::ApplyStepRequest>(step)});
+  EXPECT_EQ(Get(task).record.lost_runs(), 0u);
+}
+
 TEST_F(CombinationTest, UpdateClearsSuspicion) {
   const TaskId task = Enqueue();
   MakeSuspect(task);
@@ -213,7 +232,8 @@ TEST_F(CombinationTest, LeaseThatExpiresDuringAnOutageUsesNoAttempt) {
   Do(ThrottleCommand{{}, ThrottleVerb::kCreate, "breaker", throttle});
   const TaskId task = Enqueue("retry_policy { max_attempts: 2 }");
   for (int i = 0; i < 3; ++i) {
-    ReceiveAndLetExpire();
+    Poll(/*sqs=*/false);  // an SQS message could be received any number of times anyway
+    driver_.Advance(kSecond);
     ASSERT_NE(Get(task).state, State::kDead);
     driver_.Advance(kMinute);
   }

@@ -157,6 +157,13 @@ TEST_F(OutputTest, AReusedSequenceIsNoReplay) {
   EXPECT_EQ(Stream(), "failed<2,0,>done");
 }
 
+TEST_F(OutputTest, ACheckpointFromAFrameIsStoredIfTheStreamHasNone) {
+  Emit({Item("a")});
+  SessionInput input = Outcome(task_, OutcomeKind::kReleased);
+  input.progress_reports.push_back({task_, tokens_.at(task_), 0, "", "saved"});
+  EXPECT_EQ(Send(input).session_messages.at(0).deliveries.at(0).checkpoint, "saved");
+}
+
 TEST_F(OutputTest, ALateCheckpointFromAFrameIsIgnored) {
   Emit({Item("a"), Checkpoint("new"), Item("b")});
   SessionInput input = Outcome(task_, OutcomeKind::kReleased);
