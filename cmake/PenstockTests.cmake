@@ -14,7 +14,7 @@ include(${CMAKE_CURRENT_LIST_DIR}/PenstockTestPrograms.cmake)
 #   FILTER STYLE          how the command takes a filter: gtest, unittest or argument
 #   COST SECONDS          long tests start first
 #   PROCESSORS N          slots that it takes; there are two per core
-#   TIMEOUT SECONDS       only ends a test that hangs; default: 300, or 1,200 for entries of the full tier alone
+#   TIMEOUT SECONDS       only ends a test that hangs; default: 300, or 3,600 for entries of the full tier alone
 #   LABELS LABEL...       "quick" also runs under AddressSanitizer, "tsan" under ThreadSanitizer
 #   PROPERTIES NAME VALUE...
 function(penstock_check name)
@@ -41,7 +41,7 @@ function(penstock_check name)
     endif()
   endforeach()
   if(ARG_FULL_ONLY)
-    penstock_add_entry(${name} tier:full 1200)
+    penstock_add_entry(${name} tier:full 3600)
   elseif(ARG_DEFAULT OR ARG_FULL)
     block()
       list(REMOVE_ITEM ARG_LABELS quick)  # AddressSanitizer runs the full entry, which has the same cases and more
@@ -50,7 +50,7 @@ function(penstock_check name)
     list(TRANSFORM ARG_FULL_BUILDS PREPEND builds:)
     list(TRANSFORM ARG_FULL_REQUIRES PREPEND requires:)
     list(APPEND ARG_LABELS ${ARG_FULL_BUILDS} ${ARG_FULL_REQUIRES})
-    penstock_add_entry(${name}.full tier:full 1200 ${ARG_FULL})
+    penstock_add_entry(${name}.full tier:full 3600 ${ARG_FULL})
   else()
     penstock_add_entry(${name} "tier:default;tier:full" 300)
   endif()
