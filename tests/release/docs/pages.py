@@ -43,7 +43,7 @@ NOT_TYPED = {
     "disaster-recovery.md": {("sudo ", "penstock "): "needs S3; cluster_offsite_s3 does it"},
     "cluster.md": {("deploy/", "export ", "penstock "): "needs ports of its own; cluster_run_book and cluster_faults do it"},
     "partitions.md": {("deploy/", "export ", "penstock "): "needs ports of its own; cluster_partitions does it"},
-    "performance.md": {("tests/bench/", "tests/cluster/"): "measurements of many minutes"},
+    "performance.md": {"tests/bench/": "measurements of many minutes"},
     "reliability.md": {"deploy/test": "starts other tests"},
 }
 # A command with one of these programs is left out where that is missing, and the test says so: a fresh Debian has none of them.
