@@ -173,7 +173,10 @@ class LocalCluster:
                 start_new_session=True,
             )
         began = Path(f"/proc/{child.pid}/stat").read_text().rsplit(")", 1)[1].split()[19]
-        (self.folder / f"{name}.pid").write_text(f"{child.pid} {began}\n")
+        # Renamed into place, so that a concurrent reader never finds it empty.
+        partial = self.folder / f"{name}.pid.tmp"
+        partial.write_text(f"{child.pid} {began}\n")
+        partial.replace(partial.with_suffix(""))
 
     def start(self, *names: str) -> None:
         """All if none is named. Returns when the brokers among them listen."""
