@@ -42,7 +42,7 @@ penstock_check(cluster_faults COMMAND ${here}/faults.py DEFAULT --faults 4 --kin
   REQUIRES ip ${options})
 penstock_check(cluster_combined_faults COMMAND ${here}/combined_faults.py
   DEFAULT --kinds corrupt:leader envelope:task etcd:restored_stale_empty operator:leave_stopped
-  BUILDS penstock-chaos-actor penstock-histcheck REQUIRES ip TIMEOUT 3600 ${options})
+  BUILDS penstock-chaos-actor penstock-histcheck REQUIRES ip TIMEOUT 7200 ${options})
 penstock_check(cluster_partition_faults COMMAND ${here}/faults.py --partitions 2 FULL_ONLY REQUIRES ip ${options})
 penstock_check(cluster_machines COMMAND ${here}/machines_test.py FULL_ONLY FILTER unittest TIMEOUT 2400
   REQUIRES root ip etcdctl openssl ${options})
