@@ -94,13 +94,15 @@ absl::Duration Engine::UntilDeadline(const CoreNow& now) const {
 
 void Engine::Run() {
   bool dispatch_stopped = false;
-  absl::Duration wait;  // the first turn is at once: it records the epoch
-  while (true) {
+  absl::Duration wait;
+  // The first turn records the epoch. It takes no commands, because a cluster counts a commit with any reply as
+  // acknowledged, and could then not undo the term of a stale leader without --accept-loss.
+  for (bool first = true;; first = false) {
     // Looked at before the mailbox, which was closed before: if it is empty now, nobody waits for an answer any more.
     const bool ending = stopping_ || failed_;
     if (ending) wait = absl::ZeroDuration();
     const absl::Duration slept_from = clock_.Read().elapsed;
-    Mailbox::Taken taken = mailbox_.Take(wait, options_.batch_bytes);
+    Mailbox::Taken taken = first ? Mailbox::Taken() : mailbox_.Take(wait, options_.batch_bytes);
     // Sleeping is not lost time; waking up much later than asked is.
     const absl::Duration overslept = clock_.Read().elapsed - slept_from - wait;
     core_clock_.Lost(overslept);
@@ -129,7 +131,7 @@ void Engine::Run() {
       // Waiting for a slow disk.
       core_clock_.Lost(clock_.Read().elapsed - before);
     }
-    if (ending && taken.commands.empty() && taken.expired.empty() && !core_->owes_answers()) break;
+    if (ending && !first && taken.commands.empty() && taken.expired.empty() && !core_->owes_answers()) break;
     wait = UntilDeadline(now);
   }
 }

@@ -1,5 +1,6 @@
 #include "broker/engine/engine.h"
 
+#include <atomic>
 #include <set>
 #include <string>
 #include <thread>
@@ -91,6 +92,33 @@ TEST_F(EngineTest, LeaseDoesNotRunOutWhileWhatTheWorkerSentWaitsInTheMailbox) {
   // The lease does run out when nothing is heard any more.
   while (!Status().workers.empty()) {
   }
+  engine().Stop();
+}
+
+// Blocks all threads but its creator until it is released.
+class GatedClock : public Clock {
+ public:
+  Now Read() const override {
+    if (std::this_thread::get_id() != creator_) released_.wait(false);
+    return clock_.Read();
+  }
+  void Release() {
+    released_ = true;
+    released_.notify_all();
+  }
+
+ private:
+  const std::thread::id creator_ = std::this_thread::get_id();
+  std::atomic<bool> released_ = false;
+  ManualClock clock_;
+};
+
+TEST_F(EngineTest, TheFirstCommitContainsNoCommandEvenIfTheThreadStartsLate) {
+  GatedClock clock;
+  StartEngineBy(clock);
+  const Ticket ticket = Enqueue("early");
+  clock.Release();
+  EXPECT_EQ(answers_.Await(ticket).durable_commits, 2u);
   engine().Stop();
 }
 
