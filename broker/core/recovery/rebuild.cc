@@ -129,6 +129,9 @@ class Rebuilder {
     time_seen_ = std::max(time_seen_, time);
   }
 
+  // Finished tasks outlive their block. New IDs, and the backfill of stored bytes, must take them into account.
+  void NoteUsed(BlockId block) { new_.state.next().block = std::max(new_.state.next().block, block.value() + 1); }
+
   // --- what is known ---
 
   absl::Status LoadNames() {
@@ -193,6 +196,7 @@ class Rebuilder {
         ++report_.finished;
         See(finished.token.value(), finished.end_time);
         ++completed_[finished.queue];
+        NoteUsed(BlockId(finished.task.block()));
         BlockHistory& block = history_[BlockId(finished.task.block())];
         block.finished.insert(finished.task.slot());
         if (block.addresses.empty() || !(block.addresses.back() == address)) block.addresses.push_back(address);
@@ -226,8 +230,7 @@ class Rebuilder {
       if (decoder.Byte() == 'B') blocks_[BlockId(task.block())] = true;
       return absl::OkStatus();
     }));
-    uint64_t& next = new_.state.next().block;
-    if (!blocks_.empty()) next = std::max(next, blocks_.rbegin()->first.value() + 1);
+    if (!blocks_.empty()) NoteUsed(blocks_.rbegin()->first);
     return absl::OkStatus();
   }
 
@@ -635,6 +638,7 @@ class Rebuilder {
   absl::Status SaveWithoutBlock() {
     return EachTask("", "", [&](const Facts& facts) {
       if (blocks_.contains(BlockId(facts.id.block())) || !facts.record) return;  // saved, or nothing but remains
+      NoteUsed(BlockId(facts.id.block()));
       if (!IsFinal(facts.state()) || facts.state() == State::kDead) {
         return Lost(facts.id, "its payload is lost; according to its record, it was waiting, running or dead");
       }

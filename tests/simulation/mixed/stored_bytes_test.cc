@@ -71,6 +71,28 @@ TEST_F(StoredBytesTest, TheAuditFindsAnUncountedChange) {
   EXPECT_EQ(driver_.Recount(), "");
 }
 
+TEST_F(StoredBytesTest, ARepairWithoutTheLatestCommitsCountsTasksWhoseBlocksAreGone) {
+  for (const OutcomeKind outcome : {OutcomeKind::kCompleted, OutcomeKind::kCancelled}) {
+    const TaskId task = Enqueue();
+    if (outcome == OutcomeKind::kCancelled) Do(CancelTaskCommand{{}, task, ""});
+    Send(Outcome(task, outcome));
+    Advance(kMinute);
+    const uint64_t stored = GetQueue().stored_bytes;
+    CommitBatch damage;
+    damage.Delete(Family::kMeta, Keys(0).CheckpointInUse());
+    const auto lose = [&](std::string_view key, std::string_view) {
+      damage.Delete(Family::kDeltas, key);
+      return true;
+    };
+    ASSERT_TRUE(driver_.store().Scan(Family::kDeltas, "", "", lose).ok());
+    ASSERT_TRUE(driver_.store().Commit(damage, /*sync=*/true).ok());
+    Repair();
+    Advance(kSecond);
+    EXPECT_EQ(GetQueue().stored_bytes, stored);
+    EXPECT_GT(Enqueue("type: 'unhandled' queue: 'other'"), task);
+  }
+}
+
 TEST_F(StoredBytesTest, ARejectionIsRetryableUnlessTheCallCanNeverFit) {
   QueueCommand create{{}, QueueVerb::kCreate, "small", {}};
   create.settings.max_stored_bytes = 1'000;
