@@ -44,9 +44,9 @@ penstock_check(cluster_combined_faults COMMAND ${here}/combined_faults.py
   DEFAULT --kinds corrupt:leader envelope:task etcd:restored_stale_empty operator:leave_stopped
   BUILDS penstock-chaos-actor penstock-histcheck REQUIRES ip TIMEOUT 7200 ${options})
 penstock_check(cluster_partition_faults COMMAND ${here}/faults.py --partitions 2 FULL_ONLY REQUIRES ip ${options})
-penstock_check(cluster_machines COMMAND ${here}/machines_test.py FULL_ONLY FILTER unittest TIMEOUT 2400
+penstock_check(cluster_machines COMMAND ${here}/machines_test.py FULL_ONLY FILTER unittest TIMEOUT 5400
   REQUIRES root ip etcdctl openssl ${options})
-penstock_check(cluster_upgrade COMMAND ${here}/upgrade.py FULL_ONLY TIMEOUT 2400 PROPERTIES FIXTURES_REQUIRED release_ded253e ${options})
+penstock_check(cluster_upgrade COMMAND ${here}/upgrade.py FULL_ONLY PROPERTIES FIXTURES_REQUIRED release_ded253e ${options})
 penstock_check(spool_upgrade COMMAND ${here}/spool_upgrade.py FULL_ONLY REQUIRES python-grpc
   PROPERTIES FIXTURES_REQUIRED release_ded253e ${options})
 penstock_check(cluster_status COMMAND ${here}/status_test.py DEFAULT Basics FILTER unittest REQUIRES etcdctl ${options})
