@@ -202,6 +202,17 @@ def test_many_watches_do_not_keep_each_other_waiting(penstock_broker: TestBroker
     asyncio.run(main())
 
 
+def test_a_watch_that_is_closed_before_its_first_read_ends(penstock_broker: TestBroker) -> None:
+    async def main() -> None:
+        async with AsyncClient() as client:
+            watch = client.watch(await client.enqueue("mail", "t"))
+            await watch.close()
+            for _ in range(100):
+                assert await asyncio.wait_for(anext(watch, None), 20) is None
+
+    asyncio.run(main())
+
+
 def test_one_async_client_serves_several_loops(penstock_broker: TestBroker) -> None:
     client = AsyncClient()
 

@@ -21,17 +21,19 @@ class AsyncStream(Generic[S]):
         self._stream = stream
         # A thread of its own reads: those of the loop are few, and the interpreter waits for them when it ends.
         self._thread: threading.Thread | None = None
+        self._lock = threading.Lock()  # orders a new request and the thread's exit
         self._wanted: queue.SimpleQueue[Callable[[Any], None]] = queue.SimpleQueue()
 
     def __aiter__(self) -> AsyncStream[S]:
         return self
 
     async def __anext__(self) -> S:
-        if self._thread is None:
-            self._thread = threading.Thread(target=self._read, name="penstock-stream", daemon=True)
-            self._thread.start()
         future, done = waiter()
-        self._wanted.put(done)
+        with self._lock:
+            if self._thread is None:
+                self._thread = threading.Thread(target=self._read, name="penstock-stream", daemon=True)
+                self._thread.start()
+            self._wanted.put(done)
         try:
             values: list[S] = await future
         except asyncio.CancelledError:
@@ -52,9 +54,12 @@ class AsyncStream(Generic[S]):
             except Exception as error:
                 answer = error
             done(answer)
-            if not isinstance(answer, list) or not answer:
-                self._thread = None
-                return
+            if isinstance(answer, list) and answer:
+                continue
+            with self._lock:
+                if self._wanted.empty():
+                    self._thread = None
+                    return
 
     async def close(self) -> None:
         """Ends the iteration, also one that waits."""
