@@ -14,8 +14,7 @@ namespace penstock::broker {
 class EnqueuePace {
  public:
   static constexpr int kTasksMax = 4'096;
-  // Measured with producers and workers on two processors: fewer cost throughput, more cost latency and bring none
-  // (docs/reference/performance.md).
+  // Measured with producers and workers on two processors: fewer cost throughput, more cost latency and bring none.
   static constexpr int kTasksBesideWorkers = 256;
 
   explicit EnqueuePace(int tasks_beside_workers = kTasksBesideWorkers) : tasks_beside_workers_(tasks_beside_workers) {}

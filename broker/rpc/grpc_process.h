@@ -10,7 +10,7 @@ namespace penstock::broker {
 // What of gRPC 1.51 belongs to the process and not to a server:
 //
 // - Its threads for callbacks are half of the machine's processors, but at least two, and hand the connections to each
-//   other at every event. With two processors one thread does more alone (docs/reference/performance.md). So those
+//   other at every event. With two processors one thread does more alone. So those
 //   beyond half of the processors that we may use are kept in a callback that does not return.
 // - They are kept awake: common/grpc/grpc_threads.h.
 // - What only its environment tells it: see the source.
