@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/clock.h"
+#include "common/grpc/draining_channel.h"
 #include "common/grpc/grpc_threads.h"
 #include "grpcpp/create_channel.h"
 #include "grpcpp/security/tls_certificate_provider.h"
@@ -26,6 +27,7 @@ std::shared_ptr<grpc::ChannelCredentials> ClusterCredentials(const TlsOptions& t
 std::shared_ptr<grpc::Channel> ClusterChannel(const std::string& address,
                                               const std::shared_ptr<grpc::ChannelCredentials>& credentials,
                                               absl::Duration ping_after, int window_bytes) {
+  constexpr absl::Duration kLongestAttempt = absl::Seconds(3);  // GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, with a margin
   const auto ping = static_cast<int>(absl::ToInt64Milliseconds(ping_after));
   grpc::ChannelArguments arguments;
   arguments.SetMaxReceiveMessageSize(-1);  // a commit has no upper bound
@@ -44,7 +46,9 @@ std::shared_ptr<grpc::Channel> ClusterChannel(const std::string& address,
     arguments.SetInt(GRPC_ARG_HTTP2_STREAM_LOOKAHEAD_BYTES, window_bytes);
   }
   KeepGrpcCallbacks();
-  std::shared_ptr<grpc::Channel> channel = grpc::CreateCustomChannel("dns:///" + address, credentials, arguments);
+  std::shared_ptr<grpc::Channel> channel = CreateDrainingChannel(arguments, kLongestAttempt, [&](const auto& all) {
+    return grpc::CreateCustomChannel("dns:///" + address, credentials, all);
+  });
   CorrectTimersOf(channel);
   return channel;
 }

@@ -11,6 +11,7 @@
 
 #include "common/clock.h"
 #include "common/grpc/dns_refresh.h"
+#include "common/grpc/draining_channel.h"
 #include "common/grpc/grpc_threads.h"
 #include "common/logging.h"
 #include "common/status.h"
@@ -149,8 +150,12 @@ std::shared_ptr<grpc::Channel> ChannelMaker::Make() const {
   if (!proxy_.empty()) arguments.SetString(GRPC_ARG_HTTP_PROXY, proxy_);
   std::vector<std::unique_ptr<grpc::experimental::ClientInterceptorFactoryInterface>> interceptors;
   if (token_ != nullptr) interceptors.push_back(std::make_unique<ShowToken>(token_));
-  std::shared_ptr<grpc::Channel> channel = grpc::experimental::CreateCustomChannelWithInterceptors(
-      options_.broker, credentials_, arguments, std::move(interceptors));
+  // An attempt lasts for the connect timeout or for the jittered backoff, whichever is longer.
+  const absl::Duration longest_attempt = options_.connect_timeout + 2 * options_.reconnect_max;
+  std::shared_ptr<grpc::Channel> channel = CreateDrainingChannel(arguments, longest_attempt, [&](const auto& all) {
+    return grpc::experimental::CreateCustomChannelWithInterceptors(options_.broker, credentials_, all,
+                                                                   std::move(interceptors));
+  });
   CorrectTimersOf(channel);
   return channel;
 }

@@ -12,6 +12,6 @@ penstock_test(config_test
   LABELS quick)
 
 penstock_test(channel_test
-  SOURCES channel_test.cc status_grpc_test.cc
+  SOURCES channel_release_test.cc channel_test.cc status_grpc_test.cc
   DEPENDS penstock_grpc penstock_test_network
   LABELS quick)
