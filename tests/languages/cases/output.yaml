@@ -238,8 +238,9 @@
   given:
     - proxy: {w: hide OutputService}
     - handlers: {outcome: steps, steps: [{emit: a}]}
-    - {do: work}
-    - {do: enqueue, task: {retry_policy: {max_attempts: 1}}, ok: {task_id: !as task}}
+    # A process logs this warning once per task type.
+    - {do: work, types: [{type: old-output}]}
+    - {do: enqueue, task: {type: old-output, retry_policy: {max_attempts: 1}}, ok: {task_id: !as task}}
   when:
     - logged: (?i)output streams
     - {task: $task, until: {state: retryable}}

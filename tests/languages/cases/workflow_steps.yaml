@@ -237,8 +237,9 @@
   given:
     - proxy: {w: hide WorkflowService}
     - handlers: {outcome: steps, steps: [{run: a, json: 1, catch: all}]}
-    - {do: work}
-    - {do: enqueue, task: {retry_policy: {max_attempts: 1}}, ok: {task_id: !as task}}
+    # A process logs this warning once per task type.
+    - {do: work, types: [{type: old-steps}]}
+    - {do: enqueue, task: {type: old-steps, retry_policy: {max_attempts: 1}}, ok: {task_id: !as task}}
   when:
     - logged: (?i)durable steps
     - {task: $task, until: {state: retryable}}
