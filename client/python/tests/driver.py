@@ -380,6 +380,7 @@ def work(request: Json) -> Json:
 # Clients.
 
 _clients: dict[str, Any] = {}
+_has_spool: dict[str, bool] = {}
 _watches: dict[int, tuple[Any, threading.Thread]] = {}
 
 
@@ -400,11 +401,13 @@ def open_client(request: Json) -> Json:
         name: request[name] for name in ("endpoint", "timeout", "fail_fast", *_SPOOL, *_TOKENS) if name in request
     }
     _clients[request["client"]] = made(tls=tls_of(request), **options)
+    _has_spool[request["client"]] = "spool_dir" in request
     return {}
 
 
 def close(request: Json) -> Json:
-    now(_clients.pop(request["client"]).close(wait=False))
+    # Waiting flushes the spool. Without one, the cases expect pending calls to fail at once.
+    now(_clients.pop(request["client"]).close(wait=_has_spool.pop(request["client"])))
     return {}
 
 
