@@ -1,8 +1,6 @@
 #!/usr/bin/python3
 """Source headers that were stored by 7bab2374, which let producers set them."""
 
-import shutil
-
 from dead_letter_case import FAILED, SOURCE, DeadLetterCase
 from harness.messages import child
 from harness.old_build import FORMAT_5_RELEASE, old_programs
@@ -11,10 +9,7 @@ from harness.tiers import main
 
 class StoredHeaders(DeadLetterCase):
     def setUp(self) -> None:
-        self.on_disk()
-        self.b.stop()
-        shutil.rmtree(self.b.folder / "data")
-        self.b.start(old_programs(FORMAT_5_RELEASE))
+        self.on_disk(programs=old_programs(FORMAT_5_RELEASE))
         self.create_queues()
 
     def upgrade(self) -> None:

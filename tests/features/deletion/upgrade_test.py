@@ -1,11 +1,7 @@
 #!/usr/bin/python3
 """The broker and the data of 7bab2374, which stored no relations and kept the history of deleted queues."""
 
-from functools import partial
-from unittest import mock
-
 from deletion_case import BY_KEY, CACHED, KEY, DeletionCase, erasure
-from harness.launcher import BrokerProcess
 from harness.messages import child, graph, step
 from harness.old_build import FORMAT_5_RELEASE, old_programs
 from harness.tiers import main
@@ -13,9 +9,7 @@ from harness.tiers import main
 
 class Upgrade(DeletionCase):
     def setUp(self) -> None:
-        old = partial(BrokerProcess, programs=old_programs(FORMAT_5_RELEASE))
-        with mock.patch("harness.broker.BrokerProcess", old):
-            self.on_disk()
+        self.on_disk(programs=old_programs(FORMAT_5_RELEASE))
 
     def test_an_old_broker_rejects_the_new_requests(self) -> None:
         task = self.start(child())

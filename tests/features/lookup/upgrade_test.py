@@ -1,10 +1,6 @@
 #!/usr/bin/python3
 """Tasks that 7bab2374 stored, which had no key index."""
 
-from functools import partial
-from unittest import mock
-
-from harness.launcher import BrokerProcess
 from harness.messages import child
 from harness.old_build import FORMAT_5_RELEASE, old_programs
 from harness.tiers import main
@@ -13,9 +9,7 @@ from lookup_case import LookupCase
 
 class Upgrade(LookupCase):
     def test_every_key_that_was_stored_finds_its_task(self) -> None:
-        old = partial(BrokerProcess, programs=old_programs(FORMAT_5_RELEASE))
-        with mock.patch("harness.broker.BrokerProcess", old):
-            self.on_disk()
+        self.on_disk(programs=old_programs(FORMAT_5_RELEASE))
         self.configure("dlq")
         self.configure("source", deadLetterQueue="dlq", retryPolicy={"maxAttempts": 1})
         routed = self.handler(queue="source", uniqueKey={"key": "routed"}).end({"failed": {}})

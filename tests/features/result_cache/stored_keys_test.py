@@ -1,11 +1,7 @@
 #!/usr/bin/python3
 """Cache entries of 7bab2374, whose keys ignored headers."""
 
-from functools import partial
-from unittest import mock
-
 from cache_case import CacheCase
-from harness.launcher import BrokerProcess
 from harness.messages import Json
 from harness.old_build import FORMAT_5_RELEASE, old_programs
 from harness.tiers import main
@@ -17,9 +13,7 @@ def call(payload: str, **headers: str) -> Json:
 
 class StoredKeys(CacheCase):
     def test_only_results_without_headers_stay(self) -> None:
-        old = partial(BrokerProcess, programs=old_programs(FORMAT_5_RELEASE))
-        with mock.patch("harness.broker.BrokerProcess", old):
-            self.on_disk()
+        self.on_disk(programs=old_programs(FORMAT_5_RELEASE))
         self.fill(**call("plain"))
         self.fill(**call("completed", tenant="ann"))
         self.look("miss", **call("running", tenant="ann"))

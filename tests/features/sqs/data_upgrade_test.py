@@ -1,9 +1,5 @@
 """Queues and messages that 7bab2374 stored."""
 
-from functools import partial
-from unittest import mock
-
-from harness import broker
 from harness.old_build import FORMAT_5_RELEASE, old_programs
 from harness.tiers import main
 from harness.waiting import until
@@ -12,9 +8,7 @@ from sqs_case import SqsCase, name_of
 
 class Upgrade(SqsCase):
     def setUp(self):
-        old_process = partial(broker.BrokerProcess, programs=old_programs(FORMAT_5_RELEASE))
-        with mock.patch.object(broker, "BrokerProcess", old_process):
-            self.start()
+        self.start(programs=old_programs(FORMAT_5_RELEASE))
 
     def test_old_ids_stay_and_old_queues_follow_their_redrive_policy(self):
         failed = self.create()

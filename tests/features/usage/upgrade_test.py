@@ -1,10 +1,6 @@
 #!/usr/bin/python3
 """The data of 7bab2374, which did not count stored bytes."""
 
-from functools import partial
-from unittest import mock
-
-from harness.launcher import BrokerProcess
 from harness.old_build import FORMAT_5_RELEASE, old_programs
 from harness.tiers import main
 from harness.waiting import until
@@ -13,9 +9,7 @@ from usage_case import UNIT, UsageCase
 
 class Upgrade(UsageCase):
     def test_existing_tasks_are_counted(self) -> None:
-        old = partial(BrokerProcess, programs=old_programs(FORMAT_5_RELEASE))
-        with mock.patch("harness.broker.BrokerProcess", old):
-            self.on_disk()
+        self.on_disk(programs=old_programs(FORMAT_5_RELEASE))
         tasks = [task for _ in range(8) for task in self.store_ten_values()]
         self.crash()
 

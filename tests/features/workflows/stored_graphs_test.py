@@ -1,10 +1,6 @@
 #!/usr/bin/python3
 """Graphs that 7bab2374 stored keep working, although the broker rejects new ones with the same mistakes."""
 
-from functools import partial
-from unittest import mock
-
-from harness.launcher import BrokerProcess
 from harness.messages import decode, encode, graph, step
 from harness.old_build import FORMAT_5_RELEASE, old_programs
 from harness.tiers import main
@@ -20,10 +16,7 @@ class StoredGraphs(WorkflowCase):
         self.assertEqual(self.result(workflow), "done")
 
     def start_release(self):
-        with mock.patch(
-            "harness.broker.BrokerProcess", partial(BrokerProcess, programs=old_programs(FORMAT_5_RELEASE))
-        ):
-            self.on_disk()
+        self.on_disk(programs=old_programs(FORMAT_5_RELEASE))
 
     def test_older_workflows_can_be_read(self):
         self.start_release()

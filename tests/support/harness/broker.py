@@ -56,7 +56,7 @@ class Refused(Exception):
 
 
 class Broker:
-    def __init__(self, *options, access=None, dev=False):
+    def __init__(self, *options, access=None, dev=False, programs=BIN):
         self._folder = tempfile.TemporaryDirectory(prefix="penstock_web_")
         self.folder = Path(self._folder.name)
         self.options = [word for port in ("grpc", "http", "web") for word in (f"--{port}.address", "127.0.0.1:0")]
@@ -65,7 +65,7 @@ class Broker:
         if access is not None:
             self.write_access(access)
             self.options += ["--access.file", str(self.folder / "access.yaml")]
-        self.start()
+        self.start(programs)
 
     def start(self, programs=BIN):
         log = self.folder / "broker.log"

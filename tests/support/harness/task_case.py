@@ -2,10 +2,12 @@
 
 import signal
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
 from harness.broker import Broker, Case, GrpcStream
 from harness.messages import REJECTED, Json, completed, decode, lease_of, word
+from harness.paths import BIN
 from harness.waiting import until
 
 
@@ -69,9 +71,9 @@ class TaskCase(Case):
     b: Broker
     token: str | None = None
 
-    def on_disk(self, *options: str, access: list[Json] | None = None) -> None:
-        """Starts a broker whose data must pass --verify after the test."""
-        self.b = Broker(*options, access=access)
+    def on_disk(self, *options: str, access: list[Json] | None = None, programs: Path = BIN) -> None:
+        """Starts a broker whose data must pass --verify after the test. `programs` applies only to the first start."""
+        self.b = Broker(*options, access=access, programs=programs)
         self.addCleanup(self.b.close, verify=True)
 
     def with_clock(self, *options: str) -> None:
