@@ -33,6 +33,9 @@ test('the meter of an idle group is not shown as that of all tasks', async (t) =
   const id = await broker.enqueue({ queue: 'q', type: 'write', group: 'acme', namedCosts: { tokens: '60' } });
   await broker.worker('w', ['q'], { write: 'true' });
   await broker.reaches('completed', id);
+  // The broker stores only the hash of an idle group's name.
+  await broker.kill();
+  await broker.start();
   const tab = await openTab(t, broker.url);
   await tab.open('throttles/model');
   await tab.see('unknown group', tab.region('Current usage'));
