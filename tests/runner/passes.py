@@ -1,5 +1,6 @@
 """Records which tests have passed on the current source tree, for --resume."""
 
+import contextlib
 import functools
 import hashlib
 import json
@@ -7,6 +8,7 @@ import os
 import shutil
 import stat
 import subprocess
+import time
 from pathlib import Path
 
 from processes import say
@@ -15,26 +17,27 @@ from results import Result
 
 # These change the depth of random tests.
 DEPTH_VARIABLES = ("PENSTOCK_SEED", "PENSTOCK_FIRST_SEED", "PENSTOCK_POWER_", "PENSTOCK_FUZZ_")
+RETENTION_SECONDS = 14 * 24 * 3600
 
 
 class Passes:
-    """One file per pass, in build/passes/TREE_HASH/TEST_PRESET. Only the latest tree is kept."""
+    """One file per pass, in ~/.cache/penstock/passes/TREE_HASH/TEST_PRESET. All checkouts share them."""
 
     def __init__(self, root: Path, resume: bool, allowed_skips: set[str]) -> None:
         self._root, self._allowed_skips = root, allowed_skips
         self._recording = unmet(root, "checkout") is None
         self._resume = resume and self._recording
         self._files = _list_files(root) if self._recording else []
-        self._directory = root / "build/passes" / self._tree_hash()
-        if self._recording and self._directory.exists():
-            return
-        reason = "no earlier run is recorded"
-        if self._directory.parent.exists():
-            reason = "the source tree or a PENSTOCK_ variable has changed since the last run"
-            shutil.rmtree(self._directory.parent)
-        self._directory.mkdir(parents=True)
-        if resume:
-            say(f"deploy/test: {reason if self._recording else '--resume needs a git checkout'}; starting over")
+        cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache").resolve() / "penstock/passes"
+        self._directory = cache / self._tree_hash()
+        if resume and not self._recording:
+            say("deploy/test: --resume needs a git checkout; starting over")
+        elif resume and not self._directory.exists():
+            say("deploy/test: no run is recorded for this source tree and these PENSTOCK_ variables; starting over")
+        if self._recording:
+            self._directory.mkdir(parents=True, exist_ok=True)
+            self._directory.touch()
+            _remove_unused(cache)
 
     def find(self, preset: str, test: str) -> Result | None:
         path = self._directory / preset / test
@@ -50,7 +53,7 @@ class Passes:
             self._recording = False
             say("deploy/test: the source tree has changed during the run; later passes are not recorded for --resume")
             return
-        temporary = self._directory / preset / f"{test}.tmp"
+        temporary = self._directory / preset / f"{test}.{os.getpid()}.tmp"
         temporary.parent.mkdir(parents=True, exist_ok=True)
         with temporary.open("w") as file:
             json.dump(vars(result) | {"output": ""}, file)
@@ -69,6 +72,13 @@ class Passes:
             except (FileNotFoundError, NotADirectoryError):
                 continue  # Deleted, but still in git's index.
         return hashlib.sha256(repr(entries).encode()).hexdigest()
+
+
+def _remove_unused(cache: Path) -> None:
+    for tree in cache.iterdir():
+        with contextlib.suppress(FileNotFoundError):  # Another run is removing it too.
+            if tree.stat().st_mtime < time.time() - RETENTION_SECONDS:
+                shutil.rmtree(tree)
 
 
 def _list_files(root: Path) -> list[str]:

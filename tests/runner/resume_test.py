@@ -35,7 +35,7 @@ class ResumeTest(ToyProject):
         part = "echo SKIPPED: case: no printer"
         self.project(check("fails", "false") + check("skips", "exit 77") + check("part", part) + check("known", part))
         self.write("tests/allowed_skips.txt", "known/case: a reason\n")
-        self.expect("--resume", 1, "3 passed, 1 failed, 3 skipped", "no earlier run is recorded")
+        self.expect("--resume", 1, "3 passed, 1 failed, 3 skipped", "no run is recorded")
         self.assertCountEqual(self.ran("--resume", 1, "3 passed, 1 failed, 3 skipped"), ["fails", "skips", "part"])
 
     def test_a_later_failure_revokes_a_pass(self):
@@ -70,9 +70,27 @@ class ResumeTest(ToyProject):
         self.project(check("one"))
         self.expect("one", 0, "1 passed")
         file = self.root / "untracked"
-        for change in (file.touch, lambda: file.write_text("edit"), lambda: file.chmod(0o755), file.unlink):
+        for change in (file.touch, lambda: file.write_text("edit"), lambda: file.chmod(0o755)):
             change()
-            self.assertEqual(self.ran("one --resume", 0, "1 passed", "has changed since the last run"), ["one"])
+            self.assertEqual(self.ran("one --resume", 0, "1 passed", "starting over"), ["one"])
+        file.unlink()
+        self.assertEqual(self.ran("one --resume", 0, "1 passed"), [])
+
+    def test_another_checkout_of_the_same_tree_resumes(self):
+        self.project(check("one") + check("two"))
+        self.expect("one", 0, "1 passed")
+        cache = str(self.cache)
+        self.project(check("one") + check("two"))
+        self.assertEqual(self.ran("small --resume", 0, "2 passed", XDG_CACHE_HOME=cache), ["two"])
+
+    def test_the_passes_of_an_unused_tree_expire(self):
+        self.project(check("one"))
+        self.expect("one", 0, "1 passed")
+        (tree,) = (self.cache / "penstock/passes").iterdir()
+        os.utime(tree, (0, 0))
+        self.write("source", "edit")
+        self.expect("one", 0, "1 passed")
+        self.assertFalse(tree.exists())
 
     def test_a_pass_after_an_edit_does_not_count_for_the_original_tree(self):
         self.project(check("edits", "echo new > ../../source"))

@@ -17,6 +17,7 @@ class ToyProject(unittest.TestCase):
     def project(self, checks: str, *fifos: str) -> None:
         """Creates the FIFOs in build/. Commands of the project run in a subdirectory of it."""
         self.root = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="runner test ")))
+        self.cache = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="runner cache ")))
         self.command: list[str | Path] = [sys.executable, self.root / "tests/runner/main.py"]
         for directory in ("cmake", "deploy/lib", "tests/runner"):
             shutil.copytree(ROOT / directory, self.root / directory, ignore=shutil.ignore_patterns(".*", "__*"))
@@ -50,9 +51,10 @@ class ToyProject(unittest.TestCase):
         return f"{self.root}/build/fakes:{os.environ['PATH']}"
 
     def start(self, arguments: str, **environment: str) -> subprocess.Popen[str]:
+        isolated = {"CI": "", "TMPDIR": str(self.root / "build"), "XDG_CACHE_HOME": str(self.cache)}
         runner = subprocess.Popen(
             [*self.command, "--jobs=1", *arguments.split()],
-            env={**os.environ, "CI": "", "TMPDIR": str(self.root / "build"), **environment},
+            env={**os.environ, **isolated, **environment},
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
