@@ -136,11 +136,21 @@ absl::Status CheckRate(const v1::ThrottleRate& rate) {
                                                : absl::OkStatus();
 }
 
+// An update replaces the entire rate, so this also reports that it has reset a custom burst.
+void WarnOfDefaultBurst(CommandContext& context, const v1::ThrottleRate& requested) {
+  if (requested.burst() > 0 || requested.tasks() <= 1) return;
+  context.Note(
+      fmt::format("warning: the burst is now the default of {}, so nearly twice the rate can start in one "
+                  "period; for a strict limit, pass a lower --burst with --rate",
+                  FormatCount(requested.tasks())));
+}
+
 absl::Status CreateThrottle(CommandContext& context, const v1::CreateThrottleRequest& request) {
   RETURN_IF_ERROR(CheckRate(request.throttle().rate()));
   ASSIGN_OR_RETURN(const auto response, Call(context, &ThrottleStub::CreateThrottle, request));
   RETURN_IF_ERROR(CheckUnitSaved(request.throttle().unit(), response.throttle()));
   RETURN_IF_ERROR(CheckBreakerSaved(request.throttle().has_circuit_breaker(), response.throttle()));
+  WarnOfDefaultBurst(context, request.throttle().rate());
   return PrintThrottle(context, response.throttle());
 }
 
@@ -189,6 +199,7 @@ absl::Status UpdateThrottle(CommandContext& context, const ThrottleUpdate& given
   ASSIGN_OR_RETURN(const auto response, Call(context, &ThrottleStub::UpdateThrottle, request));
   RETURN_IF_ERROR(CheckUnitSaved(request.unit(), response.throttle()));
   RETURN_IF_ERROR(CheckBreakerSaved(request.has_circuit_breaker(), response.throttle()));
+  WarnOfDefaultBurst(context, request.rate());
   return PrintThrottle(context, response.throttle());
 }
 

@@ -33,6 +33,15 @@ class Queues(AdminCase, CliCase):
             self.b.enqueue(self.queue)
             self.assertEqual(bool(self.warned("recreated-queue", self.queue)), had_settings)
 
+    def test_a_rate_with_the_default_burst(self) -> None:
+        def stderr(verb: str, *options: str) -> str:
+            return self.cli("throttle", verb, "bursty", "--queue", self.queue, *options)[1]
+
+        self.assertIn("default of 100, so nearly twice the rate", stderr("create", "--rate=100/s"))
+        for options in (["--rate=1/s"], ["--rate=9/s", "--burst=9"], ["--rate=9/s", "--burst=1"], ["--max-running=2"]):
+            self.assertEqual(stderr("update", *options), "")
+        self.assertIn("default of 20, so nearly twice the rate", stderr("update", "--rate=20/s"))
+
     def test_tasks_that_bypass_a_throttle(self) -> None:
         for per, remedy in (("group", ["update", "--type=other"]), ("key", ["delete"])):
             self.cli("throttle", "create", per, "--queue", self.queue, "--per", per, "--rate=100/s")
