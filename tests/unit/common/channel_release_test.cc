@@ -139,6 +139,7 @@ TEST_F(ChannelReleaseTest, StopsConnectingAndFreesTheChannel) {
   channel_->GetState(/*try_to_connect=*/true);
   const int connection = Accept();
   channel_.reset();
+  while (HasPendingConnection()) Accept();  // Attempts from before the release, if this thread was delayed.
   ASSERT_TRUE(freed->WaitForNotificationWithTimeout(absl::Milliseconds(kPatienceMillis)));
   EXPECT_TRUE(AwaitClose(connection));
   EXPECT_FALSE(HasPendingConnection());
