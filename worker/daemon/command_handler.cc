@@ -25,8 +25,6 @@ namespace {
 constexpr absl::Duration kLook = absl::Milliseconds(50);
 // How often its checkpoint's file is looked at.
 constexpr absl::Duration kLookAtCheckpoint = absl::Milliseconds(500);
-// Emitting for longer than this indicates back pressure from the broker.
-constexpr absl::Duration kSlowEmit = absl::Milliseconds(200);
 // At the worker's end the runtime waits for a second after the drain grace. And when another worker has the task, each
 // moment more is one beside its next attempt.
 constexpr absl::Duration kShortKillGrace = absl::Milliseconds(500);
@@ -116,8 +114,10 @@ Outcome RunCommand(const CommandOptions& options, TaskContext& context, std::str
   ErrorLines lines(context);
   const auto take_errors = [&](std::string_view text) {
     const absl::Duration before = ElapsedNow();
+    const size_t writes = lines.output().writes();
     lines.Add(text);
-    if (lines.output().has_emitted() && ElapsedNow() - before > kSlowEmit) program.NoteSlowRead();
+    // Other lines do not count, or a background process that floods the log would keep the task running.
+    if (lines.output().has_emitted() && lines.output().writes() > writes) program.AddReadDelay(ElapsedNow() - before);
   };
   absl::Duration look_at = ElapsedNow() + kLookAtCheckpoint;
   absl::Duration told_to_end = absl::InfiniteDuration();  // when

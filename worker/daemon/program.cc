@@ -26,6 +26,9 @@ constexpr rlim_t kFilesOfAProgram = 5, kOtherFiles = 256;
 // Read of a pipe in one turn: as much as a pipe holds if nobody made it larger.
 constexpr size_t kTurnBytes = 64 << 10;
 
+// This much delay in one grace period means that a filter is waiting for the worker.
+constexpr absl::Duration kBackPressureDelay = absl::Milliseconds(200);
+
 bool SendAll(int socket, std::string_view text) {
   while (!text.empty()) {
     const ssize_t sent = send(socket, text.data(), text.size(), MSG_NOSIGNAL);
@@ -84,7 +87,7 @@ bool Program::Turn(absl::Duration wait, std::string_view* input, const Take& out
     // Without an answer the guard was killed; the launcher kills what it guarded.
     if (recv(control_.get(), &end_, sizeof(end_), MSG_WAITALL) != sizeof(end_)) end_ = {{}, 0, SIGKILL};
     if (end_.is_pending) {
-      Tell(std::exchange(was_slow_, false) ? kExtendGrace : kKill);
+      Tell(std::exchange(read_delay_, {}) > kBackPressureDelay ? kExtendGrace : kKill);
       return true;
     }
     ReadRest(out_, output);

@@ -32,8 +32,8 @@ class Program {
   // To the program and all that it started.
   void TellToEnd() { Tell(kTellToEnd); }
   void Kill() { Tell(kKill); }
-  // The caller has delayed the program's writes. Filters that outlast the program get another grace period.
-  void NoteSlowRead() { was_slow_ = true; }
+  // The caller has delayed the program's writes. Enough delay gives its remaining filters another grace period.
+  void AddReadDelay(absl::Duration delay) { read_delay_ += delay; }
 
   const ProgramEnd& end() const { return end_; }
 
@@ -64,7 +64,7 @@ class Program {
 
   Fd in_, out_, err_, control_;
   ProgramEnd end_;
-  bool was_slow_ = false;  // since the guard last asked
+  absl::Duration read_delay_;  // since the guard last asked
 };
 
 // Raises this process's limit of open files for so many programs at a time. False: some may not start all the same.

@@ -22,9 +22,7 @@ PLUGIN = BUILD / "tests/unit/worker/report/test_lambda_plugin.so"
 RETRY = "echo 'penstock-retry-after: 1ms'; exit 1"
 
 
-class Programs(CliCase):
-    OPTIONS = ("--limits.output-bytes-per-task", "2MiB")
-
+class ProgramCase(CliCase):
     def spawn(self, program: str, *args: str) -> "subprocess.Popen[str]":
         process = subprocess.Popen([BIN / program, *args], env=self.environment(), stdout=subprocess.PIPE, text=True)
         self.enterContext(process)
@@ -48,6 +46,10 @@ class Programs(CliCase):
 
     def log(self, task: str) -> str:
         return self.cli("task", "tail", task)[0]
+
+
+class Programs(ProgramCase):
+    OPTIONS = ("--limits.output-bytes-per-task", "2MiB")
 
     def limit_tokens(self) -> None:
         limit = ("--unit", "tokens", "--rate", "1/24h", "--burst", "100")
@@ -176,6 +178,29 @@ class Programs(CliCase):
         self.b.start()
         self.assertEqual(reader.stdout.read(), "2\n")
         self.assertEqual(reader.wait(LIMIT), 0)
+
+
+@slow
+class BackPressure(ProgramCase):
+    OPTIONS = ("--limits.output-bytes-per-task", "16MiB")
+
+    def test_a_background_filter_outlasts_many_short_delays(self) -> None:
+        gate = self.b.folder / "gate"
+        os.mkfifo(gate)
+        task = self.start(f"cat {gate}; seq -f 'penstock-emit-line: %01000.0f' 12000 &")
+        gate.write_text("")
+        for _ in range(60):  # The broker is slow for three of the filter's grace periods.
+            self.b.process.send_signal(signal.SIGSTOP)
+            time.sleep(0.047)
+            self.b.process.send_signal(signal.SIGCONT)
+            time.sleep(0.003)
+        self.assertEqual(self.log(task), "")
+        self.assertEqual(list(map(int, self.stream(task)[0].split())), list(range(1, 12_001)))
+
+    def test_an_endless_background_process_does_not_keep_the_task_running(self) -> None:
+        for endless in ("yes 'penstock-progress: 1'", "yes 'penstock-cost: tokens=0'"):
+            task = self.start(f"echo penstock-emit: 1; {endless} &")
+            self.assertIn("output stream may be incomplete", self.log(task))
 
 
 if __name__ == "__main__":
