@@ -114,10 +114,10 @@ Outcome RunCommand(const CommandOptions& options, TaskContext& context, std::str
   ErrorLines lines(context);
   const auto take_errors = [&](std::string_view text) {
     const absl::Duration before = ElapsedNow();
-    const size_t writes = lines.output().writes();
+    const size_t items = lines.output().items();
     lines.Add(text);
     // Other lines do not count, or a background process that floods the log would keep the task running.
-    if (lines.output().has_emitted() && lines.output().writes() > writes) program.AddReadDelay(ElapsedNow() - before);
+    if (lines.output().items() > items) program.AddReadDelay(ElapsedNow() - before);
   };
   absl::Duration look_at = ElapsedNow() + kLookAtCheckpoint;
   absl::Duration told_to_end = absl::InfiniteDuration();  // when

@@ -44,9 +44,8 @@ void OutputLines::Take(std::string_view line) {
 
 absl::Status OutputLines::Write(std::string_view prefix, std::string_view text) {
   if (prefix.size() + 1 + text.size() >= kLineBytesMax) return absl::InvalidArgumentError("the line exceeds 16 MiB");
-  ++writes_;
   if (prefix == kCheckpointPrefix) return context_.SaveCheckpoint(std::string(text));
-  has_emitted_ = true;
+  ++items_;
   return prefix == kEmitPrefix ? context_.EmitJson(std::string(text)) : context_.Emit(std::string(text) + '\n');
 }
 

@@ -30,9 +30,8 @@ class OutputLines {
 
   // The first error. The program cannot receive it, so it ends the attempt.
   const absl::Status& error() const { return error_; }
-  bool has_emitted() const { return has_emitted_; }
-  // The number of items and checkpoints so far.
-  size_t writes() const { return writes_; }
+  bool has_emitted() const { return items_ > 0; }
+  size_t items() const { return items_; }
 
  private:
   absl::Status Write(std::string_view prefix, std::string_view text);
@@ -40,8 +39,7 @@ class OutputLines {
 
   TaskContext& context_;
   absl::Status error_;
-  bool has_emitted_ = false;
-  size_t writes_ = 0;
+  size_t items_ = 0;
 };
 
 }  // namespace penstock

@@ -198,8 +198,8 @@ class BackPressure(ProgramCase):
         self.assertEqual(list(map(int, self.stream(task)[0].split())), list(range(1, 12_001)))
 
     def test_an_endless_background_process_does_not_keep_the_task_running(self) -> None:
-        for endless in ("yes 'penstock-progress: 1'", "yes 'penstock-cost: tokens=0'"):
-            task = self.start(f"echo penstock-emit: 1; {endless} &")
+        for line in ("progress: 1", "cost: tokens=0", "checkpoint: x"):
+            task = self.start(f"echo penstock-emit: 1; yes 'penstock-{line}' &")
             self.assertIn("output stream may be incomplete", self.log(task))
 
 
