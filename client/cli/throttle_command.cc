@@ -137,12 +137,13 @@ absl::Status CheckRate(const v1::ThrottleRate& rate) {
 }
 
 // An update replaces the entire rate, so this also reports that it has reset a custom burst.
-void WarnOfDefaultBurst(CommandContext& context, const v1::ThrottleRate& requested) {
+void WarnOfDefaultBurst(CommandContext& context, const v1::ThrottleRate& requested, const v1::Throttle& saved) {
   if (requested.burst() > 0 || requested.tasks() <= 1) return;
-  context.Note(
-      fmt::format("warning: the burst is now the default of {}, so nearly twice the rate can start in one "
-                  "period; for a strict limit, pass a lower --burst with --rate",
-                  FormatCount(requested.tasks())));
+  context.Note(fmt::format(
+      "warning: the burst is now the default of {}, so nearly twice the rate can start in one "
+      "period; for a strict limit, pass a lower --burst with --rate{}",
+      FormatCount(requested.tasks()),
+      saved.unit().empty() ? "" : ", but at least the cost of your largest task, or that task is rejected"));
 }
 
 absl::Status CreateThrottle(CommandContext& context, const v1::CreateThrottleRequest& request) {
@@ -150,7 +151,7 @@ absl::Status CreateThrottle(CommandContext& context, const v1::CreateThrottleReq
   ASSIGN_OR_RETURN(const auto response, Call(context, &ThrottleStub::CreateThrottle, request));
   RETURN_IF_ERROR(CheckUnitSaved(request.throttle().unit(), response.throttle()));
   RETURN_IF_ERROR(CheckBreakerSaved(request.throttle().has_circuit_breaker(), response.throttle()));
-  WarnOfDefaultBurst(context, request.throttle().rate());
+  WarnOfDefaultBurst(context, request.throttle().rate(), response.throttle());
   return PrintThrottle(context, response.throttle());
 }
 
@@ -199,7 +200,7 @@ absl::Status UpdateThrottle(CommandContext& context, const ThrottleUpdate& given
   ASSIGN_OR_RETURN(const auto response, Call(context, &ThrottleStub::UpdateThrottle, request));
   RETURN_IF_ERROR(CheckUnitSaved(request.unit(), response.throttle()));
   RETURN_IF_ERROR(CheckBreakerSaved(request.has_circuit_breaker(), response.throttle()));
-  WarnOfDefaultBurst(context, request.rate());
+  WarnOfDefaultBurst(context, request.rate(), response.throttle());
   return PrintThrottle(context, response.throttle());
 }
 

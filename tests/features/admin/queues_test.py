@@ -41,6 +41,9 @@ class Queues(AdminCase, CliCase):
         for options in (["--rate=1/s"], ["--rate=9/s", "--burst=9"], ["--rate=9/s", "--burst=1"], ["--max-running=2"]):
             self.assertEqual(stderr("update", *options), "")
         self.assertIn("default of 20, so nearly twice the rate", stderr("update", "--rate=20/s"))
+        self.assertNotIn("largest", stderr("update", "--rate=20/s"))
+        self.assertIn("largest task", stderr("update", "--rate=20/s", "--unit=tokens", "--no-max-running"))
+        self.assertIn("largest task", stderr("update", "--rate=30/s"))
 
     def test_tasks_that_bypass_a_throttle(self) -> None:
         for per, remedy in (("group", ["update", "--type=other"]), ("key", ["delete"])):
