@@ -26,25 +26,31 @@ class Passes:
     def __init__(self, root: Path, resume: bool, allowed_skips: set[str]) -> None:
         self._root, self._allowed_skips = root, allowed_skips
         self._recording = unmet(root, "checkout") is None
+        self._writable = self._recording
         self._resume = resume and self._recording
         self._files = _list_files(root) if self._recording else []
         cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache").resolve() / "penstock/passes"
         self._directory = cache / self._tree_hash()
         if resume and not self._recording:
             say("deploy/test: --resume needs a git checkout; starting over")
-        elif resume and not self._directory.exists():
+        elif resume and not os.path.exists(self._directory):
             say("deploy/test: no run is recorded for this source tree and these PENSTOCK_ variables; starting over")
         if self._recording:
-            self._directory.mkdir(parents=True, exist_ok=True)
-            self._directory.touch()
-            _remove_unused(cache)
+            try:
+                self._directory.mkdir(parents=True, exist_ok=True)
+                self._directory.touch()
+                _remove_unused(cache)
+            except OSError as error:
+                self._recording = self._resume = self._writable = False
+                say(f"deploy/test: passes are not recorded for --resume ({error}); set XDG_CACHE_HOME to record them")
 
     def find(self, preset: str, test: str) -> Result | None:
         path = self._directory / preset / test
         return Result(**json.loads(path.read_text())) if self._resume and path.exists() else None
 
     def forget(self, preset: str, test: str) -> None:
-        (self._directory / preset / test).unlink(missing_ok=True)
+        if self._writable:
+            (self._directory / preset / test).unlink(missing_ok=True)
 
     def record(self, preset: str, test: str, result: Result) -> None:
         if not self._recording or result.status != "passed" or not self._allowed_skips.issuperset(result.skips):

@@ -98,6 +98,12 @@ class ResumeTest(ToyProject):
             self.write("source", "old")
             self.assertEqual(self.ran("edits --resume", 0, "1 passed", "changed during the run"), ["edits"])
 
+    def test_without_a_writable_cache_everything_runs(self):
+        self.project(check("one"))
+        for _ in range(2):
+            ran = self.ran("one --resume", 0, "1 passed", "set XDG_CACHE_HOME", XDG_CACHE_HOME=os.devnull)
+            self.assertEqual(ran, ["one"])
+
     def test_without_a_checkout_everything_runs(self):
         self.project(check("one"))
         shutil.rmtree(self.root / ".git")
