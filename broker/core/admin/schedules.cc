@@ -20,6 +20,8 @@ constexpr int kTicksPerStep = 256;
 constexpr Span kOnTime = kMinute;
 // Of one absence, ticks are counted as missed one by one up to here; the rest is jumped over.
 constexpr int kMissedCounted = 1'000;
+// Less than the shortest interval, so that a schedule can catch up at one task per retry.
+constexpr Span kCatchUpRetry = 250 * kMilli;
 
 NewTask ViewOf(const ScheduledTask& task) {
   NewTask view;
@@ -289,7 +291,10 @@ int Schedules::PassTick(Schedule* schedule) {
   }
   Time deadline = catch_up == CatchUp::kAll ? kNever : following;
   if (catch_up == CatchUp::kNone) deadline = std::min(deadline, tick + kOnTime);
-  const Time retry_time = now + std::clamp((now - tick) / 4, kSecond, kMinute);
+  // A backoff by the tick's age would keep a late schedule late, even if its queue is empty most of the time.
+  if (!is_retry) schedule->first_try = context_.now.elapsed;
+  const Span waited = context_.now.elapsed - schedule->first_try;
+  const Time retry_time = now + std::clamp(waited / 4, following <= now ? kCatchUpRetry : kSecond, kMinute);
   if (catch_up == CatchUp::kNone && now - tick > kOnTime) {
     ++view.missed_total;
   } else if (!Fire(schedule, tick, retry_time < deadline)) {

@@ -66,6 +66,7 @@ class Schedules {
     std::string newer_progress;
     uint64_t fingerprint = 0;
     Time retry_time = 0;  // of the next tick, which found its queue full; 0: it has not been tried
+    Time first_try = 0;   // of that tick, on the elapsed clock
 
     Time due() const { return retry_time != 0 ? retry_time : view.next; }
   };
