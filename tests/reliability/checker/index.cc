@@ -284,15 +284,27 @@ void Index::TakeBulk(const Event& event) {
   if (job.ask != nullptr) job.ask->ended = &event;
 }
 
+bool Index::MayHaveMatched(const Event& filter, const Task& task, int64_t until) const {
+  if (task.contents.empty()) return true;  // Only duplicates named it, so its content is unknown.
+  const auto matches = [&](const Event* asked) { return asked->t <= until && MayFit(filter, *asked); };
+  for (const Content& content : task.contents) {
+    if (matches(content.asked)) return true;
+    if (task.enqueue != nullptr && task.enqueue->fresh()) continue;
+    // This content may have replaced that of an enqueue whose reply was lost.
+    const auto& unique = queues.at(content.asked->q).unique;
+    const auto same_key = unique.find(content.asked->unique);
+    if (same_key == unique.end()) continue;
+    for (const Enqueue* other : same_key->second) {
+      const bool unanswered = other->answer == nullptr || other->answer->phase == Phase::kUnknown;
+      if (unanswered && other->task == 0 && matches(other->asked)) return true;
+    }
+  }
+  return false;
+}
+
 void Index::AddBulkAsks(Task* task) {
   for (const Ask* ask : bulk_asks_) {
-    if (ask->refused()) continue;
-    // Of a task that only duplicates named nobody knows what it is.
-    const bool may = task->contents.empty() ||
-                     std::any_of(task->contents.begin(), task->contents.end(), [&](const Content& content) {
-                       return MayFit(*ask->asked, *content.asked) && content.asked->t <= ask->end();
-                     });
-    if (may) task->asks.push_back(ask);
+    if (!ask->refused() && MayHaveMatched(*ask->asked, *task, ask->end())) task->asks.push_back(ask);
   }
 }
 

@@ -163,6 +163,8 @@ class Index {
   bool MayBeSucceeded(const Event& asked) const;
   // Something other than a worker may end a task that was asked for so, before anybody is given it.
   bool MayEndUnseen(const Event& asked) const;
+  // The task may have matched the filter at some time before `until`.
+  bool MayHaveMatched(const Event& filter, const Task& task, int64_t until) const;
   // Schedules may have put tasks into the queue that nobody was ever told of.
   bool HasUnseen(const Queue& queue) const;
   // No worker had had the task when `moment` came, although it is there: its first delivery is known, and came later.

@@ -98,6 +98,19 @@ TEST(ReportsTest, ASearchFindsWhatStaysOnceAndNothingElse) {
   EXPECT_THAT(Broken(moves + search("", t + t)), IsEmpty());
 }
 
+TEST(ReportsTest, ASearchMayFindTheReplacedContentOfAnUnansweredEnqueue) {
+  const auto history = [](const std::string& first, const std::string& phase) {
+    return kConfig + "10 enqueue call=1 q=q type=t payload=a " + first + "\n11 enqueued call=1 phase=" + phase +
+           "\n20 ask call=9 kind=search q=q where=n=1\n25 found call=9 task=T state=available\n"
+           "30 told call=9 phase=ok\n40 enqueue call=2 q=q type=t payload=b unique=k conflict=replace n=2\n"
+           "41 enqueued call=2 phase=ok task=T dup=true replaced=true\n";
+  };
+  EXPECT_THAT(Broken(history("unique=k n=1", "unknown")), IsEmpty());
+  EXPECT_THAT(Broken(history("unique=k n=3", "unknown")), ElementsAre("search"));
+  EXPECT_THAT(Broken(history("unique=k n=1", "fail")), ::testing::Contains("search"));
+  EXPECT_THAT(Broken(history("unique=other n=1", "unknown")), ::testing::Contains("search"));
+}
+
 // Two groups with tasks waiting from 10 on; one worker runs a task of 10 after the other, as `order` says.
 std::string Shared(const std::string& order, const std::string& weights) {
   std::string history =

@@ -36,10 +36,7 @@ class Judge {
     }
     auto task = in_.tasks.find(found.task);
     // Of one whose enqueue nobody heard of, and that no worker had, nobody knows what it is.
-    if (task == in_.tasks.end() || task->second.contents.empty()) return;
-    for (const Content& content : task->second.contents) {
-      if (MayFit(asked(), *content.asked)) return;
-    }
+    if (task == in_.tasks.end() || in_.MayHaveMatched(asked(), task->second, found.t)) return;
     in_.Report("search", "a task was found that does not fit", {task->second.contents.front().asked, &asked(), &found});
   }
 
