@@ -116,15 +116,14 @@ TEST_F(CombinationTest, MessageDeletedWithAnOldReceiptReleasesItsUniqueKey) {
   EXPECT_NE(Enqueue("unique_key { key: 'u' }"), task);
 }
 
-TEST_F(CombinationTest, MessageDeletedWithAnOldReceiptLeavesNoPendingCacheEntry) {
-  const auto pending = [&] {
-    return TaskId(TakeCensus(driver_.options(), driver_.store()).value().cache.at(0).pending_task_id());
-  };
+TEST_F(CombinationTest, MessageDeletedWithAnOldReceiptLeavesItsCacheEntryEmpty) {
+  const auto entry = [&] { return TakeCensus(driver_.options(), driver_.store()).value().cache.at(0); };
   const TaskId task = Enqueue("cache { ttl { seconds: 60 } }");
   const FencingToken token = ReceiveAndLetExpire().token;
-  ASSERT_EQ(pending(), task);
+  ASSERT_EQ(entry().pending_task_id(), task.value());
   Do(pull::ReceiptsCommand{{}, "q", false, {{task, token}}});
-  EXPECT_EQ(pending(), TaskId());
+  EXPECT_EQ(entry().pending_task_id(), 0u);
+  EXPECT_FALSE(entry().has_result());
 }
 
 TEST_F(CombinationTest, StoredStepClearsSuspicion) {
