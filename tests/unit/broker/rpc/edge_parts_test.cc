@@ -163,7 +163,7 @@ TEST_F(CommandPosterTest, GivesUpOnADoorThatHasRoomAndStillRefuses) {
   EXPECT_EQ(door_.Take<UnwatchCommand>().ticket, Ticket(3));
 }
 
-SessionMessage Deliveries(int count, const std::string& spec) {
+SessionMessage Deliveries(int count, std::string_view spec) {
   SessionMessage message;
   for (int i = 0; i < count; ++i) {
     Delivery& delivery = message.deliveries.emplace_back();
