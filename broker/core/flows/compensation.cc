@@ -74,8 +74,10 @@ const StepRecord* FindUndoingStep(const Flow& flow, const std::vector<bool>& res
   if (std::find(kept.begin(), kept.end(), true) == kept.end()) return nullptr;
   const Graph& graph = *flow.definition->graph;
   const std::vector<bool> follows_kept = MarkDependents(graph, kept);
+  const auto& nodes = flow.definition->spec.workflow().steps();
   for (const int number : graph.order) {
-    const v1::WorkflowStep& node = flow.definition->spec.workflow().steps(number);
+    // With steps(number), GCC 14 warns about the negative index that Protobuf's own assertion excludes.
+    const v1::WorkflowStep& node = nodes.begin()[number];
     const StepRecord& step = flow.journal.steps(number);
     if (RunsOnSuccess(node) || step.start_time() == 0 || !restarts[number]) continue;
     if (node.when() == v1::WorkflowStep::WHEN_FAILURE || follows_kept[number]) return &step;
