@@ -1,5 +1,6 @@
 #include "common/grpc/channel.h"
 
+#include <openssl/crypto.h>
 #include <signal.h>
 
 #include <algorithm>
@@ -28,6 +29,11 @@ namespace {
 constexpr int kReceivedMax = 64 << 20;
 // How long the cause of a failure counts.
 constexpr absl::Duration kKnown = absl::Seconds(30);
+
+// OpenSSL's exit handler frees locks that gRPC's threads still use, which crashes the process. Only the first call into
+// OpenSSL can disable the handler, so this runs before the application's static initializers. If it fails, so does the
+// first use of TLS.
+[[gnu::constructor(101)]] void DisableOpenSslExitHandler() { OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr); }
 
 int Millis(absl::Duration time) { return static_cast<int>(absl::ToInt64Milliseconds(time)); }
 

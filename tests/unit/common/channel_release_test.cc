@@ -1,4 +1,4 @@
-// Releases a channel while a stalled server has not yet completed the HTTP/2 handshake.
+// Releases a channel, or exits, while a stalled server has not yet completed the HTTP/2 handshake.
 
 #include <netinet/in.h>
 #include <poll.h>
@@ -6,17 +6,20 @@
 #include <unistd.h>
 
 #include <array>
+#include <cstdlib>
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "absl/synchronization/notification.h"
+#include "absl/time/clock.h"
 #include "common/grpc/channel.h"
 #include "common/grpc/draining_channel.h"
 #include "common/grpc/grpc_threads.h"
 #include "grpcpp/create_channel.h"
 #include "grpcpp/generic/generic_stub.h"
 #include "gtest/gtest.h"
+#include "tests/support/certificates.h"
 
 namespace penstock {
 namespace {
@@ -57,8 +60,7 @@ class ChannelReleaseTest : public ::testing::Test {
     address_ = "127.0.0.1:" + std::to_string(ntohs(address.sin_port));
   }
 
-  void Connect() {
-    ChannelOptions options;
+  void Connect(ChannelOptions options = {}) {
     options.broker = address_;
     options.connect_timeout = absl::Seconds(1);
     options.reconnect_max = absl::Milliseconds(100);
@@ -143,6 +145,31 @@ TEST_F(ChannelReleaseTest, StopsConnectingAndFreesTheChannel) {
   ASSERT_TRUE(freed->WaitForNotificationWithTimeout(absl::Milliseconds(kPatienceMillis)));
   EXPECT_TRUE(AwaitClose(connection));
   EXPECT_FALSE(HasPendingConnection());
+}
+
+TEST_F(ChannelReleaseTest, SurvivesTlsHandshakesDuringExit) {
+  ::testing::FLAGS_gtest_death_test_style = "threadsafe";  // The child has not used OpenSSL.
+  const auto exit_while_connecting = [this] {
+    static const auto await_two_handshakes = [this] {
+      while (HasPendingConnection()) Accept();
+      for (int attempt = 0; attempt < 2; ++attempt) {
+        constexpr char kHandshakeRecord = 22;
+        char record = 0;
+        if (read(Accept(), &record, 1) != 1 || record != kHandshakeRecord) _exit(1);
+      }
+      _exit(0);
+    };
+    // Exit handlers run in reverse order, so this one follows any that OpenSSL registers below.
+    ASSERT_EQ(std::atexit([] { await_two_handshakes(); }), 0);
+    ChannelOptions options;
+    options.tls.enabled = true;
+    options.tls.authorities.text =
+        testing::MakeCertificate("IP:127.0.0.1", absl::Now(), absl::Now() + absl::Hours(1)).certificate;
+    Connect(options);
+    Accept();
+    std::exit(2);
+  };
+  EXPECT_EXIT(exit_while_connecting(), ::testing::ExitedWithCode(0), "");
 }
 
 }  // namespace
