@@ -270,7 +270,7 @@
     - {call: TaskService.ListTaskLogLines, with: {task_id: $task}, ok: {truncated: true}}
 
 - rule: more large results than a message holds go in several
-  broker: {sessions.grace: 20s}
+  broker: {sessions.grace: 4m, sessions.lease-default: 5m}  # the outage lasts until the driver has parsed all results
   given:
     - {do: work, concurrency: 6}
     - {do: enqueue, task: {}, repeat: 6}
