@@ -101,8 +101,11 @@ func (c *Channel) acquire(address string, inCluster bool) (*link, error) {
 func (c *Channel) release(used *link, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if status.Code(err) == codes.Unavailable && !used.draining && used.conn.GetState() == connectivity.Ready {
-		if leader, _ := NotLeader(err); leader != "" || time.Since(c.renewedAt) >= renewInterval {
+	if status.Code(err) == codes.Unavailable && !used.draining {
+		leader, responded := NotLeader(err)
+		// A response can arrive before gRPC reports the connection as ready.
+		working := responded || used.conn.GetState() == connectivity.Ready
+		if working && (leader != "" || time.Since(c.renewedAt) >= renewInterval) {
 			used.draining, c.renewedAt = true, time.Now()
 		}
 	}

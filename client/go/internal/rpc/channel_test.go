@@ -40,6 +40,7 @@ func TestNotLeaderOpensANewConnectionAndDrainsTheOldOne(t *testing.T) {
 	if peers[0].LocalAddr.String() == peers[1].LocalAddr.String() {
 		t.Error("both attempts used the same connection")
 	}
+	inFlight.conn.WaitForStateChange(t.Context(), connectivity.Connecting)
 	if state := inFlight.conn.GetState(); state != connectivity.Ready {
 		t.Fatalf("the connection of the call in flight is %v", state)
 	}
@@ -47,5 +48,26 @@ func TestNotLeaderOpensANewConnectionAndDrainsTheOldOne(t *testing.T) {
 	inFlight.conn.WaitForStateChange(t.Context(), connectivity.Ready)
 	if state := inFlight.conn.GetState(); state != connectivity.Shutdown {
 		t.Errorf("the drained connection is %v", state)
+	}
+}
+
+func TestNotLeaderReplacesAConnectionThatIsNotYetReportedReady(t *testing.T) {
+	const address = "127.0.0.1:1" // never dialed, because no RPC is made
+	for _, leader := range []string{address, ""} {
+		channel, err := NewChannel(Options{Addresses: []string{address}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer channel.Close()
+		var links [2]*link
+		for i := range links {
+			if links[i], err = channel.acquire(address, true); err != nil {
+				t.Fatal(err)
+			}
+			channel.release(links[i], names(leader))
+		}
+		if links[0] == links[1] {
+			t.Errorf("with leader %q, both attempts used the same connection", leader)
+		}
 	}
 }
