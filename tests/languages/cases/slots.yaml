@@ -18,7 +18,8 @@
   slow: true
   given: *busy
   when:
-    - {call: TaskService.GetTask, with: {task_id: $task}, until: {task: {state: available}}}
+    # The task can be delivered again until the worker has used up its earlier credit.
+    - {call: TaskService.ExplainTask, with: {task_id: $task}, until: {reasons: !with [{code: workers_busy}]}}
     - {do: watch, task_id: $task}
     - {do: wait, task_id: $task, timeout: 4, fails: DEADLINE_EXCEEDED}
   then:
