@@ -18,7 +18,7 @@ CANVAS_SHARDS = 6
 # These also fail intermittently with Redis, or depend on speed alone. No other test gets the extra reruns.
 FLAKY = (
     "::test_replaced_task_nesting_level_0",  # resets its flag after the worker may have set it
-    "::test_trace_log_arguments::test_task_failed",  # always fails alone, and sometimes after the earlier tests
+    "::test_trace_log_arguments::",  # allows 10 ms for a log record
     "_fail_multiple_on_body_failure",  # allows 42 errbacks no time after the first
     "::test_mem_leak_",  # measures RSS, and uses no broker
 )

@@ -13,6 +13,9 @@ def pytest_collection_modifyitems(items):
     selection = json.loads((DIRECTORY / "selection.json").read_text())
     if "names" in selection:
         items[:] = [item for item in items if item.nodeid in selection["names"]]
+        for item in items:
+            if "::test_trace_log_arguments::" in item.nodeid:  # these rely on an earlier test to start the worker
+                item.fixturenames.insert(0, "celery_session_worker")
     else:
         items[:] = items[selection["shard"] :: selection["shards"]]
         outcomes.update({item.nodeid: "deferred" for item in items if any(word in item.name for word in DEFERRED)})
