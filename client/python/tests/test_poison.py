@@ -77,17 +77,19 @@ def supervise(broker: TestBroker, start_program: Start, tmp_path: Path) -> Super
         began, crashes = time.monotonic(), 0
         worker = start_program(sys.executable, "app.py", "0", cwd=tmp_path)
 
-        def finished() -> bool:
-            nonlocal worker, crashes
+        def exited_or_finished() -> bool:
             if worker.poll() is not None:
-                assert worker.returncode == -signal.SIGKILL
-                crashes += 1
-                assert crashes <= CRASHES_PER_TASK * len(poison)
-                worker = start_program(sys.executable, "app.py", str(crashes), cwd=tmp_path)
+                return True
             # The broker may see the last crash first.
             return all(client.get(task).end_time for task in poison) and is_connected(worker)
 
-        until(finished)
+        until(exited_or_finished)
+        while worker.returncode is not None:
+            assert worker.returncode == -signal.SIGKILL
+            crashes += 1
+            assert crashes <= CRASHES_PER_TASK * len(poison)
+            worker = start_program(sys.executable, "app.py", str(crashes), cwd=tmp_path)
+            until(exited_or_finished)
         print(f"crashes={crashes} seconds={time.monotonic() - began:.1f}")
         for task in set(ids) - {each.id for each in client.list("q", states=["completed"])} | poison:
             info = client.wait_task(task, TIMEOUT)

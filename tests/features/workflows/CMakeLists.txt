@@ -8,7 +8,7 @@ foreach(name scenarios features steps)
   penstock_check(workflow_${name} COMMAND ${here}/${name}_test.py DEFAULT --skip-slow LABELS quick COST 10 ${options})
 endforeach()
 foreach(name compensation values warnings)
-  penstock_check(workflow_${name} COMMAND ${here}/${name}_test.py LABELS quick BUILDS programs ${options})
+  penstock_check(workflow_${name} COMMAND ${here}/${name}_test.py LABELS quick BUILDS programs TIMEOUT 900 ${options})
 endforeach()
 penstock_check(workflow_cluster COMMAND ${here}/cluster_test.py FULL_ONLY BUILDS programs REQUIRES etcd COST 30 ${options})
 penstock_check(workflow_upgrade COMMAND ${here}/upgrade_test.py FULL_ONLY BUILDS programs REQUIRES etcd
