@@ -5,7 +5,7 @@ from typing import Any
 
 import grpc
 
-from harness.broker import Broker, path_of
+from harness.broker import Broker, Refused, path_of
 from harness.cluster_case import PATIENT, ClusterCase
 from harness.task_case import TaskCase
 from harness.waiting import until
@@ -22,6 +22,19 @@ class Member(Broker):
         self.web_port = cluster.port(name, WEB)
         options = [("grpc.enable_http_proxy", 0), ("grpc.use_local_subchannel_pool", 1)]
         self.channel = grpc.insecure_channel(cluster.address(name), options)
+
+    def web(self, *arguments: Any, **options: Any) -> Any:
+        """Retries, as the libraries do, while a late heartbeat keeps a follower from forwarding the call."""
+
+        def attempt() -> list[Any]:
+            try:
+                return [Broker.web(self, *arguments, **options)]
+            except Refused as error:
+                if not error.message.endswith("there is no leader at the moment"):
+                    raise
+                return []
+
+        return until("the broker knows its leader", attempt)[0]
 
 
 class TaskCluster(TaskCase, ClusterCase):
