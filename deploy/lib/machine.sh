@@ -23,8 +23,9 @@ check_system() {
 check_disk() {
   local folder=$1 needed=$2 free built=0
   free=$(($(df --output=avail -k -- "$folder" | tail -n 1) / 1024))
-  if [[ -d "$folder/build" ]]; then
-    built=$(du -sm -- "$folder/build" | cut -f 1)
+  if ((free < needed)) && [[ -d "$folder/build" ]]; then
+    # du fails if another process deletes a file meanwhile, but still prints the total of the rest.
+    built=$(du -sm -- "$folder/build" | cut -f 1) || [[ -n $built ]]
   fi
   if ((free + built < needed)); then
     fail "not enough disk space: $folder has $free MB free, but the build needs about $((needed - built)) MB. Free some space and try again."

@@ -30,6 +30,7 @@ endif()
 penstock_check(units_test
   COMMAND Python3::Interpreter ${here}/units_test.py ${PROJECT_SOURCE_DIR} ${PROJECT_BINARY_DIR}/bin ${CMAKE_COMMAND} BUILDS programs)
 penstock_check(build_folder_test COMMAND ${here}/build_folder_test.sh ${PROJECT_SOURCE_DIR})
+penstock_check(disk_check_test COMMAND ${here}/disk_check_test.sh ${PROJECT_SOURCE_DIR})
 penstock_check(other_systems_test COMMAND ${here}/other_systems_test.sh ${PROJECT_SOURCE_DIR})
 penstock_check(man_page_test COMMAND ${here}/man_page_test.sh ${PROJECT_SOURCE_DIR})
 
