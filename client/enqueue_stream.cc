@@ -78,6 +78,7 @@ EnqueueStream::EnqueueStream(const ClientOptions& options, std::shared_ptr<Route
       first_(first == nullptr ? *this : *first),
       partition_(partition),
       mu_(first_.own_mu_) {
+  route_->Tick();  // the process may be frozen before the keeper runs
   keeper_ = std::thread([this] { Keep(); });
 }
 
@@ -551,6 +552,7 @@ void EnqueueStream::MaybeConnect() {
 
 void EnqueueStream::OnDone(const grpc::Status& result) {
   const absl::Status status = CallStatus(result);
+  route_->Tick();  // a connection that was lost during a freeze is not a broker failure
   Answers answers;
   if (absl::IsResourceExhausted(status) && !in_flight_.empty()) {
     OnRefused(status, &answers);

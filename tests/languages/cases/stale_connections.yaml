@@ -19,6 +19,27 @@
     - {do: get, client: reader, task_id: $task}
     - {call: AdminService.GetQueue, with: {name: $queue}, ok: {queue: {stats: {enqueued_total: 4}}}}
 
+- rule: a connection that was closed during a freeze does not fail the next call
+  slow: true
+  given:
+    - driver: {}
+    - {do: open, client: first, fail_fast: true}
+    - {do: open, client: second, fail_fast: true}
+    - {do: open, client: third, fail_fast: true}
+    - {do: open, client: reader, fail_fast: true}
+    - {do: enqueue, client: first, task: {}, ok: {task_id: !as task}}
+    - {do: enqueue, client: second, task: {}}
+    - {do: enqueue, client: third, task: {}}
+    - {do: get, client: reader, task_id: $task}
+  when:
+    - {freeze: 12, network: {first second third reader: cut}}
+  then:
+    - {do: enqueue, client: first, task: {}}
+    - {do: enqueue, client: second, task: {}}
+    - {do: enqueue, client: third, task: {}}
+    - {do: get, client: reader, task_id: $task}
+    - {call: AdminService.GetQueue, with: {name: $queue}, ok: {queue: {stats: {enqueued_total: 6}}}}
+
 - rule: a call that times out in silence retires its stale connection
   slow: true
   given:

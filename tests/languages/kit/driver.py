@@ -67,11 +67,12 @@ class Driver:
             raise self._gone() from None
         return number
 
-    def freeze(self, seconds: float) -> None:
+    def freeze(self, seconds: float, before_resume: Callable[[], None]) -> None:
         """Stops the process for that long, as a serverless platform does between invocations."""
         self._process.send_signal(signal.SIGSTOP)
         try:
             time.sleep(seconds)
+            before_resume()
         finally:
             self._process.send_signal(signal.SIGCONT)
 

@@ -98,7 +98,7 @@ class Player:
             "cluster": self._steer_cluster,
             "producer": self._steer_producer,
             "driver": self._start_driver,
-            "freeze": lambda step: self._driver.freeze(step["freeze"]),
+            "freeze": self._freeze,
             "proxy": self._steer_proxies,
             "tls_files": self._write_tls_files,
             "scrape": self._scrape,
@@ -438,6 +438,9 @@ class Player:
             raise BadCase("expected `jwt: rotate`, and then `jwt: expire`")
 
     # --- the network ---
+
+    def _freeze(self, step: Json) -> None:
+        self._driver.freeze(step["freeze"], lambda: self._network(step) if "network" in step else None)
 
     def _network(self, step: Json) -> None:
         self._for_each_name(step["network"], lambda name, what: self._relay(name).do(what))

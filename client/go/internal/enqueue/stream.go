@@ -330,7 +330,11 @@ func (l *lane) stream(conn *grpc.ClientConn, turn rpc.Turn) error {
 	}
 	end := make(chan error, 1)
 	go func() {
-		end <- l.read(stream, turn)
+		err := l.read(stream, turn)
+		if status.Code(err) == codes.Unavailable && l.channel.Stale(conn) {
+			err = errStale // a connection that was lost during a freeze is not a broker failure
+		}
+		end <- err
 		cancel() // the writer may be waiting for room
 	}()
 	for {
