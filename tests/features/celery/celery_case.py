@@ -109,7 +109,11 @@ class CeleryCase(TaskCase):
 
     def task_of(self, result, **selection):
         """Finds the task by Celery's ID, as the dashboard's search does."""
-        return self.call("SearchTasks", filter={"text": result.id, **selection})["tasks"][0]["taskId"]
+        page = {"nextPageToken": ""}
+        while "tasks" not in page:  # a page can be empty without being the last
+            self.assertIn("nextPageToken", page, f"no task matches {result.id}")
+            page = self.call("SearchTasks", filter={"text": result.id, **selection}, pageToken=page["nextPageToken"])
+        return page["tasks"][0]["taskId"]
 
     def error_of(self, result):
         return self.ends(self.task_of(result), "dead")["attempts"][-1]["error"]
