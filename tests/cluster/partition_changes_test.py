@@ -10,7 +10,6 @@ from harness.waiting import until
 
 ANEW = ("cluster", "begin", "--anew")
 CHECK = ("cluster", "check-partitions")
-UNKNOWN = {None, "STATE_UNSPECIFIED"}
 
 
 class ChangeCase(ClusterCase):
@@ -25,7 +24,7 @@ class ChangeCase(ClusterCase):
         cluster.end(*cluster.brokers, how=signal.SIGTERM)
         cluster.setup["options"] = [*self.options, *(["--cluster.partitions", patterns] if patterns else [])]
         cluster.start()
-        until("etcd has responded", lambda: all(UNKNOWN.isdisjoint(self.states(name)) for name in cluster.brokers))
+        self.await_etcd()
 
     def states(self, name="a"):
         return [view.get("data", {}).get("state") for view in self.cluster.partitions(name)]

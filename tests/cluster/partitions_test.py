@@ -223,9 +223,7 @@ class Running(PartitionCase):
                 restored = self.offline(folder, "--restore", cluster.folder / path)
                 self.assertEqual(restored.returncode, 0, restored.stderr)
             cluster.start()
-            until(
-                "etcd has answered", lambda: all("state" in view.get("data", {}) for view in cluster.partitions(first))
-            )
+            self.await_etcd()
             self.refused(2, "add --partition", "cluster", "begin", "--anew", "--accept-loss")
             for number in "01":
                 self.assertIn(
@@ -377,10 +375,7 @@ class Changing(PartitionCase):
         kept, blocking = self.enqueue(), self.enqueue(queue="sms")
 
         def begin_anew():
-            until(
-                "all see it",
-                lambda: all("bootstrapped with" in str(cluster.partitions(name)[0]) for name in cluster.brokers),
-            )
+            self.await_etcd()
             return cluster.penstock("cluster", "begin", "--anew")
 
         self.restart(*MAIL)

@@ -31,7 +31,7 @@ class Placement(WorkflowCase, TaskCluster):
         self.cluster.end("a", how=signal.SIGTERM)
         self.cluster.launch("a", [*self.cluster.command("a"), "--limits.memory=4GiB", "--cluster.partitions", patterns])
         self.cluster.await_start("a")
-        until("etcd responds", lambda: all("state" in view.get("data", {}) for view in self.cluster.partitions("a")))
+        self.await_etcd()
 
     def test_every_stored_reference_prevents_a_change(self):
         self.begin(brokers=1)

@@ -208,6 +208,7 @@ class Missing(ClusterCase):
 
         cluster.end(leader)
         cluster.start(*self.others(leader))
+        self.await_etcd(*self.others(leader))
         self.await_problem(f"Start {leader};")
         self.refused(5, "remove it from --endpoint", "cluster", "begin", "--anew", "--accept-loss")
         self.refused(6, "lacks commit", "cluster", "begin", "--anew", at=self.others(leader)[0])
@@ -291,7 +292,7 @@ class Missing(ClusterCase):
         self.assertEqual(restored.returncode, 0, restored.stderr)
         cluster.start()
         self.await_problem("To replace the cluster's data", at="b")
-        until("both have seen the record", lambda: all(cluster.view(name).get("epoch") for name in cluster.brokers))
+        self.await_etcd()
         self.assertIn("b is the leader", self.ok("cluster", "begin", "--anew", "--accept-loss"))
         cluster.await_well()
         self.has(saved)

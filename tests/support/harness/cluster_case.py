@@ -55,6 +55,15 @@ class ClusterCase(unittest.TestCase):
             f"a problem says '{words}'", lambda: any(words in one for one in self.cluster.view(at).get("problems", []))
         )
 
+    def await_etcd(self, *names):
+        """Waits until these brokers, or all, have read the metadata of every partition. They listen before that."""
+
+        def states():
+            views = [view for name in names or self.cluster.brokers for view in self.cluster.partitions(name)]
+            return {view.get("data", {}).get("state") for view in views}
+
+        until("etcd has responded", lambda: states().isdisjoint({None, "STATE_UNSPECIFIED"}))
+
     def others(self, *names):
         return [name for name in self.cluster.brokers if name not in names]
 
