@@ -1,6 +1,7 @@
 # Random durable handlers in every library. See README.md.
 set(here ${CMAKE_CURRENT_SOURCE_DIR})
 penstock_check(replay_oracle COMMAND python3 ${here}/oracle_test.py FILTER unittest)
+penstock_check(replay_trial COMMAND python3 ${here}/trial_test.py FILTER unittest)
 
 function(penstock_replay_check language)
   penstock_check(replay_${language} COMMAND ${here}/run ${language} FULL --seeds 33 --every-point

@@ -54,7 +54,9 @@ class Campaign:
     def report(self) -> str:
         """Lists the violations, with details of the shortest one of a few seeds."""
         lines, detailed = [], set[int]()
-        for trial, problem in sorted(self.violations, key=lambda each: len(each[0].history.effects))[:25]:
+        # A task that never ran is usually blocked by one that hangs.
+        ordered = sorted(self.violations, key=lambda each: (each[0].runs == 0, len(each[0].history.effects)))
+        for trial, problem in ordered[:25]:
             lines.append(f"--seed {trial.seed} --only {trial.interruption}: {problem}")
             if trial.seed not in detailed and len(detailed) < 3:
                 detailed.add(trial.seed)

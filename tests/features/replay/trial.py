@@ -140,6 +140,9 @@ class Trial:
             if slow in self._held or not self.awaits_crash:
                 self._released.add(slow)
                 replies += self._held.pop(slow, [])
+            elif response in self.last_words:
+                # This step must run again, because nothing else releases the slow one.
+                self.last_words.remove(response)
         return replies
 
     def _waits_to_resume(self) -> bool:
