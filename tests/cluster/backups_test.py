@@ -197,16 +197,8 @@ class Corruption(BackupCase):
         self.assertIsNone(self.metric("a", "penstock_backup_age_seconds"))
 
     def test_a_corrupt_table_fails_the_backup(self):
-        self.cluster.end("a", how=signal.SIGTERM)
-        self.start_standalone("a")
-        db = self.cluster.data("a") / "db"
-
-        # After a read, RocksDB rewrites the recovered tables once. That must not meet the corruption first.
-        def is_compacted():
-            self.has(self.enqueue())
-            return min(table.stem for table in db.glob("*.sst")) > max(log.stem for log in db.glob("*.log"))
-
-        until("the tables are compacted", is_compacted)
+        # This writes the tables, and leaves no compaction that could meet the corruption before the backup does.
+        self.ok("storage", "compact", "--wait")
         self.assert_backup_fails("*.sst")
         until("a scrub confirms it", lambda: self.metric("a", "penstock_scrub_damaged_files"))
 

@@ -196,15 +196,7 @@ class Standalone(BackupCase):
     def test_a_corrupt_shared_file_is_copied_again(self):
         self.start_standalone("a")
         task = self.enqueue()
-        self.cluster.end("a", how=signal.SIGTERM)
-        self.start_standalone("a")
-        db = self.cluster.data("a") / "db"
-
-        def is_compacted():
-            self.has(self.enqueue())
-            return min(table.stem for table in db.glob("*.sst")) > max(log.stem for log in db.glob("*.log"))
-
-        until("the store has the tables that later backups share", is_compacted)
+        self.ok("storage", "compact", "--wait")  # writes the tables that later backups share
         self.create()
         shared = max(self.backups.glob("default/rocksdb/shared_checksum/*.sst"))
         content = shared.read_bytes()
