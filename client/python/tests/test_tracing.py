@@ -8,6 +8,7 @@ import pytest
 
 from penstock import Client, Context, NewTask, Reject, Worker, Workflow
 from penstock.testing import TestBroker
+from worker_support import until
 
 pytest.importorskip("opentelemetry.sdk")
 
@@ -95,8 +96,13 @@ def test_a_workflow_is_one_trace_in_which_suspensions_are_no_errors(
     provider.clear()
     worker = Worker(queues=["mail"])
 
+    def ended_runs(task_type: str) -> int:
+        spans = provider.get_finished_spans()
+        return sum((span.attributes or {}).get("penstock.task.type") == task_type for span in spans)
+
     @worker.task("child")
     def child(number: int) -> int:
+        until(lambda: ended_runs("parent"))  # a parent whose children finish at once is not suspended
         return number
 
     @worker.task("parent")
@@ -109,9 +115,8 @@ def test_a_workflow_is_one_trace_in_which_suspensions_are_no_errors(
     flow.add(parent)
     with worker:
         flow.enqueue().wait(120)
+    assert ended_runs("child") == 3
+    assert ended_runs("parent") >= 2
     spans = provider.get_finished_spans()
-    types = [(span.attributes or {}).get("penstock.task.type") for span in spans]
-    assert types.count("child") == 3
-    assert types.count("parent") >= 2
     assert len({span.context.trace_id for span in spans}) == 1
     assert all(span.status.is_ok and not span.events for span in spans)
