@@ -3,6 +3,8 @@ set(files ${CMAKE_CURRENT_BINARY_DIR}/files)
 set(script ${PROJECT_SOURCE_DIR}/cmake/PenstockDashboard.cmake)
 if(PENSTOCK_BUILD_DASHBOARD)
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS src/*)
+  # The linter writes these types. As an input, they would make the build relink the broker while tests use it.
+  list(REMOVE_ITEM sources ${CMAKE_CURRENT_SOURCE_DIR}/src/gen/api.ts)
   list(APPEND sources build.mjs package.json package-lock.json tsconfig.json)
 endif()
 add_custom_command(
