@@ -1,5 +1,6 @@
 """Long tasks, lost workers, broker outages and silent connections."""
 
+import os
 import signal
 
 from celery.exceptions import WorkerLostError
@@ -169,6 +170,40 @@ class Prefork(Pool, CeleryCase):
         self.worker("solo")
         self.assertEqual(self.ends(task, "completed")["attempt"], 1)
         self.assertEqual(self.runs().count("second"), 1)
+
+    def check_shutdown_before_acceptance(self, padding=0, cold=False, **config):
+        worker = self.celery("worker", "-c", "1", "-n", "w@test", "-l", "debug", "--without-mingle", **config)
+        self.assert_ran_once(shop.record.delay("first"))
+        inspect = self.app.control.inspect(limit=1, timeout=LIMIT)
+        [child] = inspect.stats()["w@test"]["pool"]["processes"]
+        os.kill(child, signal.SIGSTOP)
+        result = shop.record.apply_async(["second"], headers={"padding": "x" * padding})
+        until("the pool has the task", lambda: worker.log().count("TaskPool: Apply") == 2)
+        for _ in range(2):  # the next turn of the event loop writes to the child's pipe
+            self.assertTrue(inspect.ping())
+        worker.send_signal(signal.SIGQUIT if cold else signal.SIGTERM)
+        self.await_log(worker, "will terminate all running tasks" if cold else "Worker: Closing Pool")
+        os.kill(child, signal.SIGCONT)
+        self.assertEqual(worker.wait(LIMIT), 0)
+        self.assertEqual((self.runs(), self.state(self.task_of(result))), (["first", "second"], "completed"))
+
+    def test_a_warm_shutdown_completes_a_task_that_a_process_has_just_received(self):
+        self.check_shutdown_before_acceptance()
+
+    def test_a_warm_shutdown_completes_a_task_just_received_without_putlocks(self):
+        self.check_shutdown_before_acceptance(worker_pool_putlocks=False, task_acks_late=True)
+
+    def test_a_warm_shutdown_completes_a_task_that_is_larger_than_the_pipe(self):
+        self.check_shutdown_before_acceptance(padding=300_000)
+
+    def test_a_cold_shutdown_completes_a_task_that_is_larger_than_the_pipe(self):
+        self.check_shutdown_before_acceptance(padding=300_000, cold=True)
+
+    def test_a_cold_shutdown_completes_a_task_whose_write_it_interrupts(self):
+        worker = self.worker()
+        result = shop.record.apply_async(["task"], headers={"quit_during_write": True})
+        self.assertEqual(worker.wait(LIMIT), 0)
+        self.assertEqual((self.runs(), self.state(self.task_of(result))), (["task"], "completed"))
 
     def test_replacing_a_process_starts_no_prefetched_task(self):
         worker = self.worker("prefork", "--max-tasks-per-child", "1")

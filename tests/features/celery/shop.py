@@ -8,6 +8,7 @@ from pathlib import Path
 
 import penstock.celery  # noqa: F401
 from celery.exceptions import Reject
+from celery.worker import state as worker_state
 from celery.worker.request import Request
 from kombu import Exchange, Queue
 from kombu.common import Broadcast
@@ -125,6 +126,23 @@ def acknowledge_only():
 def hold_new_process(**_):
     if Path("holds_processes").exists():
         hold("process")
+
+
+@signals.task_received.connect
+def quit_during_write(sender, request, **_):
+    """Starts a cold shutdown when only the length of the job is in the child's pipe."""
+    if not request.request_dict.get("quit_during_write"):
+        return
+    [child] = sender.pool._pool._pool
+    send = child.send_job_offset
+
+    def send_and_quit(*arguments):
+        count = send(*arguments)
+        if not worker_state.should_terminate:
+            signal.raise_signal(signal.SIGQUIT)
+        return count
+
+    child.send_job_offset = send_and_quit
 
 
 @shared_task

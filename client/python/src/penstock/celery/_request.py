@@ -1,6 +1,6 @@
 """Reports the start and the outcome of Celery's requests, which an acknowledgement does not carry.
 
-This module and _worker.py depend on Celery's internals. tests/features/celery checks every supported version.
+This module, _prefork.py and _worker.py use Celery's internals. tests/features/celery checks every supported version.
 """
 
 from __future__ import annotations

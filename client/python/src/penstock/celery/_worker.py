@@ -13,7 +13,7 @@ from celery.backends.rpc import RPCBackend
 from celery.worker.consumer import Gossip, Mingle
 from celery.worker.control import Panel
 
-from penstock.celery import _flower, _lost_results, _request, _revocation, _scheduled
+from penstock.celery import _flower, _lost_results, _prefork, _request, _revocation, _scheduled
 from penstock.celery._broadcast import event_senders
 from penstock.celery._keeper import keepers
 from penstock.celery._message import Message
@@ -38,6 +38,7 @@ def install() -> None:
     backend: Any = RPCBackend
     backend._wait_for_pending = _lost_results.extend_wait(backend._wait_for_pending)
     backend.get_task_meta = _lost_results.extend_poll(backend.get_task_meta)
+    _prefork.install()
     _flower.install()
 
 
