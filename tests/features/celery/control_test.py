@@ -14,7 +14,7 @@ from kombu.exceptions import EncodeError
 from penstock.celery import BrokerError
 
 import shop
-from celery import chord
+from celery import chord, group
 from celery_case import SHORT_LEASE, CeleryCase
 from harness.tiers import main, slow
 from harness.waiting import LIMIT, until
@@ -26,6 +26,24 @@ class Control(CeleryCase):
 
     def assert_no_leaked_queue(self):
         self.assertEqual([queue["name"] for queue in self.call("ListQueues")["queues"]], ["celery"])
+
+    def test_a_failed_chord_revokes_its_group_only_if_that_was_sent(self):
+        self.serve()
+        self.worker("solo")
+        inspect = self.app.control.inspect(limit=1, timeout=LIMIT)
+        result = chord([shop.add.si(1, 1), shop.require.si("tea")], group(shop.add.si(1, 2), shop.add.si(2, 2)))()
+        until(result.ready)
+        self.assertEqual(inspect.revoked(), {"w1@test": []})
+        self.assertEqual([member.state for member in result.results], ["FAILURE", "FAILURE"])
+
+        body = group(shop.record.si("sent"), shop.record.si("unsent"))
+        body.freeze()
+        sent = body.tasks[0].apply_async(countdown=3_600)
+        try:
+            raise ChordError("cannot send the rest")
+        except ChordError as error:
+            self.app.backend.chord_error_from_stack(body, error)
+        self.ends(self.task_of(sent), "cancelled")
 
     def check_inspect_and_revoke(self, pool):
         self.serve()
