@@ -27,6 +27,12 @@ class Control(CeleryCase):
     def assert_no_leaked_queue(self):
         self.assertEqual([queue["name"] for queue in self.call("ListQueues")["queues"]], ["celery"])
 
+    def fail_chord(self, body):
+        try:
+            raise ChordError("cannot send the body")
+        except ChordError as error:
+            self.app.backend.chord_error_from_stack(body, error)
+
     def test_a_failed_chord_revokes_its_group_only_if_that_was_sent(self):
         self.serve()
         self.worker("solo")
@@ -39,11 +45,46 @@ class Control(CeleryCase):
         body = group(shop.record.si("sent"), shop.record.si("unsent"))
         body.freeze()
         sent = body.tasks[0].apply_async(countdown=3_600)
-        try:
-            raise ChordError("cannot send the rest")
-        except ChordError as error:
-            self.app.backend.chord_error_from_stack(body, error)
+        self.fail_chord(body)
         self.ends(self.task_of(sent), "cancelled")
+
+    def test_a_failed_chord_revokes_a_chain_whose_first_task_was_sent(self):
+        self.serve()
+        body = group(shop.record.si("sent") | shop.record.si("unsent"), shop.record.si("unsent"))
+        last = body.freeze().results[0]
+        shop.record.apply_async(["sent"], task_id=last.parent.id)
+        with self.assertLogs("penstock.celery") as logs:
+            self.fail_chord(body)
+        self.assertRegex(logs.output[0], f"revocation is not stored.*{last.id}")
+
+    def test_an_errback_of_a_failed_chord_can_revoke_other_tasks(self):
+        self.serve()
+        self.worker("solo")
+        body = group(shop.record.si("unsent"), shop.record.si("unsent"))
+        body.options["link_error"] = [shop.revoke_group.s(["other"])]
+        with self.assertLogs("penstock.celery"):
+            self.fail_chord(body)
+        self.assertEqual(self.app.control.inspect(limit=1, timeout=LIMIT).revoked(), {"w1@test": ["other"]})
+
+    def test_a_failed_chord_revokes_a_group_that_may_be_in_an_unreadable_queue(self):
+        self.token = "admin"
+        access = [
+            {"who": ["admin"], "queues": ["*"], "rights": ["all"]},
+            {"who": ["shop"], "queues": ["celery*"], "rights": ["work", "submit", "read"]},
+            {"who": ["shop"], "queues": ["billing"], "rights": ["submit"]},
+        ]
+        self.serve(access=access)
+        self.worker("solo")
+        self.connect(self.url("shop"))
+        self.fail_chord(group(shop.record.si("unsent"), shop.record.si("unsent")))
+
+        body = group(shop.record.si("sent").set(queue="billing"), shop.record.si("unsent"))
+        members = body.freeze().results
+        body.tasks[0].apply_async()
+        with self.assertLogs("penstock.celery"):
+            self.fail_chord(body)
+        revoked = self.app.control.inspect(limit=1, timeout=LIMIT).revoked()["w1@test"]
+        self.assertCountEqual(revoked, [member.id for member in members])
 
     def check_inspect_and_revoke(self, pool):
         self.serve()

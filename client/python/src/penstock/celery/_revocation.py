@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable
-from contextvars import ContextVar
 from typing import Any
 
 from kombu.utils.functional import maybe_list
@@ -20,16 +19,12 @@ from penstock.celery._threads import log
 
 _WAITING = ("TASK_STATE_SCHEDULED", "TASK_STATE_AVAILABLE", "TASK_STATE_RETRYABLE")
 
-_is_failing_chord = ContextVar("is_failing_chord", default=False)
-
 
 def extend_broadcast(original: Callable[..., Any]) -> Callable[..., Any]:
     """Wraps Control.broadcast. The sender stores the revocation, because no worker may be running."""
 
     @functools.wraps(original)
     def broadcast(control: Any, command: str, arguments: Any = None, *args: Any, **options: Any) -> Any:
-        if command == "revoke" and _is_failing_chord.get() and _are_unsent(control.app, arguments["task_id"]):
-            return None
         replies = original(control, command, arguments, *args, **options)
         if command not in ("revoke", "terminate", "revoke_by_stamped_headers"):
             return replies
@@ -43,35 +38,6 @@ def extend_broadcast(original: Callable[..., Any]) -> Callable[..., Any]:
         return replies
 
     return broadcast
-
-
-def extend_chord_error(original: Callable[..., Any]) -> Callable[..., Any]:
-    """Wraps Backend._handle_group_chord_error, which revokes a chord's body and then fails it with the header's error.
-
-    Workers of Celery 5.6 would record the revocation instead of that error, so a body that was not sent is not revoked.
-    """
-
-    @functools.wraps(original)
-    def handle(*args: Any, **options: Any) -> Any:
-        token = _is_failing_chord.set(True)
-        try:
-            return original(*args, **options)
-        finally:
-            _is_failing_chord.reset(token)
-
-    return handle
-
-
-def _are_unsent(app: Any, celery_ids: Any) -> bool:
-    with app.connection_or_acquire() as connection:
-        transport = connection.transport
-        if transport.driver_type != "penstock":
-            return False
-        try:
-            with transport.http() as http:
-                return not any(find_tasks(http, transport.settings, tag_of(name)) for name in maybe_list(celery_ids))
-        except BrokerError:
-            return False  # the revocation goes ahead, and reports the error if it persists
 
 
 def store(transport: Any, celery_ids: list[str]) -> None:

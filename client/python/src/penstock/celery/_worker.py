@@ -9,12 +9,11 @@ from typing import Any
 
 from celery import signals
 from celery.app.control import Control
-from celery.backends.base import Backend
 from celery.backends.rpc import RPCBackend
 from celery.worker.consumer import Gossip, Mingle
 from celery.worker.control import Panel
 
-from penstock.celery import _flower, _lost_results, _prefork, _request, _revocation, _scheduled
+from penstock.celery import _chords, _flower, _lost_results, _prefork, _request, _revocation, _scheduled
 from penstock.celery._broadcast import event_senders
 from penstock.celery._keeper import keepers
 from penstock.celery._message import Message
@@ -36,11 +35,10 @@ def install() -> None:
     for command in ("revoke", "terminate"):
         Panel.data[command] = _extend_revoke(Panel.data[command])
     Control.broadcast = _revocation.extend_broadcast(Control.broadcast)  # type: ignore[method-assign]
-    base: Any = Backend
-    base._handle_group_chord_error = _revocation.extend_chord_error(base._handle_group_chord_error)
     backend: Any = RPCBackend
     backend._wait_for_pending = _lost_results.extend_wait(backend._wait_for_pending)
     backend.get_task_meta = _lost_results.extend_poll(backend.get_task_meta)
+    _chords.install()
     _prefork.install()
     _flower.install()
 
