@@ -1,7 +1,9 @@
 """What the runner overlaps, and what it keeps apart. Two commands that open the same FIFO must run at once."""
 
 import os
+import select
 import signal
+import subprocess
 import sys
 import unittest
 
@@ -87,6 +89,19 @@ class OverlapTest(ToyProject):
                 self.assertEqual(runner.returncode, 128 + number, output)
                 # Each read returns when its writer has exited.
                 self.assertEqual(building.read() + testing.read(), "")
+
+    def test_a_signal_ends_a_test_that_has_its_own_pid_namespace(self):
+        unshare = "unshare --pid --kill-child" + (" --map-root-user" if os.geteuid() else "")
+        if subprocess.run([*unshare.split(), "true"], capture_output=True).returncode != 0:
+            self.skipTest("this machine does not allow PID namespaces")
+        self.project(
+            f'penstock_check(endless COMMAND {unshare} sh -c "exec sleep {2 * HANG_SECONDS} > ../testing")', "testing"
+        )
+        runner = self.start("")
+        with open(self.root / "build/testing") as testing:
+            runner.terminate()
+            runner.communicate(timeout=HANG_SECONDS)
+            self.assertTrue(select.select([testing], [], [], HANG_SECONDS)[0], "the test is still running")
 
     def test_each_phase_has_its_own_cpu_time(self):
         self.project(f"""

@@ -6,6 +6,7 @@ within a session.
 
 import contextlib
 import os
+import re
 import signal
 import subprocess
 import threading
@@ -80,8 +81,16 @@ def _terminate_tree(pid: int) -> None:
         os.kill(pid, signal.SIGSTOP)
         for child in _children(pid):
             _terminate_tree(child)
-        os.kill(pid, signal.SIGTERM)
+        # The first process of a PID namespace ignores SIGTERM by default.
+        os.kill(pid, signal.SIGKILL if _is_namespace_init(pid) else signal.SIGTERM)
         os.kill(pid, signal.SIGCONT)
+
+
+def _is_namespace_init(pid: int) -> bool:
+    try:
+        return re.search(rb"\nNSpid:.*\t1\n", Path(f"/proc/{pid}/status").read_bytes()) is not None
+    except OSError:  # The process has exited, or is hidden.
+        return False
 
 
 def _children(parent: int) -> list[int]:
