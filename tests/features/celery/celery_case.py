@@ -4,7 +4,6 @@ import contextlib
 import json
 import os
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
@@ -25,12 +24,6 @@ class CeleryCase(TaskCase):
         (self.directory / "results").mkdir()
         (self.directory / "runs").touch()
         self.process_count = 0
-
-    def reserve_port(self):
-        holder = self.enterContext(socket.socket())
-        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        holder.bind(("127.0.0.1", 0))
-        return holder.getsockname()[1]
 
     def serve(self, *options, access=None, **config):
         """Starts a broker that keeps its port across restarts, and connects the application to it."""

@@ -63,9 +63,8 @@ class Health(CursorCase, CliCase):
 
     @slow
     def test_an_in_memory_broker_keeps_its_owner_at_the_same_address(self) -> None:
-        self.with_clock()
+        self.with_clock("--web.address", f"127.0.0.1:{self.reserve_port()}")
         owner = self.report()
-        self.b.options[self.b.options.index("--web.address") + 1] = f"127.0.0.1:{self.b.web_port}"
         self.crash()
         self.assertEqual(self.report(), owner)
         self.with_clock()

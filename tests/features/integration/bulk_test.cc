@@ -19,6 +19,7 @@
 #include "gtest/gtest.h"
 #include "tests/support/gated_store.h"
 #include "tests/support/recount.h"
+#include "tests/support/reserved_port.h"
 #include "worker/worker.h"
 
 namespace penstock {
@@ -31,7 +32,7 @@ constexpr absl::Duration kLong = absl::Minutes(2);
 class BulkTest : public ::testing::Test {
  protected:
   BulkTest() {
-    options_.grpc.address = "127.0.0.1:0";
+    options_.grpc.address = port_.address();
     options_.http.address = "";
     Start();
     ClientOptions client;
@@ -43,10 +44,7 @@ class BulkTest : public ::testing::Test {
     if (server_ != nullptr) server_->Stop();
   }
 
-  void Start() {
-    server_ = broker::Server::StartOn(options_, store_, SystemClock()).value();
-    options_.grpc.address = "127.0.0.1:" + std::to_string(server_->grpc_port());
-  }
+  void Start() { server_ = broker::Server::StartOn(options_, store_, SystemClock()).value(); }
   void Stop() {
     server_->Stop();
     server_.reset();
@@ -107,6 +105,7 @@ class BulkTest : public ::testing::Test {
     }
   }
 
+  testing::ReservedPort port_;
   broker::GatedStore store_;
   broker::BrokerOptions options_;
   std::unique_ptr<broker::Server> server_;

@@ -20,6 +20,7 @@
 #include "tests/features/integration/process_constants.h"
 #include "tests/support/broker_process.h"
 #include "tests/support/project_paths.h"
+#include "tests/support/reserved_port.h"
 #include "tests/support/temp_folder.h"
 
 namespace penstock {
@@ -27,18 +28,16 @@ namespace penstock {
 // A broker and workers in processes of their own.
 class DaemonsTest : public ::testing::Test {
  protected:
-  // The first start takes any port, later ones the same.
   void StartBroker(std::vector<std::string> more = {}) {
     more.insert(more.begin(), "--grpc.address=" + address());
     broker_ = std::make_unique<testing::BrokerProcess>(data(), more);
     ASSERT_TRUE(broker_->WaitUntilReady()) << broker_->output();
-    port_ = broker_->port();
   }
   void KillBroker() {
     broker_->Signal(SIGKILL);
     broker_->Wait();
   }
-  std::string address() const { return fmt::format("127.0.0.1:{}", port_); }
+  std::string address() const { return port_.address(); }
   std::string data() const { return folder_.path() + "/data"; }
   std::unique_ptr<Client> Connect() { return Client::Connect(address()).value(); }
   // `before`: what stands in front of the program on the command line, for instance env and variables.
@@ -83,8 +82,8 @@ class DaemonsTest : public ::testing::Test {
   static void LetGo(const std::string& pipe) { std::ofstream writer(pipe); }
 
   testing::TempFolder folder_;
+  testing::ReservedPort port_;
   std::unique_ptr<testing::BrokerProcess> broker_;
-  int port_ = 0;
   int workers_ = 0;
 };
 

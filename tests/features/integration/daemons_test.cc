@@ -280,7 +280,7 @@ TEST_F(DaemonsTest, TakenPortIsASentence) {
   Process second({kBin + "penstock-broker", "--data-dir", folder_.path() + "/other", "--grpc.address", address(),
                   "--http.address", ""});
   EXPECT_EQ(second.Wait(), 69) << second.output();
-  EXPECT_THAT(second.WaitForLine("cannot start"), HasSubstr(std::to_string(port_)));
+  EXPECT_THAT(second.WaitForLine("cannot start"), HasSubstr(std::to_string(port_.number())));
 }
 
 TEST_F(DaemonsTest, OtherAddressWithoutTlsIsRefused) {

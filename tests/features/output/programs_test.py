@@ -165,14 +165,13 @@ class Programs(ProgramCase):
         self.assertEqual(self.tokens_left(), 70)
 
     def test_the_cli_prints_live_and_continues_after_a_restart(self) -> None:
-        self.b = self.broker("--sessions.grace", "25s")
+        self.b = self.broker("--sessions.grace", "25s", "--grpc.address", f"127.0.0.1:{self.reserve_port()}")
         gate = self.b.folder / "gate"
         os.mkfifo(gate)
         task = self.start(f"echo penstock-emit: 1; cat {gate}")
         reader = self.spawn("penstock", "task", "stream", task)
         assert reader.stdout
         self.assertEqual(reader.stdout.readline(), "1\n")
-        self.b.options[self.b.options.index("--grpc.address") + 1] = f"127.0.0.1:{self.b.grpc_port}"
         self.b.stop()
         gate.write_text("penstock-emit: 2\n")
         self.b.start()

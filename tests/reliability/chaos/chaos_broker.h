@@ -7,6 +7,7 @@
 
 #include "absl/status/status.h"
 #include "tests/support/broker_process.h"
+#include "tests/support/reserved_port.h"
 
 namespace penstock::chaos {
 
@@ -16,7 +17,7 @@ class ChaosBroker {
   // `options`: further flags.
   ChaosBroker(std::string data_dir, std::vector<std::string> options);
 
-  // The first start takes any port, later ones the same. Internal: it did not start, and why.
+  // Internal: it did not start, and why.
   absl::Status Start();
   // SIGKILL or SIGTERM; waits for the end. False: it ended otherwise than it should.
   bool End(int signal_number);
@@ -25,11 +26,11 @@ class ChaosBroker {
   bool up() const { return up_; }
   int Wait() { return process_->Wait(); }
   bool running() const { return process_ != nullptr && process_->running(); }
-  int port() const { return port_; }
+  int port() const { return port_.number(); }
   // Of this life; 0: the options name no HTTP address.
   int http_port() const { return process_->http_port(); }
   pid_t pid() const { return process_->pid(); }
-  std::string address() const { return "127.0.0.1:" + std::to_string(port_); }
+  std::string address() const { return port_.address(); }
   const std::string& data_dir() const { return data_dir_; }
   // Of this life.
   std::string output() const { return process_ == nullptr ? "" : process_->output(); }
@@ -37,7 +38,7 @@ class ChaosBroker {
  private:
   const std::string data_dir_;
   const std::vector<std::string> options_;
-  int port_ = 0;
+  testing::ReservedPort port_;
   bool up_ = false;
   std::unique_ptr<testing::BrokerProcess> process_;
 };

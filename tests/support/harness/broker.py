@@ -6,6 +6,7 @@ import http.client
 import json
 import queue
 import signal
+import socket
 import struct
 import subprocess
 import tempfile
@@ -247,6 +248,13 @@ class Case(unittest.TestCase):
         broker = Broker(*options, **more)
         self.addCleanup(broker.close)
         return broker
+
+    def reserve_port(self):
+        """A port that stays free while its server restarts."""
+        holder = self.enterContext(socket.socket())
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        holder.bind(("127.0.0.1", 0))
+        return holder.getsockname()[1]
 
     def refused(self, code, call, /, *arguments, **more):
         with self.assertRaises(Refused) as caught:
