@@ -84,9 +84,25 @@ TEST_F(CompactionFilesTest, FindsApplicationKeysInTheManifest) {
   WriteAndFlush(*expected.begin(), "value");
   WriteAndFlush(*expected.rbegin(), "");
   WriteAndFlush(keys.Request(1, 2), "value");
-  const std::set<std::string> found = FindApplicationKeys(ReadLiveFiles("MANIFEST"), 3);
-  for (const std::string& key : expected) EXPECT_TRUE(found.contains(key));
-  EXPECT_FALSE(found.contains(keys.Request(1, 2)));
+  EXPECT_EQ(FindApplicationKeys(ReadLiveFiles("MANIFEST"), 3), expected);
+}
+
+TEST_F(CompactionFilesTest, FindsTheFirstAndTheLastKeyOfAFile) {
+  const Keys keys(0);
+  const std::set<std::string> expected = {keys.Cache(QueueId(1), "first"), keys.Unique(QueueId(1), "last")};
+  CommitBatch batch;
+  batch.Put(Family::kIndex, *expected.begin(), "value");
+  ASSERT_TRUE(store_->Commit(batch, /*sync=*/false).ok());
+  WriteAndFlush(*expected.rbegin(), "value");
+  EXPECT_EQ(FindApplicationKeys(ReadLiveFiles("MANIFEST"), 0), expected);
+}
+
+// Level 0 followed by the file number 67 or 85 has the bytes of a key prefix: partition 0 and 'C' or 'U'.
+TEST_F(CompactionFilesTest, DoesNotTakeAFileNumberForAKey) {
+  const std::string key = Keys(0).Cursor(std::string(100, '\0'));
+  for (int i = 0; i < 'U' / 2; ++i) WriteAndFlush(key, "value");
+  ASSERT_NE(ReadLiveFiles("000067.sst"), "") << "the test needs a table with this number";
+  EXPECT_EQ(FindApplicationKeys(ReadLiveFiles("MANIFEST"), 0), std::set<std::string>());
 }
 
 }  // namespace
