@@ -38,7 +38,7 @@ TEST_F(DaemonsTest, NothingAcknowledgedIsLostWhenTheBrokerIsKilledAgainAndAgain)
     return Outcome::Done(std::string(payload));
   });
   ASSERT_TRUE(worker.Start().ok());
-  for (int i = 0; i < 4; ++i) {
+  for (int i = 0; i < 4 && !HasFatalFailure(); ++i) {
     // Killed while tasks wait, run and finish.
     const int before = runs;
     while (runs < before + 50) std::this_thread::yield();
