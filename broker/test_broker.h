@@ -49,7 +49,8 @@ class TestBroker {
   // timeouts of handlers and the timeouts of clients' calls count real time.
   void Advance(absl::Duration by);
 
-  // Stops the broker, so that calls fail with Unavailable, or wait, as the client's options say.
+  // Stops the broker, so that calls fail with Unavailable, or wait, as the client's options say. Its port stays
+  // reserved, so parallel tests that ask for a free port do not get it.
   void Stop();
   // Starts it again: everything that was acknowledged is there. Does nothing if it runs. Aborts the process if the port
   // was taken meanwhile.

@@ -14,6 +14,7 @@ penstock_library(penstock_server
     disk_guard.cc
     memory_broker.cc
     partition.cc
+    port_reservations.cc
   UNIT
     partition_keeper.cc
     process_usage.cc

@@ -19,12 +19,19 @@ void MemoryBroker::MovedClock::Advance(absl::Duration by) {
   moved_ += by;
 }
 
+MemoryBroker::MemoryBroker(BrokerOptions options, bool time_runs) : options_(std::move(options)), clock_(time_runs) {
+  for (std::string* address :
+       {&options_.grpc.address, &options_.http.address, &options_.web.address, &options_.sqs.address}) {
+    *address = ports_.Reserve(*address);
+  }
+}
+
 absl::Status MemoryBroker::Start() {
   if (server_ != nullptr) return absl::OkStatus();
   auto started = Server::StartOn(options_, store_, clock_);
   // Most tests never use the SQS port, so losing it must not fail them.
   if (ToStd(started.status().message()).starts_with("sqs.address") && options_.sqs.address != requested_sqs_address_) {
-    options_.sqs.address = requested_sqs_address_;
+    options_.sqs.address = ports_.Reserve(requested_sqs_address_);
     started = Server::StartOn(options_, store_, clock_);
     if (started.ok()) LogFor("server").warn("the SQS port is in use; the endpoint is now {}", (*started)->sqs_url());
   }

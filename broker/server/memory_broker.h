@@ -7,6 +7,7 @@
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "broker/options/options.h"
+#include "broker/server/port_reservations.h"
 #include "broker/server/server.h"
 #include "broker/storage/memory_store.h"
 #include "common/clock.h"
@@ -18,9 +19,10 @@ namespace penstock::broker {
 // acknowledged stays while it is stopped. Time may be read and moved by any thread, the rest by one at a time.
 class MemoryBroker {
  public:
-  // `time_runs`: as the machine's does; otherwise it stands still but for Advance. The port of `options` may be 0; a
-  // later Start takes the one that was found. If that SQS port is taken by then, it finds another.
-  MemoryBroker(BrokerOptions options, bool time_runs) : options_(std::move(options)), clock_(time_runs) {}
+  // `time_runs`: as the machine's does; otherwise it stands still but for Advance. Each port 0 in `options` becomes
+  // a free port that stays reserved while the broker is stopped. If a program binds that SQS port explicitly, Start
+  // chooses another.
+  MemoryBroker(BrokerOptions options, bool time_runs);
 
   // Does nothing if it runs. Unavailable: the port is taken.
   absl::Status Start();
@@ -55,6 +57,7 @@ class MemoryBroker {
 
   BrokerOptions options_;
   const std::string requested_sqs_address_ = options_.sqs.address;
+  PortReservations ports_;
   MovedClock clock_;
   MemoryStore store_;
   std::unique_ptr<Server> server_;  // null: stopped
