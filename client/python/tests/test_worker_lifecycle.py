@@ -68,6 +68,22 @@ def test_a_handler_stops_its_worker_and_completes() -> None:
     assert penstock.default_client().get(task).state == "completed"
 
 
+@pytest.mark.parametrize("method", ["stop", "drain"])
+def test_a_stop_or_drain_during_the_start_is_not_lost(method: str) -> None:
+    worker = penstock.Worker(queues=["q"])
+    noop = worker.task("noop")(lambda: None)
+    calls = [getattr(worker, method)]
+    worker.on_start(lambda: calls.pop()() if calls else None)
+    with worker:
+        if method == "stop":
+            until(lambda: not worker.health().live)
+        else:
+            until(lambda: worker.health().connected)
+            assert not worker.health().ready
+    with worker:  # The request does not apply to the next start.
+        noop.enqueue().wait(PATIENCE)
+
+
 def test_a_closed_log_pipe_does_not_fail_the_shutdown(tmp_path: Path) -> None:
     with worker_command(tmp_path, APP) as program:
         program.read_until("connected")

@@ -96,6 +96,7 @@ class Worker(Handlers):
         super().__init__(self.queues[0] if len(self.queues) == 1 else None, client=client)
         self._session: Session | None = None  # the latest one, also after it has stopped
         self._shutdown: ExitStack | None = None  # set while the worker runs
+        self._stop_requested = self._drain_requested = False
         self._stopped = threading.Event()  # of the latest start
         self._pid = 0  # of that start; a forked child leaves the session to its parent
         self._stopped.set()
@@ -177,6 +178,7 @@ class Worker(Handlers):
             raise RuntimeError(
                 "a Worker cannot start while a TestQueue is active; call run_until_idle(), or use TestBroker"
             )
+        self._stop_requested = self._drain_requested = False
         settings, handlers, hooks = self._settings, self._resolve(), self._all_hooks()
         for each in handlers.values():
             if settings.processes and each.where == "thread" and not each.is_batch:
@@ -213,6 +215,11 @@ class Worker(Handlers):
             session.start(after=self._upsert(stack, periodic, session) if periodic else None)
             stack.callback(session.stop)
             self._shutdown = stack.pop_all()
+        # A hook, a handler or another thread may have asked before there was anything to stop.
+        if self._stop_requested:
+            self._shut_down(wait=False)
+        elif self._drain_requested:
+            self.drain()
 
     def _open_processes(
         self, stack: ExitStack, handlers: Collection[BoundHandler], hooks: Hooks, core: WorkerCore
@@ -265,6 +272,7 @@ class Worker(Handlers):
 
     def drain(self) -> None:
         """Takes no more tasks, and finishes those that run."""
+        self._drain_requested = True
         if self._session is not None and self._shutdown is not None and self._pid == os.getpid():
             self._session.drain()
 
@@ -272,17 +280,23 @@ class Worker(Handlers):
         """Finishes what runs, for at most `drain_grace`; then handlers are cancelled and their tasks go to others.
 
         In one of the worker's handlers or failure hooks, it returns at once, because the shutdown waits for them.
+        While the worker is starting, it also returns at once, and the shutdown follows the start.
         """
+        self._stop_requested = True
         if self._pid != os.getpid():
             return
+        caller = running.get()
+        in_handler = caller and (caller[0] if isinstance(caller, list) else caller)._reporter is self._session
+        self._shut_down(wait=not in_handler)
+
+    def _shut_down(self, *, wait: bool) -> None:
         shutdown, self._shutdown = self._shutdown, None
         if shutdown is None:
             return
-        caller = running.get()
-        if caller and (caller[0] if isinstance(caller, list) else caller)._reporter is self._session:
-            threading.Thread(target=shutdown.close, name="penstock-stop", daemon=False).start()
-        else:
+        if wait:
             shutdown.close()
+        else:
+            threading.Thread(target=shutdown.close, name="penstock-stop", daemon=False).start()
 
     def __enter__(self) -> Worker:
         self.start()
