@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -68,11 +69,20 @@ def test_a_handler_stops_its_worker_and_completes() -> None:
     assert penstock.default_client().get(task).state == "completed"
 
 
+def call_in_another_thread(function: Callable[[], None]) -> None:
+    thread = threading.Thread(target=function, daemon=True)
+    thread.start()
+    thread.join(PATIENCE)
+    assert not thread.is_alive()
+
+
+@pytest.mark.parametrize("caller", ["hook", "thread"])
 @pytest.mark.parametrize("method", ["stop", "drain"])
-def test_a_stop_or_drain_during_the_start_is_not_lost(method: str) -> None:
+def test_a_stop_or_drain_during_the_start_is_not_lost(method: str, caller: str) -> None:
     worker = penstock.Worker(queues=["q"])
     noop = worker.task("noop")(lambda: None)
-    calls = [getattr(worker, method)]
+    request = getattr(worker, method)
+    calls = [request if caller == "hook" else lambda: call_in_another_thread(request)]
     worker.on_start(lambda: calls.pop()() if calls else None)
     with worker:
         if method == "stop":
