@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(Penstock VERSION 0.1.0 DESCRIPTION "A distributed task queue" LANGUAGES CXX)
+project(Penstock VERSION 0.2.0 DESCRIPTION "A distributed task queue" LANGUAGES CXX)
 if(NOT CMAKE_SYSTEM_NAME STREQUAL "Linux")
   message(FATAL_ERROR "Penstock builds only for Linux. Use the container image (docs/operations/docker.md), or WSL 2 on Windows.")
 endif()

@@ -15,6 +15,7 @@
 #include "broker/api/page_token.h"
 #include "broker/api/tasks/convert.h"
 #include "broker/api/warnings/convert.h"
+#include "common/version.h"
 
 namespace penstock::broker {
 namespace {
@@ -121,7 +122,14 @@ void GetLimits(Api& api, const v1::GetLimitsRequest&, v1::GetLimitsResponse* res
   call.End(absl::OkStatus());
 }
 
+void GetProtocol(Api&, const v1::GetProtocolRequest&, v1::GetProtocolResponse* response, Call& call) {
+  response->set_protocol(kProtocol);
+  call.End(absl::OkStatus());
+}
+
 // --- scopes and routes ---
+
+void ClaimNoRights(const v1::GetProtocolRequest&, Claim* claim) { claim->rights.clear(); }
 
 // FillStatus has already left out the queues that the caller may not read.
 void FilterStatus(const Grant& grant, v1::GetStatusResponse* response) {
@@ -143,6 +151,9 @@ std::vector<Method> StatusMethods() {
           route::ByQueueOrFanOut<MergeHistory>(), GetQueueHistory),
       Unary<v1::GetLimitsRequest, v1::GetLimitsResponse>(kAsks, Right::kRead, scope::AnyQueueUnfiltered(),
                                                          route::AnyPartition(), GetLimits),
+      Unary<v1::GetProtocolRequest, v1::GetProtocolResponse>(
+          kAsks, Right::kRead, scope::Of<ClaimNoRights, ScopeRule::Visibility::kFilteredByHandler>(),
+          route::AnyPartition(), GetProtocol),
   };
 }
 

@@ -3,4 +3,4 @@
 package pb
 
 // Version is Penstock's, as CMakeLists.txt has it.
-const Version = "0.1.0"
+const Version = "0.2.0"
