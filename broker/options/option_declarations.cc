@@ -17,9 +17,15 @@ void DeclareServing(BrokerOptions* o, OptionSet* set) {
              "Directory that stores the tasks. It is created if missing, and only one broker can use it at a time.",
              "Use a local disk with fast fsync, not a network share. The systemd unit sets /var/lib/penstock."},
             &o->data_dir);
-  set->Bool({"insecure_allow_plaintext", "Allow listening on non-loopback addresses without TLS.",
-             "Use this only if everyone on the network may read, change and run every task."},
-            &o->insecure_allow_plaintext);
+  set->Bool(
+      {"insecure_allow_plaintext", "Allow listening on non-loopback addresses without TLS, even without access.file.",
+       "Use this only if everyone on the network may read, change and run every task."},
+      &o->insecure_allow_plaintext);
+  set->Bool({"insecure_allow_unauthenticated",
+             "Allow TLS on non-loopback addresses without access.file or tls.client_ca, and allow starting without "
+             "access.file on data that was last served with one.",
+             "Use this only if everyone who can connect may read, change and run every task."},
+            &o->insecure_allow_unauthenticated);
   set->Duration(
       {"shutdown_grace",
        "Graceful shutdown timeout: how long in-flight calls may continue after SIGTERM before they are cancelled.",
@@ -28,7 +34,7 @@ void DeclareServing(BrokerOptions* o, OptionSet* set) {
 
   set->Section("grpc", "The gRPC API for producers, workers and operators.");
   set->Text({"grpc.address", "Listen address of the API, as host:port; port 0 selects a free port.",
-             "A non-loopback address requires TLS or insecure_allow_plaintext."},
+             "A non-loopback address requires TLS, and access.file or tls.client_ca."},
             &o->grpc.address);
   set->Choice({"grpc.reflection", "Enable gRPC server reflection; auto: only on a loopback address.",
                "Turn it on to debug remotely with tools such as grpcurl, or off to hide the API schema."},
@@ -50,7 +56,7 @@ void DeclareServing(BrokerOptions* o, OptionSet* set) {
       {"web.address",
        "Listen address of the web port, as host:port. Empty disables it. auto uses 127.0.0.1:7423 if that is free "
        "and gRPC uses port 7420, and otherwise disables it.",
-       "A non-loopback address requires TLS or insecure_allow_plaintext."},
+       "A non-loopback address requires TLS, and access.file or tls.client_ca."},
       &o->web.address);
   set->Text({"web.url", "Public URL of the web port, also used in signed URLs. Empty uses the Host of each request.",
              "Set it behind a reverse proxy, including the path prefix."},
@@ -131,7 +137,7 @@ void DeclareSqs(sqs::Options* o, OptionSet* set) {
   set->Text({"sqs.address",
              "Listen address of the SQS port, as host:port, such as 127.0.0.1:9324. Empty disables it; --dev uses a "
              "free port.",
-             "A non-loopback address requires TLS or insecure_allow_plaintext."},
+             "A non-loopback address requires TLS, and access.file or tls.client_ca."},
             &o->address);
   set->Text({"sqs.url", "Base of the queue URLs in responses. Empty uses the Host of each request.",
              "Set it behind a proxy that terminates TLS."},

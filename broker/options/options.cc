@@ -107,13 +107,7 @@ class Validator {
     const std::string& http_address = options_.http.address;
     const absl::StatusOr<ListenAddress> grpc = ParseListenAddress(grpc_address);
     if (!grpc.ok()) Add("grpc.address", "{}", ToStd(grpc.status().message()));
-    if (grpc.ok() && !grpc->IsLoopback() && !options_.UsesTls() && !options_.insecure_allow_plaintext) {
-      Add("grpc.address",
-          "{} can be reached from other machines, but TLS is not configured, so anyone on the network could read and "
-          "run tasks. Set tls.cert and tls.key, listen on 127.0.0.1, or, if the network is trusted, pass "
-          "--insecure-allow-plaintext (in a container, set PENSTOCK_INSECURE_ALLOW_PLAINTEXT=true)",
-          grpc_address);
-    }
+    if (grpc.ok()) RequireProtectionIfRemote("grpc.address", grpc_address, *grpc);
     if (http_address.empty() && options_.http.profiling) {
       Add("http.profiling", "profiles are served on the metrics port; set http.address");
     }
@@ -172,18 +166,27 @@ class Validator {
     if (!address.ok()) {
       return Add("web.address", "{}; or use auto, or \"\" to disable the web port", ToStd(address.status().message()));
     }
-    RequireTlsIfRemote("web.address", web.address, *address);
+    RequireProtectionIfRemote("web.address", web.address, *address);
     if (address->port != 0 && (web.address == options_.grpc.address || web.address == options_.http.address)) {
       Add("web.address", "{} is already used by grpc.address or http.address; choose another port", web.address);
     }
   }
 
-  void RequireTlsIfRemote(std::string option, const std::string& text, const ListenAddress& address) {
-    if (!address.IsLoopback() && !options_.UsesTls() && !options_.insecure_allow_plaintext) {
+  void RequireProtectionIfRemote(std::string option, const std::string& text, const ListenAddress& address) {
+    if (address.IsLoopback()) return;
+    const bool authenticates = !options_.access_file.empty() || !options_.tls.client_ca_file.empty();
+    if (!options_.UsesTls() && !options_.insecure_allow_plaintext) {
       Add(std::move(option),
-          "{} can be reached from other machines, but TLS is not configured. Set tls.cert and tls.key, listen on "
-          "127.0.0.1, or, if the network is trusted, pass --insecure-allow-plaintext (in a container, set "
-          "PENSTOCK_INSECURE_ALLOW_PLAINTEXT=true)",
+          "{} can be reached from other machines, but TLS is not configured, so anyone on the network could {}. Set "
+          "tls.cert and tls.key{}, listen on 127.0.0.1, or, if the network is trusted, pass "
+          "--insecure-allow-plaintext (in a container, set PENSTOCK_INSECURE_ALLOW_PLAINTEXT=true)",
+          text, authenticates ? "read tokens and tasks in transit" : "read and run tasks",
+          authenticates ? "" : " together with access.file or tls.client_ca");
+    } else if (options_.UsesTls() && !authenticates && !options_.insecure_allow_unauthenticated) {
+      Add(std::move(option),
+          "{} can be reached from other machines, but callers are not authenticated, so anyone on the network could "
+          "read and run tasks. Set access.file or tls.client_ca, listen on 127.0.0.1, or, if the network is trusted, "
+          "pass --insecure-allow-unauthenticated (in a container, set PENSTOCK_INSECURE_ALLOW_UNAUTHENTICATED=true)",
           text);
     }
   }
@@ -207,7 +210,7 @@ class Validator {
     const absl::StatusOr<ListenAddress> address = ParseListenAddress(given.address);
     if (!address.ok())
       return Add("sqs.address", "{}; or use \"\" to disable the SQS port", ToStd(address.status().message()));
-    RequireTlsIfRemote("sqs.address", given.address, *address);
+    RequireProtectionIfRemote("sqs.address", given.address, *address);
     const bool taken = given.address == options_.grpc.address || given.address == options_.http.address ||
                        given.address == options_.WebAddress();
     if (address->port != 0 && taken) {

@@ -36,6 +36,7 @@ struct BrokerOptions {
   std::optional<bool> grpc_reflection;  // absent: on loopback only; see ServesReflection
   std::string access_file;              // empty: everybody may do everything
   bool insecure_allow_plaintext = false;
+  bool insecure_allow_unauthenticated = false;
   absl::Duration shutdown_grace = absl::Seconds(10);
 
   // What the parts are told. The server adds what follows from it, and tells the API what others are told, too.

@@ -1,5 +1,5 @@
 # The image's /etc/penstock/broker.yaml. /opt/penstock/share/penstock/broker.yaml describes all options.
-# These addresses require TLS, or PENSTOCK_INSECURE_ALLOW_PLAINTEXT=true on a trusted network.
+# These addresses require TLS and authentication, or PENSTOCK_INSECURE_ALLOW_PLAINTEXT=true on a trusted network.
 
 # A broker that starts without this file uses the same directory.
 data_dir: /var/lib/penstock/penstock-data

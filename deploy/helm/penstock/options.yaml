@@ -3,7 +3,8 @@
 broker:
   managed:
     data_dir: persistence.directory
-    insecure_allow_plaintext: tls.secretName
+    insecure_allow_plaintext: insecure.allowPlaintext
+    insecure_allow_unauthenticated: insecure.allowUnauthenticated
     shutdown_grace: broker.shutdownSeconds
     grpc.address: listenHost
     http.address: listenHost

@@ -8,7 +8,7 @@
 # The data directory for manual commands such as --verify. The systemd unit sets its own.
 data_dir: /var/lib/penstock
 
-# To accept remote connections, set a reachable address and a certificate.
+# To accept remote connections, set a reachable address, a certificate, and tls.client_ca or access.file.
 #grpc:
 #  address: 0.0.0.0:7420
 #tls:

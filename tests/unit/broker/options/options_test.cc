@@ -78,7 +78,8 @@ TEST(BrokerOptionsTest, CommentedFileIsUpToDateAndEqualsTheDefaults) {
 
 TEST(BrokerOptionsTest, PlaintextForOtherMachinesNeedsTheFlag) {
   EXPECT_THAT(ProblemsOf([](BrokerOptions& o) { o.grpc.address = "0.0.0.0:7420"; }),
-              AllOf(HasSubstr("grpc.address: 0.0.0.0:7420"), HasSubstr("tls.cert and tls.key"),
+              AllOf(HasSubstr("grpc.address: 0.0.0.0:7420"),
+                    HasSubstr("tls.cert and tls.key together with access.file or tls.client_ca"),
                     HasSubstr("--insecure-allow-plaintext")));
   EXPECT_THAT(ProblemsOf([](BrokerOptions& o) { o.http.address = "[::]:7421"; }),
               AllOf(HasSubstr("http.address: [::]:7421"), HasSubstr("http.allow_remote")));
@@ -95,15 +96,30 @@ TEST(BrokerOptionsTest, PlaintextForOtherMachinesNeedsTheFlag) {
               IsEmpty());
 }
 
-TEST(BrokerOptionsTest, TlsLetsOtherMachinesIn) {
-  const std::string pem = ::testing::TempDir() + "/penstock_options_" + std::to_string(getpid()) + ".pem";
-  std::ofstream(pem) << "PEM";
-  EXPECT_THAT(ProblemsOf([&](BrokerOptions& o) {
-                o.grpc.address = "0.0.0.0:7420";
-                o.tls = {pem, pem, pem};
-              }),
-              IsEmpty());
-  std::remove(pem.c_str());
+TEST(BrokerOptionsTest, ATlsPortForOtherMachinesNeedsAuthentication) {
+  const std::string file = ::testing::TempDir() + "/penstock_options_" + std::to_string(getpid());
+  std::ofstream(file) << "rules: [{who: [ann], queues: [mail], rights: [read]}]";
+  for (const std::string port : {"grpc", "web", "sqs"}) {
+    SCOPED_TRACE(port);
+    BrokerOptions open;
+    (port == "grpc" ? open.grpc.address : port == "web" ? open.web.address : open.sqs.address) = "0.0.0.0:7000";
+    open.tls = {file, file, ""};
+    const auto problems_with = [&open](const auto& change) {
+      BrokerOptions changed = open;
+      change(changed);
+      return changed.Validate().ToString();
+    };
+    const auto is_refusal = AllOf(HasSubstr(port + ".address: 0.0.0.0:7000"), HasSubstr("access.file or tls.client_ca"),
+                                  HasSubstr("--insecure-allow-unauthenticated"));
+    EXPECT_THAT(open.Validate().ToString(), is_refusal);
+    EXPECT_THAT(problems_with([](BrokerOptions& o) { o.insecure_allow_plaintext = true; }), is_refusal);
+    EXPECT_THAT(problems_with([&](BrokerOptions& o) { o.tls.client_ca_file = file; }), IsEmpty());
+    EXPECT_THAT(problems_with([&](BrokerOptions& o) { o.access_file = file; }), IsEmpty());
+    open.insecure_allow_unauthenticated = true;
+    EXPECT_THAT(open.Validate().ToString(), IsEmpty());
+    EXPECT_THAT(problems_with([](BrokerOptions& o) { o.tls = {}; }), HasSubstr("TLS is not configured"));
+  }
+  std::remove(file.c_str());
 }
 
 TEST(BrokerOptionsTest, HalfOfTlsIsNamed) {
