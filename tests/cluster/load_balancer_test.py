@@ -71,7 +71,8 @@ class Cluster(LocalCluster):
         make_certificate(tls / "server", "server", tls / "ca", ("penstock.example.com", BALANCER, *BROKERS))
         self.ca = f"{tls}/ca.pem"
         options = [*options, "--tls.cert", f"{tls}/server.pem", "--tls.key", f"{tls}/server.key", "--web.url", WEB]
-        LocalCluster.create(folder, BIN, port=7420, members=1, options=[*options, "--insecure-allow-plaintext"])
+        options += ["--insecure-allow-plaintext", "--insecure-allow-unauthenticated"]
+        LocalCluster.create(folder, BIN, port=7420, members=1, options=options)
         super().__init__(folder)
 
     def address(self, name, offset=0):
