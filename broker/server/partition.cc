@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "broker/api/access/policy_audit.h"
 #include "broker/cluster/cluster_folder.h"
 #include "broker/cluster/repair/checked_store.h"
 #include "broker/core/broker_core.h"
@@ -152,6 +153,17 @@ void Partition::AddStoreUser(std::function<void(Store*)> user) {
   store_users_.push_back(std::move(user));
 }
 
+absl::Status Partition::CheckAccessControl(const StoreReader& store) const {
+  if (!options_.access_file.empty() || options_.insecure_allow_unauthenticated) return absl::OkStatus();
+  ASSIGN_OR_RETURN(const bool controlled, HadAccessControl(store, number_));
+  if (!controlled) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      fmt::format("{} was last served with access control, but access.file is not set, so every caller could read and "
+                  "run its tasks. Set access.file, or, to turn access control off, pass "
+                  "--insecure-allow-unauthenticated (in a container, set PENSTOCK_INSECURE_ALLOW_UNAUTHENTICATED=true)",
+                  options_.data_dir));
+}
+
 absl::Status Partition::Lead(std::unique_ptr<CommitLog> log) {
   EngineOptions engine_options{.core = options_.core, .mailbox = options_.mailbox};
   engine_options.core.young_bytes = std::min<size_t>(options_.core.young_bytes, options_.grpc.memory_max / 8);
@@ -170,6 +182,7 @@ absl::Status Partition::Lead(std::unique_ptr<CommitLog> log) {
     engine_options.tasks_beside_workers *= 4;
   }
   Store& store = log != nullptr ? *checked_store_ : *store_;
+  RETURN_IF_ERROR(NotOfAnAddress(CheckAccessControl(store)));
   auto engine = std::make_shared<Engine>(engine_options, store, receiver_, *clock_, on_failure_, std::move(log));
   if (const absl::Status status = engine->Start(); !status.ok()) return NotOfAnAddress(status);
   slot_.Set(std::move(engine), absl::OkStatus());

@@ -42,6 +42,8 @@ class Partition {
 
   // Starts an engine. `log`: a cluster's; null: the store's own. REQUIRES: the store is open.
   absl::Status Lead(std::unique_ptr<CommitLog> log = nullptr);
+  // FailedPrecondition if the store was last served with an access file, and this broker has none. Lead checks it too.
+  absl::Status CheckAccessControl(const StoreReader& store) const;
   // Commands are refused with `reason` from now on. Null if no engine ran.
   std::shared_ptr<Engine> Refuse(absl::Status reason);
   // Ends the engine of Refuse. `leave` is called when it has stopped, and returns when nobody reads from the engine's

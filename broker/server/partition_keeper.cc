@@ -113,6 +113,9 @@ absl::Status PartitionKeeper::Prepare(std::shared_ptr<const AccessPolicy> access
   if (disk_guard_ != nullptr) partition_.AddStoreUser([this](Store* store) { disk_guard_->SetStore(store); });
   LookAtDisk();
   if (options_.cluster.on() && disk_guard_ != nullptr) {
+    // A replica that cannot be read is repaired first, and checked before it leads.
+    const absl::Status checked = partition_.CheckAccessControl(*partition_.store());
+    if (absl::IsFailedPrecondition(checked)) return checked;
     const auto leave = [this] {
       host_.TellHealth();
       api_->LeaveEngine();

@@ -8,12 +8,15 @@
 
 #include "broker/api/warnings/revoked_permissions.h"
 #include "common/logging.h"
+#include "common/status.h"
 #include "common/text.h"
 #include "fmt/format.h"
 #include "fmt/ranges.h"
 
 namespace penstock::broker {
 namespace {
+
+constexpr char kUnauditedRecordId[] = "unaudited";
 
 using records::AccessRecord;
 // By principal and queue pattern.
@@ -112,10 +115,20 @@ bool AuditsChanges(const ApiContext& context, const AuditLog& log) { return cont
 
 // A separate record keeps the last audited permissions while the audit log is off.
 std::string AccessRecordId(const ApiContext& context, const AuditLog& log) {
-  return AuditsChanges(context, log) ? "" : "unaudited";
+  return AuditsChanges(context, log) ? "" : kUnauditedRecordId;
 }
 
 }  // namespace
+
+absl::StatusOr<bool> HadAccessControl(const StoreReader& store, uint8_t partition) {
+  for (const char* id : {"", kUnauditedRecordId}) {
+    const auto record = GetRecord<AccessRecord>(store, Family::kMeta, Keys(partition).OfApi(ApiRecord::kAccess, id));
+    if (absl::IsNotFound(record.status())) continue;
+    RETURN_IF_ERROR(record.status());
+    if (record->enabled()) return true;
+  }
+  return false;
+}
 
 void PolicyAudit::EnterEngine() {
   const std::unique_ptr<StoreReader> store = context_.door.Snapshot();

@@ -7,6 +7,7 @@
 
 #include "broker/api/access/audit_log.h"
 #include "broker/api/access/gate.h"
+#include "broker/storage/store.h"
 #include "common/mutex.h"
 
 namespace penstock::broker {
@@ -34,6 +35,9 @@ class PolicyAudit {
   // Absent: this store has never been used with an access file.
   std::optional<records::AccessRecord> audited_ ABSL_GUARDED_BY(mu_);
 };
+
+// Whether the partition's data was last served with an access file.
+absl::StatusOr<bool> HadAccessControl(const StoreReader& store, uint8_t partition);
 
 }  // namespace penstock::broker
 

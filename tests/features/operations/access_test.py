@@ -17,10 +17,16 @@ from harness.paths import BIN
 from harness.tiers import main
 from harness.waiting import LIMIT, until
 
+BROKER = BIN / "penstock-broker"
 CHOICE = "penstock-proxy-certificate"
 
 
 class Access(Case):
+    def refusal(self, *command: str | Path) -> str:
+        done = subprocess.run(command, capture_output=True, text=True, timeout=LIMIT, check=False)
+        self.assertEqual(done.returncode, 78, done.stderr)
+        return done.stderr
+
     def test_the_certificate_of_a_proxy(self) -> None:
         tls = Path(self.enterContext(tempfile.TemporaryDirectory())) / "tls"
         subprocess.run([BIN / "penstock", "tls", "init", tls, "--client", "proxy"], check=True, capture_output=True)
@@ -57,6 +63,18 @@ class Access(Case):
         self.assertNotIn("stale-access-file", str(broker.web("GetStatus")))
         path.unlink()
         until(lambda: "stale-access-file" in str(broker.web("GetStatus")))
+
+    def test_data_that_had_an_access_file_is_not_served_without_one(self) -> None:
+        for audit in ((), ("--audit.retention", "0")):
+            broker = self.broker(*audit, access=[{"who": ["ann"], "queues": ["*"], "rights": ["all"]}])
+            task = broker.enqueue("q", "ann")
+            broker.stop()
+            del broker.options[broker.options.index("--access.file") :]
+            for flags in ((), ("--insecure-allow-plaintext",), ("--paused-fork",)):
+                self.assertIn("access.file is not set", self.refusal(BROKER, *broker.options, *flags))
+            broker.options.append("--insecure-allow-unauthenticated")
+            broker.start()
+            self.assertEqual(broker.web("GetTask", {"taskId": task})["task"]["taskId"], task)
 
 
 if __name__ == "__main__":

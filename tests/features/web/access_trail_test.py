@@ -120,7 +120,7 @@ class Trail(Case):
             b.start()
             expect(*events)
         b.stop()
-        del b.options[b.options.index("--access.file") :]
+        b.options[b.options.index("--access.file") :] = ["--insecure-allow-unauthenticated"]
         b.start()
         expect("DisableAccessControl")
 
