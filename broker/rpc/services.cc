@@ -56,7 +56,7 @@ Caller CallerOf(const CallbackServerContext& context, const Api& api) {
     const auto found = metadata.find(name);
     return found == metadata.end() ? std::string_view() : std::string_view(found->second.data(), found->second.size());
   };
-  api.gate.CheckProxyCertificate(header, &caller.credentials);
+  Gate::DropProxyCertificate(header, &caller.credentials);
   return caller;
 }
 

@@ -127,24 +127,6 @@ void AccessWatch::OnRefusal(const Caller& caller, std::string_view method, const
   refusals_.Add(std::move(key), caller.address, method, ToStd(status.message()), ElapsedNow());
 }
 
-void AccessWatch::OnProxyCertificate(const Credentials& credentials) {
-  std::string notice;
-  {
-    MutexLock lock(mu_);
-    if (ElapsedNow() < proxy_notice_end_) return;
-    const absl::StatusOr<Grant> grant = policy_->Admit(credentials, WallNow());
-    const absl::StatusOr<Grant> anonymous = policy_->Admit({}, WallNow());
-    if (!grant.ok() || grant->rules->size() == (anonymous.ok() ? anonymous->rules->size() : 0)) return;
-    notice = fmt::format(
-        "callers without a token get the permissions of {} through a proxy; make the proxy send the header "
-        "`penstock-proxy-certificate: ignore`, or `share` if you intend this [warning shared-proxy-certificate]",
-        grant->name);
-    proxy_notice_ = notice;
-    proxy_notice_end_ = ElapsedNow() + absl::Hours(1);
-  }
-  LogFor("access").warn("{}", notice);
-}
-
 std::vector<std::string> AccessWatch::Notices() const {
   std::vector<std::string> notices;
   if (std::string rejected = refusals_.Notice(ElapsedNow()); !rejected.empty()) notices.push_back(std::move(rejected));
@@ -154,7 +136,6 @@ std::vector<std::string> AccessWatch::Notices() const {
   }
   MutexLock lock(mu_);
   if (unlinked_) notices.emplace_back(kUnlinkedAccessFile);
-  if (ElapsedNow() < proxy_notice_end_) notices.push_back(proxy_notice_);
   return notices;
 }
 

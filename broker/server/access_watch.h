@@ -38,7 +38,6 @@ class AccessWatch final : public GateKeeper {
   void Poll();
   void Refresh() override;
   void OnRefusal(const Caller& caller, std::string_view method, const absl::Status& status) override;
-  void OnProxyCertificate(const Credentials& credentials) override;
   oidc::Verifier* verifier() override { return &verifier_; }
 
   std::shared_ptr<const AccessPolicy> policy() const;
@@ -74,8 +73,6 @@ class AccessWatch final : public GateKeeper {
   std::deque<KnownToken> revoked_ ABSL_GUARDED_BY(mu_);  // the most recent ones, to name their owners
   std::string problem_ ABSL_GUARDED_BY(mu_);
   bool unlinked_ ABSL_GUARDED_BY(mu_) = false;
-  std::string proxy_notice_ ABSL_GUARDED_BY(mu_);
-  absl::Duration proxy_notice_end_ ABSL_GUARDED_BY(mu_) = -absl::InfiniteDuration();  // by ElapsedNow
 
   oidc::Verifier verifier_{[this] { Refresh(); }};  // last, because its threads use the other members
 };

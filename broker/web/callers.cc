@@ -24,7 +24,7 @@ Caller Callers::Identify(const HttpRequest& request) const {
   if (api_.gate.controlled()) {
     caller.credentials = ReadCredentials(request);
     caller.credentials.certificate_names = request.certificate_names;
-    api_.gate.CheckProxyCertificate([&request](const char* name) { return request.Header(name); }, &caller.credentials);
+    Gate::DropProxyCertificate([&request](const char* name) { return request.Header(name); }, &caller.credentials);
   }
   caller.dashboard = request.IsFromDashboard() || request.Header("sec-fetch-site") == "same-origin" ||
                      caller.credentials.cookie_expiry != 0;

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "broker/oidc/verifier.h"
 #include "common/status.h"
 
@@ -32,18 +33,14 @@ void Gate::SetAuthorization(std::string_view value, Credentials* credentials) co
   credentials->token_hash = "none";
 }
 
-void Gate::CheckProxyCertificate(absl::FunctionRef<std::string_view(const char*)> header,
-                                 Credentials* credentials) const {
+void Gate::DropProxyCertificate(absl::FunctionRef<std::string_view(const char*)> header, Credentials* credentials) {
   if (credentials->certificate_names.empty()) return;
   const std::string_view choice = header("penstock-proxy-certificate");
-  if (!choice.empty()) {
-    if (choice != "share") credentials->certificate_names.clear();
-    return;
-  }
-  if (keeper_ == nullptr || !credentials->token_hash.empty() || !credentials->proxy_user.empty()) return;
-  for (const char* name : {"x-forwarded-for", "x-forwarded-proto", "x-real-ip", "forwarded", "via"}) {
-    if (!header(name).empty()) return keeper_->OnProxyCertificate(*credentials);
-  }
+  if (choice == "share") return;
+  constexpr const char* kProxyHeaders[] = {"x-forwarded-for", "x-forwarded-host", "x-forwarded-proto",
+                                           "x-real-ip",       "forwarded",        "via"};
+  const auto is_present = [header](const char* name) { return !header(name).empty(); };
+  if (!choice.empty() || absl::c_any_of(kProxyHeaders, is_present)) credentials->certificate_names.clear();
 }
 
 void Gate::CountRefusal(const Caller& caller, std::string_view method, const absl::Status& status) const {

@@ -70,8 +70,6 @@ class GateKeeper {
   // Updates the gates before it returns if the file has changed. Otherwise it costs one stat(2).
   virtual void Refresh() = 0;
   virtual void OnRefusal(const Caller& caller, std::string_view method, const absl::Status& status) = 0;
-  // A proxy has sent a call that only its own certificate authenticates.
-  virtual void OnProxyCertificate(const Credentials&) {}
   virtual oidc::Verifier* verifier() { return nullptr; }
 
  protected:
@@ -99,8 +97,9 @@ class Gate {
   void SetToken(std::string_view token, Credentials* credentials) const;
   // Takes the value of an `authorization` header. Another scheme than Bearer counts as an unknown token.
   void SetAuthorization(std::string_view value, Credentials* credentials) const;
-  // Applies the header penstock-proxy-certificate. `header` returns a request header's value, or the empty string.
-  void CheckProxyCertificate(absl::FunctionRef<std::string_view(const char*)> header, Credentials* credentials) const;
+  // Removes the certificate of a forwarded call, unless the proxy sends `penstock-proxy-certificate: share`. `header`
+  // returns a request header's value, or the empty string.
+  static void DropProxyCertificate(absl::FunctionRef<std::string_view(const char*)> header, Credentials* credentials);
   // Reports an Unauthenticated or PermissionDenied response to the metrics, the status and the log. Ignores others.
   void CountRefusal(const Caller& caller, std::string_view method, const absl::Status& status) const;
 

@@ -45,7 +45,7 @@ absl::Status Authenticator::Authenticate(const HttpRequest& http, const Form& qu
   const absl::Time now = WallNow();
   if (!signature.present) {
     credentials->certificate_names = http.certificate_names;
-    gate_.CheckProxyCertificate([&http](const char* name) { return http.Header(name); }, credentials);
+    Gate::DropProxyCertificate([&http](const char* name) { return http.Header(name); }, credentials);
     if (gate_.Admit(*credentials, now).ok()) return absl::OkStatus();
     return PortError(PortErrorType::kMissingAuthenticationToken,
                      "The request is not signed. Create credentials with: penstock access token create --sqs");

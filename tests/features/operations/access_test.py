@@ -35,24 +35,28 @@ class Access(Case):
         context = ssl.create_default_context(cafile=tls / "ca.pem")
         context.load_cert_chain(tls / "proxy.pem", tls / "proxy.key")
 
-        def status(headers: dict[str, str]) -> str:
+        def caller(headers: dict[str, str]) -> str:
+            """The principal, or the error code."""
             with closing(HTTPSConnection("127.0.0.1", broker.web_port, context=context, timeout=LIMIT)) as connection:
-                connection.request("GET", path_of("GetStatus"), headers={"x-forwarded-for": "192.0.2.1"} | headers)
-                return connection.getresponse().read().decode()
+                connection.request("GET", path_of("GetCaller"), headers=headers)
+                response = json.load(connection.getresponse())
+                return str(response.get("name") or response["code"])
 
-        token = {"authorization": "Bearer ann"}
-        self.assertIn("unauthenticated", status({CHOICE: "ignore"}))
-        for headers in ({CHOICE: "share"}, {CHOICE: "ignore"} | token, token):
-            self.assertNotIn("[warning", str(json.loads(status(headers))["broker"]))
-        until(lambda: "permissions of cert:proxy through a proxy" in status({}))
+        self.assertEqual(caller({}), "cert:proxy")
+        self.assertEqual(caller({CHOICE: "ignore"}), "unauthenticated")
+        for name in ("x-forwarded-for", "x-forwarded-host", "x-forwarded-proto", "x-real-ip", "forwarded", "via"):
+            self.assertEqual(caller({name: "proxy"}), "unauthenticated", name)
+            self.assertEqual(caller({name: "proxy", CHOICE: "share"}), "cert:proxy", name)
+            self.assertEqual(caller({name: "proxy", "authorization": "Bearer ann"}), "ann", name)
 
         files = [(tls / name).read_bytes() for name in ("ca.pem", "proxy.key", "proxy.pem")]
         target, credentials = f"127.0.0.1:{broker.grpc_port}", grpc.ssl_channel_credentials(*files)
         channel = self.enterContext(grpc.secure_channel(target, credentials, [("grpc.enable_http_proxy", 0)]))
-        with GrpcStream(channel, "ListQueues", None, [(CHOICE, "ignore")]) as call:
-            call.say({})
-            call.say(None)
-            self.refused("unauthenticated", next, call)
+        for header in ((CHOICE, "ignore"), ("x-forwarded-for", "192.0.2.1")):
+            with GrpcStream(channel, "ListQueues", None, [header]) as call:
+                call.say({})
+                call.say(None)
+                self.refused("unauthenticated", next, call)
 
     def test_a_replaced_access_file_that_the_broker_cannot_see(self) -> None:
         path = Path(self.enterContext(tempfile.TemporaryDirectory())) / "access.yaml"
