@@ -1,5 +1,8 @@
 #include "broker/options/options.h"
 
+#include <fcntl.h>
+#include <sys/stat.h>
+
 #include <algorithm>
 #include <filesystem>
 #include <fstream>
@@ -35,6 +38,12 @@ std::string ResolvedDirectory(const std::string& path) {
   const std::filesystem::path resolved =
       std::filesystem::weakly_canonical(std::filesystem::absolute(path, error), error);
   return ((error ? std::filesystem::path(path) : resolved) / "").string();
+}
+
+// Linux reports this from version 5.8 on.
+bool IsMountPoint(const std::string& path) {
+  struct statx file = {};
+  return statx(AT_FDCWD, path.c_str(), 0, 0, &file) == 0 && (file.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
 }
 
 std::vector<std::string> BackupDirWarnings(const std::string& dir, const std::string& data_dir) {
@@ -225,7 +234,13 @@ class Validator {
     const absl::StatusOr<AccessPolicy> policy =
         text.ok() ? ParseAccessFile(*text, options_.access_file) : text.status();
     const absl::Status status = policy.ok() ? oidc::CheckSupported(*policy) : policy.status();
-    if (!status.ok()) Add("access.file", "{}", ToStd(status.message()));
+    if (!status.ok()) return Add("access.file", "{}", ToStd(status.message()));
+    if (IsMountPoint(options_.access_file)) {
+      Add("access.file",
+          "'{}' is mounted as a single file, so the broker would not see a new version, and revoked tokens would keep "
+          "working; mount its directory instead (in Kubernetes, without subPath)",
+          options_.access_file);
+    }
   }
 
   void Tls() {

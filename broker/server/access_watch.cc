@@ -15,13 +15,6 @@
 #include "fmt/format.h"
 
 namespace penstock::broker {
-namespace {
-
-constexpr char kUnlinkedAccessFile[] =
-    "the access file was replaced, but the broker still sees the old one, so revoked tokens keep working; mount the "
-    "file's directory instead of the file, and restart the broker [warning stale-access-file]";
-
-}  // namespace
 
 AccessWatch::FileVersion AccessWatch::ReadVersion() const {
   struct stat file = {};
@@ -34,23 +27,7 @@ absl::Status AccessWatch::Load() {
   return LoadLocked();
 }
 
-// A bind mount of a single file keeps the old inode.
-void AccessWatch::CheckUnlinked() {
-  const auto is_unlinked = [this] {
-    struct stat file = {};
-    return stat(file_.c_str(), &file) == 0 && file.st_nlink == 0;
-  };
-  bool unlinked = is_unlinked();
-  if (unlinked) unlinked = is_unlinked();  // the first call may have raced with a rename
-  {
-    MutexLock lock(mu_);
-    if (std::exchange(unlinked_, unlinked) || !unlinked) return;
-  }
-  LogFor("access").warn("{}", kUnlinkedAccessFile);
-}
-
 void AccessWatch::Poll() {
-  CheckUnlinked();
   {
     MutexLock lock(load_mu_);
     ReloadLocked();
@@ -134,8 +111,6 @@ std::vector<std::string> AccessWatch::Notices() const {
     if (fetched.ok()) continue;
     notices.push_back(fmt::format("cannot fetch the keys of issuer '{}': {}", issuer, ToStd(fetched.message())));
   }
-  MutexLock lock(mu_);
-  if (unlinked_) notices.emplace_back(kUnlinkedAccessFile);
   return notices;
 }
 

@@ -44,7 +44,7 @@ class AccessWatch final : public GateKeeper {
   const AccessRefusals& refusals() const { return refusals_; }
   // Empty: the file is in effect.
   std::string problem() const;
-  // Recent rejections, and signs that callers have more permissions than the operator intends.
+  // Recent rejections, and issuers whose keys cannot be fetched.
   std::vector<std::string> Notices() const;
   // Names tokens that expire soon and have no successor; empty: there are none.
   static std::string NoticeOf(const AccessPolicy& policy, absl::Time now);
@@ -53,7 +53,6 @@ class AccessWatch final : public GateKeeper {
   using FileVersion = std::array<int64_t, 4>;
 
   FileVersion ReadVersion() const;
-  void CheckUnlinked();
   absl::Status LoadLocked() ABSL_EXCLUSIVE_LOCKS_REQUIRED(load_mu_);
   void ReloadLocked() ABSL_EXCLUSIVE_LOCKS_REQUIRED(load_mu_);
   AccessRefusals::Key Classify(const Credentials& credentials) const;
@@ -72,7 +71,6 @@ class AccessWatch final : public GateKeeper {
   std::shared_ptr<const AccessPolicy> policy_ ABSL_GUARDED_BY(mu_);
   std::deque<KnownToken> revoked_ ABSL_GUARDED_BY(mu_);  // the most recent ones, to name their owners
   std::string problem_ ABSL_GUARDED_BY(mu_);
-  bool unlinked_ ABSL_GUARDED_BY(mu_) = false;
 
   oidc::Verifier verifier_{[this] { Refresh(); }};  // last, because its threads use the other members
 };

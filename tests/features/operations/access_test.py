@@ -15,7 +15,7 @@ import grpc
 from harness.broker import Case, GrpcStream, path_of
 from harness.paths import BIN
 from harness.tiers import main
-from harness.waiting import LIMIT, until
+from harness.waiting import LIMIT
 
 BROKER = BIN / "penstock-broker"
 CHOICE = "penstock-proxy-certificate"
@@ -58,15 +58,19 @@ class Access(Case):
                 call.say(None)
                 self.refused("unauthenticated", next, call)
 
-    def test_a_replaced_access_file_that_the_broker_cannot_see(self) -> None:
+    def test_an_access_file_must_not_be_a_mount_point(self) -> None:
+        unshare = ["unshare", "--mount", *(["--map-root-user"] if os.geteuid() else [])]
+        if subprocess.run([*unshare, "true"], capture_output=True, check=False).returncode != 0:
+            self.skipTest("mount namespaces are unavailable")
         path = Path(self.enterContext(tempfile.TemporaryDirectory())) / "access.yaml"
         path.write_text('rules: [{who: [anonymous], queues: ["*"], rights: [read]}]')
-        # Like a bind mount, this path keeps the inode.
-        mounted = f"/proc/{os.getpid()}/fd/{self.enterContext(path.open()).fileno()}"
-        broker = self.broker("--access.file", mounted, dev=True)
-        self.assertNotIn("stale-access-file", str(broker.web("GetStatus")))
-        path.unlink()
-        until(lambda: "stale-access-file" in str(broker.web("GetStatus")))
+
+        def check_with(mount: Path) -> list[str | Path]:
+            script = 'mount --bind "$0" "$0" && exec "$@"'
+            return [*unshare, "sh", "-c", script, mount, BROKER, "--check-config", "--access.file", path]
+
+        self.assertIn("mount its directory", self.refusal(*check_with(path)))
+        subprocess.run(check_with(path.parent), capture_output=True, check=True)
 
     def test_data_that_had_an_access_file_is_not_served_without_one(self) -> None:
         for audit in ((), ("--audit.retention", "0")):
