@@ -77,7 +77,7 @@ handlers:
   #    #allow: ["https://*.example.com/hooks/"]  # instead of url: the prefixes that the task header penstock-url may have
   #    #allow_networks: [10.1.0.0/16]            # non-public networks that those URLs may lead to
   #    proxy: ""                    # such as http://egress:3128; proxy variables in the environment do not apply
-  #    timeout: 30s                 # for the request and its response
+  #    #timeout: 30s                # for the request and its response; default: the task's run timeout, or 30s with allow
   #    connect_timeout: 10s
   #    callback: 0                  # how long to wait for a callback after status 202; with 0, status 202 completes the task
   #    reject_statuses: [410, 422]  # mark the task as dead

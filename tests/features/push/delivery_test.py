@@ -173,6 +173,11 @@ class Delivery(PushCase):
         self.ends(task, "cancelled")
         self.assertTrue(self.endpoint.disconnected.wait(LIMIT))
 
+    def test_the_run_timeout_ends_a_request_without_a_timeout(self) -> None:
+        silent = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        self.start_worker({"t": {"url": f"http://127.0.0.1:{silent.getsockname()[1]}/"}})
+        self.assertEqual(self.error_types(self.send(runTimeout="0.2s")), ["timeout"] * 2)
+
     def test_a_url_from_a_task_needs_an_allowed_prefix_and_address(self) -> None:
         url, port = self.endpoint.url, self.endpoint.port
         try:  # so that both addresses of localhost belong to this test

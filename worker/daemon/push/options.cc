@@ -97,6 +97,8 @@ class OptionsReader {
       Require(url.ok(), fmt::format("url {}", ToStd(url.status().message())));
       if (url.ok()) options_.url = *url;
     }
+    // Giving up on a function that is still working would repeat its work.
+    if (!url_.empty() && !IsSet("timeout")) options_.timeout = absl::ZeroDuration();
     for (size_t i = 0; i < allow_.size(); ++i) {
       const absl::StatusOr<UrlPattern> pattern = UrlPattern::Parse(allow_[i]);
       Require(pattern.ok(), fmt::format("allow[{}] {}", i, ToStd(pattern.status().message())));

@@ -22,7 +22,7 @@ struct Options {
   std::vector<Subnet> allow_networks;
   std::string proxy;
 
-  absl::Duration timeout = absl::Seconds(30);
+  absl::Duration timeout = absl::Seconds(30);  // zero: only the task's run timeout applies
   absl::Duration connect_timeout = absl::Seconds(10);
   absl::Duration callback;  // zero: 202 completes the task
   std::vector<int> reject_statuses;

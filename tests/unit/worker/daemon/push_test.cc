@@ -110,6 +110,18 @@ TEST(PushResponseTest, RetryAfterIsSecondsOrADate) {
   }
 }
 
+TEST(PushOptionsTest, AFixedUrlHasNoTimeoutOfItsOwnByDefault) {
+  const auto timeout_of = [](const char* yaml) {
+    ConfigErrors errors;
+    const Options options = ReadOptions(ParseYaml(yaml, "worker.yaml").value(), "http", &errors);
+    EXPECT_EQ(errors.ToString(), "");
+    return options.timeout;
+  };
+  EXPECT_EQ(timeout_of("{url: 'http://a.test'}"), absl::ZeroDuration());
+  EXPECT_EQ(timeout_of("{url: 'http://a.test', timeout: 30s}"), absl::Seconds(30));
+  EXPECT_EQ(timeout_of("{allow: ['https://a.test/']}"), absl::Seconds(30));
+}
+
 TEST(PushOptionsTest, InvalidAndIneffectiveOptionsAreErrors) {
   const std::pair<std::string, std::string> cases[] = {
       {"timeout: 1s", "set either url"},
