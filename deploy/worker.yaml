@@ -84,7 +84,7 @@ handlers:
   #    cool: type                   # which other tasks wait after status 429 or 503: none (the default with allow), queue, type, group or key
   #    headers: {X-Team: images}    # added to every request
   #    forward_headers: [x-tenant]  # task headers to send
-  #    trace_headers: [traceparent, tracestate, baggage]  # with allow, the default is []
+  #    trace_headers: [traceparent, tracestate]  # may also list baggage; with allow, the default is []
   #    secret_file: /etc/penstock/push.secret  # Standard Webhooks secrets, one per line
   #    #secret_dir: /etc/penstock/secrets      # instead of secret_file: one such file per group
   #    token_file: /etc/penstock/push.token

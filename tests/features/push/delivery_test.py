@@ -115,12 +115,13 @@ class Delivery(PushCase):
         self.endpoint.next().respond()
         self.output(task)
 
-    def test_trace_headers_are_opt_in_for_urls_from_tasks(self) -> None:
+    def test_only_a_fixed_url_gets_trace_headers_by_default_and_no_baggage(self) -> None:
         trace = {"traceparent": f"00-{'1' * 32}-{'2' * 16}-01", "tracestate": "a=b", "baggage": "user=42"}
         url = self.endpoint.url
         allow = {"allow": [url], "allow_networks": ["127.0.0.1"]}
         cases = {
-            "fixed": ({"url": url}, list(trace)),
+            "fixed": ({"url": url}, ["traceparent", "tracestate"]),
+            "all": ({"url": url, "trace_headers": list(trace)}, list(trace)),
             "disabled": ({"url": url, "trace_headers": []}, []),
             "foreign": (allow, []),
             "listed": (allow | {"trace_headers": ["Traceparent"]}, ["traceparent"]),

@@ -152,8 +152,8 @@ class OptionsReader {
 
   void ReadTraceHeaders() {
     std::vector<std::string>& names = options_.trace_headers;
-    // URLs from tasks usually belong to third parties.
-    if (!url_.empty() && !IsSet("trace_headers")) names.assign(std::begin(kTraceHeaders), std::end(kTraceHeaders));
+    // URLs from tasks usually belong to third parties, and baggage can contain user data.
+    if (!url_.empty() && !IsSet("trace_headers")) names = {"traceparent", "tracestate"};
     std::set<std::string> seen;
     for (std::string& name : names) {
       absl::AsciiStrToLower(&name);
