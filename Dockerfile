@@ -26,6 +26,8 @@ LABEL org.opencontainers.image.title="Penstock" \
 ENV PATH=/opt/penstock/bin:/usr/local/bin:/usr/bin:/bin
 USER 65532:65532
 WORKDIR /var/lib/penstock
+# Keeps tasks out of the container's writable layer.
+VOLUME /var/lib/penstock
 # gRPC; metrics and health checks; dashboard and HTTP API.
 EXPOSE 7420 7421 7423
 CMD ["penstock-broker", "--config", "/etc/penstock/broker.yaml"]

@@ -1,5 +1,6 @@
 """Runs the image with runc, as docs/operations/docker.md runs it with Docker."""
 
+import json
 import gzip
 import os
 import sqlite3
@@ -71,6 +72,10 @@ class Image(InstallationTest):
         relay.wait_until(lambda: "orders" in broker.run("penstock", "queue", "list"))
         self.assertEqual(len(broker.run("penstock", "task", "list", "--queue", "orders", "-o", "name").split()), 1)
         self.assertEqual(relay.stop(), 0, relay.log())
+
+    def test_the_data_directory_is_a_volume(self) -> None:
+        mounts = json.loads((self.bundle / "config.json").read_bytes())["mounts"]
+        self.assertIn("/var/lib/penstock", [mount["destination"] for mount in mounts])
 
     def test_plaintext_is_off_by_default(self) -> None:
         broker = self.start()
