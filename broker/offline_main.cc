@@ -106,8 +106,8 @@ absl::StatusOr<int> Restore(const OfflineFlags& flags, const BrokerOptions& opti
     damaged |= other.verified.damaged();
   }
   if (flags.new_installation && flags.output != "json") {
-    out << "\nThe copy has the original's tasks and schedules. Purge or pause them before workers connect, or they run "
-           "in both installations.\n";
+    out << "\nThe copy's queues and schedules are paused. Resume those that it should run with `penstock queue resume` "
+           "and `penstock schedule resume`.\n";
   }
   if (has_sources && !flags.new_installation && flags.logs.empty()) {
     LogWarning("backup", "shared-installation", "",
@@ -158,7 +158,8 @@ std::vector<ProgramFlag> DeclareOfflineFlags(OfflineFlags* out) {
       {"--single-partition", "", "With --restore: restore only the partition whose backups are in DIR.",
        &out->single_partition, nullptr},
       {"--new-installation", "",
-       "With --restore: create an independent copy, for example for staging. It does not own the original's sources "
+       "With --restore: create an independent copy, for example for staging. Its queues and schedules are paused. It "
+       "does not own the original's sources "
        "and backups, and rejects its signed URLs and cookies.",
        &out->new_installation, nullptr},
       {"--activate", "",

@@ -11,6 +11,7 @@
 #include "broker/core/state/checkpoint.h"
 #include "broker/core/state/clock_note.h"
 #include "broker/core/state/epochs.h"
+#include "broker/offline/pause_work.h"
 #include "broker/offline/report_text.h"
 #include "broker/offline/restore_plan.h"
 #include "broker/storage/disk/backup_repository.h"
@@ -95,6 +96,7 @@ class Restore {
     }
     if (request_.until) RETURN_IF_ERROR(Replay());
     RETURN_IF_ERROR(RaiseEpoch());
+    if (request_.new_installation) RETURN_IF_ERROR(PauseQueuesAndSchedules(Keys(options_.partition), *store_));
     RETURN_IF_ERROR(WriteRestoreMark(folder_.path(), {options_.partition, report_.applied}));
     store_.reset();
     ASSIGN_OR_RETURN(report_.verified, VerifyFolder(folder_, options_));

@@ -32,7 +32,7 @@ struct RestoreRequest {
   std::string data_dir;           // new
   // What is replayed stays in the new folder's logs for so long, for a restore of that one: RocksDbStoreOptions.
   uint64_t keep_logs_seconds = 0;
-  bool new_installation = false;  // replaces the instance id and the signing key
+  bool new_installation = false;  // replaces the instance id and the signing key, and pauses queues and schedules
   bool single_partition = false;
   size_t configured_partitions = 0;  // for backups that do not record the number; 0: unknown
 };

@@ -16,9 +16,12 @@ class Restore(TaskCase):
         backups = Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.on_disk("--backup.dir", str(backups))
         self.original_owner = self.owner()
+        self.back_up()
+        self.restore = ("--restore", str(backups / "default"))
+
+    def back_up(self) -> None:
         with self.b.grpc_stream("CreateBackup") as progress:
             list(progress)
-        self.restore = ("--restore", str(backups / "default"))
 
     def owner(self) -> str:
         relay = {"instance": "r", "state": "SOURCE_STATE_UP"}
@@ -43,6 +46,34 @@ class Restore(TaskCase):
         self.assertEqual(self.owner(), self.original_owner)
         self.switch_to("staging")
         self.assertNotEqual(self.owner(), self.original_owner)
+
+    def test_a_new_installation_is_paused_until_it_is_resumed(self) -> None:
+        task = self.b.enqueue("mail")
+        self.b.enqueue("held")
+        self.call("PauseQueue", name="held", duration="3600s")
+        schedule = {"name": "s", "times": {"interval": "3600s"}, "task": {"queue": "mail", "type": "t"}}
+        self.call("CreateSchedule", schedule=schedule)
+        self.back_up()
+        self.run_broker("staging", *self.restore, "--new-installation")
+        self.run_broker("same", *self.restore)
+
+        self.switch_to("same")
+        self.assertNotIn("paused", self.call("GetQueue", name="mail")["queue"])
+        self.assertNotIn("paused", self.call("GetSchedule", name="s")["schedule"])
+
+        self.switch_to("staging")
+        self.crash()
+        mail, held = (self.call("GetQueue", name=name)["queue"] for name in ("mail", "held"))
+        self.assertTrue(mail["paused"])
+        self.assertEqual(held["pauses"], mail["pauses"])
+        self.assertEqual(self.call("Lease", queues=["mail"]).get("deliveries", []), [])
+        paused = self.call("GetSchedule", name="s")["schedule"]
+        self.assertTrue(paused["paused"])
+        self.assertNotIn("nextTime", paused)
+
+        self.call("ResumeQueue", name="mail")
+        self.assertEqual(self.take("t", "mail").complete(), task)
+        self.assertIn("nextTime", self.call("ResumeSchedule", name="s")["schedule"])
 
     def test_a_broker_starts_only_on_the_activated_directory(self) -> None:
         self.run_broker("failed", *self.restore, "--backup", "99", "--activate", code=78)
