@@ -10,6 +10,7 @@
 #include "broker/sqs/messages/addresses.h"
 #include "broker/sqs/messages/errors.h"
 #include "broker/sqs/messages/json_document.h"
+#include "broker/sqs/messages/queue_policy.h"
 #include "broker/sqs/messages/redrive_policy.h"
 #include "broker/sqs/messages/text.h"
 #include "common/status.h"
@@ -107,6 +108,20 @@ absl::StatusOr<std::string> NormalizeAttributeValue(const AttributeRule& rule, c
   return value;
 }
 
+// Rejects attributes that promise a protection which the broker does not provide.
+absl::Status CheckProtections(const QueueAttributes& attributes) {
+  if (HasDenyStatement(AttributeOf(attributes, "Policy"))) {
+    return InvalidAttributeValue("Policy",
+                                 "Penstock does not enforce policies, so a Deny statement would have no effect. Remove "
+                                 "it, and restrict access with the broker's access file");
+  }
+  if (!AttributeOf(attributes, "KmsMasterKeyId").empty()) {
+    return InvalidAttributeValue(
+        "KmsMasterKeyId", "Penstock does not encrypt messages. Omit the key, and store the data on an encrypted disk");
+  }
+  return absl::OkStatus();
+}
+
 bool HasRedrivePolicy(const QueueSettings& settings, std::string_view text) {
   if (text.empty()) return settings.dead_letter_queue.empty();
   const absl::StatusOr<RedrivePolicy> policy = ParseRedrivePolicy(text);
@@ -136,6 +151,7 @@ QueueAttributes AllAttributes(const sqs_api::Context& context, const QueueView& 
     const std::string name(rule.name);
     all[name] = rule.fifo_only && !IsFifo(queue.name) ? "" : AttributeOf(queue.metadata->attributes, name);
   }
+  all["SqsManagedSseEnabled"] = "false";  // a queue of format 5 or 6 may store "true"
   std::string& reuse_period = all["KmsDataKeyReusePeriodSeconds"];
   if (all["KmsMasterKeyId"].empty() && reuse_period == "300") reuse_period.clear();
   if (std::string& redrive = all["RedrivePolicy"]; !HasRedrivePolicy(queue.settings, redrive)) {
@@ -193,6 +209,8 @@ absl::StatusOr<QueueAttributes> ParseQueueAttributes(std::string_view queue, con
   if (const auto fifo = attributes.extract("FifoQueue"); fifo && fifo.mapped() != "true") {
     return InvalidAttributeValue("FifoQueue", "Modifying queue type is not supported");
   }
+  RETURN_IF_ERROR(CheckProtections(attributes));
+  attributes.erase("SqsManagedSseEnabled");  // provisioning tools send it by default
   return attributes;
 }
 
@@ -214,15 +232,6 @@ absl::StatusOr<QueueAttributes> ParseNewQueue(std::string_view queue, const Stri
 }
 
 absl::StatusOr<QueueMetadataChange> ToMetadataChange(const QueueMetadata& current, QueueAttributes changes) {
-  const bool enables_kms = !AttributeOf(changes, "KmsMasterKeyId").empty();
-  const bool enables_sse = AttributeOf(changes, "SqsManagedSseEnabled") == "true";
-  if (enables_kms && enables_sse) {
-    return Error(
-        ErrorType::kInvalidAttributeName,
-        "You can use one type of server-side encryption (SSE) at one time. You can either enable KMS SSE or SQS SSE.");
-  }
-  if (enables_kms) changes["SqsManagedSseEnabled"] = "false";
-  if (enables_sse) changes["KmsMasterKeyId"] = "";
   const auto resulting = [&](const std::string& name) {
     return AttributeOf(changes.contains(name) ? changes : current.attributes, name);
   };

@@ -76,6 +76,14 @@ absl::StatusOr<std::vector<std::string>> StatementPrincipals(const sqs_api::AddP
 
 }  // namespace
 
+bool HasDenyStatement(std::string_view policy) {
+  nlohmann::json json = ParseJsonObject(policy);
+  const nlohmann::json& statements = StatementsOf(json);
+  return std::any_of(statements.begin(), statements.end(), [](const nlohmann::json& statement) {
+    return absl::AsciiStrToLower(StringMember(statement, "Effect")) == "deny";
+  });
+}
+
 absl::StatusOr<std::string> EditPolicy(std::string_view policy, const sqs_api::AddPermissionRequest& request) {
   const std::string& label = request.label();
   if (label.empty()) return MissingParameter("Label");

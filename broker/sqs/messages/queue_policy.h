@@ -11,6 +11,7 @@
 
 namespace penstock::broker::sqs {
 
+bool HasDenyStatement(std::string_view policy);
 absl::StatusOr<std::string> EditPolicy(std::string_view policy, const sqs_api::AddPermissionRequest& request);
 absl::StatusOr<std::string> EditPolicy(std::string_view policy, const sqs_api::RemovePermissionRequest& request);
 

@@ -1,26 +1,33 @@
 """Attributes that have no effect, or whose change affects the messages in a queue."""
 
+import json
+
 from harness.tiers import main
 from sqs_case import SharedSqsCase, bodies, name_of
 
 
 class Effects(SharedSqsCase):
-    def warnings(self, url: str) -> list[str]:
-        queue = self.b.web("GetQueue", {"name": name_of(url)})["queue"]
-        return [warning["code"] for warning in queue.get("warnings", [])]
-
     def change(self, url: str, **attributes: str) -> None:
         self.sqs.set_queue_attributes(QueueUrl=url, Attributes=attributes)
 
-    def test_a_warning_lasts_as_long_as_its_ineffective_attribute(self) -> None:
-        url = self.create(Policy={"Statement": [{"Effect": "Deny"}]}, KmsMasterKeyId="alias/orders")
-        for _ in range(2):
-            self.assertEqual(self.warnings(url), ["ignored-sqs-policy", "ignored-sqs-encryption"])
-            self.b.advance(4 * 86400)
-        self.change(url, Policy="", SqsManagedSseEnabled="true")
-        self.assertEqual(self.warnings(url), ["ignored-sqs-encryption"])
-        self.change(url, SqsManagedSseEnabled="false")
-        self.assertEqual(self.warnings(url), [])
+    def test_a_deny_statement_and_a_kms_key_are_rejected(self) -> None:
+        allow = {"Effect": "Allow"}
+        url = self.create(Policy={"Statement": [allow]}, KmsMasterKeyId="")
+        before = self.attributes(url)
+        for name, value in [
+            ("Policy", json.dumps({"Statement": [allow, {"Effect": "Deny"}]})),
+            ("Policy", json.dumps({"Statement": {"Effect": "deny"}})),
+            ("KmsMasterKeyId", "alias/orders"),
+        ]:
+            self.assertIn(name, self.rejected("InvalidAttributeValue", self.create, **{name: value}))
+            self.rejected("InvalidAttributeValue", self.change, url, DelaySeconds="1", **{name: value})
+        self.assertEqual(self.attributes(url), before)
+
+    def test_managed_encryption_is_accepted_and_reported_as_off(self) -> None:
+        url = self.create(SqsManagedSseEnabled=True)
+        self.assertEqual(self.create(name_of(url), SqsManagedSseEnabled=True), url)
+        self.change(url, SqsManagedSseEnabled="true")
+        self.assertEqual(self.attributes(url)["SqsManagedSseEnabled"], "false")
 
     def test_lowering_the_delay_keeps_a_fifo_group_in_order(self) -> None:
         url = self.create(fifo=True, ContentBasedDeduplication=True, DelaySeconds=900)

@@ -117,7 +117,7 @@ class Queues(SharedSqsCase):
 class OwnBroker(SqsCase):
     def test_attributes_survive_a_crash(self) -> None:
         self.start()
-        stored = {"KmsMasterKeyId": "key", "KmsDataKeyReusePeriodSeconds": "60", "Policy": '{ "Id": "é" }'}
+        stored = {"KmsDataKeyReusePeriodSeconds": "60", "Policy": '{ "Id": "é" }'}
         url = self.sqs.create_queue(QueueName="q", Attributes=stored, tags={"a": "b"})["QueueUrl"]
         self.b.restart()
         self.assertLessEqual(stored.items(), self.attributes(url).items())
