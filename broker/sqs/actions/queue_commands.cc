@@ -43,6 +43,9 @@ void PostQueueCommand(Api& api, Call& call, QueueCommand command, QueueDone done
       return done(
           InvalidParameter("The target of a RedrivePolicy must exist and must not lead back to the source queue."));
     }
+    if (FieldOf(reply.status) == "DeduplicationScope") {
+      return done(Error(ErrorType::kInvalidAttributeValue, ToStd(reply.status.message())));
+    }
     if (!reply.status.ok()) return done(FromCore(reply.status));
     done(std::get<QueueReply>(std::move(reply.value)));
   };

@@ -42,13 +42,18 @@ class Effects(SharedSqsCase):
         self.send(url, "4", MessageGroupId="g")
         self.assertEqual(bodies(self.receive(url)), list("1234"))
 
-    def test_a_new_deduplication_scope_warns_once_the_queue_is_in_use(self) -> None:
+    def test_the_deduplication_scope_cannot_change_while_an_interval_is_open(self) -> None:
         url = self.create(fifo=True, ContentBasedDeduplication=True)
+        for scope, other in (("messageGroup", "queue"), ("queue", "messageGroup")):
+            self.change(url, DeduplicationScope=scope)
+            first = self.send(url, scope, MessageGroupId="g")
+            self.delete(url, self.receive(url)[0])
+            self.assertIn("5 minutes", self.rejected("InvalidAttributeValue", self.change, url, DeduplicationScope=other))
+            self.change(url, DeduplicationScope=scope, VisibilityTimeout="60")
+            self.assertEqual(self.send(url, scope, MessageGroupId="g")["MessageId"], first["MessageId"])
+            self.b.advance(301)
         self.change(url, DeduplicationScope="messageGroup")
-        self.send(url, MessageGroupId="g")
-        self.assertEqual(self.warnings(url), [])
-        self.change(url, DeduplicationScope="queue")
-        self.assertEqual(self.warnings(url), ["reset-deduplication"])
+        self.assertEqual(self.attributes(url)["DeduplicationScope"], "messageGroup")
 
 
 if __name__ == "__main__":
