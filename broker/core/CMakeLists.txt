@@ -171,6 +171,7 @@ penstock_library(penstock_core
     output/streams.cc
     output/writer.cc
   UNIT
+    admin/deduplication_scope.cc
     admin/queue_warnings.cc
     admin/throttle_bypass.cc
     compaction/sweeper.cc

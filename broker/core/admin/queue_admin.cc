@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "broker/core/admin/deduplication_scope.h"
 #include "broker/core/admin/queue_warnings.h"
 #include "broker/core/dead_letter/targets.h"
 #include "broker/core/events/event_queue.h"
@@ -114,7 +115,6 @@ absl::Status QueueAdmin::Change(const QueueCommand& command, QueueReply* reply) 
     SetWeights(queue);
     StartCountingBytes(context_, lifecycle_, queue, 0);
     usage::ReviewLimits(context_, *queue, context_.options.queue_defaults);
-    CheckSqsAttributes(context_, *queue);
     PutQueueRecord(context_, *queue);
     reply->queue = View(queue);
     return absl::OkStatus();
@@ -134,7 +134,7 @@ absl::Status QueueAdmin::Change(const QueueCommand& command, QueueReply* reply) 
       RETURN_IF_ERROR(CheckSettings(command.settings, queue->settings));
       RETURN_IF_ERROR(dead_letter::CheckTarget(context_.state, command));
       RETURN_IF_ERROR(events::CheckTarget(context_.state, command));
-      const std::shared_ptr<const QueueMetadata> metadata_before = queue->metadata;
+      RETURN_IF_ERROR(CheckDeduplicationScope(context_, lifecycle_, *queue, command));
       ASSIGN_OR_RETURN(queue->metadata, ChangeMetadata(queue->metadata, command, context_.WallNow()));
       const QueueSettings before = queue->settings;
       ApplySettings(command.settings, &queue->settings);
@@ -142,7 +142,7 @@ absl::Status QueueAdmin::Change(const QueueCommand& command, QueueReply* reply) 
       SetWeights(queue);
       StartCountingBytes(context_, lifecycle_, queue, before.max_waiting_bytes);
       usage::ReviewLimits(context_, *queue, before);
-      CheckQueueUpdate(context_, *queue, before, *metadata_before);
+      CheckQueueUpdate(context_, *queue, before);
       if (!queue->settings.dead_blocks_key) ReleaseDeadKeys(*queue);
       break;
     }
@@ -179,11 +179,6 @@ void QueueAdmin::Changed(const QueueState& queue) {
 
 void QueueAdmin::Tick() {
   for (const QueueState* queue : pauses_.EndDue()) Changed(*queue);
-  if (context_.now.wall < next_attribute_check_) return;
-  next_attribute_check_ = context_.now.wall + 24 * kHour;
-  for (const auto& [name, queue] : context_.state.queues()) {
-    if (!queue->metadata->attributes.empty()) CheckSqsAttributes(context_, *queue);
-  }
 }
 
 // The lanes leave at once, and with them the tasks; the janitor clears their blocks and records away afterwards.

@@ -64,7 +64,6 @@ class QueueAdmin {
   Estimator& estimator_;
   Pauses pauses_;
   dead_letter::Overview dead_letters_{context_.state, lifecycle_, dispatcher_};
-  Time next_attribute_check_ = 0;  // renews the warnings about SQS attributes before they expire
 };
 
 }  // namespace penstock::broker

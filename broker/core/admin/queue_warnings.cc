@@ -11,11 +11,6 @@
 namespace penstock::broker {
 namespace {
 
-std::string_view StoredAttribute(const QueueMetadata& metadata, const std::string& name) {
-  const auto found = metadata.attributes.find(name);
-  return found == metadata.attributes.end() ? std::string_view() : found->second;
-}
-
 // An update that is empty, or that repeats an existing weight, shows that its author knows that it replaces them all.
 int CountOverlookedWeights(const std::map<std::string, double>& before, const std::map<std::string, double>& after) {
   if (after.empty()) return 0;
@@ -30,21 +25,7 @@ int CountOverlookedWeights(const std::map<std::string, double>& before, const st
 
 }  // namespace
 
-void CheckSqsAttributes(CoreContext& context, const QueueState& queue) {
-  const auto check = [&](std::string_view code, const std::string& name, std::string_view effect) {
-    const std::string_view value = StoredAttribute(*queue.metadata, name);
-    if (value.empty() || value == "false") return warnings::Clear(context, queue, code, name);
-    warnings::Raise(context, queue, code, name, [&] { return fmt::format("the SQS attribute {} {}", name, effect); });
-  };
-  check("ignored-sqs-policy", "Policy", "grants and denies nothing; use an access file, and remove the attribute");
-  for (const char* name : {"KmsMasterKeyId", "SqsManagedSseEnabled"}) {
-    check("ignored-sqs-encryption", name, "encrypts nothing; use an encrypted disk, and remove the attribute");
-  }
-}
-
-void CheckQueueUpdate(CoreContext& context, const QueueState& queue, const QueueSettings& settings,
-                      const QueueMetadata& metadata) {
-  CheckSqsAttributes(context, queue);
+void CheckQueueUpdate(CoreContext& context, const QueueState& queue, const QueueSettings& settings) {
   warnings::Clear(context, queue, "recreated-queue", "");
   if (const int dropped = CountOverlookedWeights(settings.group_weights, queue.settings.group_weights)) {
     warnings::Raise(context, queue, "reset-group-weights", "", [&] {
@@ -63,16 +44,6 @@ void CheckQueueUpdate(CoreContext& context, const QueueState& queue, const Queue
           "max_waiting_bytes does not count the {} tasks that were waiting when it was set; also set "
           "max_waiting until they have finished",
           queue.waiting());
-    });
-  }
-
-  const auto is_per_group = [](const QueueMetadata& of) {
-    return StoredAttribute(of, "DeduplicationScope") == "messageGroup";
-  };
-  if (is_per_group(metadata) != is_per_group(*queue.metadata) && queue.counters.enqueued_total > 0) {
-    warnings::Raise(context, queue, "reset-deduplication", "", [] {
-      return "after a change of DeduplicationScope, a repeat of an earlier message is not recognized as a duplicate; "
-             "change it only when nothing has been sent for 5 minutes";
     });
   }
 }

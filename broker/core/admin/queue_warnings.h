@@ -7,12 +7,8 @@
 
 namespace penstock::broker {
 
-// Raises or clears the warnings about SQS attributes that promise a protection which the broker does not provide.
-void CheckSqsAttributes(CoreContext& context, const QueueState& queue);
-
-// After an update, with the previous settings and metadata.
-void CheckQueueUpdate(CoreContext& context, const QueueState& queue, const QueueSettings& settings,
-                      const QueueMetadata& metadata);
+// After an update, with the previous settings.
+void CheckQueueUpdate(CoreContext& context, const QueueState& queue, const QueueSettings& settings);
 
 // Remembers, in memory only, a queue that is deleted with custom settings. CheckRecreatedQueue warns if it returns.
 void RememberDeletedQueue(CoreContext& context, const QueueState& queue);
