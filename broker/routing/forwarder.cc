@@ -60,8 +60,6 @@ std::string EncodeCaller(const Caller& caller) {
   out.set_vouched(caller.vouched);
   out.set_cookie_expiry(caller.credentials.cookie_expiry);
   out.set_dashboard(caller.dashboard);
-  // The name is not validated yet, and metadata is limited.
-  if (caller.untyped_binary_queue) out.set_untyped_binary_queue(caller.untyped_binary_queue->substr(0, 1'024));
   if (caller.credentials.token_hash.empty() && !caller.credentials.proxy_user.empty()) {
     out.set_proxy_user(caller.credentials.proxy_user);
     out.set_token_hash("proxy user");
@@ -98,21 +96,19 @@ Caller CallerPassedOn(const grpc::CallbackServerContext& context, const Api&) {
       !in.ParseFromArray(found->second.data(), static_cast<int>(found->second.size()))) {
     in.Clear();
   }
-  return {
-      .address = in.address(),
-      .via = in.via_web() ? "web" : "grpc",
-      .credentials = {in.proxy_user().empty() ? in.token_hash() : "",
-                      {in.certificate_names().begin(), in.certificate_names().end()},
-                      in.proxy_user(),
-                      in.cookie_expiry(),
-                      in.has_identity() ? DecodeIdentity(in.identity()) : nullptr},
-      .read_only = in.read_only(),
-      .max_age = ToDuration(in.max_age_micros()),
-      .vouched = in.vouched(),
-      .passed_on = Caller::PassedOn{in.cluster(), in.partition()},
-      .dashboard = in.dashboard(),
-      .untyped_binary_queue = in.has_untyped_binary_queue() ? std::optional(in.untyped_binary_queue()) : std::nullopt,
-      .peer = Peer::FromUri(context.peer()).value_or(Peer())};
+  return {.address = in.address(),
+          .via = in.via_web() ? "web" : "grpc",
+          .credentials = {in.proxy_user().empty() ? in.token_hash() : "",
+                          {in.certificate_names().begin(), in.certificate_names().end()},
+                          in.proxy_user(),
+                          in.cookie_expiry(),
+                          in.has_identity() ? DecodeIdentity(in.identity()) : nullptr},
+          .read_only = in.read_only(),
+          .max_age = ToDuration(in.max_age_micros()),
+          .vouched = in.vouched(),
+          .passed_on = Caller::PassedOn{in.cluster(), in.partition()},
+          .dashboard = in.dashboard(),
+          .peer = Peer::FromUri(context.peer()).value_or(Peer())};
 }
 
 // One call, read as a stream, since an answer of one message is the same on the wire. Owns itself until OnDone.

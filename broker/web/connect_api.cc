@@ -55,8 +55,7 @@ class UnaryOverConnect final : public Call {
 
   Caller caller() const override { return caller_; }
   bool has_conditions() const override {
-    return caller_.read_only || caller_.dashboard || caller_.max_age > absl::ZeroDuration() ||
-           caller_.untyped_binary_queue.has_value();
+    return caller_.read_only || caller_.dashboard || caller_.max_age > absl::ZeroDuration();
   }
   absl::Duration Patience() const override { return call_->Patience(); }
   bool IsGone() const override { return call_->IsGone() || (leases_tasks_ && call_->HasDisconnected()); }
@@ -107,7 +106,8 @@ void ServeOverConnect(const Method& method, Api& api, const web::Callers& caller
   if (method.run != nullptr) {
     caller.max_age = MaxAgeOf(call->http());
     if (method.changes && call->is_json() && !caller.dashboard) {
-      caller.untyped_binary_queue = web::FindUntypedBinary(*call->request());
+      if (const absl::Status typed = web::RejectUntypedBinary(*call->request()); !typed.ok())
+        return call->Finish(typed);
     }
     auto* const unary = new UnaryOverConnect(call, std::move(caller), method,
                                              HasWebUrl(method) ? callers.RequestedUrl(call->http()) : "");

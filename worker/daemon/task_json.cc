@@ -12,6 +12,7 @@
 #include "common/names.h"
 #include "common/status.h"
 #include "common/status_details.h"
+#include "common/utf8.h"
 #include "fmt/format.h"
 
 namespace penstock {
@@ -116,6 +117,9 @@ absl::StatusOr<v1::TaskSpec> ParseTaskJson(std::string_view text) {
   std::string fields;
   RETURN_IF_ERROR(api_json::Rewrite(*v1::TaskSpec::descriptor(), api_json::JoinObject(task), DropDuplicates, &fields));
   RETURN_IF_ERROR(api_json::ReadMessage(fields, &spec));
+  if (spec.content_type().empty() && !IsUtf8(spec.payload())) {
+    return InvalidField("payload", "is Base64 for binary data, but has no content type; use text, or set contentType");
+  }
   if (!payload.empty()) spec.set_payload(std::move(payload));
   if (spec.content_type().empty()) spec.set_content_type(content_type);
   if (const std::string problem = ProblemOfName(spec.queue()); !problem.empty()) return InvalidField("queue", problem);

@@ -38,9 +38,7 @@ struct Caller {
   };
   std::optional<PassedOn> passed_on = std::nullopt;
   bool dashboard = false;  // a person, whose enqueues are audited
-  // Set if a JSON request has Base64 that is probably text: the task's queue, or empty if the request names none.
-  std::optional<std::string> untyped_binary_queue = std::nullopt;
-  Peer peer = {};  // the other end of the connection, which may be a proxy or another broker
+  Peer peer = {};          // the other end of the connection, which may be a proxy or another broker
 };
 
 // A caller that was let in. Where there is none (null), the broker has no access file, and everything is allowed.

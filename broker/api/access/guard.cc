@@ -54,7 +54,7 @@ struct Admission {
     if (!claim.subject) return done(absl::OkStatus());
     const std::vector<std::string> any = {std::string(kAllQueues)};
     const bool anywhere = pass == nullptr || CheckClaim(pass->grant, claim, &any).ok();
-    if (anywhere && !audited() && !caller.untyped_binary_queue) return done(absl::OkStatus());
+    if (anywhere && !audited()) return done(absl::OkStatus());
     claim.subject->type->find_queues(api, claim.subject->id, max_age(),
                                      [this, anywhere, done](const absl::StatusOr<std::vector<std::string>>& found) {
                                        if (found.ok()) of_subject = *found;
@@ -106,14 +106,6 @@ struct Admission {
   absl::Duration max_age() const { return method.shared ? caller.max_age : absl::ZeroDuration(); }
   std::string queue() const { return of_subject.empty() ? "" : of_subject.front(); }
   bool audited() const { return claim.audited && api.audit.on(); }
-
-  void WarnOfUntypedBinary() const {
-    if (!caller.untyped_binary_queue) return;
-    api.warnings.Raise(caller.untyped_binary_queue->empty() ? queue() : *caller.untyped_binary_queue, "untyped-binary",
-                       "",
-                       "an HTTP request's `payload` or `data` was decoded from Base64 to binary data; send text in "
-                       "payloadText or dataText, or set contentType if it is binary");
-  }
 
   void Audit(const Message& request, const Message* response, const absl::Status& status, std::function<void()> done) {
     CountRefusal(status);
@@ -180,7 +172,6 @@ class GuardedCall final : public Call {
 
  private:
   void Respond(const absl::Status& status) {
-    if (status.ok()) admission_.WarnOfUntypedBinary();
     admission_.Audit(*request_, status.ok() ? &response_ : nullptr, status, [this, status] {
       const std::unique_ptr<GuardedCall> self(this);
       call_.End(status);

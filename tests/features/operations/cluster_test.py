@@ -10,12 +10,11 @@ class Follower(TaskCluster):
     def installation(self, queue: str) -> str:
         return str(self.call("EnqueueMany", tasks=[{"queue": queue, "type": "t"}], spool={}).get("installation", ""))
 
-    def test_the_base64_warning_and_the_installation_id(self) -> None:
+    def test_untyped_binary_data_and_the_installation_id(self) -> None:
         self.begin(*TWO_PARTITIONS)
         self.lead("a", "b")
         self.use("c")
-        self.b.enqueue("apart", payload="order-42")
-        until(lambda: "untyped-binary" in str(self.call("GetQueue", name="apart")))
+        self.refused("invalid_argument", self.b.enqueue, "apart", payload="order-42")
         self.assertEqual(until(lambda: self.installation("q")), until(lambda: self.installation("apart")))
 
 
