@@ -97,6 +97,13 @@ access:
   # Further keys of that Secret, such as an OpenID Connect client secret. They become files in /etc/penstock/access.
   extraKeys: []
 
+# The chart requires TLS, and an access file or client certificates. These values waive that for a trusted network.
+insecure:
+  # Run without tls.secretName. Without access.secretName, every client that can connect has full access.
+  allowPlaintext: false
+  # Run with TLS but without authentication, or remove access.secretName from a release that had it.
+  allowUnauthenticated: false
+
 # Credentials of the CLI in the bootstrap and backup Jobs and in the brokers' containers.
 admin:
   tokenSecretName: ""  # existing Secret with the key token
@@ -123,6 +130,7 @@ cluster:
     image: {}  # repository, tag and pullPolicy; empty: the broker's image
   tls:
     # Existing Secret with tls.crt, tls.key and ca.crt for replication and etcd. Use a separate CA.
+    # Required with tls.secretName or access.secretName.
     secretName: ""
   etcd:
     # Members of your own etcd, as HOST:PORT. Empty: the chart runs three members.

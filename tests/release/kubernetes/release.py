@@ -6,7 +6,7 @@ from pathlib import Path
 
 from control_plane import ControlPlane
 from kubelet import Kubelet, Pod
-from tools import BIN, CHART, ROOT, TIMEOUT_SECONDS, Json, eventually, run, settings
+from tools import BIN, CHART, ROOT, TIMEOUT_SECONDS, Json, eventually, plaintext_for, run, settings
 
 WAIT = ("--wait", "--wait-for-jobs", f"--timeout={TIMEOUT_SECONDS}s")
 
@@ -24,7 +24,7 @@ class Release:
 
     def upgrade(self, *items: str, wait: bool = True, reuse: str = "--reset-then-reuse-values") -> str:
         """Installs or upgrades the release, and keeps its earlier values."""
-        flags = ["--install", reuse, *settings(*items)]
+        flags = ["--install", reuse, *settings(*plaintext_for(self.chart), *items)]
         return run("helm", "upgrade", "penstock", self.chart, *flags, *(WAIT if wait else ()))
 
     def use_next_version(self) -> None:

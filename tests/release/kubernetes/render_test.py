@@ -14,7 +14,7 @@ from urllib.parse import parse_qs, urlsplit
 import yaml
 
 from local_cluster import free_ports
-from tools import BIN, CHART, ROOT, CommandError, Json, eventually, released_chart, render, run, settings
+from tools import BIN, CHART, PLAINTEXT, ROOT, CommandError, Json, eventually, released_chart, render, run, settings
 
 EVERYTHING = (
     *("cluster", "secure", "workers", "cluster.tls.secretName=peers", "backup.enabled=true", "offsite"),
@@ -167,7 +167,7 @@ class Traps(unittest.TestCase):
 
 class Values(unittest.TestCase):
     def test_lint(self) -> None:
-        for items in ((), EVERYTHING):
+        for items in ((PLAINTEXT,), EVERYTHING):
             run("helm", "lint", "--strict", "--kube-version=1.34.0", CHART, *settings(*items))
 
     def test_the_default_is_one_broker_of_this_version(self) -> None:
@@ -232,7 +232,8 @@ class Values(unittest.TestCase):
             self.assertEqual("Deployment/penstock-rollout" in objects, any(partitions))
 
     def test_network_policies_admit_the_controllers(self) -> None:
-        objects = render("cluster", "extras", "access.secretName=a", "admin.tokenSecretName=a")
+        access = ("access.secretName=a", "admin.tokenSecretName=a", "cluster.tls.secretName=peers")
+        objects = render("cluster", "extras", *access)
         for name, port, peer in (("", 7421, "rollout"), ("-etcd", 2381, "rollout"), ("", 7423, "ingress-nginx")):
             rules = objects[f"NetworkPolicy/penstock{name}"]["spec"]["ingress"]
             self.assertEqual([rule["ports"] for rule in rules if peer in str(rule["from"])], [[{"port": port}]])
@@ -293,10 +294,25 @@ class Values(unittest.TestCase):
             "secure workers workers.mail.tokenAudience=a": "set either",
             "workers workers.mail.tokenAudience=a": "requires access.secretName",
             "access.secretName=a admin.tokenAudience=a": "default account",
+            "insecure.allowPlaintext=false access.secretName=a": "set insecure.allowPlaintext",
+            "tls.secretName=a": "set insecure.allowUnauthenticated",
+            "cluster access.secretName=a admin.tokenSecretName=a": "bypasses the access file",
             "fullnameOverride=1a": "not a valid Service name",
         }.items():
             with self.subTest(items), self.assertRaisesRegex(CommandError, message):
                 render(*items.split())
+
+    def test_only_the_user_sets_an_insecure_option(self) -> None:
+        with self.assertRaisesRegex(CommandError, "set tls.secretName, and access.secretName"):
+            run("helm", "template", "--kube-version=1.34.0", CHART)
+        for items, expected in {
+            "secure": [],
+            "access.secretName=a": ["insecure_allow_plaintext"],
+            "tls.secretName=a insecure.allowUnauthenticated=true": ["insecure_allow_unauthenticated"],
+        }.items():
+            objects = render(*items.split())
+            self.assertEqual(re.findall(r"insecure_\w+", str(objects)), expected)
+            check_config(objects, "StatefulSet/penstock")
 
     def test_long_names_fit_and_stay_distinct(self) -> None:
         first, second = (render(*EVERYTHING, release="r" * 52 + last) for last in "ab")
@@ -391,7 +407,7 @@ class Acme(unittest.TestCase):
         return client
 
     def test_a_public_issuer(self) -> None:
-        client = self.check_clients("tls.systemRoots=true", system_roots="public")
+        client = self.check_clients("tls.systemRoots=true", "insecure.allowUnauthenticated=true", system_roots="public")
         for variable in ("PENSTOCK_TLS_SERVER_NAME", "SSL_CERT_FILE"):
             with self.subTest(variable), self.assertRaisesRegex(CommandError, "certificate"):
                 run(*client, "env", "-u", variable, "penstock", "status")

@@ -8,7 +8,7 @@ from unittest import mock
 
 from fixture import KubernetesTest
 from release import WAIT, Release
-from tools import CHART, RELEASED, TIMEOUT_SECONDS, CommandError, eventually, released_chart, run, settings
+from tools import CHART, PLAINTEXT, RELEASED, TIMEOUT_SECONDS, CommandError, eventually, plaintext_for, released_chart, run, settings
 
 BROKERS = ["penstock-2", "penstock-1", "penstock-0"]
 
@@ -107,14 +107,15 @@ class Rollout(KubernetesTest):
                 "kubectl",
                 "apply",
                 "--filename=-",
-                stdin=run("helm", "template", "penstock", CHART, only, *settings("cluster")),
+                stdin=run("helm", "template", "penstock", CHART, only, *settings(PLAINTEXT, "cluster")),
             )
             release.upgrade("cluster.rollout.createRbac=false")
             self.assert_safe_and_complete(release)
 
     def test_kubectl_apply_and_restart(self) -> None:
         def apply(*items: str, chart: Path = CHART) -> None:
-            manifest = run("helm", "template", "penstock", chart, *settings("small", "cluster", *items))
+            flags = settings(*plaintext_for(chart), "small", "cluster", *items)
+            manifest = run("helm", "template", "penstock", chart, *flags)
             run("kubectl", "apply", "--filename=-", stdin=manifest)
 
         def wait(resource: str = "deployment/penstock-rollout") -> None:

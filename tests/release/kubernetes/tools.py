@@ -20,6 +20,7 @@ CHART = ROOT / "deploy/helm/penstock"
 BIN = Path(os.environ["PENSTOCK_BIN"])
 # The commit of the previous release, which is also the tag of its image.
 RELEASED = FORMAT_5_RELEASE
+PLAINTEXT = "insecure.allowPlaintext=true"
 # Only ends a test that hangs.
 TIMEOUT_SECONDS = 600
 
@@ -55,6 +56,12 @@ def settings(*items: str) -> list[str]:
     return [f"--set={item}" if "=" in item else f"--values={directory / item}.yaml" for item in items]
 
 
+def plaintext_for(chart: Path) -> tuple[str, ...]:
+    """The item that allows plaintext, if the chart has that value."""
+    has_value = chart.is_file() or "insecure" in yaml.safe_load((chart / "values.yaml").read_text())
+    return (PLAINTEXT,) if has_value else ()
+
+
 def released_chart(directory: Path) -> Path:
     """Extracts the previous release's chart."""
     extract(RELEASED, directory / "released", "deploy/helm")
@@ -62,7 +69,7 @@ def released_chart(directory: Path) -> Path:
 
 
 def render(*items: str, values: Json | None = None, release: str = "penstock", chart: Path = CHART) -> dict[str, Json]:
-    """The chart's objects by KIND/NAME."""
-    flags = ["--namespace=jobs", "--kube-version=1.34.0", *settings(*items), "--values=-"]
+    """The chart's objects by KIND/NAME. Plaintext is allowed unless an item says otherwise."""
+    flags = ["--namespace=jobs", "--kube-version=1.34.0", *settings(PLAINTEXT, *items), "--values=-"]
     text = run("helm", "template", release, chart, *flags, stdin=json.dumps(values or {}))
     return {f"{one['kind']}/{one['metadata']['name']}": one for one in yaml.safe_load_all(text) if one}

@@ -78,6 +78,17 @@
 {{- end -}}
 {{- end }}
 
+{{/* (values) A NetworkPolicy does not count as protection, because not every network plug-in enforces it. */}}
+{{- define "penstock.checkProtection" -}}
+{{- if and (not .tls.secretName) (not (.insecure).allowPlaintext) -}}
+  {{- fail "without TLS and authentication, every pod that can connect could read and run all tasks; set tls.secretName, and access.secretName or tls.clientAuth, or, if the network is trusted, set insecure.allowPlaintext" -}}
+{{- else if and .tls.secretName (not (or .access.secretName .tls.clientAuth (.insecure).allowUnauthenticated)) -}}
+  {{- fail "TLS alone does not authenticate callers, so every pod that can connect could read and run all tasks; set access.secretName or tls.clientAuth, or, if the network is trusted, set insecure.allowUnauthenticated" -}}
+{{- else if and .cluster.enabled .access.secretName (not .cluster.tls.secretName) -}}
+  {{- fail "a cluster with access.secretName requires cluster.tls.secretName, because the replication port bypasses the access file" -}}
+{{- end -}}
+{{- end }}
+
 {{/* Rejects combinations of values that cannot work. */}}
 {{- define "penstock.checkValues" -}}
 {{- $name := include "penstock.name" . -}}
@@ -112,6 +123,7 @@
 {{- if or .cluster.enabled .backup.enabled .admin.certSecretName .admin.tokenAudience -}}
   {{- include "penstock.checkCredentials" (list $ "admin" .admin) -}}
 {{- end -}}
+{{- include "penstock.checkProtection" . -}}
 {{- end -}}
 {{- end }}
 

@@ -43,8 +43,11 @@ tls:
   {{- if .tls.clientAuth }}
   client_ca: /etc/penstock/tls/ca.crt
   {{- end }}
-{{- else }}
+{{- else if (.insecure).allowPlaintext }}
 insecure_allow_plaintext: true
+{{- end }}
+{{- if (.insecure).allowUnauthenticated }}
+insecure_allow_unauthenticated: true
 {{- end }}
 {{- if .access.secretName }}
 access: {file: /etc/penstock/access/access.yaml}
