@@ -108,7 +108,7 @@ class StandaloneTest(CompactionCase):
     def test_purged_tasks_in_a_large_backlog_below_the_watermark(self) -> None:
         self.on_disk()
         for _ in range(300):
-            kept = {"queue": "kept", "type": "t", "payload": b64(os.urandom(20_000))}
+            kept = {"queue": "kept", "type": "t", "payload": b64(os.urandom(20_000)), "contentType": "image/png"}
             self.call("EnqueueMany", tasks=[customer_task("t", "q"), kept])
         self.b.options[self.b.options.index("--disk.watermark") + 1] = "1000TiB"
         self.crash()

@@ -19,7 +19,9 @@ class Delivery(PushCase):
         self.push(forward_headers=["X-Tenant"], headers={"X-Team": "images"})
         trace = f"00-{'1' * 32}-{'2' * 16}-01"
         payload = bytes(range(256)) * 5000
-        task = self.send(payload, headers={"x-tenant": "a", "x-private": "b", "traceparent": trace})
+        headers = {"x-tenant": "a", "x-private": "b", "traceparent": trace}
+        untyped = {"queue": "q", "type": "t", "payload": b64(payload), "headers": headers}
+        task = self.b.grpc("Enqueue", {"task": untyped})["result"]["taskId"]
         request = self.endpoint.next().respond(201, b"\0\xff", content_type="image/png")
         self.assertEqual(request.body, payload)
         expected = {

@@ -36,7 +36,7 @@ class Native(SharedSqsCase):
         queue, payload = unique_name(), base64.b64encode(b"\xff\0").decode()
         types = json.dumps({"kept": "Binary", "control": 1})
         headers = {"kept": "!", "control": "\1", "empty": "", "bad name": "x", "penstock-sqs-types": types}
-        task = self.b.enqueue(queue, payload=payload, headers=headers)
+        task = self.b.enqueue(queue, payload=payload, contentType="application/octet-stream", headers=headers)
         self.b.enqueue(queue)
         messages = self.receive(queue)
         self.assertEqual(bodies(messages), [payload, ""])

@@ -25,7 +25,7 @@ class ProgramErrors(CliCase):
         self.addCleanup(worker.terminate)
 
     def crash(self, stderr: str | bytes) -> dict[str, str]:
-        self.task = self.b.enqueue(self.queue, payload=b64(stderr))
+        self.task = self.b.enqueue(self.queue, payload=b64(stderr), contentType="application/octet-stream")
         self.b.web("WaitTask", {"taskId": self.task, "timeout": "200s"})
         return self.b.web("GetTask", {"taskId": self.task})["task"]["attempts"][-1]["error"]
 

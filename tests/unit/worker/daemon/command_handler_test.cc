@@ -122,6 +122,7 @@ TEST_F(CommandTest, InvalidFollowUpRejectsTheTaskAndNamesItsLine) {
       {R"({"queue":"q","type":"t","priorty":3})", "priorty"},
       {R"({"queue":"q","type":"t","text":"a","json":1})", "line 2: set only one of"},
       {R"({"queue":"q","type":"t","text":1})", "line 2: text: must be a string"},
+      {R"({"queue":"q","type":"t","payload":"order-42"})", "line 2: payload: is Base64 for binary data"},
   };
   for (const auto& [line, problem] : cases) {
     recorder_ = std::make_shared<Recorder>();
