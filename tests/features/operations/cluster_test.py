@@ -1,9 +1,10 @@
 #!/usr/bin/python3
-"""Checks that depend on the caller, through a follower."""
+"""Checks that depend on the caller or on a broker's options, in a cluster."""
 
 from harness.task_cluster import TWO_PARTITIONS, TaskCluster
 from harness.tiers import main
 from harness.waiting import until
+from local_cluster import ClusterError
 
 
 class Follower(TaskCluster):
@@ -16,6 +17,27 @@ class Follower(TaskCluster):
         self.use("c")
         self.refused("invalid_argument", self.b.enqueue, "apart", payload="order-42")
         self.assertEqual(until(lambda: self.installation("q")), until(lambda: self.installation("apart")))
+
+
+class AccessControl(TaskCluster):
+    def test_a_broker_without_the_access_file_neither_leads_nor_restarts(self) -> None:
+        cluster = self.begin()
+        file = cluster.folder / "access.yaml"
+        file.write_text('rules: [{who: [anonymous], queues: ["*"], rights: [all]}]')
+        for name in "ab":
+            cluster.end(name)
+            cluster.launch(name, [*cluster.command(name), "--access.file", str(file)])
+            cluster.await_start(name)
+            cluster.await_well()
+        self.lead("a")
+        self.use("a")
+        self.b.enqueue("q")
+
+        until("c exits", lambda: cluster.penstock("cluster", "lead", "c") and cluster.pid("c") is None)
+        self.assertIn("access.file is not set", cluster.log("c"))
+        cluster.await_well("a", "b")
+        with self.assertRaisesRegex(ClusterError, "cannot start: .* access.file is not set"):
+            cluster.start("c")
 
 
 if __name__ == "__main__":
