@@ -13,7 +13,7 @@ test('tasks are listed newest first with previews, and are found by text and loc
   const payload = '{"id":1970670598291982290,"to":"Needle"}';
   const long = await broker.enqueue({ queue: 'a', type: 't', payloadText: '€'.repeat(100) });
   const dead = await broker.enqueue({ queue: 'b', type: 'fail', payloadText: payload, ...once });
-  const binary = await broker.enqueue({ queue: 'a', type: 't', payload: 'AP8=', contentType: 'application/octet-stream' });
+  const binary = await broker.enqueue({ queue: 'a', type: 't', payload: 'AP8=', contentType: 'image/png' });
   await broker.reaches('dead', dead);
   const tab = await openTab(t, broker.url, { timezoneId: 'Asia/Kolkata', permissions: ['clipboard-read'] });
   await tab.open('tasks');

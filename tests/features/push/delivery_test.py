@@ -5,6 +5,7 @@ import socket
 
 from standardwebhooks import Webhook
 
+from harness.broker import b64
 from harness.tiers import main
 from harness.waiting import LIMIT, until
 from push_case import SECRET, PushCase, retries

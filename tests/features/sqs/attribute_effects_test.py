@@ -48,7 +48,9 @@ class Effects(SharedSqsCase):
             self.change(url, DeduplicationScope=scope)
             first = self.send(url, scope, MessageGroupId="g")
             self.delete(url, self.receive(url)[0])
-            self.assertIn("5 minutes", self.rejected("InvalidAttributeValue", self.change, url, DeduplicationScope=other))
+            self.assertIn(
+                "5 minutes", self.rejected("InvalidAttributeValue", self.change, url, DeduplicationScope=other)
+            )
             self.change(url, DeduplicationScope=scope, VisibilityTimeout="60")
             self.assertEqual(self.send(url, scope, MessageGroupId="g")["MessageId"], first["MessageId"])
             self.b.advance(301)

@@ -1,7 +1,7 @@
 """Runs the image with runc, as docs/operations/docker.md runs it with Docker."""
 
-import json
 import gzip
+import json
 import os
 import sqlite3
 import time

@@ -8,7 +8,18 @@ from unittest import mock
 
 from fixture import KubernetesTest
 from release import WAIT, Release
-from tools import CHART, PLAINTEXT, RELEASED, TIMEOUT_SECONDS, CommandError, eventually, plaintext_for, released_chart, run, settings
+from tools import (
+    CHART,
+    PLAINTEXT,
+    RELEASED,
+    TIMEOUT_SECONDS,
+    CommandError,
+    eventually,
+    plaintext_for,
+    released_chart,
+    run,
+    settings,
+)
 
 BROKERS = ["penstock-2", "penstock-1", "penstock-0"]
 
