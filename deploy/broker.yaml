@@ -10,9 +10,14 @@
 # /var/lib/penstock.
 data_dir: ./penstock-data
 
-# Allow listening on non-loopback addresses without TLS. Use this only if everyone on the network
-# may read, change and run every task.
+# Allow listening on non-loopback addresses without TLS, even without access.file. Use this only if
+# everyone on the network may read, change and run every task.
 insecure_allow_plaintext: false
+
+# Allow TLS on non-loopback addresses without access.file or tls.client_ca, and allow starting
+# without access.file on data that was last served with one. Use this only if everyone who can
+# connect may read, change and run every task.
+insecure_allow_unauthenticated: false
 
 # Graceful shutdown timeout: how long in-flight calls may continue after SIGTERM before they are
 # cancelled. Raise it for clients on slow links; keep it below the service manager's stop timeout.
@@ -22,7 +27,7 @@ shutdown_grace: 10s
 # The gRPC API for producers, workers and operators.
 grpc:
   # Listen address of the API, as host:port; port 0 selects a free port. A non-loopback address
-  # requires TLS or insecure_allow_plaintext.
+  # requires TLS, and access.file or tls.client_ca.
   address: 127.0.0.1:7420
 
   # Enable gRPC server reflection; auto: only on a loopback address. Turn it on to debug remotely
@@ -48,7 +53,7 @@ http:
 web:
   # Listen address of the web port, as host:port. Empty disables it. auto uses 127.0.0.1:7423 if
   # that is free and gRPC uses port 7420, and otherwise disables it. A non-loopback address requires
-  # TLS or insecure_allow_plaintext.
+  # TLS, and access.file or tls.client_ca.
   address: auto
 
   # Public URL of the web port, also used in signed URLs. Empty uses the Host of each request. Set
@@ -135,7 +140,7 @@ log:
 # The Amazon SQS-compatible endpoint. The port uses TLS if gRPC does.
 sqs:
   # Listen address of the SQS port, as host:port, such as 127.0.0.1:9324. Empty disables it; --dev
-  # uses a free port. A non-loopback address requires TLS or insecure_allow_plaintext.
+  # uses a free port. A non-loopback address requires TLS, and access.file or tls.client_ca.
   address: ""
 
   # Base of the queue URLs in responses. Empty uses the Host of each request. Set it behind a proxy
