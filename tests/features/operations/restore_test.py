@@ -69,11 +69,11 @@ class Restore(TaskCase):
         self.assertEqual(self.call("Lease", queues=["mail"]).get("deliveries", []), [])
         paused = self.call("GetSchedule", name="s")["schedule"]
         self.assertTrue(paused["paused"])
-        self.assertNotIn("nextTime", paused)
+        self.assertNotIn("nextTimes", paused)
 
         self.call("ResumeQueue", name="mail")
         self.assertEqual(self.take("t", "mail").complete(), task)
-        self.assertIn("nextTime", self.call("ResumeSchedule", name="s")["schedule"])
+        self.assertIn("nextTimes", self.call("ResumeSchedule", name="s")["schedule"])
 
     def test_a_broker_starts_only_on_the_activated_directory(self) -> None:
         self.run_broker("failed", *self.restore, "--backup", "99", "--activate", code=78)
