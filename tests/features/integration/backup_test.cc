@@ -369,7 +369,7 @@ TEST_F(BackupTest, FolderOfANewerVersionIsRefusedWithASentence) {
   ASSERT_NO_FATAL_FAILURE(StartBroker(data_));
   KillBroker();
   std::string format = testing::ReadFile(data_ + "/FORMAT");
-  const size_t reader = format.find("min_reader=6");
+  const size_t reader = format.find("min_reader=7");
   ASSERT_NE(reader, std::string::npos);
   format.replace(reader, 12, "min_reader=9");
   std::ofstream(data_ + "/FORMAT") << format;

@@ -49,7 +49,7 @@ TEST_F(DataDirTest, NewFolderIsPrivateAndKeepsItsInstance) {
   struct stat info;
   ASSERT_EQ(stat(path_.c_str(), &info), 0);
   EXPECT_EQ(info.st_mode & 0777, 0700u);
-  EXPECT_EQ(Read(path_ + "/FORMAT"), "format=6\nmin_reader=6\ninstance=" + instance + "\n");
+  EXPECT_EQ(Read(path_ + "/FORMAT"), "format=7\nmin_reader=7\ninstance=" + instance + "\n");
   absl::StatusOr<std::unique_ptr<DataDir>> again = DataDir::Open(path_);
   ASSERT_TRUE(again.ok()) << again.status();
   EXPECT_EQ((*again)->instance(), instance);
@@ -93,14 +93,14 @@ TEST_F(DataDirTest, FileInsteadOfFolderIsRefused) {
 
 TEST_F(DataDirTest, FolderOfANewerPenstockIsRefused) {
   std::filesystem::create_directory(path_);
-  for (const char* format : {"7", "8"}) {
-    const std::string text = std::string("format=") + format + "\nmin_reader=7\ninstance=abc\nfeature=x\n";
+  for (const char* format : {"8", "9"}) {
+    const std::string text = std::string("format=") + format + "\nmin_reader=8\ninstance=abc\nfeature=x\n";
     Write(path_ + "/FORMAT", text);
     for (const absl::Status& status : {OpenError(path_), DataDir::OpenReadOnly(path_).status()}) {
       EXPECT_TRUE(absl::IsFailedPrecondition(status));
       EXPECT_EQ(Message(status), path_ +
-                                     " was written by a newer version of Penstock: it requires storage format 7, but "
-                                     "this version reads format 6");
+                                     " was written by a newer version of Penstock: it requires storage format 8, but "
+                                     "this version reads format 7");
     }
     EXPECT_EQ(Read(path_ + "/FORMAT"), text);
   }
@@ -118,12 +118,12 @@ TEST_F(DataDirTest, FolderOfFormat1IsRaisedByABrokerAndNotByLooking) {
   const auto opened = DataDir::Open(path_);
   ASSERT_TRUE(opened.ok()) << opened.status();
   EXPECT_EQ((*opened)->instance(), "abc");
-  EXPECT_EQ(Read(path_ + "/FORMAT"), "format=6\nmin_reader=6\ninstance=abc\nfeature=x\n");
+  EXPECT_EQ(Read(path_ + "/FORMAT"), "format=7\nmin_reader=7\ninstance=abc\nfeature=x\n");
 }
 
 TEST_F(DataDirTest, NewerFormatThatThisVersionMayReadIsTaken) {
   std::filesystem::create_directory(path_);
-  Write(path_ + "/FORMAT", "format=7\nmin_reader=6\ninstance=abc\nfeature=x\n");
+  Write(path_ + "/FORMAT", "format=8\nmin_reader=7\ninstance=abc\nfeature=x\n");
   absl::StatusOr<std::unique_ptr<DataDir>> dir = DataDir::Open(path_);
   ASSERT_TRUE(dir.ok()) << dir.status();
   EXPECT_EQ((*dir)->instance(), "abc");
