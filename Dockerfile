@@ -1,6 +1,6 @@
 # The Penstock image: see docs/operations/docker.md.
 #
-#   docker build -t localhost/penstock:0.1.0 .    compiles Penstock in a Debian container
+#   docker build -t localhost/penstock:0.2.0 .    compiles Penstock in a Debian container
 #   deploy/package --only image                   uses this machine's build, with ROOTFS=prebuilt
 ARG ROOTFS
 

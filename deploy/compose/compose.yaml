@@ -9,7 +9,7 @@ x-service: &service
 
 x-penstock: &penstock
   <<: *service
-  image: localhost/penstock:0.1.0
+  image: localhost/penstock:0.2.0
   pull_policy: never # the image is not in any registry
   read_only: true
   tmpfs: [/tmp]

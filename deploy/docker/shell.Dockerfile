@@ -1,5 +1,5 @@
 # A worker image with a shell, for command handlers: see docs/operations/docker.md.
-ARG PENSTOCK=localhost/penstock:0.1.0
+ARG PENSTOCK=localhost/penstock:0.2.0
 ARG BASE=docker.io/library/debian:13-slim
 
 FROM ${PENSTOCK} AS penstock

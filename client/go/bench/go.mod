@@ -6,7 +6,7 @@ require (
 	github.com/jackc/pgx/v5 v5.11.0
 	github.com/riverqueue/river v0.51.2
 	github.com/riverqueue/river/riverdriver/riverpgxv5 v0.51.2
-	penstock.internal/penstock v0.1.0
+	penstock.internal/penstock v0.2.0
 )
 
 require (

@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/lib/pq v1.12.3
-	penstock.internal/penstock v0.1.0
+	penstock.internal/penstock v0.2.0
 )
 
 require (

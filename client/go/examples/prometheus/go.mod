@@ -6,7 +6,7 @@ require (
 	github.com/prometheus/client_golang v1.23.2
 	github.com/prometheus/client_model v0.6.2
 	github.com/prometheus/common v0.66.1
-	penstock.internal/penstock v0.1.0
+	penstock.internal/penstock v0.2.0
 )
 
 require (
