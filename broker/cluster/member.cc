@@ -295,6 +295,10 @@ absl::Status Member::TendTerm(Span now) {
   const repair::TermPlan plan = repair::PlanTerm(*replica_, integrity, now);
   last_resort_ = plan.skipping != repair::Skipping::kNever;
   if (term_ == nullptr && epoch != 0 && !plan.serves()) return StepAside(plan, now);
+  if (term_ == nullptr && epoch != 0 && replica_->record().format < replica_->options().format) {
+    format_upgrade_.Tend(*replica_, *peers_, setup_.partition, now);
+    return absl::OkStatus();
+  }
   if (term_ == nullptr && epoch != 0 && applier_->applied() == applier_->log().last().sequence) {
     integrity.ResetGate(plan.skipping);
     parts_->leads_since = ToMicros(WallNow());
@@ -339,6 +343,7 @@ wire::FromFollower::Report Member::Report() const {
   report.set_cluster(replica_->watch().found().cluster);
   ToWire(card_, report.mutable_card());
   report.set_version(kVersion);
+  report.set_format(replica_->options().format);
   report.set_wall_micros(ToMicros(WallNow()));
   report.set_short_of_space(short_of_space_);
   report.set_supports_drain(true);

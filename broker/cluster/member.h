@@ -12,6 +12,7 @@
 
 #include "absl/status/statusor.h"
 #include "broker/cluster/cluster_view.h"
+#include "broker/cluster/format_upgrade.h"
 #include "broker/cluster/health/assessor.h"
 #include "broker/cluster/link_server.h"
 #include "broker/cluster/repair/succession.h"
@@ -135,6 +136,7 @@ class Member {
   std::string compaction_;
   uint64_t erase_log_through_ = 0;
   LogEraser log_eraser_;
+  FormatUpgrade format_upgrade_;
   bool marked_corrupt_ = false;
   Span publish_at_ = 0;
   std::thread thread_;

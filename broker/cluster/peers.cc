@@ -37,7 +37,7 @@ Peers::Peer* Peers::TakeReport(uint64_t stream, const wire::FromFollower::Report
   peer.card = card;
   peer.stream = stream;
   peer.version = report.version();
-  peer.outdated = report.settings().empty();  // format 4 has the same version number, but reports no settings
+  peer.outdated = report.format() < replica_.options().format;
   peer.problem = report.problem();
   peer.warnings.assign(report.warnings().begin(), report.warnings().end());
   peer.notices.assign(report.notices().begin(), report.notices().end());

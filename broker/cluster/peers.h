@@ -57,6 +57,7 @@ class Peers {
   const Peer* Find(BrokerId id, Span now) const;
   // Also if it is away by now.
   bool WasShortOfSpace(BrokerId id) const { return all_.contains(id) && all_.at(id).short_of_space; }
+  bool WasStopping(BrokerId id) const { return all_.contains(id) && all_.at(id).stopping; }
   std::optional<std::string> LastCompaction(BrokerId id) const {
     return all_.contains(id) ? all_.at(id).compaction : std::nullopt;
   }

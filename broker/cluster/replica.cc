@@ -6,7 +6,7 @@
 namespace penstock::broker {
 namespace {
 
-// A broker with a newer format lets so many others claim first, since the format cannot go back.
+// A broker with a newer format lets so many others claim first, since it would hand over to them.
 constexpr int kTurnsOfOlderFormats = 3;
 // Brokers that reach etcd but not each other would take turns at leading for ever, and use up the epochs. Each term
 // without a commit doubles a broker's patience, so many times at most.
@@ -227,6 +227,7 @@ bool Replica::BeginAnew(uint64_t least_epoch, Span now, const ClusterRecord& ori
   if (term_ || watch_.changing() || watch_.state() == RecordWatch::State::kUnknown) return false;
   if (synced_ < log_.last().sequence) return false;  // the tail may have been acknowledged
   ClusterRecord first;
+  first.format = options_.format;
   first.last = log_.At(synced_);
   first.holders = {options_.self};
   first.cluster = origin.cluster;
@@ -247,7 +248,6 @@ void Replica::Claim(ClusterRecord claim, uint64_t least_epoch, Span now) {
   claim.epoch = std::max(epoch_ + 1, least_epoch);
   claim.leader = options_.self;
   claim.life = options_.life;
-  claim.format = options_.format;
   claim.beat = 0;
   PutCard(options_.card, &claim.brokers);
   watch_.Change(std::move(claim), floor(), now);
@@ -259,6 +259,7 @@ void Replica::BeginTerm(Span now) {
       Term{Followers(options_.sending, log_, epoch_), record().brokers, record().copies, now + options_.beat_every});
   term_->data_loss = record().data_loss;
   term_->drained = record().drained;
+  term_->format = record().format;
 }
 
 void Replica::EndTerm(Span now) {
@@ -325,6 +326,11 @@ void Replica::SetDrained(const std::string& name, bool drained) {
   }
 }
 
+void Replica::RaiseFormat(Span now) {
+  term_->format = options_.format;
+  term_->beat_at = now;
+}
+
 void Replica::LowerCopies(uint32_t copies) { term_->copies = std::min(term_->copies, copies); }
 
 const Followers::Follower* Replica::follower(BrokerId id) const {
@@ -366,6 +372,7 @@ void Replica::Lead(Span now) {
   change.brokers = term_->brokers;
   change.data_loss = term_->data_loss;
   change.drained = term_->drained;
+  change.format = term_->format;
   ++change.beat;
   watch_.Change(std::move(change), floor(), now);
   if (waits()) term_->wait = Wait::kRecord;

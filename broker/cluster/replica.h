@@ -99,6 +99,8 @@ class Replica {
   // Commits count with so many copies, until more followers are level.
   void LowerCopies(uint32_t copies);
   void SetDrained(const std::string& name, bool drained);
+  // A claim keeps the record's format. The leader may commit only once the record has its own.
+  void RaiseFormat(Span now);
   void SetDataLoss(bool data_loss) { term_->data_loss = data_loss; }
 
   // --- of operators ---
@@ -151,6 +153,7 @@ class Replica {
     bool acknowledges = true;  // of the commit that waits
     bool data_loss = false;
     std::set<std::string> drained = {};
+    uint32_t format = 0;
     Span write_started = 0;  // of the latest change of the record
     Span read_window_end = 0;
     uint64_t read_request = 0;  // the only read that may end the current wait; 0: none

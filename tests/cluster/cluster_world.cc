@@ -214,6 +214,7 @@ void ClusterWorld::Lead(Broker& broker) {
     hand_over_.reset();
     return;
   }
+  if (broker.replica->record().format < broker.format) return broker.replica->RaiseFormat(now());
   if (std::exchange(renew_, false)) return broker.replica->Renew(now());
   broker.work = Work{epoch, std::nullopt, etcd_changes_};
   if (random_.OneIn(weather_.lookup_one_in)) {

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "broker/cluster/addresses.h"
+#include "broker/cluster/format_upgrade.h"
 #include "broker/cluster/peers.h"
 #include "broker/cluster/term.h"
 #include "broker/cluster/wire.h"
@@ -234,6 +235,101 @@ TEST_F(PeersTest, ANameIsFreeAgainWhenItsBrokerHasGone) {
 TEST_F(PeersTest, ABrokerOfAnotherClusterIsNoCopy) {
   Report(1, b_, log_.last(), kCluster + 1);
   EXPECT_EQ(replica_.follower(b_.id), nullptr);
+}
+
+// The upgraded broker a has claimed a term from c. b is the third broker.
+class FormatUpgradeTest : public ::testing::Test {
+ protected:
+  static constexpr uint32_t kOld = 6;
+  static constexpr uint32_t kNew = 7;
+
+  FormatUpgradeTest() {
+    record_.cluster = 5;
+    record_.epoch = 7;
+    record_.leader = c_.id;
+    record_.format = kOld;
+    record_.last = log_.last();
+    record_.brokers = {Rules().card, b_, c_};
+    Claim();
+  }
+  static Replica::Options Rules() {
+    Replica::Options rules;
+    rules.card = {rules.self = BrokerId(1), "a", "a:1", "a:2"};
+    rules.format = kNew;
+    return rules;
+  }
+  void Step() {
+    now_ += Replica::kStepEvery;
+    if (replica_.led_epoch() != 0) upgrade_.Tend(replica_, peers_, 0, now_);
+    const Replica::Output output = replica_.Step(now_, 0);
+    for (const Entries& entries : output.entries) {
+      if (entries.take_over) invited_.push_back(entries.to);
+    }
+    for (const RecordRequest& request : output.requests) {
+      if (request.change) record_ = *request.change;
+      revision_ += request.change.has_value();
+      replica_.OnAnswer({request.number, revision_, record_}, now_);
+    }
+  }
+  void Claim() {
+    while (replica_.led_epoch() == 0) Step();
+  }
+  void Report(const BrokerCard& card, uint32_t format, bool stopping = false) {
+    wire::FromFollower message;
+    message.mutable_report()->set_cluster(record_.cluster);
+    if (format != kOld) message.mutable_report()->set_format(format);
+    if (stopping) message.mutable_report()->add_warnings(kStoppingWarning);
+    ToWire(card, message.mutable_report()->mutable_card());
+    ToWire(Progress{{}, {}, record_.epoch, log_.last(), log_.last()}, message.mutable_progress());
+    peers_.OnMessage(card.id.value(), message, 0, log_.last().sequence, now_);
+  }
+
+  const BrokerCard b_{BrokerId(2), "b", "b:1", "b:2"};
+  const BrokerCard c_{BrokerId(3), "c", "c:1", "c:2"};
+  Span now_ = kHour;
+  ClusterRecord record_;
+  int64_t revision_ = 1;
+  std::vector<BrokerId> invited_;
+  MemoryLog log_{{100, 7, 1}};
+  Replica replica_{Rules(), log_, 100, now_};
+  Peers peers_{Rules().card, replica_, kSecond, [](uint64_t, const wire::FromLeader&) {}};
+  FormatUpgrade upgrade_;
+};
+
+TEST_F(FormatUpgradeTest, AnOlderFollowerGetsTheTerm) {
+  Report(c_, kNew);
+  Step();
+  Report(b_, kOld);
+  Step();
+  EXPECT_THAT(invited_, ElementsAre(b_.id));
+  EXPECT_EQ(record_.format, kOld);
+}
+
+TEST_F(FormatUpgradeTest, TheFormatRisesAtOnceWhenTheLastOlderBrokerStops) {
+  Report(b_, kNew);
+  Report(c_, kOld, /*stopping=*/true);
+  peers_.OnEnd(c_.id.value());
+  Step();
+  EXPECT_EQ(record_.format, kNew);
+}
+
+TEST_F(FormatUpgradeTest, ABrokerThatIsDownDelaysTheUpgradeOnlyBriefly) {
+  Report(b_, kNew);
+  const Span deadline = now_ + Rules().failover_after;
+  while (now_ < deadline) Step();
+  EXPECT_EQ(record_.format, kOld);
+  Step();
+  EXPECT_EQ(record_.format, kNew);
+}
+
+TEST_F(FormatUpgradeTest, AnOlderBrokerThatDoesNotTakeOverIsNotInvitedAgain) {
+  Report(b_, kOld);
+  Step();
+  Claim();
+  Report(b_, kOld);
+  Step();
+  EXPECT_THAT(invited_, ElementsAre(b_.id));
+  EXPECT_EQ(record_.format, kNew);
 }
 
 }  // namespace

@@ -24,7 +24,7 @@ namespace penstock::broker {
 inline constexpr uint64_t kDataFormat = 7;
 // The oldest format whose brokers may lead after this one during a rolling upgrade. Older brokers still follow.
 // Raise this with the first change that such a leader would lose or misread, as format 4 would the steps of workflows.
-inline constexpr uint64_t kOldestLeaderFormat = 6;
+inline constexpr uint64_t kOldestLeaderFormat = 7;
 
 // An open data folder. Owned by the server; keeps other brokers out for as long as it lives. Any thread may ask.
 class DataDir {
