@@ -77,6 +77,7 @@ struct RouteRule {
     kAnyPartition,
     kPartitionField,
     kLocalMember,
+    kThisBroker,
     kExistingName,
     kNewName,
     kFanOut,

@@ -44,6 +44,8 @@ using AnyPartition = Single<RouteRule::Kind::kAnyPartition>;
 // The partition in the field `partition`: its leader, or this broker's member even if it is a follower.
 using ByPartitionField = Single<RouteRule::Kind::kPartitionField>;
 using LocalMember = Single<RouteRule::Kind::kLocalMember>;
+// This broker responds for all partitions, even if it leads none.
+using ThisBroker = Single<RouteRule::Kind::kThisBroker>;
 
 // Every partition; kMerge combines the responses.
 template <auto& kMerge, RouteRule::Kind kKind = RouteRule::Kind::kFanOut>

@@ -65,6 +65,8 @@ absl::StatusOr<Destination> DestinationOf(const Method& method, const Message& r
       return ByField(Kind::kOne, request, placement.partitions());
     case RouteRule::Kind::kLocalMember:
       return ByField(Kind::kHere, request, placement.partitions());
+    case RouteRule::Kind::kThisBroker:
+      return Destination{Kind::kHere};
     case RouteRule::Kind::kExistingName:
       return ByName(Kind::kHolder, method, request, placement);
     case RouteRule::Kind::kNewName:

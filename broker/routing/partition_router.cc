@@ -94,8 +94,8 @@ absl::StatusOr<Destination> PartitionRouter::Admit(const Method& method, const M
   if (method.of_leader) RETURN_IF_ERROR(Misplaced());
   if (!is_partitioned()) {
     const RouteRule& rule = method.route;
-    const bool is_local =
-        rule.kind == RouteRule::Kind::kLocalMember || (rule.is_local != nullptr && rule.is_local(request));
+    const bool is_local = rule.kind == RouteRule::Kind::kLocalMember || rule.kind == RouteRule::Kind::kThisBroker ||
+                          (rule.is_local != nullptr && rule.is_local(request));
     return Destination{is_local ? Kind::kHere : Kind::kOne};
   }
   ASSIGN_OR_RETURN(Destination destination, DestinationOf(method, request, placement()));

@@ -229,7 +229,9 @@ void RouteCall(const Method& method, Api& api, const Message& request, Message* 
 }  // namespace
 
 void Run(const Method& method, Api& api, const Message& request, Message* response, Call& call) {
-  const bool always_small = method.request == &v1::EnqueueRequest::default_instance();
+  const bool checks_protocol = method.request == &v1::GetProtocolRequest::default_instance();
+  if (checks_protocol) api.gate.Refresh();  // it precedes a worker's stream; see Admit
+  const bool always_small = checks_protocol || method.request == &v1::EnqueueRequest::default_instance();
   if (always_small || call.response_slot() == nullptr) return RouteCall(method, api, request, response, call);
   outbound::RunWithinBudget(RouteCall, method, api, request, response, call);
 }
