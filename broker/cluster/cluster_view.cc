@@ -117,6 +117,15 @@ class Describer {
     // A broker that has just started cannot tell yet, and the leader's port will.
     leader.lives = AnotherLeads(parts_, now_) || (card != nullptr && parts_.moved_at == 0 && view_.problem.empty());
     if (found_.epoch != 0 && found_.placement != placement_) leader.misplaced = view_.refusal;
+    leader.version = LeaderVersion();
+  }
+
+  ClusterDoor::Version LeaderVersion() const {
+    using Version = ClusterDoor::Version;
+    if (found_.epoch == 0) return Version::kUnknown;
+    if (found_.format >= replica_.options().format) return Version::kCurrent;
+    // An upgraded leader commits nothing before it has raised the format.
+    return AnotherLeads(parts_, now_) && found_.last.epoch == found_.epoch ? Version::kOlder : Version::kUndecided;
   }
 
   void FillData() {

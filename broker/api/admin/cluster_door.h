@@ -21,12 +21,20 @@ class ClusterDoor {
   // OK while this broker leads; otherwise NotLeader (common/status_details.h).
   virtual absl::Status Refusal() const = 0;
 
+  // Of the brokers that may lead the partition.
+  enum class Version : uint8_t {
+    kUnknown,    // this broker has not read the cluster's metadata
+    kCurrent,    // no older broker can lead
+    kOlder,      // an older broker leads
+    kUndecided,  // an older broker led last, and the next leader may have either version
+  };
   struct Leader {
     uint64_t cluster = 0;  // ClusterRecord::cluster; 0: not known
     std::string address;   // its port for brokers; empty: it is this broker, or none is known
     bool lives = false;    // it is not known to have stopped
     // Not OK: this broker's placement is not the cluster's, so it cannot tell where a call belongs.
     absl::Status misplaced;
+    Version version = Version::kUnknown;
   };
   // The broker that etcd's record names.
   virtual Leader leader() const = 0;

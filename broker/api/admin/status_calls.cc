@@ -13,9 +13,13 @@
 #include "broker/api/cursors/source_status.h"
 #include "broker/api/fields.h"
 #include "broker/api/page_token.h"
+#include "broker/api/router.h"
 #include "broker/api/tasks/convert.h"
 #include "broker/api/warnings/convert.h"
+#include "common/status.h"
+#include "common/status_details.h"
 #include "common/version.h"
+#include "fmt/format.h"
 
 namespace penstock::broker {
 namespace {
@@ -122,9 +126,29 @@ void GetLimits(Api& api, const v1::GetLimitsRequest&, v1::GetLimitsResponse* res
   call.End(absl::OkStatus());
 }
 
-void GetProtocol(Api&, const v1::GetProtocolRequest&, v1::GetProtocolResponse* response, Call& call) {
-  response->set_protocol(kProtocol);
-  call.End(absl::OkStatus());
+// Asks no leader, so that a partition that is down does not keep clients from the others.
+absl::StatusOr<uint32_t> ClusterProtocol(const Router& router) {
+  using Version = ClusterDoor::Version;
+  constexpr uint32_t kPreviousProtocol = 1;
+  bool is_known = false;
+  absl::Status undecided;
+  for (size_t partition = 0; partition < router.placement().partitions(); ++partition) {
+    const ClusterDoor& cluster = *router.api(static_cast<uint8_t>(partition)).cluster;
+    const Version version = cluster.leader().version;
+    if (version == Version::kOlder) return kPreviousProtocol;
+    is_known |= version == Version::kCurrent;
+    if (version != Version::kUndecided) continue;
+    undecided = NotLeader(fmt::format("partition {} has no known leader, and is not upgraded yet", partition), "");
+  }
+  RETURN_IF_ERROR(undecided);
+  if (!is_known) RETURN_IF_ERROR(router.api(0).cluster->Refusal());
+  return kProtocol;
+}
+
+void GetProtocol(Api& api, const v1::GetProtocolRequest&, v1::GetProtocolResponse* response, Call& call) {
+  const absl::StatusOr<uint32_t> protocol = api.router == nullptr ? kProtocol : ClusterProtocol(*api.router);
+  if (protocol.ok()) response->set_protocol(*protocol);
+  call.End(protocol.status());
 }
 
 // --- scopes and routes ---
@@ -140,6 +164,14 @@ void ClaimGetQueueHistory(const v1::GetQueueHistoryRequest& request, Claim* clai
   if (!request.queue().empty()) claim->queues = {request.queue()};
 }
 
+Method ProtocolMethod() {
+  Method method = Unary<v1::GetProtocolRequest, v1::GetProtocolResponse>(
+      kAsks, Right::kRead, scope::Of<ClaimNoRights, ScopeRule::Visibility::kNoQueueData>(), route::ThisBroker(),
+      GetProtocol);
+  method.of_leader = false;
+  return method;
+}
+
 }  // namespace
 
 std::vector<Method> StatusMethods() {
@@ -151,9 +183,7 @@ std::vector<Method> StatusMethods() {
           route::ByQueueOrFanOut<MergeHistory>(), GetQueueHistory),
       Unary<v1::GetLimitsRequest, v1::GetLimitsResponse>(kAsks, Right::kRead, scope::AnyQueueUnfiltered(),
                                                          route::AnyPartition(), GetLimits),
-      Unary<v1::GetProtocolRequest, v1::GetProtocolResponse>(
-          kAsks, Right::kRead, scope::Of<ClaimNoRights, ScopeRule::Visibility::kFilteredByHandler>(),
-          route::AnyPartition(), GetProtocol),
+      ProtocolMethod(),
   };
 }
 

@@ -154,6 +154,7 @@ NEEDS = {
     "CheckAccess": ("administer", "all", {"action": "purge"}),
     "ListQuotas": ("read", "any", {}),
     "GetCaller": (None, "any", {}),
+    "GetProtocol": (None, "any", {}),
 }
 
 
