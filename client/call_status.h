@@ -6,6 +6,9 @@
 #include <string>
 
 #include "absl/status/status.h"
+#include "common/clock.h"
+#include "common/grpc/grpc_time.h"
+#include "common/grpc/route.h"
 #include "common/grpc/status_grpc.h"
 
 namespace penstock {
@@ -30,6 +33,15 @@ inline absl::Status CallStatus(const grpc::Status& status) {
     return absl::UnavailableError("the call was interrupted: " + message);
   }
   return FromGrpc(status);
+}
+
+// Way::CheckProtocol, unless that is done. `deadline` is by ElapsedNow. After an error, the request is not sent.
+inline absl::Status CheckProtocolOnce(Way& way, absl::Duration deadline, bool wait_for_ready = false) {
+  if (way.protocol_checked()) return absl::OkStatus();
+  MonitoredContext context(way.monitor());
+  context.set_deadline(GrpcDeadline(deadline - ElapsedNow()));
+  context.set_wait_for_ready(wait_for_ready);
+  return CallStatus(way.CheckProtocol(&context));
 }
 
 // The largest message that the broker takes, if the status says that one was larger:

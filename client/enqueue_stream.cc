@@ -539,7 +539,7 @@ void EnqueueStream::Connect() {
   ForkGuard::KeepForever();
   context_ = std::make_unique<MonitoredContext>(attempt_->monitor());
   route_->PrepareStream(context_.get());
-  absl::Status started = rpc_.Start(attempt_->channel(), "/penstock.v1.TaskService/EnqueueStream", *context_);
+  absl::Status started = rpc_.Start(*attempt_.way, "/penstock.v1.TaskService/EnqueueStream", *context_);
   if (started.ok()) return;
   last_error_ = std::move(started);
   context_.reset();  // the keeper retries
@@ -556,7 +556,7 @@ void EnqueueStream::OnDone(const grpc::Status& result) {
   Answers answers;
   if (absl::IsResourceExhausted(status) && !in_flight_.empty()) {
     OnRefused(status, &answers);
-  } else if (absl::IsUnauthenticated(status) || absl::IsPermissionDenied(status)) {
+  } else if (absl::IsUnauthenticated(status) || absl::IsPermissionDenied(status) || IsBrokerOlder(status)) {
     OnDenied(status, &answers);
   } else if (PlacementOf(status).has_value()) {
     // What is not answered was not taken.

@@ -163,7 +163,7 @@ class EnqueueStream final : private PolledStream::Handler {
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   // The stream ended because a message was too large, or so it seems.
   void OnRefused(const absl::Status& status, Answers* answers) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
-  // The stream ended because the broker does not let this client in.
+  // The stream ended because the broker does not let this client in, or is too old for it.
   void OnDenied(const absl::Status& status, Answers* answers) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   // The stream was cancelled because its connection is retired. Its frames are sent again at once, even with fail-fast.
   void OnRetired() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);

@@ -36,13 +36,15 @@ absl::Status GrpcCalls::Call(absl::FunctionRef<grpc::Status(Way&, grpc::ClientCo
   for (int failures = 1;; ++failures) {
     ASSIGN_OR_RETURN(const Route::Attempt attempt, fail_fast ? route_->Current() : AwaitConnection(deadline));
     const bool in_cluster = route_->in_cluster();
-    const bool is_sent = !in_cluster || attempt->AwaitAttempt(deadline - ElapsedNow());
+    bool is_sent = !in_cluster || attempt->AwaitAttempt(deadline - ElapsedNow());
     MonitoredContext context(attempt->monitor());
     context.set_deadline(GrpcDeadline(deadline - ElapsedNow()));
     context.set_wait_for_ready(!fail_fast && !in_cluster);
     const bool was_refused = IsRefusedForNow(status);
     const absl::Duration began = ElapsedNow();
-    status = CallStatus(rpc(*attempt.way, &context));
+    status = CheckProtocolOnce(*attempt.way, deadline, !fail_fast && !in_cluster);
+    is_sent = is_sent && status.ok();
+    if (status.ok()) status = CallStatus(rpc(*attempt.way, &context));
     if (absl::IsDeadlineExceeded(status)) attempt->OnTimeout(began);
     if (status.ok()) route_->OnResponse(attempt, context);
     const bool refused = IsRefusedForNow(status);

@@ -6,6 +6,7 @@
 #include <thread>
 #include <utility>
 
+#include "absl/functional/function_ref.h"
 #include "client/backoff.h"
 #include "client/call_status.h"
 #include "client/callback_scope.h"
@@ -55,6 +56,9 @@ class RepeatedStream {
   bool over_ = false;   // nothing more is to come
 
  private:
+  // Makes a call that Stop cancels.
+  absl::Status Call(Way& way, absl::Duration deadline, absl::FunctionRef<absl::Status(grpc::ClientContext*)> call);
+
   const ClientOptions options_;
   const std::shared_ptr<Route> route_;
   Mutex mu_;
@@ -63,24 +67,34 @@ class RepeatedStream {
   grpc::ClientContext* context_ ABSL_GUARDED_BY(mu_) = nullptr;  // of the call under way
 };
 
+absl::Status RepeatedStream::Call(Way& way, absl::Duration deadline,
+                                  absl::FunctionRef<absl::Status(grpc::ClientContext*)> call) {
+  MonitoredContext context(way.monitor());
+  context.set_deadline(GrpcDeadline(deadline - ElapsedNow()));
+  {
+    MutexLock lock(mu_);
+    if (stopped_) return absl::CancelledError("the stream was stopped");
+    context_ = &context;
+  }
+  const absl::Status status = call(&context);
+  MutexLock lock(mu_);
+  context_ = nullptr;
+  return status;
+}
+
 void RepeatedStream::Run(absl::Duration deadline) {
   if (ForkGuard::InChild()) return Fail(ForkGuard::Error());
   for (int failures = 0;;) {
     const Route::Attempt attempt = route_->Current();
-    MonitoredContext context(attempt->monitor());
-    context.set_deadline(GrpcDeadline(deadline - ElapsedNow()));
-    {
-      MutexLock lock(mu_);
-      if (stopped_) return;
-      context_ = &context;
-    }
+    Way& way = *attempt.way;
     heard_ = false;
-    const absl::Status status = Read(*attempt.way, &context);
-    {
-      MutexLock lock(mu_);
-      context_ = nullptr;
-      if (stopped_ || over_) return;
+    absl::Status status;
+    if (!way.protocol_checked()) {
+      status =
+          Call(way, deadline, [&](grpc::ClientContext* context) { return CallStatus(way.CheckProtocol(context)); });
     }
+    if (status.ok()) status = Call(way, deadline, [&](grpc::ClientContext* context) { return Read(way, context); });
+    if (Stopped() || over_) return;
     // A stream that just ends: the broker stopped.
     if (!status.ok() && !absl::IsUnavailable(status)) return Fail(status);
     const Route::Next next = route_->OnFailure(attempt, status);

@@ -102,15 +102,47 @@ WaitCalls::Connection* WaitCalls::FindConnection() {
 }
 
 void WaitCalls::Call(Waits::iterator wait) {
-  const absl::Duration now = ElapsedNow();
-  const absl::Duration time = std::clamp(wait->deadline - now, absl::ZeroDuration(), kPiece);
-  SetProto(time, wait->request.mutable_timeout());
   wait->again_at = absl::InfiniteDuration();
   wait->attempt = wait->connection->route->Current();
-  wait->context = std::make_unique<MonitoredContext>(wait->attempt->monitor());
-  wait->response.Clear();
-  wait->context->set_deadline(GrpcDeadline(time + kAnswer));
   ForkGuard::KeepForever();
+  wait->attempt->protocol_checked() ? Send(wait) : CheckProtocol(wait);
+}
+
+void WaitCalls::Prepare(Wait& wait) {
+  const absl::Duration time = std::clamp(wait.deadline - ElapsedNow(), absl::ZeroDuration(), kPiece);
+  SetProto(time, wait.request.mutable_timeout());
+  wait.context = std::make_unique<MonitoredContext>(wait.attempt->monitor());
+  wait.response.Clear();
+  wait.context->set_deadline(GrpcDeadline(time + kAnswer));
+}
+
+void WaitCalls::CheckProtocol(Waits::iterator wait) {
+  Prepare(*wait);
+  wait->protocol.Clear();
+  const auto& request = v1::GetProtocolRequest::default_instance();
+  auto& stub = wait->attempt->stub<v1::AdminService::Stub>();
+  if (wait->queue != nullptr) {
+    wait->on_status = [this, wait] { OnProtocol(wait, wait->status); };
+    stub.AsyncGetProtocol(wait->context.get(), request, wait->queue)
+        ->Finish(&wait->protocol, &wait->status, &wait->on_status);
+    return;
+  }
+  KeepGrpcCallbacks();
+  stub.async()->GetProtocol(wait->context.get(), &request, &wait->protocol,
+                            [this, wait](const grpc::Status& status) { OnProtocol(wait, status); });
+}
+
+void WaitCalls::OnProtocol(Waits::iterator wait, const grpc::Status& answer) {
+  const grpc::Status status = wait->attempt->OnProtocol(answer, wait->protocol.protocol());
+  if (status.ok()) {
+    MutexLock lock(mu_);
+    if (!stopping_) return Send(wait);
+  }
+  OnAnswer(wait, status.ok() ? grpc::Status::CANCELLED : status);
+}
+
+void WaitCalls::Send(Waits::iterator wait) {
+  Prepare(*wait);
   auto& stub = wait->attempt->stub<v1::TaskService::Stub>();
   if (wait->queue != nullptr) {
     wait->on_status = [this, wait] { OnAnswer(wait, wait->status); };

@@ -16,6 +16,7 @@
 #include "common/grpc/route.h"
 #include "common/mutex.h"
 #include "grpcpp/client_context.h"
+#include "penstock/v1/admin_service.grpc.pb.h"
 #include "penstock/v1/task_service.grpc.pb.h"
 
 namespace penstock {
@@ -62,6 +63,7 @@ class WaitCalls {
     absl::Duration again_at = absl::InfiniteDuration();  // finite: it pauses
     v1::WaitTaskRequest request;
     v1::WaitTaskResponse response;
+    v1::GetProtocolResponse protocol;
     grpc::CompletionQueue* queue = nullptr;  // null: gRPC calls back
     grpc::Status status;
     Reaction on_status;
@@ -71,6 +73,11 @@ class WaitCalls {
   void Start(TaskId task, absl::Duration deadline, Done done, bool until_failure, grpc::CompletionQueue* queue);
   Connection* FindConnection() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void Call(Waits::iterator wait) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  // Prepares the request and the context of the next call.
+  static void Prepare(Wait& wait);
+  void CheckProtocol(Waits::iterator wait) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  void OnProtocol(Waits::iterator wait, const grpc::Status& answer);
+  void Send(Waits::iterator wait) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void OnAnswer(Waits::iterator wait, const grpc::Status& answer);
   // What the wait ends with; nullopt: it goes on.
   std::optional<absl::StatusOr<TaskInfo>> ResultOf(Waits::iterator wait, const absl::Status& status)

@@ -2,6 +2,7 @@
 
 #include "common/text.h"
 #include "common/utf8.h"
+#include "common/version.h"
 #include "fmt/format.h"
 #include "penstock/internal/v1/error_details.pb.h"
 
@@ -9,6 +10,7 @@ namespace penstock {
 namespace {
 
 constexpr std::string_view kTypePrefix = "type.googleapis.com/google.rpc.";
+constexpr char kBrokerTooOld[] = "BROKER_TOO_OLD";
 constexpr char kLimitReached[] = "LIMIT_REACHED";
 constexpr char kNotLeader[] = "NOT_LEADER";
 constexpr char kOtherPartition[] = "OTHER_PARTITION";
@@ -87,6 +89,16 @@ absl::Status OtherPartition(std::string_view message, std::string_view placement
 std::optional<std::string> PlacementOf(const absl::Status& status) {
   return ValueOfReason(status, kOtherPartition, "partitions");
 }
+
+absl::Status BrokerIsOlder(std::string_view broker) {
+  const std::string message = fmt::format(
+      "the broker at {} is older than this client (Penstock {}); upgrade the broker first, and in a cluster all "
+      "brokers",
+      broker, kVersion);
+  return WithReason(absl::FailedPreconditionError(message), kBrokerTooOld, "broker", broker);
+}
+
+bool IsBrokerOlder(const absl::Status& status) { return ValueOfReason(status, kBrokerTooOld, "broker").has_value(); }
 
 std::string FieldOf(const absl::Status& status) {
   auto detail = GetDetail<internal::v1::BadRequest>(status);

@@ -38,6 +38,11 @@ absl::Status OtherPartition(std::string_view message, std::string_view placement
 // That placement. Absent: it is another status.
 std::optional<std::string> PlacementOf(const absl::Status& status);
 
+// FAILED_PRECONDITION of a client that refuses the broker at `broker` before it has sent it a request. Its ErrorInfo
+// detail has the reason BROKER_TOO_OLD.
+absl::Status BrokerIsOlder(std::string_view broker);
+bool IsBrokerOlder(const absl::Status& status);
+
 // The field that InvalidField named, or empty.
 std::string FieldOf(const absl::Status& status);
 // The limit that LimitReached or FieldOverLimit named, or empty.

@@ -11,6 +11,7 @@
 #include "common/logging.h"
 #include "common/random.h"
 #include "common/status.h"
+#include "common/status_details.h"
 #include "common/text.h"
 #include "common/warnings/log.h"
 #include "fmt/format.h"
@@ -39,7 +40,7 @@ constexpr absl::Duration kMaxUnattended = absl::Milliseconds(50);
 // The configuration of the worker or the broker has to change before a Hello can succeed.
 bool IsRejection(const absl::Status& status) {
   return absl::IsInvalidArgument(status) || absl::IsUnauthenticated(status) || absl::IsPermissionDenied(status) ||
-         absl::IsUnimplemented(status);
+         absl::IsUnimplemented(status) || IsBrokerOlder(status);
 }
 
 std::vector<TaskId> ToIds(const google::protobuf::RepeatedPtrField<std::string>& texts) {
@@ -94,7 +95,7 @@ void BrokerSession::Connect() {
   grpc::experimental::ChannelResetConnectionBackoff(&attempt_->channel());
   context_ = std::make_unique<MonitoredContext>(attempt_->monitor());
   route_->PrepareStream(context_.get());
-  const absl::Status started = rpc_.Start(attempt_->channel(), "/penstock.v1.WorkerService/Work", *context_);
+  const absl::Status started = rpc_.Start(*attempt_.way, "/penstock.v1.WorkerService/Work", *context_);
   if (!started.ok()) {
     context_.reset();
     return ScheduleReconnect(started, /*was_connected=*/false);
@@ -280,7 +281,8 @@ void BrokerSession::ScheduleReconnect(const absl::Status& status, bool was_conne
 
 void BrokerSession::OnRejected(const absl::Status& status) {
   if (!ever_welcomed_) {
-    refused_ = Annotate(status, "the broker at " + options_.broker + " rejected this worker");
+    refused_ =
+        IsBrokerOlder(status) ? status : Annotate(status, "the broker at " + options_.broker + " rejected this worker");
     return;
   }
   // Each broker has its own access file, so try the next one, but without the short pauses of a failover.

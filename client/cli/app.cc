@@ -103,6 +103,12 @@ std::string WrongGlobals(const Globals& globals) {
   return std::string(TlsEnabledByEnvironment().status().message());
 }
 
+// An upgrade needs these commands before the brokers are upgraded, and so does a rollback.
+BrokerVersion BrokerVersionFor(const CLI::App& command) {
+  const std::string& name = command.get_name();
+  return name == "status" || name == "cluster" || name == "backup" ? BrokerVersion::kAny : BrokerVersion::kCurrent;
+}
+
 // The command that was reached.
 const CLI::App& Reached(const CLI::App& app) {
   return app.get_subcommands().empty() ? app : Reached(*app.get_subcommands().front());
@@ -194,6 +200,7 @@ int RunCli(const std::vector<std::string>& arguments, Console& console) {
   } catch (const CLI::ParseError& error) {
     return Answer(root, error, console);
   }
+  context.broker_version = BrokerVersionFor(*root.get_subcommands().front());
   const std::string wrong = WrongGlobals(context.globals);
   const absl::StatusOr<int> code = wrong.empty() ? action(context) : absl::InvalidArgumentError(wrong);
   if (!code.ok()) context.Error(code.status());

@@ -31,7 +31,7 @@ absl::StatusOr<int> ShowCluster(CommandContext& context, const v1::GetClusterReq
 absl::StatusOr<std::unique_ptr<Connection>> ConnectTo(const CommandContext& context, const std::string& endpoint) {
   ClientOptions options = context.MakeClientOptions();
   options.broker = endpoint;
-  return Connection::Open(options);
+  return Connection::Open(options, context.broker_version);
 }
 
 // Asks the brokers of --endpoint. Each has to answer, since it may be the one with the data. A rebuild also asks those

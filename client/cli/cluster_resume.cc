@@ -45,7 +45,7 @@ absl::StatusOr<v1::ListBackupsResponse> OwnBackups(const CommandContext& context
                                                    uint32_t partition) {
   ClientOptions options = context.MakeClientOptions();
   options.broker = answer.endpoint;
-  ASSIGN_OR_RETURN(const auto broker, Connection::Open(options));
+  ASSIGN_OR_RETURN(const auto broker, Connection::Open(options, context.broker_version));
   v1::ListBackupsRequest request;
   request.set_partition(partition);
   request.set_broker(answer.cluster.seen_by());

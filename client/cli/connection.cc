@@ -121,7 +121,7 @@ ExitCode ExitCodeOf(const absl::Status& status) {
   }
 }
 
-absl::StatusOr<std::unique_ptr<Connection>> Connection::Open(const ClientOptions& options) {
+absl::StatusOr<std::unique_ptr<Connection>> Connection::Open(const ClientOptions& options, BrokerVersion version) {
   ChannelOptions connection;
   connection.broker = options.broker;
   connection.reconnect_max = absl::Seconds(1);
@@ -134,7 +134,7 @@ absl::StatusOr<std::unique_ptr<Connection>> Connection::Open(const ClientOptions
   // Without a port gRPC takes 443, where a proxy may stand.
   if (connection.broker.find_first_of(":,; ") == std::string::npos) connection.broker += ":443";
   ASSIGN_OR_RETURN(std::shared_ptr<Route> route, Route::Open(std::move(connection)));
-  return std::unique_ptr<Connection>(new Connection(options, std::move(route)));
+  return std::unique_ptr<Connection>(new Connection(options, version, std::move(route)));
 }
 
 absl::Status Connection::Ask(size_t request_bytes, absl::Duration timeout,
@@ -146,15 +146,17 @@ absl::Status Connection::Ask(size_t request_bytes, absl::Duration timeout,
   while (true) {
     const Route::Attempt attempt = route_->Current();
     const absl::Duration began = ElapsedNow();
-    const bool is_sent = attempt->AwaitAttempt(deadline - began);
+    bool is_sent = attempt->AwaitAttempt(deadline - began);
     if (attempt->moved()) continue;
     // A call to learn the cause would wait through another timeout.
     const bool timed_out = !is_sent && route_->in_cluster() && ElapsedNow() < deadline &&
                            ElapsedNow() - began >= ConnectTimeout::kInitial * 0.9;
     MonitoredContext context(attempt->monitor());
     context.set_deadline(GrpcDeadline(deadline - ElapsedNow()));
-    const absl::Status status =
-        timed_out ? absl::UnavailableError("the connection timed out") : CallStatus(rpc(*attempt.way, &context));
+    absl::Status status = timed_out ? absl::UnavailableError("the connection timed out") : absl::OkStatus();
+    if (status.ok() && broker_version_ == BrokerVersion::kCurrent) status = CheckProtocolOnce(*attempt.way, deadline);
+    is_sent = is_sent && status.ok();
+    if (status.ok()) status = CallStatus(rpc(*attempt.way, &context));
     if (status.ok()) {
       route_->OnResponse(attempt, context);
       has_succeeded_ = true;

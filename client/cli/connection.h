@@ -9,6 +9,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "client/cli/context.h"
 #include "client/client_options.h"
 #include "common/clock.h"
 #include "common/grpc/route.h"
@@ -47,7 +48,7 @@ class Connection {
  public:
   // Connects at the first call. Of the options, broker, timeout and the files count. InvalidArgument: a file cannot be
   // read.
-  static absl::StatusOr<std::unique_ptr<Connection>> Open(const ClientOptions& options);
+  static absl::StatusOr<std::unique_ptr<Connection>> Open(const ClientOptions& options, BrokerVersion version);
 
   // connection.Call(&AdminStub::GetStatus, request): the response, or the error explained. `timeout` 0: the options'.
   template <class Stub, class Request, class Response>
@@ -77,13 +78,14 @@ class Connection {
   bool has_succeeded() const { return has_succeeded_; }
 
  private:
-  Connection(const ClientOptions& options, std::shared_ptr<Route> route)
-      : options_(options), route_(std::move(route)) {}
+  Connection(const ClientOptions& options, BrokerVersion version, std::shared_ptr<Route> route)
+      : options_(options), broker_version_(version), route_(std::move(route)) {}
 
   absl::Status Ask(size_t request_bytes, absl::Duration timeout,
                    absl::FunctionRef<grpc::Status(Way&, grpc::ClientContext*)> rpc);
 
   const ClientOptions options_;
+  const BrokerVersion broker_version_;
   const std::shared_ptr<Route> route_;
   bool has_succeeded_ = false;
 };

@@ -43,7 +43,7 @@ ClientOptions CommandContext::MakeClientOptions() const {
 
 absl::StatusOr<Connection*> CommandContext::Broker() {
   if (connection_ == nullptr) {
-    ASSIGN_OR_RETURN(connection_, Connection::Open(MakeClientOptions()));
+    ASSIGN_OR_RETURN(connection_, Connection::Open(MakeClientOptions(), broker_version));
   }
   return connection_.get();
 }

@@ -22,6 +22,9 @@ class Connection;
 enum class Format { kTable, kJson, kJsonl, kYaml, kName };
 enum class ColorMode { kAuto, kAlways, kNever };
 
+// The brokers that a command works with.
+enum class BrokerVersion { kCurrent, kAny };
+
 // The options that every command has.
 struct Globals {
   std::string endpoint = "127.0.0.1:7420";
@@ -67,6 +70,7 @@ class CommandContext {
 
   Globals globals;
   Console& console;
+  BrokerVersion broker_version = BrokerVersion::kCurrent;
   bool yaml_begun = false;   // an object was printed as YAML: the next is another document
   bool story_begun = false;  // a text of several lines was printed
 

@@ -66,6 +66,7 @@ absl::StatusOr<std::vector<FileName>> ListWithoutGaps(const Path& root) {
 }
 
 bool IsPermanentRejection(const absl::Status& status) {
+  if (IsBrokerOlder(status)) return false;
   return absl::IsInvalidArgument(status) || absl::IsFailedPrecondition(status) || absl::IsNotFound(status) ||
          absl::IsAlreadyExists(status) || absl::IsOutOfRange(status) ||
          (absl::IsResourceExhausted(status) && !RetryAfterOf(status));

@@ -7,8 +7,10 @@
 
 #include "common/cgroup/limits.h"
 #include "common/clock.h"
+#include "common/grpc/route.h"
 #include "grpc/grpc.h"
 #include "grpcpp/generic/generic_stub.h"
+#include "penstock/v1/admin_service.grpc.pb.h"
 
 namespace penstock {
 namespace {
@@ -19,6 +21,23 @@ constexpr int kMaxOwnQueues = 2;
 std::atomic<int> g_own_queues = 0;
 
 }  // namespace
+
+// Runs beside the call, so that the owner's cancellation of that call ends both.
+struct PolledStream::ProtocolCheck {
+  ProtocolCheck(Way& its_way, grpc::ClientContext& its_call) : way(its_way), call(its_call) {}
+
+  Way& way;
+  grpc::ClientContext& call;
+  bool call_finished = false;
+  grpc::ClientContext context;
+  v1::GetProtocolResponse response;
+  grpc::Status status;
+};
+
+PolledStream::PolledStream(Mutex& mu, Handler& handler, Message& response, absl::Duration max_unattended)
+    : mu_(mu), handler_(handler), response_(response), max_unattended_(max_unattended) {}
+
+PolledStream::~PolledStream() { Shutdown(); }
 
 grpc::CompletionQueue& PolledStream::SharedQueue() {
   static auto* const queue = new grpc::CompletionQueue;
@@ -54,7 +73,7 @@ void PolledStream::OnSharedEvent(void* tag, bool ok) {
   StopPolling();
 }
 
-absl::Status PolledStream::Start(grpc::Channel& channel, const std::string& method, grpc::ClientContext& context) {
+absl::Status PolledStream::Start(Way& way, const std::string& method, grpc::ClientContext& context) {
   // Otherwise gRPC shuts down with its last object, possibly on a detached thread while the process exits.
   [[maybe_unused]] static const bool initialized = (grpc_init(), true);
   grpc::CompletionQueue* queue = nullptr;
@@ -65,15 +84,36 @@ absl::Status PolledStream::Start(grpc::Channel& channel, const std::string& meth
   }
   started_ = false;
   ended_ = false;
-  call_ = grpc::TemplatedGenericStub<Message, Message>(channel.shared_from_this()).PrepareCall(&context, method, queue);
+  call_ = grpc::TemplatedGenericStub<Message, Message>(way.channel().shared_from_this())
+              .PrepareCall(&context, method, queue);
   call_->StartCall(Begin(Event::kStarted));
   call_->ReadInitialMetadata(Begin(Event::kMetadata));
   call_->Finish(&status_, Begin(Event::kFinished));
+  if (way.protocol_checked()) return absl::OkStatus();
+  check_ = std::make_unique<ProtocolCheck>(way, context);
+  way.stub<v1::AdminService::Stub>()
+      .AsyncGetProtocol(&check_->context, v1::GetProtocolRequest(), queue)
+      ->Finish(&check_->response, &check_->status, Begin(Event::kChecked));
   return absl::OkStatus();
 }
 
+void PolledStream::OnChecked() {
+  const std::unique_ptr<ProtocolCheck> check = std::move(check_);
+  if (check->call_finished) return;
+  check_status_ = check->way.OnProtocol(check->status, check->response.protocol());
+  if (check_status_.ok()) return;
+  ended_ = true;
+  check->call.TryCancel();
+}
+
+void PolledStream::WriteFirstRequest() {
+  if (!started_ || check_ != nullptr || first_request_ == nullptr) return;
+  const Message& request = *std::exchange(first_request_, nullptr);
+  ended_ ? handler_.OnWriteDone(false) : Write(request);
+}
+
 void PolledStream::Write(const Message& request) {
-  if (started_) {
+  if (started_ && check_ == nullptr) {
     call_->Write(request, Begin(Event::kWritten));
   } else {
     first_request_ = &request;
@@ -97,9 +137,12 @@ void PolledStream::Record(void* tag, bool ok) {
   switch (event) {
     case Event::kStarted:
       started_ = true;
-      if (const Message* request = std::exchange(first_request_, nullptr)) {
-        ok ? Write(*request) : handler_.OnWriteDone(false);
-      }
+      ended_ |= !ok;
+      WriteFirstRequest();
+      break;
+    case Event::kChecked:
+      OnChecked();
+      WriteFirstRequest();
       break;
     case Event::kMetadata:
       if (ok) handler_.OnInitialMetadata();
@@ -116,6 +159,9 @@ void PolledStream::Record(void* tag, bool ok) {
       break;
     case Event::kFinished:
       ended_ = true;
+      if (check_ == nullptr) break;
+      check_->call_finished = true;
+      check_->context.TryCancel();
       break;
     case Event::kWoken:
       waking_ = false;
@@ -148,6 +194,7 @@ bool PolledStream::Dispatch() {
   }
   if (!done()) return false;
   call_.reset();
+  if (!check_status_.ok()) status_ = std::exchange(check_status_, {});
   Resume();
   handler_.OnDone(std::exchange(status_, {}));
   return true;

@@ -20,6 +20,8 @@
 
 namespace penstock {
 
+class Way;
+
 // Runs bidirectional calls, one after the other, on a completion queue.
 //
 // A background thread normally polls the queue. While one thread alternates between writing and waiting, the owner can
@@ -47,12 +49,12 @@ class PolledStream {
   using Message = google::protobuf::MessageLite;
 
   // Each message is parsed into `response`, which is valid during OnRead.
-  PolledStream(Mutex& mu, Handler& handler, Message& response, absl::Duration max_unattended)
-      : mu_(mu), handler_(handler), response_(response), max_unattended_(max_unattended) {}
-  ~PolledStream() { Shutdown(); }
+  PolledStream(Mutex& mu, Handler& handler, Message& response, absl::Duration max_unattended);
+  ~PolledStream();
 
-  // Unavailable: no thread can be started. The handler is then not called.
-  absl::Status Start(grpc::Channel& channel, const std::string& method, grpc::ClientContext& context);
+  // If the way's protocol is not checked yet, the first write waits for that check, and its error ends the call. `way`
+  // must outlive the call. Unavailable: no thread can be started. The handler is then not called.
+  absl::Status Start(Way& way, const std::string& method, grpc::ClientContext& context);
   bool writable() const { return call_ != nullptr && !ended_; }
   // One write at a time. `request` must stay unchanged until OnWriteDone.
   void Write(const Message& request);
@@ -76,11 +78,17 @@ class PolledStream {
   void Shutdown();
 
  private:
-  enum class Event : uint8_t { kStarted, kMetadata, kRead, kWritten, kHalfClosed, kFinished, kWoken };
+  enum class Event : uint8_t { kStarted, kChecked, kMetadata, kRead, kWritten, kHalfClosed, kFinished, kWoken };
   struct Tag {
     PolledStream* stream = nullptr;
     Event event = Event::kStarted;
   };
+
+  struct ProtocolCheck;
+
+  void OnChecked();
+  // Once the call has started and the check has ended.
+  void WriteFirstRequest();
 
   // These start the threads of the queue, and throw std::system_error if they cannot.
   grpc::CompletionQueue& ChooseQueue();
@@ -114,7 +122,9 @@ class PolledStream {
   grpc::Status status_;
   int operations_ = 0;
   bool started_ = false;
-  const Message* first_request_ = nullptr;  // waits for the call to start
+  std::unique_ptr<ProtocolCheck> check_;    // null: none is in flight
+  grpc::Status check_status_;               // if it is an error, it replaces status_
+  const Message* first_request_ = nullptr;  // waits for the call to start, and for the check
   bool reading_ = false;
   bool received_ = false;  // OnRead is due
   bool ended_ = false;     // no more reads or writes

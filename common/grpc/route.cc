@@ -6,8 +6,11 @@
 #include "common/clock.h"
 #include "common/grpc/forwarding_metadata.h"
 #include "common/grpc/grpc_time.h"
+#include "common/grpc/status_grpc.h"
 #include "common/status.h"
 #include "common/status_details.h"
+#include "common/version.h"
+#include "penstock/v1/admin_service.grpc.pb.h"
 
 namespace penstock {
 
@@ -25,6 +28,21 @@ void Way::OnTimeout(absl::Duration began) {
   constexpr absl::Duration kSuspiciousSilence = absl::Milliseconds(500);
   const bool silent = absl::Microseconds(received_micros_.load()) <= std::min(began, ElapsedNow() - kSuspiciousSilence);
   if (silent && channel_->GetState(/*try_to_connect=*/false) == GRPC_CHANNEL_READY) Retire();
+}
+
+grpc::Status Way::CheckProtocol(grpc::ClientContext* context) {
+  v1::GetProtocolResponse response;
+  const grpc::Status status = stub<v1::AdminService::Stub>().GetProtocol(context, v1::GetProtocolRequest(), &response);
+  return OnProtocol(status, response.protocol());
+}
+
+grpc::Status Way::OnProtocol(const grpc::Status& status, uint32_t protocol) {
+  if (!status.ok() && status.error_code() != grpc::StatusCode::UNIMPLEMENTED) return status;
+  // gRPC's asynchronous APIs report OK if a proxy ends the call with OK trailers but no response.
+  if (status.ok() && protocol == 0) return {grpc::StatusCode::UNAVAILABLE, "the call ended without a response"};
+  if (!status.ok() || protocol < kProtocol) return ToGrpc(BrokerIsOlder(broker()));
+  protocol_checked_ = true;
+  return status;
 }
 
 bool Way::AwaitAttempt(absl::Duration time) const {
@@ -62,6 +80,7 @@ void Route::DropOutdatedWays(const std::string& broker) {
     const grpc_connectivity_state state = open->second.way->channel().GetState(/*try_to_connect=*/false);
     const bool moved = open->second.way->moved();
     if (!moved && state == GRPC_CHANNEL_READY) return;
+    open->second.way->RequireProtocolCheck();
     if (moved || open->second.connect_timeout != connect_timeout_.value()) ways_.erase(open);
   }
   connect_timeout_.OnAttempt(ElapsedNow());
@@ -103,6 +122,7 @@ Route::Attempt Route::Current() {
 }
 
 Route::Next Route::OnFailure(const Attempt& attempt, const absl::Status& status) {
+  attempt->RequireProtocolCheck();
   const std::optional<std::string> leader = LeaderOf(status);
   const grpc_connectivity_state state = attempt->channel().GetState(/*try_to_connect=*/false);
   const bool connect_failed = state == GRPC_CHANNEL_TRANSIENT_FAILURE || state == GRPC_CHANNEL_CONNECTING;

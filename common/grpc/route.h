@@ -44,6 +44,15 @@ class Way {
   // Retires the connection if it has received nothing since the call `began`, by ElapsedNow.
   void OnTimeout(absl::Duration began);
 
+  // No request may be sent until the broker has reported a protocol number that is at least this build's. A failure
+  // requires a new check, because another broker may be reached at the address afterwards.
+  bool protocol_checked() const { return protocol_checked_; }
+  void RequireProtocolCheck() { protocol_checked_ = false; }
+  // Calls GetProtocol, and returns the call's error or BrokerIsOlder.
+  grpc::Status CheckProtocol(grpc::ClientContext* context);
+  // The same for a caller that has made the call itself.
+  grpc::Status OnProtocol(const grpc::Status& status, uint32_t protocol);
+
   // It lives as long as the way.
   template <class Stub>
   Stub& stub() {
@@ -62,6 +71,7 @@ class Way {
   const std::unique_ptr<AddressMonitor> monitor_;
   std::atomic<int64_t> received_micros_ = 0;  // by ElapsedNow
   std::atomic<bool> retired_ = false;
+  std::atomic<bool> protocol_checked_ = false;
   Mutex mu_;
   std::map<std::type_index, std::shared_ptr<void>> stubs_ ABSL_GUARDED_BY(mu_);
 };

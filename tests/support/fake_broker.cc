@@ -7,6 +7,7 @@
 #include "common/grpc/status_grpc.h"
 #include "common/status_details.h"
 #include "common/task_id.h"
+#include "common/version.h"
 #include "fmt/format.h"
 #include "grpcpp/server_builder.h"
 #include "penstock/v1/admin_service.grpc.pb.h"
@@ -47,6 +48,12 @@ class FakeBroker::Admin : public v1::AdminService::Service {
     RETURN_IF_FAILED(GetStatus);
     *response = broker_.status;
     return grpc::Status::OK;
+  }
+  // Not recorded, because nearly every command begins with it.
+  grpc::Status GetProtocol(grpc::ServerContext*, const v1::GetProtocolRequest*,
+                           v1::GetProtocolResponse* response) override {
+    response->set_protocol(kProtocol);
+    return ToGrpc(broker_.FailureOf("GetProtocol"));
   }
   grpc::Status GetLimits(grpc::ServerContext*, const v1::GetLimitsRequest* request,
                          v1::GetLimitsResponse* response) override {

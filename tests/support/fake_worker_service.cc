@@ -23,6 +23,7 @@ FakeWorkerService::FakeWorkerService() {
   grpc::ServerBuilder builder;
   builder.AddListeningPort("127.0.0.1:0", grpc::InsecureServerCredentials(), &port_);
   builder.RegisterService(this);
+  builder.RegisterService(&protocol);
   server_ = builder.BuildAndStart();
 }
 

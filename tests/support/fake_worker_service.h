@@ -13,6 +13,7 @@
 #include "common/task_id.h"
 #include "grpcpp/server.h"
 #include "penstock/v1/worker_service.grpc.pb.h"
+#include "tests/support/protocol_service.h"
 
 namespace penstock::testing {
 
@@ -42,6 +43,8 @@ class FakeWorkerService final : public v1::WorkerService::Service {
   bool said_goodbye();
   // The next stream ends with this after its hello, which Next does not show.
   void RefuseNext(const grpc::Status& status);
+
+  ProtocolService protocol;
 
   grpc::Status Work(grpc::ServerContext* context,
                     grpc::ServerReaderWriter<v1::WorkResponse, v1::WorkRequest>* stream) override;

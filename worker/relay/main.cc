@@ -12,6 +12,7 @@
 #include "common/lock_checks.h"
 #include "common/service_manager.h"
 #include "common/status.h"
+#include "common/status_details.h"
 #include "common/version.h"
 #include "worker/relay/monitoring.h"
 #include "worker/relay/relay.h"
@@ -69,6 +70,7 @@ int RunRelayProgram(int argc, char** argv) {
   const absl::Status status = RunUntilSignal(options, signals);
   if (status.ok()) return 0;
   std::cerr << "penstock-relay: " << status.message() << "\n";
+  if (IsBrokerOlder(status)) return EX_TEMPFAIL;  // a service manager restarts it
   if (!absl::IsAborted(status)) return kExitConfig;
   // Stuck handlers still run, so static destructors could crash or hang.
   LogFor("relay").flush();

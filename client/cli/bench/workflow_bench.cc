@@ -142,7 +142,8 @@ class WorkflowBench {
   // Runs on each producer's thread.
   absl::Status Produce() {
     constexpr size_t kRequestBytes = 2 << 20;
-    ASSIGN_OR_RETURN(const std::unique_ptr<Connection> connection, Connection::Open(context_.MakeClientOptions()));
+    ASSIGN_OR_RETURN(const std::unique_ptr<Connection> connection,
+                     Connection::Open(context_.MakeClientOptions(), context_.broker_version));
     const v1::TaskSpec model = MakeBenchWorkflow(options_);
     const uint64_t batch = std::clamp<uint64_t>(kRequestBytes / (model.ByteSizeLong() + options_.payload_bytes), 1,
                                                 static_cast<uint64_t>(options_.batch));

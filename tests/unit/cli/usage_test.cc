@@ -398,6 +398,18 @@ TEST_F(UsageTest, TheEnvironmentSetsWhatTheCommandLineDoesNot) {
   EXPECT_EQ(Run({"queue", "list"}).code, 2);
 }
 
+TEST_F(UsageTest, OnlyTheCommandsOfAnUpgradeWorkWithAnOlderBroker) {
+  broker.Fail("GetProtocol", absl::UnimplementedError(""));
+  for (const std::vector<std::string>& command : std::vector<std::vector<std::string>>{
+           {"enqueue", "mail", "mail.send"}, {"queue", "list"}, {"queue", "pause", "mail"}, {"limits"}}) {
+    const Ran ran = Run(command);
+    EXPECT_EQ(ran.code, 6) << command[0];
+    EXPECT_THAT(ran.err, ::testing::HasSubstr("upgrade the broker first"));
+  }
+  EXPECT_THAT(Calls(), ::testing::IsEmpty());
+  EXPECT_EQ(Run({"status"}).code, 0);
+}
+
 TEST_F(UsageTest, ExitCodesFollowTheStatusOfTheBroker) {
   const struct {
     absl::Status status;

@@ -8,7 +8,7 @@
 #include <thread>
 
 #include "client/client.h"
-#include "grpcpp/create_channel.h"
+#include "common/grpc/route.h"
 #include "gtest/gtest.h"
 #include "tests/unit/client/scripted_broker.h"
 
@@ -17,13 +17,18 @@ namespace {
 
 using testing::ScriptedBroker;
 
+ChannelOptions OptionsFor(const ScriptedBroker& broker) {
+  ChannelOptions options;
+  options.broker = broker.address();
+  return options;
+}
+
 // A stream that pauses after each response. The constructor exchanges the first message.
 struct PausingOwner final : PolledStream::Handler {
   explicit PausingOwner(const ScriptedBroker& broker, absl::Duration max_unattended = absl::InfiniteDuration())
-      : rpc(mu, *this, response, max_unattended) {
+      : way(Route::Open(OptionsFor(broker)).value()->Current().way), rpc(mu, *this, response, max_unattended) {
     MutexLock lock(mu);
-    const absl::Status started = rpc.Start(*grpc::CreateChannel(broker.address(), grpc::InsecureChannelCredentials()),
-                                           "/penstock.v1.TaskService/EnqueueStream", context);
+    const absl::Status started = rpc.Start(*way, "/penstock.v1.TaskService/EnqueueStream", context);
     EXPECT_EQ(started, absl::OkStatus());
     Write();
     AwaitResponses(1);
@@ -55,6 +60,7 @@ struct PausingOwner final : PolledStream::Handler {
   v1::EnqueueStreamRequest request;
   v1::EnqueueStreamResponse response;
   grpc::ClientContext context;
+  std::shared_ptr<Way> way;
   PolledStream rpc;
 };
 

@@ -9,6 +9,7 @@
 #include "grpcpp/grpcpp.h"
 #include "gtest/gtest.h"
 #include "penstock/v1/task_service.grpc.pb.h"
+#include "tests/support/protocol_service.h"
 
 namespace penstock::request_guards_test {
 
@@ -18,7 +19,7 @@ class RequestGuardsTest : public ::testing::Test, public v1::TaskService::Servic
     int port = 0;
     grpc::ServerBuilder builder;
     builder.AddListeningPort("127.0.0.1:0", grpc::InsecureServerCredentials(), &port);
-    server_ = builder.RegisterService(this).BuildAndStart();
+    server_ = builder.RegisterService(this).RegisterService(&protocol_).BuildAndStart();
     client_ = Client::Connect("127.0.0.1:" + std::to_string(port)).value();
   }
 
@@ -44,6 +45,7 @@ class RequestGuardsTest : public ::testing::Test, public v1::TaskService::Servic
     return request_ids_.size() == 1 ? grpc::Status(grpc::UNAVAILABLE, "restarting") : grpc::Status::OK;
   }
 
+  testing::ProtocolService protocol_;
   Mutex mu_;
   std::vector<std::string> request_ids_ ABSL_GUARDED_BY(mu_);
   std::unique_ptr<grpc::Server> server_;

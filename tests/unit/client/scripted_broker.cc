@@ -11,6 +11,7 @@ ScriptedBroker::ScriptedBroker() {
   grpc::ServerBuilder builder;
   builder.AddListeningPort("127.0.0.1:0", grpc::InsecureServerCredentials(), &port_);
   builder.RegisterService(this);
+  builder.RegisterService(&protocol);
   builder.SetMaxReceiveMessageSize(-1);
   server_ = builder.BuildAndStart();
 }

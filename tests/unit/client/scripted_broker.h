@@ -7,6 +7,7 @@
 
 #include "grpcpp/server.h"
 #include "penstock/v1/task_service.grpc.pb.h"
+#include "tests/support/protocol_service.h"
 
 namespace penstock::testing {
 
@@ -25,6 +26,7 @@ class ScriptedBroker final : public v1::TaskService::Service {
   std::function<grpc::Status(Stream*)> on_stream;
   // What unary calls answer, by name ("GetTask"). Default: OK, with an empty response.
   std::function<grpc::Status(const std::string& method)> on_call;
+  ProtocolService protocol;
 
   // Accepts a frame: task ids of its number and the index.
   static v1::EnqueueStreamResponse Accept(const v1::EnqueueStreamRequest& frame);

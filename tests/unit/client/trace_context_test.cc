@@ -8,6 +8,7 @@
 #include "grpcpp/server_builder.h"
 #include "gtest/gtest.h"
 #include "penstock/v1/task_service.grpc.pb.h"
+#include "tests/support/protocol_service.h"
 
 namespace penstock {
 namespace {
@@ -64,10 +65,12 @@ class StreamedTasks : public v1::TaskService::Service {
 
 TEST(TraceContextTest, ItReachesTheBroker) {
   StreamedTasks broker;
+  testing::ProtocolService protocol;
   int port = 0;
   grpc::ServerBuilder builder;
   builder.AddListeningPort("127.0.0.1:0", grpc::InsecureServerCredentials(), &port);
   builder.RegisterService(&broker);
+  builder.RegisterService(&protocol);
   const std::unique_ptr<grpc::Server> server = builder.BuildAndStart();
   std::unique_ptr<Client> client = Client::Connect("127.0.0.1:" + std::to_string(port)).value();
   {

@@ -111,6 +111,23 @@ TEST_F(SessionTest, RefusalForGoodIsToldInsteadOfConnectingAgain) {
   worker->Stop();
 }
 
+TEST_F(SessionTest, AnOlderBrokerIsRefused) {
+  broker_.protocol.code = grpc::StatusCode::UNIMPLEMENTED;
+  auto worker = MakeWorker(Options());
+  const absl::Status status = worker->Wait();
+  EXPECT_TRUE(absl::IsFailedPrecondition(status)) << status;
+  EXPECT_THAT(std::string(status.message()), HasSubstr("upgrade the broker first"));
+  worker->Stop();
+
+  // The broker's first request is from the next worker.
+  broker_.protocol.code = grpc::StatusCode::OK;
+  WorkerOptions options = Options();
+  options.name = "next";
+  worker = MakeWorker(options);
+  EXPECT_EQ(broker_.Welcome(MakeWelcome()).worker_name(), "next");
+  worker->Stop();
+}
+
 TEST_F(SessionTest, WorkerWhoseNamesTheBrokerWouldRefuseDoesNotStart) {
   WorkerOptions options = Options();
   options.queues = {"no blanks"};
