@@ -16,6 +16,7 @@
 #include "common/logging.h"
 #include "common/profiling/routes.h"
 #include "common/status.h"
+#include "common/status_details.h"
 #include "common/version.h"
 #include "worker/daemon/daemon_options.h"
 #include "worker/daemon/launcher.h"
@@ -136,7 +137,8 @@ int main(int argc, char** argv) {
   }
   auto fail = [](const absl::Status& status) {
     std::cerr << "penstock-worker: " << status.message() << "\n";
-    return penstock::kExitConfig;
+    // A service manager restarts the worker until the broker is upgraded.
+    return penstock::IsBrokerOlder(status) ? EX_TEMPFAIL : penstock::kExitConfig;
   };
   const bool has_commands = std::any_of(options.handlers.begin(), options.handlers.end(), RunsPrograms);
   if (has_commands) penstock::StartLauncher().IgnoreError();  // the first program tries again
