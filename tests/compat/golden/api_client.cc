@@ -2,13 +2,18 @@
 
 #include <stdexcept>
 
+#include "broker/api/admin/convert_queue.h"
+#include "broker/api/admin/convert_schedule.h"
+#include "broker/api/admin/convert_throttle.h"
 #include "broker/api/cursors/convert.h"
 #include "broker/api/tasks/convert.h"
 #include "broker/api/tasks/task_reader.h"
 #include "broker/api/workflows/commands.h"
+#include "broker/core/output/read.h"
 #include "broker/sqs/actions/queue_commands.h"
 #include "broker/sqs/messages/addresses.h"
 #include "broker/sqs/messages/to_task.h"
+#include "broker/storage/keys.h"
 #include "fmt/format.h"
 #include "google/protobuf/text_format.h"
 
@@ -53,6 +58,39 @@ void ApiClient::CreateQueue(const std::string& queue, const QueueSettingsChange&
   Call(QueueCommand{Ticket(), QueueVerb::kCreate, queue, settings});
 }
 
+void ApiClient::ConfigureQueue(const std::string& text) {
+  Call(ToCommand(FromText<v1::CreateQueueRequest>(text), ApiLimits()).value());
+}
+
+v1::Queue ApiClient::GetQueue(const std::string& queue) {
+  const Reply reply = Call(ToQueueCommand(QueueVerb::kGet, queue, ApiLimits()).value());
+  v1::Queue found;
+  ToProto(std::get<QueueReply>(reply.value).queue, Rates(), broker_.now().wall, &found);
+  return found;
+}
+
+void ApiClient::CreateThrottle(const std::string& text) {
+  Call(ToCommand(FromText<v1::CreateThrottleRequest>(text), ApiLimits()).value());
+}
+
+v1::Throttle ApiClient::GetThrottle(const std::string& name) {
+  const Reply reply = Call(ThrottleCommand{Ticket(), ThrottleVerb::kGet, name, nullptr});
+  v1::Throttle found;
+  ToProto(std::get<ThrottleReply>(reply.value).throttle, &found);
+  return found;
+}
+
+void ApiClient::CreateSchedule(const std::string& text) {
+  Call(ToCommand(FromText<v1::CreateScheduleRequest>(text), ApiLimits(), broker_.now().wall).value().command);
+}
+
+v1::Schedule ApiClient::GetSchedule(const std::string& name) {
+  const Reply reply = Call(ScheduleCommand{Ticket(), ScheduleVerb::kGet, name, nullptr});
+  v1::Schedule found;
+  ToProto(std::get<ScheduleReply>(reply.value).schedule, ScheduleDetail::kAll, &found);
+  return found;
+}
+
 EnqueueCommand ApiClient::ToEnqueue(const v1::TaskSpec& spec) const {
   v1::EnqueueRequest request;
   *request.mutable_task() = spec;
@@ -61,8 +99,15 @@ EnqueueCommand ApiClient::ToEnqueue(const v1::TaskSpec& spec) const {
   return command;
 }
 
-TaskId ApiClient::Enqueue(const std::string& text) {
-  return std::get<EnqueueReply>(Call(ToEnqueue(FromText<v1::TaskSpec>(text))).value).results.at(0).task;
+EnqueueReply ApiClient::Submit(const std::string& text) {
+  return std::get<EnqueueReply>(Call(ToEnqueue(FromText<v1::TaskSpec>(text))).value);
+}
+
+TaskId ApiClient::FindByKey(const std::string& queue, const std::string& unique_key) {
+  ResolveKeyCommand resolve;
+  resolve.queue = queue;
+  resolve.unique_key = unique_key;
+  return std::get<ResolveKeyReply>(Call(resolve).value).task;
 }
 
 result_cache::LookupReply ApiClient::EnqueueCached(const std::string& queue, const std::string& key) {
@@ -138,6 +183,25 @@ void ApiClient::Suspend(Handle lease, const std::string& step) {
   outcome.kind = OutcomeKind::kSnoozed;
   outcome.steps = std::make_shared<std::vector<std::string>>(1, step);
   Report(lease, outcome);
+}
+
+void ApiClient::Emit(Handle lease, const std::string& json) {
+  output::Batch batch{lease.task, lease.token};
+  batch.writes.push_back({.data = json});
+  const Reply reply = Call(output::EmitCommand{Ticket(), Get(lease.task).spec().queue(), {batch}});
+  const output::BatchResult& result = std::get<output::EmitReply>(reply.value).results.at(0);
+  if (result.failure != output::Failure::kNone) throw std::runtime_error(result.message);
+}
+
+std::vector<std::string> ApiClient::ReadOutput(TaskId task) {
+  constexpr size_t kMaxBytes = 1 << 20;
+  const auto follow = std::get<output::FollowReply>(Call(output::FollowCommand{Ticket(), task}).value);
+  Call(UnwatchCommand());
+  const output::Entries entries =
+      output::ReadEntries(broker_.store(), Keys(0), follow.stream, 0, follow.last_position, kMaxBytes).value();
+  std::vector<std::string> items;
+  for (const output::Entry& entry : entries) items.push_back(entry.json);
+  return items;
 }
 
 v1::Step ApiClient::ApplyStep(Handle lease, const std::string& text) {

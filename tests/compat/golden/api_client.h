@@ -7,6 +7,9 @@
 #include <vector>
 
 #include "broker/sqs/messages/from_task.h"
+#include "penstock/v1/admin_service.pb.h"
+#include "penstock/v1/schedule_service.pb.h"
+#include "penstock/v1/throttle_service.pb.h"
 #include "penstock/v1/workflow_service.pb.h"
 #include "tests/compat/golden/handles.h"
 #include "tests/compat/golden/stepped_broker.h"
@@ -31,8 +34,18 @@ class ApiClient {
   }
 
   void CreateQueue(const std::string& queue, const QueueSettingsChange& settings = {});
+  // `text` is a CreateQueueRequest.
+  void ConfigureQueue(const std::string& text);
+  v1::Queue GetQueue(const std::string& queue);
+  void CreateThrottle(const std::string& text);
+  v1::Throttle GetThrottle(const std::string& name);
+  void CreateSchedule(const std::string& text);
+  v1::Schedule GetSchedule(const std::string& name);
+
   // `text` is a TaskSpec.
-  TaskId Enqueue(const std::string& text);
+  TaskId Enqueue(const std::string& text) { return Submit(text).results.at(0).task; }
+  EnqueueReply Submit(const std::string& text);
+  TaskId FindByKey(const std::string& queue, const std::string& unique_key);
   result_cache::LookupReply EnqueueCached(const std::string& queue, const std::string& key);
   // Returns the new version.
   uint64_t AdvanceCursor(const std::string& text);
@@ -45,6 +58,8 @@ class ApiClient {
   void Complete(Handle lease, const std::string& result);
   void Fail(Handle lease, const std::string& error_type);
   void Suspend(Handle lease, const std::string& step);
+  void Emit(Handle lease, const std::string& json);
+  std::vector<std::string> ReadOutput(TaskId task);
 
   v1::Step ApplyStep(Handle lease, const std::string& text);
   std::vector<std::string> StepResults(Handle lease, const std::string& step);

@@ -12,6 +12,7 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "tests/compat/golden/format5.h"
+#include "tests/compat/golden/format6.h"
 #include "tests/compat/golden/golden_dump.h"
 #include "tests/compat/golden/stepped_broker.h"
 #include "tests/support/file_damage.h"
@@ -65,13 +66,14 @@ TEST_P(GoldenTest, HoldsWhatItHeldAndIsNotTouchedByLooking) {
 TEST_P(GoldenTest, RunsWhatWaitsAndFitsTogetherAfterwards) {
   const auto data_dir = DataDir::Open(path_);
   ASSERT_TRUE(data_dir.ok()) << data_dir.status();
-  EXPECT_THAT(ReadFile(path_ + "/FORMAT"), ::testing::StartsWith("format=6\nmin_reader=6\n"));
+  EXPECT_THAT(ReadFile(path_ + "/FORMAT"), ::testing::StartsWith("format=7\nmin_reader=7\n"));
   RocksDbStoreOptions store_options;
   store_options.path = (*data_dir)->db_path();
   auto store = OpenRocksDbStore(store_options, nullptr);
   ASSERT_TRUE(store.ok()) << store.status();
   const CoreOptions options = SteppedBroker::Options();
   SteppedBroker broker(options, store->get(), AuditStore(options, **store).applied.time_micros);
+  if (FormatOf(GetParam()) >= 6) golden::FinishFormat6Work(broker, golden::ReadHandles(GetParam() + "/../handles.txt"));
   if (FormatOf(GetParam()) >= 5) golden::FinishFormat5Work(broker, golden::ReadHandles(GetParam() + "/../handles.txt"));
   const AuditReport before = AuditStore(options, **store);
   uint64_t alive = 0;
@@ -120,6 +122,24 @@ INSTANTIATE_TEST_SUITE_P(All, GoldenTest, ::testing::ValuesIn(GoldenFolders()), 
   return path.parent_path().filename().string() + "_" + path.filename().string();
 });
 
+TEST(GoldenFolders, QueuesOfFormat6KeepTheirSettingsUnderOtherDefaults) {
+  const TempFolder directory;
+  const std::string path = directory / "data";
+  std::filesystem::copy(SourcePath("tests/testdata/golden/v6/live"), path, std::filesystem::copy_options::recursive);
+  const auto data_dir = DataDir::Open(path);
+  ASSERT_TRUE(data_dir.ok()) << data_dir.status();
+  RocksDbStoreOptions store_options;
+  store_options.path = (*data_dir)->db_path();
+  auto store = OpenRocksDbStore(store_options, nullptr);
+  ASSERT_TRUE(store.ok()) << store.status();
+  CoreOptions options = SteppedBroker::Options();
+  options.queue_defaults.retry_policy.max_attempts = 11;
+  options.queue_defaults.run_timeout = 2 * kHour;
+  options.queue_defaults.result_retention = 10 * kMinute;
+  SteppedBroker broker(options, store->get(), AuditStore(options, **store).applied.time_micros);
+  golden::CheckFormat6Settings(broker);
+}
+
 TEST(GoldenFolders, EveryFormatHasThem) {
   std::set<std::string> formats;
   for (const std::string& folder : GoldenFolders()) {
@@ -127,7 +147,7 @@ TEST(GoldenFolders, EveryFormatHasThem) {
                    std::to_string(FormatOf(folder)));
   }
   EXPECT_THAT(formats, ::testing::IsSupersetOf({"v1 has format 1", "v2 has format 2", "v3 has format 3",
-                                                "v4 has format 4", "v5 has format 5"}));
+                                                "v4 has format 4", "v5 has format 5", "v6 has format 6"}));
   for (const std::string& format : formats) EXPECT_EQ(format[1], format.back()) << format;
   uint64_t bytes = 0;
   for (const auto& entry : std::filesystem::recursive_directory_iterator(SourcePath("tests/testdata/golden"))) {

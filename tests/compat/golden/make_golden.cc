@@ -21,6 +21,7 @@
 #include "penstock/v1/access_service.pb.h"
 #include "penstock/v1/bulk_service.pb.h"
 #include "tests/compat/golden/format5.h"
+#include "tests/compat/golden/format6.h"
 #include "tests/compat/golden/golden_dump.h"
 #include "tests/compat/golden/stepped_broker.h"
 
@@ -459,7 +460,9 @@ void Make(const std::string& to) {
   MakeLongLane(first);
   CompactABlock(first);
   UseFormat4(first);
-  golden::WriteHandles(golden::StartFormat5Work(first), to + "/handles.txt");
+  golden::Handles handles = golden::StartFormat5Work(first);
+  handles.merge(golden::StartFormat6Work(first));
+  golden::WriteHandles(handles, to + "/handles.txt");
   MakeThrottles(first);
   MakeLimits(first);
   RunWithCheckpoints(first);

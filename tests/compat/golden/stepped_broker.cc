@@ -68,7 +68,7 @@ void SteppedBroker::Advance(Span by) {
 }
 
 void SteppedBroker::Connect(std::vector<std::string> queues, std::vector<std::string> types, uint32_t credit,
-                            std::map<std::string, std::string> labels) {
+                            std::map<std::string, std::string> labels, std::vector<std::string> declared_schedules) {
   OpenSessionCommand open;
   open.stream = kStream;
   open.session_id = "golden-session";
@@ -80,6 +80,9 @@ void SteppedBroker::Connect(std::vector<std::string> queues, std::vector<std::st
   open.pid = 7;
   open.version = "0.1.0";
   open.labels = std::move(labels);
+  if (!declared_schedules.empty()) {
+    open.declared_schedules = std::make_shared<const std::vector<std::string>>(std::move(declared_schedules));
+  }
   open.lease = 12 * kHour;
   Do(open);
   Credit(credit);

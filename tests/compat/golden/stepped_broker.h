@@ -29,7 +29,7 @@ class SteppedBroker {
   void Advance(Span by);
   // Connects the worker, which handles `types` of `queues`, with so much credit.
   void Connect(std::vector<std::string> queues, std::vector<std::string> types, uint32_t credit,
-               std::map<std::string, std::string> labels = {});
+               std::map<std::string, std::string> labels = {}, std::vector<std::string> declared_schedules = {});
   // Breaks the worker's connection, and waits until its session has ended.
   void CrashWorker();
   void Credit(uint32_t credit);
