@@ -5,7 +5,7 @@ import subprocess
 from pathlib import Path
 
 _GIT = ("git", "-c", "safe.directory=*")
-# The compatibility probes are a frozen copy.
+# The compatibility probes are frozen.
 _CPP = ("*.cc", "*.h", ":!tests/compat/probes")
 # A line comment, a run of string literals, or any other token.
 _TOKEN = re.compile(rb"""//[^\n]*|(?:"(?:\\.|[^"\\\n])*"\s*)+|\d[\w']*|'(?:\\.|[^'\\\n])+'|\w+|\S""")
