@@ -46,9 +46,9 @@ penstock_check(cluster_combined_faults COMMAND ${here}/combined_faults.py
 penstock_check(cluster_partition_faults COMMAND ${here}/faults.py --partitions 2 FULL_ONLY REQUIRES ip ${options})
 penstock_check(cluster_machines COMMAND ${here}/machines_test.py FULL_ONLY FILTER unittest TIMEOUT 5400
   REQUIRES root ip etcdctl openssl ${options})
-penstock_check(cluster_upgrade COMMAND ${here}/upgrade.py FULL_ONLY PROPERTIES FIXTURES_REQUIRED release_ded253e ${options})
-penstock_check(spool_upgrade COMMAND ${here}/spool_upgrade.py FULL_ONLY REQUIRES python-grpc
-  PROPERTIES FIXTURES_REQUIRED release_ded253e ${options})
+# Its first run on a machine builds the old C++ libraries.
+penstock_check(cluster_upgrade COMMAND ${here}/upgrade.py FULL_ONLY TIMEOUT 5400
+  PROPERTIES FIXTURES_REQUIRED release_8c2ac4de RESOURCE_LOCK old_release_build ${options})
 penstock_check(cluster_status COMMAND ${here}/status_test.py DEFAULT Basics FILTER unittest REQUIRES etcdctl ${options})
 penstock_check(cluster_status_hosts COMMAND ${here}/status_hosts_test.py FULL_ONLY FILTER unittest REQUIRES ip ${options})
 penstock_check(cluster_etcd_auth COMMAND ${here}/etcd_auth_test.py DEFAULT Basics FILTER unittest REQUIRES etcdctl ${options})

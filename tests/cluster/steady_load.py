@@ -19,12 +19,12 @@ def broken_promises(counts):
 
 
 class SteadyLoad:
-    def __init__(self, cluster, *tls, queue_name="steady"):
+    def __init__(self, cluster, *tls, queue_name="steady", program=BIN / "steady_load"):
         self.gaps = []
         self.lines = queue.Queue()
         with open(cluster.folder / "load.log", "ab") as log:
             self.process = subprocess.Popen(
-                [BIN / "steady_load", cluster.endpoints, queue_name, *tls],
+                [program, cluster.endpoints, queue_name, *tls],
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 stderr=log,

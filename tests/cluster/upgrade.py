@@ -1,29 +1,34 @@
 #!/usr/bin/env python3
 """A rolling upgrade under load from a release to this build, with one and with two partitions.
 
-While versions are mixed, each version leads the other and copies its store, and this build takes over after a crash.
+The load uses the release's C++ libraries. While versions are mixed, each version leads the other and copies its
+store, and this build takes over after a crash.
 """
 
 import argparse
 import os
 import signal
 import sys
+import tempfile
 import unittest
+from pathlib import Path
 
 import cluster_paths  # noqa: F401 (sets the import path)
 
 from harness.cluster_case import PATIENT, ClusterCase
-from harness.old_build import FORMAT_4_RELEASE, old_programs_or_exit
+from harness.old_build import PREVIOUS_RELEASE, compile_with_release, extract, old_programs_or_exit
 from harness.paths import BIN
 from harness.waiting import until
 from poison import PoisonedQueue
 from steady_load import SteadyLoad, broken_promises
 
 COPIED = "a copy of the leader's store has arrived"
+LOAD_SOURCE = "tests/cluster/steady_load.cc"
 
 
 class RollingUpgrade(ClusterCase):
     old = None  # the directory of the release's programs
+    old_load = None
 
     def test_one_partition(self):
         self.roll(["steady"])
@@ -39,22 +44,22 @@ class RollingUpgrade(ClusterCase):
         self.queues, self.loads = queues, []
         self.tasks = [self.enqueue(queue=f"{queue}.kept") for queue in queues]
         for queue in queues:
-            self.loads.append(SteadyLoad(cluster, queue_name=queue))
+            self.loads.append(SteadyLoad(cluster, queue_name=queue, program=self.old_load))
             self.addCleanup(self.loads[-1].close)
 
         self.lead("a", "b")
         self.upgrade("c")
         status, demand = self.http("c", f"/demand?queue={queues[0]}.kept")
-        self.assertTrue(status == 503 or '"tasks": 1,' in demand, f"an old leader must not yield 0: {demand}")
+        self.assertTrue(status == 200 and '"tasks": 1,' in demand, demand)
         self.exercise("c", BIN)
         self.upgrade("b")
         cluster.end("a")
         self.await_flow()
-        self.start("a", self.old)
         self.cluster.setup["programs"] = str(BIN)
-        self.lead("b", "c")
         poisoned = PoisonedQueue(self)
         poisoned.make_suspects()
+        self.start("a", self.old)
+        self.lead("b", "c")
         self.exercise("a", self.old)
         self.upgrade("a")
         self.lead("a", "b")
@@ -75,11 +80,13 @@ class RollingUpgrade(ClusterCase):
     def exercise(self, name, programs):
         """The broker is the only one of its version, so whichever broker it deals with has the other version."""
         cluster = self.cluster
+        cluster.setup["programs"] = str(self.old)  # the new CLI refuses old brokers
         cluster.lose_disk(name)
         self.outgrow_logs()
         copies = cluster.log(name).count(COPIED)
         self.start(name, programs)
         until(f"{name} has copied each store", lambda: cluster.log(name).count(COPIED) >= copies + len(self.queues))
+        cluster.setup["programs"] = str(self.old)
         for asked in cluster.brokers:
             self.ok("task", "get", *self.tasks, "--timeout", "2m", at=asked)
 
@@ -117,9 +124,14 @@ class RollingUpgrade(ClusterCase):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("commit", nargs="?", default=FORMAT_4_RELEASE, help="the release; default: %(default)s")
-    RollingUpgrade.old = old_programs_or_exit(parser.parse_args().commit)
-    unittest.main(argv=sys.argv[:1], verbosity=2)
+    parser.add_argument("commit", nargs="?", default=PREVIOUS_RELEASE, help="the release; default: %(default)s")
+    commit = parser.parse_args().commit
+    RollingUpgrade.old = old_programs_or_exit(commit)
+    with tempfile.TemporaryDirectory() as directory:
+        extract(commit, Path(directory), LOAD_SOURCE)
+        RollingUpgrade.old_load = Path(directory, "steady_load")
+        compile_with_release(commit, Path(directory, LOAD_SOURCE), RollingUpgrade.old_load)
+        unittest.main(argv=sys.argv[:1], verbosity=2)
 
 
 if __name__ == "__main__":

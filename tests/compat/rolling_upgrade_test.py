@@ -1,4 +1,4 @@
-"""A rolling upgrade from 7bab2374, under continuous workflow and SQS traffic.
+"""A rolling upgrade from the previous release, under continuous workflow and SQS traffic.
 
 An upgraded broker is never stopped, and no old broker has to lead after it. The test therefore also holds for a build
 with a newer storage format. PENSTOCK_SEED repeats the choices of the SQS clients.
@@ -9,7 +9,7 @@ import os
 import random
 import signal
 
-from harness.old_build import FORMAT_5_RELEASE, old_programs
+from harness.old_build import PREVIOUS_RELEASE, old_programs
 from harness.paths import BIN
 from harness.task_cluster import Member
 from harness.tiers import main
@@ -30,7 +30,7 @@ class RollingUpgrade(SqsClusterCase):
         self.roll(signal.SIGKILL)
 
     def roll(self, leader_signal, *options):
-        old = old_programs(FORMAT_5_RELEASE)
+        old = old_programs(PREVIOUS_RELEASE)
         cluster = self.make(*options)
         cluster.setup["programs"] = str(old)
         cluster.start()

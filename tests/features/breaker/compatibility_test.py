@@ -1,12 +1,12 @@
 #!/usr/bin/python3
-"""Circuit breakers in backups, and with the brokers and workers of ded253e, which has none."""
+"""Circuit breakers in backups, and with the workers of the previous release."""
 
 import subprocess
 import tempfile
 
 from breaker_case import BreakerCase
 from harness.messages import child
-from harness.old_release import MixedCluster, OldWorkerCase
+from harness.old_release import OldWorkerCase
 from harness.paths import BIN
 from harness.tiers import main
 from harness.waiting import LIMIT, until
@@ -50,32 +50,6 @@ class OldWorker(BreakerCase, OldWorkerCase):
             self.assertEqual(self.open_circuits(), 1)
             self.assertEqual(self.result(self.start(child("h"), payloadJson={"number": number})), 2 * number)
         self.assertEqual(self.open_circuits(), 0)
-
-
-class OldBroker(BreakerCase, MixedCluster):  # type: ignore[misc]  # both fixtures define `refused`
-    def test_an_old_leader_is_reported_and_old_followers_replicate_circuits(self) -> None:
-        self.begin_mixed()
-        for name in "ac":
-            for verb in "create", "update":
-                flags = ["--queue=unused", "--max-running=1", "--circuit-breaker"]
-                run = self.cluster.penstock("throttle", verb, name, *flags, at=name)
-                self.assertNotEqual(run.returncode, 0)
-                self.assertIn("upgrade the broker", run.stderr)
-            self.use(name)
-            self.refused("unimplemented", self.b.grpc, "ResetThrottle", {"name": name})
-
-        self.lead("c", "b")
-        self.use("c")
-        self.create("q")
-        task = self.trip()
-        for name in "ab":
-            self.upgrade(name)
-        self.lead("a", "b")
-        self.use("a")
-        self.assertEqual(self.reason(task)["throttle"], "crm")
-        self.assertEqual(self.reset(), 1)
-        self.assertEqual(self.take("c").complete(), task)
-        self.verify()
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
-"""The broker and the data of 7bab2374, which stored no relations and kept the history of deleted queues."""
+"""The data of 7bab2374, which stored no relations and kept the history of deleted queues."""
 
-from deletion_case import BY_KEY, CACHED, KEY, DeletionCase, erasure
+from deletion_case import BY_KEY, CACHED, KEY, DeletionCase
 from harness.messages import child, graph, step
 from harness.old_build import FORMAT_5_RELEASE, old_programs
 from harness.tiers import main
@@ -10,16 +10,6 @@ from harness.tiers import main
 class Upgrade(DeletionCase):
     def setUp(self) -> None:
         self.on_disk(programs=old_programs(FORMAT_5_RELEASE))
-
-    def test_an_old_broker_rejects_the_new_requests(self) -> None:
-        task = self.start(child())
-        self.refused("unimplemented", self.b.grpc, "PreviewDeleteTask", {"taskId": task})
-        self.refused("invalid_argument", self.b.grpc, "DeleteTask", BY_KEY)
-        spec = {"action": "BULK_ACTION_DELETE", "filter": BY_KEY}
-        self.refused("invalid_argument", self.b.grpc, "StartSelectedBulkJob", {"spec": spec})
-        self.refused("failed_precondition", self.run_job, erasure())
-        self.crash()
-        self.assertTrue(self.exists(task))
 
     def test_the_result_of_an_old_child_needs_the_permission_for_all_queues(self) -> None:
         run = self.handler()

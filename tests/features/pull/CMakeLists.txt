@@ -7,5 +7,3 @@ penstock_check(pull_updates COMMAND ${here}/updates_test.py LABELS quick ${optio
 penstock_check(pull_tls COMMAND ${here}/tls_test.py BUILDS programs ${options})
 penstock_check(pull_shell_worker COMMAND ${here}/shell_worker_test.py DEFAULT --skip-slow REQUIRES curl jq COST 15 ${options})
 penstock_check(pull_cluster COMMAND ${here}/cluster_test.py Cluster FULL_ONLY BUILDS programs REQUIRES etcd COST 20 ${options})
-penstock_check(pull_upgrade COMMAND ${here}/cluster_test.py Upgrade FULL_ONLY BUILDS programs REQUIRES etcd
-  PROPERTIES FIXTURES_REQUIRED release_ded253e ${options})

@@ -1,11 +1,7 @@
 #!/usr/bin/python3
-"""The pull API through a follower, across a failover, with partitions and in a rolling upgrade."""
-
-import signal
+"""The pull API through a follower, across a failover and with partitions."""
 
 from harness.messages import lease_of
-from harness.old_build import FORMAT_4_RELEASE, old_programs
-from harness.paths import BIN
 from harness.task_cluster import TWO_PARTITIONS, TaskCluster
 from harness.tiers import main
 from pull_case import PullCase, ids
@@ -44,25 +40,6 @@ class Cluster(PullCluster):
             task, delivery = self.add(queue=queue), self.one(queues=[queue])
             self.assertEqual(ids(self.extend(delivery)["leases"]), [task])
             self.assertEqual(self.finish(delivery), [])
-
-
-class Upgrade(PullCluster):
-    def test_an_old_leader_rejects_polls_and_never_inherits_a_lease(self) -> None:
-        cluster = self.make(*TWO_PARTITIONS)
-        cluster.setup["programs"] = str(old_programs(FORMAT_4_RELEASE))
-        cluster.start()
-        cluster.begin()
-        self.lead("a", "b")
-        cluster.end("c", how=signal.SIGTERM)
-        cluster.setup["programs"] = str(BIN)
-        cluster.start("c")
-        cluster.await_well()
-        self.use("c")
-        task = self.add()
-        self.refused("unimplemented", self.lease)
-        self.lead("c", "b")
-        self.assertEqual(self.one()["taskId"], task)
-        self.refused("failed_precondition", self.call, "HandOverCluster", broker="a", partition=0)
 
 
 if __name__ == "__main__":

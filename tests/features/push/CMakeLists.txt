@@ -9,5 +9,4 @@ penstock_check(push_lost_results COMMAND ${run} lost_results_test.py ${options})
 penstock_check(push_protocol COMMAND ${run} protocol_test.py ${options})
 penstock_check(push_http2 COMMAND ${run} http2_test.py DEFAULT --skip-slow REQUIRES nginx openssl ${options})
 penstock_check(push_authentication COMMAND ${run} authentication_test.py REQUIRES openssl ${options})
-penstock_check(push_cluster COMMAND ${run} failover_test.py FULL_ONLY REQUIRES etcd
-  PROPERTIES FIXTURES_REQUIRED release_ded253e ${options})
+penstock_check(push_cluster COMMAND ${run} failover_test.py FULL_ONLY REQUIRES etcd ${options})

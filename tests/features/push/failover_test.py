@@ -1,6 +1,5 @@
-"""Callbacks with partitions, a failover and brokers of ded253e."""
+"""Callbacks with partitions and a failover."""
 
-from harness.old_build import FORMAT_4_RELEASE, old_programs
 from harness.task_cluster import TWO_PARTITIONS, TaskCluster
 from harness.tiers import main
 from harness.waiting import until
@@ -39,22 +38,6 @@ class Cluster(PushCase, TaskCluster):
         self.worker.terminate()
         self.assertEqual(self.worker.wait(), 0)
         self.verify()
-
-    def test_an_old_broker_delays_only_tasks_that_need_a_callback(self) -> None:
-        cluster = self.make()
-        cluster.setup["programs"] = str(old_programs(FORMAT_4_RELEASE))
-        cluster.start()
-        cluster.begin()
-        self.use(cluster.await_well())
-        self.connect_worker()
-        tasks = [self.send(queue="apart") for _ in range(2)]
-        plain = self.send(queue="apart", type="plain")
-        self.endpoint.next().respond(200, b"done")
-        self.assertEqual(self.output(plain), b"done")
-        until(lambda: all("does not support callbacks" in self.task_log(task) for task in tasks))
-        self.worker.terminate()
-        self.assertEqual(self.worker.wait(), 0)
-        self.assertEqual((self.files / "worker.log").read_text().count("does not support callbacks"), 1)
 
 
 if __name__ == "__main__":

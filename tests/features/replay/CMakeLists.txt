@@ -21,7 +21,7 @@ penstock_replay_check(cpp BUILDS replay_interpreter)
 
 function(penstock_old_release_check language class)
   penstock_check(replay_old_release_${language} COMMAND python3 ${here}/old_release_test.py ${class} FULL_ONLY
-    FILTER unittest BUILDS programs ${ARGN} PROPERTIES FIXTURES_REQUIRED release_7bab2374)
+    FILTER unittest BUILDS programs ${ARGN} PROPERTIES FIXTURES_REQUIRED release_8c2ac4de)
 endfunction()
 
 penstock_old_release_check(python Python REQUIRES python-venv COST 60 PROPERTIES RESOURCE_LOCK python)

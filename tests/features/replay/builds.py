@@ -1,19 +1,16 @@
-"""Builds each interpreter with the library of 7bab2374 and with the current one."""
+"""Builds each interpreter with the previous release's library and with the current one."""
 
-import os
-import re
-import shlex
+import shutil
 import subprocess
 import sys
 from pathlib import Path
 from typing import NamedTuple
 
 from deployment import Command
-from harness.old_build import FORMAT_5_RELEASE, extract, old_worker_build
+from harness.old_build import PREVIOUS_RELEASE, compile_with_release, extract
 from harness.paths import BIN, ROOT
 
 INTERPRETERS = Path("tests/features/replay/interpreters")
-NEWER_API = re.compile(r"// begin newer API.*?// end newer API", re.DOTALL)
 
 
 class Commands(NamedTuple):
@@ -52,25 +49,14 @@ def go(old: Path) -> Commands:
 
 def cpp(old: Path) -> Commands:
     _extract(old, "interpreter.cc")
-    compile_worker(old_worker_build(FORMAT_5_RELEASE), old / INTERPRETERS / "interpreter.cc", old / "old")
+    compile_with_release(PREVIOUS_RELEASE, old / INTERPRETERS / "interpreter.cc", old / "old")
     return Commands([old / "old"], [BIN / "replay_interpreter"])
 
 
-def compile_worker(build: Path, source: Path, program: Path) -> None:
-    """Uses the include directories and libraries of that build's penstock-worker."""
-    commands = subprocess.check_output(["ninja", "-t", "commands", "penstock-worker"], cwd=build, text=True)
-    includes = dict.fromkeys(word for word in shlex.split(commands) if word.startswith("-I/"))
-    includes |= dict.fromkeys(f"-I{path}" for path in re.findall(r"-isystem (\S+)", commands))
-    link = shlex.split(commands.splitlines()[-1])
-    libraries = [word for word in link if re.fullmatch(r"-l.*|[^-].*\.(a|so[.\d]*)", word)]
-    compiler = os.environ.get("CXX", "c++")
-    subprocess.run([compiler, "-std=c++20", *includes, source, *libraries, "-o", program], cwd=build, check=True)
-
-
 def _extract(old: Path, interpreter: str, *paths: str) -> None:
-    extract(FORMAT_5_RELEASE, old, "CMakeLists.txt", "LICENSE", "proto", *paths)
+    extract(PREVIOUS_RELEASE, old, "CMakeLists.txt", "LICENSE", "proto", *paths)
     (old / INTERPRETERS).mkdir(parents=True)
-    (old / INTERPRETERS / interpreter).write_text(NEWER_API.sub("", (ROOT / INTERPRETERS / interpreter).read_text()))
+    shutil.copy(ROOT / INTERPRETERS / interpreter, old / INTERPRETERS)
 
 
 def _run(*command: str | Path) -> None:

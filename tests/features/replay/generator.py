@@ -1,6 +1,5 @@
 """Generates a program from a seed."""
 
-import enum
 import itertools
 import random
 from dataclasses import dataclass, replace
@@ -15,14 +14,6 @@ MAX_DEPTH = 3
 TARGET_STEPS = 7
 
 
-class Profile(enum.IntEnum):
-    """Each profile includes the features of those before it."""
-
-    BASIC = 1  # what 7bab2374 executes correctly
-    RELEASED = 2  # everything for which 7bab2374 has an API
-    ALL = 3
-
-
 @dataclass(frozen=True)
 class _Context:
     depth: int = 0
@@ -34,21 +25,18 @@ class _Context:
     caught: tuple[str, ...] = ()
 
 
-def generate(seed: int, profile: Profile = Profile.ALL) -> Block:
-    return _Generator(seed, profile).program()
+def generate(seed: int) -> Block:
+    return _Generator(seed).program()
 
 
 class _Generator:
-    def __init__(self, seed: int, profile: Profile) -> None:
+    def __init__(self, seed: int) -> None:
         self.random = random.Random(seed)
-        self.profile = profile
         self.steps = 0
         self.conditions = ["=timeout"]
         self.constructs = [self.try_catch, self.parallel, self.loop, self.branch]
-        if profile >= Profile.RELEASED:
-            self.constructs += [self.try_catch, self.completed, self.race, self.reminders, self.timeout]
-        if profile >= Profile.ALL:
-            self.constructs += [self.select, self.saga]
+        self.constructs += [self.try_catch, self.completed, self.race, self.reminders, self.timeout]
+        self.constructs += [self.select, self.saga]
         # A few consecutive seeds cover every construct.
         self.first = self.constructs[seed % len(self.constructs)]
 
@@ -69,8 +57,7 @@ class _Generator:
         if context.depth < MAX_DEPTH and self.steps < TARGET_STEPS and self.chance(0.7 / (1 + context.depth)):
             return self.random.choice(self.constructs)(replace(context, depth=context.depth + 1))
         node = self.step(context, "run", "run", "run", "run", "call", "sleep", "signal")
-        retried = not context.in_try and (self.profile >= Profile.RELEASED or not context.concurrent)
-        if node["op"] == "run" and "fails" not in node and retried and self.chance(0.15):
+        if node["op"] == "run" and "fails" not in node and not context.in_try and self.chance(0.15):
             node.update(fails=1, label=self.random.choice(LABELS))
         return [node]
 
@@ -89,7 +76,7 @@ class _Generator:
             node["ms"] = self.random.choice((1, 10, 60))
         if op == "call" and self.chance(0.5 if CHILD in context.caught else 0 if context.contained else 0.1):
             node.update(fails=ALWAYS, label=CHILD)
-        if op == "run" and self.profile >= Profile.RELEASED:
+        if op == "run":
             self.plan_failures(node, context)
         return node
 
@@ -99,7 +86,7 @@ class _Generator:
             node.update(fails=self.random.choice((1, 1, ALWAYS)), label=self.random.choice(caught))
         elif not context.contained and self.chance(0.25 if caught else 0.06):
             node.update(fails=self.random.choice((1, 2, ALWAYS)), label=self.random.choice(LABELS))
-        if self.profile >= Profile.ALL and self.chance(0.2):
+        if self.chance(0.2):
             # The longest backoff can suspend the handler.
             attempts, ms = self.random.choice([(2, 1), (3, 1), (3, 10)] * 3 + [(2, 2000)])
             node.update(attempts=attempts, ms=ms)
@@ -135,7 +122,7 @@ class _Generator:
 
     def parallel(self, context: _Context) -> Block:
         count = self.random.randint(2, 3)
-        if self.profile >= Profile.RELEASED and self.chance(0.6 if context.caught else 0.1):
+        if self.chance(0.6 if context.caught else 0.1):
             branches = [[self.step(context, "run", "run", "call") for _ in range(1 + n % 2)] for n in range(count)]
         else:
             branches = [self.block(replace(context, concurrent=True, contained=True, caught=())) for _ in range(count)]

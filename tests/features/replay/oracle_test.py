@@ -4,7 +4,7 @@ import unittest
 from dataclasses import replace
 
 import oracle
-from generator import Profile, generate
+from generator import generate
 from history import Effect, History
 from programs import TASK_ATTEMPTS, walk
 
@@ -138,8 +138,8 @@ class OracleTest(unittest.TestCase):
 
 
 class GeneratorTest(unittest.TestCase):
-    def features(self, profile):
-        nodes = [node for seed in range(1, 23) for node in walk(generate(seed, profile))]
+    def features(self):
+        nodes = [node for seed in range(1, 23) for node in walk(generate(seed))]
         return {word for node in nodes for word in (node["op"], *(field for field in node if node[field]))}
 
     def test_a_seed_determines_its_program(self):
@@ -149,10 +149,7 @@ class GeneratorTest(unittest.TestCase):
     def test_the_default_seeds_use_every_feature(self):
         steps = {"run", "sleep", "signal", "call", "defer", "timer", "select", "fails", "attempts", "releases"}
         control_flow = {"if", "loop", "try", "rethrow", "finally", "parallel", "completed", "race"}
-        self.assertEqual((steps | control_flow) - self.features(Profile.ALL), set())
-
-    def test_the_released_profile_needs_no_new_api(self):
-        self.assertEqual(self.features(Profile.RELEASED) & {"select", "defer", "attempts"}, set())
+        self.assertEqual((steps | control_flow) - self.features(), set())
 
 
 if __name__ == "__main__":

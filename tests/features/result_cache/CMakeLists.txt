@@ -6,7 +6,4 @@ penstock_check(result_cache_stored_keys COMMAND ${here}/stored_keys_test.py FULL
   PROPERTIES FIXTURES_REQUIRED release_7bab2374 ${options})
 penstock_check(result_cache_features COMMAND ${here}/features_test.py DEFAULT --skip-slow COST 15 ${options})
 penstock_check(result_cache_cluster COMMAND ${here}/cluster_test.py FULL_ONLY REQUIRES etcd COST 30 ${options})
-penstock_check(result_cache_leadership COMMAND ${here}/leadership_test.py FULL_ONLY REQUIRES etcd etcdctl COST 45
-  PROPERTIES FIXTURES_REQUIRED release_7bab2374 ${options})
-penstock_check(result_cache_upgrade COMMAND ${here}/upgrade_test.py FULL_ONLY REQUIRES etcd
-  PROPERTIES FIXTURES_REQUIRED release_ded253e ${options})
+penstock_check(result_cache_leadership COMMAND ${here}/leadership_test.py FULL_ONLY REQUIRES etcd etcdctl COST 45 ${options})

@@ -10,8 +10,7 @@ from cache_case import POLICY, CacheCase, status_of
 from harness.broker import Refused
 from harness.cluster_case import ClusterCase
 from harness.messages import child
-from harness.old_build import FORMAT_5_RELEASE, old_programs
-from harness.old_release import MixedCluster
+from harness.task_cluster import TaskCluster
 from harness.tiers import main
 from harness.waiting import until
 from local_cluster import ETCD_CLIENTS, LocalCluster
@@ -20,7 +19,7 @@ HITS = 40
 LOOKUP = {"task": child(cache=POLICY)}
 
 
-class Leadership(CacheCase, MixedCluster):  # type: ignore[misc]  # both fixtures define `refused`
+class Leadership(CacheCase, TaskCluster):  # type: ignore[misc]  # both fixtures define `refused`
     def make(self, *options: str, **sizes: Any) -> LocalCluster:
         return ClusterCase.make(self, "--cluster.failover-after", "5s", *options, **sizes)
 
@@ -41,16 +40,10 @@ class Leadership(CacheCase, MixedCluster):  # type: ignore[misc]  # both fixture
             self.look("hit")
         return self.revision() - before
 
-    def test_hits_write_nothing_even_with_followers_of_the_previous_release(self) -> None:
-        cluster = self.make()
-        cluster.setup["programs"] = str(old_programs(FORMAT_5_RELEASE))
-        cluster.start()
-        cluster.begin()
+    def test_hits_write_nothing(self) -> None:
+        self.begin()
         self.fill_on("a")
-        self.assertGreaterEqual(self.writes_during_hits(), HITS)
-        self.upgrade("c")
-        self.lead("c")
-        self.use("a")
+        self.use("c")
         until("only heartbeats write to etcd", lambda: self.writes_during_hits() < HITS / 2)
 
     def test_a_deposed_leader_serves_no_invalidated_result(self) -> None:

@@ -12,7 +12,6 @@ penstock_sqs_check(port_cluster json port_cluster_test.py FULL_ONLY TIMEOUT 900 
 penstock_sqs_check(disconnect json disconnect_test.py DEFAULT --skip-slow FULL_REQUIRES etcd)
 penstock_sqs_check(dev_port json dev_port_test.py)
 penstock_sqs_check(nginx json nginx_test.py REQUIRES nginx)
-penstock_sqs_check(port_upgrade json port_upgrade_test.py FULL_ONLY REQUIRES etcd PROPERTIES FIXTURES_REQUIRED release_ded253e)
 
 penstock_sqs_check(messages json messages_test.py)
 penstock_sqs_check(messages_query query messages_test.py)

@@ -9,8 +9,6 @@ endforeach()
 foreach(name permissions formats program_errors diagnostics unique_key)
   penstock_check(cli_${name} AREA cli COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cli_${name}_test.py BUILDS programs ${options})
 endforeach()
-penstock_check(cli_old_broker AREA cli COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cli_old_broker_test.py BUILDS programs FULL_ONLY
-  PROPERTIES FIXTURES_REQUIRED release_7bab2374 ${options})
 penstock_check(cli_workflow AREA cli COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cli_workflow_test.py DEFAULT --skip-slow BUILDS programs ${options})
 penstock_check(cli_workflow_file AREA cli COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cli_workflow_file_test.py BUILDS programs
   ${options})

@@ -11,7 +11,6 @@ foreach(name compensation values warnings)
   penstock_check(workflow_${name} COMMAND ${here}/${name}_test.py LABELS quick BUILDS programs TIMEOUT 900 ${options})
 endforeach()
 penstock_check(workflow_cluster COMMAND ${here}/cluster_test.py FULL_ONLY BUILDS programs REQUIRES etcd COST 30 ${options})
-penstock_check(workflow_upgrade COMMAND ${here}/upgrade_test.py FULL_ONLY BUILDS programs REQUIRES etcd
-  PROPERTIES FIXTURES_REQUIRED release_ded253e ${options})
+penstock_check(workflow_old_worker COMMAND ${here}/old_worker_test.py FULL_ONLY BUILDS programs ${options})
 penstock_check(workflow_stored_graphs COMMAND ${here}/stored_graphs_test.py FULL_ONLY
   PROPERTIES FIXTURES_REQUIRED release_7bab2374 ${options})

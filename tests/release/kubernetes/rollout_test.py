@@ -7,12 +7,14 @@ from pathlib import Path
 from unittest import mock
 
 from fixture import KubernetesTest
+from harness.old_build import old_worker_build
 from release import WAIT, Release
 from tools import (
     CHART,
     PLAINTEXT,
     RELEASED,
     TIMEOUT_SECONDS,
+    WITHOUT_ROLLOUT_CONTROLLER,
     CommandError,
     eventually,
     plaintext_for,
@@ -41,9 +43,10 @@ class Rollout(KubernetesTest):
         eventually(f"{name} is down", lambda: not release.pods(name)[0].ready)
 
     def test_upgrade_from_the_released_chart_while_members_are_down(self) -> None:
+        old_worker_build(RELEASED)  # now, so that it does not delay a pod
         with self.release("released") as release:
             release.chart = released_chart(release.directory)
-            release.upgrade("small", "cluster", "workers", f"image.tag={RELEASED}")
+            release.upgrade("small", "cluster", "workers", f"image.tag={RELEASED},workerDefaults.image.tag={RELEASED}")
             release.chart = CHART
             with self.no_task_is_lost(release), ThreadPoolExecutor() as pool:
                 members = ("penstock-etcd-0", "penstock-0")
@@ -61,8 +64,8 @@ class Rollout(KubernetesTest):
 
     def test_an_older_image_and_rollback_to_the_released_chart(self) -> None:
         with self.release("pinned") as release:
-            release.chart = released_chart(release.directory)
-            release.upgrade("small", "cluster", f"image.tag={RELEASED}")
+            release.chart = released_chart(release.directory, WITHOUT_ROLLOUT_CONTROLLER)
+            release.upgrade("small", "cluster", f"image.tag={WITHOUT_ROLLOUT_CONTROLLER}")
             task = release.enqueue("mail", "kept")
             release.chart = CHART
             self.assertIn("NO BROKER IS UPDATED", release.upgrade(wait=False))

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from containers import image_bundle
-from harness.old_build import old_programs
-from tools import RELEASED, CommandError, Json, run
+from harness.old_build import old_programs, old_worker_build
+from tools import RELEASED, WITHOUT_ROLLOUT_CONTROLLER, CommandError, Json, run
 
 
 @dataclass
@@ -36,7 +36,7 @@ def _unpack(image: str, root: Path) -> list[Json]:
     repository, _, tag = image.rpartition(":")
     programs = _bind(penstock / "opt/penstock", "/opt/penstock")
     root.mkdir()
-    if repository == "localhost/penstock" and tag != RELEASED:
+    if repository == "localhost/penstock" and tag not in (RELEASED, WITHOUT_ROLLOUT_CONTROLLER):
         # runc creates mount points in the root, so only the large directories are shared.
         run("cp", "--archive", *(path for path in penstock.iterdir() if path.name not in ("opt", "usr")), root)
         return [programs, _bind(penstock / "usr", "/usr")]
@@ -44,7 +44,12 @@ def _unpack(image: str, root: Path) -> list[Json]:
         (root / name).symlink_to(f"usr/{name}")
     shutil.copytree("/etc/alternatives", root / "etc/alternatives", symlinks=True)
     if repository == "localhost/penstock":
-        return [_bind("/usr", "/usr"), _bind(old_programs(RELEASED), "/opt/penstock/bin")]
+        return [_bind("/usr", "/usr"), _bind(old_programs(tag), "/opt/penstock/bin")]
+    if repository == "localhost/application" and tag == RELEASED:
+        (root / "opt/penstock/bin").mkdir(parents=True)
+        for program in (old_programs(tag) / "penstock", old_worker_build(tag) / "bin/penstock-worker"):
+            shutil.copy(program, root / "opt/penstock/bin")
+        return [_bind("/usr", "/usr")]
     extras = {
         "localhost/application": programs,
         # The directory stands in for a bucket.

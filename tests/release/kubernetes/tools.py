@@ -10,7 +10,7 @@ from typing import Any, TypeVar
 
 import yaml
 
-from harness.old_build import FORMAT_5_RELEASE, extract
+from harness.old_build import FORMAT_5_RELEASE, PREVIOUS_RELEASE, extract
 
 Json = dict[str, Any]
 T = TypeVar("T")
@@ -19,7 +19,8 @@ ROOT = Path(__file__).resolve().parents[3]
 CHART = ROOT / "deploy/helm/penstock"
 BIN = Path(os.environ["PENSTOCK_BIN"])
 # The commit of the previous release, which is also the tag of its image.
-RELEASED = FORMAT_5_RELEASE
+RELEASED = PREVIOUS_RELEASE
+WITHOUT_ROLLOUT_CONTROLLER = FORMAT_5_RELEASE
 PLAINTEXT = "insecure.allowPlaintext=true"
 # Only ends a test that hangs.
 TIMEOUT_SECONDS = 600
@@ -62,9 +63,9 @@ def plaintext_for(chart: Path) -> tuple[str, ...]:
     return (PLAINTEXT,) if has_value else ()
 
 
-def released_chart(directory: Path) -> Path:
-    """Extracts the previous release's chart."""
-    extract(RELEASED, directory / "released", "deploy/helm")
+def released_chart(directory: Path, commit: str = RELEASED) -> Path:
+    """Extracts a release's chart."""
+    extract(commit, directory / "released", "deploy/helm")
     return directory / "released/deploy/helm/penstock"
 
 

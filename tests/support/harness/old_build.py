@@ -4,6 +4,8 @@ import argparse
 import fcntl
 import hashlib
 import os
+import re
+import shlex
 import shutil
 import subprocess
 import sys
@@ -12,7 +14,8 @@ from unittest import SkipTest
 
 from harness.paths import ROOT
 
-FORMAT_4_RELEASE = "ded253e"
+PREVIOUS_RELEASE = "8c2ac4de"
+# Writes the data for the tests of migrations from format 5.
 FORMAT_5_RELEASE = "7bab2374"
 PROGRAMS = ("penstock-broker", "penstock")
 SKIP_EXIT_CODE = 77
@@ -21,9 +24,6 @@ CMAKE_OPTIONS = (
     "-GNinja",
     "-DCMAKE_BUILD_TYPE=Debug",
     "-DCMAKE_CXX_FLAGS_DEBUG=-O0",
-    # As in the presets of ded253e. Later releases merge their sources themselves, and ignore these two.
-    "-DCMAKE_UNITY_BUILD=ON",
-    "-DCMAKE_UNITY_BUILD_BATCH_SIZE=10",
     "-DPENSTOCK_INSTALL=OFF",
     "-DPENSTOCK_WERROR=OFF",
     *(f"-DPENSTOCK_BUILD_{part}=OFF" for part in ("DASHBOARD", "EXAMPLES", "RELAY", "TESTS")),
@@ -65,6 +65,18 @@ def old_worker_build(commit: str) -> Path:
         if not (source / "build/bin/penstock-worker").exists():
             _compile(commit, source, lock.fileno(), "penstock-worker")
     return source / "build"
+
+
+def compile_with_release(commit: str, source: Path, program: Path) -> None:
+    """Uses the include directories and libraries of the release's penstock-worker."""
+    build = old_worker_build(commit)
+    commands = subprocess.check_output(["ninja", "-t", "commands", "penstock-worker"], cwd=build, text=True)
+    includes = dict.fromkeys(word for word in shlex.split(commands) if word.startswith("-I/"))
+    includes |= dict.fromkeys(f"-I{path}" for path in re.findall(r"-isystem (\S+)", commands))
+    link = shlex.split(commands.splitlines()[-1])
+    libraries = [word for word in link if re.fullmatch(r"-l.*|[^-].*\.(a|so[.\d]*)", word)]
+    compiler = os.environ.get("CXX", "c++")
+    subprocess.run([compiler, "-std=c++20", *includes, source, *libraries, "-o", program], cwd=build, check=True)
 
 
 def extract(commit: str, directory: Path, *paths: str) -> None:

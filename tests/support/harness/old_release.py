@@ -1,4 +1,4 @@
-"""Fixtures that run the brokers and the Python worker of ded253e."""
+"""Fixtures that run the brokers and the Python worker of the previous release."""
 
 import signal
 import subprocess
@@ -6,7 +6,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from harness.old_build import FORMAT_4_RELEASE, extract, old_programs
+from harness.old_build import PREVIOUS_RELEASE, extract, old_programs
 from harness.paths import BIN
 from harness.task_case import TaskCase
 from harness.task_cluster import TWO_PARTITIONS, TaskCluster
@@ -32,10 +32,10 @@ class MixedCluster(TaskCluster):
         self.cluster.start(name)
         self.cluster.await_well()
 
-    def begin_mixed(self, release: str = FORMAT_4_RELEASE) -> None:
+    def begin_mixed(self) -> None:
         """Starts the old leaders a and b, and the upgraded follower c."""
         cluster = self.make(*TWO_PARTITIONS)
-        cluster.setup["programs"] = str(old_programs(release))
+        cluster.setup["programs"] = str(old_programs(PREVIOUS_RELEASE))
         cluster.start()
         cluster.begin()
         self.lead("a", "b")
@@ -46,7 +46,7 @@ class OldWorkerCase(TaskCase):
     def start_old_worker(self) -> None:
         """The worker doubles the `number` of tasks of the type h, and fails if it is negative."""
         directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        extract(FORMAT_4_RELEASE, directory, "CMakeLists.txt", "LICENSE", "proto", "client/python")
+        extract(PREVIOUS_RELEASE, directory, "CMakeLists.txt", "LICENSE", "proto", "client/python")
         subprocess.run([sys.executable, "-m", "venv", directory / "env"], check=True)
         python = directory / "env/bin/python"
         subprocess.run([python, "-m", "pip", "install", "--quiet", directory / "client/python"], check=True)

@@ -29,13 +29,11 @@ struct Unavailable : EffectError {
   using EffectError::EffectError;
 };
 
-// begin newer API
 template <class Error>
 void RegisterError() {
   penstock::RegisterStepException<Error>([](const Error& error) { return std::to_string(error.code); },
                                          [](const std::string& code) { return Error(std::stoi(code), ""); });
 }
-// end newer API
 
 void ThrowIfError(const absl::Status& status) {
   if (!status.ok()) throw absl::BadStatusOrAccess(status);
@@ -80,7 +78,6 @@ class Runner {
 
 Runner runner;
 
-// begin newer API
 // Runs functions on threads, and returns their results in order of completion. The destructor cancels the rest.
 class Completions {
  public:
@@ -113,7 +110,6 @@ class Completions {
   std::deque<std::future<std::string>> ended_;
   std::vector<std::jthread> threads_;
 };
-// end newer API
 
 std::string Text(const Json& node, const char* field) { return node.at(field).get<std::string>(); }
 absl::Duration Time(const Json& node) { return absl::Milliseconds(node.value("ms", 0)); }
@@ -132,9 +128,7 @@ struct Steps {
   penstock::NewTask Child(const Json& node) const { return {.type = "child", .payload = Effect(node).dump()}; }
 
   std::string Entry(TaskContext& context, const Json& node) const {
-    // begin newer API
     if (Text(node, "op") == "select") return Select(context, node);
-    // end newer API
     return Name(node) + "=" + Value(context, node) + ";";
   }
 
@@ -148,9 +142,7 @@ struct Steps {
       return value.value_or("timeout").get<std::string>();
     }
     if (op == "sleep") ThrowIfError(context.Sleep(Name(node), Time(node)));
-    // begin newer API
     if (op == "defer") ThrowIfError(context.Defer(Name(node), Child(node)));
-    // end newer API
     return "";
   }
 
@@ -162,16 +154,13 @@ struct Steps {
       if (Text(response, "error") == "Declined") throw Declined(code, Text(response, "message"));
       throw Unavailable(code, Text(response, "message"));
     };
-    // begin newer API
     if (cancellable || node.contains("attempts")) {
       return context.Step(Name(node), {.max_attempts = node.value("attempts", 0), .initial_backoff = Time(node)}, body)
           .value();
     }
-    // end newer API
     return context.Step(Name(node), [&] { return body(context.stop_token()); }).value();
   }
 
-  // begin newer API
   std::string Select(TaskContext& context, const Json& node) const {
     std::vector<penstock::SelectCase> cases;
     for (const Json& step : node.at("steps")) {
@@ -184,7 +173,6 @@ struct Steps {
     return winner.case_name + "=" + (winner.value.data.empty() ? "" : winner.As<Json>().value().get<std::string>()) +
            ";";
   }
-  // end newer API
 };
 
 struct Labelled {
@@ -192,8 +180,7 @@ struct Labelled {
   std::string detail = {};
 };
 
-// `node` is the `try` that has caught the error.
-Labelled LabelOf(const std::exception_ptr& thrown, const Json& node) {
+Labelled LabelOf(const std::exception_ptr& thrown) {
   try {
     std::rethrow_exception(thrown);
   } catch (const Declined& error) {
@@ -202,9 +189,6 @@ Labelled LabelOf(const std::exception_ptr& thrown, const Json& node) {
     return {"Unavailable:" + std::to_string(error.code), std::string(":") + error.what()};
   } catch (const absl::BadStatusOrAccess& access) {
     return {penstock::ChildFailureOf(access.status()) ? "Child" : ""};
-  } catch (const std::exception& error) {
-    if (node.value("message", "") != error.what()) return {};
-    return {node.at("labels").front().get<std::string>(), std::string(":") + error.what()};
   } catch (...) {
     return {};
   }
@@ -231,12 +215,10 @@ class Interpreter {
       Try(node, scope);
     } else if (op == "parallel") {
       Parallel(node, scope);
-      // begin newer API
     } else if (op == "race" && Text(node.at("steps").back(), "op") == "timer") {
       RaceTimer(node.at("steps").front(), node.at("steps").back(), steps);
     } else if (op == "race" || op == "completed") {
       Concurrently(node, steps);
-      // end newer API
     } else if (op != "interrupt") {
       trace_ += steps.Entry(context_, node);
     } else if (scope == Text(node, "scope")) {
@@ -250,14 +232,14 @@ class Interpreter {
       Block(node.at(block), scope);
       return nullptr;
     } catch (...) {
-      if (LabelOf(std::current_exception(), node).label.empty()) throw;
+      if (LabelOf(std::current_exception()).label.empty()) throw;
       return std::current_exception();
     }
   }
 
   void Try(const Json& node, const std::string& scope) {
     std::exception_ptr error = ErrorOfBlock(node, "body", scope);
-    const Labelled caught = error ? LabelOf(error, node) : Labelled();
+    const Labelled caught = error ? LabelOf(error) : Labelled();
     if (node.at("labels").get<std::set<std::string>>().contains(caught.label)) {
       trace_ += "caught=" + caught.label + caught.detail + ";";
       const std::exception_ptr next = ErrorOfBlock(node, "catch", scope);
@@ -289,7 +271,6 @@ class Interpreter {
     for (const Interpreter& copy : copies) trace_ += copy.trace_.substr(common);
   }
 
-  // begin newer API
   void Concurrently(const Json& node, const Steps& steps) {
     Completions completions(context_);
     for (const Json& step : node.at("steps")) {
@@ -310,7 +291,6 @@ class Interpreter {
     stop.request_stop();
     trace_ += in_time ? entry.get() : steps.Name(timer) + "=;";
   }
-  // end newer API
 
   TaskContext& context_;
   std::string trace_;
@@ -332,10 +312,8 @@ absl::StatusOr<Json> RunChild(TaskContext& context, const Json& effect) {
 }  // namespace
 
 int main() {
-  // begin newer API
   RegisterError<Declined>();
   RegisterError<Unavailable>();
-  // end newer API
   penstock::Worker worker({.queues = {"replay"}, .concurrency = 256});
   penstock::RegisterJson(worker, "program", RunProgram);
   penstock::RegisterJson(worker, "child", RunChild);

@@ -20,12 +20,12 @@ import (
 )
 
 type node struct {
-	Op, Name, Signal, Contains, Scope, Message string
-	Attempts, Ms, Times, Style                 int
-	Rethrow                                    bool
-	Labels                                     []string
-	Steps, Then, Else, Body, Catch, Finally    []node
-	Branches                                   [][]node
+	Op, Name, Signal, Contains, Scope       string
+	Attempts, Ms, Times, Style              int
+	Rethrow                                 bool
+	Labels                                  []string
+	Steps, Then, Else, Body, Catch, Finally []node
+	Branches                                [][]node
 }
 
 func (n node) duration() time.Duration { return time.Duration(n.Ms) * time.Millisecond }
@@ -103,9 +103,7 @@ func runStep(ctx context.Context, n node, scope, trace string) (entry string, er
 			got, err := ask(ctx, effect(ctx, name, trace))
 			return got.Value, err
 		},
-			// begin newer API
 			penstock.RunOptions{MaxAttempts: n.Attempts, Retry: penstock.RetryPolicy{InitialBackoff: n.duration()}},
-		// end newer API
 		)
 	case "sleep":
 		err = penstock.Sleep(ctx, name, n.duration())
@@ -122,7 +120,6 @@ func runStep(ctx context.Context, n node, scope, trace string) (entry string, er
 		case <-ctx.Done():
 			err = ctx.Err()
 		}
-	// begin newer API
 	case "defer":
 		err = penstock.Defer(ctx, name, child.With(effect(ctx, name, trace)))
 	case "select":
@@ -136,7 +133,6 @@ func runStep(ctx context.Context, n node, scope, trace string) (entry string, er
 		if winner, err = penstock.Select(ctx, name, cases); err == nil {
 			name, err = winner.Case, winner.Decode(&value)
 		}
-		// end newer API
 	default:
 		log.Fatal("unknown op ", n.Op)
 	}
@@ -188,9 +184,6 @@ func runNode(ctx context.Context, n node, scope string, trace *string) (err erro
 func runTry(ctx context.Context, n node, scope string, trace *string) error {
 	err := runBlock(ctx, n.Body, scope, trace)
 	label, detail := labelOf(err)
-	if err != nil && err.Error() == n.Message {
-		label, detail = n.Labels[0], ":"+n.Message
-	}
 	if slices.Contains(n.Labels, label) {
 		*trace += "caught=" + label + detail + ";"
 		if next := runBlock(ctx, n.Catch, scope, trace); next != nil || !n.Rethrow {
@@ -210,11 +203,9 @@ func runParallel(ctx context.Context, n node, scope string, trace *string) error
 		branches = append(branches, func(ctx context.Context) error { return runBlock(ctx, block, scope, &traces[i]) })
 	}
 	run := penstock.Parallel
-	// begin newer API: in 7bab2374, a waiting step returns an error, which cancels the group's other steps.
 	if n.Style%2 == 1 {
 		run = runGroup
 	}
-	// end newer API
 	if err := run(ctx, branches...); err != nil {
 		return err
 	}

@@ -3,9 +3,7 @@ import { createInterface } from 'node:readline';
 import { setTimeout } from 'node:timers/promises';
 import { ChildFailed, defineTask, RejectError, Worker } from '../../../../client/typescript/src/index';
 import type { SelectCase, TaskContext } from '../../../../client/typescript/src/index';
-// begin newer API
 import { after, onSignal } from '../../../../client/typescript/src/index';
-// end newer API
 
 /** Has the fields of all kinds of nodes. */
 interface Node extends Record<'steps' | 'body' | 'then' | 'else' | 'catch' | 'finally', Node[]> {
@@ -14,7 +12,6 @@ interface Node extends Record<'steps' | 'body' | 'then' | 'else' | 'catch' | 'fi
   signal: string;
   contains: string;
   scope: string;
-  message?: string;
   attempts?: number;
   ms?: number;
   times: number;
@@ -130,7 +127,7 @@ class Branch {
     try {
       await this.block(node.body, scope);
     } catch (error) {
-      const label = (error as Error).message === node.message ? node.labels[0]! : labelOf(error);
+      const label = labelOf(error);
       if (!node.labels.includes(label)) throw error;
       this.trace += label === 'Child' ? 'caught=Child;' : `caught=${label}:${(error as Error).message};`;
       await this.block(node.catch, scope);
