@@ -16,7 +16,6 @@ import penstock
 from penstock import Fetched, NewTask, errors
 from penstock._proto import task_pb2 as task_pb
 from penstock._proto import task_service_pb2 as pb
-from penstock._proto import throttle_service_pb2 as throttle_pb
 from penstock.testing import FakeContext, TestBroker, TestQueue
 from worker_support import warnings_in
 
@@ -197,21 +196,6 @@ def test_invalidation_and_fallback_follow_the_middleware(monkeypatch: pytest.Mon
     assert (fallback.queue, fallback.key, fallback.max_age.seconds) == ("acme", "k", 9)
 
 
-def test_an_old_broker_is_reported(monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture) -> None:
-    Script(
-        monkeypatch,
-        enqueued(None),
-        enqueued(None),
-        throttle_pb.GetThrottleResponse(),
-        throttle_pb.UpdateThrottleResponse(),
-    )
-    client = penstock.Client()
-    assert [first_day.using(client).enqueue(2030, month).cache for month in (5, 6)] == [None, None]
-    assert caplog.text.count("no result cache") == 1
-    with pytest.raises(errors.FailedPrecondition, match="without its circuit breaker"):
-        client.throttles.upsert("crm", max_running=1, circuit_breaker={})
-
-
 @pytest.mark.parametrize(
     ("breaker", "message"),
     [
@@ -300,33 +284,3 @@ def test_too_many_defaults_are_reported(penstock_broker: TestBroker, caplog: pyt
     assert warnings_in(caplog) == []
     wide.invalidate()
     assert warnings_in(caplog) == ["partial-invalidation"]
-
-
-@pytest.mark.parametrize("method", ["enqueue", "fetch"])
-@pytest.mark.parametrize(
-    ("headers", "policy", "varies"),
-    [
-        ({"tenant": "a"}, {}, True),
-        ({"baggage": "sentry-a=1, tenant=a"}, {}, True),
-        ({"Tenant": "a"}, {"key": "k", "vary": ["tenant"]}, True),
-        ({"tenant": "a"}, {"key": "k"}, False),
-        ({"tenant": "a"}, {"vary": []}, False),
-        ({"X-B3-Sampled": "1", "traceparent": "t", "baggage": "sentry-a=1"}, {}, False),
-    ],
-)
-def test_a_broker_that_ignores_headers_is_reported(
-    method: str, headers: Any, policy: Any, varies: bool, penstock_broker: TestBroker, monkeypatch: Any, caplog: Any
-) -> None:
-    def add_headers(task: NewTask) -> NewTask:
-        task.options["headers"] = headers
-        return task
-
-    monkeypatch.setattr("penstock._outgoing._middleware", [add_headers])
-    client, task = penstock_broker.client(), first_day.options(cache=policy).with_args(2030, 5)
-    assert ("#vary-" in str(client.enqueue_many([NewTask("reports", "plain"), task])[1].cache)) == varies
-    with TestQueue():
-        client.enqueue(task)
-    assert warnings_in(caplog) == []
-    Script(monkeypatch, enqueued(pb.CacheLookup(status=pb.CACHE_STATUS_HIT, key="k", cached=OLD)))
-    getattr(client, method)(task)
-    assert warnings_in(caplog) == ["old-broker"] * varies

@@ -46,7 +46,7 @@ def test_not_leader_opens_a_new_connection_and_drains_the_old_one() -> None:
         try:
             with penstock.Client(address) as client:
                 connection = client._core.connection
-                connection._route.in_cluster = True
+                connection._route.in_cluster = connection.protocol_checked = True
                 old = connection.way().link
                 with Stream(
                     connection, "TaskService/WatchTask", WatchTaskRequest(), lambda data, _: (data, False), False

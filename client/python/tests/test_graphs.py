@@ -4,16 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import pickle
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from datetime import date
 from typing import assert_type
 
-import grpc
 import pytest
 
 import penstock
-from penstock import Client, Context, Handlers, NewTask, Reject, Step, Worker, Workflow, default_client, errors
+from penstock import Context, Handlers, NewTask, Reject, Step, Worker, Workflow, default_client, errors
 from penstock.testing import TestBroker, TestQueue
 from worker_support import PATIENCE, until
 
@@ -192,16 +190,3 @@ def test_a_bulk_job_selects_the_children_of_one_workflow(penstock_broker: TestBr
     assert client.wait_task(first, PATIENCE).dead_reason == "child_failed"
     with Worker(tasks):
         assert second.wait(PATIENCE) == [date(2027, 2, 1)]
-
-
-def test_workflow_filters_are_not_sent_to_a_broker_that_would_ignore_them() -> None:
-    with ThreadPoolExecutor(1) as pool:
-        server = grpc.server(pool)  # has no WorkflowService
-        port = server.add_insecure_port("127.0.0.1:0")
-        server.start()
-        with Client(f"127.0.0.1:{port}") as client:
-            with pytest.raises(errors.Unimplemented, match="filters parent and workflows"):
-                client.bulk.start("cancel", "q", parent="0000000000001")
-            with pytest.raises(errors.Unimplemented, match="filters parent and workflows"):
-                asyncio.run(client.as_async().list_page("q", workflows=True))
-        server.stop(None).wait()

@@ -415,6 +415,7 @@ def test_a_reader_that_reconnects_waits_for_an_overloaded_broker() -> None:
         server.start()
         try:
             with penstock.Client(f"127.0.0.1:{port}") as client, client.stream("id", timeout=PATIENCE) as stream:
+                client._core.connection.protocol_checked = True
                 assert [next(stream), next(stream)] == [OutputItem(position=n, value=0) for n in (1, 2)]
         finally:
             server.stop(None).wait()

@@ -99,7 +99,7 @@ def test_dropped_baggage_is_reported(caplog: Log) -> None:
     assert warnings_in(caplog) == ["dropped-trace-header"]
 
 
-def test_retrying_a_compensated_graph_is_skipped_or_reported(penstock_broker: TestBroker, caplog: Log) -> None:
+def test_retrying_a_compensated_graph_is_skipped_or_refused(penstock_broker: TestBroker) -> None:
     worker, client, flow = Worker(queues=["q"]), default_client(), penstock.Workflow("order")
     succeed, fail = worker.task("succeed")(lambda: None), worker.task("fail", max_attempts=1)(lambda: 1 / 0)
     charge = flow.add(succeed.options(step_name="charge"))
@@ -110,5 +110,6 @@ def test_retrying_a_compensated_graph_is_skipped_or_reported(penstock_broker: Te
     job = client.bulk.start("retry", "q", states=["dead"])
     assert client.bulk.wait(job.job_id).compensated_workflow_ids == [task]
     assert len({job, job}) == 1  # its lists leave it hashable
-    client.retry_workflow(task)
-    assert warnings_in(caplog) == ["compensated-retry"]
+    with pytest.raises(penstock.errors.FailedPrecondition):
+        client.retry_workflow(task)
+    client.retry_workflow(task, from_step="charge")

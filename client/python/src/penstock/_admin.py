@@ -10,17 +10,17 @@ from typing import Any, TypedDict
 from penstock import _admin_models as models
 from penstock._calls import Method
 from penstock._convert import assign, read
-from penstock._lookup import detect_old_broker
+from penstock._masks import map_change, nested_change
 from penstock._names import check_names
 from penstock._new_task import NewTask, require_new_task
-from penstock._operations import Operation, fill_filter, nothing, probe_for, require_values
+from penstock._operations import Operation, fill_filter, nothing, require_values
 from penstock._proto import admin_service_pb2 as admin_pb
 from penstock._proto import bulk_service_pb2 as bulk_pb
 from penstock._proto import schedule_service_pb2 as schedule_pb
 from penstock._proto import task_pb2 as task_pb
 from penstock._proto import throttle_service_pb2 as throttle_pb
 from penstock._times import Seconds, to_datetime
-from penstock.errors import FailedPrecondition, InvalidArgument
+from penstock.errors import InvalidArgument
 
 _PAGE = 1_000
 
@@ -79,26 +79,15 @@ _RELEASE_KEY = Method("AdminService/ReleaseKey", admin_pb.ReleaseKeyResponse)
 def _read_queue(message: admin_pb.Queue) -> models.Queue:
     queue = read(models.Queue, message)
     if not queue.settings["max_stored_bytes"]:
-        del queue.settings["max_stored_bytes"]  # An older broker would reject it in an update.
+        del queue.settings["max_stored_bytes"]
     return queue
 
 
 def _queue(response: Any) -> models.Queue:
     queue = _read_queue(response.queue)
     if not queue.settings["dead_letter_queue"]:
-        del queue.settings["dead_letter_queue"]  # An older broker would reject it in an update.
+        del queue.settings["dead_letter_queue"]
     return queue
-
-
-def _newer_settings(settings: admin_pb.QueueSettings) -> set[str]:
-    """The settings in use that an older broker ignores in CreateQueue."""
-    values = {
-        "dead_letter_queue": settings.dead_letter_queue,
-        "events": settings.events.queue,
-        "max_stored_bytes": settings.max_stored_bytes,
-        "max_retention": settings.max_retention.ToNanoseconds(),
-    }
-    return {name for name, value in values.items() if value}
 
 
 def create_queue(name: str, settings: Mapping[str, Any]) -> Operation[models.Queue]:
@@ -106,16 +95,7 @@ def create_queue(name: str, settings: Mapping[str, Any]) -> Operation[models.Que
     assign(request.queue, "name", name)
     check_names(settings, models.QueueSettings.__annotations__, "a queue")
     _fill(request.queue.settings, settings)
-
-    def created(response: Any) -> models.Queue:
-        if ignored := _newer_settings(request.queue.settings) - _newer_settings(response.queue.settings):
-            raise FailedPrecondition(
-                f"the queue was created without {', '.join(sorted(ignored))}, which this broker does not support; "
-                "upgrade the broker, then update the queue"
-            )
-        return _queue(response)
-
-    return Operation(_CREATE_QUEUE, request, created)
+    return Operation(_CREATE_QUEUE, request, _queue)
 
 
 def get_queue(name: str) -> Operation[models.Queue]:
@@ -131,13 +111,15 @@ def _page(items: str, made: type[Any]) -> Callable[[Any], tuple[list[Any], str]]
     return lambda response: ([read(made, item) for item in getattr(response, items)], response.next_page_token)
 
 
-def update_queue(name: str, settings: Mapping[str, Any]) -> Operation[models.Queue]:
-    request = admin_pb.UpdateQueueRequest()
+def update_queue(name: str, settings: Mapping[str, Any], *, allow_missing: bool = False) -> Operation[models.Queue]:
+    request = admin_pb.UpdateQueueRequest(allow_missing=allow_missing)
     assign(request.queue, "name", name)
     check_names(settings, models.QueueSettings.__annotations__, "a queue")
-    _fill(request.queue.settings, settings)
-    # Named, so that 0 and None count too.
-    request.update_mask.paths.extend(f"settings.{setting}" for setting in settings)
+    for setting, given in settings.items():
+        change = nested_change if setting in ("retry_policy", "events") else map_change
+        value, paths = change(f"settings.{setting}", given)
+        _fill(request.queue.settings, {setting: value})
+        request.update_mask.paths.extend(paths)
     return Operation(_UPDATE_QUEUE, request, _queue)
 
 
@@ -289,20 +271,12 @@ def _throttle(response: Any) -> models.Throttle:
     return read(models.Throttle, response.throttle)
 
 
-def _stored_throttle(settings: Mapping[str, Any], response: Any) -> models.Throttle:
-    if settings.get("circuit_breaker") is not None and not response.throttle.HasField("circuit_breaker"):
-        raise FailedPrecondition("the broker stored the throttle without its circuit breaker; upgrade the broker")
-    if settings.get("unit") and not response.throttle.unit:
-        raise FailedPrecondition("the broker stored the throttle without its unit; upgrade the broker")
-    return _throttle(response)
-
-
 def create_throttle(name: str, settings: Mapping[str, Any]) -> Operation[models.Throttle]:
     request = throttle_pb.CreateThrottleRequest()
     assign(request.throttle, "name", name)
     check_names(settings, models.ThrottleSettings.__annotations__, "a throttle")
     _fill(request.throttle, settings)
-    return Operation(_CREATE_THROTTLE, request, lambda response: _stored_throttle(settings, response))
+    return Operation(_CREATE_THROTTLE, request, _throttle)
 
 
 def update_throttle(name: str, settings: Mapping[str, Any]) -> Operation[models.Throttle]:
@@ -314,7 +288,7 @@ def update_throttle(name: str, settings: Mapping[str, Any]) -> Operation[models.
             setattr(request, _WITHOUT[setting], True)
     if settings.get("unit", "") is None:
         request.unit = ""
-    return Operation(_UPDATE_THROTTLE, request, lambda response: _stored_throttle(settings, response))
+    return Operation(_UPDATE_THROTTLE, request, _throttle)
 
 
 def get_throttle(name: str) -> Operation[models.Throttle]:
@@ -352,10 +326,10 @@ def start_job(
     fill_filter(request.spec.filter, queue, filter, options)
     if action == "delete" and task_pb.TASK_STATE_COMPLETED in request.spec.filter.states:
         require_values(filter, filter)
-    if request.spec.filter.unique_key:  # an older broker rejects this call, but would ignore the key in StartBulkJob
+    if request.spec.filter.unique_key:
         selected = bulk_pb.StartSelectedBulkJobRequest(spec=request.spec, request_id=request.request_id)
-        return Operation(_START_SELECTED_JOB, selected, _job, guard=detect_old_broker)
-    return Operation(_START_JOB, request, _job, probe_for(request.spec.filter))
+        return Operation(_START_SELECTED_JOB, selected, _job)
+    return Operation(_START_JOB, request, _job)
 
 
 def get_job(job: str) -> Operation[models.BulkJob]:

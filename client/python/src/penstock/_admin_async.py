@@ -47,9 +47,9 @@ class AsyncQueues:
         """Makes a queue with settings. Without them a queue appears with its first task."""
         return await self._do(admin.create_queue(name, settings))
 
-    async def upsert(self, name: str, **settings: Unpack[models.QueueSettings]) -> models.Queue:
-        """Creates the queue, or changes the given settings."""
-        return await _call_sequence.run_async(_upsert.queue(name, settings), self._do)
+    async def upsert(self, name: str, **settings: Unpack[models.QueueChange]) -> models.Queue:
+        """Like `update`, but creates a missing queue."""
+        return await self._do(admin.update_queue(name, settings, allow_missing=True))
 
     async def get(self, name: str) -> models.Queue:
         """The queue with its settings and counts."""
@@ -59,9 +59,9 @@ class AsyncQueues:
         """All queues, by their names."""
         return await _all(self._do, admin.list_queues)
 
-    async def update(self, name: str, **settings: Unpack[models.QueueSettings]) -> models.Queue:
-        """Changes the settings that are named."""
-        return await _call_sequence.run_async(_upsert.update_queue(name, settings), self._do)
+    async def update(self, name: str, **settings: Unpack[models.QueueChange]) -> models.Queue:
+        """Changes only what is named, also within nested settings. None resets a setting or removes a group weight."""
+        return await self._do(admin.update_queue(name, settings))
 
     async def pause(self, name: str, *, duration: Seconds | None = None, **part: Unpack[Part]) -> None:
         """Hands out no more tasks of the queue, or of one type, group or key of it. By default until `resume`."""

@@ -47,9 +47,9 @@ class Queues:
         """Makes a queue with settings. Without them a queue appears with its first task."""
         return self._do(admin.create_queue(name, settings))
 
-    def upsert(self, name: str, **settings: Unpack[models.QueueSettings]) -> models.Queue:
-        """Creates the queue, or changes the given settings."""
-        return _call_sequence.run(_upsert.queue(name, settings), self._do)
+    def upsert(self, name: str, **settings: Unpack[models.QueueChange]) -> models.Queue:
+        """Like `update`, but creates a missing queue."""
+        return self._do(admin.update_queue(name, settings, allow_missing=True))
 
     def get(self, name: str) -> models.Queue:
         """The queue with its settings and counts."""
@@ -59,9 +59,9 @@ class Queues:
         """All queues, by their names."""
         return _all(self._do, admin.list_queues)
 
-    def update(self, name: str, **settings: Unpack[models.QueueSettings]) -> models.Queue:
-        """Changes the settings that are named."""
-        return _call_sequence.run(_upsert.update_queue(name, settings), self._do)
+    def update(self, name: str, **settings: Unpack[models.QueueChange]) -> models.Queue:
+        """Changes only what is named, also within nested settings. None resets a setting or removes a group weight."""
+        return self._do(admin.update_queue(name, settings))
 
     def pause(self, name: str, *, duration: Seconds | None = None, **part: Unpack[Part]) -> None:
         """Hands out no more tasks of the queue, or of one type, group or key of it. By default until `resume`."""

@@ -59,7 +59,50 @@ class QueueSettings(TypedDict, total=False):
     max_crashes: int
     dead_letter_queue: str
     events: EventSettings | None
-    """`update` replaces it as a whole, and `upsert` keeps unnamed fields. None turns events off."""
+
+
+class RetryPolicyChange(TypedDict, total=False):
+    """The fields of a `RetryPolicy` to change. None resets one."""
+
+    max_attempts: int | None
+    initial_backoff: Seconds | None
+    multiplier: float | None
+    max_backoff: Seconds | None
+    jitter: float | None
+    backoff: Backoff | None
+
+
+class EventSettingsChange(TypedDict, total=False):
+    """The fields of `EventSettings` to change. None resets one."""
+
+    queue: str
+    states: list[Literal["completed", "cancelled", "dead"]] | None
+    include_result: bool | None
+
+
+class QueueChange(TypedDict, total=False):
+    """The `QueueSettings` to change. None resets a setting to the broker's default."""
+
+    durability: Literal["sync", "relaxed"] | None
+    retry_policy: RetryPolicyChange | RetryPolicy | None
+    result_retention: Seconds | None
+    cancelled_retention: Seconds | None
+    dead_retention: Seconds | None
+    late_threshold: Seconds | None
+    run_timeout: Seconds | None
+    dead_key_policy: Literal["release", "block"] | None
+    group_weights: Mapping[str, float | None] | None
+    """Groups that are not named keep their weights. None removes a weight, and `{}` removes all."""
+    max_waiting: int | None
+    max_waiting_bytes: int | None
+    max_stored_bytes: int | None
+    max_retention: Seconds | None
+    overflow_policy: Literal["reject", "drop_oldest"] | None
+    keep_input: bool | None
+    max_crashes: int | None
+    dead_letter_queue: str | None
+    events: EventSettingsChange | EventSettings | None
+    """None turns events off."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -131,6 +174,8 @@ class Queue:
     pauses: list[QueuePause]
     dead_letter_sources: list[str] = field(default_factory=list)
     """The queues that have this one as their `dead_letter_queue`."""
+    chosen_settings: list[str] = field(default_factory=list)
+    """The settings that were set for this queue, such as "retry_policy.max_attempts". The others follow the broker."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -177,10 +222,12 @@ class Schedule:
     failed_total: int
     error: str
     error_time: datetime | None
+    suspended: bool = False
+    """It does not fire, because the workers that declared it were replaced by workers that do not."""
 
 
 class ThrottleRate(TypedDict, total=False):
-    """So many units start in a period, and after a rest `burst` of them at once."""
+    """At most `tasks` units start in any period. With `burst`, that many may start at once after an idle time."""
 
     tasks: int
     period: Seconds
@@ -274,3 +321,7 @@ class BulkJob:
     """For a deletion that includes completed tasks: their children and events."""
     running: int = 0
     """For such a deletion: the matching tasks that stay because they are running."""
+    superseded: int = 0
+    """The skipped tasks that were not redriven because a newer task has their unique key."""
+    expired: int = 0
+    """The skipped tasks that were not redriven because they have expired."""

@@ -106,7 +106,7 @@ class AsyncClient:
         future, done = waiter()
         part = self._core.part(queue, type, payload, options, done)
         await self._send(part)
-        return make_id(AsyncTaskId, (await future)[0], self, result, part, options)
+        return make_id(AsyncTaskId, (await future)[0], self, result, part)
 
     async def enqueue_many(
         self, tasks: Iterable[NewTask[T]], *, timeout: Seconds | None = None
@@ -119,7 +119,7 @@ class AsyncClient:
         part = self._core.part_of_many(tasks, timeout, done)
         await self._send(part)
         return [
-            make_id(AsyncTaskId, enqueued, self, task._result, part, task.options, index)
+            make_id(AsyncTaskId, enqueued, self, task._result, part, index)
             for index, (task, enqueued) in enumerate(zip(tasks, await future, strict=True))
         ]
 
@@ -152,7 +152,7 @@ class AsyncClient:
         enqueued = await asyncio.to_thread(spool.enqueue, part)
         if enqueued is None:
             return None
-        return make_id(AsyncTaskId, enqueued, self, task._result, part, task.options)
+        return make_id(AsyncTaskId, enqueued, self, task._result, part)
 
     async def flush_spool(self, timeout: Seconds | None = None) -> SpoolStatus:
         """Delivers all spooled tasks, or raises `errors.DeadlineExceeded`. Check `failed` in the result."""
@@ -183,11 +183,11 @@ class AsyncClient:
         """The task when it is finished, however it ended, or when the time has passed."""
         return await self._wait(task, self._core.deadline(timeout), False)
 
-    async def _wait(self, task: str, deadline: float, until_failure: bool) -> models.TaskInfo:
+    async def _wait(self, task: str, deadline: float, until_failure: bool, task_type: str = "") -> models.TaskInfo:
         if _intercept.current is not None:
             await _intercept.current.before_wait(task)
         future, done = waiter()
-        wait = self._core.waits.start(task, deadline, until_failure, done)
+        wait = self._core.waits.start(task, task_type, deadline, until_failure, done)
         try:
             info: models.TaskInfo = await future
         except asyncio.CancelledError:
@@ -253,9 +253,12 @@ class AsyncClient:
         """Tasks of a queue as they finish. The first update has none: from then on none is missed."""
         return AsyncStream(operations.subscribe(self._core, queue, type, states))
 
-    async def cancel(self, task: str, reason: str = "") -> bool:
-        """True: the task waited and is cancelled. False: its handler or its children were asked to stop."""
-        return await self._do(operations.cancel(task, reason))
+    async def cancel(self, task: str, reason: str = "", *, force: bool = False) -> bool:
+        """True: the task waited and is cancelled. False: its handler or its children were asked to stop.
+
+        A task that other callers have joined through the result cache is cancelled only with `force`.
+        """
+        return await self._do(operations.cancel(task, reason, force))
 
     async def retry(self, task: str) -> None:
         """Runs a scheduled or retryable task now, and a dead one again."""
@@ -264,58 +267,122 @@ class AsyncClient:
     async def rerun(self, task: str) -> AsyncTaskId[Any]:
         """Enqueues the input of a finished task once more, if it was kept (`keep_input`)."""
         made = await self._do(operations.rerun(task, uuid.uuid4().hex))
-        return make_id(AsyncTaskId, pb.EnqueueResult(task_id=made), self, Any, None, {})
+        return make_id(AsyncTaskId, pb.EnqueueResult(task_id=made), self, Any, None)
 
     async def update(self, task: str, *, revision: int | None = None, **changes: Unpack[TaskChange]) -> models.Changed:
-        """Changes a task that waits; what is not named stays, and None takes away what it had."""
+        """Changes only what is named of a waiting task. None resets an option, or removes one entry of a dict."""
         return await self._do(operations.update(task, revision, changes), changes.get("timeout"))
 
     async def delete(self, task: str, *, dry_run: bool = False) -> models.Deletion:
         """Deletes a task that is not running, with its data, children and events. A dry run only counts them."""
         return await self._do(_deletion.delete(task, dry_run))
 
-    async def get_by_key(self, queue: str, unique_key: str, *, include_payload: bool = False) -> models.TaskInfo:
-        """Returns the task that holds a unique key, or else the newest retained task with it."""
-        return await self._do(_lookup.get(queue, unique_key, include_payload))
+    async def get_by_key(
+        self,
+        queue: str,
+        unique_key: str,
+        *,
+        task_type: str | None = None,
+        group: str | None = None,
+        include_payload: bool = False,
+    ) -> models.TaskInfo:
+        """Returns the task that holds a unique key, or else the newest retained task with it.
 
-    async def wait_by_key(self, queue: str, unique_key: str, timeout: Seconds = 30.0, *, type: Any = Any) -> Any:
+        If tasks of several types or groups have the key, this raises `errors.FailedPrecondition` unless `task_type` and
+        `group` select one. `group=""` selects the tasks without a group.
+        """
+        return await self._do(_lookup.get(_lookup.Key(queue, unique_key, task_type, group), include_payload))
+
+    async def wait_by_key(
+        self,
+        queue: str,
+        unique_key: str,
+        timeout: Seconds = 30.0,
+        *,
+        task_type: str | None = None,
+        group: str | None = None,
+        type: Any = Any,
+    ) -> Any:
         """Like `wait`, for the task that the key selects when the call starts."""
-        return awaited_result(await self.wait_task_by_key(queue, unique_key, timeout), timeout, type)
+        return awaited_result(
+            await self.wait_task_by_key(queue, unique_key, timeout, task_type=task_type, group=group), timeout, type
+        )
 
-    async def wait_task_by_key(self, queue: str, unique_key: str, timeout: Seconds = 30.0) -> models.TaskInfo:
+    async def wait_task_by_key(
+        self,
+        queue: str,
+        unique_key: str,
+        timeout: Seconds = 30.0,
+        *,
+        task_type: str | None = None,
+        group: str | None = None,
+    ) -> models.TaskInfo:
         """Like `wait_task`, for the task that the key selects when the call starts."""
         deadline = self._core.deadline(timeout)
-        task = await self._do(_lookup.start_wait(queue, unique_key), call_timeout(deadline))
+        task = await self._do(
+            _lookup.start_wait(_lookup.Key(queue, unique_key, task_type, group)), call_timeout(deadline)
+        )
         return task if task.finished else await self._wait(task.id, deadline, False)
 
-    def watch_by_key(self, queue: str, unique_key: str) -> AsyncStream[models.TaskInfo]:
+    def watch_by_key(
+        self, queue: str, unique_key: str, *, task_type: str | None = None, group: str | None = None
+    ) -> AsyncStream[models.TaskInfo]:
         """Like `watch`, for the task that the key selects when the iteration starts."""
-        return AsyncStream(_lookup.watch(self._core, queue, unique_key))
+        return AsyncStream(_lookup.watch(self._core, _lookup.Key(queue, unique_key, task_type, group)))
 
-    async def explain_by_key(self, queue: str, unique_key: str) -> models.Explanation:
+    async def explain_by_key(
+        self, queue: str, unique_key: str, *, task_type: str | None = None, group: str | None = None
+    ) -> models.Explanation:
         """Like `explain`, for the task that `get_by_key` returns."""
-        return await self._do(_lookup.explain(queue, unique_key))
+        return await self._do(_lookup.explain(_lookup.Key(queue, unique_key, task_type, group)))
 
-    async def cancel_by_key(self, queue: str, unique_key: str, reason: str = "") -> bool:
+    async def cancel_by_key(
+        self,
+        queue: str,
+        unique_key: str,
+        reason: str = "",
+        *,
+        task_type: str | None = None,
+        group: str | None = None,
+        force: bool = False,
+    ) -> bool:
         """Like `cancel`, for the task that `get_by_key` returns."""
-        return await self._do(_lookup.cancel(queue, unique_key, reason))
+        return await self._do(_lookup.cancel(_lookup.Key(queue, unique_key, task_type, group), reason, force))
 
-    async def delete_by_key(self, queue: str, unique_key: str, *, dry_run: bool = False) -> models.Deletion:
+    async def delete_by_key(
+        self,
+        queue: str,
+        unique_key: str,
+        *,
+        task_type: str | None = None,
+        group: str | None = None,
+        dry_run: bool = False,
+    ) -> models.Deletion:
         """Like `delete`, for all retained tasks with the key."""
-        return await self._do(_deletion.delete_by_key(queue, unique_key, dry_run))
+        return await self._do(_deletion.delete_by_key(_lookup.Key(queue, unique_key, task_type, group), dry_run))
 
     async def signal(self, task: str, name: str, value: Any = None, *, request_id: str | None = None) -> None:
         """Sends a signal to an unfinished task, which keeps it until a step waits for it.
 
         Calls with the same `request_id` within 10 minutes send one signal. The client's own retries always do.
         """
-        await self._do(workflows.signal(name, value, request_id, task_id=task))
+        await self._do(workflows.signal(name, value, request_id, task))
 
     async def signal_by_key(
-        self, queue: str, unique_key: str, name: str, value: Any = None, *, request_id: str | None = None
+        self,
+        queue: str,
+        unique_key: str,
+        name: str,
+        value: Any = None,
+        *,
+        task_type: str | None = None,
+        group: str | None = None,
+        request_id: str | None = None,
     ) -> str:
         """Sends a signal to the task that holds a unique key, and returns its id."""
-        return await self._do(workflows.signal(name, value, request_id, queue=queue, unique_key=unique_key))
+        return await self._do(
+            workflows.signal(name, value, request_id, _lookup.Key(queue, unique_key, task_type, group))
+        )
 
     async def get_workflow(self, task: str, *, include_values: bool = False, step: str | None = None) -> WorkflowInfo:
         """Returns the steps and unread signals of a task, and on request their values.
@@ -335,14 +402,10 @@ class AsyncClient:
         return await self._do(generic_call(method, request), timeout)
 
     async def _do(self, operation: Operation[T], timeout: Seconds | None = None) -> T:
-        if operation.probe is not None:
-            with operations.probing():
-                await self._do(operation.probe, timeout)
         future, done = waiter()
         call = self._core.calls.start(operation.method, operation.request, self._core.deadline(timeout), done)
         try:
-            with operation.guard():
-                return operation.read(await future)
+            return operation.read(await future)
         except asyncio.CancelledError:
             call.cancel()
             raise

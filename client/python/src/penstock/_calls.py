@@ -14,7 +14,7 @@ from typing import Any, Generic, TypeVar
 
 import grpc
 
-from penstock import _backoff, _fork, _intercept, _timer
+from penstock import _backoff, _fork, _intercept, _protocol, _timer
 from penstock._clock import monotonic
 from penstock._connection import Connection, Way
 from penstock._gevent import start_daemon
@@ -83,8 +83,10 @@ class Calls:
                 way = connection.way()
                 started = monotonic()
                 timeout = max(deadline - started, 0.001)
+                checking = not connection.protocol_checked
+                path, body = (_protocol.PATH, b"") if checking else (method.path, request)
                 with way.link:
-                    response, made = way.link.transport.call(method.path, request, timeout, connection.token.metadata())
+                    response, made = way.link.transport.call(path, body, timeout, connection.token.metadata())
             except grpc.RpcError as failure:
                 error = connection.failed(way, failure, started)
                 del failure
@@ -96,9 +98,12 @@ class Calls:
                 continue
             else:
                 if response is not None:
+                    connection.succeeded(way, made)
+                    if checking:
+                        connection.check_protocol(response)
+                        continue
                     if attempts is not None:
                         attempts.on_taken()
-                    connection.succeeded(way, made)
                     return method.parse(response)
                 error = connection.failed(way, made)
             finally:
@@ -108,9 +113,11 @@ class Calls:
                 raise Cancelled("the client was closed; the outcome is unknown")
             if isinstance(error, Cancelled) and connection.generation != generation:
                 connection.wait_for_fork()
-                if method.once:
+                if method.once and not checking:
                     raise Unavailable("the process was forked during the call; the outcome is unknown")
                 continue
+            if checking:
+                error = _protocol.translate(error)
             if on_failure is not None:
                 on_failure(error, way)
             if attempts is None:
@@ -259,7 +266,9 @@ class Call:
             timeout = max(self._deadline - monotonic(), 0.001)
             with way.link:
                 metadata = connection.token.metadata()
-                future = way.link.transport.start(self._method.path, self._request, timeout, metadata)
+                checking = not connection.protocol_checked
+                path, body = (_protocol.PATH, b"") if checking else (self._method.path, self._request)
+                future = way.link.transport.start(path, body, timeout, metadata)
                 way.link.enter()  # until _answered
         except (InvalidArgument, FailedPrecondition) as error:
             connection.end()
@@ -268,10 +277,10 @@ class Call:
             connection.end()
             return connection.run(self.send)
         self._future = future
-        future.add_done_callback(functools.partial(self._answered, way, monotonic()))
+        future.add_done_callback(functools.partial(self._answered, way, monotonic(), checking))
         return None
 
-    def _answered(self, way: Way, started: float, future: Any) -> None:
+    def _answered(self, way: Way, started: float, checking: bool, future: Any) -> None:
         way.link.leave()
         connection = self._calls.connection
         self._future = None
@@ -279,6 +288,8 @@ class Call:
             connection.succeeded(way, future)
             del future
             connection.end()
+            if checking:
+                return self._checked(response)
             self._attempts.on_taken()
             return self._done(self._method.parse(response))
         error = connection.failed(way, future, started)
@@ -286,16 +297,23 @@ class Call:
         closed_for_fork = isinstance(error, Cancelled) and connection.generation != self._generation
         connection.end()
         if closed_for_fork and not connection.closed and not self._cancelled:
-            if not self._method.once:
+            if checking or not self._method.once:
                 return connection.run(self.send)
             error = Unavailable("the process was forked during the call; the outcome is unknown")
         if isinstance(error, Cancelled) and (connection.closed or self._cancelled):
             return self._done(error)
         try:
-            again = self._attempts.after(error, way)
+            again = self._attempts.after(_protocol.translate(error) if checking else error, way)
         except Error as final:
             return self._done(final)
         return _timer.call_at(again, self._repeat)
+
+    def _checked(self, response: bytes) -> None:
+        try:
+            self._calls.connection.check_protocol(response)
+        except Error as refusal:
+            return self._done(refusal)
+        return self._calls.connection.run(self.send)
 
     def _repeat(self) -> None:
         try:

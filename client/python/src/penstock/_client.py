@@ -121,7 +121,7 @@ class Client:
     def _enqueue(self, queue: str, type: str, payload: Any, options: EnqueueOptions, result: Any) -> TaskId[Any]:
         waiter = Waiter()
         part = self._core.part(queue, type, payload, options, waiter)
-        return make_id(TaskId, self._core.enqueuer.ask(part, waiter)[0], self, result, part, options)
+        return make_id(TaskId, self._core.enqueuer.ask(part, waiter)[0], self, result, part)
 
     def enqueue_many(self, tasks: Iterable[NewTask[T]], *, timeout: Seconds | None = None) -> list[TaskId[T]]:
         """Enqueues up to 10,000 tasks: all or none."""
@@ -132,7 +132,7 @@ class Client:
         part = self._core.part_of_many(tasks, timeout, waiter)
         results = self._core.enqueuer.ask(part, waiter)
         return [
-            make_id(TaskId, enqueued, self, task._result, part, task.options, index)
+            make_id(TaskId, enqueued, self, task._result, part, index)
             for index, (task, enqueued) in enumerate(zip(tasks, results, strict=True))
         ]
 
@@ -164,7 +164,7 @@ class Client:
             if isinstance(answer, Exception):
                 future.set_exception(answer)
             else:
-                future.set_result(make_id(TaskId, answer[0], self, result, part, options))
+                future.set_result(make_id(TaskId, answer[0], self, result, part))
 
         part = self._core.part(queue, type, payload, options, done)
         self._core.submit(part)
@@ -193,7 +193,7 @@ class Client:
         enqueued = spool.enqueue(part)
         if enqueued is None:
             return None
-        return make_id(TaskId, enqueued, self, task._result, part, task.options)
+        return make_id(TaskId, enqueued, self, task._result, part)
 
     def flush_spool(self, timeout: Seconds | None = None) -> SpoolStatus:
         """Delivers all spooled tasks, or raises `errors.DeadlineExceeded`. Check `failed` in the result."""
@@ -232,8 +232,8 @@ class Client:
         """The task when it is finished, however it ended, or when the time has passed."""
         return self._wait(task, self._core.deadline(timeout), False)
 
-    def _wait(self, task: str, deadline: float, until_failure: bool) -> models.TaskInfo:
-        return self._core.waits.ask(task, deadline, until_failure)
+    def _wait(self, task: str, deadline: float, until_failure: bool, task_type: str = "") -> models.TaskInfo:
+        return self._core.waits.ask(task, task_type, deadline, until_failure)
 
     def get(self, task: str, *, include_payload: bool = False) -> models.TaskInfo:
         """The task as it is."""
@@ -294,9 +294,12 @@ class Client:
 
     # Changing.
 
-    def cancel(self, task: str, reason: str = "") -> bool:
-        """True: the task waited and is cancelled. False: its handler or its children were asked to stop."""
-        return self._do(operations.cancel(task, reason))
+    def cancel(self, task: str, reason: str = "", *, force: bool = False) -> bool:
+        """True: the task waited and is cancelled. False: its handler or its children were asked to stop.
+
+        A task that other callers have joined through the result cache is cancelled only with `force`.
+        """
+        return self._do(operations.cancel(task, reason, force))
 
     def retry(self, task: str) -> None:
         """Runs a scheduled or retryable task now, and a dead one again."""
@@ -305,10 +308,10 @@ class Client:
     def rerun(self, task: str) -> TaskId[Any]:
         """Enqueues the input of a finished task once more, if it was kept (`keep_input`)."""
         made = self._do(operations.rerun(task, uuid.uuid4().hex))
-        return make_id(TaskId, pb.EnqueueResult(task_id=made), self, Any, None, {})
+        return make_id(TaskId, pb.EnqueueResult(task_id=made), self, Any, None)
 
     def update(self, task: str, *, revision: int | None = None, **changes: Unpack[TaskChange]) -> models.Changed:
-        """Changes a task that waits; what is not named stays, and None takes away what it had."""
+        """Changes only what is named of a waiting task. None resets an option, or removes one entry of a dict."""
         return self._do(operations.update(task, revision, changes), changes.get("timeout"))
 
     def delete(self, task: str, *, dry_run: bool = False) -> models.Deletion:
@@ -317,35 +320,87 @@ class Client:
 
     # By unique key.
 
-    def get_by_key(self, queue: str, unique_key: str, *, include_payload: bool = False) -> models.TaskInfo:
-        """Returns the task that holds a unique key, or else the newest retained task with it."""
-        return self._do(_lookup.get(queue, unique_key, include_payload))
+    def get_by_key(
+        self,
+        queue: str,
+        unique_key: str,
+        *,
+        task_type: str | None = None,
+        group: str | None = None,
+        include_payload: bool = False,
+    ) -> models.TaskInfo:
+        """Returns the task that holds a unique key, or else the newest retained task with it.
 
-    def wait_by_key(self, queue: str, unique_key: str, timeout: Seconds = 30.0, *, type: Any = Any) -> Any:
+        If tasks of several types or groups have the key, this raises `errors.FailedPrecondition` unless `task_type` and
+        `group` select one. `group=""` selects the tasks without a group.
+        """
+        return self._do(_lookup.get(_lookup.Key(queue, unique_key, task_type, group), include_payload))
+
+    def wait_by_key(
+        self,
+        queue: str,
+        unique_key: str,
+        timeout: Seconds = 30.0,
+        *,
+        task_type: str | None = None,
+        group: str | None = None,
+        type: Any = Any,
+    ) -> Any:
         """Like `wait`, for the task that the key selects when the call starts."""
-        return awaited_result(self.wait_task_by_key(queue, unique_key, timeout), timeout, type)
+        return awaited_result(
+            self.wait_task_by_key(queue, unique_key, timeout, task_type=task_type, group=group), timeout, type
+        )
 
-    def wait_task_by_key(self, queue: str, unique_key: str, timeout: Seconds = 30.0) -> models.TaskInfo:
+    def wait_task_by_key(
+        self,
+        queue: str,
+        unique_key: str,
+        timeout: Seconds = 30.0,
+        *,
+        task_type: str | None = None,
+        group: str | None = None,
+    ) -> models.TaskInfo:
         """Like `wait_task`, for the task that the key selects when the call starts."""
         deadline = self._core.deadline(timeout)
-        task = self._do(_lookup.start_wait(queue, unique_key), call_timeout(deadline))
+        task = self._do(_lookup.start_wait(_lookup.Key(queue, unique_key, task_type, group)), call_timeout(deadline))
         return task if task.finished else self._wait(task.id, deadline, False)
 
-    def watch_by_key(self, queue: str, unique_key: str) -> Stream[models.TaskInfo]:
+    def watch_by_key(
+        self, queue: str, unique_key: str, *, task_type: str | None = None, group: str | None = None
+    ) -> Stream[models.TaskInfo]:
         """Like `watch`, for the task that the key selects when the iteration starts."""
-        return _lookup.watch(self._core, queue, unique_key)
+        return _lookup.watch(self._core, _lookup.Key(queue, unique_key, task_type, group))
 
-    def explain_by_key(self, queue: str, unique_key: str) -> models.Explanation:
+    def explain_by_key(
+        self, queue: str, unique_key: str, *, task_type: str | None = None, group: str | None = None
+    ) -> models.Explanation:
         """Like `explain`, for the task that `get_by_key` returns."""
-        return self._do(_lookup.explain(queue, unique_key))
+        return self._do(_lookup.explain(_lookup.Key(queue, unique_key, task_type, group)))
 
-    def cancel_by_key(self, queue: str, unique_key: str, reason: str = "") -> bool:
+    def cancel_by_key(
+        self,
+        queue: str,
+        unique_key: str,
+        reason: str = "",
+        *,
+        task_type: str | None = None,
+        group: str | None = None,
+        force: bool = False,
+    ) -> bool:
         """Like `cancel`, for the task that `get_by_key` returns."""
-        return self._do(_lookup.cancel(queue, unique_key, reason))
+        return self._do(_lookup.cancel(_lookup.Key(queue, unique_key, task_type, group), reason, force))
 
-    def delete_by_key(self, queue: str, unique_key: str, *, dry_run: bool = False) -> models.Deletion:
+    def delete_by_key(
+        self,
+        queue: str,
+        unique_key: str,
+        *,
+        task_type: str | None = None,
+        group: str | None = None,
+        dry_run: bool = False,
+    ) -> models.Deletion:
         """Like `delete`, for all retained tasks with the key."""
-        return self._do(_deletion.delete_by_key(queue, unique_key, dry_run))
+        return self._do(_deletion.delete_by_key(_lookup.Key(queue, unique_key, task_type, group), dry_run))
 
     # Workflows.
 
@@ -354,13 +409,21 @@ class Client:
 
         Calls with the same `request_id` within 10 minutes send one signal. The client's own retries always do.
         """
-        self._do(workflows.signal(name, value, request_id, task_id=task))
+        self._do(workflows.signal(name, value, request_id, task))
 
     def signal_by_key(
-        self, queue: str, unique_key: str, name: str, value: Any = None, *, request_id: str | None = None
+        self,
+        queue: str,
+        unique_key: str,
+        name: str,
+        value: Any = None,
+        *,
+        task_type: str | None = None,
+        group: str | None = None,
+        request_id: str | None = None,
     ) -> str:
         """Sends a signal to the task that holds a unique key, and returns its id."""
-        return self._do(workflows.signal(name, value, request_id, queue=queue, unique_key=unique_key))
+        return self._do(workflows.signal(name, value, request_id, _lookup.Key(queue, unique_key, task_type, group)))
 
     def get_workflow(self, task: str, *, include_values: bool = False, step: str | None = None) -> WorkflowInfo:
         """Returns the steps and unread signals of a task, and on request their values.
@@ -387,9 +450,5 @@ class Client:
         return self._do(generic_call(method, request), timeout)
 
     def _do(self, operation: Operation[T], timeout: Seconds | None = None) -> T:
-        if operation.probe is not None:
-            with operations.probing():
-                self._do(operation.probe, timeout)
         deadline = self._core.deadline(timeout)
-        with operation.guard():
-            return operation.read(self._core.calls.ask(operation.method, operation.request, deadline))
+        return operation.read(self._core.calls.ask(operation.method, operation.request, deadline))

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 import grpc
 
-from penstock import _fork, _gevent, _timer
+from penstock import _fork, _gevent, _protocol, _timer
 from penstock._clock import monotonic
 from penstock._link import Link
 from penstock._redial import FIRST_TIMEOUT, LONGEST_TIMEOUT, Redial
@@ -62,6 +62,7 @@ class Connection:
         self.token = token
         self._tls = tls
         self._credentials = credentials_for(tls)
+        self.protocol_checked = False
         self._reset()
         _fork.connections.add(self)
 
@@ -110,6 +111,7 @@ class Connection:
         route, credentials = Route(read_addresses(endpoint)), credentials_for(self._tls)
         with self._lock:
             self._route, self._followed, self._credentials = route, endpoint, credentials
+            self.protocol_checked = False
         self._close_links()
 
     def _link_to(self, address: str) -> Link:
@@ -202,6 +204,11 @@ class Connection:
                 with self._lock:
                     self._route.follow_hint(way.turn, value, monotonic())
                     self._way = None
+
+    def check_protocol(self, response: bytes) -> None:
+        """Takes the response to GetProtocol, which precedes all other calls until one has passed this check."""
+        _protocol.check(response)
+        self.protocol_checked = True
 
     def move_on(self, way: Way, leader: str | None = None) -> None:
         with self._lock:

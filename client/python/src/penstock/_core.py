@@ -82,7 +82,7 @@ class Core:
         deadline = self.deadline(options.get("timeout") if options else None)
         span = _tracing.EnqueueSpan(queue, 1) if _tracing.enabled else None
         try:
-            queue, data = _outgoing.write(queue, type, payload, options, span.headers if span else None)
+            queue, type, data = _outgoing.write(queue, type, payload, options, span.headers if span else None)
         except Exception as error:
             if span:
                 span.end(error)
@@ -91,20 +91,24 @@ class Core:
             self.spool.check_order(data)
         _check_transaction(type)
         # The field `tasks` of EnqueueManyRequest.
-        return Part(b"\x12" + varint(len(data)) + data, (queue,), deadline, span.before(done) if span else done)
+        return Part(
+            b"\x12" + varint(len(data)) + data, (queue,), deadline, span.before(done) if span else done, (type,)
+        )
 
     def part_of_many(self, tasks: list[NewTask], timeout: Seconds | None, done: Any) -> Part:
         if len(tasks) > 10_000:
             raise InvalidArgument(f"tasks: must be at most 10,000 in a call, got {len(tasks):,}", field="tasks")
         parts: list[bytes] = []
         queues: list[str] = []
+        types: list[str] = []
         span = _tracing.EnqueueSpan(tasks[0].queue, len(tasks)) if _tracing.enabled else None
         headers = span.headers if span else None
         try:
             for task in tasks:
-                queue, data = _outgoing.write(task.queue, task.type, task.payload, task.options, headers)
+                queue, type_, data = _outgoing.write(task.queue, task.type, task.payload, task.options, headers)
                 parts += (b"\x12", varint(len(data)), data)
                 queues.append(queue)
+                types.append(type_)
                 if self.spool is not None:
                     self.spool.check_order(data)
         except Exception as error:
@@ -115,7 +119,7 @@ class Core:
                 raise type(error)(f"{place}.{error}", field=f"{place}.{error.field}") from None
             raise
         _check_transaction(tasks[0].type)
-        return Part(b"".join(parts), queues, self.deadline(timeout), span.before(done) if span else done)
+        return Part(b"".join(parts), queues, self.deadline(timeout), span.before(done) if span else done, types)
 
     def watched_enqueuer(self) -> Enqueuer:
         """For callers that may not wait for their response. It is flushed when the main thread ends."""

@@ -6,7 +6,7 @@ import uuid
 
 from penstock._calls import Method
 from penstock._convert import read
-from penstock._lookup import by_key
+from penstock._lookup import Key, by_key
 from penstock._models import Deletion
 from penstock._operations import Operation
 from penstock._proto import task_service_pb2 as pb
@@ -18,7 +18,7 @@ _PREVIEW = Method("TaskService/PreviewDeleteTask", pb.PreviewDeleteTaskResponse)
 
 def delete(task: str, dry_run: bool) -> Operation[Deletion]:
     def deleted(response: pb.DeleteTaskResponse) -> Deletion:
-        response.deleted = 1  # a retry and an older broker report 0
+        response.deleted = 1  # a retry reports 0
         return _report(task, response)
 
     if dry_run:
@@ -26,11 +26,11 @@ def delete(task: str, dry_run: bool) -> Operation[Deletion]:
     return Operation(_DELETE, pb.DeleteTaskRequest(task_id=task, request_id=uuid.uuid4().hex), deleted)
 
 
-def delete_by_key(queue: str, unique_key: str, dry_run: bool) -> Operation[Deletion]:
+def delete_by_key(key: Key, dry_run: bool) -> Operation[Deletion]:
     if dry_run:
-        return by_key(_PREVIEW, pb.PreviewDeleteTaskRequest(), queue, unique_key, _preview)
+        return by_key(_PREVIEW, pb.PreviewDeleteTaskRequest(), key, _preview)
     request = pb.DeleteTaskRequest(request_id=uuid.uuid4().hex)
-    return by_key(_DELETE, request, queue, unique_key, lambda response: _report(queue, response))
+    return by_key(_DELETE, request, key, lambda response: _report(key.queue, response))
 
 
 def _preview(response: pb.PreviewDeleteTaskResponse) -> Deletion:

@@ -34,20 +34,26 @@ _OF_ALL = ("CANCELLED", "DEADLINE_EXCEEDED", "UNAUTHENTICATED", "UNAVAILABLE")
 class Part:
     """One call: tasks that are stored together or not at all."""
 
-    __slots__ = ("_specs", "count", "data", "deadline", "done", "queues")
+    __slots__ = ("count", "data", "deadline", "done", "queues", "types")
 
-    def __init__(self, data: bytes, queues: Sequence[str], deadline: float, done: Callable[[Any], None]) -> None:
+    def __init__(
+        self,
+        data: bytes,
+        queues: Sequence[str],
+        deadline: float,
+        done: Callable[[Any], None],
+        types: Sequence[str] = (),
+    ) -> None:
         self.data = data  # the field `tasks` of EnqueueManyRequest, on the wire
         self.queues = queues  # of each task
+        self.types = types
         self.count = len(queues)
         self.deadline = deadline
         self.done = done  # gets the results, or an Error
 
     def spec(self, index: int) -> task_pb.TaskSpec:
         """A task as it was sent, after the enqueue middleware."""
-        if not hasattr(self, "_specs"):
-            self._specs = pb.EnqueueManyRequest.FromString(self.data).tasks
-        return self._specs[index]
+        return pb.EnqueueManyRequest.FromString(self.data).tasks[index]
 
 
 class Frame:

@@ -126,6 +126,8 @@ class TaskInfo:
     named_costs: dict[str, int] = field(default_factory=dict, metadata={"source": "spec.named_costs"})
     output_entries: int = 0
     """The number of items and restart markers in the task's output stream."""
+    superseded_by: str = ""
+    """For a dead or dead-lettered task: the newer task with its unique key. A superseded task cannot be redriven."""
     _listed_error: TaskError | None = field(default=None, repr=False, metadata={"source": "last_error"})
 
     @property

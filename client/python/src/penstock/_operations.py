@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import contextlib
 import uuid
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Generic, Literal, TypedDict, TypeVar
 
 from penstock import _models as models
@@ -13,15 +12,16 @@ from penstock._calls import Method
 from penstock._convert import assign, read
 from penstock._core import Core
 from penstock._costs import normalize_costs
+from penstock._masks import map_change
 from penstock._names import check_names
-from penstock._options import EnqueueOptions, fill_spec
+from penstock._options import PLACES, CommonOptions, fill_spec
 from penstock._proto import task_pb2 as task_pb
 from penstock._proto import task_service_pb2 as pb
 from penstock._proto import workflow_service_pb2 as workflow_pb
-from penstock._streams import Guard, Stream
+from penstock._streams import Stream
 from penstock._times import Seconds, to_datetime
 from penstock._warnings import warn
-from penstock.errors import InvalidArgument, NotFound, PermissionDenied, Unimplemented
+from penstock.errors import InvalidArgument
 
 T = TypeVar("T")
 
@@ -29,19 +29,9 @@ T = TypeVar("T")
 class Operation(Generic[T]):
     """One call and the value that it gives."""
 
-    __slots__ = ("guard", "method", "probe", "read", "request")
+    __slots__ = ("method", "read", "request")
 
-    def __init__(
-        self,
-        method: Method[Any],
-        request: Any,
-        read: Callable[[Any], T],
-        probe: Operation[None] | None = None,
-        *,
-        guard: Guard = contextlib.nullcontext,
-    ) -> None:
-        self.guard = guard
-        self.probe = probe  # is called first, inside `probing()`
+    def __init__(self, method: Method[Any], request: Any, read: Callable[[Any], T]) -> None:
         self.method = method
         self.request: bytes = request.SerializeToString()
         self.read = read
@@ -51,11 +41,14 @@ def nothing(response: Any) -> None:
     return None
 
 
-class TaskChange(EnqueueOptions, total=False):
+class TaskChange(CommonOptions, total=False):
     """What can be changed of a task that waits. Not its key, unique key and cache."""
 
     queue: str
     payload: Any
+    headers: Mapping[str, str | None] | None
+    worker_labels: Mapping[str, str | None] | None
+    named_costs: Mapping[str, int | None] | None
 
 
 class TaskFilter(TypedDict, total=False):
@@ -100,23 +93,6 @@ def require_values(filter: Mapping[str, Any], names: Iterable[str]) -> None:
             raise InvalidArgument(f"{name}: {problem}", field=name)
 
 
-def probe_for(filter: task_pb.TaskFilter) -> Operation[None] | None:
-    """A broker without workflows would ignore these fields, and select every task."""
-    if not filter.parent and not filter.workflows:
-        return None
-    return Operation(GET_WORKFLOW, workflow_pb.GetWorkflowRequest(task_id=filter.parent or _ANY_TASK), nothing)
-
-
-@contextlib.contextmanager
-def probing() -> Iterator[None]:
-    try:
-        with contextlib.suppress(NotFound, InvalidArgument, PermissionDenied):  # the broker knows the method
-            yield
-    except Unimplemented:
-        raise Unimplemented("the broker does not support the filters parent and workflows; upgrade it") from None
-
-
-_ANY_TASK = "0000000000001"
 GET_WORKFLOW = Method("WorkflowService/GetWorkflow", workflow_pb.GetWorkflowResponse)
 GET = Method("TaskService/GetTask", pb.GetTaskResponse)
 _LIST = Method("TaskService/ListTasks", pb.ListTasksResponse)
@@ -142,11 +118,9 @@ def list_page(
     fill_filter(request.filter, queue, filter, ("page_size", "page_token"))
 
     def read_page(response: pb.ListTasksResponse) -> models.Page[models.TaskInfo]:
-        if (key := request.filter.unique_key) and any(task.spec.unique_key.key != key for task in response.tasks):
-            raise Unimplemented("the broker does not support the filter unique_key; upgrade it")
         return models.Page([read(models.TaskInfo, task) for task in response.tasks], response.next_page_token)
 
-    return Operation(_LIST, request, read_page, probe_for(request.filter))
+    return Operation(_LIST, request, read_page)
 
 
 def result_link(task: str, lifetime: Seconds | None) -> Operation[models.ResultLink]:
@@ -165,8 +139,8 @@ def explain(task: str) -> Operation[models.Explanation]:
     return Operation(EXPLAIN, pb.ExplainTaskRequest(task_id=task), lambda response: read(models.Explanation, response))
 
 
-def cancel(task: str, reason: str) -> Operation[bool]:
-    request = pb.CancelTaskRequest(task_id=task, reason=reason, request_id=uuid.uuid4().hex)
+def cancel(task: str, reason: str, force: bool) -> Operation[bool]:
+    request = pb.CancelTaskRequest(task_id=task, reason=reason, force=force, request_id=uuid.uuid4().hex)
     return Operation(CANCEL, request, lambda response: bool(response.state == task_pb.TASK_STATE_CANCELLED))
 
 
@@ -195,35 +169,35 @@ def update(task: str, revision: int | None, options: Mapping[str, Any]) -> Opera
     if "queue" in changes:
         assign(request.spec, "queue", changes.pop("queue"))
         mask.append("queue")
+    for name, value in changes.items():
+        if name in _MAPS:
+            changes[name], paths = map_change(name, value)
+            mask.extend(paths)
+        elif name != "timeout" and name not in mask:
+            mask.append(_RETRY_PATHS.get(name, name))
     fill_spec(request.spec, changes)
-    # None, and an empty value, take away what the task had.
-    mask.extend(sorted({_FIELDS.get(name, name) for name in changes} - {"timeout"} - set(mask)))
     return Operation(_UPDATE, request, _changed)
 
 
 def _changed(response: pb.UpdateTaskResponse) -> models.Changed:
-    for warning in response.warnings:
-        warn(warning.code, warning.subject, warning.message)
     return models.Changed(revision=response.revision, run_time=to_datetime(response.run_time))
 
 
-_FIELDS = dict.fromkeys(
-    ["max_attempts", "backoff", "initial_backoff", "backoff_multiplier", "max_backoff", "backoff_jitter"],
-    "retry_policy",
-)
+_MAPS = ("headers", "worker_labels", "named_costs")
+_RETRY_PATHS = {name: ".".join(place) for name, place in PLACES.items() if place[0] == "retry_policy"}
 
 
 FinishedState = Literal["completed", "cancelled", "dead"]
 FINISHED: tuple[FinishedState, ...] = ("completed", "cancelled", "dead")
 
 
-def watch(core: Core, request: pb.WatchTaskRequest, guard: Guard = contextlib.nullcontext) -> Stream[models.TaskInfo]:
+def watch(core: Core, request: pb.WatchTaskRequest) -> Stream[models.TaskInfo]:
     def read_task(message: bytes, after_gap: bool) -> tuple[models.TaskInfo, bool]:
         info = read(models.TaskInfo, pb.WatchTaskResponse.FromString(message).task)
         request.CopyFrom(pb.WatchTaskRequest(task_id=info.id))  # after a reconnect, a key might select a newer task
         return info, info.finished
 
-    return Stream(core.connection, "TaskService/WatchTask", request, read_task, core.fail_fast, guard)
+    return Stream(core.connection, "TaskService/WatchTask", request, read_task, core.fail_fast)
 
 
 def subscribe(core: Core, queue: str, type: str, states: Iterable[FinishedState]) -> Stream[models.Update]:

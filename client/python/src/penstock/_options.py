@@ -18,9 +18,8 @@ from penstock._times import Seconds, set_duration, to_seconds
 from penstock.errors import InvalidArgument
 
 
-class EnqueueOptions(TypedDict, total=False):
-    """Everything about a task but its queue, type and payload. What is left out, or None, is the queue's or the
-    broker's default."""
+class CommonOptions(TypedDict, total=False):
+    """The options that have the same type in an enqueue and in an update."""
 
     delay: Seconds | None
     """Not before this long from now. A negative delay means now."""
@@ -34,10 +33,6 @@ class EnqueueOptions(TypedDict, total=False):
     """Groups share the queue's worker time."""
     cost: int | Any | None  # Any admits a dict, while code that reads the option still gets a number
     """What the task counts for in throttles without a unit. Default 1. A dict is short for `named_costs`."""
-    named_costs: Mapping[str, int] | None
-    """The estimated amounts of one run for throttles with a unit, such as `{"tokens": 12000}`."""
-    worker_labels: Mapping[str, str] | None
-    """Only a worker with all of these labels runs the task."""
     run_timeout: Seconds | None
     """Longest run of one attempt. Default: the queue's, 30 minutes."""
     life_timeout: Seconds | None
@@ -59,7 +54,7 @@ class EnqueueOptions(TypedDict, total=False):
     backoff_jitter: float | None
     """The part of the wait that is random, 0 to 1."""
     unique_key: str | None
-    """The queue takes no second task with this key until the first is finished."""
+    """The queue takes no second task of the same type and group with this key until the first is finished."""
     unique_window: Seconds | None
     """The key is held for this long, finished or not."""
     unique_while_waiting: bool | None
@@ -72,14 +67,24 @@ class EnqueueOptions(TypedDict, total=False):
     """How long the finished task and its result are kept. Default: the queue's, 24 hours."""
     keep_input: bool | None
     """Whether a completed or cancelled task keeps its payload, for `rerun`. A dead task always keeps it."""
-    headers: Mapping[str, str] | None
-    """Texts for the handler."""
     tags: Iterable[str] | None
     """Words to find the task by."""
     content_type: str | None
     """What the payload is. Default: as the library wrote it."""
     timeout: Seconds | None
     """Of this call. Default: the client's."""
+
+
+class EnqueueOptions(CommonOptions, total=False):
+    """Everything about a task but its queue, type and payload. What is left out, or None, is the queue's or the
+    broker's default."""
+
+    named_costs: Mapping[str, int] | None
+    """The estimated amounts of one run for throttles with a unit, such as `{"tokens": 12000}`."""
+    worker_labels: Mapping[str, str] | None
+    """Only a worker with all of these labels runs the task."""
+    headers: Mapping[str, str] | None
+    """Texts for the handler."""
 
 
 # Where an option stands in a TaskSpec, if not in a field of its name.

@@ -30,12 +30,12 @@ def on_enqueue(middleware: EnqueueMiddleware) -> EnqueueMiddleware:
 
 def write(
     queue: str, type: str, payload: Any, options: EnqueueOptions, trace: Mapping[str, str] | None
-) -> tuple[str, bytes]:
-    """Returns the queue, which middleware may have changed, and the serialized TaskSpec."""
+) -> tuple[str, str, bytes]:
+    """Returns the queue and the type, which middleware may have changed, and the serialized TaskSpec."""
     if _middleware:
         task = _apply_middleware(NewTask(queue, type, payload, **options))
         queue, type, payload, options = task.queue, task.type, task.payload, task.options
-    return queue, write_task(queue, type, payload, _tracing.with_headers(options, trace) if trace else options)
+    return queue, type, write_task(queue, type, payload, _tracing.with_headers(options, trace) if trace else options)
 
 
 def _apply_middleware(task: NewTask) -> NewTask:
@@ -65,4 +65,4 @@ def write_follow_up(task: NewTask) -> bytes:
     if task.options.get("cache") is not None:
         raise InvalidArgument("cache: is not allowed in a follow-up or child task; pass cache=None", field="cache")
     trace = _tracing.current_headers() if _tracing.enabled else None
-    return write(task.queue, task.type, task.payload, task.options, trace)[1]
+    return write(task.queue, task.type, task.payload, task.options, trace)[2]

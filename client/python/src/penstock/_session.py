@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 
 import grpc
 
-from penstock import _timer
+from penstock import _protocol, _timer
 from penstock._calls import Calls, Done
 from penstock._clock import monotonic
 from penstock._connection import Connection, Way
@@ -58,7 +58,7 @@ _PREDECESSOR_WAIT = 2.0
 # How long it waits for a welcome. A connection that lives says nothing of who is behind it.
 _WELCOME = 30.0
 # The configuration of the worker or the broker has to change before a hello can succeed.
-_REJECTIONS = (InvalidArgument, PermissionDenied, Unauthenticated, Unimplemented)
+_REJECTIONS = (InvalidArgument, PermissionDenied, Unauthenticated, Unimplemented, _protocol.OutdatedBroker)
 # How gRPC reports a frame over the broker's limit.
 _TOO_LARGE = re.compile(r"larger than max(?: \(\d+ vs\. (\d+)\))?")
 
@@ -150,13 +150,13 @@ class Session:
         try:
             way = self._connection.way()
             self._address = way.turn.address
-            metadata = (*(self._connection.token.metadata(fresh=True) or ()), *way.turn.forward)
-            call = way.link.transport.duplex("WorkerService/Work", hello, metadata, lambda: self._on_written(number))
-            with self.lock:
-                self._call = call
-                if self._closing:
-                    call.cancel()
             _timer.call_at(monotonic() + _WELCOME, lambda: self._give_up_hello(number, way))
+            metadata = (*(self._connection.token.metadata(fresh=True) or ()), *way.turn.forward)
+            if checking := not self._connection.protocol_checked:
+                self._check_protocol(way)
+                checking = False
+            call = way.link.transport.duplex("WorkerService/Work", hello, metadata, lambda: self._on_written(number))
+            self._adopt(call)
             with way.link:
                 call.read(functools.partial(self._on_response, way))
             self._connection.move_on(way)  # unless it follows a goodbye, only a proxy ends the stream with OK
@@ -166,9 +166,13 @@ class Session:
                 with self.lock:
                     self.core.on_frame_too_large(int(too_large[1] or 0))
             cause = self._connection.failed(way, failure)
+            if checking:
+                cause = _protocol.translate(cause)
             if not self._welcomed and isinstance(cause, _REJECTIONS):
                 self._connection.move_on(way)  # each broker has its own access file
             return cause
+        except _protocol.OutdatedBroker as refusal:
+            return refusal
         except Error as error:  # a token or certificate file that is being replaced
             return Unavailable(error.message)
         except ValueError:  # the channel was closed in this moment, for a fork
@@ -180,6 +184,23 @@ class Session:
                 if self._call is not None:
                     self._call.cancel()
                 self._call = None
+
+    def _check_protocol(self, way: Way) -> None:
+        """A unary call that is read as a stream, so that it can be cancelled like the session's."""
+        with way.link:
+            call = way.link.method("unary_stream", _protocol.PATH)(b"", metadata=self._connection.token.metadata())
+            self._adopt(call)
+            responses = list(call)
+        if not responses:
+            self._connection.move_on(way)
+            raise Unavailable("the call ended without a response")
+        self._connection.check_protocol(responses[0])
+
+    def _adopt(self, call: Duplex) -> None:
+        with self.lock:
+            self._call = call
+            if self._closing:
+                call.cancel()
 
     def _give_up_hello(self, number: int, way: Way) -> None:
         with self.lock:

@@ -4,21 +4,18 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, nullcontext
 from typing import Any, Generic, TypeVar
 
 import grpc
 from google.protobuf.message import Message
 
-from penstock import _backoff, _fork, _intercept
+from penstock import _backoff, _fork, _intercept, _protocol
 from penstock._clock import monotonic
 from penstock._connection import Connection, Way
 from penstock._status import is_refused_for_now
 from penstock.errors import Cancelled, Error, InvalidArgument, Unavailable
 
 T = TypeVar("T")
-Guard = Callable[[], AbstractContextManager[None]]
-"""Surrounds a call, and may translate its error."""
 
 # A stream that lasted this many seconds resets the backoff. A message does not: a proxy may cut each stream after one.
 _STABLE = 1.0
@@ -34,11 +31,9 @@ class Stream(Generic[T]):
         request: Message,
         read: Callable[[bytes, bool], tuple[T, bool]],
         fail_fast: bool,
-        guard: Guard = nullcontext,
     ) -> None:
         # Takes a message, and whether it is the first after the broker was away. Gives the value, and whether it is the last.
         self._read = read
-        self._guard = guard
         self._connection = connection
         self._path = path
         self._request = request  # `read` may change it for the next connection
@@ -47,6 +42,7 @@ class Stream(Generic[T]):
         self._closed = threading.Event()
         self._call: Any = None
         self._way: Way  # of the call
+        self._checking = False  # the call is GetProtocol
         self._over = False
         self._failures = 0
         self._opened_at = 0.0
@@ -58,8 +54,7 @@ class Stream(Generic[T]):
     def __next__(self) -> T:
         self._check_fork()
         try:
-            with self._guard():
-                return self._next()
+            return self._next()
         finally:
             if self._over and _fork.in_uwsgi_master():
                 self.close()
@@ -82,10 +77,15 @@ class Stream(Generic[T]):
                 call = self._open()
                 with self._way.link:
                     message = next(call)
+                    if self._checking:
+                        next(call, None)
+                        self._way.link.stream_ended(call)
             except StopIteration:  # the broker stops
                 error: Error = Unavailable("the broker ended the call")
             except grpc.RpcError as failure:
                 error = self._connection.failed(self._way, failure)
+                if self._checking:
+                    error = _protocol.translate(error)
             except (Cancelled, InvalidArgument) as final:
                 self._over = True
                 raise final from None
@@ -95,6 +95,11 @@ class Stream(Generic[T]):
                 continue
             else:
                 self._way.link.heard()
+                if self._checking:
+                    self._call, self._over = None, True  # a refusal ends the iteration
+                    self._connection.check_protocol(message)
+                    self._over = False
+                    continue
                 value, self._over = self._read(message, new and self._heard_before)
                 self._heard_before = True
                 return value
@@ -116,9 +121,13 @@ class Stream(Generic[T]):
         with self._lock:
             if self._call is None:
                 self._way, self._opened_at = self._connection.way(), monotonic()
+                self._checking = not self._connection.protocol_checked
+                path, body = (
+                    (_protocol.PATH, b"") if self._checking else (self._path, self._request.SerializeToString())
+                )
                 with self._way.link:
-                    method = self._way.link.method("unary_stream", self._path)
-                    self._call = method(self._request.SerializeToString(), metadata=self._connection.token.metadata())
+                    method = self._way.link.method("unary_stream", path)
+                    self._call = method(body, metadata=self._connection.token.metadata())
                     self._way.link.keep_open_for(self._call)
                 if self._closed.is_set():  # `close` has found no call to cancel
                     self._call.cancel()

@@ -168,20 +168,19 @@ class Task(Generic[P, R]):
         """Like `enqueue_in`, for asyncio."""
         return await aenqueue_in(tx, self.with_args(*args, **kwargs))
 
-    def wait_by_key(self, unique_key: str, timeout: Seconds = 30.0) -> R:
-        """Returns the typed result of the task with this unique key; see `Client.wait_by_key`."""
+    def wait_by_key(self, unique_key: str, timeout: Seconds = 30.0, *, group: str | None = None) -> R:
+        """Returns the typed result of the task of this type with this unique key; see `Client.wait_by_key`."""
         client = self._client or default_client()
-        return self._result_of(client.wait_task_by_key(self._queue(), unique_key, timeout), timeout)
+        task = client.wait_task_by_key(self._queue(), unique_key, timeout, task_type=self.type, group=group)
+        return self._result_of(task, timeout)
 
-    async def await_by_key(self, unique_key: str, timeout: Seconds = 30.0) -> R:
+    async def await_by_key(self, unique_key: str, timeout: Seconds = 30.0, *, group: str | None = None) -> R:
         """Like `wait_by_key`, for asyncio."""
         client = (self._client or default_client()).as_async()
-        return self._result_of(await client.wait_task_by_key(self._queue(), unique_key, timeout), timeout)
+        task = await client.wait_task_by_key(self._queue(), unique_key, timeout, task_type=self.type, group=group)
+        return self._result_of(task, timeout)
 
     def _result_of(self, task: TaskInfo, timeout: Seconds) -> R:
-        if task.type != self.type:
-            problem = f"task {task.id} has the type {task.type!r}, not {self.type!r}"
-            raise InvalidArgument(f"unique_key: {problem}", field="unique_key")
         result: R = awaited_result(task, timeout, self._signature.result)
         return result
 

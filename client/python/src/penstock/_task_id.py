@@ -7,10 +7,9 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 from penstock import _call_sequence
 from penstock._cache import results
 from penstock._cache.models import CacheLookup
-from penstock._cache.variants import check_key
 from penstock._convert import read
 from penstock._frames import Part
-from penstock._options import EnqueueOptions
+from penstock._waits import awaited_result
 
 if TYPE_CHECKING:
     from penstock._async_client import AsyncClient
@@ -24,7 +23,7 @@ R = TypeVar("R")
 class EnqueuedTask(str):
     """A str: store it, print it, compare it. It is what all calls about the task take."""
 
-    __slots__ = ("_lookup", "_queue", "duplicate", "replaced")
+    __slots__ = ("_lookup", "_queue", "_type", "duplicate", "replaced")
 
     duplicate: bool
     """Nothing was enqueued: this task holds the same unique key or cache key."""
@@ -32,6 +31,7 @@ class EnqueuedTask(str):
     """And it has become what the new one was to be."""
     _lookup: Any  # the CacheLookup message, or None
     _queue: str  # set only with a lookup
+    _type: str  # empty if it is unknown
 
     @property
     def cache(self) -> CacheLookup | None:
@@ -58,10 +58,10 @@ class TaskId(EnqueuedTask, Generic[R]):
     def wait(self, timeout: Seconds = 30.0) -> R:
         """The result, as `Client.wait`. It also applies `stale_if_error`."""
         result: R
+        deadline = self._client._core.deadline(timeout)
         if self._lookup is None:
-            result = self._client.wait(self, timeout, type=self._result)
+            result = awaited_result(self._client._wait(self, deadline, False, self._type), timeout, self._result)
         else:
-            deadline = self._client._core.deadline(timeout)
             steps = results.resolve(self._client, self._queue, self, self._lookup, self._result, deadline)
             result = _call_sequence.run(steps, lambda call: call()).value
         return result
@@ -81,10 +81,10 @@ class AsyncTaskId(EnqueuedTask, Generic[R]):
     async def wait(self, timeout: Seconds = 30.0) -> R:
         """The result, as `AsyncClient.wait`. It also applies `stale_if_error`."""
         result: R
+        deadline = self._client._core.deadline(timeout)
         if self._lookup is None:
-            result = await self._client.wait(self, timeout, type=self._result)
+            result = awaited_result(await self._client._wait(self, deadline, False, self._type), timeout, self._result)
         else:
-            deadline = self._client._core.deadline(timeout)
             steps = results.resolve(self._client, self._queue, self, self._lookup, self._result, deadline)
             result = (await _call_sequence.run_async(steps, lambda call: call())).value
         return result
@@ -97,25 +97,15 @@ class AsyncTaskId(EnqueuedTask, Generic[R]):
 Made = TypeVar("Made", TaskId[Any], AsyncTaskId[Any])
 
 
-def make_id(
-    kind: type[Made],
-    enqueued: Any,
-    client: Any,
-    result: Any,
-    part: Part | None,
-    options: EnqueueOptions,
-    index: int = 0,
-) -> Made:
+def make_id(kind: type[Made], enqueued: Any, client: Any, result: Any, part: Part | None, index: int = 0) -> Made:
     """Of a task_service.proto EnqueueResult."""
     made = kind(enqueued.task_id)
     made.duplicate = enqueued.duplicate
     made.replaced = enqueued.replaced
     made._client = client
     made._result = result
+    made._type = "" if part is None else part.types[index]
     made._lookup = None
     if enqueued.HasField("cache") and part is not None:
         made._lookup, made._queue = enqueued.cache, part.queues[index]
-        check_key(enqueued.cache.key, part, index)
-    elif options and options.get("cache"):
-        results.warn_unsupported()
     return made

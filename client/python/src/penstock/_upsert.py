@@ -1,4 +1,4 @@
-"""Creates or updates queues, schedules and throttles. Every step is idempotent, so it is retried after a disconnect."""
+"""Creates or updates schedules and throttles. Every step is idempotent, so it is retried after a disconnect."""
 
 from __future__ import annotations
 
@@ -20,38 +20,6 @@ Steps = Generator[Operation[Any], Any, T]
 
 _SCHEDULE_DEFAULTS = {"start_within": 0, "catch_up": "one", "overlap": "allow", "note": ""}
 _THROTTLE_DEFAULTS = {**dict.fromkeys(models.ThrottleSettings.__annotations__), "per": "all", "note": ""}
-
-
-def queue(name: str, settings: Mapping[str, Any]) -> Steps[models.Queue]:
-    return _upsert(lambda: update_queue(name, settings, merge_events=True), admin.create_queue(name, settings))
-
-
-def update_queue(name: str, settings: Mapping[str, Any], *, merge_events: bool = False) -> Steps[models.Queue]:
-    """The broker replaces a nested setting as a whole, so the fields that are not named come from the queue."""
-    update = admin.update_queue(name, settings)  # validates before anything is sent
-    policy, events = settings.get("retry_policy"), settings.get("events")
-    merge_events = merge_events and bool(events) and bool(settings["events"].get("queue", True))
-    if policy or merge_events:
-        stored = (yield from _call(admin.get_queue(name))).settings
-        merged = dict(settings)
-        if policy:
-            merged["retry_policy"] = _merge_policy(stored["retry_policy"], policy)
-        if merge_events:
-            merged["events"] = {**(stored.get("events") or {}), **settings["events"]}
-        update = admin.update_queue(name, merged)
-    return (yield from _call(update))
-
-
-def _merge_policy(stored: Mapping[str, Any], given: Mapping[str, Any]) -> dict[str, Any]:
-    """Stored fields give way where the broker would reject the combination."""
-    kept = dict(stored)
-    if given.get("multiplier"):
-        kept["backoff"] = "exponential"
-    if given.get("backoff") not in (None, "exponential"):
-        kept["multiplier"] = None
-    if initial := given.get("initial_backoff"):
-        kept["max_backoff"] = max(kept["max_backoff"], initial, key=lambda span: to_seconds(span, "initial_backoff"))
-    return kept | dict(given)
 
 
 def throttle(name: str, settings: Mapping[str, Any]) -> Steps[models.Throttle]:

@@ -61,19 +61,21 @@ class Waits:
         finally:
             self._end(index)
 
-    def ask(self, task: str, deadline: float, until_failure: bool) -> models.TaskInfo:
+    def ask(self, task: str, task_type: str, deadline: float, until_failure: bool) -> models.TaskInfo:
         """The task when it is finished or the deadline has passed, or with `until_failure` after a failed attempt."""
         index = self._begin()
         try:
             while True:
-                request, until = _piece(task, deadline, until_failure)
+                request, until = _piece(task, task_type, deadline, until_failure)
                 answer = self._calls[index].ask(WAIT, request, until)
                 if _is_over(answer, deadline, until_failure):
                     return read(models.TaskInfo, answer.task)
         finally:
             self._end(index)
 
-    def start(self, task: str, deadline: float, until_failure: bool, done: Callable[[Any], None]) -> Wait:
+    def start(
+        self, task: str, task_type: str, deadline: float, until_failure: bool, done: Callable[[Any], None]
+    ) -> Wait:
         """The same for a callback, which may also get an Error."""
         index = self._begin()
 
@@ -81,7 +83,7 @@ class Waits:
             self._end(index)
             done(answer)
 
-        wait = Wait(self._calls[index], task, deadline, until_failure, ended)
+        wait = Wait(self._calls[index], task, task_type, deadline, until_failure, ended)
         wait.send()
         return wait
 
@@ -101,30 +103,31 @@ def call_timeout(deadline: float) -> float:
     return max(deadline - monotonic(), 0.0) + _ANSWER
 
 
-def _piece(task: str, deadline: float, until_failure: bool) -> tuple[bytes, float]:
+def _piece(task: str, task_type: str, deadline: float, until_failure: bool) -> tuple[bytes, float]:
     """The next call of a wait, and its own deadline."""
     now = monotonic()
     seconds = min(max(deadline - now, 0.0), _PIECE)
-    request = pb.WaitTaskRequest(task_id=task, until_failure=until_failure)
+    request = pb.WaitTaskRequest(task_id=task, type=task_type, until_failure=until_failure)
     request.timeout.seconds, request.timeout.nanos = int(seconds), int(seconds % 1 * 1e9)
     return request.SerializeToString(), now + seconds + _ANSWER
 
 
 class Wait:
-    __slots__ = ("_call", "_calls", "_deadline", "_done", "_task", "_until_failure")
+    __slots__ = ("_call", "_calls", "_deadline", "_done", "_task", "_task_type", "_until_failure")
 
     def __init__(
-        self, calls: Calls, task: str, deadline: float, until_failure: bool, done: Callable[[Any], None]
+        self, calls: Calls, task: str, task_type: str, deadline: float, until_failure: bool, done: Callable[[Any], None]
     ) -> None:
         self._calls = calls
         self._task = task
+        self._task_type = task_type
         self._deadline = deadline
         self._until_failure = until_failure
         self._done = done
         self._call: Call | None = None
 
     def send(self) -> None:
-        request, until = _piece(self._task, self._deadline, self._until_failure)
+        request, until = _piece(self._task, self._task_type, self._deadline, self._until_failure)
         self._call = self._calls.start(WAIT, request, until, self._answered)
 
     def _answered(self, answer: Any) -> None:

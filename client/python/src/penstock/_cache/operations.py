@@ -55,7 +55,7 @@ def _invalidations_of(task: NewTask) -> list[pb.InvalidateCacheRequest]:
 
     def request_for(payload: object) -> pb.InvalidateCacheRequest:
         request = pb.InvalidateCacheRequest()
-        request.queue, spec = _outgoing.write(task.queue, task.type, payload, options, None)
+        request.queue, _, spec = _outgoing.write(task.queue, task.type, payload, options, None)
         request.task.MergeFromString(spec)
         return request
 

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any
 from penstock import _payload
 from penstock._cache import operations
 from penstock._cache.models import Fetched
-from penstock._cache.variants import check_key
 from penstock._clock import monotonic
 from penstock._frames import nobody
 from penstock._models import TaskInfo
@@ -16,7 +15,6 @@ from penstock._new_task import NewTask
 from penstock._proto import task_service_pb2 as pb
 from penstock._status import of_one_task
 from penstock._waits import result_of
-from penstock._warnings import warn
 from penstock.errors import DeadlineExceeded, Error, NotFound
 
 if TYPE_CHECKING:
@@ -25,10 +23,6 @@ if TYPE_CHECKING:
 
 
 Steps = Generator[Callable[[], Any], Any, Fetched[Any]]
-
-
-def warn_unsupported() -> None:
-    warn("old-broker", "cache", "the broker has no result cache, so every call runs its task; upgrade the broker")
 
 
 def fetch(client: Client | AsyncClient, task: NewTask, deadline: float) -> Steps:
@@ -40,10 +34,6 @@ def fetch(client: Client | AsyncClient, task: NewTask, deadline: float) -> Steps
         part.done(error)
         raise of_one_task(error) from None
     part.done([enqueued])
-    if enqueued.HasField("cache"):
-        check_key(enqueued.cache.key, part)
-    elif task.options.get("cache"):
-        warn_unsupported()
     return (yield from resolve(client, part.queues[0], enqueued.task_id, enqueued.cache, task._result, deadline))
 
 

@@ -15,6 +15,7 @@ from penstock._connection import Connection
 from penstock._enqueue import ENQUEUE_MANY
 from penstock._gevent import start_daemon
 from penstock._proto import task_service_pb2 as pb
+from penstock._protocol import OutdatedBroker
 from penstock._spool.batch import Batch
 from penstock._spool.directory import Directory
 from penstock._spool.handover import Handover
@@ -167,6 +168,8 @@ class Drainer:
             response = self._calls.ask(
                 ENQUEUE_MANY, request, deadline, on_failure=lambda failure, _: from_broker.append(failure)
             )
+        except OutdatedBroker:  # the files wait for its upgrade
+            raise
         except Error as error:
             if len(batch) > 1 and not isinstance(error, Unavailable | DeadlineExceeded):
                 return 0  # the cause may be a later file, or the size of the call

@@ -23,7 +23,7 @@ class Installation:
             return ""
 
     def note(self, current: str) -> None:
-        """In-memory and older brokers report none. Never raises, because the broker has accepted the task."""
+        """An in-memory broker reports none. Never raises, because the broker has accepted the task."""
         if current in ("", self._seen):
             return
         self._seen = current

@@ -32,7 +32,7 @@ def outbox_row(task: NewTask[Any]) -> OutboxRow:
 
 def to_spec(task: NewTask[Any], trace: Mapping[str, str] | None) -> task_pb.TaskSpec:
     """Applies middleware, and validates the task while its transaction can still roll back."""
-    spec = task_pb.TaskSpec.FromString(_outgoing.write(task.queue, task.type, task.payload, task.options, trace)[1])
+    spec = task_pb.TaskSpec.FromString(_outgoing.write(task.queue, task.type, task.payload, task.options, trace)[2])
     check_row(spec)
     return spec
 

@@ -6,11 +6,10 @@ import base64
 import time
 import weakref
 from collections import OrderedDict, deque
-from typing import Any
 
 from penstock._clock import monotonic
 from penstock.celery._envelope import Envelope, unpack
-from penstock.celery._http import BrokerError, BrokerUnavailable, Http
+from penstock.celery._http import BrokerUnavailable, Http
 from penstock.celery._routing import topic_matches
 from penstock.celery._settings import Settings
 from penstock.celery._threads import NativeLock, PerProcess, Retries, Waker, log, start_thread
@@ -30,16 +29,7 @@ def encode(key: str, envelope: Envelope) -> dict[str, str]:
 
 def publish(http: Http, channel: str, messages: list[dict[str, str]], retention: int, retry_for: float = 0) -> None:
     request = {"channel": channel, "messages": messages, "retention": f"{retention}s"}
-    _call(http, "PublishBroadcast", request, retry_for=retry_for)
-
-
-def _call(http: Http, method: str, request: dict[str, Any], **timing: float) -> Any:
-    try:
-        return http.call(f"BroadcastService/{method}", request, **timing)
-    except BrokerError as error:
-        if error.code in ("unimplemented", "not_found"):
-            raise BrokerError(f"Celery's remote control and events need a newer broker: {error}", error.code) from None
-        raise
+    http.call("BroadcastService/PublishBroadcast", request, retry_for=retry_for)
 
 
 class Subscription:
@@ -61,7 +51,7 @@ class Subscription:
         """Returns the number of messages."""
         prefix = self._pattern.replace("#", "*").partition("*")[0].rstrip(".")
         request = {"channel": self._channel, "keyPrefix": prefix, "cursor": self._cursor, "wait": f"{int(wait)}s"}
-        response = _call(http, "ReadBroadcast", request, wait=wait, retry_for=retry_for)
+        response = http.call("BroadcastService/ReadBroadcast", request, wait=wait, retry_for=retry_for)
         envelopes = []
         for message in response.get("messages", ()):
             try:

@@ -15,6 +15,7 @@ from typing import Any
 
 from kombu.exceptions import OperationalError
 
+from penstock import _protocol
 from penstock._backoff import pause
 from penstock._clock import monotonic
 from penstock._token import Token
@@ -29,6 +30,7 @@ _IDLE_SECONDS = 60
 
 # The index of the address that new connections use.
 _preferred: dict[Settings, int] = {}
+_protocol_checked: set[Settings] = set()
 
 
 class BrokerError(OperationalError):
@@ -82,6 +84,8 @@ class Http:
         deadline = monotonic() + retry_for
         for failures in itertools.count(1):
             try:
+                if self._settings not in _protocol_checked:
+                    self._check_protocol()
                 response = self._call_once(method, "application/json" if is_json else "application/proto", body, wait)
                 break
             except BrokerError as error:
@@ -90,6 +94,17 @@ class Http:
                     raise
             time.sleep(delay)
         return json.loads(response) if is_json else response
+
+    def _check_protocol(self) -> None:
+        try:
+            protocol = json.loads(self._call_once(_protocol.PATH, "application/json", b"{}", 0)).get("protocol", 0)
+        except BrokerError as error:
+            if error.code not in ("unimplemented", "not_found"):
+                raise
+            protocol = 1
+        if protocol < _protocol.REQUIRED:
+            raise BrokerError(f"{self._authority()}: {_protocol.refusal(protocol)}", "failed_precondition")
+        _protocol_checked.add(self._settings)
 
     def _call_once(self, method: str, content_type: str, body: bytes, wait: float) -> bytes:
         try:

@@ -76,8 +76,7 @@ class Runner:
 
     def call(self, path: str, request: bytes) -> bytes:
         if path == _GET:
-            get = service_pb.GetTaskRequest.FromString(request)
-            task = self._store.find(get.queue, get.unique_key) if get.unique_key else self._store.get(get.task_id)
+            task = self._store.select(service_pb.GetTaskRequest.FromString(request))
             return service_pb.GetTaskResponse(task=task).SerializeToString()
         if path == "TaskService/Enqueue":  # from `fetch`, whose wait runs the task
             (result,) = self._store.add([service_pb.EnqueueRequest.FromString(request).task])
@@ -87,9 +86,9 @@ class Runner:
         if path != _WAIT:
             raise NotModeled(path)
         wait = service_pb.WaitTaskRequest.FromString(request)
+        task = self._store.select(wait)
         if wait.unique_key:  # the client continues by ID
-            return service_pb.WaitTaskResponse(task=self._store.find(wait.queue, wait.unique_key)).SerializeToString()
-        task = self._store.get(wait.task_id)
+            return service_pb.WaitTaskResponse(task=task).SerializeToString()
         self.run(self.attempts(raise_dead=False, until=task))
         if not task.HasField("end_time"):
             raise DeadlineExceeded(

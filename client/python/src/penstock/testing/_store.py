@@ -10,14 +10,13 @@ from collections.abc import Sequence
 from itertools import islice
 from typing import Any
 
-from penstock._cache.variants import VARIANT_MARK, has_key_headers
 from penstock._context import Context
 from penstock._outcome import Limits, Outcome
 from penstock._proto import task_pb2 as pb
 from penstock._proto import task_service_pb2 as service_pb
 from penstock._proto import worker_service_pb2 as worker_pb
 from penstock._times import to_datetime
-from penstock.errors import InvalidArgument, NotFound
+from penstock.errors import FailedPrecondition, InvalidArgument, NotFound
 from penstock.testing._steps import MemorySteps, NotModeled
 
 _log = logging.getLogger("penstock.testing")
@@ -27,6 +26,8 @@ _MAX_ATTEMPTS = 20
 DEFAULT_PRIORITY = 5
 _RUN_TIMEOUT = datetime.timedelta(minutes=30)
 _PAYLOAD_BYTES_MAX = 1 << 20
+
+_UniqueKey = tuple[str, str, str, str]
 
 
 class Store(MemorySteps):
@@ -40,8 +41,8 @@ class Store(MemorySteps):
         self._available: dict[int, dict[str, pb.Task]] = defaultdict(dict)  # by priority
         self._lines: dict[tuple[str, str], dict[str, pb.Task]] = defaultdict(dict)  # by queue and FIFO key
         self._delayed: dict[str, datetime.timedelta] = {}  # the offset at which a task is due
-        self._unique: dict[tuple[str, str], tuple[pb.Task, datetime.timedelta]] = {}  # with the offset of the enqueue
-        self._successors: dict[tuple[str, str], pb.Task] = {}  # that wait for the holder of their unique key
+        self._unique: dict[_UniqueKey, tuple[pb.Task, datetime.timedelta]] = {}  # with the offset of the enqueue
+        self._successors: dict[_UniqueKey, pb.Task] = {}  # that wait for the holder of their unique key
         self._deliveries = 0
 
     # Only `advance` makes a task due, so that a slow machine does not change the result of a test.
@@ -112,8 +113,6 @@ class Store(MemorySteps):
         result = service_pb.EnqueueResult(task_id=task.task_id)
         if spec.HasField("cache"):
             result.cache.status, result.cache.key = service_pb.CACHE_STATUS_MISS, spec.cache.key or task.task_id
-            if has_key_headers(spec):
-                result.cache.key += VARIANT_MARK + task.task_id
         return result
 
     def _replace(self, task: pb.Task, spec: pb.TaskSpec, delay: datetime.timedelta | None) -> None:
@@ -130,9 +129,9 @@ class Store(MemorySteps):
             self._make_available(task)
 
     def _duplicate_of(self, spec: pb.TaskSpec) -> pb.Task | None:
-        if (spec.queue, spec.unique_key.key) not in self._unique:
+        if _unique_key(spec) not in self._unique:
             return None
-        task, enqueued = self._unique[spec.queue, spec.unique_key.key]
+        task, enqueued = self._unique[_unique_key(spec)]
         if window := task.spec.unique_key.window.ToTimedelta():
             holds_key = self._offset < enqueued + window
         elif task.spec.unique_key.scope == pb.UNIQUE_SCOPE_WAITING:
@@ -152,11 +151,30 @@ class Store(MemorySteps):
             raise NotFound(f"this TestQueue has no task {task_id!r}")
         return self._tasks[task_id]
 
-    def find(self, queue: str, unique_key: str) -> pb.Task:
+    def select(self, request: service_pb.GetTaskRequest | service_pb.WaitTaskRequest) -> pb.Task:
+        if request.unique_key:
+            return self._find(request)
+        task = self.get(request.task_id)
+        if request.type not in ("", task.spec.type):
+            raise FailedPrecondition(f"task {task.task_id} has the type {task.spec.type!r}, not {request.type!r}")
+        return task
+
+    def _find(self, request: service_pb.GetTaskRequest | service_pb.WaitTaskRequest) -> pb.Task:
         """The latest holder of a key is also its newest task, unless a successor is waiting for it."""
-        if (queue, unique_key) not in self._unique:
-            raise NotFound(f"this TestQueue has no task with the unique key {unique_key!r} in the queue {queue!r}")
-        return self._unique[queue, unique_key][0]
+        with self._lock:
+            found = [
+                task
+                for (queue, type_, group, key), (task, _) in self._unique.items()
+                if (queue, key) == (request.queue, request.unique_key)
+                and request.type in ("", type_)
+                and (not request.HasField("group") or request.group == group)
+            ]
+        what = f"the unique key {request.unique_key!r} in the queue {request.queue!r}"
+        if not found:
+            raise NotFound(f"this TestQueue has no task with {what}")
+        if len(found) > 1:
+            raise FailedPrecondition(f"tasks of several types or groups have {what}; name the type and the group")
+        return found[0]
 
     def next_runnable(self, count: int = 1, type: str | None = None) -> list[pb.Task]:
         """Up to `count` tasks that can start now, most urgent first."""
@@ -207,7 +225,7 @@ class Store(MemorySteps):
                 attempt.outcome = pb.ATTEMPT_OUTCOME_COMPLETED
                 task.result, task.result_content_type = outcome.result, outcome.content_type
                 self._end(task, pb.TASK_STATE_COMPLETED)
-                self.add([pb.TaskSpec.FromString(spec) for spec in outcome.tasks or ()])
+                self.add([_follow_up(task.spec, spec) for spec in outcome.tasks or ()])
             elif outcome.kind in ("retry", "reject"):
                 self._fail(task, outcome)
             else:
@@ -250,8 +268,16 @@ class Store(MemorySteps):
         self.outputs[run.task_id].keep_items()
 
 
-def _unique_key(spec: pb.TaskSpec) -> tuple[str, str]:
-    return spec.queue, spec.unique_key.key
+def _unique_key(spec: pb.TaskSpec) -> _UniqueKey:
+    return spec.queue, spec.type or spec.workflow.name, spec.group, spec.unique_key.key
+
+
+def _follow_up(parent: pb.TaskSpec, data: bytes) -> pb.TaskSpec:
+    spec = pb.TaskSpec.FromString(data)
+    spec.group = spec.group or parent.group
+    if not spec.tags:
+        spec.tags.extend(parent.tags)
+    return spec
 
 
 def _set_spec(task: pb.Task, spec: pb.TaskSpec) -> None:
