@@ -7,6 +7,7 @@ import type {
   NewSchedule,
   NewThrottle,
   Queue,
+  QueueChange,
   QueuePart,
   QueueSettings,
   Schedule,
@@ -15,24 +16,22 @@ import type {
   Throttle,
   ThrottleChange,
 } from './admin_types';
-import { invalidField, PenstockError } from './errors';
+import { invalidField } from './errors';
 import * as api from './gen/messages';
 import { checkConditions, checkOptions, isRecord, type AnyShape } from './options';
 import { Pages, type PageOptions } from './pages';
 import type { Links } from './links';
-import { detectOldBroker } from './lookup';
-import { keepUnnamed } from './nested_settings';
+import { queueChange } from './masks';
 import { checkScheduledTask } from './propagation/losses';
-import { checkQueueResets, checkScheduleResets, checkThrottleResets, ifReadable } from './resets';
+import { checkScheduleResets, checkThrottleResets, ifReadable } from './resets';
 import { elapsed } from './rpc/pause';
 import * as shapes from './shapes';
 import { toMillis, type Span } from './span';
-import { protoName, specOf } from './task_spec';
+import { specOf } from './task_spec';
 import type { AnyCost, CallSettings } from './task_types';
-import { hasCode, sameTimes, sharedDeadline, upsert } from './upsert';
+import { hasCode, sameTimes, upsert } from './upsert';
 import type { Method } from './wire';
 import type { Logger } from './worker/logger';
-import { checkFilterSupport } from './workflows/support';
 
 /** Pages of anything that the API lists. */
 function pagesOf<Response extends { nextPageToken: string }, Item>(
@@ -60,6 +59,7 @@ const scheduleStatus = [
   'failedTotal',
   'error',
   'errorTime',
+  'suspended',
 ];
 const throttleStatus = [
   'name',
@@ -96,14 +96,6 @@ export class Queues {
   async create(name: string, settings: QueueSettings = {}, options?: CallSettings): Promise<Queue> {
     checkOptions(settings, shapes.queueSettings);
     const { queue } = await this.#ask(api.adminServiceCreateQueue, { queue: { name, settings } }, options);
-    const stored = newerSettings(queue?.settings ?? {});
-    const ignored = newerSettings(settings).filter((setting) => !stored.includes(setting));
-    if (ignored.length > 0) {
-      throw new PenstockError(
-        'FAILED_PRECONDITION',
-        `the queue was created without ${ignored.join(', ')}, which this broker does not support; upgrade the broker, then update the queue`,
-      );
-    }
     return toQueue(queue!);
   }
 
@@ -115,37 +107,21 @@ export class Queues {
     return pagesOf(this.#links, api.adminServiceListQueues, options, ({ queues }) => queues.map(toQueue));
   }
 
-  /** Changes the settings that are given. */
-  async update(name: string, settings: QueueSettings, options?: CallSettings): Promise<Queue> {
-    return this.#update(name, settings, false, sharedDeadline(this.#links.settings(options)));
+  /** Changes only what is named, also within nested settings. Null resets a setting or removes a group weight. */
+  update(name: string, change: QueueChange, options?: CallSettings): Promise<Queue> {
+    return this.#update(name, change, false, options);
   }
 
-  async #update(
-    name: string,
-    change: QueueSettings,
-    mergeEvents: boolean,
-    remaining: () => CallSettings,
-  ): Promise<Queue> {
+  /** Like `update`, but creates a missing queue. */
+  upsert(name: string, change: QueueChange = {}, options?: CallSettings): Promise<Queue> {
+    return this.#update(name, change, true, options);
+  }
+
+  async #update(name: string, change: QueueChange, allowMissing: boolean, options?: CallSettings): Promise<Queue> {
     checkOptions(change, shapes.queueSettings);
-    const settings = await keepUnnamed(change, mergeEvents, async () => (await this.get(name, remaining())).settings!);
-    const given = Object.keys(settings).filter((field) => settings[field as keyof QueueSettings] !== undefined);
-    const request = {
-      queue: { name, settings },
-      updateMask: { paths: given.map((field) => `settings.${protoName(field)}`) },
-    };
-    const before = (change.groupWeights ?? change.events) && (await ifReadable(this.get(name, remaining())));
-    const after = toQueue((await this.#ask(api.adminServiceUpdateQueue, request, remaining())).queue!);
-    if (before) checkQueueResets(name, before.settings!, after.settings!, change);
-    return after;
-  }
-
-  /** Creates the queue, or changes the given settings of an existing one. */
-  async upsert(name: string, settings: QueueSettings = {}, options?: CallSettings): Promise<Queue> {
-    return upsert(
-      this.#links.settings(options),
-      (remaining) => this.#update(name, settings, true, remaining),
-      (remaining) => this.create(name, settings, remaining()),
-    );
+    const { settings, paths } = queueChange(change);
+    const request = { queue: { name, settings }, updateMask: { paths }, allowMissing };
+    return toQueue((await this.#ask(api.adminServiceUpdateQueue, request, options)).queue!);
   }
 
   /** Hands out no more tasks of the queue, or of a part of it, until `resume`, or for a `duration`. */
@@ -208,18 +184,7 @@ export class Queues {
   }
 }
 
-/** The settings in use that an older broker ignores in CreateQueue. */
-function newerSettings({ events, deadLetterQueue, maxStoredBytes, maxRetention }: QueueSettings): string[] {
-  const values = {
-    events: events?.queue,
-    deadLetterQueue,
-    maxStoredBytes,
-    maxRetention: toMillis(maxRetention ?? 0, 'maxRetention'),
-  };
-  return Object.entries(values).flatMap(([name, value]) => (value ? [name] : []));
-}
-
-/** An older broker does not report these settings, and would reject them in an update. */
+/** Omits the settings that are not in use. */
 function toQueue({ settings, ...queue }: api.Queue): Queue {
   const maxCrashes = settings?.maxCrashes || undefined;
   const deadLetterQueue = settings?.deadLetterQueue || undefined;
@@ -360,7 +325,7 @@ export class Throttles {
   async create(name: string, throttle: NewThrottle, options?: CallSettings): Promise<Throttle> {
     checkResource(throttle, shapes.throttle, throttleStatus);
     const request = { throttle: { ...throttle, name } };
-    return storedThrottle(throttle, await this.#ask(api.throttleServiceCreateThrottle, request, options));
+    return toThrottle(await this.#ask(api.throttleServiceCreateThrottle, request, options));
   }
 
   async update(name: string, change: ThrottleChange, options?: CallSettings): Promise<Throttle> {
@@ -386,7 +351,7 @@ export class Throttles {
       circuitBreaker: circuitBreaker ?? undefined,
       noCircuitBreaker: circuitBreaker === null,
     };
-    return storedThrottle(change, await this.#ask(api.throttleServiceUpdateThrottle, request, options));
+    return toThrottle(await this.#ask(api.throttleServiceUpdateThrottle, request, options));
   }
 
   /** Creates the throttle or replaces its definition; omitted and null settings are removed. An unchanged rate keeps its buckets. */
@@ -430,18 +395,6 @@ export class Throttles {
 
 const toThrottle = (response: { throttle?: api.Throttle | undefined }): Throttle => response.throttle!;
 
-function storedThrottle(sent: ThrottleChange, response: { throttle?: api.Throttle | undefined }): Throttle {
-  const throttle = toThrottle(response);
-  if (sent.unit && !throttle.unit)
-    throw new PenstockError(
-      'FAILED_PRECONDITION',
-      'the broker stored the throttle without its unit; upgrade the broker',
-    );
-  if (!sent.circuitBreaker || throttle.circuitBreaker !== undefined) return throttle;
-  const message = 'the broker stored the throttle without its circuit breaker; upgrade the broker';
-  throw new PenstockError('FAILED_PRECONDITION', message);
-}
-
 /** Cancels, retries, deletes or reruns all tasks that a filter names. */
 export class Bulk {
   readonly #links: Links;
@@ -458,13 +411,9 @@ export class Bulk {
     checkConditions(spec.filter, 'filter.');
     if (spec.limit !== undefined && spec.limit < 1)
       throw invalidField('limit', 'must be at least 1; omit it for no limit');
-    await checkFilterSupport(this.#links.calls, spec.filter, this.#links.settings(options));
     const request = { spec, requestId: randomUUID() };
-    // An older broker rejects this call, but would ignore the key in StartBulkJob.
     if (spec.filter.uniqueKey) {
-      return toJob(
-        (await this.#ask(api.bulkServiceStartSelectedBulkJob, request, options).catch(detectOldBroker)).job!,
-      );
+      return toJob((await this.#ask(api.bulkServiceStartSelectedBulkJob, request, options)).job!);
     }
     return toJob((await this.#ask(api.bulkServiceStartBulkJob, request, options)).job!);
   }

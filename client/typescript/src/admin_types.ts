@@ -3,6 +3,7 @@
 import type { Moment, Span } from './span';
 import type {
   DeadReason,
+  Resettable,
   RelatedTasks,
   RetryPolicy,
   TaskFilter,
@@ -44,8 +45,16 @@ export interface QueueSettings {
   maxCrashes?: number | undefined;
   /** Receives the tasks that run out of attempts, which otherwise become dead. An empty string removes it. */
   deadLetterQueue?: string | undefined;
-  /** `update` replaces it as a whole, and `upsert` keeps unnamed fields. `{}` turns events off. */
   events?: EventSettings | undefined;
+}
+
+/** The settings to change. Null resets one to the broker's default, and so does `{}` for a nested setting. */
+export interface QueueChange extends Resettable<Omit<QueueSettings, 'retryPolicy' | 'groupWeights' | 'events'>> {
+  retryPolicy?: Resettable<RetryPolicy> | null | undefined;
+  /** Groups that are not named keep their weights. Null removes a weight. */
+  groupWeights?: Record<string, number | null> | null | undefined;
+  /** Null turns events off. */
+  events?: Resettable<EventSettings> | null | undefined;
 }
 
 /** Enqueues a CloudEvent whenever a task of the queue finishes. */
@@ -117,6 +126,8 @@ export interface Queue {
   pauses: QueuePause[];
   /** The queues that have this one as their `deadLetterQueue`. */
   deadLetterSources?: string[];
+  /** The settings that were set for this queue, such as `retry_policy.max_attempts`. The others follow the broker. */
+  chosenSettings?: string[];
 }
 
 /** A FIFO key that a task holds. */
@@ -191,12 +202,14 @@ export interface Schedule {
   /** Why the last tick made no task. */
   error: string;
   errorTime?: Date | undefined;
+  /** It does not fire, because the workers that declared it were replaced by workers that do not. */
+  suspended?: boolean;
 }
 
 export interface ThrottleRate {
   tasks: number;
   period?: Span | undefined;
-  /** Tasks that may start at once after a rest. Default: as `tasks`. */
+  /** Tasks that may start at once after an idle time. Without it, at most `tasks` start in any period. */
   burst?: number | undefined;
 }
 
@@ -304,5 +317,9 @@ export interface BulkJob {
   related?: RelatedTasks | undefined;
   /** For such a deletion: the matching tasks that stay because they are running. */
   running?: number;
+  /** The skipped tasks that were not redriven because a newer task has their unique key. */
+  superseded?: number;
+  /** The skipped tasks that were not redriven because they have expired. */
+  expired?: number;
   warnings?: string[];
 }

@@ -1,5 +1,5 @@
 import { Bulk, Queues, Schedules, Throttles } from './admin';
-import { checkFixedKey, checkVariant } from './cache/policy';
+import { checkFixedKey } from './cache/policy';
 import { resolveCached, toLookup, type ResultSource } from './cache/results';
 import type { CacheKeys, CacheLookup, Fetched } from './cache/types';
 import { deleteTasks, previewDeletion } from './deletion';
@@ -38,7 +38,8 @@ import { findUnaryMethod } from './generic/method';
 import type { JsonObject, JsonRequest } from './generic/types';
 import { brand } from './identity';
 import type { Links } from './links';
-import { callFor, selectorOf } from './lookup';
+import { selectorOf, type Selector } from './lookup';
+import { addChanges } from './masks';
 import { checkConditions, checkOptions, isRecord, type AnyShape } from './options';
 import { inserterFor } from './outbox/drivers';
 import { toRow } from './outbox/row';
@@ -59,7 +60,7 @@ import { toMillis, type Span } from './span';
 import { openSpool, type Spool } from './spool/spool';
 import type { SpoolOptions, SpoolStatus } from './spool/types';
 import type { PreparedTask, TaskArguments, TaskDefinition } from './task_definition';
-import { addOptions, checkIsTask, protoName, specOf, toSpec, toTask } from './task_spec';
+import { checkIsTask, protoName, specOf, toSpec, toTask } from './task_spec';
 import type {
   AnyCost,
   AnyTasks,
@@ -86,9 +87,8 @@ import { performance } from './timers';
 import { traceSend } from './tracing';
 import { sharedDeadline } from './upsert';
 import { Waits } from './waits';
-import { relayWarnings, warn } from './warnings';
+import { warn } from './warnings';
 import { toStatus } from './workflows/status';
-import { checkFilterSupport, unsupported } from './workflows/support';
 import type { SignalTarget, WorkflowStatus } from './workflows/types';
 import { Workflow, type WorkflowRunOptions } from './workflows/workflow';
 import { randomUUID } from 'node:crypto';
@@ -131,12 +131,14 @@ export class EnqueuedTask<Result = unknown> {
   /** What the enqueue found in the result cache. Absent for a task without the option `cache`. */
   declare readonly cache?: CacheLookup;
   readonly #client: Client<never>;
+  readonly #type: string | undefined;
   readonly #fetch: ((options: CallSettings) => Promise<Fetched>) | undefined;
 
   /** @internal */
   constructor(
     client: Client<never>,
     readonly id: string,
+    type: string | undefined,
     /** Nothing was enqueued: the task `id` has the same unique key or cache key. */
     readonly duplicate: boolean,
     /** And it has become what this task was to be. */
@@ -144,6 +146,7 @@ export class EnqueuedTask<Result = unknown> {
     cached?: { lookup: CacheLookup; fetch: (options: CallSettings) => Promise<Fetched> },
   ) {
     this.#client = client;
+    this.#type = type;
     this.#fetch = cached?.fetch;
     if (cached !== undefined) this.cache = cached.lookup;
   }
@@ -161,7 +164,8 @@ export class EnqueuedTask<Result = unknown> {
   /** @internal */
   async fetch(options: CallSettings): Promise<Fetched<Result>> {
     if (this.#fetch !== undefined) return (await this.#fetch(options)) as Fetched<Result>;
-    return { value: await this.#client.result<Result>(this.id, options), taskId: this.id, stale: false };
+    const value = (await this.#client.resultOf({ taskId: this.id, type: this.#type }, options)) as Result;
+    return { value, taskId: this.id, stale: false };
   }
 }
 
@@ -373,10 +377,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
       const task = workflow.toTask(rest);
       task.payload = input;
       if (task.cache?.key) checkFixedKey(task.type, input, rest.cache);
-      // An older broker sees only a task without a type.
-      const fail = (error: Error): void =>
-        reject(error instanceof PenstockError && error.field === 'type' ? unsupported(error) : error);
-      this.enqueueOne(task, { timeout, signal }, resolve, fail);
+      this.enqueueOne(task, { timeout, signal }, resolve, reject);
     });
   }
 
@@ -412,7 +413,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
       step: true,
     });
     const request = { taskId, includeValues: options.includeValues, step: options.step };
-    return toStatus(request, await this.calls.ask(workflowServiceGetWorkflow, request, settings), this.codecs);
+    return toStatus(await this.calls.ask(workflowServiceGetWorkflow, request, settings), this.codecs);
   }
 
   /** Retries a dead workflow and keeps its completed steps. `fromStep` also runs that step and all after it again. */
@@ -426,10 +427,10 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     if (warning !== '') warn('compensated-retry', taskId, warning);
   }
 
-  /** The typed result of a defined task. Rejects with `INVALID_ARGUMENT` if the task has another type. */
+  /** The typed result of a defined task. A key selects only tasks of its type, and the ID of another type rejects with `FAILED_PRECONDITION`. */
   result<Payload extends TaskArguments, Result>(
     definition: TaskDefinition<Payload, Result>,
-    target: TaskTarget | { uniqueKey: string },
+    target: TaskTarget | Pick<TaskKey, 'uniqueKey' | 'group'>,
     options?: CallSettings,
   ): Promise<Result>;
   /**
@@ -439,7 +440,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   result<Result = unknown>(target: TaskTarget, options?: CallSettings): Promise<Result>;
   async result(
     first: TaskTarget | { queue: string; type: string },
-    second?: TaskTarget | { uniqueKey: string } | CallSettings,
+    second?: TaskTarget | Pick<TaskKey, 'uniqueKey' | 'group'> | CallSettings,
     third?: CallSettings,
   ): Promise<unknown> {
     const byKey = isRecord(second) && 'uniqueKey' in second;
@@ -447,15 +448,15 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
       typeof first === 'object' && (typeof second === 'string' || byKey || (isRecord(second) && 'id' in second));
     const definition = first as { queue: string; type: string };
     const target = (!defined ? first : byKey ? { queue: definition.queue, ...second } : second) as TaskTarget;
-    const task = await this.finished(target, ((defined ? third : second) as CallSettings | undefined) ?? {});
+    const selector = defined ? { ...selectorOf(target), type: definition.type } : selectorOf(target);
+    return this.resultOf(selector, ((defined ? third : second) as CallSettings | undefined) ?? {});
+  }
+
+  /** @internal */
+  async resultOf(selector: Selector, options: CallSettings): Promise<unknown> {
+    const task = await this.finished(selector, options);
     const { taskId } = task;
     const type = task.spec?.type ?? '';
-    if (defined && type !== '' && type !== definition.type) {
-      throw invalidField(
-        byKey ? 'uniqueKey' : 'taskId',
-        `task ${taskId} has the type '${type}', not '${definition.type}'`,
-      );
-    }
     if (task.state === 'completed') {
       checkAvailable(task);
       return decodeValue(task.result, task.resultContentType, this.codecs?.[type]?.result, 'result');
@@ -471,15 +472,13 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
 
   /** Waits until a task is finished, however it ended. `DEADLINE_EXCEEDED`: not in time. Default timeout: none. */
   async wait(target: TaskTarget, options: CallSettings = {}): Promise<Task> {
-    return toTask(await this.finished(target, options), this.codecs);
+    return toTask(await this.finished(selectorOf(target), options), this.codecs);
   }
 
   async get(target: TaskTarget, options: CallSettings & { includePayload?: boolean } = {}): Promise<Task> {
     const { includePayload } = options;
     const settings = this.settings(options, { ...shapes.call, includePayload: true });
-    const { task } = await callFor(target, (selector) =>
-      this.calls.ask(taskServiceGetTask, { ...selector, includePayload }, settings),
-    );
+    const { task } = await this.calls.ask(taskServiceGetTask, { ...selectorOf(target), includePayload }, settings);
     return toTask(task!, this.codecs);
   }
 
@@ -537,19 +536,19 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     }
   }
 
-  /** Cancels a task: true if it is cancelled, false if it or its children still run and were asked to stop. */
-  async cancel(target: TaskTarget, options: CallSettings & { reason?: string } = {}): Promise<boolean> {
-    const request = { reason: options.reason, requestId: randomUUID() };
-    const settings = this.settings(options, { ...shapes.call, reason: true });
-    return callFor(target, async (selector) => {
-      const { taskId, state, warning } = await this.calls.ask(
-        taskServiceCancelTask,
-        { ...selector, ...request },
-        settings,
-      );
-      if ('uniqueKey' in selector && warning !== '') warn('cancel-side-effect', taskId, warning);
-      return state === 'cancelled';
-    });
+  /**
+   * Cancels a task: true if it is cancelled, false if it or its children still run and were asked to stop. A task that
+   * other callers have joined through the result cache is cancelled only with `force`.
+   */
+  async cancel(
+    target: TaskTarget,
+    options: CallSettings & { reason?: string; force?: boolean } = {},
+  ): Promise<boolean> {
+    const settings = this.settings(options, { ...shapes.call, reason: true, force: true });
+    const request = { ...selectorOf(target), reason: options.reason, force: options.force, requestId: randomUUID() };
+    const { taskId, state, warning } = await this.calls.ask(taskServiceCancelTask, request, settings);
+    if ('uniqueKey' in request && warning !== '') warn('cancel-side-effect', taskId, warning);
+    return state === 'cancelled';
   }
 
   /** Runs a scheduled or retryable task now, or a dead one again. */
@@ -567,7 +566,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     return this.enqueued({ taskId: made.taskId, duplicate: false, replaced: false });
   }
 
-  /** Changes a task that waits, and returns its new revision. */
+  /** Changes only what is named of a waiting task, and returns its new revision. */
   async update(
     target: TaskTarget,
     change: TaskChange<AnyCost>,
@@ -584,12 +583,12 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
       const { bytes, contentType } = encodeValue(payload, codec, 'payload');
       Object.assign(spec, { payload: bytes, contentType });
     }
-    addOptions(spec, rest);
-    const named = Object.keys(spec).filter((name) => spec[name as keyof TaskSpecInit] !== undefined);
-    const paths = [...named, ...(clear ?? [])].map(protoName);
+    const paths = Object.keys(spec)
+      .filter((name) => spec[name as keyof TaskSpecInit] !== undefined)
+      .map(protoName);
+    paths.push(...addChanges(spec, rest, clear ?? []));
     const request = { taskId, spec, revision, updateMask: { paths } };
     const response = await this.calls.ask(taskServiceUpdateTask, request, settings);
-    relayWarnings(response.warnings);
     return { revision: response.revision, runTime: response.runTime! };
   }
 
@@ -601,15 +600,13 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   async delete(target: TaskTarget, options?: CallSettings & { dryRun?: boolean }): Promise<unknown> {
     const settings = this.settings(options, { ...shapes.call, dryRun: true });
     const send = options?.dryRun ? previewDeletion : deleteTasks;
-    const deletion = await callFor(target, (selector) => send(this.calls, selector, settings));
+    const deletion = await send(this.calls, selectorOf(target), settings);
     return typeof target === 'string' && options?.dryRun === undefined ? undefined : deletion;
   }
 
   /** Why a task does not run, how many are before it, and when it may start. */
   async explain(target: TaskTarget, options?: CallSettings): Promise<Explanation> {
-    const { state, ...rest } = await callFor(target, (selector) =>
-      this.calls.ask(taskServiceExplainTask, selector, this.settings(options)),
-    );
+    const { state, ...rest } = await this.calls.ask(taskServiceExplainTask, selectorOf(target), this.settings(options));
     return { state: state!, ...rest };
   }
 
@@ -619,12 +616,8 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
       checkOptions(filter, shapes.filter, 'filter');
       const { uniqueKey } = filter;
       if ('uniqueKey' in filter) checkConditions({ uniqueKey }, 'filter.');
-      await checkFilterSupport(this.calls, filter, this.settings(options, shapes.page));
       const request = { filter, pageSize, pageToken, includeLastError: true };
       const page = await this.calls.ask(taskServiceListTasks, request, this.settings(options, shapes.page));
-      if (uniqueKey && page.tasks.some(({ spec }) => spec?.uniqueKey?.key !== uniqueKey)) {
-        throw new PenstockError('UNIMPLEMENTED', 'the broker does not support the filter uniqueKey; upgrade it');
-      }
       return { items: page.tasks.map((task) => toTask(task, this.codecs)), nextPageToken: page.nextPageToken };
     });
   }
@@ -691,8 +684,8 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   }
 
   /** @internal */
-  protected async finished(target: TaskTarget, options: CallSettings): ReturnType<Waits['wait']> {
-    const task = await callFor(target, (selector) => this.waits.wait(selector, waitTimeOf(options), options.signal));
+  protected async finished(selector: Selector, options: CallSettings): ReturnType<Waits['wait']> {
+    const task = await this.waits.wait(selector, waitTimeOf(options), options.signal);
     if (isFinished(task.state)) return task;
     throw new PenstockError('DEADLINE_EXCEEDED', `task ${task.taskId} is not finished yet: it is ${task.state}`);
   }
@@ -730,14 +723,6 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     return (await this.calls.ask(taskServiceInvalidateCache, request, this.settings(options))).found;
   }
 
-  /**
-   * A test queue has no cache keys to check.
-   * @internal
-   */
-  protected checkVariant(spec: TaskSpecInit, key: string): void {
-    checkVariant(spec, key);
-  }
-
   private requireSpool(): Spool {
     if (this.spool !== undefined) return this.spool;
     throw new PenstockError('FAILED_PRECONDITION', 'this client has no spool; create it with the option spoolDir');
@@ -745,15 +730,10 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
 
   private enqueued<Result>(result: EnqueueResult, spec?: TaskSpecInit): EnqueuedTask<Result> {
     const { taskId, duplicate, replaced, cache } = result;
-    if (cache === undefined) {
-      if (spec?.cache !== undefined) {
-        warn('old-broker', 'cache', 'the broker has no result cache, so every call runs its task; upgrade the broker');
-      }
-      return new EnqueuedTask<Result>(this, taskId, duplicate, replaced);
-    }
-    if (spec?.headers) this.checkVariant(spec, cache.key);
+    const type = spec?.type ?? spec?.workflow?.name;
+    if (cache === undefined) return new EnqueuedTask<Result>(this, taskId, type, duplicate, replaced);
     const fallback = { queue: spec?.queue, key: cache.key, maxAge: cache.fallbackMaxAge };
-    const codec = this.codecs?.[spec?.type ?? spec?.workflow?.name ?? '']?.result;
+    const codec = this.codecs?.[type ?? '']?.result;
     const fetch = (options: CallSettings): Promise<Fetched> => {
       const { signal } = options;
       const source: ResultSource = {
@@ -764,7 +744,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
       };
       return resolveCached(source, taskId, cache, waitTimeOf(options));
     };
-    return new EnqueuedTask<Result>(this, taskId, duplicate, replaced, { lookup: toLookup(cache), fetch });
+    return new EnqueuedTask<Result>(this, taskId, type, duplicate, replaced, { lookup: toLookup(cache), fetch });
   }
 
   /** Applies middleware and tracing to a task that does not use the enqueue stream. */

@@ -10,6 +10,7 @@ import { invalidField, PenstockError, type ErrorCode } from './errors';
 import { decodeEnqueueStreamRequest, type EnqueueResult, type EnqueueStreamResponse } from './gen/messages';
 import type { OfQueues } from './placement';
 import { backoff, RetryBudget, type Bounds } from './rpc/pause';
+import { OutdatedBroker } from './rpc/protocol';
 import { NotLeader, statusError } from './rpc/status';
 import { messageWriter, sealMessage } from './rpc/stream';
 import { Reader, type Writer } from './wire';
@@ -241,7 +242,7 @@ export class EnqueueFrames {
 
   /** The stream ended: what was under way is sent again on the next one. `triedAll`: no other address is left. */
   onCut(error: PenstockError, now: number, triedAll = true): void {
-    if (error.code === 'UNAUTHENTICATED' || error.code === 'PERMISSION_DENIED') {
+    if (error.code === 'UNAUTHENTICATED' || error.code === 'PERMISSION_DENIED' || error instanceof OutdatedBroker) {
       // The next stream would be refused in the same way.
       return this.giveUp(error);
     }

@@ -1,7 +1,6 @@
 // Warns when a declaration resets a stored setting that it omits, such as one that an operator has made.
-import type { NewSchedule, QueueSettings, Schedule, Throttle, ThrottleChange } from './admin_types';
+import type { NewSchedule, Schedule, Throttle, ThrottleChange } from './admin_types';
 import { splitCost } from './costs/check';
-import { isRecord } from './options';
 import * as shapes from './shapes';
 import type { AnyCost } from './task_types';
 import { hasCode } from './upsert';
@@ -39,39 +38,18 @@ export function checkThrottleResets(before: Throttle, after: Throttle, given: Th
   report('throttle', after.name, resets(before, after, given, '', shapes.throttle));
 }
 
-/** An empty object asks for the reset. */
-export function checkQueueResets(
-  name: string,
-  before: QueueSettings,
-  after: QueueSettings,
-  given: QueueSettings,
-): void {
-  const replaced = (['groupWeights', 'events'] as const).filter((field) => isSet(given[field]));
-  report(
-    'queue',
-    name,
-    replaced
-      .filter((field) => resets(before[field], after[field], given[field], '').length > 0)
-      .map((field) => `part of ${field}`),
-  );
-}
-
 function resets(
   before: object | undefined,
   after: object | undefined,
   given: object | undefined,
   prefix: string,
-  known = before,
+  known: object,
 ): string[] {
   const read = (object: object | undefined, name: string): unknown => Reflect.get(object ?? {}, name);
   const changed = (name: string): boolean => JSON.stringify(read(before, name)) !== JSON.stringify(read(after, name));
-  return Object.keys(known ?? {})
+  return Object.keys(known)
     .filter((name) => read(given, name) === undefined && read(before, name) !== defaults[name] && changed(name))
     .map((name) => prefix + name);
-}
-
-function isSet(value: unknown): boolean {
-  return isRecord(value) && Object.values(value).some(Boolean);
 }
 
 function report(kind: string, name: string, settings: string[], logger?: Logger): void {

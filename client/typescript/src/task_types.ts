@@ -52,7 +52,7 @@ export interface RetryPolicy {
   backoff?: 'exponential' | 'linear' | 'fixed' | undefined;
 }
 
-/** Keeps the queue from taking a second task with the same key. */
+/** Keeps the queue from taking a second task with the same type, group and key. */
 export interface UniqueKey {
   key: string;
   /** How long after its enqueue a task keeps its key, finished or not. Default: until it is finished. */
@@ -139,11 +139,21 @@ export type NewTask<Types extends TaskMap<Types> = AnyTasks, Cost = number> = {
       : { payload: PayloadOf<Types, Type> });
 }[keyof Types & string];
 
-/** What to change of a task that waits. What is not named stays; headers, tags, labels, named costs and the retry policy are replaced as a whole. */
+/** Each field may also be null, which resets it. */
+export type Resettable<Settings> = { [Name in keyof Settings]?: Settings[Name] | null };
+
+/**
+ * What to change of a waiting task. What is not named stays, also within headers, labels, named costs and the retry
+ * policy, where null removes one entry. Tags are replaced as a whole.
+ */
 export interface TaskChange<Cost = number> extends Omit<
   TaskOptions<Cost>,
-  'key' | 'uniqueKey' | 'keepInput' | 'cache'
+  'key' | 'uniqueKey' | 'keepInput' | 'cache' | 'retryPolicy' | 'headers' | 'workerLabels' | 'namedCosts'
 > {
+  retryPolicy?: Resettable<RetryPolicy> | undefined;
+  headers?: Readonly<Record<string, string | null>> | undefined;
+  workerLabels?: Readonly<Record<string, string | null>> | undefined;
+  namedCosts?: Readonly<Record<string, number | null>> | undefined;
   /** It moves there. */
   queue?: string | undefined;
   payload?: unknown;
@@ -304,14 +314,23 @@ export interface Task {
   previousStep?: string;
   /** The queue from which the task was dead-lettered. */
   deadLetterSource?: string;
+  /** For a dead or dead-lettered task: the newer task with its unique key. A superseded task cannot be redriven. */
+  supersededBy?: string;
   /** The workflow that enqueued the task. */
   parent?: TaskParent | undefined;
 }
 
-/** Selects the task that holds a unique key, or else the newest retained task with it. */
+/**
+ * Selects the task that holds a unique key, or else the newest retained task with it. A call rejects with
+ * `FAILED_PRECONDITION` if that leaves tasks of several types or groups.
+ */
 export interface TaskKey {
   queue: string;
   uniqueKey: string;
+  /** Default: any type. */
+  type?: string | undefined;
+  /** An empty string selects the tasks without a group. Default: any group. */
+  group?: string | undefined;
 }
 
 /** A task ID, a task, or a unique key. */

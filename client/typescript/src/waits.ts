@@ -56,7 +56,7 @@ export class Waits {
           const task = response.task!;
           if (response.finished || elapsed() >= deadline) return task;
           if (untilFailure && task.attempts.some(({ outcome }) => outcome === 'failed')) return task;
-          selector = { taskId: task.taskId };
+          if (!('taskId' in selector)) selector = { taskId: task.taskId };
           failures = 0;
         } catch (error) {
           const away = error instanceof PenstockError && /^(UNAVAILABLE|DEADLINE_EXCEEDED)$/.test(error.code);

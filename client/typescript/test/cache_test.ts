@@ -69,30 +69,6 @@ test('a failed attempt falls back to the old result, unless that was invalidated
   assert.deepEqual(await client.fetch(task), { value: 3, taskId: 'new', stale: false });
 });
 
-test('an old broker is reported', async (t) => {
-  const log = t.mock.method(console, 'error', () => undefined);
-  const plain = { result: { taskId: 'new' } };
-  const client = scripted(t, [plain, completed, plain, completed, { throttle: {} }, { throttle: {} }]);
-  await client.fetch(task);
-  await client.fetch(task);
-  assert.equal(log.mock.callCount(), 1);
-  await assert.rejects(client.throttles.upsert('crm', { circuitBreaker: {} }), /without its circuit breaker/);
-});
-
-test('a broker that ignores headers in cache keys is reported', async (t) => {
-  const log = t.mock.method(console, 'error', () => undefined);
-  const keys = ['hash', 'hash#vary-0', 'hash'];
-  const client = scripted(
-    t,
-    keys.flatMap((key) => [{ result: { taskId: 'new', cache: { status: 'miss', key } } }, completed]),
-  );
-  await client.fetch({ ...task, headers: { tracestate: 'a=b' } });
-  for (const expected of [0, 1]) {
-    await client.fetch({ ...task, headers: { tenant: 'acme' } });
-    assert.equal(log.mock.callCount(), expected);
-  }
-});
-
 test('TestQueue runs every call, and a call can change or remove the policy', async () => {
   const worker = new Worker({ endpoint: broker.endpoint }).handle(subtract, ({ a, b }) => a - b);
   const queue = new TestQueue({ worker, inline: true });

@@ -5,8 +5,10 @@ import { createServer, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
 import type { PenstockError } from '../src/errors';
+import { encodeGetProtocolResponse } from '../src/gen/messages';
 import { Channel } from '../src/rpc/channel';
 import { toEndpoints } from '../src/rpc/endpoint';
+import { messageWriter, sealMessage } from '../src/rpc/stream';
 
 test('an error page is UNAVAILABLE, which opens a new connection and drains the old one', async (t) => {
   const server = createServer().listen(0, '127.0.0.1');
@@ -27,7 +29,13 @@ test('an error page is UNAVAILABLE, which opens a new connection and drains the 
     return { stream: stream.resume(), ended };
   };
 
-  const inFlight = await call();
+  const first = await call();
+  first.stream.respond({ 'content-type': 'application/grpc' }, { waitForTrailers: true });
+  const protocol = messageWriter();
+  encodeGetProtocolResponse(protocol, { protocol: 2 });
+  first.stream.on('wantTrailers', () => first.stream.sendTrailers({ 'grpc-status': 0 })).end(sealMessage(protocol));
+  const [stream] = (await once(server, 'stream')) as [ServerHttp2Stream];
+  const inFlight = { stream: stream.resume(), ended: first.ended };
   const old = inFlight.stream.session!;
   const rejected = await call();
   rejected.stream.respond({ ':status': 502 });

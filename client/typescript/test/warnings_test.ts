@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defineTask, ignoreWarning, Workflow } from '../src/index';
-import { client, makeWorker, standardError, useBroker, warningsIn } from './worker_setup';
+import { client, standardError, useBroker, warningsIn } from './worker_setup';
 
 useBroker();
 
@@ -49,20 +49,17 @@ test('an upsert warns about the settings that it resets without naming them', as
   const operate = async () => {
     await client.schedules.upsert('s', { ...schedule, overlap: 'skip', task: { ...task, priority: 9 } });
     await client.throttles.upsert('t', { maxRunning: 1, rate: { tasks: 1, period: '1s' }, circuitBreaker: null });
-    await client.queues.upsert('weighted', { groupWeights: { a: 2, b: 3 } });
   };
   await operate();
   await client.schedules.upsert('s', { ...schedule, overlap: 'allow', task: { ...task, priority: 5 } });
   await client.throttles.upsert('t', { maxRunning: 2, rate: null });
-  await client.queues.upsert('weighted', { groupWeights: {} });
   await operate();
   assert.deepEqual(warningsIn(lines), []);
   await client.schedules.upsert('s', schedule);
   await client.throttles.upsert('t', { maxRunning: 2 });
-  await client.queues.upsert('weighted', { groupWeights: { a: 2 } });
   assert.deepEqual(
     lines.map((line) => /has reset (.*), which/.exec(line)?.[1]),
-    ['overlap, task.priority', 'rate', 'part of groupWeights'],
+    ['overlap, task.priority', 'rate'],
   );
 });
 
@@ -85,22 +82,4 @@ test('the cache separates tasks by the headers that vary selects', async () => {
   assert.equal(await statuses('some', ['tenant']), 'miss,joined,miss');
   assert.equal(await statuses('none', []), 'miss,joined,joined');
   await assert.rejects(statuses('invalid', 'tenant' as never), { field: 'cache.vary' });
-});
-
-test("the broker's warnings about an update and a retry are logged", async (t) => {
-  const lines = standardError(t);
-  const { id } = await client.enqueue('q', 'a', null, { headers: { tenant: 'acme' } });
-  await client.update(id, { headers: { other: '1' } });
-  const { worker, queue } = makeWorker(t);
-  worker
-    .handle('ok', () => 0)
-    .handle('fail', () => assert.fail())
-    .start();
-  const flow = new Workflow('order', { queue });
-  const ship = flow.add('ship', 'fail', flow.add('charge', 'ok'), { maxAttempts: 1 });
-  flow.add('refund', 'ok', null, { dependsOn: [ship], when: 'failure' });
-  const order = await client.enqueueWorkflow(flow);
-  await client.wait(order.id);
-  await client.retryWorkflow(order.id);
-  assert.deepEqual(warningsIn(lines), ['dropped-headers', 'compensated-retry']);
 });

@@ -1,8 +1,6 @@
 // Workflows combined with the library's other features.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { createServer } from 'node:http2';
-import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Client, currentTask, RejectError, Workflow, type Codec } from '../src/index';
@@ -221,23 +219,4 @@ test('a bulk job deletes only the children of a parent, which then fails', async
   await assert.rejects(parent.result(), { code: 'ABORTED', message: /child failed/ });
   assert.equal((await client.get(other.id)).state, 'available');
   await assert.rejects(waitForStep(client, parent.id, 'child'), /is dead, and its step child is failed/);
-});
-
-test('workflow filters are never sent to a broker that would ignore them', async (t) => {
-  const paths = new Set<unknown>();
-  const server = createServer().on('stream', (stream, headers) => {
-    paths.add(headers[':path']);
-    stream
-      .resume()
-      .on('end', () => stream.respond({ 'content-type': 'application/grpc', 'grpc-status': 12 }, { endStream: true }));
-  });
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  t.after(() => void server.close());
-  await using old = new Client({ endpoint: `127.0.0.1:${(server.address() as AddressInfo).port}` });
-  await assert.rejects(
-    old.bulk.start({ action: 'delete', filter: { queue: 'a', parent: 'b' } }),
-    /does not support workflows/,
-  );
-  await assert.rejects(async () => old.list({ queue: 'a', workflows: true }), /does not support workflows/);
-  assert.deepEqual([...paths], ['/penstock.v1.WorkflowService/ValidateWorkflow']);
 });

@@ -1,8 +1,7 @@
 // The task option `cache`.
 import { invalidField, shown } from '../errors';
-import type { CachePolicyInit, TaskSpecInit } from '../gen/messages';
+import type { CachePolicyInit } from '../gen/messages';
 import { isRecord } from '../options';
-import { applicationHeaders } from '../propagation/headers';
 import { toMillis } from '../span';
 import { warn } from '../warnings';
 import type { CachePolicy } from './types';
@@ -40,18 +39,5 @@ export function checkFixedKey(type: string, payload: unknown, override: CachePol
     'fixed-cache-key',
     type,
     `the definition of ${type} has a cache key, so all payloads get the same result; remove the key, or pass one with each task`,
-  );
-}
-
-/** `key` is the broker's cache key for the task. */
-export function checkVariant({ cache, headers = {} }: TaskSpecInit, key: string): void {
-  if (key.includes('#vary-')) return;
-  const selected = cache?.vary?.headers ?? (cache?.key ? [] : applicationHeaders(headers));
-  const present = Object.keys(headers).map((name) => name.toLowerCase());
-  if (!selected.some((name) => present.includes(name.toLowerCase()))) return;
-  warn(
-    'old-broker',
-    'cache-vary',
-    "the broker ignores headers in cache keys, so one tenant can get another's result; upgrade the broker",
   );
 }

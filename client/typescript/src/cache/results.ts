@@ -44,7 +44,7 @@ export async function resolveCached(
 }
 
 async function read(source: ResultSource, cached: api.CachedResult, stale: boolean): Promise<Fetched> {
-  checkAvailable(cached); // Only an older broker caches an unavailable result.
+  checkAvailable(cached); // A cache entry of data format 5 may have an unavailable result.
   const value = cached.resultIncluded
     ? decodeValue(cached.result, cached.resultContentType, source.codec, 'result')
     : await source.result(cached.taskId);

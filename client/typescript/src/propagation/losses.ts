@@ -26,8 +26,7 @@ export function checkScheduledTask(schedule: string, task: Context): void {
 
 /** The producer may be another process, so any header of the parent may come from middleware. */
 export function checkDescendant(parent: TaskContext, task: Context, kind: 'child' | 'follow-up'): void {
-  const losesGroup = kind === 'follow-up' && added.group && parent.group !== '' && task.group === undefined;
-  const lost = describe(missing(applicationHeaders(parent.headers), task), losesGroup);
+  const lost = describe(missing(applicationHeaders(parent.headers), task), false);
   if (lost === '') return;
   parent.warn(
     'skipped-middleware',

@@ -5,6 +5,7 @@ import type { Endpoint } from './endpoint';
 import { Link, type LinkOptions } from './link';
 import type { Liveness } from './liveness';
 import { elapsed } from './pause';
+import { ProtocolCheck } from './protocol';
 import { Route, type Turn } from './route';
 import { endedEarly, NotLeader } from './status';
 import type { Stream, StreamEvents } from './stream';
@@ -13,6 +14,9 @@ import type { Stream, StreamEvents } from './stream';
 const detoursMax = 4;
 /** Failures that name no leader replace a connection at most this often. */
 const renewInterval = 250;
+
+/** The channels of one client share their options, and therefore the check of the broker's protocol. */
+const protocolChecked = new WeakSet<ChannelOptions>();
 
 export interface ChannelOptions extends Omit<LinkOptions, 'endpoint' | 'inCluster'> {
   endpoints: readonly Endpoint[];
@@ -26,6 +30,7 @@ export class Channel {
   /** The oldest first. */
   private readonly links = new Set<Link>();
   private link: Link;
+  private check: ProtocolCheck | undefined;
   private holds = 0;
   private renewedAt = -Infinity;
   private closed = false;
@@ -98,18 +103,21 @@ export class Channel {
       }
       events.end(error);
     };
-    const stream = this.link.open(
-      path,
-      { message, end, leaderHint: (leader) => (hint = leader) },
-      timeout,
-      turn.forward,
-    );
+    const { link } = this;
+    const routed = { message, end, leaderHint: (leader: string) => (hint = leader) };
+    const open = (): Stream => link.open(path, routed, timeout, turn.forward);
+    const stream = protocolChecked.has(this.options) ? open() : this.protocolCheck().hold(routed, open);
     return stream;
   }
 
   close(): void {
     this.closed = true;
     for (const link of this.links) link.close();
+  }
+
+  private protocolCheck(): ProtocolCheck {
+    if (this.check?.isPendingOn(this.link)) return this.check;
+    return (this.check = new ProtocolCheck(this.link, () => protocolChecked.add(this.options)));
   }
 
   private renew(error: PenstockError): void {

@@ -6,7 +6,7 @@ import { isDnsName, Resolution } from './dns';
 import { explainFailure, type Endpoint } from './endpoint';
 import { Liveness } from './liveness';
 import { backoff, elapsed, type Bounds } from './pause';
-import { messageWriter, sealMessage, Stream, type StreamEvents } from './stream';
+import { Http2Stream, messageWriter, sealMessage, type Stream, type StreamEvents } from './stream';
 import { connectOptions, type TlsSettings } from './tls';
 import type { Token } from './token';
 
@@ -116,7 +116,7 @@ export class Link {
     this.failures = 0;
     const session = this.session!;
     const request = session.request(headers, { endStream: false });
-    const stream = new Stream(request, events);
+    const stream = new Http2Stream(request, events);
     this.countCalls(session, 1);
     request.on('close', () => this.countCalls(session, -1));
     return stream;

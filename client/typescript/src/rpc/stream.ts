@@ -31,8 +31,10 @@ export function sealMessage(writer: Writer): Buffer {
   return bytes;
 }
 
+export type Stream = Pick<Http2Stream, keyof Http2Stream>;
+
 /** One call: messages go and come until either side ends it. */
-export class Stream {
+export class Http2Stream {
   /** This side ended the call. */
   cancelled = false;
   private rest: Buffer[] = [];

@@ -3,6 +3,7 @@ import { PenstockError, type ErrorCode } from '../errors';
 import { Calls, gone, type CallOptions } from '../rpc/calls';
 import { Channel, type ChannelOptions } from '../rpc/channel';
 import { elapsed } from '../rpc/pause';
+import { OutdatedBroker } from '../rpc/protocol';
 import { Stops } from '../rpc/stops';
 import { clearTimeout, setTimeout, settlesWithin } from '../timers';
 import { Batch } from './batch';
@@ -152,6 +153,8 @@ export class Drainer {
       count = batch.accepted(results.length);
     } catch (error) {
       if (!(error instanceof PenstockError) || unreachable.includes(error.code)) throw error;
+      // The files wait for its upgrade.
+      if (error instanceof OutdatedBroker) throw error;
       // The cause may be a later file, or the size of the call.
       if (batch.files > 1) return 0;
       if (!isPermanent(error)) throw error;

@@ -56,11 +56,25 @@ export class TaskStore {
   }
 
   find(selector: Selector): StoredTask | undefined {
-    if ('taskId' in selector) return this.tasks.get(selector.taskId);
+    const fitsType = ({ spec }: StoredTask): boolean => (selector.type ?? spec.type) === spec.type;
+    if ('taskId' in selector) {
+      const task = this.tasks.get(selector.taskId);
+      if (task === undefined || fitsType(task)) return task;
+      const problem = `task ${task.taskId} has the type '${task.spec.type}', not '${selector.type}'`;
+      throw new PenstockError('FAILED_PRECONDITION', problem);
+    }
+    const { queue, uniqueKey, group } = selector;
+    const found = [...this.tasks.values()]
+      .filter(fitsType)
+      .filter(
+        ({ spec }) => spec.queue === queue && spec.uniqueKey?.key === uniqueKey && (group ?? spec.group) === spec.group,
+      );
+    if (found.some(({ spec }) => !sameUniqueKey(spec, found[0]!.spec))) {
+      const problem = `tasks of several types or groups have the unique key '${uniqueKey}'; name the type and the group`;
+      throw new PenstockError('FAILED_PRECONDITION', problem);
+    }
     // Without successors, the holder of a key is also its newest task.
-    return [...this.tasks.values()].findLast(
-      ({ spec }) => spec.queue === selector.queue && spec.uniqueKey?.key === selector.uniqueKey,
-    );
+    return found.at(-1);
   }
 
   /** The tasks that may start, the next one first. */
@@ -93,7 +107,14 @@ export class TaskStore {
   finish(task: StoredTask, { completed, failed, snoozed }: api.TaskOutcome): void {
     if (completed) {
       this.end(task, { state: 'completed', result: completed.result, resultContentType: completed.contentType });
-      this.add(completed.enqueue);
+      const { group, tags } = task.spec;
+      this.add(
+        completed.enqueue.map((spec) => ({
+          ...spec,
+          group: spec.group || group,
+          tags: spec.tags.length > 0 ? spec.tags : tags,
+        })),
+      );
     } else if (failed) {
       const attempt = { number: task.attempt, outcome: 'failed', error: failed.error } as const;
       task.attempts.push(overTheWire<api.AttemptInit, api.Attempt>(attempt, api.encodeAttempt, api.decodeAttempt));
@@ -157,5 +178,5 @@ export class TaskStore {
 }
 
 function sameUniqueKey(a: api.TaskSpec, b: api.TaskSpec): boolean {
-  return a.queue === b.queue && a.uniqueKey?.key === b.uniqueKey?.key;
+  return a.queue === b.queue && a.type === b.type && a.group === b.group && a.uniqueKey?.key === b.uniqueKey?.key;
 }

@@ -4,14 +4,14 @@ import { inspect, isDeepStrictEqual } from 'node:util';
 import { Client } from '../client';
 import { invalidField, PenstockError, shown } from '../errors';
 import { brand } from '../identity';
-import { selectorOf } from '../lookup';
+import { selectorOf, type Selector } from '../lookup';
 import { checkOptions } from '../options';
 import { decodeValue, encodeValue, type Codecs } from '../payload';
 import { defaultEndpoint } from '../rpc/endpoint';
 import { toMillis, type Span } from '../span';
 import type { TaskArguments, TaskDefinition } from '../task_definition';
 import { toTask } from '../task_spec';
-import type { AnyTasks, TaskMap, TaskTarget } from '../task_types';
+import type { AnyTasks, TaskMap } from '../task_types';
 import { Worker } from '../worker/worker';
 import { InlineRun } from './inline_run';
 import { toRecorded, type RecordedTask } from './recorded';
@@ -148,8 +148,7 @@ export class TestQueue<Types extends TaskMap<Types> = AnyTasks> {
     return decodeValue(Buffer.from(bytes), contentType, codec);
   }
 
-  #task(target: TaskTarget): Promise<StoredTask> {
-    const selector = selectorOf(target);
+  #task(selector: Selector): Promise<StoredTask> {
     const task = this.#store.find(selector);
     const name = 'taskId' in selector ? selector.taskId : `with the unique key ${shown(selector.uniqueKey)}`;
     return task ? Promise.resolve(task) : Promise.reject(new PenstockError('NOT_FOUND', `task ${name} not found`));
@@ -167,8 +166,8 @@ export class TestQueue<Types extends TaskMap<Types> = AnyTasks> {
       new Promise((resolve, reject) => add([spec], options, reject, (results) => resolve(results[0])));
     const sendToOutbox: Client['sendToOutbox'] = (spec) => sendUnary(spec);
     const invalidate: Client['invalidate'] = () => Promise.resolve(false);
-    const finished: Client['finished'] = async (target) => {
-      const task = await this.#task(target);
+    const finished: Client['finished'] = async (selector) => {
+      const task = await this.#task(selector);
       if (!this.#store.unfinished.has(task)) return task;
       const remedy = task.state === 'scheduled' ? 'advance() and runUntilIdle()' : 'runUntilIdle()';
       throw new PenstockError(
@@ -176,11 +175,11 @@ export class TestQueue<Types extends TaskMap<Types> = AnyTasks> {
         `task ${task.taskId} is ${task.state}; first call ${remedy} with a worker for the queue '${task.spec.queue}'`,
       );
     };
-    const get: Client['get'] = async (target) => toTask(await this.#task(target), this.#codecs);
+    const get: Client['get'] = async (target) => toTask(await this.#task(selectorOf(target)), this.#codecs);
     const { outputs } = this.#store;
     const outputResponses: Client['outputResponses'] = async function* (request) {
       const { afterPosition, ...selector } = request();
-      const task = await finished('taskId' in selector ? selector.taskId : selector, {});
+      const task = await finished(selector, {});
       const { entries } = outputs.get(task.taskId)!;
       if (afterPosition > entries.length)
         throw new PenstockError('OUT_OF_RANGE', `the stream has only ${entries.length} entries`);
@@ -196,7 +195,6 @@ export class TestQueue<Types extends TaskMap<Types> = AnyTasks> {
       sendOrSpool: sendUnary,
       sendToOutbox,
       invalidate,
-      checkVariant: () => undefined,
       finished,
       get,
       outputResponses,

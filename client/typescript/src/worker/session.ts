@@ -10,6 +10,7 @@ import {
   type Welcome,
 } from '../gen/messages';
 import { Channel } from '../rpc/channel';
+import { OutdatedBroker } from '../rpc/protocol';
 import { messageWriter, sealMessage, type Stream } from '../rpc/stream';
 import { Token } from '../rpc/token';
 import { noBytes, Reader } from '../wire';
@@ -200,6 +201,7 @@ class Session {
       const fields = { running: cancels.length };
       this.tell({ kind: 'notice', text: `the session expired; cancelling ${cancels.length} running tasks`, fields });
     }
+    if (error instanceof OutdatedBroker) return this.onRejected(error);
     if (!wasConnected && error !== undefined && rejections.has(error.code)) return this.onRejected(error);
     this.away(error ?? new PenstockError('UNAVAILABLE', 'the broker ended the stream'));
   }

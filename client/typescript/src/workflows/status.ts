@@ -4,23 +4,11 @@ import type * as api from '../gen/messages';
 import { decodeValue, type Codec, type Codecs } from '../payload';
 import type { WorkflowStatus } from './types';
 
-export function toStatus(
-  request: api.GetWorkflowRequestInit,
-  response: api.GetWorkflowResponse,
-  codecs: Codecs | undefined,
-): WorkflowStatus {
+export function toStatus(response: api.GetWorkflowResponse, codecs: Codecs | undefined): WorkflowStatus {
   const { steps, unreadSignals } = response;
-  const lacksValues = [...steps.filter(hasValue), ...unreadSignals].some(({ value }) => value === undefined);
-  if ((request.includeValues && lacksValues) || (request.step && steps.some(({ name }) => name !== request.step))) {
-    throw new PenstockError('UNIMPLEMENTED', 'the broker does not support includeValues and step; upgrade it');
-  }
   for (const { value, kind, type } of steps) addDecoder(value, kind === 'call' ? codecs?.[type]?.result : undefined);
   for (const { value } of unreadSignals) addDecoder(value, undefined);
   return response as unknown as WorkflowStatus;
-}
-
-function hasValue({ kind, state, timedOut }: api.Step): boolean {
-  return (kind === 'run' || kind === 'call' || kind === 'signal') && state === 'completed' && !timedOut;
 }
 
 /** The method is not enumerable, so that the status can be logged and cloned. */

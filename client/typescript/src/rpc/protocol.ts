@@ -1,0 +1,143 @@
+// Refuses a broker that is older than this library. Such a broker would ignore the fields that it does not know.
+import { PenstockError } from '../errors';
+import { adminServiceGetProtocol } from '../gen/messages';
+import { Reader } from '../wire';
+import type { Link } from './link';
+import { endedEarly } from './status';
+import { messageWriter, sealMessage, type Stream, type StreamEvents } from './stream';
+
+const required = 2;
+
+/** The call was not sent. */
+export class OutdatedBroker extends PenstockError {
+  constructor(protocol: number) {
+    super(
+      'FAILED_PRECONDITION',
+      `the broker has protocol ${protocol}, but this library needs protocol ${required}; upgrade the broker first`,
+    );
+  }
+}
+
+/** One call of GetProtocol, and the calls that wait for it. If it fails, they all end with its error. */
+export class ProtocolCheck {
+  private readonly waiting = new Set<HeldStream>();
+  private readonly stream: Stream;
+  /** Identifies the connection. */
+  private readonly liveness: Link['liveness'];
+
+  constructor(
+    private readonly link: Link,
+    passed: () => void,
+  ) {
+    this.liveness = link.liveness;
+    let response: Buffer | undefined;
+    this.stream = link.open(adminServiceGetProtocol.path, {
+      message: (bytes) => (response = bytes),
+      end: (error) => {
+        const failure = error === undefined ? checkResponse(response) : translate(error);
+        if (failure === undefined) passed();
+        const waiting = [...this.waiting];
+        this.waiting.clear();
+        for (const held of waiting) {
+          if (failure === undefined && link.connected) held.start();
+          else held.end(failure ?? new PenstockError('UNAVAILABLE', 'the connection to the broker was lost'));
+        }
+      },
+    });
+    this.stream.send(sealMessage(messageWriter()));
+    this.stream.halfClose();
+  }
+
+  isPendingOn(link: Link): boolean {
+    return this.waiting.size > 0 && link === this.link && link.liveness === this.liveness;
+  }
+
+  /** Calls `open` once the check has passed. */
+  hold(events: StreamEvents, open: () => Stream): Stream {
+    const held: HeldStream = new HeldStream(events, open, () => {
+      if (this.waiting.delete(held) && this.waiting.size === 0) this.stream.cancel();
+    });
+    this.waiting.add(held);
+    return held;
+  }
+}
+
+function checkResponse(response: Buffer | undefined): PenstockError | undefined {
+  if (response === undefined) return endedEarly();
+  const { protocol } = adminServiceGetProtocol.decode(new Reader(response), response.length);
+  return protocol < required ? new OutdatedBroker(protocol) : undefined;
+}
+
+/** A proxy's HTTP 404 is also UNIMPLEMENTED. */
+function translate(error: PenstockError): PenstockError {
+  return error.code === 'UNIMPLEMENTED' && !error.message.includes('HTTP 404') ? new OutdatedBroker(1) : error;
+}
+
+/** A call that has not started yet. It is `full` until then, and records what is done with it. */
+class HeldStream implements Stream {
+  cancelled = false;
+  private stream: Stream | undefined;
+  private ended = false;
+  private readonly actions: ((stream: Stream) => void)[] = [];
+  private readonly drains: (() => void)[] = [];
+  private readonly unsent: (() => void)[] = [];
+
+  constructor(
+    private readonly events: StreamEvents,
+    private readonly open: () => Stream,
+    private readonly forget: () => void,
+  ) {}
+
+  start(): void {
+    if (this.ended) return;
+    const stream = (this.stream = this.open());
+    for (const action of this.actions.splice(0)) action(stream);
+    for (const drain of this.drains.splice(0)) drain();
+  }
+
+  end(error: PenstockError | undefined): void {
+    if (this.ended) return;
+    this.ended = true;
+    this.forget();
+    for (const sent of this.unsent.splice(0)) sent();
+    this.events.end(error);
+  }
+
+  get full(): boolean {
+    return this.stream?.full ?? true;
+  }
+
+  onDrain(drain: () => void): void {
+    if (this.stream === undefined) this.drains.push(drain);
+    this.apply((stream) => stream.onDrain(drain));
+  }
+
+  send(message: Buffer, sent?: () => void): void {
+    if (this.ended) return sent?.();
+    if (this.stream === undefined && sent !== undefined) this.unsent.push(sent);
+    this.apply((stream) => stream.send(message, sent));
+  }
+
+  pause(): void {
+    this.apply((stream) => stream.pause());
+  }
+
+  resume(): void {
+    this.apply((stream) => stream.resume());
+  }
+
+  halfClose(): void {
+    this.apply((stream) => stream.halfClose());
+  }
+
+  cancel(why?: PenstockError): void {
+    this.cancelled = true;
+    if (this.stream === undefined) this.end(why);
+    else this.stream.cancel(why);
+  }
+
+  private apply(action: (stream: Stream) => void): void {
+    if (this.stream === undefined) this.actions.push(action);
+    else action(this.stream);
+  }
+}
