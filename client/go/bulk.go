@@ -61,6 +61,10 @@ type BulkJob struct {
 	Related RelatedTasks
 	// Running counts the matching tasks that such a deletion leaves, because they are running.
 	Running int
+	// Superseded counts the skipped tasks that were not redriven because a newer task has their unique key.
+	Superseded int
+	// Expired counts the skipped tasks that were not redriven because they have expired.
+	Expired int
 }
 
 // Ended says whether the job is done, stopped or failed.
@@ -90,13 +94,10 @@ func (b Bulk) Start(ctx context.Context, spec BulkSpec) (*BulkJob, error) {
 	if err := checkErasure(spec); err != nil {
 		return nil, err
 	}
-	if err := b.client.checkFilterSupport(ctx, spec.Filter); err != nil {
-		return nil, err
-	}
-	if spec.Filter.UniqueKey != "" { // an older broker rejects this call, but would ignore the key in StartBulkJob
+	if spec.Filter.UniqueKey != "" {
 		selected := &pb.StartSelectedBulkJobRequest{Spec: request.Spec, RequestId: request.RequestId}
 		response, err := ask[pb.StartSelectedBulkJobResponse](ctx, b.client, "BulkService/StartSelectedBulkJob", selected)
-		return jobOf(response.GetJob(), detectOldBroker(err))
+		return jobOf(response.GetJob(), err)
 	}
 	response, err := ask[pb.StartBulkJobResponse](ctx, b.client, "BulkService/StartBulkJob", request)
 	return jobOf(response.GetJob(), err)

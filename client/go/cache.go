@@ -4,18 +4,15 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
-	"penstock.internal/penstock/internal/bridge"
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/shape"
-	"penstock.internal/penstock/internal/warning"
 )
 
 // A CachePolicy says how long the broker reuses a task's result. Each duration is at most 365 days.
 type CachePolicy struct {
-	// Key identifies the result within the queue. Default: a hash of the type, group, payload and headers; see CacheVary.
+	// Key replaces the payload as the identity of the result. Headers still count; see CacheVary.
 	Key string
 	// TTL is how long a result is fresh, counted from the task's completion. Required.
 	TTL time.Duration
@@ -49,7 +46,7 @@ func CacheKey(key string) TaskOption {
 }
 
 // CacheVary names the headers on which the result of an earlier option Cache depends, which may be none. Default: all
-// except trace context, or none if the policy has a Key.
+// except trace context.
 func CacheVary(headers ...string) TaskOption {
 	return checked("cache", func(spec *pb.TaskSpec) error {
 		if spec.Cache == nil {
@@ -103,14 +100,7 @@ type CacheStats struct {
 	Invalidations int
 }
 
-func (c *Client) readLookup(spec *pb.TaskSpec, response *pb.CacheLookup) *CacheLookup {
-	if response == nil {
-		c.warnings.Raise(warning.OldBroker, "cache", "the broker has no result cache, so tasks run uncached; upgrade the broker", "queue", spec.Queue)
-		return nil
-	}
-	if !strings.Contains(response.Key, bridge.VariantMark) && len(bridge.KeyHeaders(spec)) > 0 {
-		c.warnings.Raise(warning.OldBroker, "cache-vary", "the broker ignores headers in cache keys, so calls with different headers share a result, even between tenants; upgrade the broker, or move the values into the payload or key and pass CacheVary()", "type", spec.Type)
-	}
+func readLookup(spec *pb.TaskSpec, response *pb.CacheLookup) *CacheLookup {
 	lookup := &CacheLookup{queue: spec.Queue, response: response}
 	shape.Read(response, lookup)
 	return lookup

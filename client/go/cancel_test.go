@@ -2,6 +2,7 @@ package penstock_test
 
 import (
 	"net"
+	"strings"
 	"testing"
 
 	"google.golang.org/grpc"
@@ -14,7 +15,7 @@ import (
 	"penstock.internal/penstock/penstocktest"
 )
 
-// lossyClient loses the response to its first call, after the broker has applied it.
+// lossyClient loses the response to its first call after GetProtocol, after the broker has applied it.
 func lossyClient(t *testing.T, broker *penstocktest.Broker) *penstock.Client {
 	upstream := must(grpc.NewClient(broker.Endpoint, grpc.WithTransportCredentials(insecure.NewCredentials())))(t)
 	loss := make(chan error, 1)
@@ -29,8 +30,10 @@ func lossyClient(t *testing.T, broker *penstocktest.Broker) *penstock.Client {
 		if err := upstream.Invoke(stream.Context(), method, &request, &response); err != nil {
 			return err
 		}
-		if err := <-loss; err != nil {
-			return err
+		if !strings.HasSuffix(method, "/GetProtocol") {
+			if err := <-loss; err != nil {
+				return err
+			}
 		}
 		return stream.SendMsg(&response)
 	}))

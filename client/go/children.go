@@ -150,7 +150,7 @@ func (s stepScope) childSpec(ctx context.Context, step string, task NewTask) (*p
 			}
 			spec.Payload = slices.Clone(spec.Payload) // an iterator may reuse its buffer
 			continueTrace(ctx, s.task, spec)
-			s.task.checkInheritance(spec.Headers, s.task.Group)
+			s.task.checkInheritance(spec.Headers)
 			specs = append(specs, spec)
 		}
 		return make([]Enqueued, len(tasks)), nil

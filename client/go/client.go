@@ -246,7 +246,7 @@ func (c *Client) readResults(specs []*pb.TaskSpec, results []*pb.EnqueueResult) 
 	for i, result := range results {
 		enqueued[i] = Enqueued{ID: result.GetTaskId(), Duplicate: result.GetDuplicate(), Replaced: result.GetReplaced()}
 		if specs[i].Cache != nil {
-			enqueued[i].Cache = c.readLookup(specs[i], result.GetCache())
+			enqueued[i].Cache = readLookup(specs[i], result.GetCache())
 		}
 	}
 	return enqueued, nil
@@ -359,8 +359,22 @@ func (c *Client) ResultLink(ctx context.Context, id string, lifetime time.Durati
 
 // Cancel cancels a task with a reason, which may be empty. True: it waited, and never starts. False: it runs and was
 // asked to stop, or it is a workflow whose children have to end first.
+// It fails with ErrState if other callers have joined the task through the result cache.
 func (c *Client) Cancel(ctx context.Context, id, reason string) (bool, error) {
-	response, err := ask[pb.CancelTaskResponse](ctx, c, "TaskService/CancelTask", &pb.CancelTaskRequest{TaskId: id, Reason: reason, RequestId: rand.Text()})
+	return c.cancel(ctx, &pb.CancelTaskRequest{TaskId: id, Reason: reason})
+}
+
+// ForceCancel is Cancel, even for a task that other callers have joined. Their waits fail too.
+func (c *Client) ForceCancel(ctx context.Context, id, reason string) (bool, error) {
+	return c.cancel(ctx, &pb.CancelTaskRequest{TaskId: id, Reason: reason, Force: true})
+}
+
+func (c *Client) cancel(ctx context.Context, request *pb.CancelTaskRequest) (bool, error) {
+	request.RequestId = rand.Text()
+	response, err := ask[pb.CancelTaskResponse](ctx, c, "TaskService/CancelTask", request)
+	if request.UniqueKey != "" && response.GetWarning() != "" {
+		c.warnings.Raise(warning.CancelSideEffect, response.TaskId, response.Warning)
+	}
 	return err == nil && response.State == pb.TaskState_TASK_STATE_CANCELLED, err
 }
 
@@ -381,17 +395,22 @@ func (c *Client) Rerun(ctx context.Context, id string) (string, error) {
 	return response.TaskId, nil
 }
 
-// Update changes a task that waits: what the options name. Headers, tags, labels and the retry policy are replaced as a
-// whole. It returns the task's new revision.
+// Update changes a task that waits: only what the options name. Headers, labels, named costs and the retry policy are
+// merged, and Reset removes entries. Tags are replaced as a whole. It returns the task's new revision.
 //
 //	_, err := client.Update(ctx, id, penstock.Priority(9), penstock.Delay(0))
 //
 // ErrState: it runs or is finished. ErrChanged: it is not the revision of IfRevision.
 func (c *Client) Update(ctx context.Context, id string, changes ...TaskOption) (int, error) {
-	request := &pb.UpdateTaskRequest{TaskId: id, Spec: &pb.TaskSpec{}, UpdateMask: &fieldmaskpb.FieldMask{}}
+	request := &pb.UpdateTaskRequest{TaskId: id, Spec: &pb.TaskSpec{}}
+	var set, reset []string
 	for _, change := range changes {
 		if change.revision != nil {
 			request.Revision = change.revision
+			continue
+		}
+		if change.resets != nil {
+			reset = append(reset, change.resets...)
 			continue
 		}
 		if change.set == nil {
@@ -400,16 +419,20 @@ func (c *Client) Update(ctx context.Context, id string, changes ...TaskOption) (
 		if err := change.set(request.Spec); err != nil {
 			return 0, invalid(change.field, "%v", err)
 		}
-		request.UpdateMask.Paths = append(request.UpdateMask.Paths, change.field)
+		set = append(set, change.field)
 		if change.field == "payload" && request.Spec.ContentType != "" {
-			request.UpdateMask.Paths = append(request.UpdateMask.Paths, "content_type")
+			set = append(set, "content_type")
 		}
 	}
+	paths, err := updateMask(request.Spec, set, reset)
+	if err != nil {
+		return 0, invalid("changes", "%v", err)
+	}
+	request.UpdateMask = &fieldmaskpb.FieldMask{Paths: paths}
 	response, err := ask[pb.UpdateTaskResponse](ctx, c, "TaskService/UpdateTask", request)
 	if err != nil {
 		return 0, err
 	}
-	logBrokerWarnings(&c.warnings, response.Warnings)
 	return int(response.Revision), nil
 }
 
@@ -444,17 +467,9 @@ func (c *Client) TaskPage(ctx context.Context, filter TaskFilter, size int, toke
 	if err := shape.Write(filter, request.Filter); err != nil {
 		return nil, invalid("filter", "%v", err)
 	}
-	if err := c.checkFilterSupport(ctx, filter); err != nil {
-		return nil, err
-	}
 	response, err := ask[pb.ListTasksResponse](ctx, c, "TaskService/ListTasks", request)
 	if err != nil {
 		return nil, err
-	}
-	for _, task := range response.Tasks {
-		if filter.UniqueKey != "" && task.Spec.GetUniqueKey().GetKey() != filter.UniqueKey {
-			return nil, &Error{Message: "the broker does not support the filter UniqueKey; upgrade it", code: codes.Unimplemented}
-		}
 	}
 	page := &TaskPage{}
 	shape.Read(response, page)

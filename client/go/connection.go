@@ -129,7 +129,7 @@ func isRejection(err error) bool {
 	case codes.InvalidArgument, codes.Unauthenticated, codes.PermissionDenied, codes.Unimplemented:
 		return true
 	}
-	return false
+	return rpc.IsOutdated(err)
 }
 
 // session talks to the broker over one stream until that ends, and says whether the broker let us in.

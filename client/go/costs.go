@@ -21,7 +21,7 @@ const (
 )
 
 // NamedCosts sets the amounts that the task uses up in throttles with a Unit, such as "tokens". It keeps the other units
-// of earlier options, such as a definition's. In Client.Update, it replaces all stored units.
+// of earlier options, such as a definition's, and in Client.Update those of the task.
 func NamedCosts(costs map[string]int64) TaskOption {
 	return checked("named_costs", func(spec *pb.TaskSpec) error {
 		merged := map[string]uint64{}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"penstock.internal/penstock/internal/exactjson"
 	"penstock.internal/penstock/internal/pb"
@@ -60,23 +61,15 @@ func (d Definition[In, Out]) Enqueue(ctx context.Context, client *Client, in In,
 	return enqueued.ID, err
 }
 
-// Result waits for a task and returns its result; see the function Result.
+// Result waits for a task and returns its result; see the function Result. It fails with ErrState if the task has
+// another type.
 func (d Definition[In, Out]) Result(ctx context.Context, client *Client, id string) (Out, error) {
-	return Result[Out](ctx, client, id)
+	return awaitedResult[Out](client.waitFor(ctx, &pb.WaitTaskRequest{TaskId: id, Type: d.task.Type, Timeout: durationpb.New(waitPiece)}))
 }
 
-// ResultUnique is Result for the task with a unique key; see Client.WaitUnique. It fails with ErrInvalid if that task has
-// another type.
-func (d Definition[In, Out]) ResultUnique(ctx context.Context, client *Client, uniqueKey string) (Out, error) {
-	var none Out
-	task, err := client.WaitUnique(ctx, d.task.Queue, uniqueKey)
-	if err != nil {
-		return none, err
-	}
-	if task.Spec.Type != d.task.Type {
-		return none, invalid("unique_key", "task %s has the type %q, not %q", task.ID, task.Spec.Type, d.task.Type)
-	}
-	return ResultOf[Out](task)
+// ResultUnique is Result for the task of this type with a unique key; see Client.WaitUnique.
+func (d Definition[In, Out]) ResultUnique(ctx context.Context, client *Client, uniqueKey string, options ...LookupOption) (Out, error) {
+	return awaitedResult[Out](client.WaitUnique(ctx, d.task.Queue, uniqueKey, append(slices.Clip(options), OfType(d.task.Type))...))
 }
 
 // EnqueueIn enqueues a task if a database transaction commits; see Client.EnqueueIn.

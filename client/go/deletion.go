@@ -35,14 +35,18 @@ func (c *Client) Delete(ctx context.Context, id string) error {
 func (c *Client) DeleteTask(ctx context.Context, id string) (*Deletion, error) {
 	deletion, err := c.delete(ctx, &pb.DeleteTaskRequest{TaskId: id})
 	if err == nil {
-		deletion.Deleted = 1 // a retry and an older broker report 0
+		deletion.Deleted = 1 // a retry reports 0
 	}
 	return deletion, err
 }
 
 // DeleteUnique is DeleteTask for all retained tasks with a unique key.
-func (c *Client) DeleteUnique(ctx context.Context, queue, uniqueKey string) (*Deletion, error) {
-	return byKey(ctx, c.delete, &pb.DeleteTaskRequest{Queue: queue, UniqueKey: uniqueKey})
+func (c *Client) DeleteUnique(ctx context.Context, queue, uniqueKey string, options ...LookupOption) (*Deletion, error) {
+	taskType, group, err := checkLookup(queue, uniqueKey, options)
+	if err != nil {
+		return nil, err
+	}
+	return c.delete(ctx, &pb.DeleteTaskRequest{Queue: queue, UniqueKey: uniqueKey, Type: taskType, Group: group})
 }
 
 // PreviewDelete is a dry run of DeleteTask.
@@ -51,8 +55,12 @@ func (c *Client) PreviewDelete(ctx context.Context, id string) (*Deletion, error
 }
 
 // PreviewDeleteUnique is a dry run of DeleteUnique.
-func (c *Client) PreviewDeleteUnique(ctx context.Context, queue, uniqueKey string) (*Deletion, error) {
-	return byKey(ctx, c.previewDelete, &pb.PreviewDeleteTaskRequest{Queue: queue, UniqueKey: uniqueKey})
+func (c *Client) PreviewDeleteUnique(ctx context.Context, queue, uniqueKey string, options ...LookupOption) (*Deletion, error) {
+	taskType, group, err := checkLookup(queue, uniqueKey, options)
+	if err != nil {
+		return nil, err
+	}
+	return c.previewDelete(ctx, &pb.PreviewDeleteTaskRequest{Queue: queue, UniqueKey: uniqueKey, Type: taskType, Group: group})
 }
 
 func (c *Client) delete(ctx context.Context, request *pb.DeleteTaskRequest) (*Deletion, error) {

@@ -18,8 +18,9 @@ import (
 type TaskOption struct {
 	field    string // of TaskSpec, for Client.Update
 	set      func(*pb.TaskSpec) error
-	revision *uint32 // of IfRevision alone
-	fixedKey string  // the cache key of a Definition that has an input
+	revision *uint32  // of IfRevision alone
+	resets   []string // paths that Client.Update resets instead of calling set
+	fixedKey string   // the cache key of a Definition that has an input
 }
 
 func option(field string, set func(*pb.TaskSpec)) TaskOption {
@@ -62,15 +63,20 @@ func LifeTimeout(limit time.Duration) TaskOption {
 
 // MaxAttempts is how often the task runs at most, the first time included.
 func MaxAttempts(attempts int) TaskOption {
-	return option("retry_policy", func(spec *pb.TaskSpec) {
+	made := option("retry_policy", func(spec *pb.TaskSpec) {
 		if spec.RetryPolicy == nil {
 			spec.RetryPolicy = &pb.RetryPolicy{}
 		}
 		spec.RetryPolicy.MaxAttempts = int32(min(max(attempts, -1<<31), 1<<31-1))
 	})
+	if attempts == 0 {
+		made.resets = []string{"retry_policy.max_attempts"}
+	}
+	return made
 }
 
-// Retry says how failed attempts are repeated. What the policy leaves out is the queue's.
+// Retry says how failed attempts are repeated. What the policy leaves out is the queue's. In Client.Update it stays
+// as it is, and the zero value resets the whole policy.
 func Retry(policy RetryPolicy) TaskOption {
 	return checked("retry_policy", func(spec *pb.TaskSpec) error {
 		attempts := spec.RetryPolicy.GetMaxAttempts() // of MaxAttempts, given before
@@ -105,8 +111,8 @@ func Cost(cost int) TaskOption {
 	return option("cost", func(spec *pb.TaskSpec) { spec.Cost = &value })
 }
 
-// Unique refuses a second task with this key in the queue while the first one is not finished. The enqueue then
-// answers the first one's id.
+// Unique refuses a second task with this key and the same queue, type and group while the first one is not finished.
+// The enqueue then returns the first one's id.
 func Unique(key string) TaskOption { return UniqueAs(UniqueKey{Key: key}) }
 
 // UniqueAs is Unique with another end, or another effect of the second task.
@@ -138,7 +144,8 @@ func Header(name, value string) TaskOption {
 	})
 }
 
-// Headers gives the handler these texts, in place of all others.
+// Headers gives the handler these texts, in place of those of earlier options. Client.Update keeps the task's other
+// headers, unless the map is empty.
 func Headers(headers map[string]string) TaskOption {
 	return option("headers", func(spec *pb.TaskSpec) { spec.Headers = maps.Clone(headers) })
 }
@@ -166,6 +173,13 @@ func ToQueue(queue string) TaskOption {
 // NewPayload replaces the payload of a task. It is for Client.Update alone.
 func NewPayload(payload any) TaskOption {
 	return checked("payload", func(spec *pb.TaskSpec) error { return setPayload(spec, payload) })
+}
+
+// Reset returns options of a task to their defaults, or removes entries of its maps. It takes the API's names:
+// "run_timeout", "retry_policy.max_attempts", "headers.tenant", "worker_labels.gpu" or "named_costs.tokens". It is for
+// Client.Update alone.
+func Reset(paths ...string) TaskOption {
+	return TaskOption{field: "reset", resets: append([]string{}, paths...)}
 }
 
 // IfRevision changes a task only if it has this revision (TaskInfo.Revision). It is for Client.Update alone.
@@ -199,8 +213,8 @@ func makeSpec(queue, taskType string, payload any, options []TaskOption) (*pb.Ta
 	var shares bool
 	var ownHeaders map[string]string
 	for _, option := range options {
-		if option.field == "queue" || option.field == "payload" || option.field == "revision" {
-			return nil, invalid(option.field, "ToQueue, NewPayload and IfRevision apply only to Client.Update")
+		if option.field == "queue" || option.field == "payload" || option.field == "revision" || option.field == "reset" {
+			return nil, invalid(option.field, "ToQueue, NewPayload, Reset and IfRevision apply only to Client.Update")
 		}
 		if option.field == middlewareStart {
 			shares, ownHeaders = true, maps.Clone(spec.Headers)

@@ -5,7 +5,6 @@ import (
 	"iter"
 	"time"
 
-	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
@@ -51,19 +50,23 @@ type QueueSettings struct {
 	MaxWaitingBytes    *int           // bytes of them; 0: no limit
 	OverflowPolicy     OverflowPolicy
 	DeadKeyPolicy      DeadKeyPolicy
-	GroupWeights       map[string]float64
-	KeepInput          *bool // of tasks that are completed or cancelled
-	MaxCrashes         int   // how often a task may crash workers before it is quarantined
+	GroupWeights       map[string]float64 // other groups keep their weights; an empty map removes all
+	KeepInput          *bool              // of tasks that are completed or cancelled
+	MaxCrashes         int                // how often a task may crash workers before it is quarantined
 	// LateThreshold is how long a task may wait before the queue is reported as late. Default: 1 min; 0: never.
 	LateThreshold *time.Duration
 	// DeadLetterQueue receives the tasks that run out of attempts, which otherwise become dead. "" removes it.
 	DeadLetterQueue *string
-	// Update replaces Events as a whole, and Upsert keeps its unset fields. A pointer to the zero value turns events off.
+	// The unset fields of Events are kept. A pointer to the zero value turns events off.
 	Events *EventSettings
 	// Enqueues fail if they would raise QueueStats.StoredBytes above MaxStoredBytes. 0: the broker's limit applies.
 	MaxStoredBytes *int64
 	// MaxRetention caps the retention of completed and cancelled tasks and cached results. 0: the broker's limit applies.
 	MaxRetention *time.Duration
+
+	// Reset names the settings that Update and Upsert return to the broker's defaults, as in Queue.ChosenSettings:
+	// "run_timeout", "retry_policy.max_attempts", "events.include_result" or "group_weights.acme".
+	Reset []string `api:"-"`
 }
 
 // EventSettings make a queue enqueue a CloudEvent whenever one of its tasks finishes.
@@ -129,6 +132,7 @@ type Queue struct {
 	IgnoredWarnings []string  // codes
 
 	DeadLetterSources []string // the queues that have this one as their DeadLetterQueue
+	ChosenSettings    []string // set for this queue, such as "retry_policy.max_attempts"; the others follow the broker
 }
 
 // A Warning reports a use of a queue or throttle that probably has an unintended effect.
@@ -164,7 +168,7 @@ func queueOf(queue *pb.Queue, err error) (*Queue, error) {
 	made := &Queue{}
 	shape.Read(queue, made)
 	if queue.GetSettings().GetDeadLetterQueue() == "" {
-		made.Settings.DeadLetterQueue = nil // an older broker would reject it in an update
+		made.Settings.DeadLetterQueue = nil
 	}
 	return made, nil
 }
@@ -172,65 +176,50 @@ func queueOf(queue *pb.Queue, err error) (*Queue, error) {
 // Create makes a queue with settings. One appears with its first task, too. ErrExists: there is one, perhaps of this very
 // call, when its answer got lost.
 func (q Queues) Create(ctx context.Context, name string, settings QueueSettings) (*Queue, error) {
-	queue, _, err := settings.write(name)
+	queue, err := settings.write(name)
 	if err != nil {
 		return nil, err
 	}
 	response, err := ask[pb.CreateQueueResponse](ctx, q.client, "AdminService/CreateQueue", &pb.CreateQueueRequest{Queue: queue})
-	if ignored := ignoredSetting(queue.Settings, response.GetQueue().GetSettings()); err == nil && ignored != "" {
-		message := "the queue was created without " + ignored + ", which this broker does not support; upgrade the broker, then update the queue"
-		return nil, &Error{Message: message, code: codes.FailedPrecondition, kind: ErrState}
-	}
 	return queueOf(response.GetQueue(), err)
 }
 
-// ignoredSetting names a setting that an older broker has not stored, if there is one.
-func ignoredSetting(sent, stored *pb.QueueSettings) string {
-	switch {
-	case sent.GetDeadLetterQueue() != stored.GetDeadLetterQueue():
-		return "DeadLetterQueue"
-	case sent.GetEvents().GetQueue() != stored.GetEvents().GetQueue():
-		return "Events"
-	case sent.GetMaxStoredBytes() != 0 && stored.GetMaxStoredBytes() == 0:
-		return "MaxStoredBytes"
-	case sent.GetMaxRetention().AsDuration() != 0 && stored.GetMaxRetention() == nil:
-		return "MaxRetention"
-	}
-	return ""
-}
-
-// Update changes settings, for what is enqueued, fails or ends from now on.
+// Update changes only the settings that are set or named in Reset, for what is enqueued, fails or ends from now on.
 func (q Queues) Update(ctx context.Context, name string, settings QueueSettings) (*Queue, error) {
 	return q.update(ctx, name, settings, false)
 }
 
-func (q Queues) update(ctx context.Context, name string, settings QueueSettings, mergeEvents bool) (*Queue, error) {
-	ctx, cancel := context.WithTimeout(ctx, q.client.options.Timeout)
-	defer cancel()
-	if err := q.keepUnset(ctx, name, &settings, mergeEvents); err != nil {
-		return nil, err
-	}
-	queue, mask, err := settings.write(name)
+// Upsert is Update, but creates a missing queue. Many processes may call it at once.
+func (q Queues) Upsert(ctx context.Context, name string, settings QueueSettings) (*Queue, error) {
+	return q.update(ctx, name, settings, true)
+}
+
+func (q Queues) update(ctx context.Context, name string, settings QueueSettings, allowMissing bool) (*Queue, error) {
+	queue, err := settings.write(name)
 	if err != nil {
 		return nil, err
 	}
-	response, err := ask[pb.UpdateQueueResponse](ctx, q.client, "AdminService/UpdateQueue", &pb.UpdateQueueRequest{Queue: queue, UpdateMask: mask})
+	paths, err := updateMask(queue.Settings, shape.Set(settings), settings.Reset)
+	if err != nil {
+		return nil, invalid("settings", "%v", err)
+	}
+	request := &pb.UpdateQueueRequest{Queue: queue, UpdateMask: &fieldmaskpb.FieldMask{}, AllowMissing: allowMissing}
+	for _, path := range paths {
+		request.UpdateMask.Paths = append(request.UpdateMask.Paths, "settings."+path)
+	}
+	response, err := ask[pb.UpdateQueueResponse](ctx, q.client, "AdminService/UpdateQueue", request)
 	return queueOf(response.GetQueue(), err)
 }
 
-func (s QueueSettings) write(name string) (*pb.Queue, *fieldmaskpb.FieldMask, error) {
+func (s QueueSettings) write(name string) (*pb.Queue, error) {
 	queue := &pb.Queue{Name: name, Settings: &pb.QueueSettings{}}
 	if err := shape.Write(s, queue.Settings); err != nil {
-		return nil, nil, invalid("settings", "%v", err)
+		return nil, invalid("settings", "%v", err)
 	}
 	if s.CancelledRetention != nil && *s.CancelledRetention < 0 {
 		queue.Settings.CancelledRetention = nil
 	}
-	mask := &fieldmaskpb.FieldMask{}
-	for _, field := range shape.Set(s) {
-		mask.Paths = append(mask.Paths, "settings."+field)
-	}
-	return queue, mask, nil
+	return queue, nil
 }
 
 // Get shows a queue.

@@ -80,6 +80,7 @@ type Schedule struct {
 	FailedTotal  int // ticks whose task was refused
 	Error        string
 	ErrorTime    time.Time
+	Suspended    bool // it does not fire, because the workers that declared it were replaced by workers that do not
 }
 
 // Schedules makes and steers schedules; see Client.Schedules.

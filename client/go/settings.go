@@ -15,7 +15,7 @@ type environment func(name string) string
 
 // connectionOf resolves the connection settings of a client or worker.
 func connectionOf(options ClientOptions, getenv environment) (rpc.Options, error) {
-	connection := rpc.Options{TLS: options.TLS, PauseMin: 50 * time.Millisecond, PauseMax: 5 * time.Second}
+	connection := rpc.Options{TLS: options.TLS, Protocol: &rpc.ProtocolCheck{}, PauseMin: 50 * time.Millisecond, PauseMax: 5 * time.Second}
 	field, endpoint := "Endpoint", options.Endpoint
 	if endpoint == "" {
 		field = "PENSTOCK_ENDPOINT"

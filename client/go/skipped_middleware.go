@@ -23,14 +23,11 @@ func noteAddedOptions(options []TaskOption) {
 }
 
 // checkInheritance warns if a follow-up task or a child lacks what middleware may have given its parent.
-func (t *Task) checkInheritance(headers map[string]string, group string) {
+func (t *Task) checkInheritance(headers map[string]string) {
 	if t.worker == nil || t.worker.options.EnqueueMiddleware != nil {
 		return
 	}
 	lost := ""
-	if t.Group != "" && group == "" && middlewareAdds.group.Load() {
-		lost = "group"
-	}
 	for name := range t.Headers {
 		if _, kept := headers[name]; !kept && name != "baggage" && bridge.IsApplicationHeader(name) {
 			lost = "header " + name

@@ -209,7 +209,7 @@ func (t *Task) addFollowUp(ctx context.Context, task NewTask) error {
 	// The task is sent later, and the handler may reuse its buffers meanwhile.
 	spec.Payload, spec.Tags = slices.Clone(spec.Payload), slices.Clone(spec.Tags)
 	continueTrace(ctx, t, spec)
-	t.checkInheritance(spec.Headers, spec.Group)
+	t.checkInheritance(spec.Headers)
 	if t.run != nil && t.context().journal.Load() != nil {
 		if captured, err := t.journal().CaptureFollowUp(spec); err == durable.ErrTooManyFollowUps {
 			return invalidBecause("task", Reject(err))

@@ -5,18 +5,15 @@ import (
 	"iter"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/shape"
 )
 
-// A ThrottleRate lets tasks start that cost this much together in a period, and at most Burst of it at once.
+// A ThrottleRate lets tasks start that cost this much together in any period.
 type ThrottleRate struct {
 	Tasks  int
 	Period time.Duration
-	Burst  int // default: as many as Tasks
+	Burst  int // what may start at once after an idle time, even beyond Tasks; default: none
 }
 
 // A CircuitBreaker stops dispatch while too many attempts fail, and resumes it when probe tasks succeed. Zero fields
@@ -113,20 +110,6 @@ func throttleOf(throttle *pb.Throttle, err error) (*Throttle, error) {
 	return made, nil
 }
 
-// checkThrottleSupport detects an older broker, which ignores a circuit breaker or a unit.
-func checkThrottleSupport(breaker *CircuitBreaker, unit string, stored *pb.Throttle) error {
-	var ignored string
-	switch {
-	case breaker != nil && stored.GetCircuitBreaker() == nil:
-		ignored = "circuit breaker"
-	case unit != "" && stored.GetUnit() == "":
-		ignored = "unit"
-	default:
-		return nil
-	}
-	return fromStatus(status.Errorf(codes.FailedPrecondition, "throttle %s was saved without its %s, which the broker does not support; upgrade the broker", stored.GetName(), ignored))
-}
-
 // Create makes a throttle, which counts at once. ErrExists: there is one of that name, perhaps of this very call, when its
 // answer got lost.
 func (t Throttles) Create(ctx context.Context, throttle Throttle) (*Throttle, error) {
@@ -135,9 +118,6 @@ func (t Throttles) Create(ctx context.Context, throttle Throttle) (*Throttle, er
 		return nil, invalid("throttle", "%v", err)
 	}
 	response, err := ask[pb.CreateThrottleResponse](ctx, t.client, "ThrottleService/CreateThrottle", &pb.CreateThrottleRequest{Throttle: made})
-	if err == nil {
-		err = checkThrottleSupport(throttle.CircuitBreaker, throttle.Unit, response.Throttle)
-	}
 	return throttleOf(response.GetThrottle(), err)
 }
 
@@ -158,9 +138,6 @@ func (t Throttles) Update(ctx context.Context, name string, change ThrottleChang
 		request.Rate, request.NoRate = nil, true
 	}
 	response, err := ask[pb.UpdateThrottleResponse](ctx, t.client, "ThrottleService/UpdateThrottle", request)
-	if err == nil {
-		err = checkThrottleSupport(change.CircuitBreaker, request.GetUnit(), response.Throttle)
-	}
 	return throttleOf(response.GetThrottle(), err)
 }
 

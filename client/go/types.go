@@ -166,6 +166,7 @@ type TaskInfo struct {
 	CurrentStep       string // that a workflow is running or waiting for, or else the one that failed; empty between steps
 	PreviousStep      string // without a CurrentStep: the step that ended last
 	DeadLetterSource  string // the queue from which the task was dead-lettered
+	SupersededBy      string // for a dead or dead-lettered task: the newer task with its unique key, which prevents a redrive
 	OutputEntries     uint64 // the last position of its output stream
 }
 

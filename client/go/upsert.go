@@ -24,13 +24,6 @@ func upsert[T any](ctx context.Context, client *Client, update, create func(cont
 	}
 }
 
-// Upsert creates a queue or changes the given settings of an existing one. Many processes may call it at once.
-func (q Queues) Upsert(ctx context.Context, name string, settings QueueSettings) (*Queue, error) {
-	return upsert(ctx, q.client,
-		func(ctx context.Context) (*Queue, error) { return q.update(ctx, name, settings, true) },
-		func(ctx context.Context) (*Queue, error) { return q.Create(ctx, name, settings) })
-}
-
 // Upsert creates a throttle or replaces its whole definition. An unchanged rate keeps its buckets. Many processes may
 // call it at once.
 func (t Throttles) Upsert(ctx context.Context, throttle Throttle) (*Throttle, error) {

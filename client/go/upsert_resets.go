@@ -11,9 +11,6 @@ import (
 
 // settings returns what an upsert resets by omitting it.
 func (t Throttle) settings() Throttle {
-	if t.Rate != nil && t.Rate.Burst == t.Rate.Tasks { // the default, which follows the rate
-		t.Rate = &ThrottleRate{Tasks: t.Rate.Tasks, Period: t.Rate.Period}
-	}
 	return Throttle{
 		Queues: t.Queues, Types: t.Types, Groups: t.Groups, Keys: t.Keys, Per: t.Per,
 		MaxRunning: t.MaxRunning, Rate: t.Rate, Note: t.Note, CircuitBreaker: t.CircuitBreaker, Unit: t.Unit,

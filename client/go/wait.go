@@ -160,7 +160,10 @@ func pause(ctx context.Context, time_ time.Duration) {
 //
 //	report, err := penstock.Result[Report](ctx, client, id)
 func Result[T any](ctx context.Context, client *Client, id string) (T, error) {
-	task, err := client.Wait(ctx, id)
+	return awaitedResult[T](client.Wait(ctx, id))
+}
+
+func awaitedResult[T any](task *TaskInfo, err error) (T, error) {
 	if err != nil {
 		var none T
 		return none, err

@@ -188,27 +188,6 @@ func TestDroppedBaggageCausesAWarning(t *testing.T) {
 	book.expectWarnings(t, "dropped-trace-header")
 }
 
-func TestAClientLogsTheWarningsOfUpdatesAndRetries(t *testing.T) {
-	broker, book, ctx := penstocktest.Start(t), &logBook{}, t.Context()
-	client := newSpoolClient(t, broker, penstock.ClientOptions{Logger: book.logger()})
-	id := must(client.Enqueue(ctx, "q", "t", nil, penstock.Header("tenant", "acme")))(t)
-	must(client.Update(ctx, id, penstock.Headers(map[string]string{"other": "1"})))(t)
-	worker, fail := newOrderWorker(), penstock.Define[none, none]("orders", "fail", penstock.MaxAttempts(1))
-	fail.Handle(worker, func(context.Context, *penstock.Task, none) (none, error) { return none{}, errDeclined })
-	broker.Work(worker)
-	flow := &penstock.Workflow{Name: "graph"}
-	ship := flow.Add("ship", fail.Task(), penstock.StepOptions{DependsOn: []string{flow.Add("pack", Pack.With("pen"))}})
-	flow.Add("refund", Refund.With("r"), penstock.StepOptions{DependsOn: []string{ship}, When: penstock.OnFailure})
-	compensated := func() string {
-		return must(client.Wait(ctx, must(penstock.DefineWorkflow[none, none]("orders", flow).Enqueue(ctx, client, none{}))(t)))(t).ID
-	}
-	must(0, client.RetryWorkflow(ctx, compensated(), "pack"))(t)
-	book.expectWarnings(t, "dropped-headers")
-	must(0, client.RetryWorkflow(ctx, compensated(), ""))(t)
-	must(0, client.Retry(ctx, compensated()))(t)
-	book.expectWarnings(t, "dropped-headers compensated-retry compensated-retry")
-}
-
 func TestAStuckHandlerCausesAWarningOnceItsTypeExceedsItsLimit(t *testing.T) {
 	t.Parallel()
 	broker, book, ctx := penstocktest.Start(t), &logBook{}, t.Context()

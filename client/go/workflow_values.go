@@ -3,7 +3,6 @@ package penstock
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -22,19 +21,7 @@ type ValueView struct {
 // GetWorkflowWithValues is GetWorkflow with the results of steps and the values of signals. Large values are previews.
 // Unless step is empty, it returns only that step, and does not shorten its value.
 func (c *Client) GetWorkflowWithValues(ctx context.Context, id, step string) (*WorkflowInfo, error) {
-	info, err := c.getWorkflow(ctx, &pb.GetWorkflowRequest{TaskId: id, IncludeValues: true, Step: step})
-	if err != nil {
-		return nil, err
-	}
-	ignored := func(s StepInfo) bool { return s.lacksValue() || step != "" && s.Name != step }
-	if slices.ContainsFunc(info.Steps, ignored) || len(info.UnreadSignals) > 0 && info.UnreadSignals[0].Value == nil {
-		return nil, &Error{Message: "the broker does not return the values of steps; upgrade it", code: codes.Unimplemented}
-	}
-	return info, nil
-}
-
-func (s StepInfo) lacksValue() bool {
-	return (s.Kind == "run" || s.Kind == "call" || s.Kind == "signal") && s.State == "completed" && !s.TimedOut && s.Value == nil
+	return c.getWorkflow(ctx, &pb.GetWorkflowRequest{TaskId: id, IncludeValues: true, Step: step})
 }
 
 // ValueOf decodes a value like a result. It fails with ErrDenied if the value is withheld, and with ErrState if it is

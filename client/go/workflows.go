@@ -5,9 +5,6 @@ import (
 	"crypto/rand"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/shape"
 )
@@ -82,8 +79,12 @@ func (c *Client) Signal(ctx context.Context, id, name string, value any) error {
 }
 
 // SignalUnique is Signal for the task that holds a unique key. It returns the id of that task.
-func (c *Client) SignalUnique(ctx context.Context, queue, uniqueKey, name string, value any) (string, error) {
-	return c.signal(ctx, &pb.SignalTaskRequest{Queue: queue, UniqueKey: uniqueKey, Name: name}, value)
+func (c *Client) SignalUnique(ctx context.Context, queue, uniqueKey, name string, value any, options ...LookupOption) (string, error) {
+	taskType, group, err := checkLookup(queue, uniqueKey, options)
+	if err != nil {
+		return "", err
+	}
+	return c.signal(ctx, &pb.SignalTaskRequest{Queue: queue, UniqueKey: uniqueKey, Type: taskType, Group: group, Name: name}, value)
 }
 
 func (c *Client) signal(ctx context.Context, request *pb.SignalTaskRequest, value any) (string, error) {
@@ -117,22 +118,5 @@ func (c *Client) RetryWorkflow(ctx context.Context, id, fromStep string) error {
 	request := &pb.RetryWorkflowRequest{TaskId: id, FromStep: fromStep}
 	response, err := askUnless[pb.RetryWorkflowResponse](ctx, c, "WorkflowService/RetryWorkflow", request, true)
 	c.warnAboutRetry(id, response.GetWarning())
-	return err
-}
-
-// checkFilterSupport fails if the broker is too old for a filter: it would ignore these fields and select every task.
-func (c *Client) checkFilterSupport(ctx context.Context, filter TaskFilter) error {
-	if filter.Parent == "" && !filter.Workflows {
-		return nil
-	}
-	// The probe goes to the leader of the queue's partition.
-	probe := &pb.ListTasksRequest{Filter: &pb.TaskFilter{Queue: filter.Queue, Parent: "?"}, PageSize: 1}
-	_, err := ask[pb.ListTasksResponse](ctx, c, "TaskService/ListTasks", probe)
-	switch status.Code(err) {
-	case codes.InvalidArgument: // the broker knows the field
-		return nil
-	case codes.OK:
-		return &Error{Message: "the broker does not support the filters Parent and Workflows; upgrade it", code: codes.Unimplemented}
-	}
 	return err
 }

@@ -120,6 +120,9 @@ func (s *store) apply(request *pb.WorkRequest) error {
 		if t.finished() {
 			s.endWorkflow(t, t.State)
 		}
+		for _, spec := range outcome.GetCompleted().GetEnqueue() {
+			inherit(spec, t.Spec)
+		}
 		if _, err := s.add(outcome.GetCompleted().GetEnqueue()); err != nil {
 			return err
 		}

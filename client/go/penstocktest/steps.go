@@ -98,20 +98,20 @@ func (s *store) callWorkflow(method string, request, response proto.Message) err
 // target finds the task that a request names.
 func (s *store) target(method string, request proto.Message) (*task, error) {
 	if signal, _ := request.(*pb.SignalTaskRequest); signal.GetUniqueKey() != "" {
-		holder, err := holderOfKey(s.tasks, &pb.TaskSpec{Queue: signal.Queue, UniqueKey: &pb.UniqueKey{Key: signal.UniqueKey}})
-		if holder == nil && err == nil {
-			err = status.Errorf(codes.NotFound, "no task in queue %s holds the unique key %q", signal.Queue, signal.UniqueKey)
-		}
-		return holder, err
+		return newestWithKey(slices.DeleteFunc(slices.Clone(s.tasks), (*task).finished), signal)
 	}
-	if keyed, ok := request.(keyRequest); ok && keyed.GetUniqueKey() != "" {
-		return s.newestWithKey(keyed.GetQueue(), keyed.GetUniqueKey())
+	keyed, isKeyed := request.(keyRequest)
+	if isKeyed && keyed.GetUniqueKey() != "" {
+		return newestWithKey(s.tasks, keyed)
 	}
 	named, ok := request.(interface{ GetTaskId() string })
 	if !ok {
 		return nil, bridge.Unsupported(method)
 	}
 	if found := s.byID[named.GetTaskId()]; found != nil {
+		if isKeyed && cmp.Or(keyed.GetType(), found.Spec.Type) != found.Spec.Type {
+			return nil, status.Errorf(codes.FailedPrecondition, "task %s has the type %q, not %q", found.TaskId, found.Spec.Type, keyed.GetType())
+		}
 		return found, nil
 	}
 	return nil, status.Errorf(codes.NotFound, "task %s not found", named.GetTaskId())
@@ -172,7 +172,8 @@ func (s *store) addChild(parent *task, of *step, spec *pb.TaskSpec, index *uint3
 		}
 	}
 	spec.Parent = &pb.TaskParent{TaskId: parent.TaskId, Step: of.Name, Index: index}
-	spec.Group, spec.Priority = cmp.Or(spec.Group, parent.Spec.Group), cmp.Or(spec.Priority, parent.Spec.Priority)
+	inherit(spec, parent.Spec)
+	spec.Priority = cmp.Or(spec.Priority, parent.Spec.Priority)
 	results, err := s.add([]*pb.TaskSpec{spec})
 	if err == nil {
 		of.children, of.Type = append(of.children, s.byID[results[0].TaskId]), spec.Type

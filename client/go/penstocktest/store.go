@@ -130,7 +130,7 @@ func holderOfKey(tasks []*task, spec *pb.TaskSpec) (*task, error) {
 	plain := &pb.UniqueKey{Key: spec.UniqueKey.Key}
 	for _, other := range tasks {
 		switch {
-		case other.Spec.Queue != spec.Queue || other.Spec.UniqueKey.GetKey() != plain.Key:
+		case !sameUniqueKey(other.Spec, spec):
 		case !proto.Equal(spec.UniqueKey, plain) || !proto.Equal(other.Spec.UniqueKey, plain):
 			return nil, bridge.Unsupported("duplicates of a unique key with a window, scope or conflict policy")
 		case !other.finished():
@@ -140,20 +140,49 @@ func holderOfKey(tasks []*task, spec *pb.TaskSpec) (*task, error) {
 	return nil, nil
 }
 
+func sameUniqueKey(a, b *pb.TaskSpec) bool {
+	return a.Queue == b.Queue && a.Type == b.Type && a.Group == b.Group && a.UniqueKey.GetKey() == b.UniqueKey.GetKey()
+}
+
 // A keyRequest may select its task by unique key.
 type keyRequest interface {
+	proto.Message
 	GetQueue() string
 	GetUniqueKey() string
+	GetType() string
+	GetGroup() string
+}
+
+func selects(request keyRequest, spec *pb.TaskSpec) bool {
+	message := request.ProtoReflect()
+	hasGroup := message.Has(message.Descriptor().Fields().ByName("group"))
+	return spec.Queue == request.GetQueue() && spec.UniqueKey.GetKey() == request.GetUniqueKey() &&
+		cmp.Or(request.GetType(), spec.Type) == spec.Type && (!hasGroup || request.GetGroup() == spec.Group)
 }
 
 // newestWithKey also finds the holder of the key, because the store has no successors.
-func (s *store) newestWithKey(queue, key string) (*task, error) {
-	for _, task := range slices.Backward(s.tasks) {
-		if task.Spec.Queue == queue && task.Spec.UniqueKey.GetKey() == key {
-			return task, nil
+func newestWithKey(tasks []*task, request keyRequest) (newest *task, err error) {
+	for _, task := range tasks {
+		if !selects(request, task.Spec) {
+			continue
 		}
+		if newest != nil && !sameUniqueKey(newest.Spec, task.Spec) {
+			return nil, status.Errorf(codes.FailedPrecondition, "tasks of several types or groups have the unique key %q; name the type and the group", request.GetUniqueKey())
+		}
+		newest = task
 	}
-	return nil, status.Errorf(codes.NotFound, "no task in queue %s has the unique key %q", queue, key)
+	if newest == nil {
+		return nil, status.Errorf(codes.NotFound, "no task in queue %s has the unique key %q", request.GetQueue(), request.GetUniqueKey())
+	}
+	return newest, nil
+}
+
+// inherit gives a follow-up task or a child the group and the tags of its parent, unless it has its own.
+func inherit(spec, parent *pb.TaskSpec) {
+	spec.Group = cmp.Or(spec.Group, parent.Group)
+	if len(spec.Tags) == 0 {
+		spec.Tags = parent.Tags
+	}
 }
 
 func (s *store) Call(method string, request, response proto.Message) error {

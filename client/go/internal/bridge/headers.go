@@ -45,7 +45,7 @@ func variesBy(policy *pb.CachePolicy, header string) bool {
 	if vary := policy.GetVary(); vary != nil {
 		return slices.ContainsFunc(vary.Headers, func(listed string) bool { return strings.EqualFold(listed, header) })
 	}
-	return policy.GetKey() == "" && IsApplicationHeader(header)
+	return IsApplicationHeader(header)
 }
 
 // applicationBaggage sorts the members, and removes Sentry's trace context.

@@ -336,7 +336,7 @@ func (f *frames) onEnd(err error, turn rpc.Turn, now time.Duration) {
 	switch code := status.Code(err); {
 	case code == codes.ResourceExhausted && len(f.inFlight) > 0:
 		f.onRefused(err, now)
-	case code == codes.Unauthenticated || code == codes.PermissionDenied:
+	case code == codes.Unauthenticated || code == codes.PermissionDenied || rpc.IsOutdated(err):
 		f.onDenied(err)
 	default:
 		f.onCut(err, turn, now)

@@ -30,9 +30,10 @@ import (
 
 // Options of a connection.
 type Options struct {
-	Addresses []string      // of one broker, or of those of a cluster
-	TLS       *tls.Config   // nil: plain text
-	Token     *token.Source // nil: none
+	Addresses []string       // of one broker, or of those of a cluster
+	TLS       *tls.Config    // nil: plain text
+	Token     *token.Source  // nil: none
+	Protocol  *ProtocolCheck // shared by the connections of a client; nil: none
 	Timeout   time.Duration
 	FailFast  bool
 	// The pause before a new attempt is drawn from 0 to a bound that doubles from the first to the second.
@@ -96,6 +97,9 @@ func Dial(options Options, address string, inCluster bool) (*grpc.ClientConn, er
 	)
 	if options.Token != nil {
 		settings = append(settings, grpc.WithPerRPCCredentials(options.Token))
+	}
+	if options.Protocol != nil {
+		settings = append(settings, options.Protocol.options()...)
 	}
 	conn, err := grpc.NewClient(address, settings...)
 	guard.conn, dns.conn = conn, conn

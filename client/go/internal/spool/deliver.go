@@ -155,6 +155,8 @@ func (s *Spool) deliver(ctx context.Context, files []file) (int, error) {
 	case err == nil:
 		count := sent.accepted(len(response.Results))
 		return count, diskStatus(s.remove(files[:count]))
+	case rpc.IsOutdated(err): // the files wait for its upgrade
+		return 0, err
 	case len(sent.taskTotals) > 1 && !isUnreachable(err):
 		return 0, nil // the cause may be a later file, or the size of the call
 	case isPermanent(err):
