@@ -9,6 +9,8 @@ from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parent))
 
+import hpack
+
 from kit.cases import read_cases
 from kit.problem import BadCase, Problem
 from kit.relay import Frames
@@ -89,7 +91,7 @@ class NetworkTest(unittest.TestCase):
         data = _frame(1, b"headers") + _frame(0, b"first") + _frame(8, b"1234") + second
         begin = data.index(second)
         for size in range(1, len(data) + 1):
-            frames, wanted, places = Frames(0), 2, []
+            frames, wanted, places = Frames("answers", set()), 2, []
             for at in range(0, len(data), size):
                 found, place = frames.find(data[at : at + size], wanted)
                 wanted -= found
@@ -97,6 +99,19 @@ class NetworkTest(unittest.TestCase):
             # What goes on before it may be a part of its nine bytes of header, and never more.
             self.assertEqual(len(places), 1, size)
             self.assertIn(places[0], range(begin, begin + 9), size)
+
+    def test_the_messages_of_get_protocol_do_not_count(self) -> None:
+        encoder, paths = hpack.Encoder(), {1: "AdminService/GetProtocol", 3: "TaskService/GetTask"}
+        data = b"x" * 24
+        for stream, path in paths.items():
+            headers = bytearray(_frame(1, encoder.encode([(":path", f"/penstock.v1.{path}")]), stream))
+            headers[4] = 0x4  # END_HEADERS
+            data += headers + _frame(0, b"request", stream)
+        for size in (1, 7, len(data)):
+            streams: set[int] = set()
+            frames = Frames("requests", streams)
+            self.assertEqual(sum(frames.find(data[at : at + size], 0)[0] for at in range(0, len(data), size)), 1)
+            self.assertEqual(Frames("answers", streams).find(_frame(0, b"a", 1) + _frame(0, b"b", 3), 1), (1, 10))
 
     def test_messages_are_read_however_they_are_cut(self) -> None:
         message = b"\0" + (300).to_bytes(4, "big") + b"x" * 300

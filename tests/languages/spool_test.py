@@ -810,7 +810,6 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--bin", type=Path, default=Path("build/dev/bin"), help="the directory of the programs")
     parser.add_argument("--slow", action="store_true", help="run all cases, which needs strace and etcd")
-    parser.add_argument("--broker", type=Path, help="another program for the shared broker, such as an older release")
     parser.add_argument("-k", action="append", default=[], metavar="TEXT", help="run only cases with TEXT in the name")
     parser.add_argument("driver", nargs="*", help="the command that starts the driver, after --")
     options = parser.parse_args()
@@ -823,7 +822,7 @@ def main() -> int:
     SpoolCase.programs, SpoolCase.driver = options.bin, options.driver
     SpoolCase.api = Api(Path(__file__).resolve().parents[2] / "proto")
     data = tempfile.TemporaryDirectory()
-    SpoolCase.broker = DiskBroker(options.broker or options.bin / "penstock-broker", SpoolCase.api, Path(data.name))
+    SpoolCase.broker = DiskBroker(options.bin / "penstock-broker", SpoolCase.api, Path(data.name))
     try:
         suite = unittest.TestSuite(map(loader.loadTestsFromTestCase, classes))
         result = unittest.TextTestRunner(warnings="ignore").run(suite)

@@ -214,3 +214,11 @@
   then:
     - {do: enqueue, task: {cache: {ttl: 3600}, headers: {tenant: globex}}, ok: {cache: {status: miss}}}
     - {do: enqueue, task: *acme, ok: {task_id: $first}}
+
+- rule: a task that another caller has joined is not cancelled without force
+  given:
+    - {do: enqueue, task: {cache: {ttl: 60}}, ok: {task_id: !as task}}
+    - {do: enqueue, task: {cache: {ttl: 60}}, ok: {task_id: $task, cache: {status: joined}}}
+  then:
+    - {do: cancel, task_id: $task, fails: FAILED_PRECONDITION}
+    - {task: $task, is: {state: available}}

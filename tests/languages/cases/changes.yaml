@@ -8,6 +8,24 @@
   then:
     - {task: $task, is: {state: available, revision: 1, spec: {payload: two, priority: 3, tags: [a], headers: {lang: de}}}}
 
+- rule: an update merges headers, labels, named costs and the retry policy
+  given:
+    - do: enqueue
+      task: {headers: {tenant: acme}, worker_labels: {gpu: 'yes'}, named_costs: {tokens: 5}, retry_policy: {max_attempts: 1}}
+      ok: {task_id: !as task}
+  when:
+    - do: update
+      task_id: $task
+      change: {headers: {lang: de}, worker_labels: {zone: a}, named_costs: {pages: 2}, retry_policy: {initial_backoff: 5}}
+  then:
+    - task: $task
+      is:
+        spec:
+          headers: {tenant: acme, lang: de}
+          worker_labels: {gpu: 'yes', zone: a}
+          named_costs: {tokens: 5, pages: 2}
+          retry_policy: {max_attempts: 1, initial_backoff: 5}
+
 - rule: an update takes options away
   given:
     - do: enqueue

@@ -28,6 +28,16 @@
     - {do: $each, queue: $queue, unique_key: unknown, fails: NOT_FOUND}
     - {do: $each, queue: other-$queue, unique_key: k, fails: NOT_FOUND}
 
+- rule: $each by key fails if tasks of several types or groups hold the key
+  each: [get, wait, explain, cancel, delete]
+  given:
+    - *enqueue
+    - {do: enqueue, task: {unique_key: {key: k}, group: acme}, ok: {duplicate: false}}
+    - {do: enqueue, task: {unique_key: {key: k}, type: other}, ok: {duplicate: false}}
+  then:
+    - {do: $each, queue: $queue, unique_key: k, fails: FAILED_PRECONDITION}
+    - {call: AdminService.GetQueue, with: {name: $queue}, ok: {queue: {stats: {available: 3}}}}
+
 - rule: a watch by key stays on its task after a reconnect
   given:
     - *enqueue

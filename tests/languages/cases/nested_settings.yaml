@@ -1,4 +1,4 @@
-# The broker replaces a nested setting of a queue as a whole, so the libraries fill in the fields that a change does not name.
+# An update of a queue changes only what it names, also within nested settings.
 
 - rule: $each keeps the unnamed fields of the retry policy
   each: [queue.upsert, queue.update]
@@ -12,16 +12,34 @@
     - {do: $each, queue: $queue, settings: {retry_policy: {multiplier: 3}}, ok: {settings: {retry_policy: {backoff: exponential, multiplier: 3}}}}
     - {do: $each, queue: $queue, settings: {retry_policy: {}}, ok: {settings: {retry_policy: {max_attempts: 20}}}}
 
-- rule: a queue upsert keeps the unnamed fields of the event settings, and an update replaces them
+- rule: $each keeps the unnamed fields of the event settings
+  each: [queue.upsert, queue.update]
   given:
     - {do: queue.upsert, queue: $queue.events, settings: {}}
-    - {do: queue.upsert, queue: $queue, settings: {}}
     - {do: queue.upsert, queue: $queue, settings: {events: {queue: $queue.events, states: [dead]}}}
   then:
-    - {do: queue.upsert, queue: $queue, settings: {events: {include_result: true}}}
-    - {do: queue.upsert, queue: $queue, settings: {events: {queue: $queue.events}}}
+    - {do: $each, queue: $queue, settings: {events: {include_result: true}}}
+    - {do: $each, queue: $queue, settings: {events: {queue: $queue.events}}}
     - {call: AdminService.GetQueue, with: {name: $queue}, ok: {queue: {settings: {events: {states: [dead], include_result: true}}}}}
-    - {do: queue.update, queue: $queue, settings: {events: {queue: $queue.events}}}
-    - {call: AdminService.GetQueue, with: {name: $queue}, ok: {queue: {settings: {events: {states: !size 3, include_result: false}}}}}
-    - {do: queue.upsert, queue: $queue, settings: {events: {}}}
+    - {do: $each, queue: $queue, settings: {events: {}}}
     - {call: AdminService.GetQueue, with: {name: $queue}, ok: {queue: {settings: {events: null}}}}
+
+- rule: an update keeps the weights of other groups
+  given:
+    - {do: queue.upsert, queue: $queue, settings: {group_weights: {a: 2, b: 3}}}
+  then:
+    - {do: queue.update, queue: $queue, settings: {group_weights: {b: 4, c: 5}}, ok: {settings: {group_weights: {a: 2, b: 4, c: 5}}}}
+    - {do: queue.update, queue: $queue, settings: {group_weights: {}}, ok: {settings: {group_weights: null}}}
+
+- rule: concurrent upserts of different retry fields both hold
+  given:
+    - {do: queue.list}
+    - network: {c: hold answers}
+    - {do: queue.upsert, queue: $queue, settings: {retry_policy: {max_attempts: 3}}, later: attempts}
+    - {do: queue.upsert, queue: $queue, settings: {retry_policy: {initial_backoff: 5}}, later: backoff}
+  when:
+    - network: {c: flow}
+    - {answer: attempts}
+    - {answer: backoff}
+  then:
+    - {do: queue.get, queue: $queue, ok: {settings: {retry_policy: {max_attempts: 3, initial_backoff: 5}}}}

@@ -150,7 +150,6 @@ def _arguments() -> argparse.Namespace:
     parser.add_argument(
         "--case", action="append", default=[], metavar="WORD", help="only cases with this word in their name or file"
     )
-    parser.add_argument("--directory", type=Path, default=_HERE / "cases", help="the directory of the cases")
     parser.add_argument("--slow", action="store_true", help="also the cases that take a minute")
     parser.add_argument("--list", action="store_true", help="print the names of the cases")
     parser.add_argument("--jobs", type=int, default=2, help="cases at a time (2)")
@@ -163,7 +162,7 @@ def main() -> int:
     """0: all cases passed. 1: some failed. 2: it could not begin."""
     options = _arguments()
     try:
-        cases = read_cases(options.directory)
+        cases = read_cases(_HERE / "cases")
     except BadCase as problem:
         print(f"tests/languages/run: {problem}", file=sys.stderr)
         return 2

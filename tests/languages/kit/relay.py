@@ -7,11 +7,15 @@ import struct
 import threading
 import time
 
+import hpack
+
 from kit.problem import LIMIT, BadCase, Problem
 
 _PREFACE = 24  # bytes that a client of HTTP/2 begins with
 _HEADER = 9  # bytes before each frame of HTTP/2: three of length, one of type
-_DATA = 0
+_DATA, _HEADERS, _CONTINUATION = 0, 1, 9
+_END_HEADERS, _PRIORITY = 0x4, 0x20
+_GET_PROTOCOL = (":path", "/penstock.v1.AdminService/GetProtocol")
 _SILENCE_LIMIT = 30.0  # seconds within which a library must give up a silent connection
 
 
@@ -26,11 +30,16 @@ class Observer:
 
 
 class Frames:
-    """Finds the messages of gRPC in one direction of a connection of HTTP/2."""
+    """Finds the messages of gRPC in one direction of a connection of HTTP/2, except those of GetProtocol."""
 
-    def __init__(self, skip: int) -> None:
-        self._skip = skip
+    def __init__(self, direction: str, protocol_streams: set[int]) -> None:
+        """Both directions share `protocol_streams`, which the requests fill."""
+        self._skip = _PREFACE if direction == "requests" else 0
         self._header = b""
+        self._protocol_streams = protocol_streams
+        self._decoder = hpack.Decoder() if direction == "requests" else None
+        self._block = b""  # the request headers that are being read
+        self._block_frame = b""  # the header of the current frame, if it has a part of them
 
     def find(self, data: bytes, wanted: int) -> tuple[int, int | None]:
         """How many messages begin in `data`, and where the one numbered `wanted` (from 1) does."""
@@ -40,6 +49,8 @@ class Frames:
             if self._skip > 0:
                 step = min(self._skip, len(data) - at)
                 self._skip -= step
+                if self._block_frame:
+                    self._read_headers(data[at : at + step])
                 at += step
                 continue
             take = min(_HEADER - len(self._header), len(data) - at)
@@ -48,13 +59,34 @@ class Frames:
             if len(self._header) < _HEADER:
                 break
             length = int.from_bytes(self._header[:3], "big")
-            if self._header[3] == _DATA and length > 0:
+            if self._decoder is not None and self._header[3] in (_HEADERS, _CONTINUATION) and length > 0:
+                self._block_frame = self._header
+            if self._header[3] == _DATA and length > 0 and _stream_of(self._header) not in self._protocol_streams:
                 found += 1
                 if found == wanted:
                     place = max(at - _HEADER, 0)
             self._skip = length
             self._header = b""
         return found, place
+
+    def _read_headers(self, data: bytes) -> None:
+        self._block += data
+        if self._skip > 0 or self._decoder is None:
+            return
+        frame, self._block_frame = self._block_frame, b""
+        if frame[4] & _PRIORITY:
+            self._block = self._block[5:]
+        if frame[4] & _END_HEADERS:
+            block, self._block = self._block, b""
+            try:
+                if _GET_PROTOCOL in self._decoder.decode(block):
+                    self._protocol_streams.add(_stream_of(frame))
+            except hpack.HPACKError:  # TLS or HTTP/1
+                self._decoder = None
+
+
+def _stream_of(header: bytes) -> int:
+    return int.from_bytes(header[5:], "big")
 
 
 class Relay:
@@ -201,7 +233,7 @@ class Relay:
                 pump.start()
 
     def _pump(self, link: "_Link", direction: str, source: socket.socket, sink: socket.socket) -> None:
-        frames = Frames(_PREFACE if direction == "requests" else 0)
+        frames = Frames(direction, link.protocol_streams)
         time.sleep(self._connect_delay)
         try:
             while (data := source.recv(1 << 16)) and not link.is_silent:
@@ -236,6 +268,7 @@ class _Link:
     def __init__(self, near: socket.socket, far: socket.socket) -> None:
         self._sockets = (near, far)
         self._lock = threading.Lock()
+        self.protocol_streams: set[int] = set()
         self.is_cut = False
         self.is_silent = False
 

@@ -160,7 +160,10 @@ class Gate:
         self._channel = grpc.insecure_channel(target)
         methods: dict[str, Any] = {"EnqueueMany": grpc.unary_unary_rpc_method_handler(self._forward)}
         handler = grpc.method_handlers_generic_handler("penstock.v1.TaskService", methods)
-        self._server = grpc.server(ThreadPoolExecutor(4), [handler])
+        protocol: Any = self._channel.unary_unary("/penstock.v1.AdminService/GetProtocol")
+        methods = {"GetProtocol": grpc.unary_unary_rpc_method_handler(lambda request, _: protocol(request, LIMIT))}
+        admin = grpc.method_handlers_generic_handler("penstock.v1.AdminService", methods)
+        self._server = grpc.server(ThreadPoolExecutor(4), [handler, admin])
         self.endpoint = f"127.0.0.1:{self._server.add_insecure_port('127.0.0.1:0')}"
         self._server.start()
 

@@ -27,7 +27,3 @@ penstock_check(load_balancers COMMAND ${cluster}/load_balancer_test.py DEFAULT S
   REQUIRES root etcd openssl curl haproxy nginx /usr/lib/nginx/modules/ngx_stream_module.so)
 penstock_check(library_dns COMMAND ${cluster}/library_dns_test.py FULL_ONLY ${options} BUILDS language_driver)
 set_tests_properties(load_balancers load_balancers.full library_dns PROPERTIES RESOURCE_LOCK "python;typescript;go")
-
-penstock_check(libraries_old_broker COMMAND ${PROJECT_SOURCE_DIR}/tests/languages/old_broker/run FULL_ONLY AREA compat BUILDS language_driver
-  REQUIRES python-grpc python-venv node>=20 npm go>=1.25 COST 20 PROPERTIES FIXTURES_REQUIRED release_7bab2374)
-set_tests_properties(libraries_old_broker PROPERTIES RESOURCE_LOCK "python;typescript;go")
