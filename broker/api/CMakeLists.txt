@@ -26,6 +26,7 @@ penstock_library(penstock_api
     access/team_names.cc
     access/withhold.cc
     lookup/task_key.cc
+    lookup/task_type.cc
     sign_out/revocation.cc
     sign_out/revocation_list.cc
   UNIT

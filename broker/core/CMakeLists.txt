@@ -90,6 +90,7 @@ penstock_library(penstock_core
     pull/polls.cc
     tasks/lifecycle_pull.cc
     tasks/lifecycle_parked.cc
+    tasks/lifecycle_superseded.cc
     tasks/lifecycle_unique.cc
     stuck/holds.cc
     result_cache/enqueue.cc

@@ -106,9 +106,6 @@ struct BrokerCore::Parts {
         checkpointer(context) {
     lifecycle.set_workflows(&workflows);
     lifecycle.set_streams(&streams);
-    lifecycle.set_has_worker([this](const QueueState& queue, TypeId type) {
-      return dispatcher.FindWorkers(queue, type).fitting.connected > 0;
-    });
     sessions.set_find_callback_outcome(
         [this](const Lease& lease) { return flows::FindCallbackOutcome(workflows.env(), lease); });
     sessions.set_complete_with_follow_ups([this](Lease* lease, std::string_view worker, const TaskOutcome& outcome) {
@@ -570,6 +567,10 @@ void BrokerCore::Parts::Retry(const RetryTaskCommand& command) {
   const flows::Compensation compensation = flows::FindCompensation(workflows.env(), command.task);
   if (command.bulk && !compensation.workflow.empty()) {
     return context.ReplyTo(command.ticket, RetryReply{.compensated = compensation.workflow});
+  }
+  if (const Obsolete obsolete = command.bulk ? lifecycle.FindObsolete(command.task) : Obsolete::kNo;
+      obsolete != Obsolete::kNo) {
+    return context.ReplyTo(command.ticket, RetryReply{.skipped = obsolete});
   }
   Lease* lease = context.state.FindLease(command.task);
   absl::Status status = lease != nullptr ? pull_leases.Revoke(lease, command.force) : lifecycle.RunNow(command.task);

@@ -24,6 +24,7 @@
 #include "broker/core/result_cache/commands.h"
 #include "broker/model/cooling.h"
 #include "broker/model/demand.h"
+#include "broker/model/key_scope.h"
 #include "broker/model/queue_metadata.h"
 #include "broker/model/queue_settings.h"
 #include "broker/model/task_terms.h"
@@ -208,12 +209,14 @@ struct GetTaskCommand {
   static bool read_only() { return true; }
 };
 
-// Selects the task that holds a unique key, or else the newest retained task with it.
+// Selects the task that holds a unique key, or else the newest retained task with it. FailedPrecondition: the filter
+// leaves several types or groups.
 struct ResolveKeyCommand {
   Ticket ticket;
   std::string queue;
   std::string unique_key;
   uint64_t request = 0;  // a hash of the request ID, whose retries select the same task; 0: none
+  ScopeFilter scope = {};
   bool read_only() const { return request == 0; }
 };
 
@@ -252,7 +255,7 @@ struct RetryTaskCommand {
   Ticket ticket;
   TaskId task;
   bool force = false;  // also end a pull lease
-  bool bulk = false;   // skip a compensated workflow; see RetryReply
+  bool bulk = false;   // skip a compensated workflow or an obsolete task; see RetryReply
   static bool read_only() { return false; }
 };
 
@@ -559,6 +562,7 @@ struct SignalCommand {
   std::string sender;
   RequestId request_id;  // distinct from those of enqueues and of other senders
   uint64_t content_hash = 0;
+  ScopeFilter scope = {};  // of the unique key
   static bool read_only() { return false; }
 };
 

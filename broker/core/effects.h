@@ -85,15 +85,19 @@ struct CancelReply {
   std::string warning = {};
 };
 
+// Why a bulk redrive leaves a task alone.
+enum class Obsolete : uint8_t { kNo, kSuperseded, kExpired };
+
 struct RetryReply {
   Time run_time = 0;
   std::string warning = {};
   TaskId compensated = {};  // not empty: the bulk retry changed nothing because of this workflow
+  Obsolete skipped = Obsolete::kNo;
 };
 
 struct MoveReply {
-  TaskId task;  // the one that was deleted
-  bool lost_unique_key = false;
+  TaskId task;  // the one that was deleted or skipped
+  Obsolete skipped = Obsolete::kNo;
 };
 
 struct UpdateReply {
@@ -348,6 +352,8 @@ struct DeadTasksReply {
   uint64_t remaining = 0;
   bool exhausted = false;
   std::vector<TaskId> compensated = {};  // workflows that a redrive skipped
+  uint64_t superseded = 0;
+  uint64_t expired = 0;
 };
 
 struct ScheduleReply {

@@ -54,6 +54,8 @@ std::string_view FindUniqueKey(std::string_view spec) {
   return current.empty() ? former : current;
 }
 
+std::string_view FindGroup(std::string_view spec) { return FindBytesField(spec, kSpecGroup); }
+
 std::string IdentifiersOf(const records::TaskRecord& record) {
   std::string identifiers = record.identifiers();
   if (identifiers.empty()) AppendIdentifiers(record.input(), &identifiers);

@@ -39,6 +39,9 @@ void AppendIdentifiers(std::string_view spec, std::string* out);
 // The current or former unique key in a serialized TaskSpec or in identifiers; empty: none.
 std::string_view FindUniqueKey(std::string_view spec);
 
+// The group in a serialized TaskSpec or in identifiers; empty: none.
+std::string_view FindGroup(std::string_view spec);
+
 // For a completed or cancelled task. Before format 6, identifiers survived only as part of a kept input.
 std::string IdentifiersOf(const records::TaskRecord& record);
 std::string IdentifiersOf(const FinishedTask& task);

@@ -65,6 +65,7 @@ class Keys {
     key += unique_key;
     return key;
   }
+  static std::string_view NameOfUnique(std::string_view key) { return key.substr(1 + 1 + 4); }
   // The id is inverted, so that the newest task comes first.
   std::string KeyIndex(uint64_t hash_low, uint32_t hash_high, QueueId queue, TaskId task) const {
     return Make('I', hash_low, hash_high, queue.value(), ~task.value());

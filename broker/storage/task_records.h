@@ -40,6 +40,11 @@ struct ChangedTask {
 
 records::SpecRecord MakeSpecRecord(const SlotExtras& extras, std::string_view spec, uint64_t group);
 
+// Whether a task that is now in `queue` has moved to a dead-letter queue, and has not returned.
+inline bool IsDeadLetter(const records::TaskRecord& record, std::string_view queue) {
+  return record.has_dead_letter() || (!record.dead_letter_source().empty() && record.dead_letter_source() != queue);
+}
+
 }  // namespace penstock::broker
 
 #endif  // PENSTOCK_BROKER_STORAGE_TASK_RECORDS_H_

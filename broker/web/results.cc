@@ -60,8 +60,11 @@ absl::StatusOr<absl::Duration> RequestedWait(const HttpRequest& request) {
 
 absl::Status ReadTaskKey(const HttpRequest& request, v1::WaitTaskRequest* out) {
   for (const auto& [name, value] : request.query) {
-    if (name != "queue" && name != "uniqueKey" && name != "unique_key") continue;
-    std::string& field = name == "queue" ? *out->mutable_queue() : *out->mutable_unique_key();
+    if (name != "queue" && name != "uniqueKey" && name != "unique_key" && name != "type" && name != "group") continue;
+    std::string& field = name == "queue"   ? *out->mutable_queue()
+                         : name == "type"  ? *out->mutable_type()
+                         : name == "group" ? *out->mutable_group()
+                                           : *out->mutable_unique_key();
     if (!field.empty()) return InvalidField(name, "appears more than once in the URL; give one value");
     if (!IsUtf8(value)) return InvalidField(name, "must be valid UTF-8");
     field = value;

@@ -21,6 +21,16 @@ void FindQueuesOfTask(Api& api, const std::string& id, absl::Duration max_age, F
       api, request, max_age, [](auto& found) { return QueueNames{found.task().spec().queue()}; }, std::move(done));
 }
 
+void FindQueuesOfAwaitedTask(Api& api, const std::string& id, absl::Duration max_age, FoundQueues done) {
+  v1::GetTaskRequest request;
+  request.set_task_id(id);
+  const auto queues_of = [](auto& found) {
+    const v1::Task& task = found.task();
+    return QueueNames{task.dead_letter_source().empty() ? task.spec().queue() : task.dead_letter_source()};
+  };
+  FindQueuesBy<v1::GetTaskResponse>(api, request, max_age, queues_of, std::move(done));
+}
+
 // For a worker, a task that no longer exists is a lost lease.
 void FindQueuesOfLeasedTask(Api& api, const std::string& id, absl::Duration max_age, FoundQueues done) {
   FindQueuesOfTask(api, id, max_age, [done = std::move(done)](absl::StatusOr<QueueNames> queues) {
@@ -45,6 +55,7 @@ bool HasAnyRight(const Grant& grant, std::string_view queue) {
 }
 
 const ResourceType kTaskResource = {"task", FindQueuesOfTask};
+const ResourceType kAwaitedTaskResource = {"task", FindQueuesOfAwaitedTask};
 const ResourceType kLeasedTaskResource = {"task", FindQueuesOfLeasedTask};
 
 Claim ClaimOf(const Method& method, const google::protobuf::Message& request) {

@@ -28,6 +28,8 @@ struct ResourceType {
 };
 
 extern const ResourceType kTaskResource;
+// For its callers, a dead letter belongs to the queue in which it failed.
+extern const ResourceType kAwaitedTaskResource;
 extern const ResourceType kLeasedTaskResource;
 
 struct Subject {

@@ -48,6 +48,8 @@ void ShowDeadTasks(const Api&, const DeadTasksReply& reply, Response* response) 
     response->set_purged(reply.changed);
   } else {
     response->set_redriven(reply.changed);
+    response->set_superseded(reply.superseded);
+    response->set_expired(reply.expired);
     for (const TaskId id : reply.compensated) response->add_compensated_workflow_ids(id.ToString());
   }
   response->set_remaining(reply.remaining);

@@ -397,6 +397,8 @@ absl::Duration BulkCore::Change(const Now& now, const Job& job, BulkEffects* eff
     effects->posts.push_back({CommandFor(job->view, task), kSmallCommandBytes,
                               [this, job, task](const Now&, const Reply& reply, BulkEffects*) {
                                 const auto* retry = std::get_if<RetryReply>(&reply.value);
+                                if (retry != nullptr && retry->skipped != Obsolete::kNo)
+                                  return OnObsolete(job, task, retry->skipped);
                                 if (retry == nullptr || retry->compensated.empty())
                                   return OnChanged(job, task, reply.status);
                                 job->ListCompensated(retry->compensated);
@@ -582,6 +584,12 @@ bool BulkCore::OnChanged(const Job& job, TaskId task, const absl::Status& status
   }
   // Not for each of many: a step posts many at a time.
   return job->in_flight <= kWindow / 2 || !status.ok();
+}
+
+bool BulkCore::OnObsolete(const Job& job, TaskId task, Obsolete why) {
+  v1::BulkJob& view = job->view;
+  why == Obsolete::kSuperseded ? view.set_superseded(view.superseded() + 1) : view.set_expired(view.expired() + 1);
+  return OnChanged(job, task, absl::FailedPreconditionError("obsolete"));
 }
 
 // --- back after a restart ---

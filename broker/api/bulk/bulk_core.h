@@ -182,6 +182,7 @@ class BulkCore {
   void OnEnded(const Now& now, const Job& job, const absl::Status& status, BulkEffects* effects);
   void OnPage(const Job& job, absl::StatusOr<TaskPage> page);
   bool OnChanged(const Job& job, TaskId task, const absl::Status& status);
+  bool OnObsolete(const Job& job, TaskId task, Obsolete why);
   // For moves, in bulk_move.cc. FailedPrecondition if the order is a second move of its queue.
   absl::Status CheckSoleMove(const BulkOrder& order) const;
   // Looks up the queue and, if that is the target, the source. Then stores the job.

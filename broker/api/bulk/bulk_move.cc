@@ -49,11 +49,7 @@ void BulkCore::PostMove(const Job& job, TaskId task, BulkEffects* effects) {
   command.in_key_order = job->MovesWholeKeys();
   const auto on_reply = [this, job, task](const Now&, const Reply& reply, BulkEffects*) {
     const auto* moved = std::get_if<MoveReply>(&reply.value);
-    if (moved != nullptr && moved->lost_unique_key) {
-      job->Warn(
-          "some tasks moved without their unique keys, which other tasks hold in the target queue; cancel the "
-          "duplicates, which have the header penstock-unique-key");
-    }
+    if (moved != nullptr && moved->skipped != Obsolete::kNo) return OnObsolete(job, task, moved->skipped);
     if (moved != nullptr && moved->task != task) {
       if (std::erase(job->pending, moved->task) == 0) job->view.set_matched(job->view.matched() + 1);
       job->pending.push_front(task);

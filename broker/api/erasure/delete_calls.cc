@@ -7,6 +7,8 @@
 #include "broker/api/calls.h"
 #include "broker/api/erasure/convert.h"
 #include "broker/api/fields.h"
+#include "broker/api/lookup/task_key.h"
+#include "broker/api/lookup/task_type.h"
 #include "common/status.h"
 
 namespace penstock::broker::erasure {
@@ -24,6 +26,7 @@ absl::StatusOr<EraseCommand> ToEraseCommand(const Message& request, const ApiLim
   RETURN_IF_ERROR(CheckSize(FieldPath("unique_key"), request.unique_key(), 1, limits.key));
   command.queue = request.queue();
   command.unique_key = request.unique_key();
+  ASSIGN_OR_RETURN(command.scope, lookup::ToScopeFilter(request, limits));
   return command;
 }
 
@@ -66,13 +69,14 @@ constexpr auto kClaimTarget = [](const auto& request, Claim* claim) {
 }  // namespace
 
 Method DeleteTaskMethod() {
-  return Unary<v1::DeleteTaskRequest, v1::DeleteTaskResponse>(kChanges, Right::kOperate, scope::Of<kClaimTarget>(),
-                                                              route::ByTask(), DeleteTask);
+  return lookup::CheckingType<v1::DeleteTaskRequest>(Unary<v1::DeleteTaskRequest, v1::DeleteTaskResponse>(
+      kChanges, Right::kOperate, scope::Of<kClaimTarget>(), route::ByTask(), DeleteTask));
 }
 
 Method PreviewDeleteTaskMethod() {
-  return Unary<v1::PreviewDeleteTaskRequest, v1::PreviewDeleteTaskResponse>(
-      kAsks, Right::kRead, scope::Of<kClaimTarget>(), route::ByTask(), PreviewDeleteTask);
+  return lookup::CheckingType<v1::PreviewDeleteTaskRequest>(
+      Unary<v1::PreviewDeleteTaskRequest, v1::PreviewDeleteTaskResponse>(kAsks, Right::kRead, scope::Of<kClaimTarget>(),
+                                                                         route::ByTask(), PreviewDeleteTask));
 }
 
 void DeleteQueue(Api& api, const v1::DeleteQueueRequest& request, v1::DeleteQueueResponse* /*response*/, Call& call) {

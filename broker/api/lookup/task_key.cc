@@ -22,9 +22,22 @@ void SetStringField(google::protobuf::Message* message, const char* name, std::s
 
 }  // namespace
 
+absl::StatusOr<ScopeFilter> ToScopeFilter(std::string_view type, std::optional<std::string_view> group,
+                                          const ApiLimits& limits) {
+  if (!type.empty()) RETURN_IF_ERROR(CheckName(FieldPath("type"), type, limits.name));
+  ScopeFilter filter = {std::string(type)};
+  if (!group) return filter;
+  RETURN_IF_ERROR(CheckSize(FieldPath("group"), *group, 0, limits.key));
+  filter.group = *group;
+  return filter;
+}
+
 void ResolveRequest(ApiContext& context, const google::protobuf::Message& request, const TaskKey& key, Resolved done) {
   if (const absl::Status valid = CheckTaskKey(key, context.limits); !valid.ok()) return done(valid);
   ResolveKeyCommand command = {{}, std::string(key.queue), std::string(key.unique_key)};
+  absl::StatusOr<ScopeFilter> scope = ToScopeFilter(key.type, key.group, context.limits);
+  if (!scope.ok()) return done(scope.status());
+  command.scope = *std::move(scope);
   if (!key.request_id.empty()) command.request = NameHash(key.request_id);
   const std::shared_ptr<google::protobuf::Message> copy(request.New());
   copy->CopyFrom(request);
@@ -35,6 +48,7 @@ void ResolveRequest(ApiContext& context, const google::protobuf::Message& reques
         SetStringField(copy.get(), "task_id", resolved->task.ToString());
         SetStringField(copy.get(), "queue", "");
         SetStringField(copy.get(), "unique_key", "");
+        SetStringField(copy.get(), "type", "");
         done(copy);
       });
 }

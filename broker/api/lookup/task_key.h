@@ -11,6 +11,7 @@
 
 #include "absl/status/statusor.h"
 #include "broker/api/methods.h"
+#include "broker/model/key_scope.h"
 
 namespace penstock::broker {
 
@@ -20,16 +21,28 @@ struct TaskKey {
   std::string_view unique_key;
   std::string_view task_id;  // invalid unless empty
   std::string_view request_id = {};
+  std::string_view type = {};
+  std::optional<std::string_view> group = {};
 };
 
 namespace lookup {
 
-// For the row of a method whose request has the fields task_id, queue and unique_key.
+absl::StatusOr<ScopeFilter> ToScopeFilter(std::string_view type, std::optional<std::string_view> group,
+                                          const ApiLimits& limits);
+template <class Request>
+absl::StatusOr<ScopeFilter> ToScopeFilter(const Request& request, const ApiLimits& limits) {
+  const auto group = request.has_group() ? std::optional<std::string_view>(request.group()) : std::nullopt;
+  return ToScopeFilter(request.type(), group, limits);
+}
+
+// For the row of a method whose request has the fields task_id, queue, unique_key, type and group.
 template <class Request>
 Method ByIdOrKey(Method method) {
   method.task_key = [](const google::protobuf::Message& message, TaskKey* key) {
     const auto& request = static_cast<const Request&>(message);
     *key = {request.queue(), request.unique_key(), request.task_id()};
+    key->type = request.type();
+    if (request.has_group()) key->group = request.group();
     if constexpr (requires { request.request_id(); }) key->request_id = request.request_id();
     return !key->unique_key.empty() || !key->queue.empty();
   };

@@ -11,7 +11,7 @@ namespace penstock::broker::output {
 namespace {
 
 void ClaimStreamOutput(const v1::StreamOutputRequest& request, Claim* claim) {
-  claim->subject = {&kTaskResource, request.task_id()};
+  claim->subject = {&kAwaitedTaskResource, request.task_id()};
   claim->or_producer = true;
 }
 

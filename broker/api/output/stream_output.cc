@@ -1,5 +1,6 @@
 #include "broker/api/output/stream_output.h"
 
+#include <algorithm>
 #include <functional>
 #include <string>
 #include <utility>
@@ -8,6 +9,7 @@
 #include "broker/api/access/producer_check.h"
 #include "broker/api/command_poster.h"
 #include "broker/api/fields.h"
+#include "broker/api/lookup/task_type.h"
 #include "broker/api/outbound/admit.h"
 #include "broker/api/outbound/memory.h"
 #include "broker/core/output/read.h"
@@ -64,6 +66,7 @@ class OutputSource final : public OutStream::Source,
   OutputSource(Api& api, TaskId task, const v1::StreamOutputRequest& request, std::shared_ptr<OutStream> call)
       : api_(api),
         task_(task),
+        type_(request.type()),
         stored_only_(request.stored_only()),
         restricted_(!Allows(call->pass().get(), Right::kReadPayloads, kAllQueues)),
         call_(std::move(call)),
@@ -198,15 +201,16 @@ class OutputSource final : public OutStream::Source,
 
   absl::Status ReadTask(TaskReader& reader, const TaskSnapshot& snapshot) {
     v1::Task task;
-    absl::Status status = reader.Read(snapshot, {.attempts = true, .result = true}, &task);
+    absl::Status status = reader.Read(snapshot, kOutcomeParts, &task);
     if (absl::IsNotFound(status) && !ShowsEnd(snapshot)) {
       // A task without retention may just have finished. The core's event then has its outcome.
       MutexLock lock(mu_);
       if (opened_ || ShowsEnd(snapshot_)) status = absl::OkStatus();
     }
     RETURN_IF_ERROR(status);
-    if (!task.spec().queue().empty()) queue_ = task.spec().queue();
+    if (!task.spec().queue().empty() && task.dead_letter_source().empty()) queue_ = task.spec().queue();
     RETURN_IF_ERROR(CheckPermission(reader));
+    RETURN_IF_ERROR(lookup::CheckType(type_, task));
     RETURN_IF_ERROR(OnTask(std::move(task), ShowsEnd(snapshot)));
     FinishOperation();
     return absl::OkStatus();
@@ -242,6 +246,8 @@ class OutputSource final : public OutStream::Source,
     // The core may not remember a task that finished before the call.
     if (!expects_end && !(first && task.output_entries() <= last_)) return absl::OkStatus();
     last_is_final_ = true;
+    // What a dead letter emits in its dead-letter queue is not for its callers.
+    if (!task.dead_letter_source().empty()) last_ = std::clamp(task.output_entries(), taken_, last_);
     // A slow reader must not hold a large result outside the memory budget.
     outcome_deferred_ =
         (first || buffer_ != nullptr || taken_ < last_) && task.ByteSizeLong() > outbound::kUncountedBytes;
@@ -305,6 +311,7 @@ class OutputSource final : public OutStream::Source,
 
   Api& api_;
   const TaskId task_;
+  const std::string type_;
   const bool stored_only_;
   const bool restricted_;  // the caller may not read every task's stream
   const std::shared_ptr<OutStream> call_;

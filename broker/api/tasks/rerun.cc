@@ -10,6 +10,7 @@
 #include "broker/api/fields.h"
 #include "broker/api/workflows/permissions.h"
 #include "broker/api/workflows/specs.h"
+#include "broker/model/queue_metadata.h"
 #include "common/status.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
@@ -20,13 +21,19 @@ namespace {
 constexpr char kHeader[] = "penstock-rerun-of";
 constexpr char kQueueRefuses[] = "the new task was rejected: ";
 
+// It is rerun in the queue in which it failed.
+bool IsWaitingDeadLetter(const v1::Task& task) {
+  return !task.dead_letter_source().empty() && !IsFinal(static_cast<State>(task.state()));
+}
+
 // What is enqueued of a finished task: all but what belonged to its first run.
 absl::StatusOr<v1::TaskSpec> SpecToRerun(v1::Task task) {
-  if (!IsFinal(static_cast<State>(task.state()))) {
+  const bool waits = IsWaitingDeadLetter(task);
+  if (!waits && !IsFinal(static_cast<State>(task.state()))) {
     return absl::FailedPreconditionError("the task is not finished; use RetryTask to run a waiting task now");
   }
   if (task.spec().queue().empty()) return absl::NotFoundError("the task's queue was deleted");
-  if (task.state() != v1::TASK_STATE_DEAD && !task.input_kept()) {
+  if (!waits && task.state() != v1::TASK_STATE_DEAD && !task.input_kept()) {
     return absl::FailedPreconditionError(
         fmt::format("the task's input was not retained; run `penstock queue update {} --keep-input yes` to retain the "
                     "input of future tasks",
@@ -34,6 +41,14 @@ absl::StatusOr<v1::TaskSpec> SpecToRerun(v1::Task task) {
   }
   v1::TaskSpec spec = std::move(*task.mutable_spec());
   workflows::ClearShownType(&spec);
+  if (waits) {
+    spec.set_queue(task.dead_letter_source());
+    spec.mutable_headers()->erase(kDeadLetterSourceHeader);
+    if (const auto key = spec.headers().find(kFormerUniqueKeyHeader); key != spec.headers().end()) {
+      spec.mutable_unique_key()->set_key(key->second);
+      spec.mutable_headers()->erase(kFormerUniqueKeyHeader);
+    }
+  }
   spec.clear_parent();
   spec.clear_cache();
   spec.clear_start();
@@ -79,7 +94,8 @@ void Rerun(std::shared_ptr<TaskSource> source, const ApiLimits& limits, TaskId t
            std::shared_ptr<const std::string> principal, bool is_producer) {
   ReadTaskNow(source, task, {.payload = true}, [=, &limits](absl::StatusOr<v1::Task> found) {
     if (!found.ok()) return done(found.status());
-    const absl::Status allowed = grant ? workflows::CheckGraphPermissions(*grant, found->spec()) : absl::OkStatus();
+    absl::Status allowed = grant ? workflows::CheckGraphPermissions(*grant, found->spec()) : absl::OkStatus();
+    if (grant && IsWaitingDeadLetter(*found)) allowed.Update(grant->Check(Right::kSubmit, found->dead_letter_source()));
     if (!allowed.ok()) return done(allowed);
     auto sized = ToRerun(*std::move(found), limits);
     if (!sized.ok()) return done(sized.status());

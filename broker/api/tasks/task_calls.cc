@@ -7,6 +7,7 @@
 #include "broker/api/erasure/delete_calls.h"
 #include "broker/api/fields.h"
 #include "broker/api/lookup/task_key.h"
+#include "broker/api/lookup/task_type.h"
 #include "broker/api/result_cache/convert.h"
 #include "broker/api/search/search_calls.h"
 #include "broker/api/spool/enqueue.h"
@@ -44,9 +45,11 @@ void ReadTask(Api& api, Call& call, const Request& request, Read read) {
 }
 
 void GetTask(Api& api, const v1::GetTaskRequest& request, v1::GetTaskResponse* response, Call& call) {
-  const TaskParts parts = {.payload = request.include_payload(), .attempts = true, .result = true};
-  ReadTask(api, call, request, [response, parts](const TaskSnapshot& snapshot, TaskReader* reader) {
-    return reader->Read(snapshot, parts, response->mutable_task());
+  const TaskParts parts = {
+      .payload = request.include_payload(), .attempts = true, .result = true, .as_failed = AsFailed::kOnceCompleted};
+  ReadTask(api, call, request, [&request, response, parts](const TaskSnapshot& snapshot, TaskReader* reader) {
+    RETURN_IF_ERROR(reader->Read(snapshot, parts, response->mutable_task()));
+    return lookup::CheckType(request.type(), response->task());
   });
 }
 
@@ -131,7 +134,7 @@ void ClaimGetTask(const v1::GetTaskRequest& request, Claim* claim) {
 }
 
 void ClaimWaitTask(const v1::WaitTaskRequest& request, Claim* claim) {
-  claim->subject = {&kTaskResource, request.task_id()};
+  claim->subject = {&kAwaitedTaskResource, request.task_id()};
   claim->or_producer = true;
 }
 
@@ -183,12 +186,12 @@ std::vector<Method> TaskMethods() {
                                                            route::ByTask(), UpdateTask),
       erasure::DeleteTaskMethod(),
       erasure::PreviewDeleteTaskMethod(),
-      lookup::ByIdOrKey<v1::ExplainTaskRequest>(Shared(
-          Unary(kAsks, Right::kRead, scope::Filtered<scope::Task, FilterExplanation>(), route::ByTask(), ExplainTask))),
+      lookup::ByIdOrKey<v1::ExplainTaskRequest>(Shared(lookup::CheckingType<v1::ExplainTaskRequest>(Unary(
+          kAsks, Right::kRead, scope::Filtered<scope::Task, FilterExplanation>(), route::ByTask(), ExplainTask)))),
       Stream<v1::SubscribeTasksRequest, v1::SubscribeTasksResponse>(kAsks, Right::kRead, scope::Queue(),
                                                                     route::ByQueue(), SubscribeTasks),
-      lookup::ByIdOrKey<v1::CancelTaskRequest>(
-          Unary(kChanges, Right::kOperate, scope::Task(), route::ByTask(), CancelTask)),
+      lookup::ByIdOrKey<v1::CancelTaskRequest>(lookup::CheckingType<v1::CancelTaskRequest>(
+          Unary(kChanges, Right::kOperate, scope::Task(), route::ByTask(), CancelTask))),
       ByCore<v1::RetryTaskRequest, v1::RetryTaskResponse, RetryReply>(
           kChanges, Right::kOperate, scope::Task(), route::ByTask(),
           [](auto&, auto& reply, auto* out) {

@@ -92,6 +92,8 @@ absl::Status TaskReader::ReadParts(const TaskSnapshot& snapshot, const TaskParts
       *out->mutable_create_time() = finished.create_time();
     }
   }
+  const bool failed = out->state() == v1::TASK_STATE_DEAD && !out->dead_letter_source().empty();
+  if (failed && parts.as_failed != AsFailed::kNever) return absl::OkStatus();
   if (snapshot.place == Place::kRunning) FillRunning(snapshot, parts, out);
   out->set_stuck(snapshot.stuck);
   if (ended) FillEnd(snapshot, parts, out);
@@ -110,7 +112,7 @@ absl::StatusOr<bool> TaskReader::FillFromRecord(TaskId task, const TaskParts& pa
   if (absl::IsNotFound(read.status())) return false;
   RETURN_IF_ERROR(read.status());
   RETURN_IF_ERROR(ShowRecord(task, *read, parts, out));
-  if (parts.result && read->has_result()) {
+  if (parts.result && read->has_result() && out->state() != v1::TASK_STATE_DEAD) {
     ASSIGN_OR_RETURN(records::ResultRecord result,
                      GetRecord<records::ResultRecord>(*store_, Family::kTasks, keys_.Result(task)));
     *out->mutable_result() = std::move(*result.mutable_result());
@@ -179,6 +181,42 @@ absl::Status TaskReader::ShowRecord(TaskId task, const records::TaskRecord& reco
     ASSIGN_OR_RETURN(records::CheckpointRecord saved,
                      GetRecord<records::CheckpointRecord>(*store_, Family::kTasks, keys_.Checkpoint(task)));
     *out->mutable_checkpoint() = std::move(*saved.mutable_checkpoint());
+  }
+  if (record.revision() != 0) RETURN_IF_ERROR(ShowDeadLetter(record, parts, out));
+  if (record.superseded_by() != 0 && (state == State::kDead || !out->dead_letter_source().empty())) {
+    out->set_superseded_by(TaskId(record.superseded_by()).ToString());
+  }
+  return absl::OkStatus();
+}
+
+absl::Status TaskReader::ShowDeadLetter(const records::TaskRecord& record, const TaskParts& parts, v1::Task* out) {
+  // Before format 6, only the header tells, which a producer could set, too.
+  const bool by_header = !out->dead_letter_source().empty() && record.attempt_base() > 0;
+  if (parts.as_failed == AsFailed::kNever || (!by_header && !IsDeadLetter(record, out->spec().queue()))) {
+    return absl::OkStatus();
+  }
+  if (parts.as_failed == AsFailed::kOnceCompleted && out->state() != v1::TASK_STATE_COMPLETED) return absl::OkStatus();
+  if (!record.dead_letter_source().empty()) out->set_dead_letter_source(record.dead_letter_source());
+  out->set_state(v1::TASK_STATE_DEAD);
+  out->clear_result();
+  out->clear_result_content_type();
+  out->clear_cancel_reason();
+  auto& attempts = *out->mutable_attempts();
+  if (record.has_dead_letter()) {
+    const records::TaskRecord::DeadLetter& failure = record.dead_letter();
+    ASSIGN_OR_RETURN(const records::QueueRecord* source, Queue(QueueId(failure.queue_id())));
+    if (!source->name().empty()) out->set_dead_letter_source(source->name());
+    out->set_dead_reason(static_cast<v1::DeadReason>(failure.reason()));
+    Show(failure.time(), out->mutable_end_time());
+    out->set_attempt(static_cast<int32_t>(failure.attempt()));
+    out->set_output_entries(failure.output_entries());
+    uint32_t recorded = record.attempt_records() + record.attempts_size();
+    for (; recorded > failure.recorded_attempts() && !attempts.empty(); --recorded) attempts.RemoveLast();
+  } else {
+    out->set_dead_reason(v1::DEAD_REASON_ATTEMPTS_USED_UP);
+    if (!out->has_end_time()) Show(record.run_time(), out->mutable_end_time());
+    out->set_attempt(static_cast<int32_t>(record.attempt_base()));
+    while (!attempts.empty() && attempts.rbegin()->number() > out->attempt()) attempts.RemoveLast();
   }
   return absl::OkStatus();
 }

@@ -22,12 +22,18 @@
 
 namespace penstock::broker {
 
+// When a dead letter is shown as the dead task that it is for its callers, instead of as it is in its dead-letter
+// queue.
+enum class AsFailed : uint8_t { kNever, kOnceCompleted, kAlways };
+
 // Which costly parts of a task to read.
 struct TaskParts {
   bool payload = false;
   bool attempts = false;
   bool result = false;
+  AsFailed as_failed = AsFailed::kNever;
 };
+inline constexpr TaskParts kOutcomeParts = {.attempts = true, .result = true, .as_failed = AsFailed::kAlways};
 
 // When something is read: in partition time, as the store has it, which is shown with `wall_offset` added.
 struct ReadingTime {
@@ -77,6 +83,7 @@ class TaskReader {
   absl::StatusOr<bool> FillFromRecord(TaskId task, const TaskParts& parts, v1::Task* out);
   // All but its result.
   absl::Status ShowRecord(TaskId task, const records::TaskRecord& record, const TaskParts& parts, v1::Task* out);
+  absl::Status ShowDeadLetter(const records::TaskRecord& record, const TaskParts& parts, v1::Task* out);
   absl::StatusOr<bool> FillFromBlock(TaskId task, const TaskParts& parts, v1::Task* out);
   // Of a task that was changed since its enqueue.
   absl::Status FillFromChange(TaskId task, const records::TaskRecord& record, const TaskParts& parts, v1::Task* out);

@@ -2,12 +2,13 @@
 
 #include <utility>
 
+#include "broker/api/lookup/task_type.h"
 #include "broker/api/tasks/task_reader.h"
 
 namespace penstock::broker {
 
-TaskWatch::TaskWatch(ApiContext& context, std::shared_ptr<Listener> listener)
-    : context_(context), poster_(context.door, *this), listener_(std::move(listener)) {}
+TaskWatch::TaskWatch(ApiContext& context, std::shared_ptr<Listener> listener, std::string type)
+    : context_(context), type_(std::move(type)), poster_(context.door, *this), listener_(std::move(listener)) {}
 
 void TaskWatch::Start(TaskId task, bool only_end, bool until_failure) {
   ticket_ = context_.tickets.AddLasting(shared_from_this());
@@ -52,8 +53,8 @@ void TaskWatch::ReadNewest() {
         const std::shared_ptr<Listener> to = self->listener();
         if (to == nullptr) return;
         v1::Task task;
-        const absl::Status status =
-            reader == nullptr ? StoppingError() : reader->Read(snapshot, {.attempts = true, .result = true}, &task);
+        absl::Status status = reader == nullptr ? StoppingError() : reader->Read(snapshot, kOutcomeParts, &task);
+        if (status.ok()) status = lookup::CheckType(self->type_, task);
         if (!status.ok()) return self->Fail(status);
         to->OnTask(task, IsFinal(static_cast<State>(task.state())));
       },

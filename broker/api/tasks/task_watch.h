@@ -4,6 +4,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <string>
 
 #include "absl/status/statusor.h"
 #include "broker/api/api_context.h"
@@ -29,7 +30,8 @@ class TaskWatch final : public Waiter, private CommandPoster::Owner, public std:
     virtual void OnWatchFailed(const absl::Status& status) = 0;
   };
 
-  TaskWatch(ApiContext& context, std::shared_ptr<Listener> listener);
+  // The watch fails if the task does not have the type; empty: any.
+  TaskWatch(ApiContext& context, std::shared_ptr<Listener> listener, std::string type);
 
   void Start(TaskId task, bool only_end, bool until_failure = false);
   // Ready for the next change.
@@ -48,6 +50,7 @@ class TaskWatch final : public Waiter, private CommandPoster::Owner, public std:
   std::shared_ptr<Listener> listener();
 
   ApiContext& context_;
+  const std::string type_;
   CommandPoster poster_;
   Ticket ticket_;  // constant after Start
 

@@ -1,8 +1,10 @@
 #include <algorithm>
 #include <optional>
+#include <string>
 #include <utility>
 
 #include "broker/api/calls.h"
+#include "broker/api/lookup/task_type.h"
 #include "broker/api/tasks/task_walk.h"
 #include "broker/api/tasks/task_watch.h"
 #include "common/mutex.h"
@@ -19,11 +21,17 @@ bool HasFailedAttempt(const v1::Task& task) {
 // it until then.
 class TaskWaiter final : public OpenCall, public TaskWatch::Listener, public std::enable_shared_from_this<TaskWaiter> {
  public:
-  TaskWaiter(ApiContext& context, TaskId task, bool until_failure, v1::WaitTaskResponse* response, Call& call)
-      : context_(context), task_(task), until_failure_(until_failure), response_(*response), call_(call) {}
+  TaskWaiter(ApiContext& context, TaskId task, const v1::WaitTaskRequest& request, v1::WaitTaskResponse* response,
+             Call& call)
+      : context_(context),
+        task_(task),
+        type_(request.type()),
+        until_failure_(request.until_failure()),
+        response_(*response),
+        call_(call) {}
 
   void Start(Span timeout) {
-    watch_ = std::make_shared<TaskWatch>(context_, shared_from_this());
+    watch_ = std::make_shared<TaskWatch>(context_, shared_from_this(), type_);
     call_.WakeAfter(ToDuration(timeout), [weak = weak_from_this()] {
       if (const auto waiting = weak.lock()) waiting->OnWake();
     });
@@ -54,9 +62,10 @@ class TaskWaiter final : public OpenCall, public TaskWatch::Listener, public std
   void OnWake() {
     if (!Claim()) return;
     if (call_.IsGone()) return End(CallerIsGone());
-    ReadTaskNow(TaskSourceOf(context_), task_, {.attempts = true, .result = true},
+    ReadTaskNow(TaskSourceOf(context_), task_, kOutcomeParts,
                 [self = shared_from_this()](absl::StatusOr<v1::Task> task) {
-                  if (!task.ok()) return self->End(task.status());
+                  const absl::Status status = task.ok() ? lookup::CheckType(self->type_, *task) : task.status();
+                  if (!status.ok()) return self->End(status);
                   self->Answer(*std::move(task));
                 });
   }
@@ -87,6 +96,7 @@ class TaskWaiter final : public OpenCall, public TaskWatch::Listener, public std
 
   ApiContext& context_;
   const TaskId task_;
+  const std::string type_;
   const bool until_failure_;
   v1::WaitTaskResponse& response_;
   Call& call_;
@@ -104,7 +114,7 @@ class TaskWaiter final : public OpenCall, public TaskWatch::Listener, public std
 void WaitTask(Api& api, const v1::WaitTaskRequest& request, v1::WaitTaskResponse* response, Call& call) {
   const auto wait = ToWait(request, api.context.limits);
   if (!wait.ok()) return call.End(wait.status());
-  std::make_shared<TaskWaiter>(api.context, wait->task, request.until_failure(), response, call)->Start(wait->timeout);
+  std::make_shared<TaskWaiter>(api.context, wait->task, request, response, call)->Start(wait->timeout);
 }
 
 }  // namespace penstock::broker

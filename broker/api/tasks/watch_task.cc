@@ -34,7 +34,7 @@ class WatchSource final : public OutStream::Source, public TaskWatch::Listener {
 absl::Status WatchTask(Api& api, const v1::WatchTaskRequest& request, const std::shared_ptr<OutStream>& stream) {
   ASSIGN_OR_RETURN(const TaskId task, CheckTaskId(FieldPath("task_id"), request.task_id()));
   const auto source = std::make_shared<WatchSource>(stream);
-  source->watch = std::make_shared<TaskWatch>(api.context, source);
+  source->watch = std::make_shared<TaskWatch>(api.context, source, request.type());
   source->watch->Start(task, false);
   stream->Attach(source);
   return absl::OkStatus();

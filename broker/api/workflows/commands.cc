@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 
+#include "broker/api/lookup/task_key.h"
 #include "broker/api/tasks/convert.h"
 #include "broker/api/workflows/validate.h"
 #include "common/coding.h"
@@ -148,6 +149,7 @@ absl::StatusOr<SignalCommand> ToSignalTarget(const v1::SignalTaskRequest& reques
   SignalCommand command;
   command.queue = request.queue();
   command.unique_key = request.unique_key();
+  ASSIGN_OR_RETURN(command.scope, lookup::ToScopeFilter(request, limits));
   return command;
 }
 

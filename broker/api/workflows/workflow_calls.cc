@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "broker/api/calls.h"
+#include "broker/api/lookup/task_type.h"
 #include "broker/api/own_call.h"
 #include "broker/api/workflows/callback_urls.h"
 #include "broker/api/workflows/commands.h"
@@ -132,7 +133,8 @@ std::vector<Method> WorkflowMethods() {
       Shared(WorkflowRow<v1::GetWorkflowRequest, v1::GetWorkflowResponse>(kAsks, Right::kRead, scope::Task())),
       Shared(
           WorkflowRow<v1::ListStepChildrenRequest, v1::ListStepChildrenResponse>(kAsks, Right::kRead, scope::Task())),
-      Unaudited(Unary(kChanges, Right::kSignal, scope::Of<ClaimSignalTask>(), route::ByTask(), SignalTask)),
+      Unaudited(lookup::CheckingType<v1::SignalTaskRequest>(
+          Unary(kChanges, Right::kSignal, scope::Of<ClaimSignalTask>(), route::ByTask(), SignalTask))),
       WorkflowRow<v1::RetryWorkflowRequest, v1::RetryWorkflowResponse>(kChanges, Right::kOperate, scope::Task()),
       WorkflowRow<v1::ReadStepsRequest, v1::ReadStepsResponse>(kAsks, Right::kWork, scope::Of<kClaimLeasedTask>()),
       Unaudited(Unary(kChanges, Right::kWork, scope::Of<ClaimApplyStep>(), route::ByTask(), ApplyStep)),

@@ -196,7 +196,8 @@ uint64_t QueueAdmin::Purge(QueueState* queue) {
     const std::vector<KeyHold> holds = lane->CopyHolds();
     context_.state.PurgeLane(lane);
     for (const KeyHold& hold : holds) {
-      if (context_.state.FindLease(hold.task) != nullptr) context_.state.PutHold(lifecycle_.LaneFor(key, group), hold);
+      if (context_.state.FindLeaseIn(queue->id, hold.task) == nullptr) continue;
+      context_.state.PutHold(lifecycle_.LaneFor(key, group), hold);
     }
   }
   context_.state.Count(queue, Counter::kScheduled, -static_cast<int64_t>(counters.scheduled));
@@ -213,7 +214,7 @@ void QueueAdmin::ReleaseDeadKeys(const QueueState& queue) {
   for (LaneId id : queue.lanes) {
     Lane* lane = context_.state.FindLane(id);
     for (const KeyHold& hold : lane->CopyHolds()) {
-      if (hold.due == kNever && context_.state.FindLease(hold.task) == nullptr)
+      if (hold.due == kNever && context_.state.FindLeaseIn(queue.id, hold.task) == nullptr)
         context_.state.RemoveHold(lane, hold.task);
     }
   }
@@ -252,7 +253,7 @@ void QueueAdmin::Apply(const ListKeysCommand& command) {
           view.state = State::kBlocked;
       }
       if (view.due == flows::kIndefinite) view.due = 0;
-    } else if (context_.state.FindLease(lane->hold()->task) == nullptr) {
+    } else if (context_.state.FindLeaseIn(queue->id, view.holder) == nullptr) {
       view.state = State::kDead;
     }
     view.pause = PauseOf(*queue, lane->key.name);
@@ -285,7 +286,7 @@ void QueueAdmin::Apply(const ReleaseKeyCommand& command) {
     return context_.ReplyTo(command.ticket, absl::NotFoundError("no task holds this key"));
   }
   const TaskId holder = lane->hold()->task;
-  if (const Lease* lease = context_.state.FindLease(holder)) {
+  if (const Lease* lease = context_.state.FindLeaseIn(queue->id, holder)) {
     const char* remedy = lease->pulled
                              ? "cancel it twice to release the key, or requeue it with penstock task retry --force"
                              : "cancel it to release the key";
@@ -340,7 +341,13 @@ void QueueAdmin::Apply(const DeadTasksCommand& command, absl::FunctionRef<TaskId
   // within a bound.
   std::vector<std::pair<TaskId, records::TaskRecord>> chosen;
   std::set<TaskId> compensated;
+  uint64_t superseded = 0;
+  uint64_t expired = 0;
   const auto may_redrive = [&](TaskId task) {
+    if (const Obsolete obsolete = lifecycle_.FindObsolete(task); obsolete != Obsolete::kNo) {
+      ++(obsolete == Obsolete::kSuperseded ? superseded : expired);
+      return false;
+    }
     const TaskId workflow = find_compensated(task);
     if (!workflow.empty() && compensated.size() < flows::kMaxListedCompensated) compensated.insert(workflow);
     return workflow.empty() && lifecycle_.MayRedrive(task);
@@ -380,8 +387,10 @@ void QueueAdmin::Apply(const DeadTasksCommand& command, absl::FunctionRef<TaskId
     }
   }
   context_.effects.needs_sync = true;
-  context_.ReplyTo(command.ticket,
-                   DeadTasksReply{changed, queue->counters.dead, exhausted, {compensated.begin(), compensated.end()}});
+  context_.ReplyTo(
+      command.ticket,
+      DeadTasksReply{
+          changed, queue->counters.dead, exhausted, {compensated.begin(), compensated.end()}, superseded, expired});
 }
 
 }  // namespace penstock::broker

@@ -191,7 +191,8 @@ Estimator::Place Estimator::PlaceOf(Lane* lane, const Lifecycle::StoredTask& tas
     if (!other.key.fifo || &other == lane || !other.has_waiting()) continue;
     ++keys;
     if (other.hold() == nullptr || other.is_ready() || !other.runs.has_front()) continue;
-    if (context_.state.FindLease(other.hold()->task) == nullptr && other.hold()->due >= flows::kIndefinite)
+    if (context_.state.FindLeaseIn(other.key.queue, other.hold()->task) == nullptr &&
+        other.hold()->due >= flows::kIndefinite)
       continue;  // dead
     const double ahead = static_cast<double>(Waiting(other)) * PartBefore(other, since, block);
     if (ReadyIndex::Compete(*lane, other) && PrecedenceBits(other.runs.front().type()) < precedence) {
@@ -383,7 +384,7 @@ SpanEstimate Estimator::DrainedIn(const QueueState& queue) {
     const TaskPlace place = dispatcher_.deliverer().PlaceOf(lane, type);
     if (dispatcher_.meters().HasOpenCircuit(place)) return {};
     Span wait = std::max<Span>(dispatcher_.meters().LeftAloneUntil(place) - context_.now.wall, 0);
-    if (lane.hold() != nullptr && context_.state.FindLease(lane.hold()->task) == nullptr) {
+    if (lane.hold() != nullptr && context_.state.FindLeaseIn(lane.key.queue, lane.hold()->task) == nullptr) {
       if (lane.hold()->due >= flows::kIndefinite) return {};  // a dead task keeps its key until somebody does something
       wait = std::max(wait, lane.hold()->due - context_.now.wall);
     }
@@ -474,7 +475,7 @@ SpanEstimate Estimator::DrainedIn(const Lane& lane) {
   if (lane.queue == nullptr || lane.queue->paused() || lane.hold() == nullptr) return {};
   const Time now = context_.now.wall;
   const uint64_t waiting = lane.fresh_count + lane.timed_count();
-  const Lease* lease = context_.state.FindLease(lane.hold()->task);
+  const Lease* lease = context_.state.FindLeaseIn(lane.key.queue, lane.hold()->task);
   const bool runs = lease != nullptr;
   // A dead holder keeps it until somebody does something.
   if (runs ? !IsUsual(*lease) : lane.hold()->due >= flows::kIndefinite) return {};

@@ -381,7 +381,7 @@ void Explainer::AddKey(const Lifecycle::StoredTask& task, Lane* lane, uint64_t t
   if (hold != nullptr) {
     WaitReason reason = Reason(Code::kKeyHeld, fmt::format("its key is held by task {}", holder.ToString()));
     reason.tasks = {holder};
-    if (const Lease* lease = context_.state.FindLease(holder)) {
+    if (const Lease* lease = context_.state.FindLeaseIn(lane->key.queue, holder)) {
       const auto& sessions = dispatcher_.sessions().all();
       const auto session = sessions.find(lease->session);
       if (session != sessions.end() && !session->second->connected()) {

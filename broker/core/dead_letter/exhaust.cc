@@ -1,5 +1,6 @@
 // The methods of Lifecycle for a task that has run out of attempts or is rejected.
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/algorithm/container.h"
@@ -25,6 +26,22 @@ void WarnOfUnusableTarget(CoreContext& context, QueueState& source) {
         "fix that queue, and redrive them",
         target);
   });
+}
+
+// Callers see the task as it is now, whatever happens to it in the dead-letter queue.
+void NoteFailure(CoreContext& context, const Lifecycle::StoredTask& task, DeadReason reason,
+                 records::TaskRecord* record) {
+  records::TaskRecord::DeadLetter& failure = *record->mutable_dead_letter();
+  failure.set_queue_id(task.lane.queue.value());
+  failure.set_reason(static_cast<uint32_t>(reason));
+  failure.set_time(context.now.wall);
+  failure.set_attempt(record->attempt());
+  failure.set_recorded_attempts(record->attempt_records() + record->attempts_size());
+  failure.set_unique_key(std::string(task.extras().unique_key));
+  if (!record->has_output()) return;
+  const auto head = output::ReadHead(context.commit, context.keys, task.id);
+  head.ok() ? failure.set_output_entries(head->tail().position())
+            : context.Unreadable(head.status(), "the output of task " + task.id.ToString());
 }
 
 }  // namespace
@@ -74,14 +91,6 @@ bool Lifecycle::DeadLetter(Lease* lease, const StoredTask& stored, QueueState* t
     WarnOfUnusableTarget(context_, *source);
     return false;
   }
-  if (watchers_.Watched(task) && !has_worker_(*target, place.type)) {
-    warnings::Raise(context_, *source, "awaited-dead-letter", context_.state.TypeName(place.type), [&] {
-      return fmt::format(
-          "a caller keeps waiting for task {}, which moved to the dead-letter queue {}, where no worker handles it; "
-          "start one, wait with a timeout, or remove dead_letter_queue",
-          task.ToString(), target->name);
-    });
-  }
 
   emitter_.Add(*source,
                {.task = task,
@@ -91,15 +100,22 @@ bool Lifecycle::DeadLetter(Lease* lease, const StoredTask& stored, QueueState* t
                 .attempts = record->attempt(),
                 .dead_letter_queue = target->name},
                record);
-  ReleaseUniqueKeyOf(stored);
-  ReleaseKey(lease->lane(), task);
+  if (!IsDeadLetter(*record, source->name)) NoteFailure(context_, stored, reason, record);
+  RetireUniqueKeyOf(stored, record);
+  Lane* held = lease->fifo && source->settings.dead_blocks_key ? context_.state.FindLane(lease->lane()) : nullptr;
+  if (held != nullptr && held->FindHold(task) != nullptr) {
+    context_.state.PutHold(held, KeyHold{task});
+    record->add_blocked_queue_ids(source->id.value());
+  } else {
+    ReleaseKey(lease->lane(), task);
+  }
   context_.state.Count(source, Counter::kRunning, -1);
   if (lease->is_settled_at_end()) context_.settle(*lease);
 
   context_.Promise(*target);
   if (const auto entries = lookup::EntriesOf(context_.keys, task, target->id, relocated.spec, nullptr);
       !entries.empty()) {
-    lookup::AddEntries(context_, entries);
+    lookup::AddEntries(context_, entries, spec.type(), spec.group());
     if (!absl::c_linear_search(record->key_queue_ids(), source->id.value()))
       record->add_key_queue_ids(source->id.value());
   }
@@ -127,9 +143,50 @@ bool Lifecycle::DeadLetter(Lease* lease, const StoredTask& stored, QueueState* t
   if (block != nullptr && !block->is_gone(task.slot())) context_.state.MarkGone(block, task.slot());
   NoteDeadline(task, DeadlineOf(extras, record->create_time(), record).time);
   context_.state.End(task, {.lease_removed = true}, nullptr, context_.sequence);
-  streams_->QueueChanged(task);
-  NotifyWatchers(task, State::kAvailable, record->attempt());
+  NotifyWatchers(task, State::kDead, record->attempt());
+  if (watchers_.subscribed()) NotifySubscribers(*source, place.type, task, State::kDead, record->attempt(), reason);
   return true;
+}
+
+void Lifecycle::ReleaseSources(TaskId task, const records::TaskRecord& record, bool keeps_blocking) {
+  if (record.has_dead_letter()) {
+    ForgetRetiredKey(QueueId(record.dead_letter().queue_id()), task, record.dead_letter().unique_key());
+  }
+  if (keeps_blocking) return;
+  for (const uint32_t queue : record.blocked_queue_ids()) {
+    ReleaseKey(LaneKey::Fifo(QueueId(queue), record.lane_name()), task);
+  }
+}
+
+absl::Status Lifecycle::RestoreDeadLetter(TaskId id) {
+  ASSIGN_OR_RETURN(const StoredTask task, Load(id));
+  records::TaskRecord& record = *task.record;
+  // In its own queue, it keeps its FIFO key like any task that waits to run again.
+  auto& blocked = *record.mutable_blocked_queue_ids();
+  blocked.erase(std::remove(blocked.begin(), blocked.end(), record.queue_id()), blocked.end());
+  ReleaseSources(id, record, /*keeps_blocking=*/false);
+  record.clear_blocked_queue_ids();
+  record.clear_dead_letter();
+  record.clear_dead_letter_source();
+  PutRecord(id, record);
+  RetakeUniqueKey(task);
+  return absl::OkStatus();
+}
+
+absl::Status Lifecycle::InheritHold(const StoredTask& task, TaskId dead_letter, const std::vector<KeyHold>& holds) {
+  records::TaskRecord record;
+  if (task.record) {
+    record = *task.record;
+  } else {
+    ASSIGN_OR_RETURN(record, NewRecordWithTimer(task));
+    PutRecord(task.id, record);
+  }
+  Lane* lane = LaneFor(task.lane, task.group);
+  for (const KeyHold& hold : lane->CopyHolds()) context_.state.RemoveHold(lane, hold.task);
+  for (const KeyHold& hold : holds) {
+    context_.state.PutHold(lane, hold.task == dead_letter ? KeyHold{task.id, record.run_time()} : hold);
+  }
+  return absl::OkStatus();
 }
 
 absl::Status Lifecycle::InheritCheckpoint(const StoredTask& task, std::string_view checkpoint, bool has_output) {

@@ -7,13 +7,11 @@
 #include "broker/core/dead_letter/overview.h"
 #include "broker/core/dead_letter/relocate.h"
 #include "broker/core/erasure/relations.h"
-#include "broker/core/flows/child_task.h"
 #include "broker/core/flows/successor.h"
 #include "broker/core/output/streams.h"
 #include "broker/model/labels.h"
 #include "common/status.h"
 #include "fmt/format.h"
-#include "google/protobuf/util/time_util.h"
 
 namespace penstock::broker::dead_letter {
 namespace {
@@ -26,18 +24,6 @@ std::string UniqueKeyAfterMove(const SlotExtras& extras, const v1::TaskSpec& spe
   if (extras.unique_key.empty() && extras.unique_window != 0) return "";
   const auto former = spec.headers().find(kFormerUniqueKeyHeader);
   return former == spec.headers().end() ? "" : former->second;
-}
-
-void RestoreUniqueKey(const std::string& key, v1::TaskSpec* spec, Relocated* relocated) {
-  spec->mutable_headers()->erase(kFormerUniqueKeyHeader);
-  v1::UniqueKey& unique = *spec->mutable_unique_key();
-  unique.set_key(key);
-  if (relocated->terms.unique_waiting) unique.set_scope(v1::UNIQUE_SCOPE_WAITING);
-  if (const Span window = relocated->terms.unique_window; window != 0) {
-    *unique.mutable_window() = google::protobuf::util::TimeUtil::MicrosecondsToDuration(window);
-  }
-  relocated->spec.clear();
-  flows::AppendInOrder(*spec, &relocated->spec);
 }
 
 // The queue to which a dead letter may return; empty: none. Before format 6, producers could set the header and the
@@ -62,13 +48,16 @@ void Mover::Apply(const MoveTaskCommand& command) {
 }
 
 absl::StatusOr<MoveReply> Mover::Move(const MoveTaskCommand& command) {
-  ASSIGN_OR_RETURN(Lifecycle::StoredTask task, LoadMovable(command.task));
+  ASSIGN_OR_RETURN(const Lifecycle::StoredTask task, LoadMovable(command.task));
   Lane* lane = context_.state.FindLane(task.lane);
   if (lane->queue->name != command.queue) return absl::NotFoundError("the task has left the queue");
   if (command.in_key_order && lane->key.fifo) {
     // A predecessor that cannot be moved is overtaken.
-    auto first = LoadMovable(FirstWaiting(lane).value_or(task.id));
-    if (first.ok()) task = *std::move(first);
+    const auto first = LoadMovable(FirstWaiting(lane).value_or(task.id));
+    if (first.ok() && first->id != task.id) {
+      absl::StatusOr<MoveReply> moved = Replace(command, *first);
+      if (moved.ok() ? moved->skipped == Obsolete::kNo : !absl::IsFailedPrecondition(moved.status())) return moved;
+    }
   }
   return Replace(command, task);
 }
@@ -111,6 +100,10 @@ absl::StatusOr<MoveReply> Mover::Replace(const MoveTaskCommand& command, const L
         "task {} has no source queue, because it was not dead-lettered; specify a target queue", task.id.ToString()));
   }
   ASSIGN_OR_RETURN(const QueueState* target, FindTarget(command, name));
+  if (!SourceOf(task).empty()) {
+    if (!lifecycle_.FindNewerTask(task, target->id).empty()) return MoveReply{task.id, Obsolete::kSuperseded};
+    RETURN_IF_ERROR(lifecycle_.CheckKeyAllowsRedrive(task, target->id));
+  }
   // A task keeps its own life_timeout, but not one that is the retention of its queue.
   const Span retention = target->metadata->message_retention;
   const bool keeps_timeout = retention == 0 && !task.extras().follows_retention;
@@ -123,9 +116,14 @@ absl::StatusOr<MoveReply> Mover::Replace(const MoveTaskCommand& command, const L
   std::vector<NewTask> copies(1);
   NewTask& copy = copies.front();
   const std::string unique_key = UniqueKeyAfterMove(task.extras(), spec, *target);
-  if (!unique_key.empty() &&
-      absl::IsNotFound(context_.commit.Get(Family::kIndex, context_.keys.Unique(target->id, unique_key)).status())) {
-    RestoreUniqueKey(unique_key, &spec, &relocated);
+  if (!unique_key.empty()) {
+    const TaskId holder = lifecycle_.FindKeyHolder(target->id, ScopedKey(unique_key, spec.type(), spec.group()));
+    if (!holder.empty()) {
+      return absl::FailedPreconditionError(
+          fmt::format("task {} holds the same unique key in queue {}", holder.ToString(), name));
+    }
+    RestoreUniqueKey(unique_key, relocated.terms, &spec);
+    relocated.spec = Serialize(spec);
     copy.unique_key = unique_key;
   }
   copy.terms() = relocated.terms;
@@ -138,7 +136,7 @@ absl::StatusOr<MoveReply> Mover::Replace(const MoveTaskCommand& command, const L
   copy.run_time = scheduled ? due : 0;
   copy.spec = relocated.spec;
   RETURN_IF_ERROR(Exchange(task, copies));
-  return MoveReply{task.id, /*lost_unique_key=*/copy.unique_key != unique_key};
+  return MoveReply{task.id};
 }
 
 absl::Status Mover::Exchange(const Lifecycle::StoredTask& task, const std::vector<NewTask>& copies) {
@@ -154,6 +152,10 @@ absl::Status Mover::Exchange(const Lifecycle::StoredTask& task, const std::vecto
     ASSIGN_OR_RETURN(signals, flows::CopySignals(env_, task.id));
   }
   RETURN_IF_ERROR(env_.enqueuer.Admit(copies, task.id, context_.state.FindQueue(task.lane.queue)));
+  const QueueId target = context_.state.FindQueue(copies.front().queue)->id;
+  const Lane* blocked = task.lane.fifo ? context_.state.FindLane(LaneKey::Fifo(target, task.lane.name)) : nullptr;
+  const bool blocks = blocked != nullptr && blocked->FindHold(task.id) != nullptr;
+  const std::vector<KeyHold> holds = blocks ? blocked->CopyHolds() : std::vector<KeyHold>();
   RETURN_IF_ERROR(lifecycle_.Delete(task.id));
   const TaskId id = env_.enqueuer.Add(copies).front().task;
   if (checkpoint) {
@@ -162,8 +164,13 @@ absl::Status Mover::Exchange(const Lifecycle::StoredTask& task, const std::vecto
     RETURN_IF_ERROR(lifecycle_.InheritCheckpoint(copy, *checkpoint, stream.has_value()));
     if (stream) lifecycle_.streams().Inherit(id, *std::move(stream));
   }
+  if (blocks) {
+    env_.enqueuer.CloseBlock();
+    ASSIGN_OR_RETURN(const Lifecycle::StoredTask copy, lifecycle_.Load(id));
+    RETURN_IF_ERROR(lifecycle_.InheritHold(copy, task.id, holds));
+  }
   if (!signals.empty()) RETURN_IF_ERROR(flows::PassSignals(env_, id, signals));
-  return erasure::CopyRelations(context_, task.id, id, context_.state.FindQueue(copies.front().queue)->id);
+  return erasure::CopyRelations(context_, task.id, id, target);
 }
 
 }  // namespace penstock::broker::dead_letter

@@ -12,7 +12,7 @@ namespace penstock::broker::dead_letter {
 
 // Executes MoveTaskCommand: deletes a waiting task and enqueues its copy in another queue, in one commit.
 //
-//   NotFound, FailedPrecondition       this task cannot be moved
+//   NotFound, FailedPrecondition       this task cannot be moved, or another holds its unique key in the target
 //   ResourceExhausted                  the target is full
 //   InvalidArgument, PermissionDenied  the target is unusable
 class Mover {
@@ -27,7 +27,7 @@ class Mover {
   std::optional<TaskId> FirstWaiting(Lane* lane);
   absl::StatusOr<const QueueState*> FindTarget(const MoveTaskCommand& command, const std::string& name);
   absl::StatusOr<MoveReply> Replace(const MoveTaskCommand& command, const Lifecycle::StoredTask& task);
-  // Deletes the task, and enqueues its one copy with its checkpoint and unread signals.
+  // Deletes the task, and enqueues its one copy with its checkpoint, unread signals and blocked FIFO key.
   absl::Status Exchange(const Lifecycle::StoredTask& task, const std::vector<NewTask>& copies);
 
   flows::Env& env_;

@@ -1,28 +1,45 @@
 #include "broker/core/dead_letter/relocate.h"
 
+#include "broker/core/dead_letter/overview.h"
 #include "google/protobuf/io/coded_stream.h"
 #include "google/protobuf/io/zero_copy_stream_impl_lite.h"
 #include "google/protobuf/util/time_util.h"
 
 namespace penstock::broker::dead_letter {
-namespace {
 
-// A replay of the same commands must write the same bytes.
-void SerializeWithSortedMaps(const v1::TaskSpec& spec, std::string* out) {
-  google::protobuf::io::StringOutputStream stream(out);
-  google::protobuf::io::CodedOutputStream coded(&stream);
-  coded.SetSerializationDeterministic(true);
-  spec.SerializeToCodedStream(&coded);
+std::string Serialize(const v1::TaskSpec& spec) {
+  std::string bytes;
+  {
+    google::protobuf::io::StringOutputStream stream(&bytes);
+    google::protobuf::io::CodedOutputStream coded(&stream);
+    coded.SetSerializationDeterministic(true);
+    spec.SerializeToCodedStream(&coded);
+  }
+  return bytes;
 }
-
-}  // namespace
 
 bool CanRelocate(const Lifecycle::StoredTask& task) {
   return task.block != nullptr && task.extras().parent.task == 0 && !(task.record && task.record->has_steps());
 }
 
 bool HasTrustedSender(const Lifecycle::StoredTask& task) {
-  return task.extras().follows_retention || task.block->extras(task.id.slot()).follows_retention;
+  return task.extras().follows_retention || IsSqsMessage(task);
+}
+
+bool ReturnsToSource(const Lifecycle::StoredTask& task, const QueueState& queue) {
+  if (!task.record || queue.id == task.lane.queue) return false;
+  if (task.record->has_dead_letter()) return task.record->dead_letter().queue_id() == queue.id.value();
+  return SourceOf(task) == queue.name;
+}
+
+void RestoreUniqueKey(std::string_view key, const TaskTerms& terms, v1::TaskSpec* spec) {
+  v1::UniqueKey& unique = *spec->mutable_unique_key();
+  unique.set_key(std::string(key));
+  spec->mutable_headers()->erase(kFormerUniqueKeyHeader);
+  if (terms.unique_waiting) unique.set_scope(v1::UNIQUE_SCOPE_WAITING);
+  if (terms.unique_window != 0) {
+    *unique.mutable_window() = google::protobuf::util::TimeUtil::MicrosecondsToDuration(terms.unique_window);
+  }
 }
 
 Relocated Relocate(const Lifecycle::StoredTask& task, v1::TaskSpec* spec, const QueueState& target, Span life_timeout) {
@@ -48,7 +65,7 @@ Relocated Relocate(const Lifecycle::StoredTask& task, v1::TaskSpec* spec, const 
     spec->clear_expire_time();
     spec->clear_start_within();
   }
-  SerializeWithSortedMaps(*spec, &relocated.spec);
+  relocated.spec = Serialize(*spec);
   return relocated;
 }
 

@@ -461,7 +461,6 @@ void Deliverer::Lend(Lane* lane, Session* session, SessionMessage& message, cons
   lease.has_unique_key = !extras.unique_key.empty();
   if (lease.has_unique_key && extras.unique_waiting) {
     lifecycle_.ReleaseKeyOfWaiting(queue.id, loan.task, extras);
-    lease.has_unique_key = false;
   }
   if (queue.shared) {
     lease.group = lane->group;

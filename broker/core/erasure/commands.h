@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "broker/model/key_scope.h"
 #include "broker/model/types.h"
 
 namespace penstock::broker::erasure {
@@ -20,6 +21,7 @@ struct EraseCommand {
   std::vector<std::string> queue_patterns = {};  // the other queues in which the caller may delete tasks
   uint64_t request = 0;                          // a hash of the request ID and the target; 0: none
   bool dry_run = false;
+  ScopeFilter scope = {};  // of the unique key
   bool read_only() const { return dry_run; }
 };
 

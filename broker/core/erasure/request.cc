@@ -4,6 +4,7 @@
 
 #include "broker/core/flows/signals.h"
 #include "broker/core/lookup/key_index.h"
+#include "broker/core/lookup/key_queries.h"
 #include "common/status.h"
 #include "fmt/format.h"
 
@@ -16,7 +17,7 @@ bool Request::Advance() {
   if (!command_.dry_run) context_.effects.needs_sync = true;
   if (!status.ok()) {
     context_.ReplyTo(command_.ticket, status);
-  } else if (reply_.deleted > 0 || repeated_ || !holder_.empty() || !reply_.notices.empty()) {
+  } else if (reply_.deleted > 0 || repeated_ || !holders_.empty() || !reply_.notices.empty()) {
     // With only a holder, the request has ended a window that had outlasted its task.
     context_.ReplyTo(command_.ticket, std::move(reply_));
   } else if (command_.task.empty()) {
@@ -64,16 +65,17 @@ absl::Status Request::Start() {
     return absl::OkStatus();
   }
   // The holder of a window may have no entry in the index.
-  const auto unique = GetRecord<records::UniqueRecord>(context_.commit, Family::kIndex,
-                                                       context_.keys.Unique(queue_, command_.unique_key));
-  if (!absl::IsNotFound(unique.status())) RETURN_IF_ERROR(unique.status());
-  if (unique.ok() && TaskId(unique->task_id()) < first_spared_) holder_ = TaskId(unique->task_id());
+  RETURN_IF_ERROR(lookup::VisitKeys(env_, queue_, command_.unique_key, command_.scope, [&](const auto& key) {
+    if (const TaskId holder(key.record.task_id()); holder < first_spared_) holders_[holder] = key.name;
+    return true;
+  }));
   list_before_ = first_spared_;
   RETURN_IF_ERROR(ListTasksWithKey());
-  // After its successor, which would otherwise take the key and start.
-  if (!holder_.empty()) roots_.push_back(holder_);
+  // After their successors, which would otherwise take the keys and start.
+  for (const auto& [holder, name] : holders_) roots_.push_back(holder);
   for (const TaskId id : roots_) {
     if (context_.state.FindLease(id) == nullptr) continue;
+    if (const auto scope = env_.lifecycle.ScopeOf(id); scope && !command_.scope.Matches(*scope)) continue;
     return absl::FailedPreconditionError(fmt::format("task {} is running; cancel it first", id.ToString()));
   }
   return absl::OkStatus();
@@ -85,7 +87,7 @@ absl::Status Request::ListTasksWithKey() {
                    lookup::TasksWithKey(context_, queue_, command_.unique_key, kPageSize, list_before_));
   list_before_ = page.size() < kPageSize ? TaskId() : page.back();
   roots_.assign(page.begin(), page.end());
-  std::erase(roots_, holder_);
+  std::erase_if(roots_, [this](TaskId id) { return holders_.contains(id); });
   return absl::OkStatus();
 }
 
@@ -93,9 +95,12 @@ absl::Status Request::DeleteRoot(TaskId id) {
   // Reading both the task and its parent may be too much for one step.
   if (!parent_.empty()) RETURN_IF_ERROR(VisitParent(id));
   ASSIGN_OR_RETURN(const std::optional<FoundTask> task, remover_.Find(id));
-  const bool ends_window = id == holder_ && !command_.dry_run;
+  const bool ends_window = holders_.contains(id) && !command_.dry_run;
   if (!task) {
-    if (ends_window) remover_.ReleaseUniqueKey(queue_, command_.unique_key, id);
+    if (ends_window) env_.lifecycle.EraseUniqueKey(queue_, id, holders_.at(id));
+    return absl::OkStatus();
+  }
+  if (!command_.scope.Matches({std::string(context_.state.TypeName(task->type)), task->spec.group()})) {
     return absl::OkStatus();
   }
   if (task->state == State::kRunning) {
@@ -123,7 +128,7 @@ absl::Status Request::DeleteRoot(TaskId id) {
   }
   walk_.emplace(context_, remover_, id, std::move(scope), command_.dry_run);
   RETURN_IF_ERROR(walk_->Enter(*task, &reply_));
-  if (ends_window) remover_.ReleaseUniqueKey(queue_, command_.unique_key, id);
+  if (ends_window) env_.lifecycle.EraseUniqueKey(queue_, id, holders_.at(id));
   ++reply_.deleted;
   return absl::OkStatus();
 }

@@ -3,7 +3,9 @@
 
 #include <deque>
 #include <functional>
+#include <map>
 #include <optional>
+#include <string>
 #include <utility>
 
 #include "broker/core/erasure/commands.h"
@@ -43,9 +45,9 @@ class Request {
   QueueId queue_;
   TaskId first_spared_;  // this and all later tasks are newer than the request
   TaskId list_before_;   // where the key index continues; empty: at its end
-  TaskId holder_;        // of the unique key
   TaskId parent_;        // of the first root, until it has been visited
   TaskId parent_visited_for_;
+  std::map<TaskId, std::string> holders_;  // of the unique key, with its name
   std::deque<TaskId> roots_;
   std::optional<TreeWalk> walk_;
   EraseReply reply_;

@@ -35,6 +35,7 @@ absl::StatusOr<std::optional<FoundTask>> TaskRemover::Find(TaskId id) {
     if (!IsFinal(task.state) && env_.lifecycle.WasPurged(id)) return std::nullopt;
     if (context_.state.FindLease(id) != nullptr) task.state = State::kRunning;
     task.queue = context_.state.FindQueue(stored->lane.queue);
+    task.type = stored->type;
     task.is_event = events::IsEventType(context_.state.TypeName(stored->type));
     if (task.state == State::kCompleted || task.state == State::kCancelled || stored->block == nullptr) {
       RETURN_IF_ERROR(ParseRecord(IdentifiersOf(task.record), &task.spec));
@@ -53,6 +54,7 @@ absl::StatusOr<std::optional<FoundTask>> TaskRemover::Find(TaskId id) {
   if (finished != nullptr) task.queue = context_.state.FindQueue(finished->queue);
   if (task.queue == nullptr) return std::nullopt;
   task.state = State::kCompleted;
+  task.type = finished->type;
   task.in_history = true;
   RETURN_IF_ERROR(ParseRecord(finished->record, &task.record));
   RETURN_IF_ERROR(ParseRecord(IdentifiersOf(*finished), &task.spec));
@@ -73,15 +75,16 @@ absl::Status TaskRemover::Remove(const FoundTask& task, EraseReply* report) {
   const auto former = task.spec.headers().find(kFormerUniqueKeyHeader);
   const bool lost_key = !task.spec.has_unique_key() && former != task.spec.headers().end();
   const std::string& key = lost_key ? former->second : task.spec.unique_key().key();
-  ReleaseUniqueKey(task.queue->id, key, task.id);
-  for (const uint32_t source : task.record.key_queue_ids()) ReleaseUniqueKey(QueueId(source), key, task.id);
+  if (key.empty()) return absl::OkStatus();
+  const auto release = [&](QueueId queue) {
+    env_.lifecycle.EraseUniqueKey(queue, task.id, key);
+    env_.lifecycle.EraseUniqueKey(queue, task.id,
+                                  ScopedKey(key, context_.state.TypeName(task.type), task.spec.group()));
+    env_.lifecycle.EraseUniqueKey(queue, task.id, task.record.dead_letter().unique_key());
+  };
+  release(task.queue->id);
+  for (const uint32_t source : task.record.key_queue_ids()) release(QueueId(source));
   return absl::OkStatus();
-}
-
-void TaskRemover::ReleaseUniqueKey(QueueId queue, std::string_view key, TaskId holder) {
-  SlotExtras extras;
-  extras.unique_key = key;
-  env_.lifecycle.ReleaseKeyOfWaiting(queue, holder, extras);
 }
 
 absl::Status TaskRemover::RemoveErrorOf(TaskId child, FoundTask* parent) {

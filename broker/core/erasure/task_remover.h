@@ -18,6 +18,7 @@ namespace penstock::broker::erasure {
 struct FoundTask {
   TaskId id;
   QueueState* queue = nullptr;
+  TypeId type;
   State state = State::kAvailable;
   bool in_history = false;
   bool is_event = false;
@@ -39,7 +40,6 @@ class TaskRemover {
   absl::Status Remove(const FoundTask& task, EraseReply* report);
   // Clears the child's error from the steps of a completed or cancelled workflow.
   absl::Status RemoveErrorOf(TaskId child, FoundTask* parent);
-  void ReleaseUniqueKey(QueueId queue, std::string_view key, TaskId holder);
   // The children that were enqueued before format 6, and so have no relation.
   absl::StatusOr<std::vector<TaskId>> FindOldChildren(const FoundTask& task, EraseReply* report);
 

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "broker/core/flows/history.h"
+#include "broker/core/lookup/key_queries.h"
 #include "broker/core/quota/enforce.h"
 #include "common/status_details.h"
 #include "common/units.h"
@@ -32,10 +33,8 @@ void MarkUnusedWaits(Env& env, Flow* flow) {
 absl::StatusOr<TaskId> FindReceiver(Env& env, const SignalCommand& command) {
   if (!command.task.empty()) return command.task;
   if (const QueueState* queue = env.context.state.FindQueue(command.queue)) {
-    const auto holder = GetRecord<records::UniqueRecord>(env.context.commit, Family::kIndex,
-                                                         env.context.keys.Unique(queue->id, command.unique_key));
-    if (holder.ok() && (holder->until() == 0 || holder->until() > env.now())) return TaskId(holder->task_id());
-    if (!absl::IsNotFound(holder.status())) RETURN_IF_ERROR(holder.status());
+    ASSIGN_OR_RETURN(const TaskId holder, lookup::FindSoleHolder(env, *queue, command.unique_key, command.scope));
+    if (!holder.empty()) return holder;
   }
   return absl::NotFoundError(
       fmt::format("no task holds the unique key {} in queue {}", command.unique_key, command.queue));

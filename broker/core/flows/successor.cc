@@ -23,14 +23,19 @@ absl::StatusOr<Inheritance> TakeInheritance(Env& env, TaskId id, const std::vect
   RETURN_IF_ERROR(env.Define(id).status());
   const v1::TaskSpec& spec = flow->definition->spec;
   const std::string& key = spec.unique_key().key();
-  const auto successor = std::find_if(follow_ups.begin(), follow_ups.end(), [&](const NewTask& task) {
-    return task.queue == spec.queue() && task.unique_key == key;
-  });
+  const auto has_key = [&](const NewTask& task) {
+    return task.queue == spec.queue() && task.unique_key == key && (task.group.empty() || task.group == spec.group());
+  };
+  auto successor = std::find_if(follow_ups.begin(), follow_ups.end(),
+                                [&](const NewTask& task) { return has_key(task) && task.type == spec.type(); });
+  if (successor == follow_ups.end()) successor = std::find_if(follow_ups.begin(), follow_ups.end(), has_key);
   if (key.empty() || successor == follow_ups.end()) return inheritance;
-  const auto holder = GetRecord<records::UniqueRecord>(env.context.commit, Family::kIndex,
-                                                       env.context.keys.Unique(QueueId(flow->journal.queue_id()), key));
+  const QueueId queue(flow->journal.queue_id());
+  ASSIGN_OR_RETURN(const std::string name, env.lifecycle.NameUniqueKey(queue, *successor, id));
   // Within a unique window, the successor is a duplicate.
-  if (holder.ok() && holder->until() > env.now()) return inheritance;
+  if (const auto holder = env.lifecycle.ReadUniqueKey(queue, name); holder && holder->until() > env.now()) {
+    return inheritance;
+  }
   inheritance.successor = static_cast<size_t>(successor - follow_ups.begin());
   ASSIGN_OR_RETURN(inheritance.signals, CopySignals(env, id));
   for (const auto& signal : flow->journal.signals()) DiscardValue(flow, signal.value());

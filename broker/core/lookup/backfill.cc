@@ -76,7 +76,7 @@ absl::Status Backfill::IndexValue(Family family, std::string_view key, std::stri
     if (decoder.rest() != "R") return absl::OkStatus();
     ASSIGN_OR_RETURN(const auto record, OpenRecord<records::TaskRecord>(key, value));
     ASSIGN_OR_RETURN(const Entries entries, ReadEntries(context_, task, record));
-    AddEntries(context_, entries);
+    AddEntriesWithoutScope(context_, entries);
     return absl::OkStatus();
   }
   const uint32_t bucket = decoder.Big32();
@@ -84,7 +84,7 @@ absl::Status Backfill::IndexValue(Family family, std::string_view key, std::stri
   ASSIGN_OR_RETURN(const std::string_view body, OpenValue(key, value));
   return VisitHistory(body, [&](const FinishedTask& task) {
     const Entries entries = EntriesOf(context_.keys, task);
-    AddEntries(context_, entries);
+    AddEntriesWithoutScope(context_, entries);
     ExpireEntries(context_, entries, bucket);
     return true;
   });
@@ -106,7 +106,7 @@ absl::Status Backfill::IndexBlock(BlockId id) {
     const absl::Status record = context_.commit.Get(Family::kTasks, context_.keys.TaskRecord(task)).status();
     if (record.ok()) continue;
     if (!absl::IsNotFound(record)) return record;
-    AddEntries(context_, entries);
+    AddEntriesWithoutScope(context_, entries);
   }
   return absl::OkStatus();
 }

@@ -89,13 +89,16 @@ TaskId TaskOfEntry(std::string_view entry) {
   return entry.size() < 8 ? TaskId() : TaskId(~Decoder(entry.substr(entry.size() - 8)).Big64());
 }
 
-void IndexNewTask(CoreContext& context, TaskId task, QueueId queue, std::string_view spec) {
-  context.last_block_with_identifiers = task.block();
-  AddEntries(context, EntriesOf(context.keys, task, queue, spec, nullptr));
+void IndexNewTask(CoreContext& context, TaskId id, QueueId queue, const NewTask& task) {
+  context.last_block_with_identifiers = id.block();
+  AddEntries(context, EntriesOf(context.keys, id, queue, task.spec, nullptr), task.type, task.group);
 }
 
-void AddEntries(CoreContext& context, const Entries& entries) {
-  // During a rolling upgrade, older followers would report a value without an envelope as corrupt.
+void AddEntries(CoreContext& context, const Entries& entries, std::string_view type, std::string_view group) {
+  for (const std::string& entry : entries) context.PutBody(Family::kIndex, entry, ScopedKey("", type, group));
+}
+
+void AddEntriesWithoutScope(CoreContext& context, const Entries& entries) {
   for (const std::string& entry : entries) context.PutBody(Family::kIndex, entry, "");
 }
 
@@ -132,6 +135,19 @@ absl::StatusOr<std::vector<TaskId>> TasksWithKey(CoreContext& context, QueueId q
     tasks.erase(std::unique(tasks.begin(), tasks.end()), tasks.end());
     tasks.resize(std::min(tasks.size(), limit));
   }
+}
+
+absl::Status VisitTasksWithKey(CoreContext& context, QueueId queue, std::string_view unique_key, VisitTask visit) {
+  RETURN_IF_ERROR(CheckIndexIsBuilt(context));
+  const KeyRange range(context.keys, unique_key);
+  absl::Status status;
+  RETURN_IF_ERROR(context.commit.Scan(Family::kIndex, range.Entry(queue, TaskId(UINT64_MAX)), range.End(queue),
+                                      [&](std::string_view entry, std::string_view value) {
+                                        const auto body = OpenValue(entry, value);
+                                        status = body.status();
+                                        return body.ok() && visit(TaskOfEntry(entry), ScopeOfName(*body));
+                                      }));
+  return status;
 }
 
 }  // namespace penstock::broker::lookup

@@ -235,7 +235,10 @@ absl::StatusOr<ReceiptResult> Leases::ApplyToExhausted(QueueId queue, bool fence
   if (fenced) return ReceiptResult::kStale;
   const bool latest = !entry.token.empty() && entry.token.value() == task.record->last_receipt_token();
   if (!latest || entry.visibility || !dead_letter::CanRelocate(task)) return ReceiptResult::kGone;
+  if (dead && !lifecycle_.MayRedrive(task.id)) return ReceiptResult::kGone;
   if (dead) RETURN_IF_ERROR(lifecycle_.RunNow(task.id));
+  // Its consumer has succeeded after all, so it blocks its FIFO key no longer.
+  if (task.lane.fifo && task.lane.queue != queue) lifecycle_.ReleaseKey(LaneKey::Fifo(queue, task.lane.name), task.id);
   ASSIGN_OR_RETURN(const Lifecycle::StoredTask waiting, lifecycle_.Load(task.id));
   RETURN_IF_ERROR(lifecycle_.CompleteWaiting(waiting));
   return ReceiptResult::kApplied;

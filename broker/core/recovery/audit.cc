@@ -7,6 +7,7 @@
 #include <string_view>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "broker/core/lookup/backfill.h"
 #include "broker/core/lookup/key_index.h"
 #include "broker/core/output/recovery.h"
@@ -251,6 +252,12 @@ class Audit : public AuditReader {
     const auto problem = [&](std::string_view what) {
       ProblemOf(hold.task, "lane {1} is held by task {0}{2}", lane.id.value(), what);
     };
+    if (const records::TaskRecord* moved = RecordOf(hold.task);
+        moved != nullptr && moved->queue_id() != lane.key.queue.value() &&
+        absl::c_linear_search(moved->blocked_queue_ids(), lane.key.queue.value())) {
+      if (hold.due != kNever) problem(" with a due time, although it was dead-lettered");
+      return;
+    }
     if (const Lease* lease = context_.state.FindLease(hold.task)) {
       if (lease->lane() != lane.key) problem(", which is running in another lane");
       if (hold.due != kNever) problem(" with a due time, although it is running");
@@ -481,6 +488,12 @@ class Audit : public AuditReader {
   }
 
   // A unique key without a window belongs to a task that is not finished; perhaps only until that is handed out.
+  void CheckFormerHolder(TaskId task, std::string_view key) {
+    const auto place = places_.find(task);
+    if (place != places_.end() && place->second.kind != Place::kFinished) return;
+    Problem("unique key {} refers to {}, which is neither unfinished nor dead", key, task.ToString());
+  }
+
   void CheckHolder(TaskId task, std::string_view key) {
     const auto place = places_.find(task);
     if (place == places_.end() || place->second.kind == Place::kDeadSet || place->second.kind == Place::kFinished) {
@@ -519,9 +532,11 @@ class Audit : public AuditReader {
                 done ? "index of finished tasks" : "retention index");
     }
     Each(Family::kIndex, 'U', [&](std::string_view key, std::string_view value) {
-      ++report_.unique_keys;
       const auto record = Read<records::UniqueRecord>(key, value, "unique key");
-      if (record && record->until() == 0) CheckHolder(TaskId(record->task_id()), key.substr(6));
+      const std::string_view unique_key = KeyOfName(Keys::NameOfUnique(key));
+      if (record && record->released()) return CheckFormerHolder(TaskId(record->task_id()), unique_key);
+      ++report_.unique_keys;
+      if (record && record->until() == 0) CheckHolder(TaskId(record->task_id()), unique_key);
     });
     Each(Family::kIndex, 'F', [&](std::string_view key, std::string_view value) {
       Need(DecodeAddresses(Open(key, value, "history addresses")).status(), "history addresses");

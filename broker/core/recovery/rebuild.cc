@@ -386,7 +386,7 @@ class Rebuilder {
     const KeyHold* held = known->FindHold(task);
     if (held == nullptr) return;
     // The old state may be from before the task died.
-    const bool was_dead = held->due == kNever && known_.state.FindLease(task) == nullptr;
+    const bool was_dead = held->due == kNever && known_.state.FindLeaseIn(lane->key.queue, task) == nullptr;
     if (due == kNever && !was_dead && !lane->queue->settings.dead_blocks_key) return;
     new_.state.PutHold(lane, KeyHold{task, due});
     // Tasks are restored by id, which is not always their delivery order.
@@ -410,6 +410,12 @@ class Rebuilder {
     for (const auto& [key, value] : facts.belongings) new_.commit.Put(Family::kTasks, key, value);
     const bool ended = facts.state() == State::kCompleted || facts.state() == State::kCancelled;
     if (facts.changed != nullptr && !ended) new_.Put(Family::kTasks, keys_.Spec(facts.id), facts.changed->record);
+    for (const uint32_t source : facts.record->blocked_queue_ids()) {
+      const LaneKey key = LaneKey::Fifo(QueueId(source), facts.record->lane_name());
+      const Lane* known = known_.state.FindLane(key);
+      if (known == nullptr || known->FindHold(facts.id) == nullptr || source == facts.record->queue_id()) continue;
+      if (new_.state.FindQueue(key.queue) != nullptr) HoldKey(LaneOf(key, known->group), facts.id, kNever);
+    }
   }
   void SaveFinal(const Facts& facts) {
     const records::TaskRecord& record = *facts.record;

@@ -344,6 +344,11 @@ class CoreState {
   // --- leases ---
   uint32_t RunningSuspects(QueueId queue) const;
   Lease* FindLease(TaskId task);
+  // For the holder of a FIFO key, which may be running in a dead-letter queue.
+  Lease* FindLeaseIn(QueueId queue, TaskId task) {
+    Lease* lease = FindLease(task);
+    return lease != nullptr && lease->queue == queue ? lease : nullptr;
+  }
   Lease& LeaseAt(uint32_t index) { return leases_[index]; }
   LeaseList& LeasesOf(SessionNumber session);
   const absl::btree_map<SessionNumber, std::unique_ptr<LeaseList>>& lease_lists() const { return lease_lists_; }

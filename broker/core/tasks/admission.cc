@@ -209,14 +209,18 @@ absl::Status Admission::CheckStepQueues(const NewTask& graph) {
 }
 
 absl::Status Admission::LookAtKey(const NewTask& task, TaskId ending, Candidate* candidate) {
-  candidate->unique_key = context_.keys.Unique(candidate->place.queue->id, task.unique_key);
+  // A key whose record is damaged may be taken: it must not be given away again.
+  const auto unreadable = [&](const absl::Status& status) {
+    return Annotate(status, fmt::format("the unique key {} of queue {}", task.unique_key, task.queue));
+  };
+  const QueueId queue = candidate->place.queue->id;
+  const absl::StatusOr<std::string> name = lifecycle_.NameUniqueKey(queue, task, ending);
+  if (!name.ok()) return unreadable(name.status());
+  candidate->unique_key = context_.keys.Unique(queue, *name);
   candidate->key_repeats = !keys_.insert(candidate->unique_key).second;
   candidate->keeps_holder = task.unique_conflict == UniqueConflict::kKeep;
   const auto found = FindHolder(*candidate, ending);
-  if (!found.ok()) {
-    // A key whose record is damaged may be taken: it must not be given away again.
-    return Annotate(found.status(), fmt::format("the unique key {} of queue {}", task.unique_key, task.queue));
-  }
+  if (!found.ok()) return unreadable(found.status());
   static_cast<KeyLookup&>(*candidate) = *found;
   candidate->adds_task = !found->holder && added_keys_.insert(candidate->unique_key).second;
   return absl::OkStatus();
@@ -226,8 +230,8 @@ absl::StatusOr<Admission::KeyLookup> Admission::FindHolder(const Candidate& cand
   const auto record = GetRecord<records::UniqueRecord>(context_.commit, Family::kIndex, candidate.unique_key);
   if (absl::IsNotFound(record.status())) return KeyLookup();
   RETURN_IF_ERROR(record.status());
-  if (!lifecycle_.IsHeld(*record)) return KeyLookup();
   const TaskId holder(record->task_id());
+  if (!lifecycle_.IsHeld(*record)) return KeyLookup{.holder = std::nullopt, .previous = holder};
   const bool has_window = record->until() != 0;
   if (holder == ending || !candidate.keeps_holder) {
     if (const auto successor = lifecycle_.SuccessorOf(*record)) return KeyLookup{successor->id};
@@ -242,7 +246,7 @@ absl::StatusOr<Admission::KeyLookup> Admission::FindHolder(const Candidate& cand
   if (lifecycle_.MayBeReplaced(*stored)) return KeyLookup{holder};
   // A window outlasts a holder that has finished, or has lost its key to a dead-letter route.
   const bool active = lifecycle_.Unfinished(holder) && stored->block != nullptr && !stored->extras().unique_key.empty();
-  return KeyLookup{.holder = std::nullopt, .is_successor = active};
+  return KeyLookup{.holder = std::nullopt, .is_successor = active, .previous = holder};
 }
 
 Admission::KeyLookup Admission::HolderOf(const Candidate& candidate) const {
@@ -450,7 +454,7 @@ absl::StatusOr<Place> Admission::AdmitChange(const Lifecycle::StoredTask& stored
   const QueueState& queue = *place.queue;
   const bool moves = queue.id != stored.lane.queue;
   if (moves) RETURN_IF_ERROR(CheckTakesTasks(queue));
-  RETURN_IF_ERROR(lifecycle_.CheckKeyIsFree(stored, queue));
+  RETURN_IF_ERROR(lifecycle_.CheckKeyIsFree(stored, task, queue));
   // A full queue still lets an operator change a task's options.
   const bool grows = task.spec.size() > stored.spec().size() + kOptionBytes;
   const QueueState* source = context_.state.FindQueue(stored.lane.queue);

@@ -31,6 +31,7 @@ class Admission {
     std::optional<TaskId> holder;  // the task that it duplicates or replaces, which may be a successor
     bool held_for_a_time = false;  // also once the holder has ended
     bool is_successor = false;     // it is a new task, but another keeps the key until it has finished
+    TaskId previous = {};          // the last task with the key, which the new one supersedes
   };
 
   struct Candidate : KeyLookup {

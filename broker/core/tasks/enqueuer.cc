@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <utility>
 
+#include "broker/core/dead_letter/relocate.h"
 #include "broker/core/quota/enforce.h"
 #include "broker/core/state/id_salts.h"
 #include "broker/core/state/queue_metadata.h"
 #include "broker/core/tenancy/reserved_headers.h"
-#include "broker/core/warnings/warnings.h"
 #include "common/name_hash.h"
 #include "common/status.h"
 #include "common/status_details.h"
@@ -52,20 +52,6 @@ absl::Status CheckQueueVersion(CoreState& state, const EnqueueCommand& command) 
   const QueueState* queue = state.FindQueue(name);
   if (queue == nullptr) return absl::NotFoundError(fmt::format("queue {} not found", name));
   return CheckMetadataVersion(*queue->metadata, *command.queue_version);
-}
-
-void WarnIfGroupsDiffer(CoreContext& context, Lifecycle& lifecycle, TaskId holder, const Place& place) {
-  if (place.group == 0) return;
-  // The group of a holder that has completed, or is still in the open block, is unknown.
-  const auto stored = lifecycle.Load(holder);
-  if (!stored.ok() || stored->group == 0 || stored->group == place.group) return;
-  const std::string_view type = context.state.TypeName(place.type);
-  warnings::Raise(context, *place.queue, "cross-group-duplicate", type, [&] {
-    return fmt::format(
-        "a task of type {} has the unique key of task {} of another group, so only one of them runs and both get its "
-        "result; include the group in the key",
-        type, holder.ToString());
-  });
 }
 
 void AddRuns(const std::vector<EnqueueResult>& results, records::RequestRecord* record) {
@@ -180,32 +166,41 @@ EnqueueResult Enqueuer::AddWithoutReservedHeaders(const NewTask& task, const Adm
   return Add(checked, candidate);
 }
 
-EnqueueResult Enqueuer::Add(const NewTask& task, const Admission::Candidate& candidate) {
-  if (task.check_headers) return AddWithoutReservedHeaders(task, candidate);
-  QueueState* queue = candidate.place.queue;
-  context_.Promise(*queue);
-  bool is_successor = false;
-  if (!candidate.unique_key.empty()) {
-    const Admission::KeyLookup found = admission_.HolderOf(candidate);
-    if (const std::optional<TaskId> holder = found.holder) {
-      WarnIfGroupsDiffer(context_, lifecycle_, *holder, candidate.place);
-      return {*holder, true, !candidate.keeps_holder && Replace(*holder, task, candidate.place)};
-    }
-    is_successor = found.is_successor;
-  }
-  const TaskId id = block_.Add(task, candidate.place);
+inline TaskId Enqueuer::Store(const NewTask& task, const Place& place) {
+  const TaskId id = block_.Add(task, place);
+  QueueState* queue = place.queue;
   context_.state.Count(queue, Counter::kEnqueuedTotal, 1);
   if (queue->limited()) {
     ++queue->entering;
     context_.state.CountBytes(queue, id, static_cast<int64_t>(task.spec.size()));
   }
-  if (candidate.unique_key.empty()) return {id, false};
-  if (is_successor) {
+  return id;
+}
+
+EnqueueResult Enqueuer::Add(const NewTask& task, const Admission::Candidate& candidate) {
+  if (task.check_headers) return AddWithoutReservedHeaders(task, candidate);
+  context_.Promise(*candidate.place.queue);
+  if (!candidate.unique_key.empty()) return AddWithKey(task, candidate);
+  return {Store(task, candidate.place), false};
+}
+
+EnqueueResult Enqueuer::AddWithKey(const NewTask& task, const Admission::Candidate& candidate) {
+  const Admission::KeyLookup found = admission_.HolderOf(candidate);
+  if (const std::optional<TaskId> holder = found.holder) {
+    return {*holder, true, !candidate.keeps_holder && Replace(*holder, task, candidate.place)};
+  }
+  NewTask named = task;
+  named.unique_key = Keys::NameOfUnique(candidate.unique_key);
+  const TaskId id = Store(named, candidate.place);
+  if (found.is_successor) {
     block_.Close();
     const absl::Status status = lifecycle_.MakeSuccessor(candidate.unique_key, id);
     if (!status.ok()) context_.Unreadable(status, "the unique key of task " + id.ToString());
-  } else {
-    lifecycle_.TakeUniqueKey(candidate.unique_key, id, task.unique_window);
+    return {id, false};
+  }
+  lifecycle_.TakeUniqueKey(candidate.unique_key, id, task.unique_window);
+  if (!found.previous.empty() && IsScoped(named.unique_key)) {
+    lifecycle_.Supersede(found.previous, id, !candidate.keeps_holder);
   }
   return {id, false};
 }
@@ -230,6 +225,7 @@ bool Enqueuer::Replace(TaskId holder, const NewTask& task, const Place& place) {
   Lifecycle::TaskChange change;
   change.task = &changed;
   change.place = place;
+  change.unique_key = stored->extras().unique_key;
   if (!keeps_start) change.run_time = run_time;
   return lifecycle_.Change(*stored, change).ok();
 }
@@ -280,7 +276,24 @@ absl::StatusOr<UpdateReply> Enqueuer::Change(const UpdateTaskCommand& command) {
     RETURN_IF_ERROR(lifecycle_.Redrive(std::move(stored)));
     ASSIGN_OR_RETURN(stored, lifecycle_.Load(command.task));
   }
-  return lifecycle_.Change(stored, change);
+  change.unique_key = lifecycle_.KeyAfterChange(stored, task, *change.place.queue);
+  if (!dead_letter::ReturnsToSource(stored, *change.place.queue)) return lifecycle_.Change(stored, change);
+  return ReturnDeadLetter(stored, std::move(change));
+}
+
+absl::StatusOr<UpdateReply> Enqueuer::ReturnDeadLetter(const Lifecycle::StoredTask& stored,
+                                                       Lifecycle::TaskChange change) {
+  v1::TaskSpec spec;
+  RETURN_IF_ERROR(ParseRecord(change.task->spec, &spec));
+  spec.mutable_headers()->erase(kDeadLetterSourceHeader);
+  if (!change.unique_key.empty()) dead_letter::RestoreUniqueKey(KeyOfName(change.unique_key), stored.extras(), &spec);
+  const std::string restored = dead_letter::Serialize(spec);
+  NewTask task = *change.task;
+  task.spec = restored;
+  change.task = &task;
+  ASSIGN_OR_RETURN(UpdateReply reply, lifecycle_.Change(stored, change));
+  RETURN_IF_ERROR(lifecycle_.RestoreDeadLetter(stored.id));
+  return reply;
 }
 
 }  // namespace penstock::broker

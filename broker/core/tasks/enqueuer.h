@@ -67,9 +67,13 @@ class Enqueuer {
   std::string RequestKeyOfPrincipal(const EnqueueCommand& command);
   EnqueueResult Add(const NewTask& task, const Admission::Candidate& candidate);
   EnqueueResult AddWithoutReservedHeaders(const NewTask& task, const Admission::Candidate& candidate);
+  EnqueueResult AddWithKey(const NewTask& task, const Admission::Candidate& candidate);
+  TaskId Store(const NewTask& task, const Place& place);
   // The task that has the unique key becomes what the new one is, if no worker has had it.
   bool Replace(TaskId holder, const NewTask& task, const Place& place);
   absl::StatusOr<UpdateReply> Change(const UpdateTaskCommand& command);
+  // Applies a change that returns a dead letter to the queue in which it failed.
+  absl::StatusOr<UpdateReply> ReturnDeadLetter(const Lifecycle::StoredTask& stored, Lifecycle::TaskChange change);
 
   CoreContext& context_;
   Lifecycle& lifecycle_;

@@ -157,8 +157,10 @@ bool Janitor::ForgetBuckets() {
         if (!record.ok() || record->until() == 0 || record->until() > context_.now.wall) continue;
         if (lifecycle_.SuccessorOf(*record)) {
           context_.forgotten[BucketOf(context_.now.wall + 10 * kMinute)].push_back(target);
-          continue;
+        } else {
+          lifecycle_.ExpireUniqueKey(target, *std::move(record));
         }
+        continue;
       } else if (kind == 'C') {
         result_cache::Entries(context_, lifecycle_).Expire(target);
         continue;

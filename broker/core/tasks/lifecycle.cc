@@ -93,7 +93,7 @@ void Lifecycle::ReadDetails(Lease* lease) {
     if (!stored.ok()) context_.Unreadable(stored.status(), "task " + lease->task.ToString());
     return;
   }
-  lease->has_unique_key = !stored->extras().unique_key.empty() && !stored->extras().unique_waiting;
+  lease->has_unique_key = !stored->extras().unique_key.empty();
   lease->SetTerms(stored->extras());
   context_.state.KeepIdentifiers(lease, stored->spec());
 }
@@ -204,7 +204,7 @@ void Lifecycle::ReleaseUniqueKey(QueueId queue, TaskId task, std::string_view un
   const std::string key = context_.keys.Unique(queue, unique_key);
   auto record = GetRecord<records::UniqueRecord>(context_.commit, Family::kIndex, key);
   if (!record.ok() || record->task_id() != task.value()) return;
-  if (!PassUniqueKey(key, *record) && window == 0) context_.commit.Delete(Family::kIndex, key);
+  if (!PassUniqueKey(key, *record) && (window == 0 || record->released())) context_.commit.Delete(Family::kIndex, key);
 }
 
 void Lifecycle::ReleaseUniqueKeyOf(const StoredTask& task) {
@@ -304,12 +304,16 @@ void Lifecycle::Finish(TaskId task, QueueState* queue, const End& end) {
                          1);
     stats::Tally& tally = context_.stats.Of(queue, end.type);
     ++(dead ? tally.dead : end.state == State::kCancelled ? tally.cancelled : tally.completed);
-    if (watchers_.anybody()) NotifyWatchers(task, *end.state, end.attempt, end.result, end.content_type);
+    if (watchers_.anybody()) {
+      const bool failed = end.record != nullptr && IsDeadLetter(*end.record, queue->name);
+      NotifyWatchers(task, failed ? State::kDead : *end.state, end.attempt, end.result, end.content_type);
+    }
     if (watchers_.subscribed()) NotifySubscribers(*queue, end.type, task, *end.state, end.attempt, end.reason);
     if (queue->settings.events.enabled()) EmitEvent(task, *queue, *end.state, end);
     // The event has read the changed spec. Only a dead task still needs it.
     if (end.record != nullptr && end.record->revision() != 0 && !dead) {
       context_.commit.Delete(Family::kTasks, context_.keys.Spec(task));
+      ReleaseSources(task, *end.record, /*keeps_blocking=*/end.state == State::kCompleted);
     }
   }
   BlockState* block = ran ? context_.state.FindBlock(BlockId(task.block())) : TouchBlockOf(task);

@@ -18,6 +18,7 @@
 #include "broker/core/tasks/timers.h"
 #include "broker/core/tasks/watchers.h"
 #include "broker/model/breaker.h"
+#include "broker/model/key_scope.h"
 #include "broker/storage/task_records.h"
 
 namespace penstock::broker {
@@ -48,6 +49,11 @@ class Lifecycle {
     std::string_view spec() const {
       return changed != nullptr ? std::string_view(changed->record.spec()) : block->spec(id.slot());
     }
+    // Completed and cancelled tasks have given up their slot.
+    bool has_spec() const {
+      return block != nullptr && (!record || dead() || !IsFinal(static_cast<State>(record->state())));
+    }
+    bool dead() const { return record && static_cast<State>(record->state()) == State::kDead; }
     // Also true once it is due, until it is delivered.
     bool blocked() const { return record && static_cast<State>(record->state()) == State::kBlocked; }
     // Its run time is only the next check for an obstacle; see lifecycle_parked.cc.
@@ -94,8 +100,6 @@ class Lifecycle {
   events::Emitter& emitter() { return emitter_; }
   using AdmitDeadLetter = std::function<absl::Status(const Place& place, uint64_t bytes)>;
   void set_admit_dead_letter(AdmitDeadLetter admit) { admit_dead_letter_ = std::move(admit); }
-  using HasWorker = std::function<bool(const QueueState& queue, TypeId type)>;
-  void set_has_worker(HasWorker has_worker) { has_worker_ = std::move(has_worker); }
 
   // NotFound: unknown, or finished and forgotten, or finished at its first attempt.
   absl::StatusOr<StoredTask> Load(TaskId task);
@@ -141,26 +145,35 @@ class Lifecycle {
   void RejectUndelivered(const StoredTask& task, const ErrorText& error);
   // What a task that waits is to be from now on.
   struct TaskChange {
-    const NewTask* task = nullptr;  // but for its names and start, and its unique key, which stays
+    const NewTask* task = nullptr;  // but for its names and start, and its unique key
     Place place;
+    std::string unique_key;        // see KeyAfterChange
     std::optional<Time> run_time;  // past: now; absent: when it would have run
   };
   // REQUIRES: it is not running. FailedPrecondition unless it waits; NotFound: it was purged.
   absl::StatusOr<UpdateReply> Change(const StoredTask& stored, const TaskChange& change);
-  // No other task has its unique key in the queue it is to move to. FailedPrecondition otherwise.
-  absl::Status CheckKeyIsFree(const StoredTask& task, const QueueState& to);
+  // The name of its unique key once it has become `changed` in the queue `to`.
+  std::string KeyAfterChange(const StoredTask& task, const NewTask& changed, const QueueState& to);
+  // FailedPrecondition: another task holds that key, or the change would redrive a superseded task.
+  absl::Status CheckKeyIsFree(const StoredTask& task, const NewTask& changed, const QueueState& to);
   // It waits, and no worker has had it.
   bool MayBeReplaced(const StoredTask& task);
   // A task that waits, is dead or is cancelled is forgotten at once. FailedPrecondition for others.
   absl::Status Delete(TaskId task);
   // Its unique key refuses equals only while it waits, and it was handed out.
   void ReleaseKeyOfWaiting(QueueId queue, TaskId task, const SlotExtras& extras) {
-    ReleaseUniqueKey(queue, task, extras.unique_key, 0);
+    RetireUniqueKey(queue, task, extras.unique_key);
   }
+  // Frees the key with this name if the task has it, even within a window.
+  void EraseUniqueKey(QueueId queue, TaskId task, std::string_view name) { ReleaseUniqueKey(queue, task, name, 0); }
   // It waits or runs.
   bool Unfinished(TaskId task);
   // The unfinished task has moved to a dead-letter queue.
   bool WasDeadLettered(TaskId task);
+  // A change has returned the dead letter to its queue, where it is an ordinary task.
+  absl::Status RestoreDeadLetter(TaskId task);
+  // The new task takes the place of a dead letter among the holders of its FIFO key, which were `holds`.
+  absl::Status InheritHold(const StoredTask& task, TaskId dead_letter, const std::vector<KeyHold>& holds);
   // Its queue was purged while it waited; the janitor may not have cleared it away yet.
   bool WasPurged(TaskId task);
   // Tells whoever watches a task that was purged.
@@ -201,15 +214,33 @@ class Lifecycle {
   // Scheduled or retryable, and due now; or dead, and redriven. FailedPrecondition for other states.
   absl::Status RunNow(TaskId task);
 
-  // --- unique keys; `key` is from Keys::Unique ---
+  // --- unique keys; `key` is from Keys::Unique, and a name is explained in broker/model/key_scope.h ---
   void TakeUniqueKey(const std::string& key, TaskId task, Span window);
   // Reports an unreadable record, and treats it as absent.
-  std::optional<records::UniqueRecord> ReadUniqueKey(QueueId queue, std::string_view unique_key);
+  std::optional<records::UniqueRecord> ReadUniqueKey(QueueId queue, std::string_view name);
   bool IsHeld(const records::UniqueRecord& unique);
   // The waiting task that takes the key when its holder has finished.
   std::optional<StoredTask> SuccessorOf(const records::UniqueRecord& unique);
   // REQUIRES: the task is new, and its block is closed.
   absl::Status MakeSuccessor(const std::string& key, TaskId id);
+  // The name under which a new task finds its duplicates, once `ending` is over.
+  absl::StatusOr<std::string> NameUniqueKey(QueueId queue, const NewTask& task, TaskId ending);
+  // The task that holds a key with this name, with or without the scope in its own name; empty: none.
+  TaskId FindKeyHolder(QueueId queue, std::string_view name);
+  // Absent: the task is not retained, or has finished in this batch.
+  std::optional<KeyScope> ScopeOf(TaskId task);
+  // The key's window has ended.
+  void ExpireUniqueKey(const std::string& key, records::UniqueRecord unique);
+
+  // --- superseded tasks ---
+  // `newer` has taken the unique key that `older` has released. `replaces`: with replace or debounce.
+  void Supersede(TaskId older, TaskId newer, bool replaces);
+  // A newer task with the same unique key in `queue`; empty: none.
+  TaskId FindNewerTask(const StoredTask& task, QueueId queue);
+  // FailedPrecondition: the task is superseded, or another one with its unique key is unfinished in `queue`.
+  absl::Status CheckKeyAllowsRedrive(const StoredTask& task, QueueId queue);
+  // Also considers the dead workflows that a redrive of the task would revive.
+  Obsolete FindObsolete(TaskId task);
 
   // --- parked tasks ---
   struct Obstacle {
@@ -261,11 +292,12 @@ class Lifecycle {
   absl::Status EndBlocked(const StoredTask& task, const WorkflowEnd& end);
 
   // --- of a finished task ---
-  // FailedPrecondition: its parent has continued without it.
+  // FailedPrecondition: its parent has continued without it, or see CheckKeyAllowsRedrive.
   absl::Status Redrive(StoredTask task);
   bool MayRedrive(TaskId task) {
     const auto stored = Load(task);
-    return stored.ok() && workflows_->CheckRevive(*stored).ok();
+    return stored.ok() && CheckKeyAllowsRedrive(*stored, stored->lane.queue).ok() &&
+           workflows_->CheckRevive(*stored).ok();
   }
   // Deletes the record and all that belongs to it. A unique key with a window outlives its task, unless that is purged.
   enum class Forgetting { kRetentionEnded, kPurged };
@@ -304,7 +336,24 @@ class Lifecycle {
   static void SetLane(const LaneKey& lane, TypeId type, uint8_t priority, records::TaskRecord* record);
   // When a task with a timer of its own may be due, from `due` on.
   static Time FreeDue(const StoredTask& task, const Lane& lane, Time due);
-  void MoveUniqueKey(const StoredTask& task, QueueId to);
+  void MoveUniqueKey(const StoredTask& task, QueueId to, std::string_view name);
+  // It holds its unique key, or is the successor of the holder.
+  bool ClaimsUniqueKey(const StoredTask& task, const records::UniqueRecord& unique);
+  // Frees the key of a task that may still run or be redriven, unless a window holds it.
+  void RetireUniqueKey(QueueId queue, TaskId task, std::string_view name);
+  // The same for a task that dies or is dead-lettered. Notes in `record` whether it is superseded.
+  void RetireUniqueKeyOf(const StoredTask& task, records::TaskRecord* record);
+  void RetireUniqueKeyOf(const Lease& lease, records::TaskRecord* record);
+  // Removes what RetireUniqueKey has left.
+  void ForgetRetiredKey(QueueId queue, TaskId task, std::string_view name);
+  void ForgetRetiredKeyOf(TaskId task, const records::TaskRecord& record);
+  // The newer task for which this one is cancelled instead of being retried; empty: none.
+  TaskId FindReplacement(const StoredTask& task, const records::TaskRecord& record, bool retryable);
+  // True: the running task is cancelled now, and must not wait again.
+  bool CancelIfReplaced(Lease* lease, const StoredTask& task, records::TaskRecord* record, bool retryable);
+  void CancelIfReplaced(TaskId waiting);
+  // Gives up what a dead letter has kept in its earlier queues. `keeps_blocking`: except for its FIFO key.
+  void ReleaseSources(TaskId task, const records::TaskRecord& record, bool keeps_blocking);
   // False: there is no successor, and nothing has changed.
   bool PassUniqueKey(const std::string& key, const records::UniqueRecord& unique);
   void RetakeUniqueKey(const StoredTask& task);
@@ -359,7 +408,7 @@ class Lifecycle {
   // Nothing else is stored with it that is kept for a completed task: the history may have it.
   static bool FitsHistory(const records::TaskRecord& record) {
     return record.attempt_records() == 0 && record.log_records() == 0 && !record.log_truncated() &&
-           !record.has_output();
+           !record.has_output() && record.blocked_queue_ids().empty();
   }
   // How a task's life ends.
   struct End {
@@ -444,7 +493,6 @@ class Lifecycle {
   output::Streams* streams_ = nullptr;
   records::AttemptRecord attempt_;  // AddAttempt keeps its strings from call to call
   AdmitDeadLetter admit_dead_letter_;
-  HasWorker has_worker_;
   events::Emitter emitter_{context_};
   stuck::Table stuck_table_;
   // Parked successors by predecessor. After a restart, they wait until the hold would have expired.

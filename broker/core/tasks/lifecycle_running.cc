@@ -322,6 +322,9 @@ void Lifecycle::Return(Lease* lease, const StoredTask* stored, records::TaskReco
   const bool blocked = kind == TimerKind::kBlocked;
   const State state = blocked ? State::kBlocked : kind == TimerKind::kRetryable ? State::kRetryable : State::kAvailable;
   if (stored != nullptr && stored->block != nullptr && !record.ending()) {
+    if (!stored->extras().unique_key.empty() && CancelIfReplaced(lease, *stored, &record, state == State::kRetryable)) {
+      return;
+    }
     const Time create_time = stored->block->create_time();
     const QueueState* queue = context_.state.FindQueue(lease->queue);
     // A blocked task may wake before it is due, so the janitor decides.
@@ -364,7 +367,10 @@ void Lifecycle::PutFinalRecord(TaskId task, QueueState* queue, State state, Dead
                                records::TaskRecord* record) {
   const QueueSettings& settings = queue->settings;
   Span retention = own_retention >= 0 ? own_retention : settings.result_retention;
-  if (state == State::kDead) retention = settings.dead_retention;
+  // A completed dead letter blocks its FIFO key for as long as a dead task would.
+  if (state == State::kDead || (state == State::kCompleted && !record->blocked_queue_ids().empty())) {
+    retention = settings.dead_retention;
+  }
   if (state == State::kCancelled)
     retention = usage::CapRetention(context_, *queue, settings.cancelled_retention.value_or(retention));
   // What a redrive would go on from stays with a dead task.
@@ -392,7 +398,7 @@ void Lifecycle::EndWithRecord(Lease* lease, records::TaskRecord record, State st
   if (record.has_journal() && state != State::kCompleted && DeferEnd(lease, {state, reason}, &record)) return;
   QueueState* queue = context_.state.FindQueue(lease->queue);
   LoadDetails(lease);
-  if (lease->has_unique_key) ReleaseUniqueKeyOf(lease);
+  if (lease->has_unique_key) state == State::kDead ? RetireUniqueKeyOf(*lease, &record) : ReleaseUniqueKeyOf(lease);
   if (state != State::kDead) KeepInput(*lease, queue, &record);
   PutFinalRecord(lease->task, queue, state, reason, lease->result_retention, &record);
   if (state != State::kCompleted) ReportFailure(lease->task, lease->parent, record);

@@ -1,38 +1,65 @@
-// How a unique key passes to a successor, or returns to a redriven task.
+// Who holds a unique key, and how it passes to a successor, follows an update or returns to a redriven task.
 
 #include <string>
 #include <utility>
 
+#include "broker/core/dead_letter/relocate.h"
 #include "broker/core/tasks/lifecycle.h"
-#include "broker/core/warnings/warnings.h"
+#include "broker/storage/identifiers.h"
 #include "common/status.h"
 #include "fmt/format.h"
-#include "penstock/v1/task.pb.h"
 
 namespace penstock::broker {
-namespace {
 
-// The broker does not remember whether a newer task has had the key since.
-void WarnIfReplaceable(CoreContext& context, const Lifecycle::StoredTask& task) {
-  v1::TaskSpec spec;
-  if (!ParseRecord(task.spec(), &spec).ok() || spec.unique_key().conflict() <= v1::UNIQUE_CONFLICT_KEEP) return;
-  const std::string_view type = context.state.TypeName(task.type);
-  warnings::Raise(context, *context.state.FindQueue(task.lane.queue), "stale-redrive", type, [&] {
-    return fmt::format(
-        "the redriven task {} ({}) uses replace or debounce, so its payload may be older than one that has run since; "
-        "enqueue the current payload again",
-        task.id.ToString(), type);
-  });
-}
-
-}  // namespace
-
-std::optional<records::UniqueRecord> Lifecycle::ReadUniqueKey(QueueId queue, std::string_view unique_key) {
-  auto record =
-      GetRecord<records::UniqueRecord>(context_.commit, Family::kIndex, context_.keys.Unique(queue, unique_key));
+std::optional<records::UniqueRecord> Lifecycle::ReadUniqueKey(QueueId queue, std::string_view name) {
+  auto record = GetRecord<records::UniqueRecord>(context_.commit, Family::kIndex, context_.keys.Unique(queue, name));
   if (record.ok()) return *std::move(record);
   if (!absl::IsNotFound(record.status())) context_.Unreadable(record.status(), "a unique key");
   return std::nullopt;
+}
+
+std::optional<KeyScope> Lifecycle::ScopeOf(TaskId task) {
+  std::optional<KeyScope> scope;
+  const auto read = [&](TypeId type, std::string_view spec) {
+    // Before format 6, a finished task kept no identifiers.
+    if (!spec.empty()) scope = KeyScope{std::string(context_.state.TypeName(type)), std::string(FindGroup(spec))};
+  };
+  const auto stored = Load(task);
+  if (absl::IsNotFound(stored.status())) {
+    FinishedUnder(task, nullptr, [&](const FinishedTask& finished) { read(finished.type, IdentifiersOf(finished)); });
+  } else if (!stored.ok()) {
+    context_.Unreadable(stored.status(), "task " + task.ToString());
+  } else if (stored->has_spec()) {
+    read(stored->type, stored->spec());
+  } else {
+    read(stored->type, IdentifiersOf(*stored->record));
+  }
+  return scope;
+}
+
+absl::StatusOr<std::string> Lifecycle::NameUniqueKey(QueueId queue, const NewTask& task, TaskId ending) {
+  // SQS has put its own scope into the key.
+  if (task.follows_retention) return std::string(task.unique_key);
+  std::string name = ScopedKey(task.unique_key, task.type, task.group);
+  const auto unscoped =
+      GetRecord<records::UniqueRecord>(context_.commit, Family::kIndex, context_.keys.Unique(queue, task.unique_key));
+  if (absl::IsNotFound(unscoped.status())) return name;
+  RETURN_IF_ERROR(unscoped.status());
+  const TaskId holder(unscoped->task_id());
+  if (FindKeyHolder(queue, name) != holder) return name;
+  const bool active = holder == ending ? SuccessorOf(*unscoped).has_value() : Unfinished(holder);
+  const bool in_window = unscoped->until() != 0 && task.unique_conflict == UniqueConflict::kKeep;
+  return active || in_window ? std::string(task.unique_key) : name;
+}
+
+TaskId Lifecycle::FindKeyHolder(QueueId queue, std::string_view name) {
+  if (const auto unique = ReadUniqueKey(queue, name); unique && IsHeld(*unique)) return TaskId(unique->task_id());
+  const auto unscoped = IsScoped(name) ? ReadUniqueKey(queue, KeyOfName(name)) : std::nullopt;
+  if (!unscoped || !IsHeld(*unscoped)) return {};
+  // A window that has outlasted its task applies to every type and group.
+  const TaskId holder(unscoped->task_id());
+  const std::optional<KeyScope> scope = ScopeOf(holder);
+  return !scope || scope == ScopeOfName(name) ? holder : TaskId();
 }
 
 void Lifecycle::TakeUniqueKey(const std::string& key, TaskId task, Span window) {
@@ -56,6 +83,7 @@ std::optional<Lifecycle::StoredTask> Lifecycle::SuccessorOf(const records::Uniqu
 }
 
 bool Lifecycle::IsHeld(const records::UniqueRecord& unique) {
+  if (unique.released()) return false;
   const bool in_scope = unique.until() == 0 || unique.until() > context_.now.wall || SuccessorOf(unique);
   return in_scope && !WasPurged(TaskId(unique.task_id()));
 }
@@ -68,6 +96,7 @@ absl::Status Lifecycle::MakeSuccessor(const std::string& key, TaskId id) {
   PutRecord(id, record);
   unique.set_successor_id(id.value());
   context_.Put(Family::kIndex, key, unique);
+  CancelIfReplaced(TaskId(unique.task_id()));
   return absl::OkStatus();
 }
 
@@ -79,23 +108,122 @@ bool Lifecycle::PassUniqueKey(const std::string& key, const records::UniqueRecor
   return true;
 }
 
+// --- keys that their tasks outlive ---
+
+void Lifecycle::RetireUniqueKey(QueueId queue, TaskId task, std::string_view name) {
+  std::optional<records::UniqueRecord> unique = name.empty() ? std::nullopt : ReadUniqueKey(queue, name);
+  if (!unique || unique->task_id() != task.value() || unique->released()) return;
+  const std::string key = context_.keys.Unique(queue, name);
+  if (PassUniqueKey(key, *unique) || unique->until() != 0) return;
+  if (!IsScoped(name)) return context_.commit.Delete(Family::kIndex, key);
+  unique->clear_successor_id();
+  unique->set_released(true);
+  context_.Put(Family::kIndex, key, *unique);
+}
+
+void Lifecycle::ExpireUniqueKey(const std::string& key, records::UniqueRecord unique) {
+  const TaskId id(unique.task_id());
+  const auto task = IsScoped(Keys::NameOfUnique(key)) ? Load(id) : absl::NotFoundError("");
+  if (!task.ok() && !absl::IsNotFound(task.status())) context_.Unreadable(task.status(), "task " + id.ToString());
+  std::string own_key;
+  if (task.ok() && task->has_spec()) {
+    const auto* moved = task->record && task->record->has_dead_letter() ? &task->record->dead_letter() : nullptr;
+    own_key = moved != nullptr ? context_.keys.Unique(QueueId(moved->queue_id()), moved->unique_key())
+                               : context_.keys.Unique(task->lane.queue, task->extras().unique_key);
+  }
+  if (own_key != key) return context_.commit.Delete(Family::kIndex, key);
+  unique.clear_until();
+  unique.clear_successor_id();
+  unique.set_released(true);
+  context_.Put(Family::kIndex, key, unique);
+}
+
+void Lifecycle::ForgetRetiredKey(QueueId queue, TaskId task, std::string_view name) {
+  const auto unique = IsScoped(name) ? ReadUniqueKey(queue, name) : std::nullopt;
+  if (!unique || unique->task_id() != task.value() || !unique->released()) return;
+  context_.commit.Delete(Family::kIndex, context_.keys.Unique(queue, name));
+}
+
+void Lifecycle::ForgetRetiredKeyOf(TaskId task, const records::TaskRecord& record) {
+  // Lifecycle::Forget reports a spec that cannot be read.
+  const QueueId queue(record.queue_id());
+  if (record.revision() != 0) {
+    const auto spec = GetRecord<records::SpecRecord>(context_.commit, Family::kTasks, context_.keys.Spec(task));
+    if (spec.ok()) ForgetRetiredKey(queue, task, spec->unique_key());
+    return;
+  }
+  const auto block = context_.blocks.LoadSlot(BlockId(task.block()), task.slot());
+  if (block.ok() && task.slot() < (*block)->slot_count()) {
+    ForgetRetiredKey(queue, task, (*block)->extras(task.slot()).unique_key);
+  }
+}
+
 void Lifecycle::RetakeUniqueKey(const StoredTask& task) {
   if (task.block == nullptr) return;
   const SlotExtras& extras = task.extras();
   if (extras.unique_key.empty()) return;
-  WarnIfReplaceable(context_, task);
-  if (extras.unique_window != 0 || extras.unique_waiting) return;
-  const auto unique = ReadUniqueKey(task.lane.queue, extras.unique_key);
-  if (!unique || !IsHeld(*unique)) {
-    return TakeUniqueKey(context_.keys.Unique(task.lane.queue, extras.unique_key), task.id, 0);
+  if (const auto unique = ReadUniqueKey(task.lane.queue, extras.unique_key); unique && IsHeld(*unique)) return;
+  records::UniqueRecord unique;
+  unique.set_task_id(task.id.value());
+  unique.set_released(extras.unique_window != 0 || extras.unique_waiting);
+  if (unique.released() && !IsScoped(extras.unique_key)) return;
+  context_.Put(Family::kIndex, context_.keys.Unique(task.lane.queue, extras.unique_key), unique);
+}
+
+// --- updates ---
+
+std::string Lifecycle::KeyAfterChange(const StoredTask& task, const NewTask& changed, const QueueState& to) {
+  const std::string_view name = dead_letter::ReturnsToSource(task, to) && !dead_letter::IsSqsMessage(task)
+                                    ? FindUniqueKey(task.spec())
+                                    : task.extras().unique_key;
+  if (name.empty()) return "";
+  const bool stays = to.id == task.lane.queue && FindGroup(task.spec()) == changed.group;
+  if (!IsScoped(name) && (stays || dead_letter::IsSqsMessage(task))) return std::string(name);
+  return ScopedKey(KeyOfName(name), changed.type, changed.group);
+}
+
+bool Lifecycle::ClaimsUniqueKey(const StoredTask& task, const records::UniqueRecord& unique) {
+  if (unique.successor_id() == task.id.value()) return SuccessorOf(unique).has_value();
+  return unique.task_id() == task.id.value() && !unique.released() &&
+         (unique.until() == 0 || unique.until() > context_.now.wall);
+}
+
+absl::Status Lifecycle::CheckKeyIsFree(const StoredTask& task, const NewTask& changed, const QueueState& to) {
+  const bool returns = dead_letter::ReturnsToSource(task, to);
+  if (returns) RETURN_IF_ERROR(CheckKeyAllowsRedrive(task, to.id));
+  const std::string name = KeyAfterChange(task, changed, to);
+  if (name.empty() || (to.id == task.lane.queue && name == task.extras().unique_key)) return absl::OkStatus();
+  if (!returns && !task.dead()) {
+    const auto own = ReadUniqueKey(task.lane.queue, task.extras().unique_key);
+    if (!own || !ClaimsUniqueKey(task, *own)) return absl::OkStatus();
   }
-  const std::string_view type = context_.state.TypeName(task.type);
-  warnings::Raise(context_, *context_.state.FindQueue(task.lane.queue), "shared-unique-key", type, [&] {
-    return fmt::format(
-        "task {} ({}) was redriven while task {} holds its unique key, so both run; cancel one of them, and delete "
-        "superseded dead tasks before a redrive",
-        task.id.ToString(), type, TaskId(unique->task_id()).ToString());
-  });
+  const TaskId holder = FindKeyHolder(to.id, name);
+  if (holder.empty() || holder == task.id) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      fmt::format("task {} already holds the unique key {} in queue {}; wait for that task, or cancel one of the two",
+                  holder.ToString(), KeyOfName(name), to.name));
+}
+
+void Lifecycle::MoveUniqueKey(const StoredTask& task, QueueId to, std::string_view name) {
+  const SlotExtras& extras = task.extras();
+  if (extras.unique_key.empty() || (to == task.lane.queue && name == extras.unique_key)) return;
+  std::optional<records::UniqueRecord> own = ReadUniqueKey(task.lane.queue, extras.unique_key);
+  if (!own) return;
+  const bool claims = ClaimsUniqueKey(task, *own);
+  const bool is_latest = own->task_id() == task.id.value();
+  if (is_latest) EraseUniqueKey(task.lane.queue, task.id, extras.unique_key);
+  const std::optional<records::UniqueRecord> taken = ReadUniqueKey(to, name);
+  if (!claims && (!is_latest || taken || !IsScoped(name))) return;
+  if (taken && IsScoped(name) && TaskId(taken->task_id()) < task.id) {
+    Supersede(TaskId(taken->task_id()), task.id, /*replaces=*/false);
+  }
+  const std::string key = context_.keys.Unique(to, name);
+  if (!is_latest) return TakeUniqueKey(key, task.id, extras.unique_window);
+  own->clear_successor_id();
+  own->set_released(!claims);
+  if (!claims) own->clear_until();
+  context_.Put(Family::kIndex, key, *own);
+  if (own->until() != 0) context_.forgotten[BucketOf(own->until())].push_back(key);
 }
 
 }  // namespace penstock::broker

@@ -124,7 +124,7 @@ void Lifecycle::EndWaiting(const StoredTask& task, State state, DeadReason reaso
   records::TaskRecord record = task.record ? *task.record : NewRecord(task);
   if (state == State::kCancelled && !record.ending()) record.set_cancel_reason(std::string(cancel_reason));
   if (record.has_journal() && DeferEnd(task, state, reason, &record)) return;
-  ReleaseUniqueKeyOf(task);
+  state == State::kDead ? RetireUniqueKeyOf(task, &record) : ReleaseUniqueKeyOf(task);
   if (state != State::kDead) KeepInput(task, queue, &record);
   PutFinalRecord(task.id, queue, state, reason,
                  task.block != nullptr ? task.extras().result_retention.value_or(-1) : -1, &record);
@@ -195,6 +195,7 @@ absl::Status Lifecycle::RunNow(TaskId task) {
 // --- finished tasks ---
 
 absl::Status Lifecycle::Redrive(StoredTask task) {
+  RETURN_IF_ERROR(CheckKeyAllowsRedrive(task, task.lane.queue));
   RETURN_IF_ERROR(workflows_->Revive(task));
   records::TaskRecord& record = *task.record;
   QueueState* queue = context_.state.FindQueue(task.lane.queue);
@@ -242,8 +243,10 @@ void Lifecycle::Forget(TaskId task, const records::TaskRecord& record, Forgettin
     context_.state.Count(queue, Counter::kDead, -1);
     ReleaseKey(LaneOf(record), task);
   }
+  ReleaseSources(task, record, /*keeps_blocking=*/false);
   // Completed and cancelled tasks left their slot when they ended.
   if (state == State::kCompleted || state == State::kCancelled) return;
+  if (why == Forgetting::kRetentionEnded) ForgetRetiredKeyOf(task, record);
   if (record.revision() != 0 && why == Forgetting::kPurged) {
     DropChange(task, queue_id);
   } else if (record.revision() != 0) {

@@ -8,24 +8,9 @@
 #include "broker/core/state/state_codec.h"
 #include "broker/core/usage/limits.h"
 #include "broker/core/usage/sizes.h"
-#include "broker/core/warnings/warnings.h"
 #include "broker/storage/identifiers.h"
-#include "fmt/format.h"
 
 namespace penstock::broker {
-namespace {
-
-void WarnOfSharedFifoKey(CoreContext& context, const QueueState& queue, std::string_view type) {
-  warnings::Raise(context, queue, "shared-fifo-key", type, [&] {
-    return fmt::format(
-        "a task of type {} has the FIFO key of another group's tasks, so that group's share, throttles and pauses "
-        "apply "
-        "to it; include the group in the key",
-        type);
-  });
-}
-
-}  // namespace
 
 TaskId OpenBlock::Add(const NewTask& task, const Place& place) {
   if (builder_.full() || builder_.bytes() >= context_.options.block_bytes) Close();
@@ -41,7 +26,6 @@ TaskId OpenBlock::Add(const NewTask& task, const Place& place) {
   }
   context_.state.AddStoredBytes(place.queue, usage::SlotBytes(task.spec.size()));
   Lane* lane = entries_[entry].lane;
-  if (place.group != 0 && place.group != lane->group) WarnOfSharedFifoKey(context_, *place.queue, task.type);
   if (run_time == 0) {
     ++entries_[entry].fresh;
   } else if (!timed_.empty() && timed_.back().lane == lane && timed_.back().due == run_time &&
@@ -51,7 +35,7 @@ TaskId OpenBlock::Add(const NewTask& task, const Place& place) {
     timed_.push_back({lane, run_time, slot, 1});
   }
   const TaskId id(context_.state.partition(), context_.state.next().block, slot);
-  if (MayHaveIdentifiers(task.spec)) lookup::IndexNewTask(context_, id, place.queue->id, task.spec);
+  if (MayHaveIdentifiers(task.spec)) lookup::IndexNewTask(context_, id, place.queue->id, task);
   return id;
 }
 

@@ -13,7 +13,6 @@
 #include "broker/core/usage/slots.h"
 #include "broker/storage/task_records.h"
 #include "common/status.h"
-#include "fmt/format.h"
 
 namespace penstock::broker {
 
@@ -39,39 +38,6 @@ Time FirstDue(const Lifecycle::StoredTask& task, const records::TaskRecord& reco
 
 }  // namespace
 
-absl::Status Lifecycle::CheckKeyIsFree(const StoredTask& task, const QueueState& to) {
-  if (task.block == nullptr || task.extras().unique_key.empty() || to.id == task.lane.queue) return absl::OkStatus();
-  const auto own = GetRecord<records::UniqueRecord>(context_.commit, Family::kIndex,
-                                                    context_.keys.Unique(task.lane.queue, task.extras().unique_key));
-  if (absl::IsNotFound(own.status())) return absl::OkStatus();  // it has given it up
-  RETURN_IF_ERROR(own.status());
-  if (own->task_id() != task.id.value() || (own->until() != 0 && own->until() <= context_.now.wall)) {
-    return absl::OkStatus();
-  }
-  auto record = GetRecord<records::UniqueRecord>(context_.commit, Family::kIndex,
-                                                 context_.keys.Unique(to.id, task.extras().unique_key));
-  if (absl::IsNotFound(record.status())) return absl::OkStatus();
-  RETURN_IF_ERROR(record.status());
-  const TaskId holder(record->task_id());
-  if (holder == task.id || !IsHeld(*record)) return absl::OkStatus();
-  return absl::FailedPreconditionError(fmt::format("task {} already holds the unique key {} in queue {}",
-                                                   holder.ToString(), task.extras().unique_key, to.name));
-}
-
-void Lifecycle::MoveUniqueKey(const StoredTask& task, QueueId to) {
-  const SlotExtras& extras = task.extras();
-  if (extras.unique_key.empty() || to == task.lane.queue) return;
-  const std::string before = context_.keys.Unique(task.lane.queue, extras.unique_key);
-  auto record = GetRecord<records::UniqueRecord>(context_.commit, Family::kIndex, before);
-  if (!record.ok() || record->task_id() != task.id.value()) return;  // it has given it up
-  if (!PassUniqueKey(before, *record)) context_.commit.Delete(Family::kIndex, before);
-  if (record->until() != 0 && record->until() <= context_.now.wall) return;
-  record->clear_successor_id();
-  const std::string key = context_.keys.Unique(to, extras.unique_key);
-  context_.Put(Family::kIndex, key, *record);
-  if (record->until() != 0) context_.forgotten[BucketOf(record->until())].push_back(key);
-}
-
 absl::StatusOr<UpdateReply> Lifecycle::Change(const StoredTask& stored, const TaskChange& change) {
   const NewTask& task = *change.task;
   const Time now = context_.now.wall;
@@ -81,23 +47,21 @@ absl::StatusOr<UpdateReply> Lifecycle::Change(const StoredTask& stored, const Ta
   RETURN_IF_ERROR(LeaveLane(stored));
   context_.Promise(*from);
   context_.Promise(*to);
-  MoveUniqueKey(stored, to->id);
+  MoveUniqueKey(stored, to->id, change.unique_key);
   usage::MoveSlot(context_.state, stored.id, *stored.block, from, to);
   if (task.result_retention) usage::CapRetention(context_, *to, *task.result_retention);  // only warns
   records::TaskRecord record = stored.record ? *stored.record : NewRecord(stored);
   lookup::RemoveEntries(context_, lookup::EntriesOf(context_.keys, stored.id, from->id, stored.spec(), &record));
-  lookup::AddEntries(context_, lookup::EntriesOf(context_.keys, stored.id, to->id, task.spec, &record));
-  if (to != from) record.clear_predecessor_id();
+  lookup::AddEntries(context_, lookup::EntriesOf(context_.keys, stored.id, to->id, task.spec, &record), task.type,
+                     task.group);
+  if (to != from || change.unique_key != stored.extras().unique_key) record.clear_predecessor_id();
   if (to != from) streams_->QueueChanged(stored.id);
   if (stored.parked()) record.set_run_time(now);
   record.clear_parked_until();
   Lane* lane = LaneFor(place.lane, place.group);
   const Time due = FreeDue(stored, *lane, change.run_time ? std::max(*change.run_time, now) : Time{record.run_time()});
-  if (stored.lane == place.lane) {
-    MoveHold(lane, stored.id, due);
-  } else {
-    ReleaseKey(stored.lane, stored.id);
-  }
+  MoveHold(lane, stored.id, due);
+  if (stored.lane != place.lane) ReleaseKey(stored.lane, stored.id);
 
   SlotExtras extras;
   extras.terms() = task;
@@ -107,7 +71,7 @@ absl::StatusOr<UpdateReply> Lifecycle::Change(const StoredTask& stored, const Ta
   if (task.start_within > 0) extras.expire_time = due + task.start_within;
   if (!task.retry.empty()) extras.retry = RetryPolicyChange::To(task.retry.On(to->settings.retry_policy));
   // Its unique key stays, and for how long.
-  extras.unique_key = stored.extras().unique_key;
+  extras.unique_key = change.unique_key;
   extras.unique_window = stored.extras().unique_window;
   extras.unique_waiting = stored.extras().unique_waiting;
   context_.Put(Family::kTasks, context_.keys.Spec(stored.id), MakeSpecRecord(extras, task.spec, place.group));
