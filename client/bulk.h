@@ -54,6 +54,9 @@ struct BulkJobInfo {
   // Set by a deletion that includes completed tasks, and by its dry run.
   RelatedTaskCounts related = {};
   uint64_t running = 0;  // matching tasks that remain because they are running
+  // Skipped tasks that were not redriven because a newer task has their unique key, or because they have expired.
+  uint64_t superseded = 0;
+  uint64_t expired = 0;
 
   bool ended() const { return state != BulkJobState::kRunning && state != BulkJobState::kUnknown; }
 };

@@ -146,6 +146,28 @@ absl::StatusOr<AdvancedCursor> Client::AdvanceCursor(const SourceCursor&, std::v
 
 absl::StatusOr<TaskId> Client::FindTaskByKey(const std::string&, const std::string&) { return LookupUnsupported(); }
 
+absl::StatusOr<TaskId> Client::FindTask(const UniqueKeyHolder& key, std::optional<absl::Duration>) {
+  if (key.group) return LookupUnsupported();
+  return FindTaskByKey(key.queue, key.unique_key);
+}
+
+absl::StatusOr<TaskInfo> Client::WaitTaskOfKey(const UniqueKeyHolder& key, absl::Duration timeout) {
+  const absl::Duration deadline = ElapsedNow() + timeout;
+  ASSIGN_OR_RETURN(const TaskId id, FindTask(key, timeout));
+  return WaitTaskOfType(id, key.type, deadline - ElapsedNow());
+}
+
+absl::StatusOr<TaskInfo> Client::WaitTaskOfType(TaskId id, const std::string& type, absl::Duration timeout) {
+  return internal::RequireType(WaitTask(id, timeout), type);
+}
+
+absl::StatusOr<TaskInfo> internal::RequireType(absl::StatusOr<TaskInfo> task, const std::string& type) {
+  // Of a task without retention, only the outcome may be left.
+  if (!task.ok() || type.empty() || task->type.empty() || task->type == type) return task;
+  return absl::FailedPreconditionError("task " + task->id.ToString() + " has the type " + task->type + ", not " + type +
+                                       "; check the task ID");
+}
+
 absl::StatusOr<TaskInfo> Client::GetTaskByKey(const std::string& queue, const std::string& unique_key,
                                               bool include_payload) {
   ASSIGN_OR_RETURN(const TaskId id, FindTaskByKey(queue, unique_key));

@@ -280,8 +280,10 @@ class Client {
   // Lookup by unique key. Unimplemented: the broker is too old, or this client does not support it.
   //
   // Returns the task that holds the key, or else the newest retained task with it. Use the id with any other call.
-  // NotFound.
+  // NotFound. FailedPrecondition: tasks of several types or groups have the key.
   virtual absl::StatusOr<TaskId> FindTaskByKey(const std::string& queue, const std::string& unique_key);
+  // The same within a type or a group. With a timeout, the call outlasts an outage for that long.
+  virtual absl::StatusOr<TaskId> FindTask(const UniqueKeyHolder& key, std::optional<absl::Duration> timeout = {});
   // These call FindTaskByKey once, so a retry or reconnect never switches to a newer task with the same key.
   absl::StatusOr<TaskInfo> GetTaskByKey(const std::string& queue, const std::string& unique_key,
                                         bool include_payload = false);
@@ -315,11 +317,19 @@ class Client {
   // A signed URL that serves the stream as server-sent events. The lifetime and errors are those of ResultLink.
   virtual absl::StatusOr<std::string> StreamLink(TaskId id, absl::Duration lifetime);
 
+  // As WaitTask. FailedPrecondition: the task has another type.
+  virtual absl::StatusOr<TaskInfo> WaitTaskOfType(TaskId id, const std::string& type, absl::Duration timeout);
+  // As WaitTaskByKey, within a type or a group.
+  absl::StatusOr<TaskInfo> WaitTaskOfKey(const UniqueKeyHolder& key, absl::Duration timeout);
+
   // Converts the outcome of WaitTask or WaitAsync to that of Wait.
   static absl::StatusOr<std::string> ResultOf(absl::StatusOr<TaskInfo> task);
 };
 
 namespace internal {
+
+// FailedPrecondition if the task has another type; empty: any.
+absl::StatusOr<TaskInfo> RequireType(absl::StatusOr<TaskInfo> task, const std::string& type);
 
 template <class Result>
 StatusOrVoid<Result> DecodeTaskResult(absl::StatusOr<TaskInfo> task) {

@@ -4,6 +4,7 @@
 // Options and results of deletions; see docs/operations/erasure.md.
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -11,6 +12,9 @@ namespace penstock {
 
 struct DeleteTaskOptions {
   bool dry_run = false;  // only count what would be deleted
+  // With a unique key: only tasks of this type and group.
+  std::string type = {};                  // empty: any
+  std::optional<std::string> group = {};  // absent: any; empty: none
 };
 
 // The children, at any depth, and the events of deleted tasks.

@@ -104,7 +104,7 @@ EnqueueResult FakeClient::AddLocked(NewTask task) {
   EnqueueOptions& options = task.options;
   const TaskId id(0, next_id_, 0);
   if (!options.unique_key.empty()) {
-    TaskId& holder = unique_[task.queue + "\n" + options.unique_key];
+    TaskId& holder = unique_[task.queue + '\xff' + task.type + '\xff' + options.group + '\xff' + options.unique_key];
     const auto found = tasks_.find(holder);
     if (found != tasks_.end() && !found->second.info.finished()) {
       if (options.unique_conflict == UniqueConflict::kKeep) return {holder, true};
@@ -447,25 +447,42 @@ absl::StatusOr<DeleteTaskResult> FakeClient::DeleteTaskById(TaskId id, const Del
 
 absl::StatusOr<DeleteTaskResult> FakeClient::DeleteTasksByKey(const std::string& queue, const std::string& unique_key,
                                                               const DeleteTaskOptions& options) {
-  ASSIGN_OR_RETURN(const std::vector<TaskId> ids, FindAllByKey(queue, unique_key));
-  for (const TaskId id : ids) RETURN_IF_ERROR(DeleteTaskById(id, options).status());
-  return DeleteTaskResult{.deleted = ids.size()};
+  ASSIGN_OR_RETURN(const auto tasks, FindAllByKey({queue, unique_key, options.type, options.group}));
+  for (const TaskInfo& task : tasks) RETURN_IF_ERROR(DeleteTaskById(task.id, options).status());
+  return DeleteTaskResult{.deleted = tasks.size()};
 }
 
 absl::StatusOr<TaskId> FakeClient::FindTaskByKey(const std::string& queue, const std::string& unique_key) {
-  ASSIGN_OR_RETURN(const std::vector<TaskId> ids, FindAllByKey(queue, unique_key));
-  ASSIGN_OR_RETURN(const std::vector<TaskId> waiting,
-                   Find({.queue = queue, .states = {TaskState::kAvailable}, .unique_key = unique_key}));
-  return waiting.empty() ? ids.back() : waiting.back();
+  return FindTask({queue, unique_key});
 }
 
-absl::StatusOr<std::vector<TaskId>> FakeClient::FindAllByKey(const std::string& queue,
-                                                             const std::string& unique_key) const {
+absl::StatusOr<TaskId> FakeClient::FindTask(const UniqueKeyHolder& key, std::optional<absl::Duration>) {
+  ASSIGN_OR_RETURN(const std::vector<TaskInfo> tasks, FindAllByKey(key));
+  TaskId found = tasks.back().id;
+  for (const TaskInfo& task : tasks) {
+    if (task.type != tasks.front().type || task.group != tasks.front().group) {
+      return absl::FailedPreconditionError("the unique key is ambiguous in queue " + key.queue +
+                                           "; choose a task by its type and group");
+    }
+    if (task.state == TaskState::kAvailable) found = task.id;
+  }
+  return found;
+}
+
+absl::StatusOr<std::vector<TaskInfo>> FakeClient::FindAllByKey(const UniqueKeyHolder& key) const {
   RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
-  RETURN_IF_ERROR(key_lookup::Validate(queue, unique_key));
-  ASSIGN_OR_RETURN(std::vector<TaskId> ids, Find({.queue = queue, .unique_key = unique_key}));
-  if (ids.empty()) return absl::NotFoundError("queue " + queue + " has no task with this unique key");
-  return ids;
+  RETURN_IF_ERROR(key_lookup::Validate(key.queue, key.unique_key));
+  MutexLock lock(mu_);
+  std::vector<TaskInfo> tasks;
+  for (const auto& [id, known] : tasks_) {
+    TaskInfo info = known.Tell();
+    if (info.queue == key.queue && info.unique_key == key.unique_key && IsOrAny(key.type, info.type) &&
+        (!key.group || *key.group == info.group)) {
+      tasks.push_back(std::move(info));
+    }
+  }
+  if (tasks.empty()) return absl::NotFoundError("queue " + key.queue + " has no task with this unique key");
+  return tasks;
 }
 
 absl::Status FakeClient::Forget(TaskId id) {

@@ -80,6 +80,7 @@ class FakeClient : public Client {
   absl::StatusOr<DeleteTaskResult> DeleteTasksByKey(const std::string& queue, const std::string& unique_key,
                                                     const DeleteTaskOptions& options = {}) override;
   absl::StatusOr<TaskId> FindTaskByKey(const std::string& queue, const std::string& unique_key) override;
+  absl::StatusOr<TaskId> FindTask(const UniqueKeyHolder& key, std::optional<absl::Duration> timeout = {}) override;
   // In the order of their enqueue. Knows queue, states, type, tag, keys and group of a filter; Unimplemented with more.
   absl::StatusOr<TaskPage> ListTasks(const TaskFilter& filter, int page_size = 100,
                                      const std::string& page_token = "") override;
@@ -112,7 +113,7 @@ class FakeClient : public Client {
   absl::StatusOr<TaskInfo> InfoLocked(TaskId id) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   absl::StatusOr<std::vector<TaskId>> Find(const TaskFilter& filter) const;
   // Oldest first. NotFound if there are none.
-  absl::StatusOr<std::vector<TaskId>> FindAllByKey(const std::string& queue, const std::string& unique_key) const;
+  absl::StatusOr<std::vector<TaskInfo>> FindAllByKey(const UniqueKeyHolder& key) const;
   absl::Status Forget(TaskId id);
   // Empty: there is no event yet, and `options` asks only for stored ones.
   absl::StatusOr<std::optional<TaskStreamEvent>> AwaitEvent(TaskId id, uint64_t after, const TaskStreamOptions& options,
@@ -142,7 +143,7 @@ class FakeClient : public Client {
   absl::Status fail_ ABSL_GUARDED_BY(mu_);
   uint64_t next_id_ ABSL_GUARDED_BY(mu_) = 1;
   std::map<TaskId, Known> tasks_ ABSL_GUARDED_BY(mu_);
-  std::map<std::string, TaskId> unique_ ABSL_GUARDED_BY(mu_);  // by queue and key
+  std::map<std::string, TaskId> unique_ ABSL_GUARDED_BY(mu_);  // by queue, type, group and key
   std::map<TaskId, TaskExplanation> explanations_ ABSL_GUARDED_BY(mu_);
   std::vector<std::weak_ptr<Subscription>> subscriptions_ ABSL_GUARDED_BY(mu_);
 };

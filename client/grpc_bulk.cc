@@ -52,6 +52,8 @@ BulkJobInfo ToBulkJobInfo(const v1::BulkJob& job) {
   info.error = job.error();
   info.related = grpc_deletion::ToCounts(job.related());
   info.running = job.running();
+  info.superseded = job.superseded();
+  info.expired = job.expired();
   for (const std::string& id : job.compensated_workflow_ids())
     info.compensated_workflows.push_back(TaskId::Parse(id).value_or(TaskId()));
   info.warnings.assign(job.warnings().begin(), job.warnings().end());

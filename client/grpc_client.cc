@@ -264,16 +264,22 @@ class GrpcClient : public Client {
   }
 
   absl::StatusOr<TaskId> FindTaskByKey(const std::string& queue, const std::string& unique_key) override {
-    return FindWithin(queue, unique_key, options_.timeout);
+    return FindWithin({queue, unique_key}, options_.timeout);
+  }
+
+  absl::StatusOr<TaskId> FindTask(const UniqueKeyHolder& key, std::optional<absl::Duration> timeout) override {
+    // Like WaitTask, the lookup has time for a response even with a timeout of 0.
+    return FindWithin(key, timeout ? std::clamp(*timeout, absl::Seconds(2), absl::Hours(24)) : options_.timeout);
+  }
+
+  absl::StatusOr<TaskInfo> WaitTaskOfType(TaskId id, const std::string& type, absl::Duration timeout) override {
+    RETURN_IF_ERROR(CallbackScope::CheckMayBlock());
+    return waits_->Await(id, ElapsedNow() + timeout, /*until_failure=*/false, type);
   }
 
   absl::StatusOr<TaskInfo> WaitTaskByKey(const std::string& queue, const std::string& unique_key,
                                          absl::Duration timeout) override {
-    const absl::Duration deadline = ElapsedNow() + timeout;
-    // Like WaitTask, the lookup outlasts an outage, and has time for a response even with a timeout of 0.
-    ASSIGN_OR_RETURN(const TaskId id,
-                     FindWithin(queue, unique_key, std::clamp(timeout, absl::Seconds(2), absl::Hours(24))));
-    return WaitTask(id, deadline - ElapsedNow());
+    return WaitTaskOfKey({queue, unique_key}, timeout);
   }
 
   absl::StatusOr<TaskPage> ListTasks(const TaskFilter& filter, int page_size, const std::string& page_token) override {
@@ -403,11 +409,11 @@ class GrpcClient : public Client {
     return calls_.Ask(&Stub::CancelTask, request);
   }
 
-  absl::StatusOr<TaskId> FindWithin(const std::string& queue, const std::string& unique_key, absl::Duration timeout) {
+  absl::StatusOr<TaskId> FindWithin(const UniqueKeyHolder& key, absl::Duration timeout) {
     const auto call = [&](auto method, const auto& request) {
       return calls_.Ask(method, request, GrpcCalls::IfAway::kRepeat, timeout);
     };
-    ASSIGN_OR_RETURN(const std::string found, key_lookup::Find(queue, unique_key, call));
+    ASSIGN_OR_RETURN(const std::string found, key_lookup::Find(key, call));
     const std::optional<TaskId> id = TaskId::Parse(found);
     if (!id) return absl::InternalError("the broker returned no task id");
     return *id;

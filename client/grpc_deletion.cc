@@ -21,6 +21,8 @@ absl::StatusOr<DeleteTaskResult> Preview(GrpcCalls& calls, const v1::DeleteTaskR
   request.set_task_id(deletion.task_id());
   request.set_queue(deletion.queue());
   request.set_unique_key(deletion.unique_key());
+  request.set_type(deletion.type());
+  if (deletion.has_group()) request.set_group(deletion.group());
   const auto response = calls.Ask(&Stub::PreviewDeleteTask, request);
   if (absl::IsUnimplemented(response.status())) {
     return absl::UnimplementedError("the broker does not support a dry run of a deletion; upgrade it");
@@ -55,8 +57,7 @@ absl::StatusOr<DeleteTaskResult> ByKey(GrpcCalls& calls, const std::string& queu
                                        const DeleteTaskOptions& options) {
   RETURN_IF_ERROR(key_lookup::Validate(queue, unique_key));
   v1::DeleteTaskRequest request;
-  request.set_queue(queue);
-  request.set_unique_key(unique_key);
+  RETURN_IF_ERROR(key_lookup::SetKey({queue, unique_key, options.type, options.group}, &request));
   absl::StatusOr<DeleteTaskResult> result = Delete(calls, request, options);
   if (!result.ok()) return key_lookup::ExplainError(result.status());
   return result;

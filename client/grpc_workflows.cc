@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/lookup/keys.h"
 #include "client/workflow_spec.h"
 #include "common/random.h"
 #include "common/warnings/log.h"
@@ -45,8 +46,7 @@ absl::StatusOr<TaskId> Signal(GrpcCalls& calls, const SignalTarget& target, cons
   if (const auto* holder = std::get_if<UniqueKeyHolder>(&target)) {
     RETURN_IF_ERROR(RequireUtf8("queue", holder->queue));
     RETURN_IF_ERROR(RequireUtf8("unique_key", holder->unique_key));
-    request.set_queue(holder->queue);
-    request.set_unique_key(holder->unique_key);
+    RETURN_IF_ERROR(key_lookup::SetKey(*holder, &request));
   } else {
     request.set_task_id(std::get<TaskId>(target).ToString());
   }

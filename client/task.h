@@ -36,7 +36,7 @@ enum class BackoffKind { kExponential, kLinear, kFixed };
 
 // Everything about a task but its queue, type and payload. What is not set is the queue's or the broker's default.
 struct EnqueueOptions {
-  std::string unique_key = {};        // refuses equals while they exist
+  std::string unique_key = {};        // deduplicates within a queue, type and group
   absl::Duration unique_window = {};  // 0: until the task is finished
   bool unique_while_waiting = false;  // until a worker gets it
   UniqueConflict unique_conflict = UniqueConflict::kKeep;
@@ -194,6 +194,8 @@ struct TaskInfo {
   uint64_t output_entries = 0;          // the last position of its output stream
   // As in EnqueueOptions.
   std::map<std::string, uint64_t> named_costs = {};
+  // Of a dead or dead-lettered task: the newer task with the same unique key, which prevents a redrive.
+  std::optional<TaskId> superseded_by = {};
 
   bool finished() const {
     return state == TaskState::kCompleted || state == TaskState::kCancelled || state == TaskState::kDead;

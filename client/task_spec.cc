@@ -584,6 +584,7 @@ TaskInfo ToTaskInfo(v1::Task task) {
   info.current_step = task.current_step();
   info.previous_step = task.previous_step();
   info.dead_letter_source = task.dead_letter_source();
+  info.superseded_by = TaskId::Parse(task.superseded_by());
   return info;
 }
 

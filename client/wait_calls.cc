@@ -57,7 +57,8 @@ void WaitCalls::Stop() {
   while (!waits_.empty()) ended_.Wait(mu_);
 }
 
-absl::StatusOr<TaskInfo> WaitCalls::Await(TaskId task, absl::Duration deadline, bool until_failure) {
+absl::StatusOr<TaskInfo> WaitCalls::Await(TaskId task, absl::Duration deadline, bool until_failure,
+                                          const std::string& type) {
   if (ForkGuard::InChild()) return ForkGuard::Error();
   absl::StatusOr<TaskInfo> result;
   const auto queue = std::make_shared<grpc::CompletionQueue>();  // Stop may call `done` on another thread
@@ -65,14 +66,14 @@ absl::StatusOr<TaskInfo> WaitCalls::Await(TaskId task, absl::Duration deadline, 
     result = std::move(info);
     queue->Shutdown();
   };
-  Start(task, deadline, done, until_failure, queue.get());
+  Start(task, deadline, done, until_failure, type, queue.get());
   void* tag = nullptr;
   bool ok = false;
   while (queue->Next(&tag, &ok)) std::exchange(*static_cast<Reaction*>(tag), nullptr)();
   return result;
 }
 
-void WaitCalls::Start(TaskId task, absl::Duration deadline, Done done, bool until_failure,
+void WaitCalls::Start(TaskId task, absl::Duration deadline, Done done, bool until_failure, const std::string& type,
                       grpc::CompletionQueue* queue) {
   if (!ForkGuard::InChild()) {
     MutexLock lock(mu_);
@@ -83,6 +84,7 @@ void WaitCalls::Start(TaskId task, absl::Duration deadline, Done done, bool unti
       wait->done = std::move(done);
       wait->request.set_task_id(task.ToString());
       wait->request.set_until_failure(until_failure);
+      wait->request.set_type(type);
       wait->connection = FindConnection();
       budget_.OnCall();
       ++wait->connection->waits;

@@ -38,10 +38,13 @@ class WaitCalls {
 
   // `done` is called once: with the task when it is finished or the deadline (by ElapsedNow) has passed, or with an
   // error.
-  void Add(TaskId task, absl::Duration deadline, Done done) { Start(task, deadline, std::move(done), false, nullptr); }
+  void Add(TaskId task, absl::Duration deadline, Done done) {
+    Start(task, deadline, std::move(done), false, "", nullptr);
+  }
   // Blocks instead. This does not start gRPC's callback threads, which add thread switches to all later calls of the
-  // process. With `until_failure`, a failed attempt also ends the wait.
-  absl::StatusOr<TaskInfo> Await(TaskId task, absl::Duration deadline, bool until_failure = false);
+  // process. With `until_failure`, a failed attempt also ends the wait. With `type`, a task of another type fails it.
+  absl::StatusOr<TaskInfo> Await(TaskId task, absl::Duration deadline, bool until_failure = false,
+                                 const std::string& type = "");
   // Fails what is under way, and what comes later, with Cancelled; waits for callbacks under way. Safe twice.
   void Stop();
 
@@ -70,7 +73,8 @@ class WaitCalls {
   };
   using Waits = std::list<Wait>;
 
-  void Start(TaskId task, absl::Duration deadline, Done done, bool until_failure, grpc::CompletionQueue* queue);
+  void Start(TaskId task, absl::Duration deadline, Done done, bool until_failure, const std::string& type,
+             grpc::CompletionQueue* queue);
   Connection* FindConnection() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void Call(Waits::iterator wait) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   // Prepares the request and the context of the next call.

@@ -151,6 +151,9 @@ struct WorkflowInfo {
 struct UniqueKeyHolder {
   std::string queue = {};
   std::string unique_key = {};
+  // Needed if tasks of several types or groups have the key.
+  std::string type = {};                  // empty: any
+  std::optional<std::string> group = {};  // absent: any; empty: none
 };
 using SignalTarget = std::variant<TaskId, UniqueKeyHolder>;
 

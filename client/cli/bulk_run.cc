@@ -118,13 +118,19 @@ void NoteCompensated(CommandContext& context, const google::protobuf::RepeatedPt
   for (const std::string& id : workflows) context.Note("  " + Printable(id));
 }
 
+std::string ObsoleteSuffix(uint64_t superseded, uint64_t expired) {
+  std::string text = superseded > 0 ? FormatCount(superseded) + " superseded" : "";
+  if (expired > 0) text += (text.empty() ? "" : ", ") + FormatCount(expired) + " expired";
+  return text.empty() ? "" : " (" + text + ")";
+}
+
 std::string BulkCounts(const v1::BulkJob& job) {
   std::string fitted = fmt::format("{} matched, {} scanned", CountOf(job.matched(), "task"), FormatCount(job.seen()));
   if (job.running() > 0) fitted += fmt::format("; {} not included", CountOf(job.running(), "running task"));
   fitted += RelatedSuffix(job.related(), job.spec().dry_run());
   if (job.spec().dry_run()) return fitted;
-  return fmt::format("{} {}, {} skipped; {}", FormatCount(job.changed()), DoneWord(job.spec().action()),
-                     FormatCount(job.skipped()), fitted);
+  return fmt::format("{} {}, {} skipped{}; {}", FormatCount(job.changed()), DoneWord(job.spec().action()),
+                     FormatCount(job.skipped()), ObsoleteSuffix(job.superseded(), job.expired()), fitted);
 }
 
 std::string BulkStateWord(v1::BulkJobState state) { return Word(v1::BulkJobState_Name(state), "BULK_JOB_STATE_"); }

@@ -115,13 +115,15 @@ absl::Status Repeat(CommandContext& context, const Choice& choice, uint64_t dead
   }
   line.Clear();
   // Skipped tasks stay dead, so the last call has seen them all.
+  std::string obsolete;
   if constexpr (std::is_same_v<Response, v1::RedriveDeadTasksResponse>) {
     NoteCompensated(context, sum.compensated_workflow_ids());
+    obsolete = ObsoleteSuffix(sum.superseded(), sum.expired());
   }
   if (context.globals.format != Format::kTable) (sum.*set_tasks)((sum.*tasks)() + moved);
   return PrintMessage(context, sum, choice.queue(), [&] {
-    return fmt::format("queue {}: {} {}, {} left\n", choice.queue(), CountOf((sum.*tasks)(), "dead task"), done,
-                       FormatCount(sum.remaining()));
+    return fmt::format("queue {}: {} {}, {} left{}\n", choice.queue(), CountOf((sum.*tasks)(), "dead task"), done,
+                       FormatCount(sum.remaining()), obsolete);
   });
 }
 

@@ -33,9 +33,10 @@ absl::Status MoveToSource(CommandContext& context, const v1::BulkJobSpec& spec, 
     NoteBulkWarnings(context, job);
     *moved += job.changed();
     const std::string line =
-        fmt::format("queue {}: {} redriven to {}{}", spec.filter().queue(),
+        fmt::format("queue {}: {} redriven to {}{}{}", spec.filter().queue(),
                     CountOf(job.changed(), "dead-lettered task"), Printable(spec.filter().dead_letter_source()),
-                    job.skipped() > 0 ? ", " + std::to_string(job.skipped()) + " skipped" : "");
+                    job.skipped() > 0 ? ", " + std::to_string(job.skipped()) + " skipped" : "",
+                    ObsoleteSuffix(job.superseded(), job.expired()));
     if (context.globals.format == Format::kTable) {
       RETURN_IF_ERROR(PrintMessage(context, job, job.job_id(), [&] { return line + "\n"; }));
     } else {
@@ -130,9 +131,17 @@ absl::Status RedriveDeadLetter(CommandContext& context, const v1::Task& task) {
   *spec.mutable_filter() = DeadLetterFilter({}, task.spec().queue(), task.dead_letter_source());
   ASSIGN_OR_RETURN(const v1::BulkJob job, RunOnSelection(context, spec, {id}));
   NoteBulkWarnings(context, job);
-  if (job.changed() == 0) {
+  if (job.superseded() > 0) {
     return absl::FailedPreconditionError(
-        fmt::format("task {0} is no longer waiting in the dead-letter queue; see penstock task get {0}", id));
+        fmt::format("task {0} is superseded by a newer task with the same unique key; to run it anyway, use penstock "
+                    "task rerun {0}",
+                    id));
+  }
+  if (job.changed() == 0) {
+    return absl::FailedPreconditionError(fmt::format(
+        "task {0} is no longer waiting in the dead-letter queue, or another task holds its unique key; see penstock "
+        "task get {0}",
+        id));
   }
   return PrintMessage(context, job, id, [&] {
     return fmt::format("task {} is available again in queue {}, with a new ID\n", id,

@@ -112,6 +112,7 @@ void AddTaskUpdateCommand(const CommandGroup& group) {
   AddText(update, "-q,--queue", &updated.queue, "QUEUE",
           "Look up --unique-key in this queue; with task IDs, the same as --to");
   AddUniqueKeyOption(update, &updated.tasks.unique_key);
+  AddKeyScopeOptions(update, &updated.tasks, "--in-group");
   AddField(update, &updated.spec, "--to QUEUE", "queue", "Move the task to this queue", 0, 0, given);
   AddPayloadFields(update, FieldsOf::kTask, &updated);
   AddTimeFields(update, FieldsOf::kTask, &updated, nullptr);

@@ -119,10 +119,11 @@ absl::Status PrintPart(CommandContext& context, const PartArguments& arguments, 
   return PrintBytes(context, bytes, what, content_type, arguments.file);
 }
 
-// Unlike GetTask, WaitTask also returns the result to the task's producer.
+// Unlike GetTask, WaitTask also returns the result to the task's producer, and reports a dead letter as dead.
 absl::StatusOr<v1::Task> GetWithResult(CommandContext& context, const std::string& id) {
   absl::StatusOr<v1::Task> task = GetTask(context, id, false);
-  if (task.ok() ? !task->withheld() : !absl::IsPermissionDenied(task.status())) return task;
+  const bool is_outcome = task.ok() && !task->withheld() && task->dead_letter_source().empty();
+  if (task.ok() ? is_outcome : !absl::IsPermissionDenied(task.status())) return task;
   v1::WaitTaskRequest request;
   request.set_task_id(id);
   SetProto(absl::Milliseconds(1), request.mutable_timeout());

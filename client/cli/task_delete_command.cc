@@ -29,6 +29,8 @@ absl::StatusOr<v1::DeleteTaskResponse> SendDeletion(Connection& broker, v1::Dele
   preview.set_task_id(request.task_id());
   preview.set_queue(request.queue());
   preview.set_unique_key(request.unique_key());
+  preview.set_type(request.type());
+  if (request.has_group()) preview.set_group(request.group());
   ASSIGN_OR_RETURN(const auto response, broker.Call(&TaskStub::PreviewDeleteTask, preview, timeout));
   return response.preview();
 }
@@ -57,8 +59,7 @@ absl::Status PrintDeletion(CommandContext& context, const v1::DeleteTaskResponse
 
 absl::StatusOr<int> DeleteTasksByKey(CommandContext& context, const TaskDeleteArguments& arguments) {
   v1::DeleteTaskRequest request;
-  request.set_queue(arguments.tasks.queue);
-  request.set_unique_key(arguments.tasks.unique_key);
+  RETURN_IF_ERROR(key_lookup::SetKey(arguments.tasks.key(), &request));
   const auto response = AwaitDeletion(context, request, arguments.dry_run);
   if (!response.ok()) return key_lookup::ExplainError(response.status());
   const std::string key = Printable(request.unique_key());
@@ -73,6 +74,7 @@ absl::StatusOr<int> DeleteTasks(CommandContext& context, const TaskDeleteArgumen
   return context.ForEach(arguments.tasks.ids, [&](const std::string& id) -> absl::Status {
     v1::DeleteTaskRequest request;
     request.set_task_id(id);
+    request.set_type(arguments.tasks.type);
     ASSIGN_OR_RETURN(v1::DeleteTaskResponse response, AwaitDeletion(context, request, arguments.dry_run));
     response.set_deleted(1);  // an older broker reports 0
     return PrintDeletion(context, response, arguments.dry_run, id, "task " + id);

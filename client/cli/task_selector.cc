@@ -11,6 +11,7 @@ namespace {
 void AddLookupOptions(CLI::App& command, TaskSelector* out) {
   CLI::Option* const queue = AddText(command, "-q,--queue", &out->queue, "QUEUE", "Look up --unique-key in this queue");
   queue->needs(AddUniqueKeyOption(command, &out->unique_key));
+  AddKeyScopeOptions(command, out);
 }
 
 }  // namespace
@@ -19,6 +20,13 @@ CLI::Option* AddUniqueKeyOption(CLI::App& command, std::string* out) {
   return AddText(command, "--unique-key", out, "KEY",
                  "Instead of an ID, use the task that holds this key, or else the newest one that had it")
       ->check(RejectEmpty)
+      ->needs("--queue");
+}
+
+void AddKeyScopeOptions(CLI::App& command, TaskSelector* out, const std::string& group_option) {
+  AddText(command, "--type", &out->type, "TYPE", "Look up the key in this type; with an ID, fail if the type differs")
+      ->check(RejectEmpty);
+  AddText(command, group_option, &out->group, "GROUP", "Look up the key in this group; '' means no group")
       ->needs("--queue");
 }
 
@@ -35,6 +43,7 @@ void AddSingleTaskSelector(CLI::App& command, TaskSelector* out, const std::stri
 
 absl::Status CheckSelector(const TaskSelector& selector) {
   if (selector.unique_key.empty()) {
+    if (selector.group) return absl::InvalidArgumentError("a group selects a task only together with --unique-key");
     return selector.ids.empty() ? absl::InvalidArgumentError("an ID is required, or --queue with --unique-key")
                                 : absl::OkStatus();
   }
@@ -44,9 +53,15 @@ absl::Status CheckSelector(const TaskSelector& selector) {
 
 absl::StatusOr<std::vector<std::string>> SelectTasks(CommandContext& context, const TaskSelector& selector) {
   RETURN_IF_ERROR(CheckSelector(selector));
+  for (size_t i = 0; !selector.type.empty() && i < selector.ids.size(); ++i) {
+    v1::GetTaskRequest request;
+    request.set_task_id(selector.ids[i]);
+    request.set_type(selector.type);
+    RETURN_IF_ERROR(Call(context, &TaskStub::GetTask, request).status());
+  }
   if (!selector.ids.empty()) return selector.ids;
   const auto call = [&](auto method, const auto& request) { return Call(context, method, request); };
-  ASSIGN_OR_RETURN(const std::string id, key_lookup::Find(selector.queue, selector.unique_key, call));
+  ASSIGN_OR_RETURN(const std::string id, key_lookup::Find(selector.key(), call));
   return std::vector<std::string>{id};
 }
 

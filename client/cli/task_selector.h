@@ -4,12 +4,14 @@
 // The tasks that a command acts on: IDs, or a queue and a unique key.
 
 #include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "CLI/CLI.hpp"
 #include "absl/status/statusor.h"
 #include "client/cli/context.h"
+#include "client/workflow.h"
 
 namespace penstock::cli {
 
@@ -17,10 +19,16 @@ struct TaskSelector {
   std::vector<std::string> ids;
   std::string queue;
   std::string unique_key;
+  std::string type;
+  std::optional<std::string> group;
+
+  UniqueKeyHolder key() const { return {queue, unique_key, type, group}; }
 };
 
 // Adds --unique-key, which rejects an empty value and needs the command's --queue option.
 CLI::Option* AddUniqueKeyOption(CLI::App& command, std::string* out);
+// Adds --type and the option for the group, which choose among the tasks with a unique key.
+void AddKeyScopeOptions(CLI::App& command, TaskSelector* out, const std::string& group_option = "--group");
 // These add the argument `name`, which is TASK or WORKFLOW, with --queue and --unique-key as its alternative.
 void AddTaskSelector(CLI::App& command, TaskSelector* out, const std::string& name = "TASK");
 void AddSingleTaskSelector(CLI::App& command, TaskSelector* out, const std::string& name = "TASK");

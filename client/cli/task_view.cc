@@ -88,6 +88,7 @@ class Story : private Facts {
     std::string state = Paint(StateWord(task_.state()), StyleOf(task_.state()), color_);
     if (task_.state() == v1::TASK_STATE_DEAD) state += fmt::format(", {}", ReasonWord(task_.dead_reason()));
     if (!task_.dead_letter_source().empty()) state += ", dead-lettered from " + Printable(task_.dead_letter_source());
+    if (!task_.superseded_by().empty()) state += ", superseded by task " + Printable(task_.superseded_by());
     if (task_.cancel_requested()) state += ", cancellation requested";
     if (task_.stuck()) state += ", stuck: the attempt was abandoned but its handler still occupies a slot";
     return state;
@@ -186,6 +187,7 @@ std::string StepOfChild(const v1::TaskParent& parent) {
 
 // What is worth saying about a task in a list.
 Cell NoteOf(const v1::Task& task) {
+  if (!task.superseded_by().empty()) return "superseded by " + task.superseded_by();
   if (task.state() == v1::TASK_STATE_DEAD) return ReasonWord(task.dead_reason());
   if (!task.dead_letter_source().empty() && task.state() != v1::TASK_STATE_RUNNING)
     return "dead-lettered from " + task.dead_letter_source();

@@ -27,6 +27,10 @@ constexpr absl::Duration kFirst = absl::Milliseconds(1);
 absl::StatusOr<v1::WaitTaskResponse> PollTask(CommandContext& context, const std::string& id, absl::Duration time) {
   absl::SleepFor(std::min(time, kRetryDelay));
   ASSIGN_OR_RETURN(v1::GetTaskResponse current, Call(context, &TaskStub::GetTask, id));
+  if (!current.task().dead_letter_source().empty() && current.task().state() != v1::TASK_STATE_DEAD) {
+    current.mutable_task()->set_state(v1::TASK_STATE_DEAD);
+    current.mutable_task()->set_dead_reason(v1::DEAD_REASON_ATTEMPTS_USED_UP);
+  }
   const v1::TaskState state = current.task().state();
   v1::WaitTaskResponse response;
   response.set_finished(state == v1::TASK_STATE_COMPLETED || state == v1::TASK_STATE_DEAD ||

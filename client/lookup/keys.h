@@ -7,12 +7,26 @@
 
 #include "absl/status/statusor.h"
 #include "client/proto_time.h"
+#include "client/workflow.h"
+#include "client/workflow_spec.h"
 #include "common/status.h"
 #include "penstock/v1/task_service.grpc.pb.h"
 
 namespace penstock::key_lookup {
 
 absl::Status Validate(const std::string& queue, const std::string& unique_key);
+
+// Sets the fields by which a request selects a task by key.
+template <class Request>
+absl::Status SetKey(const UniqueKeyHolder& key, Request* request) {
+  RETURN_IF_ERROR(RequireUtf8("type", key.type));
+  RETURN_IF_ERROR(RequireUtf8("group", key.group.value_or("")));
+  request->set_queue(key.queue);
+  request->set_unique_key(key.unique_key);
+  request->set_type(key.type);
+  if (key.group) request->set_group(*key.group);
+  return absl::OkStatus();
+}
 
 // An older broker ignores the key in a request, and reports that the task id is missing. This replaces that error.
 absl::Status ExplainError(const absl::Status& status);
@@ -22,11 +36,10 @@ absl::Status CheckListed(const v1::TaskFilter& filter, const v1::Task& task);
 
 // Returns the id of the task with the key. `call(method, request)` makes one RPC.
 template <class Call>
-absl::StatusOr<std::string> Find(const std::string& queue, const std::string& unique_key, const Call& call) {
-  RETURN_IF_ERROR(Validate(queue, unique_key));
+absl::StatusOr<std::string> Find(const UniqueKeyHolder& key, const Call& call) {
+  RETURN_IF_ERROR(Validate(key.queue, key.unique_key));
   const auto find = [&](auto method, auto request) -> absl::StatusOr<std::string> {
-    request.set_queue(queue);
-    request.set_unique_key(unique_key);
+    RETURN_IF_ERROR(SetKey(key, &request));
     const auto response = call(method, request);
     if (!response.ok()) return ExplainError(response.status());
     return response->task().task_id();

@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_CLIENT_TYPED_TASK_DEFINITION_H_
 #define PENSTOCK_CLIENT_TYPED_TASK_DEFINITION_H_
 
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -81,13 +82,15 @@ class TaskDefinition {
     return result->id;
   }
 
-  // Errors are those of Client::Wait.
+  // Errors are those of Client::Wait. FailedPrecondition: the task has another type.
   Result Wait(Client& client, TaskId id, absl::Duration timeout) const {
-    return ResultOf(client.WaitTask(id, timeout));
+    return ResultOf(client.WaitTaskOfType(id, type_, timeout));
   }
-  // Waits for the task with this unique key in the definition's queue.
-  Result WaitByKey(Client& client, const std::string& unique_key, absl::Duration timeout) const {
-    return ResultOf(client.WaitTaskByKey(queue_, unique_key, timeout));
+  // Waits for the task of the definition's queue and type that has this unique key. If several groups use the key,
+  // name one.
+  Result WaitByKey(Client& client, const std::string& unique_key, absl::Duration timeout,
+                   std::optional<std::string> group = {}) const {
+    return ResultOf(client.WaitTaskOfKey({queue_, unique_key, type_, std::move(group)}, timeout));
   }
 
   // Enqueues the task and waits for its result, which may come from the cache if the option `cache` is set.
@@ -99,7 +102,9 @@ class TaskDefinition {
   Result Fetch(Client& client, absl::Duration timeout) const { return Fetch(client, NoRequest(), timeout); }
 
   // Decodes the outcome of Client::WaitTask, WaitAsync or WaitFuture.
-  Result ResultOf(absl::StatusOr<TaskInfo> task) const { return internal::DecodeTaskResult<Response>(std::move(task)); }
+  Result ResultOf(absl::StatusOr<TaskInfo> task) const {
+    return internal::DecodeTaskResult<Response>(internal::RequireType(std::move(task), type_));
+  }
   // Decodes the outcome of Client::Fetch.
   Result ResultOf(const absl::StatusOr<FetchResult>& fetched) const {
     if (!fetched.ok()) return fetched.status();

@@ -155,6 +155,7 @@ struct SignalArguments {
   v1::SignalTaskRequest request;
   std::vector<std::string> words;  // WORKFLOW NAME [VALUE]; --unique-key replaces the first
   std::string unique_key;
+  TaskSelector scope;  // only its type and group
   std::string file;
 };
 
@@ -169,6 +170,8 @@ absl::StatusOr<v1::SignalTaskRequest> MakeSignal(const SignalArguments& argument
   v1::SignalTaskRequest request = arguments.request;
   const bool by_key = !request.queue().empty() || !arguments.unique_key.empty();
   *(by_key ? request.mutable_unique_key() : request.mutable_task_id()) = words[0];
+  request.set_type(arguments.scope.type);
+  if (arguments.scope.group) request.set_group(*arguments.scope.group);
   request.set_name(words[1]);
   if (words.size() == 2) return request;
   if (!arguments.file.empty()) return absl::InvalidArgumentError("VALUE excludes --file");
@@ -203,6 +206,7 @@ void AddSignal(const CommandGroup& group) {
            "Set the value's media type [detected: JSON, text or binary]");
   AddField(command, request, "-q,--queue QUEUE", "queue", "Look up the unique key in this queue");
   AddUniqueKeyOption(command, &arguments.unique_key)->description("Signal the workflow that holds this key");
+  AddKeyScopeOptions(command, &arguments.scope);
   AddField(command, request, "--request-id ID", "request_id",
            "Set an idempotency key: retrying with the same ID within 10 minutes sends no second signal");
 }
