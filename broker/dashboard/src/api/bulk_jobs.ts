@@ -16,7 +16,11 @@ export const sizeOf = (batches: Batch[]): number => batches.reduce((sum, { size 
 
 export const isRunning = (job: BulkJob): boolean => job.state === 'BULK_JOB_STATE_RUNNING';
 
-export function warningsOf({ warnings = [], compensatedWorkflowIds: ids = [] }: BulkJob): string[] {
+export function warningsOf(job: BulkJob): string[] {
+  const { compensatedWorkflowIds: ids = [] } = job;
+  const warnings = [...(job.warnings ?? [])];
+  if (job.superseded) warnings.push(`skipped ${job.superseded} superseded by a newer task with the same unique key`);
+  if (job.expired) warnings.push(`skipped ${job.expired} expired; redrive each from its own page`);
   const skipped = `skipped workflows whose compensation or cleanup has run; retry each from the first step that must run again: ${ids.join(', ')}`;
   return ids.length > 0 ? [...warnings, skipped] : warnings;
 }

@@ -17,6 +17,7 @@ export function redriveTask(task: Task): Action {
   const action = selectionAction('move', [task]);
   return {
     ...action,
+    offered: action.offered && !task.supersededBy,
     title: `Redrive ${taskId}`,
     text: `The task returns to ${source}, with a new ID and a new set of attempts.`,
     fields: [],

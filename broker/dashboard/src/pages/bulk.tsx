@@ -37,6 +37,8 @@ function Progress({ job, queues }: { job: BulkJob; queues: Queue[] }) {
       <small>
         {left !== undefined ? `at most ${count(left)} left` : `${count(job.seen)} scanned`}
         {job.skipped && `, ${count(job.skipped)} skipped`}
+        {job.superseded && `, ${count(job.superseded)} superseded`}
+        {job.expired && `, ${count(job.expired)} expired`}
       </small>
       {job.related?.deleted && <small>{some(num(job.related.deleted), 'child or event task')}</small>}
     </>

@@ -169,7 +169,7 @@ function Details({ task, workflow }: Story) {
   const pairs = (map: Record<string, string>) =>
     Object.keys(map).length > 0 && Object.entries(map).map((pair) => <div key={pair[0]}>{pair.join(' = ')}</div>);
   const { 'penstock-schedule': schedule, 'penstock-rerun-of': rerunOf } = headers;
-  const { deadLetterSource: source, workflowStartTime } = task;
+  const { deadLetterSource: source, supersededBy, workflowStartTime } = task;
   // Dead-lettering also increases the revision.
   const edits = (task.revision ?? 0) - (source ? 1 : 0);
   const sqs = status.value.data && sqsOnlySettings(status.value.data, queue);
@@ -180,6 +180,7 @@ function Details({ task, workflow }: Story) {
         rows={[
           ['Queue', <a href={queueHref(queue)}>{queue}</a>],
           ['Dead-lettered from', source && <a href={queueHref(source)}>{source}</a>],
+          ['Superseded by', supersededBy && <a href={taskHref(supersededBy)}>{supersededBy}</a>],
           ['Type', among('type', type)],
           ['Current step', currentStepOf(task)],
           ['Duration', workflowStartTime && <Elapsed start={workflowStartTime} end={task.endTime} />],
