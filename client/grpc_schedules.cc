@@ -84,6 +84,7 @@ ScheduleInfo ToScheduleInfo(const v1::Schedule& schedule) {
   info.overlap = static_cast<Overlap>(schedule.overlap());
   info.note = schedule.note();
   info.paused = schedule.paused();
+  info.suspended = schedule.suspended();
   info.next_times = ToTimes(schedule.next_times());
   if (schedule.has_last_tick_time()) info.last_tick_time = FromProto(schedule.last_tick_time());
   if (const auto task = TaskId::Parse(schedule.last_task_id()); task) info.last_task = *task;

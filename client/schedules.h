@@ -69,6 +69,7 @@ struct ScheduleInfo {
   uint64_t missed_total = 0;   // ticks that came while the broker was away
   uint64_t failed_total = 0;   // ticks whose task was refused
   std::string error = {};      // of the last tick
+  bool suspended = false;      // it does not fire, because the workers' code no longer declares it
 };
 
 // The headers of a task that a schedule made: its schedule's name, and its tick's time (RFC 3339, UTC).

@@ -75,7 +75,7 @@ namespace {
 // As many as the broker's limits.tasks_per_worker gives one worker by default.
 constexpr int kTasksMax = 1'000;
 
-// Start waits this long for the periodic tasks, so that the broker's welcome can warn about a renamed schedule.
+// Start waits this long for the periodic tasks, so that their schedules usually exist when it returns.
 constexpr absl::Duration kUpsertWait = absl::Seconds(1);
 // Failure hooks get at least this long after the drain.
 constexpr absl::Duration kHookGrace = absl::Seconds(5);

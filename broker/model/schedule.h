@@ -8,7 +8,6 @@
 #include <memory>
 #include <optional>
 #include <string>
-#include <vector>
 
 #include "broker/model/task_terms.h"
 #include "broker/model/types.h"
@@ -69,14 +68,6 @@ struct ScheduleChange {
   std::optional<bool> paused;  // of a new one
 };
 
-// The latest worker that declared a schedule in its code; see core/declarations/declared_schedules.h.
-struct ScheduleDeclarer {
-  SessionNumber session;
-  // Sorted samples of the hashes of their names.
-  std::vector<uint32_t> queues;
-  std::vector<uint32_t> types;
-};
-
 // A schedule as operators see it.
 struct ScheduleView {
   std::string name;
@@ -85,7 +76,7 @@ struct ScheduleView {
   bool paused = false;
   Time create_time = 0;
   Time update_time = 0;
-  Time next = kNever;  // kNever: paused, or there is none any more
+  Time next = kNever;  // kNever: stopped, or there is none any more
   Time last_tick = 0;  // that made a task; 0: none yet
   TaskId last_task;
   uint64_t fired_total = 0;
@@ -94,7 +85,11 @@ struct ScheduleView {
   uint64_t failed_total = 0;
   std::string error;  // of the last tick
   Time error_time = 0;
-  std::shared_ptr<const ScheduleDeclarer> declarer = nullptr;
+  // See core/declarations/declared_schedules.h.
+  SessionNumber declarer = {};  // the latest worker that declared it in its code; empty: none
+  bool suspended = false;
+
+  bool stopped() const { return paused || suspended; }
 };
 
 inline TickSpec ToTickSpec(const ScheduleTimes& times, Time anchor) {

@@ -233,7 +233,7 @@ void AddSchedules(const std::vector<ScheduleView>& schedules, Time now, Families
   }
   out->Start("penstock_schedule_late_seconds", "Time by which the schedule's next tick is overdue.");
   for (const auto& [name, gauges] : by_label) out->Add({{"schedule", name}}, static_cast<double>(gauges.late) / 1e6);
-  out->Start("penstock_schedule_failing", "1 if the schedule is suspended or its last tick failed to enqueue a task.");
+  out->Start("penstock_schedule_failing", "1 if the schedule has stalled or its last tick failed to enqueue a task.");
   for (const auto& [name, gauges] : by_label) out->Add({{"schedule", name}}, gauges.failing);
 }
 

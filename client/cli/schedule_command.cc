@@ -59,6 +59,7 @@ const std::string& TypeOrWorkflowName(const v1::TaskSpec& task) {
 Cell StateOf(const v1::Schedule& schedule) {
   const bool ended = schedule.next_times().empty();
   if (schedule.paused()) return {"paused", Style::kYellow};
+  if (schedule.suspended()) return {"suspended", Style::kYellow};
   if (!schedule.error().empty()) return {ended ? "waits" : "failing", Style::kRed};
   return ended ? Cell("ended", Style::kYellow) : Cell("active");
 }
@@ -70,6 +71,7 @@ std::string RenderSchedule(const CommandContext& context, const v1::Schedule& sc
   Facts facts(11);
   facts.Add("schedule", Paint(schedule.name(), Style::kBold, context.Color()));
   facts.Add("state", Paint(state.text, state.style, context.Color()));
+  if (schedule.suspended()) facts.Add("", "the workers no longer declare it; declare it again, resume it or delete it");
   if (!schedule.error().empty()) {
     facts.Add("error", Paint(Printable(schedule.error()), Style::kRed, context.Color()) +
                            fmt::format(" ({})", Relative(FromProto(schedule.error_time()), now)));
@@ -390,7 +392,8 @@ void AddScheduleCommands(const CommandGroup& root) {
   };
   add_steering("pause", "Stop enqueueing tasks until the schedule is resumed", &ScheduleStub::PauseSchedule,
                said("paused"));
-  add_steering("resume", "Resume a schedule from its next run time", &ScheduleStub::ResumeSchedule, said("resumed"));
+  add_steering("resume", "Resume a paused or suspended schedule from its next run time", &ScheduleStub::ResumeSchedule,
+               said("resumed"));
   add_steering("run", "Enqueue a task now and print its ID, without affecting the next run",
                &ScheduleStub::RunScheduleNow,
                [](const auto&, const v1::RunScheduleNowResponse& response) { return response.task_id(); });

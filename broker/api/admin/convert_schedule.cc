@@ -219,6 +219,7 @@ void ToProto(const ScheduleView& schedule, ScheduleDetail detail, v1::Schedule* 
   out->set_overlap(static_cast<v1::Overlap>(definition.overlap));
   out->set_note(definition.note);
   out->set_paused(schedule.paused);
+  out->set_suspended(schedule.suspended);
   SetTimestamp(schedule.create_time, out->mutable_create_time());
   SetTimestamp(schedule.update_time, out->mutable_update_time());
   if (schedule.next != kNever) {

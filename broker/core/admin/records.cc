@@ -93,11 +93,8 @@ records::ScheduleProgressRecord ToProgressRecord(const ScheduleView& schedule, c
   record.set_failed_total(schedule.failed_total);
   record.set_error(schedule.error);
   record.set_error_time(schedule.error_time);
-  if (const auto& declarer = schedule.declarer) {
-    record.set_declarer_session(declarer->session.value());
-    record.mutable_declarer_queues()->Assign(declarer->queues.begin(), declarer->queues.end());
-    record.mutable_declarer_types()->Assign(declarer->types.begin(), declarer->types.end());
-  }
+  record.set_declarer_session(schedule.declarer.value());
+  record.set_suspended(schedule.suspended);
   return record;
 }
 
@@ -130,11 +127,8 @@ void ReadRecord(const records::ScheduleProgressRecord& record, ScheduleView* sch
   schedule->failed_total = record.failed_total();
   schedule->error = record.error();
   schedule->error_time = record.error_time();
-  if (record.declarer_session() == 0) return;
-  schedule->declarer = std::make_shared<const ScheduleDeclarer>(
-      ScheduleDeclarer{SessionNumber(record.declarer_session()),
-                       {record.declarer_queues().begin(), record.declarer_queues().end()},
-                       {record.declarer_types().begin(), record.declarer_types().end()}});
+  schedule->declarer = SessionNumber(record.declarer_session());
+  schedule->suspended = record.suspended();
 }
 
 records::ThrottleRecord ToRecord(const ThrottleView& throttle, ThrottleId id, const std::string& newer) {

@@ -6,7 +6,6 @@
 #include "broker/core/admin/records.h"
 #include "broker/core/declarations/fingerprint.h"
 #include "broker/core/state/checkpoint.h"
-#include "broker/core/warnings/warnings.h"
 #include "common/status.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
@@ -22,6 +21,8 @@ constexpr Span kOnTime = kMinute;
 constexpr int kMissedCounted = 1'000;
 // Less than the shortest interval, so that a schedule can catch up at one task per retry.
 constexpr Span kCatchUpRetry = 250 * kMilli;
+// Bounds the work of a tick among many equal schedules.
+constexpr int kTwinsSearched = 64;
 
 NewTask ViewOf(const ScheduledTask& task) {
   NewTask view;
@@ -57,13 +58,14 @@ absl::Status Schedules::Restore(const StoreReader& store) {
     schedule->newer_progress = IfNewer(progress);
     bytes_ += view.definition->task.bytes();
     schedule->fingerprint = declarations::Fingerprint(*view.definition);
+    by_fingerprint_[{schedule->fingerprint, view.name}] = &view;
     auto ticks = Ticks::Make(ToTickSpec(view.definition->times, view.anchor));
     if (ticks.ok()) {
       schedule->ticks = *std::move(ticks);
       SetNext(schedule.get(), view.next);
     } else {
       view.error =
-          fmt::format("the schedule is suspended: {}; fix the cause and restart the broker, or update the schedule",
+          fmt::format("the schedule has stopped: {}; fix the cause and restart the broker, or update the schedule",
                       ToStd(ticks.status().message()));
       view.error_time = context_.now.wall;
       context_.Fact(LogFact::Kind::kScheduleFailed, FormatLogMessage("schedule={} {}", view.name, view.error));
@@ -110,11 +112,14 @@ absl::Status Schedules::Change(const ScheduleCommand& command, ScheduleReply* re
       context_.Fact(LogFact::Kind::kScheduleChanged, FormatLogMessage("paused schedule={}", command.name));
       break;
     case ScheduleVerb::kResume:
-      if (!view.paused) break;
+      if (!view.stopped()) break;
       if (!schedule->ticks) return absl::FailedPreconditionError(view.error);
-      view.paused = false;
-      SetNext(schedule, NextTick(*schedule, context_.WallNow()));
-      PutProgress(*schedule);
+      if (!std::exchange(view.paused, false)) {
+        // The operator takes the schedule over from the workers.
+        view.suspended = false;
+        view.declarer = SessionNumber();
+      }
+      Restart(schedule);
       context_.Fact(LogFact::Kind::kScheduleChanged, FormatLogMessage("resumed schedule={}", command.name));
       break;
     case ScheduleVerb::kRunNow: {
@@ -126,6 +131,7 @@ absl::Status Schedules::Change(const ScheduleCommand& command, ScheduleReply* re
     case ScheduleVerb::kDelete:
       SetNext(schedule, kNever);
       bytes_ -= view.definition->task.bytes();
+      by_fingerprint_.erase({schedule->fingerprint, view.name});
       context_.commit.Delete(Family::kMeta, context_.keys.Schedule(command.name));
       context_.commit.Delete(Family::kMeta, context_.keys.ScheduleProgress(command.name));
       schedules_.erase(schedules_.find(command.name));
@@ -188,18 +194,23 @@ absl::Status Schedules::Update(const ScheduleChange& change, Schedule* schedule)
                         "the key until it ends, so the next one would be rejected; omit unique_key");
   }
   // The same times go on with the ticks they had.
-  if (change.times && (*change.times != definition->times || !schedule->ticks)) {
-    definition->times = *change.times;
-    const Time anchor = change.times->start != 0 ? change.times->start : context_.WallNow();
-    ASSIGN_OR_RETURN(schedule->ticks, Ticks::Make(ToTickSpec(*change.times, anchor)));
+  const bool new_times = change.times && (*change.times != definition->times || !schedule->ticks);
+  if (new_times) definition->times = *change.times;
+  const uint64_t fingerprint = declarations::Fingerprint(*definition);
+  if (new_times) {
+    // A renamed interval keeps its rhythm.
+    const ScheduleView* twin = FindTwin(view, fingerprint);
+    const Time first = twin != nullptr ? twin->anchor : context_.WallNow();
+    const Time anchor = definition->times.start != 0 ? definition->times.start : first;
+    ASSIGN_OR_RETURN(schedule->ticks, Ticks::Make(ToTickSpec(definition->times, anchor)));
     view.anchor = anchor;
     view.error.clear();
-    if (!view.paused) SetNext(schedule, NextTick(*schedule, context_.WallNow()));
-    PutProgress(*schedule);
+    Restart(schedule);
   }
   bytes_ += definition->task.bytes() - view.definition->task.bytes();
   view.definition = std::move(definition);
-  schedule->fingerprint = declarations::Fingerprint(*view.definition);
+  by_fingerprint_.erase({std::exchange(schedule->fingerprint, fingerprint), view.name});
+  by_fingerprint_[{fingerprint, view.name}] = &view;
   view.update_time = context_.now.wall;
   PutDefinition(*schedule);
   return absl::OkStatus();
@@ -215,19 +226,50 @@ void Schedules::Answer(const ListSchedulesCommand& command) {
   context_.ReplyTo(command.ticket, std::move(reply));
 }
 
-void Schedules::ForEachActive(absl::FunctionRef<void(const ScheduleView&, uint64_t)> visit) const {
-  for (const auto& [name, schedule] : schedules_) {
-    if (schedule->view.next != kNever) visit(schedule->view, schedule->fingerprint);
+// --- what workers declare ---
+
+void Schedules::ForEach(absl::FunctionRef<void(const ScheduleView&, uint64_t)> visit) const {
+  for (const auto& [name, schedule] : schedules_) visit(schedule->view, schedule->fingerprint);
+}
+
+void Schedules::Declare(std::string_view name, SessionNumber worker) {
+  Schedule* schedule = Find(name);
+  ScheduleView& view = schedule->view;
+  const bool is_first = view.declarer.empty();
+  view.declarer = std::max(view.declarer, worker);
+  if (std::exchange(view.suspended, false)) {
+    Restart(schedule);
+    context_.Fact(LogFact::Kind::kScheduleChanged, FormatLogMessage("resumed schedule={}", name));
+  } else if (is_first) {
+    // The next tick stores a later worker, so that starting a pool does not rewrite each schedule once per worker.
+    PutProgress(*schedule);
   }
 }
 
-void Schedules::SetDeclarer(std::string_view name, ScheduleDeclarer declarer) {
+void Schedules::Suspend(std::string_view name) {
   Schedule* schedule = Find(name);
-  auto& current = schedule->view.declarer;
-  const bool same_code = current != nullptr && current->queues == declarer.queues && current->types == declarer.types;
-  current = std::make_shared<const ScheduleDeclarer>(std::move(declarer));
-  // The next tick stores a new session, so that starting a pool does not rewrite each schedule once per worker.
-  if (!same_code) PutProgress(*schedule);
+  schedule->view.suspended = true;
+  schedule->view.error.clear();
+  SetNext(schedule, kNever);
+  PutProgress(*schedule);
+  context_.Fact(LogFact::Kind::kScheduleChanged, FormatLogMessage("suspended schedule={}", name));
+}
+
+const ScheduleView* Schedules::FindTwin(const ScheduleView& view, uint64_t fingerprint) const {
+  const ScheduleView* latest = nullptr;
+  auto next = by_fingerprint_.lower_bound({fingerprint, ""});
+  for (int i = 0; i < kTwinsSearched && next != by_fingerprint_.end() && next->first.first == fingerprint; ++i) {
+    const ScheduleView* other = (next++)->second;
+    if (other->declarer != view.declarer && (latest == nullptr || other->last_tick > latest->last_tick)) latest = other;
+  }
+  return latest;
+}
+
+bool Schedules::CoversTick(const ScheduleView& twin, Time tick) const {
+  if (twin.last_tick == tick) return true;
+  // Intervals that began at different times have no tick in common.
+  const Span period = twin.definition->times.interval;
+  return twin.next != kNever && twin.last_tick > tick - period && twin.last_tick <= context_.WallNow();
 }
 
 // --- ticks ---
@@ -257,9 +299,9 @@ void Schedules::OnClockSet(Span by) {
       schedule->ticks = *std::move(ticks);
       // Without a next one its end seemed to have passed.
       const Time from = view.next == kNever ? context_.WallNow() : view.next + by - 1;
-      if (!view.paused) SetNext(schedule.get(), NextTick(*schedule, from));
+      if (!view.stopped()) SetNext(schedule.get(), NextTick(*schedule, from));
       PutDefinition(*schedule);
-    } else if (view.paused) {
+    } else if (view.stopped()) {
       continue;
     } else if (by > 0 && view.next <= view.last_tick && view.last_tick <= context_.WallNow()) {
       // The clock had gone back, and is put right. (A last tick that is still to come is from a clock that was ahead.)
@@ -307,7 +349,11 @@ int Schedules::PassTick(Schedule* schedule) {
 
 bool Schedules::Fire(Schedule* schedule, Time tick, bool may_retry) {
   ScheduleView& view = schedule->view;
-  auto task = MakeTask(schedule, tick);
+  const ScheduleView* twin = FindTwin(view, schedule->fingerprint);
+  if (twin != nullptr && twin->last_tick > view.last_tick) view.last_task = twin->last_task;  // for the overlap policy
+  const absl::StatusOr<TaskId> task = twin != nullptr && CoversTick(*twin, tick)
+                                          ? absl::AlreadyExistsError("a twin has made the task")
+                                          : MakeTask(schedule, tick);
   if (task.ok()) return true;
   if (absl::IsAlreadyExists(task.status())) {
     ++view.skipped_total;
@@ -320,14 +366,10 @@ bool Schedules::Fire(Schedule* schedule, Time tick, bool may_retry) {
     context_.Fact(LogFact::Kind::kScheduleFailed,
                   FormatLogMessage("schedule={} tick={} error={}", view.name, TimeText(tick), view.error));
   }
-  if (may_retry && RetryAfterOf(task.status()).value_or(absl::ZeroDuration()) > absl::ZeroDuration()) return false;
-  ++view.failed_total;
-  if (const QueueState* queue = context_.state.FindQueue(view.definition->task.queue)) {
-    warnings::Raise(context_, *queue, "lost-tick", view.name, [&] {
-      return fmt::format("schedule {0} lost its tick of {1} ({2}); to make up for it, run `penstock schedule run {0}`",
-                         view.name, TimeText(tick), view.error);
-    });
-  }
+  const bool is_draining = absl::IsFailedPrecondition(task.status());
+  const bool is_full = RetryAfterOf(task.status()).value_or(absl::ZeroDuration()) > absl::ZeroDuration();
+  if (may_retry && (is_draining || is_full)) return false;
+  ++(is_draining ? view.missed_total : view.failed_total);
   return true;
 }
 
@@ -361,6 +403,7 @@ absl::StatusOr<TaskId> Schedules::MakeTask(Schedule* schedule, Time tick) {
   task.spec = spec;
   task.check_headers = true;
   const std::vector<NewTask> tasks = {task};
+  RETURN_IF_ERROR(enqueuer_.CheckCosts(tasks, ""));
   // A task is not given up for one that cannot be taken.
   // It is admitted by the buckets of derived tasks, so that the team's producers cannot starve its schedules.
   const std::vector<quota::Account*> accounts = context_.quotas.Covering(task.queue);
@@ -403,6 +446,11 @@ void Schedules::SetNext(Schedule* schedule, Time next, Time retry_time) {
   view.next = next;
   schedule->retry_time = retry_time;
   if (next != kNever) due_.emplace(schedule->due(), view.name);
+}
+
+void Schedules::Restart(Schedule* schedule) {
+  if (schedule->ticks && !schedule->view.stopped()) SetNext(schedule, NextTick(*schedule, context_.WallNow()));
+  PutProgress(*schedule);
 }
 
 void Schedules::PutDefinition(const Schedule& schedule) {

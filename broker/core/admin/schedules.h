@@ -42,10 +42,12 @@ class Schedules {
   void Answer(const ListSchedulesCommand& command);
 
   size_t size() const { return schedules_.size(); }
-  // Visits the schedules that have a next tick, each with its declarations::Fingerprint.
-  void ForEachActive(absl::FunctionRef<void(const ScheduleView&, uint64_t fingerprint)> visit) const;
+  // Visits each schedule with its declarations::Fingerprint.
+  void ForEach(absl::FunctionRef<void(const ScheduleView&, uint64_t fingerprint)> visit) const;
+  // Notes that a connected worker declares the schedule, which ends a suspension. REQUIRES: the schedule exists.
+  void Declare(std::string_view name, SessionNumber worker);
   // REQUIRES: the schedule exists.
-  void SetDeclarer(std::string_view name, ScheduleDeclarer declarer);
+  void Suspend(std::string_view name);
 
   // False: there is more to do at this moment. Before anything looks at lanes.
   bool Tick() { return NextTick() > context_.WallNow() || PassTicks(); }
@@ -65,7 +67,7 @@ class Schedules {
     std::string newer_record;
     std::string newer_progress;
     uint64_t fingerprint = 0;
-    Time retry_time = 0;  // of the next tick, which found its queue full; 0: it has not been tried
+    Time retry_time = 0;  // of the next tick, which found its queue full or draining; 0: it has not been tried
     Time first_try = 0;   // of that tick, on the elapsed clock
 
     Time due() const { return retry_time != 0 ? retry_time : view.next; }
@@ -82,6 +84,14 @@ class Schedules {
   bool Fire(Schedule* schedule, Time tick, bool may_retry);
   // AlreadyExists: the task before it is not finished, or its unique key is taken. Otherwise as the enqueue says.
   absl::StatusOr<TaskId> MakeTask(Schedule* schedule, Time tick);
+
+  // Of the schedule's twins, the one that made a task last, or null. Twins have the same fingerprint, and a worker has
+  // declared at least one of them. Schedules that one worker declares together are deliberate, and no twins.
+  const ScheduleView* FindTwin(const ScheduleView& view, uint64_t fingerprint) const;
+  // Whether the twin has made the task of this tick.
+  bool CoversTick(const ScheduleView& twin, Time tick) const;
+  // Continues with the next future tick, unless the schedule is still stopped.
+  void Restart(Schedule* schedule);
 
   Schedule* Find(std::string_view name);
   // Of all schedules.
@@ -101,7 +111,8 @@ class Schedules {
   absl::btree_map<std::string, std::unique_ptr<Schedule>, std::less<>> schedules_;
   // Those that have a next tick, by Schedule::due and their name.
   absl::btree_set<std::pair<Time, std::string_view>> due_;
-  size_t bytes_ = 0;  // of all tasks held
+  absl::btree_map<std::pair<uint64_t, std::string_view>, const ScheduleView*> by_fingerprint_;  // and name
+  size_t bytes_ = 0;                                                                            // of all tasks held
   tenancy::SharedLimit count_limit_{context_, context_.options.max_schedules};
   tenancy::SharedLimit byte_limit_{context_, context_.options.max_schedule_bytes};
 };

@@ -5,32 +5,30 @@
 #include <map>
 #include <set>
 #include <string>
-#include <utility>
+#include <string_view>
 #include <vector>
 
+#include "absl/container/flat_hash_set.h"
 #include "broker/core/admin/schedules.h"
 #include "broker/core/dispatch/sessions.h"
 
 namespace penstock::broker::declarations {
 
-// Warns about a schedule that outlives its declaration in the workers' code. Its workers may just be down, so a
-// schedule that no connected worker declares gets a warning only with one of these signs:
-//  - A newer worker resembles the last one that declared it.
-//  - A worker declares a twin, which has another name but the same timing and task. This also finds the schedules of
-//    libraries that did not report their declarations.
+// Suspends a schedule that outlives its declaration in the workers' code, and resumes it when it is declared again. Its
+// workers may just be down, so a schedule that no connected worker declares is suspended only with one of these signs:
+//  - A worker that is newer than its last declarer handles its task.
+//  - A worker declares a twin, which has another name but the same timing and task.
 class DeclaredSchedules {
  public:
-  DeclaredSchedules(CoreContext& context, Sessions& sessions, Enqueuer& enqueuer, Schedules& schedules)
-      : context_(context), sessions_(sessions), enqueuer_(enqueuer), schedules_(schedules) {}
+  DeclaredSchedules(CoreContext& context, Sessions& sessions, Schedules& schedules)
+      : context_(context), sessions_(sessions), schedules_(schedules) {}
 
-  // REQUIRES: the queues are restored.
-  void Restore();
-  void AddWorker(const OpenSessionCommand& hello, SessionWelcome* welcome);
+  void AddWorker(const OpenSessionCommand& hello, SessionNumber worker);
   // A schedule has changed, or a worker has left.
   void CheckSoon();
-  // Needs no deadline, because each tick of a schedule causes a step.
+  // Needs no deadline, because the heartbeats of workers cause steps, and nothing changes without workers.
   void Tick() {
-    if (context_.now.elapsed >= next_check_) Check(nullptr);
+    if (context_.now.elapsed >= next_check_) Check();
   }
 
  private:
@@ -38,31 +36,32 @@ class DeclaredSchedules {
   struct Code {
     std::vector<std::string> schedules;
     std::vector<std::string> queues;
-    std::vector<uint32_t> queue_hashes;
-    std::vector<uint32_t> type_hashes;
+    std::vector<std::string> types;
 
     friend auto operator<=>(const Code&, const Code&) = default;
   };
   using Pools = std::map<Code, std::set<SessionNumber>>;
   using Pool = Pools::value_type;
-  struct Survey;
+  // What the connected workers declare.
+  struct Declared {
+    absl::flat_hash_set<const ScheduleView*> schedules;
+    absl::flat_hash_set<uint64_t> fingerprints;  // of those that have a next tick
+  };
 
-  // `welcome` is null, or receives the warnings that concern its worker.
-  void Check(SessionWelcome* welcome);
-  // Also stores the declarer of each declared schedule.
-  Survey TakeSurvey(SessionNumber newcomer);
-  // With access control, a worker neither affects nor learns about the schedules of other queues.
-  bool MaySee(const Pool& pool, const ScheduleView& schedule) const;
-  bool ReplacesDeclarer(const Pool& pool, const ScheduleView& schedule) const;
-  void WarnNewcomer(const Survey& survey, const ScheduleView& schedule, uint64_t fingerprint, SessionWelcome* welcome);
+  void Check();
+  // Also tells each schedule who declares it.
+  Declared CollectDeclared();
+  // With access control, a worker does not affect the schedules of other queues.
+  bool MayDeclare(const Pool& pool, const ScheduleView& schedule) const;
+  // For a workflow graph, handling one of its steps suffices.
+  bool HasNewerHandler(const ScheduleView& schedule) const;
+  bool HasHandlerAfter(SessionNumber worker, std::string_view queue, std::string_view type) const;
 
   CoreContext& context_;
   Sessions& sessions_;
-  Enqueuer& enqueuer_;
   Schedules& schedules_;
   Pools pools_;
-  std::set<std::pair<std::string, std::string>> warned_;  // queue and schedule
-  Span last_check_ = 0;                                   // elapsed time
+  Span last_check_ = 0;  // elapsed time
   Span next_check_ = 0;
 };
 

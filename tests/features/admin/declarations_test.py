@@ -1,15 +1,13 @@
 #!/usr/bin/python3
-"""Warnings about the schedules and hooks that workers declare."""
+"""The schedules and hooks that workers declare."""
 
 from collections.abc import Iterable
 from typing import Any
 
 from admin_case import HOUR, AdminCase, rule
 from harness.broker import GrpcStream
-from harness.messages import child
+from harness.messages import child, graph, step
 from harness.tiers import main
-
-CODE = "undeclared-schedule"
 
 
 class Worker:
@@ -27,71 +25,106 @@ class Worker:
 
 
 class Schedules(AdminCase):
-    def test_a_rename_in_a_rolling_deploy(self) -> None:
+    def suspended(self) -> list[str]:
+        return [one["name"] for one in self.call("ListSchedules")["schedules"] if one.get("suspended")]
+
+    def fired(self) -> int:
+        return sum(int(one.get("firedTotal", 0)) for one in self.call("ListSchedules")["schedules"])
+
+    def test_a_rename_in_a_rolling_deploy_fires_each_tick_once(self) -> None:
         self.with_clock()
-        self.configure("q")
         self.schedule("old")
         old = Worker(self, "old")
-        self.schedule("new")
-        self.assertEqual(Worker(self, "new").warnings, [(CODE, "old")])
-        self.assertEqual(self.warned(CODE), [])
+        self.b.advance(HOUR // 2)
+        self.schedule("renamed")
+        Worker(self, "renamed", types="x")
+        for tick in 1, 2:
+            self.b.advance(HOUR)
+            self.assertEqual((self.fired(), self.suspended()), (tick, []))
         old.stop()
-        self.assertEqual(self.warned(CODE), ["old"])
-        self.call("DeleteSchedule", name="old")
-        self.assertEqual(self.warned(CODE), [])
+        self.b.advance(HOUR // 2)
+        self.assertEqual((self.fired(), self.suspended()), (3, ["old"]))
 
-    def test_a_rename_of_an_unreported_schedule_with_an_upsert_after_the_hello(self) -> None:
+    def test_twins_share_the_overlap_policy(self) -> None:
+        self.with_clock()
+        for name in "old", "new":
+            self.schedule(name, times={"cron": "@hourly"}, overlap="OVERLAP_SKIP")
+            Worker(self, name)
+        for _ in range(3):
+            self.b.advance(HOUR)
+        self.assertEqual(self.fired(), 1)
+
+    def test_an_undeclared_twin_with_another_rhythm_fires_once_per_interval(self) -> None:
         self.with_clock()
         self.schedule("old")
+        self.b.advance(HOUR // 2)
         Worker(self, "new")
         self.schedule("new")
-        self.assertEqual(self.warned(CODE), ["old"])
-        self.call("DeleteSchedule", name="new")
-        self.assertEqual(self.warned(CODE), [])
+        for _ in range(6):
+            self.b.advance(HOUR // 2)
+        self.assertEqual((self.fired(), self.suspended()), (3, []))
+
+    def test_deliberate_twins_both_fire(self) -> None:
+        self.with_clock()
+        for name in "ab":
+            self.schedule(name)
+            self.schedule(f"manual-{name}", task=child("manual"))
+        Worker(self, "a", "b")
+        self.b.advance(HOUR)
+        self.assertEqual(self.fired(), 4)
 
     def test_a_removal_and_its_rollback_across_restarts(self) -> None:
         self.on_disk()
         self.schedule("report")
-        Worker(self, "report", types="abc").stop()
+        Worker(self, "report").stop()
         self.crash()
-        new = Worker(self, types="ab")
-        self.assertEqual(new.warnings, [(CODE, "report")])
-        new.stop()
+        Worker(self).stop()
         self.crash()
-        self.assertEqual(self.warned(CODE), ["report"])
-        self.assertEqual(Worker(self, "report", types="abc").warnings, [])
-        self.assertEqual(self.warned(CODE), [])
+        self.call("UpdateSchedule", name="report", times={"interval": "1s"})
+        self.assertEqual(self.suspended(), ["report"])
+        self.assertNotIn("nextTimes", self.call("GetSchedule", name="report")["schedule"])
+        Worker(self, "report")
+        self.assertEqual(self.suspended(), [])
+        self.take("c")
+
+    def test_a_removed_workflow_schedule(self) -> None:
+        self.with_clock()
+        self.schedule("flow", task={"queue": "q", **graph(step("c"))})
+        Worker(self, "flow").stop()
+        Worker(self)
+        self.b.advance(HOUR)
+        self.assertEqual((self.fired(), self.suspended()), (0, ["flow"]))
 
     def test_a_declarer_may_reconnect_after_a_restart(self) -> None:
         self.on_disk()
         self.schedule("report")
         Worker(self, "report")
         self.crash()
-        self.assertEqual(Worker(self).warnings, [])
+        Worker(self)
+        self.assertEqual(self.suspended(), [])
 
-    def test_no_false_alarms(self) -> None:
+    def test_unrelated_and_older_workers_suspend_nothing(self) -> None:
         self.with_clock()
         self.schedule("report")
         self.schedule("other-payload", task=child(payloadJson=1))
         self.schedule("other-tenant", task=child(headers={"tenant": "acme"}))
-        self.schedule("other-time", times={"cron": "@daily"})
-        workers = [Worker(self), Worker(self, "report")]
-        workers[1].stop()
-        workers += [Worker(self, types="x"), Worker(self, queues=["other"]), Worker(self, declaredSchedules=None)]
+        Worker(self)
+        Worker(self, "report").stop()
+        Worker(self, types="x")
+        Worker(self, queues=["other"])
+        Worker(self, declaredSchedules=None)
         self.b.advance(HOUR)
-        self.assertEqual([worker.warnings for worker in workers], [[]] * 5)
-        self.assertEqual(self.warned(CODE), [])
+        self.assertEqual((self.fired(), self.suspended()), (3, []))
 
-    def test_pausing_or_ignoring_answers_the_warning(self) -> None:
+    def test_an_operator_takes_over_a_suspended_schedule(self) -> None:
         self.with_clock()
         self.schedule("report")
         Worker(self, "report").stop()
         Worker(self)
-        for method, expected in (("PauseSchedule", []), ("ResumeSchedule", ["report"])):
-            self.call(method, name="report")
-            self.assertEqual(self.warned(CODE), expected)
-        self.call("DismissWarning", queue="q", code=CODE, ignore=True)
-        self.assertEqual((Worker(self).warnings, self.warned(CODE)), ([], []))
+        self.assertEqual(self.suspended(), ["report"])
+        self.call("ResumeSchedule", name="report")
+        self.b.advance(HOUR)
+        self.assertEqual((self.fired(), self.suspended()), (1, []))
 
     def test_teams_with_the_same_schedule_name(self) -> None:
         self.on_disk(access=[rule("ann", "ann"), rule("bob", "bob")])
@@ -100,7 +133,10 @@ class Schedules(AdminCase):
             self.schedule("report", task=child(queue=team))
             worker = Worker(self, "report", queues=[team])
         worker.stop()
-        self.assertEqual(Worker(self, queues=["bob"]).warnings, [(CODE, "report@bob")])
+        Worker(self, queues=["bob"])
+        self.assertEqual(len(self.suspended()), 1)
+        self.token = "ann"
+        self.assertEqual(self.suspended(), [])
 
 
 class DeadHooks(AdminCase):

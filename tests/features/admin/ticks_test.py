@@ -27,9 +27,9 @@ class Ticks(AdminCase):
         self.await_rejection()
         self.take("filler").complete()
         self.b.advance(60)
-        self.assertEqual((self.totals(), self.warned("lost-tick")), ([1, 0, 0], []))
+        self.assertEqual(self.totals(), [1, 0, 0])
 
-    def test_a_tick_is_lost_when_the_next_is_due_and_its_warning_outlasts_a_success(self) -> None:
+    def test_a_tick_is_lost_when_the_next_is_due(self) -> None:
         self.with_clock()
         self.fill()
         self.schedule("s")
@@ -38,7 +38,7 @@ class Ticks(AdminCase):
             self.await_rejection()
         self.take("filler").complete()
         self.b.advance(60)
-        self.assertEqual((self.totals(), self.warned("lost-tick")), ([1, 1, 0], ["s"]))
+        self.assertEqual(self.totals(), [1, 1, 0])
 
     def test_catch_up_all_keeps_a_waiting_tick_through_a_crash(self) -> None:
         self.on_disk()
@@ -50,13 +50,25 @@ class Ticks(AdminCase):
         self.take("c").complete()
         self.assertEqual(self.totals()[1:], [0, 0])
 
-    def test_a_draining_queue_loses_the_tick(self) -> None:
+    def test_the_latest_tick_waits_while_the_queue_drains(self) -> None:
         self.with_clock()
         self.configure("q")
         self.call("DrainQueue", name="q")
         self.schedule("s")
-        self.b.advance(HOUR)
-        self.assertEqual((self.totals(), self.warned("lost-tick")), ([0, 1, 0], ["s"]))
+        for _ in range(2):
+            self.b.advance(HOUR)
+            self.await_rejection()
+        self.call("ResumeQueue", name="q")
+        self.b.advance(60)
+        self.assertEqual(self.totals(), [1, 0, 1])
+
+    def test_another_rejection_stays_visible(self) -> None:
+        self.with_clock()
+        self.call("CreateThrottle", throttle={"name": "gpus", "unit": "gpus", "maxRunning": 1})
+        self.schedule("s", task=child(namedCosts={"gpus": 2}))
+        self.b.advance(HOUR + 600)
+        self.assertEqual(self.totals(), [0, 1, 0])
+        self.assertIn("can never fit", self.call("GetSchedule", name="s")["schedule"]["error"])
 
 
 if __name__ == "__main__":

@@ -19,19 +19,22 @@ export const runSchedule = ({ name = '', task = {} }: Schedule): Action => ({
   },
 });
 
-export const pauseOrResumeSchedule = ({ name = '', task, paused }: Schedule): Action => ({
-  offered: mayChange('operate', task?.queue),
-  verb: paused ? 'Resume' : 'Pause',
-  title: `${paused ? 'Resume' : 'Pause'} ${name}`,
-  text: paused
-    ? 'The schedule continues with its next run. Runs missed during the pause are skipped.'
-    : 'The schedule enqueues no tasks until it is resumed. Existing tasks are not affected.',
-  line: () => command(paused ? 'schedule resume' : 'schedule pause', [name]),
-  async run() {
-    await call(paused ? 'ScheduleService/ResumeSchedule' : 'ScheduleService/PauseSchedule', { name });
-    return { text: `${paused ? 'Resumed' : 'Paused'} ${name}.` };
-  },
-});
+export function pauseOrResumeSchedule({ name = '', task, paused, suspended }: Schedule): Action {
+  const stopped = !!paused || !!suspended;
+  return {
+    offered: mayChange('operate', task?.queue),
+    verb: stopped ? 'Resume' : 'Pause',
+    title: `${stopped ? 'Resume' : 'Pause'} ${name}`,
+    text: stopped
+      ? 'The schedule continues with its next run. Runs missed during the pause are skipped.'
+      : 'The schedule enqueues no tasks until it is resumed. Existing tasks are not affected.',
+    line: () => command(stopped ? 'schedule resume' : 'schedule pause', [name]),
+    async run() {
+      await call(stopped ? 'ScheduleService/ResumeSchedule' : 'ScheduleService/PauseSchedule', { name });
+      return { text: `${stopped ? 'Resumed' : 'Paused'} ${name}.` };
+    },
+  };
+}
 
 export const deleteSchedule = ({ name = '', task }: Schedule): Action => ({
   offered: mayChange('administer', task?.queue),

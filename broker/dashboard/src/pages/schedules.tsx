@@ -27,11 +27,12 @@ const Times = ({ schedule: { times = {} } }: { schedule: Schedule }) =>
     <>every {duration(times.interval)}</>
   );
 
-const Badges = ({ schedule: { paused, error, nextTimes } }: { schedule: Schedule }) => (
+const Badges = ({ schedule: { paused, suspended, error, nextTimes } }: { schedule: Schedule }) => (
   <>
     {paused && <Badge tone="warn">paused</Badge>}
+    {suspended && <Badge tone="warn">suspended</Badge>}
     {error && <Badge tone="bad">failing</Badge>}
-    {!paused && !error && !nextTimes && <Badge tone="plain">ended</Badge>}
+    {!paused && !suspended && !error && !nextTimes && <Badge tone="plain">ended</Badge>}
   </>
 );
 
@@ -175,7 +176,10 @@ export function OneSchedule({ name }: { name: string }) {
                       ))}
                     </ol>
                   ) : (
-                    <p class="muted">None{schedule.paused && ' until the schedule is resumed'}.</p>
+                    <p class="muted">
+                      None{schedule.paused && ' until the schedule is resumed'}
+                      {schedule.suspended && ', because the workers no longer declare the schedule'}.
+                    </p>
                   )}
                 </Card>
                 {!may('read-payloads', schedule.task?.queue) && (
