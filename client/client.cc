@@ -99,6 +99,8 @@ absl::StatusOr<std::string> Client::Call(const std::string&, const std::string&)
   return absl::UnimplementedError("this client does not support generic calls; use a TestBroker in tests");
 }
 
+absl::StatusOr<bool> Client::ForceCancelTask(TaskId id, const std::string& reason) { return CancelTask(id, reason); }
+
 absl::StatusOr<TaskId> Client::RerunTask(TaskId) {
   return absl::UnimplementedError("this client does not support rerunning tasks");
 }

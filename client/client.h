@@ -170,6 +170,9 @@ class Client {
   // FailedPrecondition: finished already. NotFound. With kWait the call is repeated when the broker goes away under it:
   // if the first one had been heard, FailedPrecondition (or NotFound) says that the task is finished, namely cancelled.
   virtual absl::StatusOr<bool> CancelTask(TaskId id, const std::string& reason = "") = 0;
+  // Like CancelTask, which rejects a task that other callers have joined through the result cache. Their waits fail
+  // too.
+  virtual absl::StatusOr<bool> ForceCancelTask(TaskId id, const std::string& reason = "");
   // Runs a scheduled or retryable task now, or redrives a dead one. FailedPrecondition: none of these. NotFound. With
   // kWait it is repeated as CancelTask is: if the first one had been heard, FailedPrecondition says that the task is
   // available already, or further. Should it have run and failed meanwhile, the repetition runs it once more at once.

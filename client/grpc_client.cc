@@ -201,6 +201,11 @@ class GrpcClient : public Client {
     return response.state() == v1::TASK_STATE_CANCELLED;
   }
 
+  absl::StatusOr<bool> ForceCancelTask(TaskId id, const std::string& reason) override {
+    ASSIGN_OR_RETURN(const auto response, Cancel(id, reason, /*force=*/true));
+    return response.state() == v1::TASK_STATE_CANCELLED;
+  }
+
   absl::StatusOr<bool> CancelTaskByKey(const std::string& queue, const std::string& unique_key,
                                        const std::string& reason) override {
     ASSIGN_OR_RETURN(const TaskId id, FindTaskByKey(queue, unique_key));
@@ -401,10 +406,11 @@ class GrpcClient : public Client {
     return ElapsedNow() + (timeout > absl::ZeroDuration() ? timeout : options_.timeout);
   }
 
-  absl::StatusOr<v1::CancelTaskResponse> Cancel(TaskId id, const std::string& reason) {
+  absl::StatusOr<v1::CancelTaskResponse> Cancel(TaskId id, const std::string& reason, bool force = false) {
     v1::CancelTaskRequest request;
     request.set_task_id(id.ToString());
     request.set_reason(reason);
+    request.set_force(force);
     request.set_request_id(RandomHexId());  // a second cancellation would stop a graph's cleanup
     return calls_.Ask(&Stub::CancelTask, request);
   }

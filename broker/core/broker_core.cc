@@ -197,7 +197,7 @@ struct BrokerCore::Parts {
   cursors::SourceTable source_table{context};
   compaction::Sweeper compaction_sweeper{context, lifecycle, dispatcher.cooldowns(), checkpointer};
   usage::Backfill usage_backfill{context};
-  declarations::DeclaredSchedules declared_schedules{context, sessions, enqueuer, schedules};
+  declarations::DeclaredSchedules declared_schedules{context, sessions, schedules};
 
   Applied applied;
   std::vector<ExplainTaskCommand> explains;  // of this step
@@ -254,7 +254,6 @@ absl::StatusOr<std::unique_ptr<BrokerCore>> BrokerCore::Recover(const CoreOption
   }
   parts->janitor.Restore();
   parts->compaction_sweeper.Restore(store);
-  parts->declared_schedules.Restore();
   RETURN_IF_ERROR(parts->workflows.Restore());
   RETURN_IF_ERROR(parts->eraser.Restore());
   RETURN_IF_ERROR(parts->streams.collector().Restore());
@@ -479,7 +478,7 @@ void BrokerCore::Parts::OpenSession(const OpenSessionCommand& command) {
   sessions.Open(command);
   std::optional<SessionWelcome>& welcome = context.MessageFor(command.stream).welcome;
   if (!welcome) return;
-  declared_schedules.AddWorker(command, &*welcome);
+  declared_schedules.AddWorker(command, welcome->number);
   declarations::CheckDeadHook(context, command, &*welcome);
 }
 
@@ -525,6 +524,10 @@ absl::StatusOr<State> BrokerCore::Parts::CancelTask(TaskId task, const std::stri
 void BrokerCore::Parts::Cancel(const CancelTaskCommand& command) {
   flows::Env& env = workflows.env();
   const auto task = lifecycle.Load(command.task);  // CancelTask reports an error
+  if (task.ok() && !command.force) {
+    const absl::Status status = cache_entries.CheckNotShared(*task);
+    if (!status.ok()) return context.ReplyTo(command.ticket, status);
+  }
   const bool has_steps = task.ok() && task->record && task->record->has_steps();
   const std::string successor = task.ok() ? lookup::WarnOfSuccessor(lifecycle, *task) : "";
   CancelReply reply;
@@ -535,8 +538,6 @@ void BrokerCore::Parts::Cancel(const CancelTaskCommand& command) {
     env.keep_cleanup = true;
     RETURN_IF_ERROR(status);
     if (has_steps) reply.warning = flows::WarnIfCancellationSkipsCleanup(env, command.task);
-    if (reply.warning.empty() && task.ok() && task->block != nullptr)
-      reply.warning = cache_entries.WarnOfCancellation(*task);
     return command.task;
   };
   // A second cancellation stops cleanup steps and ends a pull lease, so a retry of the first must do nothing.

@@ -248,6 +248,7 @@ struct CancelTaskCommand {
   TaskId task;
   std::string reason;
   uint64_t request = 0;  // a hash of the request ID; 0: none
+  bool force = false;    // also if other callers have joined it through the result cache
   static bool read_only() { return false; }
 };
 

@@ -7,7 +7,7 @@
 
 #include "absl/strings/numbers.h"
 #include "broker/core/cursors/gaps.h"
-#include "broker/core/result_cache/restore_warning.h"
+#include "broker/core/result_cache/restore.h"
 #include "broker/core/state/checkpoint.h"
 #include "broker/core/state/clock_note.h"
 #include "broker/core/state/epochs.h"
@@ -219,7 +219,7 @@ class Restore {
     batch.Put(Family::kMeta, key, EncodeApplied(key, applied));
     RETURN_IF_ERROR(AddSourceGaps(&batch));
     if (MayHaveLostCommits()) {
-      RETURN_IF_ERROR(result_cache::WarnOfRestore(*store_, Keys(options_.partition), ToMicros(WallNow()), &batch));
+      RETURN_IF_ERROR(result_cache::InvalidateRestored(*store_, Keys(options_.partition), &batch));
     }
     if (request_.new_installation) {
       // The owner ids of sources derive from this key.

@@ -14,11 +14,11 @@ namespace penstock {
 
 // Each duration is at most 365 days.
 struct CacheOptions {
-  std::string key = {};                        // default: a hash of the type, group, payload and headers
+  std::string key = {};                        // replaces the payload in the cache key
   absl::Duration ttl = {};                     // required; counts from the task's completion
   absl::Duration stale_while_revalidate = {};  // after the ttl: serve the result while one task refreshes it
   absl::Duration stale_if_error = {};          // after the ttl: Client::Fetch serves the result if its refresh fails
-  // The headers on which the result depends. Default: all except trace context, or none if `key` is set.
+  // The headers on which the result depends. Default: all except trace context.
   std::optional<std::vector<std::string>> vary = {};
 };
 

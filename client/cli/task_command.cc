@@ -273,6 +273,7 @@ void AddTaskCommands(const CommandGroup& root) {
                                  StateWord(response.state()));
       });
   AddField(cancel, &cancelled, "--reason TEXT", "reason", "Record this reason on the task");
+  AddField(cancel, &cancelled, "--force", "force", "Also cancel tasks that other callers share through the cache");
 
   auto [retry, retried] = group.AddForEachTask(
       "retry", "Run scheduled or retryable tasks now, or redrive dead tasks", "penstock task retry 0000000004000",

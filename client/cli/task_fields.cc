@@ -176,8 +176,7 @@ void AddCacheFields(CLI::App& command, TaskArguments* out) {
   };
   CLI::Option* ttl =
       add("--cache-ttl DURATION", "cache.ttl", "Reuse the result of an equal task that completed within this time");
-  add("--cache-key KEY", "cache.key", "Cache the result under this key [a hash of type, group, payload and headers]")
-      ->needs(ttl);
+  add("--cache-key KEY", "cache.key", "Use this instead of the payload in the cache key")->needs(ttl);
   const auto add_vary = [out](const std::string& names) {
     v1::CacheVary& vary = *out->spec.mutable_cache()->mutable_vary();
     for (const absl::string_view name : absl::StrSplit(names, ',', absl::SkipWhitespace())) {

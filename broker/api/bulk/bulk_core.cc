@@ -44,7 +44,7 @@ constexpr size_t kCountedRangesMax = 2 * TaskSelection::kRangesMax;
 Command CommandFor(const v1::BulkJob& job, TaskId task) {
   switch (job.spec().action()) {
     case v1::BULK_ACTION_CANCEL:
-      return CancelTaskCommand{{}, task, job.spec().reason(), NameHash(job.job_id())};
+      return CancelTaskCommand{{}, task, job.spec().reason(), NameHash(job.job_id()), /*force=*/true};
     case v1::BULK_ACTION_RETRY:
       return RetryTaskCommand{.ticket = {}, .task = task, .bulk = true};
     default:

@@ -10,7 +10,6 @@
 #include "broker/core/result_cache/variants.h"
 #include "common/coding.h"
 #include "common/crypto/digest.h"
-#include "common/name_hash.h"
 #include "common/status.h"
 
 namespace penstock::broker {
@@ -39,11 +38,14 @@ std::string EncodeHeaders(const HeaderValues& headers) {
   return bytes;
 }
 
-std::string EffectiveKey(const v1::TaskSpec& spec) {
+void SetKey(const v1::TaskSpec& spec, Lookup* lookup) {
   std::string key = KeyWithoutHeaders(spec);
   const HeaderValues headers = KeyHeaders(spec);
   if (!headers.empty()) key.append(kVariantMark).append(HexSha256(EncodeHeaders(headers)), 0, kKeyHashLength);
-  return key;
+  lookup->is_explicit = !spec.cache().key().empty();
+  lookup->readable_by_base_key = lookup->is_explicit && (headers.empty() || !spec.cache().has_vary());
+  const std::string& type = spec.has_workflow() ? spec.workflow().name() : spec.type();
+  lookup->key = lookup->is_explicit && !spec.group().empty() ? ScopedKey(key, type, spec.group()) : key;
 }
 
 absl::Status CheckCacheKey(const FieldPath& field, std::string_view key, const ApiLimits& limits) {
@@ -63,15 +65,6 @@ absl::Status CheckVary(const FieldPath& field, const v1::CacheVary& vary) {
   return absl::OkStatus();
 }
 
-void DescribeHeaders(const v1::TaskSpec& spec, Lookup* lookup) {
-  const HeaderValues headers = ApplicationHeaders(spec);
-  if (!headers.empty()) lookup->headers_hash = NameHash(EncodeHeaders(headers));
-  lookup->has_request_header =
-      std::ranges::any_of(headers, [](const auto& header) { return IsRequestHeader(header.first); });
-  if (!spec.cache().has_vary())
-    lookup->covers = spec.cache().key().empty() ? Lookup::Covers::kAll : Lookup::Covers::kNone;
-}
-
 absl::StatusOr<Lookup> ToLookup(const FieldPath& task, const v1::TaskSpec& spec, const ApiLimits& limits) {
   const FieldPath at(task, "cache");
   const v1::CachePolicy& policy = spec.cache();
@@ -89,8 +82,7 @@ absl::StatusOr<Lookup> ToLookup(const FieldPath& task, const v1::TaskSpec& spec,
   RETURN_IF_ERROR(ReadSpan(FieldPath(at, "stale_if_error"), policy.has_stale_if_error(), policy.stale_if_error(), 0,
                            limits.postpone_max, &lookup.stale_if_error));
   RETURN_IF_ERROR(CheckVary(FieldPath(at, "vary.headers"), policy.vary()));
-  DescribeHeaders(spec, &lookup);
-  lookup.key = EffectiveKey(spec);
+  SetKey(spec, &lookup);
   RETURN_IF_ERROR(CheckCacheKey(FieldPath(at, "key"), lookup.key, limits));
   return lookup;
 }

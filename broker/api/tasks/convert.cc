@@ -414,6 +414,7 @@ absl::StatusOr<CancelTaskCommand> ToCommand(const v1::CancelTaskRequest& request
   ASSIGN_OR_RETURN(command.task, CheckTaskId(FieldPath("task_id"), request.task_id()));
   RETURN_IF_ERROR(CheckSize(FieldPath("reason"), request.reason(), 0, limits.text));
   command.reason = request.reason();
+  command.force = request.force();
   ASSIGN_OR_RETURN(const RequestId id, CallId(request.request_id(), limits));
   command.request = id.low;
   return command;

@@ -19,11 +19,8 @@ struct Lookup {
   Span ttl = 0;
   Span stale_while_revalidate = 0;
   Span stale_if_error = 0;
-  uint64_t headers_hash = 0;  // of the task's application headers; 0: none
-  // The headers that the key covers: all with the default key, none with an explicit key, or those in `vary`.
-  enum class Covers : uint8_t { kAll, kNone, kListed };
-  Covers covers = Covers::kListed;
-  bool has_request_header = false;  // the name of a header suggests a new value for each request
+  bool is_explicit = false;           // the caller has chosen the key
+  bool readable_by_base_key = false;  // as in CacheRecord
 };
 
 // Answered by a CachedResult, or NotFound.

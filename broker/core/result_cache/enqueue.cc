@@ -7,11 +7,12 @@
 #include <vector>
 
 #include "broker/core/result_cache/entries.h"
-#include "broker/core/result_cache/key_warnings.h"
+#include "broker/core/result_cache/variants.h"
 #include "common/name_hash.h"
 #include "common/status.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
+#include "penstock/v1/task.pb.h"
 
 namespace penstock::broker::result_cache {
 namespace {
@@ -33,19 +34,19 @@ class CachedEnqueue {
     for (const Decision& decision : decisions_) {
       if (decision.status == LookupStatus::kMiss) Start(decision, reply_.results[decision.lookup->index].task);
     }
-    for (const Decision& decision : decisions_) {
-      Answer(decision);
-      Warn(decision);
-    }
+    for (const Decision& decision : decisions_) Answer(decision);
     return std::move(reply_);
   }
 
  private:
   // Shared by the command's lookups of one key.
   struct KeyState {
+    std::string_view name;
     records::CacheRecord record;
     TaskId pending;
     bool missed = false;
+
+    bool in_use() const { return record.has_result() || !pending.empty() || missed; }
   };
   struct Decision {
     const Lookup* lookup;
@@ -53,16 +54,30 @@ class CachedEnqueue {
     LookupStatus status;
   };
 
-  KeyState& Load(const NewTask& task, const Lookup& lookup) {
-    const auto [found, added] = keys_.try_emplace(std::pair(task.queue, std::string_view(lookup.key)));
+  KeyState& Load(std::string_view queue_name, const std::string& name, bool is_explicit) {
+    const auto [found, added] = keys_.try_emplace(std::pair(queue_name, name));
     KeyState& key = found->second;
     if (!added) return key;
-    if (const QueueState* queue = context_.state.FindQueue(task.queue)) {
-      key.record = entries_.Find(*queue, lookup.key).value_or(records::CacheRecord());
+    key.name = found->first.second;
+    if (const QueueState* queue = context_.state.FindQueue(queue_name)) {
+      key.record = (is_explicit ? entries_.FindExplicit(*queue, name) : entries_.Find(*queue, name))
+                       .value_or(records::CacheRecord());
       key.pending = entries_.Joinable(key.record);
     }
-    if (!key.record.has_result() && key.pending.empty()) key.record.set_scope(ScopeOf(task));
     return key;
+  }
+
+  // The first type that uses an explicit key gets the key itself, and each other type a variant.
+  KeyState& ChooseKey(const NewTask& task, const Lookup& lookup) {
+    KeyState& own = Load(task.queue, lookup.key, lookup.is_explicit);
+    if (own.in_use() ? own.record.scope() == ScopeOf(task) : !lookup.is_explicit) return own;
+    KeyState& scoped = Load(task.queue, ScopedKey(lookup.key, task.type, task.group), lookup.is_explicit);
+    if (!own.in_use() && !scoped.in_use()) return own;
+    // In concatenated messages, the later field applies.
+    v1::TaskSpec addition;
+    addition.mutable_cache()->set_effective_key(std::string(scoped.name));
+    rekeyed_specs_[lookup.index] = std::string(task.spec) + addition.SerializeAsString();
+    return scoped;
   }
 
   Span AgeOf(const KeyState& key) const {
@@ -71,10 +86,11 @@ class CachedEnqueue {
 
   absl::Status Classify(const Lookup& lookup) {
     const NewTask& task = command_.tasks[lookup.index];
-    KeyState& key = Load(task, lookup);
+    KeyState& key = ChooseKey(task, lookup);
+    if (!key.in_use()) key.record.set_scope(ScopeOf(task));
     if (key.record.scope() != ScopeOf(task)) {
       return InvalidField(command_.single ? "task.cache.key" : fmt::format("tasks[{}].cache.key", lookup.index),
-                          "is in use by a task of another type or group; include both in the key, or invalidate it");
+                          "collides with the key of another type or group; choose a key without \"#vary-\"");
     }
     LookupStatus status = LookupStatus::kJoined;
     if (AgeOf(key) < lookup.ttl) {
@@ -96,7 +112,10 @@ class CachedEnqueue {
     part.request_id = request_id;
     part.content_hash = command_.content_hash;
     part.principal = command_.principal;
-    for (const size_t index : indexes) part.tasks.push_back(command_.tasks[index]);
+    for (const size_t index : indexes) {
+      NewTask& task = part.tasks.emplace_back(command_.tasks[index]);
+      if (const auto spec = rekeyed_specs_.find(index); spec != rekeyed_specs_.end()) task.spec = spec->second;
+    }
     return enqueuer_.Submit(part);
   }
 
@@ -116,7 +135,9 @@ class CachedEnqueue {
 
     auto enqueued = Submit(required, uncached == 0 ? RequestId() : command_.request_id);
     if (!enqueued.ok()) {
-      RETURN_IF_ERROR(enqueuer_.CheckDelays(command_.tasks, "tasks"));  // names the task by its index in the request
+      // These name the task by its index in the request.
+      RETURN_IF_ERROR(enqueuer_.CheckDelays(command_.tasks, "tasks"));
+      RETURN_IF_ERROR(enqueuer_.CheckCosts(command_.tasks, command_.single ? "" : "tasks"));
       return enqueued.status();
     }
     reply_.changes = std::move(enqueued->changes);
@@ -138,9 +159,8 @@ class CachedEnqueue {
 
   void Start(const Decision& decision, TaskId task) {
     decision.key->pending = task;
-    entries_.Start(QueueOf(decision), *decision.lookup, decision.key->record.scope(), task);
+    entries_.Start(QueueOf(decision), decision.key->name, *decision.lookup, decision.key->record.scope(), task);
     decision.key->record.clear_joined();
-    if (!decision.key->record.has_result()) decision.key->record.set_headers_hash(decision.lookup->headers_hash);
   }
 
   // Returns an empty ID if the queue rejects the task. The stale result is served regardless.
@@ -159,7 +179,7 @@ class CachedEnqueue {
     LookupReply& answer = reply_.cache_lookups.emplace_back();
     answer.index = lookup.index;
     answer.status = decision.status;
-    answer.key = lookup.key;
+    answer.key = key.name;
     if (decision.status == LookupStatus::kHit || decision.status == LookupStatus::kStale) {
       const bool stale = decision.status == LookupStatus::kStale;
       ++(stale ? counts.cache_stale : counts.cache_hits);
@@ -171,26 +191,19 @@ class CachedEnqueue {
     }
     const bool joined = decision.status == LookupStatus::kJoined;
     ++(joined ? counts.cache_joined : counts.cache_misses);
-    if (joined && !key.record.joined()) entries_.Join(QueueOf(decision), lookup.key);
+    if (joined && !key.record.joined()) entries_.Join(QueueOf(decision), key.name);
     context_.effects.needs_leadership = true;
     const Span max_age = lookup.ttl + lookup.stale_if_error;
     if (AgeOf(key) < max_age) answer.fallback_max_age = max_age;
     reply_.results[lookup.index] = {key.pending, /*duplicate=*/joined};
   }
 
-  void Warn(const Decision& decision) {
-    const Lookup& lookup = *decision.lookup;
-    const std::string_view type = command_.tasks[lookup.index].type;
-    WarnIfKeyIsShared(context_, QueueOf(decision), type, lookup, decision.key->record);
-    if (decision.status == LookupStatus::kMiss)
-      WarnIfHeadersDefeatCache(context_, entries_, QueueOf(decision), type, lookup);
-  }
-
   CoreContext& context_;
   Enqueuer& enqueuer_;
   Entries entries_;
   const EnqueueCommand& command_;
-  std::map<std::pair<std::string_view, std::string_view>, KeyState> keys_;  // by queue and key
+  std::map<std::pair<std::string_view, std::string>, KeyState> keys_;  // by queue and key
+  std::map<size_t, std::string> rekeyed_specs_;                        // by the index of the task
   std::vector<Decision> decisions_;
   EnqueueReply reply_;
 };

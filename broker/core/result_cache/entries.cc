@@ -4,10 +4,8 @@
 #include <utility>
 
 #include "broker/core/erasure/relations.h"
-#include "broker/core/result_cache/restore_warning.h"
 #include "broker/core/result_cache/variants.h"
 #include "broker/core/usage/limits.h"
-#include "broker/core/warnings/warnings.h"
 #include "common/status.h"
 #include "common/unavailable_result.h"
 #include "common/units.h"
@@ -25,6 +23,8 @@ constexpr Span kReadGrace = kMinute;
 constexpr Span kPendingCheck = 10 * kMinute;
 // Bounds the work of an invalidation. For a key with more variants, the whole queue is invalidated.
 constexpr size_t kMaxInvalidatedVariants = 10'000;
+// Bounds the work of a read by base key.
+constexpr size_t kMaxReadVariants = 1'000;
 
 // Rounds up, as the API does.
 Span PolicySpan(const google::protobuf::Duration& duration) {
@@ -64,6 +64,34 @@ std::optional<records::CacheRecord> Entries::Find(const QueueState& queue, std::
   if (IsUnderWrongKey(lifecycle_, *record)) return std::nullopt;
   if (record->result().expire_time() <= context_.now.wall) record->clear_result();
   return *std::move(record);
+}
+
+std::optional<records::CacheRecord> Entries::FindExplicit(const QueueState& queue, std::string_view key) {
+  std::optional<records::CacheRecord> record = Find(queue, key);
+  if (!record || record->has_readable_by_base_key() || BaseKey(key) != key) return record;
+  // During a refresh, the hash describes the pending task and not the result.
+  const bool is_refreshing = record->has_result() && record->pending_task_id() != 0;
+  if (record->headers_hash() == 0 && !is_refreshing) return record;
+  context_.commit.Delete(Family::kIndex, context_.keys.Cache(queue.id, key));
+  return std::nullopt;
+}
+
+absl::StatusOr<std::optional<records::CacheRecord>> Entries::FindOnlyVariant(const QueueState& queue,
+                                                                             std::string_view base) {
+  ASSIGN_OR_RETURN(const std::vector<std::string> keys, ListVariants(queue, base, kMaxReadVariants));
+  std::optional<records::CacheRecord> only;
+  for (const std::string& key : keys) {
+    std::optional<records::CacheRecord> record = Find(queue, key);
+    if (!record || !record->has_result() || !record->readable_by_base_key()) continue;
+    if (only || keys.size() == kMaxReadVariants) {
+      return absl::FailedPreconditionError(
+          fmt::format("this key has results for several types, groups or header values; use the full cache key that "
+                      "the enqueue returned, such as {}",
+                      key));
+    }
+    only = std::move(record);
+  }
+  return only;
 }
 
 absl::StatusOr<std::vector<std::string>> Entries::ListVariants(const QueueState& queue, std::string_view base,
@@ -109,8 +137,7 @@ CachedResult Entries::Serve(const records::CacheRecord& record, bool include_res
   return cached;
 }
 
-void Entries::Start(const QueueState& queue, const Lookup& lookup, uint64_t scope, TaskId task) {
-  const std::string_view key = lookup.key;
+void Entries::Start(const QueueState& queue, std::string_view key, const Lookup& lookup, uint64_t scope, TaskId task) {
   if (const std::string_view base = BaseKey(key); base != key) {
     // This key has callers with headers, so a result of format 5 may belong to one of them.
     const std::optional<records::CacheRecord> old = Find(queue, base);
@@ -123,7 +150,8 @@ void Entries::Start(const QueueState& queue, const Lookup& lookup, uint64_t scop
   record.set_generation(queue.cache_generation);
   record.set_scope(scope);
   record.set_pending_task_id(task.value());
-  record.set_headers_hash(lookup.headers_hash);
+  record.set_headers_hash(0);
+  record.set_readable_by_base_key(lookup.readable_by_base_key);
   record.clear_joined();
   erasure::RelateCacheEntry(context_, task, queue.id, store_key);
   context_.Put(Family::kIndex, store_key, record);
@@ -136,20 +164,17 @@ void Entries::Join(const QueueState& queue, std::string_view key) {
   context_.Put(Family::kIndex, context_.keys.Cache(queue.id, key), *record);
 }
 
-std::string Entries::WarnOfCancellation(const Lifecycle::StoredTask& task) {
-  QueueState* queue = context_.state.FindQueue(task.lane.queue);
+absl::Status Entries::CheckNotShared(const Lifecycle::StoredTask& task) {
+  const QueueState* queue = context_.state.FindQueue(task.lane.queue);
+  if (queue == nullptr || task.block == nullptr || !task.extras().cached) return absl::OkStatus();
   v1::TaskSpec spec;
-  if (queue == nullptr || !task.extras().cached || !ParseRecord(task.spec(), &spec).ok()) return "";
+  RETURN_IF_ERROR(ParseRecord(task.spec(), &spec));
   const std::optional<records::CacheRecord> record = Find(*queue, spec.cache().effective_key());
-  if (!record || !record->joined() || record->pending_task_id() != task.id.value()) return "";
-  if (warnings::Ignores(*queue, "cancelled-shared-task")) return "";
-  std::string message = fmt::format(
-      "task {} was cancelled for all callers that share it through the cache; a caller that no longer needs the result "
-      "should only stop waiting",
-      task.id.ToString());
-  warnings::Raise(context_, *queue, "cancelled-shared-task", context_.state.TypeName(task.type),
-                  [&] { return message; });
-  return message;
+  if (!record || !record->joined() || Joinable(*record) != task.id) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      fmt::format("other callers have joined task {} through the result cache, and would fail too; stop waiting for "
+                  "it instead, or cancel it with force (--force)",
+                  task.id.ToString()));
 }
 
 void Entries::Fill(Lease* lease, std::string_view result, std::string_view content_type) {
@@ -207,7 +232,13 @@ void Entries::Expire(std::string_view store_key) {
 
 void Entries::Apply(const GetCommand& command) {
   if (const QueueState* queue = context_.state.FindQueue(command.queue)) {
-    const std::optional<records::CacheRecord> record = Find(*queue, command.key);
+    std::optional<records::CacheRecord> record = Find(*queue, command.key);
+    // A caller's stale-if-error fallback has a max_age, and must never get another caller's variant.
+    if ((!record || !record->has_result()) && command.max_age == kNever) {
+      auto variant = FindOnlyVariant(*queue, command.key);
+      if (!variant.ok()) return context_.ReplyTo(command.ticket, variant.status());
+      record = *std::move(variant);
+    }
     if (record && record->has_result() && context_.now.wall - record->result().end_time() < command.max_age) {
       return context_.ReplyTo(command.ticket, Serve(*record, /*include_result=*/true));
     }
@@ -246,7 +277,6 @@ void Entries::Apply(const InvalidateCommand& command) {
 
 void Entries::InvalidateAll(QueueState* queue) {
   ++queue->cache_generation;
-  warnings::Clear(context_, *queue, kRestoredCacheWarning, "");
   PutQueueRecord(context_, *queue);
 }
 

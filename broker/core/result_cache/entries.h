@@ -20,19 +20,19 @@ class Entries {
 
   // The key's record, without its result if that has expired. A corrupt record is reported, and counts as absent.
   std::optional<records::CacheRecord> Find(const QueueState& queue, std::string_view key);
-  // Up to `limit` keys of the variants of `base`.
-  absl::StatusOr<std::vector<std::string>> ListVariants(const QueueState& queue, std::string_view base, size_t limit);
+  // Like Find, but deletes a record of format 6 that may belong to a caller with headers.
+  std::optional<records::CacheRecord> FindExplicit(const QueueState& queue, std::string_view key);
   // The record's pending task if callers can still join it, or else an empty ID.
   TaskId Joinable(const records::CacheRecord& record);
   // REQUIRES: the record has a result.
   CachedResult Serve(const records::CacheRecord& record, bool include_result);
 
   // Makes `task` the key's pending task.
-  void Start(const QueueState& queue, const Lookup& lookup, uint64_t scope, TaskId task);
+  void Start(const QueueState& queue, std::string_view key, const Lookup& lookup, uint64_t scope, TaskId task);
   // Notes that a second caller has the key's pending task.
   void Join(const QueueState& queue, std::string_view key);
-  // Raises and returns a warning if several callers have this task, which is being cancelled.
-  std::string WarnOfCancellation(const Lifecycle::StoredTask& task);
+  // FailedPrecondition if several callers wait for this task.
+  absl::Status CheckNotShared(const Lifecycle::StoredTask& task);
   // Called before a cached task completes. Stores its result if it is still pending, and raises its retention.
   void Fill(Lease* lease, std::string_view result, std::string_view content_type);
   // Prevents Fill from storing the result of this cached task.
@@ -46,6 +46,10 @@ class Entries {
   std::string Describe(TaskId task);
 
  private:
+  // Up to `limit` keys of the variants of `base`.
+  absl::StatusOr<std::vector<std::string>> ListVariants(const QueueState& queue, std::string_view base, size_t limit);
+  // The only variant of an explicit key that has a result. FailedPrecondition if there are several.
+  absl::StatusOr<std::optional<records::CacheRecord>> FindOnlyVariant(const QueueState& queue, std::string_view base);
   void InvalidateAll(QueueState* queue);
 
   CoreContext& context_;

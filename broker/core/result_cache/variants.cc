@@ -8,6 +8,8 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "common/cache_headers.h"
+#include "common/coding.h"
+#include "common/crypto/digest.h"
 
 namespace penstock::broker::result_cache {
 namespace {
@@ -28,8 +30,7 @@ void AddHeaderValue(const std::string& name, const std::string& value, HeaderVal
   if (!members.empty()) out->emplace(name, absl::StrJoin(members, ","));
 }
 
-}  // namespace
-
+// The task's headers without trace context and Penstock's bookkeeping. Baggage is included: it can name a tenant.
 HeaderValues ApplicationHeaders(const v1::TaskSpec& spec) {
   HeaderValues headers;
   for (const auto& [name, value] : spec.headers()) {
@@ -38,8 +39,10 @@ HeaderValues ApplicationHeaders(const v1::TaskSpec& spec) {
   return headers;
 }
 
+}  // namespace
+
 HeaderValues KeyHeaders(const v1::TaskSpec& spec) {
-  if (!spec.cache().has_vary() && spec.cache().key().empty()) return ApplicationHeaders(spec);
+  if (!spec.cache().has_vary()) return ApplicationHeaders(spec);
   HeaderValues headers;
   for (const std::string& listed : spec.cache().vary().headers()) {
     for (const auto& [name, value] : spec.headers()) {
@@ -49,10 +52,12 @@ HeaderValues KeyHeaders(const v1::TaskSpec& spec) {
   return headers;
 }
 
-bool IsRequestHeader(const std::string& name) {
-  std::string word = absl::AsciiStrToLower(name);
-  std::erase_if(word, [](char c) { return c == '-' || c == '_' || c == '.'; });
-  return word.ends_with("requestid") || word.ends_with("correlationid") || word.ends_with("traceid");
+// Keys are stored, so this function must not change.
+std::string ScopedKey(std::string_view key, std::string_view type, std::string_view group) {
+  std::string input;
+  // No header has an empty name, so the hash differs from that of any headers.
+  for (const std::string_view part : {std::string_view(), key, type, group}) PutBytes(&input, part);
+  return std::string(BaseKey(key)).append(kVariantMark).append(HexSha256(input), 0, kKeyHashLength);
 }
 
 std::string_view BaseKey(std::string_view key) {

@@ -1,7 +1,8 @@
 #ifndef PENSTOCK_BROKER_CORE_RESULT_CACHE_VARIANTS_H_
 #define PENSTOCK_BROKER_CORE_RESULT_CACHE_VARIANTS_H_
 
-// A variant is the result for one combination of header values. Its key is a base key, kVariantMark and a hash.
+// A variant is the result for one combination of type, group and header values. Its key is a base key, kVariantMark and
+// a hash.
 
 #include <cstddef>
 #include <map>
@@ -17,13 +18,11 @@ inline constexpr size_t kKeyHashLength = 32;
 
 using HeaderValues = std::map<std::string, std::string>;
 
-// The task's headers without trace context and Penstock's bookkeeping. Baggage is included: it can name a tenant.
-HeaderValues ApplicationHeaders(const v1::TaskSpec& spec);
 // The headers that are part of the task's cache key.
 HeaderValues KeyHeaders(const v1::TaskSpec& spec);
-// Whether the name suggests a new value for each request.
-bool IsRequestHeader(const std::string& name);
 
+// The variant of `key` that only tasks of this type and group use.
+std::string ScopedKey(std::string_view key, std::string_view type, std::string_view group);
 // Returns `key` itself unless it is that of a variant.
 std::string_view BaseKey(std::string_view key);
 

@@ -220,6 +220,8 @@ void AddCancel(const CommandGroup& group) {
       "cancel", "Cancel workflows and their children; repeat to also cancel cleanup steps (when: always)",
       "penstock workflow cancel 0000000004000 --reason \"wrong day\"", "WORKFLOW", &TaskStub::CancelTask, say);
   AddField(command, &cancellation, "--reason TEXT", "reason", "Record this reason on the workflow");
+  AddField(command, &cancellation, "--force", "force",
+           "Also cancel workflows that other callers share through the cache");
 }
 
 struct RetryArguments {

@@ -46,7 +46,7 @@ class Api(CacheCase):
             ("Enqueue", {"task": cached | {"delay": "1s"}}, "task.cache"),
             ("Enqueue", {"task": cached | {"uniqueKey": {"key": "u"}}}, "task.cache"),
             ("Enqueue", {"task": {"queue": "q", **graph(step("a", task=cached))}}, "steps[0].task.cache"),
-            ("EnqueueMany", {"tasks": [cached, cached | {"group": "g"}]}, "tasks[1].cache.key"),
+            ("EnqueueMany", {"tasks": [cached, child(cache=POLICY | {"key": "k" * 257})]}, "tasks[1].cache.key"),
             ("CreateSchedule", {"schedule": {"name": "s", "times": {"interval": "60s"}, "task": cached}}, "task.cache"),
             ("UpdateTask", {"taskId": self.start(child()), "spec": {"cache": POLICY}}, "spec.cache"),
             ("InvalidateCache", {"queue": "q", "all": False}, "key"),

@@ -54,7 +54,7 @@ class Features(CacheCase):
         self.assertFalse(hit["cache"]["cached"].get("resultIncluded"))
         self.assertEqual(self.result(hit["taskId"]), "x" * 5000)
 
-    def test_a_backup_has_the_results_runs_and_invalidations_of_its_time(self) -> None:
+    def test_a_restore_that_loses_commits_empties_the_cache(self) -> None:
         backups = self.enterContext(tempfile.TemporaryDirectory())
         self.on_disk("--backup.dir", backups)
         pending = POLICY | {"key": "pending"}
@@ -72,14 +72,11 @@ class Features(CacheCase):
         restore = [BIN / "penstock-broker", "--restore", f"{backups}/default", "--data-dir", data]
         subprocess.run(restore, check=True, stdout=subprocess.DEVNULL, timeout=LIMIT)
         self.b.start()
-        self.assertEqual((self.warnings(), self.warnings("cleared")), (["restored-cache"], []))
         self.look("miss", queue="cleared")
-        self.assertEqual(self.result(self.look("hit")["taskId"]), "saved")
-        self.look("joined", cache=pending)
-        self.assertEqual(self.take("c").complete(), self.look("hit", cache=pending)["taskId"])
-        self.call("InvalidateCache", queue="q", all=True)
         self.look("miss")
-        self.assertEqual(self.warnings(), [])
+        started = self.look("miss", cache=pending)["taskId"]
+        self.take("c").complete()  # the restored task, whose result is not cached
+        self.assertEqual(self.look("joined", cache=pending)["taskId"], started)
 
     def test_a_repair_empties_the_cache(self) -> None:
         self.on_disk()

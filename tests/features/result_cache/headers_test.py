@@ -72,26 +72,51 @@ class Headers(CacheCase, CliCase):
             self.take("c").complete()
         self.look("miss", cache=DEFAULT, headers=ANN)
 
-    def test_an_explicit_key_warns_of_different_headers(self) -> None:
-        self.fill(headers=ANN)
-        self.look("hit", headers=ANN | {"traceparent": "1"})
-        self.assertEqual(self.warnings(), [])
-        self.look("hit", headers=BOB)
-        self.assertEqual(self.warnings(), ["shared-cache-key"])
+    def test_an_explicit_key_replaces_only_the_payload(self) -> None:
+        callers: list[Json] = [{"headers": ANN}, {"headers": BOB}, {"group": "ann"}, {"group": "bob"}, {}]
+        tasks = [self.fill(**caller) for caller in callers]
+        self.crash()
+        for caller, task in zip(callers, tasks):
+            hit = self.look("hit", payloadText="other", **caller)
+            cached = self.call("GetCachedResult", queue="q", key=hit["cache"]["key"], maxAge="3600s")["cached"]
+            self.assertEqual((hit["taskId"], cached["taskId"]), (task, task))
+        self.assertTrue(self.call("InvalidateCache", queue="q", key="k")["found"])
+        for caller in callers:
+            self.look("miss", **caller)
 
-    def test_a_header_that_defeats_the_cache_warns(self) -> None:
-        for name, calls in ("x-request-id", 2), ("nonce", 1000):
-            tasks = [child(queue=name, cache=DEFAULT, headers={name: str(i)}) for i in range(calls)]
-            self.call("EnqueueMany", tasks=tasks[1:])
-            self.assertEqual(self.warnings(name), [])
-            self.start(tasks[0])
-            self.assertEqual(self.warnings(name), ["per-request-cache-key"])
-
-    def test_cancelling_a_shared_task_warns(self) -> None:
-        self.assertNotIn("warning", self.call("CancelTask", taskId=self.look("miss")["taskId"]))
+    def test_types_share_an_explicit_key_but_not_its_result(self) -> None:
+        results = self.call("EnqueueMany", tasks=[child(name, queue="q", cache=POLICY) for name in "cdd"])["results"]
+        self.assertEqual([status_of(one) for one in results], ["miss", "miss", "joined"])
+        self.call("CancelTask", taskId=results[0]["taskId"])
+        task = self.take("d").complete()
+        self.assertEqual(self.look("hit", type="d")["taskId"], task)
         self.look("miss")
-        self.assertIn("for all callers", self.cli("task", "cancel", self.look("joined")["taskId"])[1])
-        self.assertEqual(self.warnings(), ["cancelled-shared-task"])
+
+    def test_an_explicit_key_reads_its_only_result(self) -> None:
+        get = {"queue": "q", "key": "k"}
+        self.fill(cache=POLICY | {"vary": {"headers": ["region"]}}, headers={"region": "emea"})
+        self.refused("not_found", self.call, "GetCachedResult", **get)
+        task = self.fill(headers=ANN)
+        self.assertEqual(self.call("GetCachedResult", **get)["cached"]["taskId"], task)
+        self.refused("not_found", self.call, "GetCachedResult", maxAge="3600s", **get)
+        self.fill(group="bob")
+        self.assertIn("such as k#vary-", self.refused("failed_precondition", self.call, "GetCachedResult", **get))
+
+    def test_cancelling_a_shared_task_needs_force(self) -> None:
+        self.call("CancelTask", taskId=self.look("miss")["taskId"])
+        self.look("miss")
+        task = self.look("joined")["taskId"]
+        self.crash()
+        self.assertIn("--force", self.refused("failed_precondition", self.call, "CancelTask", taskId=task))
+        self.assertEqual(self.state(task), "available")
+        self.cli("task", "cancel", task, "--force")
+        self.assertEqual(self.state(task), "cancelled")
+
+    def test_a_bulk_job_cancels_a_shared_task(self) -> None:
+        self.look("miss")
+        task = self.look("joined")["taskId"]
+        self.cli("bulk", "cancel", "q", "--yes")
+        self.ends(task, "cancelled")
 
     def test_the_cli_sets_vary(self) -> None:
         enqueue = ("enqueue", "q", "c", "--cache-ttl", "1h", "--header", "tenant=ann", "--header", "n=1")

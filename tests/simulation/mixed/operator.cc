@@ -49,8 +49,8 @@ void Operator::ActOnTask(TaskId task) {
   switch (context_.random.Below(12)) {
     case 0:
     case 1:
-      return Send("cancel",
-                  CancelTaskCommand{Ticket(), task, context_.random.OneIn(2) ? "unwanted" : "", task.value() % 2});
+      return Send("cancel", CancelTaskCommand{Ticket(), task, context_.random.OneIn(2) ? "unwanted" : "",
+                                              task.value() % 2, /*force=*/true});
     case 2:
     case 3:
       return Send("retry", RetryTaskCommand{Ticket(), task, /*force=*/true, /*bulk=*/task.value() % 2 == 1});

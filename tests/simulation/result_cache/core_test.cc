@@ -79,12 +79,13 @@ TEST(ResultCacheTest, DifferentTasksNeverShareAResult) {
     spec.set_payload(payload);
     return spec;
   };
-  for (const v1::TaskSpec& spec : {spec_of("", "a", "", ""), spec_of("", "ab", "", ""), spec_of("", "a", "b", ""),
-                                   spec_of("", "a", "", "b"), spec_of("k", "a", "", "")}) {
-    core.Fill(spec);
-  }
-  EXPECT_TRUE(absl::IsInvalidArgument(core.Ask(core.EnqueueOf({spec_of("k", "b", "", "")})).status));
-  EXPECT_TRUE(absl::IsInvalidArgument(core.Ask(core.EnqueueOf({spec_of("k", "a", "b", "")})).status));
+  const std::vector<v1::TaskSpec> specs = {
+      spec_of("", "a", "", ""),  spec_of("", "ab", "", ""), spec_of("", "a", "b", ""), spec_of("", "a", "", "b"),
+      spec_of("k", "a", "", ""), spec_of("k", "b", "", ""), spec_of("k", "a", "b", "")};
+  std::vector<TaskId> tasks;
+  for (const v1::TaskSpec& spec : specs) tasks.push_back(core.Fill(spec));
+  for (size_t i = 0; i < specs.size(); ++i)
+    EXPECT_EQ(core.Look(specs[i]).cached.value_or(CachedResult()).task, tasks[i]);
 }
 
 TEST(ResultCacheTest, ARetriedBatchRepeatsOnlyItsLookups) {

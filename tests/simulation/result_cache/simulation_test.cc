@@ -155,8 +155,8 @@ class CacheWorld {
   void Cancel() {
     const TaskId task = model_[RandomKey()].pending;
     if (task.empty() || running_.contains(task)) return;
-    const Reply reply =
-        Below(2) == 0 ? core_.Ask(CancelTaskCommand{Ticket(), task, ""}) : core_.Ask(DeleteTaskCommand{Ticket(), task});
+    const Reply reply = Below(2) == 0 ? core_.Ask(CancelTaskCommand{Ticket(), task, "", 0, /*force=*/true})
+                                      : core_.Ask(DeleteTaskCommand{Ticket(), task});
     EXPECT_EQ(reply.status, absl::OkStatus());
     Release(task);
   }

@@ -142,11 +142,17 @@ export function taskActions(task: Task, workflow?: GetWorkflowResponse, why?: Ex
       title: `Cancel ${taskId}`,
       text: cancelText(task, workflow, leased) + failsParent,
       danger: true,
-      fields: [{ name: 'reason', label: 'Reason', hint: 'Optional' }],
+      fields: [
+        { name: 'reason', label: 'Reason', hint: 'Optional' },
+        ...(task.spec?.cache
+          ? [{ name: 'force', label: 'Even if other callers share it', choices: ['no', 'yes'], initial: 'no' }]
+          : []),
+      ],
       concerns,
-      line: (values) => command('task cancel', [taskId], values),
+      line: ({ reason, force }) => command('task cancel', [taskId], { reason, force: force === 'yes' }),
       async run({ values, requestId }) {
-        const after = await call('TaskService/CancelTask', { taskId, reason: values.reason, requestId });
+        const force = values.force === 'yes' || undefined;
+        const after = await call('TaskService/CancelTask', { taskId, reason: values.reason, requestId, force });
         const text = isUnfinished(stateOf(after.state)) ? 'Cancellation requested.' : `${noun} cancelled.`;
         // The dialog has already explained a second cancellation.
         return { text, warning: workflow?.ending ? undefined : after.warning };

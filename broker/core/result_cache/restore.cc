@@ -1,8 +1,7 @@
-#include "broker/core/result_cache/restore_warning.h"
+#include "broker/core/result_cache/restore.h"
 
 #include <string_view>
 
-#include "absl/algorithm/container.h"
 #include "broker/core/state/checkpoint.h"
 #include "broker/storage/records.h"
 #include "common/status.h"
@@ -10,10 +9,10 @@
 namespace penstock::broker::result_cache {
 
 // Corrupt records are skipped here; the verification after the restore reports them.
-absl::Status WarnOfRestore(const StoreReader& store, const Keys& keys, Time now, CommitBatch* batch) {
+absl::Status InvalidateRestored(const StoreReader& store, const Keys& keys, CommitBatch* batch) {
   const auto visit_queue = [&](std::string_view key, std::string_view value) -> absl::Status {
     auto queue = OpenRecord<records::QueueRecord>(key, value);
-    if (!queue.ok() || absl::c_linear_search(queue->ignored_warnings(), kRestoredCacheWarning)) return absl::OkStatus();
+    if (!queue.ok()) return absl::OkStatus();
     bool has_entry = false;
     const auto visit_entry = [&](std::string_view entry_key, std::string_view entry_value) {
       const auto entry = OpenRecord<records::CacheRecord>(entry_key, entry_value);
@@ -24,14 +23,7 @@ absl::Status WarnOfRestore(const StoreReader& store, const Keys& keys, Time now,
     RETURN_IF_ERROR(
         store.Scan(Family::kIndex, keys.Cache(QueueId(id), ""), keys.Cache(QueueId(id + 1), ""), visit_entry));
     if (!has_entry) return absl::OkStatus();
-    auto& raised = *queue->mutable_warnings();
-    const auto earlier = absl::c_find_if(raised, [](const auto& one) { return one.code() == kRestoredCacheWarning; });
-    records::QueueRecord::Warning& warning = earlier != raised.end() ? *earlier : *raised.Add();
-    warning.set_code(kRestoredCacheWarning);
-    warning.set_message(
-        "the restored cache may serve results that were invalidated after the backup; run `penstock cache invalidate " +
-        queue->name() + " --all`");
-    warning.set_time(now);
+    queue->set_cache_generation(queue->cache_generation() + 1);
     batch->Put(Family::kMeta, key, SealRecord(key, *queue));
     return absl::OkStatus();
   };
