@@ -51,7 +51,7 @@ SettingNames CustomSettings(const ThrottleInfo& throttle) {
   if (!throttle.note.empty()) names.insert("note");
   if (const auto& rate = throttle.rate) {
     names.insert("rate");
-    if (rate->burst != 0 && rate->burst != rate->tasks) names.insert("rate.burst");
+    if (rate->burst != 0) names.insert("rate.burst");
   }
   if (const auto& breaker = throttle.circuit_breaker) {
     const CircuitBreaker defaults;

@@ -18,7 +18,7 @@ namespace penstock {
 // What a throttle counts apart.
 enum class ThrottlePer { kAll = 1, kQueue = 2, kType = 3, kGroup = 4, kKey = 5 };
 
-// `tasks` units in a `period`, up to `burst` of them at once; 0: as many as `tasks`.
+// At most `tasks` units start in any `period`. With a `burst`, the rate refills a token bucket of that size instead.
 struct ThrottleRate {
   uint32_t tasks = 0;
   absl::Duration period = {};  // from 1 ms to 24 h

@@ -95,8 +95,7 @@ penstock_library(penstock_core
     stuck/holds.cc
     result_cache/enqueue.cc
     result_cache/entries.cc
-    result_cache/key_warnings.cc
-    result_cache/restore_warning.cc
+    result_cache/restore.cc
     result_cache/variants.cc
     cursors/cursor_table.cc
     cursors/gaps.cc
@@ -142,6 +141,7 @@ penstock_library(penstock_core
     costs/claims.cc
     costs/ledger.cc
     costs/messages.cc
+    costs/oversized.cc
     costs/refund_limits.cc
     costs/unit_meters.cc
   UNIT
@@ -174,7 +174,7 @@ penstock_library(penstock_core
   UNIT
     admin/deduplication_scope.cc
     admin/queue_warnings.cc
-    admin/throttle_bypass.cc
+    admin/throttle_warnings.cc
     compaction/sweeper.cc
     declarations/dead_hook.cc
     declarations/declared_schedules.cc
@@ -185,4 +185,4 @@ penstock_library(penstock_core
     references/queue_references.cc
   DEPENDS penstock_storage penstock_records penstock_status_details absl::btree absl::flat_hash_map absl::flat_hash_set
           absl::node_hash_map absl::span
-  PRIVATE_DEPENDS PkgConfig::PENSTOCK_XXHASH)
+  PRIVATE_DEPENDS penstock_crypto PkgConfig::PENSTOCK_XXHASH)

@@ -2,6 +2,7 @@
 penstock_library(penstock_model
   SOURCES
     duration_histogram.cc
+    rate_window.cc
     task_terms.cc
     throttle.cc
   DEPENDS penstock_common penstock_status_details absl::status

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <string_view>
 
+#include "broker/model/rate_window.h"
 #include "broker/model/types.h"
 
 namespace penstock::broker {
@@ -38,15 +39,41 @@ inline constexpr ThrottleId kCooledQueueGroup{9};
 inline constexpr ThrottleId kCooledQueueKey{10};
 inline constexpr uint64_t kThrottleIdsBegin = 256;
 
+// The mean of a throttle's recent named costs.
+struct AverageCost {
+  static constexpr uint64_t kMaxCount = 128;
+
+  uint64_t total = 0;
+  uint64_t count = 0;
+
+  // At least 1.
+  uint64_t value() const { return total == 0 ? 1 : (total + count - 1) / count; }
+  void Add(uint64_t amount) {
+    if (count >= kMaxCount) {
+      total /= 2;
+      count /= 2;
+    }
+    total += amount;
+    ++count;
+  }
+  friend bool operator==(const AverageCost&, const AverageCost&) = default;
+};
+
 // What a meter keeps beyond a restart.
 struct MeterTimes {
   // When its bucket is full again, in nanoseconds since 1970: all that a token bucket needs (the virtual scheduling
   // algorithm of ITU-T I.371, annex A).
   int64_t full = 0;
   Time cooled_until = 0;
+  WindowEntries window = {};  // of a rate without a burst
+  AverageCost average = {};   // of the whole throttle, in its meter with scope 0
 
+  // Earlier starts and cooldowns have no effect any more.
+  bool is_idle(Time now) const {
+    return full <= now * 1'000 && cooled_until <= now && (window.empty() || window.back().end <= now);
+  }
   // It says nothing any more.
-  bool is_over(Time now) const { return full <= now * 1'000 && cooled_until <= now; }
+  bool is_over(Time now) const { return is_idle(now) && average.count == 0; }
   friend bool operator==(const MeterTimes&, const MeterTimes&) = default;
 };
 

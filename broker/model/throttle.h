@@ -29,7 +29,7 @@ inline constexpr uint32_t kMaxUnitLimit = 2'000'000'000;
 struct ThrottleRate {
   uint32_t tasks = 0;  // units in a period; 0: no rate
   Span period = 0;
-  uint32_t burst = 0;  // units that may start at once; 0: as many as `tasks`
+  uint32_t burst = 0;  // the capacity of a token bucket; 0: at most `tasks` units start in any period
 
   friend bool operator==(const ThrottleRate&, const ThrottleRate&) = default;
 };
@@ -66,7 +66,7 @@ struct ThrottleChange {
 // with in the request, "throttle." or nothing.
 absl::Status Validate(const ThrottleDefinition& definition, std::string_view at);
 
-// The bucket that a rate asks for.
+// A rate without a burst has a bucket too, which carries debts that outlast its window.
 inline Bucket MakeBucket(const ThrottleRate& rate) {
   if (rate.tasks == 0) return {};
   return {std::max<int64_t>(rate.period * 1'000 / rate.tasks, 1), rate.burst != 0 ? rate.burst : rate.tasks};
@@ -76,6 +76,10 @@ inline Bucket MakeBucket(const ThrottleDefinition& definition) {
   const Bucket plain = MakeBucket(definition.rate);
   if (definition.unit.empty() || plain.interval == 0) return plain;
   return {definition.rate.period * 1'000, plain.burst, definition.rate.tasks};
+}
+
+inline RateWindow MakeWindow(const ThrottleRate& rate) {
+  return rate.tasks == 0 || rate.burst != 0 ? RateWindow() : RateWindow{rate.period, rate.tasks};
 }
 
 enum class MeterState : uint8_t { kOpen = 1, kFull = 2, kRate = 3, kCooled = 4 };
@@ -88,7 +92,7 @@ struct MeterView {
   uint64_t scope_number = 0;
   TaskId sample;          // empty: none is known
   uint64_t running = 0;   // units
-  int64_t available = 0;  // units of its bucket; negative: a debt
+  int64_t available = 0;  // units that its rate admits now; negative: a debt
   MeterState state = MeterState::kOpen;
   Time opens = 0;        // when it opens by itself, if it is not open and time is all it needs
   uint64_t waiting = 0;  // queues, groups and keys that wait for it

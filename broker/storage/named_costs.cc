@@ -30,13 +30,12 @@ std::optional<uint64_t> FindNamedCost(std::string_view spec, std::string_view un
   return amount;
 }
 
-std::vector<std::string_view> ListCostUnits(std::string_view spec) {
-  std::vector<std::string_view> units;
+uint64_t LargestNamedCost(std::string_view spec) {
+  uint64_t largest = 0;
   VisitBytesFields(spec, [&](uint64_t field, std::string_view entry, std::string_view) {
-    if (field == kSpecNamedCosts) units.push_back(FindBytesField(entry, 1));
+    if (field == kSpecNamedCosts) largest = std::max(largest, AmountOfEntry(entry));
   });
-  std::sort(units.begin(), units.end());
-  return units;
+  return largest;
 }
 
 std::string ExtractNamedCosts(std::string_view spec) {

@@ -7,14 +7,13 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <vector>
 
 namespace penstock::broker {
 
 std::optional<uint64_t> FindNamedCost(std::string_view spec, std::string_view unit);
 
-// Sorted.
-std::vector<std::string_view> ListCostUnits(std::string_view spec);
+// 0 if there is none.
+uint64_t LargestNamedCost(std::string_view spec);
 
 // Returns a serialized TaskSpec that has only the named costs.
 std::string ExtractNamedCosts(std::string_view spec);

@@ -80,7 +80,8 @@ std::string RenderThrottle(const CommandContext& context, const v1::Throttle& th
                                          FormatCount(throttle.running())));
   }
   if (throttle.has_rate()) {
-    facts.Add("rate", fmt::format("{}, burst {}", RateText(throttle), FormatCount(throttle.rate().burst())));
+    const uint32_t burst = throttle.rate().burst();
+    facts.Add("rate", RateText(throttle) + (burst == 0 ? "" : ", burst " + FormatCount(burst)));
   }
   if (throttle.has_circuit_breaker()) {
     const v1::CircuitBreaker& breaker = throttle.circuit_breaker();
@@ -116,7 +117,7 @@ Row ThrottleRow(const v1::Throttle& throttle, absl::Time) {
       {{.title = "RUNNING", .right = true}, caps ? FormatCount(throttle.running()) : "-"},
       {{.title = "RATE", .right = true}, throttle.has_rate() ? RateText(throttle) : "-"},
       {{.title = "BURST", .right = true, .optional = 3},
-       throttle.has_rate() ? FormatCount(throttle.rate().burst()) : "-"},
+       throttle.rate().burst() > 0 ? FormatCount(throttle.rate().burst()) : "-"},
       {{.title = "WAITING METERS", .right = true},
        {FormatCount(waiting), waiting > 0 ? Style::kYellow : Style::kPlain}},
       {{.title = "CIRCUITS"}, {CircuitsText(throttle), throttle.open_circuits() > 0 ? Style::kYellow : Style::kPlain}}};
@@ -136,22 +137,11 @@ absl::Status CheckRate(const v1::ThrottleRate& rate) {
                                                : absl::OkStatus();
 }
 
-// An update replaces the entire rate, so this also reports that it has reset a custom burst.
-void WarnOfDefaultBurst(CommandContext& context, const v1::ThrottleRate& requested, const v1::Throttle& saved) {
-  if (requested.burst() > 0 || requested.tasks() <= 1) return;
-  context.Note(fmt::format(
-      "warning: the burst is now the default of {}, so nearly twice the rate can start in one "
-      "period; for a strict limit, pass a lower --burst with --rate{}",
-      FormatCount(requested.tasks()),
-      saved.unit().empty() ? "" : ", but at least the cost of your largest task, or that task is rejected"));
-}
-
 absl::Status CreateThrottle(CommandContext& context, const v1::CreateThrottleRequest& request) {
   RETURN_IF_ERROR(CheckRate(request.throttle().rate()));
   ASSIGN_OR_RETURN(const auto response, Call(context, &ThrottleStub::CreateThrottle, request));
   RETURN_IF_ERROR(CheckUnitSaved(request.throttle().unit(), response.throttle()));
   RETURN_IF_ERROR(CheckBreakerSaved(request.throttle().has_circuit_breaker(), response.throttle()));
-  WarnOfDefaultBurst(context, request.throttle().rate(), response.throttle());
   return PrintThrottle(context, response.throttle());
 }
 
@@ -200,7 +190,6 @@ absl::Status UpdateThrottle(CommandContext& context, const ThrottleUpdate& given
   ASSIGN_OR_RETURN(const auto response, Call(context, &ThrottleStub::UpdateThrottle, request));
   RETURN_IF_ERROR(CheckUnitSaved(request.unit(), response.throttle()));
   RETURN_IF_ERROR(CheckBreakerSaved(request.has_circuit_breaker(), response.throttle()));
-  WarnOfDefaultBurst(context, request.rate(), response.throttle());
   return PrintThrottle(context, response.throttle());
 }
 
@@ -230,7 +219,7 @@ void AddThrottleFields(CLI::App& command, Message* out) {
   AddField(command, out, "--unit NAME", "unit",
            "Count this named cost, such as tokens, in --rate or --max-running; use '' to count tasks");
   AddField(command, out, "--burst NUMBER", "rate.burst",
-           "Let this many tasks start at once after an idle period [the count in --rate]", 1, kUnitsMax);
+           "Use a token bucket of this size [none: no period exceeds --rate]", 1, kUnitsMax);
   AddField(command, out, "--failure-percent NUMBER", "circuit_breaker.failure_percent",
            "Open the circuit when this percentage of the window has failed [50]", 1, 100);
   AddField(command, out, "--window NUMBER", "circuit_breaker.window",

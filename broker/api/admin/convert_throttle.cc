@@ -186,7 +186,7 @@ void ToProto(const ThrottleView& throttle, v1::Throttle* out) {
   if (definition.rate.tasks > 0) {
     out->mutable_rate()->set_tasks(definition.rate.tasks);
     SetDuration(definition.rate.period, out->mutable_rate()->mutable_period());
-    out->mutable_rate()->set_burst(MakeBucket(definition.rate).burst);
+    out->mutable_rate()->set_burst(definition.rate.burst);
   }
   if (definition.circuit_breaker) FillBreaker(*definition.circuit_breaker, out->mutable_circuit_breaker());
   out->set_open_circuits(throttle.open_circuits);

@@ -6,7 +6,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "broker/core/admin/records.h"
-#include "broker/core/admin/throttle_bypass.h"
+#include "broker/core/admin/throttle_warnings.h"
 #include "broker/core/state/checkpoint.h"
 #include "common/name_hash.h"
 #include "common/status.h"
@@ -99,7 +99,7 @@ absl::Status Throttles::Change(const ThrottleCommand& command, ThrottleReply* re
       throttles_.erase(found);
       context_.commit.Delete(Family::kMeta, context_.keys.Throttle(command.name));
       rules_.Remove(id);
-      ClearThrottleBypasses(context_, command.name);
+      ClearThrottleWarnings(context_, command.name);
       meters_.circuits().Remove(id);
       meters_.Recount(id, true);
       context_.Fact(LogFact::Kind::kThrottleChanged, FormatLogMessage("deleted throttle={}", command.name));
@@ -107,7 +107,7 @@ absl::Status Throttles::Change(const ThrottleCommand& command, ThrottleReply* re
     }
   }
   reply->throttle = Describe(found->second, command.max_meters);
-  reply->throttle.warnings = ListThrottleBypasses(context_, command.name);
+  reply->throttle.warnings = ListThrottleWarnings(context_, command.name);
   return absl::OkStatus();
 }
 
@@ -128,11 +128,12 @@ absl::Status Throttles::Update(const ThrottleChange& change, std::string_view at
   const bool new_unit = definition.unit != before.unit;
   const bool new_rate = definition.rate != before.rate || definition.per != before.per || new_unit;
   if (new_rate) meters_.ledger().CancelRefunds(throttle->id, new_unit);
+  if (new_unit) meters_.ForgetAverage(throttle->id);
   if (!definition.circuit_breaker || definition.per != before.per) meters_.circuits().Remove(throttle->id);
   const auto scope = [](const ThrottleDefinition& of) {
     return std::tie(of.queues, of.types, of.groups, of.keys, of.per, of.unit);
   };
-  if (scope(definition) != scope(before)) ClearThrottleBypasses(context_, throttle->view.name);
+  if (scope(definition) != scope(before)) ClearThrottleWarnings(context_, throttle->view.name);
   throttle->view.definition = std::move(definition);
   throttle->view.update_time = context_.now.wall;
   context_.Put(Family::kMeta, context_.keys.Throttle(throttle->view.name),

@@ -86,7 +86,7 @@ Meters::Claim& Meters::AddToClaim(LaneId lane, const Parked& lane_class, const M
 }
 
 void Meters::ClaimOrWait(const TaskPlace& place, const TaskCost& cost, const MeterVerdict& closed) {
-  const uint64_t amount = rules_.Find(closed.key.throttle)->AmountOf(cost);
+  const uint64_t amount = AmountOf(*rules_.Find(closed.key.throttle), cost);
   // In these cases, Check refuses the lane without knowing the amount.
   if (amount <= 1 || closed.by_circuit || At(closed.key).yielding) return;
   if (closed.by_claim) {
@@ -95,7 +95,8 @@ void Meters::ClaimOrWait(const TaskPlace& place, const TaskCost& cost, const Met
   }
   for (const auto& [rule, key] : UnitMetersOf(place)) {
     if (const LaneId claimant = At(key).claimant; claimant.empty() || claimant == place.lane) {
-      AddToClaim(place.lane, ClassOfLane(context_.state, place.lane), key, std::max<uint64_t>(rule->AmountOf(cost), 1));
+      AddToClaim(place.lane, ClassOfLane(context_.state, place.lane), key,
+                 std::max<uint64_t>(AmountOf(*rule, cost), 1));
     }
     if (key == closed.key) break;
   }

@@ -5,7 +5,6 @@
 #include <optional>
 #include <utility>
 
-#include "broker/core/costs/messages.h"
 #include "broker/core/dispatch/meters.h"
 #include "broker/storage/named_costs.h"
 #include "penstock/v1/task.pb.h"
@@ -45,13 +44,20 @@ void Ledger::Restore() {
 void Ledger::BeginRun(Lease* lease, const TaskPlace& place, const TaskCost& cost, bool woken) {
   const Meters::UnitMeters counting = meters_.UnitMetersOf(place);
   if (counting.empty()) return;
-  RunCosts run{ExtractNamedCosts(cost.named), woken};
+  RunCosts run{ExtractNamedCosts(cost.named), woken, {}, context_.now.wall};
   if (!woken) spent_.Erase(lease->task);
   for (const auto& [rule, key] : counting) {
-    if (!FindNamedCost(run.declared, rule->unit)) WarnOfMissingCost(context_, *rule, place, run.declared);
-    if (rule->bucket.interval == 0) continue;
-    run.charges[rule->id].reserved = rule->AmountOf(cost);
-    refund_limits_.AddRun(key, lease->token, DeficitOf(key));
+    const uint64_t amount = meters_.AmountOf(*rule, cost);
+    const bool is_declared = FindNamedCost(run.declared, rule->unit).has_value();
+    if (is_declared && !woken) meters_.AddToAverage(*rule, amount);
+    if (rule->bucket.interval > 0) {
+      run.charges[rule->id].reserved = amount;
+      refund_limits_.AddRun(key, lease->token, DeficitOf(key));
+    } else if (!is_declared) {
+      v1::TaskSpec assumed;
+      (*assumed.mutable_named_costs())[rule->assumed_unit] = amount;
+      run.declared += assumed.SerializeAsString();
+    }
   }
   context_.state.SetRunCosts(lease, std::move(run));
 }
@@ -73,16 +79,12 @@ absl::Status Ledger::Report(const ReportCommand& report) {
   if (counting.empty()) return absl::OkStatus();
   RunCosts run = CostsOf(*lease);
   for (const auto& [unit, total] : report.totals) {
-    bool known = FindNamedCost(run.declared, unit).has_value();
     for (const auto& [rule, key] : counting) {
-      if (rule->unit != unit) continue;
-      known = true;
-      if (rule->bucket.interval == 0) continue;
+      if (rule->unit != unit || rule->bucket.interval == 0) continue;
       Charge& charge = run.charges[rule->id];
       if (total > charge.total()) meters_.ChargeExcess(*rule, key, total - charge.total());
       charge.reported = std::max(total, charge.reported.value_or(0));
     }
-    if (!known) WarnOfUnknownUnit(context_, place, unit);
   }
   context_.state.SetRunCosts(lease, std::move(run));
   context_.Promise(*context_.state.FindQueue(lease->queue));
@@ -93,7 +95,8 @@ void Ledger::NoteStep(const ApplyStepCommand& step) {
   const RunCosts* run = context_.state.FindRunCosts(step.task);
   if (run == nullptr || !run->only_replays || (!step.request->has_run() && !step.request->has_start())) return;
   Lease* lease = context_.state.FindLease(step.task);
-  if (lease->token == step.token) context_.state.SetRunCosts(lease, {run->declared, false, run->charges});
+  if (lease->token != step.token) return;
+  context_.state.SetRunCosts(lease, {run->declared, false, run->charges, run->reserved_at});
 }
 
 void Ledger::EndRun(const Lease& lease, const TaskOutcome& outcome) {
@@ -113,10 +116,14 @@ void Ledger::EndRun(const Lease& lease, const TaskOutcome& outcome) {
     if (!charge.reported && !idle) continue;
     const uint64_t used = charge.reported.value_or(0);
     if (suspends && (charge.reported || spent)) (*totals.mutable_named_costs())[rule->unit] = spent.value_or(0) + used;
+    if (!suspends && (charge.reported || spent) && !FindNamedCost(run->declared, rule->unit)) {
+      meters_.AddToAverage(*rule, spent.value_or(0) + used);
+    }
     if (used >= charge.reserved) continue;
     const uint64_t unused = charge.reserved - used;
     NoteRefill(key);
-    meters_.Refund(key, unused, refund_limits_.TakeRefund(key, lease.token, rule->bucket.TimeFor(unused)));
+    const int64_t refill = refund_limits_.TakeRefund(key, lease.token, rule->bucket.TimeFor(unused));
+    meters_.Refund(*rule, key, run->reserved_at, unused, refill);
   }
   if (totals.named_costs().empty()) return spent_.Erase(lease.task);
   spent_.Set(lease.task, totals.SerializeAsString());

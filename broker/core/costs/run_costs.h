@@ -21,9 +21,10 @@ struct Charge {
 
 // Part of a lease that a throttle with a unit counts.
 struct RunCosts {
-  std::string declared = {};  // see broker/storage/named_costs.h
+  std::string declared = {};  // see broker/storage/named_costs.h and ThrottleRule::assumed_unit
   bool only_replays = false;  // a durable handler has woken up, and has not run a step's body since
   std::map<ThrottleId, Charge> charges = {};
+  Time reserved_at = 0;  // 0: unknown
 };
 
 }  // namespace penstock::broker::costs

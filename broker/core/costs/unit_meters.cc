@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <string>
+#include <utility>
 
 #include "broker/core/costs/messages.h"
 #include "broker/core/dispatch/meters.h"
@@ -19,6 +20,23 @@ Meters::UnitMeters Meters::UnitMetersOf(const TaskPlace& place) {
   return found;
 }
 
+uint64_t Meters::AmountOf(const ThrottleRule& rule, const TaskCost& cost) const {
+  if (rule.unit.empty()) return cost.plain;
+  return rule.AmountOf(cost, std::min(context_.state.TimesOf({rule.id, 0}).average.value(), rule.capacity()));
+}
+
+void Meters::AddToAverage(const ThrottleRule& rule, uint64_t amount) {
+  MeterTimes times = context_.state.TimesOf({rule.id, 0});
+  times.average.Add(std::min(amount, rule.capacity()));
+  context_.state.SetTimes({rule.id, 0}, std::move(times));
+}
+
+void Meters::ForgetAverage(ThrottleId throttle) {
+  MeterTimes times = context_.state.TimesOf({throttle, 0});
+  times.average = {};
+  context_.state.SetTimes({throttle, 0}, std::move(times));
+}
+
 const ThrottleRule* Meters::FindExceeded(const TaskPlace& place, const TaskCost& cost,
                                          const records::TaskRecord* record) {
   if (record != nullptr && record->has_steps()) return nullptr;
@@ -31,17 +49,18 @@ const ThrottleRule* Meters::FindExceeded(const TaskPlace& place, const TaskCost&
 void Meters::ChargeExcess(const ThrottleRule& rule, const MeterKey& key, uint64_t amount) {
   ledger_.NoteRefill(key);
   MeterTimes times = context_.state.TimesOf(key);
-  times.full = rule.bucket.Take(times.full, context_.now.wall, amount);
-  context_.state.SetTimes(key, times);
+  rule.Take(context_.now.wall, amount, &times);
+  context_.state.SetTimes(key, std::move(times));
   if (Load& load = loads_[rule.id]; load.taken > 0) load.cost += amount;
 }
 
-void Meters::Refund(const MeterKey& key, uint64_t unused, int64_t refill) {
+void Meters::Refund(const ThrottleRule& rule, const MeterKey& key, Time reserved_at, uint64_t unused, int64_t refill) {
   Load& load = loads_[key.throttle];
   load.cost -= std::min(load.cost, unused);
   MeterTimes times = context_.state.TimesOf(key);
   times.full -= refill;
-  context_.state.SetTimes(key, times);
+  rule.window.Refund(reserved_at, context_.now.wall, unused, &times.window);
+  context_.state.SetTimes(key, std::move(times));
   if (Meter* meter = Find(key)) NoteOpening(key, *meter);
 }
 
@@ -54,7 +73,7 @@ void Meters::SeedAverageCost(const TaskPlace& place, absl::FunctionRef<std::opti
     const auto task = lifecycle_.Load(*id);
     if (!task.ok() || task->block == nullptr) return;  // its delivery reports the error
     load.taken = 1;
-    load.cost = std::min(rule->AmountOf({.named = task->spec()}), rule->capacity());
+    load.cost = std::min(AmountOf(*rule, {.named = task->spec()}), rule->capacity());
   }
 }
 
@@ -66,10 +85,10 @@ std::string Meters::ExplainUnits(const ThrottleRule& rule, const MeterVerdict& c
   text += fmt::format(": the task needs {}, and ", amount);
   if (rule.max_running > 0) {
     text += fmt::format("running tasks use {}", meter == nullptr ? 0 : meter->running);
-  } else if (const int64_t level = rule.bucket.Available(context_.state.TimesOf(closed.key).full, now); level < 0) {
+  } else if (const int64_t level = rule.Available(context_.state.TimesOf(closed.key), now); level < 0) {
     text += fmt::format("earlier tasks have left a debt of {}", -level);
   } else {
-    text += fmt::format("the bucket has {}", level);
+    text += fmt::format("the {} has {}", rule.window.period == 0 ? "bucket" : "current period", level);
   }
   if (meter != nullptr && !meter->claimant.empty() && (closed.by_claim || meter->claimed != amount)) {
     text += fmt::format("; a task ahead of it needs {}", meter->claimed);

@@ -4,9 +4,7 @@
 #include <string>
 
 #include "absl/container/flat_hash_set.h"
-#include "broker/core/warnings/warnings.h"
 #include "common/name_hash.h"
-#include "fmt/format.h"
 #include "penstock/v1/task.pb.h"
 
 namespace penstock::broker {
@@ -16,25 +14,15 @@ namespace {
 constexpr size_t kCooldownNamesMax = 100;
 constexpr int kLanesSearchedForGroups = 10'000;
 
-void WarnOfMissingScope(CoreContext& context, const Lease& lease, CoolScope scope) {
-  const std::string_view type = context.state.TypeName(lease.type);
-  warnings::Raise(context, *context.state.FindQueue(lease.queue), "ineffective-cooldown", type, [&] {
-    return fmt::format(
-        "a cooldown requested by task {} ({}) paused nothing, because the task has no {}; enqueue it with one, or cool "
-        "its type or queue",
-        lease.task.ToString(), type, scope == CoolScope::kGroup ? "group" : "FIFO key");
-  });
-}
-
 }  // namespace
 
 void Cooldowns::Start(const Lease& lease, CoolScope scope, Time until, SessionMessage* message) {
   const Time now = context_.now.wall;
   const TaskPlace place = Meters::PlaceOf(context_.state, lease);
+  if (!Meters::CoolKey(scope, place)) scope = CoolScope::kType;  // the task has no group or key
   const auto key =
       context_.options.isolates_queues() ? Meters::QueueCoolKey(scope, place) : Meters::CoolKey(scope, place);
-  if (until <= now) return;
-  if (!key) return WarnOfMissingScope(context_, lease, scope);
+  if (until <= now || !key) return;
   const Span remaining = meters_.CooledUntil(*key) - now;
   meters_.Cool(*key, until);
   context_.tell_cooling(*key, until);

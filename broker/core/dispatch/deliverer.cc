@@ -202,7 +202,6 @@ bool Deliverer::RejectIfOversized(Lane* lane, const Lifecycle::StoredTask& task)
   const TaskCost cost{task.extras().cost, task.spec()};
   const ThrottleRule* rule = meters_.FindExceeded(place, cost, task.record.get());
   if (rule == nullptr) return false;
-  costs::WarnOfOversizedCost(context_, *rule, place, cost);
   if (lane->key.fifo) context_.state.PutHold(lane, KeyHold{task.id});  // a dead task may block its key
   lifecycle_.RejectUndelivered(task, {"cost exceeds limit", costs::DescribeOversizedCost(*rule, cost), ""});
   return true;
@@ -404,8 +403,7 @@ void Deliverer::TakeGraph(Lane* lane) {
   if (extras.unique_waiting) lifecycle_.ReleaseKeyOfWaiting(lane->queue->id, task->id, extras);
   // A start counts in rate limits, but a blocked task occupies no concurrency.
   const TaskPlace place = PlaceOf(*lane, task->type);
-  const TaskCost cost{extras.cost, task->spec()};
-  if (meters_.any() && !task->blocked() && meters_.Take(place, cost)) meters_.GiveBack(place, cost);
+  if (meters_.any() && !task->blocked()) meters_.Take(place, {extras.cost, task->spec()});
   if (lane->key.fifo) context_.state.PutHold(lane, KeyHold{task->id});
   lifecycle_.StartGraph(*task);
 }

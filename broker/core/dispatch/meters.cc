@@ -2,8 +2,8 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <utility>
 
-#include "broker/core/admin/throttle_bypass.h"
 #include "common/name_hash.h"
 #include "common/units.h"
 #include "fmt/format.h"
@@ -130,7 +130,7 @@ MeterVerdict Meters::Judge(const ThrottleRule& rule, const MeterKey& key, uint64
   const Time now = context_.now.wall;
   const Meter* meter = Find(key);
   if (cost == 0) cost = meter == nullptr ? 1 : std::max(meter->need, meter->claimed);
-  const MeterTimes times = context_.state.TimesOf(key);
+  const MeterTimes& times = context_.state.TimesOf(key);
   if (const Time until = verdict.paused() ? PausedUntil(key) : times.cooled_until; until > now) {
     verdict.state = MeterState::kCooled;
     verdict.opens = until == kNever ? 0 : until;
@@ -138,7 +138,7 @@ MeterVerdict Meters::Judge(const ThrottleRule& rule, const MeterKey& key, uint64
              meter->running + cost > rule.max_running) {
     verdict.state = MeterState::kFull;
   } else if (rule.bucket.interval > 0) {
-    const Time available = rule.bucket.AvailableAt(times.full, cost);
+    const Time available = rule.AvailableAt(times, cost);
     if (available > now) {
       verdict.state = MeterState::kRate;
       verdict.opens = available;
@@ -187,7 +187,7 @@ std::vector<MeterVerdict> Meters::CheckAll(const TaskPlace& place, const TaskCos
   ForEach(place, [&](const ThrottleRule& rule, const MeterKey& key) {
     MeterVerdict verdict = JudgeLane(rule, key, nullptr, place.lane);
     const MeterVerdict own = JudgeLane(rule, key, &cost, place.lane);
-    const bool passes = verdict.by_claim && own.open() && rule.PassesClaims(cost);
+    const bool passes = verdict.by_claim && own.open() && PassesClaims(rule, cost);
     if (verdict.open() || passes || (!rule.unit.empty() && own.opens > verdict.opens)) verdict = own;
     if (!verdict.open()) closed.push_back(verdict);
     return true;
@@ -245,8 +245,7 @@ std::vector<Meters::Capacity> Meters::CapacitiesOf(const TaskPlace& place, Span 
       const Meter* meter = Find(key);
       units = int64_t{rule.max_running} - (meter == nullptr ? 0 : static_cast<int64_t>(meter->running));
     }
-    if (rule.bucket.interval > 0)
-      units = std::min(units, rule.bucket.Available(context_.state.TimesOf(key).full, horizon));
+    if (rule.bucket.interval > 0) units = std::min(units, rule.Available(context_.state.TimesOf(key), horizon));
     const double cost = LoadOf(rule.id).average();
     capacity.tasks = static_cast<uint64_t>(std::max(static_cast<double>(units) / cost, 1.0));
     if (const breaker::Circuit* circuit = circuits_.Find(key); circuit != nullptr && !circuit->closed()) {
@@ -367,7 +366,7 @@ bool Meters::Take(const TaskPlace& place, const TaskCost& task, const Lease* lea
   bool counted = false;
   const Time now = context_.now.wall;
   ForEachCounting(place, [&](const ThrottleRule& rule, const MeterKey& key) {
-    const uint64_t cost = rule.AmountOf(task);
+    const uint64_t cost = lease == nullptr ? rule.AmountOf(task) : AmountOf(rule, task);
     Load& load = loads_[rule.id];
     ++load.taken;
     load.cost += cost;
@@ -375,7 +374,7 @@ bool Meters::Take(const TaskPlace& place, const TaskCost& task, const Lease* lea
       circuits_.AddLease(key, *lease);
       counted = true;
     }
-    if (rule.max_running > 0) {
+    if (rule.max_running > 0 && lease != nullptr) {
       Meter& meter = At(key);
       meter.running += cost;
       meter.load->running += cost;
@@ -388,16 +387,12 @@ bool Meters::Take(const TaskPlace& place, const TaskCost& task, const Lease* lea
       }
       MeterTimes times = context_.state.TimesOf(key);
       if (times == MeterTimes()) context_.state.PruneTimes(now);
-      times.full = rule.bucket.Take(times.full, now, cost);
-      context_.state.SetTimes(key, times);
+      rule.Take(now, cost, &times);
+      context_.state.SetTimes(key, std::move(times));
     }
     return true;
   });
   if (has_units()) FinishClaim(place.lane);
-  if (lease == nullptr || rules_.empty()) return counted;
-  for (const ThrottleRule* rule : rules_.Of(place.queue, place.type)) {
-    if (MeterKey key; !rule->KeyOf(place, &key)) CheckThrottleBypass(context_, *rule, place);
-  }
   return counted;
 }
 
@@ -547,7 +542,10 @@ void Meters::Recount(ThrottleId throttle, bool new_rate) {
     for (auto it = times.lower_bound(first); it != times.end() && it->first < past; ++it) keys.push_back(it->first);
     for (const MeterKey& key : keys) {
       MeterTimes kept;
-      if (rule != nullptr) kept.cooled_until = context_.state.TimesOf(key).cooled_until;
+      if (rule != nullptr) {
+        kept.cooled_until = context_.state.TimesOf(key).cooled_until;
+        kept.average = context_.state.TimesOf(key).average;
+      }
       context_.state.SetTimes(key, kept);
     }
   }
@@ -629,7 +627,7 @@ std::string Meters::Explain(const MeterVerdict& closed, const TaskCost& cost) {
                              opens)
                : fmt::format("the circuit breaker of {} is half-open and is waiting for its probes to finish", who);
   }
-  if (rule != nullptr && !rule->unit.empty()) return ExplainUnits(*rule, closed, rule->AmountOf(cost));
+  if (rule != nullptr && !rule->unit.empty()) return ExplainUnits(*rule, closed, AmountOf(*rule, cost));
   switch (closed.state) {
     case MeterState::kFull: {
       const Meter* meter = Find(closed.key);
@@ -662,7 +660,7 @@ void Meters::Describe(ThrottleId throttle, size_t max_meters, ThrottleView* view
   view->waiting_meters = load.waiting;
   const auto& times = context_.state.meter_times();
   for (auto it = times.lower_bound(first); it != times.end() && it->first < past && keys.size() <= max_meters; ++it) {
-    if (!it->second.is_over(context_.now.wall)) keys.insert(it->first);
+    if (!it->second.is_idle(context_.now.wall)) keys.insert(it->first);
   }
   view->open_circuits = circuits_.TotalsOf(throttle).open;
   std::vector<MeterKey> listed = circuits_.List(throttle, max_meters + 1);
@@ -693,7 +691,7 @@ void Meters::Describe(ThrottleId throttle, size_t max_meters, ThrottleView* view
       meter_view.failures = circuit->window.failures();
     }
     if (rule->bucket.interval > 0) {
-      meter_view.available = rule->bucket.Available(context_.state.TimesOf(key).full, context_.now.wall);
+      meter_view.available = rule->Available(context_.state.TimesOf(key), context_.now.wall);
     }
     if (const TaskId* task = last_started_.Find({throttle.value(), key.scope});
         task != nullptr && meter_view.scope.empty()) {

@@ -99,7 +99,7 @@ class Meters {
   void Wait(const MeterVerdict& closed, const Parked& waiter);
 
   // The task is lent. True: it is counted as running, so GiveBack is to be called at its end. `lease` is null for
-  // a graph, which no worker runs and which therefore cannot be a probe.
+  // a graph, which no worker runs: it is never a probe, is not counted as running, and assumes no average cost.
   bool Take(const TaskPlace& place, const TaskCost& cost, const Lease* lease = nullptr);
   void GiveBack(const TaskPlace& place, const TaskCost& cost, const Lease* lease = nullptr);
   // Counts a stuck handler in concurrency limits until GiveBack. `only`: the throttle, or empty for all.
@@ -118,6 +118,11 @@ class Meters {
 
   // --- throttles with a unit (broker/core/costs/README.md) ---
   bool has_units() const { return rules_.has_units(); }
+  const ThrottleRules& rules() const { return rules_; }
+  // What a task takes if it starts now. A missing named cost counts as the throttle's average.
+  uint64_t AmountOf(const ThrottleRule& rule, const TaskCost& cost) const;
+  void AddToAverage(const ThrottleRule& rule, uint64_t amount);
+  void ForgetAverage(ThrottleId throttle);
   costs::Ledger& ledger() { return ledger_; }
   using UnitMeters = absl::InlinedVector<std::pair<const ThrottleRule*, MeterKey>, 4>;
   UnitMeters UnitMetersOf(const TaskPlace& place);
@@ -125,7 +130,7 @@ class Meters {
   const ThrottleRule* FindExceeded(const TaskPlace& place, const TaskCost& cost, const records::TaskRecord* record);
   void ChargeExcess(const ThrottleRule& rule, const MeterKey& key, uint64_t amount);
   // `refill`: the nanoseconds that the bucket gains.
-  void Refund(const MeterKey& key, uint64_t unused, int64_t refill);
+  void Refund(const ThrottleRule& rule, const MeterKey& key, Time reserved_at, uint64_t unused, int64_t refill);
   // Bases the estimates of throttles that have not counted a task yet on a waiting one.
   void SeedAverageCost(const TaskPlace& place, absl::FunctionRef<std::optional<TaskId>()> sample);
   bool has_claims() const { return !claims_.empty(); }
@@ -237,11 +242,15 @@ class Meters {
   MeterVerdict JudgeLane(const ThrottleRule& rule, const MeterKey& key, const TaskCost* cost, LaneId lane) {
     if (rule.unit.empty()) return Judge(rule, key, cost == nullptr ? 0 : cost->plain);
     if (cost == nullptr) return JudgeWithClaim(rule, key, 0, lane);
-    const uint64_t amount = std::max<uint64_t>(rule.AmountOf(*cost), 1);
-    if (rule.PassesClaims(*cost) && !HasOverdueClaim(rule, key)) {
+    const uint64_t amount = std::max<uint64_t>(AmountOf(rule, *cost), 1);
+    if (PassesClaims(rule, *cost) && !HasOverdueClaim(rule, key)) {
       if (const MeterVerdict verdict = Judge(rule, key, amount); verdict.open()) return verdict;
     }
     return JudgeWithClaim(rule, key, amount, lane);
+  }
+  // A wake that needs only a part of its estimate has had its turn already.
+  bool PassesClaims(const ThrottleRule& rule, const TaskCost& cost) const {
+    return !cost.spent.empty() && AmountOf(rule, cost) < AmountOf(rule, {cost.plain, cost.named});
   }
   MeterVerdict JudgeWithClaim(const ThrottleRule& rule, const MeterKey& key, uint64_t amount, LaneId lane);
   // The claim has lasted long enough to fill an empty bucket.

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/name_hash.h"
+#include "fmt/format.h"
 
 namespace penstock::broker {
 namespace {
@@ -41,6 +42,7 @@ std::vector<ThrottleId> ThrottleRules::ids() const {
 void ThrottleRules::Set(ThrottleId id, const std::string& name, const ThrottleDefinition& definition) {
   std::unique_ptr<Rule>& rule = rules_[id];
   if (rule == nullptr) rule = std::make_unique<Rule>();
+  with_unit_.erase({rule->rule.capacity(), id});
   rule->queues = definition.queues;
   rule->types = definition.types;
   rule->rule.id = id;
@@ -50,15 +52,16 @@ void ThrottleRules::Set(ThrottleId id, const std::string& name, const ThrottleDe
   rule->rule.per = definition.per;
   rule->rule.max_running = definition.max_running;
   rule->rule.bucket = MakeBucket(definition);
-  if (!rule->rule.unit.empty()) --with_unit_;
-  if (!definition.unit.empty()) ++with_unit_;
+  rule->rule.window = MakeWindow(definition.rate);
   rule->rule.unit = definition.unit;
+  rule->rule.assumed_unit = fmt::format("{}#{}", definition.unit, id.value());  // no valid unit contains '#'
+  if (!definition.unit.empty()) with_unit_.insert({rule->rule.capacity(), id});
   rule->rule.circuit_breaker = definition.circuit_breaker;
   matches_.clear();
 }
 
 void ThrottleRules::Remove(ThrottleId id) {
-  if (const ThrottleRule* rule = Find(id); rule != nullptr && !rule->unit.empty()) --with_unit_;
+  if (const ThrottleRule* rule = Find(id); rule != nullptr) with_unit_.erase({rule->capacity(), id});
   rules_.erase(id);
   matches_.clear();
 }
@@ -76,6 +79,20 @@ absl::Span<const ThrottleRule* const> ThrottleRules::Of(QueueId queue, TypeId ty
                      [](const ThrottleRule* a, const ThrottleRule* b) { return ClaimOrder(a) < ClaimOrder(b); });
   }
   return found->second;
+}
+
+const ThrottleRule* ThrottleRules::FindExceeded(std::string_view queue, std::string_view type, std::string_view group,
+                                                std::string_view key, std::string_view named_costs) const {
+  const uint64_t largest = LargestNamedCost(named_costs);
+  for (const auto& [capacity, id] : with_unit_) {
+    if (capacity >= largest) break;
+    const Rule& rule = *rules_.at(id);
+    if (!Covers(rule.queues, queue) || !Covers(rule.types, type)) continue;
+    const TaskPlace place{QueueId(), TypeId(), group.empty() ? 0 : NameHash(group), key.empty() ? 0 : NameHash(key)};
+    MeterKey meter;
+    if (rule.rule.KeyOf(place, &meter) && rule.rule.AmountOf({.named = named_costs}) > capacity) return &rule.rule;
+  }
+  return nullptr;
 }
 
 }  // namespace penstock::broker

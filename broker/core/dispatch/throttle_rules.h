@@ -6,10 +6,12 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
 #include "absl/container/btree_map.h"
+#include "absl/container/btree_set.h"
 #include "absl/container/flat_hash_map.h"
 #include "absl/types/span.h"
 #include "broker/core/state/core_state.h"
@@ -29,21 +31,35 @@ struct ThrottleRule {
   ThrottlePer per = ThrottlePer::kAll;
   uint32_t max_running = 0;
   Bucket bucket;
+  RateWindow window;
   std::optional<breaker::Settings> circuit_breaker = {};
   std::string unit = {};
+  // The name under which a run's costs keep the average that a concurrency limit has assumed for it.
+  std::string assumed_unit = {};
 
-  uint64_t AmountOf(const TaskCost& cost) const {
+  // `missing`: the estimate of a task that lacks the unit.
+  uint64_t AmountOf(const TaskCost& cost, uint64_t missing = 1) const {
     if (unit.empty()) return cost.plain;
-    const uint64_t estimate = FindNamedCost(cost.named, unit).value_or(1);
+    const std::optional<uint64_t> declared = FindNamedCost(cost.named, unit);
+    const uint64_t estimate = declared ? *declared : FindNamedCost(cost.named, assumed_unit).value_or(missing);
     const uint64_t spent = max_running > 0 ? 0 : FindNamedCost(cost.spent, unit).value_or(0);
     // Reserving the overrun keeps a handler that works in every wake from bypassing the limit.
     return spent <= estimate ? estimate - spent : std::min(spent - estimate, estimate);
   }
-  // A wake that needs only a part of its estimate has had its turn already.
-  bool PassesClaims(const TaskCost& cost) const {
-    return !cost.spent.empty() && AmountOf(cost) < AmountOf({cost.plain, cost.named});
+  // The moment from which the rate admits `amount`. This and the next two require a rate.
+  Time AvailableAt(const MeterTimes& times, uint64_t amount) const {
+    return std::max(bucket.AvailableAt(times.full, amount), window.AvailableAt(times.window, amount));
   }
-  // The highest amount that fits. REQUIRES: it has a unit.
+  // Negative: a debt.
+  int64_t Available(const MeterTimes& times, Time now) const {
+    const int64_t level = bucket.Available(times.full, now);
+    return window.period == 0 ? level : std::min(level, window.Available(times.window, now));
+  }
+  void Take(Time now, uint64_t amount, MeterTimes* times) const {
+    times->full = bucket.Take(times->full, now, amount);
+    window.Take(now, amount, &times->window);
+  }
+  // The highest amount that fits a throttle with a unit.
   uint64_t capacity() const { return max_running > 0 ? max_running : bucket.burst; }
   // Of a queue and type it may count some groups or keys and not others.
   bool of_parts() const { return !groups.empty() || !keys.empty(); }
@@ -84,7 +100,7 @@ class ThrottleRules {
   explicit ThrottleRules(CoreState& state) : state_(state) {}
 
   bool empty() const { return rules_.empty(); }
-  bool has_units() const { return with_unit_ > 0; }
+  bool has_units() const { return !with_unit_.empty(); }
   const ThrottleRule* Find(ThrottleId id) const;
   std::vector<ThrottleId> ids() const;
   void Set(ThrottleId id, const std::string& name, const ThrottleDefinition& definition);
@@ -92,6 +108,9 @@ class ThrottleRules {
   // Those that count tasks of a queue and type, in the order of their making. Those with a unit come last, in
   // the order in which a lane claims them (broker/core/costs/README.md).
   absl::Span<const ThrottleRule* const> Of(QueueId queue, TypeId type) const;
+  // A throttle that a task with these names and costs can never fit, or null. Its queue and type need not exist.
+  const ThrottleRule* FindExceeded(std::string_view queue, std::string_view type, std::string_view group,
+                                   std::string_view key, std::string_view named_costs) const;
 
  private:
   struct Rule {
@@ -100,7 +119,7 @@ class ThrottleRules {
     std::vector<std::string> types;
   };
   CoreState& state_;
-  int with_unit_ = 0;
+  absl::btree_set<std::pair<uint64_t, ThrottleId>> with_unit_;  // by capacity
   absl::btree_map<ThrottleId, std::unique_ptr<Rule>> rules_;
   mutable absl::flat_hash_map<std::pair<QueueId, TypeId>, std::vector<const ThrottleRule*>> matches_;
 };

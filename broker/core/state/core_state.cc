@@ -422,16 +422,17 @@ void CoreState::End(TaskId task, const Ending& ending, BlockState* block, uint64
 
 // --- meters ---
 
-MeterTimes CoreState::TimesOf(const MeterKey& key) const {
+const MeterTimes& CoreState::TimesOf(const MeterKey& key) const {
+  static const MeterTimes none;
   auto found = meter_times_.find(key);
-  return found == meter_times_.end() ? MeterTimes() : found->second;
+  return found == meter_times_.end() ? none : found->second;
 }
 
-void CoreState::SetTimes(const MeterKey& key, const MeterTimes& times) {
+void CoreState::SetTimes(const MeterKey& key, MeterTimes times) {
   if (times == MeterTimes()) {
     if (meter_times_.erase(key) == 0) return;
   } else {
-    meter_times_[key] = times;
+    meter_times_[key] = std::move(times);
   }
   changes_.meters.insert(key);
 }

@@ -394,8 +394,8 @@ class CoreState {
 
   // --- meters ---
   // What a throttle's meter keeps beyond a restart; none: the default.
-  MeterTimes TimesOf(const MeterKey& key) const;
-  void SetTimes(const MeterKey& key, const MeterTimes& times);
+  const MeterTimes& TimesOf(const MeterKey& key) const;
+  void SetTimes(const MeterKey& key, MeterTimes times);
   // Forgets some of what says nothing any more: called once for each meter that gets times, so that they do not heap
   // up.
   void PruneTimes(Time now);

@@ -58,9 +58,12 @@ std::string RenderState(const CoreState& state) {
   for (const auto& [key, times] : state.meter_times()) {
     out += fmt::format("meter {}/{:016x} full={} cooled={}\n", key.throttle.value(), key.scope, times.full,
                        times.cooled_until);
+    if (times.average.count > 0) out += fmt::format("  average={}/{}\n", times.average.total, times.average.count);
+    for (const WindowEntry& entry : times.window) out += fmt::format("  {} until {}\n", entry.amount, entry.end);
   }
   for (const auto& [task, run] : state.run_costs()) {
     out += fmt::format("costs {} bytes={} only_replays={}\n", task.ToString(), run.declared.size(), run.only_replays);
+    if (run.reserved_at != 0) out += fmt::format("  reserved_at={}\n", run.reserved_at);
     for (const auto& [throttle, charge] : run.charges) {
       out += fmt::format("  throttle={} reserved={} reported={}\n", throttle.value(), charge.reserved,
                          charge.reported ? std::to_string(*charge.reported) : "none");

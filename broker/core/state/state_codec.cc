@@ -38,6 +38,8 @@ enum Section : char {
   kStoredBytes = 30,
   kCoverage = 31,
   kRunCosts = 40,
+  kReservationTime = 41,
+  kMeterUsage = 42,
 };
 
 enum LeaseFlag : uint8_t {
@@ -270,6 +272,29 @@ void PutMeter(std::string* out, const MeterKey& key, const MeterTimes& times) {
   PutBig64(out, key.scope);
   PutSigned(out, times.full);
   PutSigned(out, times.cooled_until);
+  if (times.window.empty() && times.average.count == 0) return;
+  PutSection(out, kMeterUsage, key.throttle.value());
+  PutBig64(out, key.scope);
+  PutVarint(out, times.average.total);
+  PutVarint(out, times.average.count);
+  PutVarint(out, times.window.size());
+  Time before = 0;
+  for (const WindowEntry& entry : times.window) {
+    PutSigned(out, entry.end - std::exchange(before, entry.end));
+    PutVarint(out, entry.amount);
+  }
+}
+
+void GetMeterUsage(Decoder& decoder, CoreState* state) {
+  const MeterKey key{ThrottleId(decoder.Varint()), decoder.Big64()};
+  MeterTimes times = state->TimesOf(key);
+  times.average = {decoder.Varint(), decoder.Varint()};
+  uint64_t end = 0;
+  for (uint64_t left = decoder.Varint(); left > 0 && decoder.ok(); --left) {
+    end += static_cast<uint64_t>(decoder.Signed());
+    times.window.push_back({static_cast<Time>(end), decoder.Varint()});
+  }
+  if (decoder.ok()) state->SetTimes(key, std::move(times));
 }
 
 int FlagsOf(const Lease& lease) {
@@ -338,6 +363,7 @@ void PutRunCosts(std::string* out, const CoreState& state, TaskId task) {
     PutVarint(out, charge.reserved);
     PutVarint(out, charge.reported ? *charge.reported + 1 : 0);
   }
+  if (run->reserved_at != 0) PutSection(out, kReservationTime, task.value(), ZigZag(run->reserved_at));
 }
 
 costs::RunCosts GetRunCosts(Decoder& decoder) {
@@ -689,6 +715,14 @@ absl::Status ApplyDelta(std::string_view body, uint64_t sequence, SegmentReader 
         state->SetRunCosts(lease, GetRunCosts(decoder));
         break;
       }
+      case kReservationTime: {
+        const TaskId task(decoder.Varint());
+        if (state->FindRunCosts(task) == nullptr) return absl::DataLossError("a delta dates costs that do not exist");
+        costs::RunCosts run = *state->FindRunCosts(task);
+        run.reserved_at = decoder.Signed();
+        state->SetRunCosts(state->FindLease(task), std::move(run));
+        break;
+      }
       case kLeasesUpdated: {
         const uint64_t count = decoder.Varint();
         TaskDifferences tasks;
@@ -768,6 +802,9 @@ absl::Status ApplyDelta(std::string_view body, uint64_t sequence, SegmentReader 
         if (decoder.ok()) state->SetTimes(key, times);
         break;
       }
+      case kMeterUsage:
+        GetMeterUsage(decoder, state);
+        break;
       case kLanesKnown: {
         const LaneId end(GetVarint32(decoder));
         known->Add(end, decoder.Varint());

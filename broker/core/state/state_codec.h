@@ -39,6 +39,9 @@
 //    31  coverage         6 x varint: the fields of usage::Coverage
 //    40  run costs        varint(task) bytes(named costs) only replays:1 varint(n) n x (varint(throttle)
 //                         varint(reserved) varint(0, or 1 + reported)); follows the lease
+//    41  reservation time varint(task) signed(time); follows the run costs (format 7)
+//    42  meter usage      varint(throttle) scope:8 varint(total cost) varint(count) varint(n) n x (signed(end - before)
+//                         varint(amount)); follows the meter (format 7)
 //   and in checkpoints only:
 //    20  lane             varint(lane) lane-key varint(first segment) varint(end segment)
 //                         varint(deleted segments) runs(front, or none) packed(before the segments) packed(back) counts

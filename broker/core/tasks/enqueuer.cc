@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "broker/core/costs/oversized.h"
 #include "broker/core/dead_letter/relocate.h"
+#include "broker/core/dispatch/dispatcher.h"
 #include "broker/core/quota/enforce.h"
 #include "broker/core/state/id_salts.h"
 #include "broker/core/state/queue_metadata.h"
@@ -80,6 +82,16 @@ absl::Status Enqueuer::CheckDelays(const std::vector<NewTask>& tasks, std::strin
   return absl::OkStatus();
 }
 
+absl::Status Enqueuer::CheckCosts(const std::vector<NewTask>& tasks, std::string_view field) const {
+  const ThrottleRules& rules = dispatcher_.meters().rules();
+  for (size_t i = 0; rules.has_units() && i < tasks.size(); ++i) {
+    if (const auto problem = costs::FindOversizedCost(rules, tasks[i])) {
+      return InvalidField(field.empty() ? "task.named_costs" : fmt::format("{}[{}].named_costs", field, i), *problem);
+    }
+  }
+  return absl::OkStatus();
+}
+
 std::string Enqueuer::RequestKeyOfPrincipal(const EnqueueCommand& command) {
   const RequestId& id = command.request_id;
   const Time now = context_.now.wall;
@@ -128,6 +140,7 @@ absl::StatusOr<EnqueueReply> Enqueuer::Submit(const EnqueueCommand& command) {
     if (!record.ok() && !absl::IsNotFound(record.status())) return record.status();
   }
   absl::Status status = CheckDelays(command.tasks, command.single ? "" : "tasks");
+  if (dispatcher_.meters().has_units()) status.Update(CheckCosts(command.tasks, command.single ? "" : "tasks"));
   if (command.queue_version) status.Update(CheckQueueVersion(context_.state, command));
   if (status.ok()) status = admission_.Admit(command.tasks, TaskId());
   if (!status.ok()) return status;
@@ -260,6 +273,9 @@ absl::StatusOr<UpdateReply> Enqueuer::Change(const UpdateTaskCommand& command) {
   if (revision != command.revision) {
     return absl::AbortedError(
         fmt::format("the task is at revision {}, not {}: it was modified concurrently", revision, command.revision));
+  }
+  if (const auto problem = costs::FindOversizedCost(dispatcher_.meters().rules(), task)) {
+    return InvalidField("spec.named_costs", *problem);
   }
   Lifecycle::TaskChange change;
   change.task = &task;

@@ -20,6 +20,7 @@ class Enqueuer {
   Enqueuer(CoreContext& context, Timers& timers, Lifecycle& lifecycle, Dispatcher& dispatcher)
       : context_(context),
         lifecycle_(lifecycle),
+        dispatcher_(dispatcher),
         block_(context, timers, lifecycle),
         admission_(context, lifecycle, dispatcher, block_) {
     lifecycle.set_admit_dead_letter(
@@ -31,6 +32,8 @@ class Enqueuer {
   absl::StatusOr<EnqueueReply> Submit(const EnqueueCommand& command);
   // None expires before its delay is over. `field` names them in the request; empty: there is one, "task".
   absl::Status CheckDelays(const std::vector<NewTask>& tasks, std::string_view field) const;
+  // Each can fit its throttles. `field` is as in CheckDelays.
+  absl::Status CheckCosts(const std::vector<NewTask>& tasks, std::string_view field) const;
   void Update(const UpdateTaskCommand& command);
 
   // Tasks that come in the place of another, in two steps: see Admission::Admit. Nothing but the end of `ending` may
@@ -77,6 +80,7 @@ class Enqueuer {
 
   CoreContext& context_;
   Lifecycle& lifecycle_;
+  Dispatcher& dispatcher_;
   OpenBlock block_;
   Admission admission_;
   tenancy::Producers producers_{context_};

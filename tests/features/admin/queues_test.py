@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Warnings about the settings of queues and throttles."""
+"""Warnings about the settings of queues."""
 
 from admin_case import AdminCase
 from harness.cli import CliCase
@@ -32,29 +32,6 @@ class Queues(AdminCase, CliCase):
             self.call("DeleteQueue", name=self.queue, force=True)
             self.b.enqueue(self.queue)
             self.assertEqual(bool(self.warned("recreated-queue", self.queue)), had_settings)
-
-    def test_a_rate_with_the_default_burst(self) -> None:
-        def stderr(verb: str, *options: str) -> str:
-            return self.cli("throttle", verb, "bursty", "--queue", self.queue, *options)[1]
-
-        self.assertIn("default of 100, so nearly twice the rate", stderr("create", "--rate=100/s"))
-        for options in (["--rate=1/s"], ["--rate=9/s", "--burst=9"], ["--rate=9/s", "--burst=1"], ["--max-running=2"]):
-            self.assertEqual(stderr("update", *options), "")
-        self.assertIn("default of 20, so nearly twice the rate", stderr("update", "--rate=20/s"))
-        self.assertNotIn("largest", stderr("update", "--rate=20/s"))
-        self.assertIn("largest task", stderr("update", "--rate=20/s", "--unit=tokens", "--no-max-running"))
-        self.assertIn("largest task", stderr("update", "--rate=30/s"))
-
-    def test_tasks_that_bypass_a_throttle(self) -> None:
-        for per, remedy in (("group", ["update", "--type=other"]), ("key", ["delete"])):
-            self.cli("throttle", "create", per, "--queue", self.queue, "--per", per, "--rate=100/s")
-            self.handler(queue=self.queue, **{per: "acme"}).complete()
-            self.assertEqual(self.warned("bypassed-throttle", self.queue), [])
-            self.handler(queue=self.queue).complete()
-            self.assertEqual(self.warned("bypassed-throttle", self.queue), [per])
-            self.assertIn(f"it has no {per}", self.cli("throttle", "get", per)[0])
-            self.cli("throttle", remedy[0], per, *remedy[1:])
-            self.assertEqual(self.warned("bypassed-throttle", self.queue), [])
 
 
 if __name__ == "__main__":

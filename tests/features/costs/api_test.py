@@ -6,7 +6,7 @@ from pathlib import Path
 
 from cost_case import BURST, RATE, SECONDS_PER_TOKEN, CostCase, costing, report
 from harness.cli import CliCase
-from harness.messages import child, graph, lease_of, step
+from harness.messages import Json, child, graph, lease_of, step
 from harness.task_case import Run
 from harness.tiers import main
 from harness.waiting import until
@@ -249,14 +249,38 @@ class Limits(CostCase):
         run.complete()
         self.assertEqual(self.throttle()["meters"][0]["available"], "5")
 
-    def test_missing_and_misspelled_units_warn(self) -> None:
-        self.start(child(namedCosts={"tokens": 0, "requests": 1}))
-        report(self.take("c"), requests=2)
-        self.assertEqual((self.used(), self.warnings()), (0, []))
+    def test_a_missing_cost_counts_as_the_average_of_reports(self) -> None:
         self.start(child(namedCosts={"token": 500}))
-        report(self.take("c"), tokns=2)
-        self.assertEqual((self.used(), sorted(self.warnings())), (1, ["missing-cost", "unknown-cost-unit"]))
-        self.assertIn("no cost in tokens (only in token)", self.throttle()["warnings"][0]["message"])
+        run = self.take("c")
+        self.assertEqual(self.used(), 1)
+        report(run, tokens=700, unknown=2)
+        run.complete()
+        self.start(child())
+        self.take("c")
+        self.assertEqual((self.used(), self.warnings()), (1400, []))
+
+    def test_a_task_that_can_never_fit_is_rejected(self) -> None:
+        large, small = costing(BURST + 1, queue="q"), costing(BURST, queue="q")
+        nested = {"queue": "q", **graph(step("c", task={"namedCosts": large["namedCosts"]}))}
+        cases: list[tuple[str, Json, str]] = [
+            ("Enqueue", {"task": large}, "task"),
+            ("Enqueue", {"task": large | {"cache": {"ttl": "60s"}}}, "task"),
+            ("Enqueue", {"task": nested}, "task"),
+            ("EnqueueMany", {"tasks": [small, large]}, "tasks[1]"),
+            ("UpdateTask", {"taskId": self.start(small), "spec": {"namedCosts": large["namedCosts"]}}, "spec"),
+        ]
+        for method, request, field in cases:
+            message = self.refused("invalid_argument", self.b.grpc, method, request)
+            self.assertIn(f"{field}.named_costs:", message)
+            self.assertIn("10001 tokens can never fit throttle llm, whose burst is 10000", message)
+        self.start(large | {"queue": "other"})
+        self.call("UpdateThrottle", name="llm", rate={"tasks": 100, "period": "60s"})
+        self.assertIn("whose rate is 100", self.refused("invalid_argument", self.start, costing(101)))
+
+    def test_an_unset_burst_stays_unset(self) -> None:
+        rate = {"tasks": 100, "period": "60s"}
+        self.call("UpdateThrottle", name="llm", rate=rate)
+        self.assertEqual(self.throttle()["rate"], rate)
 
     def test_demand_counts_tokens_before_any_task_has_run(self) -> None:
         self.call("EnqueueMany", tasks=[costing(2500, queue="q")] * 50)
@@ -268,20 +292,28 @@ class Stored(CostCase):
         self.on_disk()
 
     def test_a_task_that_can_never_fit_says_so(self) -> None:
-        self.create()
         large, small = self.start(costing(BURST + 1, key="k")), self.start(costing(5, key="k"))
+        self.create()
         message = "10001 tokens can never fit throttle llm, whose burst is 10000"
         self.assertIn(message, self.reason(large))
         self.assertEqual(self.take("c").complete(), small)
         self.assertIn(message, self.ends(large, "dead")["attempts"][0]["error"]["message"])
-        self.assertEqual(self.warnings(), ["oversized-cost"])
         self.call("UpdateTask", taskId=large, spec={"namedCosts": {"tokens": 7}}, retry=True)
         self.assertEqual((self.take("c").complete(), self.used()), (large, 12))
 
-        self.ends(self.start(graph(step("c")), namedCosts={"tokens": BURST + 1}), "dead")
-        parent = self.start(graph(step("c", task={"namedCosts": {"tokens": BURST + 1}})))
+        parent = self.start(graph(step("c", task={"namedCosts": {"tokens": BURST}})))
+        self.call("UpdateThrottle", name="llm", rate=RATE | {"burst": BURST - 1})
         self.session("c").say({"credit": 1})
-        self.assertIn(message, self.failure(parent))
+        self.assertIn("10000 tokens can never fit", self.failure(parent))
+
+    def test_a_missing_cost_counts_as_the_average_after_a_crash(self) -> None:
+        self.create()
+        for tokens in 1000, 3000:
+            self.running(tokens).complete()
+        self.crash()
+        self.start(child())
+        self.take("c").complete()
+        self.assertEqual(self.used(), 6000)
 
     def test_crashes_keep_charges_and_refund_once(self) -> None:
         self.create()

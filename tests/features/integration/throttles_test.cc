@@ -189,7 +189,7 @@ TEST_F(ThrottlesTest, AreSteeredByTheCommandLine) {
                  "--note", "the provider's limit"});
   EXPECT_EQ(ran.code, 0) << ran.err;
   EXPECT_THAT(ran.out, HasSubstr("max running 10, 0 running\n"));
-  EXPECT_THAT(ran.out, HasSubstr("rate        100/1s, burst 100\n"));
+  EXPECT_THAT(ran.out, HasSubstr("rate        100/1s\n"));
   ran = Cli({"throttle", "create", "polite", "--per", "key", "--rate", "1/10s"});
   EXPECT_EQ(ran.code, 0) << ran.err;
   EXPECT_EQ(Cli({"throttle", "list", "-o", "name"}).out, "mail-api\npolite\n");

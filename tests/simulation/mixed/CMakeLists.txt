@@ -5,7 +5,7 @@ penstock_test(mixed_simulation_test TIMEOUT 900
           stored_bytes_test.cc quota_test.cc
           key_index_test.cc
           erasure_test.cc
-          named_costs_test.cc
+          named_costs_test.cc rate_window_test.cc
           output.cc output_test.cc
           send_budget_test.cc
   DEPENDS penstock_cluster_simulation penstock_test_core

@@ -22,16 +22,5 @@ TEST_F(GroupingWarningTest, UniqueKeyWithSeveralGroups) {
   EXPECT_EQ(WarningCodes(), "cross-group-duplicate");
 }
 
-TEST_F(GroupingWarningTest, CooldownOfAMissingGroup) {
-  Do(QueueCommand{{}, QueueVerb::kCreate, "q", {}});
-  for (const char* options : {"group: 'a'", ""}) {
-    EXPECT_EQ(WarningCodes(), "");
-    SessionInput input = Outcome(Enqueue(options), OutcomeKind::kSnoozed);
-    input.outcomes[0].cool = CoolScope::kGroup;
-    Send(input);
-  }
-  EXPECT_EQ(WarningCodes(), "ineffective-cooldown");
-}
-
 }  // namespace
 }  // namespace penstock::broker::mixed

@@ -33,7 +33,7 @@ class NamedCostsTest : public SessionFixture {
 };
 
 TEST_F(NamedCostsTest, AHighRateIsExact) {
-  Limit("llm", "tokens", {1'900'000'000, kMinute});  // 31.58 ns per token
+  Limit("llm", "tokens", {1'900'000'000, kMinute, 1'900'000'000});  // 31.58 ns per token
   const Time start = driver_.now().wall;
   const TaskId first = Enqueue(Tokens(1'900'000'000));
   const TaskId second = Enqueue(Tokens(950'000'000));
@@ -81,8 +81,24 @@ TEST_F(NamedCostsTest, AStuckHandlerKeepsItsAmountAcrossARestart) {
   EXPECT_EQ(Delivered(), Tasks{waiting});
 }
 
+TEST_F(NamedCostsTest, AConcurrencyLimitReleasesTheAverageThatItAssumed) {
+  Limit("gpu", "tokens", {}, 10);
+  const auto running = [this] {
+    return std::get<ThrottleReply>(Do(ThrottleCommand{{}, ThrottleVerb::kGet, "gpu", nullptr}).value).throttle.running;
+  };
+  Complete(Enqueue(Tokens(6)));
+  const TaskId missing = Enqueue();
+  Complete(Enqueue(Tokens(2)));
+  Restart({missing});
+  EXPECT_EQ(running(), 6U);
+  Enqueue();
+  EXPECT_EQ(running(), 10U);
+  Complete(missing);
+  EXPECT_EQ(running(), 4U);
+}
+
 TEST_F(NamedCostsTest, RefundsNeverLetUsageExceedTheBurst) {
-  Limit("llm", "tokens", {1'000, kSecond});
+  Limit("llm", "tokens", {1'000, kSecond, 1'000});
   std::seed_seq seed{64};
   std::mt19937 random(seed);
   std::map<TaskId, uint64_t> running;
@@ -114,7 +130,7 @@ TEST_F(NamedCostsTest, RefundsNeverLetUsageExceedTheBurst) {
 class CostContentionTest : public NamedCostsTest {
  protected:
   static constexpr Span kTick = 10 * kMilli;
-  static constexpr ThrottleRate kRate = {1'000, kSecond};
+  static constexpr ThrottleRate kRate = {1'000, kSecond, 1'000};
 
   void StartWorkers(uint32_t slots) {
     driver_.set_check_every(200);
@@ -189,8 +205,9 @@ class CostStarvationTest : public CostContentionTest,
 TEST_P(CostStarvationTest, LargeAndSmallTasksBothRun) {
   const auto& [limits, lane, slots] = GetParam();
   const bool concurrency = limits == "concurrency";
-  Limit("llm", "tokens", concurrency ? ThrottleRate() : kRate, concurrency ? 1'000 : 0);
-  if (limits == "requests") Limit("second", "requests", {8, kSecond});
+  const ThrottleRate rate = limits == "window" ? ThrottleRate{1'000, kSecond} : kRate;
+  Limit("llm", "tokens", concurrency ? ThrottleRate() : rate, concurrency ? 1'000 : 0);
+  if (limits == "requests") Limit("second", "requests", {8, kSecond, 8});
   if (limits == "paced tenants") Limit("second", "requests", {8, kSecond, 1}, 0, ThrottlePer::kGroup);
   if (limits == "tenants") Limit("second", "tokens", {900, kSecond, 1'000}, 0, ThrottlePer::kGroup);
   if (limits == "tasks") Limit("second", "", {12, kSecond, 1});
@@ -207,12 +224,13 @@ TEST_P(CostStarvationTest, LargeAndSmallTasksBothRun) {
   EXPECT_GE(tokens_used_, 12'000U);
 }
 
-INSTANTIATE_TEST_SUITE_P(
-    NamedCosts, CostStarvationTest,
-    ::testing::Combine(::testing::Values("rate", "concurrency", "requests", "paced tenants", "tenants", "tasks"),
-                       ::testing::Values("queue: 'a' group: 'g' priority: 0", "queue: 'a' group: 'g' priority: 9",
-                                         "queue: 'a' group: 'h'", "queue: 'b' group: 'g'"),
-                       ::testing::Values(1U, 16U)));
+INSTANTIATE_TEST_SUITE_P(NamedCosts, CostStarvationTest,
+                         ::testing::Combine(::testing::Values("rate", "window", "concurrency", "requests",
+                                                              "paced tenants", "tenants", "tasks"),
+                                            ::testing::Values("queue: 'a' group: 'g' priority: 0",
+                                                              "queue: 'a' group: 'g' priority: 9",
+                                                              "queue: 'a' group: 'h'", "queue: 'b' group: 'g'"),
+                                            ::testing::Values(1U, 16U)));
 
 }  // namespace
 }  // namespace penstock::broker::mixed

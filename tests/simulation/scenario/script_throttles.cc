@@ -97,8 +97,8 @@ std::string Script::TellThrottle(const ThrottleView& throttle) {
   }
   if (definition.max_running > 0) out += fmt::format(" max={}", definition.max_running);
   if (definition.rate.tasks > 0) {
-    out += fmt::format(" rate={}/{} burst={}", definition.rate.tasks,
-                       absl::FormatDuration(ToDuration(definition.rate.period)), MakeBucket(definition.rate).burst);
+    out += fmt::format(" rate={}/{}", definition.rate.tasks, absl::FormatDuration(ToDuration(definition.rate.period)));
+    if (definition.rate.burst > 0) out += fmt::format(" burst={}", definition.rate.burst);
   }
   if (!definition.note.empty()) out += " note=" + definition.note;
   out += fmt::format(" running={} waiting_meters={}\n", throttle.running, throttle.waiting_meters);

@@ -35,7 +35,7 @@ export function createThrottle(): Action {
       { name: 'key', label: 'FIFO key', hint: 'All keys' },
       { name: 'per', label: 'Count per', choices: ['all', 'queue', 'type', 'group', 'key'], initial: 'all' },
       ...limitFields({}),
-      { name: 'burst', label: 'Burst', hint: 'Same as the rate' },
+      { name: 'burst', label: 'Burst', hint: 'None' },
       { name: 'note', label: 'Note', hint: 'Optional' },
       ...breakerFields(),
     ],
@@ -73,8 +73,7 @@ export function changeThrottle({ name = '', queues, maxRunning, rate, unit, circ
   const fields = [...limitFields({ maxRunning, rate, unit }), ...breaker];
   // The circuit breaker is replaced as a whole, and only if it was edited.
   const breakerValues = (values: Values): Values => (Object.keys(changed(breaker, values)).length > 0 ? values : {});
-  // A burst that was chosen stays; one that was the default follows the rate.
-  const burst = rate?.burst !== rate?.tasks ? rate?.burst : undefined;
+  const burst = rate?.burst;
   const removed = (values: Values) => ({
     'no-max-running': maxRunning !== undefined && !values['max-running'],
     'no-rate': rate !== undefined && !values.rate,
