@@ -4,6 +4,7 @@
 #include <iterator>
 
 #include "absl/container/flat_hash_set.h"
+#include "broker/core/flows/inheritance.h"
 #include "broker/core/quota/enforce.h"
 #include "broker/core/tasks/backoff.h"
 #include "common/status_details.h"
@@ -388,8 +389,11 @@ void Sessions::PaceHandlers(const Lease& lease, const QueueState& target) {
   observer_.HandlerCools(lease, CoolScope::kType, context_.now.wall + pause, &unaudited);
 }
 
-void Sessions::CompleteAndEnqueue(Lease* lease, const Session& session, const TaskOutcome& outcome,
+void Sessions::CompleteAndEnqueue(Lease* lease, const Session& session, const TaskOutcome& reported,
                                   SessionMessage& message) {
+  lifecycle_.LoadDetails(lease);
+  TaskOutcome outcome = reported;
+  outcome.enqueue = flows::InheritGroupAndTags(lease->identifiers, reported.enqueue);
   // Not whether they could only expire: that may come of a report that was long on its way, and the work is done.
   const absl::Status status = enqueuer_.AdmitFollowUps(*outcome.enqueue, outcome.task);
   if (status.ok()) {

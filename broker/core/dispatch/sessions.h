@@ -180,7 +180,7 @@ class Sessions {
   // A completion that brings tasks: both, or neither; then the task is rejected.
   // Starts a cooldown of the task's type if handlers add more to `target` than its quotas allow.
   void PaceHandlers(const Lease& lease, const QueueState& target);
-  void CompleteAndEnqueue(Lease* lease, const Session& session, const TaskOutcome& outcome, SessionMessage& message);
+  void CompleteAndEnqueue(Lease* lease, const Session& session, const TaskOutcome& reported, SessionMessage& message);
 
  public:
   // Progress of running tasks, which lives no longer than they run.

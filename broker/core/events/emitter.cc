@@ -67,8 +67,13 @@ void Emitter::Add(const QueueState& queue, const TaskEnd& end, const records::Ta
   spec.set_type(std::string(EventType(end.state)));
   spec.set_content_type(std::string(kContentType));
   spec.set_payload(ToJson(event));
+  if (ended.ok()) {
+    spec.set_group(ended->group());
+    *spec.mutable_tags() = ended->tags();
+  }
   const TaskId parent = ended.ok() ? TaskId::Parse(ended->parent().task_id()).value_or(TaskId()) : TaskId();
-  pending_.push_back({settings.queue, EventType(end.state), spec.SerializeAsString(), end.task, queue.id, parent});
+  pending_.push_back(
+      {settings.queue, EventType(end.state), spec.group(), spec.SerializeAsString(), end.task, queue.id, parent});
   if (ended.ok()) AppendTraceHeaders(*ended, &pending_.back().spec);
 }
 
@@ -77,6 +82,7 @@ void Emitter::Flush(Enqueuer& enqueuer) {
     NewTask task;
     task.queue = event.queue;
     task.type = event.type;
+    task.group = event.group;
     task.spec = event.spec;
     erasure::Relate(context_, event.subject, event.subject_queue, event.subject_parent, enqueuer.AddEvent(task));
   }

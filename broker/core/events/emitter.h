@@ -33,6 +33,7 @@ class Emitter {
   struct Pending {
     std::string queue;
     std::string_view type;  // static
+    std::string group;
     std::string spec;
     // The task that has ended.
     TaskId subject;

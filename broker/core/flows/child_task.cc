@@ -12,10 +12,10 @@
 namespace penstock::broker::flows {
 namespace {
 
-std::string SerializeHeaders(const v1::TaskSpec& parent, std::initializer_list<const char*> names) {
+std::string SerializeHeaders(const v1::TaskSpec& parent, std::initializer_list<std::string> names) {
   std::string bytes;
   if (parent.headers().empty()) return bytes;
-  for (const char* name : names) {
+  for (const std::string& name : names) {
     const auto header = parent.headers().find(name);
     if (header == parent.headers().end()) continue;
     v1::TaskSpec one;
@@ -23,6 +23,18 @@ std::string SerializeHeaders(const v1::TaskSpec& parent, std::initializer_list<c
     bytes += one.SerializeAsString();
   }
   return bytes;
+}
+
+bool IsTraceHeader(std::string_view name) { return name == "traceparent" || name == "tracestate" || name == "baggage"; }
+
+// Sorted by name. Penstock's own headers describe a single task, such as the form of its payload.
+std::map<std::string, std::string> SerializeGraphHeaders(const v1::TaskSpec& parent) {
+  std::map<std::string, std::string> headers;
+  if (!parent.has_workflow()) return headers;
+  for (const auto& [name, value] : parent.headers()) {
+    if (!IsTraceHeader(name) && !name.starts_with("penstock-")) headers[name] = SerializeHeaders(parent, {name});
+  }
+  return headers;
 }
 
 // The counterpart of ConvertOptions in broker/api/tasks/convert.cc, which has validated the spec.
@@ -77,7 +89,8 @@ ChildBuilder::ChildBuilder(const Flow& flow, const StepRecord& step, Span clock_
       step_(step),
       clock_offset_(clock_offset),
       trace_headers_(SerializeHeaders(flow.definition->spec, {"traceparent", "tracestate", "baggage"})),
-      schedule_headers_(SerializeHeaders(flow.definition->spec, {"penstock-schedule", "penstock-tick"})) {
+      schedule_headers_(SerializeHeaders(flow.definition->spec, {"penstock-schedule", "penstock-tick"})),
+      graph_headers_(SerializeGraphHeaders(flow.definition->spec)) {
   inherited_.mutable_parent()->set_task_id(flow.id.ToString());
   inherited_.mutable_parent()->set_step(step.name());
 }
@@ -98,10 +111,15 @@ const NewTask& ChildBuilder::Build(const v1::TaskSpec& spec, uint32_t index) {
   // The spec comes last, so its own fields win.
   if (spec.queue().empty()) inherited_.set_queue(parent.queue());
   if (!parent.group().empty()) inherited_.set_group(parent.group());
+  inherited_.clear_tags();
+  if (spec.tags().empty()) *inherited_.mutable_tags() = parent.tags();
   if (parent.has_priority()) inherited_.set_priority(parent.priority());
   if (IsMap(step_)) inherited_.mutable_parent()->set_index(index);
   bytes_ = schedule_headers_;
   if (!trace_headers_.empty() && !spec.headers().contains("traceparent")) bytes_ += trace_headers_;
+  for (const auto& [name, serialized] : graph_headers_) {
+    if (!spec.headers().contains(name)) bytes_ += serialized;
+  }
   AppendInOrder(inherited_, &bytes_);
   AppendInOrder(spec, &bytes_);
   task_.spec = bytes_;

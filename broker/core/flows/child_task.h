@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_BROKER_CORE_FLOWS_CHILD_TASK_H_
 #define PENSTOCK_BROKER_CORE_FLOWS_CHILD_TASK_H_
 
+#include <map>
 #include <string>
 
 #include "broker/core/flows/journals.h"
@@ -28,6 +29,7 @@ class ChildBuilder {
   // Serialized TaskSpecs with inherited headers. Concatenated messages are merged.
   std::string trace_headers_;
   std::string schedule_headers_;
+  std::map<std::string, std::string> graph_headers_;  // by name
   v1::TaskSpec inherited_;
   std::string bytes_;
   std::string labels_;
