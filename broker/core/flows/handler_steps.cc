@@ -9,6 +9,7 @@
 #include "broker/core/flows/run_steps.h"
 #include "broker/core/flows/select.h"
 #include "broker/core/flows/signals.h"
+#include "broker/core/output/streams.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
 
@@ -133,6 +134,7 @@ absl::StatusOr<const StepRecord*> StoreStep(Env& env, Flow* flow, Lease* lease, 
   records::JournalRecord& journal = flow->journal;
   StepRecord* step = flow->FindStep(request.name());
   RETURN_IF_ERROR(CheckRequest(env, flow, step, request));
+  if (journal.steps().empty()) RETURN_IF_ERROR(env.lifecycle.streams().CheckFirstStep(*lease));
   if (MakesProgress(step, request)) {
     RETURN_IF_ERROR(NoteProgress(env, flow, lease));
   } else if (journal.steps().empty()) {

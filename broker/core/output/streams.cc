@@ -11,6 +11,11 @@ namespace {
 // How long readers can keep a stream beyond its task's retention period.
 constexpr Span kReaderGrace = 10 * kMinute;
 
+// A checkpoint skips code whose items a replay of steps would count or repeat.
+constexpr char kMixedResumption[] =
+    "a handler that emits output cannot use both checkpoints and durable steps; use only one of them, and rerun the "
+    "task";
+
 Failure FailureOf(const absl::Status& status) {
   if (absl::IsAborted(status)) return Failure::kStaleLease;
   return absl::IsOutOfRange(status) ? Failure::kTooLarge : Failure::kInvalid;
@@ -35,19 +40,40 @@ void Streams::ReportUnreadable(TaskId task, const absl::Status& status) {
   context_.Unreadable(status, "the output of task " + task.ToString());
 }
 
+absl::StatusOr<records::TaskRecord> Streams::ReadRecord(const Lease& lease) {
+  if (!lease.exceptional) return records::TaskRecord();
+  return GetRecord<records::TaskRecord>(context_.commit, Family::kTasks, context_.keys.TaskRecord(lease.task));
+}
+
+absl::Status Streams::CheckHasNoSteps(const Lease& lease) {
+  ASSIGN_OR_RETURN(const records::TaskRecord record, ReadRecord(lease));
+  if (!record.has_steps()) return absl::OkStatus();
+  ASSIGN_OR_RETURN(const flows::Flow* flow, journals_.Load(lease.task));
+  const auto& steps = flow->journal.steps();
+  const bool durable = !steps.empty() && steps[0].kind() != v1::STEP_KIND_CALLBACK;
+  return durable ? absl::InvalidArgumentError(kMixedResumption) : absl::OkStatus();
+}
+
+absl::Status Streams::CheckCheckpoint(const Lease& lease, const Writer& writer) {
+  return writer.has_step_items() ? absl::InvalidArgumentError(kMixedResumption) : CheckHasNoSteps(lease);
+}
+
+absl::Status Streams::CheckFirstStep(const Lease& lease) {
+  ASSIGN_OR_RETURN(const records::TaskRecord record, ReadRecord(lease));
+  const bool mixed = record.has_output() && record.has_checkpoint();
+  return mixed ? absl::FailedPreconditionError(kMixedResumption) : absl::OkStatus();
+}
+
 absl::StatusOr<Writer*> Streams::WriterOf(Lease* lease) {
   if (const auto found = writers_.find(lease->task); found != writers_.end()) return found->second.get();
-  records::TaskRecord record;
-  if (lease->exceptional) {
-    ASSIGN_OR_RETURN(
-        record, GetRecord<records::TaskRecord>(context_.commit, Family::kTasks, context_.keys.TaskRecord(lease->task)));
-  }
+  ASSIGN_OR_RETURN(records::TaskRecord record, ReadRecord(*lease));
   auto writer = std::make_unique<Writer>(context_, journals_, readers_, *lease);
   if (record.has_output()) {
     // A handler whose checkpoint is corrupt starts from the beginning.
     if (!lifecycle_.LoadCheckpoint(lease->task, record)) record.clear_has_checkpoint();
     RETURN_IF_ERROR(writer->Open(record));
   } else {
+    if (record.has_checkpoint()) RETURN_IF_ERROR(CheckHasNoSteps(*lease));
     writer->Create(record);
     lifecycle_.NoteOutput(lease);
   }
@@ -103,6 +129,7 @@ absl::Status Streams::ApplyWrites(Lease* lease, const Batch& batch, Writer* writ
   }
   for (uint64_t i = applied - offset; i < batch.writes.size(); ++i) {
     const Write& write = batch.writes[i];
+    if (write.kind == Write::Kind::kCheckpoint) RETURN_IF_ERROR(CheckCheckpoint(*lease, *writer));
     RETURN_IF_ERROR(writer->Apply(write));
     if (write.kind == Write::Kind::kCheckpoint) lifecycle_.SaveCheckpoint(lease, write.data, /*from_stream=*/true);
     if (write.kind != Write::Kind::kItem || writer->IsReplay(write)) continue;
@@ -146,6 +173,12 @@ bool Streams::AcceptCheckpoint(Lease* lease) {
   if (!writer.ok()) {
     ReportUnreadable(lease->task, writer.status());
     return true;
+  }
+  if (const absl::Status status = CheckCheckpoint(*lease, **writer); !status.ok()) {
+    // A progress report has no response that could fail.
+    const std::string line = fmt::format("the checkpoint was rejected: {}", ToStd(status.message()));
+    lifecycle_.AddLog(lease, {lease->task, lease->token, {{0, line}}});
+    return false;
   }
   // A Work frame may have been overtaken by later items, whereas a pull worker orders its calls itself.
   if (!lease->pulled) return !(*writer)->head().has_ordered_checkpoint();

@@ -26,12 +26,14 @@ class Streams {
   void Unfollow(Ticket ticket);
   // Makes the task's readers reconnect, which checks their permissions again.
   void QueueChanged(TaskId task);
+  // FailedPrecondition if the task, which has no durable steps yet, has both output and a checkpoint.
+  absl::Status CheckFirstStep(const Lease& lease);
   // Lets a repair detect the loss of items that no later run emits again.
   void StepApplied(TaskId task);
 
   // The following are for tasks with TaskRecord.has_output.
   void Delivered(Lease* lease);
-  // For a checkpoint that did not come through the stream. False: a newer one is stored.
+  // For a checkpoint that did not come through the stream. False: a newer one is stored, or the task has steps.
   bool AcceptCheckpoint(Lease* lease);
   // Returns a warning for the task's log, or an empty string.
   std::string AttemptEnded(const Lease& lease, bool completed);
@@ -42,6 +44,11 @@ class Streams {
  private:
   // Creates the stream if the task has none.
   absl::StatusOr<Writer*> WriterOf(Lease* lease);
+  // Empty for a task without a stored record.
+  absl::StatusOr<records::TaskRecord> ReadRecord(const Lease& lease);
+  // InvalidArgument if the task has durable steps, which cannot be combined with both output and a checkpoint.
+  absl::Status CheckHasNoSteps(const Lease& lease);
+  absl::Status CheckCheckpoint(const Lease& lease, const Writer& writer);
   absl::Status Apply(const QueueState* queue, const Batch& batch, EmitReply* reply);
   absl::Status ApplyWrites(Lease* lease, const Batch& batch, Writer* writer, EmitReply* reply);
   void ReportUnreadable(TaskId task, const absl::Status& status);

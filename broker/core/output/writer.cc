@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "broker/core/warnings/warnings.h"
 #include "common/name_hash.h"
 #include "fmt/format.h"
 
@@ -51,7 +50,6 @@ absl::Status Writer::BeginRun(const records::TaskRecord& task) {
   for (const auto& [step, key] : live_steps_) {
     if (!outcomes.Has(step)) repeated_steps.push_back(step);
   }
-  if (task.has_checkpoint() && (kept().ordinal != 0 || !repeated_steps.empty())) WarnOfCheckpoint(task);
   RollBack(task, outcomes);
 
   records::OutputTailRecord& tail = *head_.mutable_tail();
@@ -83,16 +81,6 @@ void Writer::RollBack(const records::TaskRecord& task, const Outcomes& outcomes)
     context_.commit.Delete(Family::kIndex, sequence_starts_.back().first);
     sequence_starts_.pop_back();
   }
-}
-
-void Writer::WarnOfCheckpoint(const records::TaskRecord& task) {
-  const QueueState& queue = *context_.state.FindQueue(QueueId(task.queue_id()));
-  warnings::Raise(context_, queue, "checkpointed-step-output", context_.state.TypeName(TypeId(task.type_id())), [&] {
-    return fmt::format(
-        "the output of task {} may be incomplete, because it resumes from both a checkpoint and durable steps; use "
-        "only one of them in a handler that emits",
-        task_.ToString());
-  });
 }
 
 absl::Status Writer::Apply(const Write& write) {

@@ -35,6 +35,7 @@ class Writer {
     return item.step.empty() && item.point.ordinal != 0 && item.point <= kept();
   }
 
+  bool has_step_items() const { return !live_steps_.empty(); }
   // Whether this run has replayed other items than the kept ones.
   bool replay_changed() const { return replay_changed_; }
 
@@ -49,7 +50,6 @@ class Writer {
   absl::Status BeginRun(const records::TaskRecord& task);
   // Gives up the kept items that the next run would not emit in the same way.
   void RollBack(const records::TaskRecord& task, const Outcomes& outcomes);
-  void WarnOfCheckpoint(const records::TaskRecord& task);
   void CompareReplay(const Write& item);
   void EndReplay();
   absl::Status AppendItem(const Write& item);

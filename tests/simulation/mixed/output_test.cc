@@ -54,6 +54,11 @@ class OutputTest : public SessionFixture {
     Send(Outcome(task_, kind));
     Advance(kSecond);
   }
+  void SendCheckpoint() {
+    SessionInput input;
+    input.progress_reports.push_back({task_, tokens_.at(task_), 0, "", "saved"});
+    Send(input);
+  }
   void Follow() { Do(output::FollowCommand{reader_, task_}); }
 
   // A marker is shown as <attempt,keep_through,steps>.
@@ -193,10 +198,28 @@ TEST_F(OutputTest, AReplacementDoesNotGetAnInheritedStream) {
   EXPECT_EQ(Stream(), "");
 }
 
-TEST_F(OutputTest, WarnsOfACheckpointInsideAStep) {
-  Emit({InStep("A", "a"), Checkpoint("1")});
+TEST_F(OutputTest, RefusesACheckpointInsideOrAfterAStep) {
+  EXPECT_EQ(Submit(MakeEmit({InStep("A", "a"), Checkpoint("1")})).failure, Failure::kInvalid);
   End(OutcomeKind::kFailed);
-  EXPECT_EQ(WarningCodes(), "checkpointed-step-output");
+  Step("name: 'A' run {}");
+  EXPECT_EQ(Submit(MakeEmit({Checkpoint("1")})).failure, Failure::kInvalid);
+  SendCheckpoint();
+  EXPECT_FALSE(Get(task_).record.has_checkpoint());
+}
+
+TEST_F(OutputTest, RefusesAStepAfterOutputAndACheckpoint) {
+  Emit({Item("a"), Checkpoint("1")});
+  const auto request = std::make_shared<v1::ApplyStepRequest>(FromText<v1::ApplyStepRequest>("name: 'A' run {}"));
+  const Effects effects = Apply(ApplyStepCommand{{}, task_, tokens_.at(task_), request});
+  EXPECT_TRUE(absl::IsFailedPrecondition(effects.replies.at(0).status));
+  EXPECT_FALSE(Get(task_).record.has_steps());
+}
+
+TEST_F(OutputTest, RefusesOutputAfterAStepAndACheckpoint) {
+  Step("name: 'A' run {}");
+  SendCheckpoint();
+  EXPECT_EQ(Submit(MakeEmit({Item("a")})).failure, Failure::kInvalid);
+  EXPECT_FALSE(Get(task_).record.has_output());
 }
 
 TEST_F(OutputTest, TheLimitCoversAllAttempts) {
