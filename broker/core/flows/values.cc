@@ -197,7 +197,8 @@ absl::Status ValueViewer::ShowRetained(const records::TaskRecord& record, v1::Ge
 
 std::string ValueViewer::Retain(const Flow& flow) {
   const v1::TaskSpec& spec = flow.definition->spec;
-  if (spec.has_keep_input() && !spec.keep_input()) return "";
+  const QueueState* queue = env_.context.state.FindQueue(QueueId(flow.journal.queue_id()));
+  const bool keep_input = spec.has_keep_input() ? spec.keep_input() : queue != nullptr && queue->settings.keep_input;
   const auto retain = [&](const std::string& name, const records::ValueRecord& value, auto* entry) {
     entry->set_name(name);
     v1::ValueView* view = entry->mutable_value();
@@ -208,15 +209,17 @@ std::string ValueViewer::Retain(const Flow& flow) {
   v1::GetWorkflowResponse retained;
   for (const StepRecord& step : flow.journal.steps()) {
     const StepRecord& outcome = OutcomeOf(flow, step);
-    if (HasValue(outcome) && !HasOneChild(outcome)) retain(step.name(), outcome.value(), retained.add_steps());
+    if (keep_input && HasValue(outcome) && !HasOneChild(outcome))
+      retain(step.name(), outcome.value(), retained.add_steps());
     if (!IsMap(step)) continue;
     v1::Step* map = retained.add_steps();
     map->set_name(step.name());
     const absl::Status status = ListFirstChildren(env_, flow, step, map);
     if (!status.ok()) env_.context.Unreadable(status, "the children of task " + flow.id.ToString());
   }
-  for (const auto& signal : flow.journal.signals())
-    retain(signal.name(), signal.value(), retained.add_unread_signals());
+  for (const auto& signal : flow.journal.signals()) {
+    if (keep_input) retain(signal.name(), signal.value(), retained.add_unread_signals());
+  }
   return retained.SerializeAsString();
 }
 

@@ -54,7 +54,7 @@ def check_types_and_groups() -> None:
 
 def check_typed_lookup() -> None:
     for day in (1, 2):
-        task = deliver_order.options(unique_key="order-1").enqueue(day)
+        task = deliver_order.options(unique_key="order-1", keep_input=True).enqueue(day)
         assert assert_type(deliver_order.wait_by_key("order-1"), date) == plan(day)
         assert default_client().get_by_key("orders", "order-1").id == task
     assert default_client().wait_by_key("orders", "order-1", 0) == "2027-01-02"

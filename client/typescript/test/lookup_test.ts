@@ -22,7 +22,7 @@ const order = { queue: 'orders', uniqueKey };
 
 async function checkTypedLookup(client: Client): Promise<void> {
   for (const n of [1, 2]) {
-    const task = await client.enqueue(double.with({ n }, { uniqueKey }));
+    const task = await client.enqueue(double.with({ n }, { uniqueKey, keepInput: true }));
     const result: number = await client.result(double, { uniqueKey });
     assert.equal(result, 2 * n);
     assert.equal(await client.result(double, task), result);

@@ -58,7 +58,7 @@ class Values(WorkflowCase, CliCase):
     def test_values_outlive_the_workflow_and_a_crash(self) -> None:
         self.on_disk()
         expected = {"charge": "ch_1", "approval": "by ann", "label": "label.pdf", "pack": [1, 2], "note": "never read"}
-        task, cancelled = self.start_order(), self.start_order()
+        task, cancelled = self.start_order(keepInput=True), self.start_order(keepInput=True)
         self.assertEqual(self.values(task), expected | {"pickup": None})
         self.assertRegex(self.cli("workflow", "get", task, "--step", "pack")[0], r"completed +2\n")
         self.finish(task)
@@ -76,7 +76,7 @@ class Values(WorkflowCase, CliCase):
     def test_values_need_the_permission_for_every_queue(self) -> None:
         self.on_disk(access=ACCESS)
         self.token = "root"
-        finished, blocked = self.start_order("other"), self.start_order("other")
+        finished, blocked = self.start_order("other", keepInput=True), self.start_order("other")
         self.finish(finished)
         hidden = "EXTENT_WITHHELD"
         for task in (finished, blocked):
@@ -93,7 +93,7 @@ class Values(WorkflowCase, CliCase):
 
     def test_large_values_are_shortened_visibly(self) -> None:
         self.on_disk()
-        run = self.handler()
+        run = self.handler(keepInput=True)
         large, medium = "x" * 100_000, "y" * 15_000
         for name, value in [("large", large), *((str(number), medium) for number in range(5)), ("small", 1)]:
             run.apply(name, run=returns(value))
@@ -105,13 +105,24 @@ class Values(WorkflowCase, CliCase):
         self.assertEqual((len(base64.b64decode(value["data"])), value["size"]), (200, 100_002))
         self.assertIn("only the start", self.cli("workflow", "get", run.id, "--result", "large", code=6)[1])
 
-    def test_secrets_and_deleted_children_are_not_retained(self) -> None:
+    def test_values_are_retained_only_with_keep_input(self) -> None:
         self.on_disk()
-        task = self.start_order("other", keepInput=False)
+        self.configure("q")
+        kept = {"charge": "ch_1", "approval": "by ann", "note": "never read", "pickup": "van"}
+        dropped = dict.fromkeys(kept, "EXTENT_NOT_RETAINED")
+        for of_queue, fields, expected in (False, {}, dropped), (True, {}, kept), (True, {"keepInput": False}, dropped):
+            self.call("UpdateQueue", queue={"name": "q", "settings": {"keepInput": of_queue}})
+            task = self.start_order(**fields)
+            self.finish(task)
+            self.assertEqual(self.values(task), expected | {"label": "label.pdf", "pack": [1, 2]})
+
+    def test_deleted_children_are_not_retained(self) -> None:
+        self.on_disk()
+        task = self.start_order("other")
         self.finish(task)
         self.assertEqual(self.values(task)["label"], "label.pdf")
         self.call("DeleteTask", taskId=self.child_of(task, "label"))
-        self.assertEqual(set(self.values(task).values()), {"EXTENT_NOT_RETAINED", None})
+        self.assertEqual(self.values(task)["label"], "EXTENT_NOT_RETAINED")
         task = self.start_order("other")
         self.finish(task)
         self.call("DeleteQueue", name="other")
@@ -138,7 +149,7 @@ class Values(WorkflowCase, CliCase):
 
     def test_a_select_has_the_value_of_its_winner(self) -> None:
         self.on_disk()
-        run = self.handler()
+        run = self.handler(keepInput=True)
         cases = [{"name": "late", "sleep": "86400s"}, {"name": "reply", "signal": "go"}]
         run.call("ApplyStep", name="first", select={"cases": cases}, origin={})
         self.assertEqual(self.get(run.suspend("first"))["currentStep"], "first")

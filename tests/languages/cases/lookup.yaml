@@ -127,7 +127,7 @@
     - {do: open, client: reader, token: $rita}
     - handlers: {outcome: steps, steps: [{run: a, json: 41}, {run: large, json: $long_text}, {signal: go}]}
     - {do: work, token: $ann}
-    - {do: enqueue, task: {}, ok: {task_id: !as task}}
+    - {do: enqueue, task: {keep_input: true}, ok: {task_id: !as task}}
     - {task: $task, until: {state: blocked}}
     - {do: get, task_id: $task, ok: {current_step: go}}
     - {do: workflow.get, task_id: $task, include_values: true, ok: {steps: [{}, {value: {extent: preview}}, {value: null}]}}

@@ -15,7 +15,7 @@ const absences: Partial<Record<ValueViewExtent, { label: string; reason: string 
   EXTENT_WITHHELD: { label: 'Hidden', reason: 'Viewing this value requires the read-payloads permission.' },
   EXTENT_NOT_RETAINED: {
     label: 'Not retained',
-    reason: 'The finished workflow did not retain this value, or its child task has expired or was deleted.',
+    reason: 'The workflow finished without "Keep input", or its child task has expired or was deleted.',
   },
 };
 

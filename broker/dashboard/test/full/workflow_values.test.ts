@@ -19,7 +19,7 @@ test('a workflow shows its values to callers with read-payloads, also after it h
   await startDurableWorker(await broker.start());
   const taskId = await broker.enqueue({
     ...{ queue: 'orders', type: 'order.fulfil', payloadJson: ['lamp', 'desk'] },
-    ...{ uniqueKey: { key: 'order-2001' }, tags: ['customer:42'] },
+    ...{ uniqueKey: { key: 'order-2001' }, tags: ['customer:42'], keepInput: true },
   });
   await until('the signal step', async () => (await broker.task(taskId)).currentStep === 'approved');
   const signal = (name: string, value: unknown) =>
