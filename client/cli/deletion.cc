@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_join.h"
+#include "client/cli/output.h"
 #include "common/units.h"
 
 namespace penstock::cli {
@@ -26,8 +27,9 @@ std::string RelatedSuffix(const v1::RelatedTasks& related, bool dry_run) {
   std::vector<std::string> parts;
   if (related.deleted() > 0) parts.push_back(FormatCount(related.deleted()) + (dry_run ? " to delete" : " deleted"));
   if (related.pending() > 0) parts.push_back(FormatCount(related.pending()) + " to delete when they end");
-  if (related.kept() > 0) parts.push_back(FormatCount(related.kept()) + (dry_run ? " to keep" : " kept"));
-  return parts.empty() ? "" : "; children and events: " + absl::StrJoin(parts, ", ");
+  std::string suffix = parts.empty() ? "" : "; children and events: " + absl::StrJoin(parts, ", ");
+  if (related.kept() > 0) suffix += "; " + CountOf(related.kept(), "task") + (dry_run ? " to keep" : " kept");
+  return suffix;
 }
 
 }  // namespace penstock::cli

@@ -103,7 +103,10 @@ absl::StatusOr<uint64_t> PromptAndDelete(CommandContext& context, const v1::Task
   if (recheck) RETURN_IF_ERROR(recheck());
   ASSIGN_OR_RETURN(const v1::BulkJob started, StartJob(context, spec, {}, counted.job_id()));
   ASSIGN_OR_RETURN(const v1::BulkJob job, WaitUntilDone(context, started));
-  return job.changed();
+  if (job.related().kept() == 0) return job.changed();
+  NoteBulkWarnings(context, job);
+  return absl::FailedPreconditionError(
+      fmt::format("{} deleted, but {} kept", CountOf(job.changed(), "task"), FormatCount(job.related().kept())));
 }
 
 absl::StatusOr<v1::BulkJob> RunOnSelection(CommandContext& context, const v1::BulkJobSpec& spec,

@@ -57,6 +57,10 @@ absl::Status PrintDeletion(CommandContext& context, const v1::DeleteTaskResponse
   });
 }
 
+bool LeavesTasks(const v1::DeleteTaskResponse& response) {
+  return response.related().kept() + response.related().pending() > 0;
+}
+
 absl::StatusOr<int> DeleteTasksByKey(CommandContext& context, const TaskDeleteArguments& arguments) {
   v1::DeleteTaskRequest request;
   RETURN_IF_ERROR(key_lookup::SetKey(arguments.tasks.key(), &request));
@@ -65,20 +69,24 @@ absl::StatusOr<int> DeleteTasksByKey(CommandContext& context, const TaskDeleteAr
   const std::string key = Printable(request.unique_key());
   RETURN_IF_ERROR(PrintDeletion(context, *response, arguments.dry_run, key,
                                 CountOf(response->deleted(), "task") + " with unique key " + key));
-  return response->related().kept() > 0 && !arguments.dry_run ? kExitPartial : kExitOk;
+  return LeavesTasks(*response) && !arguments.dry_run ? kExitPartial : kExitOk;
 }
 
 absl::StatusOr<int> DeleteTasks(CommandContext& context, const TaskDeleteArguments& arguments) {
   RETURN_IF_ERROR(CheckSelector(arguments.tasks));
   if (arguments.tasks.ids.empty()) return DeleteTasksByKey(context, arguments);
-  return context.ForEach(arguments.tasks.ids, [&](const std::string& id) -> absl::Status {
+  bool partial = false;
+  const auto delete_one = [&](const std::string& id) -> absl::Status {
     v1::DeleteTaskRequest request;
     request.set_task_id(id);
     request.set_type(arguments.tasks.type);
     ASSIGN_OR_RETURN(v1::DeleteTaskResponse response, AwaitDeletion(context, request, arguments.dry_run));
     response.set_deleted(1);  // an older broker reports 0
+    partial |= LeavesTasks(response) && !arguments.dry_run;
     return PrintDeletion(context, response, arguments.dry_run, id, "task " + id);
-  });
+  };
+  ASSIGN_OR_RETURN(const int code, context.ForEach(arguments.tasks.ids, delete_one));
+  return code == kExitOk && partial ? int{kExitPartial} : code;
 }
 
 }  // namespace

@@ -396,6 +396,10 @@ absl::Duration BulkCore::Change(const Now& now, const Job& job, BulkEffects* eff
     }
     effects->posts.push_back({CommandFor(job->view, task), kSmallCommandBytes,
                               [this, job, task](const Now&, const Reply& reply, BulkEffects*) {
+                                if (const auto* refusal = std::get_if<erasure::EraseReply>(&reply.value)) {
+                                  erasure::AddRelated(*refusal, job->view.mutable_related());
+                                  job->Warn(erasure::WarningOf(erasure::Notice::kCleanup));
+                                }
                                 const auto* retry = std::get_if<RetryReply>(&reply.value);
                                 if (retry != nullptr && retry->skipped != Obsolete::kNo)
                                   return OnObsolete(job, task, retry->skipped);

@@ -31,8 +31,14 @@ std::string WarningOf(Notice notice) {
     case Notice::kRunning:
       return "running tasks are not deleted; cancel them or wait for them, then delete again";
     case Notice::kForbidden:
-      return "some children, events or dead-lettered tasks stay, because you lack the operate permission for their "
-             "queues; ask an operator of those queues to delete them";
+      return "some tasks stay, because they, their children or their events are in queues for which you lack the "
+             "operate permission; ask an operator of those queues to delete them";
+    case Notice::kCleanup:
+      return "some workflows and cleanup tasks stay, because their cleanup has not run or has failed; use `penstock "
+             "workflow cancel`, wait until they have ended, and delete again";
+    case Notice::kAwaitsCelery:
+      return "waiting Celery tasks are cancelled, and deleted once a worker has told their callers; to erase one "
+             "without a worker, delete it again by its ID";
     case Notice::kEventsDeleted:
       return "the deletion includes events that have not been delivered, so their consumer does not receive them";
     case Notice::kEventsKept:

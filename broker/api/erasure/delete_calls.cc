@@ -3,6 +3,7 @@
 #include <utility>
 #include <variant>
 
+#include "absl/algorithm/container.h"
 #include "broker/api/admin/convert_queue.h"
 #include "broker/api/calls.h"
 #include "broker/api/erasure/convert.h"
@@ -79,13 +80,26 @@ Method PreviewDeleteTaskMethod() {
                                                                          route::ByTask(), PreviewDeleteTask));
 }
 
+void CheckQueueDeletion(Api& api, const QueueCommand& deletion, Call& call, std::function<void()> then) {
+  if (absl::c_linear_search(deletion.related_queue_patterns, kAllQueues)) return then();
+  EraseCommand check{
+      .ticket = {}, .queue = deletion.queue, .queue_patterns = deletion.related_queue_patterns, .dry_run = true};
+  const auto on_reply = [&call, then = std::move(then)](const Reply& reply) {
+    // The deletion itself reports a missing queue.
+    reply.status.ok() || absl::IsNotFound(reply.status) ? then() : call.End(reply.status);
+  };
+  Ask(api.context.door, api.context.tickets, std::move(check), kSmallCommandBytes, on_reply, call.Patience());
+}
+
 void DeleteQueue(Api& api, const v1::DeleteQueueRequest& request, v1::DeleteQueueResponse* /*response*/, Call& call) {
   absl::StatusOr<QueueCommand> command = ToCommand(request, api.context.limits);
   if (!command.ok()) return call.End(command.status());
   command->related_queue_patterns = DeletableQueues(GrantOf(call.pass()));
-  Ask(
-      api.context.door, api.context.tickets, *std::move(command), kSmallCommandBytes,
-      [&call](const Reply& reply) { call.End(reply.status); }, call.Patience());
+  CheckQueueDeletion(api, *command, call, [&api, &call, deletion = *command] {
+    Ask(
+        api.context.door, api.context.tickets, QueueCommand(deletion), kSmallCommandBytes,
+        [&call](const Reply& reply) { call.End(reply.status); }, call.Patience());
+  });
 }
 
 }  // namespace penstock::broker::erasure

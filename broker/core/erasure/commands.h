@@ -12,7 +12,7 @@
 namespace penstock::broker::erasure {
 
 // Deletes a task in any state but running, or all tasks with a unique key, and their related tasks. The reply may come
-// several steps later.
+// several steps later. A dry run with only a queue checks the permissions that deleting that queue needs.
 struct EraseCommand {
   Ticket ticket;
   TaskId task = {};        // empty: by unique key
@@ -30,6 +30,8 @@ enum class Notice : uint8_t {
   kPending,
   kRunning,
   kForbidden,
+  kCleanup,
+  kAwaitsCelery,
   kEventsDeleted,
   kEventsKept,
   kParentRetained,
@@ -44,6 +46,9 @@ struct EraseReply {
   uint64_t pending = 0;
   uint64_t kept = 0;
   std::set<Notice> notices = {};
+  bool refused = false;  // the reply also has an error
+
+  static EraseReply Refusal(Notice reason) { return {.kept = 1, .notices = {reason}, .refused = true}; }
 };
 
 }  // namespace penstock::broker::erasure

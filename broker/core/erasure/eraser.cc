@@ -2,7 +2,9 @@
 
 #include <utility>
 
+#include "broker/core/erasure/celery.h"
 #include "broker/core/erasure/relations.h"
+#include "broker/core/flows/pending_cleanup.h"
 #include "broker/core/state/checkpoint.h"
 #include "common/status.h"
 
@@ -12,6 +14,8 @@ namespace {
 // Between the walks that look whether pending tasks have ended.
 constexpr Span kFirstWalkDelay = kSecond / 4;
 constexpr Span kMaxWalkDelay = 8 * kSecond;
+// A bulk deletion can leave very many Celery tasks, and their workers may be down for long.
+constexpr Span kMaxCeleryWalkDelay = 10 * kMinute;
 
 }  // namespace
 
@@ -28,6 +32,31 @@ absl::Status Eraser::Restore() {
 void Eraser::Add(const EraseCommand& command) {
   const auto postpone = [this](const TreeWalk& walk) { Postpone(walk.root(), walk.scope(), kFirstWalkDelay); };
   requests_.push_back(std::make_unique<Request>(env_, remover_, command, postpone));
+}
+
+void Eraser::Apply(const DeleteTaskCommand& command) {
+  const TaskId id = command.task;
+  if (absl::Status cleanup = flows::CheckNoPendingCleanup(env_, id); !cleanup.ok()) {
+    context_.effects.replies.push_back({command.ticket, std::move(cleanup), EraseReply::Refusal(Notice::kCleanup)});
+    return;
+  }
+  absl::Status status = DeleteAlone(id);
+  if (status.ok()) context_.effects.needs_sync = true;
+  context_.ReplyTo(command.ticket, std::move(status));
+}
+
+absl::Status Eraser::DeleteAlone(TaskId id) {
+  ASSIGN_OR_RETURN(const flows::StoredTask task, env_.lifecycle.LoadUnfinished(id));
+  if (IsWaitingCeleryTask(env_, id)) {
+    RETURN_IF_ERROR(CancelCeleryTask(env_, id));
+    records::ErasureRecord scope;
+    scope.set_queue_id(task.lane.queue.value());
+    scope.set_keep_undelivered_events(true);
+    EraseRelated(id, scope);
+    return absl::OkStatus();
+  }
+  ASSIGN_OR_RETURN(const bool awaits_celery, task.record ? AwaitsCeleryWorker(env_, id, *task.record) : false);
+  return awaits_celery ? absl::OkStatus() : env_.lifecycle.Delete(id);
 }
 
 void Eraser::Postpone(TaskId root, const records::ErasureRecord& scope, Span delay) {
@@ -67,7 +96,7 @@ bool Eraser::AdvanceWalks() {
       if (postponed_.empty() || postponed_.begin()->first > context_.now.wall) break;
       Postponed next = std::move(postponed_.extract(postponed_.begin()).mapped());
       walk_delay_ = next.delay;
-      walk_.emplace(context_, remover_, next.root, std::move(next.scope), /*dry_run=*/false);
+      walk_.emplace(env_, remover_, next.root, std::move(next.scope), /*dry_run=*/false);
       walk_->Resume();
     }
     any = true;
@@ -75,8 +104,9 @@ bool Eraser::AdvanceWalks() {
     const absl::Status status = walk_->Advance(&unused);
     if (absl::IsAborted(status)) break;
     if (!status.ok()) context_.Unreadable(status, "a task related to the deleted task " + walk_->root().ToString());
+    const Span max_delay = walk_->awaits_celery() ? kMaxCeleryWalkDelay : kMaxWalkDelay;
     if (!walk_->complete())
-      Postpone(walk_->root(), walk_->scope(), std::clamp(2 * walk_delay_, kFirstWalkDelay, kMaxWalkDelay));
+      Postpone(walk_->root(), walk_->scope(), std::clamp(2 * walk_delay_, kFirstWalkDelay, max_delay));
     walk_.reset();
   }
   return any;

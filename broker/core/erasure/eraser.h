@@ -21,6 +21,8 @@ class Eraser {
 
   absl::Status Restore();
   void Add(const EraseCommand& command);
+  // Deletes a task without its related tasks, and replies at once.
+  void Apply(const DeleteTaskCommand& command);
   void QueueDeleted(QueueId queue, bool has_history, const std::vector<std::string>& queue_patterns) {
     sweep_.Add(queue, has_history, queue_patterns);
   }
@@ -45,6 +47,7 @@ class Eraser {
     Span delay = 0;
   };
 
+  absl::Status DeleteAlone(TaskId id);
   void Postpone(TaskId root, const records::ErasureRecord& scope, Span delay);
   void EraseRelated(TaskId owner, const records::ErasureRecord& scope);
   void AdvanceRequests();

@@ -2,6 +2,10 @@
 
 #include <vector>
 
+#include "absl/algorithm/container.h"
+#include "broker/core/erasure/celery.h"
+#include "broker/core/erasure/relations.h"
+#include "broker/core/flows/pending_cleanup.h"
 #include "broker/core/flows/signals.h"
 #include "broker/core/lookup/key_index.h"
 #include "broker/core/lookup/key_queries.h"
@@ -15,9 +19,11 @@ bool Request::Advance() {
   if (absl::IsAborted(status)) return false;
   // A retry may follow a deletion that is still being synced.
   if (!command_.dry_run) context_.effects.needs_sync = true;
-  if (!status.ok()) {
+  if (reply_.refused) {
+    context_.effects.replies.push_back({command_.ticket, status, std::move(reply_)});
+  } else if (!status.ok()) {
     context_.ReplyTo(command_.ticket, status);
-  } else if (reply_.deleted > 0 || repeated_ || !holders_.empty() || !reply_.notices.empty()) {
+  } else if (checks_queue() || reply_.deleted > 0 || repeated_ || !holders_.empty() || !reply_.notices.empty()) {
     // With only a holder, the request has ended a window that had outlasted its task.
     context_.ReplyTo(command_.ticket, std::move(reply_));
   } else if (command_.task.empty()) {
@@ -31,6 +37,14 @@ bool Request::Advance() {
 
 absl::Status Request::Run() {
   if (!std::exchange(started_, true)) RETURN_IF_ERROR(Start());
+  RETURN_IF_ERROR(RunPass());
+  if (dry_run_ == command_.dry_run) return absl::OkStatus();
+  dry_run_ = false;
+  RETURN_IF_ERROR(StartPass());
+  return RunPass();
+}
+
+absl::Status Request::RunPass() {
   while (true) {
     if (walk_) {
       const absl::Status walked = walk_->Advance(&reply_);
@@ -39,8 +53,12 @@ absl::Status Request::Run() {
       walk_.reset();
     }
     if (roots_.empty() && !list_before_.empty()) RETURN_IF_ERROR(ListTasksWithKey());
-    if (roots_.empty()) return absl::OkStatus();
+    if (roots_.empty() && next_relation_.empty()) return absl::OkStatus();
     if (remover_.exhausted()) return absl::AbortedError("this step has done enough");
+    if (checks_queue()) {
+      RETURN_IF_ERROR(WalkNextOwner());
+      continue;
+    }
     RETURN_IF_ERROR(DeleteRoot(roots_.front()));
     roots_.pop_front();
   }
@@ -60,6 +78,24 @@ absl::Status Request::Start() {
     if (queue == nullptr) return absl::NotFoundError(fmt::format("queue {} not found", command_.queue));
     queue_ = queue->id;
   }
+  if (checks_queue()) {
+    const records::ErasureRecord scope = ScopeOf(queue_);
+    const auto may_delete = [&](const auto& entry) { return MayDeleteIn(scope, *entry.second); };
+    if (!absl::c_all_of(context_.state.queues(), may_delete)) next_relation_ = context_.keys.First('L');
+    return absl::OkStatus();
+  }
+  if (!command_.task.empty() && !command_.dry_run) {
+    // DeleteRoot makes all checks for a single task without relations.
+    ASSIGN_OR_RETURN(const std::optional<Relation> relation, NextRelation(context_, command_.task, ""));
+    dry_run_ = relation.has_value();
+  }
+  return StartPass();
+}
+
+absl::Status Request::StartPass() {
+  reply_ = {};
+  parent_visited_for_ = TaskId();
+  holders_.clear();
   if (!command_.task.empty()) {
     roots_ = {command_.task};
     return absl::OkStatus();
@@ -91,11 +127,48 @@ absl::Status Request::ListTasksWithKey() {
   return absl::OkStatus();
 }
 
+absl::Status Request::WalkNextOwner() {
+  constexpr int kRelationsPerPage = 64;
+  TaskId owner;
+  std::string next;
+  int scanned = 0;
+  RETURN_IF_ERROR(context_.commit.Scan(Family::kIndex, next_relation_, context_.keys.Past('L'),
+                                       [&](std::string_view key, std::string_view value) {
+                                         // The sweep reports a corrupt relation.
+                                         const auto relation = OpenRecord<records::RelationRecord>(key, value);
+                                         if (relation.ok() && relation->queue_id() == queue_.value()) {
+                                           owner = TaskId(Decoder(key.substr(2)).Big64());
+                                           next = context_.keys.Relation(owner, TaskId(UINT64_MAX));
+                                         } else if (++scanned == kRelationsPerPage) {
+                                           next = std::string(key) + '\0';
+                                         }
+                                         return next.empty();
+                                       }));
+  remover_.Spend(scanned + 1);
+  // The owner may have moved to another queue.
+  ASSIGN_OR_RETURN(const std::optional<FoundTask> task,
+                   owner.empty() ? std::optional<FoundTask>() : remover_.Find(owner));
+  next_relation_ = std::move(next);
+  if (owner.empty() || (task && task->queue->id != queue_)) return absl::OkStatus();
+  records::ErasureRecord scope = ScopeOf(queue_);
+  scope.set_keep_undelivered_events(true);
+  walk_.emplace(env_, remover_, owner, std::move(scope), /*dry_run=*/true);
+  walk_->Resume();
+  return absl::OkStatus();
+}
+
+records::ErasureRecord Request::ScopeOf(QueueId queue) const {
+  records::ErasureRecord scope;
+  scope.set_queue_id(queue.value());
+  scope.mutable_queue_patterns()->Add(command_.queue_patterns.begin(), command_.queue_patterns.end());
+  return scope;
+}
+
 absl::Status Request::DeleteRoot(TaskId id) {
   // Reading both the task and its parent may be too much for one step.
   if (!parent_.empty()) RETURN_IF_ERROR(VisitParent(id));
   ASSIGN_OR_RETURN(const std::optional<FoundTask> task, remover_.Find(id));
-  const bool ends_window = holders_.contains(id) && !command_.dry_run;
+  const bool ends_window = holders_.contains(id) && !dry_run_;
   if (!task) {
     if (ends_window) env_.lifecycle.EraseUniqueKey(queue_, id, holders_.at(id));
     return absl::OkStatus();
@@ -108,17 +181,30 @@ absl::Status Request::DeleteRoot(TaskId id) {
     reply_.notices.insert(Notice::kRunning);
     return absl::OkStatus();
   }
-  records::ErasureRecord scope;
-  scope.set_queue_id((queue_.empty() ? task->queue->id : queue_).value());
-  scope.mutable_queue_patterns()->Add(command_.queue_patterns.begin(), command_.queue_patterns.end());
+  records::ErasureRecord scope = ScopeOf(queue_.empty() ? task->queue->id : queue_);
   // Programs that cancel a task and then delete it by id rely on its event.
   scope.set_keep_undelivered_events(queue_.empty() && task->state != State::kCompleted);
   if (!MayDeleteIn(scope, *task->queue)) {
-    ++reply_.kept;
-    reply_.notices.insert(Notice::kForbidden);
+    reply_ = EraseReply::Refusal(Notice::kForbidden);
+    return absl::PermissionDeniedError(
+        fmt::format("task {} has moved to queue {}, for which you lack the operate permission; ask an operator of "
+                    "both queues to delete it",
+                    id.ToString(), task->queue->name));
+  }
+  if (absl::Status cleanup = IsFinal(task->state) ? absl::OkStatus() : flows::CheckNoPendingCleanup(env_, id);
+      !cleanup.ok()) {
+    reply_ = EraseReply::Refusal(Notice::kCleanup);
+    return cleanup;
+  }
+  // Only a deliberate second deletion stops waiting for a Celery worker; a retry or a bulk job does not.
+  const bool is_bulk = !command_.task.empty() && !queue_.empty();
+  ASSIGN_OR_RETURN(const bool awaits_celery, repeated_ || is_bulk ? AwaitsCeleryWorker(env_, id, task->record) : false);
+  if (awaits_celery) {
+    reply_.notices.insert(Notice::kAwaitsCelery);
+    ++reply_.deleted;
     return absl::OkStatus();
   }
-  if (command_.request != 0 && reply_.deleted == 0) {
+  if (!dry_run_ && command_.request != 0 && reply_.deleted == 0) {
     const auto remember = [this]() -> absl::StatusOr<TaskId> { return first_spared_; };
     RETURN_IF_ERROR(flows::StoreOnce(env_, request_id(), 0, remember).status());
   }
@@ -126,7 +212,7 @@ absl::Status Request::DeleteRoot(TaskId id) {
     parent_ = task->parent();
     RETURN_IF_ERROR(VisitParent(id));
   }
-  walk_.emplace(context_, remover_, id, std::move(scope), command_.dry_run);
+  walk_.emplace(env_, remover_, id, std::move(scope), dry_run_);
   RETURN_IF_ERROR(walk_->Enter(*task, &reply_));
   if (ends_window) env_.lifecycle.EraseUniqueKey(queue_, id, holders_.at(id));
   ++reply_.deleted;
@@ -139,7 +225,7 @@ absl::Status Request::VisitParent(TaskId child) {
   parent_visited_for_ = child;
   if (!parent) return absl::OkStatus();
   reply_.notices.insert(Notice::kParentRetained);
-  return command_.dry_run ? absl::OkStatus() : remover_.RemoveErrorOf(child, &*parent);
+  return dry_run_ ? absl::OkStatus() : remover_.RemoveErrorOf(child, &*parent);
 }
 
 }  // namespace penstock::broker::erasure

@@ -2,7 +2,6 @@
 
 #include <utility>
 
-#include "broker/core/erasure/celery_warning.h"
 #include "broker/core/erasure/relations.h"
 #include "broker/core/events/cloud_event.h"
 #include "broker/core/state/id_salts.h"
@@ -68,7 +67,7 @@ absl::Status TaskRemover::Remove(const FoundTask& task, EraseReply* report) {
   } else if (task.state == State::kCompleted) {
     env_.lifecycle.Forget(task.id, task.record, Lifecycle::Forgetting::kPurged);
   } else {
-    RETURN_IF_ERROR(DeleteWithWarning(context_, env_.lifecycle, task.id));
+    RETURN_IF_ERROR(env_.lifecycle.Delete(task.id));
   }
   context_.effects.needs_sync = true;
   // A window outlasts its task, also in the queue from which the task was dead-lettered.

@@ -43,6 +43,7 @@ class TaskRemover {
   // The children that were enqueued before format 6, and so have no relation.
   absl::StatusOr<std::vector<TaskId>> FindOldChildren(const FoundTask& task, EraseReply* report);
 
+  void Spend(int64_t units) { spent_ += units; }
   bool exhausted() const { return spent_ >= context_.options.workflow_budget; }
   // Before anything else reads the history.
   void EndStep();

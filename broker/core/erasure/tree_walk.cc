@@ -3,8 +3,9 @@
 #include <optional>
 
 #include "absl/algorithm/container.h"
+#include "broker/core/erasure/celery.h"
 #include "broker/core/erasure/relations.h"
-#include "broker/core/warnings/warnings.h"
+#include "broker/core/flows/pending_cleanup.h"
 #include "common/names.h"
 #include "common/status.h"
 #include "fmt/format.h"
@@ -17,6 +18,13 @@ bool MayDeleteIn(const records::ErasureRecord& scope, const QueueState& queue) {
 }
 
 absl::Status TreeWalk::Enter(const FoundTask& task, EraseReply* report) {
+  if (task.id == root_ && !IsFinal(task.state) && IsWaitingCeleryTask(env_, task.id)) {
+    report->notices.insert(Notice::kAwaitsCelery);
+    if (!dry_run_) {
+      Postpone();
+      return CancelCeleryTask(env_, task.id);
+    }
+  }
   absl::StatusOr<std::vector<TaskId>> found = remover_.FindOldChildren(task, report);
   if (absl::IsDataLoss(found.status())) {
     // A workflow with a corrupt journal can still be deleted.
@@ -38,8 +46,16 @@ absl::Status TreeWalk::Enter(const FoundTask& task, EraseReply* report) {
 }
 
 void TreeWalk::Resume() {
-  path_.push_back({root_});
-  stored_ = true;
+  // Most roots are gone, and looking for them would read the history.
+  const bool exists = !dry_run_ && !absl::IsNotFound(env_.lifecycle.Load(root_).status());
+  path_.push_back(exists ? Level{TaskId(), {root_}} : Level{root_});
+  stored_ = !dry_run_;
+  resumed_ = true;
+}
+
+void TreeWalk::Postpone() {
+  has_pending_ = true;
+  for (Level& level : path_) level.keep_relation = true;
 }
 
 absl::Status TreeWalk::Advance(EraseReply* report) {
@@ -89,41 +105,46 @@ absl::Status TreeWalk::Visit(const FoundTask& task, EraseReply* report) {
   if (undelivered && scope_.keep_undelivered_events()) {
     ++report->kept;
     report->notices.insert(Notice::kEventsKept);
-    if (context_.state.FindQueue(QueueId(scope_.queue_id())) != nullptr) return absl::OkStatus();
-    warnings::Raise(context_, *task.queue, "incomplete-deletion", "events", [] {
-      return std::string(
-          "undelivered events of a deleted queue stay here, with their tasks' identifiers, errors and results; consume "
-          "or delete them");
-    });
     return absl::OkStatus();
   }
   if (!MayDeleteIn(scope_, *task.queue)) {
+    if (dry_run_) {
+      *report = EraseReply::Refusal(Notice::kForbidden);
+      return absl::PermissionDeniedError(fmt::format(
+          "task {} has a child or event in queue {}, for which you lack the operate permission; ask an operator of "
+          "both queues to delete it",
+          root_.ToString(), task.queue->name));
+    }
+    // It was enqueued or moved after the check.
     ++report->kept;
     report->notices.insert(Notice::kForbidden);
-    if (dry_run_) return absl::OkStatus();
-    warnings::Raise(context_, *task.queue, "incomplete-deletion", "", [&] {
-      return fmt::format(
-          "task {} stays, although it is a child or event of the deleted task {}, because the caller may not delete "
-          "tasks of this queue; delete it and its siblings if they hold the same data",
-          task.id.ToString(), path_.back().owner.ToString());
-    });
+    return absl::OkStatus();
+  }
+  ASSIGN_OR_RETURN(const bool awaits_celery, AwaitsCeleryWorker(env_, task.id, task.record));
+  if (awaits_celery) {
+    awaits_celery_ = true;
+    Postpone();
     return absl::OkStatus();
   }
   // A child workflow is cancelled first, and needs its own children to clean up. A dry run counts what will go.
-  const bool cleans_up =
+  bool cleans_up =
       !IsFinal(task.state) && (task.is_deferred || (task.record.has_steps() && !task.is_event && !dry_run_));
+  // An event has no parent that would cancel its durable handler.
+  if (task.is_event && task.state != State::kRunning && task.record.has_steps()) {
+    cleans_up = absl::IsFailedPrecondition(flows::CheckNoPendingCleanup(env_, task.id));
+    if (cleans_up && !dry_run_) RETURN_IF_ERROR(env_.cancel(task.id, "the task of this event was deleted"));
+  }
   if (task.state == State::kRunning || cleans_up) {
     ++report->pending;
     report->notices.insert(Notice::kPending);
-    has_pending_ = true;
-    for (Level& level : path_) level.keep_relation = true;
+    Postpone();
     return dry_run_ ? Enter(task, report) : absl::OkStatus();
   }
-  if (task.is_deferred && task.state == State::kDead && !dry_run_) {
-    warnings::Raise(context_, *task.queue, "incomplete-deletion", task.spec.type(), [&] {
-      return fmt::format("the cleanup task {} failed, and was deleted with its workflow {}; do its work manually",
-                         task.id.ToString(), path_.back().owner.ToString());
-    });
+  if (task.is_deferred && task.state == State::kDead && dry_run_ && !resumed_) {
+    *report = EraseReply::Refusal(Notice::kCleanup);
+    return absl::FailedPreconditionError(
+        fmt::format("the cleanup task {} of workflow {} has failed; redrive it, or do its work and delete it first",
+                    task.id.ToString(), path_.back().owner.ToString()));
   }
   RETURN_IF_ERROR(Enter(task, report));
   ++report->related;

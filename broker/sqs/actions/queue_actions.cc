@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "broker/api/erasure/convert.h"
+#include "broker/api/erasure/delete_calls.h"
 #include "broker/sqs/actions/queue_commands.h"
 #include "broker/sqs/actions/rows.h"
 #include "broker/sqs/messages/queue_policy.h"
@@ -61,7 +62,10 @@ absl::Status PurgeOrDelete(Api& api, const Request& request, sqs_api::NoResult*,
   command.force = true;
   command.end_pull_leases = true;
   command.related_queue_patterns = erasure::DeletableQueues(GrantOf(call.pass()));
-  RunQueueCommand(api, call, std::move(command), [&call](const auto& reply) { call.End(reply.status()); });
+  const auto run = [&api, &call, command] {
+    RunQueueCommand(api, call, command, [&call](const auto& reply) { call.End(reply.status()); });
+  };
+  kVerb == QueueVerb::kDelete ? erasure::CheckQueueDeletion(api, command, call, run) : run();
   return absl::OkStatus();
 }
 

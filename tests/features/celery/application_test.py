@@ -3,7 +3,7 @@
 from datetime import datetime, timedelta
 from fractions import Fraction
 
-from celery.exceptions import ImproperlyConfigured
+from celery.exceptions import ImproperlyConfigured, TaskRevokedError
 from kombu import Queue
 from penstock.celery import BrokerError
 
@@ -197,14 +197,18 @@ class Application(CeleryCase):
         self.call("ResumeQueue", name="celery", type="shop.record")
         self.await_runs("second", "paused")
 
-    def test_deleting_a_waiting_task_warns(self):
-        self.serve()
-        self.call("DeleteTask", taskId=self.start({"type": "native"}, queue="celery"))
-        first, _ = shop.add.delay(1, 1), shop.record.delay("x")
-        self.assertEqual(self.warnings("celery"), [])
-        self.call("DeleteTask", taskId=self.task_of(first))
-        self.await_bulk(self.start_bulk("BULK_ACTION_DELETE", queue="celery"))
-        self.assertEqual(self.warnings("celery"), ["deleted-celery-task"] * 2)
+    @slow
+    def test_a_deleted_waiting_task_is_revoked(self):
+        self.serve(**SHORT_LEASE)
+        results = shop.add.delay(1, 1), shop.record.delay("x")
+        self.call("DeleteTask", taskId=self.task_of(results[0]))
+        self.await_bulk(self.start_bulk("BULK_ACTION_DELETE", queue="celery", type="shop.record"))
+        self.worker("solo")
+        for result in results:
+            self.assertRaises(TaskRevokedError, self.value, result)
+        cancelled = {"queue": "celery", "states": ["TASK_STATE_CANCELLED"]}
+        until(lambda: "tasks" not in self.call("ListTasks", filter=cancelled))
+        self.assertEqual(self.runs(), [])
 
 
 if __name__ == "__main__":

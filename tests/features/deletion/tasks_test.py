@@ -6,6 +6,7 @@ import json
 from urllib.parse import urlsplit
 
 from deletion_case import BY_KEY, CACHED, KEY, OTHER, DeletionCase, erasure
+from harness.cli import CliCase
 from harness.messages import Json, child, graph, lease_of, step
 from harness.tiers import main
 from harness.waiting import until
@@ -13,18 +14,49 @@ from harness.waiting import until
 FAILED: Json = {"failed": {"error": {"message": "it broke"}}}
 
 
-class Tasks(DeletionCase):
+class Tasks(DeletionCase, CliCase):
     def setUp(self) -> None:
         self.on_disk()
 
-    def test_deleting_a_failed_cleanup_task_raises_a_warning(self) -> None:
+    def test_a_failed_cleanup_task_is_not_deleted_with_its_workflow(self) -> None:
         run = self.handler()
         run.apply("undo", origin={}, deferred=child(type="refund"))
         run.reject()
         refund = self.take("refund").reject()
         self.ends(run.id, "dead")
-        self.delete(taskId=run.id)
-        self.assertIn(f"the cleanup task {refund} failed", str(self.call("GetQueue", name="q")))
+        self.assertIn(refund, self.refused("failed_precondition", self.call, "DeleteTask", taskId=run.id))
+        for task in refund, run.id:
+            self.delete(taskId=task)
+        self.assert_gone(refund, run.id)
+
+    def test_the_cli_fails_if_anything_remains(self) -> None:
+        self.configure("e")
+        self.configure("q", events={"queue": "e"})
+        self.cli("task", "delete", self.handler().complete())
+        self.assertIn("1 task kept", self.cli("task", "delete", self.handler().reject(), code=7)[0])
+        root = self.start(graph(step("a")))
+        self.take("a")
+        self.cli("task", "delete", root, code=7)
+
+    def test_a_tag_reaches_follow_up_tasks(self) -> None:
+        task = self.handler(tags=["ada"]).end({"completed": {"enqueue": [child(queue="q")]}})
+        follow_up = self.take("c").reject()
+        self.assertEqual(self.run_job(erasure(tag="ada"))["changed"], "2")
+        self.assert_gone(task, follow_up)
+
+    def test_a_waiting_celery_task_stays_cancelled_until_a_worker_has_seen_it(self) -> None:
+        single, bulk, forced = (self.start(child(tags=[tag], headers={"celery": "{}"})) for tag in "abc")
+        self.delete(taskId=single)
+        self.await_bulk(self.start_bulk("delete", tag="b"))
+        for _ in range(2):
+            self.run_job(erasure(tag="c"))
+        self.crash()
+        self.assertEqual([self.state(task) for task in (single, bulk, forced)], ["cancelled"] * 3)
+        self.delete(taskId=forced)
+        self.assert_gone(forced)
+        for task in single, bulk:
+            self.handler(uniqueKey={"key": f"celery.cancellation/{task}"}).complete()
+        until(lambda: not self.exists(single) and not self.exists(bulk))
 
     def test_a_completed_task_goes_with_its_result_log_steps_and_link(self) -> None:
         logging = self.handler()
@@ -113,7 +145,6 @@ class Tasks(DeletionCase):
         self.assertEqual(self.count("available", "e"), 1)
         self.handler().complete()
         self.call("DeleteQueue", name="q")
-        until(lambda: self.warnings("e") == ["incomplete-deletion"])
         self.assertEqual(self.count("available", "e"), 2)
 
     def test_a_fan_out_goes_with_all_children(self) -> None:
@@ -185,15 +216,39 @@ class Permissions(DeletionCase):
             ]
         )
         self.token = "root"
-        roots = [self.complete_fan_out(1, tags=[str(number)]) for number in range(5)]
-        for self.token, number, related in (("owner", 0, {"kept": "1"}), ("both", 2, {"deleted": "1"})):
-            self.assertEqual(self.delete(taskId=roots[number])["related"], related)
-            self.assertEqual(self.run_job(erasure(tag=str(number + 1)))["related"], related)
-        self.call("DismissWarning", queue="other", code="incomplete-deletion")
-        self.refused("permission_denied", self.b.web, "DeleteTask", BY_KEY | OTHER, "owner")
+        roots = [self.complete_fan_out(1, tags=[str(number)], uniqueKey=KEY) for number in range(3)]
+        self.token = "owner"
+        for method, request in (
+            ("DeleteTask", {"taskId": roots[0]}),
+            ("DeleteTask", BY_KEY),
+            ("PreviewDeleteTask", BY_KEY),
+            ("DeleteQueue", {"name": "q"}),
+        ):
+            self.assertIn("queue other", self.refused("permission_denied", self.call, method, **request))
+        job = self.run_job(erasure(tag="1"))
+        self.assertEqual((job["skipped"], job["related"]), ("1", {"kept": "1"}))
+        self.refused("permission_denied", self.call, "DeleteTask", **BY_KEY | OTHER)
+        self.assertTrue(all(map(self.exists, roots)))
+
+        self.token = "both"
+        self.assertEqual(self.delete(taskId=roots[0])["related"], {"deleted": "1"})
+        self.assertEqual(self.run_job(erasure(tag="1"))["related"], {"deleted": "1"})
+        self.call("DeleteQueue", name="q")
+        self.token = "root"
+        until(lambda: self.matching(**OTHER) == 0)
+
+    def test_a_queue_without_foreign_children_needs_no_other_permission(self) -> None:
+        self.on_disk(
+            access=[
+                {"who": ["root"], "queues": ["*"], "rights": ["all"]},
+                {"who": ["owner"], "queues": ["q"], "rights": ["all"]},
+            ]
+        )
+        self.token = "root"
+        self.configure("other")
+        self.complete_fan_out(2, queue="q")
         self.b.web("DeleteQueue", {"name": "q"}, "owner")
-        until(lambda: self.warnings("other") == ["incomplete-deletion"])
-        self.assertEqual(self.matching(**OTHER), 3)
+        self.refused("not_found", self.call, "GetQueue", name="q")
 
 
 if __name__ == "__main__":

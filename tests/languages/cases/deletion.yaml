@@ -34,7 +34,7 @@
   then:
     - {do: delete, task_id: $task, ok: {deleted: 1}}
 
-- rule: a deletion includes the children of a finished workflow, and reports those that stay
+- rule: a deletion includes the children of a finished workflow, and is refused if one would stay
   access:
     rules:
       - {who: [ann], queues: [$queue], rights: [all]}
@@ -49,9 +49,10 @@
     - {do: wait, task_id: $task, ok: {state: completed}}
     - {do: list, filter: {queue: $queue, parent: $task}, ok: {tasks: [{task_id: !as child, spec: {parent: {task_id: $task, step: a}}}]}}
   when:
-    - {do: delete, task_id: $task, ok: {deleted: 1, related: {deleted: 1, kept: 1}, warnings: !size 1}}
+    - {do: delete, task_id: $task, fails: PERMISSION_DENIED}
+    - {do: open, client: admin, token: $wim}
+    - {do: delete, client: admin, task_id: $task, ok: {deleted: 1, related: {deleted: 2}}}
   then:
-    - logged: incomplete-deletion
     - {do: get, task_id: $child, fails: NOT_FOUND}
 
 - rule: a deletion makes room in a queue that is at its limit of stored bytes

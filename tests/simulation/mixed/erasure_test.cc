@@ -28,6 +28,12 @@ class ErasureTest : public SessionFixture {
     return root;
   }
 
+  // Stops at the first commit that deletes something.
+  void DeleteRootOf(TaskId family) {
+    driver_.Step(erasure::EraseCommand{{}, family});
+    for (int steps = 0; steps < 100 && Backlog().tasks == 0; ++steps) driver_.Advance(0, 1);
+  }
+
   size_t CountTasks() { return TakeCensus(driver_.options(), driver_.store()).value().tasks.size(); }
   erasure::Backlog Backlog() { return erasure::ReadBacklog(driver_.store(), Keys(0)).value(); }
 
@@ -41,7 +47,7 @@ class ErasureTest : public SessionFixture {
 
 TEST_F(ErasureTest, ContinuesAfterACrashInEveryStep) {
   for (int steps = 0; steps < 7; ++steps) {
-    driver_.Step(erasure::EraseCommand{{}, CompleteFamily()});
+    DeleteRootOf(CompleteFamily());
     EXPECT_EQ(CountTasks(), 4u);
     EXPECT_EQ(Backlog().tasks, 1u);
     driver_.Advance(0, steps);
@@ -52,7 +58,7 @@ TEST_F(ErasureTest, ContinuesAfterACrashInEveryStep) {
 }
 
 TEST_F(ErasureTest, ContinuesAfterARepair) {
-  driver_.Step(erasure::EraseCommand{{}, CompleteFamily()});
+  DeleteRootOf(CompleteFamily());
   Repair();
   EXPECT_EQ(CountTasks(), 0u);
 }
