@@ -214,11 +214,7 @@ class GrpcClient : public Client {
     return response.state() == v1::TASK_STATE_CANCELLED;
   }
 
-  absl::Status RetryTask(TaskId id) override {
-    ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::RetryTask, id.ToString()));
-    grpc_workflows::LogRetryWarning(id, response.warning());
-    return absl::OkStatus();
-  }
+  absl::Status RetryTask(TaskId id) override { return calls_.Ask(&Stub::RetryTask, id.ToString()).status(); }
 
   absl::StatusOr<std::string> ResultLink(TaskId id, absl::Duration lifetime) override {
     v1::CreateResultLinkRequest request;

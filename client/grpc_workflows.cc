@@ -6,7 +6,6 @@
 #include "client/lookup/keys.h"
 #include "client/workflow_spec.h"
 #include "common/random.h"
-#include "common/warnings/log.h"
 #include "penstock/v1/workflow_service.grpc.pb.h"
 
 namespace penstock::grpc_workflows {
@@ -81,14 +80,7 @@ absl::Status Retry(GrpcCalls& calls, TaskId id, const std::string& from_step) {
   v1::RetryWorkflowRequest request;
   request.set_task_id(id.ToString());
   request.set_from_step(from_step);
-  ASSIGN_OR_RETURN(const auto response,
-                   ExplainUnimplemented(calls.Ask(&Stub::RetryWorkflow, request, GrpcCalls::IfAway::kGiveUp)));
-  LogRetryWarning(id, response.warning());
-  return absl::OkStatus();
-}
-
-void LogRetryWarning(TaskId id, const std::string& warning) {
-  if (!warning.empty()) LogWarning("client", "compensated-retry", id.ToString(), warning);
+  return ExplainUnimplemented(calls.Ask(&Stub::RetryWorkflow, request, GrpcCalls::IfAway::kGiveUp)).status();
 }
 
 absl::Status CheckFilterSupport(GrpcCalls& calls, const TaskFilter& filter) {

@@ -14,8 +14,6 @@ absl::StatusOr<TaskId> Signal(GrpcCalls& calls, const SignalTarget& target, cons
 absl::StatusOr<WorkflowInfo> Get(GrpcCalls& calls, TaskId id);
 absl::StatusOr<WorkflowInfo> GetWithValues(GrpcCalls& calls, TaskId id, const std::string& step);
 absl::Status Retry(GrpcCalls& calls, TaskId id, const std::string& from_step);
-// Logs the warning in the response to a retry, if there is one.
-void LogRetryWarning(TaskId id, const std::string& warning);
 
 // Unimplemented if the broker would ignore the filter's `parent` or `workflows`, and so match too many tasks.
 absl::Status CheckFilterSupport(GrpcCalls& calls, const TaskFilter& filter);

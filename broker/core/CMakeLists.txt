@@ -118,17 +118,18 @@ penstock_library(penstock_core
     flows/graph_runner.cc
     flows/handler_steps.cc
     flows/history.cc
+    flows/inheritance.cc
     flows/journal_entries.cc
     flows/input_fields.cc
     flows/journals.cc
     flows/json_values.cc
     flows/key_deadlock.cc
+    flows/pending_cleanup.cc
     flows/replay_views.cc
     flows/retry.cc
     flows/run_steps.cc
     flows/select.cc
     flows/signals.cc
-    flows/step_warnings.cc
     flows/successor.cc
     flows/position.cc
     flows/values.cc
@@ -155,7 +156,7 @@ penstock_library(penstock_core
     usage/slots.cc
   UNIT
     erasure/backlog.cc
-    erasure/celery_warning.cc
+    erasure/celery.cc
     erasure/eraser.cc
     erasure/history_editor.cc
     erasure/queue_sweep.cc

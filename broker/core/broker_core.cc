@@ -22,15 +22,14 @@
 #include "broker/core/demand/count.h"
 #include "broker/core/dispatch/dispatcher.h"
 #include "broker/core/dispatch/sessions.h"
-#include "broker/core/erasure/celery_warning.h"
 #include "broker/core/erasure/eraser.h"
 #include "broker/core/erasure/relations.h"
 #include "broker/core/flows/callbacks.h"
 #include "broker/core/flows/compensation.h"
 #include "broker/core/flows/explain.h"
 #include "broker/core/flows/flows.h"
+#include "broker/core/flows/pending_cleanup.h"
 #include "broker/core/flows/signals.h"
-#include "broker/core/flows/step_warnings.h"
 #include "broker/core/flows/successor.h"
 #include "broker/core/lookup/backfill.h"
 #include "broker/core/lookup/key_queries.h"
@@ -141,7 +140,6 @@ struct BrokerCore::Parts {
   absl::StatusOr<State> CancelTask(TaskId task, const std::string& reason);
   void Retry(const RetryTaskCommand& command);
   void Update(const UpdateTaskCommand& command);
-  void Delete(const DeleteTaskCommand& command);
   void ApplyToQueue(const QueueCommand& command);
   void Erase();
   void Watch(const WatchTaskCommand& command);
@@ -389,7 +387,7 @@ void BrokerCore::Parts::Apply(Command& command) {
           [&](CancelTaskCommand& cancel) { Cancel(cancel); },
           [&](RetryTaskCommand& retry) { Retry(retry); },
           [&](UpdateTaskCommand& update) { Update(update); },
-          [&](DeleteTaskCommand& gone) { Delete(gone); },
+          [&](DeleteTaskCommand& gone) { eraser.Apply(gone); },
           [&](erasure::EraseCommand& erase) { eraser.Add(erase); },
           [&](MoveTaskCommand& move) { dead_letter::Mover(workflows.env(), dispatcher.deliverer()).Apply(move); },
           [&](ExplainTaskCommand& explain) { explains.push_back(explain); },
@@ -537,7 +535,6 @@ void BrokerCore::Parts::Cancel(const CancelTaskCommand& command) {
     const absl::Status status = CancelTask(command.task, command.reason).status();
     env.keep_cleanup = true;
     RETURN_IF_ERROR(status);
-    if (has_steps) reply.warning = flows::WarnIfCancellationSkipsCleanup(env, command.task);
     return command.task;
   };
   // A second cancellation stops cleanup steps and ends a pull lease, so a retry of the first must do nothing.
@@ -556,18 +553,16 @@ void BrokerCore::Parts::Cancel(const CancelTaskCommand& command) {
 }
 
 void BrokerCore::Parts::Update(const UpdateTaskCommand& command) {
-  const auto compensation =
-      command.redrive ? flows::FindCompensation(workflows.env(), command.task) : flows::Compensation();
-  enqueuer.Update(command);
-  if (auto* reply = std::get_if<UpdateReply>(&context.effects.replies.back().value)) {
-    reply->warning = flows::WarnOfResumption(workflows.env(), compensation);
-  }
+  absl::Status status = command.redrive ? flows::CheckRetry(workflows.env(), command.task) : absl::OkStatus();
+  status.ok() ? enqueuer.Update(command) : context.ReplyTo(command.ticket, std::move(status));
 }
 
 void BrokerCore::Parts::Retry(const RetryTaskCommand& command) {
-  const flows::Compensation compensation = flows::FindCompensation(workflows.env(), command.task);
-  if (command.bulk && !compensation.workflow.empty()) {
-    return context.ReplyTo(command.ticket, RetryReply{.compensated = compensation.workflow});
+  if (command.bulk) {
+    const TaskId compensated = flows::FindCompensation(workflows.env(), command.task).workflow;
+    if (!compensated.empty()) return context.ReplyTo(command.ticket, RetryReply{.compensated = compensated});
+  } else if (absl::Status refusal = flows::CheckRetry(workflows.env(), command.task); !refusal.ok()) {
+    return context.ReplyTo(command.ticket, std::move(refusal));
   }
   if (const Obsolete obsolete = command.bulk ? lifecycle.FindObsolete(command.task) : Obsolete::kNo;
       obsolete != Obsolete::kNo) {
@@ -580,16 +575,13 @@ void BrokerCore::Parts::Retry(const RetryTaskCommand& command) {
     return;
   }
   context.effects.needs_sync = true;
-  context.ReplyTo(command.ticket, RetryReply{context.now.wall, flows::WarnOfResumption(workflows.env(), compensation)});
-}
-
-void BrokerCore::Parts::Delete(const DeleteTaskCommand& command) {
-  absl::Status status = erasure::DeleteWithWarning(context, lifecycle, command.task);
-  if (status.ok()) context.effects.needs_sync = true;
-  context.ReplyTo(command.ticket, std::move(status));
+  context.ReplyTo(command.ticket, RetryReply{context.now.wall});
 }
 
 void BrokerCore::Parts::ApplyToQueue(const QueueCommand& command) {
+  if (absl::Status cleanup = flows::CheckNoPendingCleanup(workflows.env(), command); !cleanup.ok()) {
+    return context.ReplyTo(command.ticket, std::move(cleanup));
+  }
   pull_leases.Prepare(command);
   const QueueState* queue = command.verb == QueueVerb::kDelete ? context.state.FindQueue(command.queue) : nullptr;
   if (queue == nullptr) return queue_admin.Apply(command);

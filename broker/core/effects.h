@@ -90,7 +90,6 @@ enum class Obsolete : uint8_t { kNo, kSuperseded, kExpired };
 
 struct RetryReply {
   Time run_time = 0;
-  std::string warning = {};
   TaskId compensated = {};  // not empty: the bulk retry changed nothing because of this workflow
   Obsolete skipped = Obsolete::kNo;
 };
@@ -103,7 +102,6 @@ struct MoveReply {
 struct UpdateReply {
   uint32_t revision = 0;
   Time run_time = 0;
-  std::string warning = {};
 };
 
 // A span that is guessed: nine times in ten it is from `low` to `high`. kNever: nobody can tell.

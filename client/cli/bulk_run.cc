@@ -75,7 +75,7 @@ absl::StatusOr<int> WaitAndReport(CommandContext& context, v1::BulkJob begun) {
   RETURN_IF_ERROR(PrintMessage(context, job, job.job_id(), [&] { return BulkLine(job); }));
   NoteBulkWarnings(context, job);
   if (job.spec().dry_run() && context.console.err_is_terminal) context.Note("dry run: nothing was changed");
-  const bool partial = !job.spec().dry_run() && job.running() + job.related().kept() > 0;
+  const bool partial = !job.spec().dry_run() && job.running() + job.related().kept() + job.related().pending() > 0;
   if (job.state() == v1::BULK_JOB_STATE_DONE) return partial ? kExitPartial : kExitOk;
   context.Error(FailureOf(job));
   return kExitFailed;
@@ -113,8 +113,8 @@ void NoteBulkWarnings(CommandContext& context, const v1::BulkJob& job) {
 void NoteCompensated(CommandContext& context, const google::protobuf::RepeatedPtrField<std::string>& workflows) {
   if (workflows.empty()) return;
   context.Note(
-      "warning: skipped workflows whose compensation or cleanup has run; resume each with `penstock workflow retry ID "
-      "--from STEP`, naming the first step that must run again (at most 100 are listed):");
+      "warning: skipped workflows with undone steps or cancelled children; resume each with `penstock workflow retry "
+      "ID --from STEP`, naming the first step that must run again (at most 100 are listed):");
   for (const std::string& id : workflows) context.Note("  " + Printable(id));
 }
 

@@ -177,7 +177,6 @@ absl::StatusOr<int> Redrive(CommandContext& context, const Choice& choice) {
       return absl::FailedPreconditionError(fmt::format("task {} is {}, not dead", id, StateWord(got.task().state())));
     }
     ASSIGN_OR_RETURN(const v1::RetryTaskResponse response, Call(context, &TaskStub::RetryTask, id));
-    if (!response.warning().empty()) context.Note("warning: " + Printable(response.warning()));
     return PrintMessage(context, response, id, [&] { return fmt::format("task {} is available again\n", id); });
   });
 }

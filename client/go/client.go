@@ -380,8 +380,7 @@ func (c *Client) cancel(ctx context.Context, request *pb.CancelTaskRequest) (boo
 
 // Retry lets a scheduled or retryable task run now, and a dead one run again.
 func (c *Client) Retry(ctx context.Context, id string) error {
-	response, err := ask[pb.RetryTaskResponse](ctx, c, "TaskService/RetryTask", &pb.RetryTaskRequest{TaskId: id})
-	c.warnAboutRetry(id, response.GetWarning())
+	_, err := ask[pb.RetryTaskResponse](ctx, c, "TaskService/RetryTask", &pb.RetryTaskRequest{TaskId: id})
 	return err
 }
 

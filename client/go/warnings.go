@@ -35,9 +35,3 @@ func logBrokerWarnings(log *warning.Log, warnings []*pb.Warning) {
 		log.Raise(warning.Code(one.Code), orDefault(one.Subject, one.Queue), one.Message, "queue", one.Queue)
 	}
 }
-
-func (c *Client) warnAboutRetry(id, message string) {
-	if message != "" {
-		c.warnings.Raise(warning.CompensatedRetry, id, message)
-	}
-}

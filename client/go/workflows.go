@@ -116,7 +116,6 @@ func (c *Client) getWorkflow(ctx context.Context, request *pb.GetWorkflowRequest
 // ones run again. The call is not idempotent, so it fails with ErrUnavailable if its response is lost.
 func (c *Client) RetryWorkflow(ctx context.Context, id, fromStep string) error {
 	request := &pb.RetryWorkflowRequest{TaskId: id, FromStep: fromStep}
-	response, err := askUnless[pb.RetryWorkflowResponse](ctx, c, "WorkflowService/RetryWorkflow", request, true)
-	c.warnAboutRetry(id, response.GetWarning())
+	_, err := askUnless[pb.RetryWorkflowResponse](ctx, c, "WorkflowService/RetryWorkflow", request, true)
 	return err
 }

@@ -194,10 +194,7 @@ std::vector<Method> TaskMethods() {
           Unary(kChanges, Right::kOperate, scope::Task(), route::ByTask(), CancelTask))),
       ByCore<v1::RetryTaskRequest, v1::RetryTaskResponse, RetryReply>(
           kChanges, Right::kOperate, scope::Task(), route::ByTask(),
-          [](auto&, auto& reply, auto* out) {
-            SetTimestamp(reply.run_time, out->mutable_run_time());
-            out->set_warning(reply.warning);
-          }),
+          [](auto&, auto& reply, auto* out) { SetTimestamp(reply.run_time, out->mutable_run_time()); }),
       Unary<v1::RerunTaskRequest, v1::RerunTaskResponse>(kChanges, Right::kEnqueue, scope::Task(), route::ByTask(),
                                                          RerunTask),
       Unary<v1::CreateResultLinkRequest, v1::CreateResultLinkResponse>(kChanges, Right::kReadPayloads, scope::Task(),

@@ -154,11 +154,6 @@ class TaskUpdater final : public std::enable_shared_from_this<TaskUpdater> {
     for (const v1::Warning& warning : response_.warnings()) {
       warnings_.Raise(warning.queue(), warning.code(), warning.subject(), warning.message());
     }
-    if (!update->warning.empty()) {
-      v1::Warning& warning = *response_.add_warnings();
-      warning.set_code("compensated-retry");
-      warning.set_message(update->warning);
-    }
     response_.set_revision(update->revision);
     SetTimestamp(update->run_time, response_.mutable_run_time());
     call_.End(absl::OkStatus());

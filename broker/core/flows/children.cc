@@ -4,9 +4,9 @@
 #include <string>
 
 #include "broker/core/erasure/relations.h"
+#include "broker/core/flows/compensation.h"
 #include "broker/core/flows/json_values.h"
 #include "broker/core/flows/key_deadlock.h"
-#include "broker/core/flows/step_warnings.h"
 #include "broker/core/quota/enforce.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
@@ -38,12 +38,19 @@ bool MayExceedLimit(Env& env, const Flow& flow, const StepRecord& map) {
 }
 
 // Lifecycle::Workflows::Revive updates the step.
-bool RedriveIfDead(Env& env, const Flow& flow, TaskId child) {
+bool RedriveIfDead(Env& env, TaskId child) {
   if (child.empty()) return false;
   env.Spend(4);
   auto stored = env.lifecycle.Load(child);
-  if (stored.ok()) WarnIfChildRepeatsSteps(env, flow, *stored);
   return stored.ok() && stored->block != nullptr && IsDead(*stored) && env.lifecycle.Redrive(*std::move(stored)).ok();
+}
+
+// Returns why a retry leaves the child as it is, or OK. An unreadable child is replaced.
+absl::Status RefusalToRetry(Env& env, const Flow& flow, const StepRecord& step, TaskId child) {
+  absl::Status status = CheckChildRetry(env, flow, step, child);
+  if (status.ok() || absl::IsFailedPrecondition(status)) return status;
+  env.context.Unreadable(status, "task " + child.ToString());
+  return absl::OkStatus();
 }
 
 // A graph starts without a worker, so its first steps wait in its place.
@@ -101,7 +108,14 @@ absl::Status CheckChild(Env& env, const Flow& flow, const v1::TaskSpec& spec) {
 }
 
 void StartCall(Env& env, Flow* flow, StepRecord* step, const v1::TaskSpec& spec) {
-  if (RedriveIfDead(env, *flow, TaskId(step->task_id()))) return;
+  const TaskId earlier(step->task_id());
+  if (const absl::Status refusal = RefusalToRetry(env, *flow, *step, earlier); !refusal.ok()) {
+    env.StartStep(flow, step);
+    // With fail_fast, a failed step would cancel those that the retry has resumed.
+    step->set_cancelling(flow->definition->spec.workflow().fail_fast());
+    return env.FailStep(flow, step, "retry refused", ToStd(refusal.message()));
+  }
+  if (RedriveIfDead(env, earlier)) return;
   env.StartStep(flow, step);
   step->clear_task_id();
   ChildBuilder builder(*flow, *step, env.context.clock.offset);
@@ -117,7 +131,8 @@ absl::StatusOr<bool> StartNextChild(Env& env, Flow* flow, StepRecord* map, Child
   const bool is_new = index == map->children();
   ASSIGN_OR_RETURN(ChildPage * page, env.journals.ChangePage(flow, *map, index));
   map->clear_full_queue();
-  if (!is_new && (page->states[slot] != v1::STEP_STATE_FAILED || RedriveIfDead(env, *flow, page->ids[slot]))) {
+  if (!is_new && (page->states[slot] != v1::STEP_STATE_FAILED ||
+                  !RefusalToRetry(env, *flow, *map, page->ids[slot]).ok() || RedriveIfDead(env, page->ids[slot]))) {
     env.Spend(1);
     map->set_next_offset(index + 1);
     return true;

@@ -4,8 +4,6 @@
 #include <utility>
 
 #include "broker/core/flows/json_values.h"
-#include "broker/core/warnings/warnings.h"
-#include "fmt/format.h"
 
 namespace penstock::broker::flows {
 
@@ -39,14 +37,6 @@ absl::StatusOr<Lease*> Env::CheckLease(TaskId task, FencingToken token) {
   Lease* lease = context.state.FindLease(task);
   if (lease != nullptr && lease->token == token) return lease;
   return absl::AbortedError("this worker no longer holds the lease of task " + task.ToString());
-}
-
-std::string Env::Warn(const Flow& flow, std::string_view code, const std::string& message) {
-  QueueState* queue = context.state.FindQueue(QueueId(flow.journal.queue_id()));
-  if (queue == nullptr || warnings::Ignores(*queue, code)) return "";
-  const std::string type = flow.definition != nullptr ? TypeOf(flow.definition->spec) : "";
-  warnings::Raise(context, *queue, code, type, [&] { return message; });
-  return message;
 }
 
 void Env::StartStep(Flow* flow, StepRecord* step) {

@@ -47,9 +47,6 @@ struct Env {
   // Aborted unless `token` is that of the task's lease.
   absl::StatusOr<Lease*> CheckLease(TaskId task, FencingToken token);
 
-  // Raises a warning in the workflow's queue. Returns the message, or "" if the queue ignores the code.
-  std::string Warn(const Flow& flow, std::string_view code, const std::string& message);
-
   void StartStep(Flow* flow, StepRecord* step);
   void EndStep(Flow* flow, StepRecord* step, v1::StepState state);
   // A fan-out fails only when its children have ended.

@@ -5,6 +5,7 @@
 #include "broker/core/flows/callbacks.h"
 #include "broker/core/flows/children.h"
 #include "broker/core/flows/cleanup.h"
+#include "broker/core/flows/compensation.h"
 #include "broker/core/flows/deferred.h"
 #include "broker/core/flows/graph_inputs.h"
 #include "broker/core/flows/graph_runner.h"
@@ -12,7 +13,6 @@
 #include "broker/core/flows/retry.h"
 #include "broker/core/flows/run_steps.h"
 #include "broker/core/flows/signals.h"
-#include "broker/core/flows/step_warnings.h"
 #include "broker/core/flows/values.h"
 #include "broker/core/flows/views.h"
 #include "broker/core/warnings/warnings.h"
@@ -58,6 +58,24 @@ absl::Status CancelStoppedChildren(Env& env, Flow* flow) {
     RETURN_IF_ERROR(CancelChildren(env, flow, &step));
   }
   return absl::OkStatus();
+}
+
+// The running step of which the workflow is a child.
+struct ParentStep {
+  Flow* flow = nullptr;  // null: there is none
+  StepRecord* step = nullptr;
+};
+
+absl::StatusOr<ParentStep> FindParentStep(Env& env, const Flow& child) {
+  if (!child.definition->spec.has_parent()) return ParentStep();
+  const auto task = env.lifecycle.Load(child.id);
+  if (absl::IsNotFound(task.status())) return ParentStep();
+  RETURN_IF_ERROR(task.status());
+  if (task->block == nullptr || task->extras().parent.task == 0) return ParentStep();
+  const ParentLink link = task->extras().parent;
+  ASSIGN_OR_RETURN(Flow * parent, env.journals.Load(TaskId(link.task)));
+  StepRecord* step = parent->FindStep(link.step);
+  return step != nullptr && IsRunning(*step) ? ParentStep{parent, step} : ParentStep();
 }
 
 void ReportUnreadSignals(Env& env, const Flow& flow) {
@@ -119,10 +137,13 @@ bool Flows::DeferEnd(TaskId task, State state, DeadReason reason, std::string_vi
   Flow* flow = *loaded;
   records::JournalRecord& journal = flow->journal;
   env_.journals.Changed(flow);
+  const absl::StatusOr<ParentStep> found = state == State::kCancelled ? FindParentStep(env_, *flow) : ParentStep();
+  const ParentStep parent = Check(task, found.status()) ? *found : ParentStep();
   if (!flow->finishing && StopSteps(env_, flow, state, *record)) {
     if (!journal.has_ending()) {
       journal.mutable_ending()->set_state(static_cast<uint32_t>(state));
       journal.mutable_ending()->set_dead_reason(static_cast<uint32_t>(reason));
+      journal.mutable_ending()->set_ancestor_timed_out(parent.flow != nullptr && HasTimedOut(*parent.flow));
       env_.journals.SetValue(flow, result, content_type, journal.mutable_ending()->mutable_result());
     } else if (state == State::kCancelled && !env_.keep_cleanup) {
       journal.mutable_ending()->set_forced(true);
@@ -135,6 +156,10 @@ bool Flows::DeferEnd(TaskId task, State state, DeadReason reason, std::string_vi
   DiscardValue(flow, journal.ending().result());
   journal.clear_ending();
   if (state == State::kDead) return false;
+  if (parent.flow != nullptr && HasCompletedWork(*flow)) {
+    parent.step->set_cancelled_work(true);
+    env_.journals.Changed(parent.flow);
+  }
   if (state == State::kCompleted) ReportUnreadSignals(env_, *flow);
   flow->summary = ShowWorkflow(env_, *flow, /*finished=*/true).SerializeAsString();
   flow->retained_values = ValueViewer(env_, /*whole=*/false).Retain(*flow);
@@ -159,7 +184,6 @@ void Flows::AttemptEnded(TaskId task, records::TaskRecord* record) {
 void Flows::Deleted(TaskId task) {
   const auto flow = env_.journals.Load(task);
   if (!Check(task, flow.status())) return;
-  WarnIfDeletionSkipsCleanup(env_, **flow);
   DiscardJournal(env_, *flow);
 }
 
@@ -248,7 +272,6 @@ absl::Status Flows::AdvanceBlocked(Flow* flow, const StoredTask& task) {
 
 absl::Status Flows::Finish(Flow* flow, const StoredTask& task) {
   if (!flow->journal.has_ending()) return FinishGraph(env_, *flow, task);
-  if (flow->definition->graph) WarnIfTimeoutSkippedFailureStep(env_, *flow);
   const records::JournalRecord::Ending ending = flow->journal.ending();
   ASSIGN_OR_RETURN(const std::string result, env_.journals.ReadValue(*flow, ending.result()));
   return env_.lifecycle.EndBlocked(task, {.state = static_cast<State>(ending.state()),

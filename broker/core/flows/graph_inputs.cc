@@ -64,6 +64,20 @@ std::string ErrorAsJson(const StepRecord* failure) {
                      api_json::QuoteLossy(failure->error_type()), api_json::QuoteLossy(failure->error_message()));
 }
 
+// Without a failed step, a timeout is the error of the first step that it has cancelled.
+std::string FirstErrorAsJson(const Flow& flow) {
+  const StepRecord* failure = FirstFailure(flow);
+  if (failure != nullptr || !HasTimedOut(flow)) return ErrorAsJson(failure);
+  for (const int number : flow.definition->graph->order) {
+    if (flow.journal.steps(number).state() != v1::STEP_STATE_CANCELLED) continue;
+    StepRecord cancelled = flow.journal.steps(number);
+    cancelled.set_error_type("timed out");
+    cancelled.set_error_message("the workflow reached its life_timeout");
+    return ErrorAsJson(&cancelled);
+  }
+  return ErrorAsJson(nullptr);
+}
+
 std::string SourceName(const std::string& source) {
   return source.starts_with('$') ? source : "the result of step " + source;
 }
@@ -123,7 +137,7 @@ absl::StatusOr<v1::StepValue> ReadSource(Env& env, const Flow& flow, const std::
     InputFields fields(input);
     ASSIGN_OR_RETURN(*value.mutable_data(), FindInputField(flow, source, &fields));
   } else if (source == kErrorSource) {
-    value.set_data(ErrorAsJson(FirstFailure(flow)));
+    value.set_data(FirstErrorAsJson(flow));
   } else if (const StepRecord& step = flow.journal.steps(flow.definition->graph->numbers.at(source));
              step.state() != v1::STEP_STATE_COMPLETED) {
     value.set_data("null");

@@ -9,7 +9,6 @@
 #include "broker/core/flows/graph_inputs.h"
 #include "broker/core/flows/json_values.h"
 #include "broker/core/flows/signals.h"
-#include "broker/core/flows/step_warnings.h"
 #include "broker/core/flows/views.h"
 #include "common/json/media_type.h"
 #include "fmt/format.h"
@@ -39,15 +38,17 @@ class GraphPass {
   // What a step's dependencies mean for it.
   struct Upstream {
     bool ended = true;
-    bool succeeded = true;  // all direct ones
-    bool failed = false;    // any direct or indirect one
-    bool cleanup = false;   // the step is, or follows, a failure or always step
+    bool succeeded = true;      // all direct ones
+    bool failed = false;        // any direct or indirect one
+    bool cleanup = false;       // the step is, or follows, a failure or always step
+    bool compensation = false;  // the step is, or follows, a failure step
   };
 
   bool FailsFast() const { return workflow_.fail_fast() && FirstFailure(*flow_) != nullptr; }
 
   Upstream UpstreamOf(int number) const {
-    Upstream result{.cleanup = !RunsOnSuccess(workflow_.steps(number))};
+    Upstream result{.cleanup = !RunsOnSuccess(workflow_.steps(number)),
+                    .compensation = workflow_.steps(number).when() == v1::WorkflowStep::WHEN_FAILURE};
     for (const int i : graph_.dependencies[number]) {
       const StepRecord& step = flow_->journal.steps(i);
       const bool succeeded = step.state() == v1::STEP_STATE_COMPLETED ||
@@ -56,6 +57,7 @@ class GraphPass {
       result.succeeded &= succeeded;
       result.failed |= upstream_[i].failed || (!succeeded && step.state() != v1::STEP_STATE_SKIPPED);
       result.cleanup |= upstream_[i].cleanup;
+      result.compensation |= upstream_[i].compensation;
     }
     return result;
   }
@@ -80,8 +82,9 @@ class GraphPass {
     StepRecord* step = flow_->journal.mutable_steps(number);
     const Upstream upstream = upstream_[number] = UpstreamOf(number);
     const bool always = node.when() == v1::WorkflowStep::WHEN_ALWAYS;
-    const bool stop =
-        flow_->journal.has_ending() ? !always || flow_->journal.ending().forced() : failing_fast_ && !upstream.cleanup;
+    const bool outlasts_end = always || (upstream.compensation && HasTimedOut(*flow_));
+    const bool stop = flow_->journal.has_ending() ? !outlasts_end || flow_->journal.ending().forced()
+                                                  : failing_fast_ && !upstream.cleanup;
     if (IsPending(*step) && upstream.ended) {
       const bool runs = always || (RunsOnSuccess(node) ? upstream.succeeded : upstream.failed);
       if (!runs || stop) {
@@ -179,7 +182,6 @@ class GraphPass {
 absl::Status AdvanceGraph(Env& env, Flow* flow) {
   if (flow->journal.steps().empty()) {
     AddGraphSteps(flow->definition->spec.workflow(), &flow->journal);
-    WarnOfUninheritedHeaders(env, *flow);
     flow->journal.set_start_time(env.now());
     env.journals.Changed(flow);
   }

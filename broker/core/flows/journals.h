@@ -86,10 +86,10 @@ struct Join {
   uint32_t count = 0;
 };
 
-// A step of a dead workflow that may have undone work that a retry would keep.
+// Why a dead workflow can be retried only from a named step.
 struct Compensation {
-  TaskId workflow = {};  // empty: there is none
-  std::string step = {};
+  TaskId workflow = {};  // empty: there is no such reason
+  std::string refusal = {};
 };
 
 // A workflow in memory.
@@ -126,6 +126,12 @@ struct Flow {
   const StepRecord* FindStep(uint32_t step_id) const;
   bool AllStepsEnded() const;
 };
+
+// Whether the workflow is ending because of its own life timeout, or that of an ancestor.
+inline bool HasTimedOut(const Flow& flow) {
+  const records::JournalRecord::Ending& ending = flow.journal.ending();
+  return ending.ancestor_timed_out() || static_cast<DeadReason>(ending.dead_reason()) == DeadReason::kTimedOut;
+}
 
 // A write-back cache of journals: each is written at most once per batch. Pointers stay valid until Flush.
 class Journals {

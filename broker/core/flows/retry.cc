@@ -175,8 +175,8 @@ absl::StatusOr<v1::RetryWorkflowResponse> RetryWorkflow(Env& env, const RetryWor
   }
   if (from != nullptr && IsCase(*from)) from = flow->FindStep(from->select_id());
   flow->retry_from = from;
-  const Compensation compensation = FindCompensation(env, task.id);
-  const absl::Status redriven = env.lifecycle.Redrive(std::move(task));
+  absl::Status redriven = from != nullptr ? CheckRetryFromStep(env, task, flow) : CheckRetry(env, task.id);
+  if (redriven.ok()) redriven = env.lifecycle.Redrive(std::move(task));
   flow->retry_from = nullptr;
   RETURN_IF_ERROR(redriven);
   env.context.effects.needs_sync = true;
@@ -193,9 +193,7 @@ absl::StatusOr<v1::RetryWorkflowResponse> RetryWorkflow(Env& env, const RetryWor
       steps.RemoveLast();
     }
   }
-  v1::RetryWorkflowResponse response;
-  response.set_warning(WarnOfResumption(env, compensation));
-  return response;
+  return v1::RetryWorkflowResponse();
 }
 
 }  // namespace penstock::broker::flows

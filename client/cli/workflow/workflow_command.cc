@@ -261,7 +261,6 @@ absl::StatusOr<int> Retry(CommandContext& context, const RetryArguments& argumen
     request.set_from_step(arguments.from_step);
     const absl::StatusOr<v1::GetWorkflowResponse> before = Call(context, &WorkflowStub::GetWorkflow, id);
     ASSIGN_OR_RETURN(const auto response, Call(context, &WorkflowStub::RetryWorkflow, request));
-    if (!response.warning().empty()) context.Note("warning: " + Printable(response.warning()));
     const absl::Status noted = before.ok() ? NoteKeptFailures(context, id, *before) : before.status();
     if (!noted.ok()) {
       context.Note(Printable(

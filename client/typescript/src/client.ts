@@ -419,12 +419,11 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   /** Retries a dead workflow and keeps its completed steps. `fromStep` also runs that step and all after it again. */
   async retryWorkflow(target: TaskTarget, options: CallSettings & { fromStep?: string } = {}): Promise<void> {
     const { taskId, settings } = await this.resolveTarget(target, options, { ...shapes.call, fromStep: true });
-    const { warning } = await this.calls.ask(
+    await this.calls.ask(
       workflowServiceRetryWorkflow,
       { taskId, fromStep: options.fromStep },
       { ...settings, once: true },
     );
-    if (warning !== '') warn('compensated-retry', taskId, warning);
   }
 
   /** The typed result of a defined task. A key selects only tasks of its type, and the ID of another type rejects with `FAILED_PRECONDITION`. */
@@ -554,8 +553,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   /** Runs a scheduled or retryable task now, or a dead one again. */
   async retry(target: TaskTarget, options?: CallSettings): Promise<void> {
     const { taskId, settings } = await this.resolveTarget(target, options);
-    const { warning } = await this.calls.ask(taskServiceRetryTask, { taskId }, settings);
-    if (warning !== '') warn('compensated-retry', taskId, warning);
+    await this.calls.ask(taskServiceRetryTask, { taskId }, settings);
   }
 
   /** Enqueues the input of a finished task once more, and returns the new task. */

@@ -11,7 +11,6 @@ const codes = [
   'cancel-side-effect',
   'changed-installation',
   'cleanup-at-suspension',
-  'compensated-retry',
   'dropped-headers',
   'exceeded-concurrency',
   'failed-iterator',

@@ -85,8 +85,8 @@ export function taskActions(task: Task, workflow?: GetWorkflowResponse, why?: Ex
       concerns,
       line: () => command('task retry', [taskId]),
       async run() {
-        const { warning } = await call('TaskService/RetryTask', { taskId });
-        return { text: 'The task is available.', warning };
+        await call('TaskService/RetryTask', { taskId });
+        return { text: 'The task is available.' };
       },
     },
     {
@@ -154,8 +154,7 @@ export function taskActions(task: Task, workflow?: GetWorkflowResponse, why?: Ex
         const force = values.force === 'yes' || undefined;
         const after = await call('TaskService/CancelTask', { taskId, reason: values.reason, requestId, force });
         const text = isUnfinished(stateOf(after.state)) ? 'Cancellation requested.' : `${noun} cancelled.`;
-        // The dialog has already explained a second cancellation.
-        return { text, warning: workflow?.ending ? undefined : after.warning };
+        return { text, warning: after.warning };
       },
     },
     {

@@ -48,8 +48,8 @@ export const retryWorkflow = ({ taskId = '', state, spec }: Task, fromStep?: str
   text: 'Completed steps keep their results. Dead children are redriven, and missing ones are enqueued again. If a compensation has undone a step, retry from that step instead.',
   line: () => command('workflow retry', [taskId], { from: fromStep }),
   async run() {
-    const { warning } = await call('WorkflowService/RetryWorkflow', { taskId, fromStep });
-    return { text: 'Workflow retried.', warning };
+    await call('WorkflowService/RetryWorkflow', { taskId, fromStep });
+    return { text: 'Workflow retried.' };
   },
 });
 

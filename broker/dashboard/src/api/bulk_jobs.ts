@@ -21,7 +21,7 @@ export function warningsOf(job: BulkJob): string[] {
   const warnings = [...(job.warnings ?? [])];
   if (job.superseded) warnings.push(`skipped ${job.superseded} superseded by a newer task with the same unique key`);
   if (job.expired) warnings.push(`skipped ${job.expired} expired; redrive each from its own page`);
-  const skipped = `skipped workflows whose compensation or cleanup has run; retry each from the first step that must run again: ${ids.join(', ')}`;
+  const skipped = `skipped workflows with undone steps or cancelled children; retry each from the first step that must run again: ${ids.join(', ')}`;
   return ids.length > 0 ? [...warnings, skipped] : warnings;
 }
 

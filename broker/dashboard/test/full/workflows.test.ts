@@ -264,7 +264,7 @@ test('a fan-out of 100,000 shows its progress and leads to its failed children',
   assert.equal(await tab.page.getByLabel('Parent workflow').inputValue(), taskId);
 });
 
-test('a redrive lists compensated workflows, and a retry warns', async (t) => {
+test('a redrive lists compensated workflows, and a retry is refused', async (t) => {
   const broker = await startBroker(t);
   await broker.worker('w', ['imports'], { charge: 'true', refund: 'true' });
   const task = graph([
@@ -277,7 +277,7 @@ test('a redrive lists compensated workflows, and a retry warns', async (t) => {
   const tab = await openTab(t, broker.url);
   for (const [page, verb, warning] of [
     ['dead', 'Redrive', `must run again: ${id}`],
-    [`tasks/${id}`, 'Retry workflow', 'refund may have undone'],
+    [`tasks/${id}`, 'Retry workflow', `workflow retry ${id} --from charge`],
   ] as const) {
     await tab.open(page);
     await tab.button(verb).click();

@@ -28,7 +28,6 @@ var (
 	CancelSideEffect    = define("cancel-side-effect")
 	ChangedInstallation = define("changed-installation")
 	CleanupAtSuspension = define("cleanup-at-suspension")
-	CompensatedRetry    = define("compensated-retry")
 	DroppedTraceHeader  = define("dropped-trace-header")
 	ExceededConcurrency = define("exceeded-concurrency")
 	FixedCacheKey       = define("fixed-cache-key")

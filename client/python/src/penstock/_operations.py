@@ -145,12 +145,7 @@ def cancel(task: str, reason: str, force: bool) -> Operation[bool]:
 
 
 def retry(task: str) -> Operation[None]:
-    return Operation(_RETRY, pb.RetryTaskRequest(task_id=task), lambda response: warn_of_retry(task, response))
-
-
-def warn_of_retry(task: str, response: Any) -> None:
-    if response.warning:
-        warn("compensated-retry", task, response.warning)
+    return Operation(_RETRY, pb.RetryTaskRequest(task_id=task), nothing)
 
 
 def rerun(task: str, request_id: str) -> Operation[str]:

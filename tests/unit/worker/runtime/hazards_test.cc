@@ -105,7 +105,7 @@ TEST_F(HazardsTest, ShutdownDoesNotRequeueASingleAttempt) {
   EXPECT_FALSE(IsWarningDue("interrupted-step", "charge"));
 }
 
-TEST_F(HazardsTest, BulkRetrySkipsACompensatedGraphAndSingleRetryWarns) {
+TEST_F(HazardsTest, BulkRetrySkipsACompensatedGraphAndSingleRetryIsRefused) {
   worker_.Register<ListValue, ListValue>("ok", [](TaskContext&, const ListValue& request) { return request; });
   worker_.Register<ListValue, ListValue>("fail", [](TaskContext&, const ListValue&) -> absl::StatusOr<ListValue> {
     return absl::InvalidArgumentError("no address");
@@ -122,9 +122,7 @@ TEST_F(HazardsTest, BulkRetrySkipsACompensatedGraphAndSingleRetryWarns) {
   EXPECT_EQ(job.changed, 0);
   EXPECT_EQ(job.compensated_workflows, std::vector{id});
 
-  ASSERT_TRUE(IsWarningDue("compensated-retry", id.ToString()));
-  ASSERT_TRUE(client_->RetryTask(id).ok());
-  EXPECT_FALSE(IsWarningDue("compensated-retry", id.ToString()));
+  EXPECT_TRUE(absl::IsFailedPrecondition(client_->RetryTask(id)));
 }
 
 TEST(CacheWarningTest, WarnsIfTheKeyLacksAnApplicationHeader) {

@@ -9,7 +9,7 @@ from penstock import _payload
 from penstock._calls import Method
 from penstock._convert import read
 from penstock._lookup import Key
-from penstock._operations import GET_WORKFLOW, Operation, warn_of_retry
+from penstock._operations import GET_WORKFLOW, Operation, nothing
 from penstock._proto import workflow_service_pb2 as pb
 from penstock._workflows.models import WorkflowInfo
 
@@ -35,4 +35,4 @@ def get(task: str, include_values: bool, step: str | None) -> Operation[Workflow
 
 def retry(task: str, from_step: str | None) -> Operation[None]:
     request = pb.RetryWorkflowRequest(task_id=task, from_step=from_step)
-    return Operation(_RETRY, request, lambda response: warn_of_retry(task, response))
+    return Operation(_RETRY, request, nothing)
