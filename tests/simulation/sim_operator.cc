@@ -281,7 +281,7 @@ void SimOperator::ChangeThrottle(ThrottleVerb verb) {
     // So much that all that a world has is through in the liveness phase.
     change->rate = ThrottleRate{.tasks = static_cast<uint32_t>(random_.Between(10, 60)),
                                 .period = kSecond,
-                                .burst = static_cast<uint32_t>(random_.Below(12))};
+                                .burst = static_cast<uint32_t>(random_.OneIn(3) ? 0 : random_.Between(1, 11))};
     if (kind == 0) change->rate = ThrottleRate();
     command.change = change;
   }

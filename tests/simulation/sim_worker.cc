@@ -484,8 +484,7 @@ void SimWorker::EndHandler(TaskId task, FencingToken token) {
   Report& report = reports_.back();
   if (delay && world_.has(Feature::kCooling) && random_.OneIn(3)) {
     report.cool = random_.OneIn(2) ? CoolScope::kQueue : CoolScope::kType;
-    if (!held.spec.key.empty() && random_.OneIn(2)) report.cool = CoolScope::kKey;
-    if (held.spec.key.empty() && !held.spec.group.empty() && random_.OneIn(2)) report.cool = CoolScope::kGroup;
+    if (random_.OneIn(2)) report.cool = held.spec.key.empty() ? CoolScope::kGroup : CoolScope::kKey;
     static constexpr const char* kScopes[] = {"", "queue", "type", "group", "key"};
     line.cool = kScopes[static_cast<size_t>(report.cool)];
   }

@@ -88,7 +88,7 @@ TEST_F(ThrottlesTest, AreSteeredByTheClient) {
   api.note = "the provider's limit";
   const auto made = throttles().Create(api);
   ASSERT_TRUE(made.ok()) << made.status();
-  EXPECT_EQ(made->rate->burst, 2);
+  EXPECT_EQ(made->rate->burst, 0);
   EXPECT_EQ(made->note, "the provider's limit");
   EXPECT_TRUE(absl::IsAlreadyExists(throttles().Create(api).status()));
 

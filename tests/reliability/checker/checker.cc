@@ -235,9 +235,16 @@ class Rules {
     struct Cooling {
       const Lease* lease;
       int64_t until;
+      // The cooldown of a missing group or key applies to the type.
+      std::string Scope() const {
+        const std::string& asked = lease->outcome->cool;
+        const bool is_missing =
+            lease->content->key.empty() && (asked == "key" || (asked == "group" && lease->content->group.empty()));
+        return is_missing ? "type" : asked;
+      }
       bool Covers(const Event& task) const {
         const Event& cooled = *lease->content;
-        const std::string& scope = lease->outcome->cool;
+        const std::string scope = Scope();
         if (scope == "queue") return task.q == cooled.q;
         if (scope == "type") return task.type == cooled.type;
         if (scope == "key") return task.key == cooled.key;
@@ -246,7 +253,7 @@ class Rules {
       // What an operator resumes is not cooled any more, a type in any queue.
       bool EndedBefore(const Index& in, const Event& deliver) const {
         Event part;
-        const std::string& scope = lease->outcome->cool;
+        const std::string scope = Scope();
         if (scope == "type") part.type = lease->content->type;
         if (scope == "key") part.key = lease->content->key;
         if (scope == "group") part.group = lease->content->group;

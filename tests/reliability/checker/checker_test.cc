@@ -284,6 +284,20 @@ TEST(CheckerTest, WhatIsCooledIsLeftAlone) {
   EXPECT_THAT(Broken(cooled + resumed + given(40)), Not(Contains("cooled"))) << "an operator ended it";
 }
 
+TEST(CheckerTest, TheCooldownOfAMissingGroupAppliesToTheType) {
+  const auto history = [](const std::string& type) {
+    return kConfig + kEnqueued +
+           "20 deliver who=w task=T token=5 attempt=1 max_attempts=3 q=q type=t payload=a\n"
+           "30 outcome who=w task=T token=5 kind=failed delay=40 cool=group\n"
+           "31 answer who=w task=T token=5 phase=ok\n"
+           "32 enqueue who=p call=2 q=q payload=b type=" +
+           type + "\n33 enqueued who=p call=2 phase=ok task=U\n" +
+           "40 deliver who=w task=U token=6 attempt=1 max_attempts=3 q=q payload=b type=" + type + "\n";
+  };
+  EXPECT_THAT(Broken(history("t")), Contains("cooled"));
+  EXPECT_THAT(Broken(history("other")), Not(Contains("cooled")));
+}
+
 TEST(CheckerTest, CancelAndDeleteAreFinal) {
   const std::string cancel = "50 ask call=9 kind=cancel task=T\n51 told call=9 phase=ok state=cancelled\n";
   EXPECT_THAT(Broken(kConfig + kEnqueued + cancel + Again("55 deliver who=w task=T token=5 attempt=1")),

@@ -224,6 +224,16 @@ TEST(ThrottleTest, NoMoreStartThanItsRateLets) {
       IsEmpty());
 }
 
+TEST(ThrottleTest, WithoutABurstNoPeriodExceedsTheRate) {
+  std::string two;
+  for (const char* task : {"A", "B", "C"}) two += Enqueued(10, task[0], task, "");
+  two += Given(20, 20, 5, "A", "pA") + Given(21, 21, 6, "B", "pB");
+  const std::string window = Throttle("per=all rate=2 period=20") + two;
+  EXPECT_THAT(Broken(window + Given(39, 39, 7, "C", "pC")), ElementsAre("rate"));
+  EXPECT_THAT(Broken(window + Given(40, 40, 7, "C", "pC")), IsEmpty());
+  EXPECT_THAT(Broken(Throttle("per=all rate=2 period=20 burst=2") + two + Given(39, 39, 7, "C", "pC")), IsEmpty());
+}
+
 // --- labels ---
 
 TEST(LabelsTest, AWorkerHasTheLabelsOfItsTasks) {

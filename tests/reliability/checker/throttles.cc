@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <deque>
 #include <limits>
 #include <map>
 #include <string>
@@ -23,6 +24,7 @@ struct Meter {
   // The least of what had started before a delivery, less what the rate had allowed until then.
   double least = std::numeric_limits<double>::infinity();
   const Lease* first = nullptr;
+  std::deque<const Lease*> window;  // the starts that are known to share a period
 };
 
 class Judge {
@@ -73,7 +75,9 @@ class Judge {
     for (const Lease* lease : by_start_) {
       std::string scope;
       if (lease->deliver->t >= period.until || !in_.SurelyAfter(lease->deliver, period.told)) continue;
-      if (ScopeOf(*period.asked, *lease->content, &scope)) CheckRate(*period.asked, &meters[scope], *lease);
+      if (!ScopeOf(*period.asked, *lease->content, &scope)) continue;
+      CheckRate(*period.asked, &meters[scope], *lease);
+      if (period.asked->burst == 0) CheckWindow(*period.asked, &meters[scope], *lease);
     }
   }
 
@@ -127,6 +131,19 @@ class Judge {
     if (static_cast<double>(meter->started) > most + 0.01) {
       in_.Report("rate", "more started in a time than throttle " + throttle.name + " lets",
                  {&throttle, meter->first->deliver, &given});
+    }
+  }
+
+  // Without a burst, no period has more starts than the rate, except for a single task that costs more.
+  void CheckWindow(const Event& throttle, Meter* meter, const Lease& lease) {
+    std::deque<const Lease*>& window = meter->window;
+    window.push_back(&lease);
+    while (!window.empty() && meter->latest - Earliest(*window.front()) >= throttle.period) window.pop_front();
+    int64_t units = 0;
+    for (const Lease* started : window) units += started->content->cost;
+    if (window.size() > 1 && units > throttle.rate) {
+      in_.Report("rate", "more started in one period than throttle " + throttle.name + " allows",
+                 {&throttle, window.front()->deliver, lease.deliver});
     }
   }
 
