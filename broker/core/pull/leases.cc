@@ -17,9 +17,8 @@ namespace {
 constexpr Span kReplayWindow = 5 * kMinute;
 constexpr int kExpiriesPerStep = 1'024;
 constexpr Span kRestartGrace = 30 * kSecond;
-// A deadline that is overdue by this much means that the broker was frozen, which counts as a restart.
+// Losing this much time means that the broker was frozen, which counts as a restart.
 constexpr Span kStall = 2 * kSecond;
-constexpr char kRestartGraceLabel[] = "penstock.restart-grace";
 
 Time FirstReceiveTime(const Lease& lease, const records::TaskRecord* record) {
   return record != nullptr && record->first_receive_time() != 0 ? record->first_receive_time() : lease.start_time;
@@ -89,7 +88,7 @@ absl::StatusOr<PollReply> Leases::Replay(const Session& poller, const PollReques
     if (reply.tasks.size() == poll.max_tasks) break;
     Lease* lease = context_.state.FindLease(task);
     LeaseTerms terms = *table().Find(task);
-    if (terms.deadline <= now || now - lease->start_time > kReplayWindow) continue;
+    if (std::min(terms.deadline, terms.limit) <= now || now - lease->start_time > kReplayWindow) continue;
     ASSIGN_OR_RETURN(Lifecycle::StoredTask loaded, lifecycle_.Load(task));
     if (loaded.block == nullptr) {
       return absl::DataLossError(fmt::format("task {}: its block is missing", task.ToString()));
@@ -281,7 +280,7 @@ void Leases::Expire(Lease* lease) {
   ErrorText error{"lease expired", "the worker neither finished the task nor extended its lease in time", ""};
   if (sqs) {
     error = {"visibility timeout", "the message was not deleted before its visibility timeout ended", ""};
-  } else if (terms.deadline == terms.limit) {
+  } else if (terms.deadline >= terms.limit) {
     error = {"timeout", "the task exceeded its run timeout", ""};
   }
   sessions_.ForgetProgress(lease->task);
@@ -289,18 +288,22 @@ void Leases::Expire(Lease* lease) {
 }
 
 bool Leases::GrantRestartGrace(Lease* lease) {
-  const Time now = context_.now.wall;
-  const Span remaining = grace_start_ + kRestartGrace - now;
-  const LeaseTerms& terms = *table().Find(lease->task);
-  if (remaining <= 0 || lease->start_time >= grace_start_ || terms.limit <= now) return false;
+  const Time grace_end = grace_start_ + kRestartGrace;
+  if (grace_end <= context_.now.wall || lease->start_time >= grace_start_) return false;
   const Session* poller = sessions_.Find(lease->session);
-  if (poller == nullptr || !poller->labels.contains(kRestartGraceLabel)) return false;
-  Renew(lease, terms, remaining);
+  if (poller == nullptr || poller->sqs) return false;
+  // Also beyond the run timeout, because the worker may have finished in time.
+  LeaseTerms terms = *table().Find(lease->task);
+  terms.deadline = grace_end;
+  context_.state.SetPullTerms(lease, terms);
   return true;
 }
 
 bool Leases::Tick() {
-  if (grace_start_ == 0 || next_deadline() < context_.now.wall - kStall) grace_start_ = context_.now.wall;
+  // Elapsed time excludes the time that the broker has lost.
+  const Span lead = context_.now.wall - context_.now.begin();
+  const bool stalled = lead - std::exchange(wall_lead_, lead) > kStall && !context_.now.follows_skip;
+  if (grace_start_ == 0 || stalled) grace_start_ = context_.now.wall;
   for (int i = 0; i < kExpiriesPerStep && next_deadline() <= context_.now.wall; ++i) {
     Lease* lease = context_.state.FindLease(table().next_to_expire());
     if (!GrantRestartGrace(lease)) Expire(lease);

@@ -72,6 +72,7 @@ class Leases {
   Lifecycle& lifecycle_;
   Sessions& sessions_;
   Time grace_start_ = 0;  // the first tick after a restart or a stall
+  Span wall_lead_ = 0;    // partition time minus elapsed time, at the last tick
   tenancy::SharedLimit total_limit_{context_, uint64_t{context_.options.max_pull_leases} * kFullQueues};
 };
 

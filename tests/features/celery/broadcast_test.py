@@ -1,15 +1,12 @@
-"""BroadcastService, and the restart grace of pull leases."""
+"""BroadcastService."""
 
 import base64
 from concurrent.futures import ThreadPoolExecutor, as_completed
 
-import grpc
-
 from harness.broker import b64
-from harness.messages import lease_of
 from harness.task_case import TaskCase
 from harness.tiers import main, slow
-from harness.waiting import LIMIT, until
+from harness.waiting import until
 
 
 class Broadcast(TaskCase):
@@ -114,37 +111,6 @@ class Broadcast(TaskCase):
         self.assertIn("messages", self.refused("invalid_argument", self.publish))
         self.assertIn("data", self.refused("invalid_argument", self.publish, "x" * (2**21 + 1)))
         self.assertIn("retention", self.refused("invalid_argument", self.publish, "x", retention="48h"))
-
-
-class RestartGrace(TaskCase):
-    def lease(self, duration, **fields):
-        self.start({"type": "t"})
-        return self.call("Lease", queues=["q"], duration=duration, **fields)["deliveries"][0]
-
-    def restart(self):
-        self.b.advance(0)  # finds the endpoint
-        with grpc.insecure_channel(self.b._dev, [("grpc.enable_http_proxy", 0)]) as channel:
-            channel.unary_unary("/penstock.v1.DevService/StopBroker")(b"", timeout=LIMIT)
-            channel.unary_unary("/penstock.v1.DevService/StartBroker")(b"", timeout=LIMIT)
-
-    def test_a_worker_with_the_label_has_30_seconds_to_extend_its_lease(self):
-        self.with_clock()
-        extended, abandoned = (self.lease("600s", labels={"penstock.restart-grace": "true"}) for _ in range(2))
-        plain = self.lease("600s")
-        self.b.advance(585)
-        self.restart()
-        self.b.advance(15)
-        until(lambda: self.state(plain["taskId"]) == "available")
-        self.assertNotIn("refusals", self.call("Extend", queue="q", leases=[lease_of(extended) | {"duration": "600s"}]))
-        until(lambda: self.b.advance(1) or self.state(abandoned["taskId"]) == "available")
-        self.assertEqual(self.state(extended["taskId"]), "running")
-
-    def test_a_freeze_counts_as_a_restart(self):
-        self.with_clock()
-        labeled, plain = self.lease("600s", labels={"penstock.restart-grace": "true"}), self.lease("600s")
-        self.b.advance(700)
-        until(lambda: self.state(plain["taskId"]) == "available")
-        self.assertEqual(self.state(labeled["taskId"]), "running")
 
 
 if __name__ == "__main__":

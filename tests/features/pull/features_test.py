@@ -166,8 +166,7 @@ class Storage(PullCase):
         self.crash()
         self.crash()
         self.assertEqual(lease_of(self.one(requestId="r")), lease_of(kept))
-        self.assertEqual(self.one()["taskId"], short["taskId"])
-        self.assertEqual((self.finish(kept), self.finish(short)), ([], STALE))
+        self.assertEqual(self.finish(kept) + self.finish(short), [])
         self.crash()
         self.assertEqual(self.finish(kept), FINISHED)
 

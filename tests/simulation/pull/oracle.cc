@@ -9,6 +9,8 @@ namespace penstock::broker::pullsim {
 
 using pull::ReceiptResult;
 
+constexpr Span kRestartGrace = 30 * kSecond;
+
 void LeaseOracle::Check(const std::vector<Command>& commands, const Effects& effects, Time now) {
   now_ = now;
   replies_.clear();
@@ -18,8 +20,14 @@ void LeaseOracle::Check(const std::vector<Command>& commands, const Effects& eff
   }
   for (const Command& command : commands) std::visit([this](const auto& one) { this->Apply(one); }, command);
   for (auto next = messages_.begin(); next != messages_.end();) {
-    const auto& [task, message] = *next++;
-    if (!message.token.empty() && message.deadline <= now_) Expire(task);
+    auto& [task, message] = *next++;
+    if (message.token.empty() || message.deadline > now_) continue;
+    if (!message.poll.poller.sqs && message.start < restart_ && now_ < restart_ + kRestartGrace) {
+      covered_.insert("restart grace");
+      message.deadline = restart_ + kRestartGrace;
+    } else {
+      Expire(task);
+    }
   }
   for (const Reply& reply : effects.replies) {
     const auto found = waiting_.find(reply.ticket);
@@ -42,6 +50,7 @@ void LeaseOracle::Check(const std::vector<Command>& commands, const Effects& eff
 }
 
 void LeaseOracle::Restart() {
+  restart_ = now_;
   waiting_.clear();
   for (auto& [task, message] : messages_) message.poll.ticket = Ticket();
   Check({}, {}, now_);
@@ -127,7 +136,9 @@ void LeaseOracle::Apply(const pull::PollCommand& command) {
   std::erase_if(waiting_, [&](const auto& entry) { return is_retry_of(entry.second.first); });
   std::set<FencingToken> expected;
   for (const auto& [task, message] : messages_) {
-    if (!message.token.empty() && message.deadline > now_ && is_retry_of(message.poll)) expected.insert(message.token);
+    const bool timed_out = !message.poll.poller.sqs && message.start + kRunTimeout <= now_;
+    if (message.token.empty() || message.deadline <= now_ || timed_out) continue;
+    if (is_retry_of(message.poll)) expected.insert(message.token);
   }
   while (expected.size() > command.max_tasks) expected.erase(std::prev(expected.end()));
   for (auto& [task, message] : messages_) {

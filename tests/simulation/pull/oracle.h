@@ -67,6 +67,7 @@ class LeaseOracle {
 
   std::set<std::string>& covered_;
   Time now_ = 0;
+  Time restart_ = 0;
   std::map<Ticket, const Reply*> replies_;  // of the current batch
   std::map<TaskId, ModelMessage> messages_;
   std::map<Ticket, std::pair<pull::PollCommand, Time>> waiting_;  // with the end of the wait

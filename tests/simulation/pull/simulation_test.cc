@@ -132,12 +132,57 @@ TEST(PullSimulationTest, TheCoreMatchesTheModelThroughCrashes) {
     }
   }
   if (seeds < 500) return;
-  for (const char* point :
-       {"batch of one key", "later lease deleted", "lease recalled", "out of attempts", "poll withdrawn", "replay",
-        "replay after a restart", "unlimited receives", "waiting task deleted", "waiting task hidden"}) {
+  for (const char* point : {"batch of one key", "later lease deleted", "lease recalled", "out of attempts",
+                            "poll withdrawn", "replay", "replay after a restart", "restart grace", "unlimited receives",
+                            "waiting task deleted", "waiting task hidden"}) {
     EXPECT_TRUE(covered.contains(point)) << "no seed reached: " << point;
   }
 }
+
+// The parameter is whether the outage is a restart, as opposed to a freeze.
+class PullOutageTest : public ::testing::TestWithParam<bool> {
+ protected:
+  Delivery Lease(bool sqs) {
+    NewTask task;
+    task.queue = "q";
+    task.type = "t";
+    EnqueueCommand enqueue;
+    enqueue.tasks = {task};
+    driver_.Step(enqueue);
+    pull::PollCommand poll;
+    poll.poller.queues = {"q"};
+    poll.poller.sqs = sqs;
+    return std::get<pull::PollReply>(driver_.Step(poll).replies.at(0).value).tasks.at(0).delivery;
+  }
+
+  bool IsLeased(const Delivery& delivery) {
+    const Effects effects = driver_.Step(GetTaskCommand{{}, delivery.task});
+    return std::get<TaskReply>(effects.replies.at(0).value).snapshot.state == State::kRunning;
+  }
+
+  CoreDriver driver_;
+};
+
+TEST_P(PullOutageTest, NativeLeasesLastFor30SecondsAfterIt) {
+  driver_.set_check_every(1);
+  const Delivery finished = Lease(false), abandoned = Lease(false), message = Lease(true);
+  driver_.BeAway(finished.run_timeout + kHour);
+  if (GetParam()) driver_.Crash();
+  driver_.Step();
+  EXPECT_FALSE(IsLeased(message));
+
+  driver_.Advance(30 * kSecond - kMilli);
+  pull::ReportCommand finish{{}, "q", {}, std::make_shared<SessionInput>()};
+  TaskOutcome& outcome = finish.input->outcomes.emplace_back();
+  outcome.task = finished.task;
+  outcome.token = finished.token;
+  EXPECT_TRUE(std::get<pull::ReportReply>(driver_.Step(finish).replies.at(0).value).refusals.empty());
+  EXPECT_TRUE(IsLeased(abandoned));
+  driver_.Advance(kMilli);
+  EXPECT_FALSE(IsLeased(abandoned));
+}
+
+INSTANTIATE_TEST_SUITE_P(RestartOrFreeze, PullOutageTest, ::testing::Bool());
 
 TEST(PullSimulationTest, AnEmptyPollWritesNothing) {
   CoreDriver driver;

@@ -69,7 +69,6 @@ class Prefetcher:
     def request(self, queues: list[str], count: int) -> pb.LeaseRequest:
         request = pb.LeaseRequest(queues=queues, max_tasks=count, worker_name=self.keeper.worker_name)
         request.request_id = new_id()
-        request.labels["penstock.restart-grace"] = "true"
         request.duration.seconds = int(self.settings.lease_seconds)
         return request
 
