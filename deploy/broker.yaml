@@ -197,11 +197,6 @@ sessions:
   # Valid: 0s to 1h.
   reclaim_window: 30s
 
-  # How long a handler that ignores its timeout keeps its FIFO key and throttle slots, and delays
-  # its retry. After a longer attempt, its duration applies. 0 disables the hold.
-  # Valid: 0s to 12h.
-  stuck_hold: 30s
-
 # Default retry policy, for tasks and queues that do not set their own.
 retry:
   # Maximum attempts per task, including the first, before it becomes dead. With the default

@@ -758,12 +758,12 @@ void BrokerCore::Committed() {
 CoreNow BrokerCore::next_deadline() const {
   if (parts_->context.options.paused) return {kNever, kNever};
   if (parts_->more_work || !parts_->started || parts_->checkpointer.unfinished()) return {0, 0};
-  return {std::min({parts_->timers.next_wake(), parts_->janitor.next_due(), parts_->compaction_sweeper.next_due(),
-                    parts_->key_backfill.next_due(), parts_->schedules.next_due(),
-                    parts_->throttles.meters().next_wake(), parts_->queue_admin.next_due(),
-                    parts_->workflows.next_due(), parts_->eraser.next_due(), parts_->streams.collector().next_due(),
-                    parts_->pull_leases.next_deadline(), parts_->sessions.stuck_holds().next_due()}),
-          std::min(parts_->sessions.next_deadline(), parts_->polls.next_deadline())};
+  return {
+      std::min({parts_->timers.next_wake(), parts_->janitor.next_due(), parts_->compaction_sweeper.next_due(),
+                parts_->key_backfill.next_due(), parts_->schedules.next_due(), parts_->throttles.meters().next_wake(),
+                parts_->queue_admin.next_due(), parts_->workflows.next_due(), parts_->eraser.next_due(),
+                parts_->streams.collector().next_due(), parts_->pull_leases.next_deadline()}),
+      std::min(parts_->sessions.next_deadline(), parts_->polls.next_deadline())};
 }
 
 void BrokerCore::StopDispatch() { parts_->dispatcher.Stop(); }

@@ -26,7 +26,6 @@ struct CoreOptions {
   Span lease = 30 * kSecond;  // of a session that names none
   Span session_grace = 3 * kSecond;
   Span reclaim_window = 30 * kSecond;
-  Span stuck_hold = 30 * kSecond;
   QueueSettings queue_defaults;
   // From when on epochs and block numbers follow the clock, see BrokerCore::Recover; 2024. Tests that want small
   // numbers say kNever.

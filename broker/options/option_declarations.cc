@@ -184,11 +184,6 @@ void DeclareTasks(BrokerOptions* o, OptionSet* set) {
                  "How long to wait for workers to reconnect after a broker restart before their tasks are reassigned.",
                  "Raise it if workers need longer to reconnect; lower it if running a task twice is harmless."},
                 &o->core.reclaim_window, absl::ZeroDuration(), absl::Hours(1));
-  set->Duration(
-      {"sessions.stuck_hold",
-       "How long a handler that ignores its timeout keeps its FIFO key and throttle slots, and delays its retry.",
-       "After a longer attempt, its duration applies. 0 disables the hold."},
-      &o->core.stuck_hold, absl::ZeroDuration(), absl::Hours(12));
 
   set->Section("retry", "Default retry policy, for tasks and queues that do not set their own.");
   set->Integer(

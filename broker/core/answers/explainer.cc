@@ -72,19 +72,18 @@ bool CanIsolate(CoreState& state, const Dispatcher& dispatcher, const Dispatcher
   });
 }
 
-void AddStuckHandler(const stuck::Hold* hold, Time now, std::vector<WaitReason>* reasons) {
+void AddStuckHandler(const stuck::Hold* hold, std::vector<WaitReason>* reasons) {
   const auto is_stuck = [](const WaitReason& reason) { return reason.code == Code::kStuckHandler; };
   if (hold == nullptr || std::any_of(reasons->begin(), reasons->end(), is_stuck)) return;
   std::string text = fmt::format(
-      "the handler of task {} is stuck on worker w{} after its attempt ended; the broker waits up to {} for it to "
-      "return",
-      hold->task.ToString(), hold->session.value(),
-      penstock::FormatDuration(ToDuration(std::max<Span>(hold->until - now, 0))));
-  reasons->push_back({Code::kStuckHandler, std::move(text), {hold->task}, "", hold->until});
+      "the handler of task {} is stuck on worker w{} after its attempt ended; wait for it to return, or restart that "
+      "worker",
+      hold->task.ToString(), hold->session.value());
+  reasons->push_back({Code::kStuckHandler, std::move(text), {hold->task}, "", 0});
 }
 
-void AddObstacle(const Lifecycle::Obstacle& obstacle, Time now, std::vector<WaitReason>* reasons) {
-  if (obstacle.hold != nullptr) return AddStuckHandler(obstacle.hold, now, reasons);
+void AddObstacle(const Lifecycle::Obstacle& obstacle, std::vector<WaitReason>* reasons) {
+  if (obstacle.hold != nullptr) return AddStuckHandler(obstacle.hold, reasons);
   std::string text = fmt::format("it runs after task {}, which holds its unique key", obstacle.task.ToString());
   reasons->push_back({Code::kUniqueKeyHeld, std::move(text), {obstacle.task}, "", 0});
 }
@@ -259,8 +258,8 @@ std::vector<WaitReason> Explainer::Reasons(const Lifecycle::StoredTask& task, La
   const Dispatcher::WorkersFor workers = dispatcher_.FindWorkers(queue, task.type);
   if (!context_.state.IsGraph(task.type)) AddWorkers(task, queue, workers, &reasons);
   const std::optional<Lifecycle::Obstacle> obstacle = lifecycle_.ObstacleOf(task);
-  if (obstacle) AddObstacle(*obstacle, context_.now.wall, &reasons);
-  AddStuckHandler(lifecycle_.stuck_table().FindByKey(lane->key), context_.now.wall, &reasons);
+  if (obstacle) AddObstacle(*obstacle, &reasons);
+  AddStuckHandler(lifecycle_.stuck_table().FindByKey(lane->key), &reasons);
   AddKey(task, lane, tasks_before, &reasons);
   AddMeters(task, *lane, &reasons);
   if (due > context_.now.wall && !(obstacle && task.parked())) {
@@ -464,7 +463,7 @@ void Explainer::AddMeters(const Lifecycle::StoredTask& task, const Lane& lane, s
       reason.tasks.resize(std::min(reason.tasks.size(), kTasksShown));
     } else if (closed.state == MeterState::kFull) {
       reason.tasks = meters.RunningOf(closed.key, kTasksShown);
-      AddStuckHandler(meters.FindStuck(closed.key), context_.now.wall, reasons);
+      AddStuckHandler(meters.FindStuck(closed.key), reasons);
     }
     reasons->push_back(std::move(reason));
   }

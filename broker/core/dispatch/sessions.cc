@@ -595,7 +595,7 @@ bool Sessions::Tick() {
   budget_.CheckStalls(context_.now.elapsed, [this](const send_budget::Account& account) {
     context_.MessageFor(account.stream).stall_timeout = account.stall_timeout;
   });
-  stuck_holds_.Tick([this](SessionNumber number) {
+  stuck_holds_.Flush([this](SessionNumber number) {
     if (const Session* session = Find(number)) Record(*session);
   });
   for (int budget = 16; !deadlines_.empty() && deadlines_.begin()->first <= context_.now.elapsed; --budget) {

@@ -1,22 +1,12 @@
 #include "broker/core/stuck/holds.h"
 
 #include <algorithm>
-#include <string>
-
-#include "broker/core/warnings/warnings.h"
-#include "fmt/format.h"
 
 namespace penstock::broker::stuck {
 
 void Holds::Begin(Lease* lease) {
-  if (context_.options.stuck_hold == 0) return;
   lifecycle_.LoadDetails(lease);
-  const Span duration = std::max(context_.options.stuck_hold, context_.now.wall - lease->start_time);
-  const Hold hold{lease->task,
-                  lease->session,
-                  context_.now.wall + duration,
-                  Meters::PlaceOf(context_.state, *lease),
-                  lease->cost,
+  const Hold hold{lease->task, lease->session, Meters::PlaceOf(context_.state, *lease), lease->cost,
                   meters_.ledger().CostsOf(*lease).declared};
   Add(hold);
   meters_.CountStuck(hold);
@@ -25,13 +15,11 @@ void Holds::Begin(Lease* lease) {
 
 void Holds::Add(const Hold& hold) {
   table_.Add(hold);
-  deadlines_.insert({hold.until, hold.task});
   by_session_.insert({hold.session, hold.task});
 }
 
 void Holds::End(TaskId task) {
   const Hold hold = table_.Take(task);
-  deadlines_.erase({hold.until, task});
   by_session_.erase({hold.session, task});
   changed_.insert(hold.session);
   meters_.GiveBack(hold.place, {hold.cost, hold.named_costs});
@@ -61,29 +49,9 @@ void Holds::EndInQueue(QueueId queue) {
   for (const TaskId task : tasks) End(task);
 }
 
-void Holds::Tick(absl::FunctionRef<void(SessionNumber)> store) {
-  for (int budget = 256; budget > 0 && next_due() <= context_.now.wall; --budget) {
-    const TaskId task = deadlines_.begin()->second;
-    WarnOfOverlap(table_.all().at(task));
-    End(task);
-  }
+void Holds::Flush(absl::FunctionRef<void(SessionNumber)> store) {
   for (const SessionNumber session : changed_) store(session);
   changed_.clear();
-}
-
-void Holds::WarnOfOverlap(const Hold& hold) {
-  constexpr std::string_view kCode = "stuck-handler";
-  const QueueState& queue = *context_.state.FindQueue(hold.place.queue);
-  if (warnings::Ignores(queue, kCode)) return;
-  const std::string_view type = context_.state.TypeName(hold.place.type);
-  const auto message = [&] {
-    return fmt::format(
-        "the handler of task {} ({}) is still running after its attempt ended, and may now overlap with its retry "
-        "and with tasks of its keys and throttles; make it stop at its timeout, or raise sessions.stuck_hold",
-        hold.task.ToString(), type);
-  };
-  warnings::Raise(context_, queue, kCode, type, message);
-  lifecycle_.AddLogAfterAttempt(hold.task, fmt::format("{} [warning {}]", message(), kCode));
 }
 
 void Holds::WriteRecord(SessionNumber session, records::SessionRecord* record) const {
@@ -92,7 +60,6 @@ void Holds::WriteRecord(SessionNumber session, records::SessionRecord* record) c
     const Hold& hold = table_.all().at(task);
     records::SessionRecord::StuckHandler& stored = *record->add_stuck_handlers();
     stored.set_task_id(task.value());
-    stored.set_until(hold.until);
     stored.set_queue_id(hold.place.queue.value());
     stored.set_type_id(hold.place.type.value());
     stored.set_group(hold.place.group);
@@ -105,8 +72,7 @@ void Holds::WriteRecord(SessionNumber session, records::SessionRecord* record) c
 void Holds::ReadRecord(SessionNumber session, const records::SessionRecord& record) {
   for (const auto& stored : record.stuck_handlers()) {
     const TaskPlace place{QueueId(stored.queue_id()), TypeId(stored.type_id()), stored.group(), stored.key()};
-    Add({TaskId(stored.task_id()), session, stored.until(), place, static_cast<uint16_t>(stored.cost()),
-         stored.named_costs()});
+    Add({TaskId(stored.task_id()), session, place, static_cast<uint16_t>(stored.cost()), stored.named_costs()});
   }
 }
 

@@ -12,7 +12,8 @@
 
 namespace penstock::broker::stuck {
 
-// Starts and ends the holds of stuck handlers. They are stored in the record of their session.
+// Starts and ends the holds of stuck handlers. A hold lasts until its handler returns or its session ends, and is
+// stored in the record of that session.
 class Holds {
  public:
   Holds(CoreContext& context, Lifecycle& lifecycle, Meters& meters)
@@ -25,9 +26,8 @@ class Holds {
   // Called before the queue is deleted.
   void EndInQueue(QueueId queue);
 
-  // Ends a bounded number of expired holds, and calls `store` for each session whose holds have changed.
-  void Tick(absl::FunctionRef<void(SessionNumber)> store);
-  Time next_due() const { return deadlines_.empty() ? kNever : deadlines_.begin()->first; }
+  // Calls `store` for each session whose holds have changed.
+  void Flush(absl::FunctionRef<void(SessionNumber)> store);
 
   void WriteRecord(SessionNumber session, records::SessionRecord* record) const;
   // Precedes Meters::Restore, which counts the holds.
@@ -36,14 +36,12 @@ class Holds {
  private:
   void Add(const Hold& hold);
   void End(TaskId task);
-  void WarnOfOverlap(const Hold& hold);
   std::vector<TaskId> TasksOf(SessionNumber session) const;
 
   CoreContext& context_;
   Lifecycle& lifecycle_;
   Meters& meters_;
   Table& table_;
-  absl::btree_set<std::pair<Time, TaskId>> deadlines_;
   absl::btree_set<std::pair<SessionNumber, TaskId>> by_session_;
   absl::btree_set<SessionNumber> changed_;
 };

@@ -15,7 +15,6 @@ namespace penstock::broker::stuck {
 struct Hold {
   TaskId task;
   SessionNumber session;
-  Time until = 0;
   TaskPlace place;
   uint16_t cost = 1;
   std::string named_costs = {};  // see broker/storage/named_costs.h

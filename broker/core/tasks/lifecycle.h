@@ -252,8 +252,6 @@ class Lifecycle {
   bool ParkIfObstructed(const StoredTask& task);
   void WakeAfterStuckHandler(TaskId task);
   stuck::Table& stuck_table() { return stuck_table_; }
-  // Has no effect on a task that no longer has a record. REQUIRES: it is not running.
-  void AddLogAfterAttempt(TaskId task, std::string_view line);
 
   // --- of pull leases (core/pull/) ---
   // Uses an attempt, without backoff. dead_letter/sqs_rules.h says when attempts are unlimited.
@@ -495,7 +493,7 @@ class Lifecycle {
   AdmitDeadLetter admit_dead_letter_;
   events::Emitter emitter_{context_};
   stuck::Table stuck_table_;
-  // Parked successors by predecessor. After a restart, they wait until the hold would have expired.
+  // Parked successors by predecessor. After a restart, they wait for their next check.
   absl::flat_hash_map<TaskId, TaskId> successors_of_stuck_;
 };
 

@@ -3,8 +3,6 @@
 // The check happens at delivery, so no update, redrive or clock change can bypass it. A task that fails the check is
 // parked: it gets a timer, and is woken early when the obstacle is gone.
 
-#include <algorithm>
-
 #include "broker/core/tasks/lifecycle.h"
 
 namespace penstock::broker {
@@ -23,12 +21,14 @@ std::optional<Lifecycle::Obstacle> Lifecycle::ObstacleOf(const StoredTask& task)
 bool Lifecycle::ParkIfObstructed(const StoredTask& task) {
   // Matters only if the predecessor is lost to corruption, and so never wakes the task.
   constexpr Span kRecheck = 10 * kMinute;
+  // Matters only after a restart, which loses successors_of_stuck_.
+  constexpr Span kSuccessorRecheck = 30 * kSecond;
 
   const std::optional<Obstacle> obstacle = ObstacleOf(task);
   if (!obstacle) return false;
-  const stuck::Hold* hold = obstacle->hold;
-  if (hold != nullptr && hold->task != task.id) successors_of_stuck_[hold->task] = task.id;
-  const Time until = hold != nullptr ? std::max(hold->until, context_.now.wall + kMilli) : context_.now.wall + kRecheck;
+  const bool follows_stuck = obstacle->hold != nullptr && obstacle->task != task.id;
+  if (follows_stuck) successors_of_stuck_[obstacle->task] = task.id;
+  const Time until = context_.now.wall + (follows_stuck ? kSuccessorRecheck : kRecheck);
   records::TaskRecord record = *task.record;
   record.set_parked_until(FreeDue(task, *LaneFor(task.lane, task.group), until));
   Requeue(task, WasHandedOut(record) ? State::kRetryable : State::kScheduled, record.parked_until(), &record);

@@ -241,12 +241,6 @@ void Lifecycle::AddLog(Lease* lease, const LogReport& report) {
   AppendLog(lease->task, lease->attempt, report.lines, &record);
 }
 
-void Lifecycle::AddLogAfterAttempt(TaskId task, std::string_view line) {
-  auto record = GetRecord<records::TaskRecord>(context_.commit, Family::kTasks, context_.keys.TaskRecord(task));
-  if (record.ok()) return AppendLog(task, std::max(record->attempt(), 1u), {{0, line}}, &*record);
-  if (!absl::IsNotFound(record.status())) context_.Unreadable(record.status(), "task " + task.ToString());
-}
-
 void Lifecycle::AppendLog(TaskId task, uint32_t attempt, const std::vector<LogText>& lines,
                           records::TaskRecord* record) {
   records::LogRecord log;

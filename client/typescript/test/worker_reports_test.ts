@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { Release, type DeadEvent } from '../src/index';
 import { client, forever, latch, makeWorker, until, useBroker, warningsIn } from './worker_setup';
 
-useBroker('--sessions.stuck-hold', '10m');
+useBroker();
 
 test('a shutdown ends a single attempt, unless its handler releases the task', async (t) => {
   const { worker, queue } = makeWorker(t);

@@ -97,7 +97,6 @@ broker:
   - sessions.lease_default
   - sessions.lease_max
   - sessions.reclaim_window
-  - sessions.stuck_hold
   - sqs.account
   - sqs.auto_create
   - sqs.connections

@@ -63,19 +63,18 @@
     - {do: get, task_id: $healthy, ok: {state: completed}}
     - {do: get, task_id: $last, ok: {state: retryable, error: {type: timeout}}}
 
-- rule: stuck handlers of one task are counted separately, and their return restores the concurrency
+- rule: the return of stuck handlers restores the concurrency
   slow: true
   given:
     - {do: work, concurrency: 1, max_stuck: 2}
-    - {do: enqueue, task: {run_timeout: 0.5, retry_policy: {max_attempts: 2, initial_backoff: 0.001, max_backoff: 0.001}}, ok: {task_id: !as task}}
-    - {event: run, attempt: 1, run: !as one}
-    - {task: $task, until: {attempts: !with [{error: {type: timeout}}]}}
-    - broker: advance 30  # sessions.stuck_hold
-    - {event: run, attempt: 2, run: !as two}
-    - {call: AdminService.ListWorkers, until: {workers: !with [{name: $name, stuck_task_ids: [$task, $task]}]}}
+    - {do: enqueue, task: &once {run_timeout: 0.5, retry_policy: {max_attempts: 1}}, ok: {task_id: !as first}}
+    - {event: run, task_id: $first, run: !as one}
+    - {do: enqueue, task: *once, ok: {task_id: !as second}}
+    - {event: run, task_id: $second, run: !as two}
+    - {call: AdminService.ListWorkers, until: {workers: !with [{name: $name, stuck_task_ids: [$first, $second]}]}}
   when:
     - {do: end, run: $one, outcome: done}
-    - {call: AdminService.ListWorkers, until: {workers: !with [{name: $name, stuck_task_ids: [$task]}]}}
+    - {call: AdminService.ListWorkers, until: {workers: !with [{name: $name, stuck_task_ids: [$second]}]}}
     - {do: end, run: $two, outcome: done}
     - {call: AdminService.ListWorkers, until: {workers: !with [{name: $name, stuck_task_ids: []}]}}
   then:

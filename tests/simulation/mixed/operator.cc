@@ -155,7 +155,7 @@ void Operator::ActOnQueue(const std::string& queue) {
     case 5:
       return Send("invalidate", result_cache::InvalidateCommand{Ticket(), queue, std::nullopt});
     case 6:
-      Send("dismiss", DismissWarningCommand{Ticket(), queue, "stuck-handler", /*ignore=*/random.OneIn(2)});
+      Send("dismiss", DismissWarningCommand{Ticket(), queue, "changed-output-replay", /*ignore=*/random.OneIn(2)});
       return Send("reset circuits", ThrottleCommand{Ticket(), ThrottleVerb::kReset, kBreaker, nullptr});
     case 7:
       context_.failing_group = random.OneIn(2) ? random.Pick(kTenants) : "";

@@ -30,15 +30,13 @@ class StuckHandlerTest : public SessionFixture {
   }
 
   void ExpectHeldUntilReturn(TaskId waiting, TaskId stuck) {
-    Advance(10 * kSecond);
+    Advance(11 * kHour);
     Restart({}, {stuck});
     ExpectWaitsFor(waiting, WaitReason::Code::kStuckHandler, stuck);
     EXPECT_TRUE(std::get<TaskReply>(Do(GetTaskCommand{{}, stuck}).value).snapshot.stuck);
     EXPECT_EQ(Delivered(), Tasks{});
     ReportStuck({});
     EXPECT_EQ(Delivered(), Tasks{waiting});
-    Advance(kMinute);
-    EXPECT_EQ(WarningCodes(), "");
   }
 };
 
@@ -69,28 +67,16 @@ TEST_F(StuckHandlerTest, HoldsItsSuccessor) {
   EXPECT_EQ(Delivered(), Tasks{successor});
 }
 
-TEST_F(StuckHandlerTest, HoldExpiresOnceWithAWarning) {
-  const TaskId task = GetStuck("key: 'k'", OutcomeKind::kFailed);
-  const TaskId next = Enqueue("key: 'k'");
-  Advance(driver_.options().stuck_hold - kSecond);
-  EXPECT_EQ(Delivered(), Tasks{});
-  Advance(kSecond);
-  EXPECT_EQ(WarningCodes(), "stuck-handler");
-  EXPECT_EQ(Get(task).record.log_records(), 1u);
-  ReportStuck({task}, Outcome(task, OutcomeKind::kCompleted));
-  EXPECT_EQ(Delivered(), (Tasks{task, next}));
-}
-
-TEST_F(StuckHandlerTest, HoldLastsAsLongAsALongAttempt) {
-  const TaskId task = Enqueue();
+TEST_F(StuckHandlerTest, ItsSuccessorRunsAfterARestart) {
+  const std::string unique = "unique_key { key: 'u' conflict: UNIQUE_CONFLICT_REPLACE }";
+  const TaskId task = GetStuck(unique, OutcomeKind::kFailed);
+  const TaskId successor = Enqueue(unique);
+  Do(CancelTaskCommand{{}, task, ""});
   Advance(kHour);
-  SessionInput input = Outcome(Delivered().at(0), OutcomeKind::kFailed);
-  input.outcomes[0].run_duration = kHour;
-  ReportStuck({task}, input);
-  Advance(kHour - kSecond);
   EXPECT_EQ(Delivered(), Tasks{});
-  Advance(kSecond);
-  EXPECT_EQ(Delivered(), Tasks{task});
+  Restart();
+  Advance(30 * kSecond);
+  EXPECT_EQ(Delivered(), Tasks{successor});
 }
 
 TEST_F(StuckHandlerTest, HoldEndsIfTheHandlerReturnedDuringADisconnect) {

@@ -66,7 +66,6 @@ SimConfig DrawWorld(uint64_t seed) {
   Derive(&config);
   SimRandom random(~seed * 17);
   config.core.reclaim_window = 5 * kSecond;
-  config.core.stuck_hold = 2 * kSecond;
   if (random.OneIn(3)) config.core.workflow_budget = static_cast<int>(random.Between(1, 20));
   if (random.OneIn(3)) config.core.journal_cache_bytes = 1;
   if (random.OneIn(4)) config.error_detail.assign(1'100, 'e');  // attempts get records of their own
