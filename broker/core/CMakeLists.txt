@@ -93,6 +93,8 @@ penstock_library(penstock_core
     tasks/lifecycle_superseded.cc
     tasks/lifecycle_unique.cc
     stuck/holds.cc
+    timeouts/enforcer.cc
+    dead_hooks/notifier.cc
     result_cache/enqueue.cc
     result_cache/entries.cc
     result_cache/restore.cc
@@ -177,7 +179,6 @@ penstock_library(penstock_core
     admin/queue_warnings.cc
     admin/throttle_warnings.cc
     compaction/sweeper.cc
-    declarations/dead_hook.cc
     declarations/declared_schedules.cc
     declarations/fingerprint.cc
     lookup/backfill.cc

@@ -17,7 +17,6 @@
 #include "broker/core/cursors/cursor_table.h"
 #include "broker/core/cursors/source_table.h"
 #include "broker/core/dead_letter/mover.h"
-#include "broker/core/declarations/dead_hook.h"
 #include "broker/core/declarations/declared_schedules.h"
 #include "broker/core/demand/count.h"
 #include "broker/core/dispatch/dispatcher.h"
@@ -49,6 +48,7 @@
 #include "broker/core/tasks/moments.h"
 #include "broker/core/tasks/timers.h"
 #include "broker/core/tasks/watchers.h"
+#include "broker/core/timeouts/enforcer.h"
 #include "broker/core/usage/backfill.h"
 #include "broker/core/usage/buckets.h"
 #include "broker/core/wall_times.h"
@@ -185,6 +185,7 @@ struct BrokerCore::Parts {
   Moments moments;
   flows::Flows workflows;
   Checkpointer checkpointer;
+  timeouts::Enforcer timeouts{context, lifecycle, sessions};
   pull::Leases pull_leases{context, lifecycle, sessions};
   pull::Polls polls{context, sessions, dispatcher, pull_leases};
   result_cache::Entries cache_entries{context, lifecycle};
@@ -308,6 +309,7 @@ CoreBatch BrokerCore::Step(absl::Span<Command> commands, CoreNow now) {
   parts_->more_work = !parts_->AnswerLists();
   if (!parts_->schedules.Tick()) parts_->more_work = true;
   if (!parts_->sessions.Tick()) parts_->more_work = true;
+  parts_->timeouts.Tick();
   parts_->declared_schedules.Tick();
   if (!parts_->pull_leases.Tick()) parts_->more_work = true;
   if (!parts_->moments.Tick()) parts_->more_work = true;
@@ -324,6 +326,7 @@ CoreBatch BrokerCore::Step(absl::Span<Command> commands, CoreNow now) {
   parts_->polls.Tick(dispatch_done);
   // The dispatcher ends the expired tasks that it finds. Their events are dispatched in the next step.
   if (parts_->EnqueueEvents()) parts_->more_work = true;
+  parts_->lifecycle.dead_hooks().Tick(parts_->sessions.budget());
   parts_->workflows.Flush();
   parts_->timers.Flush();
   if (!context.relations.empty()) erasure::FlushRelations(context);
@@ -477,7 +480,6 @@ void BrokerCore::Parts::OpenSession(const OpenSessionCommand& command) {
   std::optional<SessionWelcome>& welcome = context.MessageFor(command.stream).welcome;
   if (!welcome) return;
   declared_schedules.AddWorker(command, welcome->number);
-  declarations::CheckDeadHook(context, command, &*welcome);
 }
 
 absl::StatusOr<EnqueueReply> BrokerCore::Parts::Submit(const EnqueueCommand& command) {
@@ -758,12 +760,13 @@ void BrokerCore::Committed() {
 CoreNow BrokerCore::next_deadline() const {
   if (parts_->context.options.paused) return {kNever, kNever};
   if (parts_->more_work || !parts_->started || parts_->checkpointer.unfinished()) return {0, 0};
-  return {
-      std::min({parts_->timers.next_wake(), parts_->janitor.next_due(), parts_->compaction_sweeper.next_due(),
-                parts_->key_backfill.next_due(), parts_->schedules.next_due(), parts_->throttles.meters().next_wake(),
-                parts_->queue_admin.next_due(), parts_->workflows.next_due(), parts_->eraser.next_due(),
-                parts_->streams.collector().next_due(), parts_->pull_leases.next_deadline()}),
-      std::min(parts_->sessions.next_deadline(), parts_->polls.next_deadline())};
+  return {std::min({parts_->timers.next_wake(), parts_->janitor.next_due(), parts_->compaction_sweeper.next_due(),
+                    parts_->key_backfill.next_due(), parts_->schedules.next_due(),
+                    parts_->throttles.meters().next_wake(), parts_->queue_admin.next_due(),
+                    parts_->workflows.next_due(), parts_->eraser.next_due(), parts_->streams.collector().next_due(),
+                    parts_->pull_leases.next_deadline(), parts_->timeouts.next_due()}),
+          std::min({parts_->sessions.next_deadline(), parts_->polls.next_deadline(),
+                    parts_->lifecycle.dead_hooks().next_due()})};
 }
 
 void BrokerCore::StopDispatch() { parts_->dispatcher.Stop(); }

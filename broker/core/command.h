@@ -73,6 +73,7 @@ struct EnqueueCommand {
 struct HandledType {
   std::string type;
   uint32_t max_concurrency = 0;  // 0: limited by credit alone
+  bool dead_hook = false;
 };
 
 struct HeldTask {
@@ -97,7 +98,7 @@ struct OpenSessionCommand {
   std::map<std::string, std::string> labels;
   std::vector<HeldTask> held_tasks;
   bool durable_steps = false;
-  bool local_dead_hook = false;
+  bool is_library = false;  // it can be expected to report starts and timeouts; see timeouts/README.md
   std::shared_ptr<const std::vector<std::string>> declared_schedules = nullptr;  // null: not reported
   static bool read_only() { return false; }
 };

@@ -410,6 +410,16 @@ struct Delivery {
   size_t bytes() const { return spec.size() + checkpoint.size(); }
 };
 
+// For a worker's hook. Its create_time is wall time already.
+struct DeadTask {
+  Delivery task;
+  std::string queue;  // in which it died; the spec of a dead-lettered task names another
+  DeadReason reason = DeadReason::kNone;
+  std::string error_type;
+  std::string error_message;
+  std::string error_detail;
+};
+
 enum class RefusalReason : uint8_t { kStaleLease = 1, kAlreadyFinished = 2, kInvalid = 3 };
 
 struct Refusal {
@@ -511,6 +521,7 @@ struct SessionMessage {
   bool report_release = false;
   // Not 0: the stream must be cancelled if its current write has been pending for this long.
   Span stall_timeout = 0;
+  std::vector<DeadTask> dead_tasks = {};
 };
 
 // --- to watchers ---

@@ -34,6 +34,11 @@ WorkStreamOutbox::Entry::Entry(SessionMessage from) : message(std::move(from)) {
     bytes += size;
     rest.remove_prefix(count);
   }
+  for (const DeadTask& dead : message.dead_tasks) {
+    chunks.push_back({SerializeResponse(dead), dead.task.bytes()});
+    bytes += dead.task.bytes();
+  }
+  message.dead_tasks.clear();
 }
 
 void WorkStreamOutbox::Add(Entry entry) {

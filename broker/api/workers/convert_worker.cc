@@ -48,7 +48,7 @@ absl::Status ConvertNames(const v1::Hello& hello, const FieldPath& at, const Api
     RETURN_IF_ERROR(CheckName(field, type.type(), limits.name));
     if (!seen.insert(type.type()).second) return BadField(field, fmt::format("'{}' is listed twice", type.type()));
     RETURN_IF_ERROR(CheckNumber(FieldPath(type_at, "max_concurrency"), type.max_concurrency(), 0, limits.concurrency));
-    command->types.push_back({type.type(), static_cast<uint32_t>(type.max_concurrency())});
+    command->types.push_back({type.type(), static_cast<uint32_t>(type.max_concurrency()), type.dead_hook()});
   }
   return absl::OkStatus();
 }
@@ -360,7 +360,7 @@ absl::StatusOr<Sized<OpenSessionCommand>> ToCommand(const v1::Hello& hello, cons
   command.concurrency = static_cast<uint32_t>(hello.concurrency());
   command.host = hello.host();
   command.durable_steps = hello.durable_steps();
-  command.local_dead_hook = hello.local_dead_hook();
+  command.is_library = hello.late_acknowledgements();
   if (hello.has_declared_schedules()) {
     constexpr size_t kMaxDeclaredSchedules = 10'000;
     const auto& names = hello.declared_schedules().names();

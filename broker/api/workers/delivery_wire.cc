@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <string_view>
 
+#include "broker/api/fields.h"
 #include "broker/api/wire_writer.h"
+#include "common/logging.h"
 
 namespace penstock::broker {
 namespace {
@@ -60,6 +62,29 @@ std::string SerializeResponse(const v1::WorkResponse& rest, absl::Span<const Del
   }
   bytes.resize(static_cast<size_t>(writer.at() - bytes.data()));
   return bytes;
+}
+
+std::string SerializeResponse(const DeadTask& dead) {
+  v1::WorkResponse response;
+  v1::DeadTask& out = *response.add_dead_tasks();
+  v1::Delivery& task = *out.mutable_task();
+  if (!task.mutable_spec()->ParseFromArray(dead.task.spec.data(), static_cast<int>(dead.task.spec.size()))) {
+    LogFor("rpc").error("a dead task does not reach its hook, because its spec is corrupt task={}",
+                        dead.task.task.ToString());
+    return "";
+  }
+  task.mutable_spec()->set_queue(dead.queue);
+  task.set_task_id(dead.task.task.ToString());
+  task.set_attempt(static_cast<int32_t>(dead.task.attempt));
+  task.set_max_attempts(static_cast<int32_t>(dead.task.max_attempts));
+  SetTimestamp(dead.task.create_time, task.mutable_create_time());
+  task.set_clock_offset_micros(dead.task.clock_offset);
+  task.set_checkpoint(dead.task.checkpoint);
+  out.set_dead_reason(static_cast<v1::DeadReason>(dead.reason));
+  out.mutable_error()->set_type(dead.error_type);
+  out.mutable_error()->set_message(dead.error_message);
+  out.mutable_error()->set_detail(dead.error_detail);
+  return response.SerializeAsString();
 }
 
 }  // namespace penstock::broker

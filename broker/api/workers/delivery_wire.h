@@ -14,6 +14,9 @@ namespace penstock::broker {
 // allocations on the way: most of what a task cost the broker's edge (tests/bench/instructions.py, wire_deliver).
 std::string SerializeResponse(const v1::WorkResponse& rest, absl::Span<const Delivery> deliveries);
 
+// The bytes of a response with only this dead task.
+std::string SerializeResponse(const DeadTask& dead);
+
 }  // namespace penstock::broker
 
 #endif  // PENSTOCK_BROKER_API_WORKERS_DELIVERY_WIRE_H_

@@ -92,6 +92,7 @@ bool Lifecycle::DeadLetter(Lease* lease, const StoredTask& stored, QueueState* t
     return false;
   }
 
+  dead_hooks_.AddDeath(task, *source, place.type, reason);
   emitter_.Add(*source,
                {.task = task,
                 .state = State::kDead,

@@ -482,6 +482,8 @@ void Deliverer::Lend(Lane* lane, Session* session, SessionMessage& message, cons
     const Time life_end = Lifecycle::LifeEnd(extras, lease.create_time, record, &queue);
     delivery.run_timeout = std::min(delivery.run_timeout, life_end - context_.now.wall);
   }
+  added->run_timeout_seconds =
+      static_cast<uint32_t>((static_cast<uint64_t>(delivery.run_timeout) + kSecond - 1) / kSecond);
   if (record != nullptr) delivery.has_steps = record->has_steps();
   if (record != nullptr && record->has_checkpoint()) {
     delivery.checkpoint = lifecycle_.LoadCheckpoint(loan.task, *record).value_or("");

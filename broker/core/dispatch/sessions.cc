@@ -197,6 +197,7 @@ void Sessions::Resume(Session* session, const OpenSessionCommand& command) {
   session->version = command.version;
   session->labels = command.labels;
   session->durable_steps = command.durable_steps;
+  session->is_library = command.is_library;
   session->stuck_tasks.clear();
   session->stuck_known = false;
   session->credit = 0;
@@ -205,6 +206,7 @@ void Sessions::Resume(Session* session, const OpenSessionCommand& command) {
     if (type.max_concurrency > 0) session->type_credits[type.type] = 0;
   }
   Renew(session);
+  lifecycle_.dead_hooks().AddWorker(session);
 
   SessionWelcome welcome;
   welcome.number = session->number;
@@ -223,6 +225,7 @@ void Sessions::Resume(Session* session, const OpenSessionCommand& command) {
       not_held.push_back(lease.task);
       continue;
     }
+    session->reports_starts |= found->second->started;
     if (found->second->started && !lease.started) Start(&lease, context_.now.wall);
     if (lease.cancel_requested) welcome.cancelled_tasks.push_back(lease.task);
   }
@@ -455,6 +458,7 @@ void Sessions::Input(const SessionInput& input) {
   const bool answers = !input.starts.empty() || !input.outcomes.empty() || !input.progress_reports.empty() ||
                        !input.log_reports.empty() || input.frame_number != 0 || input.goodbye;
   SessionMessage& message = answers ? context_.MessageFor(session->stream) : discarded;
+  session->reports_starts |= !input.starts.empty();
   for (const TaskStart& start : input.starts) {
     if (Lease* lease = CurrentLease(*session, start.task, start.token, message)) {
       // Workers wait for this acknowledgement before they run a last attempt.
@@ -492,6 +496,7 @@ void Sessions::Input(const SessionInput& input) {
   const bool unpaused = session->send_account != nullptr && UpdateAccount(session->send_account, input);
   // Outcomes too: they free slots, and room below the limit of tasks a worker.
   if (input.credit > 0 || !input.type_credits.empty() || !input.outcomes.empty() || input.draining || unpaused) {
+    session->hung_since = kNever;
     observer_.SessionChanged(session);
   }
 }
@@ -516,6 +521,7 @@ void Sessions::Release(const DeliveriesReleased& released) {
 
 void Sessions::LeaveStream(Session* session) {
   by_stream_.erase(session->stream);
+  lifecycle_.dead_hooks().RemoveWorker(*session);
   if (session->send_account != nullptr) budget_.Leave(std::exchange(session->send_account, nullptr));
 }
 
@@ -537,6 +543,31 @@ void Sessions::SetStuckTasks(Session* session, std::vector<TaskId> tasks) {
 
 void Sessions::TakeBack(Session* session, Lease* lease) {
   if (!ApplyCallbackOutcome(session, *lease)) lifecycle_.Interrupt(lease, session->worker_name, false);
+}
+
+void Sessions::TellLeaseLost(const Session& session, const Lease& lease) {
+  context_.MessageFor(session.stream).refusals.push_back({lease.task, lease.token, RefusalReason::kStaleLease});
+  context_.effects.needs_sync = true;
+}
+
+void Sessions::TimeOut(Session* session, Lease* lease, Time start) {
+  TellLeaseLost(*session, *lease);
+  ForgetProgress(lease->task);
+  session->hung_since = std::min(session->hung_since, context_.now.wall);
+  if (!ApplyCallbackOutcome(session, *lease)) {
+    if (!lease->started) Start(lease, start);
+    observer_.TaskRan(*lease, context_.now.wall - start);
+    const ErrorText error{"timeout", "the attempt exceeded its run timeout, and its worker reported no outcome", ""};
+    lifecycle_.TimeOut(lease, session->worker_name, error, CountOutcome(*lease, &error));
+  }
+  observer_.SessionChanged(session);
+}
+
+void Sessions::Recall(Session* session, Lease* lease) {
+  TellLeaseLost(*session, *lease);
+  ForgetProgress(lease->task);
+  TakeBack(session, lease);
+  observer_.SessionChanged(session);
 }
 
 void Sessions::Broken(const SessionBroken& broken) {

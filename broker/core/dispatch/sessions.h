@@ -41,6 +41,8 @@ struct Session {
   std::string newer_record;  // see IfNewer (storage/records.h)
 
   bool durable_steps = false;       // known while it is connected
+  bool is_library = false;          // likewise; see OpenSessionCommand
+  bool reports_starts = false;      // it has reported one since the broker started
   Ticket stream;                    // empty: not connected
   Span last_heard = 0;              // elapsed
   Span deadline = 0;                // elapsed: when its tasks go to others
@@ -49,6 +51,8 @@ struct Session {
   bool awaited = false;             // not heard of since the broker started
   std::vector<TaskId> stuck_tasks;  // sorted
   bool stuck_known = false;         // the stream's first request, which lists any stuck tasks, has arrived
+  // When core/timeouts/ first failed one of its attempts, if it has sent neither an outcome nor credit since.
+  Time hung_since = kNever;
 
   // For the dispatcher:
   uint64_t credit = 0;
@@ -144,6 +148,12 @@ class Sessions {
   // Asks the session that runs a task to cancel it.
   void SendCancel(const Lease& lease);
 
+  // --- for core/timeouts/; both tell the worker that it has lost the lease ---
+  // Fails the attempt. `start`: when its handler is assumed to have started.
+  void TimeOut(Session* session, Lease* lease, Time start);
+  // Undoes a delivery that has not started.
+  void Recall(Session* session, Lease* lease);
+
   // --- for core/pull/ ---
   Session* AddPoller();
   // REQUIRES: it has no leases.
@@ -169,6 +179,7 @@ class Sessions {
   bool UpdateAccount(send_budget::Account* account, const SessionInput& input);
   // The worker no longer has the task, and has reported no outcome.
   void TakeBack(Session* session, Lease* lease);
+  void TellLeaseLost(const Session& session, const Lease& lease);
   void SetStuckTasks(Session* session, std::vector<TaskId> tasks);
   // The lease if it is the session's current one; otherwise null, and the refusal is noted.
   Lease* CurrentLease(const Session& session, TaskId task, FencingToken token, SessionMessage& message);

@@ -144,6 +144,7 @@ struct Lease {
   bool started = false;
   bool cancel_requested = false;
   bool stuck = false;
+  uint32_t run_timeout_seconds = 0;  // as delivered, rounded up; 0 after a recovery
   Time create_time = 0;
   Time start_time = 0;      // when delivered, until it is started
   Time available_time = 0;  // since when it had waited; 0 after a recovery

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "broker/core/dead_hooks/notifier.h"
 #include "broker/core/events/emitter.h"
 #include "broker/core/state/core_context.h"
 #include "broker/core/stuck/table.h"
@@ -98,6 +99,7 @@ class Lifecycle {
   void set_streams(output::Streams* streams) { streams_ = streams; }
   output::Streams& streams() { return *streams_; }
   events::Emitter& emitter() { return emitter_; }
+  dead_hooks::Notifier& dead_hooks() { return dead_hooks_; }
   using AdmitDeadLetter = std::function<absl::Status(const Place& place, uint64_t bytes)>;
   void set_admit_dead_letter(AdmitDeadLetter admit) { admit_dead_letter_ = std::move(admit); }
 
@@ -110,6 +112,8 @@ class Lifecycle {
   void Complete(Lease* lease, std::string_view worker, std::string_view result, std::string_view content_type);
   void Fail(Lease* lease, std::string_view worker, const ErrorText& error, std::optional<Span> retry_after,
             DeadReason rejected = DeadReason::kNone, breaker::RetryTerms terms = {});
+  // Like Fail, for an attempt whose worker has reported nothing.
+  void TimeOut(Lease* lease, std::string_view worker, const ErrorText& error, breaker::RetryTerms terms);
   void Snooze(Lease* lease, std::string_view worker, Span delay);
   // Given back unfinished; not an attempt. `reported`: by its worker, under this lease; otherwise the broker takes it
   // back.
@@ -492,6 +496,7 @@ class Lifecycle {
   records::AttemptRecord attempt_;  // AddAttempt keeps its strings from call to call
   AdmitDeadLetter admit_dead_letter_;
   events::Emitter emitter_{context_};
+  dead_hooks::Notifier dead_hooks_{context_, *this};
   stuck::Table stuck_table_;
   // Parked successors by predecessor. After a restart, they wait for their next check.
   absl::flat_hash_map<TaskId, TaskId> successors_of_stuck_;

@@ -137,12 +137,28 @@ void Lifecycle::Fail(Lease* lease, std::string_view worker, const ErrorText& err
   records::TaskRecord record = TakeRecord(*lease);
   EndAttempt(*lease, {.kind = AttemptEnd::kFailed, .worker = worker, .error = error, .reported = true}, &record);
   if (lease->cancel_requested) return EndWithRecord(lease, std::move(record), State::kCancelled, DeadReason::kNone);
-  if (rejected != DeadReason::kNone) return Reject(lease, std::move(record), rejected);
+  if (rejected != DeadReason::kNone) {
+    dead_hooks_.NoteFinalFailure(*lease);
+    return Reject(lease, std::move(record), rejected);
+  }
   const RetryDecision retry = DecideRetry(*lease, terms.refund, &record);
-  if (retry.exhausted) return Exhaust(lease, retry.task(), std::move(record));
+  if (retry.exhausted) {
+    dead_hooks_.NoteFinalFailure(*lease);
+    return Exhaust(lease, retry.task(), std::move(record));
+  }
   const Span wait = retry_after ? *retry_after : BackoffAfter(retry.policy, lease->task, retry.failures);
   Return(lease, retry.task(), std::move(record), std::max(context_.now.wall + wait, terms.not_before),
          TimerKind::kRetryable);
+}
+
+void Lifecycle::TimeOut(Lease* lease, std::string_view worker, const ErrorText& error, breaker::RetryTerms terms) {
+  records::TaskRecord record = TakeRecord(*lease);
+  EndAttempt(*lease, {AttemptEnd::kFailed, worker, error}, &record);
+  if (lease->cancel_requested) return EndWithRecord(lease, std::move(record), State::kCancelled, DeadReason::kNone);
+  const RetryDecision retry = DecideRetry(*lease, terms.refund, &record);
+  if (retry.exhausted) return Exhaust(lease, retry.task(), std::move(record));
+  const Time due = context_.now.wall + BackoffAfter(retry.policy, lease->task, retry.failures);
+  Return(lease, retry.task(), std::move(record), std::max(due, terms.not_before), TimerKind::kRetryable);
 }
 
 void Lifecycle::Snooze(Lease* lease, std::string_view worker, Span delay) {
@@ -362,8 +378,12 @@ void Lifecycle::PutFinalRecord(TaskId task, QueueState* queue, State state, Dead
   const QueueSettings& settings = queue->settings;
   Span retention = own_retention >= 0 ? own_retention : settings.result_retention;
   // A completed dead letter blocks its FIFO key for as long as a dead task would.
-  if (state == State::kDead || (state == State::kCompleted && !record->blocked_queue_ids().empty())) {
-    retention = settings.dead_retention;
+  if (state == State::kCompleted && !record->blocked_queue_ids().empty()) retention = settings.dead_retention;
+  if (state == State::kDead) {
+    const Span needed = dead_hooks_.AddDeath(task, *queue, TypeId(record->type_id()), reason);
+    retention = std::max(settings.dead_retention, needed);
+  } else {
+    dead_hooks_.Forget(task);
   }
   if (state == State::kCancelled)
     retention = usage::CapRetention(context_, *queue, settings.cancelled_retention.value_or(retention));

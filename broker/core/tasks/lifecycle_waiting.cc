@@ -231,6 +231,7 @@ void Lifecycle::Forget(TaskId task, const records::TaskRecord& record, Forgettin
     context_.commit.Delete(Family::kTasks, context_.keys.Log(task, i));
   }
   if (record.has_journal()) workflows_->Deleted(task);
+  if (record.has_journal()) dead_hooks_.Forget(task);
   if (record.has_output()) streams_->Deleted(task, why);
   if (record.has_result()) context_.commit.Delete(Family::kTasks, context_.keys.Result(task));
   if (record.has_checkpoint()) context_.commit.Delete(Family::kTasks, context_.keys.Checkpoint(task));

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The schedules and hooks that workers declare."""
+"""The schedules that workers declare."""
 
 from collections.abc import Iterable
 from typing import Any
@@ -137,28 +137,6 @@ class Schedules(AdminCase):
         self.assertEqual(len(self.suspended()), 1)
         self.token = "ann"
         self.assertEqual(self.suspended(), [])
-
-
-class DeadHooks(AdminCase):
-    def test_a_handler_of_events_that_no_queue_sends(self) -> None:
-        self.with_clock()
-        self.configure("q")
-        event = "penstock.task.dead"
-        self.assertEqual(Worker(self, types=[event]).warnings, [("partial-dead-hook", event)])
-        self.configure("origin", events={"queue": "q"})
-        self.assertEqual(Worker(self, types=[event]).warnings, [])
-
-    def test_only_queues_without_dead_events_are_reported(self) -> None:
-        self.with_clock()
-        self.configure("events")
-        self.configure("covered", events={"queue": "events"})
-        self.configure("partial", events={"queue": "events", "states": ["TASK_STATE_COMPLETED"]})
-        self.configure("ignored")
-        self.call("DismissWarning", queue="ignored", code="partial-dead-hook", ignore=True)
-        queues = ["events", "covered", "ignored", "partial", "unknown"]
-        expected = [("partial-dead-hook", "partial"), ("partial-dead-hook", "unknown")]
-        self.assertEqual(Worker(self, queues=queues, localDeadHook=True).warnings, expected)
-        self.assertEqual(Worker(self, queues=queues).warnings, [])
 
 
 if __name__ == "__main__":

@@ -22,6 +22,7 @@ HOOKS = {
     "quarantine": r"quarantine::\w+",
     "result cache": r"result_cache::Entries\(context_, \*this\)\.\w+",
     "events": r"emitter_\.\w+|EmitEvent",
+    "dead hooks": r"dead_hooks_\.(?:AddDeath|NoteFinalFailure)",
     "dead-letter routes": r"DeadLetter|admit_dead_letter_",
     "throttles and breakers": r"context_\.settle|RefundAttempt",
     "unique keys": r"(?:Release|Drop|Move|Pass|Retake)UniqueKey\w*",

@@ -8,6 +8,7 @@ penstock_test(mixed_simulation_test TIMEOUT 900
           named_costs_test.cc rate_window_test.cc
           output.cc output_test.cc
           send_budget_test.cc
+          dead_hooks_test.cc timeouts_test.cc
   DEPENDS penstock_cluster_simulation penstock_test_core
   LABELS quick reliability
   COST 30)

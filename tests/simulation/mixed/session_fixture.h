@@ -34,6 +34,11 @@ class SessionFixture : public ::testing::Test, private RebuildListener {
 
   void Advance(Span by) { Receive(driver_.Advance(by)); }
 
+  // Unlike Advance, this gives the core a step each second.
+  void Wait(Span duration) {
+    for (Span passed = 0; passed < duration; passed += kSecond) Advance(kSecond);
+  }
+
   // Each command takes a millisecond.
   Effects Apply(Command command) {
     Effects effects = driver_.Step(std::move(command));
@@ -65,14 +70,15 @@ class SessionFixture : public ::testing::Test, private RebuildListener {
     open.session_id = "session";
     open.resume = resume;
     open.queues = {"q"};
-    open.types = {{"t", 0}};
-    open.concurrency = 100;
+    open.types = {{"t", 0, dead_hook_}};
+    open.concurrency = concurrency_;
+    open.is_library = is_library_;
     open.lease = 12 * kHour;
     open.durable_steps = true;
     for (const TaskId task : held) open.held_tasks.push_back({task, tokens_.at(task), true});
     Apply(open);
     SessionInput input;
-    input.credit = open.concurrency;
+    input.credit = 100;
     input.stuck_changed = !stuck.empty();
     input.stuck_tasks = stuck;
     Send(input);
@@ -107,6 +113,12 @@ class SessionFixture : public ::testing::Test, private RebuildListener {
     return input;
   }
 
+  void Start(TaskId task) {
+    SessionInput input;
+    input.starts.push_back({task, tokens_.at(task)});
+    Send(input);
+  }
+
   void Complete(TaskId task) { Send(Outcome(task, OutcomeKind::kCompleted)); }
 
   // Returns the deliveries since the last call.
@@ -132,10 +144,18 @@ class SessionFixture : public ::testing::Test, private RebuildListener {
 
   CoreDriver driver_;
   std::map<TaskId, FencingToken> tokens_;
+  std::vector<Refusal> refusals_;
+  std::vector<DeadTask> dead_tasks_;
+  // For the next Connect.
+  uint32_t concurrency_ = 100;
+  bool is_library_ = false;
+  bool dead_hook_ = false;
 
  private:
   void Receive(const Effects& effects) {
     for (const SessionMessage& message : effects.session_messages) {
+      refusals_.insert(refusals_.end(), message.refusals.begin(), message.refusals.end());
+      dead_tasks_.insert(dead_tasks_.end(), message.dead_tasks.begin(), message.dead_tasks.end());
       for (const Delivery& delivery : message.deliveries) {
         delivered_.push_back(delivery.task);
         tokens_[delivery.task] = delivery.token;

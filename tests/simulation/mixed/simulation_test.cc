@@ -71,6 +71,8 @@ TEST_F(MixedSimulationTest, Standalone) {
                                        "retry parked",
                                        "operator: dismiss",
                                        "error: interrupted",
+                                       "hung task taken back",
+                                       "dead hook called",
                                        "operator: retry from a step",
                                        "operator: delete a queue",
                                        "stalled stream cancelled"};

@@ -36,6 +36,7 @@ v1::TaskSpec DrawHandlerTask(SimRandom& random, int levels) {
   DrawOptions(random, &spec);
   spec.set_type(random.OneIn(40) ? "poison" : random.Pick(kTypes));
   spec.set_payload(DrawPayload(random, levels));
+  if (random.OneIn(4)) SetDuration(random.Between(1, 3) * kSecond, spec.mutable_run_timeout());
   if (random.OneIn(3)) spec.mutable_retry_policy()->set_max_attempts(static_cast<int>(random.Between(1, 2)));
   return spec;
 }

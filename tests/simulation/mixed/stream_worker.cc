@@ -1,10 +1,21 @@
 #include "tests/simulation/mixed/stream_worker.h"
 
 #include <memory>
+#include <vector>
 
 #include "tests/simulation/mixed/handler.h"
 
 namespace penstock::broker::mixed {
+namespace {
+
+// What counts against the send budget.
+std::vector<Delivery> PayloadsOf(const SessionMessage& message) {
+  std::vector<Delivery> payloads = message.deliveries;
+  for (const DeadTask& dead : message.dead_tasks) payloads.push_back(dead.task);
+  return payloads;
+}
+
+}  // namespace
 
 void StreamWorker::Tick() {
   context_.After(context_.world.quiet() ? 2 * kSecond : kSecond / 2, [this] { Tick(); });
@@ -30,7 +41,7 @@ void StreamWorker::Connect() {
   open.queues = {kOrders, kInbox, kFailed, kScratch, kEvents};
   for (const char* type : {"plain", "durable", "callback", "poison", "penstock.task.completed",
                            "penstock.task.cancelled", "penstock.task.dead"}) {
-    open.types.push_back({type, 0});
+    open.types.push_back({type, 0, /*dead_hook=*/true});
   }
   open.concurrency = 3;
   open.lease = lease();
@@ -66,6 +77,7 @@ void StreamWorker::Crash() {
   Disconnect();
   session_.clear();
   running_.clear();
+  hung_.clear();
   stuck_.clear();
 }
 
@@ -81,7 +93,7 @@ void StreamWorker::Arrive(Ticket stream, SessionMessage message) {
   if (stream != stream_) return;
   const size_t budget = context_.world.config().core.send_budget_bytes;
   if (budget == 0) return Receive(message);
-  for (const Delivery& delivery : message.deliveries) {
+  for (const Delivery& delivery : PayloadsOf(message)) {
     context_.Expect(outbox_.received - outbox_.released < budget / 4, "send budget", delivery.task,
                     "it was dispatched to a full stream");
     outbox_.received += delivery.bytes();
@@ -99,7 +111,7 @@ void StreamWorker::Flush() {
   while (!outbox_.stalled && !outbox_.messages.empty()) {
     const SessionMessage message = std::move(outbox_.messages.front());
     outbox_.messages.pop_front();
-    for (const Delivery& delivery : message.deliveries) outbox_.released += delivery.bytes();
+    for (const Delivery& delivery : PayloadsOf(message)) outbox_.released += delivery.bytes();
     if (message.report_release) PostToCore(DeliveriesReleased{stream_, outbox_.released});
     Receive(message);
   }
@@ -107,7 +119,20 @@ void StreamWorker::Flush() {
 
 void StreamWorker::Receive(const SessionMessage& message) {
   if (message.welcome) session_ = message.welcome->session_id;
-  for (const Refusal& refusal : message.refusals) unacknowledged_.erase(refusal.token);
+  for (const Refusal& refusal : message.refusals) {
+    unacknowledged_.erase(refusal.token);
+    if (hung_.erase(refusal.token) == 0) continue;
+    context_.Count("hung task taken back");
+    running_.erase(refusal.token);
+    SessionInput credit;
+    credit.credit = 1;
+    Send(std::move(credit));
+  }
+  for (const DeadTask& dead : message.dead_tasks) {
+    context_.Count("dead hook called");
+    context_.Expect(!dead.error_type.empty() || dead.reason == DeadReason::kRejected, "dead hook", dead.task.task,
+                    "its death has no cause");
+  }
   std::erase_if(unacknowledged_, [&](const auto& entry) {
     if (entry.second.frame > message.acknowledged_frame) return false;
     entry.second.accepted();
@@ -128,6 +153,10 @@ void StreamWorker::Run(const Delivery& delivery) {
   }
   if (handler->spec().type() == "poison" && !context_.world.quiet()) {
     return context_.After(50 * kMilli, [this] { Crash(); });
+  }
+  if (delivery.run_timeout <= 3 * kSecond && context_.Misbehaves(8)) {
+    hung_.insert(token);
+    return;
   }
   handler->Start([this, token](SessionInput input, std::function<void()> accepted) {
     // The broker requeues the task when the session resumes without it.

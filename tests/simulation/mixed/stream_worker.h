@@ -4,6 +4,7 @@
 #include <deque>
 #include <functional>
 #include <map>
+#include <set>
 #include <string>
 #include <utility>
 
@@ -12,7 +13,7 @@
 
 namespace penstock::broker::mixed {
 
-// A worker with a session. It takes every task, and crashes, stalls, disconnects and shuts down at random.
+// A worker with a session. It takes every task, and crashes, hangs, stalls, disconnects and shuts down at random.
 class StreamWorker final : public SimStreamClient {
  public:
   StreamWorker(Context& context, std::string name) : context_(context), name_(std::move(name)) {}
@@ -41,6 +42,7 @@ class StreamWorker final : public SimStreamClient {
   std::string session_;
   std::map<FencingToken, TaskId> running_;
   std::map<FencingToken, TaskId> stuck_;  // handlers that outlast their outcome
+  std::set<FencingToken> hung_;           // handlers that run until the broker takes their task back
   struct SentOutcome {
     uint64_t frame = 0;
     std::function<void()> accepted;
