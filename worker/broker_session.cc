@@ -163,6 +163,10 @@ void BrokerSession::OnRead() {
   std::vector<WorkerCore::Cancel> cancels;
   tasks.reserve(static_cast<size_t>(response_.deliveries_size()));
   for (v1::Delivery& delivery : *response_.mutable_deliveries()) tasks.push_back(ToDelivery(&delivery));
+  for (v1::DeadTask& dead : *response_.mutable_dead_tasks()) {
+    worker_hooks::PostDeath(*declarations_.hook_runner, declarations_.failure_hooks, ToDelivery(dead.mutable_task()),
+                            {dead.error().type(), dead.error().message(), dead.error().detail()});
+  }
   {
     MutexLock lock(mu_);
     if (response_.has_welcome()) TakeWelcome(response_.welcome(), &cancels);

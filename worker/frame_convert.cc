@@ -134,6 +134,7 @@ void FillHello(const WorkerOptions& options, const std::map<std::string, int>& t
     auto* handled = hello->add_types();
     handled->set_type(type);
     handled->set_max_concurrency(limit);
+    handled->set_dead_hook(options.hooks.on_dead != nullptr);
   }
   for (const auto& [key, value] : options.labels) (*hello->mutable_labels())[key] = value;
   hello->set_concurrency(options.concurrency);
@@ -143,7 +144,6 @@ void FillHello(const WorkerOptions& options, const std::map<std::string, int>& t
   hello->set_version(options.version.empty() ? fmt::format("penstock {}", kVersion) : options.version);
   hello->set_late_acknowledgements(true);
   hello->set_durable_steps(options.durable_steps);
-  hello->set_local_dead_hook(options.hooks.on_dead != nullptr);
   if (session_id.empty()) return;
   hello->set_session_id(session_id);
   for (const WorkerCore::HeldTask& task : held_tasks) {

@@ -215,13 +215,15 @@ func (w *Worker) hello(sessionID string) *pb.Hello {
 		WorkerName: shorten(w.options.Name), Queues: w.options.Queues, Concurrency: int32(w.options.Concurrency),
 		Lease: durationpb.New(w.options.Lease), Host: shorten(host), Pid: int32(os.Getpid()),
 		Version: shorten(orDefault(w.options.Version, "penstock-go "+Version)), LateAcknowledgements: true, Labels: w.options.Labels,
-		DurableSteps: true, DeclaredSchedules: &pb.DeclaredSchedules{}, LocalDeadHook: w.options.Hooks.OnDead != nil,
+		DurableSteps: true, DeclaredSchedules: &pb.DeclaredSchedules{},
 	}
 	for _, schedule := range w.periodic {
 		hello.DeclaredSchedules.Names = append(hello.DeclaredSchedules.Names, schedule.Name)
 	}
 	for _, name := range w.types() {
-		hello.Types = append(hello.Types, &pb.HandledType{Type: name, MaxConcurrency: int32(w.handlers[name].options.MaxConcurrency)})
+		hello.Types = append(hello.Types, &pb.HandledType{
+			Type: name, MaxConcurrency: int32(w.handlers[name].options.MaxConcurrency), DeadHook: w.options.Hooks.OnDead != nil,
+		})
 	}
 	if sessionID != "" {
 		hello.SessionId, hello.HeldTasks = sessionID, w.core.Held()
@@ -249,6 +251,9 @@ func (w *Worker) take(response *pb.WorkResponse) {
 	}
 	for _, delivery := range response.Deliveries {
 		_, cancels = w.core.OnDelivery(delivery, now, cancels)
+	}
+	for _, dead := range response.DeadTasks {
+		w.onDeadTask(dead)
 	}
 	for _, refusal := range response.Refusals {
 		if refusal.Reason == pb.Refusal_REASON_INVALID {

@@ -18,8 +18,8 @@ type Hooks struct {
 	OnStop func(ctx context.Context)
 	// OnFailed runs on its own goroutine after each failed attempt, including rejections and run timeouts.
 	OnFailed func(ctx context.Context, task *Task, err error)
-	// OnDead runs once the broker has confirmed that an attempt of this worker made its task dead. Worker.OnDeadEvent also
-	// sees the tasks that die elsewhere, for example by expiring.
+	// OnDead runs in one worker for each task of its queues and types that becomes dead, whatever the cause. It follows
+	// OnFailed if an attempt of this worker was the cause.
 	OnDead func(ctx context.Context, task *Task, err error)
 }
 
@@ -59,13 +59,29 @@ func (w *Worker) onSettled(run *session.Run, outcome *pb.TaskOutcome, verdict se
 	switch {
 	case fatal && verdict != session.Unknown:
 		w.startHook("OnDead", run, failure, hook)
-	case fatal, outcome.GetReleased().GetInterrupted() && run.Delivery.MaxAttempts == 1:
+	case fatal:
 		w.startHook("OnDead", run, failure, func(ctx context.Context, task *Task, err error) {
 			if w.diedOfAttempt(ctx, task) {
 				hook(ctx, task, err)
 			}
 		})
 	}
+}
+
+// onDeadTask starts the hook for a task that the broker has sent. These calls run one at a time. Under the lock.
+func (w *Worker) onDeadTask(dead *pb.DeadTask) {
+	var err error
+	switch cause := dead.Error; cause.GetType() {
+	case "interrupted":
+		err = ErrWorkerStops
+	case "timeout":
+		err = ErrRunTimeout
+	default:
+		err = fmt.Errorf("%s: %s", cause.GetType(), cause.GetMessage())
+	}
+	run := session.Ended(dead.Task)
+	run.Value = newTaskContext(w.base, run)
+	w.lastDeadHook = w.callAfter(w.lastDeadHook, "OnDead", run, err, w.options.Hooks.OnDead)
 }
 
 // diedOfAttempt asks the broker.
@@ -77,20 +93,22 @@ func (w *Worker) diedOfAttempt(ctx context.Context, task *Task) bool {
 	return response.Task.GetState() == pb.TaskState_TASK_STATE_DEAD && int(response.Task.Attempt) <= task.Attempt
 }
 
-// startHook calls a hook after the run's previous one. The failure is nil after an interruption. Under the lock.
+// startHook calls a hook after the run's previous one. Under the lock.
 func (w *Worker) startHook(name string, run *session.Run, failure *pb.TaskOutcome_Failed, call func(context.Context, *Task, error)) {
 	own := run.Value.(*taskContext)
 	err := own.failure
 	switch {
-	case failure == nil:
-		err = ErrWorkerStops
 	case run.TimedOut():
 		err = ErrRunTimeout
 	case err == nil:
 		err = errors.New(failure.Error.Message)
 	}
-	previous, done := own.lastHook, make(chan struct{})
-	own.lastHook = done
+	own.lastHook = w.callAfter(own.lastHook, name, run, err, call)
+}
+
+// callAfter calls a hook once previous, which may be nil, is closed. Its result is closed after that call. Under the lock.
+func (w *Worker) callAfter(previous chan struct{}, name string, run *session.Run, err error, call func(context.Context, *Task, error)) chan struct{} {
+	done := make(chan struct{})
 	w.hooks++
 	go func() {
 		defer w.tell(func(*session.Core) { w.hooks-- })
@@ -109,6 +127,7 @@ func (w *Worker) startHook(name string, run *session.Run, failure *pb.TaskOutcom
 		}
 		w.callHook(ctx, name, func() { call(ctx, task, err) })
 	}()
+	return done
 }
 
 func (w *Worker) callHook(ctx context.Context, name string, call func()) {

@@ -25,6 +25,21 @@ func TestOnDeadEventSeesAnExpiredTask(t *testing.T) {
 	}
 }
 
+func TestOnDeadSeesAnExpiredTask(t *testing.T) {
+	broker, deaths := penstocktest.Start(t), make(chan string, 1)
+	id := must(durableTask.Enqueue(t.Context(), broker.Client(), none{}, penstock.StartWithin(time.Minute)))(t)
+	broker.Advance(2 * time.Minute)
+	worker := penstock.NewWorker(penstock.WorkerOptions{Hooks: penstock.Hooks{OnDead: func(_ context.Context, task *penstock.Task, err error) {
+		task.Log("ignored")
+		deaths <- task.ID + " " + err.Error()
+	}}})
+	durableTask.Handle(worker, func(context.Context, *penstock.Task, none) (any, error) { return nil, nil })
+	broker.Work(worker)
+	if got := <-deaths; got != id+" expired: the task did not start in time" {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestOnDeadAndMetricsSeeARejectedCompletion(t *testing.T) {
 	broker, deaths := penstocktest.Start(t, penstocktest.Options{Arguments: []string{"--limits.payload", "1KiB"}}), 0
 	worker := penstock.NewWorker(penstock.WorkerOptions{Hooks: penstock.Hooks{OnDead: func(context.Context, *penstock.Task, error) { deaths++ }}})
@@ -39,7 +54,9 @@ func TestOnDeadAndMetricsSeeARejectedCompletion(t *testing.T) {
 
 func TestAShutdownMakesAnInterruptedSingleAttemptDead(t *testing.T) {
 	broker, started := penstocktest.Start(t), make(chan none)
-	worker := penstock.NewWorker(penstock.WorkerOptions{DrainGrace: time.Millisecond})
+	var causes []error
+	hooks := penstock.Hooks{OnDead: func(_ context.Context, _ *penstock.Task, err error) { causes = append(causes, err) }}
+	worker := penstock.NewWorker(penstock.WorkerOptions{DrainGrace: time.Millisecond, Hooks: hooks})
 	durableTask.Handle(worker, func(ctx context.Context, _ *penstock.Task, _ none) (any, error) {
 		close(started)
 		return <-ctx.Done(), ctx.Err()
@@ -50,6 +67,9 @@ func TestAShutdownMakesAnInterruptedSingleAttemptDead(t *testing.T) {
 	worker.Stop()
 	if task := must(broker.Client().Get(t.Context(), id))(t); task.State != penstock.Dead {
 		t.Errorf("got %+v", task)
+	}
+	if len(causes) != 1 || !errors.Is(causes[0], penstock.ErrWorkerStops) {
+		t.Errorf("OnDead got %v", causes)
 	}
 }
 

@@ -138,19 +138,19 @@ func TestAnUpsertWarnsOnlyAboutSettingsThatItOmits(t *testing.T) {
 func TestAWorkerLogsTheWarningsOfItsWelcome(t *testing.T) {
 	broker, book := penstocktest.Start(t), &logBook{}
 	must(broker.Client().Queues().Create(t.Context(), "mail", penstock.QueueSettings{}))(t)
-	run := func(schedule string, hooks penstock.Hooks) {
+	run := func(schedule string) {
 		declared := penstock.NewSchedule{Name: schedule, Task: SendWelcome.With(Welcome{}), Times: penstock.ScheduleTimes{Cron: "@yearly"}}
 		must(broker.Client().Schedules().Upsert(t.Context(), declared))(t)
-		worker := penstock.NewWorker(penstock.WorkerOptions{Logger: book.logger(), Hooks: hooks})
+		worker := penstock.NewWorker(penstock.WorkerOptions{Logger: book.logger()})
 		SendWelcome.Handle(worker, sendWelcome)
 		worker.Periodic(declared)
 		broker.Work(worker)
 		eventually(func() bool { return worker.Health().Connected })
 		worker.Stop()
 	}
-	run("old", penstock.Hooks{OnDead: func(context.Context, *penstock.Task, error) {}})
-	run("new", penstock.Hooks{})
-	book.expectWarnings(t, "partial-dead-hook undeclared-schedule")
+	run("old")
+	run("new")
+	book.expectWarnings(t, "undeclared-schedule")
 }
 
 func TestHeadersOfMiddlewareReachGraphStepsOrCauseAWarning(t *testing.T) {

@@ -117,6 +117,8 @@ type Worker struct {
 	over      bool               // they are not called any more
 	ended     chan struct{}      // the worker has stopped
 	parts     sync.WaitGroup     // keeper, connection and periodic tasks
+
+	lastDeadHook chan struct{} // closed when the hook of the last task from the broker has returned
 }
 
 // NewWorker makes a worker. What is wrong with its options Start and Run tell.

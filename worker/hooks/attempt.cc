@@ -20,6 +20,14 @@ bool DiedOfAttempt(const FailureHooks& hooks, const TaskDelivery& task) {
 
 }  // namespace
 
+void PostDeath(Runner& runner, std::shared_ptr<const FailureHooks> hooks, TaskDelivery task, HandlerError error) {
+  constexpr uint64_t kKey = 0;  // no attempt has this fencing token
+  runner.Post(kKey, "on_dead", [hooks = std::move(hooks), task = std::move(task), error = std::move(error)] {
+    const TraceScope trace(TraceOf(task.headers));
+    hooks->on_dead(task, error);
+  });
+}
+
 Attempt::Attempt(std::shared_ptr<Runner> runner, std::shared_ptr<const FailureHooks> hooks, const TaskDelivery& task)
     : runner_(std::move(runner)),
       hooks_(std::move(hooks)),
@@ -38,9 +46,6 @@ Attempt::~Attempt() {
 void Attempt::OnOutcome(const Outcome& outcome) {
   if (outcome.kind() == Outcome::Kind::kRetry || outcome.kind() == Outcome::Kind::kReject) {
     Fail(outcome.error(), outcome.kind() == Outcome::Kind::kReject);
-  } else if (outcome.interrupted() && task_->max_attempts == 1) {
-    fatal_error_ = HandlerError{"shutdown", "the worker stopped during the task's only attempt"};
-    uncertain_ = true;
   }
 }
 

@@ -24,6 +24,9 @@ struct FailureHooks {
   std::function<absl::StatusOr<TaskInfo>(TaskId)> get_task;
 };
 
+// Posts on_dead for a task that the broker has sent. These calls run one at a time. REQUIRES: the hook is set.
+void PostDeath(Runner& runner, std::shared_ptr<const FailureHooks> hooks, TaskDelivery task, HandlerError error);
+
 // Follows one attempt until the broker has responded to its outcome, and posts its hooks. Not thread-safe.
 class Attempt {
  public:

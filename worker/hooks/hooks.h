@@ -26,8 +26,8 @@ struct WorkerHooks {
   std::function<void()> on_stop = {};
   // Runs after each failed attempt, including rejections and run timeouts.
   FailureHook on_failed = {};
-  // Runs after on_failed, once the broker has confirmed that an attempt of this worker made its task dead.
-  // Worker::OnDeadEvent also sees the tasks that die elsewhere, for example by expiring.
+  // Runs in one worker for each task of its queues and types that becomes dead, whatever the cause. It follows
+  // on_failed if an attempt of this worker was the cause.
   FailureHook on_dead = {};
 };
 

@@ -74,6 +74,40 @@ def test_hooks_see_each_recorded_failure(
     assert "ZeroDivisionError" in caplog.text
 
 
+def test_on_dead_sees_a_task_that_never_ran(penstock_broker: TestBroker) -> None:
+    worker = Worker(queues=["q"])
+    seen: list[tuple[str, bytes, str, bool]] = []
+    worker.handler("t")(lambda: None)
+    worker.on_failed(lambda context, failure: seen.append(("failed", b"", "", False)))
+
+    @worker.on_dead
+    def dead(context: Context, failure: Failure) -> None:
+        context.log("ignored")
+        seen.append((context.id, context.payload, failure.type, failure.dead))
+
+    with worker:
+        task = default_client().enqueue("q", "t", b"p", worker_labels={"gpu": "yes"}, start_within=0.001)
+        until(lambda: seen)
+    assert seen == [(task, b"p", "expired", True)]
+
+
+def test_on_dead_sees_a_shutdown_during_the_only_attempt(penstock_broker: TestBroker) -> None:
+    worker, started = Worker(queues=["q"], drain_grace=0), threading.Event()
+    seen: list[str] = []
+    worker.on_dead(lambda context, failure: seen.append(failure.type))
+
+    @worker.task("t", max_attempts=1)
+    def handler(context: Context) -> None:
+        started.set()
+        context.sleep(PATIENCE)
+        context.check()
+
+    with worker:
+        handler.enqueue()
+        assert started.wait(PATIENCE)
+    assert seen == ["interrupted"]
+
+
 @pytest.mark.parametrize("serve", [False, True])
 def test_start_and_stop_hooks_share_the_loop_of_the_handlers(penstock_broker: TestBroker, serve: bool) -> None:
     worker = Worker(queues=["q"])

@@ -131,10 +131,9 @@ def test_a_worker_logs_the_warnings_of_its_welcome(penstock_broker: TestBroker, 
         worker = Worker(queues=["q"])
         report = worker.task("report")(lambda: None)
         report.periodic(name=name, interval=3600)
-        worker.on_dead(print)
         with worker:
             report.enqueue().wait(PATIENCE)
-    assert warnings_in(caplog) == ["partial-dead-hook", "undeclared-schedule"]
+    assert warnings_in(caplog) == ["undeclared-schedule"]
 
 
 def test_a_worker_is_live_during_its_start_hooks(worker: Worker) -> None:

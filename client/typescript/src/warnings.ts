@@ -23,7 +23,6 @@ const codes = [
   'naive-datetime',
   'old-broker',
   'overtaken-spool',
-  'partial-dead-hook',
   'renamed-step',
   'replay-diverged',
   'skipped-middleware',

@@ -49,12 +49,19 @@ for (const type of ['handler', 'step']) {
   });
 }
 
-test('a dead hook warns without events, and an event handler sees an expiry', async (t) => {
-  const { worker, queue, lines } = makeWorker(t);
+test('a dead hook sees a task that never ran', async (t) => {
+  const { worker, queue } = makeWorker(t);
+  const death = latch<string[]>();
+  worker.on('dead', (task, error) => death.open([task.id, task.payloadBytes.toString(), error.name]));
+  worker.handle('a', String).start();
+  const { id } = await client.enqueue(queue, 'a', 7, { startWithin: 1, workerLabels: { gpu: 'yes' } });
+  assert.deepEqual(await death, [id, '7', 'expired']);
+});
+
+test('an event handler sees an expiry', async (t) => {
+  const { worker, queue } = makeWorker(t);
   assert.throws(() => worker.handleDeadEvents('events', String), { field: 'queue' });
   await client.queues.create(queue);
-  worker.on('dead', String).handle('a', String).start();
-  await until(() => warningsIn(lines).includes('partial-dead-hook'));
   await client.queues.create('events');
   await client.queues.update(queue, { events: { queue: 'events', states: ['dead'] } });
   const event = latch<DeadEvent>();

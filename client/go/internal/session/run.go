@@ -54,6 +54,9 @@ type Run struct {
 	resumed    bool   // and the broker resumed the session
 }
 
+// Ended returns a run for a task that the worker does not hold. The core ignores its reports.
+func Ended(delivery *pb.Delivery) *Run { return &Run{Delivery: delivery, state: gone, index: -1} }
+
 // TimedOut reports whether the run timeout has passed.
 func (r *Run) TimedOut() bool { return r.reason == TimedOut }
 

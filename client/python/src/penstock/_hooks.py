@@ -16,6 +16,7 @@ from penstock._context import Context
 from penstock._current import running
 from penstock._event_loop import EventLoop
 from penstock._outcome import Outcome
+from penstock._proto import task_pb2
 
 _log = logging.getLogger("penstock.worker")
 _BACKLOG_MAX = 10_000
@@ -25,14 +26,14 @@ Hook = Callable[..., Any]
 
 @dataclass(frozen=True)
 class Failure:
-    """Why an attempt failed, as `on_failed` and `on_dead` hooks receive it."""
+    """Why an attempt failed or a task is dead, as `on_failed` and `on_dead` hooks receive it."""
 
     type: str
     message: str
     detail: str
     """The traceback, if there is one."""
     exception: BaseException | None
-    """None if the handler raised nothing, as after a timeout, or if it ran in a child process."""
+    """None if the handler raised nothing, as after a timeout, or if it ran in another process."""
     dead: bool
     """No further attempt follows."""
 
@@ -87,23 +88,31 @@ class FailureHooks:
     def __init__(self, by_type: dict[str, Hooks], loop: EventLoop) -> None:
         self._by_type = by_type
         self._loop = loop
-        self._backlog: queue.Queue[tuple[Context, Failure] | None] = queue.Queue()
+        self._backlog: queue.Queue[tuple[list[Hook], Context, Failure] | None] = queue.Queue()
         self._thread = threading.Thread(target=self._run, name="penstock-hooks", daemon=True)
         self._thread.start()
 
     def post(self, context: Context, outcome: Outcome) -> None:
+        failure = failure_of(context, outcome)
+        self._post(self._by_type[context.type].for_failure(failure), context, failure)
+
+    def post_death(self, context: Context, error: task_pb2.TaskError) -> None:
+        """For a dead task that the broker has sent."""
+        failure = Failure(error.type, error.message, error.detail, exception=None, dead=True)
+        self._post(self._by_type[context.type].dead, context, failure)
+
+    def _post(self, hooks: list[Hook], context: Context, failure: Failure) -> None:
         if self._backlog.qsize() >= _BACKLOG_MAX:
             _log.error(
                 "hooks skipped task=%s: %d failures are waiting; make the hooks faster", context.id, _BACKLOG_MAX
             )
         else:
-            self._backlog.put((context, failure_of(context, outcome)))
+            self._backlog.put((hooks, context, failure))
 
     def _run(self) -> None:
-        for context, failure in iter(self._backlog.get, None):
+        for hooks, context, failure in iter(self._backlog.get, None):
             variables = contextvars.Context()
             variables.run(running.set, context)
-            hooks = self._by_type[context.type].for_failure(failure)
             variables.run(_django_connections.around, _call_logged, hooks, self._loop, context, failure)
 
     def close(self, timeout: float) -> None:

@@ -218,8 +218,7 @@ class Handlers:
         return self._register("on_failed", self._hooks.failed, hook, "context", "failure")
 
     def on_dead(self, hook: FailureHook) -> FailureHook:
-        """Like `on_failed`, for a rejection or the failure of a last attempt. It is not called if the broker ends the
-        task by itself, as after a worker's crash or an expiry; `on_dead_event` is."""
+        """Calls `hook(context, failure)` in one worker when a task of these handlers becomes dead, whatever the cause."""
         return self._register("on_dead", self._hooks.dead, hook, "context", "failure")
 
     def on_dead_event(self, queue: str, *queues: str) -> Callable[[EventHook], EventHook]:

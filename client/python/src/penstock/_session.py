@@ -21,6 +21,7 @@ from penstock import _protocol, _timer
 from penstock._calls import Calls, Done
 from penstock._clock import monotonic
 from penstock._connection import Connection, Way
+from penstock._context import Context
 from penstock._executor import Executor, Write
 from penstock._gevent import start_daemon
 from penstock._health import Health
@@ -73,7 +74,7 @@ class SessionOptions:
     drain_grace: float
     labels: Mapping[str, str] = field(default_factory=dict)
     schedules: list[str] = field(default_factory=list)
-    has_dead_hook: bool = False
+    types_with_dead_hook: frozenset[str] = frozenset()
 
 
 class Session:
@@ -214,7 +215,10 @@ class Session:
         hello = pb.Hello(
             worker_name=clean(options.name, 256),
             queues=options.queues,
-            types=[pb.HandledType(type=type_, max_concurrency=limit) for type_, limit in options.types.items()],
+            types=[
+                pb.HandledType(type=type_, max_concurrency=limit, dead_hook=type_ in options.types_with_dead_hook)
+                for type_, limit in options.types.items()
+            ],
             concurrency=options.concurrency,
             host=clean(socket.gethostname(), 256),
             pid=os.getpid(),
@@ -223,7 +227,6 @@ class Session:
             durable_steps=True,
             labels=options.labels,
             declared_schedules=pb.DeclaredSchedules(names=options.schedules),
-            local_dead_hook=options.has_dead_hook,
         )
         hello.lease.seconds, hello.lease.nanos = int(options.lease), int(options.lease % 1 * 1e9)
         if self._id:
@@ -263,6 +266,9 @@ class Session:
         response = pb.WorkResponse.FromString(message)
         cancels: list[Cancel] = []
         runs = [Run(delivery) for delivery in response.deliveries]
+        if self._hooks is not None:
+            for dead in response.dead_tasks:
+                self._hooks.post_death(self._ended_context(dead.task), dead.error)
         with self.lock:
             now = monotonic()
             if response.HasField("welcome"):
@@ -296,6 +302,13 @@ class Session:
                 start_daemon("penstock-cancel", lambda: self._cancel(cancels))
             except RuntimeError:
                 self._cancel(cancels)
+
+    def _ended_context(self, delivery: pb.Delivery) -> Context:
+        run = Run(delivery)
+        run.ours = False
+        context = Context(delivery, self, run)
+        context._ended = True
+        return context
 
     def _take_notices(self) -> None:
         outbox = self.core.outbox

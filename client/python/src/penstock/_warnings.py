@@ -37,7 +37,6 @@ _CODES = (
     "native-timer",
     "old-broker",
     "overtaken-spool",
-    "partial-dead-hook",
     "partial-invalidation",
     "renamed-step",
     "skipped-preload",

@@ -90,5 +90,5 @@ class Settings:
             drain_grace=self.drain_grace,
             labels=self.labels,
             schedules=schedules,
-            has_dead_hook=any(each.hooks.dead for each in handlers),
+            types_with_dead_hook=frozenset(each.type for each in handlers if each.hooks.dead),
         )

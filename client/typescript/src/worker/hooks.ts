@@ -9,7 +9,7 @@ export interface WorkerHooks {
   stop: () => unknown;
   /** After each attempt that failed or timed out in this worker. */
   failed: (task: TaskContext, error: Error) => unknown;
-  /** After the broker has recorded a failure in this worker that makes the task dead. */
+  /** In one worker, for each task of its queues and types that becomes dead, whatever the cause. */
   dead: (task: TaskContext, error: Error) => unknown;
 }
 

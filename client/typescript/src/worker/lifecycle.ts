@@ -262,6 +262,8 @@ export class Lifecycle {
         return runner.onCancel(message.index, message.reason);
       case 'death':
         return this.reporter.onDeath(message.id, message.confirmed);
+      case 'deadTask':
+        return runner.onDeadTask(message.bytes);
       case 'invalid':
         return this.reporter.onInvalid(message);
       case 'settled':
@@ -334,6 +336,7 @@ export class Lifecycle {
       types: [...this.registry.handlers].map(([type, each]) => ({
         type,
         maxConcurrency: each.concurrency && typeLimits[type],
+        deadHook: this.registry.hooks.lists.dead.length > 0,
       })),
       concurrency,
       lease,
@@ -345,7 +348,6 @@ export class Lifecycle {
       lateAcknowledgements: true,
       durableSteps: true,
       declaredSchedules: { names: [...this.registry.schedules.keys()] },
-      localDeadHook: this.registry.hooks.lists.dead.length > 0,
     };
   }
 }

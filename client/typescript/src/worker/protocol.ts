@@ -88,6 +88,8 @@ export type ToMain =
   | { kind: 'confirmed'; indexes: number[] }
   /** Whether the broker has accepted an outcome that makes this task dead. */
   | { kind: 'death'; id: string; confirmed: boolean }
+  /** An encoded DeadTask from the broker. */
+  | { kind: 'deadTask'; bytes: Uint8Array }
   /** An outcome was recorded as a failure. Both threads number the outcomes of `turn` messages, from 0. */
   | { kind: 'invalid'; id: string; sequence: number; message: string; permanent: boolean }
   /** No outcome with a lower sequence number can still be found invalid. */

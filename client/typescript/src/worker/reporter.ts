@@ -1,4 +1,5 @@
 // Logs how attempts end, and calls the failed and dead hooks.
+import type { TaskError } from '../gen/messages';
 import { settlesWithin } from '../timers';
 import { isInstance, reportError, toError } from './error_report';
 import type { Executor } from './executor';
@@ -23,6 +24,7 @@ export class Reporter {
   /** Attempts that fail if the broker finds their outcomes invalid, by sequence number. */
   private readonly unsettled = new Map<number, TaskContext>();
   private readonly runningHooks = new Set<Promise<void>>();
+  private lastDeadHook = Promise.resolve();
 
   constructor(
     private readonly logger: Logger,
@@ -71,6 +73,14 @@ export class Reporter {
     const death = this.dying.get(id);
     this.dying.delete(id);
     if (death && confirmed) void this.track(death.failedHooks.then(() => this.notify('dead', death.task, death.error)));
+  }
+
+  /** For a dead task that the broker has sent. These calls run one at a time. */
+  onDeadTask(task: TaskContext, { type, message, detail }: TaskError): void {
+    const error = new Error(message);
+    error.name = type || error.name;
+    error.stack = detail || String(error);
+    this.lastDeadHook = this.track(this.lastDeadHook.then(() => this.notify('dead', task, error)));
   }
 
   onStuck(task: TaskContext): void {

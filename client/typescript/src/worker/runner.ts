@@ -1,6 +1,6 @@
 // Runs handlers on the main thread: takes tasks that the session's thread has got, and tells it what became of them.
 import type { EnqueueMiddleware } from '../enqueue_middleware';
-import { decodeDelivery, type Delivery } from '../gen/messages';
+import { decodeDeadTask, decodeDelivery, type Delivery } from '../gen/messages';
 import type { Codecs } from '../payload';
 import type { SandboxPool } from '../sandbox/pool';
 import type { AttemptOutcome } from '../task_types';
@@ -119,6 +119,13 @@ export class Runner {
       else this.gather(registered, waiting);
     }
     this.turn();
+  }
+
+  onDeadTask(bytes: Uint8Array): void {
+    const dead = decodeDeadTask(new Reader(Buffer.from(bytes)), bytes.length);
+    const task = new TaskContext(dead.task!, -1, this.links);
+    task.end();
+    this.options.reporter.onDeadTask(task, dead.error!);
   }
 
   onCancel(index: number, reason: CancelReason): void {

@@ -250,6 +250,7 @@ class Session {
       else if (tag === 34) this.onRefusal(decodeRefusal(reader, end), cancels);
       else if (tag === 42) this.core.onCancelled(bytes.toString('latin1', reader.pos, end), cancels);
       else if (tag === 48) this.onDrain(reader.bool());
+      else if (tag === 58) this.tell({ kind: 'deadTask', bytes: new Uint8Array(bytes.subarray(reader.pos, end)) });
       else if ((tag & 7) === 0) reader.skip(0);
       if (size > 0) reader.pos = end;
     }

@@ -51,7 +51,6 @@ TEST_F(HooksTest, EveryKindOfFailureIsReportedBeforeTheStopHook) {
   EXPECT_THAT(events_.With("slow"), ElementsAre("slow failed timeout", "slow dead timeout"));
   ASSERT_EQ(events_.With("stop").size(), 1);
   EXPECT_EQ(events_.With().back(), "stop");
-  EXPECT_EQ(log_.With("partial-dead-hook").size(), 1);
 }
 
 TEST_F(HooksTest, LastAttemptThatStoresAStepIsNotFatal) {
@@ -81,7 +80,20 @@ TEST_F(HooksTest, ShutdownDuringTheOnlyAttemptIsFatal) {
   ASSERT_TRUE(client_->Enqueue("q", "t", "p", {.max_attempts = 1}).ok());
   ASSERT_TRUE(events_.Await("running"));
   worker.Stop();
-  EXPECT_THAT(events_.With(), ElementsAre("running", "p dead shutdown", "stop"));
+  EXPECT_THAT(events_.With(), ElementsAre("running", "p dead interrupted", "stop"));
+}
+
+TEST_F(HooksTest, TaskThatNeverRanReachesTheDeadHook) {
+  Worker worker(options_);
+  worker.RegisterRaw("t", Succeed);
+  ASSERT_TRUE(worker.Start().ok());
+  EnqueueOptions unserved;
+  unserved.worker_labels = {{"gpu", "yes"}};
+  unserved.start_within = absl::Milliseconds(1);
+  ASSERT_TRUE(client_->Enqueue("q", "t", "p", unserved).ok());
+  ASSERT_TRUE(events_.Await("dead"));
+  worker.Stop();
+  EXPECT_THAT(events_.With(), ElementsAre("p dead expired", "stop"));
 }
 
 TEST_F(HooksTest, UnconfirmedDeathIsCheckedWithTheBroker) {
