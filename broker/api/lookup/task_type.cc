@@ -3,8 +3,8 @@
 #include <optional>
 
 #include "broker/api/api.h"
+#include "broker/api/fields.h"
 #include "broker/api/tasks/task_walk.h"
-#include "common/text.h"
 #include "fmt/format.h"
 
 namespace penstock::broker::lookup {
