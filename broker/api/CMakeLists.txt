@@ -22,6 +22,7 @@ penstock_library(penstock_api
     access/policy_audit.cc
     access/producer_audit.cc
     access/producer_check.cc
+    access/route_owner.cc
     access/signing_key.cc
     access/team_names.cc
     access/withhold.cc
@@ -97,6 +98,7 @@ penstock_library(penstock_api
     admin/cluster_calls.cc
     admin/cluster_preflight.cc
     admin/convert_queue.cc
+    admin/convert_queue_settings.cc
     admin/convert_schedule.cc
     admin/convert_throttle.cc
     admin/merge_status.cc
@@ -109,7 +111,6 @@ penstock_library(penstock_api
     erasure/convert.cc
     erasure/delete_calls.cc
     erasure/redact.cc
-    warnings/revoked_permissions.cc
     warnings/convert.cc
     warnings/reporter.cc
   UNIT

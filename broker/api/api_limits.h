@@ -28,7 +28,6 @@ struct ApiLimits {
   size_t subscription_events = 10'000;  // that wait for a reader
   size_t held_back = 64 << 20;          // frames of all enqueue streams that wait for room in the mailbox
 
-  QueueSettings queue_defaults;
   // A request may name only queues of this partition.
   Placement placement;
   uint8_t partition = 0;

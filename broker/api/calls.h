@@ -16,6 +16,7 @@
 
 #include "absl/status/statusor.h"
 #include "broker/api/access/producer_audit.h"
+#include "broker/api/access/route_owner.h"
 #include "broker/api/access/scope.h"
 #include "broker/api/methods.h"
 #include "broker/api/route.h"
@@ -124,6 +125,9 @@ void AskCore(Api& api, Call& call, const Request& request, OnReply on_reply) {
   ApiContext& context = api.context;
   const auto ask = [&](auto command, size_t bytes) {
     if constexpr (requires { command.principal; }) command.principal = PrincipalOf(call.pass());
+    if constexpr (requires { SetRouteOwner(api.gate, nullptr, &command); }) {
+      SetRouteOwner(api.gate, call.pass().get(), &command);
+    }
     std::function<void(Reply)> done = std::move(on_reply);
     if constexpr (std::is_same_v<decltype(command), EnqueueCommand>) done = AfterAudit(api, call, std::move(done));
     Ask(context.door, context.tickets, std::move(command), bytes, std::move(done), call.Patience());

@@ -17,6 +17,7 @@
 #include "broker/core/cursors/cursor_table.h"
 #include "broker/core/cursors/source_table.h"
 #include "broker/core/dead_letter/mover.h"
+#include "broker/core/dead_letter/targets.h"
 #include "broker/core/declarations/declared_schedules.h"
 #include "broker/core/demand/count.h"
 #include "broker/core/dispatch/dispatcher.h"
@@ -584,8 +585,12 @@ void BrokerCore::Parts::ApplyToQueue(const QueueCommand& command) {
   if (absl::Status cleanup = flows::CheckNoPendingCleanup(workflows.env(), command); !cleanup.ok()) {
     return context.ReplyTo(command.ticket, std::move(cleanup));
   }
-  pull_leases.Prepare(command);
   const QueueState* queue = command.verb == QueueVerb::kDelete ? context.state.FindQueue(command.queue) : nullptr;
+  if (queue != nullptr) {
+    absl::Status deletable = dead_letter::CheckDeletable(context.state, queue->name);
+    if (!deletable.ok()) return context.ReplyTo(command.ticket, std::move(deletable));
+  }
+  pull_leases.Prepare(command);
   if (queue == nullptr) return queue_admin.Apply(command);
   const QueueId id = queue->id;
   const bool has_history = queue->counters.completed_total > 0;

@@ -376,6 +376,8 @@ struct QueueCommand {
   bool end_pull_leases = false;  // purge, forced delete: also delete the tasks that pollers hold
   // Delete: the other queues in which the children and events of its tasks are deleted too.
   std::vector<std::string> related_queue_patterns = {};
+  bool allow_missing = false;   // update: creates a missing queue
+  RouteOwner route_owner = {};  // create, update: the caller
   bool read_only() const { return verb == QueueVerb::kGet; }
 };
 

@@ -259,6 +259,7 @@ struct QueueView {
   std::vector<std::string> dead_letter_sources;
   uint64_t dead_lettered = 0;
   bool dead_letters_unhandled = false;
+  std::vector<std::string> suspended_routes = {};  // notices for the status
 };
 
 struct WorkerView {

@@ -70,6 +70,8 @@ struct CoreOptions {
   std::function<std::shared_ptr<const quota::Inputs>()> quota_inputs = nullptr;
   // For unsent deliveries, at least 64. 0: no limit, and streams need not post DeliveriesReleased.
   size_t send_budget_bytes = 0;
+  // Set if the broker has an access file.
+  RouteCheck check_route = nullptr;
 
   bool Owns(std::string_view queue) const { return !placement.divided() || placement.Of(queue) == partition; }
   bool isolates_queues() const { return tenant_of != nullptr; }

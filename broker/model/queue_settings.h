@@ -2,12 +2,16 @@
 #define PENSTOCK_BROKER_MODEL_QUEUE_SETTINGS_H_
 
 #include <compare>
+#include <cstddef>
 #include <cstdint>
 #include <map>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "broker/model/retry_policy.h"
+#include "broker/model/route.h"
+#include "broker/model/setting_set.h"
 #include "broker/model/types.h"
 
 namespace penstock::broker {
@@ -19,13 +23,17 @@ struct EventSettings {
   std::string queue;
 
   static uint32_t Bit(State state) { return 1u << static_cast<int>(state); }
+  static uint32_t AllStates() { return Bit(State::kCompleted) | Bit(State::kCancelled) | Bit(State::kDead); }
   bool enabled() const { return states != 0; }
   bool Selects(State state) const { return (states & Bit(state)) != 0; }
 
   friend bool operator==(const EventSettings&, const EventSettings&) = default;
 };
 
+// The effective settings; see chosen_settings.h.
 struct QueueSettings {
+  static constexpr size_t kMaxGroupWeights = 1'000;
+
   bool relaxed = false;  // durability
   RetryPolicy retry_policy;
   Span result_retention = 24 * 3'600 * kSecond;
@@ -47,6 +55,11 @@ struct QueueSettings {
   uint64_t max_stored_bytes = 0;
   Span max_retention = 0;
 
+  SettingSet chosen = {};
+  Span chosen_max_backoff = 0;  // retry_policy has a longer one while the broker's initial backoff is longer
+  RouteOwner dead_letter_owner = {};
+  RouteOwner events_owner = {};
+
   friend bool operator==(const QueueSettings&, const QueueSettings&) = default;
 };
 
@@ -58,7 +71,7 @@ struct QueueSettingsChange {
   std::optional<Span> dead_retention;
   std::optional<Span> run_timeout;
   std::optional<bool> dead_blocks_key;
-  std::optional<std::map<std::string, double>> group_weights;  // in place of all
+  std::optional<std::map<std::string, double>> group_weights;  // merged into the existing ones
   std::optional<uint64_t> max_waiting;
   std::optional<uint64_t> max_waiting_bytes;
   std::optional<bool> drop_oldest;
@@ -70,6 +83,10 @@ struct QueueSettingsChange {
   std::optional<EventSettings> events = {};
   std::optional<uint64_t> max_stored_bytes = {};
   std::optional<Span> max_retention = {};
+
+  SettingSet omitted = {};  // the fields of `retry_policy` and `events` that the change does not set
+  SettingSet reset = {};    // these follow the broker's options again, unless the change also sets them
+  std::vector<std::string> removed_weights = {};
 };
 
 // What is left alone for a while; the numbers equal penstock.v1.CoolScope.

@@ -9,6 +9,7 @@
 #include <optional>
 #include <string>
 
+#include "broker/model/route.h"
 #include "broker/model/task_terms.h"
 #include "broker/model/types.h"
 #include "common/ticks.h"
@@ -42,6 +43,9 @@ struct ScheduledTask : TaskTerms {
   std::string unique_key;
   UniqueConflict unique_conflict = UniqueConflict::kKeep;
   std::string spec;
+  // Of a graph that uses other queues.
+  RouteOwner owner = {};
+  RoutePermissions permissions = {};
 
   size_t bytes() const {
     return spec.size() + queue.size() + type.size() + unique_key.size() + key.size() + group.size() + labels.size();

@@ -210,15 +210,12 @@ void DeclareTasks(BrokerOptions* o, OptionSet* set) {
   set->Number({"retry.jitter", "Fraction of the delay that is randomized, from 0 to 1.",
                "1 spreads out the retries of tasks that failed together; 0 makes delays predictable."},
               &queues.retry_policy.jitter, 0, 1);
-  set->Duration({"run_timeout",
-                 "Default timeout per attempt, enforced by the worker. It applies to newly created queues, and tasks "
-                 "can override it.",
-                 "Lower it to detect hung handlers sooner; raise it for long-running tasks."},
-                &queues.run_timeout, absl::Milliseconds(1), Days(30));
+  set->Duration(
+      {"run_timeout", "Default timeout per attempt, enforced by the worker. Queues and tasks can override it.",
+       "Lower it to detect hung handlers sooner; raise it for long-running tasks."},
+      &queues.run_timeout, absl::Milliseconds(1), Days(30));
 
-  set->Section("retention",
-               "How long finished tasks are retained. Queues copy these defaults when they are created, and tasks can "
-               "override them.");
+  set->Section("retention", "How long finished tasks are retained. Queues and tasks can override these defaults.");
   set->Duration({"retention.completed", "Retention period for completed and cancelled tasks and their results.",
                  "A shorter period saves disk space, but results that are not fetched in time are lost."},
                 &queues.result_retention, absl::ZeroDuration(), Days(365));

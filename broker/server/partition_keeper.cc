@@ -39,7 +39,6 @@ ApiOptions MakeApiOptions(const BrokerOptions& options, uint8_t partition) {
   api.limits = options.api;
   api.limits.message = options.grpc.receive_message_bytes_max;
   // These are the core's and the mailbox's, too.
-  api.limits.queue_defaults = options.core.queue_defaults;
   api.limits.concurrency = options.core.max_tasks_per_worker;
   api.limits.log = options.core.max_log_bytes_per_task;
   api.limits.held_back = options.mailbox.bytes;

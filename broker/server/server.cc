@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "broker/api/access/route_owner.h"
 #include "broker/api/fields.h"
 #include "broker/api/quota/exchange.h"
 #include "broker/api/sign_out/revocation.h"
@@ -120,6 +121,9 @@ struct Server::Parts final : public PartitionKeeper::Host {
   BrokerOptions WithTenants(BrokerOptions given) const {
     if (given.access_file.empty()) return given;
     given.core.tenant_of = [this](std::string_view queue) { return std::string(access->policy()->TenantOf(queue)); };
+    given.core.check_route = [this](const RouteOwner& owner, const RoutePermissions& needed) {
+      return CheckRouteOwner(*access->policy(), owner, needed);
+    };
     given.core.quota_inputs = [this] { return quotas.inputs(); };
     return given;
   }

@@ -133,6 +133,8 @@ class AccessPolicy {
   // credentials and no rule is for anonymous callers. Unavailable: the keys for a JWT are missing.
   absl::StatusOr<Grant> Admit(const Credentials& credentials, absl::Time now) const;
 
+  Grant GrantOf(std::string name) const;
+
   // `who` empty: anybody.
   std::vector<const AccessRule*> RulesThatAllow(std::string_view who, Right right, std::string_view queue) const;
 
@@ -156,7 +158,6 @@ class AccessPolicy {
 
  private:
   static uint64_t NextId();
-  Grant GrantOf(std::string name) const;
   absl::StatusOr<Grant> AdmitIdentity(const OidcIdentity& identity, absl::Time now) const;
 
   std::vector<AccessRule> rules_;

@@ -68,9 +68,6 @@ class Placement(WorkflowCase, TaskCluster):
         self.take("t", "origin").end({"failed": {"error": {"message": "no"}}})
         self.ok("queue", "delete", "origin", "--yes")
         self.blocks("origin", f"dead letter {letter} of")
-        self.ok("queue", "update", "q", "--dead-letter-queue", "r.dlq")
-        self.ok("queue", "delete", "r.dlq", "--yes", "--force")
-        self.blocks("r.dlq", "q's dead-letter")
 
         self.ok("task", "cancel", waiting, delayed)
         self.ends(waiting, "cancelled")

@@ -6,7 +6,6 @@
 #include <string>
 #include <vector>
 
-#include "broker/api/warnings/revoked_permissions.h"
 #include "common/logging.h"
 #include "common/status.h"
 #include "common/text.h"
@@ -165,7 +164,6 @@ void PolicyAudit::Update() {
   if (!before) return Store(current);
   std::vector<v1::AuditEntry> entries = AccessChanges(*before, current);
   if (entries.empty()) return;
-  CheckRevokedPermissions(context_, *before, current);
   if (!AuditsChanges(context_, log_)) return Store(current);
   for (size_t i = 0; i + 1 < entries.size(); ++i) log_.Add(std::move(entries[i]), [] {});
   // After the entries: a crash in between repeats them instead of losing them.

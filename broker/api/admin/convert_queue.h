@@ -20,7 +20,6 @@
 namespace penstock::broker {
 
 absl::StatusOr<QueueCommand> ToCommand(const v1::CreateQueueRequest& request, const ApiLimits& limits);
-// A path of the mask whose setting is absent sets the default again.
 absl::StatusOr<QueueCommand> ToCommand(const v1::UpdateQueueRequest& request, const ApiLimits& limits);
 absl::StatusOr<QueueCommand> ToCommand(const v1::PauseQueueRequest& request, const ApiLimits& limits);
 absl::StatusOr<QueueCommand> ToCommand(const v1::ResumeQueueRequest& request, const ApiLimits& limits);

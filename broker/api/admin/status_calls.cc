@@ -51,6 +51,9 @@ void FillStatus(const Api& api, const StatusReply& status, const StatusSizes& mo
   for (const QueueView& queue : status.queues) {
     if (!may_read(queue.name)) continue;
     queues.push_back(&queue);
+    for (const std::string& route : queue.suspended_routes) {
+      out->mutable_broker()->add_notices("queue " + queue.name + ": " + route);
+    }
     AddToTotals(queue, now, out->mutable_totals());
     if (reads_all) continue;
     const Rates own = api.rates.OfQueue(queue.id);

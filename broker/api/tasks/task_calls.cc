@@ -142,7 +142,9 @@ void ClaimUpdateTask(const v1::UpdateTaskRequest& request, Claim* claim) {
   claim->subject = {&kTaskResource, request.task_id()};
   const v1::TaskSpec& spec = request.spec();
   const auto& paths = request.update_mask().paths();
-  const auto named = [&](const char* field) { return std::count(paths.begin(), paths.end(), field) > 0; };
+  const auto named = [&](const char* field) {
+    return std::any_of(paths.begin(), paths.end(), [&](const std::string& path) { return path.starts_with(field); });
+  };
   // Another payload makes another task.
   if (!spec.payload().empty() || !spec.headers().empty() || named("payload") || named("headers")) {
     claim->rights.push_back(Right::kEnqueue);

@@ -10,14 +10,13 @@
 #include "broker/api/tasks/header_update.h"
 #include "broker/api/tasks/task_walk.h"
 #include "broker/api/tasks/task_watch.h"
-#include "broker/api/warnings/convert.h"
 #include "broker/api/workflows/permissions.h"
 #include "broker/api/workflows/specs.h"
+#include "common/spec_update.h"
 #include "common/status.h"
 #include "fmt/format.h"
 #include "fmt/ranges.h"
 #include "google/protobuf/field_mask.pb.h"
-#include "google/protobuf/util/field_mask_util.h"
 
 namespace penstock::broker {
 namespace {
@@ -40,12 +39,20 @@ const std::vector<std::string_view>& Changeable() {
 
 bool IsStart(std::string_view field) { return field == "run_time" || field == "delay"; }
 
+// Whether the path names a map entry or a field of the retry policy.
+bool IsNestedTaskPath(std::string_view path) {
+  const std::string_view field = spec_update::FieldOfPath(path);
+  if (path.size() <= field.size() + 1) return false;
+  if (field != "retry_policy") return spec_update::IsMap(field);
+  return v1::RetryPolicy::descriptor()->FindFieldByName(std::string(path.substr(field.size() + 1))) != nullptr;
+}
+
 // One UpdateTask call: reads what the task is, changes what the caller named, and hands the whole to the core. If the
 // task was changed in between, it begins again, unless the caller named a revision. Lives until it has answered.
 class TaskUpdater final : public std::enable_shared_from_this<TaskUpdater> {
  public:
   TaskUpdater(Api& api, const v1::UpdateTaskRequest& request, v1::UpdateTaskResponse* response, Call& call)
-      : context_(api.context), warnings_(api.warnings), request_(request), response_(*response), call_(call) {}
+      : context_(api.context), request_(request), response_(*response), call_(call) {}
 
   absl::Status Start() {
     ASSIGN_OR_RETURN(task_, CheckTaskId(FieldPath("task_id"), request_.task_id()));
@@ -84,9 +91,6 @@ class TaskUpdater final : public std::enable_shared_from_this<TaskUpdater> {
                                             task.revision(), request_.revision()));
     }
     if (task.spec().has_workflow() || task.spec().has_parent()) RETURN_IF_ERROR(CheckWorkflowChange(task.spec()));
-    response_.clear_warnings();
-    if (Changes("headers")) WarnOfDroppedHeaders(task.spec());
-    if (Changes("retry_policy")) WarnOfResetRetryPolicy(task.spec());
     ASSIGN_OR_RETURN(Sized<UpdateTaskCommand> sized, ToCommand(request_, fields_, std::move(*task.mutable_spec()),
                                                                context_.limits, context_.WallNow()));
     sized.command.task = task_;
@@ -97,39 +101,6 @@ class TaskUpdater final : public std::enable_shared_from_this<TaskUpdater> {
   }
 
   bool Changes(std::string_view field) const { return std::count(fields_.begin(), fields_.end(), field) > 0; }
-
-  void WarnOfDroppedHeaders(const v1::TaskSpec& stored) {
-    const size_t dropped = CountDroppedHeaders(request_, stored);
-    if (dropped == 0) return;
-    std::string message = fmt::format(
-        "an update of task {} replaced its headers and removed {} that it omitted; pass all headers that the task "
-        "needs, "
-        "or name single ones in the update mask as headers.NAME",
-        task_.ToString(), dropped);
-    AddWarning(stored, "dropped-headers", std::move(message));
-  }
-
-  void WarnOfResetRetryPolicy(const v1::TaskSpec& stored) {
-    const v1::RetryPolicy& given = request_.spec().retry_policy();
-    if (given.ByteSizeLong() == 0) return;  // an explicit reset
-    std::vector<const google::protobuf::FieldDescriptor*> settings;
-    v1::RetryPolicy::GetReflection()->ListFields(stored.retry_policy(), &settings);
-    std::vector<std::string> omitted;
-    for (const auto* setting : settings) {
-      if (!v1::RetryPolicy::GetReflection()->HasField(given, setting)) omitted.emplace_back(setting->name());
-    }
-    if (omitted.empty()) return;
-    AddWarning(
-        stored, "reset-retry-policy",
-        fmt::format(
-            "an update of task {} reset {} to the queue's retry policy; pass every retry setting that the task needs",
-            task_.ToString(), fmt::join(omitted, ", ")));
-  }
-
-  void AddWarning(const v1::TaskSpec& stored, const char* code, std::string message) {
-    ShowWarning(stored.queue(), {code, stored.type(), std::move(message), context_.WallNow()},
-                response_.add_warnings());
-  }
 
   // The checks that depend on the stored spec of a graph or a child.
   absl::Status CheckWorkflowChange(v1::TaskSpec spec) const {
@@ -151,16 +122,12 @@ class TaskUpdater final : public std::enable_shared_from_this<TaskUpdater> {
     const auto* update = std::get_if<UpdateReply>(&reply.value);
     if (update == nullptr)
       return call_.End(absl::InternalError("internal error: unexpected response from the broker core"));
-    for (const v1::Warning& warning : response_.warnings()) {
-      warnings_.Raise(warning.queue(), warning.code(), warning.subject(), warning.message());
-    }
     response_.set_revision(update->revision);
     SetTimestamp(update->run_time, response_.mutable_run_time());
     call_.End(absl::OkStatus());
   }
 
   ApiContext& context_;
-  WarningReporter& warnings_;
   const v1::UpdateTaskRequest& request_;
   v1::UpdateTaskResponse& response_;
   Call& call_;
@@ -176,7 +143,7 @@ absl::StatusOr<std::vector<std::string>> ChangedFields(const v1::UpdateTaskReque
   const FieldPath mask("update_mask");
   for (int i = 0; i < request.update_mask().paths_size(); ++i) {
     std::string path = request.update_mask().paths(i);
-    if (path.starts_with(kHeaderPathPrefix)) path = "headers";
+    if (IsNestedTaskPath(path)) path.resize(path.find('.'));
     if (std::find(Changeable().begin(), Changeable().end(), path) == Changeable().end()) {
       return BadField(FieldPath(mask, "paths", i), fmt::format("'{}' cannot be changed; updatable fields: {}",
                                                                CutEnd(path, 128), fmt::join(Changeable(), ", ")));
@@ -204,17 +171,16 @@ absl::StatusOr<Sized<UpdateTaskCommand>> ToCommand(const v1::UpdateTaskRequest& 
   ApiLimits allowed = limits;
   AllowStoredHeaders(spec, &allowed);
   google::protobuf::FieldMask mask;
-  bool starts_anew = false;
-  for (const std::string& field : fields) {
-    if (IsStart(field)) {
-      starts_anew = true;
-    } else if (field == "headers") {
-      RETURN_IF_ERROR(CheckReservedHeaders(request.spec(), spec));
-      UpdateHeaders(request, &spec);
-    } else {
-      mask.add_paths(field);
+  for (const std::string& path : request.update_mask().paths()) {
+    if (!IsStart(path)) mask.add_paths(path);
+  }
+  if (request.update_mask().paths().empty()) {
+    for (const std::string& field : fields) {
+      const bool merges_nothing = field == "retry_policy" && request.spec().retry_policy().ByteSizeLong() == 0;
+      if (!IsStart(field) && !merges_nothing) mask.add_paths(field);
     }
   }
+  const bool starts_anew = std::any_of(fields.begin(), fields.end(), IsStart);
   if (starts_anew) {
     spec.clear_start();
     mask.add_paths(request.spec().has_delay() ? "delay" : "run_time");
@@ -230,10 +196,8 @@ absl::StatusOr<Sized<UpdateTaskCommand>> ToCommand(const v1::UpdateTaskRequest& 
       named("headers")) {
     spec.clear_cache();
   }
-  google::protobuf::util::FieldMaskUtil::MergeOptions options;
-  options.set_replace_message_fields(true);
-  options.set_replace_repeated_fields(true);
-  google::protobuf::util::FieldMaskUtil::MergeMessageTo(request.spec(), mask, options, &spec);
+  if (named("headers")) RETURN_IF_ERROR(CheckReservedHeaders(request.spec(), spec));
+  spec_update::Apply(request.spec(), mask, &spec);
   workflows::ClearShownType(&spec);
   ASSIGN_OR_RETURN(const Sized<EnqueueCommand> converted, ToUpdatedTask(FieldPath("spec"), spec, allowed, now));
   Sized<UpdateTaskCommand> sized;

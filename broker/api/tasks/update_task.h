@@ -17,8 +17,8 @@ namespace penstock::broker {
 // The fields of TaskSpec that the request names or, without a mask, sets; each once.
 absl::StatusOr<std::vector<std::string>> ChangedFields(const v1::UpdateTaskRequest& request);
 
-// Changes these fields of `spec` to what the request has, a field that it has not set to its default, and checks the
-// whole as an enqueue does. Task and revision are the caller's to fill in. `now` is wall time.
+// Applies the request to these fields of `spec`, and checks the result as an enqueue does. Task and revision are the
+// caller's to fill in. `now` is wall time.
 absl::StatusOr<Sized<UpdateTaskCommand>> ToCommand(const v1::UpdateTaskRequest& request,
                                                    const std::vector<std::string>& fields, v1::TaskSpec spec,
                                                    const ApiLimits& limits, Time now);

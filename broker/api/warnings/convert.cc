@@ -17,15 +17,8 @@ namespace {
 
 // Each has a row in docs/reference/warnings.md.
 constexpr auto kWarningCodes = std::to_array<std::string_view>({
-    "capped-retention",
     "changed-output-replay",
-    "dropped-headers",
     "quota-exceeded",
-    "recreated-queue",
-    "reserved-header",
-    "reset-group-weights",
-    "reset-retry-policy",
-    "revoked-permission",
     "stored-bytes-limit",
     "uncounted-backlog",
     "unread-signals",

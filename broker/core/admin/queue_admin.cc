@@ -2,15 +2,18 @@
 
 #include <algorithm>
 #include <set>
+#include <utility>
 
 #include "broker/core/admin/deduplication_scope.h"
 #include "broker/core/admin/queue_warnings.h"
 #include "broker/core/dead_letter/targets.h"
 #include "broker/core/events/event_queue.h"
+#include "broker/core/routes/permissions.h"
 #include "broker/core/state/queue_metadata.h"
 #include "broker/core/tasks/waiting_bytes.h"
 #include "broker/core/usage/limits.h"
 #include "broker/core/warnings/warnings.h"
+#include "broker/model/chosen_settings.h"
 #include "common/name_hash.h"
 #include "common/status.h"
 #include "common/status_details.h"
@@ -24,39 +27,18 @@ constexpr uint32_t kDeadTasksLooked = 100'000;
 // Lanes looked through in one call for keys that are held.
 constexpr int kLanesLooked = 10'000;
 
-void ApplySettings(const QueueSettingsChange& change, QueueSettings* settings) {
-  if (change.relaxed) settings->relaxed = *change.relaxed;
-  if (change.retry_policy) settings->retry_policy = *change.retry_policy;
-  if (change.result_retention) settings->result_retention = *change.result_retention;
-  if (change.dead_retention) settings->dead_retention = *change.dead_retention;
-  if (change.cancelled_retention) settings->cancelled_retention = *change.cancelled_retention;
-  if (change.run_timeout) settings->run_timeout = *change.run_timeout;
-  if (change.dead_blocks_key) settings->dead_blocks_key = *change.dead_blocks_key;
-  if (change.group_weights) settings->group_weights = *change.group_weights;
-  if (change.max_waiting) settings->max_waiting = *change.max_waiting;
-  if (change.max_waiting_bytes) settings->max_waiting_bytes = *change.max_waiting_bytes;
-  if (change.max_stored_bytes) settings->max_stored_bytes = *change.max_stored_bytes;
-  if (change.max_retention) settings->max_retention = *change.max_retention;
-  if (change.drop_oldest) settings->drop_oldest = *change.drop_oldest;
-  if (change.max_crashes) settings->max_crashes = *change.max_crashes;
-  if (change.late_threshold) settings->late_threshold = *change.late_threshold;
-  if (change.dead_letter_queue) settings->dead_letter_queue = *change.dead_letter_queue;
-  if (change.events) settings->events = *change.events;
-  if (change.keep_input) settings->keep_input = *change.keep_input;
-}
-
-// What each setting alone cannot say. A limit may be taken from a queue that drops, which then keeps everything; but to
-// ask for dropping where there is no limit is a mistake.
-absl::Status CheckSettings(const QueueSettingsChange& change, QueueSettings settings) {
-  ApplySettings(change, &settings);
-  if (change.drop_oldest.value_or(false) && settings.max_waiting == 0 && settings.max_waiting_bytes == 0) {
-    return InvalidField("queue.settings.overflow_policy",
-                        "has no effect without a limit; also set max_waiting or max_waiting_bytes, or omit it");
-  }
-  return absl::OkStatus();
-}
-
 }  // namespace
+
+void QueueAdmin::Restore() {
+  pauses_.Restore();
+  if (context_.options.paused) return;
+  for (const auto& [name, queue] : context_.state.queues()) {
+    QueueSettings resolved = Resolve(queue->settings, context_.options.queue_defaults);
+    if (resolved == queue->settings) continue;
+    queue->settings = std::move(resolved);
+    PutQueueRecord(context_, *queue);
+  }
+}
 
 QueueState* QueueAdmin::Find(Ticket ticket, std::string_view name) {
   QueueState* queue = context_.state.FindQueue(name);
@@ -87,13 +69,17 @@ QueueView QueueAdmin::View(QueueState* of) {
   const SpanEstimate drained_in = estimator_.DrainedIn(queue);
   if (view.unhandled_types.empty()) view.drained_in = drained_in;
   dead_letters_.Describe(queue, &view);
+  view.suspended_routes = routes::DescribeSuspended(context_.options, queue.name, queue.settings);
   return view;
 }
 
 void QueueAdmin::Apply(const QueueCommand& command) {
   QueueReply reply;
   dispatcher_.Prepare();
-  if (command.settings.dead_letter_queue || command.verb == QueueVerb::kDelete) dead_letters_.Invalidate();
+  if (command.settings.dead_letter_queue || command.settings.reset.Has(Setting::kDeadLetterQueue) ||
+      command.verb == QueueVerb::kDelete) {
+    dead_letters_.Invalidate();
+  }
   absl::Status status = Change(command, &reply);
   if (!status.ok()) return context_.ReplyTo(command.ticket, std::move(status));
   if (command.verb != QueueVerb::kGet) context_.effects.needs_sync = true;
@@ -102,20 +88,9 @@ void QueueAdmin::Apply(const QueueCommand& command) {
 
 absl::Status QueueAdmin::Change(const QueueCommand& command, QueueReply* reply) {
   QueueState* queue = context_.state.FindQueue(command.queue);
-  if (command.verb == QueueVerb::kCreate) {
+  if (command.verb == QueueVerb::kCreate || (command.allow_missing && queue == nullptr)) {
     if (queue != nullptr) return absl::AlreadyExistsError(fmt::format("queue {} already exists", command.queue));
-    RETURN_IF_ERROR(CheckSettings(command.settings, context_.options.queue_defaults));
-    RETURN_IF_ERROR(dead_letter::CheckTarget(context_.state, command));
-    RETURN_IF_ERROR(events::CheckTarget(context_.state, command));
-    ASSIGN_OR_RETURN(auto metadata, ChangeMetadata(QueueMetadata::Empty(), command, context_.WallNow()));
-    std::erase(context_.deleted_configured_queues, command.queue);
-    ASSIGN_OR_RETURN(queue, enqueuer_.QueueFor(command.queue));
-    queue->metadata = std::move(metadata);
-    ApplySettings(command.settings, &queue->settings);
-    SetWeights(queue);
-    StartCountingBytes(context_, lifecycle_, queue, 0);
-    usage::ReviewLimits(context_, *queue, context_.options.queue_defaults);
-    PutQueueRecord(context_, *queue);
+    ASSIGN_OR_RETURN(queue, Create(command));
     reply->queue = View(queue);
     return absl::OkStatus();
   }
@@ -130,22 +105,9 @@ absl::Status QueueAdmin::Change(const QueueCommand& command, QueueReply* reply) 
         reply->dead_letter_sources = dead_letter::SourcesOf(context_.state, queue->name);
       }
       return absl::OkStatus();
-    case QueueVerb::kUpdate: {
-      RETURN_IF_ERROR(CheckSettings(command.settings, queue->settings));
-      RETURN_IF_ERROR(dead_letter::CheckTarget(context_.state, command));
-      RETURN_IF_ERROR(events::CheckTarget(context_.state, command));
-      RETURN_IF_ERROR(CheckDeduplicationScope(context_, lifecycle_, *queue, command));
-      ASSIGN_OR_RETURN(queue->metadata, ChangeMetadata(queue->metadata, command, context_.WallNow()));
-      const QueueSettings before = queue->settings;
-      ApplySettings(command.settings, &queue->settings);
-      if (queue->settings.drop_oldest != before.drop_oldest) dispatcher_.RefreshDropOrder(*queue);
-      SetWeights(queue);
-      StartCountingBytes(context_, lifecycle_, queue, before.max_waiting_bytes);
-      usage::ReviewLimits(context_, *queue, before);
-      CheckQueueUpdate(context_, *queue, before);
-      if (!queue->settings.dead_blocks_key) ReleaseDeadKeys(*queue);
+    case QueueVerb::kUpdate:
+      RETURN_IF_ERROR(Update(command, queue));
       break;
-    }
     case QueueVerb::kPause:
       RETURN_IF_ERROR(
           pauses_.Pause(queue, command.part, command.duration == 0 ? kNever : context_.now.wall + command.duration));
@@ -168,6 +130,60 @@ absl::Status QueueAdmin::Change(const QueueCommand& command, QueueReply* reply) 
   Changed(*queue);
   reply->queue = View(queue);
   return absl::OkStatus();
+}
+
+absl::StatusOr<QueueState*> QueueAdmin::Create(const QueueCommand& command) {
+  ASSIGN_OR_RETURN(QueueSettings settings, ChangeSettings(command, context_.options.queue_defaults));
+  ASSIGN_OR_RETURN(auto metadata, ChangeMetadata(QueueMetadata::Empty(), command, context_.WallNow()));
+  ASSIGN_OR_RETURN(QueueState * queue, enqueuer_.QueueFor(command.queue));
+  queue->metadata = std::move(metadata);
+  queue->settings = std::move(settings);
+  SetWeights(queue);
+  StartCountingBytes(context_, lifecycle_, queue, 0);
+  PutQueueRecord(context_, *queue);
+  return queue;
+}
+
+absl::Status QueueAdmin::Update(const QueueCommand& command, QueueState* queue) {
+  ASSIGN_OR_RETURN(QueueSettings settings, ChangeSettings(command, queue->settings));
+  RETURN_IF_ERROR(CheckDeduplicationScope(context_, lifecycle_, *queue, command));
+  ASSIGN_OR_RETURN(queue->metadata, ChangeMetadata(queue->metadata, command, context_.WallNow()));
+  const QueueSettings before = std::exchange(queue->settings, std::move(settings));
+  if (queue->settings.drop_oldest != before.drop_oldest) dispatcher_.RefreshDropOrder(*queue);
+  SetWeights(queue);
+  StartCountingBytes(context_, lifecycle_, queue, before.max_waiting_bytes);
+  usage::ReviewLimits(context_, *queue, before);
+  CheckQueueUpdate(context_, *queue, before);
+  if (!queue->settings.dead_blocks_key) ReleaseDeadKeys(*queue);
+  return absl::OkStatus();
+}
+
+absl::StatusOr<QueueSettings> QueueAdmin::ChangeSettings(const QueueCommand& command, const QueueSettings& before) {
+  const QueueSettingsChange& change = command.settings;
+  QueueSettings settings = WithChange(before, change, context_.options.queue_defaults);
+  // Removing the last limit of a queue that drops tasks is valid: it then keeps everything.
+  if (change.drop_oldest.value_or(false) && settings.max_waiting == 0 && settings.max_waiting_bytes == 0) {
+    return InvalidField("queue.settings.overflow_policy",
+                        "has no effect without a limit; also set max_waiting or max_waiting_bytes, or omit it");
+  }
+  if (settings.group_weights.size() > QueueSettings::kMaxGroupWeights) {
+    return InvalidField("queue.settings.group_weights",
+                        fmt::format("the queue would have {} weights, but the limit is {}; remove some first",
+                                    settings.group_weights.size(), QueueSettings::kMaxGroupWeights));
+  }
+  RETURN_IF_ERROR(dead_letter::CheckTarget(context_.state, command));
+  RETURN_IF_ERROR(events::CheckTarget(context_.state, command, settings.events.queue));
+
+  if (change.dead_letter_queue) settings.dead_letter_owner = command.route_owner;
+  if (settings.dead_letter_queue.empty()) settings.dead_letter_owner.clear();
+  if (!settings.events.enabled()) {
+    settings.events_owner.clear();
+  } else if (change.events || change.reset.HasAny(SettingsAt("events"))) {
+    // The API has checked only the fields in the request, but the caller takes over the stored ones too.
+    settings.events_owner = command.route_owner;
+    RETURN_IF_ERROR(routes::CheckEvents(context_.options, command.queue, settings));
+  }
+  return settings;
 }
 
 void QueueAdmin::Changed(const QueueState& queue) {
@@ -325,7 +341,6 @@ absl::Status QueueAdmin::Delete(QueueState* queue, bool force) {
   estimator_.Forget(queue->id);
   context_.stats.MarkChanged(queue);
   context_.stats.Close(queue);
-  RememberDeletedQueue(context_, *queue);
   context_.state.RemoveQueue(queue);
   return absl::OkStatus();
 }

@@ -36,8 +36,8 @@ class QueueAdmin {
   void Apply(const RaiseWarningCommand& command);
   void Apply(const DismissWarningCommand& command);
 
-  // After a recovery.
-  void Restore() { pauses_.Restore(); }
+  // After a recovery. Applies this broker's options to the settings that nobody chose.
+  void Restore();
   // Ends pauses whose time is over. Bounded work: the next may be due at once.
   void Tick();
   Time next_due() const { return pauses_.next_end(); }
@@ -49,6 +49,10 @@ class QueueAdmin {
 
  private:
   absl::Status Change(const QueueCommand& command, QueueReply* reply);
+  absl::StatusOr<QueueState*> Create(const QueueCommand& command);
+  absl::Status Update(const QueueCommand& command, QueueState* queue);
+  // The settings after the command, if they are valid and the caller may choose them.
+  absl::StatusOr<QueueSettings> ChangeSettings(const QueueCommand& command, const QueueSettings& before);
   uint64_t Purge(QueueState* queue);
   absl::Status Delete(QueueState* queue, bool force);
   // Its settings, or what is paused of it, or whether it drains.

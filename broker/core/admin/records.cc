@@ -20,6 +20,12 @@ void WriteTask(const ScheduledTask& task, records::ScheduleRecord::Task* out) {
   SetLabels(task.labels, out->mutable_labels());
   out->set_spec(task.spec);
   EncodeTerms(task, out->mutable_terms());
+  out->mutable_owner()->Assign(task.owner.begin(), task.owner.end());
+  for (const auto& [right, queue] : task.permissions) {
+    records::ScheduleRecord::Task::Permission* permission = out->add_permissions();
+    permission->set_right(static_cast<uint32_t>(right));
+    permission->set_queue(queue);
+  }
 }
 
 // Format 3 had a field for each term.
@@ -57,6 +63,10 @@ ScheduledTask ReadTask(const records::ScheduleRecord::Task& record) {
   task.group = record.group();
   task.labels = LabelText(record.labels());
   task.spec = record.spec();
+  task.owner.assign(record.owner().begin(), record.owner().end());
+  for (const auto& permission : record.permissions()) {
+    task.permissions.emplace_back(static_cast<Right>(permission.right()), permission.queue());
+  }
   return task;
 }
 

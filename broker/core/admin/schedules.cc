@@ -5,6 +5,7 @@
 
 #include "broker/core/admin/records.h"
 #include "broker/core/declarations/fingerprint.h"
+#include "broker/core/routes/permissions.h"
 #include "broker/core/state/checkpoint.h"
 #include "common/status.h"
 #include "common/status_details.h"
@@ -376,6 +377,7 @@ bool Schedules::Fire(Schedule* schedule, Time tick, bool may_retry) {
 absl::StatusOr<TaskId> Schedules::MakeTask(Schedule* schedule, Time tick) {
   ScheduleView& view = schedule->view;
   const ScheduleDefinition& definition = *view.definition;
+  RETURN_IF_ERROR(routes::CheckSchedule(context_.options, definition.task));
   TaskId replaced;
   if (definition.overlap != Overlap::kAllow && !view.last_task.empty()) {
     enqueuer_.CloseBlock();  // the task may be in it

@@ -10,6 +10,7 @@
 #include "broker/core/output/streams.h"
 #include "broker/core/quarantine/suspicion.h"
 #include "broker/core/quota/enforce.h"
+#include "broker/core/routes/permissions.h"
 #include "broker/core/tasks/lifecycle.h"
 #include "broker/core/usage/slots.h"
 #include "broker/core/warnings/warnings.h"
@@ -50,7 +51,8 @@ void Lifecycle::Exhaust(Lease* lease, const StoredTask* stored, records::TaskRec
   QueueState* source = context_.state.FindQueue(lease->queue);
   QueueState* target = context_.state.FindQueue(source->settings.dead_letter_queue);
   if (target == nullptr && !source->settings.dead_letter_queue.empty()) WarnOfUnusableTarget(context_, *source);
-  if (target != nullptr && stored != nullptr && dead_letter::CanRelocate(*stored)) {
+  if (target != nullptr && stored != nullptr && dead_letter::CanRelocate(*stored) &&
+      routes::CheckDeadLetters(context_.options, source->name, source->settings).ok()) {
     // The move would remove its life timeout, and the task would run again.
     if (LifeEnd(stored->extras(), stored->block->create_time(), &record, source) <= context_.now.wall) {
       return EndWithRecord(lease, std::move(record), State::kDead, DeadReason::kTimedOut);

@@ -23,6 +23,14 @@ absl::Status CheckTarget(CoreState& state, const QueueCommand& command) {
   return absl::OkStatus();
 }
 
+absl::Status CheckDeletable(const CoreState& state, std::string_view queue) {
+  const std::vector<std::string> sources = SourcesOf(state, queue);
+  if (sources.empty()) return absl::OkStatus();
+  return absl::FailedPreconditionError(fmt::format(
+      "queue {} is the dead-letter queue of {}{}; first delete that queue or remove its dead_letter_queue setting",
+      queue, sources.front(), sources.size() == 1 ? "" : fmt::format(" (and of {} more)", sources.size() - 1)));
+}
+
 std::vector<std::string> SourcesOf(const CoreState& state, std::string_view target) {
   std::vector<std::string> sources;
   for (const auto& [name, queue] : state.queues()) {

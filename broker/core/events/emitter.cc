@@ -1,6 +1,7 @@
 #include "broker/core/events/emitter.h"
 
 #include "broker/core/erasure/relations.h"
+#include "broker/core/routes/permissions.h"
 #include "broker/core/tasks/enqueuer.h"
 #include "broker/core/tasks/last_attempt.h"
 #include "common/status.h"
@@ -62,8 +63,10 @@ void Emitter::Add(const QueueState& queue, const TaskEnd& end, const records::Ta
     event.error_message = last.error_message();
   }
 
+  const bool suspended = !routes::CheckEvents(context_.options, queue.name, queue.settings).ok();
+  const std::string& target = suspended ? queue.name : settings.queue;
   v1::TaskSpec spec;
-  spec.set_queue(settings.queue);
+  spec.set_queue(target);
   spec.set_type(std::string(EventType(end.state)));
   spec.set_content_type(std::string(kContentType));
   spec.set_payload(ToJson(event));
@@ -73,7 +76,7 @@ void Emitter::Add(const QueueState& queue, const TaskEnd& end, const records::Ta
   }
   const TaskId parent = ended.ok() ? TaskId::Parse(ended->parent().task_id()).value_or(TaskId()) : TaskId();
   pending_.push_back(
-      {settings.queue, EventType(end.state), spec.group(), spec.SerializeAsString(), end.task, queue.id, parent});
+      {target, EventType(end.state), spec.group(), spec.SerializeAsString(), end.task, queue.id, parent, suspended});
   if (ended.ok()) AppendTraceHeaders(*ended, &pending_.back().spec);
 }
 
@@ -84,6 +87,7 @@ void Emitter::Flush(Enqueuer& enqueuer) {
     task.type = event.type;
     task.group = event.group;
     task.spec = event.spec;
+    if (event.suspended) task.expire_time = context_.now.wall;
     erasure::Relate(context_, event.subject, event.subject_queue, event.subject_parent, enqueuer.AddEvent(task));
   }
   pending_.clear();

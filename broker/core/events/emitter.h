@@ -39,6 +39,8 @@ class Emitter {
     TaskId subject;
     QueueId subject_queue;
     TaskId subject_parent;
+    // The event of a suspended route expires in the subject's queue, where it stays as a dead task.
+    bool suspended = false;
   };
 
   CoreContext& context_;

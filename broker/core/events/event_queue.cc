@@ -7,11 +7,16 @@
 
 namespace penstock::broker::events {
 
-absl::Status CheckTarget(CoreState& state, const QueueCommand& command) {
+absl::Status CheckTarget(CoreState& state, const QueueCommand& command, const std::string& target) {
   constexpr char kField[] = "queue.settings.events.queue";
-  const std::string target = command.settings.events.value_or(EventSettings()).queue;
+  const QueueSettingsChange& change = command.settings;
+  if (target.empty()) {
+    const bool sets_other_fields = change.events && (change.events->states != 0 || change.events->include_result);
+    return sets_other_fields ? InvalidField(kField, "is required for the other event settings; name an existing queue")
+                             : absl::OkStatus();
+  }
   const QueueState* origin = state.FindQueue(command.queue);
-  if (target.empty() || (origin != nullptr && origin->settings.events.queue == target)) return absl::OkStatus();
+  if (origin != nullptr && origin->settings.events.queue == target) return absl::OkStatus();
   if (target == command.queue) return InvalidField(kField, "must not be the queue itself; choose another queue");
   if (state.FindQueue(target) != nullptr) return absl::OkStatus();
   return InvalidField(kField, fmt::format("queue {} does not exist; create it first", target));

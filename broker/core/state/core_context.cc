@@ -4,6 +4,7 @@
 
 #include "broker/core/state/queue_metadata.h"
 #include "broker/core/warnings/warnings.h"
+#include "broker/model/chosen_settings.h"
 #include "broker/storage/task_records.h"
 #include "common/name_hash.h"
 
@@ -49,6 +50,10 @@ records::QueueRecord MakeQueueRecord(const QueueState& queue) {
   record.set_event_queue(queue.settings.events.queue);
   record.set_event_states(queue.settings.events.states);
   record.set_event_results(queue.settings.events.include_result);
+  record.set_chosen_settings(queue.settings.chosen.bits);
+  record.set_chosen_max_backoff(queue.settings.chosen_max_backoff);
+  for (const std::string& principal : queue.settings.dead_letter_owner) record.add_dead_letter_owner(principal);
+  for (const std::string& principal : queue.settings.events_owner) record.add_events_owner(principal);
   WriteMetadata(*queue.metadata, &record);
   warnings::WriteRecord(queue, &record);
   record.set_draining(queue.draining);
@@ -98,6 +103,11 @@ void ReadQueueRecord(const records::QueueRecord& record, QueueState* queue) {
   }
   queue->settings.dead_letter_queue = record.dead_letter_queue();
   queue->settings.events = {record.event_states(), record.event_results(), record.event_queue()};
+  queue->settings.chosen.bits = record.chosen_settings();
+  queue->settings.chosen_max_backoff = record.chosen_max_backoff();
+  if (!record.has_chosen_settings()) InferChoices(&queue->settings);
+  queue->settings.dead_letter_owner.assign(record.dead_letter_owner().begin(), record.dead_letter_owner().end());
+  queue->settings.events_owner.assign(record.events_owner().begin(), record.events_owner().end());
   queue->metadata = ReadMetadata(record);
   warnings::ReadRecord(record, queue);
   queue->draining = record.draining();

@@ -92,8 +92,7 @@ struct CoreContext {
   bool key_index_built = false;  // see lookup/backfill.h
   // No slot of a later block has identifiers, so deliveries need not look for them.
   uint64_t last_block_with_identifiers = 0;
-  std::vector<std::string> deleted_configured_queues;  // oldest first; see admin/queue_warnings.h
-  bool has_producers = false;                          // the store may have records of tenancy/producers.h
+  bool has_producers = false;  // the store may have records of tenancy/producers.h
 
   template <class Record>
   void Put(Family family, const std::string& key, const Record& record) {

@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "absl/container/flat_hash_set.h"
-#include "broker/core/admin/queue_warnings.h"
 #include "broker/core/dispatch/dispatcher.h"
 #include "broker/core/events/event_queue.h"
 #include "broker/core/quota/enforce.h"
@@ -74,7 +73,6 @@ QueueState* Admission::CreateQueue(std::string_view name) {
   context_.Fact(LogFact::Kind::kQueueCreated, FormatLogMessage("queue={}", name));
   context_.stats.MarkChanged(queue);
   PutQueueRecord(context_, *queue);
-  CheckRecreatedQueue(context_, *queue);
   return queue;
 }
 

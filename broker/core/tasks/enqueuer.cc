@@ -172,7 +172,7 @@ std::vector<EnqueueResult> Enqueuer::Add(const std::vector<NewTask>& tasks) {
 }
 
 EnqueueResult Enqueuer::AddWithoutReservedHeaders(const NewTask& task, const Admission::Candidate& candidate) {
-  const std::string spec = tenancy::RemoveReservedHeaders(context_, *candidate.place.queue, task);
+  const std::string spec = tenancy::RemoveReservedHeaders(task);
   NewTask checked = task;
   checked.spec = spec;
   checked.check_headers = false;

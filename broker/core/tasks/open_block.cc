@@ -6,7 +6,6 @@
 
 #include "broker/core/lookup/key_index.h"
 #include "broker/core/state/state_codec.h"
-#include "broker/core/usage/limits.h"
 #include "broker/core/usage/sizes.h"
 #include "broker/storage/identifiers.h"
 
@@ -40,8 +39,6 @@ TaskId OpenBlock::Add(const NewTask& task, const Place& place) {
 }
 
 NewTask OpenBlock::Settle(const NewTask& task, const QueueState& queue) {
-  // This only warns. The limit at the end of the task decides.
-  if (task.result_retention) usage::CapRetention(context_, queue, *task.result_retention);
   NewTask settled = task;
   const Time now = context_.now.wall;
   if (task.delay > 0) settled.run_time = now + task.delay;

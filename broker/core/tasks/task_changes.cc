@@ -9,7 +9,6 @@
 #include "broker/core/output/streams.h"
 #include "broker/core/quarantine/suspicion.h"
 #include "broker/core/tasks/lifecycle.h"
-#include "broker/core/usage/limits.h"
 #include "broker/core/usage/slots.h"
 #include "broker/storage/task_records.h"
 #include "common/status.h"
@@ -49,7 +48,6 @@ absl::StatusOr<UpdateReply> Lifecycle::Change(const StoredTask& stored, const Ta
   context_.Promise(*to);
   MoveUniqueKey(stored, to->id, change.unique_key);
   usage::MoveSlot(context_.state, stored.id, *stored.block, from, to);
-  if (task.result_retention) usage::CapRetention(context_, *to, *task.result_retention);  // only warns
   records::TaskRecord record = stored.record ? *stored.record : NewRecord(stored);
   lookup::RemoveEntries(context_, lookup::EntriesOf(context_.keys, stored.id, from->id, stored.spec(), &record));
   lookup::AddEntries(context_, lookup::EntriesOf(context_.keys, stored.id, to->id, task.spec, &record), task.type,

@@ -3,13 +3,13 @@
 
 #include <string>
 
-#include "broker/core/state/core_context.h"
+#include "broker/model/task_terms.h"
 
 namespace penstock::broker::tenancy {
 
-// Returns the task's spec without kReservedHeaders, and warns if it had any. Rejecting the task would break handlers
-// that pass their own headers on.
-std::string RemoveReservedHeaders(CoreContext& context, const QueueState& queue, const NewTask& task);
+// Returns the task's spec without kReservedHeaders. Rejecting the task would break handlers that pass their own headers
+// on.
+std::string RemoveReservedHeaders(const NewTask& task);
 
 }  // namespace penstock::broker::tenancy
 

@@ -4,7 +4,6 @@
 
 #include "broker/core/warnings/warnings.h"
 #include "common/status_details.h"
-#include "common/units.h"
 #include "fmt/format.h"
 
 namespace penstock::broker::usage {
@@ -32,26 +31,9 @@ absl::Status CheckRoom(CoreContext& context, QueueState* queue, uint64_t tasks, 
                       absl::Seconds(1));
 }
 
-void WarnOfCappedRetention(CoreContext& context, const QueueState& queue, Span requested) {
-  warnings::Raise(context, queue, "capped-retention", "", [&] {
-    return fmt::format(
-        "finished tasks and cached results are kept for {} instead of the requested {}; shorten the retention period "
-        "or cache lifetime, or raise max_retention",
-        penstock::FormatDuration(ToDuration(MaxRetention(context, queue))),
-        penstock::FormatDuration(ToDuration(requested)));
-  });
-}
-
 void ReviewLimits(CoreContext& context, const QueueState& queue, const QueueSettings& before) {
   const QueueSettings& settings = queue.settings;
   if (settings.max_stored_bytes != before.max_stored_bytes) warnings::Clear(context, queue, "stored-bytes-limit", "");
-  const auto longest = [](const QueueSettings& of) {
-    return std::max(of.result_retention, of.cancelled_retention.value_or(0));
-  };
-  if (settings.max_retention != before.max_retention || longest(settings) != longest(before)) {
-    warnings::Clear(context, queue, "capped-retention", "");
-  }
-  CapRetention(context, queue, longest(settings));
 }
 
 }  // namespace penstock::broker::usage

@@ -21,17 +21,13 @@ inline Span MaxRetention(const CoreContext& context, const QueueState& queue) {
 // ResourceExhausted if the queue has no room for this many tasks with `spec_bytes` in total.
 absl::Status CheckRoom(CoreContext& context, QueueState* queue, uint64_t tasks, uint64_t spec_bytes);
 
-void WarnOfCappedRetention(CoreContext& context, const QueueState& queue, Span requested);
-
-// Returns the retention period that applies, and warns if it is shorter than requested.
-inline Span CapRetention(CoreContext& context, const QueueState& queue, Span requested) {
+// Returns the retention period that applies.
+inline Span CapRetention(const CoreContext& context, const QueueState& queue, Span requested) {
   const Span limit = MaxRetention(context, queue);
-  if (limit == 0 || requested <= limit) return requested;
-  WarnOfCappedRetention(context, queue, requested);
-  return limit;
+  return limit == 0 || requested <= limit ? requested : limit;
 }
 
-// Updates the warnings after a queue was created or its settings have changed.
+// Updates the warnings after a queue's settings have changed.
 void ReviewLimits(CoreContext& context, const QueueState& queue, const QueueSettings& before);
 
 }  // namespace penstock::broker::usage

@@ -85,8 +85,7 @@ void EditAttributes(Api& api, Call& call, std::string_view queue, const Attribut
   WithQueue(api, call, queue, [&api, &call, queue, edit](const QueueReply& current) {
     const absl::StatusOr<QueueAttributes> changes = edit(current.queue.metadata->attributes);
     if (!changes.ok()) return call.End(changes.status());
-    absl::StatusOr<QueueCommand> command =
-        MakeUpdateCommand(api.context.limits, current.queue, *changes, api.context.WallNow());
+    absl::StatusOr<QueueCommand> command = MakeUpdateCommand(current.queue, *changes, api.context.WallNow());
     if (!command.ok()) return call.End(command.status());
     RunQueueCommand(api, call, *std::move(command), [&api, &call, queue, edit](const auto& reply) {
       if (absl::IsAborted(reply.status()) && !call.IsGone()) return EditAttributes(api, call, queue, edit);

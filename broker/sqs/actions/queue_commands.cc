@@ -6,6 +6,7 @@
 #include <variant>
 
 #include "broker/api/calls.h"
+#include "broker/model/chosen_settings.h"
 #include "broker/sqs/messages/addresses.h"
 #include "broker/sqs/messages/redrive_policy.h"
 #include "common/status.h"
@@ -18,20 +19,25 @@ namespace {
 // How long an expired message remains as a dead task. dead_letter::RetentionEnd keeps other dead tasks longer.
 constexpr Span kExpiredMessageRetention = kDay;
 
-absl::Status ApplyRedrivePolicy(const ApiLimits& limits, const QueueSettings& current, const QueueAttributes& changes,
+absl::Status ApplyRedrivePolicy(const QueueSettings& current, const QueueAttributes& changes,
                                 QueueSettingsChange* settings) {
   const auto text = changes.find("RedrivePolicy");
   if (text == changes.end() || (text->second.empty() && current.dead_letter_queue.empty())) return absl::OkStatus();
-  RedrivePolicy policy{"", limits.queue_defaults.retry_policy.max_attempts, ""};
-  if (!text->second.empty()) {
-    ASSIGN_OR_RETURN(policy, ParseRedrivePolicy(text->second));
+  if (text->second.empty()) {
+    settings->reset |= Setting::kDeadLetterQueue;
+    settings->reset |= Setting::kMaxAttempts;
+    return absl::OkStatus();
   }
+  ASSIGN_OR_RETURN(const RedrivePolicy policy, ParseRedrivePolicy(text->second));
   settings->dead_letter_queue = policy.target;
-  settings->retry_policy.emplace(current.retry_policy).max_attempts = policy.max_receive_count;
+  settings->retry_policy.emplace().max_attempts = policy.max_receive_count;
+  settings->omitted = SettingsAt("retry_policy");
+  settings->omitted -= Setting::kMaxAttempts;
   return absl::OkStatus();
 }
 
 void PostQueueCommand(Api& api, Call& call, QueueCommand command, QueueDone done) {
+  SetRouteOwner(api.gate, call.pass().get(), &command);
   size_t bytes = kSmallCommandBytes;
   if (command.metadata != nullptr) {
     for (const auto* entries : {&command.metadata->attributes, &command.metadata->tags}) {
@@ -108,19 +114,17 @@ absl::StatusOr<QueueCommand> MakeCreateCommand(const ApiLimits& limits, std::str
   metadata.tags = std::move(tags);
   QueueCommand command = MakeQueueCommand(QueueVerb::kCreate, queue);
   command.metadata = std::make_shared<const QueueMetadataChange>(std::move(metadata));
-  command.settings.relaxed = false;
   command.settings.dead_retention = kExpiredMessageRetention;
-  RETURN_IF_ERROR(ApplyRedrivePolicy(limits, limits.queue_defaults, attributes, &command.settings));
+  RETURN_IF_ERROR(ApplyRedrivePolicy(QueueSettings(), attributes, &command.settings));
   return command;
 }
 
-absl::StatusOr<QueueCommand> MakeUpdateCommand(const ApiLimits& limits, const QueueView& queue,
-                                               const QueueAttributes& changes, Time now) {
+absl::StatusOr<QueueCommand> MakeUpdateCommand(const QueueView& queue, const QueueAttributes& changes, Time now) {
   ASSIGN_OR_RETURN(QueueMetadataChange metadata, ToMetadataChange(*queue.metadata, changes));
   KeepFifoOrder(queue, now, &metadata);
   QueueCommand command = MakeQueueCommand(QueueVerb::kUpdate, queue.name);
   command.metadata = std::make_shared<const QueueMetadataChange>(std::move(metadata));
-  RETURN_IF_ERROR(ApplyRedrivePolicy(limits, queue.settings, changes, &command.settings));
+  RETURN_IF_ERROR(ApplyRedrivePolicy(queue.settings, changes, &command.settings));
   return command;
 }
 

@@ -26,8 +26,7 @@ QueueCommand MakeQueueCommand(QueueVerb verb, std::string_view queue);
 absl::StatusOr<QueueCommand> MakeCreateCommand(const ApiLimits& limits, std::string_view queue,
                                                const QueueAttributes& attributes, TagChanges tags);
 // The core rejects the command with Aborted if the attributes have changed since `queue` was read.
-absl::StatusOr<QueueCommand> MakeUpdateCommand(const ApiLimits& limits, const QueueView& queue,
-                                               const QueueAttributes& changes, Time now);
+absl::StatusOr<QueueCommand> MakeUpdateCommand(const QueueView& queue, const QueueAttributes& changes, Time now);
 
 // If the command sets a dead-letter queue, first checks that the caller and the queue may use it.
 void RunQueueCommand(Api& api, Call& call, QueueCommand command, QueueDone done);

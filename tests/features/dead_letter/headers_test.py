@@ -21,9 +21,7 @@ class ReservedHeaders(DeadLetterCase):
         run = self.take("c")
         run.complete()
         self.assertEqual(set(run.spec["headers"]) - {"penstock-schedule"}, set(KEPT))
-        self.assertEqual(set(self.warnings()), {"reserved-header"})
         self.refused("not_found", self.call, "GetTask", queue="q", uniqueKey="u")
-        self.call("DismissWarning", queue="q", code="reserved-header")
 
     def test_producers_cannot_set_them(self) -> None:
         self.call("CreateSchedule", schedule={"name": "s", "times": {"interval": "24h"}, "task": FORGED})

@@ -54,15 +54,20 @@ class Routing(DeadLetterCase):
         self.update("dlq", maxWaiting=1, overflowPolicy="OVERFLOW_POLICY_DROP_OLDEST")
         tasks = [self.fail_task(), self.fail_task()]
         self.assertEqual([self.place(task) for task in tasks], [("dlq", "available"), ("q", "dead")])
+
+    def test_a_target_cannot_be_deleted(self) -> None:
+        task = self.fail_task()
+        error = self.refused("failed_precondition", self.call, "DeleteQueue", name="dlq", force=True)
+        self.assertIn("dead-letter queue of q", error)
+        self.assertEqual(self.place(task), ("dlq", "available"))
+        self.update("q", deadLetterQueue="")
         self.call("DeleteQueue", name="dlq", force=True)
-        self.assertEqual(self.place(self.fail_task()), ("q", "dead"))
 
     def test_invalid_targets_are_rejected(self) -> None:
         for target, reason in [("missing", "does not exist"), ("dlq", "itself"), ("q", "cycle"), ("a b", "letter")]:
             self.assertIn(reason, self.refused("invalid_argument", self.update, "dlq", deadLetterQueue=target))
-        self.call("DeleteQueue", name="dlq")
-        self.assertIn("cycle", self.refused("invalid_argument", self.configure, "dlq", deadLetterQueue="q"))
-        self.refused("not_found", self.call, "GetQueue", name="dlq")
+        self.refused("invalid_argument", self.configure, "new", deadLetterQueue="missing")
+        self.refused("not_found", self.call, "GetQueue", name="new")
 
 
 class Expiry(DeadLetterCase):

@@ -201,7 +201,7 @@ class LateDelete(SharedSqsCase):
     def test_a_message_that_could_not_move_is_deleted_too(self):
         failed = self.create()
         url = self.create_with_redrive(failed)
-        self.sqs.delete_queue(QueueUrl=failed)
+        self.b.web("DrainQueue", {"name": name_of(failed)})
         self.send(url)
         late = self.time_out(url)
         self.assertEqual(self.task(late)["state"], "TASK_STATE_DEAD")

@@ -55,9 +55,12 @@ class Moves(SharedSqsCase):
         self.assertEqual(bodies(self.receive(dead)), ["a"])
 
     def test_a_recreated_queue_has_no_move_tasks(self) -> None:
-        _, dead = self.create_pair()
+        url, dead = self.create_pair()
         self.sqs.start_message_move_task(SourceArn=self.arn(dead))
         until(lambda: self.latest(dead)["Status"] == "COMPLETED")
+        with self.assertRaisesRegex(self.sqs.exceptions.UnsupportedOperation, "is the dead-letter queue of"):
+            self.sqs.delete_queue(QueueUrl=dead)
+        self.sqs.set_queue_attributes(QueueUrl=url, Attributes={"RedrivePolicy": ""})
         self.sqs.delete_queue(QueueUrl=dead)
         self.create(name_of(dead))
         self.assertFalse(self.sqs.list_message_move_tasks(SourceArn=self.arn(dead)).get("Results"))

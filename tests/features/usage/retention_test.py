@@ -37,7 +37,6 @@ class Retention(UsageCase):
         self.with_clock("--retention.max", "1h", "--retention.completed", "1m")
         policy = {"key": "k", "ttl": "86400s", "staleIfError": "86400s"}
         task = self.handler(cache=policy).complete()
-        self.assertEqual(self.warnings(), ["capped-retention"])
         self.assertEqual(self.start({"type": "h"}, cache=policy), task)
         self.assert_kept_for_an_hour(task)
         self.assertNotEqual(self.start({"type": "h"}, cache=policy), task)
@@ -45,7 +44,6 @@ class Retention(UsageCase):
     def test_the_broker_option_caps_queue_settings_but_not_dead_tasks(self) -> None:
         self.with_clock("--retention.max", "1h")
         self.configure("q", cancelledRetention=YEAR)
-        self.assertEqual(self.warnings(), ["capped-retention"])
         self.configure("archive", maxRetention=YEAR)
         kept = [self.handler().reject(), self.handler(queue="archive").complete()]
         cancelled = self.start(child())
@@ -53,16 +51,12 @@ class Retention(UsageCase):
         self.assert_kept_for_an_hour(cancelled, self.handler().complete())
         self.assertEqual([self.state(task) for task in kept], ["dead", "completed"])
 
-    def test_a_longer_request_warns_when_it_is_enqueued(self) -> None:
+    def test_the_cap_survives_a_crash_and_can_be_removed(self) -> None:
         self.on_disk()
         self.configure("q", maxRetention="86400s")
         self.crash()
-        self.handler(resultRetention="86400s").complete()
-        self.assertEqual(self.warnings(), [])
-        self.start(child(**LONG))
-        self.assertEqual(self.warnings(), ["capped-retention"])
+        self.assertEqual(self.call("GetQueue", name="q")["queue"]["settings"]["maxRetention"], "86400s")
         self.assertNotIn("maxRetention", self.update(maxRetention="0s"))
-        self.assertEqual(self.warnings(), [])
         for invalid in "-1s", f"{366 * 24 * HOUR}s":
             self.refused("invalid_argument", self.update, maxRetention=invalid)
 

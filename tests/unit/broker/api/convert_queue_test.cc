@@ -123,8 +123,8 @@ TEST(ConvertQueueTest, LimitsAreTakenAndZeroEndsThem) {
     request.mutable_update_mask()->add_paths(path);
   }
   change = ToCommand(request, kLimits)->settings;
-  EXPECT_EQ(change.max_waiting, std::optional<uint64_t>(0));
-  EXPECT_EQ(change.max_waiting_bytes, std::optional<uint64_t>(0));
+  EXPECT_FALSE(change.max_waiting || change.max_waiting_bytes);
+  EXPECT_TRUE(change.reset.Has(Setting::kMaxWaiting) && change.reset.Has(Setting::kMaxWaitingBytes));
   EXPECT_EQ(change.drop_oldest, std::optional<bool>(true));
   request.mutable_queue()->mutable_settings()->set_overflow_policy(v1::OVERFLOW_POLICY_REJECT);
   EXPECT_EQ(ToCommand(request, kLimits)->settings.drop_oldest, std::optional<bool>(false));
@@ -138,20 +138,15 @@ TEST(ConvertQueueTest, MaskChoosesTheSettings) {
   request.mutable_update_mask()->add_paths("settings.result_retention");
   const QueueSettingsChange change = ToCommand(request, kLimits)->settings;
   EXPECT_EQ(change.run_timeout, std::optional<Span>(60 * kSecond));
-  EXPECT_EQ(change.result_retention,
-            std::optional<Span>(QueueSettings().result_retention));  // absent: the default again
+  EXPECT_EQ(change.reset, SettingSet::Of(Setting::kResultRetention));
   EXPECT_FALSE(change.dead_retention.has_value());
 }
 
-TEST(ConvertQueueTest, MaskOfAllSettingsSetsAll) {
+TEST(ConvertQueueTest, MaskOfAllSettingsResetsAll) {
   v1::UpdateQueueRequest request = Update();
   request.mutable_update_mask()->add_paths("settings");
   const QueueSettingsChange change = ToCommand(request, kLimits)->settings;
-  EXPECT_TRUE(change.relaxed && change.retry_policy && change.result_retention && change.dead_retention &&
-              change.run_timeout && change.dead_blocks_key && change.group_weights && change.cancelled_retention);
-  EXPECT_FALSE(change.cancelled_retention->has_value()) << "as long as completed tasks";
-  EXPECT_FALSE(*change.dead_blocks_key);
-  EXPECT_TRUE(change.group_weights->empty());
+  EXPECT_EQ(change.reset, SettingSet::All());
 }
 
 TEST(ConvertQueueTest, CancelledRetentionIsSetAndLeftOutAgain) {
@@ -275,7 +270,8 @@ TEST(ConvertQueueTest, WhatIsPausedIsToldByItsNameAndUntilWhen) {
 }
 
 TEST(ConvertQueueTest, UnknownPathOfAMaskIsNamed) {
-  for (const char* path : {"settings.colour", "name", "paused", "settings.retry_policy.jitter", ""}) {
+  for (const char* path :
+       {"settings.colour", "name", "paused", "settings.retry_policy.colour", "settings.group_weights.", ""}) {
     v1::UpdateQueueRequest request = Update();
     request.mutable_update_mask()->add_paths("settings.run_timeout");
     request.mutable_update_mask()->add_paths(path);

@@ -152,7 +152,7 @@ TEST(NewerRecordsTest, UnknownFieldsSurviveBeingWrittenAgain) {
 
   driver.Crash();  // and now this version
   QueueCommand update{driver.NewTicket(), QueueVerb::kUpdate, "q", {}, false};
-  update.settings.group_weights = {{"a", 4.0}};
+  update.settings.removed_weights = {"b"};
   driver.Step(Command(update));
   auto note = std::make_shared<ScheduleChange>();
   note->note = "changed";
