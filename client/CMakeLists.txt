@@ -5,7 +5,7 @@ penstock_library(penstock_task_spec
   DEPENDS penstock_status_details)
 penstock_library(penstock_client
   SOURCES async_failures.cc backoff.cc client.cc enqueue_stream.cc grpc_bulk.cc grpc_calls.cc grpc_client.cc grpc_queues.cc grpc_schedules.cc
-          grpc_cursors.cc grpc_throttles.cc grpc_workflows.cc fork_guard.cc generic_call.cc nested_settings.cc task_streams.cc upsert.cc wait_calls.cc
+          grpc_cursors.cc grpc_throttles.cc grpc_workflows.cc fork_guard.cc generic_call.cc task_streams.cc upsert.cc wait_calls.cc
           cache/calls.cc outbox/enqueue.cc pending_enqueues.cc spool/delivery.cc spool/files.cc spool/format.cc spool/handover.cc
           spool/installation.cc spool/spool.cc spool/writer.cc
   COLD    fake_bulk.cc fake_client.cc fake_queues.cc fake_schedules.cc fake_throttles.cc reset_settings.cc

@@ -430,7 +430,7 @@ absl::StatusOr<ChangedTask> FakeClient::UpdateTask(TaskId id, const TaskChange& 
   }
   if (change.queue.value_or(before.queue) != before.queue) RETURN_IF_ERROR(queues_.Admit(*change.queue));
   auto& [task, info, log_lines, waiters, output] = tasks_[id];
-  ApplyChange(change, &task);
+  RETURN_IF_ERROR(MergeChange(change, &task));
   if (change.run_time || change.delay) info.run_time = RunTimeOf(task.options);
   return ChangedTask{++info.revision, info.run_time.value_or(WallNow())};
 }

@@ -1,9 +1,10 @@
 #include "client/fake_queues.h"
 
 #include "client/messages.h"
-#include "client/nested_settings.h"
+#include "client/task_spec.h"
 #include "common/clock.h"
 #include "common/names.h"
+#include "common/spec_update.h"
 #include "common/status.h"
 #include "common/status_details.h"
 #include "common/units.h"
@@ -14,25 +15,25 @@ namespace penstock {
 namespace {
 
 constexpr absl::Duration kDay = absl::Hours(24);
+constexpr TaskRetryPolicy kDefaultFakePolicy = {20, BackoffKind::kExponential, absl::Seconds(1), 2, absl::Hours(1), 1};
 
 QueueInfo NewQueue(const std::string& name) {
   QueueInfo info;
   info.name = name;
   // Those of a broker without configuration.
-  info.settings = {
-      .durability = Durability::kSync,
-      .retry_policy = TaskRetryPolicy{20, BackoffKind::kExponential, absl::Seconds(1), 2, absl::Hours(1), 1},
-      .run_timeout = absl::Minutes(30),
-      .result_retention = kDay,
-      .dead_retention = 30 * kDay,
-      .max_waiting = 0,
-      .max_waiting_bytes = 0,
-      .overflow_policy = OverflowPolicy::kReject,
-      .dead_key_policy = DeadKeyPolicy::kRelease,
-      .group_weights = std::map<std::string, double>(),
-      .keep_input = false,
-      .max_crashes = 3,
-      .late_threshold = absl::Minutes(1)};
+  info.settings = {.durability = Durability::kSync,
+                   .retry_policy = kDefaultFakePolicy,
+                   .run_timeout = absl::Minutes(30),
+                   .result_retention = kDay,
+                   .dead_retention = 30 * kDay,
+                   .max_waiting = 0,
+                   .max_waiting_bytes = 0,
+                   .overflow_policy = OverflowPolicy::kReject,
+                   .dead_key_policy = DeadKeyPolicy::kRelease,
+                   .group_weights = std::map<std::string, double>(),
+                   .keep_input = false,
+                   .max_crashes = 3,
+                   .late_threshold = absl::Minutes(1)};
   info.create_time = WallNow();
   return info;
 }
@@ -42,6 +43,47 @@ absl::Status CheckSpan(const std::string& name, const std::optional<absl::Durati
   if (!span || (*span >= least && *span <= most)) return absl::OkStatus();
   return InvalidField("queue.settings." + name,
                       fmt::format("must be {} to {}", penstock::FormatDuration(least), penstock::FormatDuration(most)));
+}
+
+// Completes the retry policy and the weights in `given`, which a broker merges into the stored ones.
+absl::Status MergeNestedSettings(const v1::QueueSettings& stored, v1::QueueSettings* given) {
+  v1::RetryPolicy policy = stored.retry_policy();
+  if (given->retry_policy().ByteSizeLong() == 0) {
+    RETURN_IF_ERROR(FillRetryPolicy(kDefaultFakePolicy, given->mutable_retry_policy()));
+  }
+  spec_update::MergeRetryPolicy(given->retry_policy(), &policy);
+  if (policy.backoff() == v1::BACKOFF_EXPONENTIAL && policy.multiplier() == 0) {
+    policy.set_multiplier(kDefaultFakePolicy.backoff_multiplier);
+  }
+  *given->mutable_retry_policy() = policy;
+  if (!given->group_weights().empty()) {
+    given->mutable_group_weights()->insert(stored.group_weights().begin(), stored.group_weights().end());
+  }
+  return absl::OkStatus();
+}
+
+void ReplaceQueueFields(const v1::Queue& from, const google::protobuf::FieldMask& mask, v1::Queue* out) {
+  google::protobuf::util::FieldMaskUtil::MergeOptions replace;
+  replace.set_replace_message_fields(true);
+  replace.set_replace_repeated_fields(true);
+  google::protobuf::util::FieldMaskUtil::MergeMessageTo(from, mask, replace, out);
+}
+
+absl::Status ResetToDefaults(const std::vector<std::string>& paths, v1::Queue* queue) {
+  constexpr std::string_view kWeight = "group_weights.";
+  google::protobuf::FieldMask mask;
+  for (const std::string& path : paths) {
+    if (path.starts_with(kWeight)) {
+      queue->mutable_settings()->mutable_group_weights()->erase(path.substr(kWeight.size()));
+    } else if (google::protobuf::util::FieldMaskUtil::IsValidPath<v1::QueueSettings>(path)) {
+      mask.add_paths("settings." + path);
+    } else {
+      return InvalidField("update_mask", fmt::format("unknown setting 'settings.{}'", path));
+    }
+  }
+  ASSIGN_OR_RETURN(const v1::UpdateQueueRequest defaults, ToRequest("", NewQueue("").settings));
+  ReplaceQueueFields(defaults.queue(), mask, queue);
+  return absl::OkStatus();
 }
 
 // Refuses what a broker would.
@@ -54,18 +96,16 @@ absl::Status Apply(const QueueSettings& change, QueueSettings* settings) {
   if (change.cancelled_retention != kAsCompleted) {
     RETURN_IF_ERROR(CheckSpan("cancelled_retention", change.cancelled_retention, absl::ZeroDuration(), 365 * kDay));
   }
-  ASSIGN_OR_RETURN(const v1::UpdateQueueRequest request, ToRequest("", change));
+  ASSIGN_OR_RETURN(v1::UpdateQueueRequest request, ToRequest("", change));
   for (const auto& [group, weight] : change.group_weights.value_or(std::map<std::string, double>())) {
     if (weight >= 0.001 && weight <= 1'000) continue;
     return InvalidField("queue.settings.group_weights",
                         fmt::format("must be 0.001 to 1000 for group {}, got {}", group, weight));
   }
   ASSIGN_OR_RETURN(v1::UpdateQueueRequest changed, ToRequest("", *settings));
-  google::protobuf::util::FieldMaskUtil::MergeOptions replace;
-  replace.set_replace_message_fields(true);
-  replace.set_replace_repeated_fields(true);
-  google::protobuf::util::FieldMaskUtil::MergeMessageTo(request.queue(), request.update_mask(), replace,
-                                                        changed.mutable_queue());
+  RETURN_IF_ERROR(ResetToDefaults(change.reset, changed.mutable_queue()));
+  RETURN_IF_ERROR(MergeNestedSettings(changed.queue().settings(), request.mutable_queue()->mutable_settings()));
+  ReplaceQueueFields(request.queue(), request.update_mask(), changed.mutable_queue());
   const v1::QueueSettings& all = changed.queue().settings();
   if (all.max_crashes() > 100) return InvalidField("queue.settings.max_crashes", "must be 1 to 100");
   if (change.overflow_policy == OverflowPolicy::kDropOldest && all.max_waiting() == 0 && all.max_waiting_bytes() == 0) {
@@ -106,11 +146,10 @@ absl::StatusOr<QueueInfo> FakeQueues::Create(const std::string& name, const Queu
 }
 
 absl::StatusOr<QueueInfo> FakeQueues::Update(const std::string& name, const QueueSettings& settings) {
-  ASSIGN_OR_RETURN(const QueueSettings merged, KeepUnsetRetryFields(*this, name, settings));
   {
     MutexLock lock(mu_);
     ASSIGN_OR_RETURN(Kept * kept, FindLocked(name));
-    RETURN_IF_ERROR(Apply(merged, &kept->info.settings));
+    RETURN_IF_ERROR(Apply(settings, &kept->info.settings));
   }
   return Get(name);
 }

@@ -3,12 +3,24 @@
 #include "client/grpc_calls.h"
 #include "client/ignored_settings.h"
 #include "client/messages.h"
-#include "client/nested_settings.h"
 #include "client/proto_time.h"
 #include "client/task_spec.h"
 #include "common/status_details.h"
 
 namespace penstock {
+namespace {
+
+void FillEventSettings(const EventSettings& events, v1::EventSettings* out, google::protobuf::FieldMask* mask) {
+  out->set_queue(events.queue);
+  for (const TaskState state : events.states) out->add_states(static_cast<v1::TaskState>(state));
+  out->set_include_result(events.include_result);
+  if (!events.queue.empty()) mask->add_paths("settings.events.queue");
+  if (!events.states.empty()) mask->add_paths("settings.events.states");
+  if (events.include_result) mask->add_paths("settings.events.include_result");
+  if (out->ByteSizeLong() == 0) mask->add_paths("settings.events");
+}
+
+}  // namespace
 
 absl::StatusOr<v1::UpdateQueueRequest> ToRequest(const std::string& name, const QueueSettings& settings) {
   v1::UpdateQueueRequest request;
@@ -41,12 +53,7 @@ absl::StatusOr<v1::UpdateQueueRequest> ToRequest(const std::string& name, const 
   fill("max_crashes", settings.max_crashes, [&](auto to) { out->set_max_crashes(to); });
   fill("late_threshold", settings.late_threshold, [&](auto to) { SetProto(to, out->mutable_late_threshold()); });
   fill("dead_letter_queue", settings.dead_letter_queue, [&](const auto& to) { out->set_dead_letter_queue(to); });
-  fill("events", settings.events, [&](const EventSettings& to) {
-    v1::EventSettings* events = out->mutable_events();
-    events->set_queue(to.queue);
-    for (const TaskState state : to.states) events->add_states(static_cast<v1::TaskState>(state));
-    events->set_include_result(to.include_result);
-  });
+  if (settings.events) FillEventSettings(*settings.events, out->mutable_events(), request.mutable_update_mask());
   fill("keep_input", settings.keep_input, [&](auto to) { out->set_keep_input(to); });
   fill("max_stored_bytes", settings.max_stored_bytes, [&](auto to) { out->set_max_stored_bytes(to); });
   fill("max_retention", settings.max_retention, [&](auto to) {
@@ -173,10 +180,11 @@ class GrpcQueues final : public QueueClient {
   }
 
   absl::StatusOr<QueueInfo> Update(const std::string& name, const QueueSettings& settings) override {
-    ASSIGN_OR_RETURN(const QueueSettings merged, KeepUnsetRetryFields(*this, name, settings));
-    ASSIGN_OR_RETURN(const v1::UpdateQueueRequest request, ToRequest(name, merged));
-    ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::UpdateQueue, request));
-    return ToQueueInfo(response.queue());
+    return SendUpdate(name, settings, /*allow_missing=*/false);
+  }
+
+  absl::StatusOr<QueueInfo> Upsert(const std::string& name, const QueueSettings& settings) override {
+    return SendUpdate(name, settings, /*allow_missing=*/true);
   }
 
   absl::StatusOr<QueueInfo> Get(const std::string& name) override {
@@ -234,6 +242,14 @@ class GrpcQueues final : public QueueClient {
   }
 
  private:
+  absl::StatusOr<QueueInfo> SendUpdate(const std::string& name, const QueueSettings& settings, bool allow_missing) {
+    ASSIGN_OR_RETURN(v1::UpdateQueueRequest request, ToRequest(name, settings));
+    request.set_allow_missing(allow_missing);
+    for (const std::string& path : settings.reset) request.mutable_update_mask()->add_paths("settings." + path);
+    ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::UpdateQueue, request));
+    return ToQueueInfo(response.queue());
+  }
+
   using Stub = v1::AdminService::Stub;
 
   GrpcCalls& calls_;

@@ -50,17 +50,20 @@ struct QueueSettings {
   std::optional<uint64_t> max_waiting_bytes = {};          // bytes of them; 0: no limit
   std::optional<OverflowPolicy> overflow_policy = {};      // kDropOldest needs one of the two
   std::optional<DeadKeyPolicy> dead_key_policy = {};
-  std::optional<std::map<std::string, double>> group_weights = {};  // in place of all; who is not named has 1
+  std::optional<std::map<std::string, double>> group_weights = {};  // merged; an empty map resets all to 1
   std::optional<bool> keep_input = {};  // of tasks that are completed or cancelled from then on; see Client::RerunTask
   std::optional<uint32_t> max_crashes = {};  // of workers, before a suspect is quarantined: 1 to 100
   // The queue is reported as late when a task has been available for this long; 0: never.
   std::optional<absl::Duration> late_threshold = {};
   // Tasks that run out of attempts move to this queue instead of becoming dead; empty: none.
   std::optional<std::string> dead_letter_queue = {};
-  std::optional<EventSettings> events = {};  // Update replaces it, Upsert merges it; EventSettings() turns events off
+  std::optional<EventSettings> events = {};  // unset fields stay unchanged; EventSettings() turns events off
   // For the next two, 0 restores the broker's default. In a QueueInfo, they are unset if there is no limit.
   std::optional<uint64_t> max_stored_bytes = {};     // enqueues fail above this QueueInfo::stored_bytes
   std::optional<absl::Duration> max_retention = {};  // caps the retention of completed and cancelled tasks
+  // For an update: the settings that follow the broker again, unless they are also set above. For instance
+  // "run_timeout", "retry_policy.jitter", "events.include_result" or "group_weights.acme".
+  std::vector<std::string> reset = {};
 };
 
 // All of a queue, or those of its tasks that are of one type, group or FIFO key: set one at most, and not to nothing.
@@ -147,7 +150,7 @@ class QueueClient {
   // For what is enqueued, fails or ends from now on.
   virtual absl::StatusOr<QueueInfo> Update(const std::string& name, const QueueSettings& settings) = 0;
   // Creates the queue, or changes the settings that are given. Idempotent, also when many processes call it at once.
-  absl::StatusOr<QueueInfo> Upsert(const std::string& name, const QueueSettings& settings = {});
+  virtual absl::StatusOr<QueueInfo> Upsert(const std::string& name, const QueueSettings& settings = {});
   virtual absl::StatusOr<QueueInfo> Get(const std::string& name) = 0;
   // All of them, in the order of their names.
   virtual absl::StatusOr<std::vector<QueueInfo>> List() = 0;
@@ -162,8 +165,8 @@ class QueueClient {
   // Deletes all that waits, and answers how much that was; none of it starts afterwards. What runs or is finished
   // stays.
   virtual absl::StatusOr<uint64_t> Purge(const std::string& name) = 0;
-  // FailedPrecondition: tasks of it run; or, without `force`, some wait or are dead. NotFound also when the first call
-  // was heard and its answer got lost.
+  // FailedPrecondition: it has running tasks, is another queue's dead-letter queue, or has waiting or dead tasks and
+  // `force` is not set. NotFound also if the first call succeeded and its response was lost.
   virtual absl::Status Delete(const std::string& name, bool force = false) = 0;
 
   // A page of the keys that a task holds; it may be short, even empty, and not the last.

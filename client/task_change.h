@@ -29,7 +29,7 @@ struct TaskChange {
   std::optional<std::string> queue = {};  // it moves there
   std::optional<std::string> payload = {};
   std::optional<std::string> content_type = {};
-  std::optional<std::map<std::string, std::string>> headers = {};  // in place of all
+  std::optional<std::map<std::string, std::string>> headers = {};  // merged; an empty map removes all
   std::optional<std::vector<std::string>> tags = {};               // in place of all
   std::optional<int> priority = {};
   std::optional<absl::Time> run_time = {};           // past: now
@@ -38,17 +38,17 @@ struct TaskChange {
   std::optional<absl::Duration> start_within = {};   // 0: no such limit; ends its expire_time
   std::optional<absl::Duration> life_timeout = {};   // 0: none
   std::optional<absl::Duration> run_timeout = {};    // 0: the queue's
-  std::optional<TaskRetryPolicy> retry_policy = {};  // in place of the whole policy
+  std::optional<TaskRetryPolicy> retry_policy = {};  // unset fields stay unchanged; an empty one resets all
   std::optional<absl::Duration> result_retention = {};
   std::optional<bool> keep_input = {};
   std::optional<std::string> group = {};  // empty: none
   std::optional<uint32_t> cost = {};
-  std::optional<std::map<std::string, std::string>> worker_labels = {};  // in place of all; empty: any worker
+  std::optional<std::map<std::string, std::string>> worker_labels = {};  // merged; empty: any worker
 
   // Only if it is this revision (TaskInfo::revision); absent: whatever it is.
   std::optional<uint32_t> revision = {};
 
-  std::optional<std::map<std::string, uint64_t>> named_costs = {};  // replaces all units
+  std::optional<std::map<std::string, uint64_t>> named_costs = {};  // merged; an empty map removes all
 };
 
 struct ChangedTask {

@@ -9,6 +9,7 @@
 #include "client/proto_time.h"
 #include "client/workflow_spec.h"
 #include "common/names.h"
+#include "common/spec_update.h"
 #include "common/status.h"
 #include "common/status_details.h"
 #include "common/units.h"
@@ -425,6 +426,26 @@ std::vector<std::string> ApplyChange(const TaskChange& change, NewTask* task) {
     SetPolicy(*change.retry_policy, &options);
   }
   return fields;
+}
+
+absl::Status MergeChange(TaskChange change, NewTask* task) {
+  const EnqueueOptions& options = task->options;
+  const auto keep_others = [](const auto& stored, auto* given) {
+    if (*given && !(*given)->empty()) (*given)->insert(stored.begin(), stored.end());
+  };
+  keep_others(options.headers, &change.headers);
+  keep_others(options.worker_labels, &change.worker_labels);
+  keep_others(options.named_costs, &change.named_costs);
+  v1::RetryPolicy given;
+  RETURN_IF_ERROR(FillRetryPolicy(change.retry_policy.value_or(TaskRetryPolicy()), &given));
+  if (given.ByteSizeLong() != 0) {
+    v1::RetryPolicy policy;
+    RETURN_IF_ERROR(FillPolicy(options, &policy));
+    spec_update::MergeRetryPolicy(given, &policy);
+    change.retry_policy = ToRetryPolicy(policy);
+  }
+  ApplyChange(change, task);
+  return absl::OkStatus();
 }
 
 absl::Status FillUpdate(TaskId id, const TaskChange& change, v1::UpdateTaskRequest* request) {

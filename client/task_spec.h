@@ -41,6 +41,8 @@ TaskRetryPolicy ToRetryPolicy(const v1::RetryPolicy& policy);
 
 // Makes the task what the change says. Returns the API's names of the fields that it names.
 std::vector<std::string> ApplyChange(const TaskChange& change, NewTask* task);
+// As ApplyChange, but merges maps and the retry policy as the broker does.
+absl::Status MergeChange(TaskChange change, NewTask* task);
 // InvalidArgument names the field.
 absl::Status FillUpdate(TaskId id, const TaskChange& change, v1::UpdateTaskRequest* request);
 

@@ -3,8 +3,6 @@
 #include <tuple>
 #include <utility>
 
-#include "client/messages.h"
-#include "client/nested_settings.h"
 #include "client/queues.h"
 #include "client/reset_settings.h"
 #include "client/schedules.h"
@@ -67,13 +65,7 @@ absl::StatusOr<ScheduleInfo> ScheduleClient::Upsert(const NewSchedule& schedule)
 }
 
 absl::StatusOr<QueueInfo> QueueClient::Upsert(const std::string& name, const QueueSettings& settings) {
-  ASSIGN_OR_RETURN(const v1::UpdateQueueRequest request, ToRequest(name, settings));
-  const bool has_settings = !request.update_mask().paths().empty();
-  const auto update = [&]() -> absl::StatusOr<QueueInfo> {
-    ASSIGN_OR_RETURN(const QueueSettings merged, KeepUnsetEventFields(*this, name, settings));
-    return has_settings ? Update(name, merged) : Get(name);
-  };
-  return UpdateOrCreate(update, [&] { return Create(name, settings); });
+  return UpdateOrCreate([&] { return Update(name, settings); }, [&] { return Create(name, settings); });
 }
 
 absl::StatusOr<ThrottleInfo> ThrottleClient::Upsert(const NewThrottle& throttle) {

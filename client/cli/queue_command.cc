@@ -10,6 +10,7 @@
 #include "client/cli/deletion.h"
 #include "client/cli/estimate_text.h"
 #include "client/cli/queue_kinds.h"
+#include "client/cli/queue_resets.h"
 #include "client/cli/selection.h"
 #include "client/cli/status_screen.h"
 #include "client/cli/task_fields.h"
@@ -86,7 +87,7 @@ void AddSettingFields(CLI::App& command, v1::UpdateQueueRequest* out) {
     given->add_paths("group_weights");
   };
   AddTexts(command, "--group-weight", set_weight, "GROUP=WEIGHT",
-           "Set a group's share of worker time; other groups have weight 1 (repeatable)")
+           "Set a group's share of worker time; a group without a weight has 1 (repeatable)")
       ->check([](const std::string& text) {
         const auto weight = ToWeight(text);
         if (!weight) return "'" + text + "' is invalid; expected GROUP=WEIGHT";
@@ -221,6 +222,7 @@ std::string RenderQueue(CommandContext& context, const v1::Queue& queue) {
     facts.Add("", "completed and cancelled tasks are kept for at most " +
                       penstock::FormatDuration(FromProto(settings.max_retention())));
   }
+  facts.Add("chosen", ChosenSettingsText(queue));
   return facts.text;
 }
 
@@ -275,26 +277,13 @@ absl::Status CreateQueue(CommandContext& context, const v1::UpdateQueueRequest& 
 
 absl::Status UpdateQueue(CommandContext& context, const v1::UpdateQueueRequest& given) {
   v1::UpdateQueueRequest request = given;
-  v1::QueueSettings* const settings = request.mutable_queue()->mutable_settings();
-  if (settings->has_retry_policy() || settings->has_events()) {
-    // Each of these is replaced as a whole, so what was not given comes from the queue.
-    ASSIGN_OR_RETURN(v1::Queue queue, GetQueue(context, given.queue().name()));
-    const bool turns_events_off =
-        settings->events().queue().empty() &&
-        google::protobuf::util::FieldMaskUtil::IsPathInFieldMask("events.queue", given.update_mask());
-    if (turns_events_off) queue.mutable_settings()->clear_events();
-    Overlay(*settings, given.update_mask(), queue.mutable_settings());
-    if (settings->has_retry_policy()) *settings->mutable_retry_policy() = queue.settings().retry_policy();
-    if (settings->has_events()) *settings->mutable_events() = queue.settings().events();
-  }
-  *request.mutable_update_mask() = WholeFields(given.update_mask(), "settings.");
+  ASSIGN_OR_RETURN(*request.mutable_update_mask(), SettingsMaskOf(given));
   if (request.update_mask().paths().empty()) {
     return absl::InvalidArgumentError("nothing to update; specify a setting, for example --run-timeout 5m");
   }
   ASSIGN_OR_RETURN(const v1::UpdateQueueResponse response, Call(context, &AdminStub::UpdateQueue, request));
   for (const v1::Warning& warning : response.queue().warnings()) {
-    const bool caused = (warning.code() == "reset-group-weights" && !settings->group_weights().empty()) ||
-                        (warning.code() == "uncounted-backlog" && settings->max_waiting_bytes() != 0);
+    const bool caused = warning.code() == "uncounted-backlog" && given.queue().settings().max_waiting_bytes() != 0;
     if (caused) context.Note(fmt::format("{} [warning {}]", Printable(warning.message()), warning.code()));
   }
   return PrintQueue(context, response.queue());
@@ -421,6 +410,13 @@ absl::StatusOr<int> DeleteQueue(CommandContext& context, const RemoveArguments& 
   const std::string& name = arguments.queue;
   ASSIGN_OR_RETURN(const v1::Queue queue, GetQueue(context, name));
   const v1::QueueStats& stats = queue.stats();
+  if (!queue.dead_letter_sources().empty()) {
+    const std::string reason = fmt::format(
+        "queue {0} is the dead-letter queue of {1}; first run `penstock queue update {1} --reset dead-letter-queue`",
+        name, queue.dead_letter_sources(0));
+    if (!arguments.dry_run) return absl::FailedPreconditionError(reason);
+    context.Note(reason);
+  }
   const std::string tasks = fmt::format("{} and {}", WaitingTasks(stats), CountOf(stats.dead(), "dead task"));
   const bool empty = stats.available() + stats.scheduled() + stats.retryable() + stats.blocked() + stats.dead() == 0;
   if (const std::string& events = queue.settings().events().queue(); !events.empty()) {
@@ -496,9 +492,11 @@ void AddQueueCommands(const CommandGroup& root) {
                 CreateQueue);
   AddSettingFields(create, &created);
 
-  auto [update, updated] = group.Add("update", "Update a queue's settings for future tasks",
-                                     "penstock queue update mail --result-retention 7d", UpdateQueue);
+  auto [update, updated] = group.Add(
+      "update", "Update a queue's settings for future tasks",
+      "penstock queue update mail --result-retention 7d\npenstock queue update mail --reset run-timeout", UpdateQueue);
   AddSettingFields(update, &updated);
+  AddResetOption(update, &updated);
 
   const auto pause =
       group.AddForEach("pause", "Stop dispatching tasks; enqueues are still accepted and running tasks continue",

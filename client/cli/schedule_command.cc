@@ -8,6 +8,7 @@
 #include "client/proto_time.h"
 #include "client/task_spec.h"
 #include "common/cron_steps.h"
+#include "common/spec_update.h"
 #include "common/time_zone.h"
 #include "common/units.h"
 #include "fmt/format.h"
@@ -253,7 +254,8 @@ absl::Status Change(CommandContext& context, const ScheduleUpdate& arguments, v1
     return absl::InvalidArgumentError("use either --payload or --file, not both");
   }
   const v1::TaskSpec& spec = arguments.spec;
-  if (spec.ByteSizeLong() == 0 && arguments.given.paths().empty() && arguments.file.empty()) return absl::OkStatus();
+  ASSIGN_OR_RETURN(const google::protobuf::FieldMask mask, UpdateMaskOf(arguments));
+  if (spec.ByteSizeLong() == 0 && mask.paths().empty() && arguments.file.empty()) return absl::OkStatus();
   // Without a name it stays where it is.
   if (!spec.queue().empty()) task->set_queue(spec.queue());
   if (!spec.type().empty()) {
@@ -265,7 +267,7 @@ absl::Status Change(CommandContext& context, const ScheduleUpdate& arguments, v1
     task->mutable_unique_key()->clear_window();
     task->mutable_unique_key()->clear_scope();
   }
-  Overlay(spec, arguments.given, task);
+  spec_update::Apply(spec, mask, task);
   RETURN_IF_ERROR(ReadPayload(context, arguments.file, task->mutable_payload()));
   if (task->has_workflow()) {
     task->clear_type();
@@ -382,6 +384,7 @@ void AddScheduleCommands(const CommandGroup& root) {
           "sets them");
   AddPayloadFields(update, FieldsOf::kTask, &updated);
   AddTaskFields(update, FieldsOf::kNewTask, &updated);
+  AddClearOption(update, &updated)->excludes("--workflow");
 
   const auto add_steering = [&](const std::string& verb, const std::string& help, auto method, auto say) {
     group.AddForEach(verb, help, fmt::format("penstock schedule {} nightly", verb), "SCHEDULE",

@@ -32,7 +32,7 @@ absl::StatusOr<v1::UpdateTaskRequest> MakeUpdate(CommandContext& context, const 
   }
   v1::UpdateTaskRequest request = arguments.request;
   v1::TaskSpec& spec = *request.mutable_spec();
-  google::protobuf::FieldMask given = arguments.given;
+  ASSIGN_OR_RETURN(google::protobuf::FieldMask given, UpdateMaskOf(arguments));
   // Checked as a new task's: what is not changed has a value that is right.
   NewTask task = ToNewTask(arguments.spec);
   task.type = "type";
@@ -44,7 +44,7 @@ absl::StatusOr<v1::UpdateTaskRequest> MakeUpdate(CommandContext& context, const 
   if (!arguments.Has("queue")) spec.clear_queue();
   if (given.paths().empty())
     return absl::InvalidArgumentError("nothing to update; specify a field, for example --priority 9");
-  *request.mutable_update_mask() = WholeFields(given);
+  *request.mutable_update_mask() = given;
   return request;
 }
 
@@ -76,15 +76,6 @@ absl::StatusOr<int> UpdateTasks(CommandContext& context, const TaskUpdate& given
     v1::UpdateTaskRequest request = model;
     request.set_task_id(id);
     RETURN_IF_ERROR(CheckUpdatedPayload(context, arguments, &request));
-    if (arguments.spec.has_retry_policy() && !arguments.Has("retry_policy")) {
-      // A retry policy is replaced as a whole: what was not given comes from the task, as long as that is what it was
-      // when it was looked at.
-      ASSIGN_OR_RETURN(v1::GetTaskResponse response, Call(context, &TaskStub::GetTask, id));
-      v1::TaskSpec& spec = *response.mutable_task()->mutable_spec();
-      Overlay(arguments.spec, arguments.given, &spec);
-      request.mutable_spec()->mutable_retry_policy()->Swap(spec.mutable_retry_policy());
-      if (!request.has_revision()) request.set_revision(response.task().revision());
-    }
     ASSIGN_OR_RETURN(const v1::UpdateTaskResponse response, Call(context, &TaskStub::UpdateTask, request));
     for (const v1::Warning& warning : response.warnings()) {
       context.Note(fmt::format("{} [warning {}]", warning.message(), warning.code()));
@@ -117,14 +108,7 @@ void AddTaskUpdateCommand(const CommandGroup& group) {
   AddPayloadFields(update, FieldsOf::kTask, &updated);
   AddTimeFields(update, FieldsOf::kTask, &updated, nullptr);
   AddTaskFields(update, FieldsOf::kTask, &updated);
-  // What the other options cannot say.
-  const auto clear = [given](int word) {
-    constexpr const char* kFields[] = {"headers",      "tags",        "worker_labels",
-                                       "retry_policy", "expire_time", "named_costs"};
-    given->add_paths(kFields[word]);
-  };
-  AddWords(update, "--clear", "headers|tags|worker-labels|retry-policy|expire-at|named-costs", clear,
-           "Remove this field or reset it to the queue's default (repeatable)");
+  AddClearOption(update, &updated);
   AddField(update, &updated.request, "--retry", "retry", "Update a dead task and run it again");
   AddField(update, &updated.request, "--revision NUMBER", "revision",
            "Update only if the task is still at this revision");

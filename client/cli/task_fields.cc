@@ -1,13 +1,16 @@
 #include "client/cli/task_fields.h"
 
 #include <cstdlib>
+#include <set>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "client/cli/arguments.h"
 #include "client/cli/cost_option.h"
 #include "client/proto_time.h"
 #include "common/input.h"
+#include "common/spec_update.h"
 #include "common/units.h"
 #include "fmt/format.h"
 
@@ -36,6 +39,7 @@ struct TaskField {
 };
 constexpr const char* kNewOnly = nullptr;
 constexpr const char* kRepeated = " (repeatable)";
+constexpr const char* kMerged = "; other keys are kept (repeatable)";
 constexpr const char* kInPlace = ", replacing all existing values (repeatable)";
 
 constexpr TaskField kTaskFields[] = {
@@ -72,15 +76,15 @@ constexpr TaskField kTaskFields[] = {
     TaskField{"--group GROUP", "group", "Assign the task to a group (tenant); groups share worker time by weight"}
         .ShownAs("group"),
     TaskField{"--cost", "cost", "Set the task's weight in throttles, or a named cost such as tokens=12000",
-              " (repeatable) [1]", "; named costs replace all existing ones (repeatable)"}
+              " (repeatable) [1]", "; other named costs are kept (repeatable)"}
         .ShownAs("cost"),
     {"--retention DURATION", "result_retention", "Keep the completed task and its result for this long",
      " [queue setting, 24h]"},
     TaskField{"--keep-input yes|no", "keep_input",
               "Keep the payload and headers after the task finishes, for searches and reruns", " [queue setting, no]"}
         .ShownAs("keep"),
-    {"--header KEY=VALUE", "headers", "Pass a header to the handler", kRepeated, kInPlace},
-    {"--worker-label KEY=VALUE", "worker_labels", "Run only on workers with this label", kRepeated, kInPlace},
+    {"--header KEY=VALUE", "headers", "Pass a header to the handler", kRepeated, kMerged},
+    {"--worker-label KEY=VALUE", "worker_labels", "Run only on workers with this label", kRepeated, kMerged},
     {"--tag TAG", "tags", "Tag the task for filtering", kRepeated, kInPlace},
     {"--content-type MIME", "content_type", "Set the payload's media type; JSON payloads are validated",
      " [application/octet-stream]"},
@@ -218,12 +222,52 @@ absl::Status ReadPayload(CommandContext& context, const std::string& file, std::
   return absl::InvalidArgumentError(fmt::format("--file: cannot read {}: {}", file, reason));
 }
 
-google::protobuf::FieldMask WholeFields(const google::protobuf::FieldMask& given, const std::string& prefix) {
-  google::protobuf::FieldMask fields;
-  for (const std::string& path : given.paths()) fields.add_paths(prefix + path.substr(0, path.find('.')));
-  google::protobuf::FieldMask once;
-  google::protobuf::util::FieldMaskUtil::ToCanonicalForm(fields, &once);
-  return once;
+void Overlay(const v1::TaskSpec& from, const google::protobuf::FieldMask& given, v1::TaskSpec* out) {
+  for (const std::string& path : given.paths()) {
+    if (spec_update::IsMap(path)) out->GetReflection()->ClearField(out, out->GetDescriptor()->FindFieldByName(path));
+  }
+  spec_update::Apply(from, given, out);
+}
+
+CLI::Option* AddClearOption(CLI::App& command, TaskArguments* out) {
+  static constexpr char kWords[] = "headers|tags|worker-labels|retry-policy|expire-at|named-costs";
+  // Empty if the text is invalid.
+  const auto path_of = [](const std::string& text) -> std::string {
+    const std::string word = absl::AsciiStrToLower(std::string(spec_update::FieldOfPath(text)));
+    const std::string key = text.substr(word.size());
+    const std::string field = word == "expire-at" ? "expire_time" : absl::StrReplaceAll(word, {{"-", "_"}});
+    const std::set<std::string> words = absl::StrSplit(kWords, '|');
+    const bool valid = words.contains(word) && (key.empty() || (key.size() > 1 && spec_update::IsMap(field)));
+    return valid ? field + key : "";
+  };
+  return AddTexts(
+             command, "--clear", [=](const std::string& text) { out->cleared.push_back(path_of(text)); }, kWords,
+             "Remove this field or reset it to the queue's default; headers.KEY, worker-labels.KEY and "
+             "named-costs.UNIT remove one entry (repeatable)")
+      ->check([=](const std::string& text) {
+        return path_of(text).empty() ? fmt::format("'{}' is invalid; expected one of {}", text, kWords) : "";
+      });
+}
+
+absl::StatusOr<google::protobuf::FieldMask> UpdateMaskOf(const TaskArguments& arguments) {
+  std::set<std::string> paths(arguments.given.paths().begin(), arguments.given.paths().end());
+  for (const std::string& path : arguments.cleared) {
+    if (spec_update::IsMap(path) && arguments.Has(path.c_str())) {
+      return absl::InvalidArgumentError(
+          fmt::format("cannot clear all {0} and add some in one update; remove single ones with --clear {0}.KEY",
+                      absl::StrReplaceAll(path, {{"_", "-"}})));
+    }
+    if (path != "retry_policy" || !arguments.spec.has_retry_policy()) {
+      paths.insert(path);
+      continue;
+    }
+    for (const TaskField& field : kTaskFields) {
+      if (spec_update::FieldOfPath(field.field) == path) paths.insert(field.field);
+    }
+  }
+  google::protobuf::FieldMask mask;
+  mask.mutable_paths()->Assign(paths.begin(), paths.end());
+  return mask;
 }
 
 }  // namespace penstock::cli

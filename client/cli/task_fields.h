@@ -5,9 +5,11 @@
 
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "CLI/CLI.hpp"
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "client/cli/context.h"
 #include "client/cli/output.h"
@@ -25,6 +27,7 @@ struct TaskArguments {
   v1::TaskSpec spec;
   google::protobuf::FieldMask given;  // the fields of `spec` that options have set
   std::string file;                   // instead of the payload
+  std::vector<std::string> cleared;   // paths
 
   bool Has(const char* field) const { return google::protobuf::util::FieldMaskUtil::IsPathInFieldMask(field, given); }
   bool HasPayload() const { return Has("payload") || !file.empty(); }
@@ -57,20 +60,13 @@ void ShowTaskFields(const v1::TaskSpec& spec, Facts* out);
 // Puts what a file has, or standard input (-), into `payload`; nothing without a name.
 absl::Status ReadPayload(CommandContext& context, const std::string& file, std::string* payload);
 
-// For what the API replaces as a whole: sets the `given` fields of `from`, a TaskSpec or a queue's settings, in `out`,
-// and leaves the others.
-template <class Message>
-void Overlay(const Message& from, const google::protobuf::FieldMask& given, Message* out) {
-  // It counted with an exponential backoff.
-  if (from.retry_policy().backoff() > v1::BACKOFF_EXPONENTIAL) out->mutable_retry_policy()->clear_multiplier();
-  google::protobuf::util::FieldMaskUtil::MergeOptions replace;
-  replace.set_replace_message_fields(true);
-  replace.set_replace_repeated_fields(true);
-  google::protobuf::util::FieldMaskUtil::MergeMessageTo(from, given, replace, out);
-}
-// The fields that are given at least in part, each once: with the prefix "settings.", "settings.retry_policy" for
-// "retry_policy.jitter".
-google::protobuf::FieldMask WholeFields(const google::protobuf::FieldMask& given, const std::string& prefix = "");
+// Replaces the `given` fields of `out` with those of `from`.
+void Overlay(const v1::TaskSpec& from, const google::protobuf::FieldMask& given, v1::TaskSpec* out);
+
+// The option --clear of an update.
+CLI::Option* AddClearOption(CLI::App& command, TaskArguments* out);
+// The paths of all options and of --clear, each once. InvalidArgument if they both clear a map and add to it.
+absl::StatusOr<google::protobuf::FieldMask> UpdateMaskOf(const TaskArguments& arguments);
 
 }  // namespace penstock::cli
 

@@ -374,9 +374,8 @@ TEST_F(CommandsTest, AnUpdateKeepsTheRestOfTheRetryPolicy) {
   EXPECT_THAT(
       Calls(),
       Contains(
-          "UpdateQueue queue { name: \"mail\" settings { retry_policy { max_attempts: 3 initial_backoff { seconds: 1 } "
-          "multiplier: 2 max_backoff { seconds: 3600 } jitter: 1 } } } update_mask { paths: \"settings.retry_policy\" "
-          "}"));
+          "UpdateQueue queue { name: \"mail\" settings { retry_policy { max_attempts: 3 } } } update_mask { paths: "
+          "\"settings.retry_policy.max_attempts\" }"));
   const Ran nothing = Run({"queue", "update", "mail"});
   EXPECT_EQ(nothing.code, 2);
   EXPECT_THAT(nothing.err, HasSubstr("nothing to update"));
@@ -730,31 +729,11 @@ TEST_F(CommandsTest, AnUpdateOfATaskSendsWhatWasGivenAndNoMore) {
 }
 
 TEST_F(CommandsTest, AnUpdateOfATaskKeepsTheRestOfItsRetryPolicy) {
-  for (v1::Task& task : broker.tasks) {
-    if (task.task_id() != kScheduled) continue;
-    task.set_revision(4);
-    v1::RetryPolicy& policy = *task.mutable_spec()->mutable_retry_policy();
-    policy.set_max_attempts(5);
-    policy.mutable_initial_backoff()->set_seconds(7);
-    policy.set_multiplier(3);
-    policy.set_jitter(0.5);
-  }
-  const auto sent = [](const std::string& policy, const std::string& more) {
-    return "UpdateTask task_id: \"0000000004003\" spec { retry_policy { " + policy +
-           " } } update_mask { paths: \"retry_policy\" }" + more;
-  };
-  EXPECT_EQ(Run({"task", "update", kScheduled, "--max-attempts", "50", "--initial-backoff", "500ms"}).code, 0);
-  EXPECT_THAT(Calls(),
-              ElementsAre("GetTask task_id: \"0000000004003\"",
-                          sent("max_attempts: 50 initial_backoff { nanos: 500000000 } multiplier: 3 jitter: 0.5",
-                               " revision: 4")));
-  EXPECT_EQ(Run({"task", "update", kScheduled, "--backoff", "linear", "--revision", "3"}).code, 0);
-  EXPECT_EQ(Calls().back(),
-            sent("max_attempts: 5 initial_backoff { seconds: 7 } jitter: 0.5 backoff: BACKOFF_LINEAR", " revision: 3"));
-  const size_t calls = Calls().size();
+  EXPECT_EQ(Run({"task", "update", kScheduled, "--max-attempts", "50"}).code, 0);
+  EXPECT_THAT(Calls(), ElementsAre("UpdateTask task_id: \"0000000004003\" spec { retry_policy { max_attempts: 50 } } "
+                                   "update_mask { paths: \"retry_policy.max_attempts\" }"));
   EXPECT_EQ(Run({"task", "update", kScheduled, "--max-attempts", "50", "--clear", "retry-policy"}).code, 0);
-  EXPECT_EQ(Calls().size(), calls + 1) << "nothing is to be kept";
-  EXPECT_EQ(Calls().back(), sent("max_attempts: 50", ""));
+  EXPECT_THAT(Calls().back(), HasSubstr("paths: \"retry_policy.jitter\" paths: \"retry_policy.max_attempts\""));
 }
 
 TEST_F(CommandsTest, WrongUpdatesOfTasksSayWhatWouldBeRight) {
@@ -797,13 +776,6 @@ TEST_F(CommandsTest, EnqueueTakesOneWayToExpire) {
   }
   EXPECT_EQ(Run({"enqueue", "q", "t", "--backoff", "linear", "--multiplier", "3"}).code, 2);
   EXPECT_EQ(Run({"enqueue", "q", "t", "--backoff", "slowly"}).code, 2);
-}
-
-TEST_F(CommandsTest, QueueSettingsReplaceThePolicyAsAWhole) {
-  EXPECT_EQ(Run({"queue", "update", "mail", "--backoff", "linear", "--cancelled-retention", "1h"}).code, 0);
-  EXPECT_THAT(Calls(), Contains(HasSubstr("initial_backoff { seconds: 1 } max_backoff { seconds: 3600 } jitter: "
-                                          "1 backoff: BACKOFF_LINEAR }")));
-  EXPECT_THAT(Calls(), Contains(HasSubstr("cancelled_retention { seconds: 3600 }")));
 }
 
 TEST_F(CommandsTest, CheckpointsArePrinted) {

@@ -179,6 +179,24 @@ TEST(FakeClientTest, QueuesKeepTheirSettingsAndCountWhatTheyHave) {
   EXPECT_TRUE(absl::IsNotFound(client.Queues().Get("mail").status()));
 }
 
+TEST(FakeClientTest, AQueueUpdateMergesAndResets) {
+  FakeClient client;
+  QueueSettings settings;
+  settings.run_timeout = absl::Seconds(5);
+  settings.group_weights = std::map<std::string, double>{{"a.b", 2.0}, {"c", 3.0}};
+  settings.events = EventSettings{.queue = "events", .include_result = true};
+  ASSERT_TRUE(client.Queues().Upsert("mail", settings).ok());
+  QueueSettings change;
+  change.group_weights = std::map<std::string, double>{{"d", 4.0}};
+  change.reset = {"run_timeout", "group_weights.a.b", "events.include_result"};
+  settings = client.Queues().Update("mail", change).value().settings;
+  EXPECT_EQ(settings.run_timeout, absl::Minutes(30));
+  EXPECT_EQ(settings.group_weights, (std::map<std::string, double>{{"c", 3.0}, {"d", 4.0}}));
+  EXPECT_EQ(settings.events.value().queue, "events");
+  EXPECT_FALSE(settings.events.value().include_result);
+  EXPECT_TRUE(absl::IsInvalidArgument(client.Queues().Update("mail", {.reset = {"colour"}}).status()));
+}
+
 TEST(FakeClientTest, AQueueThatDrainsTakesNoTasks) {
   FakeClient client;
   const TaskId task = client.Enqueue("reports", "a", "").value();
@@ -314,7 +332,7 @@ TEST(FakeClientTest, ChangesAreSeenInWhatWasEnqueued) {
   EXPECT_EQ(options.life_timeout, absl::Hours(2));
   EXPECT_EQ(options.max_attempts, 3);
   EXPECT_EQ(options.backoff, BackoffKind::kFixed);
-  EXPECT_EQ(options.initial_backoff, absl::ZeroDuration());  // a policy is replaced as a whole
+  EXPECT_EQ(options.initial_backoff, absl::Seconds(7));
   EXPECT_TRUE(options.worker_labels.empty());
 
   EXPECT_EQ(client.UpdateTask(id, change).status().code(), absl::StatusCode::kAborted);
