@@ -59,7 +59,6 @@ bothWays('a queue is paused, resumed, drained, changed, filled, purged and delet
   };
   delete expected.maxWaiting;
   assert.deepEqual((await queue()).settings, expected);
-  await broker.call('AdminService/DeleteQueue', { name: 'exhausted' });
 
   await act('Purge', { says: '4 tasks will be deleted', typed: name });
   await broker.has(name, { available: 0, scheduled: 0 });
@@ -68,6 +67,7 @@ bothWays('a queue is paused, resumed, drained, changed, filled, purged and delet
   assert.equal((await queue()).draining, true);
   await act('Delete', { says: '1 task will be deleted', typed: name });
   await assert.rejects(queue(), /not_found/);
+  await broker.call('AdminService/DeleteQueue', { name: 'exhausted' });
 });
 
 bothWays('the lease of a crashed pull worker is ended', async (broker, tab, act) => {

@@ -18,19 +18,19 @@ function eventSettings({ events = {} }: QueueSettings): Setting[] {
   const all = 'completed,cancelled,dead';
   return [
     {
-      ...{ name: 'events-queue', label: 'Event queue', path: 'events' },
+      ...{ name: 'events-queue', label: 'Event queue', path: 'events.queue' },
       initial: events.queue ?? '',
       required: false,
       write: (queue) => ({ events: { queue } }),
     },
     {
-      ...{ name: 'events-states', label: 'Event states', path: 'events', shown },
+      ...{ name: 'events-states', label: 'Event states', path: 'events.states', shown },
       choices: [all, 'completed,dead', 'cancelled,dead', 'completed,cancelled', 'completed', 'cancelled', 'dead'],
       initial: events.states?.map(stateOf).join(',') ?? all,
       write: (text) => ({ events: { states: (text.split(',') as State[]).map(toTaskState) } }),
     },
     {
-      ...{ name: 'events-result', label: 'Results in events', path: 'events', shown },
+      ...{ name: 'events-result', label: 'Results in events', path: 'events.includeResult', shown },
       choices: ['no', 'yes'],
       initial: events.includeResult ? 'yes' : 'no',
       write: (text) => ({ events: { includeResult: text === 'yes' } }),
@@ -51,13 +51,13 @@ function settingsOf(now: QueueSettings): Setting[] {
     write: (text) => ({ [path]: read(text) }),
   });
   const backoff = (name: string, label: string, field: 'initialBackoff' | 'maxBackoff'): Setting => ({
-    ...{ name, label, path: 'retryPolicy' },
+    ...{ name, label, path: `retryPolicy.${field}` },
     initial: shown(now.retryPolicy?.[field]),
     write: (text) => ({ retryPolicy: { [field]: read(text) } }),
   });
   return [
     {
-      ...{ name: 'max-attempts', label: 'Max attempts', path: 'retryPolicy' },
+      ...{ name: 'max-attempts', label: 'Max attempts', path: 'retryPolicy.maxAttempts' },
       initial: String(now.retryPolicy?.maxAttempts ?? ''),
       write: (text) => ({ retryPolicy: { maxAttempts: parseCount(text) } }),
     },
@@ -118,7 +118,7 @@ const workerSettings = ['retryPolicy', 'maxCrashes', 'runTimeout'];
 /** `sqsOnly` omits the settings that SQS consumers ignore or set through the redrive policy. */
 export function changeSettings({ name = '', settings: now = {} }: Queue, sqsOnly: boolean): Action {
   const fields = settingsOf(now)
-    .filter(({ path }) => !sqsOnly || !workerSettings.includes(path))
+    .filter(({ path }) => !sqsOnly || !workerSettings.some((setting) => path.startsWith(setting)))
     .map((field) => ({ required: !!field.initial, ...field }));
   return {
     offered: mayChange('administer', name),
@@ -130,17 +130,15 @@ export function changeSettings({ name = '', settings: now = {} }: Queue, sqsOnly
     async run({ values }) {
       const changes = requireChange(changed(fields, values));
       const touched = fields.filter((field) => field.name in changes);
-      // A retry policy is replaced as a whole, and only an exponential one may have a multiplier.
-      const { multiplier, ...policy } = now.retryPolicy ?? {};
-      const exponential = policy.backoff !== 'BACKOFF_LINEAR' && policy.backoff !== 'BACKOFF_FIXED';
-      let settings: QueueSettings = { retryPolicy: exponential ? { ...policy, multiplier } : policy };
+      let settings: QueueSettings = {};
       for (const field of touched) {
         const part = field.write(changes[field.name] ?? '');
-        if (part.events) part.events = { ...now.events, ...settings.events, ...part.events };
-        settings = { ...settings, ...part, retryPolicy: { ...settings.retryPolicy, ...part.retryPolicy } };
+        if (part.events) part.events = { ...settings.events, ...part.events };
+        if (part.retryPolicy) part.retryPolicy = { ...settings.retryPolicy, ...part.retryPolicy };
+        settings = { ...settings, ...part };
       }
-      if (!settings.events?.queue) delete settings.events;
-      const updateMask = [...new Set(touched.map(({ path }) => `settings.${path}`))].join(',');
+      if (changes['events-queue'] === '') delete settings.events;
+      const updateMask = touched.map(({ path }) => `settings.${path}`).join(',');
       await call('AdminService/UpdateQueue', { queue: { name, settings }, updateMask });
       return { text: `Updated the settings of ${name}.` };
     },
