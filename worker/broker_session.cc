@@ -13,7 +13,6 @@
 #include "common/status.h"
 #include "common/status_details.h"
 #include "common/text.h"
-#include "common/warnings/log.h"
 #include "fmt/format.h"
 #include "worker/frame_convert.h"
 
@@ -209,10 +208,6 @@ void BrokerSession::TakeWelcome(const v1::Welcome& welcome, std::vector<WorkerCo
   if (std::exchange(ever_welcomed_, true)) ++reconnects_;
   away_reasons_.clear();
   LogFor("worker").info("connected broker={} resumed={} lost={}", attempt_->broker(), welcome.resumed(), lost_count);
-  for (const v1::Warning& warning : welcome.warnings()) {
-    LogWarning("worker", warning.code(), warning.subject().empty() ? warning.queue() : warning.subject(),
-               warning.message());
-  }
   keeper_due_.Signal();
 }
 

@@ -502,7 +502,6 @@ struct SessionWelcome {
   Span lease = 0;
   std::vector<TaskId> lost_tasks;
   std::vector<TaskId> cancelled_tasks;
-  std::vector<WarningOfQueue> warnings = {};
 };
 
 // What a batch has for one stream; at most one a stream and batch.

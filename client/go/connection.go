@@ -247,7 +247,6 @@ func (w *Worker) take(response *pb.WorkResponse) {
 		w.connected = true
 		w.welcomes++
 		w.options.Logger.Info("penstock: connected", "broker", w.route.Turn().Address, "queues", w.options.Queues, "resumed", welcome.Resumed, "lost", len(cancels))
-		logBrokerWarnings(w.warnings, welcome.Warnings)
 	}
 	for _, delivery := range response.Deliveries {
 		_, cancels = w.core.OnDelivery(delivery, now, cancels)

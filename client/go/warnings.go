@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/warning"
 )
 
@@ -27,11 +26,5 @@ func IgnoreWarning(code string, subjects ...string) {
 func (t *Task) warn(code warning.Code, message string) {
 	if line := t.worker.warnings.Raise(code, t.Type, message, "task", t.ID); line != "" {
 		t.sendLog(time.Now(), line)
-	}
-}
-
-func logBrokerWarnings(log *warning.Log, warnings []*pb.Warning) {
-	for _, one := range warnings {
-		log.Raise(warning.Code(one.Code), orDefault(one.Subject, one.Queue), one.Message, "queue", one.Queue)
 	}
 }

@@ -135,24 +135,6 @@ func TestAnUpsertWarnsOnlyAboutSettingsThatItOmits(t *testing.T) {
 	}
 }
 
-func TestAWorkerLogsTheWarningsOfItsWelcome(t *testing.T) {
-	broker, book := penstocktest.Start(t), &logBook{}
-	must(broker.Client().Queues().Create(t.Context(), "mail", penstock.QueueSettings{}))(t)
-	run := func(schedule string) {
-		declared := penstock.NewSchedule{Name: schedule, Task: SendWelcome.With(Welcome{}), Times: penstock.ScheduleTimes{Cron: "@yearly"}}
-		must(broker.Client().Schedules().Upsert(t.Context(), declared))(t)
-		worker := penstock.NewWorker(penstock.WorkerOptions{Logger: book.logger()})
-		SendWelcome.Handle(worker, sendWelcome)
-		worker.Periodic(declared)
-		broker.Work(worker)
-		eventually(func() bool { return worker.Health().Connected })
-		worker.Stop()
-	}
-	run("old")
-	run("new")
-	book.expectWarnings(t, "undeclared-schedule")
-}
-
 func TestHeadersOfMiddlewareReachGraphStepsOrCauseAWarning(t *testing.T) {
 	broker, book, ctx := penstocktest.Start(t), &logBook{}, t.Context()
 	client := newSpoolClient(t, broker, penstock.ClientOptions{Logger: book.logger()})

@@ -5,7 +5,6 @@
 #include "absl/container/flat_hash_set.h"
 #include "broker/api/access/gate.h"
 #include "broker/api/fields.h"
-#include "broker/api/warnings/convert.h"
 #include "broker/api/workflows/permissions.h"
 #include "broker/api/workflows/validate.h"
 #include "common/ansi.h"
@@ -424,7 +423,6 @@ void ToProto(const SessionWelcome& welcome, const ApiLimits& limits, const std::
   out->set_max_log_bytes(limits.log);
   out->set_max_checkpoint_bytes(limits.checkpoint);
   out->set_max_message_bytes(limits.message);
-  for (const auto& [queue, warning] : welcome.warnings) ShowWarning(queue, warning, out->add_warnings());
 }
 
 }  // namespace penstock::broker

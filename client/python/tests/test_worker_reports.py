@@ -125,17 +125,6 @@ def test_events_feed_a_hook_with_tasks_that_never_ran(worker: Worker, penstock_b
     assert (event.task_id, event.type, event.dead_reason) == (task, "unhandled", "expired")
 
 
-def test_a_worker_logs_the_warnings_of_its_welcome(penstock_broker: TestBroker, caplog: Log, monkeypatch: Any) -> None:
-    monkeypatch.setattr("penstock._session._PREDECESSOR_WAIT", PATIENCE)
-    for name in ("old", "new"):
-        worker = Worker(queues=["q"])
-        report = worker.task("report")(lambda: None)
-        report.periodic(name=name, interval=3600)
-        with worker:
-            report.enqueue().wait(PATIENCE)
-    assert warnings_in(caplog) == ["undeclared-schedule"]
-
-
 def test_a_worker_is_live_during_its_start_hooks(worker: Worker) -> None:
     states = [worker.health()]
     worker.task("t")(lambda: None)

@@ -29,7 +29,6 @@ const codes = [
   'stuck-step',
   'unawaited-step',
   'unconfirmed-outbox',
-  'undeclared-schedule',
   'unflushed-spool',
   'unknown-fields',
   'unordered-output',
@@ -75,16 +74,4 @@ export function warn(
   const line = `${message} [warning ${code}]`;
   sink.warn({ ...fields, warning: code }, line);
   return line;
-}
-
-/**
- * Logs the warnings of a response. A newer broker may send other codes.
- * @internal
- */
-export function relayWarnings(
-  warnings: readonly Record<'code' | 'queue' | 'subject' | 'message', string>[],
-  sink?: Sink,
-): void {
-  for (const { code, queue, subject, message } of warnings)
-    warn(code as WarningCode, subject || queue, message, sink, { queue });
 }

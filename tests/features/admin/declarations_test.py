@@ -17,7 +17,7 @@ class Worker:
         hello |= {"types": [{"type": name} for name in types], "declaredSchedules": {"names": schedules}}
         self.stream = case.enterContext(GrpcStream(case.b.channel, "Work", case.token))
         self.stream.say({"hello": hello | fields})
-        self.warnings = [(one["code"], one["subject"]) for one in next(self.stream)["welcome"].get("warnings", [])]
+        next(self.stream)  # the welcome
 
     def stop(self) -> None:
         self.stream.say({"frameNumber": 1, "goodbye": True})

@@ -33,7 +33,6 @@ from penstock._proto import worker_service_pb2 as pb
 from penstock._times import to_timedelta
 from penstock._transport.standard import Duplex
 from penstock._version import __version__
-from penstock._warnings import warn
 from penstock._worker_core import Cancel, Run, WorkerCore
 from penstock._workflows.transport import call_broker
 from penstock.errors import (
@@ -341,8 +340,6 @@ class Session:
         self._connection_lost = False
         self._away_reasons.clear()
         _log.info("connected broker=%s resumed=%s lost=%d", self._address, welcome.resumed, count)
-        for warning in welcome.warnings:
-            warn(warning.code, warning.subject, warning.message, _log.name)
         return cancels
 
     def _on_end(self, error: Error | None, forked: bool) -> float:

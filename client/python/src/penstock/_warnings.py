@@ -41,7 +41,6 @@ _CODES = (
     "renamed-step",
     "skipped-preload",
     "stuck-step",
-    "undeclared-schedule",
     "unflushed-spool",
     "unknown-fields",
     "unordered-output",

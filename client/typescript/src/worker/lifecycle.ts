@@ -11,7 +11,6 @@ import { SandboxPool } from '../sandbox/pool';
 import { StepConnection } from '../steps/connection';
 import { settlesWithin } from '../timers';
 import { version } from '../version';
-import { relayWarnings } from '../warnings';
 import { Claims, clockOrigin } from './claims';
 import { reportError, toError } from './error_report';
 import { Executor } from './executor';
@@ -272,7 +271,6 @@ export class Lifecycle {
         return this.post({ kind: 'pong' });
       case 'connected':
         runner.limits = message.limits;
-        relayWarnings(message.warnings, logger);
         this.scheduling ??= this.upsertSchedules().catch((error: unknown) => this.fail(error as PenstockError));
         if (this.connected) return;
         this.connected = true;

@@ -1,7 +1,7 @@
 // What the main thread and the thread that talks to the broker tell each other.
 import type { EnqueueMiddleware } from '../enqueue_middleware';
 import type { ErrorCode } from '../errors';
-import type { HelloInit, OutputBatchResult, ReportCostRequestInit, Warning } from '../gen/messages';
+import type { HelloInit, OutputBatchResult, ReportCostRequestInit } from '../gen/messages';
 import type { OutputBatch } from '../output/sender';
 import type { Bounds } from '../rpc/pause';
 import type { Endpoint, TlsOptions } from '../rpc/endpoint';
@@ -99,7 +99,7 @@ export type ToMain =
   /** Tasks in the main thread's queue were taken back. */
   | { kind: 'takenBack' }
   | { kind: 'cancel'; index: number; reason: CancelReason }
-  | { kind: 'connected'; broker: string; limits: Limits; warnings: Warning[] }
+  | { kind: 'connected'; broker: string; limits: Limits }
   | { kind: 'disconnected' | 'rejected'; broker: string; reason: string }
   | { kind: 'notice'; text: string; fields?: Record<string, unknown> }
   | { kind: 'draining' }

@@ -283,7 +283,7 @@ class Session {
     };
     const { resumed, lease, lostTaskIds, cancelledTaskIds } = welcome;
     cancels.push(...this.core.onWelcome(resumed, lease ?? 30_000, lostTaskIds, cancelledTaskIds, time));
-    this.tell({ kind: 'connected', broker: this.address, limits: this.core.limits, warnings: welcome.warnings });
+    this.tell({ kind: 'connected', broker: this.address, limits: this.core.limits });
   }
 
   private onRefusal(refusal: Refusal, cancels: Cancel[]): void {

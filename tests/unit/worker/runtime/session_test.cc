@@ -11,7 +11,6 @@
 
 #include "common/clock.h"
 #include "common/mutex.h"
-#include "common/warnings/log.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "tests/support/fake_worker_service.h"
@@ -87,18 +86,6 @@ TEST_F(SessionTest, HelloSaysWhoTheWorkerIsAndCreditFollowsTheWelcome) {
   EXPECT_EQ(hello.session_id(), "");
   EXPECT_GT(hello.pid(), 0);
   EXPECT_EQ(broker_.Next().credit(), 3);
-}
-
-TEST_F(SessionTest, LogsTheWarningsOfAWelcome) {
-  ResetWarningsForTest();
-  auto worker = MakeWorker(Options());
-  v1::Welcome welcome = MakeWelcome();
-  v1::Warning* const warning = welcome.add_warnings();
-  warning->set_code("future-code");
-  warning->set_subject("t");
-  broker_.Welcome(welcome);
-  broker_.Next();
-  EXPECT_FALSE(IsWarningDue("future-code", "t"));
 }
 
 TEST_F(SessionTest, RefusalForGoodIsToldInsteadOfConnectingAgain) {
