@@ -150,6 +150,16 @@ class Application(CeleryCase):
         self.await_runs("small")
         self.assertLess(self.runs().index("small"), 100)
 
+    def test_the_rest_of_a_chain_inherits_the_group(self):
+        self.serve()
+        first = shop.add.s(1, 1).set(headers={"penstock_group": "acme"})
+        own = shop.add.s(1).set(headers={"penstock_group": "own"})
+        last = (first | shop.add.s(1) | shop.add.s(1) | own).delay()
+        self.worker("solo")
+        self.assertEqual(self.value(last), 5)
+        groups = [self.get(self.task_of(result))["spec"].get("group") for result in (last.parent, last)]
+        self.assertEqual(groups, ["acme", "own"])
+
     @slow
     def test_due_countdowns_respect_the_prefetch_limit(self):
         self.serve()

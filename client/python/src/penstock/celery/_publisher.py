@@ -81,9 +81,19 @@ def _route(
                 "add the queue to task_queues in the sending application",
                 "not_found",
             )
+        envelope = _inherit_group(envelope, settings.group_header)
         for index, queue in enumerate(stored):
             spec = to_spec(envelope, queue, routes.max_priorities.get(queue), settings)
             _enqueue(http, pb.EnqueueRequest(request_id=f"{publish_id}.{index}", task=spec), timeout)
+
+
+def _inherit_group(envelope: Envelope, header: str) -> Envelope:
+    """Chains, chords and subtasks stay in the group of the running task that sends them."""
+    task = vars(_state)["get_current_worker_task"]()
+    if task is None or header in envelope.headers or (group := task.request.get(header)) is None:
+        return envelope
+    headers = {**envelope.headers, header: group}
+    return Envelope(envelope.body, envelope.content_type, envelope.content_encoding, headers, envelope.properties)
 
 
 def _enqueue(http: Http, request: pb.EnqueueRequest, timeout: float) -> None:
