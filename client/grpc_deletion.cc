@@ -1,9 +1,7 @@
 #include "client/grpc_deletion.h"
 
-#include "absl/strings/str_join.h"
 #include "client/lookup/keys.h"
 #include "common/random.h"
-#include "common/warnings/log.h"
 
 namespace penstock::grpc_deletion {
 namespace {
@@ -36,10 +34,6 @@ absl::StatusOr<DeleteTaskResult> Delete(GrpcCalls& calls, v1::DeleteTaskRequest 
   if (options.dry_run) return Preview(calls, request);
   request.set_request_id(RandomHexId());
   ASSIGN_OR_RETURN(const auto response, calls.Ask(&Stub::DeleteTask, request));
-  if (response.related().pending() + response.related().kept() > 0) {
-    LogWarning("client", "incomplete-deletion", request.queue() + request.task_id(),
-               absl::StrJoin(response.warnings(), "; "));
-  }
   return ToResult(response);
 }
 

@@ -546,7 +546,7 @@ void BrokerCore::Parts::Cancel(const CancelTaskCommand& command) {
       command.request != 0 && (has_steps || (lease != nullptr && lease->pulled)) && lifecycle.Unfinished(command.task);
   const auto cancelled = once ? flows::StoreOnce(env, {command.request, command.task.value()}, 0, cancel) : cancel();
   if (!cancelled.ok()) return context.ReplyTo(command.ticket, cancelled.status());
-  if (reply.warning.empty()) reply.warning = successor;
+  reply.warning = successor;
   if (context.state.FindLease(command.task) != nullptr) {
     reply.state = State::kRunning;
   } else if ((workflows.Tick() || once) && lifecycle.Unfinished(command.task)) {

@@ -4,11 +4,9 @@ import (
 	"context"
 	"crypto/rand"
 	"slices"
-	"strings"
 
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/shape"
-	"penstock.internal/penstock/internal/warning"
 )
 
 // A Deletion is the outcome of a deletion or its dry run. After a lost response, it counts only what the retry found.
@@ -65,11 +63,7 @@ func (c *Client) PreviewDeleteUnique(ctx context.Context, queue, uniqueKey strin
 
 func (c *Client) delete(ctx context.Context, request *pb.DeleteTaskRequest) (*Deletion, error) {
 	request.RequestId = rand.Text()
-	response, err := ask[pb.DeleteTaskResponse](ctx, c, "TaskService/DeleteTask", request)
-	if len(response.GetWarnings()) > 0 {
-		c.warnings.Raise(warning.IncompleteDeletion, orDefault(request.TaskId, request.Queue), strings.Join(response.Warnings, "; "))
-	}
-	return deletionOf(response, err)
+	return deletionOf(ask[pb.DeleteTaskResponse](ctx, c, "TaskService/DeleteTask", request))
 }
 
 func (c *Client) previewDelete(ctx context.Context, request *pb.PreviewDeleteTaskRequest) (*Deletion, error) {

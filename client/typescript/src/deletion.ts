@@ -4,13 +4,10 @@ import { taskServiceDeleteTask, taskServicePreviewDeleteTask, type DeleteTaskRes
 import type { Selector } from './lookup';
 import type { CallOptions, Calls } from './rpc/calls';
 import type { Deletion } from './task_types';
-import { warn } from './warnings';
 
 export async function deleteTasks(calls: Calls, selector: Selector, options: CallOptions): Promise<Deletion> {
   const response = await calls.ask(taskServiceDeleteTask, { ...selector, requestId: randomUUID() }, options);
   if ('taskId' in selector) response.deleted = 1; // A retry reports 0.
-  const subject = 'taskId' in selector ? selector.taskId : selector.queue;
-  if (response.warnings.length > 0) warn('incomplete-deletion', subject, response.warnings.join('; '));
   return toDeletion(response);
 }
 

@@ -16,7 +16,6 @@ const codes = [
   'failed-iterator',
   'fixed-cache-key',
   'implausible-duration',
-  'incomplete-deletion',
   'interrupted-step',
   'late-output',
   'late-step',

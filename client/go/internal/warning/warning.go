@@ -33,7 +33,6 @@ var (
 	FixedCacheKey       = define("fixed-cache-key")
 	IgnoredSuspension   = define("ignored-suspension")
 	ImplausibleDuration = define("implausible-duration")
-	IncompleteDeletion  = define("incomplete-deletion")
 	InexactError        = define("inexact-error")
 	InterruptedStep     = define("interrupted-step")
 	NativeTimer         = define("native-timer")

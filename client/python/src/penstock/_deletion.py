@@ -10,7 +10,6 @@ from penstock._lookup import Key, by_key
 from penstock._models import Deletion
 from penstock._operations import Operation
 from penstock._proto import task_service_pb2 as pb
-from penstock._warnings import warn
 
 _DELETE = Method("TaskService/DeleteTask", pb.DeleteTaskResponse)
 _PREVIEW = Method("TaskService/PreviewDeleteTask", pb.PreviewDeleteTaskResponse)
@@ -19,7 +18,7 @@ _PREVIEW = Method("TaskService/PreviewDeleteTask", pb.PreviewDeleteTaskResponse)
 def delete(task: str, dry_run: bool) -> Operation[Deletion]:
     def deleted(response: pb.DeleteTaskResponse) -> Deletion:
         response.deleted = 1  # a retry reports 0
-        return _report(task, response)
+        return read(Deletion, response)
 
     if dry_run:
         return Operation(_PREVIEW, pb.PreviewDeleteTaskRequest(task_id=task), _preview)
@@ -30,14 +29,8 @@ def delete_by_key(key: Key, dry_run: bool) -> Operation[Deletion]:
     if dry_run:
         return by_key(_PREVIEW, pb.PreviewDeleteTaskRequest(), key, _preview)
     request = pb.DeleteTaskRequest(request_id=uuid.uuid4().hex)
-    return by_key(_DELETE, request, key, lambda response: _report(key.queue, response))
+    return by_key(_DELETE, request, key, lambda response: read(Deletion, response))
 
 
 def _preview(response: pb.PreviewDeleteTaskResponse) -> Deletion:
     return read(Deletion, response.preview)
-
-
-def _report(subject: str, response: pb.DeleteTaskResponse) -> Deletion:
-    if response.warnings:
-        warn("incomplete-deletion", subject, "; ".join(response.warnings))
-    return read(Deletion, response)

@@ -29,7 +29,6 @@ _CODES = (
     "fixed-cache-key",
     "ignored-validator",
     "implausible-duration",
-    "incomplete-deletion",
     "inexact-error",
     "interrupted-step",
     "lossy-result",
