@@ -19,6 +19,8 @@ void CheckHeldKeys(ApiClient& client, const Handles& handles) {
     EXPECT_EQ(again.task, holder) << key;
     EXPECT_EQ(client.FindByKey("unique", key), holder) << key;
   }
+  const std::string other_group = "queue: 'unique' type: 'work' group: 'initech' unique_key { key: 'group' }";
+  EXPECT_FALSE(client.Submit(other_group).results.at(0).duplicate);
   for (const Handle lease : client.Poll("unique", "work")) client.Complete(lease, "new");
   for (const char* spec : {kKeptSpec, kGroupSpec}) EXPECT_FALSE(client.Submit(spec).results.at(0).duplicate) << spec;
 }
@@ -42,8 +44,12 @@ void RedriveUniqueTasks(ApiClient& client, const Handles& handles) {
     EXPECT_EQ(client.FindByKey(queue, "latest"), failed);
     EXPECT_EQ(client.FindByKey(queue, "stale"), handles.at(queue + ".newer").task);
     if (queue == "unique.dead") {
-      client.Call(RetryTaskCommand{Ticket(), failed});
+      const Reply reply = client.Call(DeadTasksCommand{Ticket(), DeadVerb::kRedrive, queue, ""});
+      EXPECT_EQ(std::get<DeadTasksReply>(reply.value).superseded, 1u);
     } else {
+      const Reply reply =
+          client.Call(MoveTaskCommand{Ticket(), handles.at(queue + ".stale").task, "unique.failed", ""});
+      EXPECT_EQ(std::get<MoveReply>(reply.value).skipped, Obsolete::kSuperseded);
       EXPECT_EQ(client.Get(failed).dead_letter_source(), queue);
       client.Call(MoveTaskCommand{Ticket(), failed, "unique.failed", ""});
     }
@@ -73,6 +79,7 @@ void ReadCachedReports(ApiClient& client) {
     return lookup.cached ? lookup.cached->result : "no result";
   };
   EXPECT_EQ(cached(kExplicitKeySpec), "old");
+  EXPECT_EQ(cached(WithTenant(kIgnoredHeaderSpec, "initech")), "no result");
   for (const char* spec : {kVarySpec, kDefaultKeySpec}) {
     EXPECT_EQ(cached(WithTenant(spec, "acme")), "old") << spec;
     EXPECT_EQ(cached(WithTenant(spec, "initech")), "no result") << spec;
