@@ -476,6 +476,7 @@ void Deliverer::Lend(Lane* lane, Session* session, SessionMessage& message, cons
   delivery.attempt = lease.attempt;
   delivery.max_attempts = extras.retry.max_attempts.value_or(queue.settings.retry_policy.max_attempts) +
                           (record != nullptr ? record->attempt_base() : 0);
+  added->expects_retry = delivery.attempt < delivery.max_attempts;
   delivery.create_time = lease.create_time;
   delivery.run_timeout = extras.run_timeout != 0 ? extras.run_timeout : queue.settings.run_timeout;
   if (extras.life_timeout != 0) {

@@ -151,6 +151,7 @@ struct Lease {
   // From the task's slot; read again after a recovery.
   bool details_known = false;
   bool has_unique_key = false;
+  bool expects_retry = false;  // its delivery was not a last attempt; false after a recovery
   Span result_retention = -1;  // -1: the queue's
   std::optional<bool> keep_input;
   bool pulled = false;     // it has pull::LeaseTerms

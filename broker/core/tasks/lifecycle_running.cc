@@ -143,7 +143,7 @@ void Lifecycle::Fail(Lease* lease, std::string_view worker, const ErrorText& err
   }
   const RetryDecision retry = DecideRetry(*lease, terms.refund, &record);
   if (retry.exhausted) {
-    dead_hooks_.NoteFinalFailure(*lease);
+    if (!lease->expects_retry) dead_hooks_.NoteFinalFailure(*lease);
     return Exhaust(lease, retry.task(), std::move(record));
   }
   const Span wait = retry_after ? *retry_after : BackoffAfter(retry.policy, lease->task, retry.failures);

@@ -77,6 +77,15 @@ TEST_F(DeadHookTest, ReceivesTheDeathsThatAWorkerCannotPredict) {
   EXPECT_EQ(Sent(), Causes{"interrupted"});
 }
 
+TEST_F(DeadHookTest, ReceivesATaskWhoseAttemptsWereLoweredWhileItRan) {
+  const TaskId task = Enqueue();
+  QueueCommand update{{}, QueueVerb::kUpdate, "q", {}};
+  update.settings.retry_policy = RetryPolicy{.max_attempts = 1};
+  Do(update);
+  Fail(task);
+  EXPECT_EQ(Sent(), Causes{"handler"});
+}
+
 TEST_F(DeadHookTest, TheNextWorkerReceivesATaskThatLostItsWorker) {
   Start(Enqueue(once_));
   driver_.Crash();
