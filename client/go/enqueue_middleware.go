@@ -3,12 +3,7 @@ package penstock
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
-
-	"google.golang.org/protobuf/proto"
-
-	"penstock.internal/penstock/internal/pb"
 )
 
 // An EnqueueFunc enqueues tasks and returns one result for each. The results of follow-up tasks are empty, because those
@@ -35,9 +30,6 @@ func enqueueThrough(ctx context.Context, middleware []EnqueueMiddleware, tasks [
 	copies := make([]NewTask, len(tasks)) // changes must not reach the caller's tasks
 	for i, task := range tasks {
 		task.Options = slices.Clone(task.Options)
-		if slices.ContainsFunc(task.Options, func(o TaskOption) bool { return o.field == "workflow" }) {
-			task.Options = append(task.Options, option(middlewareStart, func(*pb.TaskSpec) {}))
-		}
 		copies[i] = task
 	}
 	for _, wrap := range slices.Backward(middleware) {
@@ -51,28 +43,4 @@ func enqueueThrough(ctx context.Context, middleware []EnqueueMiddleware, tasks [
 		return nil, fmt.Errorf("penstock: enqueue middleware returned %d results for %d tasks; return one for each task", len(results), len(tasks))
 	}
 	return results, err
-}
-
-// middlewareStart is the field of an empty option that precedes what middleware adds to a graph.
-const middlewareStart = "middleware"
-
-// addStepHeaders gives headers to all steps of a graph that have no value for them.
-func addStepHeaders(graph *pb.Workflow, headers map[string]string) {
-	for _, step := range graph.GetSteps() {
-		if task := step.GetTask(); task != nil {
-			merged := maps.Clone(headers)
-			maps.Copy(merged, task.Headers)
-			task.Headers = merged
-			addStepHeaders(task.Workflow, headers)
-		}
-	}
-}
-
-// shareAddedHeaders passes the headers that middleware has set on a graph to its steps, which do the work.
-func shareAddedHeaders(spec *pb.TaskSpec, before map[string]string) {
-	added := maps.Clone(spec.Headers)
-	if maps.DeleteFunc(added, func(name, value string) bool { return before[name] == value }); len(added) > 0 {
-		spec.Workflow = proto.Clone(spec.Workflow).(*pb.Workflow) // the definition shares it
-		addStepHeaders(spec.Workflow, added)
-	}
 }

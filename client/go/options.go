@@ -210,14 +210,9 @@ func makeSpec(queue, taskType string, payload any, options []TaskOption) (*pb.Ta
 	if err := setPayload(spec, payload); err != nil {
 		return nil, err
 	}
-	var shares bool
-	var ownHeaders map[string]string
 	for _, option := range options {
 		if option.field == "queue" || option.field == "payload" || option.field == "revision" || option.field == "reset" {
 			return nil, invalid(option.field, "ToQueue, NewPayload, Reset and IfRevision apply only to Client.Update")
-		}
-		if option.field == middlewareStart {
-			shares, ownHeaders = true, maps.Clone(spec.Headers)
 		}
 		if option.set == nil {
 			return nil, invalid("options", "must not contain an empty TaskOption")
@@ -225,9 +220,6 @@ func makeSpec(queue, taskType string, payload any, options []TaskOption) (*pb.Ta
 		if err := option.set(spec); err != nil {
 			return nil, invalid(option.field, "%v", err)
 		}
-	}
-	if shares {
-		shareAddedHeaders(spec, ownHeaders)
 	}
 	return spec, nil
 }

@@ -154,8 +154,8 @@ func TestHeadersOfMiddlewareReachGraphStepsOrCauseAWarning(t *testing.T) {
 	flow.Add("refund", Refund.With(""), penstock.StepOptions{})
 	graph := penstock.DefineWorkflow[none, string]("orders", flow)
 	for _, tenant = range []string{"acme", "initech"} {
-		if got := must(graph.Fetch(ctx, client, none{}, penstock.Header("own", "!")))(t).Value; got != tenant {
-			t.Errorf("got %q, want %q", got, tenant)
+		if got := must(graph.Fetch(ctx, client, none{}, penstock.Header("own", "!")))(t).Value; got != tenant+"!" {
+			t.Errorf("got %q, want %q", got, tenant+"!")
 		}
 	}
 	must(client.Schedules().Upsert(ctx, penstock.NewSchedule{Name: "s", Task: Pack.With(""), Times: penstock.ScheduleTimes{Cron: "@yearly"}}))(t)

@@ -2,12 +2,10 @@
 
 #include <algorithm>
 #include <atomic>
-#include <iterator>
 #include <memory>
 #include <set>
 #include <utility>
 
-#include "client/workflow.h"
 #include "common/cache_headers.h"
 #include "common/mutex.h"
 #include "common/status.h"
@@ -79,19 +77,6 @@ auto CountApplicationHeaders(const Headers& headers) {
   return std::count_if(headers.begin(), headers.end(), IsApplicationHeader);
 }
 
-// A step's own values take precedence.
-void AddStepHeaders(const Headers& headers, NewTask& task) {
-  if (task.workflow == nullptr) return;
-  auto graph = std::make_shared<Workflow>(*task.workflow);  // the caller shares the original
-  for (WorkflowStep& step : graph->steps) {
-    if (auto* child = std::get_if<NewTask>(&step.action)) {
-      child->options.headers.insert(headers.begin(), headers.end());
-      AddStepHeaders(headers, *child);
-    }
-  }
-  task.workflow = std::move(graph);
-}
-
 }  // namespace
 
 absl::Status Apply(Chain chain, NewTask& task) {
@@ -106,11 +91,6 @@ absl::Status Apply(Chain chain, NewTask& task) {
   if (!Added().group.seen() && !had_group && !task.options.group.empty()) Added().group.MarkSeen();
   if (!Added().headers.seen() && CountApplicationHeaders(after) > CountApplicationHeaders(before)) {
     Added().headers.MarkSeen();
-  }
-  if (task.workflow != nullptr) {
-    Headers added;
-    std::set_difference(after.begin(), after.end(), before.begin(), before.end(), std::inserter(added, added.end()));
-    if (!added.empty()) AddStepHeaders(added, task);
   }
   return absl::OkStatus();
 }

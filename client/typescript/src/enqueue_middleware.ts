@@ -1,7 +1,6 @@
 import type { EnqueuedTask } from './client';
 import { withNumericCost } from './costs/check';
 import { invalidField, shown } from './errors';
-import { withStepHeaders } from './propagation/graphs';
 import { recordAdditions } from './propagation/losses';
 import type { NewTask } from './task_types';
 
@@ -23,7 +22,7 @@ export function enqueueThrough(
   if (middleware.length === 0) return enter(middleware, tasks, send);
   return enter(middleware, tasks.map(withNumericCost), (final) => {
     recordAdditions(tasks[0], final[0]);
-    return send(final.map((task, at) => withStepHeaders(tasks[at]!, task)));
+    return send(final);
   });
 }
 

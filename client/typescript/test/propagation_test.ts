@@ -119,7 +119,7 @@ test("a client's middleware reaches the steps of nested graphs, and a schedule w
   const [outer, inner] = [new Workflow('outer', { queue }), new Workflow('inner', { queue })];
   const output = outer.add('inner', inner.define({ output: inner.add('a', 'a') }));
   const task = await producer.enqueueWorkflow(outer, { output, headers: { own: '1' } });
-  assert.deepEqual(await task.result(), { tenant: 'acme' });
+  assert.deepEqual(await task.result(), { tenant: 'acme', own: '1' });
   const times = { interval: '1h' };
   await producer.schedules.create('explicit', { times, task: { queue, type: 'a', group: 'initech', ...ofInitech } });
   await producer.schedules.create('bare', { times, task: { queue, type: 'a' } });

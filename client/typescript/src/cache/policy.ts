@@ -25,7 +25,7 @@ export function toCachePolicy(policy: CachePolicy): CachePolicyInit {
   return init;
 }
 
-export function variedHeaders({ vary }: CachePolicy): readonly string[] | undefined {
+function variedHeaders({ vary }: CachePolicy): readonly string[] | undefined {
   if (vary === undefined) return undefined;
   const names: unknown = isRecord(vary) && 'headers' in vary ? vary.headers : vary;
   if (Array.isArray(names) && names.every((name) => typeof name === 'string')) return names;
