@@ -137,6 +137,13 @@ void CheckFamily(Context& context, const Census& census, TaskId id, const Census
   }
 }
 
+void CheckInheritance(Context& context, const Census& census, TaskId id, const CensusTask& task) {
+  const CensusTask* parent = census.Find(TaskId::Parse(task.identifiers.parent().task_id()).value_or(TaskId()));
+  if (parent == nullptr || parent->identifiers.tags().empty() || task.record.revision() != 0) return;
+  context.Expect(task.identifiers.tags_size() == 1, "inheritance", id, "it has neither its own tag nor its parent's");
+  if (task.identifiers.group() != parent->identifiers.group()) context.Count("tag inherited across groups");
+}
+
 void CheckCleanup(Context& context, TaskId id, const CensusTask& task) {
   if (task.journal.entry_owner() != 0) context.Count("large journal");
   const bool failing = task.record.ending() && static_cast<State>(task.journal.ending().state()) != State::kCompleted;
@@ -240,6 +247,7 @@ void CheckInvariants(Context& context, const Census& census) {
   for (const auto& [id, task] : census.tasks) {
     if (task.queue == kEvents) continue;
     CheckFamily(context, census, id, task);
+    CheckInheritance(context, census, id, task);
     CheckCleanup(context, id, task);
     CheckCallback(context, id, task);
     CheckDeadLetterRoute(context, id, task);

@@ -17,6 +17,7 @@ std::string DrawPayload(SimRandom& random, int levels) {
 void DrawOptions(SimRandom& random, v1::TaskSpec* spec) {
   spec->set_queue(random.OneIn(2) ? kOrders : random.Pick(kWorkQueues));
   if (random.OneIn(2)) spec->set_group(random.Pick(kTenants));
+  if (spec->group() == kTenants[0]) spec->add_tags("customer");
   if (random.OneIn(5)) spec->set_key(random.Pick(kOrderingKeys));
   if (random.OneIn(6)) spec->set_priority(static_cast<int>(random.Between(1, 3)));
   if (random.OneIn(6)) spec->set_keep_input(true);
