@@ -115,8 +115,6 @@ func (t *Task) sendCosts(costs *costReporter) {
 		case err == nil || costs.ctx.Err() != nil:
 		case status.Code(err) == codes.Aborted:
 			t.loseLease()
-		case status.Code(err) == codes.Unimplemented:
-			t.warn(warning.OldBroker, "the broker does not support named costs, so ReportCost has no effect; upgrade the broker")
 		default:
 			t.logCostError(fromStatus(err))
 		}

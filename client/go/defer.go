@@ -24,8 +24,8 @@ func deferStep(ctx context.Context, name string, task NewTask) error {
 		return err
 	}
 	defer s.End()
-	if err := s.journal.RequireHistory("Defer"); err != nil || !s.IsNew() {
-		return err
+	if !s.IsNew() {
+		return nil
 	}
 	spec, err := s.childSpec(ctx, name, task)
 	if err != nil {

@@ -117,14 +117,9 @@ func (t *Task) outputError(err error) error {
 	} else if write != nil {
 		return invalidBecause("value", Reject(write))
 	}
-	switch status.Code(err) {
-	case codes.Aborted:
+	if status.Code(err) == codes.Aborted {
 		t.loseLease()
 		return ErrLeaseLost
-	case codes.Unimplemented:
-		const problem = "the broker does not support output streams; snoozing the task until the broker is upgraded"
-		t.warn(warning.OldBroker, problem)
-		return &decision{err: errors.New("penstock: " + problem), kind: snooze, delay: oldBrokerDelay}
 	}
 	return fromStatus(err)
 }

@@ -53,9 +53,6 @@ func (s Selected) Decode(into any) error {
 // a failed child, it returns that case with a *ChildError.
 func Select(ctx context.Context, name string, cases Cases) (winner Selected, err error) {
 	err = awaitStep(ctx, name, pb.StepKind_STEP_KIND_SELECT, func(s stepScope) error {
-		if err := s.journal.RequireHistory("Select"); err != nil {
-			return err
-		}
 		action := &pb.ApplyStepRequest_Select{}
 		for _, key := range slices.Sorted(maps.Keys(cases)) {
 			one := &pb.ApplyStepRequest_Select_Case{Name: key}

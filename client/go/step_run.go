@@ -102,13 +102,7 @@ func (s stepScope) runAttempts(ctx context.Context, body stepBody, options RunOp
 	if err != nil {
 		return nil, s.journal.Reject(s.Name, err.Error())
 	}
-	if policy != nil {
-		err = s.journal.RequireHistory("step retries")
-	}
-	if err == nil {
-		err = s.Prepare()
-	}
-	if err != nil {
+	if err := s.Prepare(); err != nil {
 		return nil, err
 	}
 	if policy.GetMaxAttempts() == 1 && s.task.MaxAttempts != 1 {

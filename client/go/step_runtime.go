@@ -18,10 +18,7 @@ import (
 	"penstock.internal/penstock/internal/warning"
 )
 
-const (
-	stepCallTimeout = 30 * time.Second // of one try
-	oldBrokerDelay  = 30 * time.Second
-)
+const stepCallTimeout = 30 * time.Second // of one try
 
 type stepBodyKey struct{} // the *Task whose step body is running
 
@@ -203,7 +200,6 @@ func (w *Worker) call(ctx context.Context, method string, request, response prot
 }
 
 func (h stepHost) Abort(err error) error {
-	w := h.task.worker
 	switch code := status.Code(err); {
 	case h.run.Err() != nil:
 		return context.Cause(h.run)
@@ -212,9 +208,6 @@ func (h stepHost) Abort(err error) error {
 	case code == codes.Aborted:
 		h.task.loseLease()
 		return ErrLeaseLost
-	case code == codes.Unimplemented && w.backend == nil:
-		h.task.warn(warning.OldBroker, "the broker does not support these durable steps; snoozing the task until the broker is upgraded: "+status.Convert(err).Message())
-		return &decision{err: ErrSuspended, kind: snooze, delay: oldBrokerDelay}
 	case code == codes.InvalidArgument, code == codes.FailedPrecondition, code == codes.Unimplemented, rpc.MessageLimit(err) > 0:
 		return Reject(fromStatus(err))
 	}

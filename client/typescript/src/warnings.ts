@@ -20,7 +20,6 @@ const codes = [
   'late-output',
   'late-step',
   'naive-datetime',
-  'old-broker',
   'overtaken-spool',
   'renamed-step',
   'replay-diverged',

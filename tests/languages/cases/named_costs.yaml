@@ -98,13 +98,3 @@
       throttle: &per_minute {name: $name, queues: [$queue], unit: tokens, rate: {tasks: 300000000, period: 60}}
       ok: *per_minute
     - {do: throttle.upsert, throttle: *plain, ok: {unit: null}}
-
-- rule: 'named costs: a broker without cost reports still completes the task'
-  slow: true
-  given:
-    - proxy: {w: hide ThrottleService}
-    - handlers: {outcome: steps, steps: [{report_cost: {tokens: 1}}]}
-    - {do: work}
-    - {do: enqueue, task: {}, ok: {task_id: !as task}}
-  then:
-    - *completed

@@ -233,22 +233,6 @@
     - {output: $task, entries: [a]}
     - {output: $other_task, entries: [b]}
 
-- rule: 'output: a broker without streams snoozes the task'
-  slow: true
-  given:
-    - proxy: {w: hide OutputService}
-    - handlers: {outcome: steps, steps: [{emit: a}]}
-    # A process logs this warning once per task type.
-    - {do: work, types: [{type: old-output}]}
-    - {do: enqueue, task: {type: old-output, retry_policy: {max_attempts: 1}}, ok: {task_id: !as task}}
-  when:
-    - logged: (?i)output streams
-    - {task: $task, until: {state: retryable}}
-    - proxy: {w: forward}
-    - broker: advance 31
-  then:
-    - {output: $task, entries: [a], end: {state: completed}}
-
 - rule: 'output: reading and links need the permission read-payloads'
   slow: true
   broker: {web.address: '127.0.0.1:0'}

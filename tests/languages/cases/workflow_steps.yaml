@@ -232,23 +232,6 @@
   then:
     - {do: wait, task_id: $task, ok: {state: completed, attempt: 1, result: !json [1, 2]}}
 
-- rule: a broker without workflows snoozes the task before any step body runs
-  slow: true
-  given:
-    - proxy: {w: hide WorkflowService}
-    - handlers: {outcome: steps, steps: [{run: a, json: 1, catch: all}]}
-    # A process logs this warning once per task type.
-    - {do: work, types: [{type: old-steps}]}
-    - {do: enqueue, task: {type: old-steps, retry_policy: {max_attempts: 1}}, ok: {task_id: !as task}}
-  when:
-    - logged: (?i)durable steps
-    - {task: $task, until: {state: retryable}}
-    - none: {event: step}
-    - proxy: {w: forward}
-    - broker: advance 31
-  then:
-    - {do: wait, task_id: $task, ok: {state: completed, result: !json [1]}}
-
 - rule: steps use the worker's token, and a signal needs the enqueue permission
   slow: true
   access:

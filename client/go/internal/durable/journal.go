@@ -56,7 +56,6 @@ type Journal struct {
 	delivery   *pb.Delivery
 	start      Start
 	load       func() error
-	legacy     *legacyBroker // set by load
 	progressed atomic.Bool
 	unwinding  atomic.Bool
 	inFlight   sync.WaitGroup
@@ -101,9 +100,6 @@ func (j *Journal) read() error {
 	if err != nil {
 		return err
 	}
-	if response.History == nil {
-		j.legacy = newLegacyBroker(j, response)
-	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.history, j.gate = newHistory(response), newGate(response.Steps)
@@ -142,12 +138,7 @@ func (j *Journal) apply(request *pb.ApplyStepRequest, handled []*Failure) (err e
 	}
 	j.requests++
 	j.unlocked(func() {
-		if err = j.flushOutput(); err != nil {
-			return
-		}
-		if j.legacy != nil {
-			err = j.legacy.apply(request, response)
-		} else {
+		if err = j.flushOutput(); err == nil {
 			err = j.call("ApplyStep", request, response)
 		}
 	})

@@ -14,12 +14,8 @@ func (j *Journal) loadResult(step *pb.Step) (err error) {
 	if !step.ResultOmitted || step.Kind == pb.StepKind_STEP_KIND_MAP {
 		return nil
 	}
-	read := j.readSteps
-	if j.legacy != nil {
-		read = j.legacy.readResult
-	}
 	var response *pb.ReadStepsResponse
-	if j.unlocked(func() { response, err = read(step.Name) }); err != nil {
+	if j.unlocked(func() { response, err = j.readSteps(step.Name) }); err != nil {
 		return err
 	}
 	for _, loaded := range response.Steps {

@@ -36,7 +36,6 @@ var (
 	InexactError        = define("inexact-error")
 	InterruptedStep     = define("interrupted-step")
 	NativeTimer         = define("native-timer")
-	OldBroker           = define("old-broker")
 	OvertakenSpool      = define("overtaken-spool")
 	RandomSelect        = define("random-select")
 	RenamedStep         = define("renamed-step")

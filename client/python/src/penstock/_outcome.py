@@ -16,7 +16,6 @@ Kind = Literal["done", "retry", "reject", "snooze", "release", "cancelled"]
 # The longest that a task may be put off, and that a handler can keep others waiting.
 SNOOZE_MAX = 365 * 86_400.0
 COOL_MAX = 3_600.0
-OLD_BROKER_SNOOZE = 30.0
 # What a frame with one checkpoint needs besides: the progress text and the scalar fields.
 REPORT_OVERHEAD = 2 << 10
 _BASE_TYPES_MAX = 32

@@ -34,7 +34,6 @@ _CODES = (
     "lossy-result",
     "naive-datetime",
     "native-timer",
-    "old-broker",
     "overtaken-spool",
     "partial-invalidation",
     "renamed-step",

@@ -55,7 +55,6 @@ export class CostReporter {
   private onFailure(err: unknown): void {
     const { task } = this;
     if (hasCode(err, 'ABORTED')) task.cancel('lease_lost');
-    else if (hasCode(err, 'UNIMPLEMENTED')) task.warn('old-broker', 'the broker ignores reported costs; upgrade it');
     else this.links.logger?.warn({ taskId: task.id, err }, `cannot report the cost of task ${task.id}`);
   }
 }

@@ -6,7 +6,7 @@ import type { Scope } from '../steps/scope';
 import { performance, setImmediate } from '../timers';
 import { hasCode } from '../upsert';
 import { isInstance } from '../worker/error_report';
-import { RejectError, Snooze } from '../worker/outcomes';
+import { RejectError } from '../worker/outcomes';
 import type { ContextLinks } from '../worker/protocol';
 import type { TaskContext } from '../worker/task_context';
 import { bufferBytes, OutputBuffer } from './buffer';
@@ -114,7 +114,6 @@ export class OutputWriter {
     const rethrown = value === this.failure || this.overLimit.has(value as Error) ? (value as Error) : undefined;
     const error = this.fatal ?? (succeeded ? [...this.unseen][0] : rethrown);
     if (!(error instanceof PenstockError)) return error;
-    if (error.code === 'UNIMPLEMENTED') return new Snooze('30s');
     const isPermanent = error.code === 'INVALID_ARGUMENT' || error.code === 'RESOURCE_EXHAUSTED';
     return isPermanent ? new RejectError(`emit: ${error.message}`, { cause: error }) : error;
   }
@@ -168,13 +167,6 @@ export class OutputWriter {
   }
 
   private onFailure(error: Error): void {
-    if (hasCode(error, 'UNIMPLEMENTED')) {
-      this.fatal = error;
-      this.task.warn(
-        'old-broker',
-        'the broker has no output streams, so the task is snoozed for 30 s; upgrade the broker',
-      );
-    }
     if (hasCode(error, 'ABORTED')) this.task.cancel('lease_lost');
     this.fail(error);
     this.takeWaiting()?.reject(this.failure!);

@@ -50,15 +50,10 @@ export function belongsToOtherTask(thrown: unknown, task: TaskContext): boolean 
 }
 
 /** How the run ends after an invalid step or a failed request. */
-export function outcomeOfStepError(task: TaskContext, name: string, error: unknown): Error {
+export function outcomeOfStepError(name: string, error: unknown): Error {
   const code = isInstance(error, PenstockError) ? error.code : 'INVALID_ARGUMENT';
   const message = `step ${name}: ${reportError(error).message}`;
   if (code === 'INVALID_ARGUMENT' || code === 'FAILED_PRECONDITION' || exceedsFollowUpLimit(error))
     return new RejectError(message, { cause: error });
-  if (code !== 'UNIMPLEMENTED') return new PenstockError(code, message, { cause: error });
-  task.warn(
-    'old-broker',
-    `the broker is too old for these durable steps (${message}), so the task is snoozed for 30 s; upgrade the broker`,
-  );
-  return new Snooze('30s');
+  return new PenstockError(code, message, { cause: error });
 }

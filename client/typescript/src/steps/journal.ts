@@ -3,7 +3,6 @@ import { PenstockError } from '../errors';
 import * as api from '../gen/messages';
 import { Reader, Writer, type Method } from '../wire';
 import type { TaskContext } from '../worker/task_context';
-import { LegacyHistory, type StepCalls } from './legacy_history';
 
 const mapTag = 66; // ApplyStepRequest.map
 
@@ -19,7 +18,6 @@ export class Journal {
   loaded = false;
   signalAvailable = false;
   requestsInFlight = 0;
-  legacy: LegacyHistory | undefined;
   private lastSequence = 0;
   private readonly afterGap = new Set<number>();
   /** The latest batch of steps with large results. */
@@ -38,8 +36,8 @@ export class Journal {
   }
 
   async load(): Promise<void> {
-    const { steps, history, suspendedSequence = -1 } = await this.calls.read();
-    if (history === undefined) (this.legacy = new LegacyHistory(this.calls)).number(steps);
+    const request = { ...this.lease, ordered: true };
+    const { steps, history, suspendedSequence = -1 } = await this.call(api.workflowServiceReadSteps, request);
     this.loaded = true;
     this.suspendedSequence = suspendedSequence;
     this.learnAll(steps, history);
@@ -68,7 +66,6 @@ export class Journal {
   /** Returns the step with its result and its follow-up tasks. */
   async complete(step: api.Step): Promise<api.Step> {
     if (!step.resultOmitted) return step;
-    if (this.legacy) return { ...step, result: (await this.results(step.name, 0)).children[0]!.result };
     const isWanted = ({ name, resultOmitted }: api.Step): boolean => name === step.name && !resultOmitted;
     if (!this.batch.some(isWanted)) {
       const request = { ...this.lease, ordered: true, resultsFrom: step.name };
@@ -82,7 +79,16 @@ export class Journal {
   }
 
   private async send(request: api.ApplyStepRequestInit, page?: Uint8Array): Promise<api.ApplyStepResponse> {
-    const response = await (this.legacy ?? this.calls).apply(request, page);
+    const encode = (w: Writer, fields: api.ApplyStepRequestInit): void => {
+      api.encodeApplyStepRequest(w, fields);
+      if (page === undefined) return;
+      w.tag(mapTag);
+      w.raw(page);
+    };
+    const { name = '', run, start, poll } = request;
+    const isProgress = run ? !run.error : !start && !poll && this.steps.get(name)?.state !== 'running';
+    const method = { ...api.workflowServiceApplyStep, encode };
+    const response = await this.call(method, { ...this.lease, ...request }, isProgress);
     for (const name of request.handled ?? []) this.handled.add(name);
     return response;
   }
@@ -100,21 +106,6 @@ export class Journal {
     this.lastSequence = Math.max(this.lastSequence, history?.lastSequence ?? 0);
     this.signalAvailable ||= history?.signalAvailable ?? false;
   }
-
-  private readonly calls: StepCalls = {
-    read: () => this.call(api.workflowServiceReadSteps, { ...this.lease, ordered: true }),
-    apply: (request, page) => {
-      const encode = (w: Writer, fields: api.ApplyStepRequestInit): void => {
-        api.encodeApplyStepRequest(w, fields);
-        if (page === undefined) return;
-        w.tag(mapTag);
-        w.raw(page);
-      };
-      const { name = '', run, start, poll } = request;
-      const isProgress = run ? !run.error : !start && !poll && this.steps.get(name)?.state !== 'running';
-      return this.call({ ...api.workflowServiceApplyStep, encode }, { ...this.lease, ...request }, isProgress);
-    },
-  };
 
   private async call<Request, Response>(
     method: Method<Request, Response>,

@@ -11,7 +11,6 @@ import type { TaskContext } from '../worker/task_context';
 import { copyResponseBody } from './failures/response_body';
 import { restoreFailure, takeSnapshot } from './failures/snapshot';
 import type { Journal } from './journal';
-import { unsupported } from './legacy_history';
 import { ApplicationError, type Action, type Operation } from './operation';
 import { retryPolicyAfter, toRunSettings, type RunSettings } from './run_options';
 import { scopes, type Scope } from './scope';
@@ -47,7 +46,6 @@ export class RunStep implements Action {
   /** Makes one attempt. */
   async apply(operation: Operation): Promise<api.Step> {
     const { name, origin, handled = [] } = operation.header;
-    if (this.journal.legacy && this.settings?.retryPolicy) throw unsupported('retry policies of steps');
     if (handled.length > 0 || operation.spontaneous) await this.journal.apply({ name, origin, handled, start: {} });
     operation.header = { name, origin };
     operation.spontaneous = false;
@@ -75,11 +73,6 @@ export class RunStep implements Action {
     }
     scope.returned = true;
     operation.failure = scope.addFollowUp = undefined;
-    if (this.journal.legacy && followUps.length > 0)
-      this.task.warn(
-        'old-broker',
-        `a replay loses the follow-up tasks of step ${name}; enqueue them outside it, or upgrade the broker`,
-      );
     this.task.scheduler!.keepOutput();
     return store((this.outcome = { result: this.encodeResult(value), followUps }));
   }

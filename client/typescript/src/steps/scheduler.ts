@@ -271,7 +271,7 @@ export class Scheduler {
   }
 
   private stop(name: string, error: unknown): void {
-    this.halt ??= ownedBy(this.task, outcomeOfStepError(this.task, name, error));
+    this.halt ??= ownedBy(this.task, outcomeOfStepError(name, error));
     this.schedule();
   }
 
@@ -405,7 +405,7 @@ export class Scheduler {
       const marker = this.races.decide(combinator, pass, this.open);
       if (marker === undefined || this.gate.wasCalled(marker)) return;
       this.gate.onCall(marker);
-      if (!this.journal.steps.has(marker) && !this.journal.legacy) this.races.unrecorded.set(marker, this.origin());
+      if (!this.journal.steps.has(marker)) this.races.unrecorded.set(marker, this.origin());
     };
     if (!this.fetching && this.ready.length === 0 && this.races.held.length === 0) return decide();
     this.races.held.push(decide);

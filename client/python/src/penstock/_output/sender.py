@@ -14,10 +14,9 @@ from penstock._clock import monotonic
 from penstock._outcome import Limits, OutputRejected
 from penstock._proto import output_service_pb2 as pb
 from penstock._proto import throttle_service_pb2 as throttle_pb
-from penstock._warnings import warn
 from penstock._worker_core import Run
 from penstock._workflows.transport import CALL_TIMEOUT, RETRY_DELAY, call_broker, is_transient
-from penstock.errors import Aborted, Error, FailedPrecondition, Unimplemented
+from penstock.errors import Aborted, Error, FailedPrecondition
 
 _log = logging.getLogger("penstock.worker")
 _EMIT = Method("OutputService/Emit", pb.EmitResponse)
@@ -232,9 +231,7 @@ class OutputSender:
             request = throttle_pb.ReportCostRequest(task_id=run.id, fencing_token=run.token, costs=channel.costs)
 
         def done(response: bytes | Error) -> None:
-            if isinstance(response, Unimplemented):
-                warn("old-broker", "report_cost", "the broker ignores report_cost; upgrade it", _log.name)
-            elif isinstance(response, Error) and not isinstance(response, Aborted) and run.ours:
+            if isinstance(response, Error) and not isinstance(response, Aborted) and run.ours:
                 _log.error("cost report rejected task=%s problem=%r", run.id, str(response))
                 self._task_log(run, f"the broker rejected the cost report: {response}")
             with self._lock:

@@ -16,11 +16,10 @@ from google.protobuf.message import Message
 from penstock._codecs.base import reject
 from penstock._codecs.untyped import dumps
 from penstock._costs import checked_costs
-from penstock._outcome import OLD_BROKER_SNOOZE, Cancelled, Outcome, OutputRejected
+from penstock._outcome import Cancelled, Outcome, OutputRejected
 from penstock._proto import output_service_pb2 as pb
-from penstock._warnings import warn_task
 from penstock._workflows.call import enclosing_step
-from penstock.errors import Aborted, Error, FailedPrecondition, PayloadError, Unimplemented
+from penstock.errors import Aborted, Error, FailedPrecondition, PayloadError
 
 if TYPE_CHECKING:
     from penstock._context import Context
@@ -214,10 +213,6 @@ class Writer:
         error = self._error
         if isinstance(error, Aborted):
             return Outcome("cancelled")
-        if isinstance(error, Unimplemented):
-            problem = f"the broker does not support output streams; upgrade it. Snoozing for {OLD_BROKER_SNOOZE:g} s"
-            warn_task("old-broker", self._context, problem)
-            return Outcome("snooze", delay=OLD_BROKER_SNOOZE)
         if error is None or self._error_raised:
             return None
         outcome = Outcome(
@@ -231,7 +226,7 @@ class Writer:
 
     def decide(self, outcome: Outcome) -> Outcome:
         """Returns what to report, given the handler's own outcome."""
-        if outcome.kind in ("retry", "reject") and not isinstance(self._error, Unimplemented):
+        if outcome.kind in ("retry", "reject"):
             return outcome
         return self.forced_outcome() or outcome
 

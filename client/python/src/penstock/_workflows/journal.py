@@ -8,16 +8,15 @@ from concurrent.futures import Future
 from typing import Any, NoReturn
 
 from penstock._context import Context
-from penstock._outcome import OLD_BROKER_SNOOZE, Cancelled, Outcome, Reject
+from penstock._outcome import Cancelled, Outcome, Reject
 from penstock._proto import workflow_service_pb2 as pb
 from penstock._warnings import warn_task
 from penstock._workflows.audit import Audit
 from penstock._workflows.exceptions import Suspended
 from penstock._workflows.finality import Finality
 from penstock._workflows.history import History, has_ended, with_result
-from penstock._workflows.legacy import LegacyBroker, Receive
 from penstock._workflows.replay_log import ReplayLog
-from penstock.errors import Aborted, FailedPrecondition, InvalidArgument, Unimplemented
+from penstock.errors import Aborted, FailedPrecondition, InvalidArgument
 
 
 class Journal:
@@ -38,20 +37,14 @@ class Journal:
         """A fan-out whose items have raised an error."""
         self._on_change = on_change
         self._loaded: Future[None] | None = None
-        self._legacy: LegacyBroker | None = None
         self._required_path: list[tuple[str, set[str], str]] = []
 
     # Requests. If one fails, it ends the run and its future has the value None, so call `check` afterwards.
 
     def load(self, name: str) -> Future[None]:
-        def record(response: pb.ReadStepsResponse) -> None:
-            if not response.HasField("history"):
-                self._legacy = LegacyBroker(self._transmit, response)
-            self.history.load(response)
-
         with self.lock:
             if self._loaded is None:
-                self._loaded = self._request(name, "ReadSteps", pb.ReadStepsRequest(ordered=True), record)
+                self._loaded = self._request(name, "ReadSteps", pb.ReadStepsRequest(ordered=True), self.history.load)
             return self._loaded
 
     def load_results(self, name: str) -> Future[None]:
@@ -96,10 +89,10 @@ class Journal:
 
         with self.lock:
             self.in_flight += 1
-            (self._transmit if self._legacy is None else self._legacy.send)(method, request, receive)
+            self._transmit(method, request, receive)
         return future
 
-    def _transmit(self, method: str, request: Any, receive: Receive) -> None:
+    def _transmit(self, method: str, request: Any, receive: Callable[[Any], None]) -> None:
         def done(data: bytes | Exception) -> None:
             response = data if isinstance(data, Exception) else getattr(pb, f"{method}Response").FromString(data)
             with self.lock:
@@ -125,17 +118,6 @@ class Journal:
         """Does nothing once the handler unwinds, because a later run takes another path from there."""
         if (output := self.context._output) is not None and not self.closed and self.outcome is None:
             output.keep()
-
-    def require_current_broker(self, feature: str) -> None:
-        if self._legacy is not None:
-            self._snooze_for_upgrade(f"{feature} in durable steps")
-            self.check()
-
-    def _snooze_for_upgrade(self, feature: str) -> None:
-        self.halt(Outcome("snooze", delay=OLD_BROKER_SNOOZE))
-        self.warn(
-            "old-broker", f"the broker does not support {feature}; upgrade it. Snoozing for {OLD_BROKER_SNOOZE:g} s"
-        )
 
     def warn(self, code: str, message: str) -> None:
         warn_task(code, self.context, message)
@@ -167,8 +149,6 @@ class Journal:
             self._halt_invalid(name, str(error))
         elif isinstance(error, Aborted):
             self.halt(Outcome("cancelled"))
-        elif isinstance(error, Unimplemented):
-            self._snooze_for_upgrade("durable steps")
         else:
             outcome = Outcome("retry", error_type=type(error).__qualname__, message=str(error), surprise=True)
             outcome.error = error

@@ -41,7 +41,6 @@ _NAME = re.compile(r"(?!\$)[^\x00-\x1f\x7f\ud800-\udfff]+")
 _NAME_BYTES_MAX = 256
 # How long a cancelled run still waits for the broker to store the result of a function, or a deferred task.
 _CANCEL_GRACE = 2.0
-_NEW_KINDS = {pb.STEP_KIND_SELECT: "step.select", pb.STEP_KIND_DEFER: "step.defer"}
 
 
 def decode(name: str, value: pb.StepValue, wanted: Any) -> Any:
@@ -132,8 +131,6 @@ class Runtime(ABC):
     ) -> Exception | None:
         """Calls the function until the step has ended. Returns the error of the last attempt."""
         journal = self._journal
-        if policy.retries is not None:
-            journal.require_current_broker("retry options")
         step = journal.history.steps.get(call.name) or pb.Step(state=pb.STEP_STATE_PENDING)
         if self._scheduler.needs_start():
             step = await self._apply(call, pb.ApplyStepRequest(start=pb.ApplyStepRequest.Start()))
@@ -297,8 +294,6 @@ class Runtime(ABC):
         if step is not None and step.state != pb.STEP_STATE_PENDING:
             await self._yield()
             return step
-        if call.kind in _NEW_KINDS:
-            journal.require_current_broker(_NEW_KINDS[call.kind])
         if (admission := self._scheduler.admit(call)) is not None:
             await self._wait(admission, grace)
         journal.verify_path()
