@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"penstock.internal/penstock/internal/pb"
-	"penstock.internal/penstock/internal/warning"
 )
 
 // The broker's limits.

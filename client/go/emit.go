@@ -14,7 +14,6 @@ import (
 	"penstock.internal/penstock/internal/exactjson"
 	"penstock.internal/penstock/internal/output"
 	"penstock.internal/penstock/internal/pb"
-	"penstock.internal/penstock/internal/warning"
 )
 
 // Emit appends a value as JSON to the task's output stream, which Client.Stream reads. It returns once the value is

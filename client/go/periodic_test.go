@@ -91,3 +91,19 @@ tokens:
 		t.Error("the missing permission ended the worker")
 	}
 }
+
+func TestARenamedDeclarationSuspendsTheOldSchedule(t *testing.T) {
+	broker := penstocktest.Start(t)
+	schedules := broker.Client().Schedules()
+	deploy := func(name string) *penstock.Worker {
+		worker := penstock.NewWorker(penstock.WorkerOptions{})
+		SendWelcome.Handle(worker, sendWelcome)
+		worker.Periodic(penstock.NewSchedule{Name: name, Task: SendWelcome.With(Welcome{}), Times: penstock.ScheduleTimes{Cron: "@yearly"}})
+		broker.Work(worker)
+		eventually(func() bool { _, err := schedules.Get(t.Context(), name); return err == nil })
+		return worker
+	}
+	deploy("old").Stop()
+	deploy("new")
+	eventually(func() bool { return must(schedules.Get(t.Context(), "old"))(t).Suspended })
+}

@@ -125,6 +125,19 @@ def test_events_feed_a_hook_with_tasks_that_never_ran(worker: Worker, penstock_b
     assert (event.task_id, event.type, event.dead_reason) == (task, "unhandled", "expired")
 
 
+def test_a_renamed_declaration_suspends_the_old_schedule(penstock_broker: TestBroker) -> None:
+    def declaring(name: str) -> Worker:
+        worker = Worker(queues=["q"])
+        worker.task("report")(lambda: None).periodic(name=name, interval=3600)
+        return worker
+
+    schedules = default_client().schedules
+    with declaring("old"):
+        until(lambda: list(schedules.list()))
+    with declaring("new"):
+        until(lambda: schedules.get("old").suspended)
+
+
 def test_a_worker_is_live_during_its_start_hooks(worker: Worker) -> None:
     states = [worker.health()]
     worker.task("t")(lambda: None)

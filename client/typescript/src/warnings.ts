@@ -11,7 +11,6 @@ const codes = [
   'cancel-side-effect',
   'changed-installation',
   'cleanup-at-suspension',
-  'dropped-headers',
   'exceeded-concurrency',
   'failed-iterator',
   'fixed-cache-key',

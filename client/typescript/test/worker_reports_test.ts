@@ -71,7 +71,7 @@ test('an event handler sees an expiry', async (t) => {
   assert.deepEqual([taskId, type, reason], [id, 'unhandled', 'expired']);
 });
 
-test("a periodic declaration keeps an operator's note, and warns about resets", async (t) => {
+test("a periodic declaration keeps an operator's note, warns about resets, and suspends its old name", async (t) => {
   const deploy = async (name: string, done: (warnings: string[]) => unknown) => {
     const { worker, lines } = makeWorker(t, { queues: ['periodic'] });
     worker.handle('a', String, { periodic: { interval: '1h', name } }).start();
@@ -82,6 +82,7 @@ test("a periodic declaration keeps an operator's note, and warns about resets", 
   await client.schedules.update('old', { overlap: 'skip', note: 'slow' });
   await deploy('old', (warnings) => warnings.includes('upsert-resets-setting'));
   assert.equal((await client.schedules.get('old')).note, 'slow');
+  await deploy('new', async () => (await client.schedules.get('old')).suspended);
 });
 
 test('a circuit breaker matches the base class of a cause', async (t) => {

@@ -14,7 +14,7 @@ import (
 // A Code identifies a kind of warning in all libraries.
 type Code string
 
-var known = map[Code]bool{"dropped-headers": true, "reset-retry-policy": true} // the broker's
+var known = map[Code]bool{}
 
 func define(code Code) Code {
 	known[code] = true

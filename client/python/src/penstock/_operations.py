@@ -20,7 +20,6 @@ from penstock._proto import task_service_pb2 as pb
 from penstock._proto import workflow_service_pb2 as workflow_pb
 from penstock._streams import Stream
 from penstock._times import Seconds, to_datetime
-from penstock._warnings import warn
 from penstock.errors import InvalidArgument
 
 T = TypeVar("T")

@@ -22,7 +22,6 @@ _CODES = (
     "cancel-side-effect",
     "changed-installation",
     "cleanup-at-suspension",
-    "dropped-headers",
     "dropped-trace-header",
     "enqueue-in-transaction",
     "exceeded-concurrency",
