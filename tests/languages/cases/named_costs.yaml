@@ -75,7 +75,7 @@
     - {do: enqueue, task: {named_costs: {requests: 1}}, ok: {task_id: !as task}}
   then:
     - {do: update, task_id: $task, change: &spec {named_costs: &costs {tokens: 500000000}}}
-    - {task: $task, is: {spec: {named_costs: {tokens: 500000000, requests: null}}}}
+    - {task: $task, is: {spec: {named_costs: {tokens: 500000000, requests: 1}}}}
     - {do: schedule.create, schedule: {name: $name, times: {interval: 3600}, task: {type: other, named_costs: *costs}}}
     - {call: ScheduleService.GetSchedule, with: {name: $name}, ok: {schedule: {task: *spec}}}
     - {do: work, types: [{type: work}, {type: next}]}

@@ -203,6 +203,22 @@
   then:
     - {do: wait, task_id: $task, ok: {state: dead, dead_reason: rejected, error: {type: invalid outcome}}}
 
+- rule: follow-up tasks and children inherit the group and the tags, unless they set their own
+  given:
+    - {do: work, types: [{type: work}, {type: next}, {type: own}, {type: child}]}
+    - {do: enqueue, task: &customer {group: acme, tags: [customer-7]}}
+    - {event: run, type: work, run: !as run}
+  when:
+    - {do: end, run: $run, outcome: done, enqueue: [{type: next}, {type: own, group: other, tags: [own]}]}
+    - {event: run, type: next, run: !as next_run, task_id: !as next}
+    - {event: run, type: own, task_id: !as own}
+    - {do: end, run: $next_run, outcome: steps, steps: [{call: child, task: {type: child, json: 1}}]}
+    - {event: run, type: child, task_id: !as child}
+  then:
+    - {task: $next, is: {spec: *customer}}
+    - {task: $child, is: {spec: *customer}}
+    - {task: $own, is: {spec: {group: other, tags: [own]}}}
+
 - rule: a draining queue accepts follow-up tasks
   given:
     - {do: work}

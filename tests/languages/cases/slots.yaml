@@ -107,3 +107,12 @@
     - {do: enqueue, task: {}, ok: {task_id: !as task}}
   then:
     - {event: run, task_id: $task}
+
+- rule: a backlog in one queue does not hold up a worker's other queue
+  given:
+    - {do: enqueue, task: {}, repeat: 100}
+    - {do: enqueue, task: {queue: $queue.mail, type: mail}, ok: {task_id: !as mail}}
+  when:
+    - {do: work, concurrency: 2, queues: [$queue, $queue.mail], types: [{type: work}, {type: mail}]}
+  then:
+    - {event: run, task_id: $mail}

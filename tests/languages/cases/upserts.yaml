@@ -112,3 +112,9 @@
       fails: {code: INVALID_ARGUMENT, field: !has time}
   then:
     - {call: ScheduleService.GetSchedule, with: {name: $name}, ok: {schedule: *hourly}}
+
+- rule: an upsert without a burst turns a token bucket into a sliding window
+  given:
+    - {do: throttle.upsert, throttle: {name: $name, queues: [$queue], rate: {tasks: 20, period: 10, burst: 20}}, ok: {rate: {burst: 20}}}
+  then:
+    - {do: throttle.upsert, throttle: {name: $name, queues: [$queue], rate: {tasks: 20, period: 10}}, ok: {rate: {tasks: 20, burst: null}}}

@@ -150,3 +150,19 @@
     - {do: subscribe, queue: $queue}
   then:
     - {event: told, error: {code: NOT_FOUND}}
+
+- rule: a dead-lettered task fails its wait, even after the dead-letter queue has completed it
+  given:
+    - {do: queue.create, queue: $queue.failed, settings: {}}
+    - {do: queue.create, queue: $queue, settings: {dead_letter_queue: $queue.failed}}
+    - {do: work, queues: [$queue, $queue.failed]}
+    - {do: enqueue, task: {retry_policy: {max_attempts: 1}}, ok: {task_id: !as task}}
+    - {event: run, run: !as run}
+  when:
+    - {do: end, run: $run, outcome: retry, error: {message: declined}}
+    - {event: run, run: !as alert}
+  then:
+    - &declined {do: wait, task_id: $task, ok: {state: dead, result: null, error: {message: declined}}}
+    - {do: end, run: $alert, outcome: done, json: alerted}
+    - {call: AdminService.GetQueue, with: {name: $queue.failed}, until: {queue: {stats: {completed_total: 1}}}}
+    - *declined
