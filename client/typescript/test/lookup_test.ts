@@ -33,7 +33,7 @@ async function checkTypedLookup(client: Client): Promise<void> {
   await assert.rejects(client.result(double, { queue: 'other', uniqueKey }), { code: 'NOT_FOUND' });
 }
 
-const invoice = defineTask<void, string>('orders', 'invoice');
+const invoice = defineTask<undefined, string>('orders', 'invoice');
 
 function handleInvoices(worker: Worker): Worker {
   return worker.handle(invoice, (_, task) => {
