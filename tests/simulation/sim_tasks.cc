@@ -144,8 +144,8 @@ ScheduledTask SimTaskMaker::MakeScheduled(const std::string& queue, histcheck::E
 
 void SimTaskMaker::DrawUniqueKey(NewTask* task, histcheck::Event* line) {
   if (!world_.has(Feature::kUniqueKeys) || !random_.OneIn(3)) return;
-  static constexpr std::string_view kKeys[] = {"k1", "k2", "k3", "k4"};
-  task->unique_key = kKeys[random_.Below(4)];
+  static constexpr std::string_view kKeys[] = {"k1", "k2"};
+  task->unique_key = kKeys[random_.Below(2)];
   line->unique = std::string(task->unique_key);
   if (random_.OneIn(3)) task->unique_window = line->window = static_cast<Span>(1 + random_.Below(60'000)) * kMilli;
   if (!world_.has(Feature::kUniqueScopes)) return;

@@ -19,8 +19,11 @@ void CheckHeldKeys(ApiClient& client, const Handles& handles) {
     EXPECT_EQ(again.task, holder) << key;
     EXPECT_EQ(client.FindByKey("unique", key), holder) << key;
   }
-  const std::string other_group = "queue: 'unique' type: 'work' group: 'initech' unique_key { key: 'group' }";
-  EXPECT_FALSE(client.Submit(other_group).results.at(0).duplicate);
+  for (const char* other : {"type: 'work' group: 'initech'", "type: 'other' group: 'acme'"}) {
+    const std::string spec = std::string("queue: 'unique' unique_key { key: 'group' } ") + other;
+    EXPECT_FALSE(client.Submit(spec).results.at(0).duplicate) << other;
+  }
+  client.Complete(client.Take("unique", "other"), "new");
   for (const Handle lease : client.Poll("unique", "work")) client.Complete(lease, "new");
   for (const char* spec : {kKeptSpec, kGroupSpec}) EXPECT_FALSE(client.Submit(spec).results.at(0).duplicate) << spec;
 }

@@ -116,7 +116,7 @@ class Judge {
       if (other != job_.ask && !other->refused() && alike) return false;
     }
     if (cancels) {
-      return task.end->state == "cancelled" &&
+      return task.end->state == "cancelled" && !in_.MayBeSuperseded(task) &&
              std::none_of(task.leases.begin(), task.leases.end(), [](const Lease& lease) {
                return lease.outcome == nullptr || lease.outcome->kind == "cancelled";
              });

@@ -31,7 +31,7 @@ class Judge {
     int64_t others_cancelled = 0, others_retried = 0, others_deleted = 0;
     for (const auto& [id, task] : in_.tasks) {
       if (task.enqueue != nullptr) continue;
-      others_cancelled += in_.Asked(task.asks, {"cancel", "bulk_cancel"}, 0);
+      others_cancelled += in_.Cancelled(task, 0);
       others_retried += CountAsks(task, {"retry", "bulk_retry"});
       others_deleted += in_.Asked(task.asks, {"delete_task", "bulk_delete"}, 0);
       // Of an enqueue without an answer; that the task is seen at all is another's doing, which it became.
@@ -55,6 +55,7 @@ class Judge {
           others_retried += ask->asked->kind == "bulk_retry";
           others_deleted += ask->asked->kind == "bulk_delete";
         }
+        others_cancelled += !enqueue->ok() && !refused && in_.MayBeReplaced(*enqueue->asked, /*rekeyed=*/false);
         dead_most += !enqueue->ok() && !refused &&
                      (enqueue->asked->expire_time != kNever || enqueue->asked->life > 0 || queue.drops);
         continue;

@@ -58,7 +58,22 @@ bool Index::AskedOfQueues(const Task& task, std::initializer_list<const char*> v
 
 bool Index::Cancelled(const Task& task, int64_t from, int64_t until) const {
   return Asked(task.asks, {"cancel", "bulk_cancel"}, from, until) ||
-         (task.enqueue != nullptr && MayBeSucceeded(*task.enqueue->asked));
+         (task.enqueue != nullptr && MayBeSucceeded(*task.enqueue->asked)) || MayBeSuperseded(task);
+}
+
+bool Index::MayBeSuperseded(const Task& task) const {
+  if (task.leases.empty() && first_cut == kNever) return false;
+  return std::any_of(task.contents.begin(), task.contents.end(),
+                     [&](const Content& content) { return MayBeReplaced(*content.asked, task.rekeyed()); });
+}
+
+bool Index::MayBeReplaced(const Event& asked, bool rekeyed) const {
+  if (asked.unique.empty()) return false;
+  return std::any_of(enqueues.begin(), enqueues.end(), [&](const Enqueue& other) {
+    if (other.asked == &asked || !other.may_replace() || other.asked->unique != asked.unique) return false;
+    return other.asked->type == asked.type &&
+           (rekeyed || (other.asked->q == asked.q && other.asked->group == asked.group));
+  });
 }
 
 bool Index::MayBeSucceeded(const Event& asked) const {
@@ -88,6 +103,14 @@ bool Index::SurelyUntouched(const Task& task, const Event* moment) const {
 
 bool Index::Forgetful() const {
   return std::any_of(queues.begin(), queues.end(), [this](const auto& entry) { return Forgetful(entry.second); });
+}
+
+std::string ScopedKey(const Event& asked) { return asked.unique + '|' + asked.type + '|' + asked.group; }
+
+bool Task::rekeyed() const {
+  return moved() || std::any_of(contents.begin(), contents.end(), [this](const Content& content) {
+           return content.asked->group != contents.front().asked->group;
+         });
 }
 
 const Content* Task::ContentOf(const Lease& lease) const {
@@ -225,7 +248,7 @@ void Index::TakeEnqueue(const Event& event) {
   enqueue->token_floor = max_token_;
   calls[event.call].push_back(enqueue);
   queues[event.q].enqueues.push_back(enqueue);
-  if (!event.unique.empty()) queues[event.q].unique[event.unique].push_back(enqueue);
+  if (!event.unique.empty()) queues[event.q].unique[ScopedKey(event)].push_back(enqueue);
   NoteSource(event, {.enqueue = enqueue});
   // A completion brings it.
   if (event.task == 0) return;
@@ -292,7 +315,7 @@ bool Index::MayHaveMatched(const Event& filter, const Task& task, int64_t until)
     if (task.enqueue != nullptr && task.enqueue->fresh()) continue;
     // This content may have replaced that of an enqueue whose reply was lost.
     const auto& unique = queues.at(content.asked->q).unique;
-    const auto same_key = unique.find(content.asked->unique);
+    const auto same_key = unique.find(ScopedKey(*content.asked));
     if (same_key == unique.end()) continue;
     for (const Enqueue* other : same_key->second) {
       const bool unanswered = other->answer == nullptr || other->answer->phase == Phase::kUnknown;

@@ -16,6 +16,9 @@ namespace penstock::histcheck {
 // "a,b" as two names.
 std::vector<std::string> Split(const std::string& text);
 
+// What duplicates have in common within a queue: the unique key, the type and the group.
+std::string ScopedKey(const Event& asked);
+
 // What a task was to be from some moment on: as it was enqueued, as an update changed it, or as another enqueue with
 // its unique key was to be.
 struct Content {
@@ -104,6 +107,8 @@ struct Task {
   const Event* end = nullptr;
   bool changed() const { return contents.size() > 1; }
   bool moved() const { return queues.size() > 1; }
+  // An update may have taken its unique key to another queue or group.
+  bool rekeyed() const;
   const Content* ContentOf(const Lease& lease) const;
   bool shaky = false;  // a power failure may have undone something of it that was acknowledged without fsync
 };
@@ -111,7 +116,7 @@ struct Task {
 struct Queue {
   std::vector<const Enqueue*> enqueues;
   std::vector<const Ask*> asks;
-  std::map<std::string, std::vector<const Enqueue*>> unique;
+  std::map<std::string, std::vector<const Enqueue*>> unique;  // by ScopedKey
   bool relaxed = false;
   bool moves = false;                 // an update may have brought a task here, or taken one away
   bool drops = false;                 // it may have given up its oldest tasks when it was full
@@ -157,8 +162,12 @@ class Index {
     if (deliver->since > 0) return deliver->since > moment->t;
     return deliver->t > moment->t + config.max_delay;
   }
-  // Somebody may have cancelled the task: a client, a bulk job, or its schedule for the next one.
+  // Somebody may have cancelled the task: a client, a bulk job, its schedule for the next one, or a replacement.
   bool Cancelled(const Task& task, int64_t from, int64_t until = kNever) const;
+  // A worker may have had the task, and a replacement may have ended its retries.
+  bool MayBeSuperseded(const Task& task) const;
+  // Another enqueue may have replaced what was asked for so. `rekeyed`: in any queue and group.
+  bool MayBeReplaced(const Event& asked, bool rekeyed) const;
   // The next of its schedule, as that was or became, may cancel what was asked for so.
   bool MayBeSucceeded(const Event& asked) const;
   // Something other than a worker may end a task that was asked for so, before anybody is given it.

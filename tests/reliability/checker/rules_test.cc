@@ -117,6 +117,15 @@ TEST(UniqueTest, AReplacementIsTheOneThatRuns) {
       << "it could only have expired";
 }
 
+TEST(UniqueTest, TheTypeAndTheGroupArePartOfAKey) {
+  const std::string given = Given(60, 59, 5, "T", "pT");
+  for (const char* other : {"type=other", "group=other"}) {
+    const std::string first = kConfig + Enqueued(10, 1, "T", "unique=k");
+    EXPECT_THAT(Broken(first + Second(other, "task=U") + given), IsEmpty()) << other;
+    EXPECT_THAT(Broken(first + Second(other, "task=T dup=true") + given), ElementsAre("unique")) << other;
+  }
+}
+
 TEST(UniqueTest, ADebouncedTaskWaitsAnew) {
   const std::string first = kConfig + Enqueued(10, 1, "T", "unique=k delay=40");
   const std::string answer = "task=T dup=true replaced=true";

@@ -32,7 +32,13 @@ class Judge {
     const Task& task = in_.tasks[enqueue.task];
     const Enqueue* first = task.enqueue;
     if (first == nullptr) return;  // its answer was lost
-    if (first->asked->unique != enqueue.asked->unique || (first->asked->q != enqueue.asked->q && !task.moved())) {
+    const auto has_scope = [&](const Content& content) {
+      const bool updated = content.asked->kind == "update_task";
+      return (updated || content.asked == first->asked) && content.asked->group == enqueue.asked->group;
+    };
+    if (first->asked->unique != enqueue.asked->unique || first->asked->type != enqueue.asked->type ||
+        std::none_of(task.contents.begin(), task.contents.end(), has_scope) ||
+        (first->asked->q != enqueue.asked->q && !task.moved())) {
       return in_.Report("unique", "answered to be a task with another key", {enqueue.asked, enqueue.answer});
     }
     if (!first->fresh()) return;
@@ -61,12 +67,12 @@ class Judge {
     const Task& task = in_.tasks[enqueue.task];
     const int64_t t = another.answer->t;
     if (in_.Asked(queue.asks, {"purge", "delete", "purge_dead"}, enqueue.asked->t, t) ||
-        in_.Asked(task.asks, {"delete_task", "bulk_delete"}, 0, t) || task.moved()) {
+        in_.Asked(task.asks, {"delete_task", "bulk_delete"}, 0, t) || task.rekeyed()) {
       return false;
     }
-    // Only a task that still waits is replaced, and a successor has no key if it ends before the holder.
+    // Only a task that still waits is replaced. A successor ends the holder's retries, and has no key if it ends first.
     const bool waits = in_.SurelyUntouched(task, another.answer) && !in_.Redriven(task, 0);
-    if (!waits && (another.may_replace() || (enqueue.asked->window > 0 && MayHaveSuccessors(enqueue)))) return false;
+    if (!waits && (another.may_replace() || MayHaveSuccessors(enqueue))) return false;
     if (enqueue.asked->window > 0) return t < enqueue.asked->t + enqueue.asked->window;
     if (queue.drops || in_.Asked(task.asks, {"cancel", "bulk_cancel"}, 0, t)) return false;
     const bool may_die = std::any_of(task.contents.begin(), task.contents.end(), [&](const Content& content) {
@@ -88,7 +94,7 @@ class Judge {
 
   // A successor extends or ends the holder's window, and starts its own when it takes the key.
   bool MayHaveSuccessors(const Enqueue& enqueue) {
-    const auto& same_key = in_.queues[enqueue.asked->q].unique[enqueue.asked->unique];
+    const auto& same_key = in_.queues[enqueue.asked->q].unique[ScopedKey(*enqueue.asked)];
     return std::any_of(same_key.begin(), same_key.end(), [](const Enqueue* other) { return other->may_replace(); });
   }
 

@@ -262,7 +262,8 @@ void Workload::Enqueue() {
     KnownTask& task = ledger_.Add(std::move(known));
     v1::TaskSpec spec;
     spec.set_queue(task.queue);
-    spec.set_type(kTypes[Below(std::size(kTypes))]);
+    // The ledger compares unique keys without their types.
+    spec.set_type(kTypes[task.unique_key.empty() ? Below(std::size(kTypes)) : 0]);
     std::string filler(Below(size_max), '\0');
     for (char& c : filler) c = static_cast<char>(random_());
     spec.set_payload(Ledger::Payload(task.serial, filler));

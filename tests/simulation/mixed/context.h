@@ -27,9 +27,10 @@ struct Ledger {
   };
   std::map<TaskId, Output> outputs;  // as the completing run would have emitted it alone
 
-  std::set<TaskId> removed;    // a deletion or a move was sent
-  std::set<TaskId> restarted;  // a retry from an earlier step was sent
-  bool purged = false;         // a command that removes unnamed tasks was sent
+  std::set<TaskId> removed;     // a deletion or a move was sent
+  std::set<TaskId> restarted;   // a retry from an earlier step was sent
+  std::set<TaskId> superseded;  // dead, and a newer task has had its unique key
+  bool purged = false;          // a command that removes unnamed tasks was sent
   bool dead_letter_queue_limited = false;
 
   struct Origin {

@@ -217,6 +217,16 @@ void CheckOverlap(Context& context, const Census& census, TaskId id, const Censu
   context.Expect(IsFinal(predecessor->state), "unique", id, "it ran before its predecessor had finished");
 }
 
+void CheckSuperseded(Context& context, TaskId id, const CensusTask& task) {
+  const records::TaskRecord& record = task.record;
+  context.Expect(task.state == State::kDead || !context.ledger.superseded.contains(id), "superseded", id,
+                 "it was redriven");
+  if (record.superseded_by() == 0) return;
+  if (task.state == State::kDead && context.ledger.superseded.insert(id).second) context.Count("dead task superseded");
+  const bool retried = task.state == State::kRetryable && !record.has_steps() && task.spec.has_unique_key();
+  context.Expect(!retried || !record.replaced(), "superseded", id, "its replaced payload waits for a retry");
+}
+
 void CheckCache(Context& context, const Census& census) {
   for (const records::CacheRecord& entry : census.cache) {
     const TaskId pending(entry.pending_task_id());
@@ -252,6 +262,7 @@ void CheckInvariants(Context& context, const Census& census) {
     CheckCallback(context, id, task);
     CheckDeadLetterRoute(context, id, task);
     CheckOverlap(context, census, id, task);
+    CheckSuperseded(context, id, task);
     CheckSuspicion(context, id, task);
     CheckOutput(context, id, task);
   }

@@ -92,7 +92,7 @@ void Operator::Erase() {
   command.request = context_.world.NextNumber();
   if (random.OneIn(5)) {
     command.task = TaskId();
-    command.unique_key = "u" + std::to_string(random.Below(4));
+    command.unique_key = "u" + std::to_string(random.Below(2));
     ledger.key_erasures_sent.insert(command.unique_key);
     return Send("erase by key", command);
   }

@@ -68,6 +68,7 @@ class MixedSimulationTest : public ::testing::Test {
 TEST_F(MixedSimulationTest, Standalone) {
   std::vector<std::string> required = {"task replaced",
                                        "successor parked",
+                                       "dead task superseded",
                                        "retry parked",
                                        "operator: dismiss",
                                        "error: interrupted",

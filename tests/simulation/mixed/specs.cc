@@ -177,7 +177,7 @@ v1::TaskSpec DrawTask(SimRandom& random) {
     SetDuration(random.Between(0, 5) * kSecond, spec.mutable_cache()->mutable_stale_while_revalidate());
   } else if (random.OneIn(3)) {
     v1::UniqueKey& unique = *spec.mutable_unique_key();
-    unique.set_key(fmt::format("u{}", random.Below(4)));
+    unique.set_key(fmt::format("u{}", random.Below(2)));
     unique.set_conflict(static_cast<v1::UniqueConflict>(random.Below(4)));
     unique.set_scope(static_cast<v1::UniqueScope>(random.Below(3)));
   }

@@ -29,7 +29,7 @@ TEST_F(UniqueKeyTest, OneSuccessorRunsTheNewestPayloadAfterTheHolder) {
   const TaskId holder = StartHolder();
   const TaskId successor = Replace("payload: 'running'");
   ASSERT_NE(successor, holder);
-  for (const OutcomeKind kind : {OutcomeKind::kFailed, OutcomeKind::kSnoozed, OutcomeKind::kReleased}) {
+  for (const OutcomeKind kind : {OutcomeKind::kSnoozed, OutcomeKind::kReleased}) {
     Send(Outcome(holder, kind));
     EXPECT_EQ(Replace("payload: 'waiting'"), successor);
     Advance(kHour);
@@ -105,11 +105,11 @@ TEST_F(UniqueKeyTest, RemovedSuccessorMakesRoomForAnother) {
 TEST_F(UniqueKeyTest, HolderThatIsMovedOrDeletedPassesItsKeyOn) {
   const TaskId first = StartHolder();
   const TaskId second = Replace();
-  Send(Outcome(first, OutcomeKind::kFailed));
+  Send(Outcome(first, OutcomeKind::kSnoozed));
   MoveAway(first);
   ASSERT_EQ(Delivered(), Tasks{second});
   const TaskId third = Replace();
-  Send(Outcome(second, OutcomeKind::kFailed));
+  Send(Outcome(second, OutcomeKind::kSnoozed));
   Do(DeleteTaskCommand{{}, second});
   EXPECT_EQ(Delivered(), Tasks{third});
 }
@@ -123,26 +123,11 @@ TEST_F(UniqueKeyTest, SuccessorNeedsRoom) {
   EXPECT_TRUE(absl::IsResourceExhausted(Apply(MakeEnqueue(kReplace)).replies.at(0).status));
 }
 
-TEST_F(UniqueKeyTest, RedriveOfAReplacedPayloadWarns) {
-  const TaskId task = StartHolder(kReplace);
-  Send(Outcome(task, OutcomeKind::kRejected));
-  Complete(Replace());
-  Do(RetryTaskCommand{{}, task});
-  EXPECT_EQ(WarningCodes(), "stale-redrive");
-}
-
-TEST_F(UniqueKeyTest, RedrivenTaskTakesAFreeKeyAndWarnsOfATakenOne) {
+TEST_F(UniqueKeyTest, RedrivenTaskTakesItsKeyAgain) {
   const TaskId task = StartHolder();
   Send(Outcome(task, OutcomeKind::kRejected));
   Do(RetryTaskCommand{{}, task});
   EXPECT_EQ(Enqueue(kKeep), task);
-  EXPECT_EQ(WarningCodes(), "");
-
-  Send(Outcome(task, OutcomeKind::kRejected));
-  const TaskId other = Enqueue(kKeep);
-  Do(RetryTaskCommand{{}, task});
-  EXPECT_EQ(Enqueue(kKeep), other);
-  EXPECT_EQ(WarningCodes(), "shared-unique-key");
 }
 
 }  // namespace
