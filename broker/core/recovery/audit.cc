@@ -487,13 +487,13 @@ class Audit : public AuditReader {
     }
   }
 
-  // A unique key without a window belongs to a task that is not finished; perhaps only until that is handed out.
   void CheckFormerHolder(TaskId task, std::string_view key) {
     const auto place = places_.find(task);
     if (place != places_.end() && place->second.kind != Place::kFinished) return;
     Problem("unique key {} refers to {}, which is neither unfinished nor dead", key, task.ToString());
   }
 
+  // A unique key without a window belongs to a task that is not finished; perhaps only until that is handed out.
   void CheckHolder(TaskId task, std::string_view key) {
     const auto place = places_.find(task);
     if (place == places_.end() || place->second.kind == Place::kDeadSet || place->second.kind == Place::kFinished) {

@@ -24,6 +24,10 @@ absl::Status DeduplicationRepair::Save() {
   RETURN_IF_ERROR(
       copier_.EachOf(Family::kIndex, 'U', [&](std::string_view key, std::string_view value) -> absl::Status {
         ASSIGN_OR_RETURN(const records::UniqueRecord record, OpenRecord<records::UniqueRecord>(key, value));
+        if (record.released()) {
+          if (supersedable_.contains(TaskId(record.task_id()))) unique_.try_emplace(std::string(key), record);
+          return absl::OkStatus();
+        }
         // Without a window the key is its living task's.
         if (record.until() != 0 || holders_.contains(TaskId(record.task_id()))) unique_[std::string(key)] = record;
         return absl::OkStatus();

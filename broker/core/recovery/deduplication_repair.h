@@ -17,6 +17,8 @@ class DeduplicationRepair {
 
   // Call it for each saved task that waits.
   void NoteTask(const Lifecycle::StoredTask& task);
+  // Call it for each saved task that has a record, and is unfinished or dead.
+  void NoteRecord(TaskId task) { supersedable_.insert(task); }
   absl::Status Save();
   // After Save: the tasks that request IDs refer to.
   const std::set<TaskId>& enqueued() const { return enqueued_; }
@@ -28,6 +30,7 @@ class DeduplicationRepair {
   CoreContext& new_;
   std::map<std::string, records::UniqueRecord> unique_;
   std::set<TaskId> holders_;  // of unique keys without a window
+  std::set<TaskId> supersedable_;
   std::set<TaskId> enqueued_;
 };
 

@@ -410,6 +410,7 @@ class Rebuilder {
     for (const auto& [key, value] : facts.belongings) new_.commit.Put(Family::kTasks, key, value);
     const bool ended = facts.state() == State::kCompleted || facts.state() == State::kCancelled;
     if (facts.changed != nullptr && !ended) new_.Put(Family::kTasks, keys_.Spec(facts.id), facts.changed->record);
+    if (!ended) deduplication_.NoteRecord(facts.id);
     for (const uint32_t source : facts.record->blocked_queue_ids()) {
       const LaneKey key = LaneKey::Fifo(QueueId(source), facts.record->lane_name());
       const Lane* known = known_.state.FindLane(key);

@@ -90,6 +90,14 @@ TEST_F(SupersededTest, TaskThatDiesBeforeItsSuccessorRunsIsSuperseded) {
   ExpectRefused(RetryTaskCommand{{}, dead}, newer);
 }
 
+TEST_F(SupersededTest, RepairKeepsTrackOfADeadTasksKey) {
+  const TaskId dead = Kill(kKeep);
+  Repair();
+  const TaskId newer = Start(std::string("result_retention {}") + kKeep);
+  Complete(newer);
+  ExpectRefused(RetryTaskCommand{{}, dead}, newer);
+}
+
 TEST_F(SupersededTest, TaskOfAnotherGroupOrTypeSupersedesNothing) {
   const TaskId dead = Kill(kKeep);
   Complete(Start(std::string("group: 'acme'") + kKeep));
