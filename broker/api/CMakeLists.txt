@@ -82,6 +82,7 @@ penstock_library(penstock_api
     result_cache/convert.cc
     workflows/callback_urls.cc
     workflows/commands.cc
+    workflows/enqueued_signals.cc
     workflows/lint.cc
     workflows/permissions.cc
     workflows/task_overview.cc

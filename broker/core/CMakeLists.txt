@@ -131,6 +131,7 @@ penstock_library(penstock_core
     flows/retry.cc
     flows/run_steps.cc
     flows/select.cc
+    flows/signal_with_start.cc
     flows/signals.cc
     flows/successor.cc
     flows/position.cc

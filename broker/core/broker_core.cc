@@ -105,6 +105,7 @@ struct BrokerCore::Parts {
                   [this](TaskId task, const std::string& reason) { return CancelTask(task, reason).status(); }),
         checkpointer(context) {
     lifecycle.set_workflows(&workflows);
+    enqueuer.set_signals(&workflows);
     lifecycle.set_streams(&streams);
     sessions.set_find_callback_outcome(
         [this](const Lease& lease) { return flows::FindCallbackOutcome(workflows.env(), lease); });

@@ -45,6 +45,14 @@ struct RequestId {
   bool empty() const { return high == 0 && low == 0; }
 };
 
+// The TaskSpec.signal of one task of an EnqueueCommand.
+struct EnqueuedSignal {
+  size_t index = 0;  // of the task
+  std::string name;
+  std::string data;
+  std::string content_type;
+};
+
 struct EnqueueCommand {
   Ticket ticket;
   RequestId request_id;
@@ -65,6 +73,7 @@ struct EnqueueCommand {
   std::shared_ptr<const cursors::Cursor> cursor = nullptr;
   // Applied in order after this command, with its principal, until one fails. Their results extend its reply.
   std::vector<EnqueueCommand> following = {};
+  std::vector<EnqueuedSignal> signals = {};  // ordered by index
   static bool read_only() { return false; }
 };
 

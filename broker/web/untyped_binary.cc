@@ -20,6 +20,7 @@ namespace {
 std::optional<std::string> FindUntypedPayload(const google::protobuf::Message& message) {
   if (const auto* task = MessageAs<v1::TaskSpec>(&message)) {
     if (task->content_type().empty() && !IsUtf8(task->payload())) return "payload";
+    if (task->signal().content_type().empty() && !IsUtf8(task->signal().data())) return "signal.data";
     if (!task->has_workflow()) return std::nullopt;
   }
   const google::protobuf::Reflection& reflection = *message.GetReflection();
@@ -58,7 +59,8 @@ absl::Status RejectUntypedBinary(const google::protobuf::Message& request) {
     if (!paths.empty() && !absl::c_linear_search(paths, "payload")) return absl::OkStatus();
   }
   const std::optional<std::string> path = FindUntypedPayload(request);
-  return path ? UntypedBinaryError(*path, "payloadText") : absl::OkStatus();
+  if (!path) return absl::OkStatus();
+  return UntypedBinaryError(*path, path->ends_with("payload") ? "payloadText" : "dataText");
 }
 
 }  // namespace penstock::broker::web

@@ -71,6 +71,10 @@ inline void ClaimCache(const v1::TaskSpec& task, Claim* claim) {
   if (task.has_cache()) claim->extra.emplace(Right::kReadPayloads, task.queue());
 }
 
+inline void ClaimEnqueuedSignal(const v1::TaskSpec& task, Claim* claim) {
+  if (task.has_signal()) claim->extra.emplace(Right::kSignal, task.queue());
+}
+
 inline bool ReplacesDuplicate(const v1::TaskSpec& task) {
   return task.unique_key().conflict() > v1::UNIQUE_CONFLICT_KEEP;
 }

@@ -21,6 +21,7 @@ void WithholdSpec(absl::FunctionRef<bool(const std::string& queue)> allowed, boo
   if (!visible) {
     spec->clear_payload();
     spec->clear_headers();
+    if (spec->has_signal()) spec->mutable_signal()->clear_data();
     if (spec->has_cache()) spec->mutable_cache()->clear_effective_key();  // may be a hash of the payload
   }
   if (!spec->has_workflow()) return;

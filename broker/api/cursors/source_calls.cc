@@ -131,6 +131,7 @@ void ClaimAdvanceCursor(const v1::AdvanceCursorRequest& request, Claim* claim) {
     if (claim->queues.back() != task.queue()) claim->queues.push_back(task.queue());
     if (task.has_workflow()) workflows::ClaimGraph(task, claim);
     ClaimCache(task, claim);
+    ClaimEnqueuedSignal(task, claim);
   }
 }
 

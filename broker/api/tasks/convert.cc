@@ -8,6 +8,7 @@
 #include "broker/api/fields.h"
 #include "broker/api/result_cache/convert.h"
 #include "broker/api/wire_writer.h"
+#include "broker/api/workflows/enqueued_signals.h"
 #include "broker/api/workflows/lint.h"
 #include "broker/api/workflows/specs.h"
 #include "broker/api/workflows/validate.h"
@@ -238,14 +239,18 @@ class ContentHash {
   uint64_t type_ = 0;
 };
 
+// Only an enqueue may have a signal, and only an update a parent.
+enum class SpecUse { kEnqueue, kUpdate, kOther };
+
 // `field`: of the list or, if it is none, of the only task.
 absl::StatusOr<Sized<EnqueueCommand>> ConvertTasks(const FieldPath& field, bool is_list, size_t count,
                                                    const v1::TaskSpec* const* specs, const ApiLimits& limits, Time now,
-                                                   bool allow_parent = false) {
+                                                   SpecUse use) {
   Sized<EnqueueCommand> sized;
   std::vector<NewTask>& tasks = sized.command.tasks;
   tasks.resize(count);
   bool uses_cache = false;
+  bool has_signals = false;
   size_t size = 0;
   for (size_t i = 0; i < count; ++i) {
     const v1::TaskSpec& spec = *specs[i];
@@ -263,7 +268,9 @@ absl::StatusOr<Sized<EnqueueCommand>> ConvertTasks(const FieldPath& field, bool 
     size += spec_size;
     if (spec_size == PlainSize(spec)) continue;
     RETURN_IF_ERROR(ConvertOptions(at, spec, limits, now, &tasks[i]));
-    if (spec.has_parent() && !allow_parent) return RejectParent(at);
+    if (spec.has_parent() && use != SpecUse::kUpdate) return RejectParent(at);
+    if (spec.has_signal() && use != SpecUse::kEnqueue) return workflows::RejectSignal(at);
+    has_signals |= spec.has_signal();
     uses_cache |= spec.has_cache();
     if (spec.has_workflow()) {
       RETURN_IF_ERROR(workflows::CheckGraph(at, spec, limits, now));
@@ -292,6 +299,7 @@ absl::StatusOr<Sized<EnqueueCommand>> ConvertTasks(const FieldPath& field, bool 
   sized.command.content_hash = hash.value();
   sized.command.keepalive = buffer.keepalive();
   sized.bytes = sizeof(EnqueueCommand) + count * sizeof(NewTask) + size;
+  if (has_signals) RETURN_IF_ERROR(workflows::ExtractSignals(field, is_list, specs, limits, &sized));
   if (uses_cache) RETURN_IF_ERROR(result_cache::AddLookups(field, is_list, specs, limits, &sized));
   return sized;
 }
@@ -305,7 +313,8 @@ absl::StatusOr<Sized<EnqueueCommand>> ConvertMany(const RepeatedPtrField<v1::Tas
     return BadField(FieldPath("tasks"), fmt::format("must have 1 to {} entries (limits.tasks_per_call), got {}",
                                                     limits.tasks_per_call, tasks.size()));
   }
-  return ToTasks(FieldPath("tasks"), tasks, limits, now);
+  return ConvertTasks(FieldPath("tasks"), true, static_cast<size_t>(tasks.size()), tasks.data(), limits, now,
+                      SpecUse::kEnqueue);
 }
 
 RequestId HashId(std::string_view bytes) {
@@ -321,7 +330,9 @@ absl::StatusOr<RequestId> CallId(const std::string& request_id, const ApiLimits&
 absl::StatusOr<Sized<EnqueueCommand>> ToCommand(const v1::EnqueueRequest& request, const ApiLimits& limits, Time now) {
   ASSIGN_OR_RETURN(const RequestId request_id, CallId(request.request_id(), limits));
   if (!request.has_task()) return BadField(FieldPath("task"), "is required");
-  ASSIGN_OR_RETURN(Sized<EnqueueCommand> sized, ToTasks(FieldPath("task"), request.task(), limits, now));
+  const v1::TaskSpec* const specs = &request.task();
+  ASSIGN_OR_RETURN(Sized<EnqueueCommand> sized,
+                   ConvertTasks(FieldPath("task"), false, 1, &specs, limits, now, SpecUse::kEnqueue));
   RETURN_IF_ERROR(workflows::LintGraph(FieldPath("task"), request.task()));
   sized.command.request_id = request_id;
   sized.command.single = true;
@@ -358,18 +369,18 @@ absl::StatusOr<Sized<EnqueueCommand>> ToCommand(const v1::EnqueueStreamRequest& 
 absl::StatusOr<Sized<EnqueueCommand>> ToTasks(const FieldPath& field, const v1::TaskSpec& spec, const ApiLimits& limits,
                                               Time now) {
   const v1::TaskSpec* const specs = &spec;
-  return ConvertTasks(field, false, 1, &specs, limits, now);
+  return ConvertTasks(field, false, 1, &specs, limits, now, SpecUse::kOther);
 }
 
 absl::StatusOr<Sized<EnqueueCommand>> ToTasks(const FieldPath& field, const RepeatedPtrField<v1::TaskSpec>& specs,
                                               const ApiLimits& limits, Time now) {
-  return ConvertTasks(field, true, static_cast<size_t>(specs.size()), specs.data(), limits, now);
+  return ConvertTasks(field, true, static_cast<size_t>(specs.size()), specs.data(), limits, now, SpecUse::kOther);
 }
 
 absl::StatusOr<Sized<EnqueueCommand>> ToUpdatedTask(const FieldPath& field, const v1::TaskSpec& spec,
                                                     const ApiLimits& limits, Time now) {
   const v1::TaskSpec* const specs = &spec;
-  return ConvertTasks(field, false, 1, &specs, limits, now, /*allow_parent=*/true);
+  return ConvertTasks(field, false, 1, &specs, limits, now, SpecUse::kUpdate);
 }
 
 void AllowStoredHeaders(const v1::TaskSpec& stored, ApiLimits* limits) {
@@ -380,6 +391,7 @@ void AllowStoredHeaders(const v1::TaskSpec& stored, ApiLimits* limits) {
 
 absl::Status CheckTaskOptions(const FieldPath& at, const v1::TaskSpec& spec, const ApiLimits& limits, Time now) {
   if (spec.has_parent()) return RejectParent(at);
+  if (spec.has_signal()) return workflows::RejectSignal(at);
   RETURN_IF_ERROR(CheckLimit(FieldPath(at, "payload"), spec.payload(), limits.payload, "limits.payload"));
   NewTask unused;
   return ConvertOptions(at, spec, limits, now, &unused);

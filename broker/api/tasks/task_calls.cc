@@ -109,6 +109,7 @@ void ClaimEnqueue(const v1::EnqueueRequest& request, Claim* claim) {
   claim->queues = {request.task().queue()};
   workflows::ClaimGraph(request.task(), claim);
   ClaimCache(request.task(), claim);
+  ClaimEnqueuedSignal(request.task(), claim);
   ClaimReplacement(request.task(), claim);
 }
 
@@ -117,6 +118,7 @@ constexpr auto kClaimQueuesOfTasks = [](const auto& request, Claim* claim) {
     if (claim->queues.empty() || claim->queues.back() != task.queue()) claim->queues.push_back(task.queue());
     if (task.has_workflow()) workflows::ClaimGraph(task, claim);
     ClaimCache(task, claim);
+    ClaimEnqueuedSignal(task, claim);
     ClaimReplacement(task, claim);
   }
 };

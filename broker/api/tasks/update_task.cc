@@ -154,6 +154,9 @@ absl::StatusOr<std::vector<std::string>> ChangedFields(const v1::UpdateTaskReque
   if (request.spec().has_workflow()) {
     return BadField(FieldPath(FieldPath("spec"), "workflow"), "cannot be changed; enqueue a new workflow instead");
   }
+  if (request.spec().has_signal()) {
+    return BadField(FieldPath(FieldPath("spec"), "signal"), "is only for an enqueue; use SignalTask");
+  }
   if (request.spec().has_cache()) {
     return BadField(FieldPath(FieldPath("spec"), "cache"),
                     "cannot be changed; invalidate the key and enqueue a new task");

@@ -21,7 +21,6 @@ constexpr auto kWarningCodes = std::to_array<std::string_view>({
     "quota-exceeded",
     "stored-bytes-limit",
     "uncounted-backlog",
-    "unread-signals",
     "unusable-dead-letter-queue",
     "unused-capacity",
 });

@@ -37,7 +37,8 @@ std::map<std::string, std::string> SerializeGraphHeaders(const v1::TaskSpec& par
   return headers;
 }
 
-// The counterpart of ConvertOptions in broker/api/tasks/convert.cc, which has validated the spec.
+}  // namespace
+
 NewTask OptionsOf(const v1::TaskSpec& spec, Span clock_offset) {
   const auto time = [&](const google::protobuf::Timestamp& wall) {
     return std::max<Time>(wall.seconds() * kSecond + wall.nanos() / 1'000 - clock_offset, 1);
@@ -57,8 +58,6 @@ NewTask OptionsOf(const v1::TaskSpec& spec, Span clock_offset) {
   task.check_headers = HasReservedHeader(spec.headers());
   return task;
 }
-
-}  // namespace
 
 RetryPolicyChange RetryOf(const v1::RetryPolicy& policy) {
   RetryPolicyChange change;

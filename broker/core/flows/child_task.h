@@ -8,6 +8,8 @@
 
 namespace penstock::broker::flows {
 
+// The counterpart of ConvertOptions in broker/api/tasks/convert.cc, which has validated the spec.
+NewTask OptionsOf(const v1::TaskSpec& spec, Span clock_offset);
 // REQUIRES: the API has validated the policy.
 RetryPolicyChange RetryOf(const v1::RetryPolicy& policy);
 // Serializes maps in a fixed order, because a replay of the same commands must write the same bytes.

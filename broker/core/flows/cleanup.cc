@@ -78,6 +78,11 @@ void DiscardValue(Flow* flow, const records::ValueRecord& value) {
   if (value.owner() != 0) flow->journal.add_garbage()->set_owner(value.owner());
 }
 
+void DiscardSignal(Flow* flow, const records::JournalRecord::Signal& signal) {
+  DiscardValue(flow, signal.value());
+  DiscardValue(flow, signal.task());
+}
+
 void ResetStep(Flow* flow, StepRecord* step) {
   DiscardStep(flow, *step);
   StepRecord fresh;
@@ -97,7 +102,7 @@ void ResetStep(Flow* flow, StepRecord* step) {
 void DiscardJournal(Env& env, Flow* flow) {
   records::JournalRecord& journal = flow->journal;
   for (const StepRecord& step : journal.steps()) DiscardStep(flow, step);
-  for (const auto& signal : journal.signals()) DiscardValue(flow, signal.value());
+  for (const auto& signal : journal.signals()) DiscardSignal(flow, signal);
   DiscardValue(flow, journal.ending().result());
   if (journal.entry_owner() != 0) journal.add_garbage()->set_owner(journal.entry_owner());
   DetachEntries(&journal);

@@ -8,6 +8,7 @@
 namespace penstock::broker::flows {
 
 void DiscardValue(Flow* flow, const records::ValueRecord& value);
+void DiscardSignal(Flow* flow, const records::JournalRecord::Signal& signal);
 // Makes the step pending with a new id. Its children and stored results become garbage.
 void ResetStep(Flow* flow, StepRecord* step);
 // Turns the whole journal into garbage.

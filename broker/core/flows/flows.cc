@@ -12,10 +12,10 @@
 #include "broker/core/flows/handler_steps.h"
 #include "broker/core/flows/retry.h"
 #include "broker/core/flows/run_steps.h"
+#include "broker/core/flows/signal_with_start.h"
 #include "broker/core/flows/signals.h"
 #include "broker/core/flows/values.h"
 #include "broker/core/flows/views.h"
-#include "broker/core/warnings/warnings.h"
 
 namespace penstock::broker::flows {
 namespace {
@@ -78,18 +78,6 @@ absl::StatusOr<ParentStep> FindParentStep(Env& env, const Flow& child) {
   return step != nullptr && IsRunning(*step) ? ParentStep{parent, step} : ParentStep();
 }
 
-void ReportUnreadSignals(Env& env, const Flow& flow) {
-  if (flow.journal.signals().empty()) return;
-  const QueueState* queue = env.context.state.FindQueue(flow.definition->spec.queue());
-  if (queue == nullptr) return;
-  warnings::Raise(env.context, *queue, "unread-signals", flow.definition->spec.type(), [&] {
-    return fmt::format(
-        "task {} completed without reading the signal {} ({} unread); wait for it, or enqueue a successor with the "
-        "same unique key",
-        flow.id.ToString(), flow.journal.signals(0).name(), flow.journal.signals_size());
-  });
-}
-
 }  // namespace
 
 void Flows::Apply(const GetStepsCommand& command) {
@@ -114,6 +102,12 @@ void Flows::Apply(const OpenCallbackCommand& command) { Respond(env_, command.ti
 
 void Flows::Apply(const FinishCallbackCommand& command) {
   Respond(env_, command.ticket, FinishCallback(env_, command));
+}
+
+absl::Status Flows::CheckSignals(const EnqueueCommand& command) { return CheckEnqueuedSignals(env_, command); }
+
+absl::Status Flows::DeliverSignals(const EnqueueCommand& command, EnqueueReply* reply) {
+  return DeliverEnqueuedSignals(env_, command, reply);
 }
 
 bool Flows::Check(TaskId task, const absl::Status& status) {
@@ -155,12 +149,12 @@ bool Flows::DeferEnd(TaskId task, State state, DeadReason reason, std::string_vi
   }
   DiscardValue(flow, journal.ending().result());
   journal.clear_ending();
+  SetAsideUnreadSignals(env_, flow, state);
   if (state == State::kDead) return false;
   if (parent.flow != nullptr && HasCompletedWork(*flow)) {
     parent.step->set_cancelled_work(true);
     env_.journals.Changed(parent.flow);
   }
-  if (state == State::kCompleted) ReportUnreadSignals(env_, *flow);
   flow->summary = ShowWorkflow(env_, *flow, /*finished=*/true).SerializeAsString();
   flow->retained_values = ValueViewer(env_, /*whole=*/false).Retain(*flow);
   record->set_workflow_summary(flow->summary);
@@ -231,6 +225,7 @@ void Flows::Flush() {
 absl::Status Flows::Advance(const WorkList::Item& item) {
   ASSIGN_OR_RETURN(Flow * flow, env_.journals.Load(item.task));
   flow->joining = false;
+  RETURN_IF_ERROR(ForwardSignals(env_, flow));
   if (flow->journal.discarded()) return CollectGarbage(env_, flow);
   const auto task = env_.lifecycle.Load(item.task);
   if (!absl::IsNotFound(task.status())) RETURN_IF_ERROR(task.status());

@@ -12,7 +12,7 @@ namespace penstock::broker::flows {
 
 // The entry point of workflows; README.md describes the design. Lifecycle's notifications only change journals. Tasks
 // are enqueued, cancelled and woken in Tick, where no other component is iterating over lanes.
-class Flows final : public Lifecycle::Workflows {
+class Flows final : public Lifecycle::Workflows, public Enqueuer::Signals {
  public:
   Flows(CoreContext& context, Lifecycle& lifecycle, Enqueuer& enqueuer, Env::Cancel cancel)
       : env_{context, lifecycle, enqueuer, std::move(cancel)} {}
@@ -44,6 +44,9 @@ class Flows final : public Lifecycle::Workflows {
   absl::Status CheckRevive(const StoredTask& task) override;
   void GraphTaken(TaskId task, bool has_journal) override;
   absl::StatusOr<Time> Await(TaskId task, const std::vector<std::string>& steps) override;
+
+  absl::Status CheckSignals(const EnqueueCommand& command) override;
+  absl::Status DeliverSignals(const EnqueueCommand& command, EnqueueReply* reply) override;
 
  private:
   absl::Status Advance(const WorkList::Item& item);

@@ -107,7 +107,8 @@ void Journals::WritePages(Flow* flow) {
 
 void Journals::Write(Flow* flow) {
   WritePages(flow);
-  const bool keep = !flow->journal.discarded() || !flow->journal.garbage().empty();
+  const bool keep =
+      !flow->journal.discarded() || !flow->journal.garbage().empty() || !flow->journal.forwarded().empty();
   const bool stored = std::exchange(flow->stored, keep);
   if (keep) {
     // If every running step has a deadline, the journal is unlikely to change before the first of them.

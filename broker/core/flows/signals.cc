@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "broker/core/flows/cleanup.h"
 #include "broker/core/flows/history.h"
 #include "broker/core/lookup/key_queries.h"
 #include "broker/core/quota/enforce.h"
@@ -61,47 +62,68 @@ absl::StatusOr<TaskId> StoreSignal(Env& env, const SignalCommand& command, tenan
   ASSIGN_OR_RETURN(const StoredTask task, env.lifecycle.LoadUnfinished(id));
   if (env.lifecycle.WasPurged(id)) return absl::NotFoundError("the task was purged");
   if (!env.lifecycle.Unfinished(id)) return absl::FailedPreconditionError("the task is finished");
-  ASSIGN_OR_RETURN(Flow * flow, env.Define(task));
-  // A timeout that is due wins, whether or not anybody has noticed it.
-  ResolveWaits(env, flow);
-  if (flow->changed) env.work.Add(id);
+  ASSIGN_OR_RETURN(Flow * flow, PrepareForSignal(env, task));
   if (flow->definition->graph) {
     RETURN_IF_ERROR(CheckGraphWaits(*flow, command.name));
   } else if (flow->journal.has_ending()) {
     return absl::FailedPreconditionError("the task is ending");
-  } else if (task.blocked() && !flow->journal.has_suspended_sequence() && env.context.state.FindLease(id) == nullptr) {
-    MarkUnusedWaits(env, flow);
   }
-  const auto& steps = flow->journal.steps();
-  const bool awaited = std::any_of(steps.begin(), steps.end(), [&](const StepRecord& step) {
-    return IsSignalWait(step) && !step.unused() && step.type() == command.name && !FindSignal(*flow, step);
-  });
-  if (!awaited && flow->journal.signals_size() >= kMaxUnreadSignals) {
-    return LimitReached(
-        "unread_signals",
-        fmt::format("the task already has {} unread signals; retry when it has read some", kMaxUnreadSignals));
+  if (!AwaitsSignal(*flow, command.name)) {
+    RETURN_IF_ERROR(CheckUnreadSignals(flow->journal.signals_size()));
+    if (const QueueState* queue = env.context.state.FindQueue(task.lane.queue)) {
+      RETURN_IF_ERROR(quota::CheckBytes(env.context, *queue, command.data.size()));
+    }
   }
-  if (const QueueState* queue = env.context.state.FindQueue(task.lane.queue); queue != nullptr && !awaited) {
-    RETURN_IF_ERROR(quota::CheckBytes(env.context, *queue, command.data.size()));
-  }
-  RETURN_IF_ERROR(env.lifecycle.NoteJournal(task));
   records::JournalRecord::Signal signal;
   signal.set_name(command.name);
   signal.set_sender(command.sender);
-  signal.set_send_time(env.now());
   signal.mutable_value()->set_data(command.data);
   signal.mutable_value()->set_content_type(command.content_type);
-  AppendSignal(env, flow, signal);
-  if (env.context.options.isolates_queues()) {
-    changes->push_back({tenancy::ProducerChange::Kind::kSignal, env.context.state.FindQueue(task.lane.queue)->name, id,
-                        command.name, env.enqueuer.producers().OwnerOf(id)});
-  }
-  ResolveWaits(env, flow);
-  env.work.Add(id);
+  RETURN_IF_ERROR(ReceiveSignal(env, task, flow, std::move(signal), changes));
   return id;
 }
 
 }  // namespace
+
+absl::StatusOr<Flow*> PrepareForSignal(Env& env, const StoredTask& task) {
+  ASSIGN_OR_RETURN(Flow * flow, env.Define(task));
+  // A timeout that is due wins, whether or not anybody has noticed it.
+  ResolveWaits(env, flow);
+  if (flow->changed) env.work.Add(task.id);
+  if (!flow->definition->graph && !flow->journal.has_ending() && task.blocked() &&
+      !flow->journal.has_suspended_sequence() && env.context.state.FindLease(task.id) == nullptr) {
+    MarkUnusedWaits(env, flow);
+  }
+  return flow;
+}
+
+bool AwaitsSignal(const Flow& flow, const std::string& name) {
+  const auto& steps = flow.journal.steps();
+  return std::any_of(steps.begin(), steps.end(), [&](const StepRecord& step) {
+    return IsSignalWait(step) && !step.unused() && step.type() == name && !FindSignal(flow, step);
+  });
+}
+
+absl::Status CheckUnreadSignals(int count) {
+  if (count < kMaxUnreadSignals) return absl::OkStatus();
+  return LimitReached(
+      "unread_signals",
+      fmt::format("the task already has {} unread signals; retry when it has read some", kMaxUnreadSignals));
+}
+
+absl::Status ReceiveSignal(Env& env, const StoredTask& task, Flow* flow, records::JournalRecord::Signal signal,
+                           tenancy::ProducerChanges* changes) {
+  RETURN_IF_ERROR(env.lifecycle.NoteJournal(task));
+  signal.set_send_time(env.now());
+  AppendSignal(env, flow, signal);
+  if (changes != nullptr && env.context.options.isolates_queues()) {
+    changes->push_back({tenancy::ProducerChange::Kind::kSignal, env.context.state.FindQueue(task.lane.queue)->name,
+                        task.id, signal.name(), env.enqueuer.producers().OwnerOf(task.id)});
+  }
+  ResolveWaits(env, flow);
+  env.work.Add(task.id);
+  return absl::OkStatus();
+}
 
 absl::StatusOr<TaskId> StoreOnce(Env& env, const RequestId& request_id, uint64_t content_hash,
                                  absl::FunctionRef<absl::StatusOr<TaskId>()> store) {
@@ -131,7 +153,23 @@ void AppendSignal(Env& env, Flow* flow, const records::JournalRecord::Signal& si
   stored->set_sender(signal.sender());
   stored->set_send_time(signal.send_time());
   env.journals.SetValue(flow, signal.value().data(), signal.value().content_type(), stored->mutable_value());
+  if (signal.has_task()) {
+    env.journals.SetValue(flow, signal.task().data(), "", stored->mutable_task());
+    const Lease* lease = env.context.state.FindLease(flow->id);
+    stored->set_late(flow->journal.has_ending() || (lease != nullptr && lease->cancel_requested));
+  }
   env.journals.Changed(flow);
+}
+
+absl::StatusOr<records::JournalRecord::Signal> CopySignal(Env& env, const Flow& flow,
+                                                          records::JournalRecord::Signal signal) {
+  ASSIGN_OR_RETURN(std::string data, env.journals.ReadValue(flow, signal.value()));
+  signal.mutable_value()->set_data(std::move(data));
+  if (signal.has_task()) {
+    ASSIGN_OR_RETURN(std::string spec, env.journals.ReadValue(flow, signal.task()));
+    signal.mutable_task()->set_data(std::move(spec));
+  }
+  return signal;
 }
 
 std::optional<int> FindSignal(const Flow& flow, const StepRecord& step) {
@@ -149,6 +187,10 @@ void TakeSignal(Env& env, Flow* flow, StepRecord* step, int position) {
   const auto signal = flow->journal.signals().begin() + position;
   step->set_sender(signal->sender());
   *step->mutable_value() = signal->value();
+  if (signal->task().owner() != 0) {
+    DiscardValue(flow, signal->task());
+    env.work.Add(flow->id);
+  }
   flow->journal.mutable_signals()->erase(signal);
   env.EndStep(flow, step, v1::STEP_STATE_COMPLETED);
 }

@@ -4,6 +4,7 @@
 // Steps that wait for a signal or a time.
 
 #include <optional>
+#include <string>
 
 #include "absl/functional/function_ref.h"
 #include "broker/core/flows/env.h"
@@ -12,6 +13,18 @@ namespace penstock::broker::flows {
 
 // Adds an unread signal, whose data is given inline.
 void AppendSignal(Env& env, Flow* flow, const records::JournalRecord::Signal& signal);
+// Returns the signal with its data inline.
+absl::StatusOr<records::JournalRecord::Signal> CopySignal(Env& env, const Flow& flow,
+                                                          records::JournalRecord::Signal signal);
+// Returns the journal of an unfinished task, after ending the waits that are due.
+absl::StatusOr<Flow*> PrepareForSignal(Env& env, const StoredTask& task);
+// Whether a step would take a new signal with this name.
+bool AwaitsSignal(const Flow& flow, const std::string& name);
+// ResourceExhausted unless a task with `count` unread signals can buffer another.
+absl::Status CheckUnreadSignals(int count);
+// Stores a signal that is sent now, and records it in `changes` unless that is null.
+absl::Status ReceiveSignal(Env& env, const StoredTask& task, Flow* flow, records::JournalRecord::Signal signal,
+                           tenancy::ProducerChanges* changes);
 // The position of the oldest unread signal that the step could take.
 std::optional<int> FindSignal(const Flow& flow, const StepRecord& step);
 void TakeSignal(Env& env, Flow* flow, StepRecord* step, int position);

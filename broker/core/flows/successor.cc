@@ -38,7 +38,7 @@ absl::StatusOr<Inheritance> TakeInheritance(Env& env, TaskId id, const std::vect
   }
   inheritance.successor = static_cast<size_t>(successor - follow_ups.begin());
   ASSIGN_OR_RETURN(inheritance.signals, CopySignals(env, id));
-  for (const auto& signal : flow->journal.signals()) DiscardValue(flow, signal.value());
+  for (const auto& signal : flow->journal.signals()) DiscardSignal(flow, signal);
   flow->journal.clear_signals();
   return inheritance;
 }
@@ -48,10 +48,8 @@ absl::StatusOr<Inheritance> TakeInheritance(Env& env, TaskId id, const std::vect
 absl::StatusOr<UnreadSignals> CopySignals(Env& env, TaskId id) {
   ASSIGN_OR_RETURN(const Flow* flow, env.journals.Load(id));
   UnreadSignals signals;
-  for (records::JournalRecord::Signal signal : flow->journal.signals()) {
-    ASSIGN_OR_RETURN(std::string data, env.journals.ReadValue(*flow, signal.value()));
-    signal.mutable_value()->set_data(std::move(data));
-    signals.push_back(std::move(signal));
+  for (const auto& signal : flow->journal.signals()) {
+    ASSIGN_OR_RETURN(signals.emplace_back(), CopySignal(env, *flow, signal));
   }
   return signals;
 }

@@ -73,7 +73,12 @@ class JournalAudit {
     if (!absl::IsNotFound(work.status())) RETURN_IF_ERROR(work.status());
     for (const auto& garbage : journal_.garbage()) RETURN_IF_ERROR(ClaimGarbage(garbage));
     if (!work.ok() && (journal_.discarded() || !journal_.garbage().empty())) Problem("its cleanup is not scheduled");
-    for (const auto& signal : journal_.signals()) Claim(signal.value(), "signal " + signal.name());
+    for (const auto* signals : {&journal_.signals(), &journal_.forwarded()}) {
+      for (const auto& signal : *signals) {
+        Claim(signal.value(), "signal " + signal.name());
+        Claim(signal.task(), "the task of signal " + signal.name());
+      }
+    }
     Claim(journal_.ending().result(), "its result");
     const bool recheck = work.ok() && *work != SealValue(context_.keys.JournalWork(id_), "");
     for (const StepRecord& step : journal_.steps()) CheckChildren(step, recheck);

@@ -80,10 +80,14 @@ bool JournalRepair::KeepJournal(const Lifecycle::StoredTask& task, records::Jour
     step = LostStep(step, is_graph, stopped);
     intact = false;
   }
-  for (int i = journal->signals_size() - 1; i >= 0; --i) {
-    if (KeepValue(task.id, journal->signals(i).value())) continue;
-    journal->mutable_signals()->DeleteSubrange(i, 1);
-    intact = false;
+  for (auto* signals : {journal->mutable_signals(), journal->mutable_forwarded()}) {
+    for (int i = signals->size() - 1; i >= 0; --i) {
+      const size_t kept = parts_.size();
+      if (KeepValue(task.id, signals->Get(i).value()) && KeepValue(task.id, signals->Get(i).task())) continue;
+      parts_.resize(kept);
+      signals->DeleteSubrange(i, 1);
+      intact = false;
+    }
   }
   record.set_has_journal(true);
   if (!journal->steps().empty()) {

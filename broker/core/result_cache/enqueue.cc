@@ -112,7 +112,12 @@ class CachedEnqueue {
     part.request_id = request_id;
     part.content_hash = command_.content_hash;
     part.principal = command_.principal;
+    auto signal = command_.signals.begin();
     for (const size_t index : indexes) {
+      // Only uncached tasks have signals, and they come first and in order.
+      if (signal != command_.signals.end() && signal->index == index) {
+        part.signals.emplace_back(*signal++).index = part.tasks.size();
+      }
       NewTask& task = part.tasks.emplace_back(command_.tasks[index]);
       if (const auto spec = rekeyed_specs_.find(index); spec != rekeyed_specs_.end()) task.spec = spec->second;
     }

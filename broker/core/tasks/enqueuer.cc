@@ -142,12 +142,14 @@ absl::StatusOr<EnqueueReply> Enqueuer::Submit(const EnqueueCommand& command) {
   absl::Status status = CheckDelays(command.tasks, command.single ? "" : "tasks");
   if (dispatcher_.meters().has_units()) status.Update(CheckCosts(command.tasks, command.single ? "" : "tasks"));
   if (command.queue_version) status.Update(CheckQueueVersion(context_.state, command));
+  if (!command.signals.empty()) status.Update(signals_->CheckSignals(command));
   if (status.ok()) status = admission_.Admit(command.tasks, TaskId());
   if (!status.ok()) return status;
   EnqueueReply reply;
   reply.results = Add(command.tasks);
   reply.changes = producers_.FindReplacements(command.tasks, reply.results);
   if (command.principal != nullptr && command.is_producer) producers_.Add(*command.principal, reply.results);
+  if (!command.signals.empty()) RETURN_IF_ERROR(signals_->DeliverSignals(command, &reply));
   if (!request_key.empty()) {
     records::RequestRecord record;
     record.set_until(context_.now.wall + context_.options.request_window);
@@ -216,6 +218,14 @@ EnqueueResult Enqueuer::AddWithKey(const NewTask& task, const Admission::Candida
     lifecycle_.Supersede(found.previous, id, !candidate.keeps_holder);
   }
   return {id, false};
+}
+
+absl::StatusOr<EnqueueResult> Enqueuer::AddAcknowledged(const NewTask& task, const std::string& principal) {
+  const std::vector<NewTask> tasks = {task};
+  RETURN_IF_ERROR(admission_.AdmitFollowUps(tasks, TaskId()));
+  const std::vector<EnqueueResult> results = Add(tasks);
+  if (!principal.empty()) producers_.Add(principal, results);
+  return results.front();
 }
 
 TaskId Enqueuer::AddChild(const NewTask& task, const Place& place) {

@@ -17,6 +17,15 @@ namespace penstock::broker {
 // Takes tasks in: repeated requests and duplicates are recognised, the rest goes into the batch's block.
 class Enqueuer {
  public:
+  // Handles EnqueueCommand::signals.
+  class Signals {
+   public:
+    virtual ~Signals() = default;
+    // Before any task is added.
+    virtual absl::Status CheckSignals(const EnqueueCommand& command) = 0;
+    virtual absl::Status DeliverSignals(const EnqueueCommand& command, EnqueueReply* reply) = 0;
+  };
+
   Enqueuer(CoreContext& context, Timers& timers, Lifecycle& lifecycle, Dispatcher& dispatcher)
       : context_(context),
         lifecycle_(lifecycle),
@@ -26,6 +35,8 @@ class Enqueuer {
     lifecycle.set_admit_dead_letter(
         [this](const Place& place, uint64_t bytes) { return admission_.AdmitDeadLetter(place, bytes); });
   }
+
+  void set_signals(Signals* signals) { signals_ = signals; }
 
   void Enqueue(const EnqueueCommand& command);
   // Like Enqueue, but returns the reply.
@@ -46,6 +57,9 @@ class Enqueuer {
   }
   std::vector<EnqueueResult> Add(const std::vector<NewTask>& tasks);
 
+  // Enqueues a task whose request was acknowledged earlier, even if its queue is full or draining. `principal` may be
+  // empty.
+  absl::StatusOr<EnqueueResult> AddAcknowledged(const NewTask& task, const std::string& principal);
   // Enqueues a workflow's child, even if its queue is full or draining.
   TaskId AddChild(const NewTask& task, const Place& place);
   // Enqueues an event task, regardless of all limits.
@@ -84,6 +98,7 @@ class Enqueuer {
   OpenBlock block_;
   Admission admission_;
   tenancy::Producers producers_{context_};
+  Signals* signals_ = nullptr;
   Time unscoped_requests_end_ = 0;  // see RequestKeyOfPrincipal; 0: not set yet
 };
 
