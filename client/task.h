@@ -34,6 +34,18 @@ enum class UniqueConflict {
 // How the wait after a failed attempt grows: initial_backoff times multiplier^(n-1), times n, or not at all.
 enum class BackoffKind { kExponential, kLinear, kFixed };
 
+// A step's result or a signal's value.
+struct StepValue {
+  std::string data = {};
+  std::string content_type = {};
+};
+
+// A signal that an enqueue carries. EncodeValue converts a C++ value.
+struct TaskSignal {
+  std::string name = {};
+  StepValue value = {};
+};
+
 // Everything about a task but its queue, type and payload. What is not set is the queue's or the broker's default.
 struct EnqueueOptions {
   std::string unique_key = {};        // deduplicates within a queue, type and group
@@ -68,6 +80,8 @@ struct EnqueueOptions {
 
   // Amounts by unit, such as {{"tokens", 12'000}}, for the throttles that count that unit.
   std::map<std::string, uint64_t> named_costs = {};
+  // Goes to the new task, or to the holder of unique_key. If that completes without reading it, this task is enqueued.
+  std::optional<TaskSignal> signal = {};
 };
 
 struct Workflow;  // client/workflow.h
@@ -105,12 +119,6 @@ struct TaskParent {
   TaskId id = {};
   std::string step = {};
   std::optional<uint32_t> index = {};  // in a fan-out
-};
-
-// A step's result or a signal's value.
-struct StepValue {
-  std::string data = {};
-  std::string content_type = {};
 };
 
 struct EnqueueResult {

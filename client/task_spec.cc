@@ -385,6 +385,14 @@ absl::Status FillChildSpec(NewTask task, v1::TaskSpec* spec) {
     }
     RETURN_IF_ERROR(FillCachePolicy(*options.cache, spec->mutable_cache()));
   }
+  if (options.signal) {
+    RETURN_IF_ERROR(CheckText("signal.name", options.signal->name, 256));
+    RETURN_IF_ERROR(CheckText("signal.content_type", options.signal->value.content_type, 128));
+    v1::TaskSignal* signal = spec->mutable_signal();
+    signal->set_name(std::move(options.signal->name));
+    signal->set_data(std::move(options.signal->value.data));
+    signal->set_content_type(std::move(options.signal->value.content_type));
+  }
   return FillUniqueKey(options, spec);
 }
 
@@ -396,6 +404,9 @@ NewTask ToNewTask(v1::TaskSpec spec) {
   SetPolicy(ToRetryPolicy(spec.retry_policy()), &task.options);
   SetUniqueKey(spec.unique_key(), &task.options);
   if (spec.has_cache()) task.options.cache = ToCacheOptions(spec.cache());
+  if (spec.has_signal()) {
+    task.options.signal = TaskSignal{spec.signal().name(), {spec.signal().data(), spec.signal().content_type()}};
+  }
   if (spec.has_workflow()) task.workflow = std::make_shared<Workflow>(ToWorkflow(std::move(*spec.mutable_workflow())));
   return task;
 }

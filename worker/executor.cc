@@ -136,6 +136,7 @@ absl::Status TaskContext::Enqueue(NewTask task) {
   v1::TaskSpec spec;
   RETURN_IF_ERROR(RejectCachedDefinition(task));
   RETURN_IF_ERROR(FillTaskSpec(std::move(task), &spec));
+  if (spec.has_signal()) return InvalidField("signal", "is not allowed in a follow-up task; use a client");
   return EnqueueSpec(std::move(spec));
 }
 

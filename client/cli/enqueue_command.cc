@@ -10,6 +10,7 @@
 #include "client/proto_time.h"
 #include "client/task_spec.h"
 #include "client/trace_context.h"
+#include "common/status.h"
 #include "fmt/format.h"
 
 namespace penstock::cli {
@@ -18,6 +19,8 @@ namespace {
 struct EnqueueArguments : TaskArguments {
   std::optional<absl::Duration> expire_in;
   std::string request_id;
+  std::string signal;
+  std::string signal_value;
   SpoolFlags spool;
   bool stdin_lines = false;
   bool all_or_none = false;
@@ -54,6 +57,11 @@ absl::StatusOr<int> EnqueueOne(CommandContext& context, const EnqueueArguments& 
   NewTask task = ToTask(arguments, context.Now());
   RETURN_IF_ERROR(ReadPayload(context, arguments.file, &task.payload));
   if (arguments.HasPayload()) RETURN_IF_ERROR(PrepareJsonPayload(arguments.spec.content_type(), &task.payload));
+  if (!arguments.signal.empty()) {
+    StepValue value{arguments.signal_value};
+    RETURN_IF_ERROR(Annotate(InferContentType(&value.data, &value.content_type), "--signal-value"));
+    task.options.signal = TaskSignal{arguments.signal, std::move(value)};
+  }
   v1::EnqueueRequest request;
   request.set_request_id(arguments.request_id);
   RETURN_IF_ERROR(FillTaskSpec(std::move(task), request.mutable_task()));
@@ -101,6 +109,12 @@ absl::Status Check(const EnqueueArguments& arguments) {
   if (arguments.stdin_lines && arguments.Has("cache.key")) {
     return absl::InvalidArgumentError("--cache-key applies to a single task and cannot be used with --stdin-lines");
   }
+  if (arguments.stdin_lines && !arguments.signal.empty()) {
+    return absl::InvalidArgumentError("--signal applies to a single task and cannot be used with --stdin-lines");
+  }
+  if (arguments.signal.empty() && !arguments.signal_value.empty()) {
+    return absl::InvalidArgumentError("--signal-value requires --signal");
+  }
   if (expires && arguments.expire_in)
     return absl::InvalidArgumentError("use either --expire-at or --expire-in, not both");
   if (arguments.expire_in && arguments.Has("delay") && *arguments.expire_in <= FromProto(arguments.spec.delay())) {
@@ -143,6 +157,9 @@ void AddEnqueueCommand(const CommandGroup& root) {
   command.add_flag("--wait", arguments.wait, "Wait for the task to finish, up to --timeout, and print its result");
   AddText(command, "--request-id", &arguments.request_id, "ID",
           "Set an idempotency key: retrying with the same ID within 10 minutes returns the same task");
+  AddText(command, "--signal", &arguments.signal, "NAME",
+          "Send this signal to the new task, or to the holder of --unique-key");
+  AddText(command, "--signal-value", &arguments.signal_value, "VALUE", "Set the value of --signal");
   AddText(command, "--spool", &arguments.spool.directory, "DIR",
           "Store the task in this directory if no broker responds, for later delivery")
       ->check([](const std::string& value) { return std::string(value.empty() ? "must not be empty" : ""); });

@@ -21,8 +21,8 @@ absl::Status DismissWarning(CommandContext& context, const v1::DismissWarningReq
 
 void AddQueueDismissCommand(const CommandGroup& group) {
   const auto command = group.Add("dismiss", "Dismiss a queue's warning, or ignore it if the behavior is intended",
-                                 "penstock queue dismiss orders unread-signals\n"
-                                 "penstock queue dismiss orders unread-signals --ignore",
+                                 "penstock queue dismiss orders changed-output-replay\n"
+                                 "penstock queue dismiss orders changed-output-replay --ignore",
                                  DismissWarning);
   v1::DismissWarningRequest* const request = &command.arguments;
   AddText(command.app, "QUEUE", request->mutable_queue(), "QUEUE", "Queue name")->required();

@@ -119,6 +119,9 @@ func checkCache(spec *pb.TaskSpec) error {
 
 // checkIndirectSpec is checkSpec for a task that the broker enqueues for a handler or a schedule.
 func checkIndirectSpec(spec *pb.TaskSpec) error {
+	if spec.Signal != nil {
+		return invalid("signal", "is not allowed in a follow-up task, child or schedule; use a client")
+	}
 	if spec.Cache != nil {
 		return invalid("cache", "is not allowed in a follow-up task, child or schedule; add the option NoCache")
 	}

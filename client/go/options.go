@@ -134,6 +134,20 @@ func KeepInput(keep bool) TaskOption {
 	return option("keep_input", func(spec *pb.TaskSpec) { spec.KeepInput = &keep })
 }
 
+// WithSignal sends a signal to the new task, or to the task that holds its unique key. If the holder completes without
+// reading the signal, the broker enqueues this task and passes the signal on. The value is encoded like a payload.
+func WithSignal(name string, value any) TaskOption {
+	return checked("signal", func(spec *pb.TaskSpec) error {
+		payload, err := encode(value)
+		if err != nil {
+			return invalid("signal", "%v", err)
+		}
+		encoded := payload.stepValue()
+		spec.Signal = &pb.TaskSignal{Name: name, Data: encoded.GetData(), ContentType: encoded.GetContentType()}
+		return nil
+	})
+}
+
 // Header adds a text for the handler.
 func Header(name, value string) TaskOption {
 	return option("headers", func(spec *pb.TaskSpec) {

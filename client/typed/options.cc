@@ -14,11 +14,11 @@ auto TieOptions(Options& options) {
   auto& [unique_key, unique_window, unique_while_waiting, unique_conflict, key, group, cost, max_attempts, priority,
          delay, run_time, expire_time, start_within, life_timeout, run_timeout, initial_backoff, backoff_multiplier,
          max_backoff, backoff_jitter, backoff, result_retention, keep_input, headers, tags, worker_labels, content_type,
-         cache, timeout, named_costs] = options;
+         cache, timeout, named_costs, signal] = options;
   return std::tie(unique_key, unique_window, unique_while_waiting, unique_conflict, key, group, cost, max_attempts,
                   priority, delay, run_time, expire_time, start_within, life_timeout, run_timeout, initial_backoff,
                   backoff_multiplier, max_backoff, backoff_jitter, backoff, result_retention, keep_input, headers, tags,
-                  worker_labels, content_type, cache, timeout, named_costs);
+                  worker_labels, content_type, cache, timeout, named_costs, signal);
 }
 
 template <class T, class Option>

@@ -37,6 +37,7 @@ struct EnqueueOverrides {
   std::optional<CacheOptions> cache = {};
   std::optional<absl::Duration> timeout = {};
   std::map<std::string, uint64_t> named_costs = {};
+  std::optional<TaskSignal> signal = {};
 };
 
 namespace internal {

@@ -85,6 +85,9 @@ func (s *store) add(specs []*pb.TaskSpec) ([]*pb.EnqueueResult, error) {
 		if spec.Workflow != nil {
 			return nil, bridge.Unsupported("graphs")
 		}
+		if spec.Signal != nil {
+			return nil, bridge.Unsupported("WithSignal")
+		}
 		if len(spec.Payload) > payloadBytesMax {
 			return nil, bridge.Unsupported("payloads above the default limits.payload of 1 MiB")
 		}

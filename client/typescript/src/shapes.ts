@@ -43,6 +43,7 @@ export const taskOptions: Shape<tasks.TaskOptions> = {
   group: true,
   uniqueKey: true,
   cache,
+  withSignal: { name: true, value: true },
   cost: true,
   namedCosts: true,
   workerLabels: true,
@@ -69,7 +70,7 @@ function taskOptionsWithout(...names: string[]): AnyShape {
   return Object.fromEntries(Object.entries(taskOptions).filter(([name]) => !names.includes(name)));
 }
 
-export const childOptions: AnyShape = { queue: true, ...taskOptionsWithout('uniqueKey') };
+export const childOptions: AnyShape = { queue: true, ...taskOptionsWithout('uniqueKey', 'withSignal') };
 
 export const workflowOptions: AnyShape = {
   queue: true,

@@ -19,7 +19,7 @@ import type { AnyCost, AnyTasks, NewTask, Task, TaskOptions, UniqueKey } from '.
 import { noBytes, Reader, Writer } from './wire';
 
 /** Options that are fields of TaskSpec under the same name. */
-const copied = new Set(Object.keys(shapes.taskOptions).filter((name) => name !== 'maxAttempts' && name !== 'cache'));
+const copied = new Set(Object.keys(shapes.taskOptions).filter((name) => !['maxAttempts', 'cache', 'withSignal'].includes(name)));
 
 function toUniqueKey(unique: string | UniqueKey): UniqueKeyInit {
   if (typeof unique === 'string') return { key: unique };
@@ -117,6 +117,10 @@ export function addOptions(spec: TaskSpecInit, options: TaskOptions<AnyCost>): v
   if (options.uniqueKey !== undefined) spec.uniqueKey = toUniqueKey(options.uniqueKey);
   if (typeof options.cost === 'object' || options.namedCosts !== undefined) Object.assign(spec, splitCost(options));
   if (options.cache) spec.cache = toCachePolicy(options.cache);
+  if (options.withSignal !== undefined) {
+    const { bytes, contentType } = encodeValue(options.withSignal.value, undefined, 'withSignal.value');
+    spec.signal = { name: options.withSignal.name, data: bytes, contentType };
+  }
 }
 
 /** Of a task that was forgotten as soon as it was completed. */

@@ -95,6 +95,11 @@ export interface TaskOptions<Cost = number> {
   uniqueKey?: string | UniqueKey | undefined;
   /** Reuses the result of an equal task. `null` turns off the cache of a task definition. */
   cache?: CachePolicy | null | undefined;
+  /**
+   * A signal for the new task, or for the holder of `uniqueKey`. If the holder completes without reading it, this task is
+   * enqueued.
+   */
+  withSignal?: { name: string; value?: unknown } | undefined;
   /** A number is its weight in throttles without a unit. An object is short for `namedCosts`. */
   cost?: Cost | undefined;
   /** What one run is expected to use in throttles with a unit. */
@@ -148,7 +153,7 @@ export type Resettable<Settings> = { [Name in keyof Settings]?: Settings[Name] |
  */
 export interface TaskChange<Cost = number> extends Omit<
   TaskOptions<Cost>,
-  'key' | 'uniqueKey' | 'keepInput' | 'cache' | 'retryPolicy' | 'headers' | 'workerLabels' | 'namedCosts'
+  'key' | 'uniqueKey' | 'keepInput' | 'cache' | 'withSignal' | 'retryPolicy' | 'headers' | 'workerLabels' | 'namedCosts'
 > {
   retryPolicy?: Resettable<RetryPolicy> | undefined;
   headers?: Readonly<Record<string, string | null>> | undefined;

@@ -106,7 +106,7 @@ NEEDS = {
     "DrainQueue": ("operate", "its", QUEUE),
     "ResumeQueue": ("operate", "its", QUEUE),
     "RedriveDeadTasks": ("operate", "its", IN_QUEUE),
-    "DismissWarning": ("operate", "its", IN_QUEUE | {"code": "unread-signals"}),
+    "DismissWarning": ("operate", "its", IN_QUEUE | {"code": "changed-output-replay"}),
     "ReleaseKey": ("operate", "its", IN_QUEUE | {"key": "k"}),
     "DrainWorker": ("operate", "its", {"worker": "mailer"}),
     "PauseSchedule": ("operate", "its", NAMED),

@@ -148,7 +148,7 @@ queue get mail
 queue watch mail --timeout 500ms
 queue update mail --max-attempts 3
 queue pause mail
-queue dismiss mail unread-signals
+queue dismiss mail changed-output-replay
 queue drain mail
 queue resume mail
 queue purge mail --yes

@@ -161,7 +161,7 @@ TEST_F(UsageTest, EveryCommandPrintsJsonAndYaml) {
       {"queue update", {"mail", "--result-retention", "7d"}},
       {"queue pause", {"mail"}},
       {"queue resume", {"mail"}},
-      {"queue dismiss", {"mail", "unread-signals"}},
+      {"queue dismiss", {"mail", "changed-output-replay"}},
       {"queue drain", {"mail"}},
       {"queue purge", {"mail", "--yes"}},
       {"queue delete", {"mail", "--force", "--yes"}},

@@ -85,6 +85,9 @@ class EnqueueOptions(CommonOptions, total=False):
     """Only a worker with all of these labels runs the task."""
     headers: Mapping[str, str] | None
     """Texts for the handler."""
+    signal: str | tuple[str, Any] | None
+    """A signal's name, or its name and value. It goes to the new task, or to the holder of `unique_key`. If the holder
+    completes without reading it, this task is enqueued."""
 
 
 # Where an option stands in a TaskSpec, if not in a field of its name.
@@ -159,6 +162,8 @@ def fill_spec(spec: task_pb.TaskSpec, options: Mapping[str, Any]) -> None:
                 spec.unique_key.scope = task_pb.UNIQUE_SCOPE_WAITING
         elif name == "cache":
             fill_cache(spec, value)
+        elif name == "signal":
+            _fill_signal(spec.signal, value)
         elif name == "named_costs" or (name == "cost" and isinstance(value, Mapping)):
             spec.named_costs.update(checked_costs(normalize_costs(options)["named_costs"], name))
         elif name in PLACES:
@@ -166,6 +171,15 @@ def fill_spec(spec: task_pb.TaskSpec, options: Mapping[str, Any]) -> None:
             assign(getattr(spec, part), own_name, value, name)
         else:
             assign(spec, name, value)
+
+
+def _fill_signal(signal: task_pb.TaskSignal, option: Any) -> None:
+    pair = (option, None) if isinstance(option, str) else option
+    if not isinstance(pair, tuple) or len(pair) != 2:
+        raise InvalidArgument(f"signal: must be a name or a tuple (name, value), got {option!r:.60}", field="signal")
+    assign(signal, "name", pair[0], "signal")
+    if pair[1] is not None:
+        signal.data, signal.content_type = _payload.encode(pair[1], "signal")
 
 
 _NAME = re.compile(r"[A-Za-z0-9._:/-]{1,256}")

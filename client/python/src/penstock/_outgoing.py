@@ -64,5 +64,7 @@ def write_follow_up(task: NewTask) -> bytes:
     """For a task that a handler enqueues with its completion. It continues the handler's trace."""
     if task.options.get("cache") is not None:
         raise InvalidArgument("cache: is not allowed in a follow-up or child task; pass cache=None", field="cache")
+    if task.options.get("signal") is not None:
+        raise InvalidArgument("signal: is not allowed in a follow-up or child task; use a client", field="signal")
     trace = _tracing.current_headers() if _tracing.enabled else None
     return write(task.queue, task.type, task.payload, task.options, trace)[2]

@@ -39,6 +39,7 @@ export class TaskStore {
   add(inits: readonly api.TaskSpecInit[]): api.EnqueueResult[] {
     const specs = inits.map((init) => {
       if (init.workflow !== undefined) throw notModeled('workflows');
+      if (init.signal !== undefined) throw notModeled('signals');
       checkSpec(init, payloadMax);
       return overTheWire(init, api.encodeTaskSpec, api.decodeTaskSpec);
     });

@@ -439,6 +439,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
 
 function toFollowUp(spec: TaskSpecInit): TaskSpecInit {
   checkSpec(spec, followUpPayloadMax);
+  if (spec.signal) throw invalidField('withSignal', 'is not allowed in a follow-up task; use a client');
   if (spec.cache) throw invalidField('cache', 'is not allowed in a follow-up task; pass { cache: null }');
   injectTrace(spec);
   return spec;

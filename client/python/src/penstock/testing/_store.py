@@ -84,6 +84,8 @@ class Store(MemorySteps):
         for spec in specs:
             if spec.HasField("expire_time") and to_datetime(spec.expire_time) <= self._now():
                 raise NotModeled("an expire_time in the past")
+            if spec.HasField("signal"):
+                raise NotModeled("signals")
             if len(spec.payload) > _PAYLOAD_BYTES_MAX:
                 raise InvalidArgument(
                     f"payload: has {len(spec.payload):,} bytes; a broker's default limit is 1 MiB", field="payload"
