@@ -5,5 +5,7 @@ penstock_check(dead_letter_move COMMAND ${here}/move_test.py LABELS quick ${opti
 penstock_check(dead_letter_state COMMAND ${here}/state_test.py LABELS quick ${options})
 penstock_check(dead_letter_views COMMAND ${here}/views_test.py LABELS quick ${options})
 penstock_check(dead_letter_headers COMMAND ${here}/headers_test.py LABELS quick ${options})
+penstock_check(dead_letter_callers COMMAND ${here}/callers_test.py LABELS quick ${options})
+penstock_check(dead_letter_obsolete COMMAND ${here}/obsolete_test.py LABELS quick ${options})
 penstock_check(dead_letter_upgrade COMMAND ${here}/upgrade_test.py FULL_ONLY ${options} PROPERTIES FIXTURES_REQUIRED release_7bab2374)
 penstock_check(dead_letter_cluster COMMAND ${here}/cluster_test.py FULL_ONLY REQUIRES etcd COST 30 ${options})

@@ -30,7 +30,6 @@ class Routing(DeadLetterCase):
         self.assertEqual(self.drain("last"), [7])
 
     def test_keys_throttles_and_schedules_are_released(self) -> None:
-        self.update("q", deadKeyPolicy="DEAD_KEY_POLICY_BLOCK")
         self.call("CreateThrottle", throttle={"name": "one", "queues": ["q"], "maxRunning": 1})
         for value in range(3):
             self.fail_task(value, key="k", uniqueKey={"key": "u"})

@@ -46,11 +46,11 @@ class State(DeadLetterCase, CliCase):
         self.drain("dlq")
         self.assertTrue(self.call("Enqueue", task=child(queue="dlq", uniqueKey=window))["result"]["duplicate"])
 
-    def test_a_move_warns_if_the_unique_key_is_taken(self) -> None:
-        self.fail_task(1, uniqueKey={"key": "u"})
+    def test_a_move_skips_a_task_whose_unique_key_is_taken(self) -> None:
+        self.start(child(queue="dlq", payload=encode(1), uniqueKey={"key": "u"}))
         self.start(child(payload=encode(2), uniqueKey={"key": "u"}))
-        self.assertIn("without their unique keys", self.cli("bulk", "move", "--queue", "dlq", "--yes")[1])
-        self.assertEqual(self.drain(), [2, 1])
+        self.assertEqual(self.move(targetQueue="q")["skipped"], "1")
+        self.assertEqual((self.drain(), self.drain("dlq")), ([2], [1]))
 
     def test_a_filtered_move_keeps_the_order_of_a_key_or_warns(self) -> None:
         for rate in 0, 2:  # the rate is also the size of a page
@@ -72,15 +72,6 @@ class State(DeadLetterCase, CliCase):
         self.call("DrainQueue", name="dlq")
         self.assertEqual(self.place(self.fail_task()), ("q", "dead"))
         self.assertEqual(self.warnings(), ["unusable-dead-letter-queue"])
-
-    def test_a_waiter_warns_unless_the_target_has_a_worker(self) -> None:
-        self.fail_task()
-        self.session("handled", "dlq")
-        for task_type, expected in ("handled", []), ("c", ["awaited-dead-letter"]):
-            with self.b.grpc_stream("WatchTask", {"taskId": self.start(child(task_type))}) as watch:
-                next(watch)
-                self.take(task_type).end(FAILED)
-            self.assertEqual(self.warnings(), expected)
 
 
 if __name__ == "__main__":

@@ -70,6 +70,21 @@ TEST(TaskDefinitionOptions, WarnIfAllRequestsShareACacheKey) {
   EXPECT_FALSE(IsWarningDue("fixed-cache-key", "t"));
 }
 
+TEST_F(TypedTasks, NeverDecodeTheResultOfAnotherType) {
+  const TaskDefinition<int, int> negate("q", "negate");
+  negate.Handle(worker_, [](TaskContext&, int n) { return -n; });
+  const TaskId doubled = kDouble.Enqueue(*client_, 1, {.unique_key = "k"}).value();
+  for (const auto& [group, n] : {std::pair("acme", 2), std::pair("initech", 3)}) {
+    ASSERT_TRUE(negate.Enqueue(*client_, n, {.unique_key = "k", .group = group}).ok());
+  }
+  EXPECT_TRUE(absl::IsFailedPrecondition(negate.Wait(*client_, doubled, kLong).status()));
+  ASSERT_TRUE(worker_.Start().ok());
+  EXPECT_TRUE(absl::IsFailedPrecondition(negate.ResultOf(client_->WaitTask(doubled, kLong)).status()));
+  EXPECT_EQ(kDouble.WaitByKey(*client_, "k", kLong).value(), 2);
+  EXPECT_EQ(negate.WaitByKey(*client_, "k", kLong, "initech").value(), -3);
+  EXPECT_THAT(negate.WaitByKey(*client_, "k", kLong).status().ToString(), HasSubstr("ambiguous"));
+}
+
 TEST_F(TypedTasks, WorkWithEveryKindOfEnqueue) {
   ASSERT_TRUE(worker_.Start().ok());
   EXPECT_EQ(Doubled(kDouble.Enqueue(*client_, 1).value()), 2);

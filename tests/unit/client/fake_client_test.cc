@@ -364,6 +364,17 @@ TEST(FakeClientTest, DeletedTasksAreGoneAndWhoWaitsHearsOfIt) {
   EXPECT_TRUE(client.Enqueued().empty());
 }
 
+TEST(FakeClientTest, TheTypeAndTheGroupArePartOfAUniqueKey) {
+  FakeClient client;
+  const TaskId plain = client.Enqueue("mail", "a", "", {.unique_key = "k"}).value();
+  const TaskId grouped = client.Enqueue("mail", "a", "", {.unique_key = "k", .group = "g"}).value();
+  const TaskId typed = client.Enqueue("mail", "b", "", {.unique_key = "k"}).value();
+  EXPECT_TRUE(absl::IsFailedPrecondition(client.FindTaskByKey("mail", "k").status()));
+  EXPECT_EQ(client.FindTask({"mail", "k", "a", ""}).value(), plain);
+  EXPECT_EQ(client.FindTask({"mail", "k", "", "g"}).value(), grouped);
+  EXPECT_EQ(client.FindTask({"mail", "k", "b"}).value(), typed);
+}
+
 TEST(FakeClientTest, AUniqueKeyFindsTheNewestTaskAndDeletesAll) {
   FakeClient client;
   const TaskId other = client.Enqueue("mail", "a", "").value();

@@ -76,7 +76,8 @@ export function taskActions(task: Task, workflow?: GetWorkflowResponse, why?: Ex
     ...(workflow ? [signalWorkflow(task, workflow), retryWorkflow(task)] : []),
     redriveTask(task),
     {
-      offered: operates && !task.supersededBy && ((dead && !workflow) || state === 'scheduled' || state === 'retryable'),
+      offered:
+        operates && !task.supersededBy && ((dead && !workflow) || state === 'scheduled' || state === 'retryable'),
       verb: dead ? 'Redrive' : 'Run now',
       title: dead ? `Redrive ${taskId}` : `Run ${taskId} now`,
       text: dead
