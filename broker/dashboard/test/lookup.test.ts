@@ -48,3 +48,19 @@ test('the search box finds a completed task by key or tag, and the task can be d
   await assert.rejects(broker.task(id), /not_found/);
   await broker.task(other);
 });
+
+test('a superseded task links to the newer one, and offers no redrive', async (t) => {
+  const broker = await startBroker(t);
+  await broker.worker('w', ['contacts'], { sync: 'false' });
+  const task = { queue: 'contacts', type: 'sync', uniqueKey: { key: 'ann' }, retryPolicy: { maxAttempts: 1 } };
+  const old = await broker.enqueue(task);
+  await broker.reaches('dead', old);
+  const newer = await broker.enqueue(task);
+  await broker.reaches('dead', newer);
+  const tab = await openTab(t, broker.url);
+  await tab.open(`tasks/${old}`);
+  await tab.see('Superseded by', tab.region('Details'));
+  assert.equal(await tab.button('Redrive').count(), 0);
+  await tab.link(newer, tab.region('Details')).click();
+  await tab.button('Redrive').waitFor();
+});
