@@ -16,6 +16,7 @@
 #include "common/logging.h"
 #include "common/mutex.h"
 #include "common/status.h"
+#include "common/status_details.h"
 #include "common/warnings/log.h"
 #include "google/protobuf/message_lite.h"
 #include "worker/crew.h"

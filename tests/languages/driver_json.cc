@@ -429,6 +429,11 @@ NewTask ToNewTask(const Json& spec) {
   Take(spec, "group", &options.group);
   Take(spec, "cost", &options.cost);
   Take(spec, "named_costs", &options.named_costs);
+  if (spec.contains("signal")) {
+    TaskSignal& signal = options.signal.emplace();
+    Take(spec.at("signal"), "name", &signal.name);
+    ToContent(spec.at("signal"), "data", &signal.value.data, &signal.value.content_type);
+  }
   Take(spec, "priority", &options.priority);
   Take(spec, "delay", &options.delay);
   Take(spec, "run_time", &options.run_time);

@@ -107,6 +107,8 @@ def options_of(spec: Json) -> Json:
     policy = options.pop("retry_policy", {})
     names = {"multiplier": "backoff_multiplier", "jitter": "backoff_jitter"}
     options.update({names.get(name, name): value for name, value in policy.items()})
+    if signal := options.get("signal"):
+        options["signal"] = (signal["name"], signal.get("json"))
     unique = options.pop("unique_key", None)
     if unique is not None:
         if unique.pop("scope", "") == "waiting":

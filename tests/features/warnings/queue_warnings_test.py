@@ -3,18 +3,23 @@
 
 import subprocess
 
+from harness.messages import lease_of
 from harness.paths import BIN
 from harness.task_case import TaskCase
 from harness.tiers import main
 
-CODE = "unread-signals"
+CODE = "changed-output-replay"
 HOUR = 3600
 
 
 class QueueWarnings(TaskCase):
     def cause(self, task_type: str = "h", queue: str = "q") -> None:
-        self.signal(self.start({"type": task_type}, queue=queue), "go")
-        self.take(task_type, queue).complete()
+        self.start({"type": task_type}, queue=queue)
+        for text, outcome in ("a", {"failed": {"retryAfter": "0s"}}), ("b", {"completed": {}}):
+            run = self.take(task_type, queue)
+            writes = [{"text": text, "point": {"ordinal": 1}}, {"keep": True}]
+            self.call("Emit", queue=queue, batches=[lease_of(run.delivery) | {"writes": writes}])
+            run.end(outcome)
 
     def subjects(self) -> list[str]:
         return [warning["subject"] for warning in self.call("GetQueue", name="q")["queue"].get("warnings", [])]
@@ -59,7 +64,7 @@ class QueueWarnings(TaskCase):
         self.cause()
         self.crash()
         self.assertIn(CODE, self.cli("status"))
-        self.assertIn("signal go", self.cli("queue", "get", "q"))
+        self.assertIn("may lack or repeat items", self.cli("queue", "get", "q"))
         self.cli("queue", "dismiss", "q", CODE, "--ignore")
         self.crash()
         self.cause()
@@ -71,7 +76,7 @@ class QueueWarnings(TaskCase):
 
     def test_unknown_codes_and_queues_are_rejected(self) -> None:
         self.with_clock()
-        self.assertIn(CODE, self.refused("invalid_argument", self.call, "DismissWarning", queue="q", code="unread"))
+        self.assertIn(CODE, self.refused("invalid_argument", self.call, "DismissWarning", queue="q", code="changed"))
         self.refused("not_found", self.call, "DismissWarning", queue="q", code=CODE)
 
     def test_only_readers_of_the_queue_see_its_warnings(self) -> None:

@@ -181,6 +181,16 @@
   then:
     - {do: wait, task_id: $task, ok: {state: completed, result: !json [$long_text, {text: $long_text}, [$long_text]]}}
 
+- rule: an enqueue carries its signal to the new task, or to the holder of the unique key
+  given:
+    - {do: enqueue, task: {unique_key: {key: ann}, signal: {name: message, json: first}}, ok: {task_id: !as task}}
+    - {do: enqueue, task: {unique_key: {key: ann}, signal: {name: message, json: {n: 2}}}, ok: {task_id: $task, duplicate: true}}
+  when:
+    - handlers: {outcome: steps, steps: [{signal: message}, {signal: second, name: message}]}
+    - {do: work}
+  then:
+    - {do: wait, task_id: $task, ok: {state: completed, result: !json [first, {n: 2}]}}
+
 - rule: early signals are buffered in order, and a retried one arrives once
   given:
     - {do: enqueue, task: {unique_key: {key: order-7}}, ok: {task_id: !as task}}

@@ -227,6 +227,14 @@ void CheckSuperseded(Context& context, TaskId id, const CensusTask& task) {
   context.Expect(!retried || !record.replaced(), "superseded", id, "its replaced payload waits for a retry");
 }
 
+void CheckCarriedSignals(Context& context, TaskId id, const CensusTask& task) {
+  for (const auto& signal : task.journal.signals()) {
+    if (!signal.has_task()) continue;
+    context.Count("signal carried by a duplicate");
+    context.Expect(!signal.late() || !IsFinal(task.state), "signal", id, "it kept a signal that came while it ended");
+  }
+}
+
 void CheckCache(Context& context, const Census& census) {
   for (const records::CacheRecord& entry : census.cache) {
     const TaskId pending(entry.pending_task_id());
@@ -260,6 +268,7 @@ void CheckInvariants(Context& context, const Census& census) {
     CheckInheritance(context, census, id, task);
     CheckCleanup(context, id, task);
     CheckCallback(context, id, task);
+    CheckCarriedSignals(context, id, task);
     CheckDeadLetterRoute(context, id, task);
     CheckOverlap(context, census, id, task);
     CheckSuperseded(context, id, task);

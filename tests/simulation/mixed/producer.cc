@@ -12,6 +12,13 @@ namespace {
 
 constexpr char kSource[] = "source";
 
+void AddSignal(uint64_t value, v1::TaskSpec* spec) {
+  spec->clear_unique_key();
+  spec->mutable_unique_key()->set_key("u0");
+  spec->mutable_signal()->set_name(kSignal);
+  spec->mutable_signal()->set_data(std::to_string(value));
+}
+
 }  // namespace
 
 void Producer::Tick() {
@@ -44,10 +51,14 @@ void Producer::Enqueue(const std::shared_ptr<cursors::Cursor>& cursor) {
   v1::EnqueueRequest request;
   SimRandom choice(context_.world.config().seed * 1'000 + context_.random.Below(variety_));
   *request.mutable_task() = DrawTask(choice);
+  const bool is_message = request.task().queue() == kInbox && request.task().type() == "plain";
+  if (!is_message && !request.task().has_cache() && !request.task().has_workflow() && choice.OneIn(5)) {
+    AddSignal(context_.world.NextNumber(), request.mutable_task());
+  }
   EnqueueCommand command = ToCommand(request, ApiLimits(), context_.world.clock().truth()).value().command;
   command.cursor = cursor;
   // As the SQS endpoint sends a message.
-  if (request.task().queue() == kInbox && request.task().type() == "plain") {
+  if (is_message) {
     command.tasks[0].life_timeout = kMinute;
     command.tasks[0].follows_retention = true;
   }

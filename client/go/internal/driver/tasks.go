@@ -83,6 +83,9 @@ func optionsOf(spec object, update bool) []penstock.TaskOption {
 			if vary, ok := spec[name].(object)["vary"].(object); ok {
 				add(penstock.CacheVary(get(vary, "headers", []string{})...))
 			}
+		case "signal":
+			signal := spec[name].(object)
+			add(penstock.WithSignal(get(signal, "name", ""), payloadOf(signal, "data")))
 		case "result_retention":
 			add(penstock.Retention(get(spec, name, time.Duration(0))))
 		case "keep_input":

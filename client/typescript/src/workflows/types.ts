@@ -2,7 +2,7 @@
 import type { TaskError, TaskOptions, TaskState, TaskTarget } from '../task_types';
 
 /** A child has one parent, so it cannot have a unique key. */
-export interface ChildOptions<Cost = number> extends Omit<TaskOptions<Cost>, 'uniqueKey'> {
+export interface ChildOptions<Cost = number> extends Omit<TaskOptions<Cost>, 'uniqueKey' | 'withSignal'> {
   /** Default: the queue of the task definition, or else the parent's. */
   queue?: string | undefined;
 }

@@ -23,7 +23,8 @@ export function kitTask(task: Task): unknown {
 
 /** A task as this library takes it. */
 export function newTask(task: Request): { queue: string; type: string; payload: unknown } & TaskOptions {
-  const { queue, type, payload, json, contentType, ...options } = fromKit(task) as Request;
+  const { queue, type, payload, json, contentType, signal, ...options } = fromKit(task) as Request;
+  if (signal !== undefined) options.withSignal = { name: signal.name, value: signal.json };
   const bytes = payload === undefined ? undefined : new Raw(payload, contentType ?? '');
   return { queue, type, payload: json ?? bytes, ...options };
 }
