@@ -11,6 +11,7 @@ penstock_library(penstock_core
     admin/shared_coolings.cc
     admin/throttles.cc
     answers/backlog_rate.cc
+    answers/competitors.cc
     answers/estimator.cc
     stats/collector.cc
   UNIT
@@ -23,6 +24,7 @@ penstock_library(penstock_core
     dispatch/lane_order.cc
     dispatch/meters.cc
     dispatch/ready_index.cc
+    dispatch/ready_index_sharing.cc
     dispatch/ready_index_subscriptions.cc
     dispatch/sessions.cc
     dispatch/throttle_rules.cc

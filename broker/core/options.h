@@ -57,8 +57,6 @@ struct CoreOptions {
   size_t checkpoint_bytes = 8 << 20;        // of deltas, before the next checkpoint
   size_t checkpoint_piece_bytes = 1 << 20;  // stored in one commit, about
   ShelfOptions shelves;
-  // Spacing of priorities: a lower one is served after this many tasks of a higher one at the latest.
-  uint32_t priority_burst = 15;
   // Set if the broker has an access file. Called only once a limit is reached.
   TenantOf tenant_of = nullptr;
   // For each queue without its own setting; 0: no limit.

@@ -20,4 +20,5 @@ penstock_check(simulation_seeds COMMAND penstock-sim --jobs 2 --shrink DEFAULT -
 set(PENSTOCK_AREA simulation)
 add_subdirectory(workflows)
 add_subdirectory(pull)
+add_subdirectory(sharing)
 add_subdirectory(mixed)

@@ -105,7 +105,6 @@ void SimWorld::StartAll() {
   line.max_silence = 70 * kSecond;
   line.window = 100 * kMilli;
   line.liveness = kLiveness;
-  line.n = config_.core.priority_burst;
   line.forgets = config_.has(Feature::kShortRetention);
   broker_.Start();
   operator_->Start();

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "absl/container/btree_map.h"
+#include "broker/core/answers/competitors.h"
 
 namespace penstock::broker {
 namespace {
@@ -135,9 +136,9 @@ Estimator::Place Estimator::PlaceOf(Lane* lane, const Lifecycle::StoredTask& tas
   place.in_lane = CountBefore(context_, timers_, lane, task, since);
   const Dispatcher::WorkersFor workers = dispatcher_.FindWorkers(queue, task.type);
 
-  // What else is ready for the same workers, and goes first: more urgent, or as urgent and older.
-  double urgent = 0, same = 0, lower = 0;
-  double elsewhere = 0;                         // the same of other queues
+  // What else is ready for the same workers.
+  Competitors competitors(context_, queue.id, urgency, task.type, since);
+  double same = 0;                              // older tasks of its queue, priority and group
   absl::btree_map<uint64_t, double> groups;     // of as urgent tasks of the queue
   absl::btree_map<TypeId, double> types_ahead;  // all of these
   const uint32_t precedence = context_.state.PrecedenceOf(task.type);
@@ -151,34 +152,31 @@ Estimator::Place Estimator::PlaceOf(Lane* lane, const Lifecycle::StoredTask& tas
     if (lanes_left-- <= 0) return false;
     if (&other == lane || lane_class.parked) return true;
     const bool own_queue = lane_class.queue == queue.id;
-    const bool shared_workers =
-        std::any_of(lane_class.shares.begin(), lane_class.shares.end(), [&](const Share* share) {
-          return std::find(workers.subscriptions.begin(), workers.subscriptions.end(), share->subscription) !=
-                 workers.subscriptions.end();
-        });
+    const auto share = std::find_if(lane_class.shares.begin(), lane_class.shares.end(), [&](const Share* each) {
+      return std::find(workers.subscriptions.begin(), workers.subscriptions.end(), each->subscription) !=
+             workers.subscriptions.end();
+    });
+    const bool shared_workers = share != lane_class.shares.end();
     // Without any worker, the queue's order alone counts.
     const bool counts = shared_workers || (own_queue && workers.subscriptions.empty());
     if (!counts || (lane_class.blocked && !own_queue)) return true;
-    const double waiting = static_cast<double>(Waiting(other));
-    double ahead = waiting;
-    if (lane_class.urgency < urgency) {
-      (own_queue ? urgent : elsewhere) += waiting;
-    } else if (lane_class.urgency > urgency) {
-      if (own_queue) lower += waiting;
+    if (!own_queue || lane_class.urgency != urgency) {
+      competitors.Add(other, shared_workers ? *share : nullptr);
       return true;
-    } else if (own_queue && queue.shared && other.group != own_group) {
+    }
+    const double waiting = static_cast<double>(Waiting(other));
+    if (queue.shared && other.group != own_group) {
       groups[other.group] += waiting;
       return true;
-    } else {
-      ahead = waiting * PartBefore(other, since, block);
-      const bool competes = ReadyIndex::Compete(*lane, other);
-      if (competes && lane_class.precedence < precedence) {
-        if (own_queue) overtaken += ahead;
-        return true;
-      }
-      (own_queue ? same : elsewhere) += ahead;
-      if (competes && own_queue && lane_class.precedence > precedence) overtaking += waiting - ahead;
     }
+    const double ahead = waiting * PartBefore(other, since, block);
+    const bool competes = ReadyIndex::Compete(*lane, other);
+    if (competes && lane_class.precedence < precedence) {
+      overtaken += ahead;
+      return true;
+    }
+    same += ahead;
+    if (competes && lane_class.precedence > precedence) overtaking += waiting - ahead;
     types_ahead[context_.state.BaseType(lane_class.type)] += ahead;
     return true;
   });
@@ -213,11 +211,10 @@ Estimator::Place Estimator::PlaceOf(Lane* lane, const Lifecycle::StoredTask& tas
   for (const auto& [group, waiting] : groups) {
     turns += std::min(waiting, (in_group + 0.5) * queue.WeightOf(group) / own_weight);
   }
-  double expected = in_group + turns;
-  // After a burst of more urgent tasks one that is less urgent has its turn.
-  const double burst = context_.options.priority_burst;
-  if (urgent > 0) expected = std::min(expected + urgent, (expected + 1) * (burst + 1) - 1);
-  expected += std::min(lower, std::floor(expected / burst));
+  const Competitors::Ahead competing = competitors.CountAhead(in_group + turns);
+  for (const auto& [type, count] : competing.types) types_ahead[type] += count;
+  const double elsewhere = competing.other_queues;
+  double expected = in_group + turns + competing.own_queue;
   // While those of its key run one by one, others run beside them, whenever they came.
   const double slots = workers.fitting.slots;
   if (lane->key.fifo) {
@@ -233,16 +230,18 @@ Estimator::Place Estimator::PlaceOf(Lane* lane, const Lifecycle::StoredTask& tas
     of_lane = lane->fresh_count + lane->timed_count();
   }
   const uint64_t others = all - std::min(all, of_lane);
-  place.in_queue.low = place.in_lane.low;
-  place.in_queue.high = place.in_lane.high + others;
-  place.in_queue.expected =
-      std::clamp(static_cast<uint64_t>(std::round(expected)), place.in_queue.low, place.in_queue.high);
+  const uint64_t most = place.in_lane.high + others;
+  const double in_queue =
+      static_cast<double>(std::clamp(static_cast<uint64_t>(std::round(expected)), place.in_lane.low, most));
+  place.overall = {.expected = static_cast<uint64_t>(std::round(in_queue + elsewhere)),
+                   .low = place.in_lane.low,
+                   .high = most + competitors.tasks_in_other_queues()};
 
   // --- when ---
   if (slots == 0) return place;
   const double earliest = static_cast<double>(std::max<Span>(since - now, 0));
   const double prefetched = workers.fitting.prefetched;
-  const double before = static_cast<double>(place.in_queue.expected) + elsewhere + prefetched;
+  const double before = in_queue + elsewhere + prefetched;
   const double free = workers.fitting.free;
   const TypeId type = context_.state.BaseType(task.type);
   const RunSketch* own = SketchOf(type);
@@ -292,7 +291,7 @@ Estimator::Place Estimator::PlaceOf(Lane* lane, const Lifecycle::StoredTask& tas
   for (const Meters::Pace& pace : paces) {
     // Who else is let in before it, only the meter knows.
     if (pace.shared || (pace.of_parts && pace.waiters > 1)) return place;
-    const double ahead = pace.of_parts ? in_lane : static_cast<double>(place.in_queue.expected);
+    const double ahead = pace.of_parts ? in_lane : in_queue;
     wait = std::max(wait, ahead * pace.interval);
     if (pace.at_once == 0) continue;
     const double at_once = std::min(pace.at_once, slots);
@@ -420,14 +419,15 @@ SpanEstimate Estimator::DrainedIn(const QueueState& queue) {
     type_slots.emplace_back(workers.fitting.slots, waiting * sketch->mean());
   }
   if (visited == 0 && counters.available > 0) return {};
-  // Workers that take other queues, too, give each its part.
+  // The queue gets an equal share of workers that have other queues, and more once those have run out.
   double slots = 0;
   bool network_limited = true;
   for (const auto& [id, subscription] : subscriptions) {
     network_limited = network_limited && IsLimitedBySendBudget(*subscription);
-    const uint64_t waiting = dispatcher_.CountAvailable(subscription);
-    if (waiting == 0) continue;
-    slots += subscription->workers.slots * static_cast<double>(counters.available) / static_cast<double>(waiting);
+    const Subscription::Backlog backlog = dispatcher_.CountBacklog(subscription);
+    if (backlog.tasks == 0) continue;
+    const double by_tasks = static_cast<double>(counters.available) / static_cast<double>(backlog.tasks);
+    slots += subscription->workers.slots * std::max(by_tasks, 1.0 / backlog.queues);
   }
   const double running = static_cast<double>(counters.running);
   if (work.tasks <= 0) return {};  // only what runs is left: of whichever types

@@ -24,7 +24,7 @@ class Estimator {
 
   struct Place {
     CountEstimate in_lane;   // tasks of its lane before it
-    CountEstimate in_queue;  // those of its queue
+    CountEstimate overall;   // those of all queues that its workers serve
     SpanEstimate starts_in;  // unless a reason keeps it back that only a person ends
   };
   // REQUIRES: the task waits in `lane` since then, or is due then; Dispatcher::Prepare was called.

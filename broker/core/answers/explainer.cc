@@ -186,9 +186,9 @@ absl::StatusOr<ExplainReply> Explainer::Explain(TaskId task) {
   dispatcher_.meters().SeedAverageCost(dispatcher_.deliverer().PlaceOf(*lane, stored->type),
                                        [&] { return std::optional(task); });
   const Estimator::Place place = estimator_.PlaceOf(lane, *stored, since);
-  reply.before = place.in_queue.expected;
-  reply.before_low = place.in_queue.low;
-  reply.before_high = place.in_queue.high;
+  reply.before = place.overall.expected;
+  reply.before_low = place.overall.low;
+  reply.before_high = place.overall.high;
   reply.reasons = Reasons(*stored, lane, since, place.in_lane.low);
   reply.starts_in = place.starts_in;
   for (WaitReason& reason : reply.reasons) {
@@ -205,7 +205,7 @@ absl::StatusOr<ExplainReply> Explainer::Explain(TaskId task) {
   }
   const auto is_dead_letter = [](const WaitReason& reason) { return reason.code == Code::kDeadLettered; };
   if (reply.before > 0 && std::none_of(reply.reasons.begin(), reply.reasons.end(), is_dead_letter)) {
-    reply.reasons.push_back(Reason(Code::kTurn, fmt::format("tasks ahead of it in the queue: about {}", reply.before)));
+    reply.reasons.push_back(Reason(Code::kTurn, fmt::format("tasks ahead of it: about {}", reply.before)));
   }
   return reply;
 }
@@ -326,8 +326,11 @@ void Explainer::AddBusy(const Lifecycle::StoredTask& task, const Lane& lane, con
   uint32_t busy = 0, slots = 0, held = 0, isolating = 0;
   const Session* poller = nullptr;  // the most recently active one
   const Session* over_budget = nullptr;
+  bool awaits_slot = false;
   for (const Session* session : workers.ListSessions()) {
-    switch (dispatcher_.WhyNot(*session, place)) {
+    const Unwilling why = dispatcher_.WhyNot(*session, place);
+    awaits_slot = awaits_slot || why == Unwilling::kAwaitsSlot;
+    switch (why) {
       case Unwilling::kNo:
         return;
       case Unwilling::kAway:
@@ -366,6 +369,7 @@ void Explainer::AddBusy(const Lifecycle::StoredTask& task, const Lane& lane, con
              fmt::format("all {}workers that handle type {} in queue {} are busy ({}, {}, {})",
                          over_budget != nullptr ? "other " : "", context_.state.TypeName(task.type), lane.queue->name,
                          Counted(busy, "worker"), Counted(slots, "slot"), Counted(held, "task"))));
+  if (awaits_slot) reasons->back().text += "; the next free slot goes to a throttled task";
   if (isolating > 0) {
     reasons->back().text += fmt::format("; {} reserved for a task that is suspected of crashing workers", isolating);
   }

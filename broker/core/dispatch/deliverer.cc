@@ -465,6 +465,7 @@ void Deliverer::Lend(Lane* lane, Session* session, SessionMessage& message, cons
     lease.charged = expected_;
     ++charged_;
   }
+  lease.share_charge = share_charge_;
   Lease* const added = context_.state.AddLease(lease);
   if (meters_.any()) Meter(*lane, loan, added);
   context_.state.Count(lane->queue, Counter::kRunning, 1);

@@ -71,6 +71,8 @@ class Deliverer {
   uint64_t taken() const { return taken_; }
   // How much more may be delivered in this batch.
   void set_bytes_limit(size_t limit) { bytes_limit_ = limit; }
+  // Applies to the leases of the following deliveries.
+  void set_share_charge(const ShareCharge& charge) { share_charge_ = charge; }
   size_t bytes_limit() const { return bytes_limit_; }
   bool full() const { return context_.delivered_bytes >= bytes_limit_; }
   // Deliver stops at a task that may be larger than this, which met_large_task() then reports.
@@ -141,6 +143,7 @@ class Deliverer {
   // What each task of the lane that is being served is charged with, and how many have been lent.
   Span expected_ = 0;
   uint32_t charged_ = 0;
+  ShareCharge share_charge_;
   uint64_t taken_ = 0;
   size_t batch_size_ = 0;   // in DeliverBehind: the holders that are leased already, so that the head is behind them
   size_t bytes_limit_ = 0;  // of context_.delivered_bytes

@@ -1,6 +1,7 @@
 #include "broker/core/dispatch/dispatcher.h"
 
 #include <algorithm>
+#include <bit>
 
 #include "broker/core/tasks/waiting_bytes.h"
 #include "broker/model/labels.h"
@@ -14,7 +15,7 @@ namespace {
 constexpr uint32_t kTasksPerRun = 8'192;
 constexpr int kGraphsPerRun = 512;
 constexpr size_t kBytesPerRun = 4 << 20;
-// Given to a session in one go when no other priority or session waits.
+// Given to a session in one go when no other queue or session waits.
 constexpr uint32_t kChunk = 256;
 // And where groups share the queue.
 constexpr uint32_t kSharedChunk = 8;
@@ -107,7 +108,14 @@ Unwilling Dispatcher::WhyNot(const Session& session, const TaskPlace& place) con
   if (reservations_.Has(session.number)) return Unwilling::kIsolating;
   const LeaseList& leases = context_.state.LeasesOf(session.number);
   if (const Unwilling why = WhyNot(session, leases); why != Unwilling::kNo) return why;
-  return WhyNot(session, TierOf(session, leases.count), place);
+  const int tier = TierOf(session, leases.count);
+  if (const Unwilling why = WhyNot(session, tier, place); why != Unwilling::kNo) return why;
+  const Lane* next = context_.state.FindLane(session.subscription->awaits_free_slot);
+  return tier > 0 && next != nullptr && NeedsFreeSlot(*next) ? Unwilling::kAwaitsSlot : Unwilling::kNo;
+}
+
+bool Dispatcher::NeedsFreeSlot(const Lane& lane) const {
+  return lane.is_ready() && meters_.Counted(deliverer_.PlaceOf(lane, lane.ready->owner->type));
 }
 
 void Dispatcher::Enlist(Session* session) {
@@ -244,9 +252,9 @@ void Dispatcher::Prepare() { RefreshChanged(QueueId()); }
 bool Dispatcher::StartGraphs() {
   if (stopped_ || !ReadyIndex::HasReady(graphs_)) return false;
   const int before = graphs_started_;
-  const auto choose = [this](const LaneClass& lane_class) { return ready_.FirstOf(lane_class); };
+  const auto choose = [this](const Share& share) { return ready_.FirstOf(*share.classes.first().lane_class); };
   for (int urgency = 0; urgency < kUrgencies && graphs_started_ < kGraphsPerRun;) {
-    if (Lane* lane = FirstOpen(graphs_, urgency, choose)) {
+    if (Lane* lane = FirstOpen(&graphs_, urgency, choose).lane) {
       deliverer_.TakeGraph(lane);
       ++graphs_started_;
       Refresh(lane);
@@ -312,11 +320,11 @@ bool Dispatcher::Unpark() {
   });
 }
 
-Lane* Dispatcher::FirstOpen(const Subscription& subscription, int urgency, ReadyIndex::Choose choose) {
-  while (Lane* lane = ready_.First(subscription, urgency, choose)) {
-    if (!meters_.any() || !ParkIfClosed(lane)) return lane;
+Choice Dispatcher::FirstOpen(Subscription* subscription, int urgency, ReadyIndex::Choose choose) {
+  while (true) {
+    const Choice choice = ReadyIndex::First(subscription, urgency, context_.now.wall, choose);
+    if (choice.lane == nullptr || !meters_.any() || !ParkIfClosed(choice.lane)) return choice;
   }
-  return nullptr;
 }
 
 bool Dispatcher::ParkIfClosed(Lane* lane) {
@@ -335,6 +343,22 @@ bool Dispatcher::ParkIfClosed(Lane* lane) {
     context_.stats.MarkChanged(lane->queue);
   }
   return true;
+}
+
+Dispatcher::Turn Dispatcher::BeginTurn(const Session& session, const Choice& choice) {
+  Turn turn = session.subscription->overtakers.empty() ? Turn{choice.lane} : Overtake(session, choice.lane);
+  if (ReadyIndex::IsDivided(*session.subscription)) {
+    turn.max_tasks = std::min({turn.max_tasks, choice.max_tasks, ReadyIndex::TurnOf(*choice.share)});
+  }
+  deliverer_.set_share_charge(ReadyIndex::PrepareCharge(choice, context_.now.wall));
+  return turn;
+}
+
+void Dispatcher::EndTurn(const Choice& choice, const Turn& turn, uint32_t given) {
+  if (given == 0) return;
+  ReadyIndex::ChargeShare(choice, given, context_.now.wall);
+  turn.lane->ready->overtaken = 0;
+  if (turn.overtaken != nullptr) ready_.CountOvertakes(turn.overtaken, given);
 }
 
 Dispatcher::Turn Dispatcher::Overtake(const Session& session, Lane* chosen) {
@@ -363,25 +387,27 @@ bool Dispatcher::TakesSuspect(const Session& session, const LaneClass& lane_clas
   return holder.empty() || holder == session.number;
 }
 
-Lane* Dispatcher::ReservedLane(const Subscription& subscription, const Session& session) {
-  if (!reservations_.Has(session.number)) return nullptr;
-  const auto choose = [&](const LaneClass& lane_class) {
-    const bool reserved = reservations_.HolderOf(lane_class.queue, lane_class.type) == session.number;
-    return reserved ? FirstTaken(session, lane_class) : nullptr;
+Choice Dispatcher::ReservedLane(Subscription* subscription, const Session& session) {
+  if (!reservations_.Has(session.number)) return {};
+  const auto choose = [&](const Share& share) {
+    return share.FindLane([&](const LaneClass& lane_class) {
+      const bool reserved = reservations_.HolderOf(lane_class.queue, lane_class.type) == session.number;
+      return reserved ? FirstTaken(session, session.tier, lane_class) : nullptr;
+    });
   };
   for (int urgency = 0; urgency < kUrgencies; ++urgency) {
-    if (Lane* lane = FirstOpen(subscription, urgency, choose)) return lane;
+    if (const Choice choice = FirstOpen(subscription, urgency, choose); choice.lane != nullptr) return choice;
   }
   reservations_.Release(session.number);
-  return nullptr;
+  return {};
 }
 
-Lane* Dispatcher::FirstTaken(const Session& session, const LaneClass& lane_class) const {
+Lane* Dispatcher::FirstTaken(const Session& session, int tier, const LaneClass& lane_class) const {
   if (IsSuspect(lane_class.type)) revisit_ = true;
   if (IsSuspect(lane_class.type) && !TakesSuspect(session, lane_class)) return nullptr;
   const TypeId type = WithoutIsolation(lane_class.type);
-  if (WhyNot(session, session.tier, {lane_class.queue, type}) != Unwilling::kNo) return nullptr;
-  if (session.tier == 0 || !meters_.CountsParts(lane_class.queue, type)) return ready_.FirstOf(lane_class);
+  if (WhyNot(session, tier, {lane_class.queue, type}) != Unwilling::kNo) return nullptr;
+  if (tier == 0 || !meters_.CountsParts(lane_class.queue, type)) return ready_.FirstOf(lane_class);
   revisit_ = true;
   // Ahead of a free slot it takes what no throttle counts, past a few others.
   Lane* first = nullptr;
@@ -393,25 +419,28 @@ Lane* Dispatcher::FirstTaken(const Session& session, const LaneClass& lane_class
   return first;
 }
 
-Lane* Dispatcher::ChooseLane(Subscription* subscription, const Session& session, bool* lower_turn) {
-  *lower_turn = false;
-  const auto choose = [&](const LaneClass& lane_class) { return FirstTaken(session, lane_class); };
-  Lane* first = nullptr;
-  int urgency = 0;
-  for (; urgency < kUrgencies; ++urgency) {
-    first = FirstOpen(*subscription, urgency, choose);
-    if (first != nullptr) break;
+Lane* Dispatcher::FirstTaken(const Session& session, const Share& share) const {
+  const auto first_in = [&](int tier) {
+    return share.FindLane([&](const LaneClass& lane_class) { return FirstTaken(session, tier, lane_class); });
+  };
+  Lane* lane = first_in(session.tier);
+  // A worker that went on prefetching from other queues would never have a free slot for throttled tasks.
+  const bool may_wait = session.tier > 0 && !session.pull && ReadyIndex::IsDivided(*share.subscription);
+  return lane == nullptr && may_wait && meters_.any() ? first_in(0) : lane;
+}
+
+Choice Dispatcher::ChooseLane(Subscription* subscription, const Session& session) {
+  const auto first_at = [&](int urgency) {
+    return FirstOpen(subscription, urgency, [&](const Share& share) { return FirstTaken(session, share); });
+  };
+  for (unsigned levels = subscription->ready_levels; levels != 0; levels &= levels - 1) {
+    const Choice urgent = first_at(std::countr_zero(levels));
+    if (urgent.lane == nullptr) continue;
+    if (std::has_single_bit(levels)) return urgent;
+    const Choice lower = ReadyIndex::FindLowerTurn(*urgent.share, context_.now.wall, first_at);
+    return lower.lane != nullptr ? lower : urgent;
   }
-  if (first == nullptr || subscription->burst < context_.options.priority_burst) return first;
-  // The turn of lower priorities: of their first lanes the one that has waited longest.
-  *lower_turn = subscription->burst > 0;
-  subscription->burst = 0;
-  Lane* oldest = nullptr;
-  while (++urgency < kUrgencies) {
-    Lane* lower = FirstOpen(*subscription, urgency, choose);
-    if (lower != nullptr && (oldest == nullptr || lower->ready_since < oldest->ready_since)) oldest = lower;
-  }
-  return oldest != nullptr ? oldest : first;
+  return {};
 }
 
 // Groups that take equal turns need the same blocks at the same time. One whose turn was cut short would need others
@@ -432,19 +461,24 @@ bool Dispatcher::ServeOne(Subscription* subscription) {
     const int tier = taker.tier;
     const SessionNumber number = taker.session;
     Session* session = sessions_->Find(number);
-    bool lower_turn = false;
-    Lane* lane = ReservedLane(*subscription, *session);
-    if (lane == nullptr) lane = ChooseLane(subscription, *session, &lower_turn);
-    if (lane == nullptr) {
+    Choice choice = ReservedLane(subscription, *session);
+    if (choice.lane == nullptr) choice = ChooseLane(subscription, *session);
+    subscription->awaits_free_slot = {};
+    if (tier > 0 && meters_.any() && choice.lane != nullptr && NeedsFreeSlot(*choice.lane)) {
+      subscription->awaits_free_slot = choice.lane->id;
+      revisit_ = true;
+      choice = {};
+    }
+    if (choice.lane == nullptr) {
       // The next have no more free slots than this one: only limits of types and of suspects set them apart.
       const bool takes_suspects = context_.state.LeasesOf(number).suspects == 0 && !sessions_->MayBeDown(*session);
       if (session->type_credits.empty() && takes_suspects) return false;
       continue;
     }
     revisit_ = true;
-    const uint32_t group_turn = lower_turn ? kSharedChunk : ResumeTurn(&lane);
-    const Turn turn = BeginTurn(*session, lane);
-    lane = turn.lane;
+    const uint32_t group_turn = choice.lower_turn ? kSharedChunk : ResumeTurn(&choice.lane);
+    const Turn turn = BeginTurn(*session, choice);
+    Lane* lane = turn.lane;
     const LaneClass& lane_class = *lane->ready->owner;
     const uint32_t running = context_.state.LeasesOf(number).count;
     if (IsolationOf(lane_class.type) == Isolation::kAlone) {
@@ -463,13 +497,7 @@ bool Dispatcher::ServeOne(Subscription* subscription) {
     const uint64_t waiting = lane->fresh_count + lane->timed_due();
     count = std::min(count, std::max<uint64_t>(1, waiting / sharers));
     if (lane->queue->shared) count = std::min<uint64_t>(count, group_turn);
-    const bool others = ReadyIndex::HasLower(*subscription, lane_class.urgency);
-    if (lower_turn || IsSuspect(head.type)) {
-      count = 1;
-    } else if (others) {
-      count = std::min<uint64_t>(
-          count, context_.options.priority_burst - std::min(subscription->burst, context_.options.priority_burst - 1));
-    }
+    if (IsSuspect(head.type)) count = 1;
     auto limited = session->type_credits.end();
     if (!session->type_credits.empty()) {
       limited = session->type_credits.find(ToAbsl(context_.state.TypeName(head.type)));
@@ -477,16 +505,12 @@ bool Dispatcher::ServeOne(Subscription* subscription) {
     }
     count = std::min<uint64_t>(count, context_.options.max_tasks_per_worker - running);
     const uint32_t given = DeliverWithinBudget(lane, head, session, static_cast<uint32_t>(count));
-    EndTurn(turn, given);
-    if (!lower_turn && lane->queue->shared && given > 0 && given < group_turn) {
+    EndTurn(choice, turn, given);
+    if (!choice.lower_turn && lane->queue->shared && given > 0 && given < group_turn) {
       cut_turn_ = {lane->id, group_turn - given};
     }
     session->credit -= given;
     if (limited != session->type_credits.end()) limited->second -= given;
-    subscription->burst = others && !lower_turn ? subscription->burst + given : 0;
-    if (lower_turn && session->send_account != nullptr && session->send_account->blocked()) {
-      subscription->burst = context_.options.priority_burst;  // the lower priority keeps its turn
-    }
     Refresh(lane);
     SessionChanged(session);
     return true;
@@ -498,9 +522,9 @@ void Dispatcher::Settle(const Lease& lease) {
   if (lease.metered) {
     meters_.GiveBack(Meters::PlaceOf(context_.state, lease), Meters::CostOf(context_.state, lease), &lease);
   }
-  if (lease.charged == 0) return;
   const Span used = lease.started ? std::max<Span>(context_.now.wall - lease.start_time, 1) : 0;
-  ready_.Settle(lease.queue, lease.group, lease.charged, used);
+  if (lease.charged > 0) ready_.Settle(lease.queue, lease.group, lease.charged, used);
+  if (lease.share_charge.share != 0) ready_.SettleShare(lease.share_charge, used, context_.now.wall);
 }
 
 // --- views ---
@@ -530,14 +554,17 @@ Subscription::Workers& Dispatcher::CountWorkers(Subscription* subscription) cons
   return workers;
 }
 
-uint64_t Dispatcher::CountAvailable(Subscription* subscription) const {
-  std::optional<uint64_t>& cached = CountWorkers(subscription).available;
+Subscription::Backlog Dispatcher::CountBacklog(Subscription* subscription) const {
+  std::optional<Subscription::Backlog>& cached = CountWorkers(subscription).backlog;
   if (cached) return *cached;
-  uint64_t available = 0;
+  Subscription::Backlog backlog;
   for (const std::string& name : subscription->queues) {
-    if (const QueueState* queue = context_.state.FindQueue(name)) available += queue->counters.available;
+    const QueueState* queue = context_.state.FindQueue(name);
+    if (queue == nullptr || queue->counters.available == 0) continue;
+    backlog.tasks += queue->counters.available;
+    ++backlog.queues;
   }
-  return cached.emplace(available);
+  return cached.emplace(backlog);
 }
 
 std::vector<const Session*> Dispatcher::WorkersFor::ListSessions() const {

@@ -31,16 +31,17 @@ enum class Unwilling : uint8_t {
   kManyTasks,     // it holds as many as a worker may
   kNoTypeCredit,  // it runs as many of the type as it wants to
   kNoFreeSlot,    // it would have to wait at the worker, but a throttle counts it
+  kAwaitsSlot,    // a throttled task is next, and needs a free slot
   kIsolating,     // it runs a suspect alone, or is being emptied for that
   kSendBudget,    // too many bytes of deliveries are unsent, to it or in total
 };
 
-// Chooses the next lane for whoever has credit: the most urgent priority first; within it, queue by queue, the group
-// that has used least, and of its lanes the one whose head has waited longest; but after priority_burst tasks a lower
-// priority is served once, the one with the oldest head. A lane whose queue is paused, that has nothing due, whose FIFO
-// key is held, or whose type no connected worker handles, is not among the choices, so it is in nobody's way. What a
-// throttle keeps back is found when it is its turn, and is not among the choices from then on until that throttle may
-// be open again (meters.h). Tasks of started workflows may take the chosen lane's turn (broker/model/precedence.h).
+// Chooses the next lane for whoever has credit: the most urgent priority, unless a lower one has earned a turn; within
+// it, the queue and then the group that have used the least worker time; and of the group's lanes, the one whose head
+// has waited longest. A lane whose queue is paused, that has nothing due, whose FIFO key is held, or whose type no
+// connected worker handles, is not among the choices, so it is in nobody's way. What a throttle keeps back is found
+// when it is its turn, and is not among the choices from then on until that throttle may be open again (meters.h).
+// Tasks of started workflows may take the chosen lane's turn (broker/model/precedence.h).
 class Dispatcher : public SessionObserver {
  public:
   Dispatcher(CoreContext& context, Lifecycle& lifecycle, Timers& timers, Meters& meters)
@@ -119,8 +120,7 @@ class Dispatcher : public SessionObserver {
     std::vector<const Session*> ListSessions() const;
   };
   WorkersFor FindWorkers(const QueueState& queue, TypeId type) const;
-  // The available tasks in the subscription's queues.
-  uint64_t CountAvailable(Subscription* subscription) const;
+  Subscription::Backlog CountBacklog(Subscription* subscription) const;
   // Since when the oldest available task has waited, or kNever. REQUIRES: Prepare was called.
   Time OldestSince(QueueState* queue);
 
@@ -163,33 +163,31 @@ class Dispatcher : public SessionObserver {
   bool ServeBudgetWaiters();
   // How many tasks the next turn of a group has. It may be the rest of another lane's, which then replaces `lane`.
   uint32_t ResumeTurn(Lane** lane);
-  // The lane to serve next; null: none that the session takes. `lower_turn`: it is the turn of a lower priority.
-  Lane* ChooseLane(Subscription* subscription, const Session& session, bool* lower_turn);
+  // The next of the lanes that the session takes.
+  Choice ChooseLane(Subscription* subscription, const Session& session);
   struct Turn {
     Lane* lane = nullptr;
     uint32_t max_tasks = UINT32_MAX;
     Lane* overtaken = nullptr;  // the lane whose turn it was, if that is another
   };
   // Who gets the turn of the chosen lane. EndTurn follows the delivery, before the lane is refreshed.
-  Turn BeginTurn(const Session& session, Lane* chosen) {
-    return session.subscription->overtakers.empty() ? Turn{chosen} : Overtake(session, chosen);
-  }
+  Turn BeginTurn(const Session& session, const Choice& choice);
   Turn Overtake(const Session& session, Lane* chosen);
-  void EndTurn(const Turn& turn, uint32_t given) {
-    if (given == 0) return;
-    turn.lane->ready->overtaken = 0;
-    if (turn.overtaken != nullptr) ready_.CountOvertakes(turn.overtaken, given);
-  }
-  // The lane that the session is reserved for. Null: there is none, or it cannot be served, which ends the reservation.
-  Lane* ReservedLane(const Subscription& subscription, const Session& session);
+  void EndTurn(const Choice& choice, const Turn& turn, uint32_t given);
+  // The lane that the session is reserved for. If there is none, or it cannot be served, the reservation ends.
+  Choice ReservedLane(Subscription* subscription, const Session& session);
   // Whether the session may get a suspect of this class, now or once it is empty.
   bool TakesSuspect(const Session& session, const LaneClass& lane_class) const;
   Unwilling WhyNot(const Session& session, const LeaseList& leases) const;
   Unwilling WhyNot(const Session& session, int tier, const TaskPlace& place) const;
-  // The next lane of a class that the session takes; null: none.
-  Lane* FirstTaken(const Session& session, const LaneClass& lane_class) const;
+  // Whether the lane is ready and throttled, so that its next task cannot be prefetched.
+  bool NeedsFreeSlot(const Lane& lane) const;
+  // The next lane of a class that the session would take in this tier; null: none.
+  Lane* FirstTaken(const Session& session, int tier, const LaneClass& lane_class) const;
+  // The same for a share. The lane may be one that needs a free slot, which the session then has to wait for.
+  Lane* FirstTaken(const Session& session, const Share& share) const;
   // The next lane at a priority that throttles let go; those that they do not wait, out of the way.
-  Lane* FirstOpen(const Subscription& subscription, int urgency, ReadyIndex::Choose choose);
+  Choice FirstOpen(Subscription* subscription, int urgency, ReadyIndex::Choose choose);
   // True: a throttle or pause applies to the ready lane, which now waits for it.
   bool ParkIfClosed(Lane* lane);
   // Lets some of those look again that wait for a throttle. False: nobody.

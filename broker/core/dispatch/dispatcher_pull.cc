@@ -11,7 +11,6 @@ bool Dispatcher::FillPoll(Session* poller, uint32_t max_tasks, size_t max_bytes,
   constexpr int kEmptyTurnsMax = 16;
 
   Subscription* subscription = poller->subscription;
-  const uint32_t burst_max = context_.options.priority_burst;
   // Even a small batch mixes the groups.
   const uint32_t group_turn = std::clamp<uint32_t>(max_tasks / 10, 1, 8);
   const size_t batch_limit = deliverer_.bytes_limit();
@@ -20,32 +19,25 @@ bool Dispatcher::FillPoll(Session* poller, uint32_t max_tasks, size_t max_bytes,
   uint32_t left = max_tasks;
   int empty_turns = 0;
   while (left > 0 && !deliverer_.full() && empty_turns < kEmptyTurnsMax) {
-    bool lower_turn = false;
-    Lane* lane = ChooseLane(subscription, *poller, &lower_turn);
-    if (lane == nullptr) break;
-    const Turn turn = BeginTurn(*poller, lane);
-    lane = turn.lane;
+    const Choice choice = ChooseLane(subscription, *poller);
+    if (choice.lane == nullptr) break;
+    const Turn turn = BeginTurn(*poller, choice);
+    Lane* lane = turn.lane;
     const int urgency = lane->ready->owner->urgency;
     const Deliverer::Head head{lane->ready->owner->type, static_cast<uint8_t>(kUrgencies - 1 - urgency),
                                lane->ready_since};
     // A suspect gets a response of its own.
     const bool suspect = IsSuspect(head.type);
-    if (suspect && left < max_tasks) {
-      if (lower_turn) subscription->burst = burst_max;  // it keeps its turn
-      break;
-    }
-    const bool bursts = !lower_turn && ReadyIndex::HasLower(*subscription, urgency);
-    uint32_t count = lower_turn || suspect ? 1 : std::min(left, turn.max_tasks);
+    if (suspect && left < max_tasks) break;
+    uint32_t count = suspect ? 1 : std::min(left, turn.max_tasks);
     if (lane->queue->shared) count = std::min(count, group_turn);
-    if (bursts) count = std::min(count, burst_max - std::min(subscription->burst, burst_max - 1));
     uint32_t given = deliverer_.Deliver(lane, head, poller, message, count);
     if (poller->sqs && lane->key.fifo && !suspect && given == 1 && left > 1) {
       given += deliverer_.DeliverBehind(lane, poller, message, left - 1, [&](TypeId type) {
         return FitOf(context_.state, *subscription, *lane->queue, type) == Fit::kYes;
       });
     }
-    EndTurn(turn, given);
-    subscription->burst = bursts ? subscription->burst + given : 0;
+    EndTurn(choice, turn, given);
     Refresh(lane);
     if (!lane->is_ready() && meters_.has_claims()) meters_.RecheckClaim(*lane);
     if (given == 0) ++empty_turns;

@@ -14,6 +14,7 @@ template <class T>
 class Heap {
  public:
   bool empty() const { return elements_.empty(); }
+  size_t size() const { return elements_.size(); }
   // The least. REQUIRES: !empty().
   const T& first() const { return elements_.front(); }
 

@@ -11,21 +11,8 @@ namespace penstock::broker {
 namespace {
 
 constexpr int kMostUrgent = kUrgencies - 1;
-// Of a type of which nothing has ended yet.
-constexpr Span kUsualRun = 10 * kMilli;
-// What a task uses at least.
-constexpr Span kShortestRun = 100;
-// How fast the usual run time of a type follows what is measured: one eighth of the difference a task.
-constexpr Span kLearning = 8;
-// A run up to here is short: it may have been longer than its handler by a turn of another thread.
-constexpr Span kShortRun = 10 * kMilli;
-// Short runs change the usual run time more slowly.
-constexpr Span kShortLearning = 32;
 // The most that GroupAccount::prepaid holds: as long as a thread may wait for its turn on a busy machine.
 constexpr Span kPrepaidMax = 30 * kMilli;
-// A short run teaches no more than so many times the usual one: a thread that lost its turn shall not change what all
-// other groups are charged.
-constexpr Span kSurpriseMax = 4;
 // From here on what a group owes counts at once.
 constexpr Span kLittle = kMilli;
 
@@ -205,16 +192,6 @@ void ReadyIndex::Publish(LaneClass* lane_class) {
   if (rank != lane_class->rank) SetRank(lane_class, rank);
 }
 
-void ReadyIndex::Publish(Share* share) {
-  std::optional<Share::Rank> rank;
-  if (!share->classes.empty()) rank = {share->classes.first().since, share->queue, share};
-  if (rank == share->rank) return;
-  auto& level = share->subscription->levels[static_cast<size_t>(share->urgency)];
-  if (share->rank) level.Erase(*share->rank);
-  if (rank) level.Insert(*rank);
-  share->rank = rank;
-}
-
 void ReadyIndex::SetParked(QueueId queue, TypeId type, int urgency, bool parked) {
   auto found = classes_.find({queue, type, urgency});
   if (found == classes_.end()) return;
@@ -233,27 +210,6 @@ void ReadyIndex::SetWeights(const QueueState& queue) {
   auto found = groups_.find(queue.id);
   if (found == groups_.end()) return;
   for (const auto& account : found->second->accounts) account->weight = queue.WeightOf(account->name);
-}
-
-// --- choosing ---
-
-Lane* ReadyIndex::First(const Subscription& subscription, int urgency, Choose choose) const {
-  Lane* lane = nullptr;
-  subscription.levels[static_cast<size_t>(urgency)].ForEach([&](const Share::Rank& share) {
-    share.share->classes.ForEach([&](const Share::ClassRank& rank) {
-      lane = choose(*rank.lane_class);
-      return lane == nullptr;
-    });
-    return lane == nullptr;
-  });
-  return lane;
-}
-
-bool ReadyIndex::HasLower(const Subscription& subscription, int urgency) {
-  for (int lower = urgency + 1; lower < kUrgencies; ++lower) {
-    if (!subscription.levels[static_cast<size_t>(lower)].empty()) return true;
-  }
-  return false;
 }
 
 // --- precedence ---
@@ -275,13 +231,12 @@ Lane* ReadyIndex::FirstOfGroup(const LaneClass& lane_class, uint64_t group) cons
 Lane* ReadyIndex::FindOvertaker(const Subscription& subscription, const Lane& next,
                                 absl::FunctionRef<bool(const Lane&)> accepts) const {
   const LaneClass& own = *next.ready->owner;
-  const QueueId only = next.queue->shared ? own.queue : QueueId();
   Lane* best = nullptr;
   uint32_t needed = own.precedence + 1;
   const auto& classes = subscription.overtakers;
-  for (auto it = classes.lower_bound({own.urgency, only, TypeId()}); it != classes.end(); ++it) {
+  for (auto it = classes.lower_bound({own.urgency, own.queue, TypeId()}); it != classes.end(); ++it) {
     const LaneClass& other = *it->second;
-    if (other.urgency != own.urgency || (!only.empty() && other.queue != only)) break;
+    if (other.urgency != own.urgency || other.queue != own.queue) break;
     if (other.precedence < needed) continue;
     const bool tie = best != nullptr && other.precedence == needed;
     Lane* lane = FirstOfGroup(other, next.group);
@@ -372,13 +327,7 @@ void ReadyIndex::Settle(QueueId queue, uint64_t name, Span charged, Span used) {
 
 void ReadyIndex::Learn(TypeId type, Span run_duration) {
   auto [usual, added] = usual_run_.try_emplace(state_.BaseType(type), run_duration);
-  if (added) return;
-  if (run_duration > kShortRun) {
-    usual->second += (run_duration - usual->second) / kLearning;
-  } else {
-    const Span most = kSurpriseMax * std::max(usual->second, kShortestRun);
-    usual->second += (std::min(run_duration, most) - usual->second) / kShortLearning;
-  }
+  if (!added) usual->second = LearnRunTime(usual->second, run_duration);
 }
 
 void ReadyIndex::Rest(GroupAccount* account) {

@@ -20,11 +20,14 @@
 #include "absl/hash/hash.h"
 #include "broker/core/dispatch/heap.h"
 #include "broker/core/dispatch/min_set.h"
+#include "broker/core/dispatch/run_time.h"
 #include "broker/core/state/core_state.h"
 
 namespace penstock::broker {
 
 inline constexpr int kUrgencies = 10;  // 9 - priority: 0 is the most urgent
+// The most urgent priority gets this many times the worker time of all lower ones together.
+inline constexpr Span kUrgentParts = 15;
 
 struct GroupAccount;
 struct LaneClass;
@@ -138,14 +141,52 @@ struct Share {
     friend auto operator<=>(const ClassRank&, const ClassRank&) = default;
   };
   MinSet<ClassRank> classes;
+
+  uint32_t id = 0;
+  TimeAccount account;
+  Span floor_seen = 0;  // Level::floor when the account was last brought up to date
+  Span usual_run = 0;   // of its tasks; 0: none has ended yet
+
   // Its place in the subscription's level.
+  static constexpr uint32_t kUnlisted = UINT32_MAX;
+  uint32_t place = kUnlisted;
   struct Rank {
+    Span total = 0;  // at most that of the account
     Time since = 0;
     QueueId queue;
-    Share* share = nullptr;  // decides nothing: queues differ
-    friend auto operator<=>(const Rank&, const Rank&) = default;
+    Share* share = nullptr;
+    uint32_t& place() const { return share->place; }
+    friend bool operator<(const Rank& a, const Rank& b) {
+      return a.total != b.total ? a.total < b.total : a.since != b.since ? a.since < b.since : a.queue < b.queue;
+    }
   };
-  std::optional<Rank> rank;
+
+  // The first lane that `choose` returns for one of its classes, or null.
+  template <class Choose>
+  Lane* FindLane(Choose choose) const {
+    Lane* lane = nullptr;
+    classes.ForEach([&](const ClassRank& rank) {
+      lane = choose(*rank.lane_class);
+      return lane == nullptr;
+    });
+    return lane;
+  }
+};
+
+// One priority of a subscription.
+struct Level {
+  Heap<Share::Rank> shares;  // those with ready lanes; the one that has used the least time is first
+  Span floor = 0;            // the most that a share had used when it was served
+  // The time of tasks that went before more urgent ones, minus the credit that those have earned this priority.
+  TimeAccount lower_turns;
+};
+
+// The lane to serve next.
+struct Choice {
+  Lane* lane = nullptr;  // null: none
+  Share* share = nullptr;
+  uint32_t max_tasks = UINT32_MAX;
+  bool lower_turn = false;  // more urgent tasks are waiting
 };
 
 // Ready lanes of one queue, type and priority: a worker takes all of them or none.
@@ -188,6 +229,10 @@ struct Subscription {
   bool takes_graphs = false;                                // the core's own subscription, which takes nothing else
   bool pull = false;                                        // of pollers; without types, it takes any type
   absl::btree_map<SessionNumber, const Session*> sessions;  // connected, or within their grace period
+  struct Backlog {
+    uint64_t tasks = 0;   // available in its queues
+    uint32_t queues = 0;  // that have such tasks
+  };
   // Counted on demand by Dispatcher::FindWorkers.
   struct Workers {
     uint32_t connected = 0;
@@ -197,7 +242,7 @@ struct Subscription {
     uint32_t started = 0;                               // tasks that run
     uint32_t prefetched = 0;                            // tasks that wait at a worker for a slot
     uint64_t version = 0;                               // of the dispatcher when they were counted
-    std::optional<uint64_t> available;                  // tasks in its queues; see Dispatcher::CountAvailable
+    std::optional<Backlog> backlog;                     // see Dispatcher::CountBacklog
     absl::flat_hash_map<std::string, uint32_t> closed;  // slots that are not for a type, by its name
   };
   Workers workers;
@@ -205,11 +250,12 @@ struct Subscription {
   // served longest ago.
   absl::btree_set<Taker> takers;
   uint32_t free_takers = 0;  // of tier 0
-  uint32_t burst = 0;        // tasks given since a lower priority was served
+  LaneId awaits_free_slot;   // the throttled lane whose turn it is; nothing is prefetched meanwhile
 
-  // Kept by ReadyIndex: what is ready for it, priority by priority, the queue with the oldest head first.
+  // Kept by ReadyIndex: what is ready for it, priority by priority.
   absl::btree_map<std::pair<QueueId, int>, std::unique_ptr<Share>> shares;
-  std::array<MinSet<Share::Rank>, kUrgencies> levels;
+  std::array<Level, kUrgencies> levels;
+  uint16_t ready_levels = 0;  // a bit for each level that has ready lanes
   // The classes in `levels` whose precedence is not 0, by urgency, queue and type.
   absl::btree_map<std::tuple<int, QueueId, TypeId>, const LaneClass*> overtakers;
   std::vector<std::pair<LaneClass*, Share*>> detached;  // missing from `levels` until ReadyIndex::Attach
@@ -229,13 +275,9 @@ Fit FitOf(const CoreState& state, const Subscription& subscription, const QueueS
 // queue; type; group; lane), so that a change costs O(log n) at each level, whatever the number of lanes, and what
 // concerns a whole queue, a type or a group is changed there once.
 //
-// Groups share a queue by start-time fair queueing: each has an account of the worker time it used, divided by its
-// weight; the least is next, and a group that comes back begins where the others are. That gives what a weighted
-// deficit round robin gives (P. Goyal, H. Vin, H. Cheng: Start-time Fair Queueing, SIGCOMM 1996), without rounds, and
-// holds for a backlog that is already there. A task is charged with its type's usual run time when it is delivered, and
-// the difference when it ends. No task counts as less than a least time, and what the shortest ones overpay covers
-// later runs that seem longer: what is measured of such tasks is mostly chance, and groups that take turns task by task
-// use the same blocks at the same time. Accounts are in memory only: a restart begins with equal ones.
+// Priorities, queues and groups all share worker time through accounts. A task is charged its expected run time when it
+// is delivered, and the difference when it ends. "Dispatch" in core/README.md has the rules. Accounts are in memory
+// only: a restart begins with equal ones.
 class ReadyIndex {
  public:
   explicit ReadyIndex(CoreState& state) : state_(state) {}
@@ -277,24 +319,40 @@ class ReadyIndex {
   // The queue was deleted. REQUIRES: none of its lanes is ready.
   void Forget(const QueueState& queue);
 
-  // Of a class that has ready lanes the one that is taken next; null: none is.
-  using Choose = absl::FunctionRef<Lane*(const LaneClass&)>;
-  // The next lane at a priority, or null.
-  Lane* First(const Subscription& subscription, int urgency, Choose choose) const;
+  // Returns the share's next lane, or null to pass over it.
+  using Choose = absl::FunctionRef<Lane*(const Share&)>;
+  // The next lane at a priority.
+  static Choice First(Subscription* subscription, int urgency, Time now, Choose choose);
   // The next of a class. REQUIRES: it has ready lanes.
   Lane* FirstOf(const LaneClass& lane_class) const {
     return state_.FindLane(lane_class.order.first().group->lanes.first().second);
   }
   // Ready lanes of a class in their order, until `visit` returns false.
   void VisitLanes(const LaneClass& lane_class, absl::FunctionRef<bool(Lane* lane)> visit) const;
-  static bool HasReady(const Subscription& subscription) { return HasLower(subscription, -1); }
-  static bool HasLower(const Subscription& subscription, int urgency);
+  static bool HasReady(const Subscription& subscription) { return subscription.ready_levels != 0; }
+
+  // --- priorities and queues (ready_index_sharing.cc) ---
+  // False while it has seen only one queue and priority, whose tasks then need no accounting.
+  static bool IsDivided(const Subscription& subscription) { return subscription.shares.size() > 1; }
+  // The bits of ready_levels that are less urgent.
+  static uint16_t LowerLevels(const Subscription& subscription, int urgency) {
+    return static_cast<uint16_t>(subscription.ready_levels >> (urgency + 1) << (urgency + 1));
+  }
+  // A lower priority that has the credit to go before `urgent`, if there is one. `first_at` chooses at an urgency.
+  static Choice FindLowerTurn(const Share& urgent, Time now, absl::FunctionRef<Choice(int)> first_at);
+  // How many tasks the share may deliver before the other queues are considered again.
+  static uint32_t TurnOf(const Share& share);
+  // What each lease of the choice records. ChargeShare follows the delivery, and SettleShare the end of each lease.
+  static ShareCharge PrepareCharge(const Choice& choice, Time now);
+  static void ChargeShare(const Choice& choice, uint32_t tasks, Time now);
+  // `run` is 0 if the task did not start.
+  void SettleShare(const ShareCharge& charge, Span run, Time now);
+  // What orders the share within its level.
+  static Span TimeUsed(const Share& share, Time now);
 
   // --- precedence (broker/model/precedence.h) ---
-  // Whether precedence applies between two lanes. It must not move worker time from one group to another.
-  static bool Compete(const Lane& a, const Lane& b) {
-    return a.group == b.group && (a.queue == b.queue || (!a.queue->shared && !b.queue->shared));
-  }
+  // Whether precedence applies between two lanes. It must not move worker time to another queue or group.
+  static bool Compete(const Lane& a, const Lane& b) { return a.group == b.group && a.queue == b.queue; }
   // The accepted lane that overtakes `next`, or null: the oldest of those with the highest precedence. Looks at one
   // lane of each class in Subscription::overtakers. REQUIRES: `next` is ready.
   Lane* FindOvertaker(const Subscription& subscription, const Lane& next,
@@ -368,6 +426,8 @@ class ReadyIndex {
   absl::btree_map<ClassKey, std::unique_ptr<LaneClass>> classes_;
   absl::btree_map<QueueId, std::unique_ptr<QueueGroups>> groups_;
   absl::flat_hash_map<TypeId, Span> usual_run_;
+  absl::flat_hash_map<uint32_t, Share*> shares_by_id_;
+  uint32_t next_share_ = 1;
   std::set<Subscription*, ServingOrder> candidates_;  // grows during iteration
   Subscription* serving_ = nullptr;
 };

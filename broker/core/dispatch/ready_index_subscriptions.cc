@@ -55,6 +55,8 @@ void ReadyIndex::Join(Subscription* subscription, LaneClass* lane_class) {
     share->subscription = subscription;
     share->queue = lane_class->queue;
     share->urgency = lane_class->urgency;
+    share->id = next_share_++;
+    shares_by_id_[share->id] = share.get();
   }
   lane_class->shares.push_back(share.get());
   AttachShare(share.get(), lane_class);
@@ -74,6 +76,7 @@ void ReadyIndex::Remove(Subscription* subscription) {
     std::erase(lane_class->shares, share);
     std::erase(lane_class->attached, share);
   });
+  for (const auto& [key, share] : subscription->shares) shares_by_id_.erase(share->id);
   for (const std::string& queue : subscription->queues) {
     const auto found = subscribers_.find(queue);
     found->second.erase(subscription->key);
@@ -86,7 +89,14 @@ void ReadyIndex::Forget(const QueueState& queue) {
   const auto forget = [&](Subscription* subscription) {
     std::erase_if(subscription->detached, [&](const auto& entry) { return entry.first->queue == queue.id; });
     auto& shares = subscription->shares;
-    shares.erase(shares.lower_bound({queue.id, 0}), shares.lower_bound({next, 0}));
+    for (auto it = shares.lower_bound({queue.id, 0}); it != shares.end() && it->first.first == queue.id;) {
+      if (it->second->account.running > 0) {
+        ++it;  // its leases have yet to be settled
+      } else {
+        shares_by_id_.erase(it->second->id);
+        it = shares.erase(it);
+      }
+    }
   };
   if (graphs_ != nullptr) forget(graphs_);
   for (const auto& [key, subscription] : SubscribersOf(queue)) forget(subscription);

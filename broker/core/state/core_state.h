@@ -128,6 +128,14 @@ enum class RunOperation : uint8_t {
 
 inline constexpr uint32_t kNoLease = UINT32_MAX;
 
+// What a delivery was charged to its queue and priority (dispatch/ready_index_sharing.cc).
+struct ShareCharge {
+  Span offset = 0;              // as in TimeAccount::Settle
+  uint32_t share = 0;           // Share::id; 0: nothing was charged
+  uint16_t waiting_levels = 0;  // a bit for each lower priority that earns credit from the run
+  bool lower_turn = false;      // it went before a more urgent task
+};
+
 // A running task. Leases of a session form a list in the order of delivery.
 struct Lease {
   TaskId task;
@@ -162,6 +170,7 @@ struct Lease {
   uint64_t lane_name = 0;  // as in its lane's key
   uint64_t group = 0;      // as Lane::group; 0 after a recovery
   Span charged = 0;        // of its group's account (ready_index.h), to be settled at its end; 0: nothing
+  ShareCharge share_charge;
   flows::ParentLink parent;
   // See CoreState::KeepIdentifiers. A borrowed lease has the entire spec here.
   std::string_view identifiers;
@@ -174,7 +183,7 @@ struct Lease {
     cost = terms.cost;
     cached = terms.cached;
   }
-  bool is_settled_at_end() const { return charged > 0 || metered; }
+  bool is_settled_at_end() const { return charged > 0 || share_charge.share != 0 || metered; }
   LaneKey lane() const {
     return fifo ? LaneKey::Fifo(queue, lane_name) : LaneKey{queue, type, priority, false, lane_name};
   }

@@ -2,7 +2,7 @@
 set(PENSTOCK_UNITY_LOCAL_NAMES Judge Group)
 penstock_library(penstock_histcheck_rules
   SOURCES brought.cc bulk.cc changes.cc checker.cc counters.cc filter.cc history.cc index.cc keys.cc places.cc
-          priorities.cc reports.cc searches.cc shares.cc throttles.cc ticks.cc unique.cc waiting.cc)
+          reports.cc searches.cc shares.cc throttles.cc ticks.cc unique.cc waiting.cc)
 target_include_directories(penstock_histcheck_rules SYSTEM PRIVATE ${NLOHMANN_JSON_INCLUDE_DIR})
 unset(PENSTOCK_UNITY_LOCAL_NAMES)
 penstock_program(penstock-histcheck SOURCES main.cc DEPENDS penstock_histcheck_rules)

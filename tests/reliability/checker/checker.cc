@@ -5,7 +5,6 @@
 #include <set>
 
 #include "tests/reliability/checker/index.h"
-#include "tests/reliability/checker/priorities.h"
 #include "tests/reliability/checker/rules.h"
 
 namespace penstock::histcheck {
@@ -70,7 +69,6 @@ class Rules {
     CheckBulk(&in_);
     CheckTicks(&in_);
     CheckCounters(&in_);
-    CheckPriorities(&in_);
     if (in_.quiet != nullptr && (in_.drained == nullptr || in_.drained->t - in_.quiet->t > config_.liveness)) {
       in_.Report("liveness", "not everything came to its end in time after the faults", {in_.quiet, in_.drained});
     }

@@ -411,27 +411,6 @@ TEST(CheckerTest, EverythingComesToItsEnd) {
   EXPECT_THAT(Broken(kConfig + kEnqueued + kEnd + "960 task task=T state=available\n"), ElementsAre("drained"));
 }
 
-// 40 tasks of priority 5 and one other, given to one worker in this order of priorities.
-std::string Given(const std::string& order) {
-  std::string text = kConfig + "1 worker who=w kind=,q,|,t,\n";
-  for (size_t i = 0; i < order.size(); ++i) {
-    const std::string task = " q=q type=t payload=p" + std::to_string(i) + " priority=" + order[i] + "\n";
-    text += "10 enqueue call=1 i=" + std::to_string(i) + task;
-    text += "11 enqueued call=1 phase=ok task=t" + std::to_string(i) + " i=" + std::to_string(i) + "\n";
-    text += "30 deliver who=w attempt=1 max_attempts=1 task=t" + std::to_string(i) + " token=" + std::to_string(i + 5) +
-            task;
-  }
-  return text;
-}
-
-TEST(CheckerTest, Priorities) {
-  EXPECT_THAT(Broken(Given(std::string(40, '5'))), IsEmpty());
-  EXPECT_THAT(Broken(Given("99999999999999915999")), IsEmpty());
-  EXPECT_THAT(Broken(Given("1119")), ElementsAre("priority"));                      // passed over too often
-  EXPECT_THAT(Broken(Given(std::string(40, '9') + "1")), ElementsAre("priority"));  // starved
-  EXPECT_THAT(Broken(Given("1119") + "31 cut who=w\n"), IsEmpty());  // it may have been on its way elsewhere
-}
-
 TEST(CheckerTest, TimeMustNotGoBack) {
   History history = Parse(kConfig + kEnqueued);
   std::swap(history[1].t, history[2].t);

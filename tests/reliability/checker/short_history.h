@@ -50,7 +50,7 @@ inline std::set<std::string> Broken(const std::string& text) {
   return rules;
 }
 
-inline const std::string kConfig = "0 config max_delay=5 max_commit=5 max_silence=5 window=100 liveness=1000 n=15\n";
+inline const std::string kConfig = "0 config max_delay=5 max_commit=5 max_silence=5 window=100 liveness=1000\n";
 
 // The lines of an enqueue and its answer, of a delivery, and of a completion and its answer.
 inline std::string Enqueued(int t, int call, const std::string& task, const std::string& fields) {

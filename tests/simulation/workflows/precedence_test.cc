@@ -129,11 +129,11 @@ TEST_F(WorkflowPrecedenceTest, RetryOrLossGoesFirstOnlyAfterAStoredStep) {
   EXPECT_EQ(Poll(4), (Tasks{retried, lost, backlog[0], plain}));
 }
 
-TEST_F(WorkflowPrecedenceTest, OrderSurvivesARestartAndSpansQueues) {
+TEST_F(WorkflowPrecedenceTest, OrderSurvivesARestart) {
   const TaskId woken = Sleepers(1).at(0);
   const TaskId parent = Start();
   const Tasks backlog = Backlog(1);
-  Await(parent, "call { queue: 'b' type: 'leaf' key: 'k' }");
+  Await(parent, "call { type: 'leaf' key: 'k' }");
   Wake();
   driver_.Crash();
   driver_.Advance(kMinute);

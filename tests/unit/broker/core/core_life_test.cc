@@ -689,28 +689,6 @@ TEST_F(CoreLifeTest, TenThousandTasksDueInTheSameSecondAreReleasedAsTheyAreTaken
   EXPECT_EQ(driver_.core().DebugState(), driver_.RecoveredState());
 }
 
-TEST_F(CoreLifeTest, UrgentTasksComeFirstButOneInSixteenIsALowerPriority) {
-  NewTask low = Plain(), high = Plain();
-  low.priority = 1;
-  high.priority = 9;
-  const auto lows = Enqueue(low, 10);
-  Enqueue(high, 100);
-  Connect(64, 1'000);
-  ASSERT_EQ(delivered_.size(), 64u);
-  std::set<TaskId> low_ids;
-  for (const EnqueueResult& result : lows) low_ids.insert(result.task);
-  int run = 0, lower = 0;
-  for (const Delivery& delivery : delivered_) {
-    if (low_ids.contains(delivery.task)) {
-      ++lower;
-      run = 0;
-    } else {
-      ASSERT_LE(++run, 15);
-    }
-  }
-  EXPECT_EQ(lower, 4);
-}
-
 TEST_F(CoreLifeTest, FewTasksAreSpreadOverIdleWorkers) {
   const Ticket first = Connect(8, 4, "s1");
   const Ticket second = Connect(8, 4, "s2");

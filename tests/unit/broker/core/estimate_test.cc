@@ -300,7 +300,7 @@ void Report(const char* name, Scores scores, double share_least, double error_mo
 //   one type                    exact   9 %, 93 %   6 %, 90 %
 //   every run equally long      exact   1 %, 100 %  1 %, 80 %
 //   three types                 6 %     16 %, 90 %  9 %, 95 %
-//   two types, four priorities  3 %     11 %, 94 %  9 %, 98 %
+//   two types, four priorities  4 %     12 %, 93 %  9 %, 90 %
 //   five groups                 6 %     15 %, 92 %  8 %, 95 %
 //   30 FIFO keys, 20 slots      13 %    29 %, 92 %  10 %, 90 %
 //   15 FIFO keys, 20 slots      16 %    27 %, 84 %  14 %, 90 %

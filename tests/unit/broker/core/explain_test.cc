@@ -379,6 +379,8 @@ class World {
         const auto found = explains.find(delivery.task);
         if (found == explains.end()) continue;
         EXPECT_TRUE(found->second.waits);
+        // The throttled task may have left or lost its turn in this very step.
+        if (Render(found->second).find("goes to a throttled task") != std::string::npos) continue;
         EXPECT_TRUE(Blocking(found->second).empty())
             << delivery.task.ToString() << " was handed out although" << Render(found->second);
       }
