@@ -77,9 +77,6 @@ absl::StatusOr<int> UpdateTasks(CommandContext& context, const TaskUpdate& given
     request.set_task_id(id);
     RETURN_IF_ERROR(CheckUpdatedPayload(context, arguments, &request));
     ASSIGN_OR_RETURN(const v1::UpdateTaskResponse response, Call(context, &TaskStub::UpdateTask, request));
-    for (const v1::Warning& warning : response.warnings()) {
-      context.Note(fmt::format("{} [warning {}]", warning.message(), warning.code()));
-    }
     return PrintMessage(context, response, id, [&] {
       const absl::Time due = FromProto(response.run_time());
       return fmt::format("task {} updated (revision {}), {}\n", id, response.revision(),

@@ -16,7 +16,9 @@ func updateMask(change proto.Message, set, reset []string) ([]string, error) {
 	var paths []string
 	for _, name := range set {
 		parts := setParts(message, name)
-		if len(parts) > 0 && slices.ContainsFunc(reset, func(path string) bool { return strings.HasPrefix(path, name+".") }) {
+		resetsPart := slices.ContainsFunc(reset, func(path string) bool { return strings.HasPrefix(path, name+".") })
+		// The path "events" with a queue and states would turn IncludeResult off.
+		if len(parts) > 0 && (resetsPart || name == "events" && !slices.Contains(reset, name)) {
 			paths = append(paths, parts...)
 		} else {
 			paths = append(paths, name)
