@@ -19,7 +19,9 @@ import type { AnyCost, AnyTasks, NewTask, Task, TaskOptions, UniqueKey } from '.
 import { noBytes, Reader, Writer } from './wire';
 
 /** Options that are fields of TaskSpec under the same name. */
-const copied = new Set(Object.keys(shapes.taskOptions).filter((name) => !['maxAttempts', 'cache', 'withSignal'].includes(name)));
+const copied = new Set(
+  Object.keys(shapes.taskOptions).filter((name) => !['maxAttempts', 'cache', 'withSignal'].includes(name)),
+);
 
 function toUniqueKey(unique: string | UniqueKey): UniqueKeyInit {
   if (typeof unique === 'string') return { key: unique };
