@@ -192,7 +192,7 @@ restore:
   backup: ""  # the backup's ID; empty: the newest
   until: ""  # point-in-time recovery: a time, a commit number or "latest"
   logsFrom: ""  # the previous persistence.directory, whose write-ahead logs are replayed
-  newInstallation: false  # create an independent copy, for example for staging
+  newInstallation: false  # create an independent copy with paused queues and schedules, for example for staging
   existing: false  # restore nothing, and return to the data that persistence.directory already has
 
 # The bootstrap and backup Jobs, and the rollout controller.
