@@ -94,6 +94,7 @@ penstock_library(penstock_core
     tasks/lifecycle_parked.cc
     tasks/lifecycle_superseded.cc
     tasks/lifecycle_unique.cc
+    tasks/unscoped_keys.cc
     stuck/holds.cc
     timeouts/enforcer.cc
     dead_hooks/notifier.cc

@@ -284,7 +284,7 @@ CoreBatch BrokerCore::Step(absl::Span<Command> commands, CoreNow now) {
   context.sequence = parts_->applied.sequence + 1;
   if (context.options.quota_inputs != nullptr) context.quotas.Update();
   if (!context.options.paused) {
-    if (!context.key_index_built) parts_->key_backfill.Tick();
+    if (!parts_->key_backfill.done()) parts_->key_backfill.Tick(parts_->lifecycle);
     if (parts_->new_clock) parts_->TakeClock();
     if (now.follows_skip) {
       parts_->sessions.RenewConnected();

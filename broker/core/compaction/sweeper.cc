@@ -177,7 +177,11 @@ absl::StatusOr<Sweeper::Progress> Sweeper::AwaitJournal(const std::string& key, 
 absl::StatusOr<Sweeper::Progress> Sweeper::SweepUniqueKey(const std::string& key, const std::string& value) {
   ASSIGN_OR_RETURN(const auto unique, OpenRecord<records::UniqueRecord>(key, value));
   const bool expired = unique.until() != 0 && unique.until() <= context_.now.wall && !lifecycle_.SuccessorOf(unique);
-  if (expired || context_.state.FindQueue(QueueOfKey(key)) == nullptr) context_.commit.Delete(Family::kIndex, key);
+  if (context_.state.FindQueue(QueueOfKey(key)) == nullptr) {
+    context_.commit.Delete(Family::kIndex, key);
+  } else if (expired) {
+    lifecycle_.ExpireUniqueKey(key, unique);
+  }
   return Progress::kDone;
 }
 

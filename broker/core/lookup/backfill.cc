@@ -5,13 +5,15 @@
 #include <vector>
 
 #include "broker/core/lookup/key_index.h"
+#include "broker/core/tasks/unscoped_keys.h"
 #include "common/status.h"
 
 namespace penstock::broker::lookup {
 namespace {
 
 // Tasks pass through the families in this order, so none can move behind the scan. Stored: never reorder.
-constexpr std::array kBackfillPhases = {Family::kBlocks, Family::kTasks, Family::kHistory};
+constexpr std::array kBackfillPhases = {Family::kBlocks, Family::kTasks, Family::kHistory, Family::kTasks};
+constexpr uint8_t kMigrationPhase = 3;  // the earlier ones build the index
 constexpr int64_t kBackfillBytesPerStep = 256 << 10;
 constexpr int64_t kBackfillBytesPerKey = 256;
 
@@ -24,26 +26,30 @@ absl::Status Backfill::Restore() {
   RETURN_IF_ERROR(value.status());
   ASSIGN_OR_RETURN(const std::string_view body, OpenValue(key, *value));
   Decoder decoder(body);
-  phase_ = decoder.Byte();
+  SetPhase(decoder.Byte());
   next_key_ = decoder.rest();
-  context_.key_index_built = phase_ >= kBackfillPhases.size();
   return absl::OkStatus();
 }
 
-void Backfill::Tick() {
+void Backfill::SetPhase(uint8_t phase) {
+  phase_ = phase;
+  context_.key_index_built = phase >= kMigrationPhase;
+  done_ = phase >= kBackfillPhases.size();
+}
+
+void Backfill::Tick(Lifecycle& lifecycle) {
   if (next_due() > context_.now.wall) return;
-  for (int64_t budget = kBackfillBytesPerStep; budget > 0 && phase_ < kBackfillPhases.size();) {
-    if (const absl::Status status = AdvancePhase(&budget); !status.ok()) {
+  for (int64_t budget = kBackfillBytesPerStep; budget > 0 && !done_;) {
+    if (const absl::Status status = AdvancePhase(lifecycle, &budget); !status.ok()) {
       context_.Unreadable(status, "indexing unique keys");
       retry_time_ = context_.now.wall + kMinute;
       break;
     }
   }
   context_.PutBody(Family::kMeta, context_.keys.KeyIndexProgress(), static_cast<char>(phase_) + next_key_);
-  context_.key_index_built = phase_ == kBackfillPhases.size();
 }
 
-absl::Status Backfill::AdvancePhase(int64_t* budget) {
+absl::Status Backfill::AdvancePhase(Lifecycle& lifecycle, int64_t* budget) {
   const Family family = kBackfillPhases[phase_];
   std::vector<std::pair<std::string, std::string>> found;
   RETURN_IF_ERROR(context_.commit.Scan(family, next_key_, "", [&](std::string_view key, std::string_view value) {
@@ -52,7 +58,8 @@ absl::Status Backfill::AdvancePhase(int64_t* budget) {
     return *budget > 0;
   }));
   for (const auto& [key, value] : found) {
-    const absl::Status status = IndexValue(family, key, value);
+    const absl::Status status =
+        phase_ == kMigrationPhase ? MigrateValue(lifecycle, key, value) : IndexValue(family, key, value);
     if (absl::IsDataLoss(status) || absl::IsNotFound(status)) {
       context_.Unreadable(status, "indexing unique keys");
     } else {
@@ -61,10 +68,18 @@ absl::Status Backfill::AdvancePhase(int64_t* budget) {
     next_key_ = key + '\0';
   }
   if (*budget > 0) {
-    ++phase_;
+    SetPhase(phase_ + 1);
     next_key_.clear();
   }
   return absl::OkStatus();
+}
+
+absl::Status Backfill::MigrateValue(Lifecycle& lifecycle, std::string_view key, std::string_view value) {
+  Decoder decoder(key.substr(1));
+  const TaskId task(decoder.Big64());
+  if (decoder.rest() != "R") return absl::OkStatus();
+  ASSIGN_OR_RETURN(const auto record, OpenRecord<records::TaskRecord>(key, value));
+  return MigrateFailedTask(context_, lifecycle, task, record);
 }
 
 absl::Status Backfill::IndexValue(Family family, std::string_view key, std::string_view value) {

@@ -8,10 +8,12 @@
 
 #include "absl/status/status.h"
 #include "broker/core/state/core_context.h"
+#include "broker/core/tasks/lifecycle.h"
 
 namespace penstock::broker::lookup {
 
-// Builds the key index of a store that has none: after an upgrade from formats 1 to 5, and after a repair.
+// Builds the key index of a store that has none: after an upgrade from formats 1 to 5, and after a repair. Then it
+// migrates the failed tasks of formats before 7; see tasks/unscoped_keys.h.
 class Backfill {
  public:
   explicit Backfill(CoreContext& context) : context_(context) {}
@@ -19,17 +21,21 @@ class Backfill {
   // Loads the progress, and sets CoreContext::key_index_built.
   absl::Status Restore();
   // Does a bounded amount of work. REQUIRES: no task has ended in this batch.
-  void Tick();
-  Time next_due() const { return context_.key_index_built ? kNever : retry_time_; }
+  void Tick(Lifecycle& lifecycle);
+  bool done() const { return done_; }
+  Time next_due() const { return done_ ? kNever : retry_time_; }
 
  private:
   // Reduces the budget by the bytes that it reads.
-  absl::Status AdvancePhase(int64_t* budget);
+  absl::Status AdvancePhase(Lifecycle& lifecycle, int64_t* budget);
+  void SetPhase(uint8_t phase);
+  absl::Status MigrateValue(Lifecycle& lifecycle, std::string_view key, std::string_view value);
   absl::Status IndexValue(Family family, std::string_view key, std::string_view value);
   absl::Status IndexBlock(BlockId id);
 
   CoreContext& context_;
   uint8_t phase_ = 0;
+  bool done_ = false;
   std::string next_key_;
   Time retry_time_ = 0;
 };

@@ -534,7 +534,10 @@ class Audit : public AuditReader {
     Each(Family::kIndex, 'U', [&](std::string_view key, std::string_view value) {
       const auto record = Read<records::UniqueRecord>(key, value, "unique key");
       const std::string_view unique_key = KeyOfName(Keys::NameOfUnique(key));
-      if (record && record->released()) return CheckFormerHolder(TaskId(record->task_id()), unique_key);
+      if (record && record->released()) {
+        if (record->until() == 0) CheckFormerHolder(TaskId(record->task_id()), unique_key);
+        return;
+      }
       ++report_.unique_keys;
       if (record && record->until() == 0) CheckHolder(TaskId(record->task_id()), unique_key);
     });

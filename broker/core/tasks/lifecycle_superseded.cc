@@ -4,11 +4,10 @@
 #include <string>
 #include <utility>
 
-#include "broker/core/dead_letter/relocate.h"
 #include "broker/core/flows/retry.h"
 #include "broker/core/lookup/key_index.h"
 #include "broker/core/tasks/lifecycle.h"
-#include "broker/storage/identifiers.h"
+#include "broker/core/tasks/unscoped_keys.h"
 #include "fmt/format.h"
 
 namespace penstock::broker {
@@ -16,15 +15,6 @@ namespace {
 
 std::string ReplacementReason(TaskId newer) {
   return fmt::format("superseded by task {}, which has the same unique key", newer.ToString());
-}
-
-// The name of the task's current or former unique key, with its scope; empty: none.
-std::string ScopedKeyOf(const CoreState& state, const Lifecycle::StoredTask& task) {
-  // To SQS, a message that repeats a deduplication ID after the window is another message.
-  if (task.block == nullptr || dead_letter::IsSqsMessage(task)) return "";
-  if (IsScoped(task.extras().unique_key)) return std::string(task.extras().unique_key);
-  const std::string_view key = FindUniqueKey(task.spec());
-  return key.empty() ? "" : ScopedKey(key, state.TypeName(task.type), FindGroup(task.spec()));
 }
 
 }  // namespace
@@ -56,9 +46,11 @@ TaskId Lifecycle::FindNewerTask(const StoredTask& task, QueueId queue) {
   if (const auto unique = ReadUniqueKey(queue, name)) {
     const TaskId latest(unique->task_id());
     if (latest > task.id) return latest;
-    if (latest == task.id) return SuccessorOf(*unique) ? TaskId(unique->successor_id()) : TaskId();
+    // The key of RetireUnscopedKey knows no successor.
+    const bool is_own = latest == task.id && !(unique->released() && unique->until() != 0);
+    if (is_own) return SuccessorOf(*unique) ? TaskId(unique->successor_id()) : TaskId();
   }
-  // No record would have told the task: it is from an earlier format, was repaired, or never held the key.
+  // No record would have told the task: it is from an earlier format, or never held the key.
   if (!context_.key_index_built) return {};
   const std::optional<KeyScope> own = ScopeOfName(name);
   TaskId newer;
@@ -78,6 +70,9 @@ void Lifecycle::RetireUniqueKeyOf(const StoredTask& task, records::TaskRecord* r
   if (task.block == nullptr || task.extras().unique_key.empty()) return;
   record->set_superseded_by(FindNewerTask(task, task.lane.queue).value());
   RetireUniqueKey(task.lane.queue, task.id, task.extras().unique_key);
+  if (record->superseded_by() == 0 && !IsScoped(task.extras().unique_key)) {
+    RetireUnscopedKey(context_, *this, task, task.lane.queue);
+  }
 }
 
 void Lifecycle::RetireUniqueKeyOf(const Lease& lease, records::TaskRecord* record) {
