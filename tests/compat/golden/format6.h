@@ -39,6 +39,7 @@ Handles StartFormat6Work(SteppedBroker& broker);
 void FinishFormat6Work(SteppedBroker& broker, const Handles& handles);
 // The broker may have any defaults.
 void CheckFormat6Settings(SteppedBroker& broker);
+void SupersedeFormat6Tasks(SteppedBroker& broker);
 
 }  // namespace penstock::broker::golden
 

@@ -123,6 +123,18 @@ void FinishFormat6Work(SteppedBroker& broker, const Handles& handles) {
   FinishOutputStream(client, handles);
 }
 
+void SupersedeFormat6Tasks(SteppedBroker& broker) {
+  ApiClient client(broker);
+  for (const std::string queue : {"unique.dead", "unique.routed"}) {
+    const TaskId failed = client.FindByKey(queue, "latest");
+    const TaskId newer =
+        client.Enqueue("queue: '" + queue + "' type: 'work' group: 'acme' unique_key { key: 'latest' }");
+    EXPECT_EQ(client.Get(failed).superseded_by(), newer.ToString()) << queue;
+  }
+  EXPECT_EQ(client.Get(client.FindByKey("unique.failed", "stale")).superseded_by(),
+            client.FindByKey("unique.routed", "stale").ToString());
+}
+
 void CheckFormat6Settings(SteppedBroker& broker) {
   ApiClient client(broker);
   const v1::QueueSettings automatic = client.GetQueue("automatic").settings();

@@ -122,7 +122,7 @@ INSTANTIATE_TEST_SUITE_P(All, GoldenTest, ::testing::ValuesIn(GoldenFolders()), 
   return path.parent_path().filename().string() + "_" + path.filename().string();
 });
 
-TEST(GoldenFolders, QueuesOfFormat6KeepTheirSettingsUnderOtherDefaults) {
+void OpenFormat6WithOtherDefaults(void (*check)(SteppedBroker&)) {
   const TempFolder directory;
   const std::string path = directory / "data";
   std::filesystem::copy(SourcePath("tests/testdata/golden/v6/live"), path, std::filesystem::copy_options::recursive);
@@ -137,8 +137,15 @@ TEST(GoldenFolders, QueuesOfFormat6KeepTheirSettingsUnderOtherDefaults) {
   options.queue_defaults.run_timeout = 2 * kHour;
   options.queue_defaults.result_retention = 10 * kMinute;
   SteppedBroker broker(options, store->get(), AuditStore(options, **store).applied.time_micros);
-  golden::CheckFormat6Settings(broker);
+  check(broker);
+  EXPECT_EQ(Recount(options, **store), "");
 }
+
+TEST(GoldenFolders, QueuesOfFormat6KeepTheirSettingsUnderOtherDefaults) {
+  OpenFormat6WithOtherDefaults(golden::CheckFormat6Settings);
+}
+
+TEST(GoldenFolders, FailedTasksOfFormat6AreSuperseded) { OpenFormat6WithOtherDefaults(golden::SupersedeFormat6Tasks); }
 
 TEST(GoldenFolders, EveryFormatHasThem) {
   std::set<std::string> formats;
