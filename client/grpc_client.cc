@@ -108,13 +108,6 @@ class GrpcClient : public Client {
     }
     AddTrace(CurrentTrace(), tasks[0].mutable_headers());
     if (spool_ != nullptr) spool_->WarnIfOvertaking(tasks[0]);
-    if (tasks[0].has_cache()) {
-      done = [varies = cache_client::VariesByHeader(tasks[0]),
-              next = std::move(done)](absl::StatusOr<EnqueueResult> result) {
-        if (result.ok()) cache_client::WarnIfIgnored(*result, varies);
-        next(std::move(result));
-      };
-    }
     AddToStream(std::move(tasks), deadline, blocking,
                 [done = std::move(done)](absl::StatusOr<std::vector<EnqueueResult>> results) {
                   if (!results.ok()) return done(OfOneTask(results.status()));
@@ -140,15 +133,6 @@ class GrpcClient : public Client {
       }
       AddTrace(trace, specs[i].mutable_headers());
       if (spool_ != nullptr) spool_->WarnIfOvertaking(specs[i]);
-    }
-    const auto cached = std::find_if(specs.begin(), specs.end(), [](const auto& spec) { return spec.has_cache(); });
-    if (cached != specs.end()) {
-      const auto index = static_cast<size_t>(cached - specs.begin());
-      done = [varies = cache_client::VariesByHeader(*cached), index,
-              next = std::move(done)](absl::StatusOr<std::vector<EnqueueResult>> results) {
-        if (results.ok() && index < results->size()) cache_client::WarnIfIgnored((*results)[index], varies);
-        next(std::move(results));
-      };
     }
     AddToStream(std::move(specs), deadline, blocking, std::move(done));
   }
@@ -327,16 +311,13 @@ class GrpcClient : public Client {
     if (spool_ == nullptr) return SpoolDisabled();
     RETURN_IF_ERROR(ApplyMiddleware(task));
     const absl::Duration timeout = task.options.timeout;
-    const bool cached = task.options.cache.has_value();
     v1::EnqueueManyRequest request;
     RETURN_IF_ERROR(FillTaskSpec(std::move(task), request.add_tasks()));
     AddTrace(CurrentTrace(), request.mutable_tasks(0)->mutable_headers());
-    const bool varies = cached && cache_client::VariesByHeader(request.tasks(0));
     const absl::StatusOr<spool::Spool::Response> sent = spool_->Enqueue(std::move(request), timeout);
     if (!sent.ok()) return OfOneTask(sent.status());
     std::optional<EnqueueResult> result;
     if (const spool::Spool::Response& response = *sent) result = ToEnqueueResult(response->results(0));
-    if (result && cached) cache_client::WarnIfIgnored(*result, varies);
     return result;
   }
 

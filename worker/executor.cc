@@ -46,7 +46,7 @@ bool IsUrgent(CancelReason reason) { return reason == CancelReason::kLeaseLost |
 void FlushRun(TaskContext::Shared& run, Outcome* outcome) ABSL_EXCLUSIVE_LOCKS_REQUIRED(run.mu) {
   steps::Unlocked(run.mu, [&, output = run.output.get(), costs = run.costs.get()] {
     const absl::Duration start = ElapsedNow();
-    if (output != nullptr) *outcome = output->Finish(std::move(*outcome), *run.context, start);
+    if (output != nullptr) *outcome = output->Finish(std::move(*outcome), start);
     if (costs != nullptr) costs->Finish(*run.context, start);
   });
 }

@@ -1,17 +1,12 @@
 #include "client/cache/calls.h"
 
-#include <algorithm>
 #include <utility>
 
-#include "absl/strings/match.h"
-#include "absl/strings/str_split.h"
 #include "client/task_spec.h"
 #include "client/trace_context.h"
-#include "common/cache_headers.h"
 #include "common/clock.h"
 #include "common/random.h"
 #include "common/unavailable_result.h"
-#include "common/warnings/log.h"
 
 namespace penstock::cache_client {
 
@@ -33,7 +28,6 @@ absl::StatusOr<FetchResult> Calls::Fetch(NewTask task, absl::Duration timeout) {
   const auto response = calls_.Ask(&v1::TaskService::Stub::Enqueue, request, GrpcCalls::IfAway::kRepeat, call_timeout);
   if (!response.ok()) return response.status();
   EnqueueResult enqueued = ToEnqueueResult(response->result());
-  WarnIfIgnored(enqueued, VariesByHeader(request.task()));
   auto fetched = Resolve(request.task().queue(), enqueued.id, response->result().cache(), deadline);
   if (fetched.ok()) fetched->cache = std::move(enqueued.cache);
   return fetched;
@@ -73,33 +67,6 @@ absl::StatusOr<FetchResult> Calls::Read(const v1::CachedResult& cached, bool sta
 absl::StatusOr<bool> Calls::Invalidate(const v1::InvalidateCacheRequest& request) {
   ASSIGN_OR_RETURN(const auto response, calls_.Ask(&v1::TaskService::Stub::InvalidateCache, request));
   return response.found();
-}
-
-bool VariesByHeader(const v1::TaskSpec& task) {
-  const v1::CachePolicy& cache = task.cache();
-  const auto is_own_baggage = [](absl::string_view member) {
-    return !absl::StartsWith(absl::StripAsciiWhitespace(member), "sentry-");
-  };
-  for (const auto& header : task.headers()) {
-    const auto is_named = [&](const std::string& name) { return absl::EqualsIgnoreCase(name, header.first); };
-    const auto& listed = cache.vary().headers();
-    const bool selected = cache.has_vary() ? std::any_of(listed.begin(), listed.end(), is_named)
-                                           : cache.key().empty() && !IsIgnoredByCache(header.first);
-    if (!selected) continue;
-    const auto members = absl::StrSplit(header.second, ',', absl::SkipWhitespace());
-    if (!is_named("baggage") || std::any_of(members.begin(), members.end(), is_own_baggage)) return true;
-  }
-  return false;
-}
-
-void WarnIfIgnored(const EnqueueResult& result, bool varies_by_header) {
-  if (!result.cache) {
-    LogWarning("client", "old-broker", "cache", "the broker has no result cache, so tasks run uncached; upgrade it");
-  } else if (varies_by_header && !absl::StrContains(result.cache->key, "#vary-")) {
-    LogWarning("client", "old-broker", "cache-vary",
-               "the broker ignores headers in cache keys, so tasks with different headers share a result; upgrade it, "
-               "or put the headers' values into the cache key");
-  }
 }
 
 }  // namespace penstock::cache_client

@@ -9,11 +9,6 @@ namespace penstock::cache_client {
 // Errors are those of Client::Wait.
 absl::StatusOr<FetchResult> ToFetchResult(absl::StatusOr<TaskInfo> task);
 
-// Whether a header of the task belongs in its cache key.
-bool VariesByHeader(const v1::TaskSpec& task);
-// Takes the result of a task with the cache option, and warns if the broker ignored that option or the headers.
-void WarnIfIgnored(const EnqueueResult& result, bool varies_by_header);
-
 // The client's side of the result cache. Thread-safe.
 class Calls {
  public:

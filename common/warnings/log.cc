@@ -15,11 +15,11 @@ namespace penstock {
 namespace {
 
 constexpr auto kLibraryWarningCodes = std::to_array<std::string_view>({
-    "changed-installation", "fixed-cache-key",  "mislabeled-protobuf", "overtaken-spool",       "skipped-middleware",
-    "unflushed-spool",      "unknown-fields",   "unserved-queue",      "upsert-resets-setting", "busy-branch",
-    "exceeded-concurrency", "inexact-error",    "interrupted-step",    "native-timer",          "old-broker",
-    "renamed-step",         "stuck-step",       "unread-step-error",   "unstored-follow-up",    "ignored-suspension",
-    "cancel-side-effect",   "unordered-output", "unreported-cost",
+    "changed-installation", "fixed-cache-key",   "mislabeled-protobuf", "overtaken-spool",       "skipped-middleware",
+    "unflushed-spool",      "unknown-fields",    "unserved-queue",      "upsert-resets-setting", "busy-branch",
+    "exceeded-concurrency", "inexact-error",     "interrupted-step",    "native-timer",          "renamed-step",
+    "stuck-step",           "unread-step-error", "unstored-follow-up",  "ignored-suspension",    "cancel-side-effect",
+    "unordered-output",     "unreported-cost",
 });
 
 WarningFilter FilterFromEnvironment() {

@@ -49,9 +49,7 @@ void RunCosts::Finish(const TaskContext& context, absl::Duration start) {
     if (limit_.lost()) return;
     status = sending_ ? absl::CancelledError("the run was cancelled before the broker responded") : status_;
   }
-  if (absl::IsUnimplemented(status)) {
-    context.Warn("old-broker", "the broker ignores reported costs; upgrade it");
-  } else if (!status.ok()) {
+  if (!status.ok()) {
     context.Warn("unreported-cost", "throttles do not count the reported cost: " + std::string(status.message()));
   }
 }

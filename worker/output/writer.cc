@@ -6,14 +6,12 @@
 #include "common/status.h"
 #include "fmt/format.h"
 #include "worker/output/sender.h"
-#include "worker/steps/status.h"
 
 namespace penstock::worker_output {
 namespace {
 
 constexpr size_t kBufferBytes = 256 << 10;
 constexpr size_t kBatchBytes = 64;  // without its writes
-constexpr absl::Duration kUpgradeSnooze = absl::Seconds(30);
 constexpr char kOutputErrorType[] = "output";
 
 // An upper bound of the encoded size.
@@ -117,7 +115,7 @@ std::optional<WriteFailure> Writer::Flush(const std::string& step, absl::Duratio
   return tolerated ? std::nullopt : failure_;
 }
 
-Outcome Writer::Finish(Outcome outcome, const TaskContext& context, absl::Duration start) {
+Outcome Writer::Finish(Outcome outcome, absl::Duration start) {
   {
     MutexLock lock(mu_);
     closed_.Update(RunEndedError());
@@ -125,11 +123,6 @@ Outcome Writer::Finish(Outcome outcome, const TaskContext& context, absl::Durati
   }
   const std::optional<WriteFailure> failure = Flush("", start);
   if (!failure) return outcome;
-  if (IsSuspended(failure->status)) {
-    context.Warn("old-broker", "the broker does not support output streams; snoozing for " +
-                                   absl::FormatDuration(kUpgradeSnooze) + " until it is upgraded");
-    return failure->outcome;
-  }
   LogUnconfirmedItems(failure->status);
   const bool replaced = outcome.kind() == Outcome::Kind::kDone || outcome.kind() == Outcome::Kind::kSnooze ||
                         !outcome.awaited_steps().empty();
@@ -201,7 +194,6 @@ void Writer::OnResult(const v1::OutputBatchResult& result) {
 
 void Writer::OnCallFailed(const absl::Status& status) {
   MutexLock lock(mu_);
-  if (absl::IsUnimplemented(status)) return Fail(steps::SuspendedStatus(), Outcome::Snooze(kUpgradeSnooze));
   // The cause, such as an expired token, is not this task's, so it gets another attempt.
   const std::string message = "cannot store the output: " + std::string(status.message());
   Fail(absl::UnavailableError(message), Outcome::Retry({kOutputErrorType, message, ""}));

@@ -49,7 +49,7 @@ class Writer : public std::enable_shared_from_this<Writer> {
   // continue. `step`, if any, is about to be stored.
   std::optional<WriteFailure> Flush(const std::string& step, absl::Duration start = ElapsedNow());
   // Rejects later writes, flushes, and returns the outcome of the run, given the handler's.
-  Outcome Finish(Outcome outcome, const TaskContext& context, absl::Duration start);
+  Outcome Finish(Outcome outcome, absl::Duration start);
   void OnCancel(CancelReason reason);
 
   // For the Sender. Fill reduces `room`, which only the first write of a request may exceed.

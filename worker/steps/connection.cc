@@ -9,7 +9,6 @@
 namespace penstock::steps {
 namespace {
 
-constexpr absl::Duration kOldBrokerSnooze = absl::Seconds(30);
 constexpr char kErrorType[] = "step";
 
 }  // namespace
@@ -23,11 +22,11 @@ Connection::Connection(TaskContext::Shared& run, TaskContext::Sink& sink, std::f
 
 worker_output::Writer* Connection::output() { return OutputWriterOf(run_); }
 
-template <class Target, class Request>
-auto Connection::Send(Target& target, const std::string& step, Request& request) {
+template <class Request>
+auto Connection::Send(const std::string& step, Request& request) {
   request.set_task_id(context_.id().ToString());
   request.set_fencing_token(context_.fencing_token());
-  auto response = target.Send(request, context_.stop_token());
+  auto response = transport_.Send(request, context_.stop_token());
   if (!response.ok()) response = OnCallFailed(step, response.status());
   return response;
 }
@@ -35,16 +34,14 @@ auto Connection::Send(Target& target, const std::string& step, Request& request)
 absl::StatusOr<v1::ReadStepsResponse> Connection::ReadSteps(const std::string& step) {
   v1::ReadStepsRequest request;
   request.set_ordered(true);
-  ASSIGN_OR_RETURN(v1::ReadStepsResponse response, Send(transport_, step, request));
-  if (!response.has_history()) old_broker_ = std::make_unique<OldBroker>(transport_, &response);
-  return response;
+  return Send(step, request);
 }
 
 absl::StatusOr<v1::ReadStepsResponse> Connection::ReadResultsFrom(const std::string& step) {
   v1::ReadStepsRequest request;
   request.set_ordered(true);
   request.set_results_from(step);
-  return old_broker_ ? Send(*old_broker_, step, request) : Send(transport_, step, request);
+  return Send(step, request);
 }
 
 absl::StatusOr<v1::ReadStepResultsResponse> Connection::ReadChildren(const std::string& step, uint32_t offset) {
@@ -52,7 +49,7 @@ absl::StatusOr<v1::ReadStepResultsResponse> Connection::ReadChildren(const std::
   v1::ReadStepResultsRequest request;
   request.set_step(step);
   request.set_offset(offset);
-  return Send(transport_, step, request);
+  return Send(step, request);
 }
 
 absl::StatusOr<v1::ApplyStepResponse> Connection::Apply(const std::string& step, v1::ApplyStepRequest& request) {
@@ -61,14 +58,10 @@ absl::StatusOr<v1::ApplyStepResponse> Connection::Apply(const std::string& step,
   if (const auto failure = writer != nullptr ? writer->Flush(step) : std::nullopt; failure && !request.has_deferred()) {
     return Halt(failure->status, failure->outcome);
   }
-  auto response = old_broker_ ? Send(*old_broker_, step, request) : Send(transport_, step, request);
-  // After a failover to an older broker, the next run continues without the history.
-  if (response.ok() && !response->has_history()) return Halt(SuspendedStatus(), Outcome::Release());
-  return response;
+  return Send(step, request);
 }
 
 absl::Status Connection::OnCallFailed(const std::string& step, const absl::Status& status) {
-  if (absl::IsUnimplemented(status)) return SnoozeUntilUpgrade(step);
   if (absl::IsAborted(status)) on_lease_lost_();
   RETURN_IF_ERROR(CheckCancelled());
   if (absl::IsInvalidArgument(status) || absl::IsFailedPrecondition(status)) return RejectIf(step, status);
@@ -89,12 +82,6 @@ absl::Status Connection::RejectIf(const std::string& step, const absl::Status& p
   if (problem.ok()) return problem;
   const absl::Status error = Annotate(problem, "step " + step);
   return Halt(error, Outcome::Reject({kErrorType, std::string(error.message()), ""}));
-}
-
-absl::Status Connection::SnoozeUntilUpgrade(const std::string& step) {
-  Warn("old-broker", "the broker does not support durable steps such as " + step + "; snoozing for " +
-                         absl::FormatDuration(kOldBrokerSnooze) + " until it is upgraded");
-  return Halt(SuspendedStatus(), Outcome::Snooze(kOldBrokerSnooze));
 }
 
 absl::Status Connection::CheckCancelled() {

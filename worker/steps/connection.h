@@ -2,7 +2,6 @@
 #define PENSTOCK_WORKER_STEPS_CONNECTION_H_
 
 #include <functional>
-#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -11,7 +10,6 @@
 #include "common/mutex.h"
 #include "worker/outcome.h"
 #include "worker/output/writer.h"
-#include "worker/steps/old_broker.h"
 #include "worker/steps/transport.h"
 #include "worker/task_context.h"
 
@@ -37,7 +35,6 @@ class Connection {
   // These halt the run, and return the status for the handler.
   absl::Status Fail(const absl::Status& error);
   absl::Status RejectIf(const std::string& step, const absl::Status& problem);
-  absl::Status SnoozeUntilUpgrade(const std::string& step);
   absl::Status CheckCancelled();
 
   // OK unless the run is halted.
@@ -48,15 +45,14 @@ class Connection {
   void Log(std::string line);
   void Warn(std::string_view code, const std::string& text) { context_.Warn(code, text); }
 
-  bool broker_is_old() const { return old_broker_ != nullptr; }
   size_t message_bytes_max() const { return transport_.message_bytes_max(); }
   TaskContext& context() { return context_; }
   // Null until the run emits.
   worker_output::Writer* output();
 
  private:
-  template <class Target, class Request>
-  auto Send(Target& target, const std::string& step, Request& request);
+  template <class Request>
+  auto Send(const std::string& step, Request& request);
   absl::Status OnCallFailed(const std::string& step, const absl::Status& status);
   absl::Status Halt(absl::Status status, Outcome outcome);
 
@@ -65,7 +61,6 @@ class Connection {
   TaskContext::Sink& sink_;
   Transport& transport_;
   const std::function<void()> on_lease_lost_;
-  std::unique_ptr<OldBroker> old_broker_;
 
   Mutex mu_;
   absl::Status halt_status_ ABSL_GUARDED_BY(mu_);

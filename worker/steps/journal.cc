@@ -30,7 +30,7 @@ absl::Status Journal::Load(const std::string& step) {
   if (!stored.ok()) return stored.status();
   log.OnLoad(*stored);
   MutexLock lock(mu);
-  races.Load(&*stored, connection.broker_is_old());
+  races.Load(&*stored);
   history.Load(*std::move(stored));
   return absl::OkStatus();
 }

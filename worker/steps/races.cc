@@ -29,7 +29,7 @@ absl::Duration LongestWait(const Races::Moment& moment) {
 
 }  // namespace
 
-void Races::Load(v1::ReadStepsResponse* stored, bool broker_is_old) {
+void Races::Load(v1::ReadStepsResponse* stored) {
   loaded_ = stored->history().last_sequence();
   if (stored->has_suspended_sequence()) suspended_ = stored->suspended_sequence();
   acted_on_ = stored->suspended_sequence();
@@ -43,7 +43,7 @@ void Races::Load(v1::ReadStepsResponse* stored, bool broker_is_old) {
     if (marker->deadline < 2 * kReplayGrace) doubted_.insert(step.origin().after_sequence());
     step.clear_origin();
   }
-  marker_room_ = broker_is_old ? 0 : kRaceMarkersMax - std::min(markers_.size(), kRaceMarkersMax);
+  marker_room_ = kRaceMarkersMax - std::min(markers_.size(), kRaceMarkersMax);
 }
 
 bool Races::IsReplayed(const Moment& moment) const {

@@ -38,7 +38,7 @@ class Races {
   };
 
   // Precedes History::Load. Removes the origins of markers, because the handler does not call them.
-  void Load(v1::ReadStepsResponse* stored, bool broker_is_old);
+  void Load(v1::ReadStepsResponse* stored);
 
   // Compares the moment with the same one in an earlier run.
   Verdict Replay(const Moment& moment);

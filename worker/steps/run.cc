@@ -129,10 +129,6 @@ absl::StatusOr<StepValue> CompleteRun(StepCall& call, v1::ApplyStepRequest& requ
   // The body may have ignored the error of an inner step.
   if (!connection.context().cancelled()) RETURN_IF_ERROR(connection.halt_status());
   RETURN_IF_ERROR(call.RejectIf(RequireUtf8("content_type", request.run().result().content_type())));
-  if (connection.broker_is_old() && !request.run().follow_ups().empty()) {
-    connection.Warn("old-broker", "the broker is too old to store the follow-up tasks of step " + call.name() +
-                                      ", so a replay loses them; upgrade it, or enqueue them after the step");
-  }
   RETURN_IF_ERROR(call.Apply(request));
   RETURN_IF_ERROR(call.AwaitOutcome());
   // Only the holder of the lease can store the step, so the stored value is this one.
@@ -200,7 +196,6 @@ absl::StatusOr<StepValue> TaskContext::RunStep(const std::string& name, const St
   v1::RetryPolicy policy;
   RETURN_IF_ERROR(call.RejectIf(steps::FillStepPolicy(options, &policy)));
   const bool has_policy = policy.ByteSizeLong() > 0;
-  if (has_policy && journal->connection.broker_is_old()) return journal->connection.SnoozeUntilUpgrade(name);
   return steps::ExecuteRun(call, body, options.timeout, has_policy ? &policy : nullptr);
 }
 

@@ -5,7 +5,6 @@
 #include <thread>
 
 #include "broker/test_broker.h"
-#include "client/cache/calls.h"
 #include "client/client.h"
 #include "client/json.h"
 #include "common/warnings/filter.h"
@@ -123,20 +122,6 @@ TEST_F(HazardsTest, BulkRetrySkipsACompensatedGraphAndSingleRetryIsRefused) {
   EXPECT_EQ(job.compensated_workflows, std::vector{id});
 
   EXPECT_TRUE(absl::IsFailedPrecondition(client_->RetryTask(id)));
-}
-
-TEST(CacheWarningTest, WarnsIfTheKeyLacksAnApplicationHeader) {
-  ResetWarningsForTest();
-  v1::TaskSpec task;
-  const auto warns = [&](const char* header, const char* key) {
-    (*task.mutable_headers())[header] = "sentry-id=1";
-    cache_client::WarnIfIgnored({.cache = CacheInfo{.key = key}}, cache_client::VariesByHeader(task));
-    return !IsWarningDue("old-broker", "cache-vary");
-  };
-  EXPECT_FALSE(warns("traceparent", "k"));
-  EXPECT_FALSE(warns("baggage", "k"));
-  EXPECT_FALSE(warns("tenant", "k#vary-1"));
-  EXPECT_TRUE(warns("tenant", "k"));
 }
 
 TEST(EncodeJsonTest, NamesAFieldWithNan) {

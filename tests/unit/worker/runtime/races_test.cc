@@ -14,7 +14,7 @@ using Verdict = Races::Verdict;
 class RacesTest : public ::testing::Test {
  protected:
   RacesTest() {
-    races_.Load(&stored_, /*broker_is_old=*/false);
+    races_.Load(&stored_);
     step_.set_kind(v1::STEP_KIND_RUN);
     step_.set_sequence(1);
     step_.mutable_origin()->mutable_delay();
@@ -35,7 +35,7 @@ class RacesTest : public ::testing::Test {
   }
   void Restart() {
     races_ = {};
-    races_.Load(&stored_, /*broker_is_old=*/false);
+    races_.Load(&stored_);
   }
 
   v1::Step step_;

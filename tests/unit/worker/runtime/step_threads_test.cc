@@ -25,15 +25,15 @@ class StepStore : public Executor::Observer, public Transport {
   }
   absl::StatusOr<v1::ApplyStepResponse> Send(const v1::ApplyStepRequest& request, std::stop_token) override {
     MutexLock lock(mu_);
-    v1::Step& step = *stored_.add_steps();
-    step.set_name(request.name());
-    step.set_kind(request.has_run() ? v1::STEP_KIND_RUN : v1::STEP_KIND_SIGNAL);
-    step.set_state(request.has_run() ? v1::STEP_STATE_COMPLETED : v1::STEP_STATE_RUNNING);
-    if (request.run().has_error()) step.set_state(v1::STEP_STATE_FAILED);
-    *step.mutable_error() = request.run().error();
-    step.mutable_end_time()->set_seconds(stored_.steps_size());
     v1::ApplyStepResponse response;
-    *response.mutable_step() = step;
+    if (request.has_poll()) {
+      for (const v1::Step& step : stored_.steps()) {
+        if (step.sequence() > request.poll().seen()) *response.add_ended() = step;
+      }
+    } else {
+      *response.mutable_step() = Apply(request);
+    }
+    *response.mutable_history() = stored_.history();
     changed_.SignalAll();
     return response;
   }
@@ -70,6 +70,21 @@ class StepStore : public Executor::Observer, public Transport {
   }
 
  private:
+  v1::Step Apply(const v1::ApplyStepRequest& request) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_) {
+    v1::Step step;
+    step.set_name(request.name());
+    step.set_kind(request.has_signal() ? v1::STEP_KIND_SIGNAL : v1::STEP_KIND_RUN);
+    step.set_state(request.has_signal() ? v1::STEP_STATE_RUNNING : v1::STEP_STATE_PENDING);
+    if (request.has_start()) return step;
+    if (request.has_run()) {
+      step.set_state(request.run().has_error() ? v1::STEP_STATE_FAILED : v1::STEP_STATE_COMPLETED);
+      *step.mutable_error() = request.run().error();
+      step.set_sequence(stored_.history().last_sequence() + 1);
+      stored_.mutable_history()->set_last_sequence(step.sequence());
+    }
+    return *stored_.add_steps() = step;
+  }
+
   Mutex mu_;
   CondVar changed_;
   v1::ReadStepsResponse stored_ ABSL_GUARDED_BY(mu_);
@@ -163,30 +178,7 @@ TEST_F(StepThreadsTest, ThreadThatReadsTheErrorOfASiblingMakesItFinal) {
     return std::async(std::launch::async, order).get();
   });
   EXPECT_EQ(outcome.kind(), Outcome::Kind::kReject);
-  EXPECT_THAT(store_->WaitForSteps(0), ElementsAre("pack", "ship", "refund"));
-}
-
-TEST_F(StepThreadsTest, OlderBrokerStoresOnlyHandledFailures) {
-  const auto ship = [](TaskContext& context) {
-    return context.Step("ship", [] { return absl::UnavailableError("no courier"); });
-  };
-  EXPECT_EQ(RunOnce(ship).kind(), Outcome::Kind::kRetry);
-  EXPECT_THAT(store_->WaitForSteps(0), ElementsAre());
-  const auto saga = [&](TaskContext& context) {
-    const absl::Status shipped = ship(context);
-    RETURN_IF_ERROR(context.Step("refund", [&] { EXPECT_THAT(store_->WaitForSteps(0), ElementsAre("ship")); }));
-    return shipped;
-  };
-  for (int run = 0; run < 2; ++run) EXPECT_EQ(RunOnce(saga).kind(), Outcome::Kind::kReject);
-}
-
-TEST_F(StepThreadsTest, OlderBrokerSnoozesNewFeatures) {
-  const auto retried = [](TaskContext& context) {
-    return context.Step("a", {.max_attempts = 2}, [] { ADD_FAILURE(); });
-  };
-  EXPECT_EQ(RunOnce(retried).delay(), absl::Seconds(30));
-  EXPECT_EQ(RunOnce([](TaskContext& context) { return context.Defer("a", {.type = "undo"}); }).delay(),
-            absl::Seconds(30));
+  EXPECT_THAT(store_->WaitForSteps(0), ElementsAre("ship", "pack", "refund"));
 }
 
 TEST_F(StepThreadsTest, ExceptionReportsItsBaseClassesAndCauses) {
