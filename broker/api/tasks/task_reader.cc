@@ -93,7 +93,7 @@ absl::Status TaskReader::ReadParts(const TaskSnapshot& snapshot, const TaskParts
     }
   }
   const bool failed = out->state() == v1::TASK_STATE_DEAD && !out->dead_letter_source().empty();
-  if (failed && parts.as_failed != AsFailed::kNever) return absl::OkStatus();
+  if (failed && parts.as_failed != AsFailed::kNo) return absl::OkStatus();
   if (snapshot.place == Place::kRunning) FillRunning(snapshot, parts, out);
   out->set_stuck(snapshot.stuck);
   if (ended) FillEnd(snapshot, parts, out);
@@ -192,7 +192,7 @@ absl::Status TaskReader::ShowRecord(TaskId task, const records::TaskRecord& reco
 absl::Status TaskReader::ShowDeadLetter(const records::TaskRecord& record, const TaskParts& parts, v1::Task* out) {
   // Before format 6, only the header tells, which a producer could set, too.
   const bool by_header = !out->dead_letter_source().empty() && record.attempt_base() > 0;
-  if (parts.as_failed == AsFailed::kNever || (!by_header && !IsDeadLetter(record, out->spec().queue()))) {
+  if (parts.as_failed == AsFailed::kNo || (!by_header && !IsDeadLetter(record, out->spec().queue()))) {
     return absl::OkStatus();
   }
   if (parts.as_failed == AsFailed::kOnceCompleted && out->state() != v1::TASK_STATE_COMPLETED) return absl::OkStatus();

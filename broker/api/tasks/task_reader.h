@@ -24,14 +24,14 @@ namespace penstock::broker {
 
 // When a dead letter is shown as the dead task that it is for its callers, instead of as it is in its dead-letter
 // queue.
-enum class AsFailed : uint8_t { kNever, kOnceCompleted, kAlways };
+enum class AsFailed : uint8_t { kNo, kOnceCompleted, kAlways };
 
 // Which costly parts of a task to read.
 struct TaskParts {
   bool payload = false;
   bool attempts = false;
   bool result = false;
-  AsFailed as_failed = AsFailed::kNever;
+  AsFailed as_failed = AsFailed::kNo;
 };
 inline constexpr TaskParts kOutcomeParts = {.attempts = true, .result = true, .as_failed = AsFailed::kAlways};
 
