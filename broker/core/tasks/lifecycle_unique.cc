@@ -59,7 +59,11 @@ TaskId Lifecycle::FindKeyHolder(QueueId queue, std::string_view name) {
   // A window that has outlasted its task applies to every type and group.
   const TaskId holder(unscoped->task_id());
   const std::optional<KeyScope> scope = ScopeOf(holder);
-  return !scope || scope == ScopeOfName(name) ? holder : TaskId();
+  if (!scope) return holder;
+  // The key was stored for the whole queue, so only a task that is certain to be other work gets past it.
+  const KeyScope own = ScopeOfName(name).value();
+  const bool groups_differ = !scope->group.empty() && !own.group.empty() && scope->group != own.group;
+  return scope->type == own.type && !groups_differ ? holder : TaskId();
 }
 
 void Lifecycle::TakeUniqueKey(const std::string& key, TaskId task, Span window) {

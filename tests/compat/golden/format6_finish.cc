@@ -19,6 +19,10 @@ void CheckHeldKeys(ApiClient& client, const Handles& handles) {
     EXPECT_EQ(again.task, holder) << key;
     EXPECT_EQ(client.FindByKey("unique", key), holder) << key;
   }
+  // A stored key still covers a task that omits the group, or that now inherits one.
+  EXPECT_EQ(client.Enqueue("queue: 'unique' type: 'work' unique_key { key: 'group' }"),
+            handles.at("unique.group").task);
+  EXPECT_EQ(client.Enqueue(std::string(kKeptSpec) + " group: 'acme'"), handles.at("unique.keep").task);
   for (const char* other : {"type: 'work' group: 'initech'", "type: 'other' group: 'acme'"}) {
     const std::string spec = std::string("queue: 'unique' unique_key { key: 'group' } ") + other;
     EXPECT_FALSE(client.Submit(spec).results.at(0).duplicate) << other;
