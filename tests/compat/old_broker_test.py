@@ -61,7 +61,7 @@ class Standalone(TaskCase):
                 self.assertIn(REFUSAL, refused.stderr)
         self.assert_nothing_changed()
         self.assertIn("penstock-broker 0.1.0", self.cli("status").stdout)
-        for line in ("backup create", "backup list", "backup verify"):
+        for line in ("backup create", "backup list", "backup verify 1"):
             self.assertEqual(self.cli(line).returncode, 0, line)
 
     def test_the_worker_exits(self) -> None:

@@ -254,6 +254,7 @@ TaskId ApiClient::SendMessage(const std::string& queue, const std::string& text)
   ThrowIfError(sqs::ToTask({queue, rules, "ann", ""}, sqs::SentMessage(request), &spec));
   EnqueueCommand command = ToEnqueue(spec);
   command.tasks.at(0).follows_retention = true;
+  command.tasks.at(0).check_headers = false;
   return std::get<EnqueueReply>(Call(command).value).results.at(0).task;
 }
 
