@@ -232,7 +232,7 @@ class Limits(CostCase):
         self.assertIn("deliveries", self.call("Lease", queues=["other"], workerName="w", wait="0s"))
 
     def test_a_refund_omits_what_a_full_bucket_would_have_lost(self) -> None:
-        run = self.running(10)
+        run = self.running(10, runTimeout="86400s")
         report(run, tokens=0)
         self.b.advance(7 * SECONDS_PER_TOKEN)
         self.running(5000)
@@ -241,7 +241,7 @@ class Limits(CostCase):
 
     def test_a_long_run_is_refunded_in_full_while_the_bucket_stays_low(self) -> None:
         self.call("UpdateThrottle", name="llm", rate=RATE | {"burst": 10})
-        run = self.running(10)
+        run = self.running(10, runTimeout="86400s")
         report(run, tokens=5)
         for _ in range(8):
             self.b.advance(5 * SECONDS_PER_TOKEN)
@@ -362,7 +362,7 @@ class Cli(CostCase, CliCase):
         task = self.cli("enqueue", "--cost", "tokens=12000", "--cost=3", "--cost", "requests=0", "q", "t")[0].strip()
         self.assertIn(" 3, requests=0, tokens=12000\n", self.cli("task", "get", task)[0])
         self.cli("task", "update", task, "--cost", "tokens=5")
-        self.assertIn(" 3, tokens=5\n", self.cli("task", "get", task)[0])
+        self.assertIn(" 3, requests=0, tokens=5\n", self.cli("task", "get", task)[0])
         self.cli("task", "update", task, "--clear", "named-costs")
         self.assertNotIn("tokens", self.cli("task", "get", task)[0])
         for wrong in "tokens", "tokens=", "=5", "tokens=-1", "tokens=1.5", "0", "12000":
@@ -371,7 +371,7 @@ class Cli(CostCase, CliCase):
     def test_schedules(self) -> None:
         self.cli("schedule", "create", "nightly", "q", "t", "--every=24h", "--cost=tokens=5")
         self.assertIn("tokens=5", self.cli("schedule", "get", "nightly")[0])
-        for flag, costs in ("--priority=1", {"tokens": "5"}), ("--cost=gpus=2", {"gpus": "2"}):
+        for flag, costs in ("--priority=1", {"tokens": "5"}), ("--cost=gpus=2", {"gpus": "2", "tokens": "5"}):
             self.cli("schedule", "update", "nightly", flag)
             self.assertEqual(self.call("GetSchedule", name="nightly")["schedule"]["task"]["namedCosts"], costs)
 

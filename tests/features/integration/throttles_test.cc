@@ -105,7 +105,7 @@ TEST_F(ThrottlesTest, AreSteeredByTheClient) {
   EXPECT_EQ(seen->meters[0].state, MeterState::kRate);
   EXPECT_EQ(seen->meters[0].waiting, 1);
   EXPECT_TRUE(seen->meters[0].open_time);
-  broker_->Advance(absl::Seconds(30));
+  broker_->Advance(absl::Minutes(1));
   EXPECT_EQ(client_->WaitTask(tasks[2], absl::Minutes(1)).value().state, TaskState::kCompleted);
 
   ThrottleChange change;

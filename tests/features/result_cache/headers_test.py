@@ -115,7 +115,7 @@ class Headers(CacheCase, CliCase):
     def test_a_bulk_job_cancels_a_shared_task(self) -> None:
         self.look("miss")
         task = self.look("joined")["taskId"]
-        self.cli("bulk", "cancel", "q", "--yes")
+        self.cli("bulk", "cancel", "--queue", "q", "--yes")
         self.ends(task, "cancelled")
 
     def test_the_cli_sets_vary(self) -> None:
