@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "broker/core/state/lane_head.h"
+#include "broker/storage/identifiers.h"
 #include "common/status.h"
 #include "fmt/format.h"
 #include "penstock/v1/task.pb.h"
@@ -118,8 +119,11 @@ void Moments::LookAt(TaskId task) {
   same.terms() = extras;
   same.priority = stored->priority;
   same.spec = stored->spec();
+  same.type = context_.state.TypeName(stored->type);
+  same.group = FindGroup(same.spec);
   if (extras.expire_time != kNever) same.expire_time += due - before;
   Lifecycle::TaskChange change;
+  change.unique_key = extras.unique_key;
   change.task = &same;
   change.place = {context_.state.FindQueue(stored->lane.queue), stored->type, stored->lane, stored->group};
   change.run_time = due;

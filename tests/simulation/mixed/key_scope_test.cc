@@ -81,6 +81,17 @@ TEST_F(KeyScopeTest, UpdateOfTheGroupTakesTheKeyAlong) {
   EXPECT_NE(EnqueueIn("idle", "acme"), task);
 }
 
+TEST_F(KeyScopeTest, TaskKeepsItsKeyWhenTheClockIsSet) {
+  const std::string run_time = std::to_string(driver_.now().wall / kSecond + 100 * 86'400);
+  const TaskId task = Enqueue("group: 'acme' unique_key { key: 'u' } run_time { seconds: " + run_time + " }");
+  driver_.MoveWallClock(kDay);
+  for (int minute = 0; minute < 30; ++minute) Advance(kMinute);
+  EXPECT_GT(Get(task).record.revision(), 0u);
+  EXPECT_EQ(EnqueueIn("t", "acme"), task);
+  Do(CancelTaskCommand{{}, task, ""});
+  EXPECT_EQ(Find("t", "acme").value(), task);
+}
+
 TEST_F(KeyScopeTest, ErasureByKeySparesOtherGroups) {
   EnqueueIn("idle", "acme");
   const TaskId spared = EnqueueIn("idle", "initech");
