@@ -158,8 +158,11 @@ class ResultCall final : public Call, public std::enable_shared_from_this<Result
           202, link_ ? "This result is not ready yet." : fmt::format("the task has not finished (state: {})", state));
     }
     if (task.state() != v1::TASK_STATE_COMPLETED) {
-      return Refuse(absl::FailedPreconditionError(fmt::format("the task is {} and has no result", state)),
-                    "The task did not complete, so there is no result.", 409);
+      std::string message = fmt::format("the task is {} and has no result", state);
+      if (task.state() == v1::TASK_STATE_DEAD && !task.attempts().empty() && task.attempts().rbegin()->has_error()) {
+        message += "; its last error was: " + task.attempts().rbegin()->error().message();
+      }
+      return Refuse(absl::FailedPreconditionError(message), "The task did not complete, so there is no result.", 409);
     }
     if (IsUnavailableResult(task.result_content_type())) {
       return Refuse(UnavailableResultError(task.task_id()), "The task completed, but its result is unavailable.", 409);
