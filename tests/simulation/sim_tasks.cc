@@ -161,7 +161,10 @@ void SimTaskMaker::DrawUniqueKey(NewTask* task, histcheck::Event* line) {
 SpecFields ReadSpec(std::string_view spec) {
   SpecFields fields;
   v1::TaskSpec stored;
-  if (spec.starts_with('\n') && stored.ParseFromArray(spec.data(), static_cast<int>(spec.size()))) {
+  // An inherited group precedes the other fields.
+  fields.encoded = (spec.starts_with('\n') || spec.starts_with("\x82\x01")) &&
+                   stored.ParseFromArray(spec.data(), static_cast<int>(spec.size()));
+  if (fields.encoded) {
     if (auto tick = stored.headers().find("penstock-tick"); tick != stored.headers().end()) {
       absl::Time time;
       if (absl::ParseTime(absl::RFC3339_full, tick->second, &time, nullptr)) fields.tick = ToMicros(time);
@@ -178,6 +181,7 @@ SpecFields ReadSpec(std::string_view spec) {
     *field = spec.substr(begin, end - begin);
     begin = std::min(end + 1, spec.size());
   }
+  if (fields.encoded) fields.group = stored.group();
   return fields;
 }
 

@@ -61,6 +61,7 @@ struct SpecFields {
   std::string payload, queue, type, priority, group, key, labels;
   std::string schedule;  // that made it; empty: none
   Time tick = 0;         // of that
+  bool encoded = false;  // as a TaskSpec, so that follow-up tasks inherit its group
 };
 SpecFields ReadSpec(std::string_view spec);
 

@@ -480,6 +480,7 @@ void SimWorker::EndHandler(TaskId task, FencingToken token) {
       if (kind == OutcomeKind::kSnoozed) delay = static_cast<Span>(random_.Below(15'000)) * kMilli;
     }
   }
+  const SpecFields parent = held.spec;
   histcheck::Event& line = AddReport(task, held, kind, delay);
   Report& report = reports_.back();
   if (delay && world_.has(Feature::kCooling) && random_.OneIn(3)) {
@@ -492,7 +493,7 @@ void SimWorker::EndHandler(TaskId task, FencingToken token) {
     line.saved = report.saved = fmt::format("c{}", world_.NextNumber());
   }
   if (kind == OutcomeKind::kCompleted && has_bad_luck() && world_.has(Feature::kBrought) && random_.OneIn(4)) {
-    report.brings = MakeBrought(report);
+    report.brings = MakeBrought(report, parent);
   }
   StartSome();
   if (good_ || !random_.OneIn(4)) {
@@ -502,7 +503,7 @@ void SimWorker::EndHandler(TaskId task, FencingToken token) {
   }
 }
 
-std::shared_ptr<const SimTasks> SimWorker::MakeBrought(const Report& completed) {
+std::shared_ptr<const SimTasks> SimWorker::MakeBrought(const Report& completed, const SpecFields& parent) {
   auto made = std::make_shared<SimTasks>();
   const auto call = static_cast<int64_t>(world_.NextNumber());
   const int64_t count = random_.Between(1, 3);
@@ -513,6 +514,11 @@ std::shared_ptr<const SimTasks> SimWorker::MakeBrought(const Report& completed) 
     line.task = completed.task.value();
     line.token = completed.token.value();
     made->tasks.push_back(maker_.Make(random_.Pick(world_.queues()), nullptr, &line, &made->texts));
+    if (parent.encoded && line.group.empty() && !parent.group.empty()) {
+      constexpr int64_t kTagAndLengthBytes = 3;
+      line.group = parent.group;
+      line.bytes += kTagAndLengthBytes + static_cast<int64_t>(parent.group.size());
+    }
   }
   return made;
 }

@@ -82,7 +82,7 @@ class SimWorker final : public SimStreamClient {
   // The line of the history that says so.
   histcheck::Event& AddReport(TaskId task, const Held& held, OutcomeKind kind, std::optional<Span> delay);
   // The tasks that a completion brings.
-  std::shared_ptr<const SimTasks> MakeBrought(const Report& completed);
+  std::shared_ptr<const SimTasks> MakeBrought(const Report& completed, const SpecFields& parent);
   // What is to be saved with the reports that go into `input`.
   void AddCheckpoints(SessionInput* input, std::deque<std::string>* texts);
   // What it tells of a run: words that never come twice, with the line of the history that says so.

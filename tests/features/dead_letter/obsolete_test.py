@@ -25,10 +25,10 @@ class Obsolete(DeadLetterCase, CliCase):
     def test_a_superseded_dead_task_runs_only_as_a_rerun(self) -> None:
         old, newer = self.supersede()
         for command in ["dead", "redrive"], ["task", "retry"], ["task", "update", "--retry", "--payload", "1"]:
-            self.assertIn(f"superseded by task {newer}", self.cli(*command, old, code=1)[1])
+            self.assertIn(f"superseded by task {newer}", self.cli(*command, old, code=6)[1])
         self.assertIn(f"superseded by task {newer}", self.cli("task", "get", old)[0])
         self.assertIn("1 superseded", self.cli("dead", "redrive", "--queue", "q", "--all")[0])
-        self.assertIn("1 superseded", self.cli("bulk", "retry", "--queue", "q", "--yes")[0])
+        self.assertIn("1 superseded", self.cli("bulk", "retry", "--queue", "q")[0])
         self.assertEqual(self.drain(), [])
         self.cli("task", "rerun", old)
         self.assertEqual(self.drain(), ["old"])
@@ -37,7 +37,7 @@ class Obsolete(DeadLetterCase, CliCase):
         self.create_queues()
         old, _ = self.supersede()
         for command in ["dead", "redrive"], ["task", "update", "--to", "q"]:
-            self.assertIn("superseded", self.cli(*command, old, code=1)[1])
+            self.assertIn("superseded", self.cli(*command, old, code=6)[1])
         self.assertIn("1 superseded", self.cli("dead", "redrive", "--queue", "q", "--all")[0])
         self.assertEqual([self.move()["superseded"], self.move(targetQueue="q")["superseded"]], ["1", "1"])
         self.assertEqual(self.drain(), [])

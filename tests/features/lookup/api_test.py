@@ -123,7 +123,7 @@ class Lookup(LookupCase):
 
     def test_the_holder_comes_before_its_successor(self) -> None:
         run = self.handler(uniqueKey=KEY)
-        successor = self.start(child(uniqueKey=KEY | {"conflict": "UNIQUE_CONFLICT_REPLACE"}))
+        successor = self.start(child("h", uniqueKey=KEY | {"conflict": "UNIQUE_CONFLICT_REPLACE"}))
         self.assert_matches([run.id, successor], uniqueKey="k")
         cancelled = self.call("CancelTask", **BY_KEY)
         self.assertEqual(cancelled["taskId"], run.id)

@@ -67,12 +67,12 @@ class Scopes(LookupCase, CliCase):
     def test_the_cli(self) -> None:
         tasks = [self.enqueue("ship", ""), self.enqueue("invoice", "acme")]
         key = "-q", "q", "--unique-key", "k"
-        self.assertIn("type invoice in group acme", self.cli("task", "get", *key, code=1)[1])
+        self.assertIn("type invoice in group acme", self.cli("task", "get", *key, code=6)[1])
         self.assertEqual(self.cli("task", "get", *key, "--group", "", "-o", "name")[0].strip(), tasks[0])
         self.assertEqual(self.cli("task", "get", *key, "--type", "invoice", "-o", "name")[0].strip(), tasks[1])
         self.cli("task", "update", *key, "--in-group", "acme", "--group", "hooli")
         self.assertEqual(self.enqueue("invoice", "hooli"), tasks[1])
-        self.assertIn("not ship", self.cli("task", "cancel", tasks[1], "--type", "ship", code=1)[1])
+        self.assertIn("not ship", self.cli("task", "cancel", tasks[1], "--type", "ship", code=6)[1])
         self.cli("task", "delete", *key, "--type", "ship")
         self.assertEqual(self.find(), tasks[1])
 

@@ -170,19 +170,18 @@ class Deletion(KeyCase):
         other = self.completed("--unique-key order-2")
         self.workflow("ship: {type: t}")
         self.b.finish(self.queue, {"completed": {}}, "root")
-        self.out(f"task wait {KEY}")
+        self.out(f"task wait {KEY} --type order")
         self.assertEqual(
             self.out(f"task delete {KEY}"), "2 tasks with unique key order-1 deleted; children and events: 1 deleted"
         )
         self.assertEqual(self.tasks(), {other})
 
-    def test_children_that_remain_are_reported(self) -> None:
+    def test_a_child_that_the_caller_may_not_delete_prevents_the_deletion(self) -> None:
         self.workflow("bill: {type: t, queue: billing}")
         self.b.finish("billing", {"completed": {}}, "root")
         self.out(f"task wait {KEY}")
-        out, err = self.run_line(f"task delete {KEY}", 7, "operate")
-        self.assertIn("1 kept", out)
-        self.assertIn("warning", err)
+        self.assertIn("queue billing", self.err(f"task delete {KEY}", 4, "operate"))
+        self.assertEqual(len(self.tasks()), 1)
 
     def test_completed_tasks_are_deleted_only_on_request(self) -> None:
         ann, bob, eve = (self.completed(f"--tag {name}") for name in ("ann", "bob", "eve"))

@@ -13,10 +13,10 @@ class BlockedKeyTest : public SessionFixture {
     settings.dead_blocks_key = true;
     Do(QueueCommand{{}, QueueVerb::kCreate, "failed", {}});
     Do(QueueCommand{{}, QueueVerb::kCreate, "q", settings});
-    deposit_ = Enqueue("key: 'account'");
+    deposit_ = Enqueue("key: 'account' retry_policy { max_attempts: 1 }");
     withdrawal_ = Enqueue("key: 'account'");
     EXPECT_EQ(Delivered(), Tasks{deposit_});
-    Send(Outcome(deposit_, OutcomeKind::kRejected));
+    Send(Outcome(deposit_, OutcomeKind::kFailed));
     EXPECT_EQ(Get(deposit_).queue, "failed");
     EXPECT_EQ(Delivered(), Tasks{});
   }

@@ -132,7 +132,8 @@ TEST_F(SupersededTest, DeadLetterIsSuperseded) {
   route.dead_letter_queue = "failed";
   Do(QueueCommand{{}, QueueVerb::kCreate, "failed", {}});
   Do(QueueCommand{{}, QueueVerb::kCreate, "q", route});
-  const TaskId letter = Kill(kKeep);
+  const TaskId letter = Start(std::string("retry_policy { max_attempts: 1 }") + kKeep);
+  Send(Outcome(letter, OutcomeKind::kFailed));
   const TaskId newer = Start(std::string("result_retention {}") + kKeep);
   Complete(newer);
 

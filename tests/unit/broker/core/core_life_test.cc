@@ -802,7 +802,7 @@ TEST_F(CoreLifeTest, ADamagedUniqueKeyIsNotGivenAwayAgain) {
   NewTask task = Plain();
   task.unique_key = "key";
   const TaskId first = Enqueue(task).at(0).task;
-  const std::string key = Keys(0).Unique(QueueId(1), "key");
+  const std::string key = Keys(0).Unique(QueueId(1), ScopedKey("key", task.type, ""));
   std::string stored = driver_.store().Get(Family::kIndex, key).value();
   stored.back() = static_cast<char>(stored.back() ^ 1);
   CommitBatch damage;
