@@ -216,12 +216,15 @@ TEST_P(CostStarvationTest, LargeAndSmallTasksBothRun) {
   RunFor(kSecond);
   starts_.clear();
   Add("large", Tokens(1'000) + lane, 1'000);
-  RunFor(concurrency ? 2 * kSecond : 15 * kSecond);
+  // A window opens once per period, so it has fewer turns to give.
+  const uint64_t periods = limits == "window" ? 45 : 15;
+  RunFor(concurrency ? 2 * kSecond : static_cast<Span>(periods) * kSecond);
   EXPECT_GE(starts_["large"], 2);
   EXPECT_GE(starts_["small"], 1);
   if (concurrency) return;
-  EXPECT_LE(tokens_used_, 17'000U);
-  EXPECT_GE(tokens_used_, 12'000U);
+  EXPECT_LE(tokens_used_, (periods + 2) * 1'000);
+  // A large task needs an empty window, so the rest of the period before it stays unused.
+  EXPECT_GE(tokens_used_, periods * (limits == "window" ? 500 : 800));
 }
 
 INSTANTIATE_TEST_SUITE_P(NamedCosts, CostStarvationTest,
