@@ -57,7 +57,9 @@ absl::StatusOr<int> EnqueueOne(CommandContext& context, const EnqueueArguments& 
   NewTask task = ToTask(arguments, context.Now());
   RETURN_IF_ERROR(ReadPayload(context, arguments.file, &task.payload));
   if (arguments.HasPayload()) RETURN_IF_ERROR(PrepareJsonPayload(arguments.spec.content_type(), &task.payload));
+  v1::TaskSpec reported = arguments.spec;
   if (!arguments.signal.empty()) {
+    reported.mutable_signal()->set_name(arguments.signal);
     StepValue value{arguments.signal_value};
     RETURN_IF_ERROR(Annotate(InferContentType(&value.data, &value.content_type), "--signal-value"));
     task.options.signal = TaskSignal{arguments.signal, std::move(value)};
@@ -70,10 +72,10 @@ absl::StatusOr<int> EnqueueOne(CommandContext& context, const EnqueueArguments& 
     batch.add_tasks()->Swap(request.mutable_task());
     ASSIGN_OR_RETURN(const auto sent, SendOrSpool(context, arguments.spool, std::move(batch)));
     if (sent.results().empty()) return kExitOk;
-    return ReportEnqueued(context, arguments.spec, sent.results(0), /*wait=*/false);
+    return ReportEnqueued(context, reported, sent.results(0), /*wait=*/false);
   }
   ASSIGN_OR_RETURN(const v1::EnqueueResponse response, Call(context, &TaskStub::Enqueue, request));
-  return ReportEnqueued(context, arguments.spec, response.result(), arguments.wait);
+  return ReportEnqueued(context, reported, response.result(), arguments.wait);
 }
 
 absl::Status CheckSpoolFlags(const EnqueueArguments& arguments) {

@@ -172,6 +172,8 @@ absl::StatusOr<int> ReportEnqueued(CommandContext& context, const v1::TaskSpec& 
     context.Note(CacheNotice(result));
   } else if (result.replaced()) {
     context.Note(fmt::format("task {} has the same unique key and was replaced", id));
+  } else if (result.duplicate() && spec.has_signal()) {
+    context.Note(fmt::format("task {} holds the unique key and received the signal", id));
   } else if (result.duplicate()) {
     context.Note(fmt::format("nothing was enqueued: task {} has the same unique key", id));
   }

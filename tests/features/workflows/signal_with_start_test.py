@@ -22,7 +22,8 @@ class SignalCase(TaskCase):
         return self.start(message(value, **fields))
 
     def read(self, run: Run, name: str = "wait") -> Any:
-        return decode(run.apply(name, signal={"name": "message"})["result"]["data"])
+        run.apply(name, signal={"name": "message"})
+        return run.results(name)[0]
 
     def unread(self, task: str) -> list[Any]:
         signals = self.call("GetWorkflow", taskId=task, includeValues=True).get("unreadSignals", [])
@@ -111,7 +112,7 @@ class Delivery(SignalCase):
     def test_a_dead_holder_keeps_its_signals_but_not_those_sent_during_its_cleanup(self) -> None:
         task = self.send("first")
         run = self.take("h")
-        run.apply("undo", deferred=child("undo"))
+        run.apply("undo", origin={}, deferred=child("undo"))
         self.send("before")
         run.reject()
         cleanup = self.take("undo")
@@ -153,7 +154,8 @@ class Delivery(SignalCase):
         command = [str(BIN / "penstock"), "--endpoint", f"127.0.0.1:{self.b.grpc_port}", "enqueue", "q", "h"]
         command += ["--unique-key", "ann", "--signal", "message", "--signal-value", '{"text": "hi"}']
         task = self.send("first")
-        self.assertIn(task, subprocess.check_output(command, text=True))
+        output = subprocess.check_output(command, text=True, stderr=subprocess.STDOUT)
+        self.assertIn(f"task {task} holds the unique key and received the signal", output)
         self.assertEqual(self.unread(task), ["first", {"text": "hi"}])
 
 
@@ -190,7 +192,7 @@ class Rejections(SignalCase):
         rights = {"submitter": ["submit"], "sender": ["submit", "signal"], "root": ["all"]}
         self.on_disk(access=[{"who": [name], "queues": ["q"], "rights": rights[name]} for name in rights])
         self.token = "submitter"
-        self.assertIn("the signal permission", self.refused("permission_denied", self.send, 1))
+        self.assertIn("signal permission", self.refused("permission_denied", self.send, 1))
         self.refused("permission_denied", self.call, "EnqueueMany", tasks=[child(), message(1)])
         self.token = "sender"
         task = self.send(1)
