@@ -81,13 +81,14 @@ class Api(EventCase, CliCase):
         cases: list[tuple[str, str, Json]] = [
             ("invalid_argument", "itself", {"queue": "q"}),
             ("invalid_argument", "does not exist", {"queue": "e2"}),
-            ("invalid_argument", "events.queue", {"states": ["TASK_STATE_DEAD"]}),
             ("invalid_argument", "events.states[0]", {"queue": "e", "states": ["TASK_STATE_RUNNING"]}),
             ("permission_denied", "the enqueue permission", {"queue": "foreign"}),
             ("permission_denied", "the read-payloads permission", {"queue": "e", "includeResult": True}),
         ]
         for code, text, events in cases:
             self.assertIn(text, self.refused(code, self.update, "q", events=events))
+        without_queue = {"states": ["TASK_STATE_DEAD"]}
+        self.assertIn("events.queue", self.refused("invalid_argument", self.update, "e", events=without_queue))
 
     def test_the_cli_changes_one_part_at_a_time(self) -> None:
         self.with_clock()

@@ -182,7 +182,8 @@ class Timeouts(WorkflowCase):
         run.suspend("w")
         self.b.advance(3601)
         self.ends(task, "cancelled")
-        self.take("tidy").complete()
+        for name in "alert", "tidy":
+            self.take(name).complete()
         for parent in (root, run.id):
             self.assertEqual(word(self.ends(parent, "dead")["deadReason"]), "timed_out")
 

@@ -20,7 +20,7 @@ void Operator::Tick() {
 
 // The commands of a burst often share a commit.
 void Operator::Act() {
-  if (erases_ && context_.random.OneIn(8)) Erase();
+  if (erases_ && context_.random.OneIn(4)) Erase();
   if (context_.random.OneIn(3)) {
     Send("preview an erasure by key",
          erasure::EraseCommand{.ticket = {}, .queue = kOrders, .unique_key = "u0", .dry_run = true});
@@ -86,6 +86,11 @@ void Operator::Erase() {
     const auto any = std::next(census_.tasks.begin(), static_cast<int>(random.Below(census_.tasks.size())));
     if (any->second.queue != kEvents) command.task = any->first;
   }
+  // The erasure of a running child stays pending, and so may outlast a restart.
+  for (const auto& [id, task] : census_.tasks) {
+    if (task.state != State::kRunning || !task.spec.has_parent() || !random.OneIn(2)) continue;
+    command.task = TaskId::Parse(task.spec.parent().task_id()).value();
+  }
   command.dry_run = random.OneIn(5);
   if (command.dry_run) return Send("preview an erasure", command);
   ledger.erasing = true;
@@ -100,6 +105,7 @@ void Operator::Erase() {
   context_.Call(command, [this, task = command.task](const Reply& reply) {
     const auto* erased = std::get_if<erasure::EraseReply>(&reply.value);
     if (erased == nullptr) return;
+    if (erased->refused) return context_.Count("erasure refused");
     context_.ledger.erased.insert(task);
     if (erased->related > 0) context_.Count("related tasks erased");
     if (erased->pending > 0) context_.Count("erasure pending");
@@ -193,7 +199,7 @@ void Operator::Explain(TaskId task) {
       if (reason.code == Code::kQueuePaused)
         Send("resume", QueueCommand{Ticket(), QueueVerb::kResume, known->queue, {}});
       const CensusTask* holder = reason.code == Code::kKeyHeld ? census_.Find(reason.tasks.at(0)) : nullptr;
-      if (holder != nullptr && holder->state == State::kDead) {
+      if (holder != nullptr && (holder->state == State::kDead || holder->queue != known->queue)) {
         Send("release a key", ReleaseKeyCommand{Ticket(), known->queue, known->spec.key()});
       }
     }

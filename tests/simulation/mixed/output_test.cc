@@ -249,7 +249,7 @@ TEST_F(OutputTest, TheStreamFollowsADeadLetterAndItsCopy) {
   Emit({Item("a"), Checkpoint("1")});
   Emit({Item(std::string(3'000, 'x'))});
   Follow();
-  EXPECT_TRUE(absl::IsUnavailable(Send(Outcome(task_, OutcomeKind::kFailed)).watch_events.at(0).status));
+  EXPECT_EQ(Send(Outcome(task_, OutcomeKind::kFailed)).watch_events.at(0).snapshot.state, State::kDead);
   EXPECT_GT(GetQueue("failed").stored_bytes, 3'000u);
   Do(MoveTaskCommand{{}, task_, "failed", ""});
   task_ = Delivered().back();

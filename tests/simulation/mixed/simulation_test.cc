@@ -59,7 +59,8 @@ class MixedSimulationTest : public ::testing::Test {
                                      "operator: erase by key", "related tasks erased",  "erasure pending",
                                      "operator: signal",       "operator: compact",     "operator: purge",
                                      "operator: release a key"});
-    required.insert(required.end(), {"output fenced", "output restarted", "tag inherited across groups"});
+    required.insert(required.end(),
+                    {"output fenced", "output restarted", "tag inherited across groups", "erasure refused"});
     required.insert(required.end(), {"cost reported", "error: cost exceeds limit", "signal carried by a duplicate"});
     for (const std::string& event : required) EXPECT_GT(counts[event], 0u) << "never happened: " << event;
   }
