@@ -55,6 +55,24 @@ TEST_F(SupersededTest, ReplacementEndsTheRetriesOfTheOldPayload) {
   }
 }
 
+TEST_F(SupersededTest, ReplacementEndsASnooze) {
+  const TaskId old = Start(kReplace);
+  Send(Outcome(old, OutcomeKind::kSnoozed));
+  const TaskId newer = Enqueue(kReplace);
+  EXPECT_EQ(Delivered(), Tasks{newer});
+  EXPECT_EQ(Get(old).state, State::kCancelled);
+}
+
+TEST_F(SupersededTest, StartedWorkflowKeepsItsRetries) {
+  const std::string graph = std::string("workflow { name: 'g' steps { name: 's' task { type: 't' } } }") + kReplace;
+  Enqueue(graph);
+  const TaskId child = Delivered().at(0);
+  Enqueue(graph);
+  Send(Outcome(child, OutcomeKind::kFailed));
+  Advance(kMinute);
+  EXPECT_EQ(Delivered(), Tasks{child});
+}
+
 TEST_F(SupersededTest, TaskWhoseReplacementWasCancelledIsRetried) {
   const TaskId task = Start(kReplace);
   Do(CancelTaskCommand{{}, Enqueue(kReplace), ""});

@@ -19,6 +19,11 @@ class UniqueKeyTest : public SessionFixture {
     return holder;
   }
 
+  void ReleaseWhilePaused(TaskId task) {
+    Do(QueueCommand{{}, QueueVerb::kPause, "q", {}});
+    Send(Outcome(task, OutcomeKind::kReleased));
+  }
+
   void MoveAway(TaskId task) {
     const EnqueueCommand moved = MakeEnqueue(std::string("queue: 'other'") + kKeep);
     Do(UpdateTaskCommand{{}, task, 0, moved.tasks.at(0), true, moved.keepalive});
@@ -29,13 +34,10 @@ TEST_F(UniqueKeyTest, OneSuccessorRunsTheNewestPayloadAfterTheHolder) {
   const TaskId holder = StartHolder();
   const TaskId successor = Replace("payload: 'running'");
   ASSERT_NE(successor, holder);
-  for (const OutcomeKind kind : {OutcomeKind::kSnoozed, OutcomeKind::kReleased}) {
-    Send(Outcome(holder, kind));
-    EXPECT_EQ(Replace("payload: 'waiting'"), successor);
-    Advance(kHour);
-    EXPECT_EQ(Delivered(), Tasks{holder});
-    Restart({holder});
-  }
+  Send(Outcome(holder, OutcomeKind::kReleased));
+  EXPECT_EQ(Replace("payload: 'waiting'"), successor);
+  EXPECT_EQ(Delivered(), Tasks{holder});
+  Restart({holder});
   EXPECT_EQ(Replace("payload: 'newest'"), successor);
   EXPECT_EQ(Enqueue(kKeep), holder);
   Do(RetryTaskCommand{{}, successor});
@@ -105,12 +107,14 @@ TEST_F(UniqueKeyTest, RemovedSuccessorMakesRoomForAnother) {
 TEST_F(UniqueKeyTest, HolderThatIsMovedOrDeletedPassesItsKeyOn) {
   const TaskId first = StartHolder();
   const TaskId second = Replace();
-  Send(Outcome(first, OutcomeKind::kSnoozed));
+  ReleaseWhilePaused(first);
   MoveAway(first);
+  Do(QueueCommand{{}, QueueVerb::kResume, "q", {}});
   ASSERT_EQ(Delivered(), Tasks{second});
   const TaskId third = Replace();
-  Send(Outcome(second, OutcomeKind::kSnoozed));
+  ReleaseWhilePaused(second);
   Do(DeleteTaskCommand{{}, second});
+  Do(QueueCommand{{}, QueueVerb::kResume, "q", {}});
   EXPECT_EQ(Delivered(), Tasks{third});
 }
 
