@@ -171,7 +171,12 @@ void CheckCallback(Context& context, TaskId id, const CensusTask& task) {
 }
 
 void CheckDeadLetterRoute(Context& context, TaskId id, const CensusTask& task) {
+  const bool orders_suspended = context.world.config().core.check_route != nullptr;
+  if (const auto source = task.spec.headers().find(kDeadLetterSourceHeader); source != task.spec.headers().end()) {
+    context.Expect(!orders_suspended || source->second != kOrders, "routing", id, "it has used a suspended route");
+  }
   if (task.record.dead_reason() != v1::DEAD_REASON_ATTEMPTS_USED_UP || context.ledger.dead_letter_queue_limited) return;
+  if (orders_suspended && task.queue == kOrders) return context.Count("route suspended");
   const bool has_steps = task.record.has_steps() && !HasCallback(task);
   const bool in_workflow = task.spec.has_parent() || has_steps || task.journal.signals_size() > 0;
   context.Expect(in_workflow || (task.queue != kOrders && task.queue != kInbox), "routing", id,

@@ -71,6 +71,7 @@ TEST_F(MixedSimulationTest, Standalone) {
                                        "successor parked",
                                        "dead task superseded",
                                        "retry parked",
+                                       "route suspended",
                                        "operator: dismiss",
                                        "error: interrupted",
                                        "hung task taken back",

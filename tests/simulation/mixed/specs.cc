@@ -93,6 +93,7 @@ QueueCommand DrawQueue(SimRandom& random, const std::string& name) {
   const uint32_t all =
       EventSettings::Bit(State::kCompleted) | EventSettings::Bit(State::kCancelled) | EventSettings::Bit(State::kDead);
   create.settings.events = EventSettings{.states = all, .include_result = true, .queue = kEvents};
+  create.route_owner = {name + " owner"};
   create.settings.dead_blocks_key = random.OneIn(3);
   create.settings.max_crashes = random.Between(1, 2);
   // Too high to be reached, but it makes the queue count its bytes.

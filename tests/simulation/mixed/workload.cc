@@ -77,6 +77,12 @@ SimConfig DrawWorld(uint64_t seed) {
     config.core.quota_inputs = [inputs] { return inputs; };
   }
   if (random.OneIn(3)) config.core.send_budget_bytes = size_t{64} << random.Below(5);
+  if (random.OneIn(8)) {
+    config.core.check_route = [](const RouteOwner& owner, const RoutePermissions& needed) {
+      const bool revoked = owner.front().starts_with(kOrders) && needed.back().second == kFailed;
+      return revoked ? absl::PermissionDeniedError("revoked") : absl::OkStatus();
+    };
+  }
   return config;
 }
 
