@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "broker/core/flows/journals.h"
 #include "broker/core/warnings/warnings.h"
 #include "fmt/format.h"
 
