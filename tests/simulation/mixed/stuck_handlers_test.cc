@@ -61,7 +61,6 @@ TEST_F(StuckHandlerTest, HoldsItsSuccessor) {
   const std::string unique = "unique_key { key: 'u' conflict: UNIQUE_CONFLICT_REPLACE }";
   const TaskId task = GetStuck(unique, OutcomeKind::kFailed);
   const TaskId successor = Enqueue(unique);
-  Do(CancelTaskCommand{{}, task, ""});
   ExpectWaitsFor(successor, WaitReason::Code::kStuckHandler, task);
   ReportStuck({});
   EXPECT_EQ(Delivered(), Tasks{successor});
@@ -69,9 +68,8 @@ TEST_F(StuckHandlerTest, HoldsItsSuccessor) {
 
 TEST_F(StuckHandlerTest, ItsSuccessorRunsAfterARestart) {
   const std::string unique = "unique_key { key: 'u' conflict: UNIQUE_CONFLICT_REPLACE }";
-  const TaskId task = GetStuck(unique, OutcomeKind::kFailed);
+  GetStuck(unique, OutcomeKind::kFailed);
   const TaskId successor = Enqueue(unique);
-  Do(CancelTaskCommand{{}, task, ""});
   Advance(kHour);
   EXPECT_EQ(Delivered(), Tasks{});
   Restart();

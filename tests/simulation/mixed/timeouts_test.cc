@@ -100,7 +100,7 @@ TEST_F(TimeoutTest, WithoutStartsADeliveryBehindAHungHandlerUsesNoAttempt) {
   const TaskId first = Deliver(once_);
   const TaskId second = Deliver(once_);
   ExpectLostAfter(kWithinGrace, first);
-  ExpectLostAfter(kWithinGrace - 5 * kSecond, second);
+  ExpectLostAfter(kWithinGrace - 10 * kSecond, second);
   EXPECT_EQ(Delivered(), Tasks{second});
   EXPECT_TRUE(Get(second).attempts.empty());
 }

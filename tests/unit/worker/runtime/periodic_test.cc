@@ -17,7 +17,7 @@ class PeriodicTest : public LibraryTest {
   NewSchedule schedule_ = {.times = {.cron = "* * * * * *"}, .task = {"q", "t"}};
 };
 
-TEST_F(PeriodicTest, IsStoredAfterAnOutageAndReportedOnceUndeclared) {
+TEST_F(PeriodicTest, IsStoredAfterAnOutageAndSuspendedOnceUndeclared) {
   broker_->Stop();
   auto worker = Declare({schedule_});
   ASSERT_TRUE(worker->Start().ok());
@@ -25,9 +25,10 @@ TEST_F(PeriodicTest, IsStoredAfterAnOutageAndReportedOnceUndeclared) {
   broker_->Resume();
   ASSERT_TRUE(events_.Await("q/t"));
   worker = Declare({});
+  worker->RegisterRaw("probe", Succeed);
   ASSERT_TRUE(worker->Start().ok());
-  EXPECT_TRUE(log_.Await("penstock schedule delete q/t"));
-  EXPECT_TRUE(client_->Schedules().Get("q/t").ok());
+  Finish({"q", "probe"});  // the worker has connected
+  EXPECT_TRUE(client_->Schedules().Get("q/t").value().suspended);
 }
 
 TEST_F(PeriodicTest, WorkerStopsDuringAnOutage) {
