@@ -1,14 +1,13 @@
 package penstock
 
 import (
-	"fmt"
 	"time"
 
 	"penstock.internal/penstock/internal/warning"
 )
 
 // IgnoreWarning states that what a warning describes is intended. It applies to the whole process, and only to the given
-// subjects, such as task types, if there are any. Like Define, it panics on a programming error: an unknown code.
+// subjects, such as task types, if there are any.
 //
 //	penstock.IgnoreWarning("native-timer", "order.checkout")
 func IgnoreWarning(code string, subjects ...string) {
@@ -16,9 +15,7 @@ func IgnoreWarning(code string, subjects ...string) {
 		subjects = []string{""}
 	}
 	for _, subject := range subjects {
-		if !warning.Ignore(warning.Code(code), subject) {
-			panic(fmt.Errorf("penstock.IgnoreWarning: unknown code %q; use the one at the end of the warning", code))
-		}
+		warning.Ignore(warning.Code(code), subject)
 	}
 }
 

@@ -40,6 +40,7 @@ func TestPayloadsAreDecodedByContentTypeAndCheckedForUnknownFields(t *testing.T)
 		Timeout time.Duration
 	}
 	t.Setenv("PENSTOCK_IGNORE_WARNINGS", "other, unknown-fields:by-variable")
+	penstock.IgnoreWarning("code-of-another-version")
 	penstock.IgnoreWarning("unknown-fields", "by-call")
 	const json, text = "application/json", "text/plain; charset=utf-8"
 	for _, test := range []struct{ taskType, contentType, payload, codes, want string }{
@@ -92,15 +93,6 @@ func TestPayloadsAreDecodedByContentTypeAndCheckedForUnknownFields(t *testing.T)
 		}
 		book.expectWarnings(t, test.codes)
 	}
-}
-
-func TestIgnoreWarningRejectsAnUnknownCode(t *testing.T) {
-	defer func() {
-		if recover() == nil {
-			t.Error("no panic")
-		}
-	}()
-	penstock.IgnoreWarning("unknown-field")
 }
 
 func TestAFixedCacheKeyCausesAWarningOnlyIfInputsShareIt(t *testing.T) {

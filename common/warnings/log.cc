@@ -1,7 +1,5 @@
 #include "common/warnings/log.h"
 
-#include <algorithm>
-#include <array>
 #include <cstdlib>
 
 #include "common/clock.h"
@@ -13,14 +11,6 @@
 
 namespace penstock {
 namespace {
-
-constexpr auto kLibraryWarningCodes = std::to_array<std::string_view>({
-    "changed-installation", "fixed-cache-key",   "mislabeled-protobuf", "overtaken-spool",       "skipped-middleware",
-    "unflushed-spool",      "unknown-fields",    "unserved-queue",      "upsert-resets-setting", "busy-branch",
-    "exceeded-concurrency", "inexact-error",     "interrupted-step",    "native-timer",          "renamed-step",
-    "stuck-step",           "unread-step-error", "unstored-follow-up",  "ignored-suspension",    "cancel-side-effect",
-    "unordered-output",     "unreported-cost",
-});
 
 WarningFilter FilterFromEnvironment() {
   const char* ignored = std::getenv("PENSTOCK_IGNORE_WARNINGS");
@@ -40,9 +30,6 @@ struct ProcessWarnings {
 }  // namespace
 
 absl::Status IgnoreWarning(std::string_view code, std::string_view subject) {
-  if (std::ranges::find(kLibraryWarningCodes, code) == kLibraryWarningCodes.end()) {
-    return absl::InvalidArgumentError(fmt::format("unknown warning code '{}'; see docs/reference/warnings.md", code));
-  }
   ProcessWarnings& process = ProcessWarnings::Get();
   MutexLock lock(process.mu);
   process.filter.Ignore(code, subject);

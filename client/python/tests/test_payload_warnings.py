@@ -84,8 +84,7 @@ def test_the_worker_logs_a_warning_once_and_each_task_has_it(penstock_broker: Te
 
 
 def test_a_warning_can_be_ignored(caplog: Log, monkeypatch: pytest.MonkeyPatch) -> None:
-    with pytest.raises(errors.InvalidArgument):
-        penstock.ignore_warning("unknown-feilds")
+    penstock.ignore_warning("code-of-another-version")
     monkeypatch.setenv("PENSTOCK_IGNORE_WARNINGS", "naive-datetime:other, unknown-fields:refund")
     penstock.ignore_warning("implausible-duration")
     run({"when": datetime.datetime.fromisoformat("2026-01-01"), "either": [{"wait": 5_000_000_000}]})

@@ -1,38 +1,34 @@
 // Rate-limited warnings about uses that probably have an unintended effect. See docs/reference/warnings.md.
-import { invalidField, shown } from './errors';
 import { shared } from './identity';
 import { performance } from './timers';
 import type { Logger } from './worker/logger';
 
-const codes = [
-  'abandoned-wait',
-  'autocommit-outbox',
-  'busy-branch',
-  'cancel-side-effect',
-  'changed-installation',
-  'cleanup-at-suspension',
-  'exceeded-concurrency',
-  'failed-iterator',
-  'fixed-cache-key',
-  'implausible-duration',
-  'interrupted-step',
-  'late-output',
-  'late-step',
-  'naive-datetime',
-  'overtaken-spool',
-  'renamed-step',
-  'replay-diverged',
-  'skipped-middleware',
-  'stuck-step',
-  'unawaited-step',
-  'unconfirmed-outbox',
-  'unflushed-spool',
-  'unknown-fields',
-  'unordered-output',
-  'upsert-resets-setting',
-] as const;
-
-export type WarningCode = (typeof codes)[number];
+export type WarningCode =
+  | 'abandoned-wait'
+  | 'autocommit-outbox'
+  | 'busy-branch'
+  | 'cancel-side-effect'
+  | 'changed-installation'
+  | 'cleanup-at-suspension'
+  | 'exceeded-concurrency'
+  | 'failed-iterator'
+  | 'fixed-cache-key'
+  | 'implausible-duration'
+  | 'interrupted-step'
+  | 'late-output'
+  | 'late-step'
+  | 'naive-datetime'
+  | 'overtaken-spool'
+  | 'renamed-step'
+  | 'replay-diverged'
+  | 'skipped-middleware'
+  | 'stuck-step'
+  | 'unawaited-step'
+  | 'unconfirmed-outbox'
+  | 'unflushed-spool'
+  | 'unknown-fields'
+  | 'unordered-output'
+  | 'upsert-resets-setting';
 type Sink = Pick<Logger, 'warn'>;
 
 const interval = 3_600_000;
@@ -43,8 +39,7 @@ const ignored = shared('ignoredWarnings', () => new Set<string>());
 const raised = new WeakMap<Sink, Map<string, number>>();
 
 /** Turns a warning off in this process, for all subjects or for one, such as a task type. */
-export function ignoreWarning(code: WarningCode, subject?: string): void {
-  if (!codes.includes(code)) throw invalidField('code', `must be one of ${codes.join(', ')}, got ${shown(code)}`);
+export function ignoreWarning(code: string, subject?: string): void {
   ignored.add(subject === undefined ? code : `${code}:${subject}`);
 }
 

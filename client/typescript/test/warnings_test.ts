@@ -10,6 +10,7 @@ const withFixedKey = (type: string) => defineTask<{ user?: string }>('q', type, 
 
 test('a warning appears once per subject, unless it is ignored', (t) => {
   const lines = standardError(t);
+  ignoreWarning('code-of-another-version');
   ignoreWarning('fixed-cache-key', 'b');
   process.env['PENSTOCK_IGNORE_WARNINGS'] = 'other, fixed-cache-key:c';
   for (const type of 'aabcd') withFixedKey(type).with({ user: 'ann' });
@@ -17,7 +18,6 @@ test('a warning appears once per subject, unless it is ignored', (t) => {
     lines.map((line) => /definition of (\w)/.exec(line)?.[1]),
     ['a', 'd'],
   );
-  assert.throws(() => ignoreWarning('typo' as never), { field: 'code' });
 });
 
 test('a fixed cache key warns only if it is used with arguments', async (t) => {

@@ -6,12 +6,10 @@ from pathlib import Path
 
 CODE = r"[a-z]+(?:-[a-z]+)+"
 BROKER_LIST = "broker/api/warnings/convert.cc"
-LIBRARY_LISTS = (
-    "client/go/internal/warning/warning.go",
-    "client/python/src/penstock/_warnings.py",
-    "client/typescript/src/warnings.ts",
-    "common/warnings/log.cc",
-)
+LIBRARY_LISTS = ("client/go/internal/warning/warning.go", "client/typescript/src/warnings.ts")
+# The other libraries have no list, so their calls are searched.
+LIBRARY_CALLS = ("client/python/src/penstock/**/*.py", "client/**/*.cc", "worker/**/*.cc")
+CALL = rf'\b(?:warn|warn_task|\w*Warn|LogWarning)\(\s*(?:"\w+",\s*)?"({CODE})"'
 
 
 def main(root: Path) -> int:
@@ -20,6 +18,7 @@ def main(root: Path) -> int:
 
     documented = find(rf"\n\| `({CODE})` \|", "docs/reference/warnings.md")
     listed = {path: find(f"[\"']({CODE})[\"']", path) for path in (BROKER_LIST, *LIBRARY_LISTS)}
+    listed |= {glob: {code for path in root.glob(glob) for code in find(CALL, path)} for glob in LIBRARY_CALLS}
     problems = [f"{path} lists no codes" for path, codes in listed.items() if not codes]
     problems += [f"{code} is not documented" for code in set().union(*listed.values()) - documented]
     for path in (root / "broker").rglob("*.cc"):

@@ -14,38 +14,31 @@ import (
 // A Code identifies a kind of warning in all libraries.
 type Code string
 
-var known = map[Code]bool{}
-
-func define(code Code) Code {
-	known[code] = true
-	return code
-}
-
 // The codes that this library raises.
-var (
-	AbandonedWait       = define("abandoned-wait")
-	BusyBranch          = define("busy-branch")
-	CancelSideEffect    = define("cancel-side-effect")
-	ChangedInstallation = define("changed-installation")
-	CleanupAtSuspension = define("cleanup-at-suspension")
-	DroppedTraceHeader  = define("dropped-trace-header")
-	ExceededConcurrency = define("exceeded-concurrency")
-	FixedCacheKey       = define("fixed-cache-key")
-	IgnoredSuspension   = define("ignored-suspension")
-	ImplausibleDuration = define("implausible-duration")
-	InexactError        = define("inexact-error")
-	InterruptedStep     = define("interrupted-step")
-	NativeTimer         = define("native-timer")
-	OvertakenSpool      = define("overtaken-spool")
-	RandomSelect        = define("random-select")
-	RenamedStep         = define("renamed-step")
-	ReplayDiverged      = define("replay-diverged")
-	SkippedMiddleware   = define("skipped-middleware")
-	StuckStep           = define("stuck-step")
-	UnflushedSpool      = define("unflushed-spool")
-	UnknownFields       = define("unknown-fields")
-	UnorderedOutput     = define("unordered-output")
-	UpsertResetsSetting = define("upsert-resets-setting")
+const (
+	AbandonedWait       Code = "abandoned-wait"
+	BusyBranch          Code = "busy-branch"
+	CancelSideEffect    Code = "cancel-side-effect"
+	ChangedInstallation Code = "changed-installation"
+	CleanupAtSuspension Code = "cleanup-at-suspension"
+	DroppedTraceHeader  Code = "dropped-trace-header"
+	ExceededConcurrency Code = "exceeded-concurrency"
+	FixedCacheKey       Code = "fixed-cache-key"
+	IgnoredSuspension   Code = "ignored-suspension"
+	ImplausibleDuration Code = "implausible-duration"
+	InexactError        Code = "inexact-error"
+	InterruptedStep     Code = "interrupted-step"
+	NativeTimer         Code = "native-timer"
+	OvertakenSpool      Code = "overtaken-spool"
+	RandomSelect        Code = "random-select"
+	RenamedStep         Code = "renamed-step"
+	ReplayDiverged      Code = "replay-diverged"
+	SkippedMiddleware   Code = "skipped-middleware"
+	StuckStep           Code = "stuck-step"
+	UnflushedSpool      Code = "unflushed-spool"
+	UnknownFields       Code = "unknown-fields"
+	UnorderedOutput     Code = "unordered-output"
+	UpsertResetsSetting Code = "upsert-resets-setting"
 )
 
 const (
@@ -60,13 +53,8 @@ type key struct {
 
 var ignored sync.Map // by key
 
-// Ignore turns a code off for one subject, or for all if that is empty. It returns false for an unknown code.
-func Ignore(code Code, subject string) bool {
-	if known[code] {
-		ignored.Store(key{code, subject}, true)
-	}
-	return known[code]
-}
+// Ignore turns a code off for one subject, or for all if that is empty.
+func Ignore(code Code, subject string) { ignored.Store(key{code, subject}, true) }
 
 func isIgnored(k key) bool {
 	for entry := range strings.SplitSeq(os.Getenv("PENSTOCK_IGNORE_WARNINGS"), ",") {

@@ -10,40 +10,10 @@ from typing import TYPE_CHECKING
 
 from penstock import _fork
 from penstock._clock import monotonic
-from penstock.errors import InvalidArgument
 
 if TYPE_CHECKING:
     from penstock._context import Context
 
-_CODES = (
-    "abandoned-wait",
-    "autocommit-outbox",
-    "busy-branch",
-    "cancel-side-effect",
-    "changed-installation",
-    "cleanup-at-suspension",
-    "dropped-trace-header",
-    "enqueue-in-transaction",
-    "exceeded-concurrency",
-    "fixed-cache-key",
-    "ignored-validator",
-    "implausible-duration",
-    "inexact-error",
-    "interrupted-step",
-    "lossy-result",
-    "naive-datetime",
-    "native-timer",
-    "overtaken-spool",
-    "partial-invalidation",
-    "renamed-step",
-    "skipped-preload",
-    "stuck-step",
-    "unflushed-spool",
-    "unknown-fields",
-    "unordered-output",
-    "unread-step-error",
-    "upsert-resets-setting",
-)
 _INTERVAL = 3_600.0
 _ENTRIES_MAX = 1_024
 
@@ -75,8 +45,6 @@ _by_subject, _by_task = _RateLimit(), _RateLimit()
 
 def ignore_warning(code: str, subject: str | None = None) -> None:
     """Turns a warning off in this process, or only for one subject, such as a task type."""
-    if code not in _CODES:
-        raise InvalidArgument(f"code: must be one of {', '.join(_CODES)}, got {code!r}", field="code")
     ignored.add(code if subject is None else f"{code}:{subject}")
 
 

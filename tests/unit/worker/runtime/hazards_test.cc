@@ -46,7 +46,7 @@ TEST_F(HazardsTest, UnknownFieldsFollowTheHandlersOption) {
                                               {.unknown_fields = UnknownFields::kReject});
   ASSERT_TRUE(worker_.Start().ok());
   ASSERT_TRUE(IgnoreWarning("unknown-fields", "muted").ok());
-  EXPECT_TRUE(absl::IsInvalidArgument(IgnoreWarning("unknown-field")));
+  EXPECT_TRUE(IgnoreWarning("code-of-another-version").ok());
   ListValue payload;
   auto& nested = (*payload.add_values()->mutable_struct_value()->mutable_fields())["refund"];
   for (const char* type : {"warn", "reject"}) EXPECT_EQ(Process(type, payload), "");
