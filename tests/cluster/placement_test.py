@@ -68,6 +68,7 @@ class Placement(WorkflowCase, TaskCluster):
         self.take("t", "origin").end({"failed": {"error": {"message": "no"}}})
         self.ok("queue", "delete", "origin", "--yes")
         self.blocks("origin", f"dead letter {letter} of")
+        self.ok("queue", "delete", "r.dlq", "--yes", "--force")
 
         self.ok("task", "cancel", waiting, delayed)
         self.ends(waiting, "cancelled")

@@ -75,7 +75,9 @@ class Revocation(AdminCase):
         self.update("root", events={"queue": "other", "includeResult": True})
         self.refused("permission_denied", self.update, "ann", events={"states": ["TASK_STATE_DEAD"]})
         self.allow_ann({"who": ["ann"], "queues": ["q"], "rights": ["administer"]}, rule("ann", "target"))
-        self.assertIn("read-payloads", self.refused("permission_denied", self.update, "ann", events={"queue": "target"}))
+        self.assertIn(
+            "read-payloads", self.refused("permission_denied", self.update, "ann", events={"queue": "target"})
+        )
         self.assertEqual(self.call("GetQueue", name="q")["queue"]["settings"]["events"]["queue"], "other")
 
     def test_a_scheduled_graph_does_not_start(self) -> None:

@@ -108,7 +108,9 @@ class Updates(SettingsCase):
         self.assertIn("events.queue", self.refused("invalid_argument", self.update, events={"includeResult": True}))
         events = {"queue": "e", "states": ["TASK_STATE_DEAD"]}
         self.update(events=events)
-        self.assertEqual(self.update("events", events={"includeResult": True})["events"], events | {"includeResult": True})
+        self.assertEqual(
+            self.update("events", events={"includeResult": True})["events"], events | {"includeResult": True}
+        )
         self.assertEqual(self.update("events.includeResult")["events"], events)
         self.update(events={"includeResult": True})
         self.assertTrue(self.update("events", events={"queue": "e"})["events"]["includeResult"])
@@ -131,7 +133,9 @@ class CommandLine(SettingsCase, CliCase):
 
     def test_settings_are_shown_and_reset(self) -> None:
         self.cli("queue", "create", self.queue, "--run-timeout=5s", "--max-attempts=2", "--group-weight=A.b=2")
-        self.assertIn("max-attempts, jitter, run-timeout, group-weight;", self.change("--jitter=0", "--group-weight=c=3"))
+        self.assertIn(
+            "max-attempts, jitter, run-timeout, group-weight;", self.change("--jitter=0", "--group-weight=c=3")
+        )
         self.change("--reset=run-timeout", "--reset=group-weight.A.b", "--reset=retry-policy", "--max-backoff=1m")
         self.assertEqual(self.chosen(self.queue), ["retry_policy.max_backoff", "group_weights"])
         self.assertEqual(self.settings(self.queue)["groupWeights"], {"c": 3})
