@@ -187,10 +187,11 @@ class Session:
 
     def _check_protocol(self, way: Way) -> None:
         """A unary call that is read as a stream, so that it can be cancelled like the session's."""
+        responses: list[bytes] = []
         with way.link:
-            call = way.link.method("unary_stream", _protocol.PATH)(b"", metadata=self._connection.token.metadata())
+            call = way.link.transport.duplex(_protocol.PATH, b"", self._connection.token.metadata() or (), lambda: None)
             self._adopt(call)
-            responses = list(call)
+            call.read(responses.append)
         if not responses:
             self._connection.move_on(way)
             raise Unavailable("the call ended without a response")
