@@ -56,13 +56,14 @@ export const taskOptions: Shape<tasks.TaskOptions> = {
 
 export const enqueueOptions: Shape<tasks.EnqueueOptions> = { ...taskOptions, ...call };
 
-/** A spec that was read from the broker also has the key `parent`. */
-export const newTask: Shape<tasks.NewTask & Pick<tasks.TaskSpec, 'parent'>> = {
+/** A spec that was read from the broker also has the keys `parent` and `signal`. */
+export const newTask: Shape<tasks.NewTask & Pick<tasks.TaskSpec, 'parent'> & { signal?: undefined }> = {
   queue: true,
   type: true,
   payload: true,
   workflow: true,
   parent: true,
+  signal: true,
   ...taskOptions,
 };
 

@@ -60,6 +60,8 @@ export function specOf(task: NewTask<AnyTasks, AnyCost>, codecs: Codecs | undefi
   const spec = toSpec(task.queue, task.type, task.payload, task, codecs, shapes.newTask);
   if ('parent' in task && task.parent !== undefined)
     throw invalidField('parent', 'cannot be set; enqueue a child with step.call');
+  if ('signal' in task && task.signal !== undefined)
+    throw invalidField('signal', 'is not an option of a task; use withSignal, or pass an AbortSignal to the call');
   if (task.workflow === undefined) return spec;
   spec.type = undefined;
   spec.workflow = { ...task.workflow, steps: task.workflow.steps.map((step) => stepOf(step, codecs)) };

@@ -20,6 +20,8 @@ const protocolChecked = new WeakSet<ChannelOptions>();
 
 export interface ChannelOptions extends Omit<LinkOptions, 'endpoint' | 'inCluster'> {
   endpoints: readonly Endpoint[];
+  /** For a test broker's control port, which serves only DevService. */
+  skipsProtocolCheck?: boolean;
 }
 
 /** The process lives on while a call is under way (`hold`), and not for the sake of an idle connection. */
@@ -106,7 +108,8 @@ export class Channel {
     const { link } = this;
     const routed = { message, end, leaderHint: (leader: string) => (hint = leader) };
     const open = (): Stream => link.open(path, routed, timeout, turn.forward);
-    const stream = protocolChecked.has(this.options) ? open() : this.protocolCheck().hold(routed, open);
+    const checked = this.options.skipsProtocolCheck === true || protocolChecked.has(this.options);
+    const stream = checked ? open() : this.protocolCheck().hold(routed, open);
     return stream;
   }
 

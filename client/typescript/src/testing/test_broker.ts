@@ -78,6 +78,7 @@ export class TestBroker {
       tls: undefined,
       token: undefined,
       reconnect: { min: 10, max: 1000 },
+      skipsProtocolCheck: true,
     });
     const endpoint = variables.get('PENSTOCK_ENDPOINT')!;
     if (!flags.some((flag) => flag.startsWith('--tls'))) plaintextEndpoints.add(endpoint);
