@@ -56,7 +56,7 @@ func checkSchedule(schedule NewSchedule) error {
 	return cmp.Or(checkIndirectSpec(message.Task), checkName("name", schedule.Name, 256))
 }
 
-// declarePeriodic starts the upserts, and briefly waits for them. The broker's welcome can then warn about a renamed schedule.
+// declarePeriodic starts the upserts, and briefly waits for them. The broker then knows the declared schedules at the hello.
 func (w *Worker) declarePeriodic(ctx context.Context, settings ClientOptions, getenv environment) {
 	if len(w.periodic) == 0 {
 		return

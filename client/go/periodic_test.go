@@ -100,7 +100,10 @@ func TestARenamedDeclarationSuspendsTheOldSchedule(t *testing.T) {
 		SendWelcome.Handle(worker, sendWelcome)
 		worker.Periodic(penstock.NewSchedule{Name: name, Task: SendWelcome.With(Welcome{}), Times: penstock.ScheduleTimes{Cron: "@yearly"}})
 		broker.Work(worker)
-		eventually(func() bool { _, err := schedules.Get(t.Context(), name); return err == nil })
+		eventually(func() bool {
+			_, err := schedules.Get(t.Context(), name)
+			return err == nil && worker.Health().Connected
+		})
 		return worker
 	}
 	deploy("old").Stop()

@@ -23,7 +23,7 @@ func TestTheStructsHaveAllFieldsOfTheAPI(t *testing.T) {
 		{TaskInfo{}, &pb.Task{}, "payload_preview payload_size run_duration"}, // for SearchTasks, an operator call
 		{ResultLink{}, &pb.CreateResultLinkResponse{}, ""},
 		{StreamLink{}, &pb.CreateStreamLinkResponse{}, ""},
-		{TaskSpec{}, &pb.TaskSpec{}, ""},
+		{TaskSpec{}, &pb.TaskSpec{}, "signal"}, // input only
 		{TaskParent{}, &pb.TaskParent{}, ""},
 		{WorkflowSpec{}, &pb.Workflow{}, ""},
 		{StepSpec{}, &pb.WorkflowStep{}, ""},

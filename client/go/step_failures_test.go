@@ -174,7 +174,9 @@ func TestStepOptionsAreCheckedBeforeTheBody(t *testing.T) {
 
 func TestStepTimeoutEndsABodyThatIgnoresIt(t *testing.T) {
 	expectScript(t, "completed true", "b", func(ctx context.Context, s *script) (any, error) {
-		_, err := penstock.Step(ctx, "a", func(context.Context) (any, error) { return <-t.Context().Done(), nil }, penstock.RunOptions{Timeout: time.Millisecond})
+		release := make(chan struct{})
+		defer close(release) // a stuck body would delay the retry
+		_, err := penstock.Step(ctx, "a", func(context.Context) (any, error) { return <-release, nil }, penstock.RunOptions{Timeout: time.Millisecond})
 		return err == penstock.ErrStepTimeout, errors.Join(s.step(ctx, "b", nil), s.once(errReplay))
 	})
 }

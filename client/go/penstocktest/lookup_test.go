@@ -45,7 +45,7 @@ func TestLookupInABroker(t *testing.T) {
 func checkTypedLookup(t *testing.T, client *penstock.Client) {
 	ctx := t.Context()
 	for _, n := range []int{1, 2} {
-		must(doubleOrder.Enqueue(ctx, client, n, penstock.Unique("k")))
+		must(doubleOrder.Enqueue(ctx, client, n, penstock.Unique("k"), penstock.KeepInput(true)))
 		result := must(doubleOrder.ResultUnique(ctx, client, "k"))
 		id := must(client.GetUnique(ctx, "orders", "k")).ID
 		value := must(penstock.ValueOf[int](must(client.GetWorkflowWithValues(ctx, id, "double")).Steps[0].Value))

@@ -291,7 +291,7 @@ def test_cost_takes_a_number_or_a_dict(caplog: pytest.LogCaptureFixture) -> None
     task = ask.options(cost=3).enqueue()
     assert costs(task) == (3, {"tokens": 5})
     client.update(task, cost={"pages": 2})
-    assert costs(task) == (3, {"pages": 2})
+    assert costs(task) == (3, {"tokens": 5, "pages": 2})
     client.update(task, named_costs=None)
     assert costs(task) == (3, {})
     with pytest.raises(errors.InvalidArgument, match="cost: must be a number"):

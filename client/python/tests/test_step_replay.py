@@ -202,11 +202,11 @@ def test_a_replay_that_cannot_restore_a_class_takes_no_other_path(worker: Worker
 @in_both_styles
 def test_a_step_times_out_and_suspends_for_its_backoff(style: str, worker: Worker, penstock_broker: TestBroker) -> None:
     options: Any = {"max_attempts": 2, "initial_backoff": 600, "backoff_jitter": 0, "timeout": 0.01}
-    ended = threading.Event()
+    ended = threading.Semaphore(0)
 
     @worker.task("threads")
     def threads(context: Context) -> None:
-        context.step.options(**options).run("slow", ended.wait)
+        context.step.options(**options).run("slow", ended.acquire)
 
     @worker.task("coroutines")
     async def coroutines(context: Context) -> None:
@@ -214,9 +214,10 @@ def test_a_step_times_out_and_suspends_for_its_backoff(style: str, worker: Worke
 
     with worker:
         blocked_at(task := start(style, max_attempts=5), "slow")
+        ended.release()  # a stuck thread would delay the retry
         penstock_broker.advance(600)
         assert "TimeoutError: step slow timed out after 0.01 s (step slow has used up" in death_of(task)[1]
-    ended.set()
+    ended.release()
     assert default_client().get_workflow(task).steps[0].attempts == 2
 
 

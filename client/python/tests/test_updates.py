@@ -44,6 +44,7 @@ def test_a_task_update_removes_single_entries(penstock_broker: TestBroker) -> No
     )
     client.update(task, headers={"a": None, "c": ""}, named_costs={"x": None}, max_attempts=None)
     spec = client.call("TaskService.GetTask", {"taskId": task})["task"]["spec"]
+    spec["headers"].pop("traceparent", None)
     assert (spec["headers"], spec["namedCosts"]) == ({"b": "2", "c": ""}, {"y": "2"})
     assert spec["retryPolicy"] == {"initialBackoff": "5s"}
 

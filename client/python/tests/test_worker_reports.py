@@ -132,8 +132,8 @@ def test_a_renamed_declaration_suspends_the_old_schedule(penstock_broker: TestBr
         return worker
 
     schedules = default_client().schedules
-    with declaring("old"):
-        until(lambda: list(schedules.list()))
+    with declaring("old") as old:
+        until(lambda: old.health().ready and list(schedules.list()))
     with declaring("new"):
         until(lambda: schedules.get("old").suspended)
 

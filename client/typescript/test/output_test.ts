@@ -157,7 +157,7 @@ test('named costs: both spellings reach the broker, and overrides are merged by 
   const task = await client.enqueue(ask.with(undefined, { cost: 2, namedCosts: { tokens: 6 } }));
   assert.deepEqual(await costsOf(task), [2, { requests: 1, tokens: 6 }]);
   await client.update(task, { cost: { tokens: 7 } });
-  assert.deepEqual(await costsOf(task), [2, { tokens: 7 }]);
+  assert.deepEqual(await costsOf(task), [2, { requests: 1, tokens: 7 }]);
   await client.update(task, { clear: ['namedCosts'] });
   assert.deepEqual(await costsOf(task), [2, {}]);
   assert.throws(() => defineTask('costs', 'ask', { cost: { tokens: -1 } }), { field: 'cost' });

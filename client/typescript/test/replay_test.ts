@@ -140,17 +140,19 @@ test('a replay is rejected if an error that cannot be restored leads it elsewher
 
 test("a step's timeout and retries apply before the handler sees an error", async (t) => {
   const signals: AbortSignal[] = [];
+  const firstEnds = latch();
   const retryPolicy = { initialBackoff: '1h', jitter: 0 };
   const { task } = await start(t, async ({ step }) => {
     await step.run('quick', ({ attempt }) => assert.equal(attempt, 3), noBackoff);
     await step.run('rejected', fail(new RejectError('no')), { retryPolicy }).catch(String);
-    await step.run('stuck', ({ signal }) => (signals.push(signal), forever()), {
+    await step.run('stuck', ({ signal }) => (signals.push(signal) === 1 ? firstEnds : forever()), {
       timeout: 5,
       maxAttempts: 2,
       retryPolicy,
     });
   });
   assert.equal((await waitForStep(client, task.id, 'stuck')).attempts, 1);
+  firstEnds.open(); // A stuck body would delay the retry.
   await broker.advance('1h');
   await assert.rejects(task.result(), /exceeded its timeout of 5ms.*used up its attempts/);
   assert.deepEqual(

@@ -27,7 +27,7 @@ test('one definition serves enqueues, follow-up tasks, schedules, handlers and r
   assert.equal((await (await client.enqueue(double.with({ n: 1 }))).result()) satisfies number, 2);
   const [doubled, begun] = await client.enqueueMany([double.with({ n: 2 }), begin.with()]);
   assert.equal((await doubled.result()) satisfies number, 4);
-  await assert.rejects(client.result(double, begun.id), /has the type 'begin', not 'double'/);
+  await assert.rejects(client.result(double, begun.id), /has the type begin, not double/);
   assert.deepEqual(
     (await client.list({ queue: 'later' })).items.map(({ type, priority }) => [type, priority]),
     [['double', 7]],

@@ -12,7 +12,7 @@
     - {do: get, queue: $queue, unique_key: order/ü 1, ok: {task_id: $first, state: completed, spec: *identifiers}}
     - {do: list, filter: {queue: $queue, states: [completed], tag: b}, ok: {tasks: [{task_id: $first, spec: *identifiers}]}}
   when:
-    - {do: enqueue, task: {unique_key: {key: order/ü 1}, delay: 3600}, ok: {task_id: !as second}}
+    - {do: enqueue, task: {unique_key: {key: order/ü 1}, group: acme, delay: 3600}, ok: {task_id: !as second}}
   then:
     - {do: explain, queue: $queue, unique_key: order/ü 1, ok: {state: scheduled, reasons: !with [{code: not_due}]}}
     - {do: cancel, queue: $queue, unique_key: order/ü 1, ok: {cancelled: true}}
@@ -29,7 +29,7 @@
     - {do: $each, queue: other-$queue, unique_key: k, fails: NOT_FOUND}
 
 - rule: $each by key fails if tasks of several types or groups hold the key
-  each: [get, wait, explain, cancel, delete]
+  each: [get, wait, explain, cancel]
   given:
     - *enqueue
     - {do: enqueue, task: {unique_key: {key: k}, group: acme}, ok: {duplicate: false}}

@@ -331,7 +331,7 @@
     - {do: wait, task_id: $wordy, ok: {state: dead, error: {message: !has ß}}}
     - {do: log, task_id: $wordy, ok: {lines: [{text: !has ß}]}}
 
-- rule: a handler that took too long is given up, and its next attempt runs beside it after a bounded wait
+- rule: a handler that took too long is given up, and its next attempt waits until it returns
   given:
     - {do: work}
     - do: enqueue
@@ -343,13 +343,11 @@
     - {task: $task, until: {state: retryable}}
     - {do: update, task_id: $task, change: {run_timeout: 600, run_time: '2020-01-01T00:00:00Z'}}  # the second attempt must not time out
     - {call: TaskService.ExplainTask, with: {task_id: $task}, ok: {reasons: !with [{text: !has stuck}]}}
-    - broker: advance 30
+    - {do: end, run: $old, outcome: done, result: old}
     - {event: run, task_id: $task, run: !as new, attempt: 2}
     - {do: end, run: $new, outcome: done, result: new}
   then:
     - {do: wait, task_id: $task, ok: {state: completed, attempt: 2, result: new}}
-    - {do: end, run: $old, outcome: done, result: old}
-    - {task: $task, is: {state: completed, result: new}}
 
 - rule: an attempt has no more time than is left of the task's life
   given:

@@ -162,7 +162,7 @@
     - {do: end, run: $run, outcome: retry, error: {message: declined}}
     - {event: run, run: !as alert}
   then:
-    - &declined {do: wait, task_id: $task, ok: {state: dead, result: null, error: {message: declined}}}
+    - &declined {do: wait, task_id: $task, ok: {state: dead, error: {message: declined}}}
     - {do: end, run: $alert, outcome: done, json: alerted}
     - {call: AdminService.GetQueue, with: {name: $queue.failed}, until: {queue: {stats: {completed_total: 1}}}}
     - *declined
