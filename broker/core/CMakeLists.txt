@@ -77,6 +77,7 @@ penstock_library(penstock_core
     dead_letter/relocate.cc
     dead_letter/sqs_rules.cc
     dead_letter/targets.cc
+    state/format_boundary.cc
     state/id_salts.cc
     state/queue_metadata.cc
     demand/count.cc

@@ -42,6 +42,7 @@
 #include "broker/core/state/checkpoint.h"
 #include "broker/core/state/core_context.h"
 #include "broker/core/state/epochs.h"
+#include "broker/core/state/format_boundary.h"
 #include "broker/core/state/id_salts.h"
 #include "broker/core/tasks/enqueuer.h"
 #include "broker/core/tasks/janitor.h"
@@ -269,6 +270,7 @@ absl::StatusOr<std::unique_ptr<BrokerCore>> BrokerCore::Recover(const CoreOption
   uint64_t& block = context.state.next().block;
   const BlockId first(std::max(block + kBlocksSkipped, BlockOfClock(now.wall, options.numbers_begin, epoch)));
   BeginIdSalt(context, first);
+  if (parts->key_backfill.follows_format6()) StoreFormatBoundary(context, first);
   block = first.value();
   context.last_block_with_identifiers = block - 1;
   context.state.next().session += kSessionsSkipped;
@@ -281,6 +283,7 @@ CoreBatch BrokerCore::Step(absl::Span<Command> commands, CoreNow now) {
   context.now.wall = std::max(now.wall, context.now.wall);
   context.now.elapsed = now.elapsed;
   context.now.ahead = now.ahead;
+  context.now.follows_skip = now.follows_skip;
   context.sequence = parts_->applied.sequence + 1;
   if (context.options.quota_inputs != nullptr) context.quotas.Update();
   if (!context.options.paused) {

@@ -5,6 +5,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "broker/core/flows/select.h"
+#include "broker/core/state/format_boundary.h"
 #include "broker/core/state/id_salts.h"
 #include "broker/storage/history.h"
 
@@ -198,7 +199,9 @@ absl::Status ValueViewer::ShowRetained(const records::TaskRecord& record, v1::Ge
 std::string ValueViewer::Retain(const Flow& flow) {
   const v1::TaskSpec& spec = flow.definition->spec;
   const QueueState* queue = env_.context.state.FindQueue(QueueId(flow.journal.queue_id()));
-  const bool keep_input = spec.has_keep_input() ? spec.keep_input() : queue != nullptr && queue->settings.keep_input;
+  const bool keep_input = spec.has_keep_input() ? spec.keep_input()
+                                                : (queue != nullptr && queue->settings.keep_input) ||
+                                                      PredatesFormat7(env_.context, flow.id);
   const auto retain = [&](const std::string& name, const records::ValueRecord& value, auto* entry) {
     entry->set_name(name);
     v1::ValueView* view = entry->mutable_value();

@@ -31,6 +31,8 @@ absl::Status Backfill::Restore() {
   return absl::OkStatus();
 }
 
+bool Backfill::follows_format6() const { return phase_ == kMigrationPhase && next_key_.empty(); }
+
 void Backfill::SetPhase(uint8_t phase) {
   phase_ = phase;
   context_.key_index_built = phase >= kMigrationPhase;

@@ -22,6 +22,8 @@ class Backfill {
   absl::Status Restore();
   // Does a bounded amount of work. REQUIRES: no task has ended in this batch.
   void Tick(Lifecycle& lifecycle);
+  // After Restore: whether the progress is the one with which format 6 ended. No Tick stores it.
+  bool follows_format6() const;
   bool done() const { return done_; }
   Time next_due() const { return done_ ? kNever : retry_time_; }
 

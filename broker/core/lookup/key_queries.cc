@@ -1,10 +1,12 @@
 #include "broker/core/lookup/key_queries.h"
 
+#include <algorithm>
 #include <map>
 #include <vector>
 
 #include "broker/core/flows/signals.h"
 #include "broker/core/lookup/key_index.h"
+#include "broker/core/state/format_boundary.h"
 #include "common/name_hash.h"
 #include "common/status.h"
 #include "fmt/format.h"
@@ -21,15 +23,19 @@ absl::StatusOr<QueueId> FindQueueId(CoreContext& context, const std::string& nam
   return queue->id;
 }
 
-// The first task that was found of each type and group.
+// The first task that was found of each type and group. All tasks of format 6 shared their key, so they count as one.
 class Matches {
  public:
+  explicit Matches(CoreContext& context) : context_(context) {}
+
   bool empty() const { return tasks_.empty(); }
   bool full() const { return tasks_.size() > kScopesNamed; }
   // A task of unknown scope is selected only if there is no other.
   bool Has(const std::optional<KeyScope>& scope) const { return scope ? tasks_.contains(*scope) : !unknown_.empty(); }
   void Add(TaskId task, const std::optional<KeyScope>& scope) {
     if (Has(scope)) return;
+    const auto is_earlier = [this](const auto& match) { return PredatesFormat7(context_, match.second); };
+    if (scope && !empty() && PredatesFormat7(context_, task) && std::ranges::any_of(tasks_, is_earlier)) return;
     (scope ? tasks_[*scope] : unknown_) = task;
   }
 
@@ -49,6 +55,7 @@ class Matches {
 
  private:
   static constexpr size_t kScopesNamed = 5;
+  CoreContext& context_;
   std::map<KeyScope, TaskId> tasks_;
   TaskId unknown_;
 };
@@ -87,7 +94,7 @@ absl::Status AddRetainedTasks(flows::Env& env, QueueId queue, const ResolveKeyCo
 absl::StatusOr<TaskId> SelectTask(flows::Env& env, const ResolveKeyCommand& command) {
   ASSIGN_OR_RETURN(const QueueId queue, FindQueueId(env.context, command.queue));
   Lifecycle& lifecycle = env.lifecycle;
-  Matches matches;
+  Matches matches(env.context);
   bool held = false;
   RETURN_IF_ERROR(VisitKeys(env, queue, command.unique_key, command.scope, [&](const StoredKey& key) {
     // A window can outlast the retention of its task.
@@ -141,7 +148,7 @@ absl::Status VisitKeys(flows::Env& env, QueueId queue, std::string_view unique_k
 
 absl::StatusOr<TaskId> FindSoleHolder(flows::Env& env, const QueueState& queue, std::string_view unique_key,
                                       const ScopeFilter& filter) {
-  Matches unfinished;
+  Matches unfinished(env.context);
   TaskId finished;
   RETURN_IF_ERROR(VisitKeys(env, queue.id, unique_key, filter, [&](const StoredKey& key) {
     if (!env.lifecycle.IsHeld(key.record)) return true;
