@@ -13,7 +13,7 @@ test('a warning leads from the overview to its queue, where it can be ignored', 
   const tab = await openTab(t, broker.url);
   await tab.open('');
   await tab.see('tasks were rejected because the queue reached', tab.region('Health'));
-  await tab.region('Health').getByRole('link', { name: 'orders' }).click();
+  await tab.region('Health').getByRole('link', { name: 'orders' }).last().click();
   await tab.see('stored-bytes-limit', tab.region('Warnings'));
   await tab.isUsable();
   await tab.button('Ignore').click();
