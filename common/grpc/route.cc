@@ -37,9 +37,12 @@ grpc::Status Way::CheckProtocol(grpc::ClientContext* context) {
 }
 
 grpc::Status Way::OnProtocol(const grpc::Status& status, uint32_t protocol) {
+  // If a proxy ends the call with OK trailers but no response, gRPC reports OK, or UNIMPLEMENTED in its synchronous
+  // API.
+  if (status.ok() ? protocol == 0 : status.error_message() == "No message returned for unary request") {
+    return {grpc::StatusCode::UNAVAILABLE, "the call ended without a response"};
+  }
   if (!status.ok() && status.error_code() != grpc::StatusCode::UNIMPLEMENTED) return status;
-  // gRPC's asynchronous APIs report OK if a proxy ends the call with OK trailers but no response.
-  if (status.ok() && protocol == 0) return {grpc::StatusCode::UNAVAILABLE, "the call ended without a response"};
   if (!status.ok() || protocol < kProtocol) return ToGrpc(BrokerIsOlder(broker()));
   protocol_checked_ = true;
   return status;
