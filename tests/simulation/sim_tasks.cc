@@ -161,10 +161,15 @@ void SimTaskMaker::DrawUniqueKey(NewTask* task, histcheck::Event* line) {
 SpecFields ReadSpec(std::string_view spec) {
   SpecFields fields;
   v1::TaskSpec stored;
-  // An inherited group precedes the other fields.
-  fields.encoded = (spec.starts_with('\n') || spec.starts_with("\x82\x01")) &&
-                   stored.ParseFromArray(spec.data(), static_cast<int>(spec.size()));
-  if (fields.encoded) {
+  // An inherited group precedes the other fields, or the plain text of a scheduled task's follow-up task.
+  std::string_view inherited;
+  if (spec.starts_with("\x82\x01")) {
+    inherited = spec.substr(3, static_cast<uint8_t>(spec[2]));
+    spec.remove_prefix(3 + inherited.size());
+  }
+  const bool is_spec = spec.starts_with('\n') && stored.ParseFromArray(spec.data(), static_cast<int>(spec.size()));
+  fields.encoded = is_spec || !inherited.empty();
+  if (is_spec) {
     if (auto tick = stored.headers().find("penstock-tick"); tick != stored.headers().end()) {
       absl::Time time;
       if (absl::ParseTime(absl::RFC3339_full, tick->second, &time, nullptr)) fields.tick = ToMicros(time);
@@ -181,7 +186,7 @@ SpecFields ReadSpec(std::string_view spec) {
     *field = spec.substr(begin, end - begin);
     begin = std::min(end + 1, spec.size());
   }
-  if (fields.encoded) fields.group = stored.group();
+  if (fields.encoded) fields.group = stored.group().empty() ? inherited : std::string_view(stored.group());
   return fields;
 }
 
