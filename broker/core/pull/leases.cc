@@ -236,7 +236,9 @@ absl::StatusOr<ReceiptResult> Leases::ApplyToExhausted(QueueId queue, bool fence
   if (!latest || entry.visibility || !dead_letter::CanRelocate(task)) return ReceiptResult::kGone;
   if (dead && !lifecycle_.MayRedrive(task.id)) return ReceiptResult::kGone;
   if (dead) RETURN_IF_ERROR(lifecycle_.RunNow(task.id));
-  // Its consumer has succeeded after all, so it blocks its FIFO key no longer.
+  // Its consumer has succeeded after all. That undoes the failure in its own queue, but not one in an earlier queue.
+  const bool failed_earlier = task.record->has_dead_letter() && task.record->dead_letter().queue_id() != queue.value();
+  if (task.lane.queue != queue && !failed_earlier) RETURN_IF_ERROR(lifecycle_.RestoreDeadLetter(task.id));
   if (task.lane.fifo && task.lane.queue != queue) lifecycle_.ReleaseKey(LaneKey::Fifo(queue, task.lane.name), task.id);
   ASSIGN_OR_RETURN(const Lifecycle::StoredTask waiting, lifecycle_.Load(task.id));
   RETURN_IF_ERROR(lifecycle_.CompleteWaiting(waiting));
