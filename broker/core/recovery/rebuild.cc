@@ -511,7 +511,9 @@ class Rebuilder {
       facts.record->set_has_checkpoint(facts.checkpoint);
       return SaveDead(facts, "its record was corrupt; the failure reason is unknown");
     }
-    if (WasPurged(task, had_record ? LaneId(facts.record->lane_id()) : entry.lane)) return Fate::kOver;
+    // Without the young keys, a task that ran during the purge and returned has lost the record that says so.
+    const LaneId last_lane = had_record ? LaneId(facts.record->lane_id()) : entry.lane;
+    if (report_.state_known && WasPurged(task, last_lane)) return Fate::kOver;
 
     NeedNames(facts);
     if (const Lease* lease = known_.state.FindLease(task); lease != nullptr && HasUsedItsOnlyStart(*lease, facts)) {

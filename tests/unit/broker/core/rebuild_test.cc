@@ -397,7 +397,8 @@ TEST(RebuildTest, WhateverIsMissingTheRestIsWholeAndNothingIsLostSilently) {
     for (const auto& [task, state] : living) {
       if (heard.saved.contains(task) || heard.lost.contains(task)) continue;
       // The salvage, which came before, has named the block.
-      EXPECT_TRUE(dropped_blocks.contains(task.block())) << "not a word about " << task.ToString();
+      EXPECT_TRUE(dropped_blocks.contains(task.block()))
+          << "not a word about " << task.ToString() << " in state " << static_cast<int>(state);
     }
     for (const TaskId task : heard.lost) EXPECT_FALSE(heard.saved.contains(task));
     for (const TaskId task : Drain(to, world.now())) {
