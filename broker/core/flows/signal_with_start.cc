@@ -100,7 +100,7 @@ absl::Status DeliverEnqueuedSignals(Env& env, const EnqueueCommand& command, Enq
 void SetAsideUnreadSignals(Env& env, Flow* flow, State state) {
   auto& unread = *flow->journal.mutable_signals();
   for (auto signal = unread.begin(); signal != unread.end();) {
-    if (!signal->has_task() || (state != State::kCompleted && !signal->late())) {
+    if (!signal->has_task() || (state == State::kCancelled && !signal->late())) {
       ++signal;
       continue;
     }

@@ -109,7 +109,7 @@ class Delivery(SignalCase):
         run.obey_cancel()
         self.assertEqual(self.unread(self.take("h").id), ["after"])
 
-    def test_a_dead_holder_keeps_its_signals_but_not_those_sent_during_its_cleanup(self) -> None:
+    def test_a_dead_holder_keeps_only_the_signal_that_started_it(self) -> None:
         task = self.send("first")
         run = self.take("h")
         run.apply("undo", origin={}, deferred=child("undo"))
@@ -119,8 +119,8 @@ class Delivery(SignalCase):
         self.assertEqual(self.send("after"), task)
         cleanup.complete()
         self.ends(task, "dead")
-        self.assertEqual(self.unread(self.take("h").id), ["after"])
-        self.assertEqual(self.unread(task), ["first", "before"])
+        self.assertEqual(self.unread(self.take("h").id), ["before", "after"])
+        self.assertEqual(self.unread(task), ["first"])
 
     def test_a_graph_that_is_past_its_wait_runs_again(self) -> None:
         flow = graph(step("wait", signal="message"), step("reply", "wait", input="wait"))
