@@ -24,11 +24,11 @@ std::string Rounded(absl::Duration duration) {
   return penstock::FormatDuration(absl::Milliseconds(std::round(millis / unit) * unit));
 }
 
-// "12 in its queue", "about 12 in its queue (3 to 40)", "none".
+// "12", "about 12 (3 to 40)", "none".
 std::string PositionText(const v1::QueuePosition& position) {
   if (position.high() == 0) return "none";
-  if (position.low() == position.high()) return fmt::format("{} in its queue", FormatCount(position.expected()));
-  return fmt::format("about {} in its queue ({} to {})", FormatCount(position.expected()), FormatCount(position.low()),
+  if (position.low() == position.high()) return FormatCount(position.expected());
+  return fmt::format("about {} ({} to {})", FormatCount(position.expected()), FormatCount(position.low()),
                      FormatCount(position.high()));
 }
 

@@ -145,7 +145,7 @@ TEST_F(ExplainTest, PositionAndStartAreEstimated) {
   EXPECT_FALSE(explanation->starts_in.has_value());  // paused
   EXPECT_THAT(Codes(last),
               ElementsAre(WaitReason::Code::kQueuePaused, WaitReason::Code::kNoWorker, WaitReason::Code::kTurn));
-  EXPECT_THAT(Cli({"explain", last.ToString()}).out, HasSubstr("ahead      19 in its queue"));
+  EXPECT_THAT(Cli({"explain", last.ToString()}).out, HasSubstr("ahead      19\n"));
   EXPECT_THAT(Cli({"explain", last.ToString(), "-o", "json"}).out, HasSubstr("CODE_QUEUE_PAUSED"));
 }
 

@@ -201,7 +201,7 @@ TEST_F(CommandsTest, ExplainNamesEveryReasonAndWhenItStarts) {
   EXPECT_THAT(Run({"explain", kScheduled, "-o", "json"}).out,
               AllOf(HasSubstr("CODE_QUEUE_PAUSED"), HasSubstr("\"throttle\": \"gpu\""), HasSubstr("starts_in")));
   EXPECT_THAT(Run({"task", "get", kScheduled}).out,
-              AllOf(HasSubstr("waiting    queue mail is paused\n"), HasSubstr("ahead      about 1,234 in its queue"),
+              AllOf(HasSubstr("waiting    queue mail is paused\n"), HasSubstr("ahead      about 1,234 ("),
                     HasSubstr("starts     about 1m 15s")));
   const Ran unknown = Run({"explain", "0000000009999"});
   EXPECT_EQ(unknown.code, 3);
