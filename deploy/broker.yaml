@@ -229,13 +229,12 @@ retry:
   # Valid: 0 to 1.
   jitter: 1
 
-# Default timeout per attempt, enforced by the worker. It applies to newly created queues, and tasks
-# can override it. Lower it to detect hung handlers sooner; raise it for long-running tasks.
+# Default timeout per attempt, enforced by the worker. Queues and tasks can override it. Lower it to
+# detect hung handlers sooner; raise it for long-running tasks.
 # Valid: 1ms to 30d.
 run_timeout: 30m
 
-# How long finished tasks are retained. Queues copy these defaults when they are created, and tasks
-# can override them.
+# How long finished tasks are retained. Queues and tasks can override these defaults.
 retention:
   # Retention period for completed and cancelled tasks and their results. A shorter period saves
   # disk space, but results that are not fetched in time are lost.

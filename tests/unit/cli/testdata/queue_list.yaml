@@ -48,6 +48,7 @@ items:
     warnings: []
     ignored_warnings: []
     dead_letter_sources: []
+    chosen_settings: []
     create_time: "2027-01-03T18:13:20Z"
   - name: reports
     settings:
@@ -97,5 +98,6 @@ items:
     warnings: []
     ignored_warnings: []
     dead_letter_sources: []
+    chosen_settings: []
     create_time: "2027-01-14T04:13:20Z"
 next_page_token: ""
