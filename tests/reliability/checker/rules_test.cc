@@ -119,10 +119,13 @@ TEST(UniqueTest, AReplacementIsTheOneThatRuns) {
 
 TEST(UniqueTest, TheTypeAndTheGroupArePartOfAKey) {
   const std::string given = Given(60, 59, 5, "T", "pT");
+  const std::string first = kConfig + Enqueued(10, 1, "T", "unique=k");
+  const auto broken = [&](const char* other, const char* result) {
+    return Broken(first + Second(other, result) + given);
+  };
   for (const char* other : {"type=other", "group=other"}) {
-    const std::string first = kConfig + Enqueued(10, 1, "T", "unique=k");
-    EXPECT_THAT(Broken(first + Second(other, "task=U") + given), IsEmpty()) << other;
-    EXPECT_THAT(Broken(first + Second(other, "task=T dup=true") + given), ElementsAre("unique")) << other;
+    EXPECT_THAT(broken(other, "task=U"), IsEmpty()) << other;
+    EXPECT_THAT(broken(other, "task=T dup=true"), ElementsAre("unique")) << other;
   }
 }
 
