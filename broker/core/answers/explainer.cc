@@ -402,7 +402,12 @@ void Explainer::AddKey(const Lifecycle::StoredTask& task, Lane* lane, uint64_t t
       }
     } else if (hold->due == kNever) {
       reason.until = kNever;
-      reason.text += ", which is dead; redrive or delete that task, or release the key";
+      const auto failed = lifecycle_.Load(holder);
+      const bool obsolete =
+          failed.ok() && (!failed->has_spec() || !lifecycle_.FindNewerTask(*failed, lane->key.queue).empty());
+      reason.text += obsolete
+                         ? ", which has failed and cannot be redriven; delete that task, or run penstock key release"
+                         : ", which is dead; redrive or delete that task, or release the key";
     } else if (const auto stored = lifecycle_.Load(holder);
                stored.ok() && stored->blocked() && hold->due > context_.now.wall) {
       reason.until = kNever;

@@ -101,7 +101,8 @@ absl::StatusOr<TaskId> SelectTask(flows::Env& env, const ResolveKeyCommand& comm
     const TaskId holder(key.record.task_id());
     if (lifecycle.IsHeld(key.record) &&
         (key.record.until() == 0 || lifecycle.Unfinished(holder) || lifecycle.FinishedUnder(holder))) {
-      matches.Add(holder, key.scope);
+      const auto successor = lifecycle.SuccessorOf(key.record);
+      matches.Add(successor ? successor->id : holder, key.scope);
       held = true;
     }
     return !matches.full();
@@ -195,7 +196,12 @@ absl::StatusOr<ListByKeyReply> ListByKey(CoreContext& context, Queries& queries,
 std::string WarnOfSuccessor(Lifecycle& lifecycle, const Lifecycle::StoredTask& task) {
   if (task.block == nullptr || task.extras().unique_key.empty()) return "";
   const auto unique = lifecycle.ReadUniqueKey(task.lane.queue, task.extras().unique_key);
-  if (!unique || unique->task_id() != task.id.value() || !lifecycle.SuccessorOf(*unique)) return "";
+  if (!unique || !lifecycle.SuccessorOf(*unique)) return "";
+  if (unique->successor_id() == task.id.value()) {
+    return fmt::format("the earlier task {} with the same unique key has not finished; cancel it too if it should stop",
+                       TaskId(unique->task_id()).ToString());
+  }
+  if (unique->task_id() != task.id.value()) return "";
   return fmt::format("task {} has the same unique key and will still run; cancel it too if it should not",
                      TaskId(unique->successor_id()).ToString());
 }

@@ -59,7 +59,7 @@ class Callers(DeadLetterCase, CliCase):
         withdrawal = self.start(child(key="account"))
         self.assertEqual(self.drain("dlq"), ["deposit"])
         self.crash()
-        self.assertIn("CODE_KEY_HELD", self.reasons(withdrawal))
+        self.assertIn("penstock key release", str(self.call("ExplainTask", taskId=withdrawal)["reasons"]))
         self.call("DeleteTask", taskId=deposit)
         self.assertEqual(self.take("c").id, withdrawal)
 

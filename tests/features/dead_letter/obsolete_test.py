@@ -54,6 +54,12 @@ class Obsolete(DeadLetterCase, CliCase):
         self.assertEqual(self.call("RedriveDeadTasks", queue="q")["superseded"], "2")
         self.assertEqual([self.state(flow), self.state(failed)], ["dead", "dead"])
 
+    def test_explain_advises_no_redrive_of_a_superseded_holder(self) -> None:
+        self.configure("q", deadKeyPolicy="DEAD_KEY_POLICY_BLOCK")
+        self.fail_task(key="k", uniqueKey=KEY, retryPolicy={"maxAttempts": 1})
+        newer = self.start(child(key="k", uniqueKey=KEY))
+        self.assertIn("penstock key release", str(self.call("ExplainTask", taskId=newer)["reasons"]))
+
     def test_only_its_id_redrives_an_expired_task(self) -> None:
         task = self.start(child(payload=encode("reminder"), startWithin="0.001s"))
         self.ends(task, "dead")

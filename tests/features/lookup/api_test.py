@@ -3,7 +3,7 @@
 
 from urllib.parse import urlencode
 
-from harness.messages import Json, child, encode, graph, lease_of, step
+from harness.messages import Json, child, decode, encode, graph, lease_of, step
 from harness.tiers import main
 from harness.waiting import until
 from lookup_case import BY_KEY, KEY, LookupCase
@@ -121,15 +121,23 @@ class Lookup(LookupCase):
         self.refused("failed_precondition", self.call, "CancelTask", requestId="r", **BY_KEY)
         self.assertEqual(self.call("CancelTask", requestId="s", **BY_KEY)["taskId"], second)
 
-    def test_the_holder_comes_before_its_successor(self) -> None:
+    def test_the_successor_comes_before_the_holder(self) -> None:
         run = self.handler(uniqueKey=KEY)
         successor = self.start(child("h", uniqueKey=KEY | {"conflict": "UNIQUE_CONFLICT_REPLACE"}))
         self.assert_matches([run.id, successor], uniqueKey="k")
         cancelled = self.call("CancelTask", **BY_KEY)
-        self.assertEqual(cancelled["taskId"], run.id)
-        self.assertIn(successor, cancelled["warning"])
-        run.obey_cancel()
-        self.assertEqual(self.find(), successor)
+        self.assertEqual(cancelled["taskId"], successor)
+        self.assertIn(run.id, cancelled["warning"])
+        self.assertEqual(self.find(), run.id)
+
+    def test_a_wait_by_key_gets_the_result_of_the_newest_payload(self) -> None:
+        run = self.handler(uniqueKey=KEY)
+        self.start(child("h", uniqueKey=KEY | {"conflict": "UNIQUE_CONFLICT_REPLACE"}))
+        with self.b.grpc_stream("WatchTask", BY_KEY) as watch:
+            next(watch)
+            run.complete("old")
+            self.take("h").complete("new")
+            self.assertEqual(decode(list(watch)[-1]["task"]["result"]), "new")
 
     def test_tasks_that_are_gone_do_not_hide_an_older_one(self) -> None:
         run = self.handler(uniqueKey=KEY | {"scope": "UNIQUE_SCOPE_WAITING"})

@@ -79,14 +79,14 @@
     - {answer: delete}
     - {do: get, queue: $queue, unique_key: k, ok: {state: available}}
 
-- rule: a cancellation by key warns of a successor
+- rule: a cancellation by key takes the successor, and warns of the running task
   given:
     - *enqueue
     - {do: work}
     - {event: run}
     - {do: enqueue, task: {unique_key: {key: k, conflict: replace}}}
   when:
-    - {do: cancel, queue: $queue, unique_key: k, ok: {cancelled: false}}
+    - {do: cancel, queue: $queue, unique_key: k, ok: {cancelled: true}}
   then:
     - logged: cancel-side-effect
 

@@ -162,10 +162,10 @@ class Store(MemorySteps):
         return task
 
     def _find(self, request: service_pb.GetTaskRequest | service_pb.WaitTaskRequest) -> pb.Task:
-        """The latest holder of a key is also its newest task, unless a successor is waiting for it."""
+        """The newest task with a key is its successor, or else its latest holder."""
         with self._lock:
             found = [
-                task
+                self._successors.get((queue, type_, group, key), task)
                 for (queue, type_, group, key), (task, _) in self._unique.items()
                 if (queue, key) == (request.queue, request.unique_key)
                 and request.type in ("", type_)
