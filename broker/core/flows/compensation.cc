@@ -126,7 +126,8 @@ absl::StatusOr<RetryPlan> PlanRetry(Env& env, const Flow& flow) {
 }
 
 // Recommends the first kept step that leads to the undoing one.
-std::string DescribeUndoing(const Flow& flow, const std::vector<bool>& kept, int undoing) {
+std::string DescribeUndoing(const Flow& flow, const RetryPlan& plan, int undoing) {
+  const std::vector<bool>& kept = plan.kept;
   const Graph& graph = *flow.definition->graph;
   const auto find = [&](const auto& matches) {
     const auto found = std::find_if(graph.order.begin(), graph.order.end(), matches);
@@ -144,7 +145,8 @@ std::string DescribeUndoing(const Flow& flow, const std::vector<bool>& kept, int
     message += fmt::format(", or `penstock task rerun {}` if step {} was also undone", flow.id.ToString(),
                            steps[other].name());
   }
-  if (const int failed = find([&](int number) { return !kept[number] && NeedsRetry(flow, steps[number]); });
+  if (const int failed =
+          find([&](int number) { return !kept[number] && !plan.restarts[number] && NeedsRetry(flow, steps[number]); });
       failed >= 0) {
     message += fmt::format("; if nothing was undone, use `{}`", FromOption(steps[failed]));
   }
@@ -168,7 +170,7 @@ Compensation FindUndoingStep(const Flow& flow, const RetryPlan& plan) {
     const v1::WorkflowStep& node = nodes.begin()[number];
     if (RunsOnSuccess(node) || flow.journal.steps(number).start_time() == 0 || !plan.restarts[number]) continue;
     if (node.when() == v1::WorkflowStep::WHEN_FAILURE || follows_kept[number]) {
-      return {flow.id, DescribeUndoing(flow, plan.kept, number)};
+      return {flow.id, DescribeUndoing(flow, plan, number)};
     }
   }
   return {};
@@ -227,13 +229,19 @@ absl::Status ToRefusal(const absl::StatusOr<Compensation>& found) {
 }
 
 // Whether a retry without a named step would be refused because of the workflow itself, or because of `step`.
+// FailedPrecondition if that retry would also restart `step`, such as the compensation, so that its name decides
+// nothing.
 absl::StatusOr<bool> NeedsNamedStep(Env& env, Flow* flow, const StepRecord& step) {
   const StepRecord* const named = std::exchange(flow->retry_from, nullptr);
   const absl::StatusOr<RetryPlan> plan = PlanRetry(env, *flow);
-  const bool undone = plan.ok() && !FindUndoingStep(*flow, *plan).workflow.empty();
+  const Compensation undone = plan.ok() ? FindUndoingStep(*flow, *plan) : Compensation();
   flow->retry_from = named;
   RETURN_IF_ERROR(plan.status());
-  if (undone) return true;
+  if (!undone.workflow.empty()) {
+    const auto& graph = flow->definition->graph;
+    if (graph && plan->restarts[graph->numbers.at(step.name())]) return ToRefusal(undone);
+    return true;
+  }
   ASSIGN_OR_RETURN(const FailedChildren children, FailedChildrenOf(env, *flow, step));
   ASSIGN_OR_RETURN(const Compensation found, SearchChildren(env, *flow, step, children));
   return !found.workflow.empty();

@@ -77,6 +77,17 @@ class Compensation(WorkflowCase, CliCase):
             self.assertRegex(error, f"step refund.*`penstock workflow retry {root} --from charge`.*`--from ship`")
         self.assertEqual((self.state(root), self.state(failed), self.count("available")), ("dead", "dead", 0))
 
+    def test_naming_the_compensation_or_a_later_step_is_refused(self) -> None:
+        root = self.start(graph(*WORK, step("refund", "ship", when="failure"), step("apologize", "refund")))
+        self.take("charge").complete()
+        self.take("ship").reject()
+        self.take("refund").complete()
+        self.take("apologize").complete()
+        self.failure(root)
+        for name in "refund", "apologize":
+            _, error = self.cli("workflow", "retry", root, "--from", name, code=6)
+            self.assertIn(f"penstock workflow retry {root} --from charge", error)
+
     def test_naming_a_step_does_not_resume_an_undone_ancestor(self) -> None:
         root = self.refund(graph(step("charge"), step("inner", "charge", task=graph(step("ship"))), REFUND_INNER))[0]
         _, error = self.cli("workflow", "retry", self.child_of(root, "inner"), "--from", "ship", code=6)
