@@ -22,7 +22,22 @@ bool HasHook(const Session& session, std::string_view type) {
                      [&](const HandledType& handled) { return handled.dead_hook && handled.type == type; });
 }
 
-records::AttemptRecord FindCause(CoreContext& context, const Lifecycle::StoredTask& task, DeadReason reason) {
+// A dead letter may have had further attempts in its dead-letter queue since.
+records::AttemptRecord ReadAttemptBefore(CoreContext& context, const Lifecycle::StoredTask& task, Time death) {
+  records::TaskRecord earlier = *task.record;
+  while (true) {
+    records::AttemptRecord last = ReadLastAttempt(context, task.id, earlier);
+    if (last.end_time() <= death) return last;
+    if (earlier.attempts().empty()) {
+      earlier.set_attempt_records(earlier.attempt_records() - 1);
+    } else {
+      earlier.mutable_attempts()->RemoveLast();
+    }
+  }
+}
+
+records::AttemptRecord FindCause(CoreContext& context, const Lifecycle::StoredTask& task, DeadReason reason,
+                                 Time time) {
   records::AttemptRecord cause;
   const auto set = [&](const char* type, const char* message) {
     cause.set_error_type(type);
@@ -35,7 +50,7 @@ records::AttemptRecord FindCause(CoreContext& context, const Lifecycle::StoredTa
   } else if (reason == DeadReason::kTimedOut) {
     set("timed out", "the task did not complete within its life_timeout");
   } else {
-    cause = ReadLastAttempt(context, task.id, *task.record);
+    cause = ReadAttemptBefore(context, task, time);
   }
   return cause;
 }
@@ -153,7 +168,7 @@ std::optional<DeadTask> Notifier::Read(const Death& death, const QueueState& que
   if (!is_current) return std::nullopt;
   // A copy, so that it does not keep its block in memory.
   const auto spec = std::make_shared<const std::string>(task->spec());
-  const records::AttemptRecord cause = FindCause(context_, *task, death.reason);
+  const records::AttemptRecord cause = FindCause(context_, *task, death.reason, death.time);
   const uint32_t uncounted = task->lane.queue == queue.id ? record.attempt_base() : 0;
   return DeadTask{
       .task = {.task = death.task,
