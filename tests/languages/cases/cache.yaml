@@ -110,7 +110,7 @@
     - {call: TaskService.ListTasks, with: {filter: {queue: $queue, states: [available]}}, until: {tasks: [{task_id: !as second}]}}
   then:
     - {do: fetch, task: *tolerant, timeout: 0.5, despite: DEADLINE_EXCEEDED, ok: *fallback}
-    - {do: cancel, task_id: $second}
+    - {call: TaskService.CancelTask, with: {task_id: $second, force: true}}
     - {answer: patient, fails: FAILED_PRECONDITION}
     - handlers: {outcome: done, result: new}
     - {do: queue.resume, queue: $queue}
