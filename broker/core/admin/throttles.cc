@@ -19,6 +19,21 @@ namespace {
 // For the names of groups and keys that nothing runs of; the others stay nameless.
 constexpr int kLanesSearched = 10'000;
 
+// Makes earlier starts count for the new period. A period of 0 forgets them.
+void ChangeWindows(CoreState& state, ThrottleId throttle, Span old_period, Span new_period) {
+  std::vector<MeterKey> keys;
+  const auto& all = state.meter_times();
+  for (auto it = all.lower_bound({throttle, 0}); it != all.end() && it->first.throttle == throttle; ++it) {
+    keys.push_back(it->first);
+  }
+  for (const MeterKey& key : keys) {
+    MeterTimes times = state.TimesOf(key);
+    if (new_period == 0) times.window.clear();
+    for (WindowEntry& entry : times.window) entry.end += new_period - old_period;
+    state.SetTimes(key, std::move(times));
+  }
+}
+
 }  // namespace
 
 absl::Status Throttles::Restore(const StoreReader& store) {
@@ -129,6 +144,11 @@ absl::Status Throttles::Update(const ThrottleChange& change, std::string_view at
   const bool new_rate = definition.rate != before.rate || definition.per != before.per || new_unit;
   if (new_rate) meters_.ledger().CancelRefunds(throttle->id, new_unit);
   if (new_unit) meters_.ForgetAverage(throttle->id);
+  if (new_rate) {
+    const bool counts_the_same = !new_unit && definition.per == before.per;
+    ChangeWindows(context_.state, throttle->id, MakeWindow(before.rate).period,
+                  counts_the_same ? MakeWindow(definition.rate).period : 0);
+  }
   if (!definition.circuit_breaker || definition.per != before.per) meters_.circuits().Remove(throttle->id);
   const auto scope = [](const ThrottleDefinition& of) {
     return std::tie(of.queues, of.types, of.groups, of.keys, of.per, of.unit);

@@ -542,10 +542,8 @@ void Meters::Recount(ThrottleId throttle, bool new_rate) {
     for (auto it = times.lower_bound(first); it != times.end() && it->first < past; ++it) keys.push_back(it->first);
     for (const MeterKey& key : keys) {
       MeterTimes kept;
-      if (rule != nullptr) {
-        kept.cooled_until = context_.state.TimesOf(key).cooled_until;
-        kept.average = context_.state.TimesOf(key).average;
-      }
+      if (rule != nullptr) kept = context_.state.TimesOf(key);
+      kept.full = 0;
       context_.state.SetTimes(key, kept);
     }
   }

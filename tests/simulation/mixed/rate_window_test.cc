@@ -69,6 +69,19 @@ TEST_F(WindowThrottleTest, ABacklogWaitsForTheWholePeriodAcrossARestart) {
   EXPECT_EQ(Delivered(), Tasks{tasks[2]});
 }
 
+TEST_F(WindowThrottleTest, EarlierStartsCountAgainstANewRate) {
+  Limit({2, kMinute});
+  const Time start = driver_.now().wall;
+  const Tasks tasks = {Enqueue(), Enqueue(), Enqueue(), Enqueue()};
+  const auto change = std::make_shared<ThrottleChange>();
+  change->rate = {3, kHour};
+  Do(ThrottleCommand{{}, ThrottleVerb::kUpdate, "limit", change});
+  AdvanceTo(start + kHour - 1);
+  EXPECT_EQ(Delivered(), (Tasks{tasks[0], tasks[1], tasks[2]}));
+  Advance(kSecond);
+  EXPECT_EQ(Delivered(), Tasks{tasks[3]});
+}
+
 TEST_F(WindowThrottleTest, ABurstEqualToTheRateIsATokenBucket) {
   Limit({2, kHour, 2});
   const Tasks tasks = {Enqueue(), Enqueue(), Enqueue()};
