@@ -20,7 +20,7 @@ func OfType(taskType string) LookupOption { return LookupOption{taskType: &taskT
 // InGroup selects only tasks of this group, or those without a group if it is empty.
 func InGroup(group string) LookupOption { return LookupOption{group: &group} }
 
-// GetUnique is Get for the task that holds a unique key, or else the newest retained task with it.
+// GetUnique is Get for the newest task with a unique key.
 func (c *Client) GetUnique(ctx context.Context, queue, uniqueKey string, options ...LookupOption) (*TaskInfo, error) {
 	taskType, group, err := checkLookup(queue, uniqueKey, options)
 	if err != nil {
@@ -60,7 +60,7 @@ func (c *Client) ExplainUnique(ctx context.Context, queue, uniqueKey string, opt
 }
 
 // CancelUnique is Cancel for the task that GetUnique returns. Callers cannot join a task that has a unique key, so it
-// needs no force.
+// needs no force. Cancelling a successor leaves the earlier task.
 func (c *Client) CancelUnique(ctx context.Context, queue, uniqueKey, reason string, options ...LookupOption) (bool, error) {
 	taskType, group, err := checkLookup(queue, uniqueKey, options)
 	if err != nil {

@@ -537,7 +537,8 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
 
   /**
    * Cancels a task: true if it is cancelled, false if it or its children still run and were asked to stop. A task that
-   * other callers have joined through the result cache is cancelled only with `force`.
+   * other callers have joined through the result cache is cancelled only with `force`. Cancelling a successor by its
+   * unique key leaves the earlier task.
    */
   async cancel(
     target: TaskTarget,

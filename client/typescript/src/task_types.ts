@@ -326,8 +326,8 @@ export interface Task {
 }
 
 /**
- * Selects the task that holds a unique key, or else the newest retained task with it. A call rejects with
- * `FAILED_PRECONDITION` if that leaves tasks of several types or groups.
+ * Selects the newest task with a unique key. A call rejects with `FAILED_PRECONDITION` if that leaves tasks of several
+ * types or groups.
  */
 export interface TaskKey {
   queue: string;

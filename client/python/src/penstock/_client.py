@@ -329,7 +329,7 @@ class Client:
         group: str | None = None,
         include_payload: bool = False,
     ) -> models.TaskInfo:
-        """Returns the task that holds a unique key, or else the newest retained task with it.
+        """Returns the newest task with a unique key.
 
         If tasks of several types or groups have the key, this raises `errors.FailedPrecondition` unless `task_type` and
         `group` select one. `group=""` selects the tasks without a group.
@@ -387,7 +387,7 @@ class Client:
         group: str | None = None,
         force: bool = False,
     ) -> bool:
-        """Like `cancel`, for the task that `get_by_key` returns."""
+        """Like `cancel`, for the task that `get_by_key` returns. Cancelling a successor leaves the earlier task."""
         return self._do(_lookup.cancel(_lookup.Key(queue, unique_key, task_type, group), reason, force))
 
     def delete_by_key(
