@@ -76,7 +76,7 @@ class Headers(CacheCase, CliCase):
         callers: list[Json] = [{"headers": ANN}, {"headers": BOB}, {"group": "ann"}, {"group": "bob"}, {}]
         tasks = [self.fill(**caller) for caller in callers]
         self.crash()
-        for caller, task in zip(callers, tasks):
+        for caller, task in zip(callers, tasks, strict=True):
             hit = self.look("hit", payloadText="other", **caller)
             cached = self.call("GetCachedResult", queue="q", key=hit["cache"]["key"], maxAge="3600s")["cached"]
             self.assertEqual((hit["taskId"], cached["taskId"]), (task, task))

@@ -31,9 +31,10 @@ class Retention(SharedSqsCase):
         for options in {}, {"key": "k"}, {"delay": "1s", "group": "g"}:
             failed = self.create()
             queue = name_of(self.create_with_redrive(failed, 5))
-            self.b.web("CreateThrottle", {"throttle": {"name": queue, "queues": [queue], "unit": "u", "maxRunning": 1}})
             for body, amount in ("large", 2), ("small", 1):
                 self.b.enqueue(queue, payload=b64(body), namedCosts={"u": amount}, **options)
+            # An existing throttle would reject the large task at the enqueue.
+            self.b.web("CreateThrottle", {"throttle": {"name": queue, "queues": [queue], "unit": "u", "maxRunning": 1}})
             self.advance(1)
             self.assertIn("deliveries", self.b.web("Lease", {"queues": [queue], "wait": "10s"}))
             self.assertEqual([message["Body"] for message in self.receive(failed)], ["large"])

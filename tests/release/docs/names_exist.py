@@ -35,6 +35,8 @@ def programs_of(root):
             programs.setdefault(name, set())
         for name in re.findall(r"penstock_sqs_check\((\S+)", text):
             programs.setdefault(f"sqs_{name}", set())
+        for name in re.findall(r"penstock_probe\((\S+)", text):
+            programs.setdefault(f"compat_{name}", set())
     return programs
 
 
