@@ -1,5 +1,8 @@
 #include "broker/core/erasure/request.h"
 
+#include <optional>
+#include <set>
+#include <string>
 #include <vector>
 
 #include "absl/algorithm/container.h"
@@ -13,6 +16,24 @@
 #include "fmt/format.h"
 
 namespace penstock::broker::erasure {
+namespace {
+
+// One tenant's key must not delete the tasks of another. Compares the newest tasks, which bounds the work.
+absl::Status CheckOneGroup(CoreContext& context, QueueId queue, const EraseCommand& command) {
+  int entries_left = 100'000;
+  std::set<std::string> groups;
+  RETURN_IF_ERROR(
+      lookup::VisitTasksWithKey(context, queue, command.unique_key, [&](TaskId, const std::optional<KeyScope>& scope) {
+        if (scope && command.scope.Matches(*scope)) groups.insert(scope->group);
+        return groups.size() < 2 && --entries_left > 0;
+      }));
+  if (groups.size() < 2) return absl::OkStatus();
+  return absl::FailedPreconditionError(fmt::format(
+      "the unique key is ambiguous in queue {}: several groups use it, such as \"{}\" and \"{}\"; name one (--group)",
+      command.queue, *groups.begin(), *groups.rbegin()));
+}
+
+}  // namespace
 
 bool Request::Advance() {
   const absl::Status status = Run();
@@ -84,6 +105,8 @@ absl::Status Request::Start() {
     if (!absl::c_all_of(context_.state.queues(), may_delete)) next_relation_ = context_.keys.First('L');
     return absl::OkStatus();
   }
+  if (command_.task.empty() && !command_.scope.group && !repeated_)
+    RETURN_IF_ERROR(CheckOneGroup(context_, queue_, command_));
   if (!command_.task.empty() && !command_.dry_run) {
     // DeleteRoot makes all checks for a single task without relations.
     ASSIGN_OR_RETURN(const std::optional<Relation> relation, NextRelation(context_, command_.task, ""));

@@ -51,6 +51,7 @@ class Scopes(LookupCase, CliCase):
         for method in "WatchTask", "StreamOutput":
             with self.b.grpc_stream(method, chosen) as stream:
                 self.assertIn(task, str(next(stream)))
+        self.assertIn("several groups", self.refused("failed_precondition", self.call, "DeleteTask", **BY_KEY))
         self.assertEqual(self.call("DeleteTask", group="acme", **BY_KEY)["deleted"], "2")
         self.assertEqual(self.get(self.find())["spec"]["group"], "initech")
 
