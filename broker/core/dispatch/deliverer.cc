@@ -455,7 +455,8 @@ void Deliverer::Lend(Lane* lane, Session* session, SessionMessage& message, cons
   lease.start_time = context_.now.wall;
   lease.available_time = loan.available_time;
   lease.SetTerms(extras);
-  lease.slot_size = static_cast<uint32_t>(loan.block->spec(loan.task.slot()).size());
+  const std::string_view slot_spec = loan.block->spec(loan.task.slot());
+  lease.slot_size = static_cast<uint32_t>(slot_spec.size());
   lease.has_unique_key = !extras.unique_key.empty();
   if (lease.has_unique_key && extras.unique_waiting) {
     lifecycle_.ReleaseKeyOfWaiting(queue.id, loan.task, extras);
@@ -495,11 +496,11 @@ void Deliverer::Lend(Lane* lane, Session* session, SessionMessage& message, cons
     delivery.keepalive = loan.stored->changed;
   } else if (context_.blocks.read_bytes() - read_before_batch_ > kPinnedBytesMax &&
              lease.slot_size < loan.block->memory_bytes() / 2) {
-    auto copy = std::make_shared<const std::string>(loan.block->spec(loan.task.slot()));
+    auto copy = std::make_shared<const std::string>(slot_spec);
     delivery.spec = *copy;
     delivery.keepalive = std::move(copy);
   } else {
-    delivery.spec = loan.block->spec(loan.task.slot());
+    delivery.spec = slot_spec;
     delivery.keepalive = loan.block;
   }
   context_.delivered_bytes += delivery.bytes();

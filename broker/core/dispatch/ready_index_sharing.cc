@@ -112,8 +112,7 @@ void ReadyIndex::ChargeShare(const Choice& choice, uint32_t tasks, Time now) {
   BringUpToDate(share, now);
   level.floor = std::max(level.floor, share->account.used);
   share->floor_seen = level.floor;
-  share->account.Charge(now, tasks, ExpectedRun(*share));
-  Publish(share);
+  share->account.Charge(now, tasks, ExpectedRun(*share));  // First updates its rank
   if (choice.lower_turn) {
     level.lower_turns.Charge(now, tasks, ExpectedRun(*share));
   } else {
