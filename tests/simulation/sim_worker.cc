@@ -175,6 +175,7 @@ void SimWorker::Tick() {
           default:
             input.stuck_changed = true;
             input.stuck_tasks = {task};
+            lists_stuck_ = true;
         }
         world_.Send(stream_, std::move(input));
       }
@@ -340,6 +341,8 @@ void SimWorker::Flush(bool even_empty) {
   if (!welcomed_) return;
   SessionInput input;
   input.stream = stream_;
+  // After the faults, every stuck handler returns.
+  if (good_ && even_empty) input.stuck_changed = std::exchange(lists_stuck_, false);
   if (!draining_) {
     const size_t used = held_.size() + outstanding_;
     if (used < concurrency_ + prefetch_) input.credit = static_cast<uint32_t>(concurrency_ + prefetch_ - used);

@@ -118,6 +118,7 @@ class SimWorker final : public SimStreamClient {
   Span heartbeat_every_ = 0;
   int start_manner_ = 0;  // 0: reports a start at once, 1: with the next frame, 2: with the outcome
   bool good_ = false;
+  bool lists_stuck_ = false;
   bool leaving_ = false;
   bool gone_ = false;
 
