@@ -282,7 +282,7 @@ class Client {
 
   // Lookup by unique key. Unimplemented: the broker is too old, or this client does not support it.
   //
-  // Returns the task that holds the key, or else the newest retained task with it. Use the id with any other call.
+  // Returns the newest retained task with the key. Use the id with any other call.
   // NotFound. FailedPrecondition: tasks of several types or groups have the key.
   virtual absl::StatusOr<TaskId> FindTaskByKey(const std::string& queue, const std::string& unique_key);
   // The same within a type or a group. With a timeout, the call outlasts an outage for that long.
@@ -291,7 +291,7 @@ class Client {
   absl::StatusOr<TaskInfo> GetTaskByKey(const std::string& queue, const std::string& unique_key,
                                         bool include_payload = false);
   absl::StatusOr<TaskExplanation> ExplainTaskByKey(const std::string& queue, const std::string& unique_key);
-  // Logs a warning if a successor with the key remains.
+  // Logs a warning if another unfinished task with the key remains.
   virtual absl::StatusOr<bool> CancelTaskByKey(const std::string& queue, const std::string& unique_key,
                                                const std::string& reason = "");
   // As WaitTask and Wait. The timeout includes the lookup.

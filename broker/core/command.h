@@ -219,7 +219,7 @@ struct GetTaskCommand {
   static bool read_only() { return true; }
 };
 
-// Selects the task that holds a unique key, or else the newest retained task with it. FailedPrecondition: the filter
+// Selects the successor or the holder of a unique key, or else its newest task. FailedPrecondition: the filter
 // leaves several types or groups.
 struct ResolveKeyCommand {
   Ticket ticket;

@@ -17,8 +17,7 @@ void AddLookupOptions(CLI::App& command, TaskSelector* out) {
 }  // namespace
 
 CLI::Option* AddUniqueKeyOption(CLI::App& command, std::string* out) {
-  return AddText(command, "--unique-key", out, "KEY",
-                 "Instead of an ID, use the task that holds this key, or else the newest one that had it")
+  return AddText(command, "--unique-key", out, "KEY", "Instead of an ID, use the newest task with this key")
       ->check(RejectEmpty)
       ->needs("--queue");
 }
