@@ -78,7 +78,7 @@ absl::Status Run(const std::string& broker, const std::string& out, const std::v
   std::cout << "workflow " << workflow.id << " is enqueued for " << pages.size() << " reports" << std::endl;
 
   std::vector<absl::StatusOr<ReportResult>> reports(pages.size(), absl::NotFoundError("its task does not exist"));
-  reports.back() = client->Wait<ReportResult>(workflow.id, kReportTimeout * pages.size());
+  reports.back() = kReport.Wait(*client, workflow.id, kReportTimeout * pages.size());
   const penstock::TaskFilter children{.queue = kReport.queue(), .parent = workflow.id};
   penstock::TaskPage listed;
   do {

@@ -2,7 +2,7 @@
 """Lookups of a unique key that tasks of several types and groups have."""
 
 from harness.cli import CliCase
-from harness.messages import Json, child, decode
+from harness.messages import Json, child, decode, graph, step
 from harness.tiers import main
 from lookup_case import BY_KEY, KEY, LookupCase
 
@@ -64,6 +64,15 @@ class Scopes(LookupCase, CliCase):
                 self.assertIn("not price", error)
         self.assertEqual(self.state(waiting), "available")
         self.assertEqual(decode(self.call("WaitTask", taskId=completed, type="h")["task"]["result"]), 12)
+
+    def test_only_a_graph_can_be_awaited_as_another_type(self) -> None:
+        flow = self.start(graph(step("price")))
+        self.take("price").complete(12)
+        self.assertEqual(decode(self.call("WaitTask", taskId=flow, type="price")["task"]["result"]), 12)
+        self.refused("failed_precondition", self.call, "DeleteTask", taskId=flow, type="price")
+        run = self.handler()
+        run.apply("count", run={"result": {}})
+        self.refused("failed_precondition", self.call, "WaitTask", taskId=run.complete(3), type="price")
 
     def test_the_cli(self) -> None:
         tasks = [self.enqueue("ship", ""), self.enqueue("invoice", "acme")]
