@@ -48,9 +48,8 @@ endforeach()
 
 configure_package_config_file(${CMAKE_CURRENT_LIST_DIR}/PenstockConfig.cmake.in
   ${PROJECT_BINARY_DIR}/generated/PenstockConfig.cmake INSTALL_DESTINATION ${PENSTOCK_CMAKE_DIR})
-# Before 1.0 a minor version may change what users compile against.
 write_basic_package_version_file(${PROJECT_BINARY_DIR}/generated/PenstockConfigVersion.cmake
-  COMPATIBILITY SameMinorVersion)
+  COMPATIBILITY SameMajorVersion)
 install(FILES ${PROJECT_BINARY_DIR}/generated/PenstockConfig.cmake
               ${PROJECT_BINARY_DIR}/generated/PenstockConfigVersion.cmake
               ${CMAKE_CURRENT_LIST_DIR}/PenstockLibraries.cmake

@@ -39,7 +39,7 @@ IN_VAIN = {
     "unknown": ("find_package(Penstock COMPONENTS brokr)", "There is no component brokr, only client, worker, health_server and test_broker."),
     "no_microhttpd": (NO_MICROHTTPD + "find_package(Penstock COMPONENTS health_server)",
                       "On Debian: apt install libmicrohttpd-dev"),
-    "newer": ("find_package(Penstock 0.2)", "version: 0.1"),
+    "newer": ("find_package(Penstock 0.3)", "version: 0.2"),
     "no_spdlog": ("set(CMAKE_DISABLE_FIND_PACKAGE_spdlog ON)\nfind_package(Penstock)", "On Debian: apt install libspdlog-dev"),
     "no_rocksdb": ("set(CMAKE_DISABLE_FIND_PACKAGE_RocksDB ON)\nset(CMAKE_DISABLE_FIND_PACKAGE_yaml-cpp ON)\n"
                    "find_package(Penstock COMPONENTS test_broker)", "On Debian: apt install librocksdb-dev libyaml-cpp-dev"),
