@@ -72,7 +72,7 @@ class Basics(StatusCase):
             files[name].write_text(files[follower].read_text())
         self.await_status(0)
 
-        self.restart(follower, "--limits.payload", "2KiB", "--web.address", "")
+        self.restart(follower, "--limits.payload", "2KiB", "--web.address", "", "--insecure-allow-unauthenticated")
         settings = ("limits.payload", "access.file", "backup.dir", "web.address")
         self.await_status(1, f"{follower}: 2 KiB", f"{follower}: not set", *(f"! {one} differs" for one in settings))
 

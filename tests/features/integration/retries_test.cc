@@ -287,7 +287,7 @@ TEST_F(RetriesTest, QueuesSayHowTheirTasksWaitAndForHowLongTheyKeepTheCancelled)
   EXPECT_EQ(ran.code, 0) << ran.err;
   EXPECT_THAT(ran.out, HasSubstr("backoff 10s x the attempt number up to 1h"));
   EXPECT_THAT(ran.out, HasSubstr("completed 1d, cancelled 1h, dead 30d"));
-  ran = Cli({"queue", "update", "mail", "--multiplier", "3"});
+  ran = Cli({"queue", "update", "mail", "--backoff", "linear", "--multiplier", "3"});
   EXPECT_EQ(ran.code, 2);
   EXPECT_THAT(ran.err, HasSubstr("queue.settings.retry_policy.multiplier"));
   ran = Cli({"queue", "update", "mail", "--backoff", "fixed"});

@@ -49,7 +49,8 @@ class JsonForms(InputCase):
             ("payload", "order-42", b64(base64.urlsafe_b64decode("order-42"))),
         ]:
             with self.subTest(given):
-                self.assertEqual(self.spec(self.b.enqueue(self.queue, **{field: given}))[field], stored)
+                task = self.b.enqueue(self.queue, contentType="application/octet-stream", **{field: given})
+                self.assertEqual(self.spec(task)[field], stored)
 
     def test_sizes_counts_and_lists_of_enums(self) -> None:
         settings = {"maxWaiting": "1,000", "maxWaitingBytes": "1.5 MiB", "overflowPolicy": "drop-oldest"}

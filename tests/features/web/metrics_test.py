@@ -107,9 +107,9 @@ class Schedules(Case):
         until(lambda: broker.web("GetSchedule", {"name": "rejected"})["schedule"].get("error"))
         metrics = scrape(broker)
         self.assertEqual(metrics.values("schedule_ticks_total", schedule="all"), [1, 2, 0, 0])
-        self.assertEqual(metrics.values("schedule_ticks_total", schedule="rejected"), [0, 0, 2, 1])
+        self.assertEqual(metrics.values("schedule_ticks_total", schedule="rejected"), [0, 0, 2, 0])
         self.assertEqual(metrics.values("schedule_failing"), [0, 0, 1])
-        self.assertEqual(metrics.values("schedule_late_seconds"), [0, 0, 0])
+        self.assertEqual([late > 0 for late in metrics.values("schedule_late_seconds")], [False, False, True])
 
     @slow
     def test_a_schedule_without_its_time_zone_becomes_late(self) -> None:

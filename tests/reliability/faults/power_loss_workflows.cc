@@ -169,7 +169,7 @@ class WorkflowWorkload final : public PowerLossWorkload {
   }
 
   void AdvanceClock() {
-    clock_.Advance(absl::Seconds(Below(10)));
+    clock_.Skip(absl::Seconds(Below(10)));
     engine_->LookAtClock();
   }
 

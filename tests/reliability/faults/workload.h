@@ -49,12 +49,19 @@ class ShiftedClock final : public Clock {
     Now now = SystemClock().Read();
     now.wall += absl::Microseconds(shift_.load());
     now.elapsed += absl::Microseconds(shift_.load());
+    now.skipped = absl::Microseconds(skipped_.load());
     return now;
   }
   void Advance(absl::Duration by) { shift_ += ToMicros(by); }
+  // Like Advance, but the broker does not take the time for an outage, which would extend pull leases.
+  void Skip(absl::Duration by) {
+    skipped_ += ToMicros(by);
+    Advance(by);
+  }
 
  private:
   std::atomic<int64_t> shift_ = 0;
+  std::atomic<int64_t> skipped_ = 0;
 };
 
 // Services, workers and operators at random, against an engine: enqueues of all sizes with delays, unique keys and

@@ -251,7 +251,8 @@ TEST_F(ClientTest, AWaitingTaskBecomesWhatAChangeSaysAndKeepsTheRest) {
   EXPECT_EQ(task.revision(), 1);
   task.mutable_spec()->clear_delay();
   EXPECT_EQ(task.spec().ShortDebugString(),
-            "queue: \"mail\" type: \"send\" payload: \"new\" headers { key: \"trace\" value: \"c\" } retry_policy { "
+            "queue: \"mail\" type: \"send\" payload: \"new\" headers { key: \"trace\" value: \"c\" } "
+            "headers { key: \"user\" value: \"b\" } retry_policy { "
             "max_attempts: 3 backoff: BACKOFF_FIXED } tags: \"x\" key: \"customer 7\" life_timeout { seconds: 7200 } "
             "start_within { seconds: 300 }");
 
