@@ -164,8 +164,8 @@ absl::StatusOr<TaskInfo> Client::WaitTaskOfType(TaskId id, const std::string& ty
 }
 
 absl::StatusOr<TaskInfo> internal::RequireType(absl::StatusOr<TaskInfo> task, const std::string& type) {
-  // Of a task without retention, only the outcome may be left.
-  if (!task.ok() || type.empty() || task->type.empty() || task->type == type) return task;
+  // Of a task without retention, only the outcome may be left. The broker checks workflows, since it knows the graphs.
+  if (!task.ok() || type.empty() || task->type.empty() || task->type == type || task->is_workflow) return task;
   return absl::FailedPreconditionError("task " + task->id.ToString() + " has the type " + task->type + ", not " + type +
                                        "; check the task ID");
 }
