@@ -23,7 +23,7 @@ class Cluster(LookupCase, TaskCluster):  # type: ignore[misc]  # both fixtures d
             for method in "GetTask", "WaitTask", "WatchTask":
                 self.assertEqual(self.call(method, queue=queue, uniqueKey="k")["task"]["taskId"], task)
             self.assertEqual(self.b.http("GET", f"/tasks/result?queue={queue}&uniqueKey=k").body.decode(), f'"{queue}"')
-            newer = self.start(child(queue=queue, uniqueKey=KEY))
+            newer = self.start(child("h", queue=queue, uniqueKey=KEY))
             for method in "ExplainTask", "CancelTask":
                 self.assertEqual(self.call(method, queue=queue, uniqueKey="k")["taskId"], newer)
         self.verify()
