@@ -152,7 +152,7 @@ class GuardedCall final : public Call {
   void End(const absl::Status& status) override {
     if (status.ok() && admission_.as_producer) {
       // The task may have been moved or replaced during the wait.
-      const std::string& queue = static_cast<const v1::WaitTaskResponse&>(response_).task().spec().queue();
+      const std::string& queue = QueueOfOutcome(static_cast<const v1::WaitTaskResponse&>(response_).task());
       return admission_.CheckProducer(queue.empty() ? admission_.queue() : queue,
                                       [this](const absl::Status& allowed) { Respond(allowed); });
     }

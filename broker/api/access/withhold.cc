@@ -69,6 +69,11 @@ void WithholdPayloadsUnless(absl::FunctionRef<bool(const std::string& queue)> al
 
 }  // namespace
 
+const std::string& QueueOfOutcome(const v1::Task& task) {
+  const bool failed_elsewhere = task.state() == v1::TASK_STATE_DEAD && !task.dead_letter_source().empty();
+  return failed_elsewhere ? task.dead_letter_source() : task.spec().queue();
+}
+
 absl::Status WithholdPayloads(const Pass* pass, std::string_view queue, Message* response) {
   if (Allows(pass, Right::kReadPayloads, kAllQueues)) return absl::OkStatus();
   if (const auto* stream = MessageAs<v1::StreamOutputResponse>(response)) {
@@ -76,6 +81,11 @@ absl::Status WithholdPayloads(const Pass* pass, std::string_view queue, Message*
     if (!stream->has_task() || !Allows(pass, Right::kReadPayloads, stream->task().spec().queue())) {
       return absl::OkStatus();
     }
+  }
+  if (const auto* wait = MessageAs<v1::WaitTaskResponse>(response)) {
+    // A dead letter is shown as it failed, without the attempts and the result in its dead-letter queue.
+    const std::string& source = QueueOfOutcome(wait->task());
+    if (source != wait->task().spec().queue() && Allows(pass, Right::kReadPayloads, source)) return absl::OkStatus();
   }
   const auto* field = response->GetDescriptor()->FindFieldByName("task");
   if (field != nullptr && field->message_type() == v1::Task::descriptor()) {

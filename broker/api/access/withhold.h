@@ -4,12 +4,17 @@
 // Takes out of answers what their callers may not see.
 
 #include <algorithm>
+#include <string>
 
 #include "broker/api/access/gate.h"
 #include "google/protobuf/message.h"
 #include "penstock/v1/admin_service.pb.h"
+#include "penstock/v1/task.pb.h"
 
 namespace penstock::broker {
+
+// The queue whose permissions apply to a task's outcome. For a dead letter, that is the queue in which it failed.
+const std::string& QueueOfOutcome(const v1::Task& task);
 
 // Payloads, headers, checkpoints, results and conditions on payloads, wherever in the answer they stand, of queues
 // without the right read-payloads. `queue`: where the task that was asked for was when the call was let in, if that was

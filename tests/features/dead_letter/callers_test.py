@@ -64,5 +64,23 @@ class Callers(DeadLetterCase, CliCase):
         self.assertEqual(self.take("c").id, withdrawal)
 
 
+class Permissions(DeadLetterCase):
+    def test_a_wait_needs_no_permission_for_the_dead_letter_queue(self) -> None:
+        rights = {"producer": ["submit"], "reader": ["read-payloads"], "other": ["submit"]}
+        access = [{"who": [name], "queues": ["q"], "rights": rights[name]} for name in rights]
+        self.on_disk(access=[*access, {"who": ["root"], "queues": ["*"], "rights": ["all"]}])
+        self.token = "root"
+        self.create_queues()
+        self.token = "producer"
+        task = self.start(child())
+        self.token = "root"
+        self.take("c").end(FAILED)
+        for who in "producer", "reader":
+            outcome = self.b.web("WaitTask", {"taskId": task}, who)["task"]
+            self.assertEqual((word(outcome["state"]), outcome["deadLetterSource"]), ("dead", "q"))
+            self.assertNotIn("withheld", outcome)
+        self.refused("permission_denied", self.b.web, "WaitTask", {"taskId": task}, "other")
+
+
 if __name__ == "__main__":
     main()
