@@ -9,8 +9,10 @@
 #include "broker/api/own_call.h"
 #include "broker/api/workflows/callback_urls.h"
 #include "broker/api/workflows/commands.h"
+#include "broker/api/workflows/enqueued_signals.h"
 #include "broker/api/workflows/lint.h"
 #include "broker/api/workflows/permissions.h"
+#include "common/status.h"
 
 namespace penstock::broker {
 namespace {
@@ -40,11 +42,19 @@ Method WorkflowRow(bool changes, Right right, auto scope) {
                                 });
 }
 
-void ValidateWorkflow(Api& api, const v1::ValidateWorkflowRequest& request, v1::ValidateWorkflowResponse*, Call& call) {
+absl::Status CheckWorkflowToEnqueue(const v1::TaskSpec& task, const ApiLimits& limits, Time now) {
   const FieldPath at("task");
-  if (!request.task().has_workflow()) return call.End(BadField(FieldPath(at, "workflow"), "is required"));
-  const absl::Status valid = ToTasks(at, request.task(), api.context.limits, api.context.WallNow()).status();
-  call.End(valid.ok() ? workflows::LintDefinition(at, request.task()) : valid);
+  if (!task.has_workflow()) return BadField(FieldPath(at, "workflow"), "is required");
+  v1::TaskSpec without_signal = task;
+  without_signal.clear_signal();
+  ASSIGN_OR_RETURN(Sized<EnqueueCommand> sized, ToTasks(at, without_signal, limits, now));
+  const v1::TaskSpec* const specs = &task;
+  RETURN_IF_ERROR(workflows::ExtractSignals(at, /*is_list=*/false, &specs, limits, &sized));
+  return workflows::LintDefinition(at, task);
+}
+
+void ValidateWorkflow(Api& api, const v1::ValidateWorkflowRequest& request, v1::ValidateWorkflowResponse*, Call& call) {
+  call.End(CheckWorkflowToEnqueue(request.task(), api.context.limits, api.context.WallNow()));
 }
 
 void SignalTask(Api& api, const v1::SignalTaskRequest& request, v1::SignalTaskResponse* response, Call& call) {
@@ -93,6 +103,7 @@ void ClaimValidateWorkflow(const v1::ValidateWorkflowRequest& request, Claim* cl
   claim->queues = {request.task().queue()};
   workflows::ClaimGraph(request.task(), claim);
   ClaimCache(request.task(), claim);
+  ClaimEnqueuedSignal(request.task(), claim);
   ClaimReplacement(request.task(), claim);
 }
 

@@ -188,6 +188,16 @@ class Rejections(SignalCase):
         ):
             self.assertIn("is not allowed in a schedule, a child or a follow-up task", problem)
 
+    def test_a_validation_checks_the_signal_as_an_enqueue_does(self) -> None:
+        rights = {"submitter": ["submit"], "sender": ["submit", "signal"]}
+        self.on_disk(access=[{"who": [name], "queues": ["q"], "rights": rights[name]} for name in rights])
+        waiting, deaf = (message(1, type="", **graph(step("wait", signal=name))) for name in ("message", "other"))
+        self.token = "sender"
+        self.call("ValidateWorkflow", task=waiting)
+        self.assertIn("task.signal.name", self.refused("invalid_argument", self.call, "ValidateWorkflow", task=deaf))
+        self.token = "submitter"
+        self.refused("permission_denied", self.call, "ValidateWorkflow", task=waiting)
+
     def test_a_signal_needs_its_permission(self) -> None:
         rights = {"submitter": ["submit"], "sender": ["submit", "signal"], "root": ["all"]}
         self.on_disk(access=[{"who": [name], "queues": ["q"], "rights": rights[name]} for name in rights])
