@@ -29,7 +29,7 @@ const std::vector<std::string_view>& Changeable() {
     for (int i = 0; i < spec.field_count(); ++i) {
       const std::string_view name = spec.field(i)->name();
       if (name != "type" && name != "unique_key" && name != "key" && name != "workflow" && name != "parent" &&
-          name != "cache")
+          name != "cache" && name != "signal")
         all->push_back(name);
     }
     return all;

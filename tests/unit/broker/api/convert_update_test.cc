@@ -107,7 +107,8 @@ TEST(ConvertUpdateTest, OneWayToExpireTakesThePlaceOfTheOther) {
 TEST(ConvertUpdateTest, WhatCannotBeChangedOrIsWrongIsNamed) {
   v1::UpdateTaskRequest request;
   EXPECT_EQ(FieldOf(Convert(request).status()), "spec");
-  for (const char* path : {"type", "key", "unique_key", "retry_policy.colour", "headers.", "tags.a", "nonsense"}) {
+  for (const char* path :
+       {"type", "key", "unique_key", "signal", "retry_policy.colour", "headers.", "tags.a", "nonsense"}) {
     request.mutable_update_mask()->Clear();
     request.mutable_update_mask()->add_paths("payload");
     request.mutable_update_mask()->add_paths(path);
