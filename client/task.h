@@ -80,7 +80,8 @@ struct EnqueueOptions {
 
   // Amounts by unit, such as {{"tokens", 12'000}}, for the throttles that count that unit.
   std::map<std::string, uint64_t> named_costs = {};
-  // Goes to the new task, or to the holder of unique_key. If that completes without reading it, this task is enqueued.
+  // Goes to the new task, or to the holder of unique_key. If that completes or dies without reading it, this task is
+  // enqueued.
   std::optional<TaskSignal> signal = {};
 };
 

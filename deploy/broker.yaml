@@ -229,8 +229,9 @@ retry:
   # Valid: 0 to 1.
   jitter: 1
 
-# Default timeout per attempt, enforced by the worker. Queues and tasks can override it. Lower it to
-# detect hung handlers sooner; raise it for long-running tasks.
+# Default timeout per attempt, enforced by the worker, or by the broker after a grace period. Queues
+# and tasks can override it. Lower it to detect hung handlers sooner; raise it for long-running
+# tasks.
 # Valid: 1ms to 30d.
 run_timeout: 30m
 

@@ -211,7 +211,9 @@ void DeclareTasks(BrokerOptions* o, OptionSet* set) {
                "1 spreads out the retries of tasks that failed together; 0 makes delays predictable."},
               &queues.retry_policy.jitter, 0, 1);
   set->Duration(
-      {"run_timeout", "Default timeout per attempt, enforced by the worker. Queues and tasks can override it.",
+      {"run_timeout",
+       "Default timeout per attempt, enforced by the worker, or by the broker after a grace period. Queues and "
+       "tasks can override it.",
        "Lower it to detect hung handlers sooner; raise it for long-running tasks."},
       &queues.run_timeout, absl::Milliseconds(1), Days(30));
 

@@ -134,8 +134,9 @@ func KeepInput(keep bool) TaskOption {
 	return option("keep_input", func(spec *pb.TaskSpec) { spec.KeepInput = &keep })
 }
 
-// WithSignal sends a signal to the new task, or to the task that holds its unique key. If the holder completes without
-// reading the signal, the broker enqueues this task and passes the signal on. The value is encoded like a payload.
+// WithSignal sends a signal to the new task, or to the task that holds its unique key. If the holder completes or dies
+// without reading the signal, the broker enqueues this task and passes the signal on. The value is encoded like a
+// payload.
 func WithSignal(name string, value any) TaskOption {
 	return checked("signal", func(spec *pb.TaskSpec) error {
 		payload, err := encode(value)

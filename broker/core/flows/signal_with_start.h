@@ -2,7 +2,7 @@
 #define PENSTOCK_BROKER_CORE_FLOWS_SIGNAL_WITH_START_H_
 
 // An enqueue that carries a signal. If it is a duplicate, the key's holder stores the task with the signal. When the
-// holder completes without reading the signal, that task is enqueued. So each enqueue starts at most one task.
+// holder completes or dies without reading the signal, that task is enqueued. So each enqueue starts at most one task.
 
 #include "broker/core/flows/env.h"
 

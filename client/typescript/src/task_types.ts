@@ -96,8 +96,8 @@ export interface TaskOptions<Cost = number> {
   /** Reuses the result of an equal task. `null` turns off the cache of a task definition. */
   cache?: CachePolicy | null | undefined;
   /**
-   * A signal for the new task, or for the holder of `uniqueKey`. If the holder completes without reading it, this task is
-   * enqueued.
+   * A signal for the new task, or for the holder of `uniqueKey`. If the holder completes or dies without reading it,
+   * this task is enqueued.
    */
   withSignal?: { name: string; value?: unknown } | undefined;
   /** A number is its weight in throttles without a unit. An object is short for `namedCosts`. */

@@ -87,7 +87,7 @@ class EnqueueOptions(CommonOptions, total=False):
     """Texts for the handler."""
     signal: str | tuple[str, Any] | None
     """A signal's name, or its name and value. It goes to the new task, or to the holder of `unique_key`. If the holder
-    completes without reading it, this task is enqueued."""
+    completes or dies without reading it, this task is enqueued."""
 
 
 # Where an option stands in a TaskSpec, if not in a field of its name.
