@@ -229,8 +229,13 @@ void Schedules::Answer(const ListSchedulesCommand& command) {
 
 // --- what workers declare ---
 
-void Schedules::ForEach(absl::FunctionRef<void(const ScheduleView&, uint64_t)> visit) const {
-  for (const auto& [name, schedule] : schedules_) visit(schedule->view, schedule->fingerprint);
+void Schedules::ForEach(absl::FunctionRef<void(const ScheduleView&)> visit) const {
+  for (const auto& [name, schedule] : schedules_) visit(schedule->view);
+}
+
+bool Schedules::HasUnfinishedTask(const ScheduleView& view) {
+  return !view.last_task.empty() && lifecycle_.Unfinished(view.last_task) &&
+         !lifecycle_.WasDeadLettered(view.last_task);
 }
 
 void Schedules::Declare(std::string_view name, SessionNumber worker) {
@@ -381,7 +386,7 @@ absl::StatusOr<TaskId> Schedules::MakeTask(Schedule* schedule, Time tick) {
   TaskId replaced;
   if (definition.overlap != Overlap::kAllow && !view.last_task.empty()) {
     enqueuer_.CloseBlock();  // the task may be in it
-    if (lifecycle_.Unfinished(view.last_task) && !lifecycle_.WasDeadLettered(view.last_task)) {
+    if (HasUnfinishedTask(view)) {
       if (definition.overlap == Overlap::kSkip) {
         return absl::AlreadyExistsError(
             fmt::format("task {} of schedule {} is not finished, and its overlap policy is skip",

@@ -42,8 +42,9 @@ class Schedules {
   void Answer(const ListSchedulesCommand& command);
 
   size_t size() const { return schedules_.size(); }
-  // Visits each schedule with its declarations::Fingerprint.
-  void ForEach(absl::FunctionRef<void(const ScheduleView&, uint64_t fingerprint)> visit) const;
+  void ForEach(absl::FunctionRef<void(const ScheduleView&)> visit) const;
+  // Whether its last task waits or runs.
+  bool HasUnfinishedTask(const ScheduleView& view);
   // Notes that a connected worker declares the schedule, which ends a suspension. REQUIRES: the schedule exists.
   void Declare(std::string_view name, SessionNumber worker);
   // REQUIRES: the schedule exists.

@@ -1,10 +1,9 @@
 #include "broker/core/declarations/declared_schedules.h"
 
 #include <algorithm>
+#include <string_view>
 #include <utility>
 
-#include "absl/container/flat_hash_map.h"
-#include "absl/functional/function_ref.h"
 #include "broker/storage/wire_fields.h"
 #include "penstock/v1/task.pb.h"
 
@@ -12,6 +11,8 @@ namespace penstock::broker::declarations {
 namespace {
 
 constexpr Span kCheckInterval = 10 * kSecond;
+// Longer than a restart of a worker takes.
+constexpr Span kAbandonedGrace = 5 * kMinute;
 
 bool AnyStep(const v1::TaskSpec& graph, std::string_view graph_queue,
              absl::FunctionRef<bool(std::string_view queue, std::string_view type)> matches) {
@@ -48,39 +49,47 @@ bool DeclaredSchedules::MayDeclare(const Pool& pool, const ScheduleView& schedul
          std::binary_search(queues.begin(), queues.end(), schedule.definition->task.queue);
 }
 
-bool DeclaredSchedules::HasHandlerAfter(SessionNumber worker, std::string_view queue, std::string_view type) const {
-  return std::any_of(pools_.begin(), pools_.end(), [&](const Pool& pool) {
-    const Code& code = pool.first;
-    return *pool.second.rbegin() > worker && std::binary_search(code.queues.begin(), code.queues.end(), queue) &&
-           std::binary_search(code.types.begin(), code.types.end(), type);
+bool DeclaredSchedules::AnyPool(const ScheduleView& schedule, PoolTest test) const {
+  const auto matches = [&](std::string_view queue, std::string_view type) {
+    return std::any_of(pools_.begin(), pools_.end(), [&](const Pool& pool) {
+      const Code& code = pool.first;
+      return MayDeclare(pool, schedule) && test(pool, std::binary_search(code.queues.begin(), code.queues.end(), queue),
+                                                std::binary_search(code.types.begin(), code.types.end(), type));
+    });
+  };
+  const ScheduledTask& task = schedule.definition->task;
+  if (FindBytesField(task.spec, v1::TaskSpec::kWorkflowFieldNumber).empty()) return matches(task.queue, task.type);
+  v1::TaskSpec graph;
+  return graph.ParseFromString(task.spec) && AnyStep(graph, task.queue, matches);
+}
+
+bool DeclaredSchedules::IsReplaced(const ScheduleView& schedule) const {
+  return AnyPool(schedule, [&](const Pool& pool, bool has_queue, bool has_type) {
+    return has_queue && has_type && *pool.second.rbegin() > schedule.declarer;
   });
 }
 
-bool DeclaredSchedules::HasNewerHandler(const ScheduleView& schedule) const {
-  const ScheduledTask& task = schedule.definition->task;
-  const auto is_handled = [&](std::string_view queue, std::string_view type) {
-    return (queue == task.queue || !context_.options.isolates_queues()) &&
-           HasHandlerAfter(schedule.declarer, queue, type);
-  };
-  if (FindBytesField(task.spec, v1::TaskSpec::kWorkflowFieldNumber).empty()) return is_handled(task.queue, task.type);
-  v1::TaskSpec graph;
-  return graph.ParseFromString(task.spec) && AnyStep(graph, task.queue, is_handled);
+bool DeclaredSchedules::IsAbandoned(const ScheduleView& schedule) const {
+  const bool piles_up = schedules_.HasUnfinishedTask(schedule);
+  return AnyPool(schedule, [&](const Pool& pool, bool has_queue, bool has_type) {
+    if (has_queue) return has_type || piles_up;
+    return has_type && piles_up && !pool.first.schedules.empty();
+  });
 }
 
-DeclaredSchedules::Declared DeclaredSchedules::CollectDeclared() {
+absl::flat_hash_set<const ScheduleView*> DeclaredSchedules::CollectDeclared() {
   absl::flat_hash_map<std::string_view, std::vector<const Pool*>> by_name;
   for (const Pool& pool : pools_) {
     for (const std::string& name : pool.first.schedules) by_name[name].push_back(&pool);
   }
-  Declared declared;
-  schedules_.ForEach([&](const ScheduleView& schedule, uint64_t fingerprint) {
+  absl::flat_hash_set<const ScheduleView*> declared;
+  schedules_.ForEach([&](const ScheduleView& schedule) {
     const std::string_view name = schedule.name;
     // A name that another team holds is stored as NAME@QUEUE.
     for (const Pool* pool : by_name[name.substr(0, name.find('@'))]) {
       if (!MayDeclare(*pool, schedule)) continue;
       schedules_.Declare(name, *pool->second.rbegin());
-      declared.schedules.insert(&schedule);
-      if (schedule.next != kNever) declared.fingerprints.insert(fingerprint);
+      declared.insert(&schedule);
     }
   });
   return declared;
@@ -96,16 +105,21 @@ void DeclaredSchedules::Check() {
     });
   }
   std::erase_if(pools_, [](const Pool& pool) { return pool.second.empty(); });
+  const auto abandoned_before = std::exchange(abandoned_since_, {});
   if (pools_.empty()) return;
 
-  const Declared declared = CollectDeclared();
-  bool awaits_workers = false;  // after a restart of the broker, a declarer may still reconnect
-  for (const auto& [number, session] : sessions_.all()) awaits_workers = awaits_workers || session->awaited;
-  schedules_.ForEach([&](const ScheduleView& schedule, uint64_t fingerprint) {
-    if (schedule.declarer.empty() || schedule.next == kNever || declared.schedules.contains(&schedule)) return;
-    if (declared.fingerprints.contains(fingerprint) || (!awaits_workers && HasNewerHandler(schedule))) {
-      schedules_.Suspend(schedule.name);
-    }
+  const auto declared = CollectDeclared();
+  for (const auto& [number, session] : sessions_.all()) {
+    if (session->awaited) return;  // after a restart of the broker, a declarer may still reconnect
+  }
+  schedules_.ForEach([&](const ScheduleView& schedule) {
+    if (schedule.declarer.empty() || schedule.next == kNever || declared.contains(&schedule)) return;
+    if (IsReplaced(schedule)) return schedules_.Suspend(schedule.name);
+    if (!IsAbandoned(schedule)) return;
+    const auto found = abandoned_before.find(schedule.name);
+    const Span since = found == abandoned_before.end() ? last_check_ : found->second;
+    if (last_check_ - since >= kAbandonedGrace) return schedules_.Suspend(schedule.name);
+    abandoned_since_[schedule.name] = since;
   });
 }
 

@@ -1,23 +1,22 @@
 #ifndef PENSTOCK_BROKER_CORE_DECLARATIONS_DECLARED_SCHEDULES_H_
 #define PENSTOCK_BROKER_CORE_DECLARATIONS_DECLARED_SCHEDULES_H_
 
-#include <cstdint>
 #include <map>
 #include <set>
 #include <string>
-#include <string_view>
 #include <vector>
 
+#include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
+#include "absl/functional/function_ref.h"
 #include "broker/core/admin/schedules.h"
 #include "broker/core/dispatch/sessions.h"
 
 namespace penstock::broker::declarations {
 
 // Suspends a schedule that outlives its declaration in the workers' code, and resumes it when it is declared again. Its
-// workers may just be down, so a schedule that no connected worker declares is suspended only with one of these signs:
-//  - A worker that is newer than its last declarer handles its task.
-//  - A worker declares a twin, which has another name but the same timing and task.
+// workers may just be down, so a schedule that no connected worker declares is suspended only if it is replaced, or has
+// been abandoned for five minutes.
 class DeclaredSchedules {
  public:
   DeclaredSchedules(CoreContext& context, Sessions& sessions, Schedules& schedules)
@@ -42,26 +41,27 @@ class DeclaredSchedules {
   };
   using Pools = std::map<Code, std::set<SessionNumber>>;
   using Pool = Pools::value_type;
-  // What the connected workers declare.
-  struct Declared {
-    absl::flat_hash_set<const ScheduleView*> schedules;
-    absl::flat_hash_set<uint64_t> fingerprints;  // of those that have a next tick
-  };
+  using PoolTest = absl::FunctionRef<bool(const Pool& pool, bool has_queue, bool has_type)>;
 
   void Check();
   // Also tells each schedule who declares it.
-  Declared CollectDeclared();
+  absl::flat_hash_set<const ScheduleView*> CollectDeclared();
   // With access control, a worker does not affect the schedules of other queues.
   bool MayDeclare(const Pool& pool, const ScheduleView& schedule) const;
-  // For a workflow graph, handling one of its steps suffices.
-  bool HasNewerHandler(const ScheduleView& schedule) const;
-  bool HasHandlerAfter(SessionNumber worker, std::string_view queue, std::string_view type) const;
+  // Tests each pool against the schedule's task, or against each step of its workflow graph.
+  bool AnyPool(const ScheduleView& schedule, PoolTest test) const;
+  // A worker that is newer than its last declarer handles its task.
+  bool IsReplaced(const ScheduleView& schedule) const;
+  // Any worker handles its task, as after a rollback. Or its last task is unfinished, and a worker seems to have
+  // dropped the handler or moved it to another queue. That task still starts workers that have scaled to zero.
+  bool IsAbandoned(const ScheduleView& schedule) const;
 
   CoreContext& context_;
   Sessions& sessions_;
   Schedules& schedules_;
   Pools pools_;
-  Span last_check_ = 0;  // elapsed time
+  absl::flat_hash_map<std::string, Span> abandoned_since_;  // by schedule; elapsed time
+  Span last_check_ = 0;                                     // elapsed time
   Span next_check_ = 0;
 };
 

@@ -9,6 +9,9 @@ from harness.broker import GrpcStream
 from harness.messages import child, graph, step
 from harness.tiers import main
 
+MINUTE = 60
+EACH_MINUTE = {"interval": f"{MINUTE}s"}
+
 
 class Worker:
     def __init__(self, case: AdminCase, *schedules: str, types: Iterable[str] = "c", **fields: Any) -> None:
@@ -31,13 +34,17 @@ class Schedules(AdminCase):
     def fired(self) -> int:
         return sum(int(one.get("firedTotal", 0)) for one in self.call("ListSchedules")["schedules"])
 
+    def pass_minutes(self, count: int) -> None:
+        for _ in range(count):
+            self.b.advance(MINUTE)
+
     def test_a_rename_in_a_rolling_deploy_fires_each_tick_once(self) -> None:
         self.with_clock()
         self.schedule("old")
         old = Worker(self, "old")
         self.b.advance(HOUR // 2)
         self.schedule("renamed")
-        Worker(self, "renamed", types="x")
+        Worker(self, "renamed")
         for tick in 1, 2:
             self.b.advance(HOUR)
             self.assertEqual((self.fired(), self.suspended()), (tick, []))
@@ -103,18 +110,74 @@ class Schedules(AdminCase):
         Worker(self)
         self.assertEqual(self.suspended(), [])
 
-    def test_unrelated_and_older_workers_suspend_nothing(self) -> None:
+    def test_unrelated_workers_suspend_nothing(self) -> None:
+        self.with_clock()
+        self.schedule("report", times=EACH_MINUTE)
+        Worker(self, "report").stop()
+        Worker(self, "theirs", queues=["other"], types="x")
+        Worker(self, queues=["other"])
+        Worker(self, declaredSchedules=None)
+        self.pass_minutes(8)
+        self.assertEqual((self.fired(), self.suspended()), (8, []))
+
+    def test_short_absences_of_the_declarer_lose_no_tick(self) -> None:
+        self.with_clock()
+        self.schedule("report", times=EACH_MINUTE)
+        Worker(self)
+        Worker(self, types="x")
+        for _ in range(2):
+            Worker(self, "report").stop()
+            self.pass_minutes(4)
+        self.assertEqual((self.fired(), self.suspended()), (8, []))
+
+    def test_time_without_workers_does_not_count(self) -> None:
+        self.with_clock()
+        self.schedule("report", times=EACH_MINUTE)
+        Worker(self, "report").stop()
+        for _ in range(2):
+            other = Worker(self, types="x")
+            self.pass_minutes(3)
+            other.stop()
+            self.pass_minutes(3)
+        self.assertEqual((self.fired(), self.suspended()), (12, []))
+
+    def test_a_canary_is_rolled_back(self) -> None:
+        self.with_clock()
+        self.schedule("old")
+        Worker(self, "old")
+        self.schedule("renamed", task=child(payloadJson=2))
+        Worker(self, "renamed").stop()
+        self.pass_minutes(6)
+        self.assertEqual(self.suspended(), ["renamed"])
+
+    def test_a_handler_is_removed_with_its_declaration(self) -> None:
+        self.with_clock()
+        self.schedule("report")
+        Worker(self, "report").stop()
+        Worker(self, types="x")
+        self.pass_minutes(6)
+        self.assertEqual(self.suspended(), [], "workers that have scaled to zero need a task to start")
+        self.b.advance(HOUR)
+        self.pass_minutes(6)
+        self.assertEqual((self.fired(), self.suspended()), (1, ["report"]))
+
+    def test_a_periodic_task_moves_to_another_queue(self) -> None:
+        self.with_clock()
+        self.schedule("old", times=EACH_MINUTE)
+        Worker(self, "old").stop()
+        self.schedule("moved", times=EACH_MINUTE, task=child(queue="other"))
+        Worker(self, "moved", queues=["other"])
+        self.pass_minutes(8)
+        self.assertEqual(self.suspended(), ["old"])
+
+    def test_other_payloads_and_headers_are_no_twins(self) -> None:
         self.with_clock()
         self.schedule("report")
         self.schedule("other-payload", task=child(payloadJson=1))
         self.schedule("other-tenant", task=child(headers={"tenant": "acme"}))
-        Worker(self)
-        Worker(self, "report").stop()
-        Worker(self, types="x")
-        Worker(self, queues=["other"])
-        Worker(self, declaredSchedules=None)
+        Worker(self, "report")
         self.b.advance(HOUR)
-        self.assertEqual((self.fired(), self.suspended()), (3, []))
+        self.assertEqual(self.fired(), 3)
 
     def test_an_operator_takes_over_a_suspended_schedule(self) -> None:
         self.with_clock()
