@@ -224,6 +224,21 @@ TEST_F(ClientTest, WaitEndsWhenTheTaskIsCancelled) {
   EXPECT_EQ(client->CancelTask(id).status().code(), absl::StatusCode::kFailedPrecondition);
 }
 
+TEST_F(ClientTest, OnlyForceCancelsATaskThatOtherCallersHaveJoined) {
+  auto client = Connect();
+  const EnqueueOptions cached{.cache = CacheOptions{.ttl = absl::Hours(1)}};
+  const TaskId id = client->Enqueue("mail", "send", "x", cached).value();
+  ASSERT_EQ(client->Enqueue("mail", "send", "x", cached).value(), id);
+
+  EXPECT_EQ(client->CancelTask(id).status().code(), absl::StatusCode::kFailedPrecondition);
+  EXPECT_EQ(client->GetTask(id).value().state, TaskState::kAvailable);
+
+  const absl::StatusOr<bool> cancelled = client->ForceCancelTask(id, "not needed");
+  ASSERT_TRUE(cancelled.ok()) << cancelled.status();
+  EXPECT_TRUE(*cancelled);
+  EXPECT_EQ(client->GetTask(id).value().state, TaskState::kCancelled);
+}
+
 TEST_F(ClientTest, AWaitingTaskBecomesWhatAChangeSaysAndKeepsTheRest) {
   auto client = Connect();
   const TaskId id = client
