@@ -43,7 +43,7 @@ absl::StatusOr<DeleteTaskResult> ById(GrpcCalls& calls, TaskId id, const DeleteT
   v1::DeleteTaskRequest request;
   request.set_task_id(id.ToString());
   ASSIGN_OR_RETURN(DeleteTaskResult result, Delete(calls, request, options));
-  result.deleted = 1;  // an older broker and a retry report 0
+  result.deleted = 1;  // a retry reports 0
   return result;
 }
 

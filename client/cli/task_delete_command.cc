@@ -81,7 +81,7 @@ absl::StatusOr<int> DeleteTasks(CommandContext& context, const TaskDeleteArgumen
     request.set_task_id(id);
     request.set_type(arguments.tasks.type);
     ASSIGN_OR_RETURN(v1::DeleteTaskResponse response, AwaitDeletion(context, request, arguments.dry_run));
-    response.set_deleted(1);  // an older broker reports 0
+    response.set_deleted(1);  // a retry reports 0
     partial |= LeavesTasks(response) && !arguments.dry_run;
     return PrintDeletion(context, response, arguments.dry_run, id, "task " + id);
   };

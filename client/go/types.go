@@ -221,7 +221,7 @@ type Enqueued struct {
 	Duplicate bool   // nothing was enqueued: ID has the same unique key or cache key
 	Replaced  bool   // and has become what this task was to be
 
-	// Cache is nil without the option Cache, or if the broker is too old to have a cache.
+	// Cache is nil without the option Cache.
 	Cache *CacheLookup
 	// Spooled reports that EnqueueOrSpool wrote the task to the local disk. The other fields are then empty.
 	Spooled bool `api:"-"`
