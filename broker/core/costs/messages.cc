@@ -14,10 +14,10 @@ std::string DescribeLimit(const ThrottleRule& rule) {
 
 std::string DescribeOversizedCost(const ThrottleRule& rule, const TaskCost& cost) {
   const std::string_view rate_limit = rule.window.period == 0 ? "burst" : "rate";
-  return fmt::format(
-      "its cost of {0} {1} can never fit throttle {2}, whose {3} is {4}; lower the cost, or raise the {3}",
-      rule.AmountOf(cost), rule.unit, rule.name, rule.max_running > 0 ? "concurrency limit" : rate_limit,
-      rule.capacity());
+  std::string amount = std::to_string(rule.AmountOf(cost));
+  if (!rule.unit.empty()) amount += " " + rule.unit;
+  return fmt::format("its cost of {0} can never fit throttle {1}, whose {2} is {3}; lower the cost, or raise the {2}",
+                     amount, rule.name, rule.bucket.interval > 0 ? rate_limit : "concurrency limit", rule.capacity());
 }
 
 void WarnOfUnusedClaim(CoreContext& context, const ThrottleRule& rule, const Parked& lane_class) {

@@ -3,14 +3,20 @@
 
 #include <optional>
 #include <string>
+#include <string_view>
 
 #include "broker/core/command.h"
 #include "broker/core/dispatch/throttle_rules.h"
 
 namespace penstock::broker::costs {
 
+struct OversizedCost {
+  std::string_view field;  // of TaskSpec
+  std::string problem;
+};
+
 // Says why a new task, or a step of its graph, can never fit a throttle.
-std::optional<std::string> FindOversizedCost(const ThrottleRules& rules, const NewTask& task);
+std::optional<OversizedCost> FindOversizedCost(const ThrottleRules& rules, const NewTask& task);
 
 }  // namespace penstock::broker::costs
 

@@ -40,10 +40,12 @@ void Meters::ForgetAverage(ThrottleId throttle) {
 const ThrottleRule* Meters::FindExceeded(const TaskPlace& place, const TaskCost& cost,
                                          const records::TaskRecord* record) {
   if (record != nullptr && record->has_steps()) return nullptr;
-  for (const auto& [rule, key] : UnitMetersOf(place)) {
-    if (rule->AmountOf(cost) > rule->capacity()) return rule;
-  }
-  return nullptr;
+  const ThrottleRule* exceeded = nullptr;
+  ForEachCounting(place, [&](const ThrottleRule& rule, const MeterKey&) {
+    if (rule.has_capacity() && rule.AmountOf(cost) > rule.capacity()) exceeded = &rule;
+    return exceeded == nullptr;
+  });
+  return exceeded;
 }
 
 void Meters::ChargeExcess(const ThrottleRule& rule, const MeterKey& key, uint64_t amount) {

@@ -183,7 +183,8 @@ TaskPlace Deliverer::PlaceOf(const Lane& lane, TypeId type) const {
 Deliverer::Admission Deliverer::Admit(const Lane& lane, TypeId type, const TaskCost& cost,
                                       const records::TaskRecord* record) {
   const TaskPlace place = PlaceOf(lane, type);
-  if (meters_.has_units() && meters_.FindExceeded(place, cost, record) != nullptr) return Admission::kReject;
+  if (meters_.rules().MayReject(cost.plain) && meters_.FindExceeded(place, cost, record) != nullptr)
+    return Admission::kReject;
   return meters_.Fits(place, cost) ? Admission::kStart : Admission::kWait;
 }
 
@@ -399,7 +400,7 @@ void Deliverer::TakeGraph(Lane* lane) {
   const Lifecycle::Deadline deadline = Lifecycle::DeadlineOf(extras, task->block->create_time(), task->record.get());
   if (deadline.time <= context_.now.wall) return lifecycle_.Expire(*task, false, deadline.reason);
   if (lifecycle_.ParkIfObstructed(*task)) return;
-  if (meters_.has_units() && RejectIfOversized(lane, *task)) return;
+  if (meters_.rules().MayReject(extras.cost) && RejectIfOversized(lane, *task)) return;
   if (extras.unique_waiting) lifecycle_.ReleaseKeyOfWaiting(lane->queue->id, task->id, extras);
   // A start counts in rate limits, but a blocked task occupies no concurrency.
   const TaskPlace place = PlaceOf(*lane, task->type);
@@ -420,7 +421,7 @@ bool Deliverer::DeliverStored(Lane* lane, Lifecycle::StoredTask&& stored, Time d
     return false;
   }
   if (record != nullptr && lifecycle_.ParkIfObstructed(stored)) return false;
-  if (meters_.has_units() && RejectIfOversized(lane, stored)) return false;
+  if (meters_.rules().MayReject(stored.extras().cost) && RejectIfOversized(lane, stored)) return false;
   Lend(lane, session, message, {stored.id, stored.type, stored.priority, due, stored.block, &stored});
   if (record != nullptr && record->has_output()) lifecycle_.streams().Delivered(context_.state.FindLease(stored.id));
   if (stored.record) context_.state.KeepRecord(stored.id, std::move(stored.record));

@@ -39,10 +39,15 @@ std::vector<ThrottleId> ThrottleRules::ids() const {
   return ids;
 }
 
+void ThrottleRules::Unindex(const ThrottleRule& rule) {
+  if (!rule.unit.empty()) --with_unit_;
+  by_capacity_.erase({rule.capacity(), rule.id});
+}
+
 void ThrottleRules::Set(ThrottleId id, const std::string& name, const ThrottleDefinition& definition) {
   std::unique_ptr<Rule>& rule = rules_[id];
   if (rule == nullptr) rule = std::make_unique<Rule>();
-  with_unit_.erase({rule->rule.capacity(), id});
+  Unindex(rule->rule);
   rule->queues = definition.queues;
   rule->types = definition.types;
   rule->rule.id = id;
@@ -55,13 +60,14 @@ void ThrottleRules::Set(ThrottleId id, const std::string& name, const ThrottleDe
   rule->rule.window = MakeWindow(definition.rate);
   rule->rule.unit = definition.unit;
   rule->rule.assumed_unit = fmt::format("{}#{}", definition.unit, id.value());  // no valid unit contains '#'
-  if (!definition.unit.empty()) with_unit_.insert({rule->rule.capacity(), id});
+  if (!definition.unit.empty()) ++with_unit_;
+  if (rule->rule.has_capacity()) by_capacity_.insert({rule->rule.capacity(), id});
   rule->rule.circuit_breaker = definition.circuit_breaker;
   matches_.clear();
 }
 
 void ThrottleRules::Remove(ThrottleId id) {
-  if (const ThrottleRule* rule = Find(id); rule != nullptr) with_unit_.erase({rule->capacity(), id});
+  if (const ThrottleRule* rule = Find(id); rule != nullptr) Unindex(*rule);
   rules_.erase(id);
   matches_.clear();
 }
@@ -82,15 +88,15 @@ absl::Span<const ThrottleRule* const> ThrottleRules::Of(QueueId queue, TypeId ty
 }
 
 const ThrottleRule* ThrottleRules::FindExceeded(std::string_view queue, std::string_view type, std::string_view group,
-                                                std::string_view key, std::string_view named_costs) const {
-  const uint64_t largest = LargestNamedCost(named_costs);
-  for (const auto& [capacity, id] : with_unit_) {
+                                                std::string_view key, const TaskCost& cost) const {
+  const uint64_t largest = std::max<uint64_t>(cost.plain, LargestNamedCost(cost.named));
+  for (const auto& [capacity, id] : by_capacity_) {
     if (capacity >= largest) break;
     const Rule& rule = *rules_.at(id);
     if (!Covers(rule.queues, queue) || !Covers(rule.types, type)) continue;
     const TaskPlace place{QueueId(), TypeId(), group.empty() ? 0 : NameHash(group), key.empty() ? 0 : NameHash(key)};
     MeterKey meter;
-    if (rule.rule.KeyOf(place, &meter) && rule.rule.AmountOf({.named = named_costs}) > capacity) return &rule.rule;
+    if (rule.rule.KeyOf(place, &meter) && rule.rule.AmountOf(cost) > capacity) return &rule.rule;
   }
   return nullptr;
 }

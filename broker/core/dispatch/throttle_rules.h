@@ -2,6 +2,7 @@
 #define PENSTOCK_BROKER_CORE_DISPATCH_THROTTLE_RULES_H_
 
 #include <algorithm>
+#include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -59,8 +60,10 @@ struct ThrottleRule {
     times->full = bucket.Take(times->full, now, amount);
     window.Take(now, amount, &times->window);
   }
-  // The highest amount that fits a throttle with a unit.
-  uint64_t capacity() const { return max_running > 0 ? max_running : bucket.burst; }
+  // Whether it rejects large tasks. A plain cost above a concurrency limit runs alone instead.
+  bool has_capacity() const { return !unit.empty() || bucket.interval > 0; }
+  // The highest amount that fits, if it has a capacity.
+  uint64_t capacity() const { return bucket.interval > 0 ? bucket.burst : max_running; }
   // Of a queue and type it may count some groups or keys and not others.
   bool of_parts() const { return !groups.empty() || !keys.empty(); }
   // It keeps back some of these, or each apart, not all of a queue and type alike.
@@ -100,7 +103,10 @@ class ThrottleRules {
   explicit ThrottleRules(CoreState& state) : state_(state) {}
 
   bool empty() const { return rules_.empty(); }
-  bool has_units() const { return !with_unit_.empty(); }
+  bool has_units() const { return with_unit_ > 0; }
+  bool has_capacities() const { return !by_capacity_.empty(); }
+  // False: a task with this plain cost fits every throttle.
+  bool MayReject(uint16_t plain_cost) const { return has_capacities() && (plain_cost > 1 || has_units()); }
   const ThrottleRule* Find(ThrottleId id) const;
   std::vector<ThrottleId> ids() const;
   void Set(ThrottleId id, const std::string& name, const ThrottleDefinition& definition);
@@ -110,7 +116,7 @@ class ThrottleRules {
   absl::Span<const ThrottleRule* const> Of(QueueId queue, TypeId type) const;
   // A throttle that a task with these names and costs can never fit, or null. Its queue and type need not exist.
   const ThrottleRule* FindExceeded(std::string_view queue, std::string_view type, std::string_view group,
-                                   std::string_view key, std::string_view named_costs) const;
+                                   std::string_view key, const TaskCost& cost) const;
 
  private:
   struct Rule {
@@ -118,8 +124,11 @@ class ThrottleRules {
     std::vector<std::string> queues;
     std::vector<std::string> types;
   };
+  void Unindex(const ThrottleRule& rule);
+
   CoreState& state_;
-  absl::btree_set<std::pair<uint64_t, ThrottleId>> with_unit_;  // by capacity
+  size_t with_unit_ = 0;
+  absl::btree_set<std::pair<uint64_t, ThrottleId>> by_capacity_;
   absl::btree_map<ThrottleId, std::unique_ptr<Rule>> rules_;
   mutable absl::flat_hash_map<std::pair<QueueId, TypeId>, std::vector<const ThrottleRule*>> matches_;
 };

@@ -10,6 +10,7 @@
 #include "broker/core/state/id_salts.h"
 #include "broker/core/state/queue_metadata.h"
 #include "broker/core/tenancy/reserved_headers.h"
+#include "broker/model/workflow.h"
 #include "common/name_hash.h"
 #include "common/status.h"
 #include "common/status_details.h"
@@ -84,9 +85,11 @@ absl::Status Enqueuer::CheckDelays(const std::vector<NewTask>& tasks, std::strin
 
 absl::Status Enqueuer::CheckCosts(const std::vector<NewTask>& tasks, std::string_view field) const {
   const ThrottleRules& rules = dispatcher_.meters().rules();
-  for (size_t i = 0; rules.has_units() && i < tasks.size(); ++i) {
-    if (const auto problem = costs::FindOversizedCost(rules, tasks[i])) {
-      return InvalidField(field.empty() ? "task.named_costs" : fmt::format("{}[{}].named_costs", field, i), *problem);
+  for (size_t i = 0; rules.has_capacities() && i < tasks.size(); ++i) {
+    if (!rules.MayReject(tasks[i].cost) && tasks[i].labels != flows::kGraphLabel) continue;
+    if (const auto oversized = costs::FindOversizedCost(rules, tasks[i])) {
+      const std::string at = field.empty() ? "task" : fmt::format("{}[{}]", field, i);
+      return InvalidField(fmt::format("{}.{}", at, oversized->field), oversized->problem);
     }
   }
   return absl::OkStatus();
@@ -140,7 +143,9 @@ absl::StatusOr<EnqueueReply> Enqueuer::Submit(const EnqueueCommand& command) {
     if (!record.ok() && !absl::IsNotFound(record.status())) return record.status();
   }
   absl::Status status = CheckDelays(command.tasks, command.single ? "" : "tasks");
-  if (dispatcher_.meters().has_units()) status.Update(CheckCosts(command.tasks, command.single ? "" : "tasks"));
+  if (dispatcher_.meters().rules().has_capacities()) {
+    status.Update(CheckCosts(command.tasks, command.single ? "" : "tasks"));
+  }
   if (command.queue_version) status.Update(CheckQueueVersion(context_.state, command));
   if (!command.signals.empty()) status.Update(signals_->CheckSignals(command));
   if (status.ok()) status = admission_.Admit(command.tasks, TaskId());
@@ -284,8 +289,8 @@ absl::StatusOr<UpdateReply> Enqueuer::Change(const UpdateTaskCommand& command) {
     return absl::AbortedError(
         fmt::format("the task is at revision {}, not {}: it was modified concurrently", revision, command.revision));
   }
-  if (const auto problem = costs::FindOversizedCost(dispatcher_.meters().rules(), task)) {
-    return InvalidField("spec.named_costs", *problem);
+  if (const auto oversized = costs::FindOversizedCost(dispatcher_.meters().rules(), task)) {
+    return InvalidField(fmt::format("spec.{}", oversized->field), oversized->problem);
   }
   Lifecycle::TaskChange change;
   change.task = &task;

@@ -90,14 +90,54 @@ TEST_F(WindowThrottleTest, ABurstEqualToTheRateIsATokenBucket) {
 }
 
 TEST_F(WindowThrottleTest, ADebtOutlastsThePeriod) {
-  Limit({10, kMinute});
+  Limit({10, kMinute}, "tokens");
   const Time start = driver_.now().wall;
-  const TaskId large = Enqueue("cost: 50");
-  const TaskId next = Enqueue("cost: 10");
+  const TaskId large = EnqueueTokens(10);
+  Report(large, 50);
+  const TaskId next = EnqueueTokens(10);
   AdvanceTo(start + 5 * kMinute - 1);
   EXPECT_EQ(Delivered(), Tasks{large});
   Advance(1);
   EXPECT_EQ(Delivered(), Tasks{next});
+}
+
+TEST_F(WindowThrottleTest, APlainCostAboveTheLimitFailsTheEnqueue) {
+  const auto expect_rejected = [&](const std::string& options, const std::string& text) {
+    const std::string status = Apply(MakeEnqueue(options)).replies.at(0).status.ToString();
+    for (const std::string& part : {std::string("INVALID_ARGUMENT"), std::string(".cost: "), text}) {
+      EXPECT_NE(status.find(part), std::string::npos) << status;
+    }
+  };
+  Limit({10, kMinute});
+  expect_rejected("cost: 11", "its cost of 11 can never fit throttle limit, whose rate is 10");
+  expect_rejected("workflow { name: 'w' steps { name: 'a' task { type: 't' cost: 11 } } }", "step a: its cost of 11");
+  const TaskId fits = Enqueue("cost: 10");
+  EXPECT_EQ(Delivered(), Tasks{fits});
+
+  const auto change = std::make_shared<ThrottleChange>();
+  change->rate = {10, kMinute, 5};
+  change->max_running = 2;
+  Do(ThrottleCommand{{}, ThrottleVerb::kUpdate, "limit", change});
+  expect_rejected("cost: 6", "whose burst is 5");
+  Enqueue("cost: 5");
+}
+
+TEST_F(WindowThrottleTest, AStoredPlainCostAboveTheLimitIsDeadAndDelaysNothing) {
+  const TaskId retried = Enqueue("cost: 500");
+  Send(Outcome(retried, OutcomeKind::kFailed));
+  const TaskId holder = Enqueue("key: 'k'");
+  const TaskId fresh = Enqueue("key: 'k' cost: 500");
+  const TaskId next = Enqueue("key: 'k' cost: 10");
+  Limit({10, kMinute});
+  Complete(holder);
+  EXPECT_EQ(Delivered(), (Tasks{retried, holder, next}));
+  Wait(70 * kSecond);
+  EXPECT_EQ(Delivered(), Tasks{});
+  for (const TaskId task : {retried, fresh}) {
+    const CensusTask dead = Get(task);
+    ASSERT_FALSE(dead.attempts.empty());
+    EXPECT_EQ(dead.attempts.back().error_type(), "cost exceeds limit");
+  }
 }
 
 TEST_F(WindowThrottleTest, ARefundLeavesTheEntryOfItsOwnStartAcrossARestart) {

@@ -195,7 +195,7 @@ class World {
       if (Draw(3) == 0) task.key = Keep(fmt::format("k{}", Draw(3)));
       if (Draw(4) == 0) task.group = Keep(fmt::format("g{}", Draw(2)));
       if (Draw(5) == 0) task.delay = Draw(20'000) * kMilli;
-      if (Draw(3) == 0) task.cost = static_cast<uint16_t>(1 + Draw(4));
+      if (Draw(3) == 0) task.cost = static_cast<uint16_t>(1 + Draw(2));
       task.spec = "spec";
       enqueue.tasks.push_back(task);
       made.push_back(std::move(info));
@@ -217,7 +217,8 @@ class World {
       if (Draw(2) == 0) change->queues = std::vector<std::string>{DrawnQueue()};
       if (Draw(3) != 0) change->max_running = 1 + Draw(5);
       if (!change->max_running || Draw(2) == 0) {
-        change->rate = ThrottleRate{static_cast<uint32_t>(1 + Draw(5)), 10 * kSecond, static_cast<uint32_t>(Draw(4))};
+        change->rate =
+            ThrottleRate{static_cast<uint32_t>(2 + Draw(4)), 10 * kSecond, static_cast<uint32_t>(2 * Draw(2))};
       }
       throttle.change = change;
     }
