@@ -8,7 +8,7 @@ penstock_library(penstock_client
           grpc_cursors.cc grpc_throttles.cc grpc_workflows.cc fork_guard.cc generic_call.cc task_streams.cc upsert.cc wait_calls.cc
           cache/calls.cc outbox/enqueue.cc pending_enqueues.cc spool/delivery.cc spool/files.cc spool/format.cc spool/handover.cc
           spool/installation.cc spool/spool.cc spool/writer.cc
-  COLD    fake_bulk.cc fake_client.cc fake_queues.cc fake_schedules.cc fake_throttles.cc reset_settings.cc
+  COLD    fake_bulk.cc fake_client.cc fake_queues.cc fake_schedules.cc fake_throttles.cc
           grpc_deletion.cc lookup/keys.cc
   DEPENDS penstock_task_spec penstock_grpc
   PRIVATE_DEPENDS penstock_api_json penstock_crypto)

@@ -59,6 +59,8 @@ absl::StatusOr<ScheduleInfo> FakeSchedules::Create(NewSchedule schedule) {
   if (const std::string problem = ProblemOfName(schedule.name); !problem.empty()) {
     return InvalidField("schedule.name", problem);
   }
+  if (schedule.catch_up == CatchUp()) schedule.catch_up = CatchUp::kOne;
+  if (schedule.overlap == Overlap()) schedule.overlap = Overlap::kAllow;
   ASSIGN_OR_RETURN(const v1::CreateScheduleRequest request, ToRequest(std::move(schedule)));
   ScheduleInfo info = ToScheduleInfo(request.schedule());
   ASSIGN_OR_RETURN(info.next_times, TicksOf("schedule.times", info.times, kNextTimes));

@@ -66,6 +66,8 @@ absl::StatusOr<ThrottleInfo> FakeThrottles::Create(NewThrottle throttle) {
   }
   if (throttle.rate && throttle.rate->tasks == 0) return InvalidField("throttle.rate.tasks", "must be at least 1");
   RETURN_IF_ERROR(Check(throttle, "throttle."));
+  if (throttle.per == ThrottlePer()) throttle.per = ThrottlePer::kAll;
+  throttle.reset.clear();
   ThrottleInfo info;
   static_cast<NewThrottle&>(info) = std::move(throttle);
   MutexLock lock(mu_);

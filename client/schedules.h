@@ -34,12 +34,13 @@ enum class Overlap { kAllow = 1, kSkip = 2, kCancelPrevious = 3 };
 struct NewSchedule {
   std::string name = {};
   ScheduleTimes times = {};
-  NewTask task = {};                 // what each tick enqueues: without delay, run_time, expire_time and timeout
-  absl::Duration start_within = {};  // a task not started this long after its tick was made dies; 0: it waits
-  CatchUp catch_up = CatchUp::kOne;
-  Overlap overlap = Overlap::kAllow;
-  std::string note = {};  // for people
-  bool paused = false;    // begins paused
+  NewTask task = {};                    // what each tick enqueues: without delay, run_time, expire_time and timeout
+  absl::Duration start_within = {};     // a task not started this long after its tick was made dies; 0: it waits
+  CatchUp catch_up = {};                // default: kOne
+  Overlap overlap = {};                 // default: kAllow
+  std::string note = {};                // for people
+  bool paused = false;                  // begins paused
+  std::vector<std::string> reset = {};  // omitted settings, such as "overlap", that Upsert returns to their defaults
 };
 
 // What is not set stays as it is.
@@ -94,7 +95,7 @@ class ScheduleClient {
   virtual absl::StatusOr<ScheduleInfo> Create(NewSchedule schedule) = 0;
   // NotFound.
   virtual absl::StatusOr<ScheduleInfo> Update(const std::string& name, ScheduleChange change) = 0;
-  // Creates the schedule, or replaces its whole definition. Idempotent, also when many processes call it at once.
+  // Creates the schedule, or changes the given settings. Idempotent, also when many processes call it at once.
   // Unchanged times keep their ticks. `paused` applies only when the schedule is created.
   absl::StatusOr<ScheduleInfo> Upsert(const NewSchedule& schedule);
   // NotFound.

@@ -39,7 +39,7 @@ struct NewThrottle {
   std::string name = {};
   std::vector<std::string> queues = {};  // whose tasks it counts; empty: all
   std::vector<std::string> types = {};
-  ThrottlePer per = ThrottlePer::kAll;
+  ThrottlePer per = {};                      // default: kAll
   std::optional<uint32_t> max_running = {};  // units at once, at least 1; without: as many as there are
   std::optional<ThrottleRate> rate = {};
   std::string note = {};  // for people
@@ -48,6 +48,8 @@ struct NewThrottle {
   std::vector<std::string> keys = {};
   std::optional<CircuitBreaker> circuit_breaker = {};
   std::string unit = {};  // counts this entry of EnqueueOptions::named_costs; empty: `cost`
+  // Omitted settings, such as "max_running", that Upsert returns to their defaults.
+  std::vector<std::string> reset = {};
 };
 
 // What is not set stays as it is.
@@ -104,7 +106,7 @@ class ThrottleClient {
   virtual absl::StatusOr<ThrottleInfo> Create(NewThrottle throttle) = 0;
   // At once, for what waits already. NotFound.
   virtual absl::StatusOr<ThrottleInfo> Update(const std::string& name, ThrottleChange change) = 0;
-  // Creates the throttle, or replaces its whole definition. Idempotent, also when many processes call it at once.
+  // Creates the throttle, or changes the given settings. Idempotent, also when many processes call it at once.
   // An unchanged rate keeps the level of its bucket.
   absl::StatusOr<ThrottleInfo> Upsert(const NewThrottle& throttle);
   // NotFound.

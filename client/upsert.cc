@@ -1,13 +1,17 @@
 // Upserts use only the interfaces' virtual methods, so they also work with fakes and users' subclasses.
 
+#include <optional>
+#include <set>
+#include <string>
 #include <tuple>
 #include <utility>
+#include <vector>
 
 #include "client/queues.h"
-#include "client/reset_settings.h"
 #include "client/schedules.h"
 #include "client/throttles.h"
 #include "common/status.h"
+#include "common/status_details.h"
 
 namespace penstock {
 namespace {
@@ -24,15 +28,31 @@ auto UpdateOrCreate(const Update& update, const Create& create) {
   }
 }
 
-// An upsert that replaces the whole definition. It also works for a caller who may not read the old one.
-template <class Resources, class Definition, class Update>
-auto ReplaceOrCreate(Resources& resources, const Definition& definition, const Update& update) {
-  auto before = resources.Get(definition.name);
-  if (absl::IsUnavailable(before.status()) || absl::IsDeadlineExceeded(before.status())) return before;
-  auto after = UpdateOrCreate(update, [&] { return resources.Create(definition); });
-  if (before.ok() && after.ok()) WarnAboutResets(*before, *after);
-  return after;
-}
+// Decides which settings an upsert changes.
+class UpsertedSettings {
+ public:
+  explicit UpsertedSettings(const std::vector<std::string>& reset) : reset_(reset.begin(), reset.end()) {}
+
+  // The given value, else the default if the setting is reset, else nothing.
+  template <class T>
+  std::optional<T> Value(const std::string& name, const T& given, const T& default_value = T()) {
+    const bool is_reset = reset_.erase(name) > 0;
+    if (given != T()) return given;
+    if (is_reset) return default_value;
+    return std::nullopt;
+  }
+
+  bool Removes(const std::string& name, bool is_given) { return reset_.erase(name) > 0 && !is_given; }
+
+  // Call this after all settings.
+  absl::Status CheckNames() const {
+    if (reset_.empty()) return absl::OkStatus();
+    return InvalidField("reset", *reset_.begin() + " is not a setting that can be reset");
+  }
+
+ private:
+  std::set<std::string> reset_;
+};
 
 // The broker rounds up to microseconds, and reports the default time zone by name.
 auto ComparableTimes(const ScheduleTimes& times) {
@@ -45,11 +65,13 @@ auto ComparableTimes(const ScheduleTimes& times) {
 }  // namespace
 
 absl::StatusOr<ScheduleInfo> ScheduleClient::Upsert(const NewSchedule& schedule) {
+  UpsertedSettings settings(schedule.reset);
   const ScheduleChange without_times = {.task = schedule.task,
-                                        .start_within = schedule.start_within,
-                                        .catch_up = schedule.catch_up,
-                                        .overlap = schedule.overlap,
-                                        .note = schedule.note};
+                                        .start_within = settings.Value("start_within", schedule.start_within),
+                                        .catch_up = settings.Value("catch_up", schedule.catch_up, CatchUp::kOne),
+                                        .overlap = settings.Value("overlap", schedule.overlap, Overlap::kAllow),
+                                        .note = settings.Value("note", schedule.note)};
+  RETURN_IF_ERROR(settings.CheckNames());
   const auto update = [&] {
     ScheduleChange change = without_times;
     change.times = schedule.times;
@@ -61,7 +83,7 @@ absl::StatusOr<ScheduleInfo> ScheduleClient::Upsert(const NewSchedule& schedule)
     if (ComparableTimes(stored->times) != ComparableTimes(schedule.times)) return updated;
     return Update(schedule.name, without_times);
   };
-  return ReplaceOrCreate(*this, schedule, update);
+  return UpdateOrCreate(update, [&] { return Create(schedule); });
 }
 
 absl::StatusOr<QueueInfo> QueueClient::Upsert(const std::string& name, const QueueSettings& settings) {
@@ -69,20 +91,23 @@ absl::StatusOr<QueueInfo> QueueClient::Upsert(const std::string& name, const Que
 }
 
 absl::StatusOr<ThrottleInfo> ThrottleClient::Upsert(const NewThrottle& throttle) {
-  const ThrottleChange change = {.queues = throttle.queues,
-                                 .types = throttle.types,
-                                 .per = throttle.per,
-                                 .max_running = throttle.max_running,
-                                 .no_max_running = !throttle.max_running.has_value(),
-                                 .rate = throttle.rate,
-                                 .no_rate = !throttle.rate.has_value(),
-                                 .note = throttle.note,
-                                 .groups = throttle.groups,
-                                 .keys = throttle.keys,
-                                 .circuit_breaker = throttle.circuit_breaker,
-                                 .no_circuit_breaker = !throttle.circuit_breaker.has_value(),
-                                 .unit = throttle.unit};
-  return ReplaceOrCreate(*this, throttle, [&] { return Update(throttle.name, change); });
+  UpsertedSettings settings(throttle.reset);
+  const ThrottleChange change = {
+      .queues = settings.Value("queues", throttle.queues),
+      .types = settings.Value("types", throttle.types),
+      .per = settings.Value("per", throttle.per, ThrottlePer::kAll),
+      .max_running = throttle.max_running,
+      .no_max_running = settings.Removes("max_running", throttle.max_running.has_value()),
+      .rate = throttle.rate,
+      .no_rate = settings.Removes("rate", throttle.rate.has_value()),
+      .note = settings.Value("note", throttle.note),
+      .groups = settings.Value("groups", throttle.groups),
+      .keys = settings.Value("keys", throttle.keys),
+      .circuit_breaker = throttle.circuit_breaker,
+      .no_circuit_breaker = settings.Removes("circuit_breaker", throttle.circuit_breaker.has_value()),
+      .unit = settings.Value("unit", throttle.unit)};
+  RETURN_IF_ERROR(settings.CheckNames());
+  return UpdateOrCreate([&] { return Update(throttle.name, change); }, [&] { return Create(throttle); });
 }
 
 }  // namespace penstock

@@ -32,7 +32,7 @@ func TestBreakerOpensForAWrappedErrorType(t *testing.T) {
 	if meter := get().Meters[0]; meter.Scope != "acme" || meter.Circuit != "open" {
 		t.Errorf("got %+v", meter)
 	}
-	must(client.Throttles().Upsert(ctx, penstock.Throttle{Name: "crm", Per: penstock.PerGroup, MaxRunning: 1}))(t)
+	must(client.Throttles().Upsert(ctx, penstock.Throttle{Name: "crm", MaxRunning: 1, Reset: []string{"circuit_breaker"}}))(t)
 	if got := get(); got.CircuitBreaker != nil || got.OpenCircuits != 0 {
 		t.Errorf("the upsert kept the circuit breaker: %+v", got)
 	}

@@ -47,6 +47,8 @@ type NewSchedule struct {
 	Overlap     Overlap
 	Note        string // for people
 	Paused      bool   // begins paused
+	// Reset names omitted settings, such as "overlap", that Upsert returns to their defaults.
+	Reset []string `api:"-"`
 }
 
 // A ScheduleChange changes a schedule. What is not set stays as it is.

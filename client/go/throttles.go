@@ -54,6 +54,8 @@ type Throttle struct {
 	CircuitBreaker *CircuitBreaker
 	// Unit makes the limits count this entry of each task's NamedCosts instead of its Cost.
 	Unit string
+	// Reset names omitted settings, such as "max_running", that Upsert returns to their defaults.
+	Reset []string `api:"-"`
 
 	// From here on the broker's; what a new one says of them does not count.
 

@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"time"
-
-	"penstock.internal/penstock/internal/shape"
 )
 
 // upsert alternates between update and create until one applies, within the client's timeout.
@@ -24,42 +22,95 @@ func upsert[T any](ctx context.Context, client *Client, update, create func(cont
 	}
 }
 
-// Upsert creates a throttle or replaces its whole definition. An unchanged rate keeps its buckets. Many processes may
-// call it at once.
+// Upsert creates a throttle, or changes the settings that are not zero and those in Reset. An unchanged rate keeps its
+// buckets. Many processes may call it at once.
 func (t Throttles) Upsert(ctx context.Context, throttle Throttle) (*Throttle, error) {
-	orAll := func(names []string) []string { return append([]string{}, names...) }
-	change := ThrottleChange{
-		Queues: orAll(throttle.Queues), Types: orAll(throttle.Types), Groups: orAll(throttle.Groups), Keys: orAll(throttle.Keys),
-		Per: cmp.Or(throttle.Per, PerAll), MaxRunning: &throttle.MaxRunning, Rate: cmp.Or(throttle.Rate, &ThrottleRate{}), Note: &throttle.Note,
-		CircuitBreaker: throttle.CircuitBreaker, NoCircuitBreaker: throttle.CircuitBreaker == nil, Unit: &throttle.Unit,
+	change, err := throttle.change()
+	if err != nil {
+		return nil, err
 	}
 	return upsert(ctx, t.client,
-		func(ctx context.Context) (*Throttle, error) {
-			before, err := t.Get(ctx, throttle.Name)
-			if err != nil && !errors.Is(err, ErrDenied) {
-				return nil, err
-			}
-			after, err := t.Update(ctx, throttle.Name, change)
-			if before != nil && err == nil {
-				t.client.warnAboutResets("throttle", throttle.Name, throttle, before.settings(), *after)
-			}
-			return after, err
-		},
+		func(ctx context.Context) (*Throttle, error) { return t.Update(ctx, throttle.Name, change) },
 		func(ctx context.Context) (*Throttle, error) { return t.Create(ctx, throttle) })
 }
 
-// Upsert creates a schedule or replaces its whole definition. Unchanged times keep their ticks, and Paused applies only
-// to a new schedule. Many processes may call it at once.
+func (t Throttle) change() (ThrottleChange, error) {
+	c := ThrottleChange{
+		Queues: t.Queues, Types: t.Types, Groups: t.Groups, Keys: t.Keys, Per: t.Per, MaxRunning: unlessZero(t.MaxRunning),
+		Rate: t.Rate, Note: unlessZero(t.Note), CircuitBreaker: t.CircuitBreaker, Unit: unlessZero(t.Unit),
+	}
+	orAll := func(names []string) []string { return append([]string{}, names...) }
+	for _, setting := range t.Reset {
+		switch setting {
+		case "queues":
+			c.Queues = orAll(t.Queues)
+		case "types":
+			c.Types = orAll(t.Types)
+		case "groups":
+			c.Groups = orAll(t.Groups)
+		case "keys":
+			c.Keys = orAll(t.Keys)
+		case "per":
+			c.Per = cmp.Or(t.Per, PerAll)
+		case "max_running":
+			c.MaxRunning = &t.MaxRunning
+		case "rate":
+			c.Rate = cmp.Or(t.Rate, &ThrottleRate{})
+		case "note":
+			c.Note = &t.Note
+		case "circuit_breaker":
+			c.NoCircuitBreaker = t.CircuitBreaker == nil
+		case "unit":
+			c.Unit = &t.Unit
+		default:
+			return c, invalid("reset", "%q is not a setting of a throttle", setting)
+		}
+	}
+	return c, nil
+}
+
+func (s NewSchedule) change() (ScheduleChange, error) {
+	message, err := s.write()
+	if err != nil {
+		return ScheduleChange{}, err
+	}
+	startWithin := message.StartWithin.AsDuration()
+	c := ScheduleChange{
+		Times: &s.Times, Task: &s.Task, StartWithin: unlessZero(startWithin), CatchUp: s.CatchUp, Overlap: s.Overlap, Note: unlessZero(s.Note),
+	}
+	for _, setting := range s.Reset {
+		switch setting {
+		case "start_within":
+			c.StartWithin = &startWithin
+		case "catch_up":
+			c.CatchUp = cmp.Or(s.CatchUp, CatchUpOne)
+		case "overlap":
+			c.Overlap = cmp.Or(s.Overlap, OverlapAllow)
+		case "note":
+			c.Note = &s.Note
+		default:
+			return c, invalid("reset", "cannot reset %q; use start_within, catch_up, overlap or note", setting)
+		}
+	}
+	return c, nil
+}
+
+func unlessZero[T comparable](value T) *T {
+	var zero T
+	if value == zero {
+		return nil
+	}
+	return &value
+}
+
+// Upsert creates a schedule, or changes the settings that are not zero and those in Reset. Unchanged times keep their
+// ticks, and Paused applies only to a new schedule. Many processes may call it at once.
 func (s Schedules) Upsert(ctx context.Context, schedule NewSchedule) (*Schedule, error) {
-	message, err := schedule.write()
+	change, err := schedule.change()
 	if err != nil {
 		return nil, err
 	}
 	update := func(ctx context.Context) (*Schedule, error) {
-		change := ScheduleChange{
-			Times: &schedule.Times, Task: &schedule.Task, StartWithin: Ptr(message.StartWithin.AsDuration()),
-			CatchUp: cmp.Or(schedule.CatchUp, CatchUpOne), Overlap: cmp.Or(schedule.Overlap, OverlapAllow), Note: &schedule.Note,
-		}
 		updated, err := s.Update(ctx, schedule.Name, change)
 		if !errors.Is(err, ErrInvalid) || schedule.Times.EndTime.IsZero() {
 			return updated, err
@@ -72,23 +123,11 @@ func (s Schedules) Upsert(ctx context.Context, schedule NewSchedule) (*Schedule,
 		if stored.Times.normalized() != schedule.Times.normalized() {
 			return nil, err
 		}
-		change.Times = nil
-		return s.Update(ctx, schedule.Name, change)
+		withoutTimes := change
+		withoutTimes.Times = nil
+		return s.Update(ctx, schedule.Name, withoutTimes)
 	}
-	checkedUpdate := func(ctx context.Context) (*Schedule, error) {
-		before, err := s.Get(ctx, schedule.Name)
-		if err != nil && !errors.Is(err, ErrDenied) {
-			return nil, err
-		}
-		after, err := update(ctx)
-		if before != nil && err == nil {
-			var given Schedule
-			shape.Read(message, &given)
-			s.client.warnAboutResets("schedule", schedule.Name, given, before.settings(), *after)
-		}
-		return after, err
-	}
-	return upsert(ctx, s.client, checkedUpdate, func(ctx context.Context) (*Schedule, error) { return s.Create(ctx, schedule) })
+	return upsert(ctx, s.client, update, func(ctx context.Context) (*Schedule, error) { return s.Create(ctx, schedule) })
 }
 
 // normalized returns the times with the broker's defaults and precision.

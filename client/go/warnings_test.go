@@ -106,27 +106,6 @@ func TestAFixedCacheKeyCausesAWarningOnlyIfInputsShareIt(t *testing.T) {
 	book.expectWarnings(t, "fixed-cache-key")
 }
 
-func TestAnUpsertWarnsOnlyAboutSettingsThatItOmits(t *testing.T) {
-	book, ctx := &logBook{}, t.Context()
-	client := newSpoolClient(t, penstocktest.Start(t), penstock.ClientOptions{Logger: book.logger()})
-	throttle := penstock.Throttle{Name: "t", MaxRunning: 1, Per: penstock.PerGroup, Rate: &penstock.ThrottleRate{Tasks: 1, Period: time.Second}}
-	schedule := penstock.NewSchedule{Name: "s", Task: Pack.With("", penstock.Priority(9)), Times: penstock.ScheduleTimes{Interval: time.Hour}, Overlap: penstock.OverlapSkip}
-	upsert := func(codes string) {
-		t.Helper()
-		must(client.Throttles().Upsert(ctx, throttle))(t)
-		must(client.Schedules().Upsert(ctx, schedule))(t)
-		book.expectWarnings(t, codes)
-	}
-	upsert("")
-	throttle.Per, throttle.Rate.Tasks, schedule.Times = penstock.PerAll, 2, penstock.ScheduleTimes{Cron: "@daily"}
-	upsert("")
-	throttle.MaxRunning, schedule.Overlap, schedule.Task = 0, "", Pack.With("")
-	upsert("upsert-resets-setting upsert-resets-setting")
-	if !book.has("omits: MaxRunning;") || !book.has("omits: Task.Priority, Overlap;") {
-		t.Error(book.text.String())
-	}
-}
-
 func TestHeadersOfMiddlewareReachGraphStepsOrCauseAWarning(t *testing.T) {
 	broker, book, ctx := penstocktest.Start(t), &logBook{}, t.Context()
 	client := newSpoolClient(t, broker, penstock.ClientOptions{Logger: book.logger()})

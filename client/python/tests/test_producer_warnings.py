@@ -1,4 +1,4 @@
-"""Caches, upserts, outboxes, spools and unique keys lose or mix up nothing silently."""
+"""Caches, outboxes, spools and unique keys lose or mix up nothing silently."""
 
 from __future__ import annotations
 
@@ -30,21 +30,6 @@ def test_a_fixed_cache_key_is_reported_if_the_task_has_parameters(caplog: Log) -
     assert not warnings_in(caplog)
     Handlers("q").task("profile", cache={"ttl": 1, "key": "k"})(lambda user: user)
     assert warnings_in(caplog) == ["fixed-cache-key"]
-
-
-def test_an_upsert_reports_only_the_omitted_settings_that_it_resets(penstock_broker: TestBroker, caplog: Log) -> None:
-    throttles, schedules, task = default_client().throttles, default_client().schedules, NewTask("q", "t")
-    throttles.upsert("limit", queues=["q"], max_running=1, rate={"tasks": 5, "period": 1})
-    throttles.upsert("limit", queues=["q"], max_running=None, rate={"tasks": 9, "period": 1})
-    schedules.upsert("tick", task, cron="@daily")
-    schedules.upsert("tick", task, interval=3600)
-    assert not warnings_in(caplog)
-    throttles.update("limit", max_running=2, rate={"tasks": 9, "period": 1, "burst": 3})
-    throttles.upsert("limit", queues=["q"], rate={"tasks": 9, "period": 1})
-    schedules.upsert("tick", NewTask("q", "t", priority=0, max_attempts=1), interval=3600, overlap="skip")
-    schedules.upsert("tick", task, interval=3600)
-    assert "throttle limit has reset max_running, rate.burst;" in caplog.text
-    assert "schedule tick has reset max_attempts, overlap, priority;" in caplog.text
 
 
 def test_an_outbox_row_outside_a_transaction_is_reported(caplog: Log) -> None:

@@ -23,7 +23,6 @@ import { Pages, type PageOptions } from './pages';
 import type { Links } from './links';
 import { queueChange } from './masks';
 import { checkScheduledTask } from './propagation/losses';
-import { checkScheduleResets, checkThrottleResets, ifReadable } from './resets';
 import { elapsed } from './rpc/pause';
 import * as shapes from './shapes';
 import { toMillis, type Span } from './span';
@@ -31,7 +30,6 @@ import { specOf } from './task_spec';
 import type { AnyCost, CallSettings } from './task_types';
 import { hasCode, sameTimes, upsert } from './upsert';
 import type { Method } from './wire';
-import type { Logger } from './worker/logger';
 
 /** Pages of anything that the API lists. */
 function pagesOf<Response extends { nextPageToken: string }, Item>(
@@ -214,33 +212,15 @@ export class Schedules {
   }
 
   /**
-   * Creates the schedule or replaces its definition; omitted settings return to their defaults. Unchanged times keep
-   * their ticks. `paused` applies only to a new schedule.
+   * Like `update`, but creates a missing schedule. Unchanged times keep their ticks. `paused` applies only to a new
+   * schedule.
    */
   async upsert(name: string, schedule: NewSchedule<AnyCost>, options?: CallSettings): Promise<Schedule> {
-    return this.declare(name, schedule, options);
-  }
-
-  /** @internal */
-  async declare(
-    name: string,
-    schedule: NewSchedule<AnyCost>,
-    options?: CallSettings,
-    periodic?: { logger: Logger },
-  ): Promise<Schedule> {
     checkResource(schedule, shapes.newSchedule, scheduleStatus);
     for (const field of ['times', 'task'] as const) if (!schedule[field]) throw invalidField(field, 'is required');
-    const {
-      times,
-      task,
-      startWithin = task.startWithin ?? 0,
-      catchUp = 'one',
-      overlap = 'allow',
-      // A periodic declaration has no note, so a stored one is an operator's.
-      note = periodic ? undefined : '',
-    } = schedule;
+    const { times, task, startWithin, catchUp, overlap, note } = schedule;
     const change = { task, startWithin, catchUp, overlap, note };
-    const replace = async (remaining: () => CallSettings): Promise<Schedule> => {
+    const update = async (remaining: () => CallSettings): Promise<Schedule> => {
       try {
         return await this.update(name, { ...change, times }, remaining());
       } catch (error) {
@@ -249,12 +229,6 @@ export class Schedules {
         if (!sameTimes(times, (await this.get(name, remaining())).times ?? {})) throw error;
         return this.update(name, change, remaining());
       }
-    };
-    const update = async (remaining: () => CallSettings): Promise<Schedule> => {
-      const before = await ifReadable(this.get(name, remaining()));
-      const after = await replace(remaining);
-      if (before) checkScheduleResets(before, after, schedule, periodic?.logger);
-      return after;
     };
     return upsert(this.#links.settings(options), update, (remaining) => this.create(name, schedule, remaining()));
   }
@@ -354,20 +328,14 @@ export class Throttles {
     return toThrottle(await this.#ask(api.throttleServiceUpdateThrottle, request, options));
   }
 
-  /** Creates the throttle or replaces its definition; omitted and null settings are removed. An unchanged rate keeps its buckets. */
+  /** Like `update`, but creates a missing throttle. Null removes a setting. An unchanged rate keeps its buckets. */
   async upsert(name: string, throttle: ThrottleChange, options?: CallSettings): Promise<Throttle> {
     checkResource(throttle, shapes.throttle, throttleStatus);
-    const { per = 'all', note = '', maxRunning = null, rate = null, unit = null, circuitBreaker = null } = throttle;
-    const change: ThrottleChange = { per, note, maxRunning, rate, unit, circuitBreaker };
+    const change = { ...throttle };
     for (const list of ['queues', 'types', 'groups', 'keys'] as const) {
-      change[list] = throttle[list]?.length === 0 ? null : (throttle[list] ?? null);
+      if (throttle[list]?.length === 0) change[list] = null;
     }
-    const update = async (remaining: () => CallSettings): Promise<Throttle> => {
-      const before = await ifReadable(this.get(name, remaining()));
-      const after = await this.update(name, change, remaining());
-      if (before) checkThrottleResets(before, after, throttle);
-      return after;
-    };
+    const update = (remaining: () => CallSettings): Promise<Throttle> => this.update(name, change, remaining());
     const initial = Object.fromEntries(Object.entries(throttle).filter(([, value]) => value !== null));
     return upsert(this.#links.settings(options), update, (remaining) => this.create(name, initial, remaining()));
   }

@@ -27,8 +27,7 @@ export type WarningCode =
   | 'unconfirmed-outbox'
   | 'unflushed-spool'
   | 'unknown-fields'
-  | 'unordered-output'
-  | 'upsert-resets-setting';
+  | 'unordered-output';
 type Sink = Pick<Logger, 'warn'>;
 
 const interval = 3_600_000;

@@ -30,7 +30,7 @@ test('concurrent upserts succeed across a broker restart, and each tick happens 
   assert.equal((await client.schedules.get('race')).firedTotal, 1);
 });
 
-test('a schedule upsert replaces the definition, and keeps ticks and pauses', async () => {
+test('a schedule upsert keeps omitted settings, ticks and pauses', async () => {
   const first = await client.schedules.upsert('s', {
     ...hourly,
     note: 'n',
@@ -41,7 +41,7 @@ test('a schedule upsert replaces the definition, and keeps ticks and pauses', as
   await broker.advance('10m');
   const second = await client.schedules.upsert('s', { ...hourly, task: { ...task, payload: { version: 2 } } });
   assert.deepEqual(second.nextTimes, first.nextTimes);
-  assert.deepEqual([second.note, second.overlap, second.catchUp, second.startWithin], ['', 'allow', 'one', undefined]);
+  assert.deepEqual([second.note, second.overlap, second.catchUp, second.startWithin], ['n', 'skip', 'all', first.startWithin]);
   await broker.advance('50m');
   const { lastTaskId } = await client.schedules.pause('s');
   assert.deepEqual((await client.get(lastTaskId, { includePayload: true })).payload, { version: 2 });
@@ -69,13 +69,14 @@ test('a schedule that has ended can be upserted with the same times only', async
   }
 });
 
-test('a throttle upsert resets what is omitted, and a queue upsert keeps it', async () => {
+test('an upsert keeps what is omitted, and resets what is null or an empty list', async () => {
   await client.throttles.upsert('t', { queues: ['a'], types: ['b'], per: 'type', maxRunning: 1, note: 'n' });
   const { queues, types, per, maxRunning, note } = await client.throttles.upsert('t', {
     types: [],
+    maxRunning: null,
     rate: { tasks: 1, period: '1s' },
   });
-  assert.deepEqual([queues, types, per, maxRunning, note], [[], [], 'all', undefined, '']);
+  assert.deepEqual([queues, types, per, maxRunning, note], [['a'], [], 'type', undefined, 'n']);
 
   await client.queues.upsert('q', { maxWaiting: 5 });
   await client.queues.pause('q');

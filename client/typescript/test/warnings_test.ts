@@ -42,27 +42,6 @@ test('a time without an offset and a timestamp as a delay warn', async (t) => {
   assert.deepEqual(warningsIn(lines), ['naive-datetime', 'implausible-duration']);
 });
 
-test('an upsert warns about the settings that it resets without naming them', async (t) => {
-  const lines = standardError(t);
-  const task = { queue: 'q', type: 'a' };
-  const schedule = { times: { interval: '1h' }, task };
-  const operate = async () => {
-    await client.schedules.upsert('s', { ...schedule, overlap: 'skip', task: { ...task, priority: 9 } });
-    await client.throttles.upsert('t', { maxRunning: 1, rate: { tasks: 1, period: '1s' }, circuitBreaker: null });
-  };
-  await operate();
-  await client.schedules.upsert('s', { ...schedule, overlap: 'allow', task: { ...task, priority: 5 } });
-  await client.throttles.upsert('t', { maxRunning: 2, rate: null });
-  await operate();
-  assert.deepEqual(warningsIn(lines), []);
-  await client.schedules.upsert('s', schedule);
-  await client.throttles.upsert('t', { maxRunning: 2 });
-  assert.deepEqual(
-    lines.map((line) => /has reset (.*), which/.exec(line)?.[1]),
-    ['overlap, task.priority', 'rate'],
-  );
-});
-
 test('the cache separates tasks by the headers that vary selects', async () => {
   const statuses = async (type: string, vary?: string[]) => {
     const all = [];

@@ -71,16 +71,16 @@ test('an event handler sees an expiry', async (t) => {
   assert.deepEqual([taskId, type, reason], [id, 'unhandled', 'expired']);
 });
 
-test("a periodic declaration keeps an operator's note, warns about resets, and suspends its old name", async (t) => {
-  const deploy = async (name: string, done: (warnings: string[]) => unknown) => {
-    const { worker, lines } = makeWorker(t, { queues: ['periodic'] });
+test("a periodic declaration keeps an operator's note, resets other settings, and suspends its old name", async (t) => {
+  const deploy = async (name: string, done: () => unknown) => {
+    const { worker } = makeWorker(t, { queues: ['periodic'] });
     worker.handle('a', String, { periodic: { interval: '1h', name } }).start();
-    await until(() => done(warningsIn(lines)));
+    await until(done);
     await worker.stop();
   };
   await deploy('old', async () => (await client.schedules.list()).items.length);
   await client.schedules.update('old', { overlap: 'skip', note: 'slow' });
-  await deploy('old', (warnings) => warnings.includes('upsert-resets-setting'));
+  await deploy('old', async () => (await client.schedules.get('old')).overlap === 'allow');
   assert.equal((await client.schedules.get('old')).note, 'slow');
   await deploy('new', async () => (await client.schedules.get('old')).suspended);
 });

@@ -11,7 +11,7 @@
     - {do: queue.get, queue: $queue, ok: {paused: true, settings: {max_waiting: 0, run_timeout: 60, keep_input: true}}}
     - {do: queue.upsert, queue: $queue.bare, settings: {}, ok: {name: $queue.bare}}
 
-- rule: a schedule upsert replaces the whole definition and keeps a pause
+- rule: a schedule upsert replaces the times and the task, and keeps other settings and a pause
   given:
     - do: schedule.upsert
       schedule:
@@ -33,11 +33,14 @@
         schedule:
           times: {interval: 3600, cron: null, end_time: null}
           task: {payload: two, tags: null}
-          start_within: null
-          catch_up: one
-          overlap: allow
-          note: null
+          start_within: 600
+          catch_up: all
+          overlap: skip
+          note: at night
           paused: true
+    - do: schedule.upsert
+      schedule: {name: $name, times: {interval: 3600}, task: {}, overlap: allow}
+      ok: {catch_up: all, overlap: allow}
 
 - rule: a schedule upsert with the same times does not shift the ticks
   given:
@@ -60,7 +63,7 @@
   then:
     - {do: schedule.upsert, schedule: *ending, ok: {name: $name, next_times: null}}
 
-- rule: a throttle upsert replaces the whole definition
+- rule: a throttle upsert changes only the given settings
   given:
     - do: throttle.upsert
       throttle: {name: $name, queues: [$queue], types: [work], groups: [a], per: type, max_running: 5, note: the mail server}
@@ -70,9 +73,22 @@
   then:
     - call: ThrottleService.GetThrottle
       with: {name: $name}
-      ok: {throttle: {queues: [$queue], types: null, groups: null, per: all, max_running: null, note: null, rate: {tasks: 1}}}
-    - {do: throttle.upsert, throttle: {name: $name, types: [work], max_running: 2}}
-    - {call: ThrottleService.GetThrottle, with: {name: $name}, ok: {throttle: {queues: null, max_running: 2, rate: null}}}
+      ok: {throttle: {queues: [$queue], types: [work], groups: [a], per: type, max_running: 5, note: the mail server, rate: {tasks: 1}}}
+    - {do: throttle.upsert, throttle: {name: $name, per: all, max_running: 2}}
+    - {call: ThrottleService.GetThrottle, with: {name: $name}, ok: {throttle: {queues: [$queue], per: all, max_running: 2, rate: {tasks: 1}}}}
+
+- rule: concurrent upserts of different throttle settings both hold
+  given:
+    - {do: queue.list}
+    - network: {c: hold answers}
+    - {do: throttle.upsert, throttle: *rate, later: rate}
+    - {do: throttle.upsert, throttle: {name: $name, queues: [$queue], max_running: 3}, later: cap}
+  when:
+    - network: {c: flow}
+    - {answer: rate}
+    - {answer: cap}
+  then:
+    - {call: ThrottleService.GetThrottle, with: {name: $name}, ok: {throttle: {max_running: 3, rate: {tasks: 1}}}}
 
 - rule: an upsert of an unchanged throttle does not refill its bucket
   given:

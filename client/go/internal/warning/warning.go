@@ -38,7 +38,6 @@ const (
 	UnflushedSpool      Code = "unflushed-spool"
 	UnknownFields       Code = "unknown-fields"
 	UnorderedOutput     Code = "unordered-output"
-	UpsertResetsSetting Code = "upsert-resets-setting"
 )
 
 const (

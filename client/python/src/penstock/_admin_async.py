@@ -106,7 +106,7 @@ class AsyncSchedules:
         return await self._do(admin.create_schedule(name, task, paused, settings))
 
     async def upsert(self, name: str, task: NewTask, **settings: Unpack[ScheduleSettings]) -> models.Schedule:
-        """Creates the schedule, or replaces its definition. A pause stays, and unchanged times keep their ticks."""
+        """Like `update`, but creates a missing schedule. None resets a setting. Unchanged times keep their ticks."""
         return await _call_sequence.run_async(_upsert.schedule(name, task, settings), self._do)
 
     async def get(self, name: str) -> models.Schedule:
@@ -156,7 +156,7 @@ class AsyncThrottles:
         return await self._do(admin.create_throttle(name, settings))
 
     async def upsert(self, name: str, **settings: Unpack[models.ThrottleSettings]) -> models.Throttle:
-        """Creates the throttle, or replaces its definition. An unchanged rate keeps its buckets."""
+        """Like `update`, but creates a missing throttle. None resets a setting. An unchanged rate keeps its buckets."""
         return await _call_sequence.run_async(_upsert.throttle(name, settings), self._do)
 
     async def get(self, name: str) -> models.Throttle:

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from penstock import _admin, _backoff
+from penstock import _admin, _backoff, _upsert
 from penstock._admin import ScheduleSettings
 from penstock._client import Client
 from penstock._new_task import NewTask
@@ -61,7 +61,7 @@ class Periodic:
         """Blocks until the schedules are stored or the client is closed. Raises if the broker rejects one."""
         for name, (task, settings) in self._schedules.items():
             try:
-                _upsert_until_answered(client, name, task, settings)
+                _upsert_until_answered(client, name, task, _upsert.SCHEDULE_DEFAULTS | settings)
             except Cancelled:
                 return
             except PermissionDenied as error:

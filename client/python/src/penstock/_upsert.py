@@ -9,17 +9,16 @@ from typing import Any
 
 from penstock import _admin as admin
 from penstock import _admin_models as models
-from penstock import _upsert_resets as resets
 from penstock._new_task import NewTask, require_new_task
 from penstock._operations import Operation, T
 from penstock._times import to_seconds
-from penstock.errors import AlreadyExists, InvalidArgument, NotFound, PermissionDenied
+from penstock.errors import AlreadyExists, InvalidArgument, NotFound
 
 Steps = Generator[Operation[Any], Any, T]
 """Yields calls. The client sends back the result of each, or throws in its error."""
 
-_SCHEDULE_DEFAULTS = {"start_within": 0, "catch_up": "one", "overlap": "allow", "note": ""}
-_THROTTLE_DEFAULTS = {**dict.fromkeys(models.ThrottleSettings.__annotations__), "per": "all", "note": ""}
+SCHEDULE_DEFAULTS: admin.ScheduleSettings = {"start_within": 0, "catch_up": "one", "overlap": "allow", "note": ""}
+_THROTTLE_DEFAULTS = {"per": "all", "note": ""}
 
 
 def throttle(name: str, settings: Mapping[str, Any]) -> Steps[models.Throttle]:
@@ -27,42 +26,22 @@ def throttle(name: str, settings: Mapping[str, Any]) -> Steps[models.Throttle]:
     create = admin.create_throttle(name, settings)
     # An empty list means "all" in a create request, but "unchanged" in an update request.
     given = {key: value for key, value in settings.items() if value or value in (0, {})}
-    update = admin.update_throttle(name, _THROTTLE_DEFAULTS | given)
-
-    def compare(old: Any, new: Any) -> None:
-        resets.of_throttle(old.throttle, new.throttle, settings)
-
-    return _upsert(lambda: _replace(admin.get_throttle(name), update, compare), create)
+    update = admin.update_throttle(name, {key: _THROTTLE_DEFAULTS.get(key) for key in settings} | given)
+    return _upsert(lambda: _call(update), create)
 
 
 def schedule(name: str, task: NewTask, settings: Mapping[str, Any]) -> Steps[models.Schedule]:
     create = admin.create_schedule(name, require_new_task(task), False, settings)
-    definition = _SCHEDULE_DEFAULTS | {key: value for key, value in settings.items() if value is not None}
-    if "cron" not in definition and "interval" not in definition:
+    change = {key: value for key, value in SCHEDULE_DEFAULTS.items() if key in settings}
+    change |= {key: value for key, value in settings.items() if value is not None}
+    if "cron" not in change and "interval" not in change:
         raise InvalidArgument("times: a schedule needs cron or interval", field="times")
-    return _upsert(lambda: _update_schedule(name, task, definition, settings), create)
+    return _upsert(lambda: _update_schedule(name, task, change), create)
 
 
 def _call(operation: Operation[T]) -> Steps[T]:
     result: T = yield operation
     return result
-
-
-def _replace(get: Operation[Any], update: Operation[T], compare: Callable[[Any, Any], None]) -> Steps[T]:
-    """Passes the responses from before and after the update to `compare`."""
-    old = None
-    with contextlib.suppress(PermissionDenied):  # the update decides whether the caller has enough permissions
-        old = yield _unread(get)
-    new = yield _unread(update)
-    if old is not None:
-        compare(old, new)
-    return update.read(new)
-
-
-def _unread(operation: Operation[Any]) -> Operation[Any]:
-    operation = copy.copy(operation)
-    operation.read = lambda response: response
-    return operation
 
 
 def _upsert(update: Callable[[], Steps[T]], create: Operation[T]) -> Steps[T]:
@@ -75,22 +54,18 @@ def _upsert(update: Callable[[], Steps[T]], create: Operation[T]) -> Steps[T]:
             return (yield from _call(create))
 
 
-def _update_schedule(
-    name: str, task: NewTask, definition: Mapping[str, Any], given: Mapping[str, Any]
-) -> Steps[models.Schedule]:
-    def compare(old: Any, new: Any) -> None:
-        resets.of_schedule(old.schedule, new.schedule, task, given)
-
+def _update_schedule(name: str, task: NewTask, change: Mapping[str, Any]) -> Steps[models.Schedule]:
     try:
-        return (yield from _replace(admin.get_schedule(name), admin.update_schedule(name, task, definition), compare))
+        return (yield from _call(admin.update_schedule(name, task, change)))
     except InvalidArgument as error:
         # The broker rejects times that have no tick left, even if the schedule already has them.
         if error.field != "times.end_time":
             raise
         existing = yield from _call(admin.get_schedule(name))
-        if not _same_times(existing.times, definition):
+        if not _same_times(existing.times, change):
             raise
-    return (yield from _call(admin.update_schedule(name, task, {key: definition[key] for key in _SCHEDULE_DEFAULTS})))
+    without_times = {key: value for key, value in change.items() if key in SCHEDULE_DEFAULTS}
+    return (yield from _call(admin.update_schedule(name, task, without_times)))
 
 
 def _same_times(times: models.ScheduleTimes, definition: Mapping[str, Any]) -> bool:

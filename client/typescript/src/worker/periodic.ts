@@ -49,9 +49,11 @@ export async function upsertSchedule(
   signal: AbortSignal,
 ): Promise<void> {
   const fields = { schedule: name };
+  // A declaration resets what it omits. It has no note, so a stored one is an operator's.
+  const { task, startWithin = task.startWithin ?? 0, catchUp = 'one', overlap = 'allow' } = schedule;
   for (let tries = 0; !signal.aborted; tries++) {
     try {
-      await client.schedules.declare(name, schedule, { signal }, { logger });
+      await client.schedules.upsert(name, { ...schedule, startWithin, catchUp, overlap }, { signal });
       return logger.info(fields, `the periodic task ${name} is scheduled`);
     } catch (error) {
       if (signal.aborted) return;

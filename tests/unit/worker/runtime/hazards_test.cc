@@ -58,18 +58,24 @@ TEST_F(HazardsTest, UnknownFieldsFollowTheHandlersOption) {
   EXPECT_THAT(Process("reject", payload), HasSubstr("dead: the payload has fields"));
 }
 
-TEST_F(HazardsTest, UpsertWarnsOnlyIfItResetsASetting) {
-  const NewSchedule daily{.name = "daily", .times = {.cron = "@daily"}, .task = {"q", "t"}};
+TEST_F(HazardsTest, UpsertResetsOnlyTheNamedSettings) {
+  NewSchedule daily{.name = "daily", .times = {.cron = "@daily"}, .task = {"q", "t"}};
   NewSchedule tuned = daily;
-  tuned.task.options.max_attempts = 3;
-  for (const NewSchedule& schedule : {daily, tuned, tuned}) ASSERT_TRUE(client_->Schedules().Upsert(schedule).ok());
-  for (const uint32_t limit : {1, 2}) {
-    ASSERT_TRUE(client_->Throttles().Upsert({.name = "api", .types = {"t"}, .max_running = limit}).ok());
-  }
-  for (const char* name : {"daily", "api"}) EXPECT_TRUE(IsWarningDue("upsert-resets-setting", name));
-  ASSERT_TRUE(client_->Schedules().Upsert(daily).ok());
-  ASSERT_TRUE(client_->Throttles().Upsert({.name = "api", .max_running = 2}).ok());
-  for (const char* name : {"daily", "api"}) EXPECT_FALSE(IsWarningDue("upsert-resets-setting", name));
+  tuned.overlap = Overlap::kSkip;
+  tuned.catch_up = CatchUp::kAll;
+  ASSERT_TRUE(client_->Schedules().Upsert(tuned).ok());
+  daily.reset = {"overlap"};
+  const ScheduleInfo schedule = client_->Schedules().Upsert(daily).value();
+  EXPECT_EQ(schedule.overlap, Overlap::kAllow);
+  EXPECT_EQ(schedule.catch_up, CatchUp::kAll);
+
+  ThrottleClient& throttles = client_->Throttles();
+  ASSERT_TRUE(throttles.Upsert({.name = "api", .types = {"t"}, .per = ThrottlePer::kType, .max_running = 2}).ok());
+  const ThrottleInfo throttle = throttles.Upsert({.name = "api", .reset = {"types"}}).value();
+  EXPECT_TRUE(throttle.types.empty());
+  EXPECT_EQ(throttle.per, ThrottlePer::kType);
+  EXPECT_EQ(throttle.max_running, 2u);
+  EXPECT_TRUE(absl::IsInvalidArgument(throttles.Upsert({.name = "api", .reset = {"speed"}}).status()));
 }
 
 TEST_F(HazardsTest, VarySelectsTheHeadersOfACacheKey) {
