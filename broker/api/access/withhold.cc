@@ -67,6 +67,13 @@ void WithholdPayloadsUnless(absl::FunctionRef<bool(const std::string& queue)> al
   }
 }
 
+// Null unless the response belongs to a wait or a watch.
+const v1::Task* AwaitedTask(Message* response) {
+  if (const auto* wait = MessageAs<v1::WaitTaskResponse>(response)) return &wait->task();
+  if (const auto* watch = MessageAs<v1::WatchTaskResponse>(response)) return &watch->task();
+  return nullptr;
+}
+
 }  // namespace
 
 const std::string& QueueOfOutcome(const v1::Task& task) {
@@ -82,10 +89,13 @@ absl::Status WithholdPayloads(const Pass* pass, std::string_view queue, Message*
       return absl::OkStatus();
     }
   }
-  if (const auto* wait = MessageAs<v1::WaitTaskResponse>(response)) {
-    // A dead letter is shown as it failed, without the attempts and the result in its dead-letter queue.
-    const std::string& source = QueueOfOutcome(wait->task());
-    if (source != wait->task().spec().queue() && Allows(pass, Right::kReadPayloads, source)) return absl::OkStatus();
+  // A dead letter is shown as it failed, without the attempts and the result in its dead-letter queue.
+  if (const v1::Task* task = AwaitedTask(response); task != nullptr && QueueOfOutcome(*task) != task->spec().queue()) {
+    if (Allows(pass, Right::kReadPayloads, QueueOfOutcome(*task))) return absl::OkStatus();
+    if (Allows(pass, Right::kRead, QueueOfOutcome(*task))) {
+      WithholdAllPayloads(response);
+      return absl::OkStatus();
+    }
   }
   const auto* field = response->GetDescriptor()->FindFieldByName("task");
   if (field != nullptr && field->message_type() == v1::Task::descriptor()) {

@@ -140,6 +140,10 @@ void ClaimWaitTask(const v1::WaitTaskRequest& request, Claim* claim) {
   claim->or_producer = true;
 }
 
+void ClaimWatchTask(const v1::WatchTaskRequest& request, Claim* claim) {
+  claim->subject = {&kAwaitedTaskResource, request.task_id()};
+}
+
 void ClaimUpdateTask(const v1::UpdateTaskRequest& request, Claim* claim) {
   claim->subject = {&kTaskResource, request.task_id()};
   const v1::TaskSpec& spec = request.spec();
@@ -183,7 +187,7 @@ std::vector<Method> TaskMethods() {
       lookup::ByIdOrKey<v1::WaitTaskRequest>(LongPoll(Unary<v1::WaitTaskRequest, v1::WaitTaskResponse>(
           kAsks, Right::kReadPayloads, scope::Of<ClaimWaitTask>(), route::ByTask(), WaitTask))),
       lookup::ByIdOrKey<v1::WatchTaskRequest>(Stream<v1::WatchTaskRequest, v1::WatchTaskResponse>(
-          kAsks, Right::kRead, scope::Task(), route::ByTask(), WatchTask)),
+          kAsks, Right::kRead, scope::Of<ClaimWatchTask>(), route::ByTask(), WatchTask)),
       Shared(Unary<v1::ListTaskLogLinesRequest, v1::ListTaskLogLinesResponse>(kAsks, Right::kRead, scope::Task(),
                                                                               route::ByTask(), ListTaskLogLines)),
       Unary<v1::UpdateTaskRequest, v1::UpdateTaskResponse>(kChanges, Right::kOperate, scope::Of<ClaimUpdateTask>(),

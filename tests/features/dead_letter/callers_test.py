@@ -65,14 +65,14 @@ class Callers(DeadLetterCase, CliCase):
 
 
 class Permissions(DeadLetterCase):
-    def test_a_wait_needs_no_permission_for_the_dead_letter_queue(self) -> None:
-        rights = {"producer": ["submit"], "reader": ["read-payloads"], "other": ["submit"]}
+    def test_waits_and_watches_need_no_permission_for_the_dead_letter_queue(self) -> None:
+        rights = {"producer": ["submit"], "reader": ["read-payloads"], "viewer": ["read"], "other": ["submit"]}
         access = [{"who": [name], "queues": ["q"], "rights": rights[name]} for name in rights]
         self.on_disk(access=[*access, {"who": ["root"], "queues": ["*"], "rights": ["all"]}])
         self.token = "root"
         self.create_queues()
         self.token = "producer"
-        task = self.start(child())
+        task = self.start(child(headers={"tenant": "acme"}))
         self.token = "root"
         self.take("c").end(FAILED)
         for who in "producer", "reader":
@@ -80,6 +80,10 @@ class Permissions(DeadLetterCase):
             self.assertEqual((word(outcome["state"]), outcome["deadLetterSource"]), ("dead", "q"))
             self.assertNotIn("withheld", outcome)
         self.refused("permission_denied", self.b.web, "WaitTask", {"taskId": task}, "other")
+        with self.b.grpc_stream("WatchTask", {"taskId": task}, "viewer") as watch:
+            watched = list(watch)[-1]["task"]
+        self.assertEqual((word(watched["state"]), watched["withheld"]), ("dead", True))
+        self.assertNotIn("headers", watched["spec"])
 
 
 if __name__ == "__main__":
