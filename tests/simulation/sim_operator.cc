@@ -278,10 +278,10 @@ void SimOperator::ChangeThrottle(ThrottleVerb verb) {
     change->per = static_cast<ThrottlePer>(1 + random_.Below(5));
     const uint64_t kind = change->per == ThrottlePer::kKey ? 1 : random_.Below(3);
     change->max_running = kind == 1 ? 0 : static_cast<uint32_t>(random_.Between(1, 6));
-    // So much that all that a world has is through in the liveness phase. Every cost fits the burst.
+    // So much that all that a world has is through in the liveness phase.
     change->rate = ThrottleRate{.tasks = static_cast<uint32_t>(random_.Between(10, 60)),
                                 .period = kSecond,
-                                .burst = static_cast<uint32_t>(random_.OneIn(3) ? 0 : random_.Between(4, 11))};
+                                .burst = static_cast<uint32_t>(random_.OneIn(3) ? 0 : random_.Between(1, 11))};
     if (kind == 0) change->rate = ThrottleRate();
     command.change = change;
   }

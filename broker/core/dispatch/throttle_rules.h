@@ -60,8 +60,8 @@ struct ThrottleRule {
     times->full = bucket.Take(times->full, now, amount);
     window.Take(now, amount, &times->window);
   }
-  // Whether it rejects large tasks. A plain cost above a concurrency limit runs alone instead.
-  bool has_capacity() const { return !unit.empty() || bucket.interval > 0; }
+  // Whether it rejects large tasks. A plain cost above a burst leaves a debt, and one above max_running runs alone.
+  bool has_capacity() const { return !unit.empty() || window.period > 0; }
   // The highest amount that fits, if it has a capacity.
   uint64_t capacity() const { return bucket.interval > 0 ? bucket.burst : max_running; }
   // Of a queue and type it may count some groups or keys and not others.

@@ -19,6 +19,7 @@ bool Names(const std::string& list, const std::string& name) {
 struct Meter {
   std::vector<const Lease*> held;
   int64_t started = 0;  // units
+  int64_t largest = 0;  // units of one task
   int64_t latest = 0;   // when all that has started had come
   // The least of what had started before a delivery, less what the rate had allowed until then.
   double least = std::numeric_limits<double>::infinity();
@@ -111,7 +112,8 @@ class Judge {
     return given.since > 0 ? given.since : given.t - in_.config.max_delay - in_.config.max_commit;
   }
 
-  // In any time, no more start than the burst, and what the rate lets come in it.
+  // In any time, no more start than the burst, and what the rate lets come in it; of what costs more than the burst,
+  // one more.
   void CheckRate(const Event& throttle, Meter* meter, const Lease& lease) {
     const Event& given = *lease.deliver;
     const double rate = static_cast<double>(throttle.rate) / static_cast<double>(throttle.period);
@@ -123,8 +125,9 @@ class Judge {
       meter->first = &lease;
     }
     meter->started += lease.content->cost;
+    meter->largest = std::max(meter->largest, lease.content->cost);
     const int64_t burst = throttle.burst == 0 ? throttle.rate : throttle.burst;
-    const double most = meter->least + allowed(meter->latest) + static_cast<double>(burst);
+    const double most = meter->least + allowed(meter->latest) + static_cast<double>(std::max(burst, meter->largest));
     if (static_cast<double>(meter->started) > most + 0.01) {
       in_.Report("rate", "more started in a time than throttle " + throttle.name + " lets",
                  {&throttle, meter->first->deliver, &given});

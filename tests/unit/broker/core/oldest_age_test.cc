@@ -253,7 +253,7 @@ class OldestAgeWorld {
     auto change = std::make_shared<ThrottleChange>();
     change->per = static_cast<ThrottlePer>(1 + Draw(5));
     if (change->per == ThrottlePer::kKey || Draw(2) == 0) {
-      change->rate = ThrottleRate{1, 20 * kSecond, 2};
+      change->rate = ThrottleRate{1, 20 * kSecond, 1};
     } else {
       change->max_running = 1;
     }

@@ -152,10 +152,6 @@ class Rig {
       job.type = Draw(2) == 0 ? "x" : "y";
       if (Draw(3) > 0) job.group = std::string(1, static_cast<char>('p' + Draw(3)));
       if (with_costs_ && Draw(3) == 0) job.cost = static_cast<uint16_t>(1 + Draw(8));
-      for (const auto& [name, model] : models_) {
-        const uint32_t burst = model.definition.rate.burst;
-        if (burst > 0 && burst < job.cost && Counts(model, job)) job.cost = static_cast<uint16_t>(burst);
-      }
       NewTask task;
       task.queue = job.queue;
       task.type = job.type;
@@ -241,7 +237,7 @@ class Rig {
       return false;
     }
     // The core counts whole microseconds.
-    return definition.rate.tasks == 0 || meter.tokens + 1e-4 >= job.cost;
+    return definition.rate.tasks == 0 || meter.tokens + 1e-4 >= std::min<double>(job.cost, definition.rate.burst);
   }
 
   void Take(Effects effects) {
