@@ -117,8 +117,8 @@ void DeclaredSchedules::Check() {
     if (IsReplaced(schedule)) return schedules_.Suspend(schedule.name);
     if (!IsAbandoned(schedule)) return;
     const auto found = abandoned_before.find(schedule.name);
-    const Span since = found == abandoned_before.end() ? last_check_ : found->second;
-    if (last_check_ - since >= kAbandonedGrace) return schedules_.Suspend(schedule.name);
+    const Time since = found == abandoned_before.end() ? context_.now.wall : found->second;
+    if (context_.now.wall - since >= kAbandonedGrace) return schedules_.Suspend(schedule.name);
     abandoned_since_[schedule.name] = since;
   });
 }

@@ -27,7 +27,7 @@ class DeclaredSchedules {
   void CheckSoon();
   // Needs no deadline, because the heartbeats of workers cause steps, and nothing changes without workers.
   void Tick() {
-    if (context_.now.elapsed >= next_check_) Check();
+    if (context_.now.elapsed >= next_check_ || context_.now.follows_skip) Check();
   }
 
  private:
@@ -60,7 +60,7 @@ class DeclaredSchedules {
   Sessions& sessions_;
   Schedules& schedules_;
   Pools pools_;
-  absl::flat_hash_map<std::string, Span> abandoned_since_;  // by schedule; elapsed time
+  absl::flat_hash_map<std::string, Time> abandoned_since_;  // by schedule
   Span last_check_ = 0;                                     // elapsed time
   Span next_check_ = 0;
 };
