@@ -16,7 +16,7 @@
       throttle: {name: $name, queues: [$queue], circuit_breaker: {failure_percent: 101}}
       fails: {code: INVALID_ARGUMENT, field: !has failure_percent}
 
-- rule: a failure opens the circuit, which stays open until an upsert removes the breaker
+- rule: a failure opens the circuit, which stays open through upserts until the breaker is removed
   given:
     - {do: throttle.create, throttle: &breaker {name: $name, queues: [$queue], circuit_breaker: {window: 1, open_for: 3600}}}
     - {do: work}
@@ -29,5 +29,6 @@
   then:
     - {do: throttle.upsert, throttle: *breaker, ok: {open_circuits: 1}}
     - {do: explain, task_id: $task, ok: {reasons: !with [{code: circuit_open, throttle: $name}]}}
-    - {do: throttle.upsert, throttle: {name: $name, queues: [$queue], max_running: 1}}
+    - {do: throttle.upsert, throttle: {name: $name, max_running: 1}, ok: {open_circuits: 1}}
+    - {call: ThrottleService.UpdateThrottle, with: {name: $name, no_circuit_breaker: true}}
     - {event: run, task_id: $task}

@@ -91,10 +91,10 @@
     - *has_costs
     - {do: drain}
 
-- rule: 'named costs: an upsert sets and removes the unit'
+- rule: 'named costs: an upsert sets and keeps the unit'
   then:
     - {do: throttle.upsert, throttle: &plain {name: $name, queues: [$queue], rate: {tasks: 100, period: 60}}}
     - do: throttle.upsert
       throttle: &per_minute {name: $name, queues: [$queue], unit: tokens, rate: {tasks: 300000000, period: 60}}
       ok: *per_minute
-    - {do: throttle.upsert, throttle: *plain, ok: {unit: null}}
+    - {do: throttle.upsert, throttle: *plain, ok: {unit: tokens}}
