@@ -52,7 +52,8 @@ class Rollout(KubernetesTest):
                 members = ("penstock-etcd-0", "penstock-0")
                 for name in members:
                     self.stop(release, name)
-                upgrade = pool.submit(release.upgrade, "image.tag=next", reuse="--reuse-values")
+                changes = "image.tag=next,cluster.etcd.resources.requests.cpu=300m"
+                upgrade = pool.submit(release.upgrade, changes, reuse="--reuse-values")
                 eventually("both are replaced", lambda: replaced(release) and replaced(release, "etcd"))
                 for name in members:
                     release.expect_log("rollout", f"{name} is not running")
@@ -103,7 +104,7 @@ class Rollout(KubernetesTest):
     def test_a_namespace_administrator(self) -> None:
         with self.release("tenant") as release, mock.patch.dict(os.environ, HELM_KUBEASUSER="ann"):
             run("kubectl", "create", "rolebinding", "ann", "--clusterrole=admin", "--user=ann")
-            release.chart = released_chart(release.directory)
+            release.chart = released_chart(release.directory, WITHOUT_ROLLOUT_CONTROLLER)
             release.upgrade("small", "cluster")
             release.chart = CHART
             with self.assertRaisesRegex(CommandError, "statefulsets/status"):
