@@ -218,12 +218,13 @@ class Permissions(LookupCase):
                 self.refused("permission_denied", self.b.web, method, BY_KEY | {"uniqueKey": key}, "stranger")
         self.assertEqual(self.b.web("SearchTasks", {"filter": {"uniqueKey": "k"}}, "stranger"), {})
 
-    def test_a_dead_lettered_task_needs_permission_for_its_current_queue(self) -> None:
+    def test_only_waits_for_a_dead_letter_need_no_permission_for_its_current_queue(self) -> None:
         self.configure("dlq")
         self.configure("q", deadLetterQueue="dlq", retryPolicy={"maxAttempts": 1})
         self.handler(uniqueKey=KEY).end(FAILED)
-        for method in METHODS:
+        for method in "GetTask", "ExplainTask", "CancelTask":
             self.refused("permission_denied", self.b.web, method, BY_KEY, "team")
+        self.assertEqual(self.b.web("WaitTask", BY_KEY, "team")["task"]["deadLetterSource"], "q")
 
     def test_the_audit_log_has_the_id_instead_of_the_key(self) -> None:
         task = self.start(child(uniqueKey={"key": "order-2001"}))
