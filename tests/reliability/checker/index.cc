@@ -155,11 +155,7 @@ Index::Index(const History& history, Verdict* verdict) : history_(history), verd
     const bool newer = kept.task->leases.back().deliver->token > kept.deliver->token;
     // A repeated outcome may have counted before; then it is "already finished", as long as the task is known.
     const bool forgotten = kept.task->end == nullptr || kept.task->end->state == "gone";
-    // The broker takes back a task whose life_timeout the worker has ignored for the grace period.
-    constexpr int64_t kTimeoutGrace = 30'000'000;
-    const bool timed_out = kept.task->end != nullptr && kept.task->end->reason == "timed_out" &&
-                           kept.event->t >= kept.deliver->t + kTimeoutGrace;
-    if (!newer && !timed_out && !kept.task->shaky && !(kept.event->dup && forgotten)) {
+    if (!newer && !kept.task->shaky && !(kept.event->dup && forgotten)) {
       Report("lease", "a lease was taken away while it held", {kept.deliver, kept.event});
     }
   }
@@ -423,6 +419,11 @@ void Index::TakeEnqueued(const Event& event) {
 }
 
 bool Index::Holds(const Claim& claim, int64_t t) const {
+  // The broker takes back a task whose life_timeout the worker has ignored for the grace period.
+  constexpr int64_t kTimeoutGrace = 30'000'000;
+  if (const Event* asked = claim.lease->content; asked != nullptr && asked->life > 0) {
+    if (t >= std::max(claim.lease->deliver->t, asked->t + asked->life) + kTimeoutGrace) return false;
+  }
   auto valid = valid_.find(claim.lease->deliver->who);
   return valid != valid_.end() && valid->second > t;
 }
