@@ -79,16 +79,17 @@
     - {answer: delete}
     - {do: get, queue: $queue, unique_key: k, ok: {state: available}}
 
-- rule: a cancellation by key takes the successor, and warns of the running task
+- rule: a cancellation by key stops the running task and its successor
   given:
     - *enqueue
     - {do: work}
-    - {event: run}
-    - {do: enqueue, task: {unique_key: {key: k, conflict: replace}}}
+    - {event: run, run: !as run}
+    - {do: enqueue, task: {unique_key: {key: k, conflict: replace}}, ok: {task_id: !as successor}}
   when:
-    - {do: cancel, queue: $queue, unique_key: k, ok: {cancelled: true}}
+    - {do: cancel, queue: $queue, unique_key: k}
   then:
-    - logged: cancel-side-effect
+    - {event: cancelled, run: $run, reason: cancelled}
+    - {task: $successor, is: {state: cancelled}}
 
 - rule: calls by key reach the queue's partition, and a producer may wait for its own task
   cluster: true

@@ -98,15 +98,33 @@
     - {event: stopped, worker: w, error: {message: !has stuck}}
     - {task: $healthy, is: {state: completed, attempt: 1}}
 
-- rule: a stuck handler does not block its limited type
-  slow: true
+- rule: a worker ends when all slots of a limited type are stuck, without exceeding the limit
   given:
-    - {do: work, types: [{type: work, max_concurrency: 1}]}
+    - {do: work, types: [{type: work, max_concurrency: 1}], drain_grace: 0.1}
     - {do: enqueue, task: *hangs}
+    - {event: run}
   when:
     - {do: enqueue, task: {}, ok: {task_id: !as task}}
   then:
-    - {event: run, task_id: $task}
+    - {event: stopped, worker: w, error: {message: !has stuck}}
+    - {none: {event: run}}
+    - {task: $task, until: {state: available}}
+
+- rule: a stuck handler keeps its type's slot until it returns
+  slow: true
+  given:
+    - {do: work, types: [{type: work, max_concurrency: 2}]}
+    - {do: enqueue, task: *hangs, ok: {task_id: !as stuck}}
+    - {event: run, task_id: $stuck, run: !as run}
+    - {call: AdminService.ListWorkers, until: {workers: !with [{name: $name, stuck_task_ids: [$stuck]}]}}
+    - {do: enqueue_many, tasks: [{}, {}], ok: [{task_id: !as first}, {task_id: !as second}]}
+    - {event: run, task_id: $first}
+    - {do: wait, task_id: $second, timeout: 2, fails: DEADLINE_EXCEEDED}
+    - {none: {event: run}}
+  when:
+    - {do: end, run: $run, outcome: done}
+  then:
+    - {event: run, task_id: $second}
 
 - rule: a backlog in one queue does not hold up a worker's other queue
   given:

@@ -86,7 +86,7 @@ class Player:
             "answer": self._answer,
             "event": self._event,
             "none": self._none,
-            "logged": lambda step: self._driver.await_log(step["logged"]),
+            "logged": lambda step: self._driver.await_log(self._names.fill(step["logged"])),
             "broker": self._steer_broker,
             "call": self._call,
             "task": self._task,

@@ -1,0 +1,162 @@
+# Rules that keep ordinary handlers and producers from losing or repeating work.
+
+- rule: 'defaults: a retry keeps exactly the follow-up tasks before its checkpoint, after $each'
+  each: [progress, emit]
+  given:
+    - {do: work}
+    - &enqueue {do: enqueue, task: {}, ok: {task_id: !as task}}
+    - &run {event: run, task_id: $task, run: !as run}
+    - {do: $each, run: $run, percent: 1, json: 1}
+  when:
+    - &page_1 {do: follow_up, run: $run, task: {type: page1, delay: 3600}}
+    - {do: checkpoint, run: $run, checkpoint: '2'}
+    - &page_2 {do: follow_up, run: $run, task: {type: page2, delay: 3600}}
+    - &retry {do: end, run: $run, outcome: retry, delay: 0.001, error: {message: again}}
+    - {event: run, task_id: $task, run: !as run, checkpoint: '2'}
+    - *page_2
+    - {do: checkpoint, run: $run, checkpoint: '3'}
+    - {do: end, run: $run, outcome: snooze, delay: 0.001}
+    - {event: run, task_id: $task, run: !as run, checkpoint: '3'}
+    - {do: list, filter: {queue: $queue, states: [scheduled]}, ok: {tasks: []}}
+    - {do: end, run: $run, outcome: done, enqueue: [{type: page3, delay: 3600}]}
+  then:
+    - &completed {do: wait, task_id: $task, ok: {state: completed}}
+    - do: list
+      filter: {queue: $queue, states: [scheduled]}
+      ok: {tasks: !any-order [{spec: {type: page1}}, {spec: {type: page2}}, {spec: {type: page3}}]}
+
+- rule: 'defaults: a checkpoint that is sent again after a disconnect has its follow-up tasks'
+  given: &running
+    - {do: work}
+    - *enqueue
+    - *run
+  when:
+    - network: {w: hold requests}
+    - *page_1
+    - {do: checkpoint, run: $run, checkpoint: '2'}
+    - network: {w: reconnect}
+    - network: {w: flow}
+    - *retry
+    - {event: run, task_id: $task, run: !as run, checkpoint: '2'}
+    - &done {do: end, run: $run, outcome: done}
+  then:
+    - *completed
+    - {do: list, filter: {queue: $queue, states: [scheduled]}, ok: {tasks: [{spec: {type: page1}}]}}
+
+- rule: 'defaults: a checkpoint fails if its follow-up tasks are too large to store'
+  given: *running
+  when:
+    - {do: checkpoint, run: $run, checkpoint: kept}
+    - {do: follow_up, run: $run, task: {type: large, payload: {text: x, times: 600000}}, repeat: 2}
+    - {do: checkpoint, run: $run, checkpoint: refused, fails: {message: !has follow-up}}
+    - *retry
+  then:
+    - {event: run, task_id: $task, checkpoint: kept}
+
+- rule: 'defaults: a handler that ends with $each after a shutdown has asked it to stop is released'
+  each: [done, reject]
+  given:
+    - {do: work, drain_grace: 0.1}
+    - *enqueue
+    - *run
+    - {do: checkpoint, run: $run, checkpoint: item 31}
+  when: &stopped
+    - {do: stop, later: stop}
+    - {event: cancelled, run: $run, reason: shutdown}
+    - {do: end, run: $run, outcome: $each, error: {message: stopped}}
+    - {answer: stop}
+  then:
+    - {do: work, worker: other}
+    - {event: run, worker: other, task_id: $task, attempt: 1, checkpoint: item 31}
+
+- rule: 'defaults: a single attempt that ends with $each after a shutdown has asked it to stop is dead'
+  each: [done]
+  given:
+    - {do: work, drain_grace: 0.1}
+    - {do: enqueue, task: {retry_policy: {max_attempts: 1}}, ok: {task_id: !as task}}
+    - *run
+  when: *stopped
+  then:
+    - {do: wait, task_id: $task, ok: {state: dead, error: {type: interrupted}}}
+
+- rule: 'defaults: a worker that is stopped before it runs takes no task'
+  given:
+    - *enqueue
+  when:
+    - {do: work, stop_first: true}
+  then:
+    - {task: $task, is: {state: available}}
+    - {none: {event: run}}
+
+- rule: 'defaults: a worker logs an attempt that ends with $each'
+  each: [raise, retry, reject]
+  given: *running
+  when:
+    - {do: end, run: $run, outcome: $each, error: {message: the card was declined}}
+  then:
+    - logged: $task.*the card was declined
+
+- rule: 'defaults: a worker logs a result that is too large'
+  given: *running
+  when:
+    - {do: end, run: $run, outcome: done, result: {text: x, times: 1100000}}
+  then:
+    - {do: wait, task_id: $task, ok: {state: dead}}
+    - logged: $task.*result
+
+- rule: 'defaults: a definition with parameters cannot have a cache key'
+  then:
+    - {do: define, task: {cache: {ttl: 300}}}
+    - {do: define, task: {cache: {ttl: 300, key: statement}}, fails: {message: !has key}}
+
+- rule: 'defaults: more watchers than one connection allows delay no other call'
+  given:
+    - *enqueue
+    - {do: watch, task_id: $task, repeat: 1100}
+  when:
+    - {do: watch, task_id: $task, as: last}
+  then:
+    - {event: watched, of: $last, task: {state: available}}
+    - {do: enqueue, task: {type: other}, timeout: 10}
+    - {do: get, task_id: $task, ok: {state: available}}
+
+- rule: 'defaults: a token is not sent in plaintext to another machine'
+  when:
+    - {do: open, endpoint: 'broker.invalid:7420', token: secret, fails: &plaintext {message: !has PENSTOCK_TLS=0}}
+    - {do: open, endpoint: 'localhost:7420,broker.invalid:7420', token: secret, fails: *plaintext}
+  then:
+    - {do: work, endpoint: 'broker.invalid:7420', token: secret, fails: *plaintext}
+
+- rule: 'defaults: a token function is asked again, and its error fails only the call'
+  access:
+    rules: [{who: [ann], queues: [$queue], rights: [all]}]
+    tokens: {ann: {who: ann}, ended: {who: ann, ends: 2020-01-01T00:00:00Z}}
+  given:
+    - {do: open, token_function: $token_file}
+    - {do: enqueue, task: {}, fails: {code: UNAUTHENTICATED, message: !has no token}}
+    - token_file: $ended
+    - {do: enqueue, task: {}, fails: UNAUTHENTICATED}
+  when:
+    - token_file: $ann
+  then:
+    - {do: enqueue, task: {}, despite: UNAUTHENTICATED, ok: {task_id: !as task}}
+    - {do: work, token_function: $token_file}
+    - *run
+
+- rule: 'defaults: calls and sessions outlive the tokens of a token function'
+  slow: true
+  broker: {sessions.grace: 25s}
+  access: {}
+  given:
+    - jwt: rotate
+    - {do: work, token_function: $token_file}
+    - {do: open, token_function: $token_file}
+    - *enqueue
+    - {do: wait, task_id: $task, timeout: 3600, later: wait}
+    - *run
+  when:
+    - jwt: expire
+    - *done
+  then:
+    - {answer: wait, ok: {state: completed, attempt: 1}}
+    - {do: enqueue, task: {type: other}}
