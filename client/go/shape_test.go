@@ -61,13 +61,13 @@ func TestTheStructsHaveAllFieldsOfTheAPI(t *testing.T) {
 		{HeldKey{}, &pb.HeldKey{}, ""},
 		{ScheduleTimes{}, &pb.ScheduleTimes{}, ""},
 		{Schedule{}, &pb.Schedule{}, ""},
-		{ScheduleChange{}, &pb.UpdateScheduleRequest{}, "name task"}, // the first is an argument, the second a NewTask
+		{ScheduleChange{}, &pb.UpdateScheduleRequest{}, "name task update_mask"}, // the first is an argument, the second a NewTask
 		{Throttle{}, &pb.Throttle{}, ""},
 		{ThrottleRate{}, &pb.ThrottleRate{}, ""},
 		{CircuitBreaker{}, &pb.CircuitBreaker{}, ""},
 		{ThrottleMeter{}, &pb.ThrottleMeter{}, ""},
 		// Empty lists and zeros say these.
-		{ThrottleChange{}, &pb.UpdateThrottleRequest{}, "name all_queues all_types all_groups all_keys no_max_running no_rate"},
+		{ThrottleChange{}, &pb.UpdateThrottleRequest{}, "name all_queues all_types all_groups all_keys no_max_running no_rate update_mask"},
 		{BulkSpec{}, &pb.BulkJobSpec{}, "keep_selection"}, // only operator calls use a selection
 		{BulkJob{}, &pb.BulkJob{}, ""},
 	} {
