@@ -70,6 +70,8 @@ struct ScheduleChange {
   std::optional<Overlap> overlap;
   std::optional<std::string> note;
   std::optional<bool> paused;  // of a new one
+  // What `times` and `task` were merged with. The change fails with Aborted if the schedule has others by now.
+  std::shared_ptr<const ScheduleDefinition> merged_with = {};
 };
 
 // A schedule as operators see it.

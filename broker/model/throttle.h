@@ -6,12 +6,14 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "broker/model/breaker.h"
 #include "broker/model/meter.h"
 #include "broker/model/types.h"
@@ -60,6 +62,9 @@ struct ThrottleChange {
   std::optional<breaker::Settings> circuit_breaker = {};
   bool no_circuit_breaker = false;
   std::optional<std::string> unit = {};
+  // In place of circuit_breaker: computes the new settings from the stored ones, or from none.
+  std::function<absl::StatusOr<breaker::Settings>(const std::optional<breaker::Settings>&)> merge_breaker = {};
+  bool adds_breaker = false;  // merge_breaker also applies to a throttle without a circuit breaker
 };
 
 // Whether a definition says something that can be kept. InvalidArgument names the field; `at`: what its path begins

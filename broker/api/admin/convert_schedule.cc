@@ -9,6 +9,7 @@
 #include "broker/api/workflows/lint.h"
 #include "broker/api/workflows/specs.h"
 #include "common/cron.h"
+#include "common/schedule_update.h"
 #include "common/status.h"
 #include "common/text.h"
 #include "common/ticks.h"
@@ -24,8 +25,16 @@ struct CheckedTimes {
   Ticks ticks;  // as if the schedule were made now
 };
 
+bool AreSameTimes(ScheduleTimes a, ScheduleTimes b) {
+  for (ScheduleTimes* times : {&a, &b}) {
+    if (times->time_zone == "UTC") times->time_zone.clear();
+  }
+  return a == b;
+}
+
+// Times that equal `stored` are accepted even if they have ended.
 absl::StatusOr<CheckedTimes> ToTimes(const FieldPath& at, const v1::ScheduleTimes& request, const ApiLimits& limits,
-                                     Time now) {
+                                     Time now, const ScheduleTimes* stored = nullptr) {
   ScheduleTimes times;
   switch (request.when_case()) {
     case v1::ScheduleTimes::kCron: {
@@ -59,12 +68,16 @@ absl::StatusOr<CheckedTimes> ToTimes(const FieldPath& at, const v1::ScheduleTime
     const FieldPath field(at, "end_time");
     ASSIGN_OR_RETURN(times.end, CheckTime(field, request.end_time()));
     if (times.end <= times.start) return BadField(field, "must be after start_time, or 1970-01-01T00:00:00Z");
-    if (times.end <= now) return BadField(field, "is in the past; use a future time, or omit it");
+  }
+  const bool is_stored = stored != nullptr && AreSameTimes(times, *stored);
+  if (is_stored) times = *stored;
+  if (!is_stored && times.end <= now) {
+    return BadField(FieldPath(at, "end_time"), "is in the past; use a future time, or remove the end time");
   }
   ASSIGN_OR_RETURN(Ticks ticks, Ticks::Make(ToTickSpec(times, times.start != 0 ? times.start : now)));
-  if (!ticks.Next(ToTime(now))) {
+  if (!is_stored && !ticks.Next(ToTime(now))) {
     if (!request.has_end_time()) return BadField(FieldPath(at, "cron"), "never fires after start_time");
-    return BadField(FieldPath(at, "end_time"), "is before the first run; use a later time, or omit it");
+    return BadField(FieldPath(at, "end_time"), "is before the first run; use a later time, or remove the end time");
   }
   return CheckedTimes{std::move(times), std::move(ticks)};
 }
@@ -140,6 +153,22 @@ Sized<ScheduleCommand> Finish(ScheduleVerb verb, const std::string& name, Schedu
   return sized;
 }
 
+absl::StatusOr<Sized<ScheduleCommand>> ToScheduleUpdate(const v1::UpdateScheduleRequest& request,
+                                                        const ScheduleTimes* stored, ScheduleChange change,
+                                                        const ApiLimits& limits, Time now) {
+  RETURN_IF_ERROR(CheckQualifiedName(FieldPath("name"), request.name(), limits.name));
+  if (request.has_times()) {
+    ASSIGN_OR_RETURN(CheckedTimes checked, ToTimes(FieldPath("times"), request.times(), limits, now, stored));
+    change.times = std::move(checked.times);
+  }
+  if (request.has_task()) {
+    ASSIGN_OR_RETURN(change.task, ToScheduledTask(FieldPath("task"), request.task(), limits, now));
+  }
+  RETURN_IF_ERROR(ReadPolicies(nullptr, request, limits, &change));
+  if (request.has_note()) change.note = request.note();
+  return Finish(ScheduleVerb::kUpdate, request.name(), std::move(change));
+}
+
 }  // namespace
 
 absl::StatusOr<Sized<ScheduleCommand>> ToCommand(const v1::CreateScheduleRequest& request, const ApiLimits& limits,
@@ -160,18 +189,21 @@ absl::StatusOr<Sized<ScheduleCommand>> ToCommand(const v1::CreateScheduleRequest
 
 absl::StatusOr<Sized<ScheduleCommand>> ToCommand(const v1::UpdateScheduleRequest& request, const ApiLimits& limits,
                                                  Time now) {
-  RETURN_IF_ERROR(CheckQualifiedName(FieldPath("name"), request.name(), limits.name));
+  return ToScheduleUpdate(request, nullptr, ScheduleChange(), limits, now);
+}
+
+UpdateOfStoredSchedule MergeUpdate(const v1::UpdateScheduleRequest& request, const ScheduleView& stored) {
+  v1::Schedule schedule;
+  ToProto(stored, ScheduleDetail::kAll, &schedule);
+  schedule.mutable_times()->set_time_zone(stored.definition->times.time_zone);  // without the default
+  return {schedule_update::Merge(request, schedule), stored.definition, !request.update_mask().paths().empty()};
+}
+
+absl::StatusOr<Sized<ScheduleCommand>> ToCommand(const UpdateOfStoredSchedule& update, const ApiLimits& limits,
+                                                 Time now) {
   ScheduleChange change;
-  if (request.has_times()) {
-    ASSIGN_OR_RETURN(CheckedTimes checked, ToTimes(FieldPath("times"), request.times(), limits, now));
-    change.times = std::move(checked.times);
-  }
-  if (request.has_task()) {
-    ASSIGN_OR_RETURN(change.task, ToScheduledTask(FieldPath("task"), request.task(), limits, now));
-  }
-  RETURN_IF_ERROR(ReadPolicies(nullptr, request, limits, &change));
-  if (request.has_note()) change.note = request.note();
-  return Finish(ScheduleVerb::kUpdate, request.name(), std::move(change));
+  if (update.is_merged) change.merged_with = update.stored;
+  return ToScheduleUpdate(update.request, &update.stored->times, std::move(change), limits, now);
 }
 
 absl::StatusOr<std::vector<Time>> PreviewTicks(const v1::PreviewScheduleRequest& request, const ApiLimits& limits,

@@ -3,6 +3,7 @@
 
 // Schedules in the core's words and back: ScheduleService.
 
+#include <memory>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -18,6 +19,16 @@ namespace penstock::broker {
 absl::StatusOr<Sized<ScheduleCommand>> ToCommand(const v1::CreateScheduleRequest& request, const ApiLimits& limits,
                                                  Time now);
 absl::StatusOr<Sized<ScheduleCommand>> ToCommand(const v1::UpdateScheduleRequest& request, const ApiLimits& limits,
+                                                 Time now);
+// An update without a mask, and the definition that the schedule had just before.
+struct UpdateOfStoredSchedule {
+  v1::UpdateScheduleRequest request;
+  std::shared_ptr<const ScheduleDefinition> stored;
+  bool is_merged = false;  // the request contains parts of `stored`
+};
+// Applies the request's mask, which must be valid.
+UpdateOfStoredSchedule MergeUpdate(const v1::UpdateScheduleRequest& request, const ScheduleView& stored);
+absl::StatusOr<Sized<ScheduleCommand>> ToCommand(const UpdateOfStoredSchedule& update, const ApiLimits& limits,
                                                  Time now);
 inline auto ToCommand(const v1::GetScheduleRequest& request, const ApiLimits& limits) {
   return ToNamedCommand<ScheduleCommand>(ScheduleVerb::kGet, request, limits);

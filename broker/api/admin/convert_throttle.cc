@@ -10,6 +10,7 @@
 
 #include "broker/api/fields.h"
 #include "broker/api/warnings/convert.h"
+#include "common/breaker_update.h"
 #include "common/status.h"
 #include "fmt/format.h"
 
@@ -78,6 +79,32 @@ void FillBreaker(const breaker::Settings& settings, v1::CircuitBreaker* out) {
   out->mutable_error_types()->Assign(settings.error_types.begin(), settings.error_types.end());
 }
 
+absl::Status ReadBreakerUpdate(const v1::UpdateThrottleRequest& request, ThrottleChange* change) {
+  if (request.update_mask().paths().empty()) {
+    if (!request.has_circuit_breaker()) return absl::OkStatus();
+    ASSIGN_OR_RETURN(change->circuit_breaker, ToBreaker(FieldPath("circuit_breaker"), request.circuit_breaker()));
+    return absl::OkStatus();
+  }
+  RETURN_IF_ERROR(breaker_update::CheckMask(request.update_mask()));
+  // The core runs the merge, so its input must be small.
+  v1::CircuitBreaker given = request.circuit_breaker();
+  given.DiscardUnknownFields();
+  v1::CircuitBreaker independent = given;
+  if (!independent.has_open_for()) independent.clear_max_open_for();
+  RETURN_IF_ERROR(ToBreaker(FieldPath("circuit_breaker"), independent).status());
+  google::protobuf::FieldMask mask;
+  for (const std::string& path : request.update_mask().paths()) {
+    if (std::find(mask.paths().begin(), mask.paths().end(), path) == mask.paths().end()) mask.add_paths(path);
+  }
+  change->adds_breaker = request.has_circuit_breaker();
+  change->merge_breaker = [given, mask](const std::optional<breaker::Settings>& settings) {
+    v1::CircuitBreaker stored;
+    if (settings) FillBreaker(*settings, &stored);
+    return ToBreaker(FieldPath("circuit_breaker"), breaker_update::Merge(given, mask, std::move(stored)));
+  };
+  return absl::OkStatus();
+}
+
 // What a new throttle and a changed one have in common. `parent`: where the fields stand; null: in the request itself.
 template <class Request>
 absl::Status ReadCommon(const FieldPath* parent, const Request& request, const ApiLimits& limits,
@@ -102,9 +129,6 @@ absl::Status ReadCommon(const FieldPath* parent, const Request& request, const A
   }
   if (request.has_rate()) {
     ASSIGN_OR_RETURN(change->rate, ToRate(at("rate"), request.rate(), max));
-  }
-  if (request.has_circuit_breaker()) {
-    ASSIGN_OR_RETURN(change->circuit_breaker, ToBreaker(at("circuit_breaker"), request.circuit_breaker()));
   }
   RETURN_IF_ERROR(CheckSize(at("note"), request.note(), 0, limits.text));
   return absl::OkStatus();
@@ -133,6 +157,9 @@ absl::StatusOr<ThrottleCommand> ToCommand(const v1::CreateThrottleRequest& reque
   ThrottleChange change;
   change.unit = throttle.unit();
   RETURN_IF_ERROR(ReadCommon(&at, throttle, limits, &change));
+  if (throttle.has_circuit_breaker()) {
+    ASSIGN_OR_RETURN(change.circuit_breaker, ToBreaker(FieldPath(at, "circuit_breaker"), throttle.circuit_breaker()));
+  }
   if (limits.placement.divided() && !change.queues) return NoThrottleForAll(FieldPath(at, "queues"));
   change.note = throttle.note();
   return Finish(ThrottleVerb::kCreate, throttle.name(), std::move(change));
@@ -150,6 +177,7 @@ absl::StatusOr<ThrottleCommand> ToCommand(const v1::UpdateThrottleRequest& reque
   ThrottleChange change;
   if (request.has_unit()) change.unit = request.unit();
   RETURN_IF_ERROR(ReadCommon(nullptr, request, limits, &change));
+  RETURN_IF_ERROR(ReadBreakerUpdate(request, &change));
   const auto give_up = [](bool all, std::string_view field, auto* names) {
     if (all && *names) return BadField(FieldPath(field), fmt::format("cannot be combined with all_{}", field));
     if (all) names->emplace();

@@ -9,6 +9,8 @@
 #include "broker/api/page_token.h"
 #include "broker/api/workflows/lint.h"
 #include "broker/api/workflows/permissions.h"
+#include "common/schedule_update.h"
+#include "common/status.h"
 #include "common/status_details.h"
 
 namespace penstock::broker {
@@ -35,24 +37,49 @@ void ShowSchedules(const Api&, const SchedulesReply& reply, v1::ListSchedulesRes
   if (reply.more || shown < schedules.size()) response->set_next_page_token(schedules[shown - 1].name);
 }
 
-// An update resends the entire task, so it may keep a mistake that an older broker accepted, but not introduce one.
+// A caller who was shown the task without its payload could erase that, or move it to a queue where it is readable.
+void ClaimUpdatedTask(const v1::TaskSpec& task, Claim* claim) {
+  claim->rights.push_back(Right::kReadPayloads);
+  claim->queues.push_back(task.queue());
+  workflows::ClaimGraph(task, claim);
+  for (const auto& [right, queue] : claim->extra) claim->extra.emplace(Right::kReadPayloads, queue);
+}
+
+// The checks of an update's task that depend on the stored one.
+absl::Status CheckUpdatedTask(const Call& call, const UpdateOfStoredSchedule& update) {
+  if (!update.request.has_task()) return absl::OkStatus();
+  if (const std::shared_ptr<const Pass> pass = call.pass(); pass != nullptr && update.is_merged) {
+    Claim claim = {.rights = {Right::kAdminister}, .queues = {update.stored->task.queue}};
+    ClaimUpdatedTask(update.request.task(), &claim);
+    RETURN_IF_ERROR(CheckClaim(pass->grant, claim, nullptr));
+  }
+  // An update may keep a mistake that an older broker accepted, but not introduce one.
+  const absl::Status lint = workflows::LintGraph(FieldPath("task"), update.request.task());
+  v1::TaskSpec stored;
+  const bool is_old_mistake = !lint.ok() && stored.ParseFromString(update.stored->task.spec) &&
+                              FieldOf(workflows::LintGraph(FieldPath("task"), stored)) == FieldOf(lint);
+  return is_old_mistake ? absl::OkStatus() : lint;
+}
+
 void UpdateSchedule(Api& api, const v1::UpdateScheduleRequest& request, v1::UpdateScheduleResponse* response,
                     Call& call) {
-  const auto update = [&api, &request, response, &call] {
-    AskThen<ScheduleReply>(api, call, request, [&api, response, &call](const ScheduleReply& reply) {
-      ShowSchedule(api, reply, response);
-      call.End(absl::OkStatus());
-    });
+  if (const absl::Status mask = schedule_update::CheckMask(request.update_mask()); !mask.ok()) return call.End(mask);
+  const auto finish = [&api, &request, response, &call](const Reply& reply) {
+    // Another update has succeeded since the read, so the callers as a whole make progress.
+    const bool lost_race = absl::IsAborted(reply.status) && !request.update_mask().paths().empty();
+    if (lost_race && !call.IsGone()) return UpdateSchedule(api, request, response, call);
+    if (const auto* updated = std::get_if<ScheduleReply>(&reply.value)) ShowSchedule(api, *updated, response);
+    call.End(reply.status);
   };
-  const absl::Status lint = workflows::LintGraph(FieldPath("task"), request.task());
-  if (lint.ok()) return update();
+  const bool needs_stored = !request.update_mask().paths().empty() || request.times().has_end_time() ||
+                            !workflows::LintGraph(FieldPath("task"), request.task()).ok();
+  if (!needs_stored) return AskCore(api, call, request, finish);
   v1::GetScheduleRequest get;
   get.set_name(request.name());
-  AskThen<ScheduleReply>(api, call, get, [update, lint, &call](const ScheduleReply& reply) {
-    v1::TaskSpec stored;
-    const bool is_old_mistake = stored.ParseFromString(reply.schedule.definition->task.spec) &&
-                                FieldOf(workflows::LintGraph(FieldPath("task"), stored)) == FieldOf(lint);
-    is_old_mistake ? update() : call.End(lint);
+  AskThen<ScheduleReply>(api, call, get, [&api, &request, &call, finish](const ScheduleReply& reply) {
+    const UpdateOfStoredSchedule update = MergeUpdate(request, reply.schedule);
+    const absl::Status status = CheckUpdatedTask(call, update);
+    status.ok() ? AskCore(api, call, update, finish) : call.End(status);
   });
 }
 
@@ -94,12 +121,9 @@ void ClaimCreateSchedule(const v1::CreateScheduleRequest& request, Claim* claim)
 
 void ClaimUpdateSchedule(const v1::UpdateScheduleRequest& request, Claim* claim) {
   claim->subject = {&kScheduleResource, request.name()};
-  if (!request.has_task()) return;
-  claim->queues = {request.task().queue()};
-  // The task is replaced as a whole: who was shown it without its payload would wipe that out.
-  claim->rights.push_back(Right::kReadPayloads);
-  workflows::ClaimGraph(request.task(), claim);
-  for (const auto& [right, queue] : claim->extra) claim->extra.emplace(Right::kReadPayloads, queue);
+  // A merged task that keeps its queue is checked after the merge.
+  const bool keeps_queue = !request.update_mask().paths().empty() && request.task().queue().empty();
+  if (request.has_task() && !keeps_queue) ClaimUpdatedTask(request.task(), claim);
 }
 
 void FilterSchedules(const Grant& grant, v1::ListSchedulesResponse* response) {

@@ -166,6 +166,10 @@ absl::StatusOr<Schedules::Schedule*> Schedules::Create(const ScheduleCommand& co
 
 absl::Status Schedules::Update(const ScheduleChange& change, Schedule* schedule) {
   ScheduleView& view = schedule->view;
+  if (change.merged_with != nullptr && (change.merged_with->times != view.definition->times ||
+                                        change.merged_with->task.spec != view.definition->task.spec)) {
+    return absl::AbortedError(fmt::format("schedule {} was modified concurrently", view.name));
+  }
   auto definition = std::make_shared<ScheduleDefinition>(*view.definition);
   if (change.task) {
     const size_t others = bytes_ - definition->task.bytes();

@@ -138,6 +138,9 @@ absl::Status Throttles::Update(const ThrottleChange& change, std::string_view at
   if (change.unit) definition.unit = *change.unit;
   if (change.note) definition.note = *change.note;
   if (change.circuit_breaker || change.no_circuit_breaker) definition.circuit_breaker = change.circuit_breaker;
+  if (change.merge_breaker && (definition.circuit_breaker || change.adds_breaker)) {
+    ASSIGN_OR_RETURN(definition.circuit_breaker, change.merge_breaker(definition.circuit_breaker));
+  }
   RETURN_IF_ERROR(Validate(definition, at));
   const ThrottleDefinition& before = throttle->view.definition;
   const bool new_unit = definition.unit != before.unit;
