@@ -4,10 +4,12 @@
 #include "common/clock.h"
 #include "common/cron.h"
 #include "common/names.h"
+#include "common/schedule_update.h"
 #include "common/status.h"
 #include "common/status_details.h"
 #include "common/text.h"
 #include "common/ticks.h"
+#include "google/protobuf/util/message_differencer.h"
 
 namespace penstock {
 namespace {
@@ -73,20 +75,27 @@ absl::StatusOr<ScheduleInfo> FakeSchedules::Create(NewSchedule schedule) {
 }
 
 absl::StatusOr<ScheduleInfo> FakeSchedules::Update(const std::string& name, ScheduleChange change) {
-  RETURN_IF_ERROR(ToRequest(name, change).status());
-  std::vector<absl::Time> next_times;
-  if (change.times) {
-    ASSIGN_OR_RETURN(next_times, TicksOf("times", *change.times, kNextTimes));
-  }
+  ASSIGN_OR_RETURN(const v1::UpdateScheduleRequest request, ToRequest(name, change));
+  RETURN_IF_ERROR(schedule_update::CheckMask(request.update_mask()));
   MutexLock lock(mu_);
   ASSIGN_OR_RETURN(ScheduleInfo * kept, FindLocked(name));
   ScheduleInfo info = *kept;
-  if (change.times && !info.paused) info.next_times = next_times;
+  ASSIGN_OR_RETURN(const v1::CreateScheduleRequest stored,
+                   ToRequest(NewSchedule{.name = name, .times = info.times, .task = info.task}));
+  const v1::UpdateScheduleRequest merged = schedule_update::Merge(request, stored.schedule());
+  v1::Schedule updated = stored.schedule();
+  if (merged.has_times()) *updated.mutable_times() = merged.times();
+  if (merged.has_task()) *updated.mutable_task() = merged.task();
+  ScheduleInfo parts = ToScheduleInfo(updated);
+  if (!google::protobuf::util::MessageDifferencer::Equals(updated.times(), stored.schedule().times())) {
+    ASSIGN_OR_RETURN(const std::vector<absl::Time> next_times, TicksOf("times", parts.times, kNextTimes));
+    if (!info.paused) info.next_times = next_times;
+  }
+  info.times = std::move(parts.times);
+  info.task = std::move(parts.task);
   const auto set = [](auto& to, auto* out) {
     if (to) *out = *std::move(to);
   };
-  set(change.times, &info.times);
-  set(change.task, &info.task);
   set(change.start_within, &info.start_within);
   set(change.catch_up, &info.catch_up);
   set(change.overlap, &info.overlap);

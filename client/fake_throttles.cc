@@ -3,6 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/breaker_proto.h"
+#include "client/merge_mask.h"
+#include "common/breaker_update.h"
 #include "common/names.h"
 #include "common/status.h"
 #include "common/status_details.h"
@@ -10,6 +13,13 @@
 
 namespace penstock {
 namespace {
+
+void SetBreakerDefaults(std::optional<CircuitBreaker>& breaker) {
+  if (!breaker) return;
+  if (breaker->failure_percent == 0) breaker->failure_percent = 50;
+  if (breaker->window == 0) breaker->window = 20;
+  if (breaker->open_for == absl::ZeroDuration()) breaker->open_for = absl::Seconds(10);
+}
 
 absl::Status CheckBreaker(const CircuitBreaker& breaker, const std::string& at) {
   if (breaker.failure_percent < 1 || breaker.failure_percent > 100) {
@@ -65,6 +75,7 @@ absl::StatusOr<ThrottleInfo> FakeThrottles::Create(NewThrottle throttle) {
     return InvalidField("throttle.name", problem);
   }
   if (throttle.rate && throttle.rate->tasks == 0) return InvalidField("throttle.rate.tasks", "must be at least 1");
+  SetBreakerDefaults(throttle.circuit_breaker);
   RETURN_IF_ERROR(Check(throttle, "throttle."));
   if (throttle.per == ThrottlePer()) throttle.per = ThrottlePer::kAll;
   throttle.reset.clear();
@@ -77,6 +88,8 @@ absl::StatusOr<ThrottleInfo> FakeThrottles::Create(NewThrottle throttle) {
 }
 
 absl::StatusOr<ThrottleInfo> FakeThrottles::Update(const std::string& name, ThrottleChange change) {
+  const google::protobuf::FieldMask mask = MergeMask({"circuit_breaker"}, change.reset);
+  RETURN_IF_ERROR(breaker_update::CheckMask(mask));
   MutexLock lock(mu_);
   auto found = throttles_.find(name);
   if (found == throttles_.end()) return NoThrottle(name);
@@ -88,7 +101,13 @@ absl::StatusOr<ThrottleInfo> FakeThrottles::Update(const std::string& name, Thro
   if (change.per) changed.per = *change.per;
   if (change.max_running || change.no_max_running) changed.max_running = change.max_running;
   if (change.rate || change.no_rate) changed.rate = change.rate;
+  if (changed.circuit_breaker && !change.no_circuit_breaker && !mask.paths().empty()) {
+    const v1::CircuitBreaker given = ToBreakerProto(change.circuit_breaker.value_or(CircuitBreaker()));
+    change.circuit_breaker =
+        ToCircuitBreaker(breaker_update::Merge(given, mask, ToBreakerProto(*changed.circuit_breaker)));
+  }
   if (change.circuit_breaker || change.no_circuit_breaker) changed.circuit_breaker = change.circuit_breaker;
+  SetBreakerDefaults(changed.circuit_breaker);
   if (change.unit) changed.unit = *std::move(change.unit);
   if (change.note) changed.note = *std::move(change.note);
   RETURN_IF_ERROR(Check(changed, ""));

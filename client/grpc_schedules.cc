@@ -1,8 +1,8 @@
 #include <utility>
 
 #include "client/grpc_calls.h"
+#include "client/merge_mask.h"
 #include "client/messages.h"
-#include "client/middleware/apply.h"
 #include "client/proto_time.h"
 #include "client/task_spec.h"
 #include "common/status_details.h"
@@ -15,8 +15,20 @@ absl::Status FillTask(NewTask task, v1::TaskSpec* out) {
     return InvalidField("task.delay", "must not be set, because the schedule determines when the task runs");
   if (task.options.timeout != absl::ZeroDuration())
     return InvalidField("task.timeout", "is not supported in schedules");
-  RETURN_IF_ERROR(RejectCachedDefinition(task));
+  RETURN_IF_ERROR(RejectCallOptions(task));
   return FillTaskSpec(std::move(task), out);
+}
+
+absl::Status FillGivenTimes(const ScheduleTimes& times, v1::ScheduleTimes* out) {
+  if (!times.cron.empty()) out->set_cron(times.cron);
+  if (times.interval != absl::ZeroDuration()) {
+    if (out->has_cron()) return InvalidField("times", "set either cron or interval, not both");
+    SetProto(times.interval, out->mutable_interval());
+  }
+  out->set_time_zone(times.time_zone);
+  if (times.start_time) SetProto(*times.start_time, out->mutable_start_time());
+  if (times.end_time) SetProto(*times.end_time, out->mutable_end_time());
+  return absl::OkStatus();
 }
 
 std::vector<absl::Time> ToTimes(const google::protobuf::RepeatedPtrField<google::protobuf::Timestamp>& times) {
@@ -29,18 +41,10 @@ std::vector<absl::Time> ToTimes(const google::protobuf::RepeatedPtrField<google:
 }  // namespace
 
 absl::Status FillTimes(const ScheduleTimes& times, v1::ScheduleTimes* out) {
-  if (times.cron.empty() == (times.interval == absl::ZeroDuration())) {
+  if (times.cron.empty() && times.interval == absl::ZeroDuration()) {
     return InvalidField("times", "set either cron or interval, not both");
   }
-  if (times.cron.empty()) {
-    SetProto(times.interval, out->mutable_interval());
-  } else {
-    out->set_cron(times.cron);
-  }
-  out->set_time_zone(times.time_zone);
-  if (times.start_time) SetProto(*times.start_time, out->mutable_start_time());
-  if (times.end_time) SetProto(*times.end_time, out->mutable_end_time());
-  return absl::OkStatus();
+  return FillGivenTimes(times, out);
 }
 
 absl::StatusOr<v1::CreateScheduleRequest> ToRequest(NewSchedule schedule) {
@@ -60,12 +64,13 @@ absl::StatusOr<v1::CreateScheduleRequest> ToRequest(NewSchedule schedule) {
 absl::StatusOr<v1::UpdateScheduleRequest> ToRequest(const std::string& name, ScheduleChange change) {
   v1::UpdateScheduleRequest request;
   request.set_name(name);
-  if (change.times) RETURN_IF_ERROR(FillTimes(*change.times, request.mutable_times()));
+  if (change.times) RETURN_IF_ERROR(FillGivenTimes(*change.times, request.mutable_times()));
   if (change.task) RETURN_IF_ERROR(FillTask(*std::move(change.task), request.mutable_task()));
   if (change.start_within) SetProto(*change.start_within, request.mutable_start_within());
   if (change.catch_up) request.set_catch_up(static_cast<v1::CatchUp>(*change.catch_up));
   if (change.overlap) request.set_overlap(static_cast<v1::Overlap>(*change.overlap));
   if (change.note) request.set_note(*change.note);
+  *request.mutable_update_mask() = MergeMask({"times", "task"}, change.reset);
   return request;
 }
 
@@ -103,14 +108,12 @@ class GrpcSchedules final : public ScheduleClient {
   explicit GrpcSchedules(GrpcCalls& calls) : calls_(calls) {}
 
   absl::StatusOr<ScheduleInfo> Create(NewSchedule schedule) override {
-    WarnIfSkipped(schedule.name, schedule.task);
     ASSIGN_OR_RETURN(const v1::CreateScheduleRequest request, ToRequest(std::move(schedule)));
     ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::CreateSchedule, request));
     return ToScheduleInfo(response.schedule());
   }
 
   absl::StatusOr<ScheduleInfo> Update(const std::string& name, ScheduleChange change) override {
-    if (change.task) WarnIfSkipped(name, *change.task);
     ASSIGN_OR_RETURN(const v1::UpdateScheduleRequest request, ToRequest(name, std::move(change)));
     ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::UpdateSchedule, request));
     return ToScheduleInfo(response.schedule());
@@ -155,14 +158,6 @@ class GrpcSchedules final : public ScheduleClient {
 
  private:
   using Stub = v1::ScheduleService::Stub;
-
-  void WarnIfSkipped(const std::string& name, const NewTask& task) const {
-    if (calls_.options().enqueue_middleware.empty()) return;
-    enqueue_chain::WarnIfSkipped(
-        task, name,
-        "the tasks of schedule " + name +
-            " bypass the client's middleware, so they lack its group or headers; set those in the schedule's task");
-  }
 
   GrpcCalls& calls_;
 };

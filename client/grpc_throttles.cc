@@ -1,7 +1,8 @@
 #include <utility>
 
-#include "client/breaker_support.h"
+#include "client/breaker_proto.h"
 #include "client/grpc_calls.h"
+#include "client/merge_mask.h"
 #include "client/proto_time.h"
 
 namespace penstock {
@@ -12,19 +13,6 @@ void Fill(const ThrottleRate& rate, v1::ThrottleRate* out) {
   if (rate.tasks == 0) return;  // none any more
   SetProto(rate.period, out->mutable_period());
   out->set_burst(rate.burst);
-}
-
-void Fill(const CircuitBreaker& breaker, v1::CircuitBreaker* out) {
-  out->set_failure_percent(breaker.failure_percent);
-  out->set_window(breaker.window);
-  SetProto(breaker.open_for, out->mutable_open_for());
-  if (breaker.max_open_for) SetProto(*breaker.max_open_for, out->mutable_max_open_for());
-  out->mutable_error_types()->Assign(breaker.error_types.begin(), breaker.error_types.end());
-}
-
-CircuitBreaker ToCircuitBreaker(const v1::CircuitBreaker& from) {
-  return {from.failure_percent(), from.window(), FromProto(from.open_for()), FromProto(from.max_open_for()),
-          std::vector<std::string>(from.error_types().begin(), from.error_types().end())};
 }
 
 ThrottleInfo ToThrottleInfo(const v1::Throttle& throttle) {
@@ -75,12 +63,10 @@ class GrpcThrottles final : public ThrottleClient {
     out->set_per(static_cast<v1::ThrottlePer>(throttle.per));
     if (throttle.max_running) out->set_max_running(*throttle.max_running);
     if (throttle.rate) Fill(*throttle.rate, out->mutable_rate());
-    if (throttle.circuit_breaker) Fill(*throttle.circuit_breaker, out->mutable_circuit_breaker());
+    if (throttle.circuit_breaker) *out->mutable_circuit_breaker() = ToBreakerProto(*throttle.circuit_breaker);
     out->set_note(throttle.note);
     out->set_unit(throttle.unit);
     ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::CreateThrottle, request));
-    RETURN_IF_ERROR(CheckBreakerSaved(request.throttle().has_circuit_breaker(), response.throttle()));
-    RETURN_IF_ERROR(CheckUnitSaved(throttle.unit, response.throttle()));
     return ToThrottleInfo(response.throttle());
   }
 
@@ -101,13 +87,12 @@ class GrpcThrottles final : public ThrottleClient {
     request.set_no_max_running(change.no_max_running);
     if (change.rate) Fill(*change.rate, request.mutable_rate());
     request.set_no_rate(change.no_rate);
-    if (change.circuit_breaker) Fill(*change.circuit_breaker, request.mutable_circuit_breaker());
+    if (change.circuit_breaker) *request.mutable_circuit_breaker() = ToBreakerProto(*change.circuit_breaker);
     request.set_no_circuit_breaker(change.no_circuit_breaker);
     if (change.unit) request.set_unit(*change.unit);
     if (change.note) request.set_note(*change.note);
+    *request.mutable_update_mask() = MergeMask({"circuit_breaker"}, change.reset);
     ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::UpdateThrottle, request));
-    RETURN_IF_ERROR(CheckBreakerSaved(request.has_circuit_breaker(), response.throttle()));
-    RETURN_IF_ERROR(CheckUnitSaved(request.unit(), response.throttle()));
     return ToThrottleInfo(response.throttle());
   }
 

@@ -34,16 +34,17 @@ enum class Overlap { kAllow = 1, kSkip = 2, kCancelPrevious = 3 };
 struct NewSchedule {
   std::string name = {};
   ScheduleTimes times = {};
-  NewTask task = {};                    // what each tick enqueues: without delay, run_time, expire_time and timeout
-  absl::Duration start_within = {};     // a task not started this long after its tick was made dies; 0: it waits
-  CatchUp catch_up = {};                // default: kOne
-  Overlap overlap = {};                 // default: kAllow
-  std::string note = {};                // for people
-  bool paused = false;                  // begins paused
-  std::vector<std::string> reset = {};  // omitted settings, such as "overlap", that Upsert returns to their defaults
+  NewTask task = {};                 // what each tick enqueues: without delay, run_time, expire_time and timeout
+  absl::Duration start_within = {};  // a task not started this long after its tick was made dies; 0: it waits
+  CatchUp catch_up = {};             // default: kOne
+  Overlap overlap = {};              // default: kAllow
+  std::string note = {};             // for people
+  bool paused = false;               // begins paused
+  // Omitted settings that Upsert returns to their defaults: "overlap", for example, or as in ScheduleChange::reset.
+  std::vector<std::string> reset = {};
 };
 
-// What is not set stays as it is.
+// What is not set stays as it is, also within `times` and `task`. The type, payload and content type change together.
 struct ScheduleChange {
   std::optional<ScheduleTimes> times = {};  // other times begin anew: the next tick is the first from now on
   std::optional<NewTask> task = {};
@@ -51,6 +52,9 @@ struct ScheduleChange {
   std::optional<CatchUp> catch_up = {};
   std::optional<Overlap> overlap = {};
   std::optional<std::string> note = {};
+  // Omitted parts that return to their defaults, such as "times.end_time", "task.priority" or "task.headers.NAME".
+  // "times" and "task" name all of theirs.
+  std::vector<std::string> reset = {};
 };
 
 struct ScheduleInfo {

@@ -25,11 +25,11 @@ struct ThrottleRate {
   uint32_t burst = 0;
 };
 
-// Stops dispatch while too many attempts fail. See docs/guides/throttles.md.
+// Stops dispatch while too many attempts fail. See docs/guides/throttles.md. Zero fields are not set.
 struct CircuitBreaker {
-  uint32_t failure_percent = 50;
-  uint32_t window = 20;  // attempts
-  absl::Duration open_for = absl::Seconds(10);
+  uint32_t failure_percent = 0;                     // default: 50
+  uint32_t window = 0;                              // in attempts; default: 20
+  absl::Duration open_for = {};                     // default: 10 s
   std::optional<absl::Duration> max_open_for = {};  // default: 5 min, or open_for if that is longer
   std::vector<std::string> error_types = {};        // empty: all failures count
 };
@@ -48,7 +48,7 @@ struct NewThrottle {
   std::vector<std::string> keys = {};
   std::optional<CircuitBreaker> circuit_breaker = {};
   std::string unit = {};  // counts this entry of EnqueueOptions::named_costs; empty: `cost`
-  // Omitted settings, such as "max_running", that Upsert returns to their defaults.
+  // Omitted settings, such as "max_running" or "circuit_breaker.window", that Upsert returns to their defaults.
   std::vector<std::string> reset = {};
 };
 
@@ -64,9 +64,11 @@ struct ThrottleChange {
   std::optional<std::string> note = {};
   std::optional<std::vector<std::string>> groups = {};
   std::optional<std::vector<std::string>> keys = {};
-  std::optional<CircuitBreaker> circuit_breaker = {};  // replaces all its settings
+  std::optional<CircuitBreaker> circuit_breaker = {};  // changes the fields that are set
   bool no_circuit_breaker = false;
   std::optional<std::string> unit = {};  // empty: counts `cost`
+  // Omitted fields that return to their defaults, such as "circuit_breaker.window". "circuit_breaker" names all.
+  std::vector<std::string> reset = {};
 };
 
 enum class MeterState { kOpen = 1, kFull = 2, kRate = 3, kCooled = 4 };
@@ -102,7 +104,7 @@ class ThrottleClient {
   virtual ~ThrottleClient() = default;
 
   // AlreadyExists: one of that name exists, perhaps of this very call, when its answer got lost. ResourceExhausted:
-  // limits.throttles. FailedPrecondition, also from Update: an old broker saved it without its circuit breaker or unit.
+  // limits.throttles.
   virtual absl::StatusOr<ThrottleInfo> Create(NewThrottle throttle) = 0;
   // At once, for what waits already. NotFound.
   virtual absl::StatusOr<ThrottleInfo> Update(const std::string& name, ThrottleChange change) = 0;

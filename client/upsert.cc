@@ -3,7 +3,6 @@
 #include <optional>
 #include <set>
 #include <string>
-#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -44,6 +43,15 @@ class UpsertedSettings {
 
   bool Removes(const std::string& name, bool is_given) { return reset_.erase(name) > 0 && !is_given; }
 
+  // Takes the names of a nested setting and its fields, which the update resets.
+  void TakeNested(const std::string& name, std::vector<std::string>* out) {
+    std::erase_if(reset_, [&](const std::string& path) {
+      const bool matches = path == name || path.starts_with(name + ".");
+      if (matches) out->push_back(path);
+      return matches;
+    });
+  }
+
   // Call this after all settings.
   absl::Status CheckNames() const {
     if (reset_.empty()) return absl::OkStatus();
@@ -54,36 +62,20 @@ class UpsertedSettings {
   std::set<std::string> reset_;
 };
 
-// The broker rounds up to microseconds, and reports the default time zone by name.
-auto ComparableTimes(const ScheduleTimes& times) {
-  const auto round = [](absl::Duration span) { return absl::Ceil(span, absl::Microseconds(1)); };
-  return std::tuple(times.cron, times.time_zone.empty() ? "UTC" : times.time_zone, round(times.interval),
-                    round(times.start_time.value_or(absl::UnixEpoch()) - absl::UnixEpoch()),
-                    round(times.end_time.value_or(absl::InfiniteFuture()) - absl::UnixEpoch()));
-}
-
 }  // namespace
 
 absl::StatusOr<ScheduleInfo> ScheduleClient::Upsert(const NewSchedule& schedule) {
   UpsertedSettings settings(schedule.reset);
-  const ScheduleChange without_times = {.task = schedule.task,
-                                        .start_within = settings.Value("start_within", schedule.start_within),
-                                        .catch_up = settings.Value("catch_up", schedule.catch_up, CatchUp::kOne),
-                                        .overlap = settings.Value("overlap", schedule.overlap, Overlap::kAllow),
-                                        .note = settings.Value("note", schedule.note)};
+  ScheduleChange change = {.times = schedule.times,
+                           .task = schedule.task,
+                           .start_within = settings.Value("start_within", schedule.start_within),
+                           .catch_up = settings.Value("catch_up", schedule.catch_up, CatchUp::kOne),
+                           .overlap = settings.Value("overlap", schedule.overlap, Overlap::kAllow),
+                           .note = settings.Value("note", schedule.note)};
+  settings.TakeNested("times", &change.reset);
+  settings.TakeNested("task", &change.reset);
   RETURN_IF_ERROR(settings.CheckNames());
-  const auto update = [&] {
-    ScheduleChange change = without_times;
-    change.times = schedule.times;
-    absl::StatusOr<ScheduleInfo> updated = Update(schedule.name, std::move(change));
-    if (!absl::IsInvalidArgument(updated.status()) || !schedule.times.end_time) return updated;
-    // The broker rejects times without a future tick, even if they are unchanged.
-    absl::StatusOr<ScheduleInfo> stored = Get(schedule.name);
-    if (!stored.ok()) return stored;
-    if (ComparableTimes(stored->times) != ComparableTimes(schedule.times)) return updated;
-    return Update(schedule.name, without_times);
-  };
-  return UpdateOrCreate(update, [&] { return Create(schedule); });
+  return UpdateOrCreate([&] { return Update(schedule.name, change); }, [&] { return Create(schedule); });
 }
 
 absl::StatusOr<QueueInfo> QueueClient::Upsert(const std::string& name, const QueueSettings& settings) {
@@ -92,7 +84,7 @@ absl::StatusOr<QueueInfo> QueueClient::Upsert(const std::string& name, const Que
 
 absl::StatusOr<ThrottleInfo> ThrottleClient::Upsert(const NewThrottle& throttle) {
   UpsertedSettings settings(throttle.reset);
-  const ThrottleChange change = {
+  ThrottleChange change = {
       .queues = settings.Value("queues", throttle.queues),
       .types = settings.Value("types", throttle.types),
       .per = settings.Value("per", throttle.per, ThrottlePer::kAll),
@@ -104,8 +96,9 @@ absl::StatusOr<ThrottleInfo> ThrottleClient::Upsert(const NewThrottle& throttle)
       .groups = settings.Value("groups", throttle.groups),
       .keys = settings.Value("keys", throttle.keys),
       .circuit_breaker = throttle.circuit_breaker,
-      .no_circuit_breaker = settings.Removes("circuit_breaker", throttle.circuit_breaker.has_value()),
+      .no_circuit_breaker = !throttle.circuit_breaker && settings.Removes("circuit_breaker", false),
       .unit = settings.Value("unit", throttle.unit)};
+  settings.TakeNested("circuit_breaker", &change.reset);
   RETURN_IF_ERROR(settings.CheckNames());
   return UpdateOrCreate([&] { return Update(throttle.name, change); }, [&] { return Create(throttle); });
 }

@@ -8,7 +8,6 @@
 #include "client/proto_time.h"
 #include "client/task_spec.h"
 #include "common/cron_steps.h"
-#include "common/spec_update.h"
 #include "common/time_zone.h"
 #include "common/units.h"
 #include "fmt/format.h"
@@ -222,7 +221,6 @@ absl::Status CreateSchedule(CommandContext& context, const ScheduleArguments& ar
   return PrintSchedule(context, response->schedule());
 }
 
-// An update changes what is given; the API replaces times and tasks as a whole.
 struct ScheduleUpdate : TaskArguments {
   v1::UpdateScheduleRequest request;  // but for times and task
   TimesArguments times;
@@ -230,81 +228,84 @@ struct ScheduleUpdate : TaskArguments {
   bool no_end = false;
 };
 
-absl::Status Change(const ScheduleUpdate& arguments, v1::ScheduleTimes* times) {
+absl::Status ChangeTimes(const ScheduleUpdate& arguments, v1::UpdateScheduleRequest* request) {
   const std::string& cron = arguments.times.cron;
   const v1::ScheduleTimes& given = arguments.times.others;
   if (!cron.empty() && given.has_interval())
     return absl::InvalidArgumentError("use either --cron or --every, not both");
   if (given.has_end_time() && arguments.no_end)
     return absl::InvalidArgumentError("use either --end or --no-end, not both");
-  if (given.has_interval()) {
-    *times->mutable_interval() = given.interval();
-    times->clear_time_zone();
-  }
-  if (!cron.empty()) times->set_cron(cron);
-  if (!given.time_zone().empty()) times->set_time_zone(given.time_zone());
-  if (given.has_start_time()) *times->mutable_start_time() = given.start_time();
-  if (given.has_end_time()) *times->mutable_end_time() = given.end_time();
-  if (arguments.no_end) times->clear_end_time();
+  if (arguments.no_end) request->mutable_update_mask()->add_paths("times.end_time");
+  if (cron.empty() && given.ByteSizeLong() == 0) return absl::OkStatus();
+  *request->mutable_times() = given;
+  if (!cron.empty()) request->mutable_times()->set_cron(cron);
+  request->mutable_update_mask()->add_paths("times");
   return absl::OkStatus();
 }
 
-absl::Status Change(CommandContext& context, const ScheduleUpdate& arguments, v1::TaskSpec* task) {
+// Validates the payload that the task will have against the content type that it will have.
+absl::Status CheckScheduledPayload(CommandContext& context, const ScheduleUpdate& arguments, v1::TaskSpec* task) {
+  ASSIGN_OR_RETURN(const auto response, Call(context, &ScheduleStub::GetSchedule, arguments.request.name()));
+  const v1::TaskSpec& stored = response.schedule().task();
+  if (!arguments.HasPayload()) task->set_payload(stored.payload());
+  if (!arguments.Has("content_type")) task->set_content_type(stored.content_type());
+  if (stored.has_workflow() && task->type().empty()) {
+    return PrepareValue("input", task->mutable_payload(), task->mutable_content_type());
+  }
+  if (!arguments.HasPayload() && task->payload().empty()) return absl::OkStatus();
+  return PrepareJsonPayload(task->content_type(), task->mutable_payload());
+}
+
+absl::Status ChangeTask(CommandContext& context, const ScheduleUpdate& arguments, v1::UpdateScheduleRequest* request) {
   if (arguments.Has("payload") && !arguments.file.empty()) {
     return absl::InvalidArgumentError("use either --payload or --file, not both");
   }
-  const v1::TaskSpec& spec = arguments.spec;
-  ASSIGN_OR_RETURN(const google::protobuf::FieldMask mask, UpdateMaskOf(arguments));
-  if (spec.ByteSizeLong() == 0 && mask.paths().empty() && arguments.file.empty()) return absl::OkStatus();
-  // Without a name it stays where it is.
-  if (!spec.queue().empty()) task->set_queue(spec.queue());
-  if (!spec.type().empty()) {
-    task->set_type(spec.type());
-    task->clear_workflow();
+  const v1::TaskSpec& given = arguments.spec;
+  ASSIGN_OR_RETURN(google::protobuf::FieldMask mask, UpdateMaskOf(arguments));
+  if (!given.queue().empty()) mask.add_paths("queue");
+  if (!given.type().empty()) mask.add_paths("type");
+  // A payload and its content type are validated together, so they are sent together.
+  const bool changes_payload = arguments.HasPayload() || arguments.Has("content_type");
+  if (changes_payload) {
+    mask.add_paths("payload");
+    mask.add_paths("content_type");
   }
-  if (arguments.Has("unique_key.window") || arguments.Has("unique_key.scope")) {
-    // One takes the other's place; both are refused later.
-    task->mutable_unique_key()->clear_window();
-    task->mutable_unique_key()->clear_scope();
-  }
-  spec_update::Apply(spec, mask, task);
-  RETURN_IF_ERROR(ReadPayload(context, arguments.file, task->mutable_payload()));
-  if (task->has_workflow()) {
-    task->clear_type();
-    if (!arguments.HasPayload() && !arguments.Has("content_type")) return absl::OkStatus();
-    return PrepareValue("input", task->mutable_payload(), task->mutable_content_type());
-  }
-  if (arguments.HasPayload() || (arguments.Has("content_type") && !task->payload().empty())) {
-    RETURN_IF_ERROR(PrepareJsonPayload(task->content_type(), task->mutable_payload()));
-  }
-  NewTask changed = ToNewTask(std::move(*task));
-  task->Clear();
-  return FillTaskSpec(std::move(changed), task);
+  if (mask.paths().empty()) return absl::OkStatus();
+  for (const std::string& path : mask.paths()) request->mutable_update_mask()->add_paths("task." + path);
+  // The options are validated as those of a new task. Only the broker knows whether the task has a unique key.
+  v1::TaskSpec options = given;
+  options.clear_unique_key();
+  options.set_queue("queue");
+  options.set_type("type");
+  NewTask checked = ToNewTask(std::move(options));
+  RETURN_IF_ERROR(ReadPayload(context, arguments.file, &checked.payload));
+  v1::TaskSpec* const task = request->mutable_task();
+  RETURN_IF_ERROR(FillTaskSpec(std::move(checked), task));
+  task->set_queue(given.queue());
+  task->set_type(given.type());
+  if (given.has_unique_key()) *task->mutable_unique_key() = given.unique_key();
+  return changes_payload ? CheckScheduledPayload(context, arguments, task) : absl::OkStatus();
 }
 
 absl::Status UpdateSchedule(CommandContext& context, const ScheduleUpdate& arguments) {
   using google::protobuf::util::MessageDifferencer;
-  const std::string& name = arguments.request.name();
-  ASSIGN_OR_RETURN(const v1::GetScheduleResponse before, Call(context, &ScheduleStub::GetSchedule, name));
   v1::UpdateScheduleRequest request = arguments.request;
-  *request.mutable_times() = before.schedule().times();
-  *request.mutable_task() = before.schedule().task();
-  RETURN_IF_ERROR(Change(arguments, request.mutable_times()));
+  v1::UpdateScheduleRequest nothing;
+  nothing.set_name(request.name());
+  RETURN_IF_ERROR(ChangeTimes(arguments, &request));
   workflow::Definition definition;
   if (arguments.workflow_file) {
-    ASSIGN_OR_RETURN(definition,
-                     workflow::LoadDefinition(context, *arguments.workflow_file, arguments, request.task()));
-    request.mutable_task()->Swap(&definition.task);
-  } else {
-    RETURN_IF_ERROR(Change(context, arguments, request.mutable_task()));
-  }
-  if (MessageDifferencer::Equals(request.times(), before.schedule().times())) request.clear_times();
-  if (MessageDifferencer::Equals(request.task(), before.schedule().task())) request.clear_task();
-  v1::UpdateScheduleRequest nothing;
-  nothing.set_name(name);
-  if (MessageDifferencer::Equals(request, nothing)) {
+    // The file replaces the task, and is checked against the stored queue and input unless it sets them.
+    ASSIGN_OR_RETURN(const auto before, Call(context, &ScheduleStub::GetSchedule, request.name()));
+    const v1::TaskSpec& stored = before.schedule().task();
+    ASSIGN_OR_RETURN(definition, workflow::LoadDefinition(context, *arguments.workflow_file, arguments, stored));
+    if (!MessageDifferencer::Equals(definition.task, stored)) request.mutable_task()->Swap(&definition.task);
     // A deployment may apply an unchanged file.
-    if (arguments.workflow_file) return PrintSchedule(context, before.schedule());
+    if (MessageDifferencer::Equals(request, nothing)) return PrintSchedule(context, before.schedule());
+  } else {
+    RETURN_IF_ERROR(ChangeTask(context, arguments, &request));
+  }
+  if (MessageDifferencer::Equals(request, nothing)) {
     return absl::InvalidArgumentError("nothing to update; specify a setting, for example --cron '0 3 * * *'");
   }
   const auto response = Call(context, &ScheduleStub::UpdateSchedule, request);

@@ -1,5 +1,4 @@
 #include "absl/strings/str_join.h"
-#include "client/breaker_support.h"
 #include "client/cli/command.h"
 #include "client/cli/commands.h"
 #include "client/proto_time.h"
@@ -140,26 +139,7 @@ absl::Status CheckRate(const v1::ThrottleRate& rate) {
 absl::Status CreateThrottle(CommandContext& context, const v1::CreateThrottleRequest& request) {
   RETURN_IF_ERROR(CheckRate(request.throttle().rate()));
   ASSIGN_OR_RETURN(const auto response, Call(context, &ThrottleStub::CreateThrottle, request));
-  RETURN_IF_ERROR(CheckUnitSaved(request.throttle().unit(), response.throttle()));
-  RETURN_IF_ERROR(CheckBreakerSaved(request.throttle().has_circuit_breaker(), response.throttle()));
   return PrintThrottle(context, response.throttle());
-}
-
-// The API replaces the entire circuit breaker, but a flag changes only its own setting.
-absl::Status KeepBreakerSettings(CommandContext& context, const std::string& name, v1::CircuitBreaker* breaker) {
-  v1::GetThrottleRequest request;
-  request.set_name(name);
-  ASSIGN_OR_RETURN(const auto response, Call(context, &ThrottleStub::GetThrottle, request));
-  v1::CircuitBreaker merged = response.throttle().circuit_breaker();
-  if (breaker->has_open_for()) merged.clear_open_for();
-  // Without a maximum, the broker raises it to open_for.
-  if (breaker->has_max_open_for() || FromProto(breaker->open_for()) > FromProto(merged.max_open_for())) {
-    merged.clear_max_open_for();
-  }
-  if (!breaker->error_types().empty()) merged.clear_error_types();
-  merged.MergeFrom(*breaker);
-  *breaker = merged;
-  return absl::OkStatus();
 }
 
 struct ThrottleUpdate {
@@ -185,11 +165,9 @@ absl::Status UpdateThrottle(CommandContext& context, const ThrottleUpdate& given
     return absl::InvalidArgumentError("nothing to update; specify a setting, for example --max-running 5");
   }
   if (request.has_circuit_breaker() && !given.default_breaker) {
-    RETURN_IF_ERROR(KeepBreakerSettings(context, request.name(), request.mutable_circuit_breaker()));
+    request.mutable_update_mask()->add_paths("circuit_breaker");
   }
   ASSIGN_OR_RETURN(const auto response, Call(context, &ThrottleStub::UpdateThrottle, request));
-  RETURN_IF_ERROR(CheckUnitSaved(request.unit(), response.throttle()));
-  RETURN_IF_ERROR(CheckBreakerSaved(request.has_circuit_breaker(), response.throttle()));
   return PrintThrottle(context, response.throttle());
 }
 

@@ -571,6 +571,7 @@ NewSchedule ToNewSchedule(const Json& schedule) {
   Take(schedule, "overlap", &out.overlap);
   Take(schedule, "note", &out.note);
   Take(schedule, "paused", &out.paused);
+  Take(schedule, "reset", &out.reset);
   return out;
 }
 
@@ -582,6 +583,7 @@ ScheduleChange ToScheduleChange(const Json& schedule) {
   Take(schedule, "catch_up", &out.catch_up);
   Take(schedule, "overlap", &out.overlap);
   Take(schedule, "note", &out.note);
+  Take(schedule, "reset", &out.reset);
   return out;
 }
 
@@ -590,6 +592,7 @@ NewThrottle ToNewThrottle(const Json& throttle) {
   Take(throttle, "name", &out.name);
   Take(throttle, "unit", &out.unit);
   Take(throttle, "circuit_breaker", &out.circuit_breaker);
+  Take(throttle, "reset", &out.reset);
   Take(throttle, "queues", &out.queues);
   Take(throttle, "types", &out.types);
   Take(throttle, "per", &out.per);
@@ -612,6 +615,7 @@ ThrottleChange ToThrottleChange(const Json& throttle) {
   Take(throttle, "no_rate", &out.no_rate);
   Take(throttle, "unit", &out.unit);
   Take(throttle, "circuit_breaker", &out.circuit_breaker);
+  Take(throttle, "reset", &out.reset);
   Take(throttle, "no_circuit_breaker", &out.no_circuit_breaker);
   Take(throttle, "note", &out.note);
   Take(throttle, "groups", &out.groups);

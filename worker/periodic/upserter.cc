@@ -63,7 +63,8 @@ Upserter::Upserter(std::unique_ptr<Client> client, const ClientOptions& options,
 
 absl::Status Upserter::UpsertAll(Client& client, const ClientOptions& options, std::vector<NewSchedule> pending) {
   // A declaration is complete.
-  for (NewSchedule& schedule : pending) schedule.reset = {"start_within", "catch_up", "overlap", "note"};
+  for (NewSchedule& schedule : pending)
+    schedule.reset = {"times", "task", "start_within", "catch_up", "overlap", "note"};
   for (int round = 1; !pending.empty(); ++round) {
     for (const NewSchedule& schedule : std::exchange(pending, {})) {
       if (WaitForStop(absl::ZeroDuration())) return absl::OkStatus();

@@ -483,5 +483,28 @@ TEST(FakeClientTest, ExplainsAsTheTestSays) {
   EXPECT_TRUE(absl::IsNotFound(client.ExplainTask(TaskId(0, 99, 0)).status()));
 }
 
+TEST(FakeClientTest, UpsertsKeepOmittedNestedSettings) {
+  FakeClient client;
+  NewSchedule schedule = {.name = "s",
+                          .times = {.cron = "@daily", .time_zone = "Europe/Berlin"},
+                          .task = {.queue = "q", .type = "t", .payload = "one", .options = {.priority = 9}}};
+  ASSERT_TRUE(client.Schedules().Upsert(schedule).ok());
+  schedule = {.name = "s", .times = {.cron = "@hourly"}, .task = {.queue = "q", .type = "t"}};
+  const ScheduleInfo kept = client.Schedules().Upsert(schedule).value();
+  EXPECT_EQ(kept.times.time_zone, "Europe/Berlin");
+  EXPECT_EQ(kept.task.options.priority, 9);
+  EXPECT_EQ(kept.task.payload, "");
+  schedule.reset = {"task.priority"};
+  EXPECT_EQ(client.Schedules().Upsert(schedule)->task.options.priority, std::nullopt);
+
+  ThrottleClient& throttles = client.Throttles();
+  ASSERT_TRUE(throttles.Upsert({.name = "b", .circuit_breaker = CircuitBreaker{.window = 5}}).ok());
+  const auto merged = throttles.Upsert({.name = "b", .circuit_breaker = CircuitBreaker{.failure_percent = 80}});
+  EXPECT_EQ(merged.value().circuit_breaker->window, 5);
+  const auto reset = throttles.Upsert({.name = "b", .reset = {"circuit_breaker.window"}});
+  EXPECT_EQ(reset.value().circuit_breaker->window, 20);
+  EXPECT_EQ(reset.value().circuit_breaker->failure_percent, 80);
+}
+
 }  // namespace
 }  // namespace penstock
