@@ -128,6 +128,11 @@ absl::StatusOr<Cron> Cron::Parse(std::string_view text) {
     return absl::InvalidArgumentError(fmt::format("is longer than {} characters", kTextMax));
   }
   std::vector<std::string> fields = FieldsOf(text);
+  if (!fields.empty() && (fields[0].starts_with("CRON_TZ=") || fields[0].starts_with("TZ="))) {
+    return absl::InvalidArgumentError(
+        fmt::format("cannot contain a time zone; remove \"{}\", and set time_zone (--zone {})", fields[0],
+                    fields[0].substr(fields[0].find('=') + 1)));
+  }
   if (!fields.empty() && fields[0].starts_with("@")) {
     const auto* found = std::find_if(std::begin(kShortNames), std::end(kShortNames), [&](const auto& pair) {
       return fields.size() == 1 && absl::EqualsIgnoreCase(fields[0], ToAbsl(pair.first));

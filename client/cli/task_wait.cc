@@ -39,6 +39,19 @@ absl::StatusOr<v1::WaitTaskResponse> PollTask(CommandContext& context, const std
   return response;
 }
 
+// Why no worker takes the task, in parentheses. Empty if one could, or if the broker does not tell.
+std::string MissingWorkerText(Connection& broker, const std::string& id) {
+  v1::ExplainTaskRequest request;
+  request.set_task_id(id);
+  const auto response = broker.Call(&TaskStub::ExplainTask, request, absl::Seconds(2));
+  if (!response.ok()) return "";  // the timeout is the error to report
+  for (const v1::WaitReason& reason : response->reasons()) {
+    if (reason.code() == v1::WaitReason::CODE_NO_WORKER || reason.code() == v1::WaitReason::CODE_NO_WORKER_WITH_LABELS)
+      return fmt::format(" ({})", Printable(reason.text()));
+  }
+  return "";
+}
+
 bool AnyAttemptFailed(const v1::Task& task) {
   return std::any_of(task.attempts().begin(), task.attempts().end(),
                      [](const v1::Attempt& attempt) { return attempt.outcome() == v1::ATTEMPT_OUTCOME_FAILED; });
@@ -117,8 +130,9 @@ absl::StatusOr<v1::Task> WaitUntilFinished(CommandContext& context, const std::s
     }
     if (ElapsedNow() >= deadline) {
       return absl::DeadlineExceededError(
-          fmt::format("task {} did not finish within {} and is still {}; see penstock task get {}", id,
-                      penstock::FormatDuration(context.globals.timeout.value_or(absl::ZeroDuration())), state, id));
+          fmt::format("task {} did not finish within {} and is still {}{}; see penstock task get {}", id,
+                      penstock::FormatDuration(context.globals.timeout.value_or(absl::ZeroDuration())), state,
+                      response.ok() ? MissingWorkerText(*broker, id) : "", id));
     }
   }
 }

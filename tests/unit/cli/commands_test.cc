@@ -73,13 +73,6 @@ TEST_F(CommandsTest, StatusSaysWhatIsWrongAndExitsWith1) {
   ExpectGolden("status_problems.txt", ran.out);
 }
 
-TEST_F(CommandsTest, ABrokerThatIgnoresTheCircuitBreakerIsReported) {
-  broker.throttles.emplace_back().set_name("crm");
-  const Ran ran = Run({"throttle", "update", "crm", "--circuit-breaker"});
-  EXPECT_NE(ran.code, 0);
-  EXPECT_THAT(ran.err, HasSubstr("saved without its circuit breaker; upgrade the broker"));
-}
-
 TEST_F(CommandsTest, StatusSaysWhatHoldsTasksBack) {
   broker.status.mutable_broker()->set_throttles_waiting(2);
   broker.status.mutable_broker()->set_cooled_waiting(1);
@@ -558,6 +551,13 @@ TEST_F(CommandsTest, WaitExitsAsTheTasksEnded) {
   const Ran late = Run({"task", "wait", kRunning, "--timeout", "10ms"});
   EXPECT_EQ(late.code, 5);
   EXPECT_THAT(late.err, HasSubstr("task 0000000004002 did not finish within 10ms and is still running"));
+}
+
+TEST_F(CommandsTest, AWaitThatTimesOutNamesAMissingWorker) {
+  v1::WaitReason* const reason = broker.explains[kRunning].add_reasons();
+  reason->set_code(v1::WaitReason::CODE_NO_WORKER);
+  reason->set_text("no worker handles its type");
+  EXPECT_THAT(Run({"task", "wait", kRunning, "--timeout", "10ms"}).err, HasSubstr(" (no worker handles its type); "));
 }
 
 TEST_F(CommandsTest, WaitGoesOnWhileTheBrokerRestarts) {

@@ -176,6 +176,8 @@ TEST(CronTest, WhatIsNotValidIsRefusedWithWhatWouldBe) {
   EXPECT_THAT(ProblemOf("0 0 12 ? * 2-6"),
               HasSubstr("day of month \"?\" is Quartz syntax; use * instead, and use names for weekdays"));
   EXPECT_THAT(ProblemOf("@every 5m"), HasSubstr("use an interval instead of cron"));
+  EXPECT_THAT(ProblemOf("CRON_TZ=Europe/Berlin 0 9 * * *"), HasSubstr("--zone Europe/Berlin"));
+  EXPECT_THAT(ProblemOf("TZ=UTC @daily"), HasSubstr("--zone UTC"));
   EXPECT_THAT(ProblemOf("*/0 * * * *"), HasSubstr("a step outside the range 1 to 59"));
   EXPECT_THAT(ProblemOf("0 0 * *"), HasSubstr("has 4 fields"));
   EXPECT_THAT(ProblemOf(""), HasSubstr("has 0 fields"));
