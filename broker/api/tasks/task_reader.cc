@@ -40,6 +40,21 @@ void ShowTerms(const TaskTerms& terms, const records::QueueRecord& queue, v1::Ta
   SetDuration(terms.run_timeout != 0 ? terms.run_timeout : queue.run_timeout(), out->mutable_run_timeout());
 }
 
+// Keeps a task with 1,000 failed attempts below the 4 MiB that gRPC clients accept by default.
+void ShortenOldErrors(v1::Task* task) {
+  constexpr size_t kFullErrorBytes = 512 << 10;
+  constexpr size_t kShortMessageBytes = 256;
+  size_t bytes = 0;
+  for (int i = task->attempts_size() - 1; i >= 0; --i) {
+    if (!task->attempts(i).has_error()) continue;
+    v1::TaskError* const error = task->mutable_attempts(i)->mutable_error();
+    bytes += error->message().size() + error->detail().size();
+    if (bytes <= kFullErrorBytes) continue;
+    error->clear_detail();
+    error->set_message(CutMiddle(error->message(), kShortMessageBytes));
+  }
+}
+
 }  // namespace
 
 void TaskReader::ShowAttempt(const records::AttemptRecord& record, v1::Attempt* out) const {
@@ -183,6 +198,7 @@ absl::Status TaskReader::ShowRecord(TaskId task, const records::TaskRecord& reco
     *out->mutable_checkpoint() = std::move(*saved.mutable_checkpoint());
   }
   if (record.revision() != 0) RETURN_IF_ERROR(ShowDeadLetter(record, parts, out));
+  ShortenOldErrors(out);
   if (record.superseded_by() != 0 && (state == State::kDead || !out->dead_letter_source().empty())) {
     out->set_superseded_by(TaskId(record.superseded_by()).ToString());
   }
