@@ -197,14 +197,29 @@ class BrokerStates(SpoolCase):
         self.flush(producer)
         self.assertEqual(self.stored(), ["a"])
 
-    def test_another_installation_causes_a_warning(self) -> None:
+    def test_files_for_another_installation_stay(self) -> None:
         self.plant("a")
         self.recover()
-        self.plant("b")
+        file = self.plant("b")
+        self.broker = self.disk_broker(self.scratch())
+        self.broker.call("AdminService.CreateQueue", {"queue": {"name": self.queue}})
+        producer = self.start()
+        with self.assertRaisesRegex(Refused, "^PERMISSION_DENIED.*another installation.*`installation`"):
+            self.flush(producer)
+        self.assertEqual((self.stored(), self.pending()), ([], [file]))
+        (self.dir / "installation").unlink()
+        self.recover(producer)
+        self.assertEqual(self.stored(), ["b"])
+
+    def test_an_empty_spool_can_change_its_installation(self) -> None:
+        self.plant("a")
+        self.recover()
         self.broker = self.disk_broker(self.scratch())
         producer = self.start()
+        self.assertTrue(self.enqueue(producer, "b")["task_id"])
+        self.plant("c")
         self.flush(producer)
-        producer.await_log("[warning changed-installation]")
+        self.assertEqual(self.stored(), ["b", "c"])
 
     def test_files_wait_during_an_inspection_and_the_id_survives_it(self) -> None:
         data = self.scratch()
@@ -755,14 +770,23 @@ class Library(SpoolCase):
         producer.call("close")
         self.assertEqual((self.stored(), self.pending()), (["a", "b"], []))
 
-    def test_overtaking_or_leaving_own_files_causes_warnings(self) -> None:
-        set_age(self.lock, -10)
+    def test_a_keyed_enqueue_does_not_overtake_own_files(self) -> None:
+        set_age(self.lock, -14)
         self.plant("a")
         producer = self.start(spool_timeout=0.02)
         self.spool(producer, "b")
+        with self.assertRaisesRegex(Refused, "^DEADLINE_EXCEEDED"):
+            producer.call("enqueue", task=self.task("refused", key="k"), timeout=0.2)
+        producer.call("enqueue", task=self.task("no key"))
+        self.lock.unlink()
         producer.call("enqueue", task=self.task("c", key="k"))
-        producer.await_log("[warning overtaken-spool]")
-        set_age(self.lock, -10)
+        self.assertEqual(self.stored(), ["no key", "a", "b", "c"])
+
+    def test_leaving_own_files_causes_a_warning(self) -> None:
+        set_age(self.lock, -14)
+        self.plant("a")
+        producer = self.start(spool_timeout=0.02)
+        self.spool(producer, "b")
         producer.call("close")
         producer.await_log("[warning unflushed-spool]")
 

@@ -51,12 +51,30 @@ absl::Status CheckWrittenForThisBroker(const v1::EnqueueManyRequest& request) {
   return CheckEndpoint(request.spooled_for(), request.spool().endpoint());
 }
 
-// The id derives from the signing key of partition 0, and is omitted until that key is stored.
-void EndWithInstallation(Api& api, v1::EnqueueManyResponse* response, Call& call) {
+SigningKey& InstallationKey(Api& api) { return (api.router != nullptr ? api.router->api(0) : api).signing_key; }
+
+// The id derives from the signing key of partition 0. It is empty until that key is stored.
+std::string InstallationId(const SigningKey& key) {
   constexpr size_t kDigits = 24;
-  SigningKey& key = (api.router != nullptr ? api.router->api(0) : api).signing_key;
+  return key.stored() ? HexSha256(key.Seal("installation", "")).substr(0, kDigits) : "";
+}
+
+absl::Status CheckInstallation(Api& api, const std::string& of_spool) {
+  if (of_spool.empty()) return absl::OkStatus();
+  const std::string own = InstallationId(InstallationKey(api));
+  if (own == of_spool) return absl::OkStatus();
+  if (own.empty() && api.cluster != nullptr) {
+    return LimitReached("not_accepting", "this broker has not received the cluster's id yet", absl::Seconds(1));
+  }
+  return absl::PermissionDeniedError(
+      "this spool belongs to another installation; use one spool directory per installation, or delete the file "
+      "`installation` in the spool to deliver its tasks here");
+}
+
+void EndWithInstallation(Api& api, v1::EnqueueManyResponse* response, Call& call) {
+  SigningKey& key = InstallationKey(api);
   const auto end = [&key, response, &call](const absl::Status&) {
-    if (key.stored()) response->set_installation(HexSha256(key.Seal("installation", "")).substr(0, kDigits));
+    response->set_installation(InstallationId(key));
     call.End(absl::OkStatus());
   };
   // A cluster stores the key when it starts.
@@ -68,8 +86,10 @@ void EndWithInstallation(Api& api, v1::EnqueueManyResponse* response, Call& call
 
 void Enqueue(Api& api, const v1::EnqueueManyRequest& request, v1::EnqueueManyResponse* response, Call& call) {
   const bool is_delivery = !request.spool().endpoint().empty();
-  if (is_delivery && api.context.limits.in_memory) {
-    if (const absl::Status status = CheckWrittenForThisBroker(request); !status.ok()) return call.End(status);
+  if (is_delivery) {
+    const absl::Status status = api.context.limits.in_memory ? CheckWrittenForThisBroker(request)
+                                                             : CheckInstallation(api, request.spool().installation());
+    if (!status.ok()) return call.End(status);
   }
   AskCore(api, call, request, [&api, response, &call, is_delivery](const Reply& reply) {
     // The request is valid, so the cause is a state that ends: a draining queue, or inspection mode.
