@@ -45,6 +45,7 @@ penstock_library(penstock_api
     search/search_calls.cc
     workers/convert_worker.cc
     workers/delivery_wire.cc
+    workers/follow_ups.cc
   UNIT
     spool/enqueue.cc
     costs/convert.cc

@@ -125,6 +125,7 @@ void AskCore(Api& api, Call& call, const Request& request, OnReply on_reply) {
   ApiContext& context = api.context;
   const auto ask = [&](auto command, size_t bytes) {
     if constexpr (requires { command.principal; }) command.principal = PrincipalOf(call.pass());
+    if constexpr (std::is_same_v<decltype(command), CancelTaskCommand>) command.by_key = call.by_key();
     if constexpr (requires { SetRouteOwner(api.gate, nullptr, &command); }) {
       SetRouteOwner(api.gate, call.pass().get(), &command);
     }

@@ -36,6 +36,8 @@ class Call {
   virtual bool has_conditions() const { return false; }
   // What the caller was let in with; null: it may do everything.
   virtual std::shared_ptr<const Pass> pass() const { return nullptr; }
+  // Whether the request named its task by a unique key, which the guard has replaced with the id.
+  virtual bool by_key() const { return false; }
   // Time left until the caller's deadline.
   virtual absl::Duration Patience() const = 0;
   // The caller has left, or its deadline has passed.

@@ -139,6 +139,8 @@ struct BrokerCore::Parts {
   absl::StatusOr<EnqueueReply> Submit(const EnqueueCommand& command);
   absl::StatusOr<EnqueueReply> SubmitInOrder(EnqueueCommand& command);
   void Cancel(const CancelTaskCommand& command);
+  // Returns CancelReply::task.
+  absl::StatusOr<TaskId> CancelSelected(const CancelTaskCommand& command);
   // Running: asked to end; waiting: cancelled.
   absl::StatusOr<State> CancelTask(TaskId task, const std::string& reason);
   void Retry(const RetryTaskCommand& command);
@@ -526,37 +528,42 @@ absl::StatusOr<State> BrokerCore::Parts::CancelTask(TaskId task, const std::stri
   return State::kCancelled;
 }
 
-void BrokerCore::Parts::Cancel(const CancelTaskCommand& command) {
-  flows::Env& env = workflows.env();
-  const auto task = lifecycle.Load(command.task);  // CancelTask reports an error
-  if (task.ok() && !command.force) {
-    const absl::Status status = cache_entries.CheckNotShared(*task);
-    if (!status.ok()) return context.ReplyTo(command.ticket, status);
+absl::StatusOr<TaskId> BrokerCore::Parts::CancelSelected(const CancelTaskCommand& command) {
+  const auto selected = lifecycle.Load(command.task);  // CancelTask reports an error
+  const auto [holder, successor] =
+      command.by_key && selected.ok() ? lookup::SuccessionOf(lifecycle, *selected) : lookup::Succession{command.task};
+  for (const TaskId id : {holder, successor}) {
+    if (id.empty() || command.force) continue;
+    if (const auto task = lifecycle.Load(id); task.ok()) RETURN_IF_ERROR(cache_entries.CheckNotShared(*task));
   }
-  const bool has_steps = task.ok() && task->record && task->record->has_steps();
-  const std::string successor = task.ok() ? lookup::WarnOfSuccessor(lifecycle, *task) : "";
-  CancelReply reply;
-  const auto cancel = [&]() -> absl::StatusOr<TaskId> {
-    if (pull_leases.EnforceCancellation(command.task)) return command.task;
-    env.keep_cleanup = false;
-    const absl::Status status = CancelTask(command.task, command.reason).status();
-    env.keep_cleanup = true;
-    RETURN_IF_ERROR(status);
-    return command.task;
-  };
-  // A second cancellation stops cleanup steps and ends a pull lease, so a retry of the first must do nothing.
+  // First, because it would take the key from a cancelled holder.
+  if (!successor.empty()) RETURN_IF_ERROR(CancelTask(successor, command.reason).status());
+  if (!pull_leases.EnforceCancellation(holder)) RETURN_IF_ERROR(CancelTask(holder, command.reason).status());
+  return holder;
+}
+
+void BrokerCore::Parts::Cancel(const CancelTaskCommand& command) {
+  // A retry must neither end a pull lease, as a second cancellation does, nor cancel a newer successor.
   const Lease* lease = context.state.FindLease(command.task);
-  const bool once =
-      command.request != 0 && (has_steps || (lease != nullptr && lease->pulled)) && lifecycle.Unfinished(command.task);
-  const auto cancelled = once ? flows::StoreOnce(env, {command.request, command.task.value()}, 0, cancel) : cancel();
-  if (!cancelled.ok()) return context.ReplyTo(command.ticket, cancelled.status());
-  reply.warning = successor;
-  if (context.state.FindLease(command.task) != nullptr) {
+  const bool once = command.request != 0 && (command.by_key || (lease != nullptr && lease->pulled));
+  bool is_retry = true;
+  const auto cancel = [&] {
+    is_retry = false;
+    return CancelSelected(command);
+  };
+  const absl::StatusOr<TaskId> task =
+      once ? flows::StoreOnce(workflows.env(), {command.request, command.task.value()}, 0, cancel) : cancel();
+  if (!task.ok()) return context.ReplyTo(command.ticket, task.status());
+  if (is_retry && !lifecycle.Unfinished(*task)) {
+    return context.ReplyTo(command.ticket, lifecycle.CancelWaiting(*task, command.reason));  // says how it has ended
+  }
+  CancelReply reply = {.task = *task};
+  if (context.state.FindLease(*task) != nullptr) {
     reply.state = State::kRunning;
-  } else if ((workflows.Tick() || once) && lifecycle.Unfinished(command.task)) {
+  } else if ((workflows.Tick() || is_retry) && lifecycle.Unfinished(*task)) {
     reply.state = State::kBlocked;  // a workflow without running children is cancelled by now
   }
-  context.ReplyTo(command.ticket, std::move(reply));
+  context.ReplyTo(command.ticket, reply);
 }
 
 void BrokerCore::Parts::Update(const UpdateTaskCommand& command) {

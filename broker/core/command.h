@@ -153,6 +153,7 @@ struct ProgressReport {
   double percent = 0;
   std::string_view text;
   std::optional<std::string_view> checkpoint = {};  // absent: what was saved stays
+  std::string follow_ups = {};                      // as in TaskCheckpoint
 };
 
 struct LogText {
@@ -259,6 +260,7 @@ struct CancelTaskCommand {
   std::string reason;
   uint64_t request = 0;  // a hash of the request ID; 0: none
   bool force = false;    // also if other callers have joined it through the result cache
+  bool by_key = false;   // also cancels the holder or the successor of its unique key
   static bool read_only() { return false; }
 };
 

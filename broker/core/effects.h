@@ -17,6 +17,7 @@
 #include "broker/model/queue_times.h"
 #include "broker/model/quota.h"
 #include "broker/model/schedule.h"
+#include "broker/model/task_checkpoint.h"
 #include "broker/model/task_stats.h"
 #include "broker/model/throttle.h"
 #include "broker/model/types.h"
@@ -82,7 +83,7 @@ struct ListByKeyReply {
 
 struct CancelReply {
   State state = State::kCancelled;
-  std::string warning = {};
+  TaskId task = {};  // that has this state: the holder, if its successor was cancelled too
 };
 
 // Why a bulk redrive leaves a task alone.
@@ -405,10 +406,11 @@ struct Delivery {
   // The serialized TaskSpec; `keepalive` owns the bytes: its block, or what the task was changed to.
   std::string_view spec;
   std::shared_ptr<const void> keepalive;
-  std::string checkpoint;
-  Span clock_offset = 0;  // included in create_time
+  std::shared_ptr<const TaskCheckpoint> checkpoint;  // null: none
+  Span clock_offset = 0;                             // included in create_time
 
-  size_t bytes() const { return spec.size() + checkpoint.size(); }
+  std::string_view checkpoint_data() const { return checkpoint == nullptr ? std::string_view() : checkpoint->data; }
+  size_t bytes() const { return checkpoint == nullptr ? spec.size() : spec.size() + checkpoint->bytes(); }
 };
 
 // For a worker's hook. Its create_time is wall time already.

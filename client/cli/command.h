@@ -89,7 +89,10 @@ class CommandGroup {
       TaskSelector tasks;
       Request request;
     };
-    const auto run = [method, say](CommandContext& context, const Arguments& given) {
+    const auto run = [method, say](CommandContext& context, const Arguments& given) -> absl::StatusOr<int> {
+      if constexpr (std::is_same_v<Request, v1::CancelTaskRequest>) {
+        if (!given.tasks.unique_key.empty()) return CancelByKey(context, given.tasks, given.request, say);
+      }
       return ForEachTask(context, given.tasks,
                          [&](const std::string& id) { return CallAndPrint(context, method, given.request, id, say); });
     };
@@ -127,9 +130,6 @@ class CommandGroup {
     SetName(name, &request);
     if constexpr (requires { request.request_id(); }) request.set_request_id(RandomHexId());
     ASSIGN_OR_RETURN(const Response response, Call(context, method, request));
-    if constexpr (requires { response.warning(); }) {
-      if (!response.warning().empty()) context.Note("warning: " + Printable(response.warning()));
-    }
     return PrintMessage(context, response, name, [&] { return say(request, response) + "\n"; });
   }
 

@@ -2,7 +2,9 @@
 
 #include "absl/strings/ascii.h"
 #include "client/cli/calls.h"
+#include "client/cli/output.h"
 #include "client/lookup/keys.h"
+#include "common/random.h"
 #include "common/status_details.h"
 
 namespace penstock::cli {
@@ -78,6 +80,21 @@ absl::StatusOr<int> ForEachTask(CommandContext& context, const TaskSelector& sel
     return absl::InvalidArgumentError(std::string(status.message()) +
                                       "; for your own ID, use --queue and --unique-key");
   });
+}
+
+absl::StatusOr<int> CancelByKey(
+    CommandContext& context, const TaskSelector& selector, v1::CancelTaskRequest request,
+    const std::function<std::string(const v1::CancelTaskRequest&, const v1::CancelTaskResponse&)>& say) {
+  RETURN_IF_ERROR(CheckSelector(selector));
+  request.set_queue(selector.queue);
+  request.set_unique_key(selector.unique_key);
+  request.set_type(selector.type);
+  if (selector.group) request.set_group(*selector.group);
+  request.set_request_id(RandomHexId());
+  ASSIGN_OR_RETURN(const v1::CancelTaskResponse response, Call(context, &TaskStub::CancelTask, request));
+  request.set_task_id(response.task_id());
+  RETURN_IF_ERROR(PrintMessage(context, response, response.task_id(), [&] { return say(request, response) + "\n"; }));
+  return 0;
 }
 
 }  // namespace penstock::cli

@@ -12,6 +12,7 @@
 #include "absl/status/statusor.h"
 #include "client/cli/context.h"
 #include "client/workflow.h"
+#include "penstock/v1/task_service.pb.h"
 
 namespace penstock::cli {
 
@@ -41,6 +42,10 @@ absl::StatusOr<std::string> SelectTask(CommandContext& context, const TaskSelect
 // CommandContext::ForEach for the selected tasks.
 absl::StatusOr<int> ForEachTask(CommandContext& context, const TaskSelector& selector,
                                 const std::function<absl::Status(const std::string&)>& visit);
+// Leaves the lookup to the broker, which cancels both the holder of the key and its successor.
+absl::StatusOr<int> CancelByKey(
+    CommandContext& context, const TaskSelector& selector, v1::CancelTaskRequest request,
+    const std::function<std::string(const v1::CancelTaskRequest&, const v1::CancelTaskResponse&)>& say);
 
 }  // namespace penstock::cli
 

@@ -542,7 +542,7 @@ void SimWorker::Arrive(Ticket stream, SessionMessage message) {
     if (fields.payload.ends_with('u')) world_.Cover(Point::kRanChanged);
     if (fields.payload.starts_with('w')) world_.Cover(Point::kRanBrought);
     line.since = world_.GivenOut(delivery.token);
-    line.saved = delivery.checkpoint;
+    line.saved = delivery.checkpoint_data();
     line.q = fields.queue;
     line.type = fields.type;
     line.priority = fields.priority.empty() ? -1 : fields.priority[0] - '0';

@@ -145,6 +145,7 @@ class GuardedCall final : public Call {
 
   Caller caller() const override { return admission_.caller; }
   std::shared_ptr<const Pass> pass() const override { return admission_.pass; }
+  bool by_key() const override { return admission_.resolved != nullptr; }
   absl::Duration Patience() const override { return call_.Patience(); }
   bool IsGone() const override { return call_.IsGone(); }
   ResponseSlot* response_slot() override { return call_.response_slot(); }

@@ -5,6 +5,7 @@
 
 #include "broker/api/fields.h"
 #include "broker/api/tasks/convert.h"
+#include "broker/api/workers/follow_ups.h"
 #include "broker/api/workflows/validate.h"
 #include "broker/core/output/commands.h"
 #include "common/json/syntax.h"
@@ -63,20 +64,29 @@ absl::StatusOr<Write> ToWrite(const FieldPath& at, const v1::OutputWrite& in, co
 }
 
 // On an error, `out` has the writes before the invalid one.
-absl::Status FillBatch(const FieldPath& at, const v1::OutputBatch& in, const ApiLimits& limits, Batch* out) {
+absl::Status FillBatch(const FieldPath& at, const v1::OutputBatch& in, Api& api, const Call& call, Batch* out) {
+  const ApiLimits& limits = api.context.limits;
   ASSIGN_OR_RETURN(out->task, CheckTaskId(FieldPath(at, "task_id"), in.task_id()));
   out->token = FencingToken(in.fencing_token());
   if (in.has_offset()) out->offset = in.offset();
   for (int i = 0; i < in.writes_size(); ++i) {
-    ASSIGN_OR_RETURN(Write write, ToWrite(FieldPath(at, "writes", i), in.writes(i), limits));
+    const FieldPath write_at(at, "writes", i);
+    const v1::OutputWrite& given = in.writes(i);
+    ASSIGN_OR_RETURN(Write write, ToWrite(write_at, given, limits));
+    if (!given.follow_ups().empty()) {
+      ASSIGN_OR_RETURN(write.follow_ups,
+                       ToCheckpointFollowUps(FieldPath(write_at, "follow_ups"), write.kind == Write::Kind::kCheckpoint,
+                                             given.follow_ups(), limits, api.context.WallNow(), call.pass().get()));
+    }
     out->writes.push_back(std::move(write));
   }
   return absl::OkStatus();
 }
 
 // Adds a result for each batch to `response`, with its validation error.
-absl::StatusOr<EmitCommand> ToEmitCommand(const v1::EmitRequest& request, const ApiLimits& limits,
+absl::StatusOr<EmitCommand> ToEmitCommand(const v1::EmitRequest& request, Api& api, const Call& call,
                                           v1::EmitResponse* response) {
+  const ApiLimits& limits = api.context.limits;
   const FieldPath batches("batches");
   RETURN_IF_ERROR(CheckName(FieldPath("queue"), request.queue(), limits.name));
   RETURN_IF_ERROR(CheckPartition(FieldPath("queue"), request.queue(), limits));
@@ -87,8 +97,9 @@ absl::StatusOr<EmitCommand> ToEmitCommand(const v1::EmitRequest& request, const 
   command.batches.resize(request.batches_size());
   for (int i = 0; i < request.batches_size(); ++i) {
     Result& result = *response->add_results();
-    const absl::Status status = FillBatch(batches.At(i), request.batches(i), limits, &command.batches[i]);
+    const absl::Status status = FillBatch(batches.At(i), request.batches(i), api, call, &command.batches[i]);
     if (status.ok()) continue;
+    api.gate.CountRefusal(call.caller(), "Emit", status);
     result.set_failure(LimitOf(status).empty() ? Result::FAILURE_INVALID : Result::FAILURE_TOO_LARGE);
     result.set_message(std::string(status.message()));
   }
@@ -98,7 +109,8 @@ absl::StatusOr<EmitCommand> ToEmitCommand(const v1::EmitRequest& request, const 
 size_t MailboxBytes(const EmitCommand& command) {
   size_t bytes = kSmallCommandBytes + command.batches.size() * sizeof(Batch);
   for (const Batch& batch : command.batches) {
-    for (const Write& write : batch.writes) bytes += sizeof(Write) + write.data.size() + write.step.size();
+    for (const Write& write : batch.writes)
+      bytes += sizeof(Write) + write.data.size() + write.step.size() + write.follow_ups.size();
   }
   return bytes;
 }
@@ -123,7 +135,7 @@ std::string ToSingleLine(std::string json) {
 }
 
 void Emit(Api& api, const v1::EmitRequest& request, v1::EmitResponse* response, Call& call) {
-  absl::StatusOr<EmitCommand> command = ToEmitCommand(request, api.context.limits, response);
+  absl::StatusOr<EmitCommand> command = ToEmitCommand(request, api, call, response);
   if (!command.ok()) return call.End(command.status());
   const auto respond = [&api, &request, response, &call](const Reply& reply) {
     if (!reply.status.ok()) return call.End(reply.status);

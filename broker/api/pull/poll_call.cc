@@ -99,7 +99,7 @@ class PollWaiter final : public Waiter, public OpenCall, public std::enable_shar
   // False: there is no room, and the call will run again when there is.
   bool ReserveResponse(const PollReply& reply) {
     size_t bytes = 0;
-    for (const LeasedTask& task : reply.tasks) bytes += task.delivery.spec.size() + task.delivery.checkpoint.size();
+    for (const LeasedTask& task : reply.tasks) bytes += task.delivery.bytes();
     ResponseSlot* const slot = call_.response_slot();
     if (bytes <= outbound::kUncountedBytes || slot == nullptr || slot->reservation != nullptr) return true;
     const Caller caller = call_.caller();

@@ -11,6 +11,7 @@
 #include "broker/api/calls.h"
 #include "broker/api/pull/poll_call.h"
 #include "broker/api/workers/convert_worker.h"
+#include "broker/api/workers/follow_ups.h"
 #include "common/status.h"
 #include "fmt/format.h"
 #include "penstock/v1/worker_service.pb.h"
@@ -46,8 +47,8 @@ absl::StatusOr<Span> ToLeaseDuration(const FieldPath& field, const Message& mess
 size_t ResponseBudget(uint32_t max_tasks, const ApiLimits& limits) {
   constexpr size_t kDeliveryOverhead = 160;
   constexpr size_t kSpecOverhead = 64 << 10;
-  const size_t reserved =
-      max_tasks * kDeliveryOverhead + kSpecOverhead + limits.payload + limits.headers + limits.checkpoint;
+  const size_t reserved = max_tasks * kDeliveryOverhead + kSpecOverhead + limits.payload + limits.headers +
+                          limits.checkpoint + kStoredFollowUpBytes;
   return limits.message > reserved ? limits.message - reserved : 1;
 }
 
@@ -91,7 +92,12 @@ absl::Status AddDeliveries(const PollReply& reply, v1::LeaseResponse* response) 
     SetTimestamp(delivery.create_time, out->mutable_create_time());
     SetDuration(delivery.run_timeout, out->mutable_run_timeout());
     SetTimestamp(task.deadline, out->mutable_lease_expire_time());
-    out->set_checkpoint(delivery.checkpoint);
+    if (const auto& checkpoint = delivery.checkpoint) {
+      out->set_checkpoint(checkpoint->data);
+      if (!out->MergeFromString(checkpoint->follow_ups)) {
+        return absl::DataLossError(fmt::format("task {}: its stored follow-up tasks are corrupt", out->task_id()));
+      }
+    }
     out->set_has_steps(delivery.has_steps);
     if (!out->mutable_spec()->ParseFromArray(delivery.spec.data(), static_cast<int>(delivery.spec.size()))) {
       return absl::DataLossError(fmt::format("task {}: its stored spec is corrupt", out->task_id()));
@@ -119,7 +125,8 @@ absl::StatusOr<ReportCommand> NewReport(const std::string& queue, const FieldPat
   return command;
 }
 
-absl::StatusOr<ReportCommand> ToReport(const v1::ExtendRequest& request, const ApiLimits& limits) {
+absl::StatusOr<ReportCommand> ToReport(const v1::ExtendRequest& request, const ApiLimits& limits, Time now,
+                                       const Pass* pass) {
   const FieldPath list("leases");
   ASSIGN_OR_RETURN(ReportCommand command, NewReport(request.queue(), list, request.leases_size(), limits));
   for (int i = 0; i < request.leases_size(); ++i) {
@@ -129,11 +136,14 @@ absl::StatusOr<ReportCommand> ToReport(const v1::ExtendRequest& request, const A
     ASSIGN_OR_RETURN(extension.task, CheckTaskId(FieldPath(at, "task_id"), lease.task_id()));
     extension.token = FencingToken(lease.fencing_token());
     ASSIGN_OR_RETURN(extension.duration, ToLeaseDuration(FieldPath(at, "duration"), lease, limits));
+    ASSIGN_OR_RETURN(std::string follow_ups, ToCheckpointFollowUps(FieldPath(at, "follow_ups"), lease.has_checkpoint(),
+                                                                   lease.follow_ups(), limits, now, pass));
     if (!lease.has_percent() && lease.text().empty() && !lease.has_checkpoint()) continue;
     RETURN_IF_ERROR(CheckReal(FieldPath(at, "percent"), lease.percent(), 0, 100));
     RETURN_IF_ERROR(CheckSize(FieldPath(at, "checkpoint"), lease.checkpoint(), 0, limits.checkpoint));
     extension.progress = Progress{lease.percent(), std::string(CutEnd(lease.text(), limits.text))};
     if (lease.has_checkpoint()) extension.progress->checkpoint = lease.checkpoint();
+    extension.progress->follow_ups = std::move(follow_ups);
   }
   return command;
 }
@@ -159,8 +169,11 @@ void Report(Api& api, Call& call, ReportCommand command, size_t bytes, RepeatedP
 }
 
 void ExtendLeases(Api& api, const v1::ExtendRequest& request, v1::ExtendResponse* response, Call& call) {
-  auto command = ToReport(request, api.context.limits);
-  if (!command.ok()) return call.End(command.status());
+  auto command = ToReport(request, api.context.limits, api.context.WallNow(), call.pass().get());
+  if (!command.ok()) {
+    api.gate.CountRefusal(call.caller(), "Extend", command.status());
+    return call.End(command.status());
+  }
   const size_t bytes = kSmallCommandBytes + request.ByteSizeLong() + command->extensions.size() * sizeof(Extension);
   Report(api, call, *std::move(command), bytes, response->mutable_refusals(), [response](const ReportReply& reply) {
     for (const ReportReply::Extended& lease : reply.extended) {

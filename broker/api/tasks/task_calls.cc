@@ -64,10 +64,9 @@ void ExplainTask(Api& api, const v1::ExplainTaskRequest& request, v1::ExplainTas
 }
 
 void CancelTask(Api& api, const v1::CancelTaskRequest& request, v1::CancelTaskResponse* response, Call& call) {
-  AskThen<CancelReply>(api, call, request, [&request, response, &call](const CancelReply& reply) {
+  AskThen<CancelReply>(api, call, request, [response, &call](const CancelReply& reply) {
     response->set_state(ToProto(reply.state));
-    response->set_warning(reply.warning);
-    response->set_task_id(CanonicalTaskId(request.task_id()));
+    response->set_task_id(reply.task.ToString());
     call.End(absl::OkStatus());
   });
 }

@@ -5,7 +5,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "broker/api/access/gate.h"
 #include "broker/api/fields.h"
-#include "broker/api/workflows/permissions.h"
+#include "broker/api/workers/follow_ups.h"
 #include "broker/api/workflows/validate.h"
 #include "common/ansi.h"
 #include "common/protobuf_compat.h"
@@ -249,21 +249,17 @@ class WorkReader {
     refusal.set_fencing_token(part.fencing_token());
     refusal.set_reason(v1::Refusal::REASON_INVALID);
     refusal.set_message(std::string(problem.message()));
+    if (absl::IsPermissionDenied(problem) || absl::IsUnauthenticated(problem)) work_.denied.push_back(problem);
   }
 
   void ReadOutcome(TaskId task, v1::TaskOutcome* from) {
     TaskOutcome outcome;
     absl::Status status = ConvertOutcome(from, limits_, now_, &outcome);
-    if (pass_ != nullptr) {
-      for (const v1::TaskSpec& next : from->completed().enqueue()) {
-        status.Update(pass_->grant.Check(Right::kSubmit, next.queue()));
-        if (ReplacesDuplicate(next)) status.Update(CheckMayReplace(pass_->grant, next.queue()));
-        if (next.has_workflow()) status.Update(workflows::CheckGraphPermissions(pass_->grant, next));
-      }
+    if (pass_ != nullptr && !from->completed().enqueue().empty()) {
+      status.Update(CheckMayEnqueueFollowUps(pass_, from->completed().enqueue()));
     }
     if (!status.ok()) {
       Refuse(*from, status);
-      if (absl::IsPermissionDenied(status) || absl::IsUnauthenticated(status)) work_.denied.push_back(status);
       outcome = {};
       // A retry would repeat finished work, or run a task that its handler has rejected.
       const bool permanent = from->has_completed() || from->failed().reject();
@@ -298,7 +294,15 @@ class WorkReader {
       }
       progress.checkpoint = report.checkpoint();
     }
-    work_.input.progress_reports.push_back(progress);
+    absl::StatusOr<std::string> follow_ups = ToCheckpointFollowUps(FieldPath("follow_ups"), report.has_checkpoint(),
+                                                                   report.follow_ups(), limits_, now_, pass_);
+    if (!follow_ups.ok()) {
+      const std::string message =
+          fmt::format("{}; the previous checkpoint is kept", ToStd(follow_ups.status().message()));
+      return Refuse(report, absl::Status(follow_ups.status().code(), message));
+    }
+    progress.follow_ups = *std::move(follow_ups);
+    work_.input.progress_reports.push_back(std::move(progress));
   }
 
   void ReadLog(TaskId task, const v1::LogReport& report) {
@@ -331,7 +335,9 @@ size_t BytesOf(const SessionInput& input, size_t request_bytes) {
     if (outcome.enqueue == nullptr) continue;
     for (const NewTask& task : *outcome.enqueue) bytes += sizeof(NewTask) + task.spec.size();
   }
-  bytes += input.progress_reports.size() * sizeof(ProgressReport) + input.log_reports.size() * sizeof(LogReport);
+  for (const ProgressReport& report : input.progress_reports)
+    bytes += sizeof(ProgressReport) + report.follow_ups.size();
+  bytes += input.log_reports.size() * sizeof(LogReport);
   return bytes + input.type_credits.size() * sizeof(TypeCredit) + input.stuck_tasks.size() * sizeof(TaskId);
 }
 

@@ -25,7 +25,7 @@ struct ConvertedWork {
   SessionInput input;
   // What of the request is wrong, to be sent to the worker: outcomes taken as failures, starts and reports left out.
   std::vector<v1::Refusal> refusals;
-  std::vector<absl::Status> denied;  // one per outcome whose follow-up tasks the worker may not enqueue
+  std::vector<absl::Status> denied;  // one per outcome or checkpoint with follow-up tasks that are not permitted
   size_t bytes = 0;
 };
 

@@ -35,13 +35,18 @@ void Write(const Delivery& delivery, WireWriter* out) {
   writer.Number(Wire::kClockOffsetMicrosFieldNumber, static_cast<uint64_t>(delivery.clock_offset));
   const std::string_view written(fixed, static_cast<size_t>(writer.at() - fixed));
   size_t size = written.size() + WireWriter::SizeOfBytes(Wire::kSpecFieldNumber, delivery.spec.size());
-  if (!delivery.checkpoint.empty()) {
-    size += WireWriter::SizeOfBytes(Wire::kCheckpointFieldNumber, delivery.checkpoint.size());
+  const TaskCheckpoint* const checkpoint = delivery.checkpoint.get();
+  if (checkpoint != nullptr) {
+    if (!checkpoint->data.empty())
+      size += WireWriter::SizeOfBytes(Wire::kCheckpointFieldNumber, checkpoint->data.size());
+    size += checkpoint->follow_ups.size();
   }
   out->Message(v1::WorkResponse::kDeliveriesFieldNumber, size);
   out->Raw(written);
   out->Bytes(Wire::kSpecFieldNumber, delivery.spec);
-  if (!delivery.checkpoint.empty()) out->Bytes(Wire::kCheckpointFieldNumber, delivery.checkpoint);
+  if (checkpoint == nullptr) return;
+  if (!checkpoint->data.empty()) out->Bytes(Wire::kCheckpointFieldNumber, checkpoint->data);
+  out->Raw(checkpoint->follow_ups);
 }
 
 }  // namespace
@@ -49,7 +54,7 @@ void Write(const Delivery& delivery, WireWriter* out) {
 std::string SerializeResponse(const v1::WorkResponse& rest, absl::Span<const Delivery> deliveries) {
   size_t size_max = rest.ByteSizeLong();
   for (const Delivery& delivery : deliveries) {
-    size_max += kFixedBytesMax + kFramingBytesMax + delivery.spec.size() + delivery.checkpoint.size();
+    size_max += kFixedBytesMax + kFramingBytesMax + delivery.bytes();
   }
   std::string bytes;
   bytes.resize(size_max);
@@ -79,7 +84,7 @@ std::string SerializeResponse(const DeadTask& dead) {
   task.set_max_attempts(static_cast<int32_t>(dead.task.max_attempts));
   SetTimestamp(dead.task.create_time, task.mutable_create_time());
   task.set_clock_offset_micros(dead.task.clock_offset);
-  task.set_checkpoint(dead.task.checkpoint);
+  task.set_checkpoint(std::string(dead.task.checkpoint_data()));
   out.set_dead_reason(static_cast<v1::DeadReason>(dead.reason));
   out.mutable_error()->set_type(dead.error_type);
   out.mutable_error()->set_message(dead.error_message);

@@ -8,6 +8,7 @@
 
 #include "broker/api/lookup/task_key.h"
 #include "broker/api/tasks/convert.h"
+#include "broker/api/workers/follow_ups.h"
 #include "broker/api/workflows/validate.h"
 #include "common/coding.h"
 #include "common/random.h"
@@ -39,20 +40,6 @@ absl::Status CheckPage(const v1::ApplyStepRequest::Map& page, const ApiLimits& l
   return CheckNumber(FieldPath(at, "max_failures"), page.max_failures(), 0, flows::kMaxChildren);
 }
 
-// Every replay adds a stored follow-up task again, so an invalid one would make the workflow impossible to complete.
-absl::Status CheckFollowUps(const FieldPath& at, const v1::ApplyStepRequest::Run& run, const ApiLimits& limits,
-                            Time now) {
-  constexpr size_t kFollowUpBytes = 1 << 20;
-  RETURN_IF_ERROR(CheckCount(at, run.follow_ups_size(), limits.enqueued_by_completion));
-  size_t bytes = 0;
-  for (const v1::TaskSpec& task : run.follow_ups()) {
-    if (task.has_cache()) return BadField(at, "cannot use the cache; enqueue such a task with a client");
-    bytes += task.ByteSizeLong();
-  }
-  if (bytes > kFollowUpBytes) return BadField(at, "must be at most 1 MiB in total; enqueue them outside the step");
-  return ToTasks(at, run.follow_ups(), limits, now).status();
-}
-
 absl::Status CheckRun(const v1::ApplyStepRequest::Run& run, const ApiLimits& limits, Time now) {
   constexpr uint32_t kAttemptsMax = 1'000;
   const FieldPath at("run");
@@ -61,7 +48,8 @@ absl::Status CheckRun(const v1::ApplyStepRequest::Run& run, const ApiLimits& lim
   RETURN_IF_ERROR(CheckValue(FieldPath(at, "result"), run.result(), result_bytes, limits));
   RETURN_IF_ERROR(ToRetryPolicyChange(FieldPath(at, "retry_policy"), run.retry_policy(), limits).status());
   RETURN_IF_ERROR(CheckNumber(FieldPath(at, "attempt"), run.attempt(), 0, kAttemptsMax));
-  if (!run.follow_ups().empty()) RETURN_IF_ERROR(CheckFollowUps(FieldPath(at, "follow_ups"), run, limits, now));
+  RETURN_IF_ERROR(CheckStoredFollowUps(FieldPath(at, "follow_ups"), run.follow_ups(), limits, now,
+                                       "enqueue them outside the step"));
   return CheckSpan(FieldPath(at, "duration"), run.duration(), 0, limits.postpone_max).status();
 }
 

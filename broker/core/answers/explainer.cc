@@ -75,11 +75,7 @@ bool CanIsolate(CoreState& state, const Dispatcher& dispatcher, const Dispatcher
 void AddStuckHandler(const stuck::Hold* hold, std::vector<WaitReason>* reasons) {
   const auto is_stuck = [](const WaitReason& reason) { return reason.code == Code::kStuckHandler; };
   if (hold == nullptr || std::any_of(reasons->begin(), reasons->end(), is_stuck)) return;
-  std::string text = fmt::format(
-      "the handler of task {} is stuck on worker w{} after its attempt ended; wait for it to return, or restart that "
-      "worker",
-      hold->task.ToString(), hold->session.value());
-  reasons->push_back({Code::kStuckHandler, std::move(text), {hold->task}, "", 0});
+  reasons->push_back(StuckHandlerReason(*hold));
 }
 
 void AddObstacle(const Lifecycle::Obstacle& obstacle, std::vector<WaitReason>* reasons) {
@@ -114,6 +110,14 @@ std::string LastErrorText(CoreContext& context, const Lifecycle::StoredTask& tas
 }
 
 }  // namespace
+
+WaitReason StuckHandlerReason(const stuck::Hold& hold) {
+  std::string text = fmt::format(
+      "the handler of task {} is stuck on worker w{} after its attempt ended; wait for it to return, or restart that "
+      "worker",
+      hold.task.ToString(), hold.session.value());
+  return {Code::kStuckHandler, std::move(text), {hold.task}, "", 0};
+}
 
 std::string Explainer::After(Time until) const {
   return penstock::FormatDuration(ToDuration(std::max<Span>(until - context_.now.wall, 0)));

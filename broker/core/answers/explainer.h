@@ -14,6 +14,8 @@
 
 namespace penstock::broker {
 
+WaitReason StuckHandlerReason(const stuck::Hold& hold);
+
 // Says why a task is not running. It asks what the dispatcher asks, with the same functions (Dispatcher::WhyNot, FitOf,
 // ReadyIndex::IsBlocked, Meters::CheckAll, Deliverer, Timers::GoesBefore): there is no second copy of its logic that
 // could say something else. tests/unit/broker/core/explain_test.cc compares the two in random states.

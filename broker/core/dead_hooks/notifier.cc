@@ -178,7 +178,7 @@ std::optional<DeadTask> Notifier::Read(const Death& death, const QueueState& que
                .create_time = record.create_time() + context_.clock.offset,
                .spec = *spec,
                .keepalive = spec,
-               .checkpoint = lifecycle_.LoadCheckpoint(death.task, record).value_or(""),
+               .checkpoint = lifecycle_.LoadCheckpoint(death.task, record),
                .clock_offset = context_.clock.offset},
       .queue = queue.name,
       .reason = death.reason,

@@ -192,13 +192,11 @@ absl::Status Lifecycle::InheritHold(const StoredTask& task, TaskId dead_letter, 
   return absl::OkStatus();
 }
 
-absl::Status Lifecycle::InheritCheckpoint(const StoredTask& task, std::string_view checkpoint, bool has_output) {
+absl::Status Lifecycle::InheritCheckpoint(const StoredTask& task, const TaskCheckpoint& checkpoint, bool has_output) {
   ASSIGN_OR_RETURN(records::TaskRecord record, NewRecordWithTimer(task));
   record.set_has_checkpoint(true);
   record.set_has_output(has_output);
-  records::CheckpointRecord saved;
-  saved.set_checkpoint(std::string(checkpoint));
-  context_.Put(Family::kTasks, context_.keys.Checkpoint(task.id), saved);
+  PutCheckpoint(task.id, checkpoint.data, checkpoint.follow_ups);
   PutRecord(task.id, record);
   return absl::OkStatus();
 }

@@ -140,8 +140,8 @@ absl::StatusOr<MoveReply> Mover::Replace(const MoveTaskCommand& command, const L
 }
 
 absl::Status Mover::Exchange(const Lifecycle::StoredTask& task, const std::vector<NewTask>& copies) {
-  const std::optional<std::string> checkpoint =
-      task.record ? lifecycle_.LoadCheckpoint(task.id, *task.record) : std::nullopt;
+  const std::shared_ptr<const TaskCheckpoint> checkpoint =
+      task.record ? lifecycle_.LoadCheckpoint(task.id, *task.record) : nullptr;
   // The copy does not emit the items before the checkpoint again.
   std::optional<output::Head> stream;
   if (checkpoint && task.record->has_output()) {

@@ -490,7 +490,7 @@ void Deliverer::Lend(Lane* lane, Session* session, SessionMessage& message, cons
       static_cast<uint32_t>((static_cast<uint64_t>(delivery.run_timeout) + kSecond - 1) / kSecond);
   if (record != nullptr) delivery.has_steps = record->has_steps();
   if (record != nullptr && record->has_checkpoint()) {
-    delivery.checkpoint = lifecycle_.LoadCheckpoint(loan.task, *record).value_or("");
+    delivery.checkpoint = lifecycle_.LoadCheckpoint(loan.task, *record);
   }
   if (loan.stored != nullptr && loan.stored->changed != nullptr) {
     delivery.spec = loan.stored->spec();

@@ -423,7 +423,7 @@ void Sessions::ApplyProgress(Session* session, const ProgressReport& report, Ses
     progress.base_percent = resumed ? report.percent : 0;
     progress.base_time = resumed ? context_.now.wall : lease->start_time;
   }
-  if (report.checkpoint) lifecycle_.SaveCheckpoint(lease, *report.checkpoint);
+  if (report.checkpoint) lifecycle_.SaveCheckpoint(lease, *report.checkpoint, report.follow_ups);
   progress.percent = report.percent;
   progress.text = report.text;
   progress.time = context_.now.wall;
@@ -535,6 +535,12 @@ void Sessions::SetStuckTasks(Session* session, std::vector<TaskId> tasks) {
     // The task may have gone to another worker since.
     Lease* lease = context_.state.FindLease(task);
     if (lease != nullptr && lease->session == session->number) lease->stuck = true;
+  }
+  // The body of a timed-out step can return while its attempt continues.
+  for (const TaskId task : session->stuck_tasks) {
+    Lease* lease = context_.state.FindLease(task);
+    if (lease == nullptr || lease->session != session->number) continue;
+    if (!std::binary_search(tasks.begin(), tasks.end(), task)) lease->stuck = false;
   }
   stuck_holds_.KeepOnly(session->number, tasks);
   session->stuck_tasks = std::move(tasks);

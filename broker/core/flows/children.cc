@@ -234,9 +234,7 @@ void StopStep(Env& env, Flow* flow, StepRecord* step) {
 void CancelChild(Env& env, const Flow& flow, TaskId child, std::string_view reason) {
   env.Spend(4);
   env.enqueuer.CloseBlock();
-  env.keep_cleanup = !flow.journal.ending().forced();
   const absl::Status status = env.cancel(child, fmt::format("workflow {} {}", flow.id.ToString(), reason));
-  env.keep_cleanup = true;
   // A child that has finished or was purged needs nothing.
   if (status.ok() || absl::IsNotFound(status) || absl::IsFailedPrecondition(status)) return;
   env.context.Unreadable(status, "task " + child.ToString());

@@ -22,10 +22,15 @@ StepRecord* NextDeferred(Flow* flow) {
   return last == steps.rend() ? nullptr : &*last;
 }
 
+bool MustRunDeferred(Flow* flow) {
+  return flow->journal.has_ending() && static_cast<State>(flow->journal.ending().state()) != State::kCompleted &&
+         NextDeferred(flow) != nullptr;
+}
+
 absl::Status AdvanceDeferred(Env& env, Flow* flow) {
-  if (static_cast<State>(flow->journal.ending().state()) == State::kCompleted) return absl::OkStatus();
   // A step whose child cannot be enqueued ends at once.
-  for (StepRecord* step = NextDeferred(flow); step != nullptr && flow->AllStepsEnded(); step = NextDeferred(flow)) {
+  while (MustRunDeferred(flow) && flow->AllStepsEnded() && !env.PollStuckHandlers(*flow)) {
+    StepRecord* step = NextDeferred(flow);
     ASSIGN_OR_RETURN(const std::string bytes, env.journals.ReadValue(*flow, step->tasks()));
     v1::TaskSpec spec;
     RETURN_IF_ERROR(ParseRecord(bytes, &spec));

@@ -10,6 +10,8 @@ namespace penstock::broker::flows {
 void RegisterDeferred(Env& env, Flow* flow, StepRecord* step, const v1::TaskSpec& spec);
 // The last registered step that has not started, or null.
 StepRecord* NextDeferred(Flow* flow);
+// Whether the workflow is ending without completing, and has deferred steps that have not started.
+bool MustRunDeferred(Flow* flow);
 // Starts the next one if the workflow is failing or cancelled, and all other steps have ended.
 absl::Status AdvanceDeferred(Env& env, Flow* flow);
 // FailedPrecondition if a deferred task has undone work that a retry would keep. `from` may be null.

@@ -39,6 +39,12 @@ absl::StatusOr<Lease*> Env::CheckLease(TaskId task, FencingToken token) {
   return absl::AbortedError("this worker no longer holds the lease of task " + task.ToString());
 }
 
+bool Env::PollStuckHandlers(const Flow& flow) {
+  if (lifecycle.stuck_table().FindInWorkflow(flow.id) == nullptr) return false;
+  work.AddAfter(kSecond, flow.id);
+  return true;
+}
+
 void Env::StartStep(Flow* flow, StepRecord* step) {
   step->set_state(v1::STEP_STATE_RUNNING);
   if (step->start_time() == 0) step->set_start_time(now());

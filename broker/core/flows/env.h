@@ -33,8 +33,7 @@ struct Env {
   std::function<void(const Lease&, const ErrorText*)> count_outcome = {};
   Journals journals{context};
   WorkList work{context};
-  int64_t spent = 0;         // of CoreOptions::workflow_budget in this batch
-  bool keep_cleanup = true;  // the cancellation in progress never counts as a second one
+  int64_t spent = 0;  // of CoreOptions::workflow_budget in this batch
 
   Time now() const { return context.now.wall; }
   // One unit is a small task, or 512 bytes.
@@ -46,6 +45,10 @@ struct Env {
   absl::StatusOr<Flow*> Define(TaskId id);
   // Aborted unless `token` is that of the task's lease.
   absl::StatusOr<Lease*> CheckLease(TaskId task, FencingToken token);
+
+  // Whether a cleanup step must wait, because a stuck handler may still do the work that it undoes. If so, the workflow
+  // is advanced again later.
+  bool PollStuckHandlers(const Flow& flow);
 
   void StartStep(Flow* flow, StepRecord* step);
   void EndStep(Flow* flow, StepRecord* step, v1::StepState state);

@@ -119,6 +119,8 @@ absl::StatusOr<std::vector<WaitReason>> ExplainBlocked(Env& env, Explainer& expl
     reasons.push_back(
         MakeReason(ReasonCode::kChildren, fmt::format("other unfinished steps: {}", steps.size() - kStepsExplained)));
   }
+  const stuck::Hold* hold = env.lifecycle.stuck_table().FindInWorkflow(task.id);
+  if (reasons.empty() && hold != nullptr) reasons.push_back(StuckHandlerReason(*hold));
   if (reasons.empty()) reasons.push_back(MakeReason(ReasonCode::kTurn, "the broker is about to continue the workflow"));
   return reasons;
 }

@@ -139,9 +139,6 @@ bool Flows::DeferEnd(TaskId task, State state, DeadReason reason, std::string_vi
       journal.mutable_ending()->set_dead_reason(static_cast<uint32_t>(reason));
       journal.mutable_ending()->set_ancestor_timed_out(parent.flow != nullptr && HasTimedOut(*parent.flow));
       env_.journals.SetValue(flow, result, content_type, journal.mutable_ending()->mutable_result());
-    } else if (state == State::kCancelled && !env_.keep_cleanup) {
-      journal.mutable_ending()->set_forced(true);
-      for (StepRecord& step : *journal.mutable_steps()) step.clear_cancel_offset();
     }
     record->set_ending(true);
     env_.work.Add(task);
@@ -256,7 +253,7 @@ absl::Status Flows::AdvanceBlocked(Flow* flow, const StoredTask& task) {
     if (task.record->run_time() <= env_.now()) return absl::OkStatus();
     return env_.lifecycle.Reblock(task, HandlerDue(env_, *flow));
   }
-  if (!flow->AllStepsEnded()) return env_.lifecycle.Reblock(task, NextWakeTime(*flow));
+  if (!flow->AllStepsEnded() || MustRunDeferred(flow)) return env_.lifecycle.Reblock(task, NextWakeTime(*flow));
   const int output = flow->definition->graph && !flow->journal.has_ending() ? flow->definition->graph->output : -1;
   if (output >= 0 && !PrepareSource(env_, flow, flow->journal.steps(output).name())) return absl::OkStatus();
   flow->finishing = true;

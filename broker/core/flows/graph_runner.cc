@@ -83,13 +83,13 @@ class GraphPass {
     const Upstream upstream = upstream_[number] = UpstreamOf(number);
     const bool always = node.when() == v1::WorkflowStep::WHEN_ALWAYS;
     const bool outlasts_end = always || (upstream.compensation && HasTimedOut(*flow_));
-    const bool stop = flow_->journal.has_ending() ? !outlasts_end || flow_->journal.ending().forced()
-                                                  : failing_fast_ && !upstream.cleanup;
+    const bool stop = flow_->journal.has_ending() ? !outlasts_end : failing_fast_ && !upstream.cleanup;
     if (IsPending(*step) && upstream.ended) {
       const bool runs = always || (RunsOnSuccess(node) ? upstream.succeeded : upstream.failed);
       if (!runs || stop) {
         env_.EndStep(flow_, step, runs ? v1::STEP_STATE_CANCELLED : v1::STEP_STATE_SKIPPED);
-      } else if (!Postponed() && PrepareSource(env_, flow_, node.for_each()) && PrepareInputs(node)) {
+      } else if ((RunsOnSuccess(node) || !env_.PollStuckHandlers(*flow_)) && !Postponed() &&
+                 PrepareSource(env_, flow_, node.for_each()) && PrepareInputs(node)) {
         if (const absl::Status status = Start(node, step); !status.ok()) RejectInput(step, status);
       }
     }

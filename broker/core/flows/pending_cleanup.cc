@@ -19,7 +19,7 @@ bool IsPendingCleanup(const Flow& flow, int number) {
   if (IsDeferred(step)) {
     return IsRunning(step) || (IsRegistered(step) && static_cast<State>(ending.state()) != State::kCompleted);
   }
-  if (!flow.definition->graph || HasEnded(step) || ending.forced()) return false;
+  if (!flow.definition->graph || HasEnded(step)) return false;
   const v1::WorkflowStep::When when = flow.definition->spec.workflow().steps(number).when();
   if (when != v1::WorkflowStep::WHEN_FAILURE) return when == v1::WorkflowStep::WHEN_ALWAYS;
   return flow.journal.has_ending() ? HasTimedOut(flow) : IsRunning(step);

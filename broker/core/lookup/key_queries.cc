@@ -193,17 +193,13 @@ absl::StatusOr<ListByKeyReply> ListByKey(CoreContext& context, Queries& queries,
   return reply;
 }
 
-std::string WarnOfSuccessor(Lifecycle& lifecycle, const Lifecycle::StoredTask& task) {
-  if (task.block == nullptr || task.extras().unique_key.empty()) return "";
+Succession SuccessionOf(Lifecycle& lifecycle, const Lifecycle::StoredTask& task) {
+  if (task.block == nullptr || task.extras().unique_key.empty()) return {task.id};
   const auto unique = lifecycle.ReadUniqueKey(task.lane.queue, task.extras().unique_key);
-  if (!unique || !lifecycle.SuccessorOf(*unique)) return "";
-  if (unique->successor_id() == task.id.value()) {
-    return fmt::format("the earlier task {} with the same unique key has not finished; cancel it too if it should stop",
-                       TaskId(unique->task_id()).ToString());
-  }
-  if (unique->task_id() != task.id.value()) return "";
-  return fmt::format("task {} has the same unique key and will still run; cancel it too if it should not",
-                     TaskId(unique->successor_id()).ToString());
+  if (!unique || !lifecycle.SuccessorOf(*unique)) return {task.id};
+  const Succession both = {TaskId(unique->task_id()), TaskId(unique->successor_id())};
+  const bool belongs = task.id == both.holder || task.id == both.successor;
+  return belongs && lifecycle.Unfinished(both.holder) ? both : Succession{task.id};
 }
 
 }  // namespace penstock::broker::lookup

@@ -32,8 +32,12 @@ absl::StatusOr<TaskId> FindSoleHolder(flows::Env& env, const QueueState& queue, 
 // The records of the tasks are in the store once the batch is committed.
 absl::StatusOr<ListByKeyReply> ListByKey(CoreContext& context, Queries& queries, const ListByKeyCommand& command);
 
-// For a task that is about to be cancelled. Empty unless a successor waits for its unique key.
-std::string WarnOfSuccessor(Lifecycle& lifecycle, const Lifecycle::StoredTask& task);
+struct Succession {
+  TaskId holder;
+  TaskId successor = {};  // empty: none
+};
+// The two unfinished tasks with one unique key, of which `task` is one. Otherwise only `task`, as the holder.
+Succession SuccessionOf(Lifecycle& lifecycle, const Lifecycle::StoredTask& task);
 
 }  // namespace penstock::broker::lookup
 

@@ -27,6 +27,7 @@ struct Write {
   std::string data = {};  // an item's JSON, without line breaks, or the checkpoint
   std::string step = {};  // of an item, or the step to restart
   Point point = {};
+  std::string follow_ups = {};  // of a checkpoint, as in TaskCheckpoint
 };
 
 struct Batch {

@@ -132,7 +132,9 @@ absl::Status Streams::ApplyWrites(Lease* lease, const Batch& batch, Writer* writ
     const Write& write = batch.writes[i];
     if (write.kind == Write::Kind::kCheckpoint) RETURN_IF_ERROR(CheckCheckpoint(*lease, *writer));
     RETURN_IF_ERROR(writer->Apply(write));
-    if (write.kind == Write::Kind::kCheckpoint) lifecycle_.SaveCheckpoint(lease, write.data, /*from_stream=*/true);
+    if (write.kind == Write::Kind::kCheckpoint) {
+      lifecycle_.SaveCheckpoint(lease, write.data, write.follow_ups, /*from_stream=*/true);
+    }
     if (write.kind != Write::Kind::kItem || writer->IsReplay(write)) continue;
     ++reply->items;
     reply->bytes += write.data.size();

@@ -66,6 +66,7 @@ struct Progress {
   double percent = 0;
   std::string text;
   std::optional<std::string> checkpoint = std::nullopt;
+  std::string follow_ups = {};  // as in TaskCheckpoint
 };
 
 struct Extension {

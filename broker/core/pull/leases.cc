@@ -104,7 +104,7 @@ absl::StatusOr<PollReply> Leases::Replay(const Session& poller, const PollReques
                       .run_timeout = terms.limit - now,
                       .spec = stored->spec(),
                       .keepalive = stored,
-                      .checkpoint = lifecycle_.LoadCheckpoint(task, record).value_or("")};
+                      .checkpoint = lifecycle_.LoadCheckpoint(task, record)};
     delivery.has_steps = record.has_steps();
     terms.poll = poll.ticket;
     reply.tasks.push_back({std::move(delivery), Renew(lease, terms, poll.duration), FirstReceiveTime(*lease, &record),
@@ -151,7 +151,9 @@ void Leases::Apply(const ReportCommand& command) {
     reply.extended.push_back({lease->task, deadline, lease->cancel_requested});
     if (const auto& progress = extension.progress) {
       sessions_.ApplyProgress(
-          poller, {lease->task, lease->token, progress->percent, progress->text, progress->checkpoint}, message);
+          poller,
+          {lease->task, lease->token, progress->percent, progress->text, progress->checkpoint, progress->follow_ups},
+          message);
     }
   }
   if (command.input != nullptr) {

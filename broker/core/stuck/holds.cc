@@ -6,11 +6,26 @@ namespace penstock::broker::stuck {
 
 void Holds::Begin(Lease* lease) {
   lifecycle_.LoadDetails(lease);
-  const Hold hold{lease->task, lease->session, Meters::PlaceOf(context_.state, *lease), lease->cost,
-                  meters_.ledger().CostsOf(*lease).declared};
+  const Hold hold{lease->task,
+                  lease->session,
+                  Meters::PlaceOf(context_.state, *lease),
+                  lease->cost,
+                  meters_.ledger().CostsOf(*lease).declared,
+                  AncestorsOf(*lease)};
   Add(hold);
   meters_.CountStuck(hold);
   changed_.insert(hold.session);
+}
+
+std::vector<TaskId> Holds::AncestorsOf(const Lease& lease) {
+  std::vector<TaskId> ancestors;
+  for (TaskId id(lease.parent.task); !id.empty();) {
+    ancestors.push_back(id);
+    const auto task = lifecycle_.Load(id);
+    if (!task.ok() && !absl::IsNotFound(task.status())) context_.Unreadable(task.status(), "task " + id.ToString());
+    id = task.ok() && task->block != nullptr ? TaskId(task->extras().parent.task) : TaskId();
+  }
+  return ancestors;
 }
 
 void Holds::Add(const Hold& hold) {
@@ -66,13 +81,16 @@ void Holds::WriteRecord(SessionNumber session, records::SessionRecord* record) c
     stored.set_key(hold.place.key);
     stored.set_cost(hold.cost);
     stored.set_named_costs(hold.named_costs);
+    for (const TaskId ancestor : hold.ancestors) stored.add_ancestor_ids(ancestor.value());
   }
 }
 
 void Holds::ReadRecord(SessionNumber session, const records::SessionRecord& record) {
   for (const auto& stored : record.stuck_handlers()) {
     const TaskPlace place{QueueId(stored.queue_id()), TypeId(stored.type_id()), stored.group(), stored.key()};
-    Add({TaskId(stored.task_id()), session, place, static_cast<uint16_t>(stored.cost()), stored.named_costs()});
+    Hold hold{TaskId(stored.task_id()), session, place, static_cast<uint16_t>(stored.cost()), stored.named_costs()};
+    for (const uint64_t ancestor : stored.ancestor_ids()) hold.ancestors.emplace_back(ancestor);
+    Add(hold);
   }
 }
 

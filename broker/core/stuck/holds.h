@@ -36,6 +36,7 @@ class Holds {
  private:
   void Add(const Hold& hold);
   void End(TaskId task);
+  std::vector<TaskId> AncestorsOf(const Lease& lease);
   std::vector<TaskId> TasksOf(SessionNumber session) const;
 
   CoreContext& context_;

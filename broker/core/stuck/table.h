@@ -3,8 +3,11 @@
 
 #include <cstdint>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "absl/container/btree_map.h"
+#include "absl/container/btree_set.h"
 #include "absl/container/flat_hash_map.h"
 #include "broker/model/lane_key.h"
 #include "broker/model/meter.h"
@@ -12,12 +15,14 @@
 namespace penstock::broker::stuck {
 
 // What a handler keeps while it runs past the end of its attempt: its FIFO key, its throttle slots, and its task.
+// It also delays the cleanup steps of its task and of the workflows above it.
 struct Hold {
   TaskId task;
   SessionNumber session;
   TaskPlace place;
   uint16_t cost = 1;
   std::string named_costs = {};  // see broker/storage/named_costs.h
+  std::vector<TaskId> ancestors = {};
 
   LaneKey fifo_lane() const { return LaneKey::Fifo(place.queue, place.key); }
 };
@@ -38,14 +43,23 @@ class Table {
     return found == keys_.end() ? nullptr : Find(found->second);
   }
 
+  // A hold of the workflow's own handler, or of any descendant.
+  const Hold* FindInWorkflow(TaskId workflow) const {
+    if (const Hold* own = Find(workflow)) return own;
+    const auto found = descendants_.lower_bound({workflow, TaskId()});
+    return found != descendants_.end() && found->first == workflow ? Find(found->second) : nullptr;
+  }
+
   void Add(const Hold& hold) {
     holds_[hold.task] = hold;
+    for (const TaskId ancestor : hold.ancestors) descendants_.insert({ancestor, hold.task});
     if (hold.place.key != 0) keys_[hold.fifo_lane()] = hold.task;
   }
 
   Hold Take(TaskId task) {
     Hold hold = holds_.at(task);
     holds_.erase(task);
+    for (const TaskId ancestor : hold.ancestors) descendants_.erase({ancestor, task});
     keys_.erase(hold.fifo_lane());
     return hold;
   }
@@ -53,6 +67,7 @@ class Table {
  private:
   absl::btree_map<TaskId, Hold> holds_;
   absl::flat_hash_map<LaneKey, TaskId> keys_;
+  absl::btree_set<std::pair<TaskId, TaskId>> descendants_;  // an ancestor, and the task of a hold
 };
 
 }  // namespace penstock::broker::stuck

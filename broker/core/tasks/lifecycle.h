@@ -20,6 +20,7 @@
 #include "broker/core/tasks/watchers.h"
 #include "broker/model/breaker.h"
 #include "broker/model/key_scope.h"
+#include "broker/model/task_checkpoint.h"
 #include "broker/storage/task_records.h"
 
 namespace penstock::broker {
@@ -128,13 +129,13 @@ class Lifecycle {
   // Keeps log lines with the task, up to its limit.
   void AddLog(Lease* lease, const LogReport& report);
   // Keeps it for the task's next attempt, in place of what was kept before.
-  void SaveCheckpoint(Lease* lease, std::string_view checkpoint, bool from_stream = false);
+  void SaveCheckpoint(Lease* lease, std::string_view checkpoint, std::string_view follow_ups, bool from_stream = false);
   // The task has an output stream from now on.
   void NoteOutput(Lease* lease);
   // Gives a task that was just enqueued the checkpoint of the task that it replaces.
-  absl::Status InheritCheckpoint(const StoredTask& task, std::string_view checkpoint, bool has_output);
+  absl::Status InheritCheckpoint(const StoredTask& task, const TaskCheckpoint& checkpoint, bool has_output);
   // What its handler saved last, if it did.
-  std::optional<std::string> LoadCheckpoint(TaskId task, const records::TaskRecord& record);
+  std::shared_ptr<const TaskCheckpoint> LoadCheckpoint(TaskId task, const records::TaskRecord& record);
   bool HasCheckpoint(const Lease& lease) { return lease.exceptional && RecordOf(lease).has_checkpoint(); }
 
   // --- of a waiting task ---
@@ -388,6 +389,7 @@ class Lifecycle {
   absl::StatusOr<StoredTask> Load(TaskId task, std::unique_ptr<records::TaskRecord> record);
   void PutRecord(TaskId task, const records::TaskRecord& record);
   // It is of no use any more.
+  void PutCheckpoint(TaskId task, std::string_view checkpoint, std::string_view follow_ups);
   void DropCheckpoint(TaskId task, records::TaskRecord* record);
   // A running task goes back to waiting until `due`; it dies instead if its life is over by then. `stored`: as loaded
   // before; null if it cannot be read. Tells whoever watches it.

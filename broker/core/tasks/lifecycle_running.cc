@@ -286,26 +286,35 @@ void Lifecycle::NoteOutput(Lease* lease) {
   PutRecord(lease->task, record);
 }
 
-void Lifecycle::SaveCheckpoint(Lease* lease, std::string_view checkpoint, bool from_stream) {
+void Lifecycle::SaveCheckpoint(Lease* lease, std::string_view checkpoint, std::string_view follow_ups,
+                               bool from_stream) {
   context_.Promise(*context_.state.FindQueue(lease->queue));
   records::TaskRecord record = RecordOf(*lease);
   if (record.has_output() && !from_stream && !streams_->AcceptCheckpoint(lease)) return;
   const bool known = lease->exceptional && record.has_checkpoint();
   MakeExceptional(lease, &record);
   record.set_has_checkpoint(true);
-  records::CheckpointRecord saved;
-  saved.set_checkpoint(std::string(checkpoint));
-  context_.Put(Family::kTasks, context_.keys.Checkpoint(lease->task), saved);
+  PutCheckpoint(lease->task, checkpoint, follow_ups);
   if (!known) PutRecord(lease->task, record);
 }
 
-std::optional<std::string> Lifecycle::LoadCheckpoint(TaskId task, const records::TaskRecord& record) {
-  if (!record.has_checkpoint()) return std::nullopt;
+void Lifecycle::PutCheckpoint(TaskId task, std::string_view checkpoint, std::string_view follow_ups) {
+  records::CheckpointRecord saved;
+  saved.set_checkpoint(std::string(checkpoint));
+  saved.set_follow_ups(std::string(follow_ups));
+  context_.Put(Family::kTasks, context_.keys.Checkpoint(task), saved);
+}
+
+std::shared_ptr<const TaskCheckpoint> Lifecycle::LoadCheckpoint(TaskId task, const records::TaskRecord& record) {
+  if (!record.has_checkpoint()) return nullptr;
   auto saved = GetRecord<records::CheckpointRecord>(context_.commit, Family::kTasks, context_.keys.Checkpoint(task));
-  if (saved.ok()) return std::move(*saved->mutable_checkpoint());
+  if (saved.ok()) {
+    return std::make_shared<const TaskCheckpoint>(
+        TaskCheckpoint{std::move(*saved->mutable_checkpoint()), std::move(*saved->mutable_follow_ups())});
+  }
   context_.Unreadable(saved.status(),
                       fmt::format("the checkpoint of task {}, which restarts from the beginning", task.ToString()));
-  return std::nullopt;
+  return nullptr;
 }
 
 void Lifecycle::DropCheckpoint(TaskId task, records::TaskRecord* record) {

@@ -46,7 +46,7 @@ absl::StatusOr<int> Run(CommandContext& context, const RunArguments& arguments) 
   v1::EnqueueRequest request;
   request.set_request_id(arguments.request_id);
   request.mutable_task()->Swap(&definition.task);
-  AddTrace(TraceOfEnvironment(), request.mutable_task()->mutable_headers());
+  RETURN_IF_ERROR(PropagateTrace(TraceOfEnvironment(), request.mutable_task()->mutable_headers()));
   const absl::StatusOr<v1::EnqueueResponse> response = Call(context, &TaskStub::Enqueue, request);
   if (!response.ok()) return definition.sources.Locate(response.status());
   return ReportEnqueued(context, request.task(), response->result(), arguments.wait);
@@ -217,7 +217,7 @@ void AddCancel(const CommandGroup& group) {
     return fmt::format("workflow {} will be cancelled once its running steps have ended", request.task_id());
   };
   auto [command, cancellation] = group.AddForEachTask(
-      "cancel", "Cancel workflows and their children; repeat to also cancel cleanup steps (when: always)",
+      "cancel", "Cancel workflows and their children; cleanup steps still run",
       "penstock workflow cancel 0000000004000 --reason \"wrong day\"", "WORKFLOW", &TaskStub::CancelTask, say);
   AddField(command, &cancellation, "--reason TEXT", "reason", "Record this reason on the workflow");
   AddField(command, &cancellation, "--force", "force",

@@ -90,7 +90,7 @@ class Policies(WorkflowCase):
         self.process("c", 2, lambda _: completed("x" * 1500))
         self.assertIn("2048 bytes", self.ends(root, "dead")["attempts"][-1]["error"]["message"])
 
-    def test_always_steps_run_after_a_cancel_until_the_second(self) -> None:
+    def test_always_steps_run_after_any_number_of_cancellations(self) -> None:
         root = self.start(CLEANUP)
         running = self.take("a")
         self.assertEqual(word(self.call("CancelTask", taskId=root)["state"]), "blocked")
@@ -98,9 +98,11 @@ class Policies(WorkflowCase):
         self.crash()
         tidy = self.take("tidy")
         self.assertEqual(word(self.call("GetWorkflow", taskId=root)["ending"]), "cancelled")
-        self.call("CancelTask", taskId=root)
-        tidy.obey_cancel()
+        self.assertEqual(word(self.call("CancelTask", taskId=root)["state"]), "blocked")
+        self.assertFalse(self.get(tidy.id).get("cancelRequested"))
+        tidy.complete()
         self.ends(root, "cancelled")
+        self.assert_steps(root, tidy="completed")
 
     def test_a_handler_that_returns_early_cancels_its_children_first(self) -> None:
         run = self.handler()

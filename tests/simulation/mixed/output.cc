@@ -9,9 +9,13 @@ namespace penstock::broker::mixed {
 
 RunOutput::RunOutput(Context& context, const Delivery& delivery)
     : context_(context),
-      checkpoint_(delivery.checkpoint),
+      checkpoint_(delivery.checkpoint_data()),
       enabled_(checkpoint_.empty() ? delivery.task.value() % 3 == 0 : checkpoint_.starts_with("first")),
-      batch_{delivery.task, delivery.token, 0} {}
+      batch_{delivery.task, delivery.token, 0} {
+  if (!checkpoint_.starts_with("first")) return;
+  context.Expect(delivery.checkpoint->follow_ups == "before " + checkpoint_, "checkpoint", delivery.task,
+                 "it has the follow-up tasks " + delivery.checkpoint->follow_ups);
+}
 
 void RunOutput::Emit(const std::string& value) {
   ++point_.ordinal;
@@ -38,7 +42,9 @@ void RunOutput::Finish(const std::string& own_result, bool use_checkpoint) {
   expected_.text += checkpoint_;
   if (use_checkpoint && checkpoint_.empty()) {
     Emit("first " + own_result);
-    batch_.writes.push_back({output::Write::Kind::kCheckpoint, "first " + own_result});
+    batch_.writes.push_back({.kind = output::Write::Kind::kCheckpoint,
+                             .data = "first " + own_result,
+                             .follow_ups = "before first " + own_result});
   }
   Emit("last " + own_result);
 }

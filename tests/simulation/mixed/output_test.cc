@@ -166,14 +166,14 @@ TEST_F(OutputTest, ACheckpointFromAFrameIsStoredIfTheStreamHasNone) {
   Emit({Item("a")});
   SessionInput input = Outcome(task_, OutcomeKind::kReleased);
   input.progress_reports.push_back({task_, tokens_.at(task_), 0, "", "saved"});
-  EXPECT_EQ(Send(input).session_messages.at(0).deliveries.at(0).checkpoint, "saved");
+  EXPECT_EQ(Send(input).session_messages.at(0).deliveries.at(0).checkpoint_data(), "saved");
 }
 
 TEST_F(OutputTest, ALateCheckpointFromAFrameIsIgnored) {
   Emit({Item("a"), Checkpoint("new"), Item("b")});
   SessionInput input = Outcome(task_, OutcomeKind::kReleased);
   input.progress_reports.push_back({task_, tokens_.at(task_), 0, "", "old"});
-  EXPECT_EQ(Send(input).session_messages.at(0).deliveries.at(0).checkpoint, "new");
+  EXPECT_EQ(Send(input).session_messages.at(0).deliveries.at(0).checkpoint_data(), "new");
   EXPECT_EQ(Stream(), "ab<1,1,>");
   EXPECT_EQ(WarningCodes(), "");
 }

@@ -107,10 +107,8 @@ void CheckCondition(const ModelTask& task, const v1::Step& step, RunLog& log) {
   if (node.when() == Node::WHEN_ALWAYS) met = true;
   task.Expect(log, met == (step.state() != v1::STEP_STATE_SKIPPED), step.name(), "`when` decides what is skipped");
   if (node.when() == Node::WHEN_FAILURE && IsCompleted(step)) log.covered.insert("failure step ran");
-  if (node.when() != Node::WHEN_ALWAYS || step.state() != v1::STEP_STATE_CANCELLED || task.parent != nullptr) return;
-  log.covered.insert("always step cancelled");
-  task.Expect(log, task.cancellations >= (task.status == ModelTask::kCancelled ? 2 : 1), step.name(),
-              "only a second cancellation stops an always step");
+  task.Expect(log, node.when() != Node::WHEN_ALWAYS || step.state() != v1::STEP_STATE_CANCELLED, step.name(),
+              "no cancellation stops an always step");
 }
 
 void CheckGraphEnd(ModelTask& task, RunLog& log) {

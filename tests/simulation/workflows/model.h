@@ -31,7 +31,6 @@ struct ModelTask {
   JsonArray result;
   int redrives = 0;
   int parent_redrives = 0;  // at its enqueue
-  int cancellations = 0;    // by an operator
   std::map<std::string, StepFacts> steps;
   v1::GetWorkflowResponse view;  // what the core last claimed
 

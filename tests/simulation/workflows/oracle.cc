@@ -170,7 +170,6 @@ void Oracle::Redrive(ModelTask& task) {
 }
 
 void Oracle::ApplyCommand(const Command& command) {
-  if (const auto* cancel = Accepted<CancelTaskCommand>(command)) ++tasks_.at(cancel->task).cancellations;
   const auto* signal = Accepted<SignalCommand>(command);
   if (signal != nullptr && signal_requests_.insert(signal->request_id.low).second) {
     tasks_.at(signal->task).steps[signal->name].signals.push_back(JsonArray::Draw(signal->request_id.low));

@@ -25,8 +25,7 @@ TEST(WorkflowSimulationTest, EveryWorkflowEndsAndLeavesNothing) {
     ADD_FAILURE() << "PENSTOCK_SEEDS=1 PENSTOCK_FIRST_SEED=" << seed << ": " << log.problem;
   }
   if (count < 1'000 || failures > 0) return;
-  for (const char* point : {"always step cancelled",
-                            "batch lost",
+  for (const char* point : {"batch lost",
                             "child deleted",
                             "child redriven",
                             "completed after a retry",

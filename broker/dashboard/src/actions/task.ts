@@ -52,8 +52,7 @@ function cancelText(
     return cancelRequested
       ? 'The lease ends immediately, even if the consumer is still working.'
       : 'The task is cancelled when its lease ends. Cancel it again to end the lease immediately.';
-  if (workflow?.ending)
-    return 'The workflow is already ending. Cancelling it again also stops the steps that always run.';
+  if (workflow?.ending) return 'The workflow is already ending. To stop a cleanup step, cancel its task.';
   if (workflow?.graph) return 'Unfinished steps and their children are cancelled. Steps with "when: always" still run.';
   if (workflow) return 'The handler does not continue, and its unfinished children are cancelled.';
   return stateOf(state) === 'running' ? 'The handler is asked to stop.' : 'The task will not run.';
@@ -155,7 +154,7 @@ export function taskActions(task: Task, workflow?: GetWorkflowResponse, why?: Ex
         const force = values.force === 'yes' || undefined;
         const after = await call('TaskService/CancelTask', { taskId, reason: values.reason, requestId, force });
         const text = isUnfinished(stateOf(after.state)) ? 'Cancellation requested.' : `${noun} cancelled.`;
-        return { text, warning: after.warning };
+        return { text };
       },
     },
     {

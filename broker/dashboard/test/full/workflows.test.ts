@@ -376,7 +376,7 @@ test('blocked workflows are counted, filtered, cancelled in bulk and deleted wit
   await assert.rejects(broker.queue('imports'), /not_found/);
 });
 
-test('a second cancellation ends the steps that always run', async (t) => {
+test('a second cancellation says how to stop a cleanup step', async (t) => {
   const broker = await startBroker(t);
   const id = await broker.enqueue(
     graph([
@@ -391,9 +391,7 @@ test('a second cancellation ends the steps that always run', async (t) => {
   await tab.confirm();
   await waitsFor(tab, 'will be cancelled once');
   await tab.button('Cancel workflow').click();
-  await tab.see('already ending', tab.dialog);
-  await tab.confirm();
-  await broker.reaches('cancelled', id);
+  await tab.see('To stop a cleanup step, cancel its task', tab.dialog);
 });
 
 test('editing a schedule or an unstarted graph keeps its steps', async (t) => {

@@ -32,7 +32,9 @@ void Expect(const Delivery& delivery, v1::Delivery* wire) {
   wire->mutable_run_timeout()->set_seconds(delivery.run_timeout / kSecond);
   wire->mutable_run_timeout()->set_nanos(static_cast<int32_t>(delivery.run_timeout % kSecond * 1'000));
   ASSERT_TRUE(wire->mutable_spec()->ParseFromArray(delivery.spec.data(), static_cast<int>(delivery.spec.size())));
-  wire->set_checkpoint(delivery.checkpoint);
+  if (delivery.checkpoint == nullptr) return;
+  wire->set_checkpoint(delivery.checkpoint->data);
+  ASSERT_TRUE(wire->MergeFromString(delivery.checkpoint->follow_ups));
 }
 
 TEST(DeliveryWireTest, IsWhatProtobufWrites) {
@@ -50,7 +52,12 @@ TEST(DeliveryWireTest, IsWhatProtobufWrites) {
       delivery.create_time = number % 5 == 0 ? 0 : 1'800'000'000 * kSecond + number;
       delivery.run_timeout = number % 7 == 0 ? 0 : number * kMinute + 999'999;
       delivery.spec = spec;
-      delivery.checkpoint = std::string(checkpoint, 'c');
+      v1::Delivery stored;
+      for (int i = 0; i < number % 3; ++i) stored.add_follow_ups()->set_payload(std::string(number, 'f'));
+      if (checkpoint != 0 || !stored.follow_ups().empty()) {
+        delivery.checkpoint = std::make_shared<const TaskCheckpoint>(
+            TaskCheckpoint{std::string(checkpoint, 'c'), stored.SerializeAsString()});
+      }
       deliveries.push_back(delivery);
     }
   }

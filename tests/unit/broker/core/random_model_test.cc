@@ -123,11 +123,12 @@ class ModelWorld {
       ASSERT_GE(wall(), cooled_until_[queue->second]) << task.ToString() << " is of a queue that is left alone";
     }
     const std::vector<std::string>& sent = saves_[task];
-    const auto found = std::find(sent.begin(), sent.end(), delivery.checkpoint);
-    ASSERT_TRUE(delivery.checkpoint.empty() || found != sent.end()) << delivery.checkpoint << " was never saved";
+    const auto found = std::find(sent.begin(), sent.end(), delivery.checkpoint_data());
+    ASSERT_TRUE(delivery.checkpoint_data().empty() || found != sent.end())
+        << delivery.checkpoint_data() << " was never saved";
     const auto confirmed = confirmed_saves_.find(task);
     if (confirmed == confirmed_saves_.end()) return;
-    ASSERT_FALSE(delivery.checkpoint.empty()) << task.ToString() << " has lost its checkpoint";
+    ASSERT_FALSE(delivery.checkpoint_data().empty()) << task.ToString() << " has lost its checkpoint";
     ASSERT_GE(static_cast<size_t>(found - sent.begin()), confirmed->second) << "an older checkpoint came back";
   }
 

@@ -214,7 +214,8 @@ TEST_F(WorkStreamTest, DeliveriesCarryTheStoredSpec) {
   SessionMessage message = Message();
   message.deliveries.push_back(MakeDelivery(kTask, stored));
   message.deliveries.push_back(MakeDelivery(kTask, stored));
-  message.deliveries.back().checkpoint = std::string(64 << 10, 'c');
+  message.deliveries.back().checkpoint =
+      std::make_shared<const TaskCheckpoint>(TaskCheckpoint{std::string(64 << 10, 'c')});
   message.acknowledged_frame = 3;
   message.refusals.push_back({kTask, FencingToken(8), RefusalReason::kStaleLease});
   message.cancelled_tasks.push_back(kTask);

@@ -287,7 +287,7 @@ complete -c penstock -n "__penstock_at ' workflow'" -a run -d 'Start the workflo
 complete -c penstock -n "__penstock_at ' workflow'" -a list -d 'List graphs and tasks with durable steps, newest first'
 complete -c penstock -n "__penstock_at ' workflow'" -a get -d 'Show a workflows steps, their results and what it is waiting for, or list the children of a step'
 complete -c penstock -n "__penstock_at ' workflow'" -a signal -d 'Send a signal, which is buffered until a step waits for it'
-complete -c penstock -n "__penstock_at ' workflow'" -a cancel -d 'Cancel workflows and their children; repeat to also cancel cleanup steps (when: always)'
+complete -c penstock -n "__penstock_at ' workflow'" -a cancel -d 'Cancel workflows and their children; cleanup steps still run'
 complete -c penstock -n "__penstock_at ' workflow'" -a retry -d 'Resume dead workflows from their failed steps, keeping completed steps'
 complete -c penstock -n "__penstock_at ' workflow run' 0" -F
 complete -c penstock -n "__penstock_at ' workflow run'" -l file -r -F -d 'Read the input from this file; use - for standard input'
