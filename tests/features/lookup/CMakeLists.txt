@@ -1,6 +1,7 @@
 set(here ${CMAKE_CURRENT_SOURCE_DIR})
 set(options FILTER unittest BUILDS programs REQUIRES python-grpc)
 penstock_check(lookup_api COMMAND ${here}/api_test.py LABELS quick ${options})
+penstock_check(lookup_attempts COMMAND ${here}/attempts_test.py ${options})
 penstock_check(lookup_scopes COMMAND ${here}/scopes_test.py LABELS quick ${options})
 penstock_check(lookup_cluster COMMAND ${here}/cluster_test.py FULL_ONLY REQUIRES etcd COST 30 ${options})
 penstock_check(lookup_upgrade COMMAND ${here}/upgrade_test.py FULL_ONLY PROPERTIES FIXTURES_REQUIRED release_7bab2374 ${options})
