@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/known/fieldmaskpb"
 )
 
 // updateMask returns the paths that set the named fields of a change and reset others. The broker merges maps and nested
@@ -55,4 +56,13 @@ func setParts(message protoreflect.Message, name string) (paths []string) {
 		}
 	}
 	return paths
+}
+
+// mergeMask returns the mask that merges the nested settings of a schedule or throttle, and resets the paths in reset. A
+// nested setting that is reset as a whole is left out, so that the broker replaces it.
+func mergeMask(reset []string, nested ...string) *fieldmaskpb.FieldMask {
+	return &fieldmaskpb.FieldMask{Paths: slices.DeleteFunc(slices.Concat(nested, reset), func(path string) bool {
+		root, _, _ := strings.Cut(path, ".")
+		return slices.Contains(nested, root) && slices.Contains(reset, root)
+	})}
 }

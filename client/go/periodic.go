@@ -81,7 +81,7 @@ func (w *Worker) upsertPeriodic(ctx context.Context, settings ClientOptions, get
 	for pending, round := w.periodic, 1; len(pending) > 0; round++ {
 		var failed []NewSchedule
 		for _, schedule := range pending {
-			schedule.Reset = []string{"start_within", "catch_up", "overlap", "note"} // a declaration is complete
+			schedule.Reset = []string{"times", "task", "start_within", "catch_up", "overlap", "note"} // a declaration is complete
 			switch _, err := client.Schedules().Upsert(ctx, schedule); {
 			case ctx.Err() != nil:
 				return nil

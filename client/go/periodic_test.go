@@ -42,11 +42,13 @@ func TestAPeriodicTaskRunsOncePerTickAcrossWorkersAndDeploys(t *testing.T) {
 	}
 	broker.Restart()
 	first := awaitSchedule(t, client, anySchedule)
-	must(client.Schedules().Update(t.Context(), first.Name, penstock.ScheduleChange{Overlap: penstock.OverlapSkip}))(t)
+	tagged := SendWelcome.With(Welcome{"ada"}, penstock.Tags("tuned"))
+	must(client.Schedules().Update(t.Context(), first.Name, penstock.ScheduleChange{Overlap: penstock.OverlapSkip, Task: &tagged}))(t)
 	deployed := broker.Advance(time.Hour)
 	broker.Work(periodicWorker(penstock.WorkerOptions{}, times))
 	second := awaitSchedule(t, client, func(s *penstock.Schedule) bool { return !s.UpdateTime.Before(deployed) })
-	if !second.NextTimes[0].Equal(first.NextTimes[0]) || second.StartWithin != 24*time.Hour || second.Overlap != penstock.OverlapAllow {
+	if !second.NextTimes[0].Equal(first.NextTimes[0]) || second.StartWithin != 24*time.Hour || second.Overlap != penstock.OverlapAllow ||
+		len(second.Task.Tags) != 0 {
 		t.Fatalf("the deploy changed %+v to %+v", first, second)
 	}
 	broker.Advance(time.Hour)

@@ -47,11 +47,12 @@ type NewSchedule struct {
 	Overlap     Overlap
 	Note        string // for people
 	Paused      bool   // begins paused
-	// Reset names omitted settings, such as "overlap", that Upsert returns to their defaults.
+	// Reset names omitted settings, such as "overlap" or "task.priority", that Upsert returns to their defaults.
 	Reset []string `api:"-"`
 }
 
-// A ScheduleChange changes a schedule. What is not set stays as it is.
+// A ScheduleChange changes a schedule. What is not set stays as it is, also within Times and Task. The type and
+// payload change together.
 type ScheduleChange struct {
 	Times       *ScheduleTimes
 	Task        *NewTask       `api:"-"`
@@ -59,6 +60,9 @@ type ScheduleChange struct {
 	CatchUp     CatchUp
 	Overlap     Overlap
 	Note        *string
+	// Reset names omitted parts that return to their defaults, such as "times.end_time", "task.priority" or
+	// "task.headers.NAME". "times" and "task" name all of theirs.
+	Reset []string `api:"-"`
 }
 
 // A Schedule is one as the broker has it.
@@ -120,7 +124,6 @@ func (s Schedules) Create(ctx context.Context, schedule NewSchedule) (*Schedule,
 	if err != nil {
 		return nil, err
 	}
-	s.client.checkScheduledTask(made.Name, made.Task)
 	response, err := ask[pb.CreateScheduleResponse](ctx, s.client, "ScheduleService/CreateSchedule", &pb.CreateScheduleRequest{Schedule: made})
 	return scheduleOf(response.GetSchedule(), err)
 }
@@ -131,13 +134,12 @@ func (s Schedules) Update(ctx context.Context, name string, change ScheduleChang
 	if err := shape.Write(change, request); err != nil {
 		return nil, invalid("schedule", "%v", err)
 	}
-	request.Name = name
+	request.Name, request.UpdateMask = name, mergeMask(change.Reset, "times", "task")
 	if change.Task != nil {
 		var err error
 		if request.Task, err = change.Task.spec(); err != nil {
 			return nil, err
 		}
-		s.client.checkScheduledTask(name, request.Task)
 		request.StartWithin, request.Task.StartWithin = orDefault(request.StartWithin, request.Task.StartWithin), nil
 	}
 	response, err := ask[pb.UpdateScheduleResponse](ctx, s.client, "ScheduleService/UpdateSchedule", request)

@@ -17,7 +17,7 @@ type ThrottleRate struct {
 }
 
 // A CircuitBreaker stops dispatch while too many attempts fail, and resumes it when probe tasks succeed. Zero fields
-// select the broker's defaults.
+// select the defaults in a new breaker, and stay unchanged in an existing one.
 type CircuitBreaker struct {
 	FailurePercent int           // of the last Window attempts, at which the circuit opens
 	Window         int           // in attempts
@@ -54,7 +54,7 @@ type Throttle struct {
 	CircuitBreaker *CircuitBreaker
 	// Unit makes the limits count this entry of each task's NamedCosts instead of its Cost.
 	Unit string
-	// Reset names omitted settings, such as "max_running", that Upsert returns to their defaults.
+	// Reset names omitted settings, such as "max_running" or "circuit_breaker.window", that Upsert returns to their defaults.
 	Reset []string `api:"-"`
 
 	// From here on the broker's; what a new one says of them does not count.
@@ -92,9 +92,11 @@ type ThrottleChange struct {
 	Rate       *ThrottleRate // a zero one: no limit any more
 	Note       *string
 
-	CircuitBreaker   *CircuitBreaker // replaces all settings of the circuit breaker
+	CircuitBreaker   *CircuitBreaker // changes the fields that are not zero
 	NoCircuitBreaker bool            // removes the circuit breaker
 	Unit             *string         // an empty string removes the unit
+	// Reset names omitted fields that return to their defaults, such as "circuit_breaker.window". "circuit_breaker" names all.
+	Reset []string `api:"-"`
 }
 
 // Throttles makes and changes throttles; see Client.Throttles.
@@ -129,7 +131,7 @@ func (t Throttles) Update(ctx context.Context, name string, change ThrottleChang
 	if err := shape.Write(change, request); err != nil {
 		return nil, invalid("throttle", "%v", err)
 	}
-	request.Name = name
+	request.Name, request.UpdateMask = name, mergeMask(change.Reset, "circuit_breaker")
 	isAll := func(names []string) bool { return names != nil && len(names) == 0 }
 	request.AllQueues, request.AllTypes = isAll(change.Queues), isAll(change.Types)
 	request.AllGroups, request.AllKeys = isAll(change.Groups), isAll(change.Keys)

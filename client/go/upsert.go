@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"time"
+	"strings"
 )
 
 // upsert alternates between update and create until one applies, within the client's timeout.
@@ -59,11 +59,14 @@ func (t Throttle) change() (ThrottleChange, error) {
 		case "note":
 			c.Note = &t.Note
 		case "circuit_breaker":
-			c.NoCircuitBreaker = t.CircuitBreaker == nil
+			c.NoCircuitBreaker, c.Reset = t.CircuitBreaker == nil, append(c.Reset, setting)
 		case "unit":
 			c.Unit = &t.Unit
 		default:
-			return c, invalid("reset", "%q is not a setting of a throttle", setting)
+			if !strings.HasPrefix(setting, "circuit_breaker.") {
+				return c, invalid("reset", "%q is not a setting of a throttle", setting)
+			}
+			c.Reset = append(c.Reset, setting)
 		}
 	}
 	return c, nil
@@ -89,7 +92,10 @@ func (s NewSchedule) change() (ScheduleChange, error) {
 		case "note":
 			c.Note = &s.Note
 		default:
-			return c, invalid("reset", "cannot reset %q; use start_within, catch_up, overlap or note", setting)
+			if root, _, _ := strings.Cut(setting, "."); root != "times" && root != "task" {
+				return c, invalid("reset", "cannot reset %q; use start_within, catch_up, overlap, note, or a part of times or task", setting)
+			}
+			c.Reset = append(c.Reset, setting)
 		}
 	}
 	return c, nil
@@ -110,30 +116,7 @@ func (s Schedules) Upsert(ctx context.Context, schedule NewSchedule) (*Schedule,
 	if err != nil {
 		return nil, err
 	}
-	update := func(ctx context.Context) (*Schedule, error) {
-		updated, err := s.Update(ctx, schedule.Name, change)
-		if !errors.Is(err, ErrInvalid) || schedule.Times.EndTime.IsZero() {
-			return updated, err
-		}
-		// The broker rejects times without a future tick, even if they are unchanged.
-		stored, getErr := s.Get(ctx, schedule.Name)
-		if getErr != nil {
-			return nil, getErr
-		}
-		if stored.Times.normalized() != schedule.Times.normalized() {
-			return nil, err
-		}
-		withoutTimes := change
-		withoutTimes.Times = nil
-		return s.Update(ctx, schedule.Name, withoutTimes)
-	}
-	return upsert(ctx, s.client, update, func(ctx context.Context) (*Schedule, error) { return s.Create(ctx, schedule) })
-}
-
-// normalized returns the times with the broker's defaults and precision.
-func (t ScheduleTimes) normalized() ScheduleTimes {
-	return ScheduleTimes{
-		Cron: t.Cron, Interval: t.Interval.Truncate(time.Microsecond), TimeZone: cmp.Or(t.TimeZone, "UTC"),
-		StartTime: t.StartTime.UTC().Truncate(time.Microsecond), EndTime: t.EndTime.UTC().Truncate(time.Microsecond),
-	}
+	return upsert(ctx, s.client,
+		func(ctx context.Context) (*Schedule, error) { return s.Update(ctx, schedule.Name, change) },
+		func(ctx context.Context) (*Schedule, error) { return s.Create(ctx, schedule) })
 }

@@ -30,3 +30,16 @@ func TestAnUpsertResetsOnlyTheNamedSettings(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+func TestAnUpsertResetsFieldsOfTheCircuitBreaker(t *testing.T) {
+	throttles, ctx := penstocktest.Start(t).Client().Throttles(), t.Context()
+	must(throttles.Upsert(ctx, penstock.Throttle{Name: "t", CircuitBreaker: &penstock.CircuitBreaker{Window: 5, FailurePercent: 80}}))(t)
+	got := must(throttles.Upsert(ctx, penstock.Throttle{Name: "t", Reset: []string{"circuit_breaker.window"}}))(t).CircuitBreaker
+	if got.Window != 20 || got.FailurePercent != 80 {
+		t.Errorf("one field: got %+v", got)
+	}
+	whole := penstock.Throttle{Name: "t", CircuitBreaker: &penstock.CircuitBreaker{Window: 7}, Reset: []string{"circuit_breaker"}}
+	if got = must(throttles.Upsert(ctx, whole))(t).CircuitBreaker; got.Window != 7 || got.FailurePercent != 50 {
+		t.Errorf("all fields: got %+v", got)
+	}
+}

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from penstock import NewTask, default_client
+from penstock import NewTask, Worker, default_client
 from penstock.testing import TestBroker
+from worker_support import until
 
 
 def test_none_and_an_empty_list_reset_throttle_settings(penstock_broker: TestBroker) -> None:
@@ -24,3 +25,25 @@ def test_none_resets_schedule_settings(penstock_broker: TestBroker) -> None:
     schedules.upsert("tick", task, cron="@daily", overlap="skip", start_within=60, note="kept")
     tick = schedules.upsert("tick", task, cron="@daily", **resets)
     assert (tick.overlap, tick.start_within, tick.note) == ("allow", None, "kept")
+
+
+def test_none_resets_a_part_of_the_times_or_the_breaker(penstock_broker: TestBroker) -> None:
+    client, task = default_client(), NewTask("q", "t")
+    client.schedules.upsert("tick", task, cron="@daily", time_zone="Asia/Tokyo")
+    assert client.schedules.upsert("tick", task, cron="@daily", time_zone=None).times.time_zone == "UTC"
+    client.throttles.upsert("api", circuit_breaker={"window": 5, "failure_percent": 80, "error_types": ["Down"]})
+    resets: Any = {"window": None, "error_types": []}
+    breaker = client.throttles.upsert("api", circuit_breaker=resets).circuit_breaker
+    assert breaker is not None
+    assert (breaker["window"], breaker["failure_percent"], breaker["error_types"]) == (20, 80, [])
+
+
+def test_a_periodic_declaration_resets_what_it_omits(penstock_broker: TestBroker) -> None:
+    schedules = default_client().schedules
+    schedules.create("q/report", NewTask("q", "report", tags=["old"]), cron="@daily", time_zone="Asia/Tokyo")
+    worker = Worker(queues=["q"])
+    worker.task("report")(lambda: None).periodic(cron="@weekly")
+    with worker:
+        until(lambda: schedules.get("q/report").times.cron == "@weekly")
+    report = schedules.get("q/report")
+    assert (report.times.time_zone, list(report.task.tags)) == ("UTC", [])

@@ -21,14 +21,13 @@ import * as api from './gen/messages';
 import { checkConditions, checkOptions, isRecord, type AnyShape } from './options';
 import { Pages, type PageOptions } from './pages';
 import type { Links } from './links';
-import { queueChange } from './masks';
-import { checkScheduledTask } from './propagation/losses';
+import { breakerChange, queueChange, schedulePaths } from './masks';
 import { elapsed } from './rpc/pause';
 import * as shapes from './shapes';
 import { toMillis, type Span } from './span';
 import { specOf } from './task_spec';
 import type { AnyCost, CallSettings } from './task_types';
-import { hasCode, sameTimes, upsert } from './upsert';
+import { upsert } from './upsert';
 import type { Method } from './wire';
 
 /** Pages of anything that the API lists. */
@@ -204,10 +203,10 @@ export class Schedules {
     return (await this.#ask(api.scheduleServiceCreateSchedule, request, options)).schedule!;
   }
 
-  /** Changes what is given; `times` and `task` are replaced as a whole. */
+  /** Changes what is given, also within `times` and `task`. The type and payload change together. */
   async update(name: string, change: ScheduleChange<AnyCost>, options?: CallSettings): Promise<Schedule> {
     checkResource(change, shapes.scheduleChange, [...scheduleStatus, 'paused']);
-    const request = this.#message(name, change);
+    const request = { ...this.#message(name, change), updateMask: { paths: schedulePaths(change.reset) } };
     return (await this.#ask(api.scheduleServiceUpdateSchedule, request, options)).schedule!;
   }
 
@@ -218,18 +217,9 @@ export class Schedules {
   async upsert(name: string, schedule: NewSchedule<AnyCost>, options?: CallSettings): Promise<Schedule> {
     checkResource(schedule, shapes.newSchedule, scheduleStatus);
     for (const field of ['times', 'task'] as const) if (!schedule[field]) throw invalidField(field, 'is required');
-    const { times, task, startWithin, catchUp, overlap, note } = schedule;
-    const change = { task, startWithin, catchUp, overlap, note };
-    const update = async (remaining: () => CallSettings): Promise<Schedule> => {
-      try {
-        return await this.update(name, { ...change, times }, remaining());
-      } catch (error) {
-        // The broker rejects times that have ended, even if the schedule already has them.
-        if (!hasCode(error, 'INVALID_ARGUMENT') || error.field !== 'times.endTime') throw error;
-        if (!sameTimes(times, (await this.get(name, remaining())).times ?? {})) throw error;
-        return this.update(name, change, remaining());
-      }
-    };
+    const { times, task, startWithin, catchUp, overlap, note, reset } = schedule;
+    const update = (remaining: () => CallSettings): Promise<Schedule> =>
+      this.update(name, { times, task, startWithin, catchUp, overlap, note, reset }, remaining());
     return upsert(this.#links.settings(options), update, (remaining) => this.create(name, schedule, remaining()));
   }
 
@@ -274,7 +264,6 @@ export class Schedules {
     if (task === undefined) return { ...rest, name };
     // A task definition may have `startWithin`, which the API keeps on the schedule.
     const { startWithin, ...spec } = specOf(task, this.#links.codecs);
-    if (this.#links.middleware.length > 0) checkScheduledTask(name, task);
     return { ...rest, name, task: spec, startWithin: rest.startWithin ?? startWithin };
   }
 
@@ -322,7 +311,7 @@ export class Throttles {
       rate: rate ?? undefined,
       noRate: rate === null,
       unit: unit === null ? '' : unit,
-      circuitBreaker: circuitBreaker ?? undefined,
+      ...breakerChange(circuitBreaker),
       noCircuitBreaker: circuitBreaker === null,
     };
     return toThrottle(await this.#ask(api.throttleServiceUpdateThrottle, request, options));
@@ -337,6 +326,7 @@ export class Throttles {
     }
     const update = (remaining: () => CallSettings): Promise<Throttle> => this.update(name, change, remaining());
     const initial = Object.fromEntries(Object.entries(throttle).filter(([, value]) => value !== null));
+    initial.circuitBreaker = breakerChange(throttle.circuitBreaker).circuitBreaker;
     return upsert(this.#links.settings(options), update, (remaining) => this.create(name, initial, remaining()));
   }
 

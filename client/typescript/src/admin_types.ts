@@ -171,6 +171,11 @@ export interface ScheduleChange<Cost = number> {
   /** What becomes of a tick while the last task is not finished. */
   overlap?: 'allow' | 'skip' | 'cancel_previous' | undefined;
   note?: string | undefined;
+  /**
+   * Omitted parts that return to their defaults, such as `times.endTime`, `task.priority` or `task.headers.NAME`.
+   * `times` and `task` name all of theirs.
+   */
+  reset?: readonly string[] | undefined;
 }
 
 export interface NewSchedule<Cost = number> extends ScheduleChange<Cost> {
@@ -213,7 +218,7 @@ export interface ThrottleRate {
   burst?: number | undefined;
 }
 
-/** Stops dispatch while too many attempts fail, and resumes it when probes succeed. `{}` selects all defaults. */
+/** Stops dispatch while too many attempts fail, and resumes it when probes succeed. `{}` adds one with defaults. */
 export interface CircuitBreaker {
   /** The circuit opens when this percentage of the last `window` attempts has failed. Default 50. */
   failurePercent?: number | undefined;
@@ -247,7 +252,11 @@ export interface NewThrottle {
 
 /** What is left out stays; `null` takes a limit or a restriction away. */
 export type ThrottleChange = {
-  [Name in keyof NewThrottle]: Name extends 'per' | 'note' ? NewThrottle[Name] : NewThrottle[Name] | null;
+  [Name in keyof NewThrottle]: Name extends 'per' | 'note'
+    ? NewThrottle[Name]
+    : Name extends 'circuitBreaker'
+      ? { [Field in keyof CircuitBreaker]: CircuitBreaker[Field] | null } | null | undefined
+      : NewThrottle[Name] | null;
 };
 
 export interface Throttle {

@@ -1,5 +1,5 @@
 // Turns changes into the values and the update mask of a request. The broker merges maps and nested settings.
-import type { QueueChange } from './admin_types';
+import type { CircuitBreaker, QueueChange, ThrottleChange } from './admin_types';
 import { invalidField } from './errors';
 import type { QueueSettingsInit, TaskSpecInit } from './gen/messages';
 import { isRecord } from './options';
@@ -33,6 +33,29 @@ function split(change: object): { values: Record<string, unknown>; paths: string
 export function queueChange(change: QueueChange): { settings: QueueSettingsInit; paths: string[] } {
   const { values, paths } = split(change);
   return { settings: values, paths: paths.map((path) => `settings.${path}`) };
+}
+
+/** Merges `times` and `task`, and resets the given paths. One that is reset as a whole is left out, which replaces it. */
+export function schedulePaths(reset: readonly string[] = []): string[] {
+  const merged = ['times', 'task'];
+  const replaced = merged.filter((name) => reset.includes(name));
+  return [...merged, ...reset]
+    .map((path) => path.split('.'))
+    .filter(([root]) => !replaced.includes(root!))
+    .map((parts) => parts.map((part, at) => (at > 1 && maps.has(parts[1]!) ? part : protoName(part))).join('.'));
+}
+
+/** Null resets a field, as does an empty list. */
+export function breakerChange(change: ThrottleChange['circuitBreaker']): {
+  circuitBreaker?: CircuitBreaker;
+  updateMask?: { paths: string[] };
+} {
+  if (!change) return {};
+  const named = Object.entries<unknown>(change).filter(([, value]) => value !== undefined);
+  return {
+    circuitBreaker: Object.fromEntries(named.filter(([, value]) => value !== null)),
+    updateMask: { paths: ['circuit_breaker', ...named.map(([name]) => `circuit_breaker.${protoName(name)}`)] },
+  };
 }
 
 /** Copies changed task options to `spec`, and returns their paths. */

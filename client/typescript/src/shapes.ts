@@ -147,6 +147,7 @@ export const scheduleChange: Shape<admin.ScheduleChange> = {
   catchUp: true,
   overlap: true,
   note: true,
+  reset: true,
 };
 
 export const newSchedule: Shape<admin.NewSchedule> = { ...scheduleChange, paused: true };

@@ -1,11 +1,7 @@
 // Create-or-update, built from the API's two calls. It is safe when many processes run it at once.
-import { isDeepStrictEqual } from 'node:util';
-import type { ScheduleTimes } from './admin_types';
 import { PenstockError, type ErrorCode } from './errors';
-import { decodeScheduleTimes, encodeScheduleTimes } from './gen/messages';
 import type { CallOptions } from './rpc/calls';
 import { elapsed } from './rpc/pause';
-import { Reader, Writer } from './wire';
 
 /** `remaining` returns the options for the next call, so that all calls share one deadline. */
 type Step<Result> = (remaining: () => CallOptions) => Promise<Result>;
@@ -37,15 +33,4 @@ export async function upsert<Result>(
 
 export function hasCode(error: unknown, code: ErrorCode): error is PenstockError {
   return error instanceof PenstockError && error.code === code;
-}
-
-/** Whether two descriptions mean the same ticks, however their durations and times are spelled. */
-export function sameTimes(a: ScheduleTimes, b: ScheduleTimes): boolean {
-  return isDeepStrictEqual(canonical(a), canonical(b));
-}
-
-function canonical(times: ScheduleTimes): ScheduleTimes {
-  const writer = new Writer();
-  encodeScheduleTimes(writer, { ...times, timeZone: times.timeZone || 'UTC' });
-  return decodeScheduleTimes(new Reader(writer.written()), writer.pos);
 }

@@ -41,7 +41,10 @@ test('a schedule upsert keeps omitted settings, ticks and pauses', async () => {
   await broker.advance('10m');
   const second = await client.schedules.upsert('s', { ...hourly, task: { ...task, payload: { version: 2 } } });
   assert.deepEqual(second.nextTimes, first.nextTimes);
-  assert.deepEqual([second.note, second.overlap, second.catchUp, second.startWithin], ['n', 'skip', 'all', first.startWithin]);
+  assert.deepEqual(
+    [second.note, second.overlap, second.catchUp, second.startWithin],
+    ['n', 'skip', 'all', first.startWithin],
+  );
   await broker.advance('50m');
   const { lastTaskId } = await client.schedules.pause('s');
   assert.deepEqual((await client.get(lastTaskId, { includePayload: true })).payload, { version: 2 });
@@ -83,4 +86,13 @@ test('an upsert keeps what is omitted, and resets what is null or an empty list'
   await client.queues.upsert('q', { keepInput: true });
   const { settings, paused } = await client.queues.upsert('q');
   assert.deepEqual([settings?.maxWaiting, settings?.keepInput, paused], [5, true, true]);
+});
+
+test('null resets one field of a circuit breaker, and reset takes camelCase paths', async () => {
+  await client.throttles.upsert('breaker', { circuitBreaker: { window: 5, failurePercent: 80, openFor: null } });
+  const { circuitBreaker } = await client.throttles.upsert('breaker', { circuitBreaker: { failurePercent: null } });
+  assert.deepEqual([circuitBreaker?.window, circuitBreaker?.failurePercent], [5, 50]);
+
+  await client.schedules.upsert('zoned', { task, times: { cron: '@daily', timeZone: 'Asia/Tokyo' } });
+  assert.equal((await client.schedules.update('zoned', { reset: ['times.timeZone'] })).times?.timeZone, 'UTC');
 });

@@ -79,9 +79,14 @@ test("a periodic declaration keeps an operator's note, resets other settings, an
     await worker.stop();
   };
   await deploy('old', async () => (await client.schedules.list()).items.length);
-  await client.schedules.update('old', { overlap: 'skip', note: 'slow' });
+  await client.schedules.update('old', {
+    overlap: 'skip',
+    note: 'slow',
+    task: { queue: 'periodic', type: 'a', priority: 9 },
+  });
   await deploy('old', async () => (await client.schedules.get('old')).overlap === 'allow');
-  assert.equal((await client.schedules.get('old')).note, 'slow');
+  const { note, task } = await client.schedules.get('old');
+  assert.deepEqual([note, task?.priority], ['slow', undefined]);
   await deploy('new', async () => (await client.schedules.get('old')).suspended);
 });
 

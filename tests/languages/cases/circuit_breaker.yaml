@@ -1,6 +1,6 @@
 # Circuit breakers are settings of a throttle, and need nothing from handlers.
 
-- rule: a circuit breaker has defaults, and an upsert replaces it
+- rule: a circuit breaker has defaults, and an upsert changes them
   when:
     - do: throttle.create
       throttle: {name: $name, queues: [$queue], circuit_breaker: {}}

@@ -11,7 +11,7 @@
     - {do: queue.get, queue: $queue, ok: {paused: true, settings: {max_waiting: 0, run_timeout: 60, keep_input: true}}}
     - {do: queue.upsert, queue: $queue.bare, settings: {}, ok: {name: $queue.bare}}
 
-- rule: a schedule upsert replaces the times and the task, and keeps other settings and a pause
+- rule: a schedule upsert keeps the settings that it omits, and a pause
   given:
     - do: schedule.upsert
       schedule:
@@ -31,8 +31,8 @@
       with: {name: $name}
       ok:
         schedule:
-          times: {interval: 3600, cron: null, end_time: null}
-          task: {payload: two, tags: null}
+          times: {interval: 3600, cron: null, time_zone: null, end_time: '2095-01-01T00:00:00Z'}
+          task: {payload: two, tags: [a]}
           start_within: 600
           catch_up: all
           overlap: skip
@@ -41,6 +41,52 @@
     - do: schedule.upsert
       schedule: {name: $name, times: {interval: 3600}, task: {}, overlap: allow}
       ok: {catch_up: all, overlap: allow}
+
+- rule: a schedule upsert keeps omitted task options and the time zone, but replaces the payload
+  given:
+    - do: schedule.create
+      schedule: &tuned
+        name: $name
+        times: {cron: 30 2 * * *, time_zone: Europe/Berlin, end_time: '2095-01-01T00:00:00Z'}
+        task: {payload: one, priority: 9, group: acme, headers: {tenant: acme, Old-Plan: free}, retry_policy: {max_attempts: 3}}
+  when:
+    - do: schedule.upsert
+      schedule: {name: $name, times: {cron: 0 4 * * *}, task: {headers: {plan: pro}, retry_policy: {initial_backoff: 5}}}
+  then:
+    - call: ScheduleService.GetSchedule
+      with: {name: $name}
+      ok:
+        schedule:
+          times: {cron: 0 4 * * *, time_zone: Europe/Berlin, end_time: '2095-01-01T00:00:00Z'}
+          task: {payload: null, priority: 9, headers: {tenant: acme, plan: pro}, retry_policy: {max_attempts: 3, initial_backoff: 5}}
+
+- rule: a schedule update resets the named parts, and an upsert all parts of the task
+  given:
+    - {do: schedule.create, schedule: *tuned}
+  when:
+    - {do: schedule.update, name: $name, schedule: {times: {time_zone: Asia/Tokyo}, reset: [times.end_time, task.priority, task.headers.Old-Plan]}}
+  then:
+    - call: ScheduleService.GetSchedule
+      with: {name: $name}
+      ok:
+        schedule:
+          times: {cron: 30 2 * * *, time_zone: Asia/Tokyo, end_time: null}
+          task: {payload: one, priority: null, group: acme, headers: {tenant: acme, Old-Plan: null}}
+    - {do: schedule.upsert, schedule: {name: $name, times: {cron: '@daily'}, task: {priority: 1}, reset: [task]}}
+    - call: ScheduleService.GetSchedule
+      with: {name: $name}
+      ok: {schedule: {times: {time_zone: Asia/Tokyo}, task: {priority: 1, group: null, headers: null, retry_policy: null}}}
+    - {do: schedule.update, name: $name, schedule: {reset: [task.colour]}, fails: INVALID_ARGUMENT}
+
+- rule: a throttle upsert or update keeps the omitted fields of the circuit breaker
+  given:
+    - {do: throttle.create, throttle: {name: $name, queues: [$queue], circuit_breaker: {window: 5, open_for: 2, error_types: [Down]}}}
+  when:
+    - {do: throttle.update, name: $name, throttle: {circuit_breaker: {open_for: 3}}}
+  then:
+    - do: throttle.upsert
+      throttle: {name: $name, circuit_breaker: {failure_percent: 80}}
+      ok: {circuit_breaker: {failure_percent: 80, window: 5, open_for: 3, error_types: [Down]}}
 
 - rule: a schedule upsert with the same times does not shift the ticks
   given:

@@ -2,7 +2,6 @@
 import { call } from '../api/connect';
 import { seconds, toDuration } from '../api/values';
 import type { CatchUp, Overlap, Schedule, ScheduleTimes } from '../gen/api';
-import { allows } from '../rules/rights';
 import { usesUtc } from '../state/preferences';
 import { href } from '../state/route';
 import { may, mayChange, maySomewhere, session } from '../state/session';
@@ -139,7 +138,6 @@ export function createSchedule(): Action {
 
 export function editSchedule(schedule: Schedule): Action {
   const { name = '', times = {}, task = {} } = schedule;
-  // An update replaces the whole task, which would erase a withheld payload.
   const readable = may('read-payloads', task.queue);
   const restriction = 'Editing the task requires the read-payloads permission.';
   const graphNote = task.workflow ? 'To replace the steps, add --workflow FILE to the command below. ' : '';
@@ -168,15 +166,13 @@ export function editSchedule(schedule: Schedule): Action {
     async run({ values }) {
       const changes = requireChange(changed(fields, values));
       const edits = specChanges(changes, values);
-      const editsTask = Object.keys(edits).length > 0;
-      // Keep what others have changed since the dialog opened.
-      const { schedule: current = {} } = await call('ScheduleService/GetSchedule', { name });
-      const { rules = [] } = await call('AccessService/GetCaller', {});
-      if (editsTask && !allows(rules, 'read-payloads', current.task?.queue ?? '')) throw new Error(restriction);
       await call('ScheduleService/UpdateSchedule', {
         name,
         times: timeFields(times).some((field) => field.name in changes) ? timesOf(values) : undefined,
-        task: editsTask ? { ...current.task, ...edits } : undefined,
+        task: Object.keys(edits).length > 0 ? edits : undefined,
+        updateMask: Object.keys(edits)
+          .map((field) => `task.${field}`)
+          .join(','),
         ...policiesOf(changes),
       });
       return { text: `Updated ${name}.` };

@@ -84,6 +84,9 @@ func readValue(from any, into reflect.Value) {
 		fields := map[string]reflect.Value{}
 		for _, field := range reflect.VisibleFields(into.Type()) {
 			fields[shape.Name(field)] = into.FieldByIndex(field.Index)
+			if field.Name == "Reset" { // not a field of the API
+				fields["reset"] = into.FieldByIndex(field.Index)
+			}
 		}
 		for name, part := range from.(object) {
 			field, ok := fields[name]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import datetime
 import uuid
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, TypedDict
 
 from penstock import _admin_models as models
@@ -17,7 +17,6 @@ from penstock._operations import Operation, fill_filter, nothing, require_values
 from penstock._proto import admin_service_pb2 as admin_pb
 from penstock._proto import bulk_service_pb2 as bulk_pb
 from penstock._proto import schedule_service_pb2 as schedule_pb
-from penstock._proto import task_pb2 as task_pb
 from penstock._proto import throttle_service_pb2 as throttle_pb
 from penstock._times import Seconds, to_datetime
 from penstock.errors import InvalidArgument
@@ -38,9 +37,9 @@ class Times(TypedDict, total=False):
 
     cron: str
     interval: Seconds
-    time_zone: str
-    start_time: datetime.datetime
-    end_time: datetime.datetime
+    time_zone: str | None
+    start_time: datetime.datetime | None
+    end_time: datetime.datetime | None
 
 
 class ScheduleSettings(Times, total=False):
@@ -209,9 +208,20 @@ def create_schedule(name: str, task: NewTask, paused: bool, settings: Mapping[st
     return Operation(_CREATE_SCHEDULE, request, _schedule)
 
 
-def update_schedule(name: str, task: NewTask | None, settings: Mapping[str, Any]) -> Operation[models.Schedule]:
+def update_schedule(
+    name: str, task: NewTask | None, reset: Iterable[str], settings: Mapping[str, Any]
+) -> Operation[models.Schedule]:
     request = schedule_pb.UpdateScheduleRequest(name=name)
     _fill_schedule(request, task, settings)
+    if isinstance(reset, str):
+        raise InvalidArgument(f"reset: expected a list; write reset=[{reset!r}]", field="reset")
+    paths = [
+        *reset,
+        *(f"times.{key}" for key in ("time_zone", "start_time", "end_time") if settings.get(key, 0) is None),
+    ]
+    # The broker replaces what the mask does not name.
+    replaced = {"times", "task"}.intersection(paths)
+    request.update_mask.paths.extend(path for path in ("times", "task", *paths) if path.split(".")[0] not in replaced)
     return Operation(_UPDATE_SCHEDULE, request, _schedule)
 
 
@@ -288,6 +298,8 @@ def update_throttle(name: str, settings: Mapping[str, Any]) -> Operation[models.
             setattr(request, _WITHOUT[setting], True)
     if settings.get("unit", "") is None:
         request.unit = ""
+    resets = [key for key, value in (settings.get("circuit_breaker") or {}).items() if value in (None, [], ())]
+    request.update_mask.paths.extend(["circuit_breaker", *(f"circuit_breaker.{key}" for key in resets)])
     return Operation(_UPDATE_THROTTLE, request, _throttle)
 
 
@@ -324,8 +336,9 @@ def start_job(
     assign(request.spec, "action", action)
     _fill(request.spec, options)
     fill_filter(request.spec.filter, queue, filter, options)
-    if action == "delete" and task_pb.TASK_STATE_COMPLETED in request.spec.filter.states:
-        require_values(filter, filter)
+    require_values(filter, filter)
+    if "states" in filter and not request.spec.filter.states:
+        raise InvalidArgument("states: is empty; name a state, or omit it to match all states", field="states")
     if request.spec.filter.unique_key:
         selected = bulk_pb.StartSelectedBulkJobRequest(spec=request.spec, request_id=request.request_id)
         return Operation(_START_SELECTED_JOB, selected, _job)

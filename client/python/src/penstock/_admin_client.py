@@ -5,6 +5,7 @@ from __future__ import annotations
 import builtins
 import datetime
 import time
+from collections.abc import Iterable
 from typing import Any, Protocol, Unpack
 
 from penstock import _admin as admin
@@ -105,9 +106,11 @@ class Schedules:
         """The broker makes the task at each tick: `create("nightly", NewTask("mail", "mail.digest"), cron="0 3 * * *")`."""
         return self._do(admin.create_schedule(name, task, paused, settings))
 
-    def upsert(self, name: str, task: NewTask, **settings: Unpack[ScheduleSettings]) -> models.Schedule:
+    def upsert(
+        self, name: str, task: NewTask, *, reset: Iterable[str] = (), **settings: Unpack[ScheduleSettings]
+    ) -> models.Schedule:
         """Like `update`, but creates a missing schedule. None resets a setting. Unchanged times keep their ticks."""
-        return _call_sequence.run(_upsert.schedule(name, task, settings), self._do)
+        return _call_sequence.run(_upsert.schedule(name, task, reset, settings), self._do)
 
     def get(self, name: str) -> models.Schedule:
         """The schedule with its counts and next ticks."""
@@ -118,10 +121,10 @@ class Schedules:
         return _all(self._do, admin.list_schedules)
 
     def update(
-        self, name: str, *, task: NewTask | None = None, **settings: Unpack[ScheduleSettings]
+        self, name: str, *, task: NewTask | None = None, reset: Iterable[str] = (), **settings: Unpack[ScheduleSettings]
     ) -> models.Schedule:
-        """Changes what is named. Of the times, all are replaced if one is named."""
-        return self._do(admin.update_schedule(name, task, settings))
+        """Changes what is named, also within the task. `reset=["task.priority"]` returns an option to its default."""
+        return self._do(admin.update_schedule(name, task, reset, settings))
 
     def pause(self, name: str) -> models.Schedule:
         """No tick makes a task until `resume`."""

@@ -80,7 +80,7 @@ def _upsert_until_answered(client: Client, name: str, task: NewTask, settings: S
     failures = 0
     while True:
         try:
-            client.schedules.upsert(name, task, **settings)
+            client.schedules.upsert(name, task, reset=["times", "task"], **settings)
             return
         except Error as error:
             # The session reports a rejected token, and decides whether the worker stops.

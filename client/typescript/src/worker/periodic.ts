@@ -5,7 +5,7 @@ import { invalidField, PenstockError } from '../errors';
 import { encodeSchedule } from '../gen/messages';
 import { checkOptions } from '../options';
 import type { Codecs } from '../payload';
-import { checkName, specOf } from '../task_spec';
+import { checkName, specOf, typed } from '../task_spec';
 import type { TaskOptions } from '../task_types';
 import { setTimeout } from '../timers';
 import { Writer } from '../wire';
@@ -36,7 +36,10 @@ export function toSchedule(
   // The ticks decide when the task runs, not the definition's delay.
   const task = { ...target.options, delay: undefined, runTime: undefined, queue, type: target.type, payload };
   const schedule = { times: { cron, interval, timeZone }, task, overlap, catchUp };
-  encodeSchedule(new Writer(), { ...schedule, task: specOf(task, codecs) });
+  encodeSchedule(new Writer(), {
+    ...schedule,
+    task: specOf({ ...task, ...{ [typed]: target.options !== undefined } }, codecs),
+  });
   return [name, schedule];
 }
 
@@ -53,7 +56,11 @@ export async function upsertSchedule(
   const { task, startWithin = task.startWithin ?? 0, catchUp = 'one', overlap = 'allow' } = schedule;
   for (let tries = 0; !signal.aborted; tries++) {
     try {
-      await client.schedules.upsert(name, { ...schedule, startWithin, catchUp, overlap }, { signal });
+      await client.schedules.upsert(
+        name,
+        { ...schedule, startWithin, catchUp, overlap, reset: ['times', 'task'] },
+        { signal },
+      );
       return logger.info(fields, `the periodic task ${name} is scheduled`);
     } catch (error) {
       if (signal.aborted) return;

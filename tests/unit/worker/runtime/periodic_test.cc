@@ -31,6 +31,18 @@ TEST_F(PeriodicTest, IsStoredAfterAnOutageAndSuspendedOnceUndeclared) {
   EXPECT_TRUE(client_->Schedules().Get("q/t").value().suspended);
 }
 
+TEST_F(PeriodicTest, ResetsWhatItOmits) {
+  NewSchedule stored = {.name = "q/t", .times = {.cron = "@yearly", .time_zone = "Asia/Tokyo"}, .task = {"q", "t"}};
+  stored.task.options.priority = 9;
+  ASSERT_TRUE(client_->Schedules().Create(stored).ok());
+  const auto worker = Declare({schedule_});
+  ASSERT_TRUE(worker->Start().ok());
+  ASSERT_TRUE(events_.Await("q/t"));
+  const ScheduleInfo declared = client_->Schedules().Get("q/t").value();
+  EXPECT_EQ(declared.times.time_zone, "UTC");
+  EXPECT_EQ(declared.task.options.priority, std::nullopt);
+}
+
 TEST_F(PeriodicTest, WorkerStopsDuringAnOutage) {
   broker_->Stop();
   const auto worker = Declare({schedule_});
