@@ -215,8 +215,10 @@ void BrokerSession::TakeRefusal(const v1::Refusal& refusal, std::vector<WorkerCo
   const TaskId task = TaskId::Parse(refusal.task_id()).value_or(TaskId());
   if (auto* hooks = core_.HooksOfSent(task, refusal.fencing_token())) hooks->OnRefused(refusal);
   if (refusal.reason() == v1::Refusal::REASON_INVALID) {
-    LogFor("worker").error("report rejected task={} problem=\"{}\"", refusal.task_id(), refusal.message());
-    core_.OnRefused(task, refusal.fencing_token(), monitoring::AttemptOutcome::kFailed);
+    if (!core_.OnRefused(task, refusal.fencing_token(), monitoring::AttemptOutcome::kFailed, refusal.message(),
+                         refusal.permanent())) {
+      LogFor("worker").error("report rejected task={} problem=\"{}\"", refusal.task_id(), refusal.message());
+    }
   } else if (refusal.reason() == v1::Refusal::REASON_STALE_LEASE) {
     core_.OnRefused(task, refusal.fencing_token(), monitoring::AttemptOutcome::kLost);
   }
@@ -317,7 +319,9 @@ void BrokerSession::Keep() {
       now = ElapsedNow();
       cancels = core_.OnTime(now);
       for (const WorkerCore::Cancel& cancel : cancels) {
-        LogFor("worker").warn("attempt timed out task={}; cancelling its handler", cancel.task.ToString());
+        // Otherwise the attempt has failed, and the core has logged that.
+        if (core_.Holds(cancel.task))
+          LogFor("worker").warn("attempt timed out task={}; waiting for its handler to stop", cancel.task.ToString());
       }
       HandleStuck(now);
       if (core_.draining()) changed_.SignalAll();
@@ -339,10 +343,13 @@ void BrokerSession::HandleStuck(absl::Duration now) {
     executor_->ReplaceSlot(task, token);
   }
   if (!core_.too_many_stuck() || !stuck_error_.ok()) return;
+  const std::string cause =
+      core_.stuck_type().empty()
+          ? fmt::format("more handlers are stuck past their run timeout ({}) than max_stuck allows", core_.stuck())
+          : fmt::format("all handlers that the max_concurrency of {} allows are stuck past their timeout",
+                        core_.stuck_type());
   stuck_error_ =
-      absl::AbortedError(fmt::format("more handlers are stuck past their run timeout ({}) than max_stuck allows; "
-                                     "restart the process, and make the handlers return when they are cancelled",
-                                     core_.stuck()));
+      absl::AbortedError(cause + "; restart the process, and make the handlers return when they are cancelled");
   LogFor("worker").error("too many stuck handlers stuck={}; draining", core_.stuck());
   DrainLocked();
 }
@@ -399,16 +406,17 @@ void BrokerSession::OnProgress(TaskId task, uint64_t token, double percent, std:
   WriteNext();
 }
 
-absl::Status BrokerSession::OnCheckpoint(TaskId task, uint64_t token, std::string checkpoint) {
+absl::Status BrokerSession::OnCheckpoint(TaskId task, uint64_t token, std::string checkpoint,
+                                         const FollowUpPrefix& follow_ups) {
   MutexLock lock(mu_);
-  RETURN_IF_ERROR(core_.OnCheckpoint(task, token, std::move(checkpoint)));
+  RETURN_IF_ERROR(core_.OnCheckpoint(task, token, std::move(checkpoint), follow_ups));
   WriteNext();
   return absl::OkStatus();
 }
 
-absl::Status BrokerSession::OnOutputCheckpoint(const std::string& checkpoint) {
+absl::Status BrokerSession::OnOutputCheckpoint(const std::string& checkpoint, const FollowUpPrefix& follow_ups) {
   MutexLock lock(mu_);
-  return core_.CheckCheckpoint(checkpoint);
+  return core_.CheckCheckpoint(checkpoint, follow_ups);
 }
 
 void BrokerSession::OnLog(TaskId task, uint64_t token, std::string line) {
@@ -423,9 +431,17 @@ void BrokerSession::OnLeaseLost(TaskId task, uint64_t token) {
 }
 
 void BrokerSession::OnAttemptsReset(TaskId task, uint64_t token) {
-  if (declarations_.failure_hooks == nullptr) return;
   MutexLock lock(mu_);
-  if (auto* hooks = core_.HooksOfRunning(task, token)) hooks->OnAttemptsReset();
+  core_.OnAttemptsReset(task, token);
+}
+
+void BrokerSession::OnStuckBody(TaskId task, uint64_t token, const std::string& step, bool stuck) {
+  if (stuck)
+    LogFor("worker").warn("handler is stuck task={} step=\"{}\"; its body ignores the step's timeout", task.ToString(),
+                          step);
+  MutexLock lock(mu_);
+  core_.OnStuckBody(task, token, stuck);
+  changed_.SignalAll();
 }
 
 // --- the end ---
@@ -475,9 +491,9 @@ void BrokerSession::Stop(absl::Duration grace) {
       return core_.running() == (stuck_error_.ok() ? 0 : core_.stuck());
     };
     if (!WaitUntil(grace, drained)) {
-      cancels = core_.RunningTasks();
       LogFor("worker").warn("drain grace period expired running={}; cancelling them", core_.running());
     }
+    cancels = core_.RunningTasks();  // includes handlers that are stuck in a step
   }
   CancelAll(cancels);
   {

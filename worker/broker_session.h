@@ -65,16 +65,18 @@ class BrokerSession : public Executor::Observer, private PolledStream::Handler {
   std::vector<bool> OnTurn(std::span<Executor::Ended> ended, std::span<const TaskDelivery> next) override;
   void OnProgress(TaskId task, uint64_t token, double percent, std::string text) override;
   void OnLog(TaskId task, uint64_t token, std::string line) override;
-  absl::Status OnCheckpoint(TaskId task, uint64_t token, std::string checkpoint) override;
+  absl::Status OnCheckpoint(TaskId task, uint64_t token, std::string checkpoint,
+                            const FollowUpPrefix& follow_ups) override;
   steps::Transport* step_transport() override { return options_.durable_steps ? step_transport_.get() : nullptr; }
   steps::Transport* callback_transport() override { return step_transport_.get(); }
   size_t result_bytes_max() const override { return result_bytes_max_; }
   void OnLeaseLost(TaskId task, uint64_t token) override;
   void OnAttemptsReset(TaskId task, uint64_t token) override;
+  void OnStuckBody(TaskId task, uint64_t token, const std::string& step, bool stuck) override;
   std::span<const EnqueueMiddleware> enqueue_middleware() const override { return options_.enqueue_middleware; }
   worker_output::Sender* output_sender() override { return output_sender_.get(); }
   worker_output::CostReporter* cost_reporter() override { return cost_reporter_.get(); }
-  absl::Status OnOutputCheckpoint(const std::string& checkpoint) override;
+  absl::Status OnOutputCheckpoint(const std::string& checkpoint, const FollowUpPrefix& follow_ups) override;
 
  private:
   void Connect() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);

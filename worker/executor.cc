@@ -61,6 +61,7 @@ void CancelRun(TaskContext::Shared* run, CancelReason reason) {
     if (run->costs != nullptr) run->costs->OnCancel(reason);
     if (run->reason != CancelReason::kNone && !IsUrgent(reason)) return;
     run->reason = reason;
+    run->interrupted |= reason == CancelReason::kShutdown && !run->returned.load(std::memory_order_relaxed);
     stop = run->stop;
   }
   run->changed.SignalAll();
@@ -80,6 +81,22 @@ absl::Time TaskContext::deadline() const {
 CancelReason TaskContext::cancel_reason() const {
   MutexLock lock(shared_->mu);
   return shared_->reason;
+}
+
+absl::Status TaskContext::Check() const {
+  switch (cancel_reason()) {
+    case CancelReason::kNone:
+      break;
+    case CancelReason::kCancelled:
+      return absl::CancelledError("the task was cancelled");
+    case CancelReason::kLeaseLost:
+      return absl::CancelledError("the task's lease was lost");
+    case CancelReason::kTimeout:
+      return absl::DeadlineExceededError("the attempt exceeded its run timeout");
+    case CancelReason::kShutdown:
+      return absl::CancelledError("the worker is shutting down");
+  }
+  return absl::OkStatus();
 }
 
 std::stop_token TaskContext::stop_token() const {
@@ -133,9 +150,9 @@ absl::Status TaskContext::Enqueue(std::string queue, std::string type, std::stri
 }
 
 absl::Status TaskContext::Enqueue(NewTask task) {
-  RETURN_IF_ERROR(enqueue_chain::ApplyInHandler(sink_.enqueue_middleware(), {type(), headers(), group()}, task));
+  RETURN_IF_ERROR(enqueue_chain::Apply(sink_.enqueue_middleware(), task));
   v1::TaskSpec spec;
-  RETURN_IF_ERROR(RejectCachedDefinition(task));
+  RETURN_IF_ERROR(RejectCallOptions(task));
   RETURN_IF_ERROR(FillTaskSpec(std::move(task), &spec));
   if (spec.has_signal()) return InvalidField("signal", "is not allowed in a follow-up task; use a client");
   return EnqueueSpec(std::move(spec));
@@ -150,15 +167,13 @@ absl::Status TaskContext::Enqueue(std::string queue, std::string type, const goo
 
 absl::Status TaskContext::EnqueueSpec(v1::TaskSpec spec) {
   if (spec.delay().seconds() < 0 || spec.delay().nanos() < 0) spec.clear_delay();
-  AddTrace(CurrentTrace(), spec.mutable_headers());
-  AddTrace(TraceOf(task_.headers), spec.mutable_headers());  // when another thread of the handler's calls
+  RETURN_IF_ERROR(PropagateTrace(CurrentTrace(), spec.mutable_headers()));
+  RETURN_IF_ERROR(
+      PropagateTrace(TraceOf(task_.headers), spec.mutable_headers()));  // when another thread of the handler's calls
   if (steps::Journal* const journal = JournalOf(*shared_)) {
-    if (steps::Body* const body = steps::Body::Current(*journal)) return body->AddFollowUp(std::move(spec));
-    if (steps::Body::MayBeHelper(*journal)) {
-      Warn("unstored-follow-up",
-           "a replay loses the follow-up task " + spec.type() +
-               " if a step's body started the thread that enqueued it; enqueue it on the body's thread");
-    }
+    MutexLock lock(journal->mu);
+    ASSIGN_OR_RETURN(steps::Body* const body, steps::FindEnqueuingBody(*journal, step_stop_.body));
+    if (body != nullptr) return body->AddFollowUp(std::move(spec));
   }
   MutexLock lock(shared_->mu);
   if (shared_->follow_ups == nullptr) shared_->follow_ups = std::make_shared<FollowUps>();
@@ -406,6 +421,11 @@ void Executor::Shared::Run(std::vector<TaskDelivery>& tasks, Runs& runs, std::ve
     const absl::Duration timeout = tasks[i].run_timeout;
     runs[i]->context = &contexts.emplace_back(
         tasks[i], runs[i], timeout > absl::ZeroDuration() ? WallNow() + timeout : absl::InfiniteFuture(), *observer);
+    if (tasks[i].follow_ups != nullptr) {
+      MutexLock lock(runs[i]->mu);
+      runs[i]->stored_follow_ups = tasks[i].follow_ups->inherited;
+      runs[i]->follow_ups = std::move(tasks[i].follow_ups);
+    }
   }
   const std::string& type = tasks.front().type;
   std::vector<Outcome> outcomes;
@@ -421,6 +441,7 @@ void Executor::Shared::Run(std::vector<TaskDelivery>& tasks, Runs& runs, std::ve
   } else {
     outcomes.push_back(Outcome::Retry({"no handler", "this worker has no handler for " + type, ""}));
   }
+  for (const auto& run : runs) run->returned.store(true, std::memory_order_relaxed);
   const absl::Duration ran = ElapsedNow() - begin;
   for (size_t i = 0; i < tasks.size(); ++i) {
     steps::Journal* const journal = JournalOf(*runs[i]);
@@ -430,12 +451,13 @@ void Executor::Shared::Run(std::vector<TaskDelivery>& tasks, Runs& runs, std::ve
       MutexLock lock(runs[i]->mu);
       runs[i]->ended = true;
       if (runs[i]->output != nullptr || runs[i]->costs != nullptr) FlushRun(*runs[i], &outcomes[i]);
-      if (outcomes[i].kind() == Outcome::Kind::kDone) {
-        outcomes[i].follow_ups_ = std::move(runs[i]->follow_ups);
-      } else if (runs[i]->reason == CancelReason::kShutdown) {
-        // The failure of a run that was told to end says nothing about its task.
+      const bool shutdown = runs[i]->reason == CancelReason::kShutdown;
+      if (runs[i]->interrupted || (shutdown && outcomes[i].kind() == Outcome::Kind::kCancelled)) {
+        // A handler that was asked to stop may have returned early, so its outcome says nothing about its task.
         outcomes[i] = AsksToRunAgain(outcomes[i]) ? Outcome::Release() : Outcome::Interrupted();
-      } else if (runs[i]->reason != CancelReason::kNone) {
+      } else if (outcomes[i].kind() == Outcome::Kind::kDone) {
+        outcomes[i].follow_ups_ = std::move(runs[i]->follow_ups);
+      } else if (runs[i]->reason != CancelReason::kNone && !shutdown) {
         outcomes[i] = Outcome::Cancelled();
       }
     }

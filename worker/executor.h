@@ -16,8 +16,8 @@
 
 namespace penstock {
 
-// The threads that run handlers. What a handler throws becomes a failed attempt. Of a run that was cancelled only Done
-// counts: everything else becomes Release at the worker's end, Cancelled otherwise. A handler that does not return
+// The threads that run handlers. What a handler throws becomes a failed attempt. A run that a shutdown has stopped is
+// released. Of any other cancelled run only Done counts, and all else becomes Cancelled. A handler that does not return
 // keeps its thread and the slots of its tasks, until ReplaceSlot. Any thread may call it.
 //
 // A thread takes one task at a time, or the tasks of one batch, whatever waits (worker/run_queue.h): a second one would

@@ -2,12 +2,14 @@
 #define PENSTOCK_WORKER_FOLLOW_UPS_H_
 
 #include <cstddef>
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "absl/strings/cord.h"
+#include "common/mutex.h"
 #include "fmt/format.h"
 #include "penstock/v1/task.pb.h"
 
@@ -17,6 +19,8 @@ namespace penstock {
 // result of 1 MiB and the frame's other parts, into a message of 4 MiB (the broker's limits.message).
 inline constexpr size_t kFollowUpsMax = 1'000;
 inline constexpr size_t kFollowUpBytesMax = 2 << 20;
+// Of the tasks that a checkpoint or a step stores.
+inline constexpr size_t kStoredFollowUpBytesMax = 1 << 20;
 
 inline constexpr char kFollowUpLimitPayload[] = "penstock.dev/FollowUpLimit";
 
@@ -27,10 +31,20 @@ inline absl::Status FollowUpLimitError(const std::string& message) {
   return status;
 }
 
-// Tasks that a handler enqueues with its completion, as they go on the wire. Not thread-safe.
+// Tasks that a handler enqueues with its completion, as they go on the wire. The list only grows. Not thread-safe,
+// except that a FollowUpPrefix can be read meanwhile.
 struct FollowUps {
   std::vector<v1::TaskSpec> tasks;
-  size_t bytes = 0;  // of all tasks, encoded
+  size_t bytes = 0;      // of all tasks, encoded
+  size_t inherited = 0;  // how many of the first tasks an earlier run has stored with its checkpoint
+  mutable Mutex growth_mu;
+
+  // Precedes Add.
+  void Inherit(v1::TaskSpec task) {
+    bytes += task.ByteSizeLong();
+    tasks.push_back(std::move(task));
+    ++inherited;
+  }
 
   // ResourceExhausted says which limit the task would go over; then it is not added.
   absl::Status Add(v1::TaskSpec task) {
@@ -46,9 +60,33 @@ struct FollowUps {
           kFollowUpBytesMax, bytes + size));
     }
     bytes += size;
+    MutexLock lock(growth_mu);
     tasks.push_back(std::move(task));
     return absl::OkStatus();
   }
+};
+
+// The first follow-up tasks of a run, which a checkpoint stores.
+struct FollowUpPrefix {
+  std::shared_ptr<const FollowUps> list = {};  // may be null if `count` is 0
+  size_t count = 0;
+  size_t bytes = 0;  // of these tasks, encoded
+
+  // An upper bound of their size as a repeated field.
+  size_t FieldBytes() const {
+    constexpr size_t kTagAndLength = 5;
+    return bytes + kTagAndLength * count;
+  }
+  void CopyTo(google::protobuf::RepeatedPtrField<v1::TaskSpec>* field) const {
+    if (count == 0) return;
+    MutexLock lock(list->growth_mu);
+    for (size_t i = 0; i < count; ++i) *field->Add() = list->tasks[i];
+  }
+};
+
+struct SavedCheckpoint {
+  std::string data;
+  FollowUpPrefix follow_ups;
 };
 
 }  // namespace penstock

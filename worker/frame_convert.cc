@@ -12,6 +12,7 @@
 #include "common/version.h"
 #include "fmt/format.h"
 #include "worker/follow_ups.h"
+#include "worker/handler_run.h"
 
 namespace penstock {
 namespace {
@@ -50,10 +51,9 @@ void SetOutcome(const WorkerCore::OutcomeReport& report, size_t result_max, v1::
     case Outcome::Kind::kDone:
       if (outcome.result().size() > result_max) {
         auto* failed = out->mutable_failed();
-        failed->mutable_error()->set_type("result too large");
-        failed->mutable_error()->set_message(fmt::format(
-            "the result has {} bytes, but the broker accepts at most {}; store it elsewhere and return a reference",
-            outcome.result().size(), result_max));
+        const HandlerError error = ResultTooLarge(outcome.result().size(), result_max);
+        failed->mutable_error()->set_type(error.type);
+        failed->mutable_error()->set_message(error.message);
         failed->set_reject(true);
         return;
       }
@@ -118,6 +118,8 @@ TaskDelivery ToDelivery(v1::Delivery* in) {
   task.key = std::move(*spec.mutable_key());
   task.group = std::move(*spec.mutable_group());
   task.checkpoint = std::move(*in->mutable_checkpoint());
+  if (!in->follow_ups().empty()) task.follow_ups = std::make_shared<FollowUps>();
+  for (v1::TaskSpec& follow_up : *in->mutable_follow_ups()) task.follow_ups->Inherit(std::move(follow_up));
   task.has_steps = in->has_steps();
   if (spec.has_parent()) task.parent = ToTaskParent(spec.parent());
   return task;
@@ -189,6 +191,7 @@ void FillRequest(const WorkerCore::Frame& frame, size_t result_max, v1::WorkRequ
     out->set_percent(report.percent);
     out->set_text(report.text);
     if (report.checkpoint) out->set_checkpoint(*report.checkpoint);
+    report.follow_ups.CopyTo(out->mutable_follow_ups());
   }
   for (const WorkerCore::LogReport& report : frame.logs) {
     auto* out = request->add_log_reports();

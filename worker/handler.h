@@ -40,18 +40,20 @@ using RawBatchHandler = std::function<std::vector<Outcome>(std::span<const RawBa
 // The tasks of a batch go through it one by one, as if each were alone: all that comes before `next` happens for one
 // after the other, then the batch handler is called with those whose `next` was called, then comes what follows `next`,
 // in reverse order. What the batch handler throws is thrown out of each `next`. A `next` that is called again runs its
-// task alone.
+// task alone. The middleware of a batch runs on another thread than its handler, which therefore sees no task's
+// thread-local values.
 using Middleware = std::function<Outcome(TaskContext& context, std::string_view payload, const RawHandler& next)>;
 
 struct HandlerOptions {
-  // Tasks of this type that run at once in this worker; 0: as many as there are slots.
+  // Tasks of this type that run at once in this worker; 0: as many as there are slots. A stuck handler counts until it
+  // returns. If all of them are stuck, the worker drains, and Wait returns Aborted.
   int max_concurrency = 0;
   // How long a handler may take to end after its run timeout before its attempt counts as failed. For handlers that
   // surely end when they are cancelled: none runs beside its task's next attempt then. 0: the attempt has failed at its
   // timeout, whatever the handler still does.
   absl::Duration end_grace = {};
   // For messages and JSON structs. Other handlers receive the whole payload.
-  UnknownFields unknown_fields = UnknownFields::kWarn;
+  UnknownFields unknown_fields = UnknownFields::kDefault;
 };
 
 // A batch runs on one thread, and each of its tasks takes a slot, until the handler returns. So a worker with a
@@ -65,7 +67,7 @@ struct BatchOptions {
   absl::Duration max_wait = absl::Milliseconds(10);
   // As in HandlerOptions.
   int max_concurrency = 0;
-  UnknownFields unknown_fields = UnknownFields::kWarn;
+  UnknownFields unknown_fields = UnknownFields::kDefault;
 };
 
 }  // namespace penstock

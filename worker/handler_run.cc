@@ -11,6 +11,7 @@
 #include "fmt/format.h"
 #include "worker/exception_message.h"
 #include "worker/exception_types.h"
+#include "worker/middleware_thread.h"
 
 namespace penstock {
 namespace {
@@ -36,15 +37,20 @@ std::vector<Outcome> CallHandler(const RawBatchHandler& handler, std::span<const
                       ""}));
 }
 
+Outcome RejectIfOversized(const TaskContext& context, Outcome outcome) {
+  if (outcome.result().size() <= context.result_bytes_max()) return outcome;
+  return Outcome::Reject(ResultTooLarge(outcome.result().size(), context.result_bytes_max()));
+}
+
 // One call of a wrapped handler: down through the middleware of task after task, to the handler, and up again.
 class WrappedCall {
  public:
   WrappedCall(const RawBatchHandler& handler, const std::vector<Middleware>& middleware,
-              std::span<const RawBatchTask> tasks)
-      : handler_(handler), middleware_(middleware), tasks_(tasks), runs_(tasks.size()) {}
+              std::span<const RawBatchTask> tasks, MiddlewareThread& thread)
+      : handler_(handler), middleware_(middleware), tasks_(tasks), thread_(thread), runs_(tasks.size()) {}
 
   std::vector<Outcome> Run() {
-    Enter(0);
+    thread_.Run([this] { Enter(0); });
     std::vector<Outcome> outcomes;
     outcomes.reserve(runs_.size());
     for (TaskRun& run : runs_) outcomes.push_back(*std::move(run.outcome));
@@ -71,7 +77,7 @@ class WrappedCall {
   }
 
   Outcome Through(size_t layer, size_t i, TaskContext& context, std::string_view payload) {
-    if (layer == middleware_.size()) return Bottom(i, context, payload);
+    if (layer == middleware_.size()) return RejectIfOversized(context, Bottom(i, context, payload));
     const RawHandler next = [this, layer, i](TaskContext& next_context, std::string_view next_payload) {
       return Through(layer + 1, i, next_context, next_payload);
     };
@@ -81,7 +87,7 @@ class WrappedCall {
   Outcome Bottom(size_t i, TaskContext& context, std::string_view payload) {
     if (std::exchange(runs_[i].called, true)) {
       const RawBatchTask alone{context, payload};
-      return std::move(CallHandler(handler_, {&alone, 1}).front());
+      return std::move(CallOnHandlerThread({&alone, 1}).front());
     }
     const size_t place = let_through_.size();
     let_through_.push_back({context, payload});
@@ -93,15 +99,30 @@ class WrappedCall {
   void Call() {
     if (let_through_.empty()) return;
     try {
-      outcomes_ = CallHandler(handler_, let_through_);
+      outcomes_ = CallOnHandlerThread(let_through_);
     } catch (...) {
       thrown_ = std::current_exception();
     }
   }
 
+  std::vector<Outcome> CallOnHandlerThread(std::span<const RawBatchTask> tasks) {
+    std::vector<Outcome> outcomes;
+    std::exception_ptr thrown;
+    thread_.RunOnCaller([&] {
+      try {
+        outcomes = CallHandler(handler_, tasks);
+      } catch (...) {
+        thrown = std::current_exception();
+      }
+    });
+    if (thrown) std::rethrow_exception(thrown);
+    return outcomes;
+  }
+
   const RawBatchHandler& handler_;
   const std::vector<Middleware>& middleware_;
   const std::span<const RawBatchTask> tasks_;
+  MiddlewareThread& thread_;
   std::vector<TaskRun> runs_;
   std::vector<RawBatchTask> let_through_;
   std::vector<Outcome> outcomes_;  // of those
@@ -126,10 +147,31 @@ std::vector<Outcome> RunBatch(const RawBatchHandler& handler, std::span<const Ra
   }
 }
 
+HandlerError ResultTooLarge(size_t bytes, size_t bytes_max) {
+  return {"result too large",
+          fmt::format(
+              "the result has {} bytes, but the broker accepts at most {}; store it elsewhere and return a reference",
+              bytes, bytes_max)};
+}
+
+RawHandler WrapHandler(RawHandler handler, const std::vector<Middleware>& middleware) {
+  if (middleware.empty()) return handler;
+  RawHandler wrapped = [inner = std::move(handler)](TaskContext& context, std::string_view payload) {
+    return RejectIfOversized(context, inner(context, payload));
+  };
+  for (auto layer = middleware.rbegin(); layer != middleware.rend(); ++layer) {
+    wrapped = [outer = *layer, inner = std::move(wrapped)](TaskContext& context, std::string_view payload) {
+      return outer(context, payload, inner);
+    };
+  }
+  return wrapped;
+}
+
 RawBatchHandler WrapBatch(RawBatchHandler handler, std::vector<Middleware> middleware) {
   if (middleware.empty()) return handler;
   return [handler = std::move(handler), middleware = std::move(middleware)](std::span<const RawBatchTask> tasks) {
-    return WrappedCall(handler, middleware, tasks).Run();
+    thread_local MiddlewareThread thread;
+    return WrappedCall(handler, middleware, tasks, thread).Run();
   };
 }
 

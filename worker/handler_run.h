@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_WORKER_HANDLER_RUN_H_
 #define PENSTOCK_WORKER_HANDLER_RUN_H_
 
+#include <cstddef>
 #include <span>
 #include <string_view>
 #include <vector>
@@ -14,6 +15,12 @@ Outcome RunHandler(const RawHandler& handler, TaskContext& context, std::string_
 
 // One outcome for each task: what the handler throws, and a wrong number of outcomes, fail them all.
 std::vector<Outcome> RunBatch(const RawBatchHandler& handler, std::span<const RawBatchTask> tasks);
+
+// Why a task is rejected whose result exceeds the broker's limit.
+HandlerError ResultTooLarge(size_t bytes, size_t bytes_max);
+
+// `handler` inside `middleware`, the first outermost. The middleware sees an oversized result as a rejection.
+RawHandler WrapHandler(RawHandler handler, const std::vector<Middleware>& middleware);
 
 // `handler` with its tasks going through `middleware`, as Middleware says.
 RawBatchHandler WrapBatch(RawBatchHandler handler, std::vector<Middleware> middleware);

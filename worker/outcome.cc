@@ -1,12 +1,28 @@
 #include "worker/outcome.h"
 
 #include <algorithm>
+#include <cerrno>
 
+#include "absl/strings/match.h"
 #include "worker/follow_ups.h"
 #include "worker/report_text.h"
 #include "worker/steps/status.h"
 
 namespace penstock {
+namespace {
+
+// absl::ErrnoToStatus gives these errors the codes of permanent ones, and keeps only their description.
+bool IsTransientErrno(const absl::Status& status) {
+  for (const int number : {EPIPE, EBUSY, ENOTCONN, ESHUTDOWN, ETXTBSY, EADDRINUSE, EADDRNOTAVAIL, EALREADY}) {
+    if (status.code() == absl::ErrnoToStatusCode(number) &&
+        absl::StrContains(status.message(), absl::ErrnoToStatus(number, "").message())) {
+      return true;
+    }
+  }
+  return false;
+}
+
+}  // namespace
 
 Outcome Outcome::FromStatus(const absl::Status& status) {
   if (IsSuspended(status)) return Outcome(Kind::kSnooze);
@@ -27,8 +43,7 @@ Outcome Outcome::FromStatus(const absl::Status& status) {
     case absl::StatusCode::kOutOfRange:
     case absl::StatusCode::kUnimplemented:
     case absl::StatusCode::kPermissionDenied:
-    case absl::StatusCode::kUnauthenticated:
-      return Reject(std::move(error));
+      return IsTransientErrno(status) ? Retry(std::move(error)) : Reject(std::move(error));
     default:
       return Retry(std::move(error));
   }

@@ -93,9 +93,8 @@ class Outcome {
   static Outcome Cancelled() { return Outcome(Kind::kCancelled); }
 
   // What typed handlers' statuses mean:
-  //   Unavailable, DeadlineExceeded, Aborted, Internal, Unknown, ResourceExhausted, DataLoss, Cancelled   retry
-  //   InvalidArgument, NotFound, AlreadyExists, FailedPrecondition, OutOfRange, Unimplemented,
-  //   PermissionDenied, Unauthenticated                                                                    reject
+  //   reject: InvalidArgument, NotFound, AlreadyExists, FailedPrecondition, OutOfRange, Unimplemented, PermissionDenied
+  //   retry:  all others, and absl::ErrnoToStatus for a transient error such as EPIPE, EBUSY or ENOTCONN
   // A suspension becomes a snooze, and the failure of a child a rejection (worker/steps/status.h).
   static Outcome FromStatus(const absl::Status& status);
 

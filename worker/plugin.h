@@ -153,8 +153,8 @@ typedef struct penstock_run {
   /* A line that is kept with the task, without a line break at its end. 64 KiB a task are kept. */
   void (*log)(penstock_run_context* context, penstock_text line);
   /* Not 0 once nobody waits for the outcome any more: the task was cancelled, its time is over, its lease is lost, or
-   * the worker stops. The handler should return soon; what becomes of the task is then the host's decision, and of the
-   * outcomes only done still counts. Cheap enough to be asked in an inner loop. */
+   * the worker stops. The handler should return soon. After a cancellation only done counts, and at a shutdown the task
+   * is released. Cheap enough to be asked in an inner loop. */
   int (*is_cancelled)(penstock_run_context* context);
 
   /* The task is completed. The result is kept for the task's retention; at most 1 MiB. */
@@ -172,8 +172,8 @@ typedef struct penstock_run {
 
   /* Since 0.2. */
 
-  /* Keeps how far the task is for its next attempt, whatever ends this one; replaces what was saved before. Returns 0,
-   * or not 0 for more than the broker takes (64 KiB): then what was saved stays. */
+  /* Saves the task's position and its follow-up tasks so far for the next run, and replaces the previous checkpoint.
+   * Returns 0, or not 0 if the checkpoint exceeds 64 KiB or those tasks 1 MiB; then the previous one stays. */
   int (*save_checkpoint)(penstock_run_context* context, penstock_text checkpoint);
   /* Enqueues a task in the commit that completes this one: both, or neither. Counts only with done. options_json holds
    * everything else about the task, as a JSON object in the form of a TaskSpec (proto/penstock/v1/task.proto), for

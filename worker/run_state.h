@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_WORKER_RUN_STATE_H_
 #define PENSTOCK_WORKER_RUN_STATE_H_
 
+#include <atomic>
 #include <memory>
 #include <optional>
 #include <stop_token>
@@ -20,6 +21,8 @@ struct TaskContext::Shared {
   mutable Mutex mu;
   mutable CondVar changed;
   CancelReason reason ABSL_GUARDED_BY(mu) = CancelReason::kNone;
+  std::atomic<bool> returned = false;            // the handler has, but the run may still be flushing
+  bool interrupted ABSL_GUARDED_BY(mu) = false;  // a shutdown asked the handler to stop before it returned
   bool ended ABSL_GUARDED_BY(mu) = false;
   // These are created on first use.
   std::optional<std::stop_source> stop ABSL_GUARDED_BY(mu);
@@ -27,7 +30,8 @@ struct TaskContext::Shared {
   std::unique_ptr<steps::Journal> journal ABSL_GUARDED_BY(mu);
   std::shared_ptr<worker_output::Writer> output ABSL_GUARDED_BY(mu);
   std::shared_ptr<worker_output::RunCosts> costs ABSL_GUARDED_BY(mu);
-  std::optional<std::string> checkpoint ABSL_GUARDED_BY(mu);  // the latest one, until there is output
+  std::optional<SavedCheckpoint> checkpoint ABSL_GUARDED_BY(mu);  // the latest one, until there is output
+  size_t stored_follow_ups ABSL_GUARDED_BY(mu) = 0;               // with the latest checkpoint
   const pid_t handler_thread = steps::CurrentThreadId();
   TaskContext* context = nullptr;  // the original, which outlives any copies that the handler makes
 };

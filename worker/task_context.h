@@ -37,6 +37,8 @@ class MessageLite;
 
 namespace penstock {
 
+struct FollowUpPrefix;
+struct FollowUps;
 namespace v1 {
 class TaskSpec;
 }
@@ -56,7 +58,8 @@ using BodyFunction = std::function<absl::StatusOr<StepValue>(const std::stop_tok
 // See TaskContext::WithStopToken.
 struct StopScope {
   std::stop_token token = {};
-  int creator = 0;  // the thread that called it
+  int creator = 0;    // the thread that called it
+  uint64_t body = 0;  // the Body::id in which it was called; 0: none
 };
 }  // namespace steps
 
@@ -80,6 +83,7 @@ struct TaskDelivery {
   std::optional<TaskParent> parent = {};
   bool has_steps = false;  // an earlier run has stored steps
   absl::Duration clock_offset = absl::ZeroDuration();
+  std::shared_ptr<FollowUps> follow_ups = {};  // for the runtime: those of the checkpoint; null: none
 };
 
 enum class CancelReason {
@@ -100,7 +104,8 @@ class TaskContext {
     virtual ~Sink() = default;
     virtual void OnProgress(TaskId task, uint64_t token, double percent, std::string text) = 0;
     virtual void OnLog(TaskId task, uint64_t token, std::string line) = 0;
-    virtual absl::Status OnCheckpoint(TaskId task, uint64_t token, std::string checkpoint) = 0;
+    virtual absl::Status OnCheckpoint(TaskId task, uint64_t token, std::string checkpoint,
+                                      const FollowUpPrefix& follow_ups) = 0;
     // Null: durable steps are not supported.
     virtual steps::Transport* step_transport() { return nullptr; }
     virtual steps::Transport* callback_transport() { return nullptr; }
@@ -108,12 +113,16 @@ class TaskContext {
     virtual void OnLeaseLost(TaskId /*task*/, uint64_t /*token*/) {}
     // A new step has reset the task's count of attempts.
     virtual void OnAttemptsReset(TaskId /*task*/, uint64_t /*token*/) {}
+    // The body of a step has outlived its timeout, or such a body has returned.
+    virtual void OnStuckBody(TaskId /*task*/, uint64_t /*token*/, const std::string& /*step*/, bool /*stuck*/) {}
     virtual std::span<const EnqueueMiddleware> enqueue_middleware() const { return {}; }
     // Null: output streams or cost reports are not supported.
     virtual worker_output::Sender* output_sender() { return nullptr; }
     virtual worker_output::CostReporter* cost_reporter() { return nullptr; }
     // Replaces OnCheckpoint once a run has emitted. It only validates, because the output stream sends the checkpoint.
-    virtual absl::Status OnOutputCheckpoint(const std::string& /*checkpoint*/) { return absl::OkStatus(); }
+    virtual absl::Status OnOutputCheckpoint(const std::string& /*checkpoint*/, const FollowUpPrefix& /*follow_ups*/) {
+      return absl::OkStatus();
+    }
     // Lets tests record the reported costs.
     virtual void OnCost(const std::string& /*unit*/, uint64_t /*amount*/) {}
   };
@@ -147,12 +156,13 @@ class TaskContext {
   // The broker's limits.result. A larger result rejects the task.
   size_t result_bytes_max() const { return sink_.result_bytes_max(); }
 
-  // The handler should end soon; what it returns then counts only if it is Done and nobody else has the task.
-  // Otherwise, exceptions included, a task that the worker's end stopped goes back without using up an attempt, one
-  // that somebody cancelled is cancelled, and one whose time is over has failed already. With max_attempts 1, a
-  // shutdown makes the task dead unless the handler returns Release or Snooze.
+  // The handler should return soon. After a shutdown's request, the task is released without using an attempt,
+  // whatever the handler returns; with max_attempts 1 it is dead, unless the handler returns Release or Snooze. After a
+  // cancellation, Done completes the task, and any other outcome cancels it. After a timeout, the attempt has failed.
   bool cancelled() const { return cancel_reason() != CancelReason::kNone; }
   CancelReason cancel_reason() const;
+  // OK unless cancelled(). Otherwise DeadlineExceeded after the run timeout, or Cancelled; return that status.
+  [[nodiscard]] absl::Status Check() const;
   // The same for code that takes a std::stop_token, or wants to be called back (std::stop_callback).
   std::stop_token stop_token() const;
   // Waits at most `time`, less if cancelled. Returns cancelled().
@@ -186,17 +196,22 @@ class TaskContext {
 
   // What an attempt before this one saved last; empty: nothing.
   const std::string& checkpoint() const { return task_.checkpoint; }
-  // Keeps how far the task is for its next attempt, should there be one, whatever ends this one: a failure, a timeout,
-  // a drain, a crash. Replaces what was saved before. On its way when this returns; a worker that crashes in that
-  // moment may leave the one before. InvalidArgument: larger than the broker takes (limits.checkpoint, 64 KiB if nobody
-  // changed it); then what was saved stays.
-  [[nodiscard]] absl::Status SaveCheckpoint(std::string checkpoint);
+  // Saves the task's position and its follow-up tasks so far for the next run, however this one ends. Replaces the
+  // previous checkpoint. It is sent in the background, so a worker that crashes may leave the previous one.
+  //
+  // After an error, the previous checkpoint stays. InvalidArgument: the checkpoint exceeds the broker's
+  // limits.checkpoint (64 KiB by default), or the follow-up tasks exceed 1 MiB. FailedPrecondition: the run has called
+  // a durable step, and has follow-up tasks that no checkpoint has stored.
+  [[nodiscard]] absl::Status SaveCheckpoint(std::string checkpoint) {
+    return SaveCheckpoint(std::move(checkpoint), SIZE_MAX);
+  }
+  // For the runtime: stores only the first `follow_ups` tasks that this run has enqueued, after those of earlier runs.
+  [[nodiscard]] absl::Status SaveCheckpoint(std::string checkpoint, size_t follow_ups);
 
-  // Enqueues a task in the commit that completes this one: both happen, or neither. Nothing is sent before the handler
-  // returns, and it counts only if that is Done and the lease is still this worker's. If the broker refuses a task,
-  // none is enqueued and this task is dead with the reason. At most 1,000 tasks and 2 MiB of them a run;
-  // options.timeout does not matter here. InvalidArgument names the field that is wrong, ResourceExhausted the limit;
-  // the task is not among the others then, and the handler decides what becomes of its own.
+  // Adds a follow-up task, which is enqueued in the commit that completes this task. If the broker rejects one, none is
+  // enqueued and this task is dead. A task has at most 1,000 of them, with 2 MiB in total. After an error, the task is
+  // not added: InvalidArgument names the invalid field, and ResourceExhausted the limit. FailedPrecondition: a step's
+  // body is running, and the calling thread may be its helper; see WithStopToken.
   [[nodiscard]] absl::Status Enqueue(std::string queue, std::string type, std::string payload,
                                      EnqueueOptions options = {});
   [[nodiscard]] absl::Status Enqueue(std::string queue, std::string type, const google::protobuf::MessageLite& payload,
@@ -266,7 +281,8 @@ class TaskContext {
   // Registers a child that runs if this task fails, times out or is cancelled. The last one registered runs first.
   [[nodiscard]] absl::Status Defer(const std::string& name, NewTask task);
   // A copy of this context whose steps, except Defer, return Cancelled once a stop is requested. A cancelled wait takes
-  // no signal, and does not suspend the task.
+  // no signal, and does not suspend the task. If a step's body creates the copy, the follow-up tasks and items of the
+  // copy belong to that step on any thread.
   [[nodiscard]] TaskContext WithStopToken(std::stop_token stop) const;
 
  private:

@@ -1,8 +1,9 @@
 #include "worker/unknown_fields.h"
 
 #include <set>
+#include <string>
 
-#include "common/warnings/log.h"
+#include "absl/strings/cord.h"
 #include "fmt/format.h"
 #include "fmt/ranges.h"
 #include "google/protobuf/descriptor.h"
@@ -13,6 +14,7 @@ namespace penstock::internal {
 namespace {
 
 constexpr size_t kNamedFieldsMax = 10;
+constexpr char kUnknownEnumPayload[] = "penstock.dev/UnknownEnum";
 
 void CollectUnknownFields(const google::protobuf::Message& message, std::set<std::string>* names) {
   const google::protobuf::Descriptor& type = *message.GetDescriptor();
@@ -38,24 +40,28 @@ void CollectUnknownFields(const google::protobuf::Message& message, std::set<std
 
 }  // namespace
 
-std::string CheckUnknownFields(const TaskContext& context, const google::protobuf::Message& request,
-                               UnknownFields policy, const std::string& skipped_json) {
-  if (policy == UnknownFields::kIgnore) return "";
+absl::Status CheckUnknownData(const TaskContext& context, UnknownFields policy, const UnknownData& unknown,
+                              const google::protobuf::Message* message) {
+  if (policy == UnknownFields::kIgnore) return absl::OkStatus();
+  if (!unknown.enum_name.empty()) {
+    absl::Status error = absl::InvalidArgumentError(fmt::format(
+        "the payload has an enum name that the handler of {} does not know ({}); upgrade the worker, or set "
+        ".unknown_fields = UnknownFields::kIgnore",
+        context.type(), unknown.enum_name));
+    if (policy == UnknownFields::kDefault) error.SetPayload(kUnknownEnumPayload, absl::Cord());
+    return error;
+  }
+  if (policy == UnknownFields::kDefault) return absl::OkStatus();
   std::set<std::string> names;
-  if (!skipped_json.empty()) names.insert(skipped_json);
-  CollectUnknownFields(request, &names);
-  return names.empty() ? "" : ReportUnknownFields(context, policy, fmt::format("{}", fmt::join(names, ", ")));
-}
-
-std::string ReportUnknownFields(const TaskContext& context, UnknownFields policy, const std::string& names) {
-  if (policy == UnknownFields::kWarn && !IsWarningDue("unknown-fields", context.type())) return "";
-  std::string problem = fmt::format(
+  if (!unknown.field.empty()) names.insert(unknown.field);
+  if (message != nullptr) CollectUnknownFields(*message, &names);
+  if (names.empty()) return absl::OkStatus();
+  return absl::InvalidArgumentError(fmt::format(
       "the payload has fields that the handler of {} does not know ({}); update the handler, or set its option "
       "unknown_fields",
-      context.type(), names);
-  if (policy == UnknownFields::kReject) return problem;
-  context.Warn("unknown-fields", problem);
-  return "";
+      context.type(), fmt::join(names, ", ")));
 }
+
+bool NeedsUpgradedWorker(const absl::Status& error) { return error.GetPayload(kUnknownEnumPayload).has_value(); }
 
 }  // namespace penstock::internal

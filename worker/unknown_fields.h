@@ -1,8 +1,8 @@
 #ifndef PENSTOCK_WORKER_UNKNOWN_FIELDS_H_
 #define PENSTOCK_WORKER_UNKNOWN_FIELDS_H_
 
-#include <string>
-
+#include "absl/status/status.h"
+#include "client/typed/json_document.h"
 #include "worker/task_context.h"
 
 namespace google::protobuf {
@@ -11,16 +11,20 @@ class Message;
 
 namespace penstock {
 
-// What happens if a payload has fields that the handler's message or struct lacks.
-enum class UnknownFields { kWarn, kIgnore, kReject };
+// What happens if a payload has data that the handler's message or struct cannot represent.
+enum class UnknownFields {
+  kDefault,  // an unknown enum name fails the attempt, so that an upgraded worker gets the retry; fields are ignored
+  kIgnore,   // both are ignored
+  kReject,   // both make the task dead
+};
 
 namespace internal {
 
-// Returns why the task is rejected, or an empty string. `skipped_json` describes what the JSON parser skipped.
-std::string CheckUnknownFields(const TaskContext& context, const google::protobuf::Message& request,
-                               UnknownFields policy, const std::string& skipped_json);
-// Warns about the named fields, or returns why the task is rejected.
-std::string ReportUnknownFields(const TaskContext& context, UnknownFields policy, const std::string& names);
+// Applies the policy to what a decoder has found. `message`, if not null, is searched for unknown binary fields too.
+absl::Status CheckUnknownData(const TaskContext& context, UnknownFields policy, const UnknownData& unknown,
+                              const google::protobuf::Message* message = nullptr);
+// Whether another worker may be able to decode the payload after this error of CheckUnknownData.
+bool NeedsUpgradedWorker(const absl::Status& error);
 
 }  // namespace internal
 }  // namespace penstock

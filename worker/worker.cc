@@ -14,7 +14,6 @@
 #include "common/names.h"
 #include "common/status.h"
 #include "common/status_details.h"
-#include "common/warnings/log.h"
 #include "fmt/format.h"
 #include "worker/broker_session.h"
 #include "worker/exception_message.h"
@@ -52,6 +51,8 @@ struct Worker::Parts : WorkerDefinition {
   std::unique_ptr<periodic::Upserter> upserter;  // null without periodic tasks
   std::atomic<bool> starting = false;
   std::stop_source cancel_start;
+  Mutex start_mu;  // held during Start
+  absl::Status start_status ABSL_GUARDED_BY(start_mu);
   Mutex finish_mu;
   bool finished ABSL_GUARDED_BY(finish_mu) = false;
 
@@ -138,15 +139,10 @@ void Worker::RegisterRawBatch(std::string type, RawBatchHandler handler, BatchOp
   parts_->batches[std::move(type)] = {std::move(handler), options};
 }
 
-void Worker::DeclareQueue(const std::string& queue, const std::string& type) {
+void Worker::DeclareQueue(const std::string& queue) {
   std::vector<std::string>& queues = parts_->options.queues;
   if (parts_->started || queue.empty() || std::find(queues.begin(), queues.end(), queue) != queues.end()) return;
-  if (!parts_->has_explicit_queues) return queues.push_back(queue);
-  LogWarning(
-      "worker", "unserved-queue", type,
-      fmt::format(
-          "this worker does not receive {} from its queue {}; add that queue to the option queues, or omit the option",
-          type, queue));
+  if (!parts_->has_explicit_queues) queues.push_back(queue);
 }
 
 void Worker::Use(Middleware middleware) { parts_->middleware.push_back(std::move(middleware)); }
@@ -191,6 +187,16 @@ absl::Status Worker::Parts::RunStartHook() const {
 
 absl::Status Worker::Start() {
   if (parts_->started) return absl::FailedPreconditionError("the worker has already been started");
+  {
+    MutexLock lock(parts_->start_mu);
+    parts_->start_status = StartSession();
+    RETURN_IF_ERROR(parts_->start_status);
+  }
+  if (parts_->cancel_start.stop_requested()) Stop();
+  return absl::OkStatus();
+}
+
+absl::Status Worker::StartSession() {
   RETURN_IF_ERROR(parts_->options.Validate());
   RETURN_IF_ERROR(parts_->registration);
   if (parts_->type_limits.empty() || parts_->type_limits.size() > 1'000) {
@@ -198,6 +204,7 @@ absl::Status Worker::Start() {
   }
   const WorkerOptions& options = parts_->options;
   RETURN_IF_ERROR(periodic::Validate(parts_->periodic));
+  if (parts_->cancel_start.stop_requested()) return absl::OkStatus();
   parts_->starting = true;
   const absl::Cleanup end_start = [this] { parts_->starting = false; };
   if (const absl::Status status = parts_->RunStartHook(); !status.ok()) {
@@ -211,9 +218,6 @@ absl::Status Worker::Start() {
   };
   RETURN_IF_ERROR(parts_->registration);  // on_start may have registered handlers
   if (parts_->cancel_start.stop_requested()) return absl::OkStatus();
-  if (!options.enqueue_middleware.empty()) {
-    for (const NewSchedule& schedule : parts_->periodic) enqueue_chain::WatchPeriodicTask(schedule.name, schedule.task);
-  }
   if (!parts_->periodic.empty()) {
     ASSIGN_OR_RETURN(parts_->upserter, periodic::Upserter::Start(ToClientOptions(options), parts_->periodic));
     parts_->upserter->Await(kUpsertWait);
@@ -225,15 +229,7 @@ absl::Status Worker::Start() {
   std::erase_if(core.type_limits, [](const auto& type) { return type.second == 0; });
   core.end_graces = parts_->end_graces;
   std::map<std::string, RawHandler> handlers;
-  for (const auto& [type, handler] : parts_->handlers) {
-    RawHandler wrapped = handler;
-    for (auto middleware = parts_->middleware.rbegin(); middleware != parts_->middleware.rend(); ++middleware) {
-      wrapped = [outer = *middleware, inner = std::move(wrapped)](TaskContext& context, std::string_view payload) {
-        return outer(context, payload, inner);
-      };
-    }
-    handlers[type] = std::move(wrapped);
-  }
+  for (const auto& [type, handler] : parts_->handlers) handlers[type] = WrapHandler(handler, parts_->middleware);
   std::map<std::string, Executor::Batch> batches;
   for (const auto& [type, batch] : parts_->batches) {
     batches[type] = {WrapBatch(batch.handler, parts_->middleware), batch.options};
@@ -261,7 +257,6 @@ absl::Status Worker::Start() {
   }
   std::move(undo_start).Cancel();
   parts_->started = true;
-  if (parts_->cancel_start.stop_requested()) Stop();
   return absl::OkStatus();
 }
 
@@ -271,7 +266,7 @@ void Worker::Drain() {
 }
 
 void Worker::Stop() {
-  if (parts_->starting) parts_->cancel_start.request_stop();
+  parts_->cancel_start.request_stop();
   if (!parts_->started) return;
   const absl::Duration deadline = ElapsedNow() + parts_->options.drain_grace;
   parts_->session->Stop(parts_->options.drain_grace);
@@ -285,7 +280,13 @@ void Worker::Stop() {
   parts_->RunStopHook();
 }
 
-absl::Status Worker::Wait() { return parts_->started ? parts_->session->Wait() : absl::OkStatus(); }
+absl::Status Worker::Wait() {
+  {
+    MutexLock lock(parts_->start_mu);
+    if (!parts_->started) return parts_->start_status;
+  }
+  return parts_->session->Wait();
+}
 
 int Worker::running() const { return health().running; }
 
@@ -313,7 +314,7 @@ absl::Status Worker::Run() {
     std::thread waiter([&] {
       if (start_later) status = Start();
       if (status.ok()) status = Wait();
-      Stop();
+      if (parts_->started) Stop();  // after a failed start, Run can be called again
       signals.Wake();
     });
     bool interrupted = false;

@@ -96,11 +96,13 @@ class Worker {
   // Takes no more tasks; those running go on. Any thread.
   void Drain();
   // Drains, waits for running handlers for drain_grace, cancels the rest, hands back what is unfinished without using
-  // up an attempt, says goodbye. Safe twice and early.
+  // up an attempt, says goodbye. Safe twice. Before or during Start or Run, it makes them return OK without taking a
+  // task.
   void Stop();
-  // Waits until an operator drained the worker and it is empty, or Stop was called: OK. Returns the broker's error if
-  // it rejects the worker before its first session; later rejections are logged and retried.
-  // Aborted: more than max_stuck handlers are stuck, and the worker is draining; call Stop and restart the process.
+  // Waits until an operator drained the worker and it is empty, or Stop was called: OK. Returns the error of a failed
+  // Start, or the broker's if it rejects the worker before its first session; later rejections are logged and retried.
+  // Aborted: more than max_stuck handlers are stuck, or all that a type's max_concurrency allows. The worker is then
+  // draining; call Stop and restart the process.
   absl::Status Wait();
 
   // Tasks whose handlers run right now.
@@ -115,8 +117,9 @@ class Worker {
   template <class Request, class Response>
   friend class TaskDefinition;
 
-  // Serves a definition's queue if the options list none, and warns if they list only others.
-  void DeclareQueue(const std::string& queue, const std::string& type);
+  // Serves a definition's queue if the options list none.
+  void DeclareQueue(const std::string& queue);
+  absl::Status StartSession();
 
   struct Parts;
   std::unique_ptr<Parts> parts_;

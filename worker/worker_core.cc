@@ -5,9 +5,9 @@
 
 #include "common/status.h"
 #include "common/status_details.h"
-#include "common/warnings/log.h"
 #include "fmt/format.h"
 #include "worker/follow_ups.h"
+#include "worker/handler_run.h"
 
 namespace penstock {
 namespace {
@@ -51,6 +51,15 @@ size_t SizeOf(const Outcome& outcome) {
 
 void CountCompletion(WorkerCore::OutcomeReport& report, monitoring::AttemptOutcome counted) {
   if (auto* stats = std::exchange(report.uncounted, nullptr)) stats->Record(counted, report.run_duration);
+}
+
+void SetCheckpoint(const SavedCheckpoint& checkpoint, WorkerCore::ProgressReport& report) {
+  report.checkpoint = checkpoint.data;
+  report.follow_ups = checkpoint.follow_ups;
+}
+
+AfterFailure NextAfter(const AttemptLabel& label, bool permanent) {
+  return permanent || label.attempt >= label.max_attempts ? AfterFailure::kDead : AfterFailure::kRetry;
 }
 
 }  // namespace
@@ -121,12 +130,13 @@ std::vector<WorkerCore::Cancel> WorkerCore::OnWelcome(bool resumed, absl::Durati
   }
   // What was saved may not have arrived; it goes before the outcomes. What we hold under a newer lease comes last.
   for (const OutcomeReport& report : pending_) {
-    if (!report.checkpoint.empty()) progress_[report.task] = {report.task, report.token, 0, {}, report.checkpoint};
+    if (report.checkpoint)
+      SetCheckpoint(*report.checkpoint, progress_[report.task] = {report.task, report.token, 0, {}});
   }
   for (const auto& [id, task] : tasks_) {
-    if (task.percent == 0 && task.text.empty() && task.checkpoint.empty()) continue;
+    if (task.percent == 0 && task.text.empty() && !task.checkpoint) continue;
     ProgressReport& report = ReportOf(id, task);
-    if (!task.checkpoint.empty()) report.checkpoint = task.checkpoint;
+    if (task.checkpoint) SetCheckpoint(*task.checkpoint, report);
   }
   stuck_changed_ = stuck() > 0;
   for (auto& [lease_key, frame] : announced_) {
@@ -181,6 +191,8 @@ bool WorkerCore::OnDelivery(const TaskDelivery& task, absl::Duration now, std::v
   Task state;
   state.token = task.fencing_token;
   state.type = task.type;
+  if (last_queue_ != task.queue) last_queue_ = *queues_.insert(task.queue).first;
+  state.label = {last_queue_, {}, task.attempt, task.max_attempts};
   state.run_timeout = task.run_timeout;
   // Credit cannot be taken back, so tasks still arrive that the worker no longer wants.
   if (draining_ || (prefetch_suspended_ && Load() >= options_.concurrency)) {
@@ -205,12 +217,24 @@ void WorkerCore::OnAcknowledged(uint64_t frame) {
   std::erase_if(announced_, [frame](const auto& start) { return start.second != 0 && start.second <= frame; });
 }
 
-void WorkerCore::OnRefused(TaskId id, uint64_t token, monitoring::AttemptOutcome counted) {
+bool WorkerCore::OnRefused(TaskId id, uint64_t token, monitoring::AttemptOutcome counted, const std::string& message,
+                           bool permanent) {
   for (auto& [frame, reports] : unacknowledged_) {
     for (OutcomeReport& report : reports) {
-      if (report.task == id && report.token == token) CountCompletion(report, counted);
+      if (report.task != id || report.token != token || report.uncounted == nullptr) continue;
+      CountCompletion(report, counted);
+      if (std::exchange(report.logged, true)) return false;
+      if (counted == monitoring::AttemptOutcome::kLost) {
+        LogFailedAttempt(id, report.label,
+                         {"lease lost", "the broker rejected the completion, because the lease had ended"},
+                         AfterFailure::kUnknown);
+      } else {
+        LogFailedAttempt(id, report.label, {"invalid outcome", message}, NextAfter(report.label, permanent));
+      }
+      return true;
     }
   }
+  return false;
 }
 
 std::optional<WorkerCore::Cancel> WorkerCore::OnStale(TaskId id, uint64_t token, absl::Duration now) {
@@ -271,9 +295,15 @@ void WorkerCore::SetHooks(TaskId id, uint64_t token, std::shared_ptr<worker_hook
   if (Task* task = Find(id, token)) task->hooks = std::move(hooks);
 }
 
-worker_hooks::Attempt* WorkerCore::HooksOfRunning(TaskId id, uint64_t token) {
-  const Task* task = Find(id, token);
-  return task == nullptr ? nullptr : task->hooks.get();
+void WorkerCore::OnAttemptsReset(TaskId id, uint64_t token) {
+  Task* task = Find(id, token);
+  if (task == nullptr) return;
+  task->label.attempt = 1;
+  if (task->hooks != nullptr) task->hooks->OnAttemptsReset();
+}
+
+void WorkerCore::OnStuckBody(TaskId id, uint64_t token, bool stuck) {
+  if ((stuck_bodies_[{id, token}] += stuck ? 1 : -1) == 0) stuck_bodies_.erase({id, token});
 }
 
 worker_hooks::Attempt* WorkerCore::HooksOfSent(TaskId id, uint64_t token) {
@@ -301,11 +331,8 @@ void WorkerCore::OnFinish(TaskId id, uint64_t token, Outcome outcome, absl::Dura
   auto run = given_up_.find({id, token});
   if (run == given_up_.end()) return;
   --running_;
-  if (run->second.replaced) {
-    --replaced_;
-  } else {
-    FreeSlot(run->second.type);
-  }
+  if (run->second.replaced) --replaced_;
+  FreeSlot(run->second.type);
   stuck_changed_ |= run->second.stuck;
   credit_due_ = true;
   given_up_.erase(run);
@@ -316,7 +343,12 @@ void WorkerCore::Report(TaskId id, Task& task, Outcome outcome, absl::Duration n
   if (task.hooks != nullptr) task.hooks->OnOutcome(outcome);
   const absl::Duration run_duration =
       task.started ? std::max(now - task.start, absl::Microseconds(1)) : absl::ZeroDuration();
-  monitoring::AttemptStats* stats = task.started ? &attempts_[task.type] : nullptr;
+  monitoring::AttemptStats* stats = nullptr;
+  if (task.started) {
+    auto& [type, of_type] = *attempts_.try_emplace(task.type).first;
+    task.label.type = type;
+    stats = &of_type;
+  }
   if (const auto counted = Classify(outcome); stats != nullptr && counted != monitoring::AttemptOutcome::kCompleted) {
     std::exchange(stats, nullptr)->Record(counted, run_duration);
   }
@@ -326,7 +358,26 @@ void WorkerCore::Report(TaskId id, Task& task, Outcome outcome, absl::Duration n
     if (outcome.awaited_steps().empty()) progress_.erase(told);  // a suspended task keeps its progress
   }
   pending_.push_back({id, task.token, std::move(outcome), run_duration,
-                      done ? std::string() : std::move(task.checkpoint), stats, std::move(task.hooks)});
+                      done ? std::nullopt : std::move(task.checkpoint), stats, std::move(task.hooks), task.label});
+  if (!done) LogIfFailed(pending_.back());  // a completion fails only when it is sent
+}
+
+void WorkerCore::LogIfFailed(OutcomeReport& report) const {
+  if (report.logged) return;
+  const Outcome& outcome = report.outcome;
+  if (outcome.kind() == Outcome::Kind::kRetry || outcome.kind() == Outcome::Kind::kReject) {
+    LogFailedAttempt(report.task, report.label, outcome.error(),
+                     NextAfter(report.label, outcome.kind() == Outcome::Kind::kReject));
+  } else if (outcome.result().size() > limits_.result) {
+    LogFailedAttempt(report.task, report.label, ResultTooLarge(outcome.result().size(), limits_.result),
+                     AfterFailure::kDead);
+  } else if (outcome.interrupted() && report.label.max_attempts == 1) {
+    LogFailedAttempt(report.task, report.label, {"interrupted", "a shutdown interrupted the task's only attempt"},
+                     AfterFailure::kDead);
+  } else {
+    return;
+  }
+  report.logged = true;
 }
 
 void WorkerCore::Drop(TaskId id, bool stuck) {
@@ -364,7 +415,7 @@ void WorkerCore::OnProgress(TaskId id, uint64_t token, double percent, std::stri
   report.text = task->text;
 }
 
-absl::Status WorkerCore::CheckCheckpoint(const std::string& checkpoint) const {
+absl::Status WorkerCore::CheckCheckpoint(const std::string& checkpoint, const FollowUpPrefix& follow_ups) const {
   if (checkpoint.size() > CheckpointMax()) {
     return InvalidField("checkpoint",
                         fmt::format("must be at most {} bytes (the broker's limits.{}), got {}; store it "
@@ -372,14 +423,22 @@ absl::Status WorkerCore::CheckCheckpoint(const std::string& checkpoint) const {
                                     CheckpointMax(), CheckpointMax() < limits_.checkpoint ? "message" : "checkpoint",
                                     checkpoint.size()));
   }
+  if (!CheckpointFits(checkpoint, follow_ups)) {
+    return InvalidField(
+        "checkpoint",
+        fmt::format("needs {} bytes with its follow-up tasks, but the broker's limits.message is {}; make them smaller "
+                    "or raise the limit",
+                    checkpoint.size() + follow_ups.FieldBytes() + 2 * kPartBytes + kProgressTextMax, limits_.message));
+  }
   return absl::OkStatus();
 }
 
-absl::Status WorkerCore::OnCheckpoint(TaskId id, uint64_t token, std::string checkpoint) {
-  RETURN_IF_ERROR(CheckCheckpoint(checkpoint));
+absl::Status WorkerCore::OnCheckpoint(TaskId id, uint64_t token, std::string checkpoint,
+                                      const FollowUpPrefix& follow_ups) {
+  RETURN_IF_ERROR(CheckCheckpoint(checkpoint, follow_ups));
   if (Task* task = Find(id, token); task != nullptr) {
-    task->checkpoint = std::move(checkpoint);
-    ReportOf(id, *task).checkpoint = task->checkpoint;
+    task->checkpoint = SavedCheckpoint{std::move(checkpoint), follow_ups};
+    SetCheckpoint(*task->checkpoint, ReportOf(id, *task));
   }
   return absl::OkStatus();
 }
@@ -429,24 +488,39 @@ std::vector<WorkerCore::LeaseKey> WorkerCore::ReplaceStuck(absl::Duration now) {
       too_many_stuck_ = true;
       continue;
     }
-    if (options_.type_limits.contains(run.type)) {
-      LogWarning("worker", "exceeded-concurrency", run.type,
-                 "a stuck handler of " + run.type +
-                     " no longer counts towards its max_concurrency, so more may run at once; make the handler stop at "
-                     "its timeout");
-    }
     run.replaced = true;
     ++replaced_;
-    FreeSlot(run.type);
     credit_due_ = true;
     replaced.push_back(key);
   }
+  if (replaced_ > 0 || !stuck_bodies_.empty()) CheckStuckLimits();
   return replaced;
 }
 
+void WorkerCore::CheckStuckLimits() {
+  std::map<std::string, int> by_type;
+  for (const auto& [key, run] : given_up_) {
+    if (run.replaced || stuck_bodies_.contains(key)) ++by_type[run.type];
+  }
+  for (const auto& [key, count] : stuck_bodies_) {
+    if (const Task* task = Find(key.first, key.second)) ++by_type[task->type];
+  }
+  int total = 0;
+  for (const auto& [type, count] : by_type) {
+    total += count;
+    const auto limit = options_.type_limits.find(type);
+    if (limit != options_.type_limits.end() && count >= limit->second) stuck_type_ = type;
+  }
+  too_many_stuck_ |= total > options_.max_stuck || !stuck_type_.empty();
+}
+
 int WorkerCore::stuck() const {
-  return static_cast<int>(
-      std::count_if(given_up_.begin(), given_up_.end(), [](const auto& run) { return run.second.stuck; }));
+  const auto timed_out = [this](const LeaseKey& key) {
+    const auto run = given_up_.find(key);
+    return run != given_up_.end() && run->second.stuck;
+  };
+  return static_cast<int>(std::ranges::count_if(given_up_, [](const auto& run) { return run.second.stuck; }) +
+                          std::ranges::count_if(stuck_bodies_, [&](const auto& run) { return !timed_out(run.first); }));
 }
 
 Outcome WorkerCore::TimedOut(const Task& task) {
@@ -580,6 +654,11 @@ size_t WorkerCore::CheckpointMax() const {
   return std::min(limits_.checkpoint, MessageRoom() - kPartBytes - kProgressTextMax);
 }
 
+bool WorkerCore::CheckpointFits(const std::string& checkpoint, const FollowUpPrefix& follow_ups) const {
+  return checkpoint.size() <= limits_.checkpoint &&
+         checkpoint.size() + follow_ups.FieldBytes() + kPartBytes + kProgressTextMax <= MessageRoom();
+}
+
 bool WorkerCore::Reserve(size_t part, size_t* size) const {
   if (*size > 0 && *size + part > MessageRoom()) return false;
   *size += part;
@@ -655,6 +734,7 @@ void WorkerCore::MakeSendable(Outcome* outcome) const {
 void WorkerCore::TakeOutcomes(size_t bytes, size_t* size, Frame* frame) {
   while (!pending_.empty()) {
     MakeSendable(&pending_.front().outcome);
+    LogIfFailed(pending_.front());
     const bool first = frame->outcomes.empty();
     if (!Reserve(SizeOf(pending_.front().outcome), size) || (*size > bytes && !first)) return;
     if (first) {
@@ -671,12 +751,14 @@ void WorkerCore::TakeReports(size_t bytes, size_t* size, Frame* frame) {
   while (!progress_.empty() && *size < bytes) {
     auto first = progress_.begin();
     ProgressReport& report = first->second;
-    if (report.checkpoint && report.checkpoint->size() > CheckpointMax()) {
+    if (report.checkpoint && !CheckpointFits(*report.checkpoint, report.follow_ups)) {
       // The limit has shrunk since the checkpoint was saved.
       report.checkpoint.reset();
+      report.follow_ups = {};
       report.text = "checkpoint not saved: it exceeds the broker's limits.checkpoint or limits.message";
     }
-    if (!Reserve(kPartBytes + report.text.size() + (report.checkpoint ? report.checkpoint->size() : 0), size)) return;
+    const size_t saved = report.checkpoint ? report.checkpoint->size() + report.follow_ups.FieldBytes() : 0;
+    if (!Reserve(kPartBytes + report.text.size() + saved, size)) return;
     frame->progress.push_back(std::move(first->second));
     progress_.erase(first);
   }

@@ -16,6 +16,8 @@
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "common/task_id.h"
+#include "worker/failure_log.h"
+#include "worker/follow_ups.h"
 #include "worker/hooks/attempt.h"
 #include "worker/monitoring/metrics.h"
 #include "worker/options.h"
@@ -60,9 +62,11 @@ class WorkerCore {
     Outcome outcome;
     absl::Duration run_duration;  // zero: it never started
     // What the next attempt has to receive: told again should the connection break before the outcome is acknowledged.
-    std::string checkpoint = {};
+    std::optional<SavedCheckpoint> checkpoint = {};
     monitoring::AttemptStats* uncounted = nullptr;  // a completion counts once the broker has accepted it
     std::shared_ptr<worker_hooks::Attempt> hooks = {};
+    AttemptLabel label = {};
+    bool logged = false;  // as a failed attempt
   };
   struct ProgressReport {
     TaskId task;
@@ -70,6 +74,7 @@ class WorkerCore {
     double percent = 0;
     std::string text;
     std::optional<std::string> checkpoint = {};  // absent: what was saved stays
+    FollowUpPrefix follow_ups = {};              // of the checkpoint
   };
   struct LogReport {
     TaskId task;
@@ -133,8 +138,10 @@ class WorkerCore {
   // taken from us in between: `cancels` gets its old handler.
   bool OnDelivery(const TaskDelivery& task, absl::Duration now, std::vector<Cancel>* cancels);
   void OnAcknowledged(uint64_t frame);
-  // The broker has rejected a report. If that was a completion, it counts as `counted`.
-  void OnRefused(TaskId task, uint64_t token, monitoring::AttemptOutcome counted);
+  // The broker has rejected a report. If that was a completion, it counts as `counted`, and is logged as a failed
+  // attempt; the result is then true.
+  bool OnRefused(TaskId task, uint64_t token, monitoring::AttemptOutcome counted, const std::string& message = {},
+                 bool permanent = false);
   // The lease is not ours any more. Returns whom to cancel.
   std::optional<Cancel> OnStale(TaskId task, uint64_t token, absl::Duration now);
   std::optional<Cancel> OnCancelled(TaskId task);
@@ -150,8 +157,11 @@ class WorkerCore {
   bool OnStart(TaskId task, uint64_t token, absl::Duration now);
   // After OnStart. The core releases `hooks` when the outcome is acknowledged or can no longer be sent.
   void SetHooks(TaskId task, uint64_t token, std::shared_ptr<worker_hooks::Attempt> hooks);
-  // The hooks of an attempt that is running, or whose outcome is unacknowledged. Null: there are none.
-  worker_hooks::Attempt* HooksOfRunning(TaskId task, uint64_t token);
+  // A new step has reset the task's count of attempts.
+  void OnAttemptsReset(TaskId task, uint64_t token);
+  // The body of a step has outlived its timeout, or such a body has returned. Its handler counts as stuck meanwhile.
+  void OnStuckBody(TaskId task, uint64_t token, bool stuck);
+  // The hooks of an attempt whose outcome is unacknowledged. Null: there are none.
   worker_hooks::Attempt* HooksOfSent(TaskId task, uint64_t token);
   // The handler returned: its slot is free.
   // `ran`: the handler's own time, without its thread's waits for the runtime's locks. Its group is charged with it.
@@ -159,18 +169,20 @@ class WorkerCore {
                 absl::Duration ran = absl::InfiniteDuration());
   void OnProgress(TaskId task, uint64_t token, double percent, std::string text);
   // InvalidArgument: it is too large, and what was saved stays.
-  absl::Status OnCheckpoint(TaskId task, uint64_t token, std::string checkpoint);
-  absl::Status CheckCheckpoint(const std::string& checkpoint) const;
+  absl::Status OnCheckpoint(TaskId task, uint64_t token, std::string checkpoint, const FollowUpPrefix& follow_ups = {});
+  absl::Status CheckCheckpoint(const std::string& checkpoint, const FollowUpPrefix& follow_ups) const;
   void OnLog(TaskId task, uint64_t token, absl::Time time, std::string line);
 
   // --- time ---
   // Attempts whose time is up fail, at once or after their type's end_grace; their handlers keep their slots. Tasks
   // that were taken ahead because others were short, and wait for long now, go back. Returns whom to cancel.
   std::vector<Cancel> OnTime(absl::Duration now);
-  // Returns the runs that have just proved stuck, and whose slots are replaced.
+  // Returns the runs that have just proved stuck, and whose slots are replaced. They keep their types' slots.
   std::vector<LeaseKey> ReplaceStuck(absl::Duration now);
-  // A handler was stuck beyond the max_stuck replaced ones.
+  // A handler was stuck beyond the max_stuck replaced ones, or all slots of a limited type were stuck.
   bool too_many_stuck() const { return too_many_stuck_; }
+  // That type, or an empty string.
+  const std::string& stuck_type() const { return stuck_type_; }
   // When OnTime or BuildFrame next has something to do of itself.
   absl::Duration NextDeadline() const;
 
@@ -193,7 +205,7 @@ class WorkerCore {
   size_t held() const { return tasks_.size(); }
   // Handlers that run, given up or not.
   int running() const { return running_; }
-  // Those of them that are past their run timeout.
+  // Those of them that are past their run timeout, or in the body of a step that is past its own.
   int stuck() const;
   // Outcomes that were not told, or not acknowledged yet.
   size_t unconfirmed() const;
@@ -207,6 +219,7 @@ class WorkerCore {
   struct Task {
     uint64_t token = 0;
     std::string type;
+    AttemptLabel label;  // without its type
     bool started = false;
     absl::Duration start;
     absl::Duration deadline = absl::InfiniteDuration();  // of the run, then of its end
@@ -218,7 +231,7 @@ class WorkerCore {
     // broker that was started anew knows nothing of percent and text.
     double percent = 0;
     std::string text;
-    std::string checkpoint;
+    std::optional<SavedCheckpoint> checkpoint;
     std::shared_ptr<worker_hooks::Attempt> hooks;
   };
   struct Waiting {
@@ -235,6 +248,9 @@ class WorkerCore {
 
   Task* Find(TaskId task, uint64_t token);
   void Report(TaskId task, Task& state, Outcome outcome, absl::Duration now);
+  // Logs the outcome if it fails the attempt, once.
+  void LogIfFailed(OutcomeReport& report) const;
+  void CheckStuckLimits();
   // What is told of the task's progress next.
   ProgressReport& ReportOf(TaskId id, const Task& task);
   // The outcome of an attempt whose time was up.
@@ -258,6 +274,7 @@ class WorkerCore {
   // The bytes of a message that are left for the parts of a frame.
   size_t MessageRoom() const;
   size_t CheckpointMax() const;
+  bool CheckpointFits(const std::string& checkpoint, const FollowUpPrefix& follow_ups) const;
   // Adds `part` to `size` if the message has room for it, or is still empty.
   bool Reserve(size_t part, size_t* size) const;
   // Shortens or replaces an outcome that the broker would never accept.
@@ -292,7 +309,11 @@ class WorkerCore {
   int running_ = 0;
   int replaced_ = 0;  // of given_up_
   bool too_many_stuck_ = false;
+  std::string stuck_type_;
+  std::map<LeaseKey, int> stuck_bodies_;  // how many each run has
   bool stuck_changed_ = false;
+  std::set<std::string> queues_;                           // for AttemptLabel
+  std::string_view last_queue_;                            // one of them
   std::set<std::pair<absl::Duration, TaskId>> deadlines_;  // of started tasks
 
   std::vector<LeaseKey> starts_;            // not told yet

@@ -2,11 +2,9 @@
 
 #include <algorithm>
 #include <charconv>
-#include <utility>
 
 #include "client/typed/codec.h"
 #include "common/json/media_type.h"
-#include "common/warnings/log.h"
 
 namespace penstock::internal {
 
@@ -36,16 +34,6 @@ bool IsNarrowedInteger(long double before, long double after) {
   if (before == after) return false;
   // A cast drops the fraction and the high bytes. Its result for a double that is out of range is unspecified.
   return std::fmod(std::trunc(before) - after, 256.0L) == 0 || std::abs(before) > INT32_MAX;
-}
-
-void ReportDropped(std::string path, std::string* unknown) {
-  if (path.starts_with(':')) path.insert(0, "/");
-  if (unknown != nullptr) {
-    *unknown = std::move(path);
-  } else if (!path.empty()) {
-    LogWarning("client", "unknown-fields", "result",
-               "a result or signal has data that its C++ type does not keep (" + path + "); update the type");
-  }
 }
 
 }  // namespace penstock::internal

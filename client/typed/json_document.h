@@ -22,6 +22,12 @@ concept JsonDocument = requires {
   typename T::json_sax_t;
 };
 
+// Describes what a decoded value has lost, because its type cannot represent it. Empty strings mean nothing.
+struct UnknownData {
+  std::string field = {};      // the first one that was dropped or changed
+  std::string enum_name = {};  // the first unknown one, with its field
+};
+
 // Rejects data that is declared as Protobuf or another binary format.
 absl::Status CheckJsonContentType(std::string_view content_type);
 // Whether `text` may contain an integer beyond 64 bits.
@@ -30,9 +36,6 @@ bool HasLongNumber(std::string_view text);
 bool IsRoundedInteger(std::string_view text, double parsed);
 // Whether `after` is what a cast to a too small integer type leaves of `before`.
 bool IsNarrowedInteger(long double before, long double after);
-// Stores the path of a field that a conversion dropped or changed, if any, in `unknown`. If that is null, warns
-// instead.
-void ReportDropped(std::string path, std::string* unknown);
 
 // Finds the field with a syntax error, or with an integer beyond 64 bits, which nlohmann::json would silently round.
 template <class Json>

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cmath>
 #include <exception>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -90,6 +91,62 @@ std::string FindNarrowed(const Json& sent, const Json& kept) {
   return "";
 }
 
+// Finds a name that NLOHMANN_JSON_SERIALIZE_ENUM has turned into its first enumerator. A type may also normalize a
+// string, such as a date. So a changed string is an unknown name only if a meaningless one has the same effect.
+template <class T>
+class UnknownEnumFinder {
+ public:
+  using Json = nlohmann::json;
+
+  // Returns "/path: name", or an empty string. `kept` is `sent` after a conversion to T and back.
+  static std::string Find(const Json& sent, const Json& kept) {
+    return UnknownEnumFinder(sent, kept).Visit(sent, kept, Json::json_pointer(), "");
+  }
+
+ private:
+  UnknownEnumFinder(const Json& sent, const Json& kept) : sent_(sent), kept_(kept) {}
+
+  // `field` is the path without array indexes.
+  std::string Visit(const Json& sent, const Json& kept, const Json::json_pointer& path, const std::string& field) {
+    if (sent.is_string() && ChangesString(sent, kept)) return Probe(sent, path, field);
+    std::string found;
+    if (sent.is_object() && kept.is_object()) {
+      for (auto item = sent.begin(); item != sent.end() && found.empty(); ++item) {
+        const auto other = kept.find(item.key());
+        if (other == kept.end() || *other == *item) continue;
+        found = Visit(*item, *other, path / item.key(), field + "/" + item.key());
+      }
+    } else if (sent.is_array() && kept.is_array()) {
+      const std::set<Json> items(kept.begin(), kept.end());  // a set reorders and merges its items
+      for (size_t i = 0; i < sent.size() && found.empty(); ++i) {
+        if (items.contains(sent[i])) continue;
+        if (sent.size() == kept.size()) {
+          found = Visit(sent[i], kept[i], path / i, field);
+        } else if (sent[i].is_string()) {
+          found = Probe(sent[i], path / i, field);
+        }
+      }
+    }
+    return found;
+  }
+
+  std::string Probe(const Json& name, const Json::json_pointer& path, const std::string& field) {
+    if (!probed_.insert(field).second) return "";  // each probe converts the whole value
+    Json changed = sent_;
+    changed[path] = "~no such name~";
+    try {
+      if (Json(changed.template get<T>()) != kept_) return "";
+    } catch (const std::exception&) {
+      return "";  // the type validates this string, and has accepted the original
+    }
+    return (path.empty() ? "/" : path.to_string()) + ": " + name.dump();
+  }
+
+  const Json& sent_;
+  const Json& kept_;
+  std::set<std::string> probed_;
+};
+
 template <class T>
 concept WritesJson = std::is_constructible_v<nlohmann::json, const T&>;
 template <class T>
@@ -110,9 +167,9 @@ struct FallbackCodec<T> {
     }
   }
 
-  // `unknown` receives the path of a field that T lacks or changes. This and the check of numbers need to_json.
+  // An unknown enum name is an error, unless `unknown` is given. That check and the one of numbers need to_json.
   static absl::StatusOr<T> Decode(std::string_view data, std::string_view content_type,
-                                  std::string* unknown = nullptr) {
+                                  UnknownData* unknown = nullptr) {
     const absl::StatusOr<nlohmann::json> json = ParseJson<nlohmann::json>(data, content_type);
     if (!json.ok()) return json.status();
     absl::StatusOr<T> value = Convert(*json, unknown);
@@ -124,14 +181,21 @@ struct FallbackCodec<T> {
   }
 
  private:
-  static absl::StatusOr<T> Convert(const nlohmann::json& json, [[maybe_unused]] std::string* unknown) {
+  static absl::StatusOr<T> Convert(const nlohmann::json& json, [[maybe_unused]] UnknownData* unknown) {
     try {
       T value = json.get<T>();
       if constexpr (WritesJson<T>) {
         const nlohmann::json kept(value);
         const std::string problem = FindNarrowed(json, kept);
         if (!problem.empty()) return absl::InvalidArgumentError("value" + problem);
-        ReportDropped(FindDropped(json, kept), unknown);
+        if (json == kept) return value;
+        std::string name = UnknownEnumFinder<T>::Find(json, kept);
+        if (unknown != nullptr) {
+          *unknown = {FindDropped(json, kept), std::move(name)};
+          if (unknown->field.starts_with(':')) unknown->field.insert(0, "/");
+        } else if (!name.empty()) {
+          return absl::InvalidArgumentError("the value has an unknown enum name (" + name + "); update the C++ type");
+        }
       }
       return value;
     } catch (const std::exception& error) {

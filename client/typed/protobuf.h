@@ -11,6 +11,7 @@
 
 #include "absl/status/statusor.h"
 #include "client/task.h"
+#include "client/typed/json_document.h"
 
 namespace google::protobuf {
 class Message;
@@ -28,14 +29,15 @@ concept FullMessage = std::derived_from<T, google::protobuf::Message>;
 bool DeclaresJson(std::string_view content_type);
 
 // Writes proto3 JSON if `content_type` declares JSON, and otherwise the binary format. Equal messages yield equal
-// bytes, on which cache keys and replayed fan-outs depend.
+// bytes, on which cache keys and replayed fan-outs depend. A string that is not UTF-8 is an error, except in a lite
+// message.
 absl::StatusOr<StepValue> EncodeMessage(const google::protobuf::Message& message, std::string_view content_type = {});
 absl::StatusOr<StepValue> EncodeMessage(const google::protobuf::MessageLite& message,
                                         std::string_view content_type = {});
 
-// JSON with names that the message lacks is an error, unless `skipped` is given, which then describes the first one.
+// JSON with names that the message lacks is an error, unless `skipped` is given, which then describes them.
 absl::Status DecodeMessage(std::string_view data, std::string_view content_type, google::protobuf::Message* message,
-                           std::string* skipped = nullptr);
+                           UnknownData* skipped = nullptr);
 absl::Status DecodeMessage(std::string_view data, std::string_view content_type,
                            google::protobuf::MessageLite* message);
 

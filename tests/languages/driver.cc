@@ -1,5 +1,6 @@
 // The driver of the C++ library: does what the kit says, with the public headers alone. README.md has the protocol.
 
+#include <fstream>
 #include <functional>
 #include <iostream>
 #include <map>
@@ -15,6 +16,7 @@
 #include <vector>
 
 #include "client/client.h"
+#include "client/typed/task_definition.h"
 #include "common/mutex.h"
 #include "tests/languages/driver_json.h"
 #include "tests/languages/driver_output.h"
@@ -50,6 +52,16 @@ Json Answer(const absl::StatusOr<TaskId>& id) {
 Json AnswerWait(const absl::StatusOr<TaskInfo>& task) {
   if (task.ok() && !task->finished()) return Error(absl::DeadlineExceededError("the task is not finished"));
   return Answer(task);
+}
+
+AccessToken ToToken(const Json& request) {
+  if (!request.contains("token_function")) return request.value("token", "");
+  return [path = request.at("token_function").get<std::string>()]() -> absl::StatusOr<std::string> {
+    std::ifstream file(path);
+    std::string token;
+    if (file >> token) return token;
+    return absl::NotFoundError("no token");
+  };
 }
 
 // Writes lines. Any thread.
@@ -216,6 +228,8 @@ class Runs {
       context.Log(order.value("text", ""));
     } else if (what == "checkpoint") {
       return context.SaveCheckpoint(ToBytes(order, "checkpoint"));
+    } else if (what == "follow_up") {
+      return context.Enqueue(ToNewTask(order.at("task")));
     } else if (what == "emit") {
       return EmitValues(order, context);
     } else if (what == "report_cost") {
@@ -243,7 +257,7 @@ WorkerOptions ToWorkerOptions(const Json& request) {
   WorkerOptions options;
   options.broker = request.value("endpoint", options.broker);
   options.ca_file = request.value("tls_ca", "");
-  options.token = request.value("token", "");
+  options.token = ToToken(request);
   options.token_file = request.value("token_file", "");
   options.name = request.value("name", "");
   options.queues = request.at("queues").get<std::vector<std::string>>();
@@ -292,6 +306,10 @@ class RunningWorker {
     const absl::Status status = worker_.Start();
     if (status.ok()) watcher_ = std::thread([this] { Watch(); });
     return status;
+  }
+  absl::Status StopAndRun() {
+    worker_.Stop();
+    return worker_.Run();
   }
   bool connected() const { return worker_.health().connected; }
   std::string metrics() const { return worker_.metrics(); }
@@ -355,6 +373,16 @@ Json InvalidateCache(Client& client, const Json& request) {
                                          ? client.InvalidateCacheFor(ToNewTask(request.at("task")))
                                          : client.InvalidateCache(request.value("queue", ""), request.value("key", ""));
   return found.ok() ? Ok({{"found", *found}}) : Error(found.status());
+}
+
+Json Define(const Json& request) {
+  NewTask task = ToNewTask(request.at("task"));
+  try {
+    const TaskDefinition<std::string> definition(task.queue, task.type, task.options);
+    return Ok();
+  } catch (const std::invalid_argument& error) {
+    return Error(absl::InvalidArgumentError(error.what()));
+  }
 }
 
 using Call = std::function<Json(Client&, const Json&)>;
@@ -632,6 +660,7 @@ class Driver {
       request["task_id"] = id->ToString();
     }
     if (what == "open") return Open(request);
+    if (what == "define") return Define(request);
     if (what == "close") return Close(request);
     if (what == "work") return Work(request);
     if (what == "drain" || what == "stop") return End(what, request);
@@ -651,7 +680,7 @@ class Driver {
     ClientOptions options;
     options.broker = request.value("endpoint", options.broker);
     options.ca_file = request.value("tls_ca", "");
-    options.token = request.value("token", "");
+    options.token = ToToken(request);
     options.token_file = request.value("token_file", "");
     options.timeout = ToDuration(request, "timeout", options.timeout);
     options.spool_dir = request.value("spool_dir", "");
@@ -685,7 +714,8 @@ class Driver {
 
   Json Work(const Json& request) {
     const auto worker = std::make_shared<RunningWorker>(request, &runs_, &output_);
-    const absl::Status status = worker->Start(request.value("health_address", ""));
+    const absl::Status status =
+        request.value("stop_first", false) ? worker->StopAndRun() : worker->Start(request.value("health_address", ""));
     if (!status.ok()) return Error(status);
     MutexLock lock(mu_);
     workers_[request.at("worker")] = worker;

@@ -89,7 +89,7 @@ int main(int argc, char** argv) {
   worker.RegisterRaw("mail.import", [](TaskContext& context, std::string_view) {
     const std::string& saved = context.checkpoint();  // empty at the first attempt
     for (int page = saved.empty() ? 1 : std::stoi(saved) + 1; page <= 100; ++page) {
-      if (context.cancelled()) return Outcome::Cancelled();
+      if (const absl::Status stop = context.Check(); !stop.ok()) return Outcome::FromStatus(stop);
       if (!ImportPage(page)) return Outcome::Retry({"page", "cannot import page " + std::to_string(page), ""});
       context.Progress(page, "page " + std::to_string(page));
       if (absl::Status status = context.SaveCheckpoint(std::to_string(page)); !status.ok()) {

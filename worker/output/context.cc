@@ -1,5 +1,6 @@
 // The methods of TaskContext for output, checkpoints and costs.
 
+#include <algorithm>
 #include <memory>
 #include <utility>
 
@@ -11,6 +12,7 @@
 #include "fmt/format.h"
 #include "worker/output/sender.h"
 #include "worker/run_state.h"
+#include "worker/steps/body.h"
 #include "worker/steps/emit.h"
 
 namespace penstock {
@@ -62,6 +64,35 @@ absl::StatusOr<RunCosts*> OpenCosts(const SharedRun& run, const TaskDelivery& ta
   return run->costs.get();
 }
 
+// The follow-up tasks that a checkpoint would store: those of earlier runs, and the first `own` of this one.
+absl::StatusOr<FollowUpPrefix> FollowUpsToStore(TaskContext::Shared& run, size_t own) {
+  bool step_called = false;
+  bool in_bodies = false;
+  if (steps::Journal* const journal = JournalOf(run)) {
+    MutexLock lock(journal->mu);
+    step_called = journal->step_called;
+    in_bodies = std::ranges::any_of(journal->bodies, &steps::Body::has_follow_ups);
+  }
+  MutexLock lock(run.mu);
+  FollowUpPrefix prefix{run.follow_ups};
+  if (const FollowUps* const list = run.follow_ups.get()) {
+    prefix.count = list->inherited + std::min(own, list->tasks.size() - list->inherited);
+    prefix.bytes = list->bytes;
+    for (size_t i = prefix.count; i < list->tasks.size(); ++i) prefix.bytes -= list->tasks[i].ByteSizeLong();
+  }
+  if (in_bodies || (step_called && prefix.count > run.stored_follow_ups)) {
+    return absl::FailedPreconditionError(
+        "a checkpoint after a durable step cannot store follow-up tasks, because a replay would add them again; "
+        "enqueue them after the last checkpoint, or use steps instead of checkpoints");
+  }
+  if (prefix.bytes > kStoredFollowUpBytesMax) {
+    return InvalidField("checkpoint", fmt::format("can store at most {} bytes of follow-up tasks, got {}; store large "
+                                                  "data elsewhere and enqueue a reference",
+                                                  kStoredFollowUpBytesMax, prefix.bytes));
+  }
+  return prefix;
+}
+
 }  // namespace
 }  // namespace worker_output
 
@@ -91,16 +122,20 @@ absl::Status TaskContext::EmitValid(std::string json) {
   ASSIGN_OR_RETURN(worker_output::Writer* const writer, worker_output::OpenWriter(shared_, task_, sink_));
   steps::Journal* const journal = JournalOf(*shared_);
   if (journal == nullptr) return writer->Emit(std::move(json), {});
-  return steps::EmitItem(*journal, step_stop_.creator, *writer, std::move(json));
+  return steps::EmitItem(*journal, step_stop_, *writer, std::move(json));
 }
 
-absl::Status TaskContext::SaveCheckpoint(std::string checkpoint) {
-  if (shared_ == nullptr) return sink_.OnCheckpoint(task_.id, task_.fencing_token, std::move(checkpoint));
-  RETURN_IF_ERROR(OutputWriterOf(*shared_) != nullptr ? sink_.OnOutputCheckpoint(checkpoint)
-                                                      : sink_.OnCheckpoint(task_.id, task_.fencing_token, checkpoint));
+absl::Status TaskContext::SaveCheckpoint(std::string checkpoint, size_t follow_ups) {
+  if (shared_ == nullptr) return sink_.OnCheckpoint(task_.id, task_.fencing_token, std::move(checkpoint), {});
+  ASSIGN_OR_RETURN(FollowUpPrefix stored, worker_output::FollowUpsToStore(*shared_, follow_ups));
+  RETURN_IF_ERROR(OutputWriterOf(*shared_) != nullptr
+                      ? sink_.OnOutputCheckpoint(checkpoint, stored)
+                      : sink_.OnCheckpoint(task_.id, task_.fencing_token, checkpoint, stored));
   MutexLock lock(shared_->mu);
-  if (shared_->output != nullptr) return shared_->output->Checkpoint(std::move(checkpoint));
-  shared_->checkpoint = std::move(checkpoint);
+  shared_->stored_follow_ups = stored.count;
+  SavedCheckpoint saved{std::move(checkpoint), std::move(stored)};
+  if (shared_->output != nullptr) return shared_->output->Checkpoint(std::move(saved));
+  shared_->checkpoint = std::move(saved);
   return absl::OkStatus();
 }
 

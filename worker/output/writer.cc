@@ -14,23 +14,22 @@ constexpr size_t kBufferBytes = 256 << 10;
 constexpr size_t kBatchBytes = 64;  // without its writes
 constexpr char kOutputErrorType[] = "output";
 
-// An upper bound of the encoded size.
-size_t WriteSize(const v1::OutputWrite& write) {
-  constexpr size_t kOverhead = 48;
-  return kOverhead + write.json().size() + write.step().size() + write.restart_step().size() +
-         write.checkpoint().size();
-}
-
 absl::Status LeaseLostError() { return absl::CancelledError("the output was not stored, because the lease is lost"); }
 
 }  // namespace
 
 absl::Status RunEndedError() { return absl::FailedPreconditionError("the handler has already returned"); }
 
+size_t Writer::Write::size() const {
+  constexpr size_t kOverhead = 48;
+  return kOverhead + message.json().size() + message.step().size() + message.restart_step().size() +
+         message.checkpoint().size() + follow_ups.FieldBytes();
+}
+
 absl::Status Writer::Emit(std::string json, const ItemOrigin& origin) {
-  v1::OutputWrite write;
-  write.set_json(std::move(json));
-  if (!origin.step.empty()) write.set_step(origin.step);
+  Write write;
+  write.message.set_json(std::move(json));
+  if (!origin.step.empty()) write.message.set_step(origin.step);
   RETURN_IF_ERROR(CheckFits(write));
 
   MutexLock lock(mu_);
@@ -47,8 +46,8 @@ absl::Status Writer::Emit(std::string json, const ItemOrigin& origin) {
     point_ = std::max(point_, Point(origin.after_sequence, 0));
     ++point_.second;
     if (point_ <= kept_) return absl::OkStatus();
-    write.mutable_point()->set_after_sequence(point_.first);
-    write.mutable_point()->set_ordinal(point_.second);
+    write.message.mutable_point()->set_after_sequence(point_.first);
+    write.message.mutable_point()->set_ordinal(point_.second);
     has_unkept_ = true;
   } else {
     steps_with_items_.insert(origin.step);
@@ -57,14 +56,15 @@ absl::Status Writer::Emit(std::string json, const ItemOrigin& origin) {
   return absl::OkStatus();
 }
 
-absl::Status Writer::Checkpoint(std::string checkpoint) {
-  v1::OutputWrite write;
-  write.set_checkpoint(std::move(checkpoint));
+absl::Status Writer::Checkpoint(SavedCheckpoint checkpoint) {
+  Write write;
+  write.message.set_checkpoint(std::move(checkpoint.data));
+  write.follow_ups = std::move(checkpoint.follow_ups);
   MutexLock lock(mu_);
   RETURN_IF_ERROR(closed_);
   // Replacing an unsent checkpoint bounds the buffer without a wait.
-  if (offset_ + writes_.size() > unsent_ && writes_.back().has_checkpoint()) {
-    bytes_ -= WriteSize(writes_.back());
+  if (offset_ + writes_.size() > unsent_ && writes_.back().message.has_checkpoint()) {
+    bytes_ -= writes_.back().size();
     writes_.pop_back();
   }
   Append(std::move(write));
@@ -74,28 +74,28 @@ absl::Status Writer::Checkpoint(std::string checkpoint) {
 void Writer::Keep() {
   MutexLock lock(mu_);
   if (!closed_.ok() || !std::exchange(has_unkept_, false)) return;
-  v1::OutputWrite write;
-  write.set_keep(true);
+  Write write;
+  write.message.set_keep(true);
   Append(std::move(write));
 }
 
 void Writer::RestartStep(const std::string& step) {
   MutexLock lock(mu_);
   if (!closed_.ok() || steps_with_items_.erase(step) == 0) return;
-  v1::OutputWrite write;
-  write.set_restart_step(step);
+  Write write;
+  write.message.set_restart_step(step);
   Append(std::move(write));
 }
 
-absl::Status Writer::CheckFits(const v1::OutputWrite& write) const {
-  if (WriteSize(write) <= sender_.message_room()) return absl::OkStatus();
+absl::Status Writer::CheckFits(const Write& write) const {
+  if (write.size() <= sender_.message_room()) return absl::OkStatus();
   return absl::InvalidArgumentError(
       fmt::format("the item needs {} bytes, but the broker's limits.message leaves {}; emit smaller values",
-                  WriteSize(write), sender_.message_room()));
+                  write.size(), sender_.message_room()));
 }
 
-void Writer::Append(v1::OutputWrite write) {
-  bytes_ += WriteSize(write);
+void Writer::Append(Write write) {
+  bytes_ += write.size();
   writes_.push_back(std::move(write));
   if (!std::exchange(scheduled_, true)) sender_.Schedule(queue_, shared_from_this());
 }
@@ -154,16 +154,18 @@ Writer::Filled Writer::Fill(size_t* room, v1::EmitRequest* request) {
   }
   scheduled_ = !writes_.empty();
   if (writes_.empty()) return Filled::kNoWrites;
-  if (!request->batches().empty() && WriteSize(writes_.front()) > *room) return Filled::kNoRoom;
+  if (!request->batches().empty() && writes_.front().size() > *room) return Filled::kNoRoom;
 
   v1::OutputBatch& batch = *request->add_batches();
   batch.set_task_id(lease_.task_id);
   batch.set_fencing_token(lease_.fencing_token);
   batch.set_offset(offset_);
-  for (const v1::OutputWrite& write : writes_) {
-    if (!batch.writes().empty() && WriteSize(write) > *room) break;
-    *batch.add_writes() = write;
-    *room -= std::min(*room, WriteSize(write));
+  for (const Write& write : writes_) {
+    if (!batch.writes().empty() && write.size() > *room) break;
+    v1::OutputWrite& sent = *batch.add_writes();
+    sent = write.message;
+    write.follow_ups.CopyTo(sent.mutable_follow_ups());
+    *room -= std::min(*room, write.size());
   }
   *room -= std::min(*room, kBatchBytes);
   unsent_ = std::max(unsent_, offset_ + static_cast<uint64_t>(batch.writes_size()));
@@ -178,7 +180,7 @@ void Writer::OnResult(const v1::OutputBatchResult& result) {
   }
   MutexLock lock(mu_);
   for (; offset_ < std::min(result.next_offset(), unsent_) && !writes_.empty(); ++offset_) {
-    bytes_ -= WriteSize(writes_.front());
+    bytes_ -= writes_.front().size();
     writes_.pop_front();
   }
   kept_ = std::max(kept_, Point(result.kept().after_sequence(), result.kept().ordinal()));
@@ -207,9 +209,9 @@ void Writer::Fail(absl::Status status, Outcome outcome) {
   if (failure_) return;
   closed_ = status;
   failure_ = WriteFailure{std::move(status), std::move(outcome)};
-  for (const v1::OutputWrite& write : writes_) {
-    if (write.has_json()) ++unconfirmed_items_;
-    if (!write.step().empty()) unaware_steps_.insert(write.step());
+  for (const Write& write : writes_) {
+    if (write.message.has_json()) ++unconfirmed_items_;
+    if (!write.message.step().empty()) unaware_steps_.insert(write.message.step());
   }
   writes_.clear();
   bytes_ = 0;

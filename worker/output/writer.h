@@ -13,6 +13,7 @@
 #include "absl/status/status.h"
 #include "common/mutex.h"
 #include "penstock/v1/output_service.pb.h"
+#include "worker/follow_ups.h"
 #include "worker/outcome.h"
 #include "worker/output/lease.h"
 
@@ -41,7 +42,7 @@ class Writer : public std::enable_shared_from_this<Writer> {
   // Waits while the buffer is full.
   absl::Status Emit(std::string json, const ItemOrigin& origin);
   // These do not block. Keep and RestartStep write only if there are items that they affect.
-  absl::Status Checkpoint(std::string checkpoint);
+  absl::Status Checkpoint(SavedCheckpoint checkpoint);
   void Keep();
   void RestartStep(const std::string& step);
 
@@ -60,10 +61,17 @@ class Writer : public std::enable_shared_from_this<Writer> {
 
  private:
   using Point = std::pair<uint64_t, uint64_t>;  // as in ReplayPoint
+  struct Write {
+    v1::OutputWrite message;
+    FollowUpPrefix follow_ups = {};  // of a checkpoint; copied when it is sent
+
+    // An upper bound of the encoded size.
+    size_t size() const;
+  };
 
   void LogUnconfirmedItems(const absl::Status& cause);
-  absl::Status CheckFits(const v1::OutputWrite& write) const;
-  void Append(v1::OutputWrite write) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
+  absl::Status CheckFits(const Write& write) const;
+  void Append(Write write) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void Fail(absl::Status status, Outcome outcome) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void Reject(const absl::Status& status) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
 
@@ -73,7 +81,7 @@ class Writer : public std::enable_shared_from_this<Writer> {
 
   Mutex mu_;
   CondVar changed_;
-  std::deque<v1::OutputWrite> writes_ ABSL_GUARDED_BY(mu_);
+  std::deque<Write> writes_ ABSL_GUARDED_BY(mu_);
   size_t bytes_ ABSL_GUARDED_BY(mu_) = 0;
   uint64_t offset_ ABSL_GUARDED_BY(mu_) = 0;  // of the first of writes_
   uint64_t unsent_ ABSL_GUARDED_BY(mu_) = 0;  // the first offset that no request has contained

@@ -31,6 +31,9 @@ class Connection {
   // An error halts the run.
   absl::Status ApplyMiddleware(NewTask& child);
   void OnAttemptsReset() { sink_.OnAttemptsReset(context_.id(), context_.fencing_token()); }
+  void OnStuckBody(const std::string& step, bool stuck) {
+    sink_.OnStuckBody(context_.id(), context_.fencing_token(), step, stuck);
+  }
 
   // These halt the run, and return the status for the handler.
   absl::Status Fail(const absl::Status& error);

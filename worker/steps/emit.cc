@@ -30,23 +30,32 @@ void AwaitEarlierBranches(Journal& journal, const Participant& thread) ABSL_EXCL
   while (journal.starting_branches.contains(thread.path) && *journal.starting_branches.begin() != thread.path) {
     if (journal.changed.WaitFor(journal.mu, deadline - ElapsedNow())) continue;
     journal.starting_branches.clear();
-    journal.unordered_output = true;
+    journal.branch_overtaken = true;
     journal.Changed();
   }
 }
 
 }  // namespace
 
-absl::Status EmitItem(Journal& journal, pid_t creator, worker_output::Writer& writer, std::string json) {
+absl::Status EmitItem(Journal& journal, const StopScope& scope, worker_output::Writer& writer, std::string json) {
   if (const Body* const body = Body::Current(journal)) return writer.Emit(std::move(json), {body->step()});
 
   worker_output::ItemOrigin origin;
   const auto emit = [&] { return writer.Emit(std::move(json), origin); };
   MutexLock lock(journal.mu);
+  if (scope.body != 0) {
+    ASSIGN_OR_RETURN(const Body* const body, FindBody(journal, scope.body));
+    origin.step = body->step();
+    return Unlocked(journal.mu, emit);
+  }
   if (!journal.threads.contains(CurrentThreadId())) {
-    ASSIGN_OR_RETURN(origin.step, FindHelpedStep(journal, creator));
+    ASSIGN_OR_RETURN(origin.step, FindHelpedStep(journal, scope.creator));
+    if (origin.step.empty() && journal.step_called && scope.creator != journal.handler_id) {
+      return absl::FailedPreconditionError(
+          "the step of this thread's item is unknown; emit it in the body of a step, or through a context that the "
+          "handler has created with WithStopToken");
+    }
     origin.after_sequence = journal.seen;
-    journal.unordered_output |= origin.step.empty();
     return Unlocked(journal.mu, emit);
   }
   // While this thread waits, the scheduler must neither deliver the next outcome nor suspend the run.
@@ -54,8 +63,12 @@ absl::Status EmitItem(Journal& journal, pid_t creator, worker_output::Writer& wr
   const Participant::Place place = std::exchange(thread.place, Participant::Place::kTransit);
   AwaitEarlierBranches(journal, thread);
   origin.after_sequence = journal.seen;
-  journal.unordered_output |= thread.id != journal.handler_id && thread.seen != journal.seen;
-  const absl::Status status = Unlocked(journal.mu, emit);
+  const bool unordered = thread.id != journal.handler_id && journal.step_called &&
+                         (thread.seen != journal.seen || journal.branch_overtaken);
+  const absl::Status status = unordered ? absl::FailedPreconditionError(
+                                              "a replay could repeat or skip this item, because concurrent threads "
+                                              "work outside steps; emit it in the body of a step")
+                                        : Unlocked(journal.mu, emit);
   thread.place = place;
   ++journal.version;  // invalidates a sample that was taken during the wait
   return status;
@@ -65,10 +78,6 @@ void KeepOutput(Journal& journal) {
   worker_output::Writer* const writer = journal.connection.output();
   if (writer == nullptr || !journal.Interruption().ok() || journal.connection.context().cancelled()) return;
   writer->Keep();
-  if (!std::exchange(journal.unordered_output, false)) return;
-  journal.QueueWarning("unordered-output",
-                       "a replay may repeat or skip items, because concurrent threads emit them outside steps; emit "
-                       "them in the body of a step");
 }
 
 }  // namespace penstock::steps

@@ -9,8 +9,8 @@
 
 namespace penstock::steps {
 
-// Emits an item with its step, or with its place in the history. `creator` is as in StopScope.
-absl::Status EmitItem(Journal& journal, pid_t creator, worker_output::Writer& writer, std::string json);
+// Emits an item with its step, or with its place in the history. FailedPrecondition: neither is known.
+absl::Status EmitItem(Journal& journal, const StopScope& scope, worker_output::Writer& writer, std::string json);
 
 // Makes the items so far without a step valid in later runs, unless the handler may be unwinding.
 void KeepOutput(Journal& journal) ABSL_EXCLUSIVE_LOCKS_REQUIRED(journal.mu);

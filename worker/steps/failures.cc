@@ -34,10 +34,7 @@ bool Failures::CanSee(const Participant& thread, const Open& open) {
 
 void Failures::OnStep(const Participant& thread) {
   for (auto& [step, open] : open_) {
-    if (open.stage != Stage::kReceived || !CanSee(thread, open)) continue;
-    open.stage = Stage::kHandled;
-    open.failure.maybe_unread =
-        !thread.managed && !open.holder.managed && thread.id != open.holder.id && open.failure.attempts == 0;
+    if (open.stage == Stage::kReceived && CanSee(thread, open)) open.stage = Stage::kHandled;
   }
 }
 

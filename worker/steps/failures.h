@@ -15,10 +15,9 @@ namespace penstock::steps {
 struct Failure {
   std::string step = {};
   std::string message = {};
-  std::string loss = {};      // see BodyError::loss
-  bool final = false;         // the broker has stored it as handled
-  uint32_t attempts = 0;      // not 0 if the step has used up its own
-  bool maybe_unread = false;  // it counts as handled only because a sibling thread has continued
+  std::string loss = {};  // see BodyError::loss
+  bool final = false;     // the broker has stored it as handled
+  uint32_t attempts = 0;  // not 0 if the step has used up its own
 };
 
 // Decides when the failures of a run count as handled. Not thread-safe.

@@ -51,12 +51,6 @@ absl::Status Journal::Apply(const std::string& step, v1::ApplyStepRequest& reque
     if (failure == nullptr) continue;
     if (!failure->loss.empty())
       QueueWarning("inexact-error", "the failure of step " + name + " is final, but " + failure->loss);
-    if (failure->maybe_unread) {
-      QueueWarning("unread-step-error",
-                   "the failure of step " + name +
-                       " is final and will not be retried, because another thread may have read it before starting a "
-                       "step; use Parallel, or give the step its own max_attempts");
-    }
   }
   SendWarnings();
   return absl::OkStatus();
@@ -131,16 +125,7 @@ Outcome Journal::Decide(Outcome outcome) {
                                      ", so its work may be repeated; keep step names until started workflows have "
                                      "ended, and put clocks and random values inside steps");
   }
-  if (!awaited.empty() && !overrides_suspension) {
-    // A saga may return a step's failure while its compensation waits, because the next run gets that failure again.
-    if (handler.suspended && (outcome.kind() == Outcome::Kind::kDone || (failed && cause == nullptr))) {
-      QueueWarning("ignored-suspension",
-                   "the task is suspended on step " + awaited.front() +
-                       ", so the result or other error that its handler returned is discarded; check IsSuspended "
-                       "before handling an error, and do not catch the exception of value()");
-    }
-    return Suspend(outcome);
-  }
+  if (!awaited.empty() && !overrides_suspension) return Suspend(outcome);
   if (const std::string explanation = cause != nullptr ? ExplainPermanent(*cause) : ""; !explanation.empty()) {
     Outcome rejection = Outcome::Reject(outcome.error());
     rejection.error_.message += "; " + explanation;

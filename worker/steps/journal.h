@@ -25,6 +25,8 @@
 
 namespace penstock::steps {
 
+class Body;
+
 // A step that the handler has called and that has not returned. Guarded by Journal::mu.
 struct OpenStep {
   enum class Phase { kStarting, kInBody, kParked, kReleased };
@@ -91,6 +93,9 @@ class Journal {
   std::list<OpenStep*> open ABSL_GUARDED_BY(mu);  // in the order of the calls
   int calls ABSL_GUARDED_BY(mu) = 0;              // of the handler into the journal
   int requests ABSL_GUARDED_BY(mu) = 0;           // in flight
+  bool step_called ABSL_GUARDED_BY(mu) = false;
+  std::vector<Body*> bodies ABSL_GUARDED_BY(mu);  // those that are running
+  uint64_t last_body_id ABSL_GUARDED_BY(mu) = 0;
   // Whether the handler uses its own threads or stop tokens.
   bool native ABSL_GUARDED_BY(mu) = false;
 
@@ -106,8 +111,8 @@ class Journal {
 
   // The paths of the branches that have neither called a step nor returned.
   std::set<std::vector<size_t>> starting_branches ABSL_GUARDED_BY(mu);
-  // Whether the order of the unkept items depends on timing.
-  bool unordered_output ABSL_GUARDED_BY(mu) = false;
+  // Whether a branch has emitted an item without waiting for the earlier branches.
+  bool branch_overtaken ABSL_GUARDED_BY(mu) = false;
 
   // The scheduler's state.
   OpenStep* driver ABSL_GUARDED_BY(mu) = nullptr;

@@ -9,6 +9,7 @@
 
 #include "client/trace_context.h"
 #include "common/status.h"
+#include "worker/run_state.h"
 #include "worker/steps/body.h"
 #include "worker/steps/body_error.h"
 #include "worker/steps/journal.h"
@@ -121,7 +122,11 @@ class BranchGroup {
 
 TaskContext TaskContext::WithStopToken(std::stop_token stop) const {
   TaskContext copy = *this;
-  copy.step_stop_ = {std::move(stop), steps::CurrentThreadId()};
+  copy.step_stop_ = {std::move(stop), steps::CurrentThreadId(), step_stop_.body};
+  const steps::Journal* const journal = shared_ != nullptr ? JournalOf(*shared_) : nullptr;
+  if (const steps::Body* const body = journal != nullptr ? steps::Body::Current(*journal) : nullptr) {
+    copy.step_stop_.body = body->id();
+  }
   return copy;
 }
 

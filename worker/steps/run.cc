@@ -25,7 +25,7 @@ using RunRecord = v1::ApplyStepRequest::Run;
 constexpr absl::Duration kStopGrace = absl::Seconds(1);
 
 // Requests a stop at a deadline, unless it is destroyed first. The body may refer to its caller's stack, so the step
-// cannot end without it.
+// cannot end without it. A body that ignores the request counts as a stuck handler.
 class StopTimer {
  public:
   StopTimer(StepCall& call, std::stop_source& source, absl::Duration deadline)
@@ -33,10 +33,10 @@ class StopTimer {
           if (!WaitUntil(deadline)) return;
           source.request_stop();
           if (!WaitUntil(ElapsedNow() + kStopGrace)) return;
-          call.journal().connection.Warn("stuck-step",
-                                         "step " + call.name() +
-                                             " has timed out, but cannot fail until its body returns; let the body "
-                                             "take a std::stop_token, and return once a stop is requested");
+          call.journal().connection.OnStuckBody(call.name(), true);
+          while (WaitUntil(ElapsedNow() + absl::Hours(1))) {
+          }
+          call.journal().connection.OnStuckBody(call.name(), false);
         }) {}
   ~StopTimer() {
     {
@@ -163,7 +163,9 @@ absl::StatusOr<StepValue> ExecuteRun(StepCall& call, const BodyFunction& functio
       failure = CallBody(call, function, timeout, run);
       on_shutdown.reset();
       SetProto(ElapsedNow() - start, run->mutable_duration());
-      if (!failure) return CompleteRun(call, request);
+      // A body that a shutdown has asked to stop may have returned early.
+      if (!failure && connection.context().cancel_reason() != CancelReason::kShutdown)
+        return CompleteRun(call, request);
     }
     RETURN_IF_ERROR(connection.halt_status());
     RETURN_IF_ERROR(connection.CheckCancelled());

@@ -74,6 +74,7 @@ absl::Status StepCall::CheckMayStart() {
 
 absl::Status StepCall::Begin() {
   MutexLock lock(journal_.mu);
+  journal_.step_called = true;
   if (journal_.starting_branches.erase(open_.thread->path) > 0) journal_.Changed();
   // After Parallel, a thread can be suspended and still handle the error of another branch.
   if (open_.thread->suspended) journal_.failures.OnStep(journal_.Owner(*open_.thread));
@@ -246,9 +247,9 @@ absl::Status ChildFailedStatus(const std::string& step, const std::string& task_
 absl::Status FillChild(NewTask task, Connection& connection, v1::TaskSpec* spec) {
   if (task.queue.empty()) task.queue = connection.context().queue();
   RETURN_IF_ERROR(connection.ApplyMiddleware(task));
-  RETURN_IF_ERROR(RejectCachedDefinition(task));
+  RETURN_IF_ERROR(RejectCallOptions(task));
   RETURN_IF_ERROR(FillTaskSpec(std::move(task), spec));
-  AddTrace(CurrentTrace(), spec->mutable_headers());
+  RETURN_IF_ERROR(PropagateTrace(CurrentTrace(), spec->mutable_headers()));
   return absl::OkStatus();
 }
 

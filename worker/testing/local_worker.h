@@ -37,19 +37,23 @@ class RunObserver : public Executor::Observer {
     session_->OnProgress(task, token, percent, std::move(text));
   }
   void OnLog(TaskId task, uint64_t token, std::string line) override { session_->OnLog(task, token, std::move(line)); }
-  absl::Status OnCheckpoint(TaskId task, uint64_t token, std::string checkpoint) override {
-    return session_->OnCheckpoint(task, token, std::move(checkpoint));
+  absl::Status OnCheckpoint(TaskId task, uint64_t token, std::string checkpoint,
+                            const FollowUpPrefix& follow_ups) override {
+    return session_->OnCheckpoint(task, token, std::move(checkpoint), follow_ups);
   }
   void OnLeaseLost(TaskId task, uint64_t token) override { session_->OnLeaseLost(task, token); }
   void OnAttemptsReset(TaskId task, uint64_t token) override { session_->OnAttemptsReset(task, token); }
+  void OnStuckBody(TaskId task, uint64_t token, const std::string& step, bool stuck) override {
+    session_->OnStuckBody(task, token, step, stuck);
+  }
   steps::Transport* step_transport() override { return session_->step_transport(); }
   steps::Transport* callback_transport() override { return session_->callback_transport(); }
   size_t result_bytes_max() const override { return session_->result_bytes_max(); }
   std::span<const EnqueueMiddleware> enqueue_middleware() const override { return session_->enqueue_middleware(); }
   worker_output::Sender* output_sender() override { return session_->output_sender(); }
   worker_output::CostReporter* cost_reporter() override { return session_->cost_reporter(); }
-  absl::Status OnOutputCheckpoint(const std::string& checkpoint) override {
-    return session_->OnOutputCheckpoint(checkpoint);
+  absl::Status OnOutputCheckpoint(const std::string& checkpoint, const FollowUpPrefix& follow_ups) override {
+    return session_->OnOutputCheckpoint(checkpoint, follow_ups);
   }
 
  private:

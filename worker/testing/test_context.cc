@@ -80,14 +80,15 @@ class RunRecorder : public RunObserver {
     MutexLock lock(reports_mu_);
     reports_.logs.push_back(std::move(line));
   }
-  absl::Status OnCheckpoint(TaskId task, uint64_t token, std::string checkpoint) override {
-    RETURN_IF_ERROR(RunObserver::OnCheckpoint(task, token, checkpoint));
+  absl::Status OnCheckpoint(TaskId task, uint64_t token, std::string checkpoint,
+                            const FollowUpPrefix& follow_ups) override {
+    RETURN_IF_ERROR(RunObserver::OnCheckpoint(task, token, checkpoint, follow_ups));
     MutexLock lock(reports_mu_);
     reports_.checkpoints.push_back(std::move(checkpoint));
     return absl::OkStatus();
   }
-  absl::Status OnOutputCheckpoint(const std::string& checkpoint) override {
-    RETURN_IF_ERROR(RunObserver::OnOutputCheckpoint(checkpoint));
+  absl::Status OnOutputCheckpoint(const std::string& checkpoint, const FollowUpPrefix& follow_ups) override {
+    RETURN_IF_ERROR(RunObserver::OnOutputCheckpoint(checkpoint, follow_ups));
     MutexLock lock(reports_mu_);
     reports_.checkpoints.push_back(checkpoint);
     return absl::OkStatus();

@@ -6,20 +6,14 @@ namespace penstock::internal {
 
 absl::Status DecodeRequestMessage(const TaskContext& context, std::string_view payload, UnknownFields policy,
                                   google::protobuf::Message* request) {
-  std::string skipped;
-  RETURN_IF_ERROR(DecodeMessage(payload, context.content_type(), request, &skipped));
-  const std::string problem = CheckUnknownFields(context, *request, policy, skipped);
-  return problem.empty() ? absl::OkStatus() : absl::InvalidArgumentError(problem);
-}
-
-absl::Status CheckUnknownJsonField(const TaskContext& context, UnknownFields policy, const std::string& field) {
-  if (field.empty() || policy == UnknownFields::kIgnore) return absl::OkStatus();
-  const std::string problem = ReportUnknownFields(context, policy, field);
-  return problem.empty() ? absl::OkStatus() : absl::InvalidArgumentError(problem);
+  UnknownData unknown;
+  RETURN_IF_ERROR(DecodeMessage(payload, context.content_type(), request, &unknown));
+  return CheckUnknownData(context, policy, unknown, request);
 }
 
 Outcome RejectPayload(const absl::Status& error) {
-  return Outcome::Reject({"payload", std::string(NameValue("payload", error).message()), ""});
+  HandlerError cause{"payload", std::string(NameValue("payload", error).message()), ""};
+  return NeedsUpgradedWorker(error) ? Outcome::Retry(std::move(cause)) : Outcome::Reject(std::move(cause));
 }
 
 Outcome CompleteWith(absl::StatusOr<StepValue>&& result) {

@@ -20,8 +20,7 @@ namespace internal {
 
 absl::Status DecodeRequestMessage(const TaskContext& context, std::string_view payload, UnknownFields policy,
                                   google::protobuf::Message* request);
-// Applies the policy to `field`, the path of an unknown JSON field or an empty string.
-absl::Status CheckUnknownJsonField(const TaskContext& context, UnknownFields policy, const std::string& field);
+// Rejects the task, or only fails its attempt if an upgraded worker can decode the payload.
 Outcome RejectPayload(const absl::Status& error);
 // Rejects the task if its result could not be encoded, because a retry would repeat finished work.
 Outcome CompleteWith(absl::StatusOr<StepValue>&& result);
@@ -34,10 +33,11 @@ absl::StatusOr<Request> DecodeRequest(const TaskContext& context, std::string_vi
     Request request;
     if (absl::Status status = DecodeRequestMessage(context, payload, policy, &request); !status.ok()) return status;
     return request;
-  } else if constexpr (requires(std::string * unknown) { ValueCodec<Request>::Decode(payload, payload, unknown); }) {
-    std::string unknown;
+  } else if constexpr (requires(UnknownData * unknown) { ValueCodec<Request>::Decode(payload, payload, unknown); }) {
+    UnknownData unknown;
     absl::StatusOr<Request> request = ValueCodec<Request>::Decode(payload, context.content_type(), &unknown);
-    if (absl::Status status = CheckUnknownJsonField(context, policy, unknown); !status.ok()) return status;
+    if (!request.ok()) return request;
+    if (absl::Status status = CheckUnknownData(context, policy, unknown); !status.ok()) return status;
     return request;
   } else {
     absl::StatusOr<Request> request = DecodeValue<Request>(payload, context.content_type());

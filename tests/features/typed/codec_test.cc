@@ -3,9 +3,8 @@
 #include <set>
 #include <sstream>
 
+#include "absl/strings/ascii.h"
 #include "client/json.h"
-#include "common/log_sink.h"
-#include "common/warnings/log.h"
 #include "gmock/gmock.h"
 #include "google/protobuf/struct.pb.h"
 #include "google/protobuf/wrappers.pb.h"
@@ -29,11 +28,19 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Line, quantity, port)
 enum class Currency { kUsd, kEur };
 NLOHMANN_JSON_SERIALIZE_ENUM(Currency, {{Currency::kUsd, "usd"}, {Currency::kEur, "eur"}})
 
+struct Upper {
+  std::string text;
+};
+void to_json(nlohmann::json& json, const Upper& value) { json = value.text; }
+void from_json(const nlohmann::json& json, Upper& value) {
+  value.text = absl::AsciiStrToUpper(json.get<std::string>());
+}
+
 template <class T>
 std::string UnknownIn(std::string_view data) {
-  std::string unknown;
+  internal::UnknownData unknown;
   EXPECT_EQ(ValueCodec<T>::Decode(data, kJson, &unknown).status(), absl::OkStatus());
-  return unknown;
+  return unknown.field;
 }
 
 template <class T>
@@ -52,7 +59,7 @@ TEST(ValueCodec, ReadsJsonAsProto3Json) {
 }
 
 TEST(ValueCodec, RejectsJsonOfAnotherShapeEvenIfUnknownFieldsAreAllowed) {
-  std::string skipped;
+  internal::UnknownData skipped;
   for (const char* json :
        {"100000017", "[]", "[1]", R"([{"maxAttempts": 1}])", R"("x")", "true", R"({"maxAttempts": "x"})",
         R"({"maxAttempts": 1.5})", R"({"maxAttempts": [1]})", R"({"maxAttempts": {"a": 1}})", "{bad"}) {
@@ -84,7 +91,6 @@ TEST(ValueCodec, ReadsWhatReleasedProgramsSend) {
     EXPECT_EQ(DecodeValue<nlohmann::json>("7", type).value(), 7) << type;
     for (const char* nothing : {"", "null", "{}"}) EXPECT_EQ(ErrorOf<Int64Value>(nothing, type), "") << type;
   }
-  EXPECT_FALSE(IsWarningDue("mislabeled-protobuf", "google.protobuf.Int64Value"));
   EXPECT_NE(ErrorOf<Int64Value>("\x10\x01", kJson), "");
 }
 
@@ -143,21 +149,34 @@ TEST(ValueCodec, ReportsAChangedStringAsUnknown) {
   EXPECT_EQ(UnknownIn<std::set<std::string>>(R"(["b", "a"])"), "");
 }
 
-TEST(ValueCodec, WarnsOfAnUnknownEnumNameInAResult) {
-  ResetWarningsForTest();
-  std::string logged;
-  SetLogSink([&](const LogEntry& entry) { logged += entry.message; });
-  EXPECT_TRUE(DecodeValue<std::vector<Currency>>(R"(["usd"])", kJson).ok());
-  EXPECT_EQ(logged, "");
-  EXPECT_TRUE(DecodeValue<std::vector<Currency>>(R"(["usd", "chf"])", kJson).ok());
-  SetLogSink(nullptr);
-  EXPECT_THAT(logged, HasSubstr("/1: the C++ type changes this value"));
+TEST(ValueCodec, RejectsAnUnknownEnumNameButNotANormalizedString) {
+  EXPECT_EQ(ErrorOf<std::vector<Currency>>(R"(["usd", "eur"])"), "");
+  EXPECT_THAT(ErrorOf<Currency>(R"("chf")"), HasSubstr(R"(/: "chf")"));
+  EXPECT_THAT(ErrorOf<std::vector<Currency>>(R"(["usd", "chf"])"), HasSubstr(R"(/1: "chf")"));
+  EXPECT_THAT(ErrorOf<std::set<Currency>>(R"(["usd", "chf"])"), HasSubstr(R"(/1: "chf")"));
+  EXPECT_EQ(ErrorOf<std::set<Currency>>(R"(["eur", "usd", "eur"])"), "");
+  EXPECT_EQ(ErrorOf<std::vector<Upper>>(R"(["usd", "chf"])"), "");
+}
+
+TEST(ValueCodec, FindsAnUnknownProtobufEnumNameBehindAnUnknownField) {
+  const auto unknown_name = [](std::string_view json) {
+    v1::Task task;
+    internal::UnknownData unknown;
+    EXPECT_EQ(internal::DecodeMessage(json, kJson, &task, &unknown), absl::OkStatus());
+    return unknown.enum_name;
+  };
+  EXPECT_EQ(unknown_name(R"({"surprise": "X", "state": "TASK_STATE_DEAD"})"), "");
+  EXPECT_THAT(unknown_name(R"({"surprise": 1, "state": "ASLEEP"})"), HasSubstr("Task.state"));
+  EXPECT_THAT(unknown_name(R"({"attempts": [{}, {"outcome": "ASLEEP"}]})"), HasSubstr("ASLEEP"));
 }
 
 TEST(ValueCodec, NamesAProtobufStringThatIsNotUtf8) {
   v1::TaskSpec message;
   message.mutable_workflow()->set_name("\xff");
-  const StepValue binary = EncodeValue(message).value();
+  EXPECT_THAT(EncodeValue(message).status().ToString(), HasSubstr("is not UTF-8"));
+  const google::protobuf::MessageLite& lite = message;
+  EXPECT_THAT(internal::EncodeMessage(lite).status().ToString(), HasSubstr("is not UTF-8"));
+  const StepValue binary{message.SerializeAsString(), "application/x-protobuf"};
   EXPECT_THAT(ErrorOf<v1::TaskSpec>(binary.data, binary.content_type), HasSubstr("Workflow.name is not UTF-8"));
   EXPECT_THAT(EncodeValue(message, kJson).status().ToString(), HasSubstr("Workflow.name is not UTF-8"));
 }

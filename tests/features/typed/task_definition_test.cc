@@ -30,6 +30,9 @@ struct Order {
 };
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Order, quantity)
 
+enum class Size { kSmall, kLarge };
+NLOHMANN_JSON_SERIALIZE_ENUM(Size, {{Size::kSmall, "small"}, {Size::kLarge, "large"}})
+
 class TypedTasks : public ::testing::Test {
  protected:
   TypedTasks() {
@@ -270,12 +273,11 @@ TEST_F(TypedTasks, SignalsTakeValuesAndBraces) {
 
 TEST_F(TypedTasks, UnknownJsonFieldsFollowTheHandlersOption) {
   const auto handler = [](TaskContext&, const v1::RetryPolicy& policy) { return policy.max_attempts(); };
-  worker_.Register<v1::RetryPolicy, int>("warn", handler);
+  worker_.Register<v1::RetryPolicy, int>("default", handler);
   worker_.Register<v1::RetryPolicy, int>("reject", handler, {.unknown_fields = UnknownFields::kReject});
   ASSERT_TRUE(worker_.Start().ok());
   const json payload = {{"maxAttempts", 3}, {"surprise", 1}};
-  EXPECT_EQ(client_->Wait<int>(client_->Enqueue("q", "warn", payload).value(), kLong).value(), 3);
-  EXPECT_FALSE(IsWarningDue("unknown-fields", "warn"));
+  EXPECT_EQ(client_->Wait<int>(client_->Enqueue("q", "default", payload).value(), kLong).value(), 3);
   EXPECT_THAT(client_->Wait<int>(client_->Enqueue("q", "reject", payload).value(), kLong).status().ToString(),
               HasSubstr("surprise"));
 }
@@ -290,11 +292,26 @@ TEST_F(TypedTasks, StructsDetectAMisspelledField) {
   EXPECT_THAT(check.Wait(*client_, id, kLong).status().ToString(), HasSubstr("/qty"));
 }
 
-TEST_F(TypedTasks, WarnIfTheWorkerListsOnlyOtherQueues) {
-  ResetWarningsForTest();
-  Worker worker({.broker = broker_->address(), .queues = {"other"}});
-  kDouble.Handle(worker, [](TaskContext&, auto n) { return n; });
-  EXPECT_FALSE(IsWarningDue("unserved-queue", "double"));
+TEST_F(TypedTasks, AnUnknownEnumNameFailsTheAttemptBeforeTheHandler) {
+  const auto handler = [](TaskContext&, const v1::Task&) { return 1; };
+  worker_.Register<v1::Task, int>("default", handler);
+  worker_.RegisterBatch<Size, int>("batch", [](auto tasks) { return std::vector<int>(tasks.size()); });
+  worker_.Register<v1::Task, int>("reject", handler, {.unknown_fields = UnknownFields::kReject});
+  worker_.Register<v1::Task, int>("ignore", handler, {.unknown_fields = UnknownFields::kIgnore});
+  ASSERT_TRUE(worker_.Start().ok());
+  const auto finish = [&](const char* type, const json& payload) {
+    const EnqueueOptions options{.max_attempts = 2, .initial_backoff = absl::Milliseconds(1)};
+    return client_->WaitTask(client_->Enqueue("q", type, payload, options).value(), kLong).value();
+  };
+  const json message = {{"state", "huge"}};
+  for (const TaskInfo& task : {finish("default", message), finish("batch", json("huge"))}) {
+    ASSERT_EQ(task.attempts.size(), 2U);
+    EXPECT_THAT(task.attempts.back().error_message, HasSubstr("huge"));
+  }
+  const TaskInfo rejected = finish("reject", message);
+  EXPECT_EQ(rejected.state, TaskState::kDead);
+  EXPECT_EQ(rejected.attempts.size(), 1U);
+  EXPECT_EQ(finish("ignore", message).state, TaskState::kCompleted);
 }
 
 TEST_F(TypedTasks, BatchesRejectOnlyTheWrongPayload) {

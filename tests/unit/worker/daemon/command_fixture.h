@@ -33,7 +33,7 @@ class CommandTest : public ::testing::Test {
       for (Executor::Ended& run : ended) finished.set_value(std::move(run.outcome));
       return std::vector<bool>(next.size(), true);
     }
-    absl::Status OnCheckpoint(TaskId, uint64_t, std::string checkpoint) override {
+    absl::Status OnCheckpoint(TaskId, uint64_t, std::string checkpoint, const FollowUpPrefix&) override {
       if (checkpoint.size() > 65'536) return absl::InvalidArgumentError("checkpoint: must be at most 65536 bytes");
       checkpoints.push_back(checkpoint);
       if (checkpoints.size() == 1) saved.set_value(checkpoint);

@@ -19,7 +19,7 @@ penstock_test(worker_test
   DEPENDS penstock_client penstock_test_broker penstock_worker
   LABELS quick)
 penstock_test(worker_library_test
-  SOURCES enqueue_middleware_test.cc flush_test.cc hooks_test.cc log_sink_test.cc periodic_test.cc single_slot_test.cc
+  SOURCES defaults_test.cc enqueue_middleware_test.cc flush_test.cc hooks_test.cc log_sink_test.cc periodic_test.cc single_slot_test.cc
   DEPENDS penstock_client penstock_test_broker penstock_worker
   LABELS quick)
 penstock_test(worker_steps_test

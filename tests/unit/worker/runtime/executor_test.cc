@@ -40,7 +40,7 @@ class Recorder : public Executor::Observer {
   }
   void OnProgress(TaskId, uint64_t, double, std::string text) override { Say(std::move(text)); }
   void OnLog(TaskId, uint64_t, std::string line) override { Say(std::move(line)); }
-  absl::Status OnCheckpoint(TaskId, uint64_t, std::string checkpoint) override {
+  absl::Status OnCheckpoint(TaskId, uint64_t, std::string checkpoint, const FollowUpPrefix&) override {
     if (checkpoint.empty()) return absl::InvalidArgumentError("empty");
     Say("checkpoint " + checkpoint);
     return absl::OkStatus();

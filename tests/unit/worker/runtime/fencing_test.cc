@@ -35,7 +35,9 @@ TEST(FencingTokenTest, ComesFromTheContext) {
   class NoSink : public TaskContext::Sink {
     void OnProgress(TaskId, uint64_t, double, std::string) override {}
     void OnLog(TaskId, uint64_t, std::string) override {}
-    absl::Status OnCheckpoint(TaskId, uint64_t, std::string) override { return absl::OkStatus(); }
+    absl::Status OnCheckpoint(TaskId, uint64_t, std::string, const FollowUpPrefix&) override {
+      return absl::OkStatus();
+    }
   } sink;
   TaskDelivery task;
   task.fencing_token = (uint64_t{3} << 40) + 7;

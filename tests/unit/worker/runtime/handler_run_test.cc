@@ -14,7 +14,7 @@ class NoSink : public TaskContext::Sink {
  public:
   void OnProgress(TaskId, uint64_t, double, std::string) override {}
   void OnLog(TaskId, uint64_t, std::string) override {}
-  absl::Status OnCheckpoint(TaskId, uint64_t, std::string) override { return absl::OkStatus(); }
+  absl::Status OnCheckpoint(TaskId, uint64_t, std::string, const FollowUpPrefix&) override { return absl::OkStatus(); }
 };
 
 // Runs batches of tasks whose payloads are given, and keeps what happens in the order in which it happens.

@@ -40,21 +40,18 @@ class HazardsTest : public ::testing::Test {
 
 TEST_F(HazardsTest, UnknownFieldsFollowTheHandlersOption) {
   const auto echo = [](TaskContext&, const ListValue& request) { return request; };
-  for (const char* type : {"warn", "muted"}) worker_.Register<ListValue, ListValue>(type, echo);
+  worker_.Register<ListValue, ListValue>("default", echo);
   worker_.Register<ListValue, ListValue>("ignore", echo, {.unknown_fields = UnknownFields::kIgnore});
   worker_.RegisterBatch<ListValue, ListValue>("reject", [](auto tasks) { return std::vector<ListValue>(tasks.size()); },
                                               {.unknown_fields = UnknownFields::kReject});
   ASSERT_TRUE(worker_.Start().ok());
-  ASSERT_TRUE(IgnoreWarning("unknown-fields", "muted").ok());
   EXPECT_TRUE(IgnoreWarning("code-of-another-version").ok());
   ListValue payload;
   auto& nested = (*payload.add_values()->mutable_struct_value()->mutable_fields())["refund"];
-  for (const char* type : {"warn", "reject"}) EXPECT_EQ(Process(type, payload), "");
+  for (const char* type : {"default", "reject"}) EXPECT_EQ(Process(type, payload), "");
 
   google::protobuf::Value::GetReflection()->MutableUnknownFields(&nested)->AddVarint(77, 5);
-  EXPECT_THAT(Process("warn", payload),
-              ::testing::ContainsRegex("77 of google.protobuf.Value.*warning unknown-fields"));
-  for (const char* type : {"warn", "muted", "ignore"}) EXPECT_EQ(Process(type, payload), "");
+  for (const char* type : {"default", "ignore"}) EXPECT_EQ(Process(type, payload), "");
   EXPECT_THAT(Process("reject", payload), HasSubstr("dead: the payload has fields"));
 }
 

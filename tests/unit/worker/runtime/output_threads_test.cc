@@ -43,7 +43,7 @@ class OutputStore : public Executor::Observer, public Transport {
   CostReporter* cost_reporter() override { return &reporter; }
   void OnProgress(TaskId, uint64_t, double, std::string) override {}
   void OnLog(TaskId, uint64_t, std::string) override {}
-  absl::Status OnCheckpoint(TaskId, uint64_t, std::string) override { return absl::OkStatus(); }
+  absl::Status OnCheckpoint(TaskId, uint64_t, std::string, const FollowUpPrefix&) override { return absl::OkStatus(); }
   std::vector<bool> OnTurn(std::span<Executor::Ended> ended, std::span<const TaskDelivery> next) override {
     for (const Executor::Ended& run : ended) outcomes.at(run.token).set_value(run.outcome.kind());
     return std::vector<bool>(next.size(), true);

@@ -111,7 +111,7 @@ TEST_F(DurableStepsTest, PollingLoopWarns) {
   EXPECT_THAT(Logged(), ElementsAre(HasSubstr("[warning native-timer]")));
 }
 
-TEST_F(DurableStepsTest, SiblingThreadThatMakesAFailureFinalWarns) {
+TEST_F(DurableStepsTest, SiblingThreadMakesAFailureFinal) {
   Start([&](TaskContext& context) {
     auto shipped = std::async(std::launch::async, [&] { return context.Step("ship", NoCourier); });
     shipped.wait();
@@ -119,7 +119,6 @@ TEST_F(DurableStepsTest, SiblingThreadThatMakesAFailureFinalWarns) {
     return shipped.get();
   });
   EXPECT_THAT(End(), HasSubstr("the failure is final"));
-  EXPECT_THAT(Logged(), ElementsAre(HasSubstr("[warning unread-step-error]")));
 }
 
 TEST_F(DurableStepsTest, LongNativeTimeoutAroundAWaitWarnsInDepth) {

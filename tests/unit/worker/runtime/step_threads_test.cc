@@ -48,7 +48,7 @@ class StepStore : public Executor::Observer, public Transport {
   Transport* step_transport() override { return this; }
   void OnProgress(TaskId, uint64_t, double, std::string) override {}
   void OnLog(TaskId, uint64_t, std::string) override {}
-  absl::Status OnCheckpoint(TaskId, uint64_t, std::string) override { return absl::OkStatus(); }
+  absl::Status OnCheckpoint(TaskId, uint64_t, std::string, const FollowUpPrefix&) override { return absl::OkStatus(); }
   std::vector<bool> OnTurn(std::span<Executor::Ended> ended, std::span<const TaskDelivery> next) override {
     MutexLock lock(mu_);
     for (const Executor::Ended& run : ended) outcomes_.push_back(run.outcome);

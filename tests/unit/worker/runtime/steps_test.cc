@@ -170,13 +170,13 @@ TEST_F(DurableStepsTest, BodyCanWaitForAnInnerStep) {
   EXPECT_EQ(End(), "completed");
 }
 
-TEST_F(DurableStepsTest, BodyThatIgnoresItsTimeoutWarns) {
+TEST_F(DurableStepsTest, BodyThatIgnoresItsTimeoutCountsAsStuck) {
   Start([&](TaskContext& context) {
     return context.Step("slow", {.max_attempts = 1, .timeout = absl::Milliseconds(1)},
-                        [&] { Until([&] { return !client_->ListTaskLogLines(context.id()).value().lines.empty(); }); });
+                        [&] { Until([&] { return worker_.health().stuck == 1; }); });
   });
   EXPECT_THAT(End(), HasSubstr("timed out"));
-  EXPECT_THAT(Logged(), ElementsAre(HasSubstr("[warning stuck-step]")));
+  EXPECT_EQ(worker_.health().stuck, 0);
 }
 
 TEST_F(DurableStepsTest, RenamedStepWarns) {

@@ -2,7 +2,6 @@
 
 #include <cmath>
 
-#include "common/warnings/log.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 
@@ -684,14 +683,46 @@ TEST_F(WorkerCoreTest, ShutdownReportsAnAbandonedHandlerAsInterruptedAndStuck) {
   EXPECT_THAT(frame.stuck, ElementsAre(Task(1)));
 }
 
-TEST_F(WorkerCoreTest, ReplacingAStuckHandlerOfALimitedTypeWarns) {
-  ResetWarningsForTest();
+TEST_F(WorkerCoreTest, AStuckHandlerKeepsTheSlotOfItsType) {
+  Frame();
   Deliver(Delivery(1, "limited"));
   core_.OnStart(Task(1), 101, kStart);
   core_.OnTime(kStart + absl::Minutes(1));
-  EXPECT_TRUE(IsWarningDue("exceeded-concurrency", "limited"));
-  core_.ReplaceStuck(kStart + absl::Minutes(2));
-  EXPECT_FALSE(IsWarningDue("exceeded-concurrency", "limited"));
+  core_.ReplaceStuck(kStart + absl::Minutes(1));
+  EXPECT_FALSE(core_.too_many_stuck());
+  EXPECT_THAT(core_.ReplaceStuck(kStart + absl::Minutes(2)), SizeIs(1));
+  EXPECT_THAT(Frame().type_credits, IsEmpty());
+  EXPECT_TRUE(core_.too_many_stuck());
+  core_.OnFinish(Task(1), 101, Outcome::Done(), kStart + absl::Minutes(3));
+  EXPECT_THAT(Frame().type_credits, ElementsAre(Pair("limited", 1)));
+}
+
+TEST_F(WorkerCoreTest, AStuckBodyCountsTowardsTheLimitOfItsType) {
+  Deliver(Delivery(1, "limited"));
+  core_.OnStart(Task(1), 101, kStart);
+  core_.OnStuckBody(Task(1), 101, true);
+  core_.ReplaceStuck(kStart);
+  EXPECT_EQ(core_.stuck_type(), "limited");
+  core_.OnTime(kStart + absl::Minutes(1));
+  EXPECT_EQ(core_.stuck(), 1);
+}
+
+TEST_F(WorkerCoreTest, CheckpointsWithFollowUpsStayWithinTheMessageLimit) {
+  core_.SetLimits({.message = 100'000});
+  const auto list = std::make_shared<FollowUps>();
+  v1::TaskSpec task;
+  task.set_payload(std::string(60'000, 'p'));
+  for (int i = 0; i < 2; ++i) ASSERT_TRUE(list->Add(task).ok());
+  for (uint32_t n = 1; n <= 2; ++n) {
+    Run(n);
+    EXPECT_TRUE(core_.OnCheckpoint(Task(n), 100 + n, "1", {list, 1, list->bytes / 2}).ok());
+    EXPECT_TRUE(absl::IsInvalidArgument(core_.OnCheckpoint(Task(n), 100 + n, "2", {list, 2, list->bytes})));
+  }
+  for (int i = 0; i < 2; ++i) {
+    const WorkerCore::Frame frame = Frame();
+    ASSERT_THAT(frame.progress, SizeIs(1));
+    EXPECT_EQ(frame.progress[0].follow_ups.count, 1U);
+  }
 }
 
 }  // namespace

@@ -133,14 +133,14 @@ TEST_F(TaskOutputTest, BranchesEmitTheirFirstItemsInOrder) {
   EXPECT_TRUE(queue_->client().ListTaskLogLines(id_).value().lines.empty());
 }
 
-TEST_F(TaskOutputTest, UnknownThreadOutsideStepsCausesAWarning) {
-  RunAndRead([](TaskContext& context) {
+TEST_F(TaskOutputTest, UnknownThreadAfterAStepNeedsAContextOfTheHandler) {
+  const auto handler = [](TaskContext& context) {
     RETURN_IF_ERROR(context.Step("one", [] {}));
-    RETURN_IF_ERROR(EmitOnAnotherThread(context, "a"));
+    EXPECT_TRUE(absl::IsFailedPrecondition(EmitOnAnotherThread(context, "unknown")));
+    RETURN_IF_ERROR(EmitOnAnotherThread(context.WithStopToken({}), "a"));
     return context.Step("two", [] {});
-  });
-  EXPECT_THAT(queue_->client().ListTaskLogLines(id_).value().lines.at(0).text,
-              ::testing::HasSubstr("unordered-output"));
+  };
+  EXPECT_THAT(RunAndRead(handler), ElementsAre(":a"));
 }
 
 }  // namespace penstock::output_api_test

@@ -46,8 +46,7 @@ TEST_F(TestQueueTest, KeepsFinishedTasksUnlessConfiguredOtherwise) {
   EXPECT_EQ(tasks[0].headers.at("tenant"), "a");
 }
 
-TEST_F(TestQueueTest, WarnsAboutASwallowedSuspension) {
-  ResetWarningsForTest();
+TEST_F(TestQueueTest, ASwallowedSuspensionStillSuspends) {
   const auto wait = [](TaskContext& context) {
     return context.WaitForSignal("go").value() ? absl::OkStatus() : absl::AbortedError("timeout");
   };
@@ -63,8 +62,7 @@ TEST_F(TestQueueTest, WarnsAboutASwallowedSuspension) {
   const TaskId catches = Enqueue("catches");
   RunAll();
   EXPECT_EQ(Get(catches).state, TaskState::kBlocked);
-  EXPECT_THAT(queue_->client().ListTaskLogLines(catches).value().lines.at(0).text, HasSubstr("ignored-suspension"));
-  EXPECT_TRUE(queue_->client().ListTaskLogLines(throws).value().lines.empty());
+  EXPECT_EQ(Get(throws).state, TaskState::kBlocked);
 }
 
 TEST_F(TestQueueTest, RunForStopsAtItsEnd) {
