@@ -103,28 +103,28 @@ std::optional<BodyError> CallBody(StepCall& call, const BodyFunction& function, 
   return std::nullopt;
 }
 
-// `outcome` is a RunRecord or a v1::Step.
+// `outcome` is a RunRecord or a v1::Step. `caller` is the context that called the step, which may belong to a body.
 template <class Stored>
-absl::StatusOr<StepValue> TakeResult(StepCall& call, Stored& outcome) {
+absl::StatusOr<StepValue> TakeResult(StepCall& call, TaskContext& caller, Stored& outcome) {
   for (v1::TaskSpec& task : *outcome.mutable_follow_ups()) {
-    RETURN_IF_ERROR(call.RejectIf(call.journal().connection.context().EnqueueSpec(std::move(task))));
+    RETURN_IF_ERROR(call.RejectIf(caller.EnqueueSpec(std::move(task))));
   }
   return TakeValue(outcome.mutable_result());
 }
 
-absl::StatusOr<StepValue> ReplayRun(StepCall& call) {
+absl::StatusOr<StepValue> ReplayRun(StepCall& call, TaskContext& caller) {
   v1::Step& step = call.step();
   const bool was_cancelled = step.has_error() && call.stop().stop_possible() &&
                              step.error().message() == StepCancelledStatus(call.name()).message();
   const absl::Duration duration = FromProto(step.end_time()) - FromProto(step.start_time());
   RETURN_IF_ERROR(call.AwaitOutcome(was_cancelled ? duration + kReplayGrace : absl::ZeroDuration()));
-  if (step.state() == v1::STEP_STATE_COMPLETED) return TakeResult(call, step);
+  if (step.state() == v1::STEP_STATE_COMPLETED) return TakeResult(call, caller, step);
   const BodyError error = BodyError::Restore(step);
   call.NoteFailure(error.message(), error.loss(), /*replayed=*/true);
   return error.Raise();
 }
 
-absl::StatusOr<StepValue> CompleteRun(StepCall& call, v1::ApplyStepRequest& request) {
+absl::StatusOr<StepValue> CompleteRun(StepCall& call, TaskContext& caller, v1::ApplyStepRequest& request) {
   Connection& connection = call.journal().connection;
   // The body may have ignored the error of an inner step.
   if (!connection.context().cancelled()) RETURN_IF_ERROR(connection.halt_status());
@@ -132,7 +132,7 @@ absl::StatusOr<StepValue> CompleteRun(StepCall& call, v1::ApplyStepRequest& requ
   RETURN_IF_ERROR(call.Apply(request));
   RETURN_IF_ERROR(call.AwaitOutcome());
   // Only the holder of the lease can store the step, so the stored value is this one.
-  return TakeResult(call, *request.mutable_run());
+  return TakeResult(call, caller, *request.mutable_run());
 }
 
 void WarnIfInterrupted(StepCall& call) {
@@ -144,8 +144,8 @@ void WarnIfInterrupted(StepCall& call) {
 }
 
 // Runs the body until it succeeds or has no attempt left. `policy` may be null.
-absl::StatusOr<StepValue> ExecuteRun(StepCall& call, const BodyFunction& function, absl::Duration timeout,
-                                     const v1::RetryPolicy* policy) {
+absl::StatusOr<StepValue> ExecuteRun(StepCall& call, TaskContext& caller, const BodyFunction& function,
+                                     absl::Duration timeout, const v1::RetryPolicy* policy) {
   Connection& connection = call.journal().connection;
   while (true) {
     RETURN_IF_ERROR(call.AwaitBackoff());
@@ -165,7 +165,7 @@ absl::StatusOr<StepValue> ExecuteRun(StepCall& call, const BodyFunction& functio
       SetProto(ElapsedNow() - start, run->mutable_duration());
       // A body that a shutdown has asked to stop may have returned early.
       if (!failure && connection.context().cancel_reason() != CancelReason::kShutdown)
-        return CompleteRun(call, request);
+        return CompleteRun(call, caller, request);
     }
     RETURN_IF_ERROR(connection.halt_status());
     RETURN_IF_ERROR(connection.CheckCancelled());
@@ -194,11 +194,11 @@ absl::StatusOr<StepValue> TaskContext::RunStep(const std::string& name, const St
   ASSIGN_OR_RETURN(steps::Journal* const journal, OpenJournal());
   steps::StepCall call(*journal, name, v1::STEP_KIND_RUN, step_stop_);
   RETURN_IF_ERROR(call.Begin());
-  if (!steps::IsPending(call.step())) return steps::ReplayRun(call);
+  if (!steps::IsPending(call.step())) return steps::ReplayRun(call, *this);
   v1::RetryPolicy policy;
   RETURN_IF_ERROR(call.RejectIf(steps::FillStepPolicy(options, &policy)));
   const bool has_policy = policy.ByteSizeLong() > 0;
-  return steps::ExecuteRun(call, body, options.timeout, has_policy ? &policy : nullptr);
+  return steps::ExecuteRun(call, *this, body, options.timeout, has_policy ? &policy : nullptr);
 }
 
 }  // namespace penstock

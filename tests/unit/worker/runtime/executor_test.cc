@@ -202,7 +202,7 @@ TEST(ExecutorTest, CancelReachesTheRunThatItNames) {
 }
 
 // A handler that ends because it is told to must not use up its task's attempt, whatever it says.
-TEST(ExecutorTest, OfACancelledRunOnlyACompletionCounts) {
+TEST(ExecutorTest, OfACancelledRunOnlyACompletionCountsAndAtAShutdownNothing) {
   Fixture it(1, [](TaskContext& context, std::string_view payload) -> Outcome {
     while (!context.WaitForCancel(absl::Minutes(1))) {
     }
@@ -222,9 +222,9 @@ TEST(ExecutorTest, OfACancelledRunOnlyACompletionCounts) {
       it.recorder->WaitForStarts(n);
       it.executor.Cancel(Task(n), 100 + n, reason);
       const Outcome outcome = it.recorder->WaitForEnds(n).back().outcome;
-      const Outcome::Kind kind = how == std::string("done")          ? Outcome::Kind::kDone
-                                 : reason == CancelReason::kShutdown ? Outcome::Kind::kRelease
-                                                                     : Outcome::Kind::kCancelled;
+      const Outcome::Kind kind = reason == CancelReason::kShutdown ? Outcome::Kind::kRelease
+                                 : how == std::string("done")      ? Outcome::Kind::kDone
+                                                                   : Outcome::Kind::kCancelled;
       EXPECT_EQ(outcome.kind(), kind) << how << " reason " << static_cast<int>(reason);
       EXPECT_EQ(outcome.cool(), CoolScope::kTask) << how;
     }
