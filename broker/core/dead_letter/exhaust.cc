@@ -107,8 +107,7 @@ bool Lifecycle::DeadLetter(Lease* lease, const StoredTask& stored, QueueState* t
   RetireUniqueKeyOf(stored, record);
   Lane* held = lease->fifo && source->settings.dead_blocks_key ? context_.state.FindLane(lease->lane()) : nullptr;
   if (held != nullptr && held->FindHold(task) != nullptr) {
-    context_.state.PutHold(held, KeyHold{task});
-    record->add_blocked_queue_ids(source->id.value());
+    record->add_blocked_queue_ids(source->id.value());  // it keeps its hold
   } else {
     ReleaseKey(lease->lane(), task);
   }

@@ -45,6 +45,25 @@ TEST_F(BlockedKeyTest, RedrivenTaskRunsFirst) {
   EXPECT_EQ(Delivered(), Tasks{withdrawal_});
 }
 
+TEST_F(BlockedKeyTest, RedrivenTaskKeepsItsPlaceInABatch) {
+  QueueSettingsChange settings;
+  settings.dead_letter_queue = "failed";
+  settings.dead_blocks_key = true;
+  Do(QueueCommand{{}, QueueVerb::kCreate, "batch", settings});
+  const TaskId first = Enqueue("queue: 'batch' key: 'k' retry_policy { max_attempts: 1 }");
+  const TaskId second = Enqueue("queue: 'batch' key: 'k'");
+  pull::PollCommand poll;
+  poll.poller.queues = {"batch"};
+  poll.poller.sqs = true;
+  poll.max_tasks = 2;
+  poll.duration = kSecond;
+  ASSERT_EQ(std::get<pull::PollReply>(Do(poll).value).tasks.size(), 2u);
+  Advance(kSecond);
+  ASSERT_EQ(Get(first).queue, "failed");
+  Do(MoveTaskCommand{{}, first, "failed", ""});
+  EXPECT_NE(std::get<pull::PollReply>(Do(poll).value).tasks.at(0).delivery.task, second);
+}
+
 TEST_F(BlockedKeyTest, TaskThatAnUpdateReturnsRunsFirst) {
   const EnqueueCommand back = MakeEnqueue("key: 'account'");
   Do(UpdateTaskCommand{{}, deposit_, Get(deposit_).record.revision(), back.tasks.at(0), true, back.keepalive});

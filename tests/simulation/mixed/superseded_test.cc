@@ -162,5 +162,17 @@ TEST_F(SupersededTest, DeadLetterIsSuperseded) {
   EXPECT_EQ(Delivered(), Tasks{});
 }
 
+TEST_F(SupersededTest, DeadLetterThatAnUpdateReturnsHoldsItsKeyAgain) {
+  QueueSettingsChange route;
+  route.dead_letter_queue = "failed";
+  Do(QueueCommand{{}, QueueVerb::kCreate, "failed", {}});
+  Do(QueueCommand{{}, QueueVerb::kCreate, "q", route});
+  const TaskId letter = Start(std::string("retry_policy { max_attempts: 1 }") + kKeep);
+  Send(Outcome(letter, OutcomeKind::kFailed));
+  const EnqueueCommand back = MakeEnqueue(kKeep);
+  Do(UpdateTaskCommand{{}, letter, Get(letter).record.revision(), back.tasks.at(0), true, back.keepalive});
+  EXPECT_EQ(Enqueue(kKeep), letter);
+}
+
 }  // namespace
 }  // namespace penstock::broker::mixed
