@@ -9,6 +9,7 @@ import (
 // A batchCall brings the tasks of a batch through the middleware and to the handler. Each goes through the middleware on
 // a goroutine of its own, as if it were alone, and waits at the bottom until all have come there or ended before.
 type batchCall struct {
+	base    context.Context // of the worker
 	handler *handler
 	mu      sync.Mutex
 	coming  int           // that have neither come nor ended
@@ -25,8 +26,8 @@ type member struct {
 	err    error
 }
 
-func newBatchCall(handler *handler, tasks int) *batchCall {
-	return &batchCall{handler: handler, coming: tasks, members: make([]*member, tasks), done: make(chan struct{})}
+func newBatchCall(base context.Context, handler *handler, tasks int) *batchCall {
+	return &batchCall{base: base, handler: handler, coming: tasks, members: make([]*member, tasks), done: make(chan struct{})}
 }
 
 // bottom is what the middleware's `next` comes to, for one of the tasks.
@@ -45,7 +46,7 @@ func (b *batchCall) bottom(place int) (run Handler, ended func()) {
 			b.come(place, self)
 		})
 		if !joined { // a middleware that calls `next` once more runs its task alone
-			b.call(ctx, []*member{self})
+			b.call([]*member{self})
 			return self.result, self.err
 		}
 		<-b.done
@@ -71,25 +72,32 @@ func (b *batchCall) come(place int, one *member) {
 func (b *batchCall) run() {
 	defer close(b.done)
 	members := slices.DeleteFunc(b.members, func(one *member) bool { return one == nil })
-	if len(members) == 0 {
-		return
+	if len(members) > 0 {
+		b.call(members)
 	}
-	ctx, cancel := contextOfAll(members)
-	defer cancel()
-	b.call(context.WithValue(ctx, batchSizeKey{}, len(members)), members)
 }
 
-type batchSizeKey struct{}
+// A batchInfo describes the batch of a context, for logs.
+type batchInfo struct {
+	queue, taskType string
+	size            int
+}
 
-func (b *batchCall) call(ctx context.Context, members []*member) {
+type batchKey struct{}
+
+func (b *batchCall) call(members []*member) {
+	ctx, cancel := contextOfAll(b.base, members)
+	defer cancel()
+	ctx = context.WithValue(ctx, batchKey{}, batchInfo{members[0].task.Queue, members[0].task.Type, len(members)})
 	ctx, endSpan := traceBatch(ctx, members)
 	defer endSpan()
 	b.handler.batch(ctx, members)
 }
 
-// contextOfAll ends when those of all members have. It has the values of the first.
-func contextOfAll(members []*member) (context.Context, func()) {
-	ctx, cancel := context.WithCancelCause(context.WithoutCancel(members[0].ctx))
+// contextOfAll ends when those of all members have. It has only the values of base, because members may belong to
+// different tenants.
+func contextOfAll(base context.Context, members []*member) (context.Context, func()) {
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(base))
 	var mu sync.Mutex
 	left := len(members)
 	stops := make([]func() bool, len(members))

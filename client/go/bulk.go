@@ -1,6 +1,7 @@
 package penstock
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/shape"
@@ -33,6 +35,10 @@ type BulkSpec struct {
 	Limit  int     // done when so many have fitted; 0: all
 	Reason string  // kept with the tasks that it cancels
 	DryRun bool    // only count what fits
+
+	// All confirms that the job is meant for the whole queue. A job whose Filter has no other condition fails without
+	// it, unless it is a dry run.
+	All bool `api:"-"`
 
 	// TargetQueue is the target of a move. Default: the queue from which each task was dead-lettered.
 	TargetQueue string
@@ -91,7 +97,7 @@ func (b Bulk) Start(ctx context.Context, spec BulkSpec) (*BulkJob, error) {
 	if err := shape.Write(spec, request.Spec); err != nil {
 		return nil, invalid("spec", "%v", err)
 	}
-	if err := checkErasure(spec); err != nil {
+	if err := cmp.Or(checkSelection(spec, request.Spec.Filter), checkErasure(spec)); err != nil {
 		return nil, err
 	}
 	if spec.Filter.UniqueKey != "" {
@@ -101,6 +107,15 @@ func (b Bulk) Start(ctx context.Context, spec BulkSpec) (*BulkJob, error) {
 	}
 	response, err := ask[pb.StartBulkJobResponse](ctx, b.client, "BulkService/StartBulkJob", request)
 	return jobOf(response.GetJob(), err)
+}
+
+// checkSelection keeps an accidentally empty value, which looks like an omitted one, from selecting a whole queue.
+func checkSelection(spec BulkSpec, filter *pb.TaskFilter) error {
+	wholeQueue := &pb.TaskFilter{Queue: spec.Filter.Queue, SearchPayloads: spec.Filter.SearchPayloads}
+	if spec.All || spec.DryRun || !proto.Equal(filter, wholeQueue) {
+		return nil
+	}
+	return invalid("spec.filter", "has no condition besides the queue; add one, or set All: true to change all of the queue's tasks")
 }
 
 // Get shows how far a job is. ErrNotFound: there is none, or it ended long ago.

@@ -145,12 +145,13 @@ func (s stepScope) childSpec(ctx context.Context, step string, task NewTask) (*p
 			if err == nil {
 				err = checkIndirectSpec(spec)
 			}
+			if err == nil {
+				err = continueTrace(ctx, s.task, spec)
+			}
 			if err != nil {
 				return nil, s.journal.Reject(step, err.Error())
 			}
 			spec.Payload = slices.Clone(spec.Payload) // an iterator may reuse its buffer
-			continueTrace(ctx, s.task, spec)
-			s.task.checkInheritance(spec.Headers)
 			specs = append(specs, spec)
 		}
 		return make([]Enqueued, len(tasks)), nil

@@ -7,7 +7,6 @@ import (
 	"iter"
 	"log/slog"
 	"os"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -34,12 +33,14 @@ type ClientOptions struct {
 	// the leader. Default: what PENSTOCK_ENDPOINT says, else 127.0.0.1:7420.
 	Endpoint string
 	// TLS is how to talk TLS with the broker; LoadTLS makes it of PEM files. Default: the PENSTOCK_TLS variables, else
-	// plain text.
+	// plaintext, in which a token goes only to loopback addresses unless PENSTOCK_TLS is 0.
 	TLS *tls.Config
 	// Token is for a broker with an access file. Default: the file that PENSTOCK_TOKEN_FILE names, else PENSTOCK_TOKEN.
 	Token Token
 	// TokenFile holds the token, instead of Token. It may be replaced while the program runs.
 	TokenFile string
+	// TokenSource supplies tokens that expire, instead of Token and TokenFile. Set it to TokenFunc(yourFunction).
+	TokenSource TokenSource
 	// Timeout is how long a call may take whose context has no earlier deadline. Default: 30 s.
 	Timeout time.Duration
 	// FailFast fails calls at once with ErrUnavailable while there is no broker. Default: they wait for it.
@@ -195,9 +196,6 @@ func (c *Client) enqueueTasks(ctx context.Context, tasks []NewTask, send transpo
 			return nil, ofTask(err, i)
 		}
 		specs[i] = spec
-		if key := spec.Cache.GetKey(); key != "" && slices.ContainsFunc(task.Options, func(o TaskOption) bool { return o.fixedKey == key }) {
-			c.warnings.Raise(warning.FixedCacheKey, spec.Type, "the definition has a fixed cache key, so all inputs share one result; remove the key, or pass CacheKey with each call")
-		}
 	}
 	return c.enqueue(ctx, specs, send)
 }
@@ -205,7 +203,6 @@ func (c *Client) enqueueTasks(ctx context.Context, tasks []NewTask, send transpo
 func (c *Client) enqueue(ctx context.Context, specs []*pb.TaskSpec, send transport) (enqueued []Enqueued, err error) {
 	if hook.Enqueue != nil {
 		headers, end := hook.Enqueue(ctx, hook.Message{Queue: specs[0].Queue, Type: orDefault(specs[0].Type, specs[0].Workflow.GetName()), Count: len(specs)})
-		addHeaders(specs, headers, &c.warnings)
 		defer func() {
 			id := ""
 			if len(enqueued) == 1 {
@@ -213,17 +210,27 @@ func (c *Client) enqueue(ctx context.Context, specs []*pb.TaskSpec, send transpo
 			}
 			end(id, err)
 		}()
+		for i, spec := range specs {
+			if err := addHeaders(spec, headers); err != nil {
+				return nil, ofTask(err, i)
+			}
+		}
 	}
 	return send(c, ctx, specs)
 }
 
 func (c *Client) sendOnStream(ctx context.Context, specs []*pb.TaskSpec) ([]Enqueued, error) {
-	if c.spool != nil {
-		c.spool.CheckOrder(specs)
-	}
 	bytes, err := encodeTasks(specs)
 	if err != nil {
 		return nil, err
+	}
+	if c.spool != nil && c.spool.WouldOvertake(specs) {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, c.options.Timeout)
+		defer cancel()
+		if err := c.flushOwnFiles(ctx); err != nil {
+			return nil, err
+		}
 	}
 	var results []*pb.EnqueueResult
 	if c.backend != nil {
@@ -372,9 +379,6 @@ func (c *Client) ForceCancel(ctx context.Context, id, reason string) (bool, erro
 func (c *Client) cancel(ctx context.Context, request *pb.CancelTaskRequest) (bool, error) {
 	request.RequestId = rand.Text()
 	response, err := ask[pb.CancelTaskResponse](ctx, c, "TaskService/CancelTask", request)
-	if request.UniqueKey != "" && response.GetWarning() != "" {
-		c.warnings.Raise(warning.CancelSideEffect, response.TaskId, response.Warning)
-	}
 	return err == nil && response.State == pb.TaskState_TASK_STATE_CANCELLED, err
 }
 

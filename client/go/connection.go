@@ -16,6 +16,7 @@ import (
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/rpc"
 	"penstock.internal/penstock/internal/session"
+	"penstock.internal/penstock/internal/token"
 )
 
 // How long a worker waits for a welcome. A connection that lives says nothing of who is behind it.
@@ -38,11 +39,7 @@ func (w *Worker) keep(closing context.Context) {
 		}
 		w.mu.Lock()
 		now := w.now()
-		cancels := w.core.OnTime(now)
-		for _, one := range cancels {
-			w.options.Logger.Warn("penstock: an attempt timed out", "task", one.Run.Delivery.TaskId, "type", one.Run.Delivery.Spec.Type)
-		}
-		w.cancel(cancels)
+		w.cancel(w.core.OnTime(now))
 		w.checkStuck()
 		w.begin(now)
 		w.notify()
@@ -70,9 +67,6 @@ func (w *Worker) connect(closing context.Context) {
 		w.mu.Lock()
 		w.connected = false
 		w.core.OnDisconnected()
-		if welcomed {
-			w.core.OnMessageLimit(rpc.MessageLimit(err))
-		}
 		if status.Code(err) == codes.NotFound && sessionID != "" {
 			// The session has ended: what we hold was given to others. A new one begins with the next hello.
 			sessionID = ""
@@ -82,6 +76,9 @@ func (w *Worker) connect(closing context.Context) {
 		}
 		if rejected && !everWelcomed {
 			w.refused = fmt.Errorf("penstock: the broker at %s rejected this worker: %w", turn.Address, fromStatus(err))
+			if token.IsFailure(err) {
+				w.refused = fromStatus(err)
+			}
 			log.Error(w.refused.Error(), "broker", turn.Address) // nobody may be waiting for a worker in the background
 		}
 		w.notify()
@@ -101,7 +98,9 @@ func (w *Worker) connect(closing context.Context) {
 			clear(told)
 		}
 		level, message := slog.LevelWarn, "penstock: disconnected from the broker; reconnecting"
-		if rejected {
+		if token.IsFailure(err) {
+			level, message = slog.LevelError, "penstock: the worker has no token; retrying"
+		} else if rejected {
 			level, message = slog.LevelError, "penstock: the broker rejected this worker; retrying"
 		}
 		if why := w.connection.Cause(status.Convert(err).Message()); err != nil && message+why != told[turn.Address] && closing.Err() == nil {
@@ -144,7 +143,9 @@ func (w *Worker) session(closing context.Context, turn rpc.Turn, sessionID *stri
 		return false, status.Error(codes.Unavailable, err.Error())
 	}
 	defer func() { _ = conn.Close() }()
-	w.connection.Token.Fresh()
+	if _, err := w.connection.Token.Fresh(ctx); err != nil {
+		return false, err
+	}
 	stream, err := conn.NewStream(turn.StreamContext(ctx), &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, rpc.Method("WorkerService/Work"))
 	if err != nil {
 		return false, rpc.CallError(closing, err)
@@ -255,7 +256,7 @@ func (w *Worker) take(response *pb.WorkResponse) {
 		w.onDeadTask(dead)
 	}
 	for _, refusal := range response.Refusals {
-		if refusal.Reason == pb.Refusal_REASON_INVALID {
+		if refusal.Reason == pb.Refusal_REASON_INVALID && !w.core.RefusesCompletion(refusal) {
 			w.options.Logger.Error("penstock: the broker rejected a report", "task", refusal.TaskId, "problem", refusal.Message)
 		}
 		cancels = w.core.OnRefusal(refusal, cancels)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"penstock.internal/penstock/internal/durable"
+	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/session"
 )
 
@@ -17,11 +18,11 @@ type taskContext struct {
 	deadline  time.Time       // zero: none
 	task      *Task
 	start     durable.Start
-	failure   error                           // that the handler returned; guarded by the worker's lock
-	lastHook  chan struct{}                   // closed when it has returned; guarded likewise
-	journal   atomic.Pointer[durable.Journal] // nil until the first step
-	cleanedUp atomic.Bool                     // the handler did I/O after its suspension
-	overLimit bool                            // it started beyond the MaxConcurrency of its type
+	failure   error                                 // that the handler returned; guarded by the worker's lock
+	lastHook  chan struct{}                         // closed when it has returned; guarded likewise
+	journal   atomic.Pointer[durable.Journal]       // nil until the first step
+	cleanedUp atomic.Bool                           // the handler did I/O after its suspension
+	logged    atomic.Pointer[pb.TaskOutcome_Failed] // the failure that the handler's goroutine has logged
 	reports   runReports
 
 	mu     sync.Mutex

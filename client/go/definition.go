@@ -18,7 +18,7 @@ import (
 type Definition[In, Out any] struct{ task NewTask }
 
 // Define creates a Definition, usually in a package-level variable. Like regexp.MustCompile it panics on a programming
-// error: an invalid name or option, or a type that cannot be decoded.
+// error: an invalid name or option, a type that cannot be decoded, or a cache key although In holds data.
 func Define[In, Out any](queue, taskType string, options ...TaskOption) Definition[In, Out] {
 	task := NewTask{Queue: queue, Type: taskType, Options: slices.Clone(options)}
 	spec, err := task.spec()
@@ -33,10 +33,16 @@ func Define[In, Out any](queue, taskType string, options ...TaskOption) Definiti
 	if err != nil {
 		panic(fmt.Errorf("penstock.Define(%q, %q): %w", queue, taskType, err))
 	}
-	if in := reflect.TypeFor[In](); spec.Cache.GetKey() != "" && in.Size() > 0 {
-		task.Options = append(task.Options, TaskOption{field: "cache", set: func(*pb.TaskSpec) error { return nil }, fixedKey: spec.Cache.Key})
-	}
+	mustNotShareCacheKey[In](task.Queue, task.Type, spec)
 	return Definition[In, Out]{task}
+}
+
+// mustNotShareCacheKey panics if all inputs of a definition would share one cached result.
+func mustNotShareCacheKey[In any](queue, taskType string, spec *pb.TaskSpec) {
+	if spec.GetCache().GetKey() != "" && reflect.TypeFor[In]().Size() > 0 {
+		err := invalid("cache.key", "all inputs would share one result; remove the key from the definition, or pass penstock.CacheKey(key) with each call")
+		panic(fmt.Errorf("penstock: the definition of %q in queue %q: %w", taskType, queue, err))
+	}
 }
 
 // With returns a task for Client.EnqueueMany, Task.EnqueueTask or a schedule. Its options override the defaults.

@@ -63,17 +63,19 @@ func addTenant(next penstock.EnqueueFunc) penstock.EnqueueFunc {
 	}
 }
 
+func restoreTenant(next penstock.Handler) penstock.Handler {
+	return func(ctx context.Context, task *penstock.Task) (penstock.Payload, error) {
+		return next(context.WithValue(ctx, tenantKey{}, task.Group), task)
+	}
+}
+
 func TestDocsEnqueueMiddlewareAlsoWrapsFollowUpTasks(t *testing.T) {
 	broker, middleware := penstocktest.Start(t), []penstock.EnqueueMiddleware{addTenant}
 	client := must(penstock.NewClient(penstock.ClientOptions{Endpoint: broker.Endpoint}))(t)
 	client.Use(middleware...)
 	defer func() { must(0, client.Close())(t) }()
 	worker := penstock.NewWorker(penstock.WorkerOptions{EnqueueMiddleware: middleware})
-	worker.Use(func(next penstock.Handler) penstock.Handler {
-		return func(ctx context.Context, task *penstock.Task) (penstock.Payload, error) {
-			return next(context.WithValue(ctx, tenantKey{}, task.Group), task)
-		}
-	})
+	worker.Use(restoreTenant)
 	SendWelcome.Handle(worker, func(_ context.Context, task *penstock.Task, in Welcome) (string, error) {
 		return "", task.EnqueueTask(SendWelcome.OnQueue("next").With(in))
 	})

@@ -41,9 +41,6 @@ func (t *Task) Emit(ctx context.Context, value any) error {
 	if err := stream.AwaitRoom(ctx); err != nil {
 		return err
 	}
-	if t.run.Delivery.HasSteps { // identifying the goroutine is slow, and only a replay depends on the order
-		return stream.AppendOutsideSteps(string(json), 0)
-	}
 	return stream.Append(string(json), "", 0)
 }
 
@@ -90,8 +87,8 @@ func (t *Task) openOutput() (*runOutput, error) {
 	sender := w.outputSender(t.run.Delivery.Spec.Queue)
 	stream := &runOutput{sender.Open(t.run.Delivery, w.core.MessageLimit(), t.outputError), w.core.ResultLimit()}
 	// The first item may overtake the frame with this checkpoint, which the broker would then ignore.
-	if checkpoint := t.run.Checkpoint(); checkpoint != nil {
-		if err := stream.Checkpoint(checkpoint); err != nil {
+	if checkpoint, followUps := t.run.Checkpoint(); checkpoint != nil {
+		if err := stream.Checkpoint(checkpoint, followUps); err != nil {
 			return nil, err
 		}
 	}

@@ -36,9 +36,6 @@ func enqueueThrough(ctx context.Context, middleware []EnqueueMiddleware, tasks [
 		next = wrap(next)
 	}
 	results, err := next(ctx, copies)
-	if len(tasks) > 0 && len(copies[0].Options) > len(tasks[0].Options) {
-		noteAddedOptions(copies[0].Options[len(tasks[0].Options):])
-	}
 	if err == nil && len(results) != len(tasks) {
 		return nil, fmt.Errorf("penstock: enqueue middleware returned %d results for %d tasks; return one for each task", len(results), len(tasks))
 	}

@@ -10,7 +10,6 @@ import (
 	"penstock.internal/penstock/internal/hook"
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/session"
-	"penstock.internal/penstock/internal/warning"
 )
 
 func (w *Worker) now() time.Duration { return time.Since(w.start) }
@@ -116,7 +115,6 @@ func (w *Worker) next(now time.Duration) []*session.Run {
 	if len(starts) == 0 {
 		return nil
 	}
-	starts[0].Value.(*taskContext).overLimit = w.core.ExceedsLimit(starts[0].Delivery.Spec.Type)
 	w.begin(now)
 	return starts
 }
@@ -134,7 +132,7 @@ func (w *Worker) work(starts []*session.Run, self goroutines.ID) {
 			starts = w.finish(starts[0], outcome, err)
 			continue
 		}
-		call := newBatchCall(handler, len(starts))
+		call := newBatchCall(w.base, handler, len(starts))
 		for place := 1; place < len(starts); place++ {
 			go w.workInBatch(starts[place], call, place)
 		}
@@ -165,22 +163,12 @@ func (w *Worker) finish(run *session.Run, outcome *pb.TaskOutcome, err error) []
 	return next
 }
 
-// logFailure tells of an error or a panic of a handler, unless that is its decision.
-func (w *Worker) logFailure(ctx context.Context, task *Task, err error) {
-	if findError[*decision](err) == nil {
-		w.options.Logger.ErrorContext(ctx, "penstock: an attempt failed", errorFields(err, "task", task.ID, "type", task.Type, "attempt", task.Attempt, "queue", task.Queue)...)
-	}
-}
-
 // execute calls a handler with its middleware and tracing. leaveBatch is nil unless the task is part of a batch.
 func (w *Worker) execute(one *session.Run, run Handler, leaveBatch func()) (*pb.TaskOutcome, error) {
 	own := one.Value.(*taskContext)
 	defer own.release()
 	task := newTask(w, one)
 	own.task = task
-	if own.overLimit {
-		task.warn(warning.ExceededConcurrency, "more handlers of this type are running than its MaxConcurrency allows, because stuck ones no longer count; return when the context ends")
-	}
 	ctx := context.Context(own)
 	endSpan := func(*hook.Failure) {}
 	if hook.Run != nil {
@@ -198,7 +186,7 @@ func (w *Worker) execute(one *session.Run, run Handler, leaveBatch func()) (*pb.
 		err := task.flushReports(&panicError{errGoexit.message, string(debug.Stack())})
 		outcome := outcomeOf(Payload{}, err)
 		endSpan(spanFailure(outcome))
-		w.logFailure(ctx, task, err)
+		w.logHandlerFailure(ctx, one, outcome, err)
 		if leaveBatch != nil {
 			leaveBatch()
 		}
@@ -217,11 +205,12 @@ func (w *Worker) execute(one *session.Run, run Handler, leaveBatch func()) (*pb.
 	if journal := own.journal.Load(); journal != nil {
 		err = settleSteps(own, journal, err)
 	}
+	one.MarkReturned()
 	err = task.flushReports(err)
 	outcome = outcomeOf(result, err)
 	endSpan(spanFailure(outcome))
-	if outcome.GetFailed() != nil && own.Err() == nil {
-		w.logFailure(ctx, task, err)
+	if err != nil {
+		w.logHandlerFailure(ctx, one, outcome, err)
 	}
 	if completed := outcome.GetCompleted(); completed != nil {
 		task.mu.Lock()

@@ -110,7 +110,7 @@ func (w *Workflow) noteError(step string, err error) {
 }
 
 // DefineWorkflow turns the steps added so far into a Definition, which needs no handler. Like any other, it can be enqueued,
-// scheduled, called as a child or added to another graph.
+// scheduled, called as a child or added to another graph. It panics if the options have a cache key although In holds data.
 func DefineWorkflow[In, Out any](queue string, workflow *Workflow, options ...TaskOption) Definition[In, Out] {
 	graph := &pb.Workflow{Name: workflow.Name, Steps: slices.Clone(workflow.steps), Output: workflow.Output, FailFast: workflow.FailFast}
 	err := workflow.err
@@ -121,7 +121,11 @@ func DefineWorkflow[In, Out any](queue string, workflow *Workflow, options ...Ta
 		spec.Type, spec.Workflow = "", graph
 		return err
 	})
-	return Definition[In, Out]{NewTask{Queue: queue, Type: workflow.Name, Options: append([]TaskOption{setGraph}, options...)}}
+	task := NewTask{Queue: queue, Type: workflow.Name, Options: append([]TaskOption{setGraph}, options...)}
+	if spec, err := task.spec(); err == nil { // otherwise each enqueue returns the error
+		mustNotShareCacheKey[In](queue, workflow.Name, spec)
+	}
+	return Definition[In, Out]{task}
 }
 
 // A WorkflowSpec is a graph as it was submitted.

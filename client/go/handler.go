@@ -25,7 +25,7 @@ type HandlerOptions struct {
 	// handlers that surely end when their context does: none runs beside its task's next attempt then. Default: the
 	// attempt has failed at its timeout, whatever the handler still does.
 	EndGrace time.Duration
-	// UnknownFields applies to the fields of a JSON payload that the input type lacks. Default: WarnUnknownFields.
+	// UnknownFields applies to the fields and Protobuf enum names of a JSON payload that the input type lacks.
 	UnknownFields UnknownFields
 }
 
@@ -110,7 +110,8 @@ type BatchTask[In, Out any] struct {
 
 // HandleBatch runs several tasks of a type at once, for work that costs little more for many than for one, such as an
 // INSERT. Each task keeps its own context, outcome and attempts. An error of the function, or a panic, is that of all
-// tasks without an Err. Its context ends when those of all tasks have.
+// tasks without an Err. Its context ends when those of all tasks have, and has only the worker's values. The values
+// of a task, such as its tenant, are in BatchTask.Context.
 func HandleBatch[In, Out any](worker *Worker, taskType string, handle func(ctx context.Context, tasks []*BatchTask[In, Out]) error, options BatchOptions) {
 	worker.register(taskType, &handler{
 		options: session.TypeOptions{MaxConcurrency: options.MaxConcurrency, BatchSize: options.MaxSize, BatchWait: options.MaxWait},

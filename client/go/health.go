@@ -16,15 +16,17 @@ import (
 // NoStuck for WorkerOptions.MaxStuck stops the worker at the first stuck handler.
 const NoStuck = -1
 
-// ErrStuck ends a worker with more than WorkerOptions.MaxStuck stuck handlers. Go cannot stop a goroutine, so the program
-// should exit and be restarted.
+// ErrStuck ends a worker with more than WorkerOptions.MaxStuck stuck handlers, or in which all slots of a type with
+// MaxConcurrency are stuck. Go cannot stop a goroutine, so the program should exit and be restarted.
 var ErrStuck = errors.New("penstock: too many handlers are stuck")
 
-// checkStuck enforces MaxStuck. Under the lock.
+// checkStuck enforces MaxStuck and MaxConcurrency. Under the lock.
 func (w *Worker) checkStuck() {
 	stuck, limit := w.core.Stuck(), max(w.options.MaxStuck, 0)
 	if stuck > limit {
 		w.fail(fmt.Errorf("%w: %d still running after the run timeout, and MaxStuck is %d; make handlers return when their context ends, and restart the process", ErrStuck, stuck, limit))
+	} else if taskType := w.core.StuckType(); taskType != "" {
+		w.fail(fmt.Errorf("%w: all that the MaxConcurrency of type %s allows are still running after their timeout; make handlers return when their context ends, and restart the process", ErrStuck, taskType))
 	} else if stuck > w.stuck {
 		w.options.Logger.Warn("penstock: a handler is stuck after its run timeout; its slot was replaced", "stuck", stuck, "max_stuck", limit)
 	}
@@ -49,7 +51,7 @@ func (w *Worker) Health() Health {
 
 func (w *Worker) healthLocked() Health {
 	if w.core == nil {
-		return Health{Live: true}
+		return Health{Live: !w.stopAsked && w.failure == nil}
 	}
 	return Health{
 		Live: !w.over && w.failure == nil && w.refused == nil, Connected: w.connected, Draining: w.core.Draining(),

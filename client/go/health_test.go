@@ -6,10 +6,13 @@ import (
 	"log/slog"
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"penstock.internal/penstock"
 	"penstock.internal/penstock/internal/testport"
+	"penstock.internal/penstock/penstocktest"
 )
 
 func reserveAddress(t *testing.T) string {
@@ -44,4 +47,22 @@ func TestHealthAddressIsReleasedAfterAFailedStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	must(net.Listen("tcp", address))(t).Close()
+}
+
+func TestAStuckBodyKeepsItsSlotAndHoldsBackItsNextAttempt(t *testing.T) {
+	t.Parallel()
+	broker := penstocktest.Start(t)
+	worker := penstock.NewWorker(penstock.WorkerOptions{})
+	var starts atomic.Int32
+	durableTask.Handle(worker, func(ctx context.Context, _ *penstock.Task, _ none) (any, error) {
+		return penstock.Step(ctx, "a", func(context.Context) (none, error) {
+			starts.Add(1)
+			return <-t.Context().Done(), nil
+		}, penstock.RunOptions{Timeout: time.Millisecond, MaxAttempts: 2, Retry: quickRetries})
+	}, penstock.HandlerOptions{MaxConcurrency: 1})
+	broker.Work(worker)
+	must(durableTask.Enqueue(t.Context(), broker.Client(), none{}))(t)
+	if err := worker.Wait(); !errors.Is(err, penstock.ErrStuck) || starts.Load() != 1 {
+		t.Errorf("got %v after %d starts", err, starts.Load())
+	}
 }

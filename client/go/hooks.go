@@ -38,8 +38,9 @@ func (w *Worker) onStop(ctx context.Context) {
 	}
 }
 
-// onFailure starts the hook of a failed attempt. Under the lock.
+// onFailure logs a failed attempt and starts its hook. Under the lock.
 func (w *Worker) onFailure(run *session.Run, failure *pb.TaskOutcome_Failed) {
+	w.logOtherFailure(run, failure)
 	if hook := w.options.Hooks.OnFailed; hook != nil {
 		w.startHook("OnFailed", run, failure, hook)
 	}
@@ -47,15 +48,12 @@ func (w *Worker) onFailure(run *session.Run, failure *pb.TaskOutcome_Failed) {
 
 // onSettled starts the hook of a dead task. Under the lock.
 func (w *Worker) onSettled(run *session.Run, outcome *pb.TaskOutcome, verdict session.Verdict) {
+	w.logVerdict(run, outcome, verdict)
 	hook, failure := w.options.Hooks.OnDead, outcome.GetFailed()
 	if hook == nil || verdict == session.Discarded {
 		return
 	}
-	lastAttempt := run.IsLastAttempt()
-	if journal := run.Value.(*taskContext).journal.Load(); journal != nil && journal.Progressed() {
-		lastAttempt = run.Delivery.MaxAttempts == 1
-	}
-	fatal := failure != nil && (failure.Reject || lastAttempt)
+	fatal := failure != nil && isFatal(run, failure)
 	switch {
 	case fatal && verdict != session.Unknown:
 		w.startHook("OnDead", run, failure, hook)

@@ -7,22 +7,22 @@ import (
 
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"penstock.internal/penstock/internal/exactjson"
-	"penstock.internal/penstock/internal/warning"
 )
 
-// UnknownFields is what a handler does with JSON fields that its types lack, for example after a rename.
+// UnknownFields is what a handler does with JSON fields and Protobuf enum names that its types lack.
 type UnknownFields int
 
 // The values of UnknownFields.
 const (
-	WarnUnknownFields   UnknownFields = iota // drop them with a warning
-	IgnoreUnknownFields                      // drop them
-	RejectUnknownFields                      // make the task dead
+	DefaultUnknownFields UnknownFields = iota // drop fields, and fail the attempt for an enum name
+	IgnoreUnknownFields                       // drop both
+	RejectUnknownFields                       // make the task dead
 )
 
-// readInput decodes and checks a handler's input. Its error rejects the task.
+// readInput decodes and checks a handler's input.
 func readInput[T any](task *Task) (T, error) {
 	in, err := decodeInput[T](task.Payload)
 	if err != nil {
@@ -32,45 +32,47 @@ func readInput[T any](task *Task) (T, error) {
 	if task.run == nil || strings.HasPrefix(task.Type, "penstock.task.") {
 		return in, nil
 	}
-	found := inspect[T](task.Payload)
-	if len(found.TinyDurations) > 0 {
-		task.warn(warning.ImplausibleDuration, fmt.Sprintf("the time.Duration in %q is below 10 µs, because Go reads the number as nanoseconds; use an integer whose name has the unit, such as timeout_ms", found.TinyDurations))
-	}
-	return in, task.checkUnknown("the payload", found.Unknown)
+	return in, checkUnknown[T](task, "the payload", task.Payload)
 }
 
-// inspect requires that the payload has been decoded into a T.
-func inspect[T any](payload Payload) (found exactjson.Findings) {
-	if hasNoArguments(payload.Bytes) {
-		return found
+// checkUnknown applies the handler's option UnknownFields to a value that has been decoded into a T.
+func checkUnknown[T any](task *Task, value string, payload Payload) error {
+	rule := task.worker.handlers[task.run.Delivery.Spec.Type].unknown
+	if rule == IgnoreUnknownFields || hasNoArguments(payload.Bytes) {
+		return nil
 	}
 	switch any((*T)(nil)).(type) {
 	case *any, *string, *None, *[]byte, *Payload, proto.Message:
-		return found
-	}
-	if of := reflect.TypeFor[T](); of.Kind() != reflect.Pointer || !of.Implements(reflect.TypeFor[proto.Message]()) {
-		return exactjson.Inspect(payload.Bytes, of)
-	}
-	if isJSON(payload) { // binary fields have numbers, which survive a rename
-		value := any(*new(T)).(proto.Message)
-		if err := protojson.Unmarshal(payload.Bytes, value.ProtoReflect().Type().New().Interface()); err != nil {
-			_, name, _ := strings.Cut(err.Error(), "unknown field ")
-			found.Unknown = []string{orDefault(strings.Trim(name, `"`), "(an enum value)")}
-		}
-	}
-	return found
-}
-
-func (t *Task) checkUnknown(value string, fields []string) error {
-	if len(fields) == 0 {
 		return nil
 	}
-	switch t.worker.handlers[t.run.Delivery.Spec.Type].unknown {
-	case IgnoreUnknownFields:
-	case RejectUnknownFields:
-		return Reject(fmt.Errorf("%s has the unknown fields %.100q; add them to its type", value, fields))
-	default:
-		t.warn(warning.UnknownFields, fmt.Sprintf("%s has the unknown fields %.100q, which the handler drops; add them to its type, or set the handler's option UnknownFields", value, fields))
+	if of := reflect.TypeFor[T](); of.Kind() == reflect.Pointer && of.Implements(reflect.TypeFor[proto.Message]()) {
+		return checkMessage(any(*new(T)).(proto.Message).ProtoReflect().Type(), rule, value, payload)
+	}
+	if rule == RejectUnknownFields {
+		if fields := exactjson.UnknownFields(payload.Bytes, reflect.TypeFor[T]()); len(fields) > 0 {
+			return Reject(fmt.Errorf("%s has the unknown fields %.100q; add them to its type", value, fields))
+		}
+	}
+	return nil
+}
+
+func checkMessage(of protoreflect.MessageType, rule UnknownFields, value string, payload Payload) error {
+	if !isJSON(payload) { // binary fields and enum values have numbers, which a message retains
+		return nil
+	}
+	err := protojson.Unmarshal(payload.Bytes, of.New().Interface())
+	if err == nil {
+		return nil
+	}
+	field, name := findUnknownEnum(payload.Bytes, of.Descriptor())
+	if field != nil {
+		err = fmt.Errorf("the field %s has the unknown enum name %.100q", field.FullName(), name)
+	}
+	if rule == RejectUnknownFields {
+		return Reject(fmt.Errorf("%s does not fit %s: %w", value, of.Descriptor().FullName(), err))
+	}
+	if field != nil {
+		return fmt.Errorf("in %s, %w; upgrade this worker, or set the handler's option UnknownFields: penstock.IgnoreUnknownFields", value, err)
 	}
 	return nil
 }

@@ -20,14 +20,12 @@ func LogHandler(next slog.Handler) slog.Handler {
 type taskLogHandler struct{ slog.Handler }
 
 func (h taskLogHandler) Handle(ctx context.Context, record slog.Record) error {
-	if task := TaskFrom(ctx); task != nil {
+	if batch, ok := ctx.Value(batchKey{}).(batchInfo); ok {
 		record = record.Clone()
-		record.Add("task_queue", task.Queue, "task_type", task.Type)
-		if size, ok := ctx.Value(batchSizeKey{}).(int); ok {
-			record.Add("task_batch_size", size)
-		} else {
-			record.Add("task_id", task.ID, "task_attempt", task.Attempt)
-		}
+		record.Add("task_queue", batch.queue, "task_type", batch.taskType, "task_batch_size", batch.size)
+	} else if task := TaskFrom(ctx); task != nil {
+		record = record.Clone()
+		record.Add("task_queue", task.Queue, "task_type", task.Type, "task_id", task.ID, "task_attempt", task.Attempt)
 	}
 	return h.Handler.Handle(ctx, record)
 }

@@ -55,6 +55,13 @@ func (c *Client) waitOffline(ctx context.Context, request *pb.WaitTaskRequest) (
 	return taskInfo(response.Task), nil
 }
 
+// watchOffline ends as a wait does, because nothing changes a task meanwhile.
+func (c *Client) watchOffline(ctx context.Context, id string, yield func(*TaskInfo, error) bool) {
+	if task, err := c.Get(ctx, id); yield(task, err) && err == nil && !task.State.Finished() {
+		yield(c.Wait(ctx, id))
+	}
+}
+
 func (testSupport) NewRunner(ctx context.Context, worker *Worker, backend bridge.Backend) (bridge.Runner, error) {
 	options, err := worker.prepare()
 	if err != nil {

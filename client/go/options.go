@@ -20,7 +20,6 @@ type TaskOption struct {
 	set      func(*pb.TaskSpec) error
 	revision *uint32  // of IfRevision alone
 	resets   []string // paths that Client.Update resets instead of calling set
-	fixedKey string   // the cache key of a Definition that has an input
 }
 
 func option(field string, set func(*pb.TaskSpec)) TaskOption {
@@ -36,9 +35,13 @@ func Delay(delay time.Duration) TaskOption {
 	return option("delay", func(spec *pb.TaskSpec) { spec.Start = &pb.TaskSpec_Delay{Delay: durationpb.New(max(delay, 0))} })
 }
 
-// RunAt starts the task no sooner than at this time. A time that has passed means now.
+// RunAt starts the task no sooner than at this time. A time that has passed means now, and the zero time means "not set".
 func RunAt(start time.Time) TaskOption {
-	return option("run_time", func(spec *pb.TaskSpec) { spec.Start = &pb.TaskSpec_RunTime{RunTime: timestamppb.New(start)} })
+	return option("run_time", func(spec *pb.TaskSpec) {
+		if !start.IsZero() {
+			spec.Start = &pb.TaskSpec_RunTime{RunTime: timestamppb.New(start)}
+		}
+	})
 }
 
 // StartWithin gives the task up (it is dead) if it was not started this long after it was due.
@@ -46,9 +49,13 @@ func StartWithin(limit time.Duration) TaskOption {
 	return option("start_within", func(spec *pb.TaskSpec) { spec.StartWithin = durationpb.New(limit) })
 }
 
-// ExpireAt gives the task up (it is dead) if it was not started by then.
+// ExpireAt gives the task up (it is dead) if it was not started by then. The zero time means "not set".
 func ExpireAt(end time.Time) TaskOption {
-	return option("expire_time", func(spec *pb.TaskSpec) { spec.ExpireTime = timestamppb.New(end) })
+	return option("expire_time", func(spec *pb.TaskSpec) {
+		if !end.IsZero() {
+			spec.ExpireTime = timestamppb.New(end)
+		}
+	})
 }
 
 // RunTimeout is the longest run of one attempt.

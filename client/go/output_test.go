@@ -215,54 +215,6 @@ func TestOutputDuringAnOutageEndsWithItsContextAndRunTimeout(t *testing.T) {
 	broker.Restart()
 }
 
-func TestOutputOfConcurrentBranchesWarnsIfItsOrderCanChange(t *testing.T) {
-	for beforeStep, want := range map[bool]string{true: "unordered-output", false: ""} {
-		book, queue := &logBook{}, penstocktest.NewQueue(t, penstocktest.QueueOptions{Inline: true})
-		worker := penstock.NewWorker(penstock.WorkerOptions{Logger: book.logger()})
-		durableTask.Handle(worker, func(ctx context.Context, task *penstock.Task, _ penstock.None) (any, error) {
-			var started sync.WaitGroup
-			started.Add(2)
-			step := func(ctx context.Context, name string) error {
-				_, err := penstock.Step(ctx, name, func(ctx context.Context) (any, error) { return nil, task.Emit(ctx, name) })
-				return err
-			}
-			branch := func(name string) func(context.Context) error {
-				return func(ctx context.Context) (err error) {
-					if beforeStep {
-						err = task.Emit(ctx, name)
-					}
-					started.Done()
-					started.Wait()
-					return errors.Join(err, step(ctx, name), task.Emit(ctx, name))
-				}
-			}
-			return nil, errors.Join(task.Emit(ctx, 1), penstock.Parallel(ctx, branch("a"), branch("b")), task.Emit(ctx, 2), step(ctx, "c"))
-		})
-		queue.Work(worker)
-		id := must(durableTask.Enqueue(t.Context(), queue.Client(), penstock.None{}))(t)
-		must(collect(t.Context(), queue.Client(), id))(t)
-		book.expectWarnings(t, want)
-	}
-}
-
-func TestOutputOfGoroutinesBeforeTheFirstStepWarnsInTheReplay(t *testing.T) {
-	book, queue := &logBook{}, penstocktest.NewQueue(t, penstocktest.QueueOptions{Inline: true})
-	worker := penstock.NewWorker(penstock.WorkerOptions{Logger: book.logger()})
-	durableTask.Handle(worker, func(ctx context.Context, task *penstock.Task, _ penstock.None) (any, error) {
-		other := make(chan error)
-		go func() { other <- task.Emit(ctx, 1) }()
-		if err := errors.Join(task.Emit(ctx, 2), <-other); err != nil {
-			return nil, err
-		}
-		return penstock.WaitForSignal[any](ctx, "go")
-	})
-	queue.Work(worker)
-	id := must(durableTask.Enqueue(t.Context(), queue.Client(), penstock.None{}))(t)
-	book.expectWarnings(t, "") // so far it looked like a plain handler, whose goroutines are not identified
-	must(0, queue.Client().Signal(t.Context(), id, "go", 1))(t)
-	book.expectWarnings(t, "unordered-output")
-}
-
 func TestOutputRejectsStreams(t *testing.T) {
 	attempt := penstocktest.NewAttempt(t, Recite.With(""))
 	for _, value := range []any{strings.Lines("a"), make(chan string), strings.NewReader("a")} {

@@ -76,7 +76,8 @@ type EventSettings struct {
 	IncludeResult bool
 }
 
-// A QueuePart is the tasks of a queue that are of one type, group or FIFO key. The zero value is the whole queue.
+// A QueuePart is the tasks of a queue that are of one type, group or FIFO key. In a QueuePause, the zero value is the whole
+// queue.
 type QueuePart struct {
 	Type  string
 	Group string
@@ -239,11 +240,26 @@ func (q Queues) List(ctx context.Context) iter.Seq2[*Queue, error] {
 
 // Pause hands out nothing more of a queue until Resume. What runs goes on, and enqueues are accepted.
 func (q Queues) Pause(ctx context.Context, name string) error {
-	return q.PausePart(ctx, name, QueuePart{}, 0)
+	return q.pause(ctx, name, QueuePart{}, 0)
+}
+
+// PauseFor is Pause for a limited time.
+func (q Queues) PauseFor(ctx context.Context, name string, duration time.Duration) error {
+	if duration <= 0 {
+		return invalid("duration", "must be positive, got %v; call Pause to pause until Resume", duration)
+	}
+	return q.pause(ctx, name, QueuePart{}, duration)
 }
 
 // PausePart pauses a part of a queue; or, with a time other than 0, for so long.
 func (q Queues) PausePart(ctx context.Context, name string, part QueuePart, duration time.Duration) error {
+	if part == (QueuePart{}) {
+		return invalid("part", "is empty; set Type, Group or Key, or call Pause or PauseFor for the whole queue")
+	}
+	return q.pause(ctx, name, part, duration)
+}
+
+func (q Queues) pause(ctx context.Context, name string, part QueuePart, duration time.Duration) error {
 	request := &pb.PauseQueueRequest{Name: name}
 	switch {
 	case len(shape.Set(part)) > 1:
@@ -266,11 +282,18 @@ var errTwoParts = invalid("part", "set one of Type, Group and Key")
 
 // Resume ends a pause and a drain. It also ends, before its time, what a handler asked to leave alone.
 func (q Queues) Resume(ctx context.Context, name string) error {
-	return q.ResumePart(ctx, name, QueuePart{})
+	return q.resume(ctx, name, QueuePart{})
 }
 
 // ResumePart ends the pause of a part of a queue; other pauses stay.
 func (q Queues) ResumePart(ctx context.Context, name string, part QueuePart) error {
+	if part == (QueuePart{}) {
+		return invalid("part", "is empty; set Type, Group or Key, or call Resume for the whole queue")
+	}
+	return q.resume(ctx, name, part)
+}
+
+func (q Queues) resume(ctx context.Context, name string, part QueuePart) error {
 	request := &pb.ResumeQueueRequest{Name: name}
 	switch {
 	case len(shape.Set(part)) > 1:

@@ -30,8 +30,17 @@ func connectionOf(options ClientOptions, getenv environment) (rpc.Options, error
 			return rpc.Options{}, err
 		}
 	}
-	connection.Token, err = findToken(options.Token, options.TokenFile, getenv)
-	return connection, err
+	if connection.Token, err = findToken(options, getenv); err != nil {
+		return rpc.Options{}, err
+	}
+	mode := strings.ToLower(getenv("PENSTOCK_TLS"))
+	connection.AllowPlaintext = mode == "0" || mode == "false"
+	for _, address := range connection.Addresses {
+		if err := connection.CheckPlaintext(address); err != nil {
+			return rpc.Options{}, invalid(field, "%v", err)
+		}
+	}
+	return connection, nil
 }
 
 // tlsFromEnvironment returns nil for plain text.

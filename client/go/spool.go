@@ -102,6 +102,12 @@ func (c *Client) FlushSpool(ctx context.Context) (SpoolStatus, error) {
 	return c.SpoolStatus()
 }
 
+func (c *Client) flushOwnFiles(ctx context.Context) error {
+	ctx, cancel := c.scope(ctx)
+	defer cancel()
+	return c.errorOf(c.spool.FlushOwnFiles(ctx))
+}
+
 // SpoolStatus counts the files in SpoolDir without contacting the broker.
 func (c *Client) SpoolStatus() (SpoolStatus, error) {
 	if c.backend != nil {

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -113,16 +114,16 @@ func TestSpoolReportsAnEmptyFileAndStopsCountingIt(t *testing.T) {
 	eventually(func() bool { return book.has(name) })
 }
 
-func TestSpoolWarnsWhenItIsOvertakenOrLeftBehind(t *testing.T) {
+func TestSpoolIsNotOvertakenAndWarnsWhenItIsLeftBehind(t *testing.T) {
 	broker, book, dir := penstocktest.Start(t), &logBook{}, t.TempDir()
 	broker.Stop()
-	client := newSpoolClient(t, broker, penstock.ClientOptions{SpoolDir: dir, SpoolTimeout: time.Millisecond, FailFast: true, Logger: book.logger()})
+	client := newSpoolClient(t, broker, penstock.ClientOptions{SpoolDir: dir, SpoolTimeout: time.Millisecond, FailFast: true, Timeout: 100 * time.Millisecond, Logger: book.logger()})
 	must(SendWelcome.EnqueueOrSpool(t.Context(), client, Welcome{}))(t)
-	if _, err := SendWelcome.Enqueue(t.Context(), client, Welcome{}, penstock.Key("k")); err == nil {
-		t.Error("enqueued without a broker")
+	if _, err := SendWelcome.Enqueue(t.Context(), client, Welcome{}, penstock.Key("k")); !strings.Contains(fmt.Sprint(err), "earlier tasks remain in the spool") {
+		t.Errorf("got %v", err)
 	}
 	must(0, client.Close())(t)
-	book.expectWarnings(t, "overtaken-spool unflushed-spool")
+	book.expectWarnings(t, "unflushed-spool")
 	broker.Restart()
 	must(0, newSpoolClient(t, broker, penstock.ClientOptions{SpoolDir: dir, SpoolTimeout: time.Minute}).Close())(t)
 	if files := must(filepath.Glob(filepath.Join(dir, "*.task")))(t); len(files) > 0 {

@@ -43,7 +43,7 @@ type stepFailure struct {
 	err      error
 	thrown   any // the value of a panic
 	inexact  string
-	released <-chan struct{} // after a timeout, closed when the next attempt may start
+	returned <-chan struct{} // after a timeout, closed when the body has returned
 }
 
 // cause is the error that the body returned or panicked with.

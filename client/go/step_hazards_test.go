@@ -170,27 +170,6 @@ func TestWarningsOfSteps(t *testing.T) {
 			defer func() { must(Refund.Enqueue(ctx, s.backend.Client(), "r", penstock.Delay(time.Hour)))(t) }()
 			return nap(ctx)
 		}},
-		{"a compensation", "ignored-suspension", func(ctx context.Context, s *script) error {
-			if nap(ctx) != nil {
-				return errDeclined
-			}
-			return nil
-		}},
-		{"the error of a goroutine", "ignored-suspension", func(ctx context.Context, s *script) error {
-			return joinGoroutines(ctx, nap, func(context.Context) error { return errDeclined })
-		}},
-		{"a body that ignores its timeout", "stuck-step", func(ctx context.Context, s *script) error {
-			_, err := penstock.Step(ctx, "a", func(context.Context) (any, error) { return <-t.Context().Done(), nil }, penstock.RunOptions{Timeout: time.Millisecond, MaxAttempts: 2})
-			return err
-		}},
-		{"a renamed field of a result", "unknown-fields", func(ctx context.Context, s *script) error {
-			if s.run == 1 {
-				_, err := penstock.Step(ctx, "a", returning(Report{3}))
-				return errors.Join(err, errReplay)
-			}
-			_, err := penstock.Step(ctx, "a", returning(Welcome{}))
-			return err
-		}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()

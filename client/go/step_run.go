@@ -27,7 +27,8 @@ type RunOptions struct {
 	MaxAttempts int
 	// Retry sets the backoff. One of more than a second suspends the task.
 	Retry RetryPolicy
-	// Timeout limits each attempt. Step does not wait for a body that ignores the end of its context. Default: none.
+	// Timeout limits each attempt. A body that ignores the end of its context counts as a stuck handler, and delays the
+	// next attempt until it returns. Default: none.
 	Timeout time.Duration
 }
 
@@ -57,8 +58,7 @@ func Step[T any](ctx context.Context, name string, body func(ctx context.Context
 	}
 	result, err := decodeStepValue[T](name, value)
 	if task := TaskFrom(ctx); err == nil && task.run.Delivery.HasSteps {
-		unknown := inspect[T](Payload{value.GetData(), value.GetContentType()}).Unknown
-		err = task.checkUnknown("the stored result of step "+name, unknown)
+		err = checkUnknown[T](task, "the stored result of step "+name, Payload{value.GetData(), value.GetContentType()})
 	}
 	return result, err
 }
@@ -116,6 +116,8 @@ func (s stepScope) runAttempts(ctx context.Context, body stepBody, options RunOp
 		value, followUps, failure := s.runBody(ctx, body, options.Timeout)
 		run := &pb.ApplyStepRequest_Run{Duration: durationpb.New(time.Since(start)), FollowUps: followUps}
 		switch {
+		case failure == nil && context.Cause(s.task.context()) == ErrWorkerStops: // its work may be partial
+			return nil, ErrWorkerStops
 		case failure == nil:
 			var result Payload
 			result, err = encodeResult(value)
@@ -139,8 +141,10 @@ func (s stepScope) runAttempts(ctx context.Context, body stepBody, options RunOp
 		if step.State != pb.StepState_STEP_STATE_PENDING {
 			return failure, s.addFollowUps(followUps)
 		}
-		if failure != nil && failure.released != nil {
-			<-failure.released
+		if failure != nil && failure.returned != nil {
+			if err := s.awaitBody(failure.returned); err != nil {
+				return nil, err
+			}
 		}
 	}
 }
@@ -198,7 +202,7 @@ func (s stepScope) runBody(ctx context.Context, body stepBody, timeout time.Dura
 	case <-running.Done:
 	case <-expired:
 		<-ctx.Done()
-		return nil, nil, &stepFailure{err: ErrStepTimeout, released: s.watchBody(running)}
+		return nil, nil, &stepFailure{err: ErrStepTimeout, returned: running.Done}
 	}
 	switch {
 	case failure.err == nil:
@@ -211,18 +215,22 @@ func (s stepScope) runBody(ctx context.Context, body stepBody, timeout time.Dura
 	return nil, nil, failure
 }
 
-// watchBody returns a channel that is closed when a timed-out body has returned, or has been reported as stuck.
-func (s stepScope) watchBody(body *durable.Body) <-chan struct{} {
-	released := make(chan struct{})
-	go func() {
-		defer close(released)
-		select {
-		case <-body.Done:
-		case <-time.After(durable.Grace):
-			s.task.warn(warning.StuckStep, fmt.Sprintf("step %q: its body is still running after its timeout, so it overlaps retries and later steps; return when its context ends", s.Name))
-		}
-	}()
-	return released
+// awaitBody keeps an attempt from starting beside a body that has timed out. If the body is stuck, the run ends, and the
+// broker holds the task back until the body has returned.
+func (s stepScope) awaitBody(returned <-chan struct{}) error {
+	var stuck <-chan time.Time
+	if s.task.worker.backend == nil { // a test queue holds no task back
+		stuck = time.After(durable.Grace)
+	}
+	select {
+	case <-returned:
+		return nil
+	case <-s.task.context().Done():
+		return context.Cause(s.task.context())
+	case <-stuck:
+		s.journal.FailAttempt(&decision{err: ErrSuspended, kind: snooze})
+		return s.journal.Err()
+	}
 }
 
 func (s stepScope) addFollowUps(specs []*pb.TaskSpec) error {

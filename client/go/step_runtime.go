@@ -15,6 +15,7 @@ import (
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/rpc"
 	"penstock.internal/penstock/internal/session"
+	"penstock.internal/penstock/internal/token"
 	"penstock.internal/penstock/internal/warning"
 )
 
@@ -42,7 +43,7 @@ func (t *Task) journal() *durable.Journal {
 
 func taskForSteps(ctx context.Context) (*Task, error) {
 	task := TaskFrom(ctx)
-	if task == nil || ctx.Value(batchSizeKey{}) != nil {
+	if task == nil || ctx.Value(batchKey{}) != nil {
 		return nil, Reject(invalid("ctx", "a step needs the context of a handler; in a batch handler, pass BatchTask.Context"))
 	}
 	return task, nil
@@ -129,25 +130,38 @@ func settleSteps(run *taskContext, journal *durable.Journal, returned error) err
 	decided := findError[*decision](returned)
 	final := returned == nil || decided != nil && decided.kind == reject
 	ending := journal.Close(final, func(ofStep error) bool { return includesError(returned, ofStep) })
-	for _, body := range journal.RunningBodies() {
-		run.task.worker.tell(func(core *session.Core) { core.AddStrayBodies(run.task.ID, 1) })
-		go func() {
-			<-body.Done
-			run.task.worker.tell(func(core *session.Core) { core.AddStrayBodies(run.task.ID, -1) })
-		}()
-	}
+	run.task.countStrayBodies(journal.RunningBodies())
 	switch {
 	case journal.Err() != nil:
 		return journal.Err()
 	case ending.Rerun:
 		return Snooze(0)
 	case ending.Awaited != nil:
-		run.checkSuspension(returned, ending.Handled)
+		run.checkSuspension()
 		return &decision{kind: suspend, steps: ending.Awaited}
 	case ending.Failure != nil && run.Err() == nil:
 		return explainFailure(returned, ending.Failure)
 	}
 	return returned
+}
+
+// countStrayBodies treats the bodies that outlast the handler like a handler that has timed out.
+func (t *Task) countStrayBodies(bodies []*durable.Body) {
+	w := t.worker
+	if len(bodies) == 0 || w.backend != nil { // a test queue has no slots
+		return
+	}
+	var stray *session.Run
+	w.tell(func(core *session.Core) { stray = core.OnStrayBodies(t.run, w.now()) })
+	go func() {
+		for _, body := range bodies {
+			<-body.Done
+		}
+		w.tell(func(core *session.Core) {
+			core.OnFinish(stray, nil, w.now())
+			w.begin(w.now())
+		})
+	}()
 }
 
 // A stepHost makes the step calls of one run. They use the run's context, so that a context derived by the handler cannot
@@ -180,7 +194,8 @@ func (h stepHost) Call(method string, request, response proto.Message) error {
 	return h.task.worker.call(h.run, method, request, response)
 }
 
-// call retries an idempotent RPC through outages and overload, until the context ends or the worker has stopped.
+// call retries an idempotent RPC through outages, overload and failures of the token function, until the context ends or
+// the worker has stopped.
 func (w *Worker) call(ctx context.Context, method string, request, response proto.Message) error {
 	if w.backend != nil {
 		return w.backend.Call(method, request, response)
@@ -192,7 +207,11 @@ func (w *Worker) call(ctx context.Context, method string, request, response prot
 	for failures := 1; ; failures++ {
 		err := caller.Call(ctx, method, request, response, false)
 		delay, busy := rpc.RetryAfter(err)
-		if ctx.Err() != nil || !busy && status.Code(err) != codes.DeadlineExceeded {
+		if token.IsFailure(err) && ctx.Err() == nil {
+			if failures == 1 {
+				w.options.Logger.Error("penstock: a call has no token; retrying", "reason", status.Convert(err).Message())
+			}
+		} else if ctx.Err() != nil || !busy && status.Code(err) != codes.DeadlineExceeded {
 			return err
 		}
 		pause(ctx, delay+caller.Pause(failures))

@@ -1,13 +1,11 @@
 package penstock
 
 import (
-	"context"
 	"reflect"
 	"runtime"
 	"slices"
 	"strings"
 
-	"penstock.internal/penstock/internal/errstate"
 	"penstock.internal/penstock/internal/warning"
 )
 
@@ -52,27 +50,9 @@ func (t *Task) handlerReturned() {
 	}
 }
 
-// checkSuspension warns if the handler has treated its suspension as something else. It may return a handled failure, as
-// a saga does while its compensation waits, because the next run gets that again.
-func (c *taskContext) checkSuspension(returned error, handled []error) {
+// checkSuspension warns if the handler has cleaned up after its suspension.
+func (c *taskContext) checkSuspension() {
 	if c.cleanedUp.Load() {
 		c.task.warn(warning.CleanupAtSuspension, "the handler did I/O after a step returned ErrSuspended, so a deferred call or an error branch may undo work that the workflow still needs; return ErrSuspended first, and clean up with penstock.Defer")
 	}
-	if !wrapsEndlessly(returned, 0) && !isOnlySuspension(returned, handled) {
-		c.task.warn(warning.IgnoredSuspension, "the task is suspended, so the result or other error that its handler returned is discarded; return ErrSuspended before handling other errors, and use Parallel for branches that can fail")
-	}
-}
-
-func isOnlySuspension(err error, handled []error) bool {
-	if err == nil {
-		return false
-	}
-	if slices.ContainsFunc(handled, func(ofStep error) bool { return includesError(ofStep, err) }) {
-		return true
-	}
-	if inner := errstate.Unwrap(err); len(inner) == 1 && inner[0] != nil || errstate.TypeOf(err) == "*errors.joinError" {
-		return !slices.ContainsFunc(inner, func(one error) bool { return !isOnlySuspension(one, handled) })
-	}
-	text, _ := errorText(err)
-	return err == context.Canceled || includesError(err, ErrSuspended) || strings.Contains(text, ErrSuspended.Error())
 }

@@ -100,15 +100,10 @@ func (c *Client) readOutput(ctx context.Context, request *pb.StreamOutputRequest
 		}
 		return err
 	}
-	connection, err := c.waits.take()
-	if err != nil {
-		return c.errorOf(err)
-	}
-	defer c.waits.give(connection)
 	ctx, cancel := c.scope(ctx)
 	defer cancel()
 	for rejections := 1; ; rejections++ {
-		for response, err := range repeatOn[pb.StreamOutputResponse](ctx, c, connection.channel, method, request) {
+		for response, err := range repeat[pb.StreamOutputResponse](ctx, c, method, request) {
 			if busy := findError[*Error](err); busy != nil && busy.RetryAfter > 0 && !c.options.FailFast {
 				pause(ctx, busy.RetryAfter+c.options.Pause(rejections))
 			} else if err != nil || !receive(response.message) {

@@ -19,8 +19,8 @@ import (
 	"penstock.internal/penstock/internal/session"
 )
 
-// Why a handler's context is cancelled, as context.Cause tells. What the handler then returns counts only if it is no
-// error; a task that is done is done.
+// Why a handler's context is cancelled, as context.Cause tells. After ErrTaskCancelled, a handler that returns no error
+// still completes its task.
 var (
 	// ErrTaskCancelled: somebody cancelled the task.
 	ErrTaskCancelled = errors.New("penstock: the task was cancelled")
@@ -28,7 +28,8 @@ var (
 	ErrRunTimeout = errors.New("penstock: the task's run timeout has passed")
 	// ErrLeaseLost: the task was given to others. Whatever this handler still does, it does beside another.
 	ErrLeaseLost = errors.New("penstock: the task was given to another worker")
-	// ErrWorkerStops: the worker stops, and its drain grace is over. The task goes to another worker.
+	// ErrWorkerStops: the worker stops, and its drain grace is over. The task goes to another worker, whatever the
+	// handler returns.
 	ErrWorkerStops = errors.New("penstock: the worker is shutting down")
 )
 
@@ -65,18 +66,23 @@ type Task struct {
 	ctx    context.Context // of the handler, for follow-up tasks
 	next   []*pb.TaskSpec  // enqueued with the completion
 	bytes  int             // of those
+	stored int             // how many of those a checkpoint has stored
 	ended  bool            // the attempt is over
 }
 
 func newTask(worker *Worker, run *session.Run) *Task {
 	delivery, spec := run.Delivery, run.Delivery.Spec
-	return &Task{
+	task := &Task{
 		ID: delivery.TaskId, Queue: spec.Queue, Type: spec.Type,
 		Attempt: int(delivery.Attempt), MaxAttempts: int(delivery.MaxAttempts), FencingToken: delivery.FencingToken,
 		CreateTime: delivery.CreateTime.AsTime(), Headers: spec.Headers, Tags: spec.Tags, Key: spec.Key, Group: spec.Group,
 		Payload: Payload{spec.Payload, spec.ContentType}, Checkpoint: delivery.Checkpoint, Parent: parentOf(spec),
-		worker: worker, run: run,
+		worker: worker, run: run, next: slices.Clip(delivery.FollowUps), stored: len(delivery.FollowUps),
 	}
+	for _, followUp := range delivery.FollowUps {
+		task.bytes += proto.Size(followUp)
+	}
+	return task
 }
 
 // Progress tells operators and watching callers how far the task is, from 0 to 100. Only the newest counts.
@@ -124,26 +130,49 @@ func (w logWriter) Write(line []byte) (int, error) {
 // SaveCheckpoint keeps how far the task is for its next attempt, should there be one, whatever ends this one. It replaces
 // what was saved before. A []byte is kept as it is, and all else as a payload would be. The items emitted so far stay
 // valid in the attempt that resumes from it.
+//
+// The follow-up tasks so far, at most 1 MiB, are stored with the checkpoint, and the next attempt starts with them. After
+// a durable step, the call fails if there are new follow-up tasks. A failed call keeps the previous checkpoint.
 func (t *Task) SaveCheckpoint(value any) error {
 	saved, err := encode(value)
 	if err != nil {
 		return invalid("checkpoint", "%v", err)
 	}
+	followUps, err := t.followUpsToStore()
+	if err != nil {
+		return err
+	}
 	var stream *runOutput
 	t.worker.tell(func(core *session.Core) {
 		if stream = t.context().reports.output.Load(); stream != nil {
-			err = core.CheckCheckpoint(saved.Bytes)
+			err = core.CheckCheckpoint(saved.Bytes, followUps)
 		} else {
-			err = core.OnCheckpoint(t.run, saved.Bytes)
+			err = core.OnCheckpoint(t.run, saved.Bytes, followUps)
 		}
 	})
 	if err != nil {
 		return invalid("checkpoint", "%v", err)
 	}
 	if stream != nil {
-		return stream.Checkpoint(saved.Bytes)
+		if err := stream.Checkpoint(saved.Bytes, followUps.Tasks); err != nil {
+			return err
+		}
 	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.stored = len(followUps.Tasks)
 	return nil
+}
+
+// followUpsToStore returns the follow-up tasks of a checkpoint that is saved now.
+func (t *Task) followUpsToStore() (session.FollowUps, error) {
+	t.mu.Lock()
+	followUps, unstored := session.FollowUps{Tasks: slices.Clip(t.next), Bytes: t.bytes}, len(t.next) > t.stored
+	t.mu.Unlock()
+	if journal := t.context().journal.Load(); journal != nil && (unstored && journal.HasCalledStep() || journal.HasBodyWithFollowUps()) {
+		return followUps, invalid("checkpoint", "cannot store follow-up tasks after a durable step, because a replay would add them again; enqueue them after the last checkpoint, or use steps instead of checkpoints")
+	}
+	return followUps, nil
 }
 
 // LoadCheckpoint reads what an attempt before this one saved into a variable of the same type. False: there is nothing.
@@ -164,7 +193,8 @@ const (
 )
 
 // Enqueue enqueues a task together with the completion of this one: both happen, or neither. It counts only if the handler
-// returns no error. Inside the body of a Step, the task is stored with the step, and dropped if the body fails.
+// returns no error. A later checkpoint keeps it for the next attempt. Inside the body of a Step, the task is stored with
+// the step, and dropped if the body fails.
 // Returning the error about too many or too large follow-up tasks rejects this task.
 func (t *Task) Enqueue(queue, taskType string, payload any, options ...TaskOption) error {
 	return t.EnqueueTask(NewTask{queue, taskType, payload, options})
@@ -208,8 +238,9 @@ func (t *Task) addFollowUp(ctx context.Context, task NewTask) error {
 	}
 	// The task is sent later, and the handler may reuse its buffers meanwhile.
 	spec.Payload, spec.Tags = slices.Clone(spec.Payload), slices.Clone(spec.Tags)
-	continueTrace(ctx, t, spec)
-	t.checkInheritance(spec.Headers)
+	if err := continueTrace(ctx, t, spec); err != nil {
+		return err
+	}
 	if t.run != nil && t.context().journal.Load() != nil {
 		if captured, err := t.journal().CaptureFollowUp(spec); err == durable.ErrTooManyFollowUps {
 			return invalidBecause("task", Reject(err))

@@ -1,6 +1,7 @@
 package penstock
 
 import (
+	"context"
 	"fmt"
 	"io"
 
@@ -18,8 +19,27 @@ func (Token) Format(state fmt.State, _ rune) { _, _ = io.WriteString(state, hidd
 // MarshalText hides the token from encoding/json and log/slog.
 func (Token) MarshalText() ([]byte, error) { return []byte(hidden), nil }
 
+// A TokenSource supplies tokens that expire. A client or worker reuses a token for up to a second, and has one call of
+// Token in flight, whose context ends after 30 s. An error fails the waiting calls with ErrUnauthenticated.
+type TokenSource interface {
+	Token(ctx context.Context) (string, error)
+}
+
+// TokenFunc adapts a function to TokenSource.
+type TokenFunc func(ctx context.Context) (string, error)
+
+// Token calls the function.
+func (f TokenFunc) Token(ctx context.Context) (string, error) { return f(ctx) }
+
 // findToken takes what the options say, or else the environment. Nil: there is no token.
-func findToken(text Token, file string, getenv environment) (*token.Source, error) {
+func findToken(options ClientOptions, getenv environment) (*token.Source, error) {
+	text, file := options.Token, options.TokenFile
+	if options.TokenSource != nil {
+		if text != "" || file != "" {
+			return nil, invalid("TokenSource", "set only one of Token, TokenFile and TokenSource")
+		}
+		return token.OfFunction(options.TokenSource.Token), nil
+	}
 	textField, fileField := "Token", "TokenFile"
 	if text != "" && file != "" {
 		return nil, invalid(textField, "set Token or TokenFile, not both")

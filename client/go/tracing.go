@@ -10,44 +10,41 @@ import (
 	"penstock.internal/penstock/internal/hook"
 	"penstock.internal/penstock/internal/pb"
 	"penstock.internal/penstock/internal/session"
-	"penstock.internal/penstock/internal/warning"
 )
 
 // The broker's limit for the names and values of a task's headers.
 const headerBytesMax = 8 << 10
 
-// addHeaders adds trace headers to tasks. The caller's headers take precedence, and a trace header that does not fit is
-// dropped, because tracing must not fail an enqueue.
-func addHeaders(specs []*pb.TaskSpec, headers map[string]string, warnings *warning.Log) {
+// addHeaders adds trace headers to a task, whose own headers take precedence. It drops those that do not fit, but fails
+// for baggage, on which handlers and cache keys depend.
+func addHeaders(spec *pb.TaskSpec, headers map[string]string) error {
 	if len(headers) == 0 {
-		return
+		return nil
 	}
-	names := slices.SortedFunc(maps.Keys(headers), func(a, b string) int { return cmp.Compare(headerRank[a], headerRank[b]) })
-	for _, spec := range specs {
-		if spec.Headers == nil {
-			spec.Headers = make(map[string]string, len(headers))
-		}
-		room := headerBytesMax
-		for name, value := range spec.Headers {
+	if spec.Headers == nil {
+		spec.Headers = make(map[string]string, len(headers))
+	}
+	room := headerBytesMax
+	for name, value := range spec.Headers {
+		room -= len(name) + len(value)
+	}
+	for _, name := range slices.SortedFunc(maps.Keys(headers), func(a, b string) int { return cmp.Compare(headerRank[a], headerRank[b]) }) {
+		value := headers[name]
+		if _, set := spec.Headers[name]; !set && len(name)+len(value) <= room && utf8.ValidString(value) {
+			spec.Headers[name] = value
 			room -= len(name) + len(value)
-		}
-		for _, name := range names {
-			value := headers[name]
-			if _, set := spec.Headers[name]; !set && len(name)+len(value) <= room && utf8.ValidString(value) {
-				spec.Headers[name] = value
-				room -= len(name) + len(value)
-			} else if !set && warnings != nil {
-				warnings.Raise(warning.DroppedTraceHeader, spec.Type, "the task has no "+name+", because its headers would exceed 8 KiB; shorten the baggage or the other headers")
-			}
+		} else if !set && name == "baggage" {
+			return invalid("headers", "the baggage must be UTF-8 and fit into 8 KiB with the other headers; shorten the baggage or the headers")
 		}
 	}
+	return nil
 }
 
 // The W3C headers by importance. Those of other propagators have rank 0.
-var headerRank = map[string]int{"traceparent": -1, "tracestate": 1, "baggage": 2}
+var headerRank = map[string]int{"baggage": -2, "traceparent": -1, "tracestate": 1}
 
 // continueTrace puts a follow-up task into the trace of its parent, even in a worker that does not trace.
-func continueTrace(ctx context.Context, parent *Task, spec *pb.TaskSpec) {
+func continueTrace(ctx context.Context, parent *Task, spec *pb.TaskSpec) error {
 	headers := map[string]string{}
 	for name := range headerRank {
 		if value, ok := parent.Headers[name]; ok {
@@ -57,11 +54,7 @@ func continueTrace(ctx context.Context, parent *Task, spec *pb.TaskSpec) {
 	if hook.Inject != nil {
 		maps.Copy(headers, hook.Inject(ctx))
 	}
-	var warnings *warning.Log
-	if parent.worker != nil {
-		warnings = parent.worker.warnings
-	}
-	addHeaders([]*pb.TaskSpec{spec}, headers, warnings)
+	return addHeaders(spec, headers)
 }
 
 // spanFailure is nil unless the attempt failed. A snooze is not a failure.

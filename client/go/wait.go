@@ -30,7 +30,7 @@ const (
 	waitsPerConnection = 500
 )
 
-// waits spreads waiting calls over connections.
+// waits spreads long calls over connections: waits, watches, subscriptions and output streams.
 type waits struct {
 	options     rpc.Options
 	mu          sync.Mutex
@@ -199,6 +199,10 @@ func ResultOf[T any](task *TaskInfo) (T, error) {
 //	for task, err := range client.Watch(ctx, id) {
 func (c *Client) Watch(ctx context.Context, id string) iter.Seq2[*TaskInfo, error] {
 	return func(yield func(*TaskInfo, error) bool) {
+		if c.backend != nil {
+			c.watchOffline(ctx, id, yield)
+			return
+		}
 		for response, err := range repeat[pb.WatchTaskResponse](ctx, c, "TaskService/WatchTask", &pb.WatchTaskRequest{TaskId: id}) {
 			if err != nil {
 				yield(nil, err)
@@ -258,15 +262,14 @@ func repeat[Response any, P interface {
 	if c.backend != nil {
 		return func(yield func(told[P], error) bool) { yield(told[P]{}, fromStatus(bridge.Unsupported(method))) }
 	}
-	return repeatOn[Response, P](ctx, c, c.caller.Channel, method, request)
-}
-
-// repeatOn is repeat on a given channel.
-func repeatOn[Response any, P interface {
-	*Response
-	proto.Message
-}](ctx context.Context, c *Client, channel *rpc.Channel, method string, request proto.Message) iter.Seq2[told[P], error] {
 	return func(yield func(told[P], error) bool) {
+		connection, err := c.waits.take()
+		if err != nil {
+			yield(told[P]{}, c.errorOf(err))
+			return
+		}
+		defer c.waits.give(connection)
+		channel := connection.channel
 		ctx, cancel := c.scope(ctx)
 		defer cancel()
 		heardBefore := false

@@ -29,11 +29,12 @@ type WorkerOptions struct {
 	Queues []string
 	// Concurrency is how many tasks run at once. Default: 100.
 	Concurrency int
-	// Endpoint, TLS, Token and TokenFile are as in ClientOptions.
-	Endpoint  string
-	TLS       *tls.Config
-	Token     Token
-	TokenFile string
+	// Endpoint, TLS, Token, TokenFile and TokenSource are as in ClientOptions.
+	Endpoint    string
+	TLS         *tls.Config
+	Token       Token
+	TokenFile   string
+	TokenSource TokenSource
 	// Name is shown to operators. Default: the program's name @ the machine's.
 	Name string
 	// Version of the program, shown to operators.
@@ -48,9 +49,9 @@ type WorkerOptions struct {
 	// renews it by itself, however long handlers run.
 	Lease time.Duration
 	// DrainGrace is how long running handlers may take to end when the worker stops. Then their contexts are cancelled,
-	// and after another second their tasks are handed back. Default: 25 s.
+	// and their tasks are handed back when they return, or after another second. Default: 25 s.
 	DrainGrace time.Duration
-	// Logger is told of connections, and of errors and panics of handlers. Default: slog.Default().
+	// Logger is told of connections, and of every failed attempt. Default: slog.Default().
 	Logger *slog.Logger
 	// MaxStuck is how many stuck handlers get a replacement slot. A handler is stuck if it is still running a second after
 	// its attempt timed out. With one more, the worker drains and ends with ErrStuck. Default: Concurrency.
@@ -105,9 +106,10 @@ type Worker struct {
 	gone      bool // was said
 	asked     bool // to drain, by an operator
 	refused   error
-	failure   error // why the worker stopped itself
+	failure   error // why the start failed, or the worker stopped itself
 	hooks     int   // failure hooks that are running
 	stuck     int   // handlers, as last logged
+	stopAsked bool  // Stop was called
 	stopping  bool
 	forced    bool               // Stop skips its waits
 	startup   *startup           // nil unless OnStart is running
@@ -293,7 +295,7 @@ type startup struct {
 }
 
 // Start begins to work, in the background. The context gives handlers its values; its end does not stop the worker. An
-// error says that an option is wrong, or that Hooks.OnStart failed.
+// error says that an option is wrong, or that Hooks.OnStart failed. After Stop, Start does nothing.
 func (w *Worker) Start(ctx context.Context) error { return w.startWith(ctx, os.Getenv) }
 
 func (w *Worker) startWith(ctx context.Context, getenv environment) error {
@@ -302,11 +304,34 @@ func (w *Worker) startWith(ctx context.Context, getenv environment) error {
 	if w.core != nil {
 		return fmt.Errorf("penstock: the worker has already been started; create a new one")
 	}
+	w.mu.Lock()
+	if w.stopAsked {
+		defer w.mu.Unlock()
+		return w.failure
+	}
+	if w.failure != nil { // the previous start has failed
+		w.failure, w.ended = nil, make(chan struct{})
+	}
+	w.mu.Unlock()
+	err := w.launch(ctx, getenv)
+	if err != nil {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.failure = err
+		close(w.ended)
+	}
+	return err
+}
+
+func (w *Worker) launch(ctx context.Context, getenv environment) error {
 	options, err := w.prepare()
 	if err != nil {
 		return err
 	}
-	settings := ClientOptions{Endpoint: w.options.Endpoint, TLS: w.options.TLS, Token: w.token(), TokenFile: w.options.TokenFile, Logger: w.options.Logger}
+	settings := ClientOptions{
+		Endpoint: w.options.Endpoint, TLS: w.options.TLS, Token: w.token(), TokenFile: w.options.TokenFile, TokenSource: w.options.TokenSource,
+		Logger: w.options.Logger,
+	}
 	connection, err := connectionOf(settings, getenv)
 	if err != nil {
 		return err
@@ -319,6 +344,9 @@ func (w *Worker) startWith(ctx context.Context, getenv environment) error {
 	pending := &startup{cancel: cancelHook}
 	w.mu.Lock()
 	w.startup = pending
+	if w.stopAsked {
+		cancelHook()
+	}
 	w.mu.Unlock()
 	err = w.onStart(hookContext)
 	w.mu.Lock()
@@ -334,7 +362,7 @@ func (w *Worker) startWith(ctx context.Context, getenv environment) error {
 	w.base = context.WithoutCancel(ctx)
 	options.OnEnd = w.countAttempts()
 	w.core = session.New(options)
-	if pending.drain {
+	if pending.drain || w.stopAsked {
 		w.core.Drain()
 	}
 	closing, cancel := context.WithCancel(context.Background())
@@ -349,11 +377,16 @@ func (w *Worker) startWith(ctx context.Context, getenv environment) error {
 }
 
 // Wait returns when the worker has stopped: after Stop, after an operator drained it, or with the reason why it cannot
-// continue.
+// continue. After a failed start, it returns that error.
 func (w *Worker) Wait() error {
-	<-w.ended
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	for awaited := (chan struct{})(nil); awaited != w.ended; { // a new start replaces the channel of a failed one
+		awaited = w.ended
+		w.mu.Unlock()
+		<-awaited
+		w.mu.Lock()
+	}
 	return orDefault(w.refused, w.failure)
 }
 
@@ -396,11 +429,11 @@ const (
 )
 
 // Stop takes no more tasks, waits for the handlers that run, at most for DrainGrace, and returns when the broker has all
-// outcomes. Calling it again waits for the same.
+// outcomes. Calling it again waits for the same. A worker that is stopped before its start never takes a task.
 func (w *Worker) Stop() {
 	w.mu.Lock()
+	w.stopAsked = true
 	if w.startup != nil {
-		w.startup.drain = true
 		w.startup.cancel()
 	}
 	w.mu.Unlock()
@@ -408,6 +441,10 @@ func (w *Worker) Stop() {
 	w.mu.Lock()
 	w.starting.Unlock()
 	if w.core == nil {
+		if !w.stopping && w.failure == nil {
+			close(w.ended)
+		}
+		w.stopping = true
 		w.mu.Unlock()
 		return
 	}

@@ -431,33 +431,6 @@ func (l *logBook) has(text string) bool {
 	return strings.Contains(l.text.String(), text)
 }
 
-func TestErrorsOfHandlersAreLoggedAndDecisionsAreNot(t *testing.T) {
-	broker := penstocktest.Start(t)
-	client := broker.Client()
-	var book logBook
-	worker := penstock.NewWorker(penstock.WorkerOptions{Endpoint: broker.Endpoint, Queues: []string{"mail"}, Logger: slog.New(slog.NewTextHandler(&book, nil))})
-	penstock.Handle(worker, "x", func(_ context.Context, _ *penstock.Task, how string) (none, error) {
-		switch how {
-		case "panic":
-			panic("oh no")
-		case "reject":
-			return none{}, penstock.Reject(errors.New("nobody"))
-		}
-		return none{}, errors.New("the disk is full")
-	})
-	broker.Work(worker)
-	for how, want := range map[string]bool{"panic": true, "error": true, "reject": false} {
-		id := must(client.Enqueue(t.Context(), "mail", "x", how, penstock.MaxAttempts(1)))(t)
-		must(client.Wait(t.Context(), id))(t)
-		if got := book.has(id); got != want {
-			t.Errorf("%s: logged: %v", how, got)
-		}
-	}
-	if !book.has("the disk is full") || !book.has("worker_test.go") {
-		t.Error("the log lacks the error's text, or the stack of the panic")
-	}
-}
-
 func TestAWorkerInTheBackgroundSaysThatItIsRefused(t *testing.T) {
 	broker := penstocktest.Start(t)
 	var book logBook

@@ -2,6 +2,7 @@ package penstockotel_test
 
 import (
 	"context"
+	"errors"
 	"io/fs"
 	"slices"
 	"strings"
@@ -35,21 +36,23 @@ func setUp(t *testing.T) (*penstocktest.Broker, *penstock.Worker, func(string) [
 	}
 }
 
-func TestBaggageArrivesUnlessItDoesNotFit(t *testing.T) {
+func TestBaggageArrivesOrFailsTheEnqueue(t *testing.T) {
 	broker, worker, _ := setUp(t)
 	penstock.Handle(worker, "x", func(ctx context.Context, task *penstock.Task, _ penstock.None) (string, error) {
 		if task.Headers["traceparent"] == "" {
 			t.Error("the trace was dropped")
 		}
-		return baggage.FromContext(ctx).String(), task.Enqueue("next", "x", nil, penstock.Header("h", strings.Repeat("x", 8190)))
+		return baggage.FromContext(ctx).String(), nil
 	})
 	broker.Work(worker)
 	client, long := broker.Client(), strings.Repeat("x", 4076)
-	for sent, want := range map[string]string{"tenant=a": "tenant=a", "a=" + long + ",b=" + long: ""} {
-		ctx := baggage.ContextWithBaggage(t.Context(), must(baggage.Parse(sent)))
-		if got := must(penstock.Result[string](ctx, client, must(client.Enqueue(ctx, "q", "x", nil, penstock.MaxAttempts(1))))); got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
+	ctx := baggage.ContextWithBaggage(t.Context(), must(baggage.Parse("tenant=a")))
+	if got := must(penstock.Result[string](ctx, client, must(client.Enqueue(ctx, "q", "x", nil)))); got != "tenant=a" {
+		t.Errorf("got %q", got)
+	}
+	ctx = baggage.ContextWithBaggage(ctx, must(baggage.Parse("a="+long+",b="+long)))
+	if _, err := client.Enqueue(ctx, "q", "x", nil, penstock.Header("h", long)); !errors.Is(err, penstock.ErrInvalid) {
+		t.Errorf("got %v", err)
 	}
 }
 

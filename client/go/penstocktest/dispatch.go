@@ -84,7 +84,7 @@ func (s *store) dispatch() (bridge.Runner, []*pb.Delivery, error) {
 		deliveries = append(deliveries, proto.Clone(&pb.Delivery{
 			TaskId: t.TaskId, FencingToken: s.token, Attempt: t.Attempt, MaxAttempts: t.MaxAttempts,
 			CreateTime: t.CreateTime, Spec: t.Spec, RunTimeout: t.Spec.RunTimeout, Checkpoint: t.Checkpoint,
-			HasSteps: len(t.steps) > 0,
+			HasSteps: len(t.steps) > 0, FollowUps: t.followUps,
 		}).(*pb.Delivery))
 	}
 	return runner, deliveries, nil
@@ -101,7 +101,7 @@ func (s *store) apply(request *pb.WorkRequest) error {
 	defer s.mu.Unlock()
 	for _, report := range request.ProgressReports {
 		if t := s.byID[report.TaskId]; report.Checkpoint != nil && report.FencingToken != t.writer {
-			t.Checkpoint = report.Checkpoint
+			t.Checkpoint, t.followUps = report.Checkpoint, report.FollowUps
 		}
 	}
 	for _, report := range request.LogReports {

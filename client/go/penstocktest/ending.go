@@ -3,8 +3,33 @@ package penstocktest
 import (
 	"slices"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"penstock.internal/penstock/internal/bridge"
 	"penstock.internal/penstock/internal/pb"
 )
+
+func (s *store) cancel(method string, request *pb.CancelTaskRequest, response proto.Message) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t, err := s.target(method, request)
+	switch {
+	case err != nil:
+		return err
+	case t.State == pb.TaskState_TASK_STATE_CANCELLED:
+	case t.finished():
+		return status.Errorf(codes.FailedPrecondition, "task %s has already finished", t.TaskId)
+	case t.State == pb.TaskState_TASK_STATE_RUNNING || t.ending != 0 || t.Spec.Cache != nil:
+		return bridge.Unsupported("the cancellation of a task that is running, ending or cached")
+	default:
+		t.CancelReason = request.Reason
+		s.endWorkflow(t, pb.TaskState_TASK_STATE_CANCELLED)
+	}
+	proto.Merge(response, &pb.CancelTaskResponse{TaskId: t.TaskId, State: t.State})
+	return nil
+}
 
 func (s *store) cancelStep(one *step) {
 	if one.State != stepRunning {

@@ -50,7 +50,7 @@ func (t *task) write(write *pb.OutputWrite) {
 	case *pb.OutputWrite_Keep:
 		t.kept, t.keepThrough = t.point, t.OutputEntries
 	case *pb.OutputWrite_Checkpoint:
-		t.Checkpoint, t.keepThrough = action.Checkpoint, t.OutputEntries
+		t.Checkpoint, t.followUps, t.keepThrough = action.Checkpoint, write.FollowUps, t.OutputEntries
 	case *pb.OutputWrite_RestartStep:
 		t.restart(t.OutputEntries, false, func(step string) bool { return step == action.RestartStep })
 	}

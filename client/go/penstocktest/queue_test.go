@@ -129,7 +129,7 @@ func TestAQueueReportsMistakesAndUnmodeledFeatures(t *testing.T) {
 	expect(client.Delete(ctx, id), "does not model")
 	_, err = client.Call(ctx, "TaskService.GetTask", nil)
 	expect(err, "does not model")
-	for _, err := range client.Watch(ctx, id) {
+	for _, err := range client.Subscribe(ctx, "q", penstock.SubscribeOptions{}) {
 		expect(err, "does not model")
 	}
 	queue.Advance(2 * time.Hour)

@@ -22,6 +22,7 @@ const (
 	defaultMaxAttempts = 20
 	defaultPriority    = 5
 	payloadBytesMax    = 1 << 20
+	messageBytesMax    = 4 << 20
 )
 
 func maxAttempts(spec *pb.TaskSpec) int32 {
@@ -47,8 +48,9 @@ type task struct {
 	stream
 	firstDue, due time.Duration // on the scale of store.advanced, so that real time decides nothing
 	log           []*pb.LogLine
-	completed     time.Duration // on the same scale
-	cacheKey      string        // empty without a cache, and after an invalidation
+	followUps     []*pb.TaskSpec // of the checkpoint
+	completed     time.Duration  // on the same scale
+	cacheKey      string         // empty without a cache, and after an invalidation
 }
 
 func (t *task) finished() bool { return t.EndTime != nil }
@@ -68,6 +70,9 @@ func (s *store) specs() []*pb.TaskSpec {
 }
 
 func (s *store) Enqueue(specs []*pb.TaskSpec) ([]*pb.EnqueueResult, error) {
+	if size := proto.Size(&pb.EnqueueManyRequest{Tasks: specs}); size > messageBytesMax {
+		return nil, status.Errorf(codes.InvalidArgument, "the tasks have %d bytes, but the default limits.message is %d; enqueue fewer at once", size, messageBytesMax)
+	}
 	s.mu.Lock()
 	results, err := s.add(specs)
 	s.mu.Unlock()
@@ -188,6 +193,14 @@ func inherit(spec, parent *pb.TaskSpec) {
 	}
 }
 
+func (s *store) show(t *task) *pb.Task {
+	shown := proto.Clone(t.Task).(*pb.Task)
+	if t.State == pb.TaskState_TASK_STATE_AVAILABLE && t.due > s.advanced {
+		shown.State = pb.TaskState_TASK_STATE_SCHEDULED
+	}
+	return shown
+}
+
 func (s *store) Call(method string, request, response proto.Message) error {
 	if strings.HasPrefix(method, "WorkflowService/") {
 		err := s.callWorkflow(method, request, response)
@@ -200,6 +213,10 @@ func (s *store) Call(method string, request, response proto.Message) error {
 	case *pb.EmitRequest:
 		s.emit(request, response.(*pb.EmitResponse))
 		return nil
+	case *pb.CancelTaskRequest:
+		return s.cancel(method, request, response)
+	case *pb.ListTasksRequest:
+		return s.list(request, response.(*pb.ListTasksResponse))
 	case *pb.ReportCostRequest: // there are no throttles to correct
 		return nil
 	case *pb.InvalidateCacheRequest:
@@ -215,10 +232,7 @@ func (s *store) Call(method string, request, response proto.Message) error {
 	if err != nil {
 		return err
 	}
-	shown := proto.Clone(found.Task).(*pb.Task)
-	if found.due > s.advanced {
-		shown.State = pb.TaskState_TASK_STATE_SCHEDULED
-	}
+	shown := s.show(found)
 	if get, _ := request.(*pb.GetTaskRequest); !get.GetIncludePayload() {
 		shown.Spec.Payload, shown.Checkpoint = nil, nil
 	}

@@ -175,9 +175,17 @@ var calls = map[string]call{
 		return list("queues", c.Queues().List(ctx))
 	},
 	"queue.pause": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
+		if r["part"] == nil && r["duration"] == nil {
+			return nothing(c.Queues().Pause(ctx, text(r, "queue")))
+		} else if r["part"] == nil {
+			return nothing(c.Queues().PauseFor(ctx, text(r, "queue"), get(r, "duration", time.Duration(0))))
+		}
 		return nothing(c.Queues().PausePart(ctx, text(r, "queue"), get(r, "part", penstock.QueuePart{}), get(r, "duration", time.Duration(0))))
 	},
 	"queue.resume": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
+		if r["part"] == nil {
+			return nothing(c.Queues().Resume(ctx, text(r, "queue")))
+		}
 		return nothing(c.Queues().ResumePart(ctx, text(r, "queue"), get(r, "part", penstock.QueuePart{})))
 	},
 	"queue.drain": func(ctx context.Context, c *penstock.Client, r object) (any, error) {

@@ -161,7 +161,7 @@ func (d *driver) do(request object) (any, error) {
 			Endpoint: get(request, "endpoint", ""), Timeout: get(request, "timeout", time.Duration(0)), FailFast: get(request, "fail_fast", false),
 			Token: get(request, "token", penstock.Token("")), TokenFile: get(request, "token_file", ""), TLS: config,
 			SpoolDir: get(request, "spool_dir", ""), SpoolMaxBytes: get(request, "spool_max_bytes", int64(0)),
-			SpoolTimeout: get(request, "spool_timeout", time.Duration(0)),
+			SpoolTimeout: get(request, "spool_timeout", time.Duration(0)), TokenSource: tokenSource(request),
 		})
 		if err != nil {
 			return nil, err
@@ -170,6 +170,8 @@ func (d *driver) do(request object) (any, error) {
 		defer d.mu.Unlock()
 		d.clients[request["client"].(string)] = client
 		return object{}, nil
+	case "define":
+		return object{}, define(request["task"].(object))
 	case "close":
 		return object{}, d.client(request).Close()
 	case "work":
@@ -219,12 +221,18 @@ func (d *driver) work(request object) error {
 		return err
 	}
 	worker := d.newWorker(request, config)
-	if err := worker.Start(context.Background()); err != nil {
+	if get(request, "stop_first", false) {
+		worker.Stop()
+		err = worker.Run(context.Background())
+	} else {
+		err = worker.Start(context.Background())
+	}
+	if err != nil {
 		return err
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.workers[name], d.stopped[name] = worker, false
+	d.workers[name], d.stopped[name] = worker, get(request, "stop_first", false)
 	go func() {
 		err := worker.Wait()
 		d.mu.Lock()
@@ -295,4 +303,18 @@ func loadTLS(caFile string) (*tls.Config, error) {
 		return nil, nil
 	}
 	return penstock.LoadTLS(caFile, "", "")
+}
+
+func tokenSource(request object) penstock.TokenSource {
+	file := get(request, "token_function", "")
+	if file == "" {
+		return nil
+	}
+	return penstock.TokenFunc(func(context.Context) (string, error) {
+		content, err := os.ReadFile(file)
+		if err != nil || len(content) == 0 {
+			return "", errors.New("no token")
+		}
+		return string(content), nil
+	})
 }

@@ -120,3 +120,14 @@ func showTask(task *penstock.TaskInfo) any {
 	}
 	return shown
 }
+
+// define returns the error with which a definition panics.
+func define(spec object) (err error) {
+	defer func() {
+		if thrown := recover(); thrown != nil {
+			err = thrown.(error)
+		}
+	}()
+	penstock.Define[string, string](get(spec, "queue", "queue"), get(spec, "type", "type"), optionsOf(spec, false)...)
+	return nil
+}

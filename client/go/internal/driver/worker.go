@@ -138,6 +138,8 @@ func (r *run) obey(order object) error {
 		r.task.Log(get(order, "text", ""))
 	case "checkpoint":
 		return r.task.SaveCheckpoint(get(order, "checkpoint", []byte(nil)))
+	case "follow_up":
+		return r.task.EnqueueTask(taskOf(order["task"].(object)))
 	case "emit":
 		return r.emitValues(order)
 	case "report_cost":
@@ -209,7 +211,7 @@ func (d *driver) newWorker(request object, config *tls.Config) *penstock.Worker 
 		Labels: get(request, "labels", map[string]string(nil)), Concurrency: get(request, "concurrency", 0),
 		Lease: get(request, "lease", time.Duration(0)), DrainGrace: get(request, "drain_grace", time.Duration(0)),
 		Token: get(request, "token", penstock.Token("")), TokenFile: get(request, "token_file", ""), TLS: config,
-		HealthAddress: get(request, "health_address", ""),
+		HealthAddress: get(request, "health_address", ""), TokenSource: tokenSource(request),
 	}
 	if _, ok := request["prefetch"]; ok {
 		if options.Prefetch = get(request, "prefetch", 0); options.Prefetch == 0 {

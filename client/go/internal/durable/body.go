@@ -73,6 +73,23 @@ func (b *Body) FollowUps() []*pb.TaskSpec {
 	return b.followUps
 }
 
+// HasBodyWithFollowUps reports whether a running body has added tasks.
+func (j *Journal) HasBodyWithFollowUps() bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.anyBody(func(b *Body) bool { return len(b.followUps) > 0 })
+}
+
+// anyBody ignores the bodies that have timed out.
+func (j *Journal) anyBody(matches func(*Body) bool) bool {
+	for _, b := range j.bodies {
+		if !b.ended && matches(b) {
+			return true
+		}
+	}
+	return false
+}
+
 // currentBody returns the body that the calling goroutine works for, or nil. If it cannot tell, known is false.
 func (j *Journal) currentBody() (_ *Body, known bool) {
 	if len(j.bodies) == 0 {
@@ -110,8 +127,13 @@ func (j *Journal) CaptureFollowUp(spec *pb.TaskSpec) (bool, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	b, known := j.currentBody()
+	if known && b == nil && j.anyBody(func(*Body) bool { return true }) {
+		// A goroutine that the handler has started may belong to a pool, and work for the body.
+		m := j.team.members[goroutines.Self().ID]
+		known = m != nil && m.participant
+	}
 	if !known {
-		return false, errors.New("cannot tell which step this goroutine works for; enqueue the task from the step's body or from the handler")
+		return false, errors.New("cannot tell which step this goroutine works for; call Enqueue in the step's body, on a goroutine that the body has started, or in the handler")
 	}
 	if b == nil {
 		return false, nil

@@ -81,13 +81,20 @@ func (j *Journal) Begin(ctx context.Context, name string, kind pb.StepKind, hasD
 		j.added = append(j.added, name)
 	}
 	j.logsBeforeStep(c.Stored != nil)
-	j.keepOutput(name)
+	j.keepOutput()
 	j.notify()
 	return c, nil
 }
 
 // IsNew reports whether the step has yet to be applied.
 func (c *Call) IsNew() bool { return !isStarted(c.Stored) }
+
+// HasCalledStep reports whether this run has called a step.
+func (j *Journal) HasCalledStep() bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return len(j.used) > 0
+}
 
 // HasOutcome reports whether a step has ended. It requires a successful Begin.
 func (j *Journal) HasOutcome(name string) bool {

@@ -134,7 +134,7 @@ func (j *Journal) apply(request *pb.ApplyStepRequest, handled []*Failure) (err e
 	}
 	response := &pb.ApplyStepResponse{}
 	if run := request.GetRun(); run != nil && run.Error == nil {
-		j.keepOutput(request.Name)
+		j.keepOutput()
 	}
 	j.requests++
 	j.unlocked(func() {
@@ -217,7 +217,6 @@ type Ending struct {
 	Awaited []string // the task is suspended on these steps
 	Rerun   bool     // the suspension was premature
 	Failure *Failure // the handler returned this failure
-	Handled []error  // with Awaited: the failures after which the handler had called another step
 }
 
 // Close ends the waits, lets the bodies finish, and interprets what the handler returned. matches reports whether that

@@ -3,13 +3,11 @@ package durable
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"penstock.internal/penstock/internal/output"
-	"penstock.internal/penstock/internal/warning"
 )
 
 type bodyKey struct{ journal *Journal }
@@ -33,29 +31,17 @@ func (j *Journal) Emit(ctx context.Context, stream *output.Stream, json string) 
 	case err != nil:
 		return err
 	case body == nil:
-		return stream.AppendOutsideSteps(json, uint64(j.history.seen))
+		return stream.Append(json, "", uint64(j.history.seen))
 	case body.ended:
 		return fmt.Errorf("penstock: this attempt of step %q has ended; emit before its body returns or times out", body.step)
 	}
 	return stream.Append(json, body.step, 0)
 }
 
-func (j *Journal) keepOutput(step string) {
+func (j *Journal) keepOutput() {
 	if stream := j.host.Output(); stream != nil {
 		stream.Keep()
-		if slices.ContainsFunc(stream.TakeSwitches(), j.mayReorder) {
-			j.host.Warn(warning.UnorderedOutput, step, "a replay may repeat or skip the items before it, because several goroutines emitted them outside steps; emit them in the body of a step")
-		}
 	}
-}
-
-// mayReorder is false if the handler's own goroutine has waited for the other one, in Parallel or for its step's result.
-func (j *Journal) mayReorder(s output.Switch) bool {
-	from, to, root := j.team.members[s.From], j.team.members[s.To], j.team.root
-	if from == nil || to == nil {
-		return true
-	}
-	return !(from == root && to.managed || to == root && (from.managed || from.hasReturned))
 }
 
 // flushOutput runs without the lock. A failed write aborts the run, so that no step is stored without its items.

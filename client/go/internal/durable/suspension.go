@@ -84,7 +84,7 @@ func (j *Journal) suspend(waits []*Call) {
 	}
 	s.watched = len(s.uncertain) == 0
 	j.logsBeforeSuspension()
-	j.keepOutput(waits[0].Name)
+	j.keepOutput()
 	for _, c := range waits {
 		s.awaited = append(s.awaited, c.Name)
 		if c.hasDeadline && c.kind != pb.StepKind_STEP_KIND_RUN {
@@ -192,14 +192,8 @@ func (j *Journal) finishSuspension(returned bool) Ending {
 	if s.latecomer && !s.searched {
 		return Ending{Rerun: true}
 	}
-	ending := Ending{Awaited: s.awaited}
-	for _, f := range j.failures {
-		if f.Handled {
-			ending.Handled = append(ending.Handled, f.Err)
-		}
-	}
 	if len(j.unhandled) > 0 && j.apply(pollRequest(j.history.seen, nil), slices.Clone(j.unhandled)) != nil {
 		return Ending{}
 	}
-	return ending
+	return Ending{Awaited: s.awaited}
 }

@@ -322,7 +322,10 @@ func (l *lane) keep() {
 func (l *lane) stream(conn *grpc.ClientConn, turn rpc.Turn) error {
 	ctx, cancel := context.WithCancel(l.context)
 	defer cancel()
-	shown := l.options.Token.Fresh()
+	shown, err := l.options.Token.Fresh(ctx)
+	if err != nil {
+		return err
+	}
 	description := &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}
 	stream, err := conn.NewStream(turn.StreamContext(ctx), description, rpc.Method("TaskService/EnqueueStream"), grpc.ForceCodecV2(codec{}))
 	if err != nil {
@@ -343,7 +346,7 @@ func (l *lane) stream(conn *grpc.ClientConn, turn rpc.Turn) error {
 			<-end
 			return errStale
 		}
-		if l.options.Token.Current() == shown {
+		if current, err := l.options.Token.Current(ctx); err == nil && current == shown {
 			if err := l.write(stream); err != nil {
 				return <-end // which knows why
 			}

@@ -6,27 +6,21 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"time"
 )
 
 const findingsMax = 10
 
-// Findings are the paths at which a document probably does not arrive as it was meant. They contain no map keys.
-type Findings struct {
-	Unknown       []string // fields that the type lacks
-	TinyDurations []string // 1 to 9,999 ns, which suggests seconds or milliseconds
-}
-
-// Inspect compares a document with the type that it has been decoded into. The document must be valid JSON.
-func Inspect(data []byte, of reflect.Type) Findings {
+// UnknownFields returns the paths, without map keys, of a document's fields that a type lacks. The document must be valid
+// JSON.
+func UnknownFields(data []byte, of reflect.Type) []string {
 	s := inspector{rest: data}
 	s.value(of, make([]string, 0, 8))
-	return s.Findings
+	return s.unknown
 }
 
 type inspector struct {
-	Findings
-	rest []byte
+	unknown []string
+	rest    []byte
 }
 
 // next skips separators, and returns the first byte of the next token.
@@ -61,9 +55,7 @@ func (s *inspector) value(of reflect.Type, path []string) {
 	}
 	opening := s.next()
 	if opening != '{' && opening != '[' {
-		if text := s.scalar(); len(text) <= 4 && opening >= '1' && opening <= '9' && of == reflect.TypeFor[time.Duration]() {
-			addPath(&s.TinyDurations, path)
-		}
+		s.scalar()
 		return
 	}
 	record, element := partsOf(of)
@@ -78,7 +70,7 @@ func (s *inspector) value(of reflect.Type, path []string) {
 		}
 		name, part := record.fieldFor(key)
 		if part == nil && !record.pointerMarshals { // a marshal method may add computed fields
-			addPath(&s.Unknown, append(path, name))
+			addPath(&s.unknown, append(path, name))
 		}
 		s.value(part, append(path, name))
 	}

@@ -56,12 +56,6 @@ func hasPrefix(text string, prefixes ...string) bool {
 // Self describes the calling goroutine.
 func Self() Goroutine { return parse(stacks(4<<10, false)) }
 
-// SelfID is faster than Self().ID.
-func SelfID() ID {
-	var header [32]byte
-	return parse(string(header[:runtime.Stack(header[:], false)])).ID
-}
-
 func stacks(size int, all bool) string {
 	for ; ; size *= 2 {
 		buffer := make([]byte, size)

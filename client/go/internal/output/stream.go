@@ -24,11 +24,10 @@ type Stream struct {
 	scheduled bool   // waiting for its turn, or in flight
 	changed   chan struct{}
 
-	point   *pb.ReplayPoint // of the last item without a step
-	kept    *pb.ReplayPoint
-	unkept  bool
-	writers writers
-	steps   map[string]bool // that have items since their last restart
+	point  *pb.ReplayPoint // of the last item without a step
+	kept   *pb.ReplayPoint
+	unkept bool
+	steps  map[string]bool // that have items since their last restart
 
 	closed    error
 	failure   error
@@ -77,8 +76,8 @@ func (s *Stream) Append(json, step string, afterSequence uint64) error {
 	return nil
 }
 
-// Checkpoint adds a checkpoint. It replaces an unsent one that no item follows, which bounds the buffer.
-func (s *Stream) Checkpoint(data []byte) error {
+// Checkpoint adds a checkpoint and its follow-up tasks. It replaces an unsent one that no item follows, which bounds the buffer.
+func (s *Stream) Checkpoint(data []byte, followUps []*pb.TaskSpec) error {
 	s.sender.mu.Lock()
 	defer s.sender.mu.Unlock()
 	if err := s.check(); err != nil {
@@ -87,7 +86,7 @@ func (s *Stream) Checkpoint(data []byte) error {
 	if last := len(s.pending) - 1; last >= s.sent && s.pending[last].message.GetCheckpoint() != nil {
 		s.bytes, s.pending = s.bytes-s.pending[last].size, s.pending[:last]
 	}
-	s.add(&pb.OutputWrite{Write: &pb.OutputWrite_Checkpoint{Checkpoint: append([]byte{}, data...)}})
+	s.add(&pb.OutputWrite{Write: &pb.OutputWrite_Checkpoint{Checkpoint: append([]byte{}, data...)}, FollowUps: followUps})
 	return nil
 }
 

@@ -38,6 +38,8 @@ type Options struct {
 	FailFast  bool
 	// The pause before a new attempt is drawn from 0 to a bound that doubles from the first to the second.
 	PauseMin, PauseMax time.Duration
+	// AllowPlaintext lets the token go to other machines without TLS.
+	AllowPlaintext bool
 	// ConnectTimeout applies in a cluster; see Route.ConnectTimeout.
 	ConnectTimeout time.Duration
 
@@ -52,6 +54,9 @@ const (
 
 // Dial makes a connection to one broker, which comes about in the background. One of a cluster is given up on sooner.
 func Dial(options Options, address string, inCluster bool) (*grpc.ClientConn, error) {
+	if err := options.CheckPlaintext(address); err != nil { // a leader that a broker has named
+		return nil, err
+	}
 	secrets := insecure.NewCredentials()
 	if options.TLS != nil {
 		secrets = tlsfiles.Credentials(options.TLS)

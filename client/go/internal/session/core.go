@@ -3,8 +3,8 @@
 //
 // A task is ours from its delivery until its outcome is decided. Decided means told: the outcome is pending, then sent,
 // then acknowledged. A handler that still runs by then (its time was up, its lease is lost, the worker ends) is given up:
-// it keeps its slot until it returns or is stuck, and its result is ignored. Meanwhile the same task may come again
-// under a newer lease.
+// it keeps its slot until it returns or is stuck, and its type's slot until it returns. Its result is ignored. Meanwhile
+// the same task may come again under a newer lease.
 package session
 
 import (
@@ -100,16 +100,14 @@ type Core struct {
 	acknowledged   uint64
 	flushDue       bool // the broker delays acknowledgements unless the latest request is empty
 
-	observedLimit int  // the message limit that ended the previous stream; 0: none did
-	outcomeAlone  bool // the next outcome needs a frame of its own
-	round         round
+	outcomeAlone bool // the next outcome needs a frame of its own
+	round        round
 
 	starts       []*Run // not told yet
 	startsDue    time.Duration
 	shortRuns    int // in a row, the last ones
 	stuckChanged bool
-	strayBodies  map[string]int // by task
-	flushAt      time.Duration  // when to ask for the acknowledgement of outcomes
+	flushAt      time.Duration // when to ask for the acknowledgement of outcomes
 	pending      []*outcome
 	unconfirmed  []sentFrame
 	nextFrame    uint64
@@ -120,6 +118,7 @@ type Core struct {
 type typeCredit struct {
 	max     int
 	held    int // slots taken
+	stuck   int // of those, by stuck handlers
 	granted int // credit not delivered yet
 }
 
@@ -134,7 +133,7 @@ func New(options Options) *Core {
 		options: options, limits: DefaultLimits, lease: options.Lease, limited: map[string]*typeCredit{},
 		prefetch: prefetch{least: options.Prefetch, most: options.PrefetchMax, value: options.Prefetch},
 		runs:     map[string]*Run{}, givenUp: map[*Run]struct{}{}, queue: newRunQueue(options.Types), nextFrame: 1,
-		progress: map[string]*pb.ProgressReport{}, logs: map[string]*pb.LogReport{}, strayBodies: map[string]int{}, flushAt: Never,
+		progress: map[string]*pb.ProgressReport{}, logs: map[string]*pb.LogReport{}, flushAt: Never,
 	}
 	for name, options := range options.Types {
 		if options.MaxConcurrency > 0 {
@@ -174,8 +173,8 @@ func (c *Core) Held() []*pb.HeldTask {
 // OnWelcome says that the session has begun, or goes on: all is told anew. It returns whom to cancel.
 func (c *Core) OnWelcome(welcome *pb.Welcome, now time.Duration) []Cancel {
 	c.connected, c.lastSent, c.credit, c.drainingTold = true, now, 0, false
-	c.limits.take(welcome, c.observedLimit)
-	c.observedLimit, c.outcomeAlone, c.lastStartFrame, c.flushDue = 0, false, 0, false
+	c.limits.take(welcome)
+	c.outcomeAlone, c.lastStartFrame, c.flushDue = false, 0, false
 	c.round = round{}
 	if lease := welcome.Lease.AsDuration(); lease > 0 {
 		c.lease = lease
@@ -210,8 +209,8 @@ func (c *Core) OnWelcome(welcome *pb.Welcome, now time.Duration) []Cancel {
 			c.noteFailure(o)
 			c.noteEnd(o.run, o.message)
 		}
-		if len(o.checkpoint) > 0 {
-			c.progress[o.message.TaskId] = &pb.ProgressReport{TaskId: o.message.TaskId, FencingToken: o.message.FencingToken, Checkpoint: o.checkpoint}
+		if o.checkpoint != nil {
+			c.progress[o.message.TaskId] = &pb.ProgressReport{TaskId: o.message.TaskId, FencingToken: o.message.FencingToken, Checkpoint: o.checkpoint, FollowUps: o.followUps}
 		}
 	}
 	for id, run := range c.runs {
@@ -220,7 +219,6 @@ func (c *Core) OnWelcome(welcome *pb.Welcome, now time.Duration) []Cancel {
 			c.progress[id] = proto.Clone(run.report).(*pb.ProgressReport)
 		}
 	}
-	c.stuckChanged = c.stuckChanged || len(c.strayBodies) > 0
 	for run := range c.givenUp {
 		c.stuckChanged = c.stuckChanged || run.stuck
 	}
@@ -232,9 +230,6 @@ func (c *Core) OnWelcome(welcome *pb.Welcome, now time.Duration) []Cancel {
 
 // OnDisconnected says that the stream is broken. Handlers go on.
 func (c *Core) OnDisconnected() { c.connected = false }
-
-// OnMessageLimit records the limit that ended a stream, for a broker whose Welcome does not report it.
-func (c *Core) OnMessageLimit(bytes int) { c.observedLimit = bytes }
 
 // OnSessionLost says that the session has ended without us: everything was given to others. It returns whom to cancel.
 func (c *Core) OnSessionLost() []Cancel {
@@ -358,8 +353,7 @@ func (c *Core) OnTime(now time.Duration) []Cancel {
 		if run.state == givenUp {
 			c.stuckChanged = c.stuckChanged || !run.stuck
 			run.stuck, run.replaced, c.creditDue = true, true, true
-			c.stuck++
-			c.freeSlot(run)
+			c.countStuck(run, 1)
 			continue
 		}
 		if run.reason != TimedOut {
@@ -378,7 +372,7 @@ func (c *Core) OnTime(now time.Duration) []Cancel {
 	return cancels
 }
 
-func (c *Core) freeSlots() int { return c.options.Concurrency + c.stuck - c.running - c.reserved }
+func (c *Core) freeSlots() int { return max(c.options.Concurrency+c.stuck-c.running-c.reserved, 0) }
 
 // mayWait is the number of unstarted tasks that are never handed back.
 func (c *Core) mayWait() int {
@@ -440,7 +434,7 @@ func (c *Core) Drain() {
 func (c *Core) CancelRunning() []Cancel {
 	var cancels []Cancel
 	for _, id := range slices.Sorted(maps.Keys(c.runs)) {
-		if run := c.runs[id]; run.state == running {
+		if run := c.runs[id]; run.state == running && !run.returned.Load() {
 			cancels = c.cancel(run, Shutdown, cancels)
 		}
 	}
@@ -470,6 +464,23 @@ func (c *Core) Running() int { return c.running }
 
 // Stuck is the number of running handlers whose slots were replaced.
 func (c *Core) Stuck() int { return c.stuck }
+
+// StuckType returns a type with a concurrency limit whose slots are all stuck, or an empty string.
+func (c *Core) StuckType() string {
+	for name, limited := range c.limited {
+		if limited.stuck >= limited.max {
+			return name
+		}
+	}
+	return ""
+}
+
+func (c *Core) countStuck(run *Run, change int) {
+	c.stuck += change
+	if limited := c.limited[run.Delivery.Spec.GetType()]; limited != nil {
+		limited.stuck += change
+	}
+}
 
 // Unconfirmed is the number of outcomes that were not told, or not acknowledged yet.
 func (c *Core) Unconfirmed() int {

@@ -266,7 +266,7 @@ func TestWordsGoBeforeTheOutcomeAndAgainAfterACut(t *testing.T) {
 	s.frame()
 	run := s.runs["a"]
 	s.core.OnProgress(run, 150, "half")
-	if err := s.core.OnCheckpoint(run, []byte("7")); err != nil {
+	if err := s.core.OnCheckpoint(run, []byte("7"), FollowUps{}); err != nil {
 		t.Fatal(err)
 	}
 	s.core.OnLog(run, time.Time{}, "line")
@@ -275,7 +275,7 @@ func TestWordsGoBeforeTheOutcomeAndAgainAfterACut(t *testing.T) {
 	s.core.OnDisconnected()
 	s.welcome(&pb.Welcome{SessionId: "s", Resumed: true})
 	s.expect("the checkpoint again", s.frame(), "credit=1 progress:a=0,,7 failed:a #1")
-	if err := s.core.OnCheckpoint(run, make([]byte, 64<<10+1)); err == nil || !strings.Contains(err.Error(), "limits.checkpoint") {
+	if err := s.core.OnCheckpoint(run, make([]byte, 64<<10+1), FollowUps{}); err == nil || !strings.Contains(err.Error(), "limits.checkpoint") {
 		t.Errorf("a large checkpoint: %v", err)
 	}
 }

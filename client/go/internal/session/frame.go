@@ -69,10 +69,6 @@ func (c *Core) Frame(now time.Duration) *pb.WorkRequest {
 	if c.outcomeAlone {
 		c.takeOutcomes(request, space)
 	} else {
-		// Log lines in a rejected frame are lost, so an unknown limit is assumed to be the smallest.
-		if c.limits.Message == DefaultLimits.Message {
-			space.limit = max(128<<10, max(c.limits.Checkpoint, c.limits.LogLine)+2*progressTextMax)
-		}
 		c.takeStuck(request, space) // first, so that it is never later than an outcome
 		c.takeCredit(request, space, now)
 		c.takeStarts(request, space)
@@ -131,14 +127,9 @@ func (c *Core) takeStuck(request *pb.WorkRequest, space *frameSpace) {
 			size += 2 + len(run.Delivery.TaskId)
 		}
 	}
-	for id := range c.strayBodies {
-		if size < space.limit/2 {
-			ids, size = append(ids, id), size+2+len(id)
-		}
-	}
 	if space.take(size, true) {
 		slices.Sort(ids)
-		c.stuckChanged, request.StuckChanged, request.StuckTaskIds = false, true, ids
+		c.stuckChanged, request.StuckChanged, request.StuckTaskIds = false, true, slices.Compact(ids)
 	}
 }
 
@@ -147,9 +138,6 @@ func (c *Core) takeOutcomes(request *pb.WorkRequest, space *frameSpace) {
 	for ; count < c.round.outcomes && space.take(c.pending[count].size, count == 0); count++ {
 		request.Outcomes = append(request.Outcomes, c.pending[count].message)
 		c.pending[count].sent, c.pending[count].resent = true, c.pending[count].sent
-		if c.outcomeAlone { // an old broker's limit may be unknown
-			space.used = space.limit
-		}
 	}
 	c.outcomeAlone = count == 0 && c.round.outcomes > 0
 	if count > 0 {
@@ -166,8 +154,8 @@ func (c *Core) takeProgress(request *pb.WorkRequest, space *frameSpace) bool {
 		if report == nil {
 			continue
 		}
-		if !c.limits.fitsCheckpoint(report.Checkpoint) { // it was saved before this limit was known
-			report.Checkpoint = nil
+		if report.Checkpoint != nil && !c.limits.fitsCheckpoint(report.Checkpoint, proto.Size(&pb.ProgressReport{FollowUps: report.FollowUps})) {
+			report.Checkpoint, report.FollowUps = nil, nil // the limits have been lowered
 			c.round.logs = append(c.round.logs, id)
 			c.addLog(id, report.FencingToken, &pb.LogLine{Text: "penstock: a checkpoint was dropped because it exceeds the broker's limits.checkpoint or limits.message"})
 		}

@@ -53,25 +53,6 @@ func (c *Core) begin(runs []*Run, now time.Duration) {
 	}
 }
 
-// ExceedsLimit reports whether more handlers of a type are running than it allows, which only stuck ones can cause.
-func (c *Core) ExceedsLimit(taskType string) bool {
-	if c.stuck == 0 || c.limited[taskType] == nil {
-		return false
-	}
-	count := 0
-	for run := range c.givenUp {
-		if run.Delivery.Spec.GetType() == taskType {
-			count++
-		}
-	}
-	for _, run := range c.runs {
-		if run.state == running && run.Delivery.Spec.GetType() == taskType {
-			count++
-		}
-	}
-	return count > c.limited[taskType].max
-}
-
 // OnFinish takes what a handler said when it returned: its slot is free.
 func (c *Core) OnFinish(run *Run, message *pb.TaskOutcome, now time.Duration) {
 	c.prefetch.onFinish(now, now-run.started)
@@ -81,10 +62,9 @@ func (c *Core) OnFinish(run *Run, message *pb.TaskOutcome, now time.Duration) {
 		run.state = gone
 		c.deadlines.remove(run)
 		if run.replaced {
-			c.stuck--
-		} else {
-			c.freeSlot(run)
+			c.countStuck(run, -1)
 		}
+		c.freeSlot(run)
 		c.stuckChanged = c.stuckChanged || run.stuck
 		c.creditDue = true
 		return
@@ -97,8 +77,9 @@ func (c *Core) OnFinish(run *Run, message *pb.TaskOutcome, now time.Duration) {
 	if timeout := run.Delivery.RunTimeout.AsDuration(); timeout > 0 && now-run.started >= timeout && run.reason == NotCancelled {
 		run.reason = TimedOut // its context knew before OnTime did
 	}
-	if run.reason != NotCancelled && !isCompleted(message) {
-		// Its failure says nothing about the task: it must not use up an attempt, still less kill it.
+	if run.reason == Shutdown || run.reason != NotCancelled && !isCompleted(message) {
+		// Its failure says nothing about the task: it must not use up an attempt, still less kill it. After a shutdown,
+		// even its success may be partial.
 		switch run.reason {
 		case TimedOut:
 			message = timedOut(run)
@@ -116,12 +97,17 @@ func (c *Core) OnFinish(run *Run, message *pb.TaskOutcome, now time.Duration) {
 	c.freeSlot(run)
 }
 
-// AddStrayBodies counts the step bodies that outlast a task's handler. The broker treats them like stuck handlers.
-func (c *Core) AddStrayBodies(id string, count int) {
-	if c.strayBodies[id] += count; c.strayBodies[id] == 0 {
-		delete(c.strayBodies, id)
+// OnStrayBodies takes note of step bodies that outlast a run's handler. They count like one handler that has timed out,
+// until OnFinish is called with the result.
+func (c *Core) OnStrayBodies(of *Run, now time.Duration) *Run {
+	run := &Run{Delivery: of.Delivery, state: givenUp, stuck: true, started: of.started, index: -1}
+	if limited := c.limited[run.Delivery.Spec.GetType()]; limited != nil {
+		limited.held++
 	}
-	c.stuckChanged = true
+	c.running++
+	c.givenUp[run], c.stuckChanged = struct{}{}, true
+	c.deadlines.add(run, now+stuckAfter)
+	return run
 }
 
 // report puts an outcome on its way.
@@ -138,7 +124,7 @@ func (c *Core) report(run *Run, message *pb.TaskOutcome, now time.Duration) {
 	if isCompleted(message) {
 		delete(c.progress, id)
 	} else {
-		o.checkpoint = run.report.GetCheckpoint()
+		o.checkpoint, o.followUps = run.Checkpoint()
 		suspended := len(message.GetSnoozed().GetSteps()) > 0 // the task then keeps its progress
 		if told := c.progress[id]; told != nil && told.Checkpoint == nil && !suspended {
 			delete(c.progress, id)
@@ -224,26 +210,36 @@ func (c *Core) OnProgress(run *Run, percent float64, text string) {
 	next.Percent, next.Text = last.Percent, last.Text
 }
 
-// CheckCheckpoint fails if a checkpoint is too large.
-func (c *Core) CheckCheckpoint(checkpoint []byte) error {
-	if len(checkpoint) > c.limits.Checkpoint {
+// FollowUps are the follow-up tasks of a checkpoint. Nobody modifies them.
+type FollowUps struct {
+	Tasks []*pb.TaskSpec
+	Bytes int // the sum of their sizes
+}
+
+// CheckCheckpoint fails if a checkpoint or its follow-up tasks are too large.
+func (c *Core) CheckCheckpoint(checkpoint []byte, followUps FollowUps) error {
+	const followUpBytesMax, framing = 1 << 20, 4
+	bytes := followUps.Bytes + framing*len(followUps.Tasks)
+	switch {
+	case len(checkpoint) > c.limits.Checkpoint:
 		return fmt.Errorf("must be at most %d bytes (the broker's limits.checkpoint), got %d; store it elsewhere and save a reference", c.limits.Checkpoint, len(checkpoint))
-	}
-	if !c.limits.fitsCheckpoint(checkpoint) {
+	case !c.limits.fitsCheckpoint(checkpoint, 0):
 		return fmt.Errorf("has %d bytes and does not fit into a message of %d (the broker's limits.message); store it elsewhere and save a reference", len(checkpoint), c.limits.Message)
+	case bytes > followUpBytesMax || !c.limits.fitsCheckpoint(checkpoint, bytes):
+		return fmt.Errorf("its follow-up tasks have %d bytes, but must fit into 1 MiB and the broker's limits.message; store large data elsewhere and enqueue a reference, or use a Client", bytes)
 	}
 	return nil
 }
 
 // OnCheckpoint keeps what a handler saves for the next attempt. An error: it is too large, and what was saved stays.
-func (c *Core) OnCheckpoint(run *Run, checkpoint []byte) error {
-	if err := c.CheckCheckpoint(checkpoint); err != nil {
+func (c *Core) OnCheckpoint(run *Run, checkpoint []byte, followUps FollowUps) error {
+	if err := c.CheckCheckpoint(checkpoint, followUps); err != nil {
 		return err
 	}
 	if run.state == running {
 		next, last := c.reportOf(run)
-		last.Checkpoint = append([]byte{}, checkpoint...) // never nil: an empty one counts
-		next.Checkpoint = last.Checkpoint
+		last.Checkpoint, last.FollowUps = append([]byte{}, checkpoint...), followUps.Tasks // never nil: an empty one counts
+		next.Checkpoint, next.FollowUps = last.Checkpoint, last.FollowUps
 	}
 	return nil
 }

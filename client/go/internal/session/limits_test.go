@@ -21,7 +21,8 @@ func TestRandomReportsStayWithinTheMessageLimit(t *testing.T) {
 			id, outcome := fmt.Sprint(i), done()
 			s.deliver("x", id)
 			s.core.OnLog(s.runs[id], time.Now(), strings.Repeat("x", random.IntN(5000)))
-			if err := s.core.OnCheckpoint(s.runs[id], make([]byte, random.IntN(64<<10))); err != nil {
+			next := &pb.TaskSpec{Payload: make([]byte, random.IntN(limit))}
+			if err := s.core.OnCheckpoint(s.runs[id], make([]byte, random.IntN(64<<10)), FollowUps{[]*pb.TaskSpec{next}, proto.Size(next)}); err != nil {
 				t.Fatal(err)
 			}
 			outcome.GetCompleted().Result = make([]byte, []int{random.IntN(limit), limit + 50 - random.IntN(500)}[random.IntN(2)])
@@ -31,8 +32,7 @@ func TestRandomReportsStayWithinTheMessageLimit(t *testing.T) {
 			s.finish(id, outcome)
 		}
 		s.frame()
-		s.core.OnMessageLimit(limit) // an old broker ended the stream
-		s.welcome(&pb.Welcome{Resumed: true})
+		s.welcome(&pb.Welcome{Resumed: true, MaxMessageBytes: limit})
 		ended := map[string]bool{}
 		for frames := 0; s.core.WantsFrame(s.now); frames++ {
 			request := s.core.Frame(s.now)
@@ -92,28 +92,16 @@ func TestOnlyHandlersThatIgnoreTheirTimeoutAreStuck(t *testing.T) {
 	s.expect("no extra slot", s.frame(), "stuck=[lost]")
 }
 
-func TestLogsFitTheSmallestLimitIfTheBrokerReportsNone(t *testing.T) {
-	s := play(t, Options{Concurrency: 4})
-	s.deliver("x", "a b c d")
-	for _, run := range s.runs {
-		for range 15 {
-			s.core.OnLog(run, time.Now(), strings.Repeat("x", 4000))
-		}
-	}
-	if size := proto.Size(s.core.Frame(s.now)); size > 128<<10 {
-		t.Errorf("the frame has %d bytes", size)
-	}
-}
-
 func TestConstantCheckpointsStarveNoOtherTask(t *testing.T) {
 	s := play(t, Options{Concurrency: 4})
+	s.welcome(&pb.Welcome{MaxMessageBytes: 128 << 10})
 	s.deliver("x", "a b c d")
 	s.core.OnLog(s.runs["d"], time.Now(), "line")
 	s.finish("d", done())
 	sent := ""
 	for range 5 {
 		for id := range strings.FieldsSeq("a b c") {
-			if err := s.core.OnCheckpoint(s.runs[id], make([]byte, 64<<10)); err != nil {
+			if err := s.core.OnCheckpoint(s.runs[id], make([]byte, 64<<10), FollowUps{}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -128,9 +116,10 @@ func TestConstantCheckpointsStarveNoOtherTask(t *testing.T) {
 
 func TestAnOutcomeFollowsLogsThatArriveDuringARound(t *testing.T) {
 	s := play(t, Options{Concurrency: 3})
+	s.welcome(&pb.Welcome{MaxMessageBytes: 128 << 10})
 	s.deliver("x", "a b c")
 	for id := range strings.FieldsSeq("a b") {
-		if err := s.core.OnCheckpoint(s.runs[id], make([]byte, 64<<10)); err != nil {
+		if err := s.core.OnCheckpoint(s.runs[id], make([]byte, 64<<10), FollowUps{}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -139,5 +128,36 @@ func TestAnOutcomeFollowsLogsThatArriveDuringARound(t *testing.T) {
 	s.finish("c", done())
 	if !strings.Contains(s.frame()+s.frame(), "log:c=1 completed:c") {
 		t.Error("the outcome does not follow its log")
+	}
+}
+
+func TestStuckHandlersAndBodiesKeepTheSlotsOfTheirType(t *testing.T) {
+	s := play(t, Options{Concurrency: 4, Types: map[string]TypeOptions{"x": {MaxConcurrency: 2}}})
+	s.frame()
+	s.deliver("x", "hangs returns")
+	body := s.core.OnStrayBodies(s.runs["returns"], s.now)
+	s.finish("returns", done())
+	credits := func() string { return fmt.Sprintf("%d %q", len(s.core.Frame(s.now).TypeCredits), s.core.StuckType()) }
+	s.now = time.Minute
+	s.core.OnTime(s.now)
+	s.expect("one is stuck", credits(), `0 ""`)
+	s.now += stuckAfter
+	s.core.OnTime(s.now)
+	s.expect("both are stuck", credits(), `0 "x"`)
+	s.core.OnFinish(body, nil, s.now)
+	s.expect("the body has returned", credits(), `1 ""`)
+}
+
+func TestAShutdownReleasesAllButHandlersThatHaveReturned(t *testing.T) {
+	s := play(t, Options{Concurrency: 2})
+	s.deliver("x", "before after")
+	s.frame()
+	s.runs["before"].MarkReturned()
+	s.core.Drain()
+	s.core.CancelRunning()
+	s.finish("before", done())
+	s.finish("after", done())
+	if outcomes := s.core.Frame(s.now).Outcomes; !isCompleted(outcomes[0]) || !outcomes[1].GetReleased().GetInterrupted() {
+		t.Errorf("got %v", outcomes)
 	}
 }

@@ -2,6 +2,7 @@ package session
 
 import (
 	"container/heap"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -45,7 +46,8 @@ type Run struct {
 	index    int           // in deadlines; -1: none
 	reason   Reason        // why it was asked to end
 	stuck    bool          // given up for its time was over
-	replaced bool          // stuck for so long that it no longer occupies a slot
+	replaced bool          // stuck for so long that it occupies only its type's slot
+	returned atomic.Bool
 	logBytes int
 	report   *pb.ProgressReport // as told last; nil: nothing was
 
@@ -60,8 +62,13 @@ func Ended(delivery *pb.Delivery) *Run { return &Run{Delivery: delivery, state: 
 // TimedOut reports whether the run timeout has passed.
 func (r *Run) TimedOut() bool { return r.reason == TimedOut }
 
-// Checkpoint returns the checkpoint that the session reports for this run, or nil.
-func (r *Run) Checkpoint() []byte { return r.report.GetCheckpoint() }
+// Checkpoint returns the checkpoint that the session reports for this run, or nil, and its follow-up tasks.
+func (r *Run) Checkpoint() ([]byte, []*pb.TaskSpec) {
+	return r.report.GetCheckpoint(), r.report.GetFollowUps()
+}
+
+// MarkReturned records that the handler has returned, so that a later shutdown leaves its outcome. It needs no lock.
+func (r *Run) MarkReturned() { r.returned.Store(true) }
 
 // A Cancel is a handler to be asked to end.
 type Cancel struct {
@@ -138,6 +145,7 @@ type outcome struct {
 	verdict Verdict
 	// What the next attempt has to receive: told again should the connection break before the outcome is acknowledged.
 	checkpoint []byte
+	followUps  []*pb.TaskSpec
 }
 
 // sizeOf is an upper bound of what an outcome takes in a frame.

@@ -31,7 +31,7 @@ type Limits struct {
 // DefaultLimits are those of a broker without configuration.
 var DefaultLimits = Limits{Result: 1 << 20, ErrorText: 16 << 10, LogLine: 4 << 10, Log: 64 << 10, Checkpoint: 64 << 10, Message: math.MaxInt32}
 
-func (l *Limits) take(welcome *pb.Welcome, observedLimit int) {
+func (l *Limits) take(welcome *pb.Welcome) {
 	set := func(limit *int, said uint64) {
 		if said > 0 {
 			*limit = int(said)
@@ -43,7 +43,6 @@ func (l *Limits) take(welcome *pb.Welcome, observedLimit int) {
 	set(&l.Checkpoint, welcome.MaxCheckpointBytes)
 	l.Message = DefaultLimits.Message
 	set(&l.Message, welcome.MaxMessageBytes)
-	set(&l.Message, uint64(observedLimit))
 	l.ErrorText, l.LogLine = min(l.ErrorText, l.Message/4), min(l.LogLine, l.Message/4)
 	if welcome.MaxLogBytes != nil {
 		l.Log = int(*welcome.MaxLogBytes)
@@ -56,8 +55,8 @@ func (c *Core) MessageLimit() int { return c.limits.Message }
 // ResultLimit is the size of the largest result that the broker accepts.
 func (c *Core) ResultLimit() int { return c.limits.Result }
 
-func (l *Limits) fitsCheckpoint(checkpoint []byte) bool {
-	return len(checkpoint) <= l.Checkpoint && len(checkpoint)+progressTextMax+4*partBytes <= l.Message
+func (l *Limits) fitsCheckpoint(checkpoint []byte, followUpBytes int) bool {
+	return len(checkpoint) <= l.Checkpoint && len(checkpoint)+followUpBytes+progressTextMax+4*partBytes <= l.Message
 }
 
 // clean makes an outcome acceptable to the broker and returns its size. A completion that exceeds a limit becomes a

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"slices"
 	"time"
 
 	"penstock.internal/penstock/internal/pb"
@@ -18,6 +19,15 @@ const (
 	Discarded         // it had no effect
 	Unknown           // the lease ended before the response arrived
 )
+
+// RefusesCompletion reports whether OnRefusal will turn a completion into a failed attempt.
+func (c *Core) RefusesCompletion(refusal *pb.Refusal) bool {
+	return refusal.Reason == pb.Refusal_REASON_INVALID && slices.ContainsFunc(c.unconfirmed, func(frame sentFrame) bool {
+		return slices.ContainsFunc(frame.outcomes, func(o *outcome) bool {
+			return o.message.TaskId == refusal.TaskId && o.message.FencingToken == refusal.FencingToken && isCompleted(o.message)
+		})
+	})
+}
 
 // noteRefusal must precede the acknowledgement of the outcome's frame.
 func (c *Core) noteRefusal(refusal *pb.Refusal) {

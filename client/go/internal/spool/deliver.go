@@ -39,16 +39,27 @@ func (s *Spool) drain(ctx context.Context) {
 
 // Flush runs passes until no file is pending.
 func (s *Spool) Flush(ctx context.Context) error {
+	return s.flushUntil(ctx, func() bool { return false }, "tasks may remain in the spool")
+}
+
+// FlushOwnFiles runs passes until no file of this client is pending.
+func (s *Spool) FlushOwnFiles(ctx context.Context) error {
+	return s.flushUntil(ctx, func() bool { return !s.hasOwnFiles() }, "a task with a FIFO key was not sent, because earlier tasks remain in the spool")
+}
+
+func (s *Spool) flushUntil(ctx context.Context, done func() bool, problem string) error {
 	reason := "the broker has not acknowledged them"
 	for ; ctx.Err() == nil; pause(ctx, flushInterval) {
 		empty, err := s.pass(ctx)
-		if isUnreachable(err) || status.Code(err) == codes.ResourceExhausted {
+		if done() {
+			return nil
+		} else if isUnreachable(err) || status.Code(err) == codes.ResourceExhausted {
 			reason = status.Convert(err).Message()
 		} else if empty || err != nil {
 			return err
 		}
 	}
-	return status.Errorf(status.FromContextError(ctx.Err()).Code(), "tasks may remain in the spool %s: %s", s.options.Dir, reason)
+	return status.Errorf(status.FromContextError(ctx.Err()).Code(), "%s %s: %s", problem, s.options.Dir, reason)
 }
 
 func pause(ctx context.Context, duration time.Duration) {

@@ -3,8 +3,6 @@ package spool
 import (
 	"os"
 	"strings"
-
-	"penstock.internal/penstock/internal/warning"
 )
 
 const installationName = "installation"
@@ -26,8 +24,5 @@ func (s *Spool) recordInstallation(id string) {
 	}
 	if err != nil {
 		s.options.Logger.Error("penstock: cannot record the installation of a spool", "spool", s.options.Dir, "reason", err)
-	}
-	if previous != "" && previous != id {
-		s.options.Warnings.Raise(warning.ChangedInstallation, s.options.Dir, "spool "+s.options.Dir+" now delivers to another installation than before; give each installation its own spool directory")
 	}
 }

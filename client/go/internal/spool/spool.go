@@ -76,11 +76,9 @@ func (s *Spool) Close() {
 	}
 }
 
-// CheckOrder precedes an enqueue that bypasses the spool.
-func (s *Spool) CheckOrder(tasks []*pb.TaskSpec) {
-	if at := slices.IndexFunc(tasks, func(task *pb.TaskSpec) bool { return task.Key != "" }); at >= 0 && s.hasOwnFiles() {
-		s.options.Warnings.Raise(warning.OvertakenSpool, tasks[at].Queue, "a plain enqueue with a FIFO key overtakes spooled tasks; use EnqueueOrSpool for all tasks of the key")
-	}
+// WouldOvertake reports whether an enqueue that bypasses the spool has to call FlushOwnFiles first.
+func (s *Spool) WouldOvertake(tasks []*pb.TaskSpec) bool {
+	return slices.ContainsFunc(tasks, func(task *pb.TaskSpec) bool { return task.Key != "" }) && s.hasOwnFiles()
 }
 
 func (s *Spool) hasOwnFiles() bool {

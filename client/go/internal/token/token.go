@@ -1,4 +1,5 @@
-// Package token reads the token that a client or worker shows the broker, and follows its file. No error has a token in it.
+// Package token reads the token that a client or worker shows the broker, and follows its file or function. No error has a
+// token in it.
 package token
 
 import (
@@ -19,7 +20,7 @@ const (
 	rule = "1 to 14,336 visible ASCII characters"
 	// A longer file is something else, and is not read to its end.
 	fileBytes = 32 << 10
-	// How long a reading of the file counts.
+	// How long a reading of the file or a result of the function counts.
 	freshTime = time.Second
 )
 
@@ -28,12 +29,14 @@ var usual = regexp.MustCompile(`^\s*(pst_[\w-]{43}|eyJ[\w-]+\.[\w-]+\.[\w-]+)\s*
 
 // A Source has a token. Any goroutine may use it. Nil is a source whose token is empty.
 type Source struct {
-	file string // empty: the token never changes
-	now  func() time.Time
+	file     string // empty without a function: the token never changes
+	function func(context.Context) (string, error)
+	now      func() time.Time
 
 	mu     sync.Mutex
 	token  *string // behind a pointer, which package fmt does not follow
 	readAt time.Time
+	call   *call // of the function; nil: none is in flight
 }
 
 // OfText is the source of a token that stays.
@@ -58,19 +61,26 @@ func OfFile(file string) (*Source, error) {
 	return &Source{file: file, now: time.Now, token: &token, readAt: time.Now()}, nil
 }
 
-// Current is the token for a new call: the file is read again if the last reading is old.
-func (s *Source) Current() string { return s.get(false) }
+// Current is the token for a new call: it is read again if the last reading is old. Only a function can cause an error,
+// which is a gRPC status.
+func (s *Source) Current(ctx context.Context) (string, error) { return s.get(ctx, false) }
 
-// Fresh is the token for a stream that lasts: the file is read now.
-func (s *Source) Fresh() string { return s.get(true) }
+// Fresh is the token for a stream that lasts: it is read now.
+func (s *Source) Fresh(ctx context.Context) (string, error) { return s.get(ctx, true) }
 
-func (s *Source) get(fresh bool) string {
-	if s == nil {
-		return ""
+func (s *Source) get(ctx context.Context, fresh bool) (string, error) {
+	switch {
+	case s == nil:
+		return "", nil
+	case s.function != nil:
+		return s.fromFunction(ctx, fresh)
+	case s.file != "":
+		return s.fromFile(fresh), nil
 	}
-	if s.file == "" {
-		return *s.token
-	}
+	return *s.token, nil
+}
+
+func (s *Source) fromFile(fresh bool) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if now := s.now(); fresh || now.Sub(s.readAt) > freshTime {
@@ -84,8 +94,12 @@ func (s *Source) get(fresh bool) string {
 }
 
 // GetRequestMetadata is what gRPC adds to each call.
-func (s *Source) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
-	return map[string]string{"authorization": "Bearer " + s.Current()}, nil
+func (s *Source) GetRequestMetadata(ctx context.Context, _ ...string) (map[string]string, error) {
+	token, err := s.Current(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return map[string]string{"authorization": "Bearer " + token}, nil
 }
 
 // RequireTransportSecurity lets gRPC send the token without TLS, too.

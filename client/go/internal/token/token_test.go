@@ -19,8 +19,8 @@ func TestAFileMayBeWrittenAsWindowsDoes(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "token")
 	for _, content := range []string{"ab", " ab\r\n\r\n", "\xef\xbb\xbfab\n", "\xff\xfea\x00b\x00\r\x00\n\x00", "\xfe\xff\x00a\x00b\x00\n"} {
 		write(t, file, content)
-		if source, err := OfFile(file); source.Current() != "ab" {
-			t.Errorf("%q: got %q, %v", content, source.Current(), err)
+		if source, err := OfFile(file); source.fromFile(false) != "ab" {
+			t.Errorf("%q: got %q, %v", content, source.fromFile(false), err)
 		}
 	}
 }
@@ -52,15 +52,15 @@ func TestAFileIsReadAgainAfterASecondAndTheLastTokenOutlivesIt(t *testing.T) {
 		}
 	}
 	write(t, file, "second")
-	expect(source.Current(), "first")
+	expect(source.fromFile(false), "first")
 	now = now.Add(1500 * time.Millisecond)
-	expect(source.Current(), "second")
+	expect(source.fromFile(false), "second")
 	write(t, file, "third")
-	expect(source.Fresh(), "third")
+	expect(source.fromFile(true), "third")
 	write(t, file, "")
-	expect(source.Fresh(), "third")
+	expect(source.fromFile(true), "third")
 	if err := os.Remove(file); err != nil {
 		t.Fatal(err)
 	}
-	expect(source.Fresh(), "third")
+	expect(source.fromFile(true), "third")
 }

@@ -18,26 +18,14 @@ type Code string
 const (
 	AbandonedWait       Code = "abandoned-wait"
 	BusyBranch          Code = "busy-branch"
-	CancelSideEffect    Code = "cancel-side-effect"
-	ChangedInstallation Code = "changed-installation"
 	CleanupAtSuspension Code = "cleanup-at-suspension"
-	DroppedTraceHeader  Code = "dropped-trace-header"
-	ExceededConcurrency Code = "exceeded-concurrency"
-	FixedCacheKey       Code = "fixed-cache-key"
-	IgnoredSuspension   Code = "ignored-suspension"
-	ImplausibleDuration Code = "implausible-duration"
 	InexactError        Code = "inexact-error"
 	InterruptedStep     Code = "interrupted-step"
 	NativeTimer         Code = "native-timer"
-	OvertakenSpool      Code = "overtaken-spool"
 	RandomSelect        Code = "random-select"
 	RenamedStep         Code = "renamed-step"
 	ReplayDiverged      Code = "replay-diverged"
-	SkippedMiddleware   Code = "skipped-middleware"
-	StuckStep           Code = "stuck-step"
 	UnflushedSpool      Code = "unflushed-spool"
-	UnknownFields       Code = "unknown-fields"
-	UnorderedOutput     Code = "unordered-output"
 )
 
 const (

@@ -1,0 +1,84 @@
+package penstock_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"testing"
+	"time"
+
+	"penstock.internal/penstock"
+	"penstock.internal/penstock/penstocktest"
+)
+
+func TestARetryKeepsTheFollowUpTasksBeforeItsCheckpoint(t *testing.T) {
+	for _, emits := range []bool{false, true} {
+		onBothBackends(t, func(t *testing.T, backend testBackend) {
+			runDurable(t, backend, newOrderWorker(), "completed 4", func(ctx context.Context) (any, error) {
+				task, page := penstock.TaskFrom(ctx), 0
+				must(task.LoadCheckpoint(&page))(t)
+				for first := page; page < 4; page++ {
+					must(0, task.Enqueue("invoices", fmt.Sprint(page), nil, penstock.Delay(time.Hour)))(t)
+					if page == first+2 {
+						return nil, errDeclined
+					}
+					must(0, task.SaveCheckpoint(page+1))(t)
+					if emits {
+						must(0, task.Emit(ctx, page))(t)
+					}
+				}
+				return page, nil
+			}, penstock.Retry(quickRetries))
+			var types []string
+			for task, err := range backend.Client().Tasks(t.Context(), penstock.TaskFilter{Queue: "invoices"}) {
+				types = append(types, must(task, err)(t).Spec.Type)
+			}
+			if slices.Sort(types); fmt.Sprint(types) != "[0 1 2 3]" {
+				t.Errorf("got the follow-up tasks %v", types)
+			}
+		})
+	}
+}
+
+func TestACheckpointFailsIfItCannotStoreItsFollowUpTasks(t *testing.T) {
+	enqueue := func(ctx context.Context, bytes int) error {
+		return penstock.TaskFrom(ctx).Enqueue("q", "t", make([]byte, bytes))
+	}
+	save := func(ctx context.Context) error { return penstock.TaskFrom(ctx).SaveCheckpoint(2) }
+	step := func(ctx context.Context, body func(context.Context) error) error {
+		_, err := penstock.Step(ctx, "a", func(ctx context.Context) (none, error) { return none{}, body(ctx) })
+		return err
+	}
+	for want, handle := range map[string]func(context.Context) error{
+		"<nil> 2":                  func(ctx context.Context) error { return step(ctx, save) },
+		"1 MiB.* 1":                func(ctx context.Context) error { return errors.Join(enqueue(ctx, 1<<20), save(ctx)) },
+		"after a durable step.* 1": func(ctx context.Context) error { return errors.Join(enqueue(ctx, 1), step(ctx, save)) },
+		"instead of checkpoints.* 1": func(ctx context.Context) error {
+			return step(ctx, func(ctx context.Context) error { return errors.Join(enqueue(ctx, 1), save(ctx)) })
+		},
+	} {
+		attempt := penstocktest.NewAttempt(t, durableTask.With(none{}))
+		must(0, errors.Join(enqueue(attempt.Context, 1), attempt.Task.SaveCheckpoint(1)))(t)
+		err := handle(attempt.Context)
+		if got := fmt.Sprintf("%v %s", err, attempt.Reported().Checkpoint); !regexp.MustCompile(want + "$").MatchString(got) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestTheHandlersPoolCannotEnqueueWhileABodyRuns(t *testing.T) {
+	queue := penstocktest.NewQueue(t, penstocktest.QueueOptions{Inline: true})
+	runDurable(t, queue, newOrderWorker(), `completed ".*cannot tell which step.*"`, func(ctx context.Context) (any, error) {
+		jobs, results := make(chan none), make(chan error)
+		go func() {
+			<-jobs
+			results <- penstock.TaskFrom(ctx).EnqueueTask(Pack.With(""))
+		}()
+		return penstock.Step(ctx, "a", func(context.Context) (string, error) {
+			close(jobs)
+			return fmt.Sprint(<-results), nil
+		})
+	})
+}
