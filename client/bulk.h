@@ -33,6 +33,7 @@ struct BulkJobSpec {
   std::string reason = {};        // kept with the tasks that it cancels
   bool dry_run = false;           // only count what fits
   std::string target_queue = {};  // of a move; empty: where each task was dead-lettered from
+  bool all = false;               // required, except in a dry run, if the filter has no condition besides the queue
 };
 
 enum class BulkJobState { kUnknown = 0, kRunning = 1, kDone = 2, kStopped = 3, kFailed = 4 };

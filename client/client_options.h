@@ -11,6 +11,7 @@
 #include "absl/time/time.h"
 #include "client/default_endpoint.h"
 #include "client/enqueue_middleware.h"
+#include "common/access_token.h"
 
 namespace penstock {
 
@@ -43,9 +44,10 @@ struct ClientOptions {
   std::string ca_file = {};
   std::string cert_file = {};
   std::string key_file = {};
-  // For a broker with an access file: the token, or a file that holds it and may be replaced at any time. With neither,
-  // PENSTOCK_TOKEN_FILE counts, then PENSTOCK_TOKEN.
-  std::string token = {};
+  // For a broker with an access file: the token or a function that returns it, or a file that holds it and may be
+  // replaced at any time. With neither, PENSTOCK_TOKEN_FILE counts, then PENSTOCK_TOKEN. Beyond loopback, a token needs
+  // TLS, or `tls = false`.
+  AccessToken token = {};
   std::string token_file = {};
   // The name that the broker's certificate must have. Default: the host in `broker`.
   std::string server_name = {};

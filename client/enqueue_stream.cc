@@ -432,7 +432,7 @@ void EnqueueStream::OnInitialMetadata() { route_->OnResponse(attempt_, *context_
 void EnqueueStream::OnRead() {
   Answers answers;
   attempt_->OnReceived();
-  connected_ = true;
+  if (!std::exchange(connected_, true)) connected_at_ = ElapsedNow();
   failures_ = 0;
   if (const auto frame = in_flight_.extract(response_.frame_number())) {
     Answered(frame.mapped(), response_, &answers);
@@ -470,7 +470,7 @@ void EnqueueStream::Answered(const std::shared_ptr<Frame>& frame, const v1::Enqu
   }
   absl::Status status(code, response.error_message());
   SetDetails(response.error_details(), &status);
-  if (code == absl::StatusCode::kPermissionDenied && route_->Token() != token_) {
+  if (code == absl::StatusCode::kPermissionDenied && MayHaveNewToken()) {
     closing_ = std::max(closing_, Closing::kWanted);
     frame->written = false;
     waiting_.emplace(frame->request.frame_number(), frame);
@@ -529,6 +529,12 @@ void EnqueueStream::FailCalls(Frame& frame, const absl::Status& status, Answers*
   for (Call& call : frame.calls) {
     if (call.done) answers->emplace_back(std::exchange(call.done, nullptr), status);
   }
+}
+
+bool EnqueueStream::MayHaveNewToken() const {
+  // Only a new stream invokes a token function again.
+  if (options_.token.function() != nullptr) return ElapsedNow() - connected_at_ >= absl::Seconds(1);
+  return route_->Token() != token_;
 }
 
 void EnqueueStream::Connect() {

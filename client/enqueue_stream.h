@@ -174,6 +174,7 @@ class EnqueueStream final : private PolledStream::Handler {
   void RefuseOrSplit(Frame& frame, const absl::Status& why, Answers* answers) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void FailCalls(Frame& frame, const absl::Status& status, Answers* answers) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
 
+  bool MayHaveNewToken() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void Connect() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   // Connects if there is no stream, something to send, and no pause.
   void MaybeConnect() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
@@ -213,8 +214,9 @@ class EnqueueStream final : private PolledStream::Handler {
   std::unique_ptr<MonitoredContext> context_ ABSL_GUARDED_BY(mu_);  // of the stream; null: there is none
   bool lone_call_ ABSL_GUARDED_BY(mu_) = false;  // the last call was blocking, and overlapped no other
   std::shared_ptr<Frame> writing_ ABSL_GUARDED_BY(mu_);
-  bool connected_ ABSL_GUARDED_BY(mu_) = false;                                             // the stream has answered
-  std::string token_ ABSL_GUARDED_BY(mu_);                                                  // that it shows
+  bool connected_ ABSL_GUARDED_BY(mu_) = false;  // the stream has answered
+  std::string token_ ABSL_GUARDED_BY(mu_);       // that it shows
+  absl::Duration connected_at_ ABSL_GUARDED_BY(mu_);
   enum class Closing { kNo, kWanted, kDone } closing_ ABSL_GUARDED_BY(mu_) = Closing::kNo;  // for another token
   int failures_ ABSL_GUARDED_BY(mu_) = 0;
   absl::Duration reconnect_at_ ABSL_GUARDED_BY(mu_) = -absl::InfiniteDuration();

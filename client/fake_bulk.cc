@@ -25,7 +25,7 @@ absl::StatusOr<BulkJobInfo> FakeBulk::Start(BulkJobSpec spec, const std::string&
   if (spec.action == BulkAction::kMove || !spec.target_queue.empty()) {
     return absl::UnimplementedError("FakeClient cannot move tasks; use TestBroker");
   }
-  RETURN_IF_ERROR(CheckDeletionScope(spec));
+  RETURN_IF_ERROR(CheckBulkScope(spec));
   std::vector<TaskState> valid = StatesOf(spec.action);
   if (spec.filter.states.empty()) spec.filter.states = valid;
   if (spec.action == BulkAction::kDelete) valid.push_back(TaskState::kCompleted);

@@ -90,6 +90,7 @@ absl::StatusOr<std::vector<EnqueueResult>> FakeClient::Add(std::vector<NewTask> 
   for (const NewTask& task : tasks) {
     v1::TaskSpec spec;  // refuses what the real client would
     RETURN_IF_ERROR(FillTaskSpec(task, &spec));
+    RETURN_IF_ERROR(PropagateTrace(trace, spec.mutable_headers()));
     if (spec.has_signal()) return absl::UnimplementedError("FakeClient does not model signals; use TestBroker");
     RETURN_IF_ERROR(queues_.Admit(task.queue));
   }

@@ -65,7 +65,7 @@ class GrpcBulk final : public BulkClient {
   explicit GrpcBulk(GrpcCalls& calls) : calls_(calls) {}
 
   absl::StatusOr<BulkJobInfo> Start(BulkJobSpec spec, const std::string& request_id) override {
-    RETURN_IF_ERROR(CheckDeletionScope(spec));
+    RETURN_IF_ERROR(CheckBulkScope(spec));
     RETURN_IF_ERROR(grpc_workflows::CheckFilterSupport(calls_, spec.filter));
     v1::StartBulkJobRequest request;
     v1::BulkJobSpec* out = request.mutable_spec();

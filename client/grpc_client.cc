@@ -30,7 +30,6 @@
 #include "common/logging.h"
 #include "common/random.h"
 #include "common/status_details.h"
-#include "common/warnings/log.h"
 #include "fmt/format.h"
 #include "penstock/v1/output_service.grpc.pb.h"
 
@@ -103,11 +102,9 @@ class GrpcClient : public Client {
   void Send(NewTask task, bool blocking, EnqueueCallback done) {
     const absl::Duration deadline = DeadlineOf(task.options.timeout);
     std::vector<v1::TaskSpec> tasks(1);
-    if (absl::Status status = FillTaskSpec(std::move(task), &tasks[0]); !status.ok()) {
+    if (absl::Status status = Prepare(std::move(task), CurrentTrace(), deadline, &tasks[0]); !status.ok()) {
       return CallBack(done, std::move(status));
     }
-    AddTrace(CurrentTrace(), tasks[0].mutable_headers());
-    if (spool_ != nullptr) spool_->WarnIfOvertaking(tasks[0]);
     AddToStream(std::move(tasks), deadline, blocking,
                 [done = std::move(done)](absl::StatusOr<std::vector<EnqueueResult>> results) {
                   if (!results.ok()) return done(OfOneTask(results.status()));
@@ -128,11 +125,9 @@ class GrpcClient : public Client {
     std::vector<v1::TaskSpec> specs(tasks.size());
     const TraceContext trace = CurrentTrace();
     for (size_t i = 0; i < tasks.size(); ++i) {
-      if (absl::Status status = FillTaskSpec(std::move(tasks[i]), &specs[i]); !status.ok()) {
+      if (absl::Status status = Prepare(std::move(tasks[i]), trace, deadline, &specs[i]); !status.ok()) {
         return CallBack(done, Annotate(status, fmt::format("tasks[{}]", i)));
       }
-      AddTrace(trace, specs[i].mutable_headers());
-      if (spool_ != nullptr) spool_->WarnIfOvertaking(specs[i]);
     }
     AddToStream(std::move(specs), deadline, blocking, std::move(done));
   }
@@ -167,12 +162,12 @@ class GrpcClient : public Client {
   }
 
   std::shared_ptr<void> Watch(TaskId id, WatchCallback changed) override {
-    return WatchTask(options_, route_, id, std::move(changed));
+    return WatchTask(options_, RouteForStream(), id, std::move(changed));
   }
 
   std::shared_ptr<void> Subscribe(const std::string& queue, const SubscribeOptions& options,
                                   SubscribeCallback told) override {
-    return SubscribeTasks(options_, route_, queue, options, std::move(told));
+    return SubscribeTasks(options_, RouteForStream(), queue, options, std::move(told));
   }
 
   absl::StatusOr<TaskExplanation> ExplainTask(TaskId id) override {
@@ -192,9 +187,12 @@ class GrpcClient : public Client {
 
   absl::StatusOr<bool> CancelTaskByKey(const std::string& queue, const std::string& unique_key,
                                        const std::string& reason) override {
-    ASSIGN_OR_RETURN(const TaskId id, FindTaskByKey(queue, unique_key));
-    ASSIGN_OR_RETURN(const auto response, Cancel(id, reason));
-    if (!response.warning().empty()) LogWarning("client", "cancel-side-effect", id.ToString(), response.warning());
+    v1::CancelTaskRequest request;
+    request.set_queue(queue);
+    request.set_unique_key(unique_key);  // unlike an ID, it also selects the successor
+    request.set_reason(reason);
+    request.set_request_id(RandomHexId());
+    ASSIGN_OR_RETURN(const auto response, calls_.Ask(&Stub::CancelTask, request));
     return response.state() == v1::TASK_STATE_CANCELLED;
   }
 
@@ -209,7 +207,7 @@ class GrpcClient : public Client {
   }
 
   absl::Status Stream(TaskId id, const TaskStreamCallback& visit, const TaskStreamOptions& options) override {
-    return StreamTaskOutput(options_, route_, id, visit, options);
+    return StreamTaskOutput(options_, RouteForStream(), id, visit, options);
   }
 
   absl::StatusOr<std::string> StreamLink(TaskId id, absl::Duration lifetime) override {
@@ -313,7 +311,7 @@ class GrpcClient : public Client {
     const absl::Duration timeout = task.options.timeout;
     v1::EnqueueManyRequest request;
     RETURN_IF_ERROR(FillTaskSpec(std::move(task), request.add_tasks()));
-    AddTrace(CurrentTrace(), request.mutable_tasks(0)->mutable_headers());
+    RETURN_IF_ERROR(PropagateTrace(CurrentTrace(), request.mutable_tasks(0)->mutable_headers()));
     const absl::StatusOr<spool::Spool::Response> sent = spool_->Enqueue(std::move(request), timeout);
     if (!sent.ok()) return OfOneTask(sent.status());
     std::optional<EnqueueResult> result;
@@ -335,6 +333,7 @@ class GrpcClient : public Client {
     RETURN_IF_ERROR(ApplyMiddleware(task));
     if (task.options.timeout <= absl::ZeroDuration()) task.options.timeout = std::min(timeout, options_.timeout);
     if (!task.options.cache) return FetchUncached(std::move(task), timeout);
+    RETURN_IF_ERROR(AwaitSpool(task.options.key, DeadlineOf(task.options.timeout)));
     absl::StatusOr<FetchResult> fetched = cache_.Fetch(std::move(task), timeout);
     if (!fetched.ok()) return OfOneTask(fetched.status(), "task.");
     return fetched;
@@ -373,6 +372,7 @@ class GrpcClient : public Client {
 
   absl::StatusOr<AdvancedCursor> AdvanceCursor(const SourceCursor& cursor, std::vector<NewTask> tasks) override {
     RETURN_IF_ERROR(enqueue_chain::ApplyToAll(options_.enqueue_middleware, tasks));
+    for (const NewTask& task : tasks) RETURN_IF_ERROR(AwaitSpool(task.options.key, DeadlineOf(task.options.timeout)));
     return grpc_cursors::Advance(calls_, cursor, std::move(tasks));
   }
 
@@ -381,6 +381,20 @@ class GrpcClient : public Client {
 
   absl::Duration DeadlineOf(absl::Duration timeout) const {
     return ElapsedNow() + (timeout > absl::ZeroDuration() ? timeout : options_.timeout);
+  }
+
+  // In a forked child, the stream only reports the error.
+  std::shared_ptr<Route> RouteForStream() { return ForkGuard::InChild() ? route_ : waits_->routes().Acquire(); }
+
+  // Fills `spec`, and keeps a task with a FIFO key behind the client's spooled tasks.
+  absl::Status Prepare(NewTask&& task, const TraceContext& trace, absl::Duration deadline, v1::TaskSpec* spec) {
+    RETURN_IF_ERROR(FillTaskSpec(std::move(task), spec));
+    RETURN_IF_ERROR(PropagateTrace(trace, spec->mutable_headers()));
+    return AwaitSpool(spec->key(), deadline);
+  }
+
+  absl::Status AwaitSpool(const std::string& key, absl::Duration deadline) {
+    return spool_ == nullptr || key.empty() ? absl::OkStatus() : spool_->AwaitOwnFiles(deadline);
   }
 
   absl::StatusOr<v1::CancelTaskResponse> Cancel(TaskId id, const std::string& reason, bool force = false) {

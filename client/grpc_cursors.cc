@@ -104,7 +104,7 @@ absl::StatusOr<AdvancedCursor> Advance(GrpcCalls& calls, const SourceCursor& cur
   for (size_t i = 0; i < tasks.size(); ++i) {
     v1::TaskSpec* spec = request.add_tasks();
     RETURN_IF_ERROR(AtTask(i, FillTaskSpec(std::move(tasks[i]), spec)));
-    AddTrace(trace, spec->mutable_headers());
+    RETURN_IF_ERROR(PropagateTrace(trace, spec->mutable_headers()));
   }
   ASSIGN_OR_RETURN(const auto response,
                    ExplainUnimplemented(calls.Ask(&Stub::AdvanceCursor, request, GrpcCalls::IfAway::kRepeat, timeout)));

@@ -76,7 +76,7 @@ struct EnqueueOptions {
   std::string content_type = {};           // default application/octet-stream, for messages application/x-protobuf
   std::optional<CacheOptions> cache = {};  // reuses the result of an equal task; see Client::Fetch
 
-  absl::Duration timeout = {};  // of this call; 0: the client's
+  absl::Duration timeout = {};  // of the enqueue call, not of the task (see run_timeout); 0: the client's
 
   // Amounts by unit, such as {{"tokens", 12'000}}, for the throttles that count that unit.
   std::map<std::string, uint64_t> named_costs = {};

@@ -339,7 +339,11 @@ absl::Status FillTaskSpec(NewTask task, v1::TaskSpec* spec) {
   return FillChildSpec(std::move(task), spec);
 }
 
-absl::Status RejectCachedDefinition(const NewTask& task) {
+absl::Status RejectCallOptions(const NewTask& task) {
+  if (task.options.timeout != absl::ZeroDuration()) {
+    return InvalidField("timeout",
+                        "limits only a client's call; set run_timeout to limit the attempts of " + task.type);
+  }
   if (!task.traits.has_definition || !task.options.cache) return absl::OkStatus();
   return InvalidField(
       "cache",
@@ -363,6 +367,10 @@ absl::Status FillChildSpec(NewTask task, v1::TaskSpec* spec) {
   spec->set_queue(std::move(task.queue));
   spec->set_type(std::move(task.type));
   spec->set_payload(std::move(task.payload));
+  if (options.run_time && *options.run_time <= absl::Time()) options.run_time.reset();
+  if (options.expire_time && *options.expire_time <= absl::Time()) {
+    return InvalidField("expire_time", "is the zero time, so the task would expire at once; leave it unset");
+  }
   if (options.run_time && options.delay != absl::ZeroDuration()) {
     return InvalidField("run_time", "set run_time or delay, not both");
   }

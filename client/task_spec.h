@@ -24,8 +24,8 @@ absl::Status FillTaskSpec(NewTask task, v1::TaskSpec* spec);
 NewTask ToNewTask(v1::TaskSpec spec);
 // FillTaskSpec for a step of a workflow, whose queue is optional.
 absl::Status FillChildSpec(NewTask task, v1::TaskSpec* spec);
-// For a child, follow-up task, schedule or outbox row. Unlike the broker's error, this one names the remedy in C++.
-absl::Status RejectCachedDefinition(const NewTask& task);
+// For a child, follow-up task, schedule or outbox row, which can use neither `timeout` nor a definition's `cache`.
+absl::Status RejectCallOptions(const NewTask& task);
 
 EnqueueResult ToEnqueueResult(const v1::EnqueueResult& result);
 TaskInfo ToTaskInfo(v1::Task task);

@@ -95,6 +95,8 @@ void RepeatedStream::Run(absl::Duration deadline) {
     }
     if (status.ok()) status = Call(way, deadline, [&](grpc::ClientContext* context) { return Read(way, context); });
     if (Stopped() || over_) return;
+    // The token has expired, and the next call gets a new one.
+    if (heard_ && absl::IsUnauthenticated(status)) status = absl::UnavailableError(status.message());
     // A stream that just ends: the broker stopped.
     if (!status.ok() && !absl::IsUnavailable(status)) return Fail(status);
     const Route::Next next = route_->OnFailure(attempt, status);
@@ -183,10 +185,7 @@ struct TaskOutputStream final : RepeatedStream {
     }
     const absl::Status status = CallStatus(reader->Finish());
     if (status.ok() && heard_ && request.stored_only() && !Stopped()) End(status);
-    // The next call reads the token file again.
-    const bool token_expired = heard_ && absl::IsUnauthenticated(status);
-    return token_expired || ((heard_ || again_) && IsRefusedForNow(status)) ? absl::UnavailableError(status.message())
-                                                                            : status;
+    return (heard_ || again_) && IsRefusedForNow(status) ? absl::UnavailableError(status.message()) : status;
   }
   void Fail(const absl::Status& status) override {
     result = absl::IsDeadlineExceeded(status) ? Annotate(status, "the stream did not end within the timeout") : status;

@@ -8,6 +8,8 @@
 #include <functional>
 #include <string>
 
+#include "absl/status/status.h"
+
 namespace penstock {
 
 struct TraceContext {
@@ -44,23 +46,32 @@ class TraceScope {
 TraceContext CurrentTrace();
 
 // Adds a trace to the headers of a task that has none: a std::map, or a message's field. Leaves out what would exceed
-// the default of limits.headers, so that tracing fails no enqueue.
+// the default of limits.headers. Returns false if that is the baggage.
 template <class Headers>
-void AddTrace(const TraceContext& trace, Headers* headers) {
-  if (trace.traceparent.empty() || headers->contains("traceparent")) return;
+bool AddTrace(const TraceContext& trace, Headers* headers) {
+  if (trace.traceparent.empty() || headers->contains("traceparent")) return true;
   constexpr size_t kDefaultLimit = 8 << 10;
   size_t bytes = 0;
   for (const auto& header : *headers) bytes += header.first.size() + header.second.size();
   const bool limit_was_raised = bytes > kDefaultLimit;
-  const auto add = [&](const std::string& name, const std::string& value, bool force) {
-    if (value.empty() || (!force && bytes + name.size() + value.size() > kDefaultLimit)) return false;
+  const auto add = [&](const std::string& name, const std::string& value) {
+    if (value.empty()) return true;
+    if (!limit_was_raised && bytes + name.size() + value.size() > kDefaultLimit) return false;
     bytes += name.size() + value.size();
     (*headers)[name] = value;
     return true;
   };
-  if (!add("traceparent", trace.traceparent, limit_was_raised)) return;
-  add("tracestate", trace.tracestate, limit_was_raised);
-  if (!headers->contains("baggage")) add("baggage", trace.baggage, false);
+  if (!headers->contains("baggage") && !add("baggage", trace.baggage)) return false;
+  if (add("traceparent", trace.traceparent)) add("tracestate", trace.tracestate);
+  return true;
+}
+
+// AddTrace for an enqueue, which must not lose baggage: it carries application data, and is part of cache keys.
+template <class Headers>
+absl::Status PropagateTrace(const TraceContext& trace, Headers* headers) {
+  if (AddTrace(trace, headers)) return absl::OkStatus();
+  return absl::InvalidArgumentError(
+      "headers: the trace's baggage does not fit into 8 KiB of headers; move large values into the payload");
 }
 
 // The trace that a task's headers name. Empty also when what they say is no traceparent: tracing fails no enqueue.

@@ -22,8 +22,6 @@ namespace {
 constexpr absl::Duration kPiece = absl::Minutes(10);
 // What the broker has for its answer when the time is up.
 constexpr absl::Duration kAnswer = absl::Seconds(2);
-// Half of what a broker takes, so that there is room for all other calls.
-constexpr int kWaitsPerConnection = 500;
 
 absl::Status WaitAbandoned() { return absl::CancelledError("the client was destroyed while it waited for the task"); }
 
@@ -34,9 +32,8 @@ bool HasFailedAttempt(const v1::Task& task) {
 
 }  // namespace
 
-WaitCalls::WaitCalls(const ClientOptions& options, std::shared_ptr<Route> route) : options_(options) {
-  connections_.push_back({std::move(route)});
-}
+WaitCalls::WaitCalls(const ClientOptions& options, std::shared_ptr<Route> route)
+    : options_(options), routes_(std::move(route)) {}
 
 void WaitCalls::Stop() {
   std::vector<Waits::iterator> pausing;
@@ -85,9 +82,8 @@ void WaitCalls::Start(TaskId task, absl::Duration deadline, Done done, bool unti
       wait->request.set_task_id(task.ToString());
       wait->request.set_until_failure(until_failure);
       wait->request.set_type(type);
-      wait->connection = FindConnection();
+      wait->route = routes_.Acquire();
       budget_.OnCall();
-      ++wait->connection->waits;
       Call(wait);
       return;
     }
@@ -96,16 +92,9 @@ void WaitCalls::Start(TaskId task, absl::Duration deadline, Done done, bool unti
   done(ForkGuard::InChild() ? ForkGuard::Error() : WaitAbandoned());
 }
 
-WaitCalls::Connection* WaitCalls::FindConnection() {
-  for (Connection& connection : connections_) {
-    if (connection.waits < kWaitsPerConnection) return &connection;
-  }
-  return &connections_.emplace_back(Connection{connections_.front().route->Another()});
-}
-
 void WaitCalls::Call(Waits::iterator wait) {
   wait->again_at = absl::InfiniteDuration();
-  wait->attempt = wait->connection->route->Current();
+  wait->attempt = wait->route->Current();
   ForkGuard::KeepForever();
   wait->attempt->protocol_checked() ? Send(wait) : CheckProtocol(wait);
 }
@@ -165,7 +154,7 @@ void WaitCalls::OnAnswer(Waits::iterator wait, const grpc::Status& answer) {
   std::optional<absl::StatusOr<TaskInfo>> result;
   {
     MutexLock lock(mu_);
-    if (status.ok()) wait->connection->route->OnResponse(wait->attempt, *wait->context);
+    if (status.ok()) wait->route->OnResponse(wait->attempt, *wait->context);
     if (absl::IsDeadlineExceeded(status)) {
       wait->attempt->OnTimeout(ElapsedNow() - FromProto(wait->request.timeout()) - kAnswer);
     }
@@ -195,7 +184,7 @@ std::optional<absl::StatusOr<TaskInfo>> WaitCalls::ResultOf(Waits::iterator wait
   // What is not known yet the next call tells.
   const std::optional<absl::Status> known = wait->attempt->maker().Explain(status, absl::ZeroDuration());
   const absl::Status why = Annotate(known.value_or(status), "broker at " + wait->attempt->broker());
-  const Route::Next next = wait->refused ? Route::Next() : wait->connection->route->OnFailure(wait->attempt, status);
+  const Route::Next next = wait->refused ? Route::Next() : wait->route->OnFailure(wait->attempt, status);
   if (now >= wait->deadline) return absl::DeadlineExceededError(why.message());
   if (known && !next.untried && options_.when_unavailable == WhenUnavailable::kFailFast) return why;
   wait->again_at =
@@ -214,7 +203,6 @@ void WaitCalls::Finish(Waits::iterator wait, absl::StatusOr<TaskInfo> result) {
     done = nullptr;
   }
   MutexLock lock(mu_);
-  --wait->connection->waits;
   waits_.erase(wait);
   ended_.SignalAll();
 }

@@ -12,6 +12,7 @@
 #include "absl/time/time.h"
 #include "client/backoff.h"
 #include "client/client_options.h"
+#include "client/long_call_routes.h"
 #include "client/task.h"
 #include "common/grpc/route.h"
 #include "common/mutex.h"
@@ -23,9 +24,6 @@ namespace penstock {
 
 // Waits for tasks to end, for any number of callers and without a thread for each: every wait is an asynchronous call
 // to the broker, made again when it was answered too early or its broker was away.
-//
-// A broker takes so many calls on a connection (1,000) and no more; the next would wait for one of them to end, and be
-// it an enqueue. So the waits that are many have connections of their own.
 //
 // One mutex for everything. Callbacks run on gRPC's threads or the keeper's, without the mutex.
 class WaitCalls {
@@ -45,20 +43,18 @@ class WaitCalls {
   // process. With `until_failure`, a failed attempt also ends the wait. With `type`, a task of another type fails it.
   absl::StatusOr<TaskInfo> Await(TaskId task, absl::Duration deadline, bool until_failure = false,
                                  const std::string& type = "");
+  // For the client's other long calls.
+  LongCallRoutes& routes() { return routes_; }
   // Fails what is under way, and what comes later, with Cancelled; waits for callbacks under way. Safe twice.
   void Stop();
 
  private:
-  struct Connection {
-    std::shared_ptr<Route> route;
-    int waits = 0;
-  };
   // The thread in Await runs each tag of its queue as a Reaction.
   using Reaction = std::function<void()>;
   struct Wait {
     absl::Duration deadline;
     Done done;
-    Connection* connection = nullptr;
+    std::shared_ptr<Route> route;
     Route::Attempt attempt;
     int failures = 0;
     bool refused = false;                                // by a broker that was busy, the last time
@@ -75,7 +71,6 @@ class WaitCalls {
 
   void Start(TaskId task, absl::Duration deadline, Done done, bool until_failure, const std::string& type,
              grpc::CompletionQueue* queue);
-  Connection* FindConnection() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   void Call(Waits::iterator wait) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
   // Prepares the request and the context of the next call.
   static void Prepare(Wait& wait);
@@ -91,11 +86,11 @@ class WaitCalls {
   void Keep();
 
   const ClientOptions options_;
+  LongCallRoutes routes_;
 
   Mutex mu_;
-  CondVar ended_;   // a wait was removed
-  CondVar paused_;  // work for the keeper
-  std::list<Connection> connections_ ABSL_GUARDED_BY(mu_);
+  CondVar ended_;                     // a wait was removed
+  CondVar paused_;                    // work for the keeper
   Waits waits_ ABSL_GUARDED_BY(mu_);  // until their callback has returned
   bool stopping_ ABSL_GUARDED_BY(mu_) = false;
   RetryBudget budget_ ABSL_GUARDED_BY(mu_);

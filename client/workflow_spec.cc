@@ -57,7 +57,7 @@ absl::Status FillStepOptions(const StepOptions& options, v1::WorkflowStep* out) 
 }
 
 absl::Status FillStepTask(const WorkflowStep& step, NewTask task, v1::TaskSpec* out) {
-  RETURN_IF_ERROR(RejectCachedDefinition(task));
+  RETURN_IF_ERROR(RejectCallOptions(task));
   if (task.traits.has_definition && task.payload.empty()) {
     const bool has_source =
         !step.options.input.empty() || !step.options.inputs.empty() || !step.options.for_each.empty();

@@ -24,7 +24,7 @@ absl::StatusOr<FetchResult> Calls::Fetch(NewTask task, absl::Duration timeout) {
   v1::EnqueueRequest request;
   request.set_request_id(RandomHexId());  // for a broker without a cache
   RETURN_IF_ERROR(FillTaskSpec(std::move(task), request.mutable_task()));
-  AddTrace(CurrentTrace(), request.mutable_task()->mutable_headers());
+  RETURN_IF_ERROR(PropagateTrace(CurrentTrace(), request.mutable_task()->mutable_headers()));
   const auto response = calls_.Ask(&v1::TaskService::Stub::Enqueue, request, GrpcCalls::IfAway::kRepeat, call_timeout);
   if (!response.ok()) return response.status();
   EnqueueResult enqueued = ToEnqueueResult(response->result());

@@ -36,7 +36,7 @@ ClientOptions CommandContext::MakeClientOptions() const {
   options.key_file = globals.tls_key;
   options.server_name = globals.tls_server_name;
   // The flags already include the environment.
-  options.tls = globals.tls || !(globals.tls_ca + globals.tls_cert + globals.tls_server_name).empty();
+  if (globals.tls || !(globals.tls_ca + globals.tls_cert + globals.tls_server_name).empty()) options.tls = true;
   options.token_file = globals.token_file;
   return options;
 }

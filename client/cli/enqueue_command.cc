@@ -31,7 +31,7 @@ struct EnqueueArguments : TaskArguments {
 NewTask ToTask(const EnqueueArguments& arguments, absl::Time now) {
   constexpr absl::Duration kLongest = absl::Hours(365 * 24);  // of start_within
   NewTask task = ToNewTask(arguments.spec);
-  AddTrace(TraceOfEnvironment(), &task.options.headers);
+  task.payload_status = PropagateTrace(TraceOfEnvironment(), &task.options.headers);
   // Delivering older files takes time, which must count for the delay as it does for the expiry.
   if (!arguments.spool.directory.empty() && !task.options.run_time && task.options.delay > absl::ZeroDuration()) {
     task.options.run_time = now + task.options.delay;

@@ -81,18 +81,13 @@ absl::StatusOr<std::string> EnqueueIn(const Transaction& tx, NewTask task) {
   Insert insert;
   ASSIGN_OR_RETURN(insert.statement, Statement(tx.dialect, tx.table));
   RETURN_IF_ERROR(enqueue_chain::Apply(tx.enqueue_middleware, task));
-  if (tx.enqueue_middleware.empty()) {
-    enqueue_chain::WarnIfSkipped(task, task.type,
-                                 "an outbox row bypasses the client's middleware, so it lacks its group or headers; "
-                                 "set Transaction::enqueue_middleware");
-  }
   v1::TaskSpec spec;
-  RETURN_IF_ERROR(RejectCachedDefinition(task));
+  RETURN_IF_ERROR(RejectCallOptions(task));
   RETURN_IF_ERROR(FillTaskSpec(std::move(task), &spec));
   if (spec.has_cache()) return InvalidField("cache", "is not allowed in an outbox row; omit it");
   if (spec.tags_size() > 15) return InvalidField("tags", "must be at most 15, because the row's uid becomes a tag");
   RETURN_IF_ERROR(CheckOptionPairs(spec));
-  AddTrace(CurrentTrace(), spec.mutable_headers());
+  RETURN_IF_ERROR(PropagateTrace(CurrentTrace(), spec.mutable_headers()));
 
   insert.uid = RandomUuid();
   insert.queue.swap(*spec.mutable_queue());

@@ -4,7 +4,6 @@
 #include "common/input.h"
 #include "common/status.h"
 #include "common/utf8.h"
-#include "common/warnings/log.h"
 #include "fmt/format.h"
 
 namespace penstock::spool {
@@ -26,16 +25,15 @@ absl::StatusOr<std::string> ReadInstallation(const Path& root) {
   return id;
 }
 
-absl::Status RecordInstallation(const Path& root, const std::string& id) {
+absl::StatusOr<bool> RecordInstallation(const Path& root, const std::string& id) {
   ASSIGN_OR_RETURN(const std::string previous, ReadInstallation(root));
-  if (previous == id) return absl::OkStatus();
+  if (previous == id) return true;
   if (!previous.empty()) {
-    LogWarning("spool", "changed-installation", root.string(),
-               fmt::format("spool {} now delivers to another installation than before; give each installation its own "
-                           "spool directory",
-                           root.string()));
+    ASSIGN_OR_RETURN(const std::vector<FileName> pending, ListFiles(root, 1));
+    if (!pending.empty()) return false;
   }
-  return WriteAndSync(root / kInstallationFile, id);
+  RETURN_IF_ERROR(WriteAndSync(root / kInstallationFile, id));
+  return true;
 }
 
 }  // namespace penstock::spool

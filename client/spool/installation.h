@@ -11,8 +11,8 @@ namespace penstock::spool {
 
 // Empty if no persistent broker has responded yet.
 absl::StatusOr<std::string> ReadInstallation(const Path& root);
-// Warns if the file named another installation.
-absl::Status RecordInstallation(const Path& root, const std::string& id);
+// Returns false, and keeps the file, if pending files belong to another installation.
+absl::StatusOr<bool> RecordInstallation(const Path& root, const std::string& id);
 
 }  // namespace penstock::spool
 

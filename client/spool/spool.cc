@@ -24,6 +24,7 @@ namespace {
 
 constexpr absl::Duration kPassInterval = absl::Seconds(1);
 constexpr absl::Duration kFlushInterval = absl::Milliseconds(100);
+constexpr absl::Duration kOwnFilesPoll = absl::Milliseconds(10);
 // Their sum must stay below the age at which a lock is stale.
 constexpr absl::Duration kDeliveryConnectTimeout = absl::Seconds(1);
 constexpr absl::Duration kDeliveryResponseTimeout = absl::Seconds(10);
@@ -42,14 +43,15 @@ absl::StatusOr<std::unique_ptr<Spool>> Spool::Open(ClientOptions options, std::s
   if (::access(root.c_str(), R_OK | W_OK | X_OK) != 0) return FileError(errno, "use", root);
   options.spool_dir = root.string();
   options.timeout = options.spool_timeout;
-  options.when_unavailable = WhenUnavailable::kWait;
-  return std::unique_ptr<Spool>(new Spool(options, std::move(route), std::move(report)));
+  const bool fail_fast = std::exchange(options.when_unavailable, WhenUnavailable::kWait) == WhenUnavailable::kFailFast;
+  return std::unique_ptr<Spool>(new Spool(options, fail_fast, std::move(route), std::move(report)));
 }
 
-Spool::Spool(const ClientOptions& options, std::shared_ptr<Route> route, Reporter report)
+Spool::Spool(const ClientOptions& options, bool fail_fast, std::shared_ptr<Route> route, Reporter report)
     : root_(options.spool_dir),
       endpoint_(options.broker),
       timeout_(options.spool_timeout),
+      fail_fast_(fail_fast),
       report_(std::move(report)),
       calls_(options, std::move(route)),
       writer_(root_, options.spool_max_bytes) {}
@@ -92,19 +94,35 @@ absl::StatusOr<Spool::Response> Spool::Enqueue(v1::EnqueueManyRequest request, a
   return Response();
 }
 
-void Spool::WarnIfOvertaking(const v1::TaskSpec& task) {
-  if (task.key().empty() || ForkGuard::InChild() || !writer_.HasOwnPending()) return;
-  LogWarning("spool", "overtaken-spool", task.queue(),
-             "a plain enqueue with a FIFO key overtakes spooled tasks; use EnqueueOrSpool for all tasks of the key");
+absl::Status Spool::AwaitOwnFiles(absl::Duration deadline) {
+  if (ForkGuard::InChild()) return ForkGuard::Error();
+  while (writer_.HasOwnPending()) {
+    absl::Status cause;
+    {
+      MutexLock lock(mu_);
+      cause = last_pass_;
+    }
+    const bool may_wait = !CallbackScope::Inside() && !(fail_fast_ && IsBrokerDown(cause));
+    if (!may_wait || ElapsedNow() >= deadline) {
+      return {may_wait ? absl::StatusCode::kDeadlineExceeded : absl::StatusCode::kUnavailable,
+              fmt::format("nothing was sent, because a task with a FIFO key must not overtake the pending spool files "
+                          "({}); use EnqueueOrSpool",
+                          cause.ok() ? "delivery is in progress" : ToStd(cause.message()))};
+    }
+    absl::SleepFor(std::min(kOwnFilesPoll, deadline - ElapsedNow()));
+  }
+  return absl::OkStatus();
 }
 
 void Spool::NoteInstallation(const std::string& id) {
   {
     MutexLock lock(mu_);
     if (id.empty() || id == installation_) return;
-    installation_ = id;
   }
-  if (const absl::Status status = RecordInstallation(root_, id); !status.ok()) report_(status);
+  const absl::StatusOr<bool> recorded = RecordInstallation(root_, id);
+  if (!recorded.ok()) report_(recorded.status());
+  MutexLock lock(mu_);
+  if (recorded.value_or(true)) installation_ = id;
 }
 
 absl::StatusOr<int> Spool::Send(v1::EnqueueManyRequest request, absl::Duration connect_timeout) {
@@ -161,6 +179,7 @@ void Spool::DeliverUntilStopped() {
     if (!emptied.ok() && emptied.status().code() != reported) report_(emptied.status());
     if (!emptied.ok() || *emptied) reported = emptied.status().code();
     MutexLock lock(mu_);
+    last_pass_ = emptied.status();
     if (!stopping_) stop_.WaitFor(mu_, kPassInterval);
   }
   FlushBeforeClosing();

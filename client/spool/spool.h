@@ -36,11 +36,11 @@ class Spool {
   // See Client::FlushSpool.
   absl::StatusOr<SpoolStatus> Flush(absl::Duration timeout);
   absl::StatusOr<SpoolStatus> GetStatus() const { return ReadStatus(root_); }
-  // Call for a task that is enqueued without the spool.
-  void WarnIfOvertaking(const v1::TaskSpec& task);
+  // Waits until the background delivery has delivered the files that this object wrote. `deadline` is by ElapsedNow.
+  absl::Status AwaitOwnFiles(absl::Duration deadline);
 
  private:
-  Spool(const ClientOptions& options, std::shared_ptr<Route> route, Reporter report);
+  Spool(const ClientOptions& options, bool fail_fast, std::shared_ptr<Route> route, Reporter report);
 
   absl::StatusOr<int> Send(v1::EnqueueManyRequest request, absl::Duration connect_timeout);
   void NoteInstallation(const std::string& id);
@@ -51,6 +51,7 @@ class Spool {
   const Path root_;
   const std::string endpoint_;
   const absl::Duration timeout_;
+  const bool fail_fast_;
   const Reporter report_;
   GrpcCalls calls_;
   Writer writer_;
@@ -60,6 +61,7 @@ class Spool {
   CondVar stop_;
   bool stopping_ ABSL_GUARDED_BY(mu_) = false;
   std::string installation_ ABSL_GUARDED_BY(mu_);  // of the last response
+  absl::Status last_pass_ ABSL_GUARDED_BY(mu_);    // of the background delivery
 };
 
 }  // namespace penstock::spool

@@ -1,9 +1,8 @@
 #include "client/typed/options.h"
 
+#include <stdexcept>
 #include <tuple>
 #include <utility>
-
-#include "common/warnings/log.h"
 
 namespace penstock::internal {
 namespace {
@@ -68,11 +67,16 @@ void OverrideOptions(const EnqueueOverrides& overrides, EnqueueOptions* options)
 
 void OverrideOptions(const EnqueueOptions& overrides, EnqueueOptions* options) { ApplyOverrides(overrides, options); }
 
-void WarnIfCacheKeyIsFixed(const NewTask& task) {
-  if (!task.options.cache || task.options.cache->key.empty() || task.payload.empty()) return;
-  LogWarning("client", "fixed-cache-key", task.type,
-             "the definition of " + task.type +
-                 " has a fixed cache key, so different requests share one result; omit the key, or set it per call");
+void CheckDefinition(const std::string& type, const EnqueueOptions& options, bool has_request) {
+  if (options.timeout != absl::ZeroDuration()) {
+    throw std::invalid_argument("the definition of " + type +
+                                " sets timeout, which limits only a call; set run_timeout to limit its attempts");
+  }
+  if (has_request && options.cache && !options.cache->key.empty()) {
+    throw std::invalid_argument("the definition of " + type +
+                                " sets cache.key, so different requests would share one result; omit the key, or set "
+                                "it per call");
+  }
 }
 
 }  // namespace penstock::internal

@@ -49,8 +49,8 @@ void OverrideOptions(const EnqueueOverrides& overrides, EnqueueOptions* options)
 // An option counts as set if it differs from its initial value.
 void OverrideOptions(const EnqueueOptions& overrides, EnqueueOptions* options);
 
-// For a task whose cache options come from its definition.
-void WarnIfCacheKeyIsFixed(const NewTask& task);
+// Throws std::invalid_argument for an option that a definition must not have.
+void CheckDefinition(const std::string& type, const EnqueueOptions& options, bool has_request);
 
 }  // namespace internal
 }  // namespace penstock

@@ -38,12 +38,18 @@ class TaskDefinition {
   // Request. An integer is wrapped, so that a truncating conversion does not compile.
   using Argument = std::conditional_t<std::is_integral_v<Request>, internal::ExactInteger<Request>, Request>;
 
+  // Throws std::invalid_argument if the options have a `timeout`, or a cache key although there is a request.
   TaskDefinition(std::string queue, std::string type, EnqueueOptions options = {})
-      : queue_(std::move(queue)), type_(std::move(type)), options_(std::move(options)) {}
+      : queue_(std::move(queue)), type_(std::move(type)), options_(std::move(options)) {
+    internal::CheckDefinition(type_, options_, !std::is_same_v<Request, NoPayload>);
+  }
 
   const std::string& queue() const { return queue_; }
   const std::string& type() const { return type_; }
   const EnqueueOptions& options() const { return options_; }
+
+  // Returns a copy for another queue.
+  [[nodiscard]] TaskDefinition OnQueue(std::string queue) const { return {std::move(queue), type_, options_}; }
 
   // Returns a copy without the option `cache`, which children, follow-up tasks, schedules and outbox rows cannot use.
   [[nodiscard]] TaskDefinition WithoutCache() const {
@@ -59,7 +65,6 @@ class TaskDefinition {
     TypedTask<Response> task{EmptyTask()};
     internal::OverrideOptions(overrides, &task.options);
     internal::SetPayload(penstock::EncodeValue<Request>(request, task.options.content_type), &task);
-    if (options_.cache && !overrides.cache) internal::WarnIfCacheKeyIsFixed(task);
     return task;
   }
 
@@ -116,14 +121,14 @@ class TaskDefinition {
   // void, absl::Status or Outcome. A payload that is not a Request rejects its task.
   template <class WorkerType, class Handler, class Options = HandlerOptions>
   void Handle(WorkerType& worker, Handler handler, Options options = {}) const {
-    worker.DeclareQueue(queue_, type_);
+    worker.DeclareQueue(queue_);
     worker.RegisterRaw(type_, MakeHandler(*this, std::move(handler), options), options);
   }
 
   // The handler takes std::span<const BatchTask<Request>>, and returns a std::vector with one result per task.
   template <class WorkerType, class Handler, class Options = BatchOptions>
   void HandleBatch(WorkerType& worker, Handler handler, Options options = {}) const {
-    worker.DeclareQueue(queue_, type_);
+    worker.DeclareQueue(queue_);
     worker.RegisterRawBatch(type_, MakeBatchHandler(*this, std::move(handler), options), options);
   }
 

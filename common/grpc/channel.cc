@@ -14,6 +14,8 @@
 #include "common/grpc/dns_refresh.h"
 #include "common/grpc/draining_channel.h"
 #include "common/grpc/grpc_threads.h"
+#include "common/grpc/loopback.h"
+#include "common/grpc/token_function.h"
 #include "common/logging.h"
 #include "common/status.h"
 #include "common/text.h"
@@ -49,7 +51,7 @@ bool MayBeTls(const absl::Status& status) {
 
 bool IsThisMachine(std::string_view host) {
   constexpr std::string_view kDomain = ".localhost";
-  return host == "localhost" || host == "::1" || host.substr(0, 4) == "127." ||
+  return host == "localhost" || host == "::1" || host == "::" || host == "0.0.0.0" || host.substr(0, 4) == "127." ||
          (host.size() > kDomain.size() && host.substr(host.size() - kDomain.size()) == kDomain);
 }
 
@@ -69,6 +71,19 @@ class ShowToken final : public grpc::experimental::ClientInterceptorFactoryInter
   const std::shared_ptr<TokenSource> token_;
 };
 
+class ShowFunctionToken final : public grpc::experimental::ClientInterceptorFactoryInterface {
+ public:
+  explicit ShowFunctionToken(const std::shared_ptr<TokenFunction>& function) : function_(function) {}
+
+  grpc::experimental::Interceptor* CreateClientInterceptor(grpc::experimental::ClientRpcInfo* call) override {
+    const std::shared_ptr<TokenFunction> function = function_.lock();
+    return function == nullptr ? nullptr : function->Authorize(*call);
+  }
+
+ private:
+  const std::weak_ptr<TokenFunction> function_;  // a channel may outlive its client
+};
+
 }  // namespace
 
 std::string ProxyTo(std::string_view host) {
@@ -79,12 +94,29 @@ std::string ProxyTo(std::string_view host) {
 absl::StatusOr<std::shared_ptr<ChannelMaker>> ChannelMaker::Open(ChannelOptions options) {
   ASSIGN_OR_RETURN(options.tls, ResolveClientTls(options.tls));
   RETURN_IF_ERROR(ReadTlsFiles(&options.tls));
-  ASSIGN_OR_RETURN(std::shared_ptr<TokenSource> token, TokenSource::Open(options.token, options.token_file));
-  return std::shared_ptr<ChannelMaker>(new ChannelMaker(std::move(options), std::move(token)));
+  if (!options.tls.on() && !options.tls.enabled) {
+    ASSIGN_OR_RETURN(options.tls.enabled, TlsEnabledByEnvironment());  // false if plaintext was chosen
+  }
+  std::shared_ptr<TokenSource> token;
+  std::shared_ptr<TokenFunction> function;
+  if (options.token.function() == nullptr) {
+    ASSIGN_OR_RETURN(token, TokenSource::Open(options.token, options.token_file));
+  } else if (options.token_file.empty()) {
+    function = std::make_shared<TokenFunction>(options.token.function());
+  } else {
+    return absl::InvalidArgumentError("set token or token_file, not both");
+  }
+  return std::shared_ptr<ChannelMaker>(new ChannelMaker(std::move(options), std::move(token), std::move(function)));
 }
 
-ChannelMaker::ChannelMaker(ChannelOptions options, std::shared_ptr<TokenSource> token)
-    : options_(std::move(options)), token_(std::move(token)) {
+bool ChannelMaker::ExposesTokenTo(const std::string& broker) const {
+  if (options_.tls.on() || options_.tls.enabled.has_value()) return false;
+  return (token_ != nullptr || token_function_ != nullptr) && !IsLoopbackTarget(broker);
+}
+
+ChannelMaker::ChannelMaker(ChannelOptions options, std::shared_ptr<TokenSource> token,
+                           std::shared_ptr<TokenFunction> function)
+    : options_(std::move(options)), token_(std::move(token)), token_function_(std::move(function)) {
   // gRPC takes more than host:port, as "dns:///host:port".
   std::string_view address = options_.broker;
   const bool is_socket = address.substr(0, 5) == "unix:";
@@ -112,7 +144,7 @@ std::shared_ptr<ChannelMaker> ChannelMaker::WithRenewedTls() {
     return nullptr;
   }
   if (options.tls == options_.tls) return nullptr;
-  return std::shared_ptr<ChannelMaker>(new ChannelMaker(std::move(options), token_));
+  return std::shared_ptr<ChannelMaker>(new ChannelMaker(std::move(options), token_, token_function_));
 }
 
 bool ChannelMaker::UsesSystemResolver() const {
@@ -133,7 +165,7 @@ std::shared_ptr<ChannelMaker> ChannelMaker::For(std::string broker, bool in_clus
     options.reconnect_max = std::min(options.reconnect_max, absl::Milliseconds(500));
     options.reconnect_min = std::min(options.reconnect_min, options.reconnect_max);
   }
-  return std::shared_ptr<ChannelMaker>(new ChannelMaker(std::move(options), token_));
+  return std::shared_ptr<ChannelMaker>(new ChannelMaker(std::move(options), token_, token_function_));
 }
 
 std::shared_ptr<grpc::Channel> ChannelMaker::Make() const {
@@ -156,6 +188,7 @@ std::shared_ptr<grpc::Channel> ChannelMaker::Make() const {
   if (!proxy_.empty()) arguments.SetString(GRPC_ARG_HTTP_PROXY, proxy_);
   std::vector<std::unique_ptr<grpc::experimental::ClientInterceptorFactoryInterface>> interceptors;
   if (token_ != nullptr) interceptors.push_back(std::make_unique<ShowToken>(token_));
+  if (token_function_ != nullptr) interceptors.push_back(std::make_unique<ShowFunctionToken>(token_function_));
   // An attempt lasts for the connect timeout or for the jittered backoff, whichever is longer.
   const absl::Duration longest_attempt = options_.connect_timeout + 2 * options_.reconnect_max;
   std::shared_ptr<grpc::Channel> channel = CreateDrainingChannel(arguments, longest_attempt, [&](const auto& all) {

@@ -12,6 +12,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "common/access_token.h"
 #include "common/grpc/tls_problem.h"
 #include "common/grpc/token.h"
 #include "common/mutex.h"
@@ -27,6 +28,8 @@ constexpr absl::Duration kPingAfter = absl::Seconds(10);
 // A leader that stands still closes no connection, and is to be left by the time another one has taken over.
 constexpr absl::Duration kPingAfterInCluster = absl::Seconds(2);
 
+class TokenFunction;
+
 struct ChannelOptions {
   // host:port
   std::string broker;
@@ -35,8 +38,8 @@ struct ChannelOptions {
   absl::Duration reconnect_max = absl::Seconds(5);
   // `text` is read by Open.
   ClientTls tls;
-  // As TokenSource::Open takes them.
-  std::string token;
+  // As TokenSource::Open takes them, unless the token is a function.
+  AccessToken token;
   std::string token_file;
   // How long an attempt to connect may take: as long as a broker gives a connection to greet it.
   absl::Duration connect_timeout = absl::Seconds(10);
@@ -76,7 +79,10 @@ class ChannelMaker {
   // Each channel has a connection of its own, made at the first call.
   std::shared_ptr<grpc::Channel> Make() const;
 
-  // The token that a stream would show now. Empty: none.
+  // Whether calls to `broker` would send the token in plaintext to another machine, without the user's consent.
+  bool ExposesTokenTo(const std::string& broker) const;
+
+  // The token that a stream would show now. Empty: there is none, or it comes from a function.
   std::string Token() const { return token_ == nullptr ? "" : token_->Get(absl::ZeroDuration()); }
 
   // The status of a call that may have failed for want of a connection, with the cause by name where TLS is to blame.
@@ -90,12 +96,13 @@ class ChannelMaker {
     absl::Duration known_until = -absl::InfiniteDuration();
   };
 
-  ChannelMaker(ChannelOptions options, std::shared_ptr<TokenSource> token);
+  ChannelMaker(ChannelOptions options, std::shared_ptr<TokenSource> token, std::shared_ptr<TokenFunction> function);
   // Begins to find out the cause of gRPC's message, if there is a thread for it.
   void Look(const std::string& message) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mu_);
 
   const ChannelOptions options_;
-  const std::shared_ptr<TokenSource> token_;  // null: none is shown
+  const std::shared_ptr<TokenSource> token_;             // null: none is shown
+  const std::shared_ptr<TokenFunction> token_function_;  // in place of token_
   std::string host_;
   std::string port_;
   std::string proxy_;  // empty: none

@@ -65,6 +65,12 @@ bool Way::AwaitAttempt(absl::Duration time) const {
 absl::StatusOr<std::shared_ptr<Route>> Route::Open(ChannelOptions options) {
   ASSIGN_OR_RETURN(std::vector<std::string> brokers, SplitBrokers(options.broker));
   ASSIGN_OR_RETURN(std::shared_ptr<ChannelMaker> maker, ChannelMaker::Open(std::move(options)));
+  for (const std::string& broker : brokers) {
+    if (!maker->ExposesTokenTo(broker)) continue;
+    return absl::InvalidArgumentError("the access token would be sent to " + broker +
+                                      " in plaintext; set PENSTOCK_TLS=1 to use TLS, or PENSTOCK_TLS=0 if the network "
+                                      "is trusted");
+  }
   return std::shared_ptr<Route>(new Route(std::move(maker), std::move(brokers)));
 }
 
@@ -131,6 +137,10 @@ Route::Next Route::OnFailure(const Attempt& attempt, const absl::Status& status)
   const bool connect_failed = state == GRPC_CHANNEL_TRANSIENT_FAILURE || state == GRPC_CHANNEL_CONNECTING;
   MutexLock lock(mu_);
   Next next = search_.OnFailure(attempt.turn, leader, ElapsedNow(), connect_failed);
+  if (maker_->ExposesTokenTo(search_.current())) {
+    // The named leader counts as unreachable, so that a follower forwards.
+    next = search_.OnFailure(search_.turn(), std::nullopt, ElapsedNow(), /*connect_failed=*/true);
+  }
   if (connect_failed && DnsRefresh(attempt->broker()).uses_dns())
     next.pause_max = std::min(next.pause_max, DnsRefresh::kInterval);
   if (attempt->moved()) next.pause_max = std::min(next.pause_max, absl::Milliseconds(50));

@@ -11,6 +11,7 @@
 #include "client/cli/workflow/value_text.h"
 #include "client/cli/workflow/view.h"
 #include "client/proto_time.h"
+#include "common/status.h"
 #include "common/task_id.h"
 #include "fmt/format.h"
 

@@ -190,6 +190,7 @@ TEST_F(BulkTest, WhatFailsAgainIsNotRetriedAgainByTheSameJob) {
   BulkJobSpec spec;
   spec.action = BulkAction::kRetry;
   spec.filter.queue = "mail";
+  spec.all = true;
   const auto job = client_->Bulk().Start(spec);
   ASSERT_TRUE(job.ok()) << job.status();
   const auto ended = client_->Bulk().Wait(job->id, kLong);
@@ -235,6 +236,7 @@ TEST_F(BulkTest, FinishedTasksAreFoundByTheirInputAndRunAgain) {
   BulkJobSpec spec;
   spec.action = BulkAction::kRerun;
   spec.filter = {.queue = "mail"};
+  spec.all = true;
   const auto job = client_->Bulk().Start(spec);
   ASSERT_TRUE(job.ok()) << job.status();
   const auto ended = client_->Bulk().Wait(job->id, kLong);

@@ -3,6 +3,7 @@
 #include <atomic>
 #include <future>
 #include <set>
+#include <stdexcept>
 
 #include "broker/test_broker.h"
 #include "client/outbox/enqueue.h"
@@ -63,14 +64,27 @@ TEST(TaskDefinitionOptions, OverrideOnlyWhatIsSet) {
   EXPECT_EQ(options.headers, (std::map<std::string, std::string>{{"a", "1"}, {"b", "2"}}));
 }
 
-TEST(TaskDefinitionOptions, WarnIfAllRequestsShareACacheKey) {
-  ResetWarningsForTest();
+TEST(TaskDefinitionOptions, RequestsCannotShareACacheKey) {
   const EnqueueOptions fixed{.cache = CacheOptions{.key = "k", .ttl = kLong}};
-  (void)TaskDefinition<NoPayload>("q", "t", fixed).With({});
-  (void)TaskDefinition<int>("q", "t").With(1, fixed);
-  EXPECT_TRUE(IsWarningDue("fixed-cache-key", "t"));
-  (void)TaskDefinition<int>("q", "t", fixed).With(1);
-  EXPECT_FALSE(IsWarningDue("fixed-cache-key", "t"));
+  EXPECT_NO_THROW((void)TaskDefinition<NoPayload>("q", "t", fixed));
+  EXPECT_NO_THROW((void)TaskDefinition<int>("q", "t").With(1, fixed));
+  EXPECT_THROW((void)TaskDefinition<int>("q", "t", fixed), std::invalid_argument);
+}
+
+TEST(TaskDefinitionOptions, OnQueueChangesOnlyTheQueue) {
+  const NewTask task = TaskDefinition<int>("q", "t", {.priority = 9}).OnQueue("urgent").With(1);
+  EXPECT_EQ(task.queue + " " + task.type, "urgent t");
+  EXPECT_EQ(task.options.priority, 9);
+}
+
+TEST_F(TypedTasks, TimeoutIsOnlyAnOptionOfCalls) {
+  EXPECT_THROW((void)TaskDefinition<int>("q", "t", {.timeout = kLong}), std::invalid_argument);
+  const NewTask task = kDouble.With(1, {.timeout = kLong});
+  EXPECT_TRUE(client_->Enqueue(task).ok());
+  const auto schedule = client_->Schedules().Upsert({.name = "daily", .times = {.cron = "@daily"}, .task = task});
+  EXPECT_THAT(schedule.status().ToString(), HasSubstr("run_timeout"));
+  const auto row = outbox::EnqueueIn({.execute = [](const outbox::Insert&) { return absl::OkStatus(); }}, task);
+  EXPECT_THAT(row.status().ToString(), HasSubstr("run_timeout"));
 }
 
 TEST_F(TypedTasks, NeverDecodeTheResultOfAnotherType) {

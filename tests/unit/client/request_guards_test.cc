@@ -94,4 +94,16 @@ TEST_F(RequestGuardsTest, AnEmptyTagDoesNotDeleteAllCompletedTasks) {
       absl::IsInvalidArgument(client_->Bulk().Start({.action = BulkAction::kDelete, .filter = filter}).status()));
 }
 
+TEST_F(RequestGuardsTest, AnEmptyConditionDoesNotSelectAWholeQueue) {
+  for (const TaskFilter& filter : {TaskFilter{.queue = "q", .group = ""}, TaskFilter{.queue = "q", .parent = TaskId()},
+                                   TaskFilter{.queue = "q", .start_create_time = absl::Time()}}) {
+    EXPECT_TRUE(absl::IsInvalidArgument(client_->Bulk().Start({.filter = filter}).status()));
+  }
+  EXPECT_TRUE(absl::IsUnimplemented(client_->Bulk().Start({.filter = {.queue = "q"}, .all = true}).status()));
+}
+
+TEST_F(RequestGuardsTest, AZeroExpiryFailsTheEnqueue) {
+  EXPECT_TRUE(absl::IsInvalidArgument(client_->Enqueue("q", "t", "", {.expire_time = absl::Time()}).status()));
+}
+
 }  // namespace penstock::request_guards_test

@@ -119,6 +119,8 @@ resources:
 - {name: PENSTOCK_TLS, value: "true"}
 {{- else if $tls.secretName }}
 - {name: PENSTOCK_TLS_CA, value: /etc/penstock/client/ca.crt}
+{{- else if (first .).Values.access.secretName }}
+- {name: PENSTOCK_TLS, value: "false"}
 {{- end }}
 {{- with $tls.serverName }}
 - {name: PENSTOCK_TLS_SERVER_NAME, value: {{ quote . }}}

@@ -36,7 +36,6 @@ class EnqueueMiddlewareTest : public LibraryTest {
     }
   }
   static NewTask Leaf(const char* payload) { return {"q", "t", payload}; }
-  static absl::Status Discard(const outbox::Insert&) { return absl::OkStatus(); }
 
   const testing::TempFolder spool_;
   const std::vector<EnqueueMiddleware> chain_ = {Mark('a'), Mark('b')};
@@ -114,38 +113,6 @@ TEST_F(EnqueueMiddlewareTest, AppliesOnceToFollowUpsAndChildrenDespiteReplays) {
   EXPECT_EQ(Finish({"q", "parent"}).state, TaskState::kCompleted);
   EXPECT_EQ(Finish({"q", "careless"}).state, TaskState::kDead);
   ExpectMarkedOnce({"stored", "call", "item", "case", "follow-up", "deferred"});
-  EXPECT_THAT(log_.With("skipped-middleware"), ElementsAre());
-}
-
-TEST_F(EnqueueMiddlewareTest, WarnsAboutTasksThatBypassIt) {
-  Worker worker(options_);
-  worker.RegisterRaw("parent", [](TaskContext& context, std::string_view) {
-    EXPECT_TRUE(context.Enqueue(Leaf("")).ok());
-    return Outcome::Done();
-  });
-  ASSERT_TRUE(worker.Start().ok());
-  Finish({"q", "parent"});
-  EXPECT_TRUE(client_->Schedules().Upsert({.name = "daily", .times = {.cron = "@daily"}, .task = Leaf("")}).ok());
-  EXPECT_TRUE(outbox::EnqueueIn({.execute = Discard}, Leaf("")).ok());
-  EXPECT_THAT(log_.With("skipped-middleware"),
-              ElementsAre(HasSubstr("header mark"), HasSubstr("schedule daily"), HasSubstr("outbox row")));
-}
-
-TEST_F(EnqueueMiddlewareTest, WarnsAboutAPeriodicTaskDeclaredBeforeTheFirstEnqueue) {
-  options_.enqueue_middleware = {[](NewTask& task) {
-    task.options.group = "tenant";
-    return absl::OkStatus();
-  }};
-  Worker worker(options_);
-  worker.RegisterRaw("t", Succeed);
-  NewTask task = {"q", "t", "", {.headers = {{"mark", "mine"}}}};
-  worker.Periodic({.name = "bare", .times = {.cron = "@daily"}, .task = task});
-  task.options.group = "system";
-  worker.Periodic({.name = "complete", .times = {.cron = "@daily"}, .task = task});
-  ASSERT_TRUE(worker.Start().ok());
-  client_ = Client::Connect({.broker = broker_->address(), .enqueue_middleware = options_.enqueue_middleware}).value();
-  Finish(Leaf(""));
-  EXPECT_THAT(log_.With("skipped-middleware"), ElementsAre(HasSubstr("periodic task bare")));
 }
 
 thread_local std::string g_current_span;

@@ -119,7 +119,8 @@ TEST_F(HazardsTest, BulkRetrySkipsACompensatedGraphAndSingleRetryIsRefused) {
   const TaskId id = client_->Enqueue(order.ToTask("q")).value().id;
   ASSERT_EQ(client_->WaitTask(id, absl::Minutes(1)).value().state, TaskState::kDead);
 
-  BulkJobInfo job = client_->Bulk().Start({.action = BulkAction::kRetry, .filter = {.queue = "q"}}).value();
+  BulkJobInfo job =
+      client_->Bulk().Start({.action = BulkAction::kRetry, .filter = {.queue = "q"}, .all = true}).value();
   while (!job.ended()) job = client_->Bulk().Get(job.id).value();
   EXPECT_EQ(job.changed, 0);
   EXPECT_EQ(job.compensated_workflows, std::vector{id});

@@ -833,7 +833,7 @@ TEST_F(WorkerValuesTest, AnythingThrownIsReadable) {
   }
 }
 
-TEST_F(WorkerValuesTest, FollowUpTaskKeepsTheTraceAndTheBaggageThatFits) {
+TEST_F(WorkerValuesTest, FollowUpTaskKeepsTheTraceAndItsBaggageOrFails) {
   worker_.RegisterRaw("t", [](TaskContext& context, std::string_view queue) {
     return Outcome::FromStatus(
         context.Enqueue(std::string(queue), "t", "", {.headers = {{"own", std::string(500, 'x')}}}));
@@ -843,10 +843,11 @@ TEST_F(WorkerValuesTest, FollowUpTaskKeepsTheTraceAndTheBaggageThatFits) {
   for (const size_t size : {10, 8'000}) {
     const std::string queue = std::to_string(size), baggage = "k=" + std::string(size, 'v');
     const TaskId parent = Enqueue("t", queue, {.headers = {{"traceparent", trace}, {"baggage", baggage}}});
-    ASSERT_TRUE(client_->Wait<std::string>(parent, kLong).ok());
+    ASSERT_EQ(client_->Wait<std::string>(parent, kLong).ok(), size == 10);
+    if (size != 10) continue;
     auto headers = client_->GetTask(client_->ListTasks({.queue = queue})->tasks.at(0).id, true)->headers;
     EXPECT_EQ(headers["traceparent"], trace);
-    EXPECT_EQ(headers["baggage"], size == 10 ? baggage : "");
+    EXPECT_EQ(headers["baggage"], baggage);
   }
 }
 
