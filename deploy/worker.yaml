@@ -57,8 +57,9 @@ handlers:
   #  command: [/usr/bin/convert, "-", -resize, 256x256, "png:-"]
   #  payload: stdin            # or file, whose path is in PENSTOCK_PAYLOAD_FILE
   #  directory: /var/tmp       # working directory
-  #  environment:              # extends or overrides the inherited PATH, HOME, LANG, TZ and TMPDIR
+  #  environment:              # extends or overrides the inherited PATH, HOME, TZ, TMPDIR, locale and PENSTOCK_ENDPOINT
   #    MAGICK_THREAD_LIMIT: 1
+  #    PATH: "/opt/bin:${PATH}"  # ${NAME} is the worker's variable, which must be set; $${ is a literal ${
   #    TZ:                     # no value unsets the variable
   #  result_content_type: image/png
   #  result_max: 1MiB          # a larger result rejects the task; 0 uses the broker's limit

@@ -7,16 +7,20 @@
 #include <cstring>
 #include <optional>
 
+#include "common/ansi.h"
 #include "common/clock.h"
+#include "common/status.h"
 #include "common/text.h"
-#include "common/warnings/log.h"
+#include "common/utf8.h"
 #include "fmt/format.h"
 #include "worker/daemon/environment.h"
 #include "worker/daemon/error_lines.h"
+#include "worker/daemon/failure_cause.h"
+#include "worker/daemon/follow_up_file.h"
 #include "worker/daemon/glibc_compat.h"
 #include "worker/daemon/program.h"
 #include "worker/daemon/run_files.h"
-#include "worker/daemon/task_json.h"
+#include "worker/daemon/write_order.h"
 
 namespace penstock {
 namespace {
@@ -53,37 +57,37 @@ std::string Describe(const ProgramEnd& end, const CommandOptions& options) {
   return reason;
 }
 
-// Each affected task has lost data, so only the worker's log is rate-limited.
-void WarnForEveryTask(TaskContext& context, std::string_view code, const std::string& message) {
-  LogWarning("worker", code, context.type(), "task " + context.id().ToString() + ": " + message);
-  context.Log(message);
-}
+// A program's standard output: the result up to its limit, and the last bytes for the error of a failure.
+class ProgramOutput {
+ public:
+  explicit ProgramOutput(size_t result_max) : result_max_(result_max) {}
 
-void WarnOfLostItems(const ErrorLines& lines, const ProgramEnd& end, TaskContext& context) {
-  if (lines.has_misplaced_item()) {
-    WarnForEveryTask(
-        context, "incomplete-output",
-        "the output stream is incomplete: an item was logged instead, because other text preceded it on its line; "
-        "write a newline first, or disable progress bars");
+  void Add(std::string_view text) {
+    too_large_ |= text.size() > result_max_ - std::min(result_max_, text_.size());
+    text_ += text;
+    if (too_large_ && text_.size() > kLastBytes) text_.erase(0, text_.size() - kLastBytes);
   }
-  if (end.errors_cut && lines.output().has_emitted()) {
-    WarnForEveryTask(
-        context, "incomplete-output",
-        "the output stream may be incomplete: a background process still had the standard error open, and was "
-        "killed; wait for that process, or redirect its output");
-  }
-}
 
-void SaveCheckpoint(std::optional<std::string> checkpoint, const OutputLines& output, TaskContext& context) {
-  if (!checkpoint || !output.error().ok()) return;  // a checkpoint must not skip lost items
-  if (output.has_emitted()) {
-    context.Warn("unordered-output",
-                 "a retry may repeat items, because PENSTOCK_CHECKPOINT_FILE is read after a delay; write a "
-                 "penstock-checkpoint line instead");
+  bool too_large() const { return too_large_; }
+  std::string TakeResult() { return std::move(text_); }
+  std::string Tail() const {
+    std::string tail = StripAnsi(std::string_view(text_).substr(text_.size() - std::min(text_.size(), kLastBytes)));
+    CleanUtf8(&tail);
+    return tail;
   }
-  if (const absl::Status saved = context.SaveCheckpoint(*std::move(checkpoint)); !saved.ok()) {
-    WarnForEveryTask(context, "unsaved-checkpoint", fmt::format("checkpoint not saved: {}", ToStd(saved.message())));
-  }
+
+ private:
+  static constexpr size_t kLastBytes = 4 << 10;
+
+  const size_t result_max_;
+  std::string text_;
+  bool too_large_ = false;
+};
+
+absl::Status CheckpointFileWithItems() {
+  return absl::InvalidArgumentError(
+      "a program that emits items must not write this file, because a retry would repeat items; write a "
+      "penstock-checkpoint line instead");
 }
 
 }  // namespace
@@ -97,40 +101,58 @@ Outcome RunCommand(const CommandOptions& options, TaskContext& context, std::str
     if (made.ok()) made = files.WritePayload(payload);
     payload = {};
   }
+  if (!made.ok()) return Outcome::Retry({"command", std::string(ToStd(made.message())), ""});
+  WriteOrder order(files);
   Program program;
-  if (made.ok()) {
-    made = program.Start({options.command, VariablesOfRun(options, context, files), options.directory,
-                          options.memory_max, options.cpu_seconds_max, options.open_files_max});
-  }
+  made = program.Start({options.command, VariablesOfRun(options, context, files), options.directory, options.memory_max,
+                        options.cpu_seconds_max, options.open_files_max},
+                       [&](int errors) { order.WatchErrors(errors); });
   if (!made.ok()) return Outcome::Retry({"command", std::string(ToStd(made.message())), ""});
 
-  std::string result;
-  bool too_large = false;
-  const auto take_result = [&](std::string_view text) {
-    const size_t room = options.result_max - result.size();
-    if (text.size() > room) too_large = true;
-    result += text.substr(0, room);
-  };
-  ErrorLines lines(context);
+  ProgramOutput output(options.result_max);
+  const auto take_result = [&](std::string_view text) { output.Add(text); };
+  FollowUpFile follow_ups(files, context);
+  std::string_view errors_read;  // while they are handled
+  ErrorLines lines(context, [&](std::string_view checkpoint) {
+    order.Update();
+    const bool is_last = errors_read.ends_with(std::string(checkpoint) + '\n') && !program.HasUnreadErrors();
+    return follow_ups.SaveCheckpoint(std::string(checkpoint), order.SizeAtLine(is_last));
+  });
   const auto take_errors = [&](std::string_view text) {
-    const absl::Duration before = ElapsedNow();
-    const size_t items = lines.output().items();
+    errors_read = text;
     lines.Add(text);
-    // Other lines do not count, or a background process that floods the log would keep the task running.
-    if (lines.output().items() > items) program.AddReadDelay(ElapsedNow() - before);
+    errors_read = {};
+  };
+  absl::Status checkpoint_error;
+  bool wrote_checkpoint_file = false;
+  // Both kinds of error reject the task, and a checkpoint must not skip lost items.
+  const auto is_faulty = [&] { return !checkpoint_error.ok() || !lines.output().error().ok(); };
+  const auto look_at_checkpoint = [&](bool ended, bool save) {
+    if (is_faulty()) return;
+    order.Update();
+    const std::optional<size_t> size = order.SizeAtCheckpointFile();
+    std::optional<std::string> checkpoint = files.NewCheckpoint(ended);
+    wrote_checkpoint_file |= checkpoint.has_value();
+    if (wrote_checkpoint_file && lines.output().has_emitted()) {
+      checkpoint_error = CheckpointFileWithItems();
+    } else if (checkpoint && save) {
+      checkpoint_error = follow_ups.SaveCheckpoint(*std::move(checkpoint), size);
+    }
   };
   absl::Duration look_at = ElapsedNow() + kLookAtCheckpoint;
   absl::Duration told_to_end = absl::InfiniteDuration();  // when
   bool killed = false;
   while (program.Turn(kLook, &payload, take_result, take_errors)) {
+    order.Update();
+    if (!program.HasUnreadErrors()) order.ForgetErrors();
     const absl::Duration now = ElapsedNow();
-    if (told_to_end == absl::InfiniteDuration() && (context.cancelled() || too_large || !lines.output().error().ok())) {
+    if (told_to_end == absl::InfiniteDuration() && (context.cancelled() || is_faulty())) {
       told_to_end = now;
       program.TellToEnd();
     }
     if (now >= look_at) {
       look_at = now + kLookAtCheckpoint;
-      SaveCheckpoint(files.NewCheckpoint(false), lines.output(), context);
+      look_at_checkpoint(/*ended=*/false, /*save=*/true);
     }
     // A later reason may be in more of a hurry.
     if (!killed && now >= told_to_end + KillGrace(options, context.cancel_reason())) {
@@ -145,29 +167,29 @@ Outcome RunCommand(const CommandOptions& options, TaskContext& context, std::str
   const bool ended_well = WIFEXITED(status) && WEXITSTATUS(status) == 0;
   // Many programs end with 0 at SIGTERM, however far they are: that is no completion, unless they ended before it.
   const bool stopped = told_to_end != absl::InfiniteDuration() && context.cancelled();
-  if (!ended_well || stopped || (program.end().errors_cut && lines.output().has_emitted())) lines.DropPartialOutput();
+  if (!ended_well || stopped) lines.DropPartialOutput();
   lines.Flush();
-  WarnOfLostItems(lines, program.end(), context);
-  if (!ended_well || stopped) SaveCheckpoint(files.NewCheckpoint(true), lines.output(), context);
+  if (stopped && program.end().outputs_held) {
+    context.Log(
+        "the program had exited, but a background process kept its output open; start that process with "
+        ">/dev/null 2>&1");
+  }
+  if (const bool save = !ended_well || stopped; save || lines.output().has_emitted()) {
+    look_at_checkpoint(/*ended=*/true, save);
+  }
   if (stopped) return Outcome::Cancelled();
   if (!lines.output().error().ok()) return Outcome::FromStatus(lines.output().error());
-  if (too_large) {
-    return Outcome::Reject(
-        {"result too large",
-         fmt::format("the result exceeds {} bytes; store it elsewhere and print its location, or raise result_max",
-                     options.result_max),
-         lines.tail()});
+  if (!checkpoint_error.ok()) return Outcome::FromStatus(Annotate(checkpoint_error, "PENSTOCK_CHECKPOINT_FILE"));
+  if (ended_well && output.too_large()) {
+    return Outcome::Reject({"result too large",
+                            fmt::format("the result exceeds {} bytes; write logs to standard error, store a large "
+                                        "result elsewhere and print its location, or raise result_max",
+                                        options.result_max),
+                            lines.tail()});
   }
   if (ended_well) {
-    if (program.end().output_cut) {
-      WarnForEveryTask(
-          context, "incomplete-result",
-          "the result may be incomplete: a background process still had the standard output open, and was killed; wait "
-          "for that process, or redirect its output");
-    }
-    const absl::StatusOr<std::string> tasks = files.Tasks();
-    const absl::Status enqueued = tasks.ok() ? EnqueueTasks(*tasks, context) : tasks.status();
-    if (enqueued.ok()) return Outcome::Done(std::move(result), options.result_content_type);
+    const absl::Status enqueued = follow_ups.EnqueueRest();
+    if (enqueued.ok()) return Outcome::Done(output.TakeResult(), options.result_content_type);
     return Outcome::Reject(
         {"enqueue", fmt::format("PENSTOCK_ENQUEUE_FILE: {}", ToStd(enqueued.message())), lines.tail()});
   }
@@ -184,6 +206,8 @@ Outcome RunCommand(const CommandOptions& options, TaskContext& context, std::str
     error.detail = lines.tail();
   } else if (std::string cause = lines.cause(); cause.empty()) {
     error.message = fmt::format("{} failed with {}", options.command[0], error.type);
+    error.detail = output.Tail();
+    if (cause = FindFailureCause(error.detail + '\n'); !cause.empty()) error.message += ": " + cause;
   } else {
     error.message = std::move(cause);
     error.detail = lines.tail(error.message);

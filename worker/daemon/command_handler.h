@@ -21,7 +21,7 @@ namespace penstock {
 //         progress, and when to run it again (daemon/error_lines.h). What it writes into PENSTOCK_CHECKPOINT_FILE is
 //         saved within a second, and when it ends without success; a file that is renamed over it is never seen half
 //         written. Tasks that it writes into PENSTOCK_ENQUEUE_FILE, JSON objects (daemon/task_json.h), are enqueued in
-//         the commit that completes this one, or not at all.
+//         the commit that completes this one, or not at all. A checkpoint stores those that were written before it.
 //   end   exit code 0: completed. One of reject_exit_codes: dead, rejected. Any other, or a signal: the attempt failed,
 //         or was snoozed if it said so. The error's message is the last line of standard error, its detail those before
 //         it. On cancel and timeout the program and all that it started get SIGTERM, and SIGKILL kill_grace later; half
@@ -31,8 +31,8 @@ struct CommandOptions {
   std::vector<std::string> command;  // the program and its arguments; no shell
   bool payload_in_file = false;
   std::string directory;  // to run in; empty: the daemon's
-  // In place of the daemon's PATH, HOME, LANG, TZ and TMPDIR, or beside them. No value: without that one of these; any
-  // other is empty.
+  // In place of the inherited variables (daemon/environment.h), or beside them. No value: without that one of these;
+  // any other is empty.
   std::vector<std::pair<std::string, std::optional<std::string>>> environment;
   std::string result_content_type = "application/octet-stream";
   uint64_t result_max = 1 << 20;
@@ -41,6 +41,7 @@ struct CommandOptions {
   uint64_t memory_max = 0;       // bytes of address space; 0: no limit
   uint64_t cpu_seconds_max = 0;  // then SIGXCPU, and SIGKILL a second later; 0: no limit
   uint64_t open_files_max = 1'024;
+  std::string endpoint;  // the worker's broker, for PENSTOCK_ENDPOINT
 };
 
 // The longest that a run may take to end once it was told to (HandlerOptions::end_grace).

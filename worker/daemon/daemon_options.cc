@@ -7,6 +7,7 @@
 #include "common/names.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
+#include "worker/daemon/environment.h"
 
 namespace penstock {
 namespace {
@@ -55,10 +56,14 @@ void ReadVariables(const YamlNode& node, const std::string& name, CommandOptions
       wrong("is not a valid variable name");
     } else if (variable.value.kind == YamlNode::Kind::kNull) {
       command->environment.emplace_back(variable.key, std::nullopt);
-    } else if (variable.value.kind == YamlNode::Kind::kScalar) {
-      command->environment.emplace_back(variable.key, variable.value.text);
-    } else {
+    } else if (variable.value.kind != YamlNode::Kind::kScalar) {
       wrong("must be a single value; quote it if it contains brackets");
+    } else if (variable.value.text == "$" + variable.key) {
+      wrong("would be the literal text " + variable.value.text + "; write ${" + variable.key + "}");
+    } else if (const absl::StatusOr<std::string> value = ExpandVariables(variable.value.text); value.ok()) {
+      command->environment.emplace_back(variable.key, *value);
+    } else {
+      wrong(std::string(value.status().message()));
     }
   }
 }
@@ -89,7 +94,7 @@ HandlerEntry ReadEntry(const YamlNode& node, const std::string& name, ConfigErro
              {{false, "stdin"}, {true, "file"}});
   set.Text({.path = "directory", .what = "The program's working directory."}, &command.directory);
   set.Subtree({.path = "environment",
-               .what = "Environment variables that extend or override the inherited PATH, HOME, LANG, TZ and TMPDIR."},
+               .what = "Environment variables for the program; ${NAME} is replaced with the worker's variable."},
               &environment);
   set.Text({.path = "result_content_type", .what = "The media type of the program's standard output."},
            &command.result_content_type);
@@ -199,6 +204,7 @@ ConfigErrors DaemonOptions::Validate() {
       continue;
     }
     handlers.push_back(ReadEntry(handlers_node.items[i], name, &errors));
+    handlers.back().command.endpoint = worker.broker;
     const std::string& type = handlers.back().type;
     if (!type.empty() && !types.insert(type).second) {
       errors.Add({handlers_node.items[i].Where(), name, fmt::format("type {} already has a handler", type)});

@@ -1,7 +1,11 @@
 #include "worker/daemon/environment.h"
 
 #include <stdlib.h>
+#include <unistd.h>
 
+#include <algorithm>
+
+#include "absl/strings/ascii.h"
 #include "absl/time/time.h"
 #include "fmt/format.h"
 #include "fmt/ranges.h"
@@ -22,6 +26,16 @@ std::string VariableName(std::string_view header) {
     name += lower ? static_cast<char>(c - 'a' + 'A') : kept ? c : '_';
   }
   return name;
+}
+
+bool IsInheritedVariable(std::string_view name) {
+  return name == "PATH" || name == "HOME" || name == "TZ" || name == "TMPDIR" || name == "LANG" || name == "LANGUAGE" ||
+         name.starts_with("LC_");
+}
+
+std::string LeadingVariableName(std::string_view text) {
+  const auto in_name = [](char c) { return c == '_' || absl::ascii_isalnum(static_cast<unsigned char>(c)); };
+  return {text.begin(), std::find_if_not(text.begin(), text.end(), in_name)};
 }
 
 // What a program is told of its task, in its file and, but for lists and maps, in variables.
@@ -51,11 +65,45 @@ nlohmann::ordered_json AboutTask(const TaskContext& context) {
 
 }  // namespace
 
+absl::StatusOr<std::string> ExpandVariables(std::string_view value) {
+  std::string expanded;
+  while (!value.empty()) {
+    if (value.starts_with("$${")) {
+      expanded += "${";
+      value.remove_prefix(3);
+    } else if (value.starts_with("${")) {
+      const std::string name = LeadingVariableName(value.substr(2));
+      if (name.empty() || !value.substr(2 + name.size()).starts_with('}')) {
+        return absl::InvalidArgumentError("has an invalid reference; write ${NAME}, or $${ for a literal ${");
+      }
+      const char* const found = getenv(name.c_str());
+      if (found == nullptr) {
+        return absl::InvalidArgumentError("refers to ${" + name + "}, which is not set in the worker's environment");
+      }
+      expanded += found;
+      value.remove_prefix(name.size() + 3);
+    } else {
+      if (const std::string name = value.starts_with('$') ? LeadingVariableName(value.substr(1)) : "";
+          IsInheritedVariable(name)) {
+        return absl::InvalidArgumentError("contains $" + name + ", which is not expanded; write ${" + name + "}");
+      }
+      expanded += value.front();
+      value.remove_prefix(1);
+    }
+  }
+  return expanded;
+}
+
 std::map<std::string, std::string> ConfiguredVariables(const CommandOptions& options) {
   std::map<std::string, std::string> variables;
-  for (const char* name : {"PATH", "HOME", "LANG", "TZ", "TMPDIR"}) {
-    if (const char* value = getenv(name)) variables[name] = value;
+  for (char** entry = environ; *entry != nullptr; ++entry) {
+    const std::string_view text = *entry;
+    const size_t equals = text.find('=');
+    if (equals != std::string_view::npos && IsInheritedVariable(text.substr(0, equals))) {
+      variables.emplace(text.substr(0, equals), text.substr(equals + 1));
+    }
   }
+  if (!options.endpoint.empty()) variables["PENSTOCK_ENDPOINT"] = options.endpoint;
   for (const auto& [name, value] : options.environment) {
     if (value) {
       variables[name] = *value;
@@ -76,13 +124,13 @@ std::vector<std::string> VariablesOfRun(const CommandOptions& options, const Tas
   }
   variables["PENSTOCK_TAGS"] = fmt::format("{}", fmt::join(context.tags(), "\n"));
   const auto add_header = [&](const std::string& name, const std::string& value) {
-    return name.size() + 1 + value.size() <= kVariableBytesMax && variables.emplace(name, value).first->second == value;
+    if (name.size() + 1 + value.size() <= kVariableBytesMax) variables.emplace(name, value);
   };
-  for (const auto& [header, value] : context.headers()) {
-    if (add_header("PENSTOCK_HEADER_" + VariableName(header), value)) continue;
-    context.Warn("omitted-header",
-                 "the program's environment lacks the header " + header +
-                     ", which is too large or shares its variable's name; read it from PENSTOCK_TASK_FILE");
+  std::multimap<std::string, const std::string*> headers;
+  for (const auto& [header, value] : context.headers()) headers.emplace(VariableName(header), &value);
+  for (const auto& [name, value] : headers) {
+    // With colliding names, the program could not tell which header it has read.
+    if (headers.count(name) == 1) add_header("PENSTOCK_HEADER_" + name, *value);
   }
   // Where OpenTelemetry's libraries and tools look for the trace that a program belongs to.
   for (const char* header : {"traceparent", "tracestate", "baggage"}) {

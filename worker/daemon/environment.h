@@ -3,15 +3,21 @@
 
 #include <map>
 #include <string>
+#include <string_view>
 #include <vector>
 
+#include "absl/status/statusor.h"
 #include "worker/daemon/command_handler.h"
 #include "worker/daemon/run_files.h"
 #include "worker/task_context.h"
 
 namespace penstock {
 
-// What every run of a program gets: PATH, HOME, LANG, TZ and TMPDIR of the worker's own variables, and what the
+// Replaces each ${NAME} in a configured value with the worker's variable, and each $${ with ${. The error says what to
+// write instead.
+absl::StatusOr<std::string> ExpandVariables(std::string_view value);
+
+// What every run of a program gets: the worker's PATH, HOME, TZ, TMPDIR, locale and endpoint, and what the
 // configuration sets, in place of them or beside.
 std::map<std::string, std::string> ConfiguredVariables(const CommandOptions& options);
 

@@ -46,7 +46,7 @@ void ErrorLines::Add(std::string_view text) {
       continue;
     }
     if (line_.size() == 2 * kLineBytes && !OutputLines::Matches(line_)) {
-      has_misplaced_item_ |= OutputLines::HasMisplacedItem(line_);
+      output_.CheckPlainLine(line_);
       line_.erase(kLineBytes, kLineBytes - kOverlapBytes);
     }
     if (line_.size() < OutputLines::kLineBytesMax) line_.push_back(c);
@@ -61,7 +61,7 @@ void ErrorLines::Flush() {
   if (line_.empty()) return;
   const bool is_output = OutputLines::Matches(line_);
   if (!is_output) {
-    has_misplaced_item_ |= OutputLines::HasMisplacedItem(line_);
+    output_.CheckPlainLine(line_);
     line_.resize(std::min(line_.size(), kLineBytes));
   }
   std::string_view rest = line_;

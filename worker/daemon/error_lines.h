@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "absl/time/time.h"
 #include "worker/daemon/output_lines.h"
@@ -30,7 +31,8 @@ class ErrorLines {
     bool snooze = false;
   };
 
-  explicit ErrorLines(TaskContext& context) : context_(context), output_(context) {}
+  ErrorLines(TaskContext& context, OutputLines::SaveCheckpoint save)
+      : context_(context), output_(context, std::move(save)) {}
 
   void Add(std::string_view text);
   // A last line without its end.
@@ -45,7 +47,6 @@ class ErrorLines {
   std::string tail(std::string_view message = {}) const;
   const std::optional<Wait>& wait() const { return wait_; }
   const OutputLines& output() const { return output_; }
-  bool has_misplaced_item() const { return has_misplaced_item_; }
 
  private:
   void TakeProgress(std::string_view text);
@@ -53,7 +54,6 @@ class ErrorLines {
 
   TaskContext& context_;
   OutputLines output_;
-  bool has_misplaced_item_ = false;
   std::string line_;
   std::string tail_;
   size_t logged_ = 0;  // bytes

@@ -29,8 +29,6 @@ namespace {
 constexpr absl::Duration kEndMax = absl::Seconds(5);
 // How often what is left is looked for again: processes that began meanwhile were missed.
 constexpr absl::Duration kLookAgain = absl::Milliseconds(20);
-// A filter, as in `exec > >(tee log)`, writes the end of the result after the program has exited.
-constexpr absl::Duration kOutputGrace = absl::Seconds(1);
 
 std::vector<char*> Pointers(std::vector<std::string>& texts) {
   std::vector<char*> pointers;
@@ -109,10 +107,6 @@ class Guard {
   bool Reap();
   void Signal(int number) const;
   void WaitForChild(absl::Duration at_most) const;
-  // False if the pipe still has a writer at the deadline, or when the worker stops the run.
-  bool AwaitLastWriter(int read_end, absl::Duration deadline) const;
-  // Blocks until the worker responds or ends.
-  bool WorkerWasSlow() const;
 
   const GuardFiles& files_;
   int children_ = -1;  // readable when a child has ended
@@ -147,21 +141,6 @@ void Guard::WaitForChild(absl::Duration at_most) const {
   poll(&child, 1, static_cast<int>(absl::ToInt64Milliseconds(at_most)));
 }
 
-bool Guard::AwaitLastWriter(int read_end, absl::Duration deadline) const {
-  pollfd fds[] = {{read_end, 0, 0}, {files_.control, POLLIN, 0}, {files_.worker, POLLIN, 0}};
-  poll(fds, 3, std::max(0, static_cast<int>(absl::ToInt64Milliseconds(deadline - ElapsedNow()))));
-  return (fds[0].revents & POLLHUP) != 0;
-}
-
-bool Guard::WorkerWasSlow() const {
-  const ProgramEnd pending = {.is_pending = true};
-  if (send(files_.control, &pending, sizeof(pending), MSG_NOSIGNAL) != sizeof(pending)) return false;
-  pollfd fds[] = {{files_.control, POLLIN, 0}, {files_.worker, POLLIN, 0}};
-  poll(fds, 2, -1);
-  char word = 0;
-  return fds[0].revents != 0 && read(files_.control, &word, 1) == 1 && word == kExtendGrace;
-}
-
 ProgramEnd Guard::Run(ProgramStart start) {
   ProgramEnd end;
   int report[2] = {-1, -1};
@@ -176,30 +155,32 @@ ProgramEnd Guard::Run(ProgramStart start) {
     return end;
   }
   if (program_ == 0) BecomeProgram(start, files_, report[1], guard);
-  const int output = OpenReadEnd(files_.out);
-  const int errors = OpenReadEnd(files_.err);
+  int output = OpenReadEnd(files_.out);  // -1: it has ended
+  int errors = OpenReadEnd(files_.err);
   for (int fd : {files_.in, files_.out, files_.err, report[1]}) close(fd);
   // Of what was told to end nothing is killed for the program's own end: a shell ends at once, and what it runs may
   // still clean up.
   bool told = false;
-  for (bool left = true; left && (program_ != 0 || told);) {
-    pollfd fds[] = {{children_, POLLIN, 0}, {files_.control, POLLIN, 0}, {files_.worker, POLLIN, 0}};
-    poll(fds, 3, -1);
+  // A filter, as in `exec > >(gzip)`, writes the end of the result after the program has exited.
+  const auto awaits_outputs = [&] { return program_ == 0 && wait_status_ == 0 && (output >= 0 || errors >= 0); };
+  bool outputs_held = false;
+  for (bool left = true; left && (program_ != 0 || told || awaits_outputs());) {
+    pollfd fds[] = {{children_, POLLIN, 0},
+                    {files_.control, POLLIN, 0},
+                    {files_.worker, POLLIN, 0},
+                    {output, 0, 0},
+                    {errors, 0, 0}};
+    poll(fds, 5, -1);
     left = Reap();
+    if (fds[3].revents != 0) output = -1;
+    if (fds[4].revents != 0) errors = -1;
     if (fds[2].revents != 0) break;  // the worker has ended
     if (fds[1].revents == 0) continue;
     char word;
     if (read(files_.control, &word, 1) != 1 || word == kKill) break;
+    outputs_held |= !told && awaits_outputs();
     told = true;
     Signal(SIGTERM);
-  }
-  const bool may_have_filter = !told && wait_status_ == 0 && Reap();
-  bool output_cut = false;
-  bool errors_cut = false;
-  for (bool waits = may_have_filter; waits; waits = (output_cut || errors_cut) && WorkerWasSlow()) {
-    const absl::Duration deadline = ElapsedNow() + kOutputGrace;
-    output_cut = !AwaitLastWriter(output, deadline);
-    errors_cut = !AwaitLastWriter(errors, deadline);
   }
   // The program's group at once, and mostly that is all. To find who has left it takes a look at every process of the
   // machine, which many guards at a time should not do in vain.
@@ -216,8 +197,7 @@ ProgramEnd Guard::Run(ProgramStart start) {
   }
   if (read(report[0], &end, sizeof(end)) != sizeof(end)) end = {};
   end.wait_status = wait_status_;
-  end.output_cut = output_cut;
-  end.errors_cut = errors_cut;
+  end.outputs_held = outputs_held;
   return end;
 }
 

@@ -27,17 +27,14 @@ struct ProgramEnd {
   // What did not work; kNone: the program ran.
   enum class Failure : int { kNone, kFork, kPipes, kDirectory, kProgram };
   Failure failure = Failure::kNone;
-  int error = 0;            // errno of that
-  int wait_status = 0;      // as waitpid gives it
-  bool output_cut = false;  // the program succeeded, but a process that still had its standard output was killed
-  bool errors_cut = false;  // likewise for its standard error
-  bool is_pending = false;  // not the end yet: the guard is about to kill such a process, and asks first
+  int error = 0;              // errno of that
+  int wait_status = 0;        // as waitpid gives it
+  bool outputs_held = false;  // the program succeeded, but was stopped while its descendants kept an output open
 };
 
 // One byte from the worker to the guard.
-inline constexpr char kTellToEnd = 't';    // SIGTERM to all that the program started
-inline constexpr char kKill = 'k';         // SIGKILL
-inline constexpr char kExtendGrace = 'w';  // the worker was slow to read, so filters get more time
+inline constexpr char kTellToEnd = 't';  // SIGTERM to all that the program started
+inline constexpr char kKill = 'k';       // SIGKILL
 
 // What a guard is given: descriptors of its own.
 struct GuardFiles {
@@ -51,9 +48,9 @@ struct GuardFiles {
 //   worker --- launcher --- guard --- program --- what it starts
 //
 // Whatever the program starts stays below the guard, also what leaves its process group or daemonises, for the guard is
-// its subreaper: so it is found, told to end and killed, and no orphan is left to process 1. When the program has ended
-// the guard kills what is left and only then tells the worker, so that the task's next attempt runs beside nothing.
-// When the worker has ended, by SIGKILL too, it kills all at once.
+// its subreaper: so it is found, told to end and killed, and no orphan is left to process 1. When the program has
+// ended, and after a success also both of its outputs, the guard kills what is left and only then tells the worker, so
+// that the task's next attempt runs beside nothing. When the worker has ended, by SIGKILL too, it kills all at once.
 [[noreturn]] void GuardProgram(const GuardFiles& files);
 
 }  // namespace penstock

@@ -23,9 +23,12 @@ bool OutputLines::Matches(std::string_view line) {
          line.starts_with(kCostPrefix);
 }
 
-bool OutputLines::HasMisplacedItem(std::string_view line) {
+void OutputLines::CheckPlainLine(std::string_view line) {
   const size_t at = std::min(line.find(kEmitPrefix), line.find(kEmitLinePrefix));
-  return at != std::string_view::npos && at > 0 && line[0] != '+' && line[at - 1] != '"' && line[at - 1] != '\'';
+  if (at == std::string_view::npos || at == 0 || line[0] == '+' || line[at - 1] == '"' || line[at - 1] == '\'') return;
+  error_.Update(
+      absl::InvalidArgumentError("penstock-emit must begin its line, but other text precedes it; write a newline "
+                                 "first, or disable progress bars"));
 }
 
 void OutputLines::Take(std::string_view line) {
@@ -34,9 +37,7 @@ void OutputLines::Take(std::string_view line) {
   std::string_view text = line.substr(colon + 1);
   if (text.starts_with(' ')) text.remove_prefix(1);
   if (prefix == kCostPrefix) {
-    const absl::Status status = ReportCost(text);
-    if (!status.ok())
-      context_.Warn("unreported-cost", "a penstock-cost line was ignored: " + std::string(status.message()));
+    error_.Update(Annotate(ReportCost(text), line.substr(0, colon)));
   } else if (error_.ok()) {
     error_ = Annotate(Write(prefix, text), line.substr(0, colon));
   }
@@ -44,8 +45,8 @@ void OutputLines::Take(std::string_view line) {
 
 absl::Status OutputLines::Write(std::string_view prefix, std::string_view text) {
   if (prefix.size() + 1 + text.size() >= kLineBytesMax) return absl::InvalidArgumentError("the line exceeds 16 MiB");
-  if (prefix == kCheckpointPrefix) return context_.SaveCheckpoint(std::string(text));
-  ++items_;
+  if (prefix == kCheckpointPrefix) return save_(text);
+  has_emitted_ = true;
   return prefix == kEmitPrefix ? context_.EmitJson(std::string(text)) : context_.Emit(std::string(text) + '\n');
 }
 

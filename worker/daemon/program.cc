@@ -26,9 +26,6 @@ constexpr rlim_t kFilesOfAProgram = 5, kOtherFiles = 256;
 // Read of a pipe in one turn: as much as a pipe holds if nobody made it larger.
 constexpr size_t kTurnBytes = 64 << 10;
 
-// This much delay in one grace period means that a filter is waiting for the worker.
-constexpr absl::Duration kBackPressureDelay = absl::Milliseconds(200);
-
 bool SendAll(int socket, std::string_view text) {
   while (!text.empty()) {
     const ssize_t sent = send(socket, text.data(), text.size(), MSG_NOSIGNAL);
@@ -54,11 +51,12 @@ absl::Status Program::MakePipe(Fd* to_read, Fd* to_write) {
   return absl::OkStatus();
 }
 
-absl::Status Program::Start(const ProgramStart& start) {
+absl::Status Program::Start(const ProgramStart& start, const std::function<void(int pipe)>& on_errors) {
   Fd program_in, program_out, program_err;
   RETURN_IF_ERROR(MakePipe(&program_in, &in_));
   RETURN_IF_ERROR(MakePipe(&out_, &program_out));
   RETURN_IF_ERROR(MakePipe(&err_, &program_err));
+  if (on_errors) on_errors(err_.get());
   int control[2];
   if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, control) != 0) {
     return absl::ErrnoToStatus(errno, "cannot create a socket");
@@ -86,10 +84,6 @@ bool Program::Turn(absl::Duration wait, std::string_view* input, const Take& out
   if (fds[3].revents != 0) {
     // Without an answer the guard was killed; the launcher kills what it guarded.
     if (recv(control_.get(), &end_, sizeof(end_), MSG_WAITALL) != sizeof(end_)) end_ = {{}, 0, SIGKILL};
-    if (end_.is_pending) {
-      Tell(std::exchange(read_delay_, {}) > kBackPressureDelay ? kExtendGrace : kKill);
-      return true;
-    }
     ReadRest(out_, output);
     ReadRest(err_, errors);
     return false;
@@ -97,6 +91,11 @@ bool Program::Turn(absl::Duration wait, std::string_view* input, const Take& out
   if (fds[1].revents != 0) ReadSome(out_, output);
   if (fds[2].revents != 0) ReadSome(err_, errors);
   return true;
+}
+
+bool Program::HasUnreadErrors() const {
+  int bytes = 0;
+  return err_.get() >= 0 && ioctl(err_.get(), FIONREAD, &bytes) == 0 && bytes > 0;
 }
 
 void Program::Write(std::string_view* input) {

@@ -21,8 +21,8 @@ class Program {
   Program(const Program&) = delete;
   Program& operator=(const Program&) = delete;
 
-  // Once. What cannot be started is told by end().
-  absl::Status Start(const ProgramStart& start);
+  // Once. What cannot be started is told by end(). `on_errors` gets the pipe of the standard error before any write.
+  absl::Status Start(const ProgramStart& start, const std::function<void(int pipe)>& on_errors = {});
 
   // Waits for something to do, for `wait` at most, and does a bounded part of it: takes from `input` what the program
   // reads, and hands on what it writes. A program that writes without end so gets no hold of its worker. False: it has
@@ -32,8 +32,7 @@ class Program {
   // To the program and all that it started.
   void TellToEnd() { Tell(kTellToEnd); }
   void Kill() { Tell(kKill); }
-  // The caller has delayed the program's writes. Enough delay gives its remaining filters another grace period.
-  void AddReadDelay(absl::Duration delay) { read_delay_ += delay; }
+  bool HasUnreadErrors() const;
 
   const ProgramEnd& end() const { return end_; }
 
@@ -64,7 +63,6 @@ class Program {
 
   Fd in_, out_, err_, control_;
   ProgramEnd end_;
-  absl::Duration read_delay_;  // since the guard last asked
 };
 
 // Raises this process's limit of open files for so many programs at a time. False: some may not start all the same.

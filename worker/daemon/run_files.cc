@@ -133,6 +133,7 @@ std::optional<std::string> RunFiles::NewCheckpoint(bool ended) {
   read_ = now;
   absl::StatusOr<std::string> content = ReadFile(checkpoint_path(), kCheckpointBytesMax);
   if (!content.ok() || content->empty() || *content == checkpoint_) return std::nullopt;
+  if (!(StampOfCheckpoint() == now)) return std::nullopt;  // it was written again meanwhile
   checkpoint_ = *content;
   return *std::move(content);
 }

@@ -18,6 +18,9 @@ namespace penstock {
 // RemoveLeftRunFolders if the worker was killed: the folder is locked as long as its owner lives. Not thread-safe.
 class RunFiles {
  public:
+  static constexpr char kCheckpointName[] = "checkpoint";
+  static constexpr char kTasksName[] = "enqueue";
+
   RunFiles() = default;
   ~RunFiles();
   RunFiles(const RunFiles&) = delete;
@@ -27,10 +30,11 @@ class RunFiles {
   absl::Status Make(std::string_view checkpoint, std::string_view task);
   absl::Status WritePayload(std::string_view payload);
 
+  const std::string& folder() const { return folder_; }
   std::string task_path() const { return folder_ + "/task.json"; }
   std::string payload_path() const { return folder_ + "/payload"; }
-  std::string checkpoint_path() const { return folder_ + "/checkpoint"; }
-  std::string tasks_path() const { return folder_ + "/enqueue"; }
+  std::string checkpoint_path() const { return folder_ + "/" + kCheckpointName; }
+  std::string tasks_path() const { return folder_ + "/" + kTasksName; }
 
   // What the command wrote into the checkpoint's file since this was asked last. While it runs, that counts once it has
   // not changed between two looks, for it may be in the middle of writing; nothing means nothing new.

@@ -148,8 +148,8 @@ absl::StatusOr<v1::TaskSpec> ParseTaskOptions(std::string_view options, const st
   return ParseTaskJson(api_json::JoinObject(task));
 }
 
-absl::Status EnqueueTasks(std::string_view text, TaskContext& context) {
-  std::string_view rest = text;
+absl::Status EnqueueTasks(std::string_view text, TaskContext& context, size_t* offset) {
+  std::string_view rest = text.substr(offset == nullptr ? 0 : *offset);
   for (SkipSpace(&rest); !rest.empty(); SkipSpace(&rest)) {
     const std::string_view before = text.substr(0, text.size() - rest.size());
     const std::string_view object = rest.starts_with('{') ? TakeValue(&rest) : rest;
@@ -159,6 +159,7 @@ absl::Status EnqueueTasks(std::string_view text, TaskContext& context) {
     if (!status.ok()) {
       return Annotate(status, fmt::format("line {}", 1 + std::count(before.begin(), before.end(), '\n')));
     }
+    if (offset != nullptr) *offset = text.size() - rest.size();
   }
   return absl::OkStatus();
 }

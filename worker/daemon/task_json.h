@@ -26,8 +26,9 @@ absl::StatusOr<v1::TaskSpec> ParseTaskOptions(std::string_view options, const st
                                               const std::string& type);
 
 // Such objects, one behind the other: one a line, or over several, as jq writes them. Enqueues them with the run's
-// completion. The error names the line in which the wrong one begins.
-absl::Status EnqueueTasks(std::string_view text, TaskContext& context);
+// completion. The error names the line in which the wrong one begins. Starts at `offset`, if there is one, and moves
+// it behind each object that it has enqueued.
+absl::Status EnqueueTasks(std::string_view text, TaskContext& context, size_t* offset = nullptr);
 
 }  // namespace penstock
 

@@ -107,18 +107,43 @@ class Programs(ProgramCase):
         restart = json.loads(self.stream(task, "-o", "jsonl")[0].splitlines()[2])
         self.assertEqual(restart, {"kind": "restart", "position": 3, "attempt": 2, "keep_through": 1, "steps": []})
 
-    def test_a_checkpoint_file_with_output_causes_a_warning(self) -> None:
-        script = f"[ $PENSTOCK_ATTEMPT = 2 ] && exit; echo penstock-emit: 1; echo 1 >$PENSTOCK_CHECKPOINT_FILE; {RETRY}"
-        self.assertIn("unordered-output", self.log(self.start(script)))
+    def test_a_checkpoint_file_with_output_rejects_the_task(self) -> None:
+        task = self.start("echo penstock-emit: 1; echo 1 >$PENSTOCK_CHECKPOINT_FILE")
+        self.assertRegex(self.stream(task, code=1)[1], "rejected.*penstock-checkpoint line")
 
-    def test_a_background_filter_finishes_or_causes_a_warning(self) -> None:
+    def test_a_background_filter_finishes(self) -> None:
         after_exit = "while kill -0 $$ 2>/dev/null; do sleep 0.01; done"
         task = self.start(f"echo penstock-emit: 1; ({after_exit}; echo penstock-emit: 2) &")
-        if self.stream(task)[0] != "1\n2\n":  # an overloaded machine can exceed the grace period
-            self.assertIn("output stream may be incomplete", self.log(task))
-        task = self.start("printf 'penstock-emit: 1\\npenstock-emit: 2'; sleep 3600 &")
-        self.assertIn("output stream may be incomplete", self.log(task))
-        self.assertEqual(self.stream(task)[0], "1\n")
+        self.assertEqual(self.stream(task)[0], "1\n2\n")
+
+    def run_pages(self, save: str, fail_if: str, fail_before_checkpoint: bool) -> tuple[list[str], str]:
+        """Returns the types of the follow-up tasks of a program that handles five pages, and its log."""
+        self.queue += "x"
+        fail = f"if [ {fail_if} ]; then {RETRY}; fi"
+        task = self.start(f"""
+            page=$(cat "$PENSTOCK_CHECKPOINT_FILE")
+            [ $PENSTOCK_ATTEMPT = 1 ] || echo "resumed after ${{page:-0}}"
+            while [ "${{page:=0}}" -lt 5 ]; do
+              page=$((page + 1))
+              echo '{{"queue": "{self.queue}.next", "type": "page'$page'"}}' >> "$PENSTOCK_ENQUEUE_FILE"
+              {fail if fail_before_checkpoint else ""}
+              {save}
+              {"" if fail_before_checkpoint else fail}
+            done""")
+        self.stream(task)
+        tasks = self.b.web("ListTasks", {"filter": {"queue": f"{self.queue}.next"}})["tasks"]
+        return sorted(task["spec"]["type"] for task in tasks), self.log(task)
+
+    def test_a_retry_has_each_follow_up_task_once(self) -> None:
+        pages = [f"page{n}" for n in range(1, 6)]
+        to_file, to_line = 'echo $page > "$PENSTOCK_CHECKPOINT_FILE"', 'echo "penstock-checkpoint: $page"'
+        third_page = "$PENSTOCK_ATTEMPT$page = 13"
+        for save in to_file, to_line:
+            for early in True, False:
+                types, log = self.run_pages(save, third_page, early)
+                self.assertEqual(types, pages, (save, early))
+                if save == to_file and not early:
+                    self.assertIn("resumed after 3", log)
 
     @slow
     def test_a_background_filter_outlasts_an_outage(self) -> None:
@@ -127,15 +152,15 @@ class Programs(ProgramCase):
         task = self.start(f"cat {gate}; seq -f 'penstock-emit-line: %01000.0f' 1500 &")
         with gate.open("w"):
             self.b.process.send_signal(signal.SIGSTOP)
-        time.sleep(2.5)  # The outage is longer than two of the filter's grace periods.
+        time.sleep(2.5)  # The filter is blocked meanwhile.
         self.b.process.send_signal(signal.SIGCONT)
         self.assertEqual(list(map(int, self.stream(task)[0].split())), list(range(1, 1501)))
 
-    def test_an_item_after_a_progress_bar_causes_a_warning(self) -> None:
+    def test_an_item_after_a_progress_bar_rejects_the_task(self) -> None:
         for width in 3, 4090, 5000, 8185, 100_000:
             task = self.start(f"printf '\\r%0{width}d' 0; printf 'penstock-emit: %09000d\\n' 1")
-            self.assertIn("output stream is incomplete", self.log(task), width)
-        self.assertNotIn("incomplete", self.log(self.start("set -x; echo penstock-emit: 1")))
+            self.assertRegex(self.stream(task, code=1)[1], "rejected.*must begin its line", width)
+        self.assertEqual(self.stream(self.start("set -x; echo penstock-emit: 1"))[0], "1\n")
 
     def test_a_snooze_does_not_hide_a_full_stream(self) -> None:
         task = self.start("printf 'penstock-emit-line: %0800000d\\n' 1 2 3; echo penstock-snooze: 1h; exit 1")
@@ -151,9 +176,13 @@ class Programs(ProgramCase):
 
     def test_costs_add_up(self) -> None:
         self.limit_tokens()
-        task = self.start("printf 'penstock-cost: tokens=%s\\n' 10 many 5", namedCosts={"tokens": 60})
-        self.assertIn("unreported-cost", self.log(task))
+        task = self.start("printf 'penstock-cost: tokens=%s\\n' 10 5", namedCosts={"tokens": 60})
+        self.stream(task)
         self.assertEqual(self.tokens_left(), 85)
+
+    def test_an_invalid_cost_rejects_the_task(self) -> None:
+        task = self.start("echo penstock-cost: tokens=many")
+        self.assertRegex(self.stream(task, code=1)[1], "rejected.*penstock-cost")
 
     def test_plugin(self) -> None:
         self.limit_tokens()
@@ -177,29 +206,6 @@ class Programs(ProgramCase):
         self.b.start()
         self.assertEqual(reader.stdout.read(), "2\n")
         self.assertEqual(reader.wait(LIMIT), 0)
-
-
-@slow
-class BackPressure(ProgramCase):
-    OPTIONS = ("--limits.output-bytes-per-task", "16MiB")
-
-    def test_a_background_filter_outlasts_many_short_delays(self) -> None:
-        gate = self.b.folder / "gate"
-        os.mkfifo(gate)
-        task = self.start(f"cat {gate}; seq -f 'penstock-emit-line: %01000.0f' 12000 &")
-        gate.write_text("")
-        for _ in range(60):  # The broker is slow for three of the filter's grace periods.
-            self.b.process.send_signal(signal.SIGSTOP)
-            time.sleep(0.047)
-            self.b.process.send_signal(signal.SIGCONT)
-            time.sleep(0.003)
-        self.assertEqual(self.log(task), "")
-        self.assertEqual(list(map(int, self.stream(task)[0].split())), list(range(1, 12_001)))
-
-    def test_an_endless_background_process_does_not_keep_the_task_running(self) -> None:
-        for line in ("progress: 1", "cost: tokens=0", "checkpoint: x"):
-            task = self.start(f"echo penstock-emit: 1; yes 'penstock-{line}' &")
-            self.assertIn("output stream may be incomplete", self.log(task))
 
 
 if __name__ == "__main__":

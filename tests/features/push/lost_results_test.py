@@ -60,22 +60,15 @@ class LostResults(PushCase, CliCase):
 
 
 class ProgramOutput(PushCase):
-    def test_output_after_the_exit_is_never_dropped_silently(self) -> None:
+    def test_output_after_the_exit_is_never_dropped(self) -> None:
         self.with_clock()
         scripts = {
             "filter": "exec > >(sleep 0.05; cat); echo whole",
-            "holder": "sleep 1000 & echo whole",
-            "redirected": "sleep 1000 > /dev/null & until [ /proc/$!/fd/1 -ef /dev/null ]; do :; done; echo whole",
+            "redirected": "sleep 1000 > /dev/null 2>&1 & echo whole",
         }
         self.start_worker({}, programs={name: ["/bin/bash", "-c", script] for name, script in scripts.items()})
-
-        def outcome(name: str) -> tuple[bool, bool]:
-            task = self.send(type=name)
-            return self.output(task) == b"whole\n", "may be incomplete" in self.task_log(task)
-
-        self.assertNotEqual(outcome("filter"), (False, False))  # under load, it can miss the grace period
-        self.assertEqual(outcome("holder"), (True, True))
-        self.assertEqual(outcome("redirected"), (True, False))
+        for name in scripts:
+            self.assertEqual(self.output(self.send(type=name)), b"whole\n", name)
 
 
 if __name__ == "__main__":

@@ -53,9 +53,10 @@ TEST_F(CommandTest, UntouchedEmptyAndTooLargeCheckpointsAreNotSaved) {
   EXPECT_THAT(recorder_->checkpoints, ElementsAre());
   recorder_ = std::make_shared<Recorder>();
   Submit(Shell("head -c 100000 /dev/zero > $PENSTOCK_CHECKPOINT_FILE; exit 1"));
-  recorder_->finished.get_future().get();
+  const Outcome oversized = recorder_->finished.get_future().get();
   EXPECT_THAT(recorder_->checkpoints, ElementsAre());
-  EXPECT_THAT(recorder_->log, ElementsAre(HasSubstr("not saved: checkpoint: must be at most 65536 bytes")));
+  EXPECT_EQ(oversized.kind(), Outcome::Kind::kReject);
+  EXPECT_THAT(oversized.error().message, HasSubstr("must be at most 65536 bytes"));
 }
 
 TEST_F(CommandTest, TasksAreEnqueuedWithTheCompletion) {
@@ -265,6 +266,13 @@ TEST_F(CommandTest, TooLargeResultIsRejected) {
   Outcome outcome = Run(options);
   EXPECT_EQ(outcome.kind(), Outcome::Kind::kReject);
   EXPECT_THAT(outcome.error().message, StartsWith("the result exceeds 1000 bytes"));
+}
+
+TEST_F(CommandTest, AProgramWithTooMuchOutputRunsToItsEnd) {
+  const Outcome outcome = Run(Shell("seq 1000000; echo 'ERROR: no disk'; exit 3"));
+  EXPECT_EQ(outcome.kind(), Outcome::Kind::kRetry);
+  EXPECT_EQ(outcome.error().message, "/bin/sh failed with exit 3: ERROR: no disk");
+  EXPECT_THAT(outcome.error().detail, EndsWith("\n1000000\nERROR: no disk\n"));
 }
 
 TEST_F(CommandTest, OpenFilesAreLimitedAndNoneAreInherited) {

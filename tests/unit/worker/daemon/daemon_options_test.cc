@@ -94,6 +94,21 @@ TEST(DaemonOptionsTest, EnvironmentSetsEmptiesAndRemoves) {
   EXPECT_EQ(environment[2].second, "0080");
 }
 
+TEST(DaemonOptionsTest, EnvironmentExpandsTheWorkersVariables) {
+  const auto value_or_problem = [](const std::string& value) {
+    DaemonOptions options;
+    const std::string problems =
+        Problems("queues: [q]\nhandlers: [{type: t, command: [x], environment: {V: '" + value + "'}}]", &options);
+    return problems.empty() ? options.handlers.at(0).command.environment.at(0).second.value() : problems;
+  };
+  setenv("DATABASE_HOST", "db", 1);
+  EXPECT_EQ(value_or_problem("pa$$w@${DATABASE_HOST}/$${X}"), "pa$$w@db/${X}");
+  unsetenv("DATABASE_HOST");
+  EXPECT_THAT(value_or_problem("${DATABASE_HOST}"), HasSubstr("${DATABASE_HOST}, which is not set"));
+  EXPECT_THAT(value_or_problem("${A:-b}"), HasSubstr("invalid reference"));
+  EXPECT_THAT(value_or_problem("/opt/bin:$PATH"), HasSubstr("write ${PATH}"));
+}
+
 TEST(DaemonOptionsTest, NoLimitOfTheResultIsTheBrokers) {
   DaemonOptions options;
   EXPECT_EQ(Problems("queues: [q]\nhandlers:\n  - type: t\n    command: [x]\n    result_max: 0\n", &options), "");

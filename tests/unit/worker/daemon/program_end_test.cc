@@ -45,17 +45,25 @@ TEST_F(ProgramEndTest, TimeoutEndsWhatOutlivesItsShell) {
 }
 
 TEST_F(ProgramEndTest, WhatACommandLeavesRunningEndsWithIt) {
-  Submit(Shell(Grandchild("exec sleep 1000") + " & while ! [ -e " + pid_file() + " ]; do sleep 0.01; done"));
+  Submit(Shell(Grandchild("exec sleep 1000") + " >/dev/null 2>&1 & while ! [ -e " + pid_file() +
+               " ]; do sleep 0.01; done"));
   EXPECT_EQ(recorder_->finished.get_future().get().kind(), Outcome::Kind::kDone);
   ExpectGrandchildHasEnded();
 }
 
 TEST_F(ProgramEndTest, WhatDaemonisedEndsWithTheProgram) {
   // In a session of its own, and its parent has ended.
-  Submit(Shell("(setsid " + Grandchild("exec sleep 1000") + " &) ; while ! [ -e " + pid_file() +
+  Submit(Shell("(setsid " + Grandchild("exec sleep 1000") + " >/dev/null 2>&1 &) ; while ! [ -e " + pid_file() +
                " ]; do sleep 0.01; done; echo done"));
   EXPECT_EQ(recorder_->finished.get_future().get().result(), "done\n");
   ExpectGrandchildHasEnded();
+}
+
+TEST_F(ProgramEndTest, AnOpenOutputKeepsTheRunGoingUntilItIsStopped) {
+  const Outcome outcome = Cancel(Shell("(while kill -0 $$ 2>/dev/null; do :; done; echo ready >&2; exec sleep 1000) &"),
+                                 CancelReason::kCancelled);
+  EXPECT_EQ(outcome.kind(), Outcome::Kind::kCancelled);
+  EXPECT_THAT(recorder_->log, Contains(::testing::HasSubstr("kept its output open")));
 }
 
 // The runtime waits for a second only; and another worker has the task when its lease is lost.

@@ -7,7 +7,6 @@
 
 #include <filesystem>
 
-#include "common/warnings/log.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "nlohmann/json.hpp"
@@ -129,12 +128,17 @@ TEST(AllowProgramsTest, OpenFilesAreAllowedAsFarAsProgramsNeedThem) {
   setrlimit(RLIMIT_NOFILE, &before);
 }
 
-TEST_F(CommandTest, HeadersThatShareAVariableWarn) {
-  ResetWarningsForTest();
+TEST_F(RunEnvironmentTest, HeadersThatShareAVariableSetNone) {
   headers_ = {{"tenant-id", "a"}, {"tenant_id", "b"}};
-  Run(Shell("true"));
-  ASSERT_EQ(recorder_->log.size(), 1U);
-  EXPECT_TRUE(recorder_->log[0].ends_with("[warning omitted-header]"));
+  EXPECT_EQ(ResultOf("printf %s ${PENSTOCK_HEADER_TENANT_ID-none}"), "none");
+}
+
+TEST_F(RunEnvironmentTest, TheLocaleAndTheEndpointArePassedOn) {
+  setenv("LC_PAPER", "C", 1);
+  CommandOptions options = Shell("echo $LC_PAPER $PENSTOCK_ENDPOINT");
+  options.endpoint = "localhost:1";
+  EXPECT_EQ(Run(options).result(), "C localhost:1\n");
+  unsetenv("LC_PAPER");
 }
 
 }  // namespace

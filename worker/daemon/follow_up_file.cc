@@ -1,0 +1,31 @@
+#include "worker/daemon/follow_up_file.h"
+
+#include <string_view>
+#include <utility>
+
+#include "common/status.h"
+#include "worker/daemon/task_json.h"
+
+namespace penstock {
+
+absl::Status FollowUpFile::SaveCheckpoint(std::string checkpoint, std::optional<size_t> size) {
+  if (!size || *size < enqueued_.size()) return absl::OkStatus();
+  // The program may be in the middle of an object. If it is invalid instead, EnqueueRest reports that.
+  if (*size > enqueued_.size() && !EnqueueUpTo(*size).ok()) return absl::OkStatus();
+  return context_.SaveCheckpoint(std::move(checkpoint));
+}
+
+absl::Status FollowUpFile::EnqueueRest() { return EnqueueUpTo(std::string::npos); }
+
+absl::Status FollowUpFile::EnqueueUpTo(size_t size) {
+  ASSIGN_OR_RETURN(const std::string content, files_.Tasks());
+  if (!content.starts_with(enqueued_)) {
+    return absl::InvalidArgumentError("objects that a checkpoint has stored were overwritten; append with >> instead");
+  }
+  size_t offset = enqueued_.size();
+  const absl::Status status = EnqueueTasks(std::string_view(content).substr(0, size), context_, &offset);
+  enqueued_ = content.substr(0, offset);
+  return status;
+}
+
+}  // namespace penstock
