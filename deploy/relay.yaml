@@ -35,7 +35,7 @@ sources:
   #  mysql: {url_file: /etc/penstock/billing.url}
   #- name: kiosk
   #  sqlite: {path: /var/lib/kiosk/app.db}
-  #- {name: orders, kafka: {brokers: "127.0.0.1:9092", topic: orders}, queue: orders, type: order.sync, fifo: true}
+  #- {name: orders, kafka: {brokers: "127.0.0.1:9092", topic: orders}, queue: orders, type: order.sync}
   #- {name: signups, redis: {url: "redis://127.0.0.1", stream: signups}, queue: mail, type: mail.welcome}
   #- {name: invoices, amqp: {url_file: /etc/penstock/rabbitmq.url, queue: invoices}, queue: billing, type: invoice.send}
 

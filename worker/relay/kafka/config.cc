@@ -84,6 +84,7 @@ SourceFunction ReadSource(const YamlNode& entry, const std::string& path, Config
   SourceOptions options;
   messages::EntryReader reader(entry, path, errors);
   OptionSet& set = reader.options();
+  options.mapping.fifo = true;  // as in a Kafka consumer
   options.mapping.Declare(set);
   set.Choice({.path = "kafka.start", .what = "Where a new source starts."}, &options.start,
              std::vector<std::string>{"earliest", "latest"});

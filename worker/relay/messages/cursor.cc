@@ -5,7 +5,6 @@
 
 #include "common/logging.h"
 #include "common/status.h"
-#include "common/warnings/log.h"
 #include "fmt/format.h"
 #include "worker/relay/health_report.h"
 
@@ -99,7 +98,6 @@ absl::Status Cursor::CheckNotRenamed() const {
       return absl::FailedPreconditionError(
           fmt::format("{}, or start over with `penstock source delete {} --queue {}`", problem, old.name, old.queue));
     }
-    LogWarning("relay", "renamed-source", context_.name(), problem);
   }
   return absl::OkStatus();
 }

@@ -1,5 +1,5 @@
 penstock_library(penstock_relay_outbox
-  SOURCES backpressure.cc config.cc cursor_value.cc mysql_url.cc poller.cc postgres.cc row.cc schema.cc sender.cc server_watch.cc
+  SOURCES backpressure.cc blocked_keys.cc config.cc cursor_value.cc mysql_url.cc poller.cc postgres.cc row.cc schema.cc sender.cc server_watch.cc
           source_table.cc sql.cc sqlite.cc table.cc tracker.cc
   UNIT    mysql.cc
   DEPENDS penstock_relay_source

@@ -9,7 +9,6 @@
 #include "common/names.h"
 #include "common/status.h"
 #include "common/status_details.h"
-#include "common/warnings/log.h"
 #include "fmt/format.h"
 #include "worker/relay/outbox/cursor_value.h"
 
@@ -78,6 +77,7 @@ absl::Status Poller::Monitor() {
     }
   }
   ASSIGN_OR_RETURN(const Backlog backlog, table_.Measure());
+  if (backlog.failed > 0 && owner_checked_) RETURN_IF_ERROR(blocked_keys_.Refresh(backlog.last_id).status());
   context_.SetLag(backlog.pending, backlog.oldest_age);
   context_.SetFailedRows(backlog.failed);
   healthy_ = health.ok();
@@ -179,12 +179,23 @@ absl::Status Poller::LoadCursors(std::span<const std::string> queues) {
 absl::StatusOr<std::vector<Batch>> Poller::ReadBatches(const std::vector<int64_t>& ids) {
   ASSIGN_OR_RETURN(std::vector<Row> rows, table_.Read(ids));
   std::vector<Batch> batches;
+  if (std::ranges::any_of(rows, MayHaveFifoKey)) {
+    ASSIGN_OR_RETURN(const bool outdated, blocked_keys_.Refresh(rows.back().key.id));
+    if (outdated) return batches;
+  }
   std::map<std::string, size_t> batch_of_queue;
+  std::set<std::string> interrupted;  // queues whose later rows need the next poll's blocked keys
   RowConverter converter;
   for (Row& row : rows) {
     absl::StatusOr<NewTask> task = converter.ToTask(row);
     if (!task.ok()) {
-      rejected_.push_back({row.key, std::string(task.status().message()), MayHaveFifoKey(row)});
+      rejected_.push_back({row.key, std::string(task.status().message())});
+      if (MayHaveFifoKey(row)) interrupted.insert(row.queue);
+      continue;
+    }
+    if (interrupted.contains(row.queue)) continue;
+    if (std::optional<std::string> reason = blocked_keys_.ReasonToWait(row, task->options.key)) {
+      waiting_.push_back({row.key, *std::move(reason)});
       continue;
     }
     const auto cursor = cursors_.find(row.queue);
@@ -230,13 +241,8 @@ absl::Status Poller::Send(std::vector<Batch> batches) {
 absl::Status Poller::UpdateTable() {
   RETURN_IF_ERROR(
       source_.CommitProgress(std::exchange(task_counts_, {}), table_.DeleteStatements(std::exchange(enqueued_, {}))));
+  RETURN_IF_ERROR(table_.SetErrors(std::exchange(waiting_, {})));
   if (rejected_.empty()) return absl::OkStatus();
-  if (const auto row = std::ranges::find_if(rejected_, &RowError::ordered); row != rejected_.end()) {
-    LogWarning("relay", "overtaken-outbox-row", context_.name(),
-               fmt::format("row {} of outbox {} was rejected, so later rows with its FIFO key overtake it; check their "
-                           "tasks before you correct and retry the row",
-                           row->key.id, context_.name()));
-  }
   const size_t count = rejected_.size();
   const int64_t id = rejected_.front().key.id;
   RETURN_IF_ERROR(table_.SetErrors(std::exchange(rejected_, {})));

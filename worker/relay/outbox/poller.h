@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "worker/relay/outbox/backpressure.h"
+#include "worker/relay/outbox/blocked_keys.h"
 #include "worker/relay/outbox/sender.h"
 #include "worker/relay/outbox/server_watch.h"
 #include "worker/relay/outbox/source_table.h"
@@ -63,12 +64,14 @@ class Poller {
   Tracker tracker_;
   std::map<std::string, KnownCursor> cursors_;  // by queue; between polls, step 2 is done for each
   Backpressure backpressure_;
+  BlockedKeys blocked_keys_{table_};
   size_t list_limit_ = kBatchRowsMax;
 
   // Written to the database by UpdateTable.
   std::vector<RowKey> enqueued_;
   TaskCounts task_counts_;
   std::vector<RowError> rejected_;
+  std::vector<RowError> waiting_;  // for a rejected row
 
   absl::Duration monitor_at_ = -absl::InfiniteDuration();
   std::map<std::string, KnownCursor> listed_;  // as of the last RejectSeeks

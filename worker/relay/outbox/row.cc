@@ -38,6 +38,16 @@ bool NamesContentType(std::string_view options) {
 
 }  // namespace
 
+std::string FifoKeyOf(std::string_view options) {
+  options = api_json::Trim(options);
+  if (!options.starts_with('{') || !api_json::IsValid(options)) return "";
+  const api_json::Object members = api_json::SplitObject(options);
+  const auto key = members.find("key");
+  if (key == members.end()) return "";
+  v1::TaskSpec spec;
+  return api_json::ReadMessage("{\"key\":" + std::string(key->second) + "}", &spec).ok() ? spec.key() : "";
+}
+
 absl::StatusOr<NewTask> RowConverter::ToTask(const Row& row) {
   if (row.too_large) return InvalidField("payload", "the row is larger than the source's max_row_size");
   if (const std::string problem = ProblemOfName(row.queue); !problem.empty()) return InvalidField("queue", problem);

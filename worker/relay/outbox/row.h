@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <string>
+#include <string_view>
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
@@ -21,7 +22,6 @@ struct RowKey {
 struct RowError {
   RowKey key;
   std::string message;
-  bool ordered = false;  // the row may have a FIFO key
 };
 
 struct Row {
@@ -37,6 +37,9 @@ struct Row {
 
 // For a row whose options may be unread or invalid.
 inline bool MayHaveFifoKey(const Row& row) { return row.too_large || row.options.find("\"key\"") != std::string::npos; }
+
+// Also finds the key in options that are otherwise invalid. Empty: there is none, or they are not a JSON object.
+std::string FifoKeyOf(std::string_view options);
 
 // Parses options only once for consecutive rows with equal options.
 class RowConverter {

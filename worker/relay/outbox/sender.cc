@@ -36,11 +36,20 @@ bool SmallerBatchMayPass(const absl::Status& status) {
   return absl::IsResourceExhausted(status) || absl::IsInvalidArgument(status) || absl::IsPermissionDenied(status);
 }
 
+// Also takes the later rows of its FIFO key out of the batch. They stay pending.
 RowError TakeInvalidRow(size_t index, const absl::Status& error, Batch* batch) {
-  RowError row = {batch->keys[index], std::string(error.message()), !batch->tasks[index].options.key.empty()};
+  RowError row = {batch->keys[index], std::string(error.message())};
   if (row.message.starts_with("tasks[")) row.message.replace(0, row.message.find(']') + 1, "task");
-  batch->keys.erase(batch->keys.begin() + static_cast<ptrdiff_t>(index));
-  batch->tasks.erase(batch->tasks.begin() + static_cast<ptrdiff_t>(index));
+  if (row.message.empty()) row.message = error.ToString();
+  const std::string key = batch->tasks[index].options.key;
+  size_t kept = index;
+  for (size_t i = index + 1; i < batch->keys.size(); ++i) {
+    if (!key.empty() && batch->tasks[i].options.key == key) continue;
+    batch->keys[kept] = std::move(batch->keys[i]);
+    batch->tasks[kept++] = std::move(batch->tasks[i]);
+  }
+  batch->keys.resize(kept);
+  batch->tasks.resize(kept);
   return row;
 }
 
@@ -67,7 +76,7 @@ SendResult SendBatch(SourceContext& context, const std::string& identity, Batch 
     if (status.ok()) break;
     if (const std::optional<size_t> index = FindInvalidTask(status, batch.tasks, count)) {
       result.rejected.push_back(TakeInvalidRow(*index, status, &batch));
-      --count;
+      count = std::min(count - 1, batch.keys.size());
     } else if (count > 1 && SmallerBatchMayPass(status)) {
       if (absl::IsResourceExhausted(status) && !MessageMaxIn(status)) result.pressure = status;
       count /= 2;

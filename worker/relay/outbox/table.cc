@@ -106,10 +106,48 @@ absl::Status Table::SetErrors(std::vector<RowError> errors) {
   std::sort(errors.begin(), errors.end(), [](const RowError& a, const RowError& b) { return a.key.id < b.key.id; });
   std::string statements;
   for (const RowError& error : errors) {
-    statements += fmt::format("UPDATE {} SET error = {} WHERE {};", names_.rows,
-                              QuoteText(dialect_, PrintableAscii(error.message)), Matches(error.key));
+    const std::string value = error.message.empty() ? "NULL" : QuoteText(dialect_, PrintableAscii(error.message));
+    statements += fmt::format("UPDATE {} SET error = {} WHERE {};", names_.rows, value, Matches(error.key));
   }
   return database_.Commit(statements).status();
+}
+
+absl::StatusOr<FailedRows> Table::ReadFailed(int64_t last_id) {
+  const std::string failed = fmt::format("{} WHERE error IS NOT NULL AND id <= {}", names_.rows, last_id);
+  const std::string waits = fmt::format("error LIKE '{} %'", kWaitingPrefix);
+  const std::string errors_query = fmt::format("SELECT DISTINCT CASE WHEN {} THEN error END FROM {}", waits, failed);
+  ASSIGN_OR_RETURN(const SqlRows errors, database_.Query(errors_query));
+  FailedRows rows;
+  for (const SqlRow& columns : errors) rows.waiting_errors.insert(columns[0]);
+  if (rows.waiting_errors.erase("") == 0) return rows;
+  const std::string query =
+      fmt::format("SELECT id, queue, substr({0}, 1, {1}) FROM {2} AND NOT ({3}) AND {0} LIKE '%\"key\"%' ORDER BY id",
+                  TextColumn("options"), std::min<uint64_t>(max_row_size_, INT32_MAX), failed, waits);
+  ASSIGN_OR_RETURN(SqlRows rejected, database_.Query(query));
+  for (SqlRow& columns : rejected) {
+    Row& row = rows.rejected.emplace_back();
+    if (!absl::SimpleAtoi(columns[0], &row.key.id)) return WrongSchema();
+    row.queue = std::move(columns[1]);
+    ASSIGN_OR_RETURN(row.options, database_.ToUtf8(std::move(columns[2])));
+  }
+  return rows;
+}
+
+absl::Status Table::ClearError(const std::string& error, int64_t last_id) {
+  // Rows are updated by key, because InnoDB would otherwise wait for uncommitted rows.
+  for (int64_t after = INT64_MIN + 1;;) {
+    const std::string query =
+        fmt::format("SELECT id, uid FROM {} WHERE error = {} AND id > {} AND id <= {} ORDER BY id LIMIT 1000",
+                    names_.rows, QuoteText(dialect_, error), after, last_id);
+    ASSIGN_OR_RETURN(SqlRows rows, database_.Query(query));
+    if (rows.empty()) return absl::OkStatus();
+    std::vector<RowError> cleared;
+    for (SqlRow& columns : rows) {
+      if (!absl::SimpleAtoi(columns[0], &after)) return WrongSchema();
+      cleared.push_back({{after, std::move(columns[1])}, ""});
+    }
+    RETURN_IF_ERROR(SetErrors(std::move(cleared)));
+  }
 }
 
 absl::StatusOr<Backlog> Table::Measure() {
@@ -117,7 +155,7 @@ absl::StatusOr<Backlog> Table::Measure() {
   constexpr int kRowsMax = 100'000;
   const std::string query = fmt::format(
       "SELECT pending + CASE WHEN total = {2} THEN (SELECT max(id) FROM {1}) - last_id ELSE 0 END, "
-      "total - pending, {0} "
+      "total - pending, {0}, coalesce(last_id, 0) "
       "FROM (SELECT count(*) AS total, count(since) AS pending, min(since) AS created_at, max(id) AS last_id "
       "FROM (SELECT id, CASE WHEN error IS NULL THEN created_at END AS since FROM {1} ORDER BY id LIMIT {2}) AS head) "
       "AS totals",
@@ -125,7 +163,8 @@ absl::StatusOr<Backlog> Table::Measure() {
   ASSIGN_OR_RETURN(const SqlRows rows, database_.Query(query));
   const SqlRow& columns = rows.at(0);
   Backlog backlog;
-  if (!absl::SimpleAtoi(columns[0], &backlog.pending) || !absl::SimpleAtoi(columns[1], &backlog.failed)) {
+  if (!absl::SimpleAtoi(columns[0], &backlog.pending) || !absl::SimpleAtoi(columns[1], &backlog.failed) ||
+      !absl::SimpleAtoi(columns[3], &backlog.last_id)) {
     return WrongSchema();
   }
   backlog.oldest_age = ParseAge(columns[2]);

@@ -2,6 +2,7 @@
 #define PENSTOCK_WORKER_RELAY_OUTBOX_TABLE_H_
 
 #include <cstdint>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -22,6 +23,15 @@ struct Backlog {
   uint64_t pending = 0;
   uint64_t failed = 0;
   absl::Duration oldest_age;
+  int64_t last_id = 0;  // of the rows that were counted
+};
+
+// Starts the error of a row that only waits for a rejected row.
+inline constexpr char kWaitingPrefix[] = "waiting for rejected row";
+
+struct FailedRows {
+  std::vector<Row> rejected;  // those that may have a FIFO key, with only their id, queue and options
+  std::set<std::string> waiting_errors;
 };
 
 // The statements on an outbox table. A row is pending if it has no error. Reads are ordered by id.
@@ -39,7 +49,11 @@ class Table {
   absl::StatusOr<std::vector<Row>> Read(const std::vector<int64_t>& ids);
   // For SourceTable::CommitProgress.
   std::string DeleteStatements(std::vector<RowKey> keys) const;
+  // An empty message makes the row pending.
   absl::Status SetErrors(std::vector<RowError> errors);
+  // These two cover the rows up to `last_id`.
+  absl::StatusOr<FailedRows> ReadFailed(int64_t last_id);
+  absl::Status ClearError(const std::string& error, int64_t last_id);
   // Counts the first rows, and estimates the rest from their ids.
   absl::StatusOr<Backlog> Measure();
 

@@ -121,7 +121,7 @@ class Topic(kafka_positions_case.PositionsCase):
         headers = [("a", b"1"), ("a", b"2"), ("null", None), ("raw", b"\xfe"), ("penstock-origin", b"forged")]
         self.server.produce(self.name, [None], key=b"\xff", headers=headers)
         self.server.produce(self.name, [b""], key=b"\xff")
-        self.relay(self.source(fifo=True))
+        self.relay(self.source())
         tombstone, empty = self.expect(b"", b"")
         self.assertEqual(tombstone["key"], "sha256:" + hashlib.sha256(b"\xff").hexdigest())
         added = {"penstock-key-bin": "/w==", "penstock-origin": f"kafka:{self.name}/0/0", "penstock-tombstone": "true"}

@@ -26,7 +26,7 @@ class Options(RelayCase):
     def test_all_errors_are_reported_without_secrets(self) -> None:
         cases: list[tuple[Json, str]] = [
             ({"kafka": KAFKA, "type": ""}, "type: is required"),
-            ({"kafka": KAFKA, "key_header": "k"}, "requires fifo"),
+            ({"kafka": KAFKA, "key_header": "k", "fifo": False}, "requires fifo"),
             ({"kafka": KAFKA | {"topic": "^orders.*"}}, "topic: must be"),
             ({"kafka": KAFKA | {"properties": {"no.such": 1}}}, "No such configuration property"),
             ({"kafka": KAFKA | {"properties": {"topic.acks": 0}}}, "managed by the relay"),

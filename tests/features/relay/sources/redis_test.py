@@ -65,7 +65,7 @@ class Stream(queue_case.QueueCase, source_case.CursorSourceCase):
         self.assertEqual(self.seek(position="(1-1"), "")
         self.expect_nothing_else()
 
-    def test_a_second_source_warns_only_if_the_first_is_in_another_relay(self) -> None:
+    def test_a_second_source_starts_beside_a_running_one(self) -> None:
         self.on_disk()
         first = self.relay(self.source())
         self.expect_nothing_else()
@@ -73,7 +73,7 @@ class Stream(queue_case.QueueCase, source_case.CursorSourceCase):
         both = self.relay(self.source(), self.source(name="b", queue="b"))
         self.expect(b"last", queue="b")
         self.assertNotIn("has also read", both.log)
-        self.relay(self.source(name="c", queue="c")).await_log("warning renamed-source")
+        self.relay(self.source(name="c", queue="c"))
         self.expect(b"last", queue="c")
 
     def test_a_missing_stream_is_logged(self) -> None:
