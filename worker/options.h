@@ -10,6 +10,7 @@
 #include "absl/time/time.h"
 #include "client/default_endpoint.h"
 #include "client/enqueue_middleware.h"
+#include "common/access_token.h"
 #include "worker/hooks/hooks.h"
 
 namespace penstock {
@@ -49,7 +50,7 @@ struct WorkerOptions {
   // Of the program, shown to operators. At most 256 bytes.
   std::string version = {};
   // As in ClientOptions.
-  std::string token = {};
+  AccessToken token = {};
   std::string token_file = {};
   std::string server_name = {};
   std::optional<bool> tls = {};

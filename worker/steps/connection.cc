@@ -69,8 +69,7 @@ absl::Status Connection::OnCallFailed(const std::string& step, const absl::Statu
 }
 
 absl::Status Connection::ApplyMiddleware(NewTask& child) {
-  const absl::Status status =
-      enqueue_chain::ApplyInHandler(sink_.enqueue_middleware(), {context_.type(), context_.headers()}, child);
+  const absl::Status status = enqueue_chain::Apply(sink_.enqueue_middleware(), child);
   return status.ok() ? status : Halt(status, Outcome::FromStatus(status));
 }
 
