@@ -58,7 +58,7 @@ absl::StatusOr<int> RunBulk(CommandContext& context, const BulkArguments& argume
   if (arguments.wait && arguments.detach) return absl::InvalidArgumentError("use either --wait or --detach, not both");
   v1::BulkJobSpec spec = arguments.spec;
   *spec.mutable_filter() = MakeFilter(arguments.filter, context.Now());
-  RETURN_IF_ERROR(CheckEmptyOption(context, arguments.filter, spec.action() == v1::BULK_ACTION_DELETE));
+  RETURN_IF_ERROR(CheckEmptyOption(context, arguments.filter, /*is_job=*/true));
   BulkRunOptions options = arguments;
   if (arguments.ids_file) RETURN_IF_ERROR(ReadIds(context, *arguments.ids_file, &options.ids));
   if (spec.action() == v1::BULK_ACTION_DELETE) NoteOmittedStates(context, spec);

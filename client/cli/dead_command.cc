@@ -152,7 +152,7 @@ absl::StatusOr<int> RedriveDead(CommandContext& context, Choice choice, uint64_t
 }
 
 absl::StatusOr<int> RedriveQueue(CommandContext& context, const Choice& choice) {
-  RETURN_IF_ERROR(CheckEmptyOption(context, choice.filter, /*deletes=*/false));
+  RETURN_IF_ERROR(CheckEmptyOption(context, choice.filter, /*is_job=*/true));
   RETURN_IF_ERROR(CheckQueueChoice(choice));
   // Dead letters go first. Otherwise a redriven task that fails at once would be redriven again.
   uint64_t moved = 0;
@@ -197,7 +197,7 @@ absl::StatusOr<int> PromptAndPurgeDead(CommandContext& context, const Choice& ch
 
 absl::StatusOr<int> PurgeDead(CommandContext& context, const Choice& given) {
   const Choice choice = WithImpliedAll(given);
-  RETURN_IF_ERROR(CheckEmptyOption(context, choice.filter, /*deletes=*/true));
+  RETURN_IF_ERROR(CheckEmptyOption(context, choice.filter, /*is_job=*/true));
   RETURN_IF_ERROR(CheckQueueChoice(choice));
   const v1::BulkJobSpec job = MakeJob(context, choice, v1::BULK_ACTION_DELETE);
   RETURN_IF_ERROR(NoteKeptDeadLetters(context, job.filter()));

@@ -15,10 +15,6 @@ namespace {
 
 void AppendWord(std::string* text, int state) { *text += StateWord(static_cast<v1::TaskState>(state)); }
 
-bool IsIdentifierOption(std::string_view name) {
-  return name.starts_with("--tag") || name.starts_with("--key") || name.starts_with("--group");
-}
-
 }  // namespace
 
 void AddStateOption(CLI::App& command, TaskFilterOptions* out, const std::vector<v1::TaskState>& states) {
@@ -32,7 +28,7 @@ void AddStateOption(CLI::App& command, TaskFilterOptions* out, const std::vector
 void AddTaskFilterOptions(CLI::App& command, TaskFilterOptions* out) {
   const auto add = [&](const char* name, const char* field, const char* help) {
     return AddField(command, &out->filter, name, field, help)->each([out, name](const std::string& value) {
-      if (value.empty() && !IsIdentifierOption(out->empty_option)) out->empty_option = name;
+      if (value.empty()) out->empty_option = name;
     });
   };
   AddField(command, &out->filter, "-q,--queue QUEUE", "queue", "Filter by queue");
@@ -69,13 +65,10 @@ v1::TaskFilter MakeFilter(const TaskFilterOptions& options, absl::Time now) {
   return filter;
 }
 
-absl::Status CheckEmptyOption(CommandContext& context, const TaskFilterOptions& options, bool deletes) {
+absl::Status CheckEmptyOption(CommandContext& context, const TaskFilterOptions& options, bool is_job) {
   if (options.empty_option.empty()) return absl::OkStatus();
   const std::string name = options.empty_option.substr(0, options.empty_option.find(' '));
-  // Released scripts may pass an optional type or condition.
-  const bool erases = absl::c_linear_search(options.filter.states(), v1::TASK_STATE_COMPLETED);
-  if (deletes && (erases || IsIdentifierOption(name)))
-    return absl::InvalidArgumentError(name + ": must not be empty; omit it to match every task");
+  if (is_job) return absl::InvalidArgumentError(name + ": must not be empty; omit it to match every task");
   context.Note("warning: " + name + " is empty, so it matches every task");
   return absl::OkStatus();
 }

@@ -81,7 +81,7 @@ absl::StatusOr<std::string> WalkTasks(CommandContext& context, const ListArgumen
 }
 
 absl::Status ListNewest(CommandContext& context, const ListArguments& arguments) {
-  RETURN_IF_ERROR(CheckEmptyOption(context, arguments.filter, /*deletes=*/false));
+  RETURN_IF_ERROR(CheckEmptyOption(context, arguments.filter, /*is_job=*/false));
   v1::SearchTasksRequest request;
   *request.mutable_filter() = MakeFilter(arguments.filter, context.Now());
   ListPrinter list(context, arguments.things);
@@ -122,7 +122,7 @@ absl::Status ListTasks(CommandContext& context, const ListArguments& arguments) 
     const absl::Status status = Call(context, &WorkflowStub::GetWorkflow, parent).status();
     if (!absl::IsNotFound(status) && !absl::IsPermissionDenied(status)) RETURN_IF_ERROR(Annotate(status, "--parent"));
   }
-  RETURN_IF_ERROR(CheckEmptyOption(context, arguments.filter, /*deletes=*/false));
+  RETURN_IF_ERROR(CheckEmptyOption(context, arguments.filter, /*is_job=*/false));
   v1::ListTasksRequest request;
   *request.mutable_filter() = MakeFilter(arguments.filter, context.Now());  // the same for all pages
   request.set_include_last_error(arguments.show_last_error && context.globals.format == Format::kTable);

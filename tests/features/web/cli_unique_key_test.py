@@ -80,8 +80,9 @@ class Lookup(KeyCase):
         for words in "--unique-key ''", "--tag ''", "--all-states --group=", "--all-states --state dead":
             self.out(f"bulk delete -q QUEUE --yes {words}", 2)
         self.out("dead purge -q QUEUE --tag '' --all --yes", 2)
-        self.assertIn("warning: --type is empty", self.err("dead purge -q QUEUE --type '' --all --yes"))
-        for command in "task list", "workflow list", "dead redrive --all", "bulk cancel --dry-run":
+        for command in "dead purge --all --yes", "dead redrive --all", "bulk cancel --dry-run":
+            self.assertIn("--type: must not be empty", self.err(f"{command} -q QUEUE --type ''", 2))
+        for command in "task list", "workflow list":
             self.assertIn("warning: --tag is empty", self.err(f"{command} -q QUEUE --tag ''"))
         self.assertIn("--unique-key", self.err("task get order-1", 2))
         self.assertEqual(self.tasks("--state scheduled"), {task})
