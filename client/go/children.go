@@ -49,7 +49,7 @@ func Call[In, Out any](ctx context.Context, name string, child Definition[In, Ou
 	if err != nil {
 		return zero, err
 	}
-	return decodeStepValue[Out](name, value)
+	return decodeStepValue[Out](ctx, name, value)
 }
 
 // MapOptions configure a fan-out.
@@ -112,7 +112,7 @@ func MapSeq2[In, Out any](ctx context.Context, name string, child Definition[In,
 		for child, err := range results {
 			var result Out
 			if child.GetState() == pb.StepState_STEP_STATE_COMPLETED {
-				result, err = decodeStepValue[Out](name, child.Result)
+				result, err = decodeStepValue[Out](ctx, name, child.Result)
 			} else if err == nil {
 				err = newChildError(name, child.TaskId, child.Error)
 			}

@@ -35,9 +35,13 @@ func readInput[T any](task *Task) (T, error) {
 	return in, checkUnknown[T](task, "the payload", task.Payload)
 }
 
+func (t *Task) unknownFields() UnknownFields {
+	return t.worker.handlers[t.run.Delivery.Spec.Type].unknown
+}
+
 // checkUnknown applies the handler's option UnknownFields to a value that has been decoded into a T.
 func checkUnknown[T any](task *Task, value string, payload Payload) error {
-	rule := task.worker.handlers[task.run.Delivery.Spec.Type].unknown
+	rule := task.unknownFields()
 	if rule == IgnoreUnknownFields || hasNoArguments(payload.Bytes) {
 		return nil
 	}

@@ -56,7 +56,7 @@ func Step[T any](ctx context.Context, name string, body func(ctx context.Context
 	if err != nil {
 		return zero, err
 	}
-	result, err := decodeStepValue[T](name, value)
+	result, err := decodeStepValue[T](ctx, name, value)
 	if task := TaskFrom(ctx); err == nil && task.run.Delivery.HasSteps {
 		err = checkUnknown[T](task, "the stored result of step "+name, Payload{value.GetData(), value.GetContentType()})
 	}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"penstock.internal/penstock/internal/durable"
@@ -62,7 +63,7 @@ func WaitForSignal[T any](ctx context.Context, name string, options ...SignalOpt
 	if err != nil {
 		return zero, err
 	}
-	return decodeStepValue[T](name, value)
+	return decodeStepValue[T](ctx, name, value)
 }
 
 // Parallel runs each branch on its own goroutine and waits until all have returned. Pass the branch's context to its steps.
@@ -91,7 +92,7 @@ func (p Payload) stepValue() *pb.StepValue {
 	return &pb.StepValue{Data: p.Bytes, ContentType: p.ContentType}
 }
 
-func decodeStepValue[T any](name string, value *pb.StepValue) (zero T, _ error) {
+func decodeStepValue[T any](ctx context.Context, name string, value *pb.StepValue) (zero T, _ error) {
 	if needsUnavailable(value.GetContentType(), &zero) {
 		return zero, Reject(fmt.Errorf("a child of step %s completed, but %w", name, ErrResultUnavailable))
 	}
@@ -99,9 +100,18 @@ func decodeStepValue[T any](name string, value *pb.StepValue) (zero T, _ error) 
 	if len(value.GetData()) == 0 {
 		read = decodeInput[T]
 	}
-	result, err := read(Payload{value.GetData(), value.GetContentType()})
+	payload := Payload{value.GetData(), value.GetContentType()}
+	result, err := read(payload)
 	if err != nil {
 		return zero, Reject(fmt.Errorf("the result of step %s %w", name, err))
+	}
+	if message, ok := any(result).(proto.Message); ok {
+		if task := TaskFrom(ctx); task.unknownFields() != IgnoreUnknownFields {
+			if err := checkMessage(message.ProtoReflect().Type(), DefaultUnknownFields, "the result of step "+name, payload); err != nil {
+				task.journal().FailAttempt(err) // an upgraded worker would not see this error
+				return zero, err
+			}
+		}
 	}
 	return result, nil
 }
