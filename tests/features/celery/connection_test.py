@@ -1,10 +1,13 @@
 """Tokens, TLS, several brokers, and errors that name their cause."""
 
 import operator
+import os
 import subprocess
+from unittest import mock
 
 from celery.exceptions import ImproperlyConfigured
 from kombu.exceptions import OperationalError
+from kombu.utils import json
 
 import shop
 from celery_case import CeleryCase
@@ -47,6 +50,27 @@ class Connection(CeleryCase):
         self.assert_fails(self.url("web") + "/other", "permission for queue .other.celery")
         with self.assertRaisesRegex(ImproperlyConfigured, "password"):
             self.app.connection(f"penstock://web@127.0.0.1:{self.b.web_port}").connect()
+
+    def test_a_token_stays_off_a_plaintext_network(self):
+        self.serve()
+        url = "penstock://:secret@broker.invalid"  # creating a transport does not connect
+        with self.assertRaisesRegex(ImproperlyConfigured, "PENSTOCK_TLS=0"):
+            self.app.connection(url).create_transport()
+        with mock.patch.dict(os.environ, PENSTOCK_TLS="0"):
+            self.app.connection(url).create_transport()
+
+    def test_token_function(self):
+        self.token = "admin"
+        self.serve(access=ACCESS)
+        token = mock.Mock(spec=["__call__"], side_effect=RuntimeError("the vault is sealed"))
+        self.connect(self.url(), task_publish_retry=False, broker_transport_options={"token": token, "max_retries": 0})
+        with self.assertRaisesRegex(OperationalError, "sealed"):
+            shop.record.delay("x")
+        token.side_effect, token.return_value = None, "web"
+        shop.record.delay("x")
+        with self.app.connection_for_write() as connection:
+            connection.connect()
+            self.assertIn("<function>", json.dumps(connection.info()))  # as for `celery inspect stats`
 
     def test_a_broker_that_is_down_is_skipped(self):
         self.serve()

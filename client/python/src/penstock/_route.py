@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ipaddress
 import math
 import re
 from collections.abc import Sequence
@@ -46,6 +47,21 @@ def is_dns_name(address: str) -> bool:
     return bool(_DNS_NAME.fullmatch(address))
 
 
+def is_loopback(address: str) -> bool:
+    """Whether an address is certain to be on this machine. It resolves no name."""
+    if address.startswith(("unix:", "unix-abstract:")):
+        return True
+    if address.startswith(("ipv4:", "ipv6:")):
+        return all(map(is_loopback, address[5:].lstrip("/").split(",")))
+    host = address.removeprefix("dns:///").removeprefix("dns:").rpartition(":")[0].strip("[]")
+    try:
+        ip = ipaddress.ip_address(host)
+    except ValueError:
+        return host.lower() == "localhost"
+    ip = getattr(ip, "ipv4_mapped", None) or ip
+    return ip.is_loopback or ip.is_unspecified
+
+
 class Turn(NamedTuple):
     """The time in which calls go to one address. It ends with the first of them that fails."""
 
@@ -60,7 +76,9 @@ class Turn(NamedTuple):
 class Route:
     """Its owner guards it."""
 
-    def __init__(self, addresses: list[str]) -> None:
+    def __init__(self, addresses: list[str], *, loopback_only: bool = False) -> None:
+        """`loopback_only`: a leader on another machine counts as unreachable."""
+        self._loopback_only = loopback_only
         self.addresses = addresses
         self.in_cluster = len(addresses) > 1
         """There are several addresses, or a broker has said that it does not lead."""
@@ -95,6 +113,8 @@ class Route:
         # A jump to a leader leaves the position alone. Otherwise a broker that keeps naming a dead one would hide the rest.
         if leader and leader != turn.address and self._may_jump(leader, now):
             self.turn = Turn(turn.number + 1, leader, redirected=True)
+            if self._loopback_only and not is_loopback(leader):
+                self.fail(self.turn, None, now)
         else:
             self.turn = Turn(turn.number + 1, self._after(turn.address), forward=forward)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import os
 import ssl
+from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Literal, NoReturn
@@ -12,7 +13,8 @@ from typing import Any, Literal, NoReturn
 import grpc
 
 from penstock._names import suggest_names
-from penstock._token import FilePath
+from penstock._route import is_loopback
+from penstock._token import FilePath, Token
 from penstock.errors import InvalidArgument
 
 _log = logging.getLogger("penstock")
@@ -56,6 +58,20 @@ def credentials_for(tls: TlsOption) -> Credentials | None:
         raise InvalidArgument(f"tls: must be penstock.Tls(...), False or None, got {tls!r}", field="tls")
     settings = tls_from_environment()
     return None if settings is None else Credentials(settings, from_environment=True)
+
+
+def check_plaintext(addresses: Iterable[str], tls: TlsOption, token: Token) -> bool:
+    """Raises if the token would leave this machine in plaintext. Returns whether it is confined to this machine."""
+    if not token.is_set or tls is not None or os.environ.get("PENSTOCK_TLS") or tls_from_environment():
+        return False
+    for address in addresses:
+        if not is_loopback(address):
+            raise InvalidArgument(
+                f"tls: the token would travel to {address} in plaintext; set PENSTOCK_TLS=1 to use TLS, or "
+                "PENSTOCK_TLS=0 if the network is encrypted by other means",
+                field="tls",
+            )
+    return True
 
 
 def tls_from_environment() -> Tls | None:

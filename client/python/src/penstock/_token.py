@@ -4,14 +4,21 @@ from __future__ import annotations
 
 import codecs
 import contextlib
+import inspect
+import math
 import os
 import re
 import string
+import threading
+from collections.abc import Callable
+from concurrent.futures import Future
 
 from penstock._clock import monotonic
-from penstock.errors import InvalidArgument
+from penstock._gevent import start_daemon
+from penstock.errors import Cancelled, DeadlineExceeded, InvalidArgument, Unauthenticated
 
 FilePath = str | os.PathLike[str]
+TokenOption = str | Callable[[], str] | None
 Metadata = tuple[tuple[str, str], ...]
 
 _TOKEN = re.compile(r"[!-~]{1,14336}")
@@ -20,8 +27,14 @@ _RULE = "1 to 14,336 visible ASCII characters"
 _USUAL = re.compile(r"\s*(pst_[\w-]{43}|eyJ[\w-]+\.[\w-]+\.[\w-]+)\s*")
 # A longer file is something else, and is not read to its end.
 _FILE_BYTES = 32 << 10
-# How long a reading of the file counts, in seconds.
+# How long a reading of the file or a value of the function counts, in seconds.
 _FRESH = 1.0
+_POLL = 0.1
+TOO_SLOW = "timed out waiting for the token function"
+
+
+class TokenUnavailable(Unauthenticated):
+    """The token function has failed, so nothing was sent."""
 
 
 class Token:
@@ -30,9 +43,9 @@ class Token:
     Any thread may use it. It has no lock, which a fork could leave locked: at worst two threads read the file.
     """
 
-    __slots__ = ("_file", "_metadata", "_read_at")
+    __slots__ = ("_file", "_metadata", "_read_at", "_renewals", "function")
 
-    def __init__(self, token: str | None = None, file: FilePath | None = None) -> None:
+    def __init__(self, token: TokenOption = None, file: FilePath | None = None) -> None:
         if token is not None and file is not None:
             raise InvalidArgument("token: set token or token_file, not both", field="token")
         token_field, file_field = "token", "token_file"
@@ -42,7 +55,13 @@ class Token:
         self._file: str | None = None
         self._metadata: Metadata | None = None
         self._read_at = monotonic()
-        if file is not None:
+        self.function: Callable[[], str] | None = None
+        self._renewals: dict[int, Future[BaseException | None]] = {}  # by process id, as a fork inherits no thread
+        if inspect.iscoroutinefunction(token):
+            raise InvalidArgument("token: must be a plain function, which is called on its own thread", field="token")
+        if callable(token):
+            self.function, self._read_at = token, -math.inf
+        elif file is not None:
             self._metadata = _read(os.fspath(file), file_field)
             self._file = os.path.abspath(file)  # the process may change its folder
         elif token is not None:
@@ -50,14 +69,75 @@ class Token:
             if self._metadata is None:
                 raise InvalidArgument(f"{token_field}: must be a str of {_RULE}", field=token_field)
 
+    @property
+    def is_set(self) -> bool:
+        return self._metadata is not None or self.function is not None
+
     def metadata(self, *, fresh: bool = False) -> Metadata | None:
-        """For a new call. The file is read again if the last reading is old, or with `fresh`."""
+        """For a new call. The file is read again if the last reading is old, or with `fresh`.
+
+        With a function, this is its last value, so await `renew` or `renewal` first.
+        """
         if self._file is not None and (fresh or monotonic() - self._read_at > _FRESH):
             self._read_at = monotonic()
             # Somebody may be replacing the file just now, and the last token is better than none.
             with contextlib.suppress(InvalidArgument):
                 self._metadata = _read(self._file, "token_file")
         return self._metadata
+
+    def expire(self) -> None:
+        """The broker may have ended a call because the function's last value has expired."""
+        if self.function is not None:
+            self._read_at = -math.inf
+
+    def renewal(self) -> Future[BaseException | None] | None:
+        """None if `metadata` is current. Otherwise the future of the function's shared invocation, with any error."""
+        if self.function is None or monotonic() - self._read_at <= _FRESH:
+            return None
+        function, pid, created = self.function, os.getpid(), Future[BaseException | None]()
+        if (renewal := self._renewals.setdefault(pid, created)) is not created:
+            return renewal
+
+        def invoke() -> None:
+            error = self._invoke(function)
+            del self._renewals[pid]
+            renewal.set_result(error)
+
+        try:
+            start_daemon("penstock-token", invoke)
+        except RuntimeError:  # Python 3.12 starts no thread during shutdown
+            invoke()
+        return renewal
+
+    def _invoke(self, function: Callable[[], str]) -> BaseException | None:
+        try:
+            value = function()
+        except BaseException as error:
+            return error
+        if not isinstance(value, str) or (metadata := _metadata_of(value)) is None:
+            return ValueError(f"it must return a str of {_RULE}")
+        self._metadata, self._read_at = metadata, monotonic()
+        return None
+
+    def renew(self, deadline: float, is_closed: Callable[[], bool]) -> None:
+        """Blocks until `metadata` is current."""
+        if (renewal := self.renewal()) is None:
+            return
+        done = threading.Event()
+        renewal.add_done_callback(lambda _: done.set())
+        while not done.wait(min(_POLL, deadline - monotonic())):
+            if is_closed():
+                raise Cancelled("the client was closed")
+            if monotonic() >= deadline:
+                raise DeadlineExceeded(TOO_SLOW)
+        if (cause := renewal.result()) is not None:
+            raise unavailable(cause)
+
+
+def unavailable(cause: BaseException) -> TokenUnavailable:
+    error = TokenUnavailable(f"the token function failed: {type(cause).__qualname__}: {cause}")
+    error.__cause__ = cause
+    return error
 
 
 def _metadata_of(text: str) -> Metadata | None:

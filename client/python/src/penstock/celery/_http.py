@@ -18,10 +18,11 @@ from kombu.exceptions import OperationalError
 from penstock import _protocol
 from penstock._backoff import pause
 from penstock._clock import monotonic
-from penstock._token import Token
+from penstock._token import Token, TokenUnavailable
 from penstock.celery._response import Response, read_response
 from penstock.celery._settings import DEFAULT_PORT, Settings
 from penstock.celery._threads import is_readable
+from penstock.errors import Cancelled, DeadlineExceeded
 
 _WRONG_PORT = f"the broker URL must name Penstock's web port (web.address, by default {DEFAULT_PORT})"
 _TOKEN_ADVICE = "set the token in the broker URL (penstock://:TOKEN@HOST:PORT), PENSTOCK_TOKEN or PENSTOCK_TOKEN_FILE"
@@ -106,7 +107,18 @@ class Http:
             raise BrokerError(f"{self._authority()}: {_protocol.refusal(protocol)}", "failed_precondition")
         _protocol_checked.add(self._settings)
 
+    def _renew_token(self) -> None:
+        try:
+            self._token.renew(monotonic() + self._settings.call_timeout, lambda: self._interrupted)
+        except TokenUnavailable as error:
+            raise BrokerError(str(error), "unauthenticated") from error
+        except (Cancelled, DeadlineExceeded) as error:
+            if self._token.metadata() is None:  # otherwise the last token keeps the leases alive
+                raise BrokerUnavailable(str(error)) from None
+
     def _call_once(self, method: str, content_type: str, body: bytes, wait: float) -> bytes:
+        if self._token.function is not None:
+            self._renew_token()
         try:
             try:
                 response = self._exchange(method, content_type, body, wait)
@@ -116,6 +128,7 @@ class Http:
                 raise self._error_of(response)
         except BaseException as error:  # includes time limits, after which the response would be left unread
             self.close()
+            self._token.expire()
             if isinstance(error, BrokerUnavailable) and not self._interrupted:
                 _preferred[self._settings] = (self._index + 1) % len(self._settings.addresses)
             raise

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
 from celery.exceptions import ImproperlyConfigured
 from kombu.utils.url import url_to_parts
 
-from penstock._tls import Tls, tls_from_environment
+from penstock._tls import Tls, check_plaintext, tls_from_environment
+from penstock._token import Token, TokenOption
+from penstock.errors import InvalidArgument
 
 DEFAULT_PORT = 7423
 INVALID_IN_NAME = re.compile(r"[^A-Za-z0-9._:/-]")
@@ -21,12 +24,28 @@ _HARMLESS_OPTION = re.compile(
 )
 
 
+@dataclass(frozen=True)
+class TokenFunction:
+    """The option `token`, in a form that `celery inspect stats` can serialize with the other transport options."""
+
+    function: Callable[[], str]
+
+    def __call__(self) -> str:
+        return self.function()
+
+    def __json__(self) -> str:
+        return "<function>"
+
+    def __repr__(self) -> str:
+        return repr(self.function)  # kombu finds the pool of a connection by the repr of its options
+
+
 @dataclass(frozen=True, repr=False)
 class Settings:
     addresses: tuple[tuple[str, int], ...]
     prefix: str
     tls: Tls | None
-    token: str | None
+    token: TokenOption
     token_file: str | None = None
     lease_seconds: float = 60
     publish_timeout: float = 15
@@ -41,6 +60,14 @@ class Settings:
                 raise ImproperlyConfigured(f"{name} must be a number of seconds from {low} to {high}, got {value!r}")
         if self.priority_order not in (None, "redis", "rabbitmq"):
             raise ImproperlyConfigured(f"priority_order must be 'redis' or 'rabbitmq', got {self.priority_order!r}")
+
+    def check_token(self) -> None:
+        try:
+            check_plaintext(
+                [f"{host}:{port}" for host, port in self.addresses], self.tls, Token(self.token, self.token_file)
+            )
+        except InvalidArgument as error:
+            raise ImproperlyConfigured(str(error)) from None
 
     @property
     def call_timeout(self) -> float:
@@ -62,7 +89,9 @@ class Settings:
 def ignored_options(connection: Any) -> list[str]:
     """The options of other transports whose absence an application could notice."""
     return [
-        name for name in connection.transport_options if name not in _OPTIONS and not _HARMLESS_OPTION.fullmatch(name)
+        name
+        for name in connection.transport_options
+        if name not in (*_OPTIONS, "token") and not _HARMLESS_OPTION.fullmatch(name)
     ]
 
 
@@ -72,6 +101,12 @@ def settings_of(connection: Any) -> Settings:
     token = next((url.password for url in urls if url.password), connection.password)
     if connection.userid and not token:
         raise ImproperlyConfigured("put the token in the password of the broker URL: penstock://:TOKEN@HOST:PORT")
+    if (function := connection.transport_options.get("token")) is not None:
+        if token or not callable(function):
+            raise ImproperlyConfigured(
+                "the option token must be a function, and the broker URL must then have no token"
+            )
+        token = function.function if isinstance(function, TokenFunction) else function
     path = next((url.path for url in urls if url.path), connection.virtual_host).strip("/")
     secure = "penstocks" in (connection.transport_cls, *(url.scheme for url in urls))
     return Settings(

@@ -18,7 +18,7 @@ from penstock.celery._channel import Channel
 from penstock.celery._http import BrokerUnavailable, Http
 from penstock.celery._publisher import is_in_task
 from penstock.celery._routing import Routes
-from penstock.celery._settings import DEFAULT_PORT, ignored_options, settings_of
+from penstock.celery._settings import DEFAULT_PORT, TokenFunction, ignored_options, settings_of
 from penstock.celery._threads import Waker, warn_once
 
 # How long deliveries may keep the event loop from its other work, in seconds.
@@ -36,6 +36,9 @@ class Transport(base.Transport):
     def __init__(self, client: Any, **options: Any) -> None:
         super().__init__(client, **options)
         self.settings = settings_of(client)
+        self.settings.check_token()
+        if callable(self.settings.token):
+            client.transport_options = {**client.transport_options, "token": TokenFunction(self.settings.token)}
         for name in ("global_keyprefix", "queue_name_prefix"):
             if client.transport_options.get(name) and not self.settings.prefix:
                 raise ImproperlyConfigured(f"{name} is not supported; put it in the URL: penstock://HOST:PORT/PREFIX")
