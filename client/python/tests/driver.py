@@ -18,6 +18,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterable
+from pathlib import Path
 from typing import Any
 
 import penstock
@@ -239,6 +240,8 @@ class Conversation:
             context.log(order.get("text", ""))
         elif what == "checkpoint":
             context.save_checkpoint(base64.b64decode(order.get("checkpoint", "")))
+        elif what == "follow_up":
+            context.enqueue(new_task(order["task"]))
         elif what == "emit":
             for value in emitted_values(order):
                 context.emit(value)
@@ -337,6 +340,24 @@ def tls_of(request: Json) -> penstock.Tls | None:
     return penstock.Tls(request["tls_ca"]) if "tls_ca" in request else None
 
 
+def token_function_of(request: Json) -> Json:
+    def read() -> str:
+        path = Path(request["token_function"])
+        if not path.exists() or not (token := path.read_text()):
+            raise RuntimeError("no token")
+        return token
+
+    return {"token": read} if "token_function" in request else {}
+
+
+def define(request: Json) -> Json:
+    def function(customer: str) -> None: ...
+
+    options = new_task(request["task"]).options
+    penstock.Handlers("defined").task("defined", **options)(function)
+    return {}
+
+
 def work(request: Json) -> Json:
     names = (
         "endpoint",
@@ -352,7 +373,8 @@ def work(request: Json) -> Json:
         *_TOKENS,
     )
     name = request["worker"]
-    worker = penstock.Worker(tls=tls_of(request), **{option: request[option] for option in names if option in request})
+    options = {option: request[option] for option in names if option in request}
+    worker = penstock.Worker(tls=tls_of(request), **options, **token_function_of(request))
     for each in request["types"]:
         most = each.get("max_concurrency", 0)
         if "batch" in each:
@@ -362,6 +384,11 @@ def work(request: Json) -> Json:
             )
         else:
             worker.handler(each["type"], max_concurrency=most)(handler_of(name))
+    if request.get("stop_first"):
+        _workers[name] = worker
+        worker.stop()
+        worker.run()
+        return {}
     worker.start()
     _workers[name] = worker
 
@@ -402,7 +429,7 @@ def open_client(request: Json) -> Json:
     options = {
         name: request[name] for name in ("endpoint", "timeout", "fail_fast", *_SPOOL, *_TOKENS) if name in request
     }
-    _clients[request["client"]] = made(tls=tls_of(request), **options)
+    _clients[request["client"]] = made(tls=tls_of(request), **options, **token_function_of(request))
     _has_spool[request["client"]] = "spool_dir" in request
     return {}
 
@@ -639,7 +666,7 @@ CALLS: dict[str, Callable[[Any, Json], Any]] = {
 
 def enqueue(client: Any, request: Json) -> Any:
     task = new_task(request["task"])
-    options = task.options
+    options: Json = dict(task.options)
     if "timeout" in request:
         options["timeout"] = request["timeout"]
     return client.enqueue(task.queue, task.type, task.payload, **options)
@@ -658,6 +685,7 @@ def stop(request: Json) -> Json:
 OTHERS: dict[str, Callable[[Json], Any]] = {
     "open": open_client,
     "close": close,
+    "define": define,
     "unwatch": unwatch,
     "work": work,
     "drain": drain,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextvars
 import os
 import threading
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -303,7 +304,7 @@ def test_cost_takes_a_number_or_a_dict(caplog: pytest.LogCaptureFixture) -> None
 
 @with_broker
 @pytest.mark.parametrize("is_shared", [False, True])
-def test_a_retry_discards_the_items_of_threads_or_warns(is_shared: bool, caplog: pytest.LogCaptureFixture) -> None:
+def test_a_retry_discards_the_items_of_its_threads(is_shared: bool) -> None:
     worker, attempts = Worker(queues=["q"]), iter([1, 2])
 
     @worker.task
@@ -311,7 +312,11 @@ def test_a_retry_discards_the_items_of_threads_or_warns(is_shared: bool, caplog:
         def draft() -> None:
             attempt = next(attempts)
             with ThreadPoolExecutor(1) as own:
-                (shared if is_shared else own).submit(context.emit, attempt).result()
+                if is_shared:
+                    assert "copy_context" in str(shared.submit(context.emit, "refused").exception())
+                    shared.submit(contextvars.copy_context().run, context.emit, attempt).result()
+                else:
+                    own.submit(context.emit, attempt).result()
             if attempt == 1:
                 raise RuntimeError("again")
 
@@ -320,37 +325,24 @@ def test_a_retry_discards_the_items_of_threads_or_warns(is_shared: bool, caplog:
 
     with ThreadPoolExecutor(1) as shared, worker:
         shared.submit(int).result()
-        assert values_of(write.enqueue()) == ([1, 2, "after"] if is_shared else [2, "after"])
-    assert warnings_in(caplog) == ["unordered-output"] * is_shared
+        assert values_of(write.enqueue()) == [2, "after"]
 
 
 @with_broker
-def test_items_whose_step_is_unknown_cause_a_warning(caplog: pytest.LogCaptureFixture) -> None:
+def test_an_item_whose_step_is_unknown_is_refused() -> None:
     worker = Worker(queues=["q"])
 
     @worker.task
     async def parallel(context: Context) -> None:
         async def draft() -> None:
-            await asyncio.get_running_loop().run_in_executor(None, context.emit, 1)
+            with pytest.raises(errors.FailedPrecondition, match="step is unknown"):
+                await asyncio.get_running_loop().run_in_executor(None, context.emit, "refused")
+            await asyncio.to_thread(context.emit, 1)
 
         await asyncio.gather(context.astep.run("a", draft), context.astep.run("b", draft))
 
-    @worker.task
-    async def callback(context: Context) -> None:
-        token = asyncio.get_running_loop().create_future()
-        token.add_done_callback(lambda _: context.emit(1))
-
-        async def draft() -> None:
-            token.set_result(None)
-            await asyncio.wait([token])
-            raise RuntimeError("again")
-
-        with pytest.raises(RuntimeError):
-            await context.astep.run("a", draft)
-
     with worker:
-        assert (values_of(parallel.enqueue()), values_of(callback.enqueue())) == ([1, 1], [1])
-    assert warnings_in(caplog) == ["unordered-output"] * 2
+        assert values_of(parallel.enqueue()) == [1, 1]
 
 
 def test_discarded_items_are_logged(penstock_broker: TestBroker, caplog: pytest.LogCaptureFixture) -> None:

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 import penstock
-from penstock import Client, Handlers, NewTask, Worker, default_client, errors
+from penstock import Client, Handlers, NewTask, Worker, default_client
 from penstock._tracing import with_headers
 from penstock.testing import TestBroker, TestQueue
 from worker_support import PATIENCE, warnings_in
@@ -43,14 +43,10 @@ def test_an_outbox_row_outside_a_transaction_is_reported(caplog: Log) -> None:
     assert warnings_in(caplog) == ["autocommit-outbox"]
 
 
-def test_overtaken_and_unflushed_spools_are_reported(tmp_path: Path, caplog: Log) -> None:
+def test_an_unflushed_spool_is_reported(tmp_path: Path, caplog: Log) -> None:
     with Client(spool_dir=tmp_path, spool_timeout=0.01, fail_fast=True) as client:
-        for key in (None, "k"):
-            client.enqueue_or_spool("q", "t", key="k")
-            assert not warnings_in(caplog)
-            with pytest.raises(errors.Unavailable):
-                client.enqueue("q", "t", key=key)
-    assert warnings_in(caplog) == ["overtaken-spool", "unflushed-spool"]
+        client.enqueue_or_spool("q", "t")
+    assert warnings_in(caplog) == ["unflushed-spool"]
 
 
 def test_closing_a_client_delivers_its_spool(penstock_broker: TestBroker, tmp_path: Path, monkeypatch: Any) -> None:

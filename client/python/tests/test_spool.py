@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from penstock import AsyncClient, Client, Handlers, SpoolStatus, errors
+from penstock import AsyncClient, Client, Handlers, NewTask, SpoolStatus, errors
 from penstock.testing import TestBroker, TestQueue
 from services import TIMEOUT, Start
 
@@ -109,3 +109,20 @@ def test_invalid_settings_name_their_field(name: str, value: object, tmp_path: P
     with pytest.raises(errors.InvalidArgument) as raised:
         Client(**options)
     assert raised.value.field == name
+
+
+def test_every_plain_enqueue_with_a_fifo_key_stays_behind_the_spool(tmp_path: Path) -> None:
+    task = NewTask("q", "t", key="k")
+    with Client(spool_dir=tmp_path, spool_timeout=0.01, timeout=0.05, fail_fast=True) as client:
+        assert client.enqueue_or_spool(task) is None
+        calls: list[Any] = [
+            client.enqueue,
+            client.fetch,
+            lambda task: client.enqueue_many([task]),
+            lambda task: client.submit(task).result(),
+            lambda task: asyncio.run(client.as_async().enqueue(task)),
+            lambda task: asyncio.run(client.as_async().fetch(task)),
+        ]
+        for call in calls:
+            with pytest.raises(errors.DeadlineExceeded, match="spool"):
+                call(task)

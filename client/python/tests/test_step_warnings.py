@@ -192,25 +192,6 @@ def test_only_a_renamed_step_is_reported(names: str, expected: list[str], worker
     assert warnings_in(caplog) == expected
 
 
-@in_both_styles
-@pytest.mark.parametrize("read", ["done", "result", "exception"])
-def test_an_unread_error_is_reported(style: str, read: str, worker: Worker, caplog: Log) -> None:
-    @worker.task("threads")
-    def threads(context: Context) -> None:
-        with futures.ThreadPoolExecutor() as pool, contextlib.suppress(ValueError):
-            getattr(pool.submit(context.step.run, "fails", int, "x"), read)()
-
-    @worker.task("coroutines")
-    async def coroutines(context: Context) -> None:
-        (task,), _ = await asyncio.wait([asyncio.create_task(context.astep.run("fails", int, "x"))])
-        with contextlib.suppress(ValueError):
-            getattr(task, read)()
-
-    with worker:
-        start(style).wait(PATIENCE)
-    assert warnings_in(caplog) == ["unread-step-error"] * (read == "done")
-
-
 def release() -> None: ...
 
 

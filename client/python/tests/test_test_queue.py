@@ -102,10 +102,10 @@ def test_assert_enqueued_compares_arguments_and_options(penstock_queue: TestQueu
         penstock_queue.assert_enqueued(record, countdown=60)  # type: ignore[call-arg]
 
 
-def test_retries_see_checkpoints_and_only_the_completion_enqueues(penstock_queue: TestQueue) -> None:
+def test_retries_see_checkpoints_with_their_follow_ups(penstock_queue: TestQueue) -> None:
     task = flaky.enqueue(2)
     penstock_queue.run_until_idle()
-    assert (task.wait(), calls) == (2, [3])
+    assert (task.wait(), calls) == (2, [1, 2, 3])
 
 
 def test_a_dead_task_fails_the_test_with_its_cause() -> None:

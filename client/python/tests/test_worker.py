@@ -499,7 +499,7 @@ def test_a_worker_that_runs_takes_no_more_handlers(penstock_broker: TestBroker) 
         worker.handler("second")(lambda: None)
 
 
-def test_exceptions_of_handlers_are_logged_and_decisions_are_not(
+def test_only_unexpected_exceptions_are_logged_with_a_traceback(
     penstock_broker: TestBroker, caplog: pytest.LogCaptureFixture
 ) -> None:
     worker = Worker(queues=["mail"])
@@ -516,7 +516,8 @@ def test_exceptions_of_handlers_are_logged_and_decisions_are_not(
             default_client().wait_task(task)
     assert f"attempt failed task={failed} type=divide attempt=1/1" in caplog.text
     assert "return 1 / by" in caplog.text
-    assert rejected not in caplog.text
+    assert f"attempt rejected task={rejected}" in caplog.text
+    assert "raise Reject" not in caplog.text
 
 
 def test_a_worker_in_the_background_says_that_it_is_refused(

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from penstock._checkpoint import Checkpoint
 from penstock._outcome import Outcome
 from penstock._proto import worker_service_pb2 as pb
 from penstock._worker_core import CoreOptions, Run, WorkerCore
@@ -172,7 +173,7 @@ def test_a_checkpoint_goes_before_the_outcome_and_again_after_a_cut() -> None:
     core = make()
     run = start(core, "a")
     core.on_progress(run, 50, "half")
-    core.on_checkpoint(run, b"7")
+    core.on_checkpoint(run, Checkpoint(b"7"))
     core.on_finish(run, Outcome("retry"), 1.0)
     for _ in range(2):
         told = frame(core)
@@ -314,29 +315,23 @@ def test_an_announced_start_waits_for_an_acknowledgement_on_the_current_stream()
 
 
 @pytest.mark.parametrize("seed", range(5))
-@pytest.mark.parametrize("limit_is_known", [True, False])
-def test_every_outcome_arrives_within_the_message_limit(seed: int, limit_is_known: bool) -> None:
+def test_every_outcome_arrives_within_the_message_limit(seed: int) -> None:
     rng, core, limit = random.Random(seed), make(concurrency=100), 150_000
     core.limits.error_text = 1 << 20
     expected = {}
     for task in map(str, range(30)):
         run, size = start(core, task), rng.choice([0, 60_000, limit - 300, limit, 3 * limit])
-        core.on_checkpoint(run, bytes(rng.randrange(2 * limit)))
+        core.on_checkpoint(run, Checkpoint(bytes(rng.randrange(2 * limit))))
         for _ in range(rng.randrange(20)):
             core.on_log(run, 0.0, "語" * 1_300)
         fails = rng.random() < 0.5
         core.on_finish(run, Outcome("retry", message="x" * size) if fails else Outcome("done", result=bytes(size)), 1.0)
         expected[task] = "failed" if fails or size >= limit else "completed"
-    core.on_message_limit(limit if limit_is_known else 0)
+    core.limits.message = limit
     arrived: dict[str, str | None] = {}
     for _ in range(300):
         told = frame(core)
-        if told.ByteSize() > limit:
-            assert not limit_is_known
-            assert not told.log_reports
-            core.on_frame_too_large(None)
-            core.on_welcome(True, 30.0, [], [], 0.0)
-            continue
+        assert told.ByteSize() <= limit
         assert not arrived.keys() & {each.task_id for each in told.log_reports}
         assert not arrived.keys() & {each.task_id for each in told.progress_reports}
         arrived |= outcomes(told)

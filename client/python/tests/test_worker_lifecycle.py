@@ -131,3 +131,23 @@ worker.run()
 """
     with python(tmp_path, APP + source) as program:
         program.read_until("row (1,)")
+
+
+@pytest.mark.parametrize("method", ["run", "serve"])
+def test_a_stop_before_the_first_start_is_not_lost(method: str) -> None:
+    worker = penstock.Worker(queues=["q"])
+    task = worker.task("noop")(lambda: None).enqueue()
+    worker.stop()
+    call_in_another_thread(worker.run if method == "run" else lambda: asyncio.run(worker.serve()))
+    assert penstock.default_client().get(task).state == "available"
+    with worker:
+        task.wait(PATIENCE)
+
+
+def test_waiting_after_a_failed_start_raises_its_error() -> None:
+    worker = penstock.Worker(queues=["q"])
+    worker.task("noop")(lambda: None)
+    worker.on_start(lambda: 1 / 0)
+    for call in (worker.start, worker.wait):
+        with pytest.raises(ZeroDivisionError):
+            call()

@@ -62,12 +62,12 @@ def test_too_many_follow_ups_do_not_repeat_the_handler(count: int, size: int, wo
 
 
 @pytest.mark.parametrize("type_", ["step", "to_thread"])
-def test_a_thread_that_outlives_its_handler_holds_the_fifo_key(type_: str, worker: Worker, caplog: Log) -> None:
+def test_a_thread_that_outlives_its_handler_holds_the_fifo_key(type_: str, worker: Worker) -> None:
     client, release = default_client(), threading.Event()
 
     @worker.task("step")
     def step(context: Context) -> None:
-        context.step.options(timeout=0.01, max_attempts=2, initial_backoff=0.001).run("write", release.wait, PATIENCE)
+        context.step.options(timeout=0.01, max_attempts=1).run("write", release.wait, PATIENCE)
 
     @worker.task("to_thread")
     async def to_thread() -> None:
@@ -92,7 +92,6 @@ def test_a_thread_that_outlives_its_handler_holds_the_fifo_key(type_: str, worke
         release.set()
         assert "stuck_handler" in reasons
         assert task.wait(PATIENCE)
-    assert warnings_in(caplog) == ["stuck-step"] * (type_ == "step")
 
 
 @pytest.mark.parametrize("in_step", [False, True])
@@ -189,31 +188,3 @@ def test_a_shutdown_during_a_single_step_attempt_is_reported(
     ended.set()
     assert warnings == ["interrupted-step"] * (attempts == 1)
     assert ("[warning interrupted-step]" in str(log_of(task))) == (attempts == 1)
-
-
-def test_a_stuck_handler_that_breaks_its_types_limit_is_reported(worker: Worker, caplog: Log) -> None:
-    ended = threading.Event()
-
-    @worker.task(max_concurrency=1, max_attempts=1)
-    def scan(hangs: bool) -> None:
-        if hangs:
-            ended.wait(PATIENCE)
-
-    with worker:
-        death_of(scan.options(run_timeout=0.05).enqueue(True))
-        assert warnings_in(caplog) == []
-        scan.enqueue(False).wait(PATIENCE)
-        until(lambda: warnings_in(caplog) == ["exceeded-concurrency"])
-        ended.set()
-
-
-def test_code_that_outlives_its_handler_counts_once_toward_the_limit() -> None:
-    core = make(concurrency=4, type_limits={"t": 2})
-    run = start(core, "a")
-    for _ in range(2):
-        core.on_left_running(run, ended=False)
-    core.on_finish(run, Outcome("done"), 0.1)
-    start(core, "b")
-    assert not core.exceeds_limit("t")
-    start(core, "c")
-    assert core.exceeds_limit("t")

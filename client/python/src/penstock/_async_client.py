@@ -21,9 +21,9 @@ from penstock._frames import Part, nobody
 from penstock._generic_call import generic_call
 from penstock._loop import waiter
 from penstock._names import check_names, suggest_names
-from penstock._new_task import NewTask, explain_queue_option, new_task, require_new_task
+from penstock._new_task import NewTask, explain_queue_option, require_new_task, task_of_call
 from penstock._operations import FINISHED, FinishedState, Operation, T, TaskChange, TaskFilter
-from penstock._options import EnqueueOptions
+from penstock._options import CallOptions, EnqueueOptions
 from penstock._output.models import StreamLink
 from penstock._output.reader import AsyncOutputStream, create_link
 from penstock._proto import task_service_pb2 as pb
@@ -32,10 +32,11 @@ from penstock._spool.spool import open_spool
 from penstock._task_id import AsyncTaskId, make_id
 from penstock._times import Seconds
 from penstock._tls import TlsOption
-from penstock._token import FilePath, Token
+from penstock._token import FilePath, Token, TokenOption
 from penstock._waits import awaited_result, call_timeout
 from penstock._workflows import operations as workflows
 from penstock._workflows.models import WorkflowInfo
+from penstock.errors import Error
 
 
 @suggest_names
@@ -47,7 +48,7 @@ class AsyncClient:
         endpoint: Endpoint | None = None,
         *,
         tls: TlsOption = None,
-        token: str | None = None,
+        token: TokenOption = None,
         token_file: FilePath | None = None,
         timeout: Seconds = 30.0,
         fail_fast: bool = False,
@@ -85,19 +86,19 @@ class AsyncClient:
         await self.close()
 
     @overload
-    async def enqueue(self, task: NewTask[T], /, **options: Unpack[EnqueueOptions]) -> AsyncTaskId[T]: ...
+    async def enqueue(self, task: NewTask[T], /, **options: Unpack[CallOptions]) -> AsyncTaskId[T]: ...
     @overload
     async def enqueue(
-        self, queue: str, type: str, payload: Any = None, **options: Unpack[EnqueueOptions]
+        self, queue: str, type: str, payload: Any = None, **options: Unpack[CallOptions]
     ) -> AsyncTaskId[Any]: ...
     @explain_queue_option
     async def enqueue(
-        self, queue: str | NewTask, type: str | None = None, payload: Any = None, **options: Unpack[EnqueueOptions]
+        self, queue: str | NewTask, type: str | None = None, payload: Any = None, **options: Unpack[CallOptions]
     ) -> AsyncTaskId[Any]:
         """Enqueues a task. When it returns, the task is on the broker's disk."""
         if type is not None and isinstance(queue, str):
             return await self._enqueue(queue, type, payload, options, Any)
-        task = new_task(queue, type, payload, options)
+        task = task_of_call(queue, type, payload, options)
         return await self._enqueue(task.queue, task.type, task.payload, task.options, task._result)
 
     async def _enqueue(
@@ -123,32 +124,40 @@ class AsyncClient:
             for index, (task, enqueued) in enumerate(zip(tasks, await future, strict=True))
         ]
 
+    async def _follow_spool(self, part: Part) -> None:
+        for pause in self._core.spool.pauses_before(part) if self._core.spool else ():
+            await asyncio.sleep(pause)
+
     async def _send(self, part: Part) -> None:
+        if self._core.spool is not None:
+            try:
+                await self._follow_spool(part)
+            except Error as error:
+                part.done(error)
+                return
         if _intercept.current is None:
             self._core.watched_enqueuer().add(part)
         else:
             part.done(await _intercept.aenqueue(_intercept.current, part.data))
 
     @overload
-    async def enqueue_or_spool(
-        self, task: NewTask[T], /, **options: Unpack[EnqueueOptions]
-    ) -> AsyncTaskId[T] | None: ...
+    async def enqueue_or_spool(self, task: NewTask[T], /, **options: Unpack[CallOptions]) -> AsyncTaskId[T] | None: ...
     @overload
     async def enqueue_or_spool(
-        self, queue: str, type: str, payload: Any = None, **options: Unpack[EnqueueOptions]
+        self, queue: str, type: str, payload: Any = None, **options: Unpack[CallOptions]
     ) -> AsyncTaskId[Any] | None: ...
     @explain_queue_option
     async def enqueue_or_spool(
-        self, queue: str | NewTask, type: str | None = None, payload: Any = None, **options: Unpack[EnqueueOptions]
+        self, queue: str | NewTask, type: str | None = None, payload: Any = None, **options: Unpack[CallOptions]
     ) -> AsyncTaskId[Any] | None:
         """Like `enqueue`, but writes the task to `spool_dir` and returns None if no broker responds.
 
         It also spools while earlier tasks are pending, which preserves their order.
         """
-        task, spool = new_task(queue, type, payload, options), self._core.require_spool()
+        task, spool = task_of_call(queue, type, payload, options), self._core.require_spool()
         if _intercept.current is not None:
-            return await self.enqueue(task)
-        part = self._core.part(task.queue, task.type, task.payload, task.options, nobody, may_spool=True)
+            return await self._enqueue(task.queue, task.type, task.payload, task.options, task._result)
+        part = self._core.part(task.queue, task.type, task.payload, task.options, nobody)
         enqueued = await asyncio.to_thread(spool.enqueue, part)
         if enqueued is None:
             return None
@@ -361,12 +370,14 @@ class AsyncClient:
         """Like `delete`, for all retained tasks with the key."""
         return await self._do(_deletion.delete_by_key(_lookup.Key(queue, unique_key, task_type, group), dry_run))
 
-    async def signal(self, task: str, name: str, value: Any = None, *, request_id: str | None = None) -> None:
+    async def signal(
+        self, task: str, name: str, value: Any = None, *, type: Any = Any, request_id: str | None = None
+    ) -> None:
         """Sends a signal to an unfinished task, which keeps it until a step waits for it.
 
         Calls with the same `request_id` within 10 minutes send one signal. The client's own retries always do.
         """
-        await self._do(workflows.signal(name, value, request_id, task))
+        await self._do(workflows.signal(name, value, type, request_id, task))
 
     async def signal_by_key(
         self,
@@ -375,13 +386,14 @@ class AsyncClient:
         name: str,
         value: Any = None,
         *,
+        type: Any = Any,
         task_type: str | None = None,
         group: str | None = None,
         request_id: str | None = None,
     ) -> str:
         """Sends a signal to the task that holds a unique key, and returns its id."""
         return await self._do(
-            workflows.signal(name, value, request_id, _lookup.Key(queue, unique_key, task_type, group))
+            workflows.signal(name, value, type, request_id, _lookup.Key(queue, unique_key, task_type, group))
         )
 
     async def get_workflow(self, task: str, *, include_values: bool = False, step: str | None = None) -> WorkflowInfo:

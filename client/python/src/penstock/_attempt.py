@@ -16,7 +16,7 @@ from penstock._binding import BoundHandler, enter
 from penstock._context import Context
 from penstock._current import running
 from penstock._event_loop import EventLoop
-from penstock._outcome import Outcome
+from penstock._outcome import Outcome, UnstorableResult
 from penstock._verdict import of_error, of_result, settle
 from penstock._workflows.blocking import wait_unless_cancelled
 
@@ -90,14 +90,18 @@ def _run(handler: BoundHandler, contexts: list[Context], loop: EventLoop) -> lis
                 for middleware in handler.middleware:
                     stack.enter_context(loop.adapt(middleware(context)))
                 outcome = _call(handler, context, loop)
+                if outcome.kind != "done":
+                    raise UnstorableResult(outcome)
     except BaseException as error:
         outcome, raised = of_error(error), error
+    interrupted = context._interrupted
     if context._scheduler is not None:
         wait_unless_cancelled(context, context._scheduler.close())
     context._ended = True
     if context._output is not None:
         context._output.drain()
-    return [settle(context, outcome or Outcome("done"), raised)]  # none: a middleware suppressed the exception
+    # No outcome: a middleware has suppressed the exception.
+    return [settle(context, outcome or Outcome("done"), interrupted, raised)]
 
 
 def _call(handler: BoundHandler, context: Context, loop: EventLoop) -> Outcome:
@@ -105,7 +109,7 @@ def _call(handler: BoundHandler, context: Context, loop: EventLoop) -> Outcome:
     value = handler.function(*positional, **named)
     while value is not None and hasattr(type(value), "__await__"):  # a coroutine function behind a plain decorator
         value = loop.wait(_as_root(context, value), [context])
-    return of_result(handler, value)
+    return of_result(handler, context, value)
 
 
 async def _as_root(context: Context, handler: Awaitable[Any]) -> Any:
@@ -137,15 +141,18 @@ async def _run_async(handler: BoundHandler, contexts: list[Context]) -> list[Out
                 for middleware in handler.middleware:
                     await enter(stack, middleware(context))
                 outcome = await _call_async(handler, context)
+                if outcome.kind != "done":
+                    raise UnstorableResult(outcome)
     except BaseException as error:
         outcome, raised = of_error(error), error
+    interrupted = context._interrupted
     if context._scheduler is not None and not (stored := context._scheduler.close()).done():
         with contextlib.suppress(asyncio.CancelledError):  # the handler has ended, and `settle` sees the cancellation
             await asyncio.shield(asyncio.wrap_future(stored))
     context._ended = True
     if context._output is not None:
         await context._output.drain_async()
-    return [settle(context, outcome or Outcome("done"), raised)]
+    return [settle(context, outcome or Outcome("done"), interrupted, raised)]
 
 
 async def _call_async(handler: BoundHandler, context: Context) -> Outcome:
@@ -153,4 +160,4 @@ async def _call_async(handler: BoundHandler, context: Context) -> Outcome:
     value: Any = handler.function(*positional, **named)
     while value is not None and hasattr(type(value), "__await__"):
         value = await value
-    return of_result(handler, value)
+    return of_result(handler, context, value)

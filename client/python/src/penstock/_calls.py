@@ -6,15 +6,17 @@ answer to a callback.
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import logging
 import threading
 from collections.abc import Callable
+from concurrent.futures import Future, InvalidStateError
 from typing import Any, Generic, TypeVar
 
 import grpc
 
-from penstock import _backoff, _fork, _intercept, _protocol, _timer
+from penstock import _backoff, _fork, _intercept, _protocol, _timer, _token
 from penstock._clock import monotonic
 from penstock._connection import Connection, Way
 from penstock._gevent import start_daemon
@@ -76,6 +78,11 @@ class Calls:
         attempts: Attempts | None = None
         made: Any = None
         while True:
+            if connection.token.function is not None:
+                try:
+                    connection.token.renew(deadline, connection.closing.is_set)
+                except _token.TokenUnavailable as unavailable:
+                    raise unavailable if attempts is None else attempts.qualify(unavailable) from unavailable.__cause__
             while not connection.begin():
                 connection.wait_for_fork()
             try:
@@ -196,6 +203,10 @@ class Attempts:
             raise error if refused else DeadlineExceeded(error.message)
         return again
 
+    def qualify(self, error: Error) -> Error:
+        """For an error that prevents the next attempt."""
+        return in_doubt(error) if self._in_doubt else error
+
     def may_repeat(self) -> float:
         """0: now. Otherwise after how many seconds to ask again. Raises the refusal if that is too late."""
         if self._refusal is None:
@@ -258,6 +269,8 @@ class Call:
         connection = self._calls.connection
         if self._cancelled or connection.closed:
             return self._done(Cancelled("the client was closed; the outcome is unknown"))
+        if connection.token.function is not None and (renewal := connection.token.renewal()) is not None:
+            return self._await_token(renewal)
         if not connection.begin():
             return connection.run(self.send)
         try:
@@ -279,6 +292,29 @@ class Call:
         self._future = future
         future.add_done_callback(functools.partial(self._answered, way, monotonic(), checking))
         return None
+
+    def _await_token(self, renewal: Future[BaseException | None]) -> None:
+        first: Future[Error | None] = Future()  # of the function's end, the deadline and a cancellation
+
+        def settle(error: Error | None) -> None:
+            with contextlib.suppress(InvalidStateError):
+                first.set_result(error)
+
+        def renewed(_: object) -> None:
+            cause = renewal.result()
+            settle(None if cause is None else self._attempts.qualify(_token.unavailable(cause)))
+
+        def resume(_: object) -> None:
+            self._future = None
+            if first.cancelled() or (error := first.result()) is None:
+                self.send()
+            else:
+                self._done(error)
+
+        self._future = first
+        first.add_done_callback(resume)
+        _timer.call_at(self._deadline, lambda: settle(DeadlineExceeded(_token.TOO_SLOW)))
+        renewal.add_done_callback(renewed)
 
     def _answered(self, way: Way, started: float, checking: bool, future: Any) -> None:
         way.link.leave()

@@ -18,6 +18,7 @@ from penstock import _message_pipe, _signals
 from penstock._attempt import run_on_thread
 from penstock._binding import BoundHandler
 from penstock._calls import Done
+from penstock._checkpoint import Checkpoint
 from penstock._child_setup import ChildSetup
 from penstock._context import Context
 from penstock._event_loop import EventLoop
@@ -100,11 +101,13 @@ class _Child:
         self._reason: CancelReason | None = None
         self._interrupt_due = False
         self._main_is_sending = False
+        self._sent_tasks = 0  # follow-up tasks of this attempt that the worker has
 
     def run(self, data: bytes, reference: HandlerReference | None, limits: Limits | None) -> tuple[Outcome, State]:
         """Runs one attempt. An argument of None stands for the previous value."""
         context = Context(pb.Delivery.FromString(data), self)
         self.limits = limits or self.limits
+        self._sent_tasks = 0
         try:
             if reference is not None:
                 self._load(context.type, reference)
@@ -182,9 +185,12 @@ class _Child:
     def log(self, run: Any, line: str) -> None:
         self.send("log", line)
 
-    def checkpoint(self, run: Any, data: bytes) -> None:
-        self.limits.check_checkpoint(data)
-        self.send("checkpoint", data)
+    def checkpoint(self, run: Any, checkpoint: Checkpoint) -> None:
+        start = min(self._sent_tasks, checkpoint.count)
+        self.send(
+            "checkpoint", checkpoint.data, start, checkpoint.tasks[start : checkpoint.count], checkpoint.task_bytes
+        )
+        self._sent_tasks = checkpoint.count
 
     def write_output(self, run: Any, write: bytes) -> None:
         self.send("write_output", write)

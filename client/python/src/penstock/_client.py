@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import copy
+import time
 import uuid
 from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import Future
@@ -18,12 +20,12 @@ from penstock._cache.models import Fetched
 from penstock._connection import Endpoint
 from penstock._core import Core
 from penstock._enqueue import Waiter
-from penstock._frames import nobody
+from penstock._frames import Part, nobody
 from penstock._generic_call import generic_call
 from penstock._names import check_names, suggest_names
-from penstock._new_task import NewTask, explain_queue_option, new_task, require_new_task
+from penstock._new_task import NewTask, explain_queue_option, require_new_task, task_of_call
 from penstock._operations import FINISHED, FinishedState, Operation, T, TaskChange, TaskFilter
-from penstock._options import EnqueueOptions
+from penstock._options import CallOptions, EnqueueOptions
 from penstock._output.models import StreamLink
 from penstock._output.reader import OutputStream, create_link
 from penstock._proto import task_service_pb2 as pb
@@ -34,10 +36,11 @@ from penstock._submitted import Submitted
 from penstock._task_id import TaskId, make_id
 from penstock._times import Seconds
 from penstock._tls import TlsOption
-from penstock._token import FilePath, Token
+from penstock._token import FilePath, Token, TokenOption
 from penstock._waits import awaited_result, call_timeout
 from penstock._workflows import operations as workflows
 from penstock._workflows.models import WorkflowInfo
+from penstock.errors import Error
 
 
 @suggest_names
@@ -48,7 +51,7 @@ class Client:
     cluster either names several brokers, "a:7420,b:7420,c:7420" or a list, and the client finds the leader.
 
     `token`, `token_file`: what it shows a broker that has an access file; by default PENSTOCK_TOKEN_FILE, or else
-    PENSTOCK_TOKEN. A file may be replaced while the client runs.
+    PENSTOCK_TOKEN. A file may be replaced while the client runs. `token` may be a function that returns the current one.
 
     `tls`: by default the PENSTOCK_TLS variables apply. False connects in plaintext regardless of them.
 
@@ -64,7 +67,7 @@ class Client:
         endpoint: Endpoint | None = None,
         *,
         tls: TlsOption = None,
-        token: str | None = None,
+        token: TokenOption = None,
         token_file: FilePath | None = None,
         timeout: Seconds = 30.0,
         fail_fast: bool = False,
@@ -102,12 +105,12 @@ class Client:
     # Enqueueing.
 
     @overload
-    def enqueue(self, task: NewTask[T], /, **options: Unpack[EnqueueOptions]) -> TaskId[T]: ...
+    def enqueue(self, task: NewTask[T], /, **options: Unpack[CallOptions]) -> TaskId[T]: ...
     @overload
-    def enqueue(self, queue: str, type: str, payload: Any = None, **options: Unpack[EnqueueOptions]) -> TaskId[Any]: ...
+    def enqueue(self, queue: str, type: str, payload: Any = None, **options: Unpack[CallOptions]) -> TaskId[Any]: ...
     @explain_queue_option
     def enqueue(
-        self, queue: str | NewTask, type: str | None = None, payload: Any = None, **options: Unpack[EnqueueOptions]
+        self, queue: str | NewTask, type: str | None = None, payload: Any = None, **options: Unpack[CallOptions]
     ) -> TaskId[Any]:
         """Enqueues a task. When it returns, the task is on the broker's disk.
 
@@ -115,13 +118,26 @@ class Client:
         """
         if type is not None and isinstance(queue, str):
             return self._enqueue(queue, type, payload, options, Any)
-        task = new_task(queue, type, payload, options)
+        task = task_of_call(queue, type, payload, options)
         return self._enqueue(task.queue, task.type, task.payload, task.options, task._result)
 
     def _enqueue(self, queue: str, type: str, payload: Any, options: EnqueueOptions, result: Any) -> TaskId[Any]:
         waiter = Waiter()
         part = self._core.part(queue, type, payload, options, waiter)
-        return make_id(TaskId, self._core.enqueuer.ask(part, waiter)[0], self, result, part)
+        results = self._core.enqueuer.ask(part, waiter) if self._core.spool is None else self._ask(part, waiter)
+        return make_id(TaskId, results[0], self, result, part)
+
+    def _follow_spool(self, part: Part) -> None:
+        for pause in self._core.spool.pauses_before(part) if self._core.spool else ():
+            time.sleep(pause)
+
+    def _ask(self, part: Part, waiter: Waiter) -> Any:
+        try:
+            self._follow_spool(part)
+        except Error as error:
+            part.done(error)  # ends the span
+            raise
+        return self._core.enqueuer.ask(part, waiter)
 
     def enqueue_many(self, tasks: Iterable[NewTask[T]], *, timeout: Seconds | None = None) -> list[TaskId[T]]:
         """Enqueues up to 10,000 tasks: all or none."""
@@ -130,21 +146,21 @@ class Client:
             return []
         waiter = Waiter()
         part = self._core.part_of_many(tasks, timeout, waiter)
-        results = self._core.enqueuer.ask(part, waiter)
+        results = self._ask(part, waiter)
         return [
             make_id(TaskId, enqueued, self, task._result, part, index)
             for index, (task, enqueued) in enumerate(zip(tasks, results, strict=True))
         ]
 
     @overload
-    def submit(self, task: NewTask[T], /, **options: Unpack[EnqueueOptions]) -> Future[TaskId[T]]: ...
+    def submit(self, task: NewTask[T], /, **options: Unpack[CallOptions]) -> Future[TaskId[T]]: ...
     @overload
     def submit(
-        self, queue: str, type: str, payload: Any = None, **options: Unpack[EnqueueOptions]
+        self, queue: str, type: str, payload: Any = None, **options: Unpack[CallOptions]
     ) -> Future[TaskId[Any]]: ...
     @explain_queue_option
     def submit(
-        self, queue: str | NewTask, type: str | None = None, payload: Any = None, **options: Unpack[EnqueueOptions]
+        self, queue: str | NewTask, type: str | None = None, payload: Any = None, **options: Unpack[CallOptions]
     ) -> Future[TaskId[Any]]:
         """As `enqueue`, without waiting for the broker. The process does not end before it has the answer.
 
@@ -152,7 +168,7 @@ class Client:
         """
         if type is not None and isinstance(queue, str):
             return self._submit(queue, type, payload, options, Any)
-        task = new_task(queue, type, payload, options)
+        task = task_of_call(queue, type, payload, options)
         return self._submit(task.queue, task.type, task.payload, task.options, task._result)
 
     def _submit(self, queue: str, type: str, payload: Any, options: EnqueueOptions, result: Any) -> Future[TaskId[Any]]:
@@ -167,29 +183,35 @@ class Client:
                 future.set_result(make_id(TaskId, answer[0], self, result, part))
 
         part = self._core.part(queue, type, payload, options, done)
+        if self._core.spool is not None:
+            try:
+                self._follow_spool(part)
+            except Error as error:
+                part.done(copy.copy(error))  # without the traceback, whose cycle would keep the future from logging it
+                return future
         self._core.submit(part)
         return future
 
     # The producer spool.
 
     @overload
-    def enqueue_or_spool(self, task: NewTask[T], /, **options: Unpack[EnqueueOptions]) -> TaskId[T] | None: ...
+    def enqueue_or_spool(self, task: NewTask[T], /, **options: Unpack[CallOptions]) -> TaskId[T] | None: ...
     @overload
     def enqueue_or_spool(
-        self, queue: str, type: str, payload: Any = None, **options: Unpack[EnqueueOptions]
+        self, queue: str, type: str, payload: Any = None, **options: Unpack[CallOptions]
     ) -> TaskId[Any] | None: ...
     @explain_queue_option
     def enqueue_or_spool(
-        self, queue: str | NewTask, type: str | None = None, payload: Any = None, **options: Unpack[EnqueueOptions]
+        self, queue: str | NewTask, type: str | None = None, payload: Any = None, **options: Unpack[CallOptions]
     ) -> TaskId[Any] | None:
         """Like `enqueue`, but writes the task to `spool_dir` and returns None if no broker responds.
 
         It also spools while earlier tasks are pending, which preserves their order.
         """
-        task, spool = new_task(queue, type, payload, options), self._core.require_spool()
+        task, spool = task_of_call(queue, type, payload, options), self._core.require_spool()
         if _intercept.current is not None:
-            return self.enqueue(task)
-        part = self._core.part(task.queue, task.type, task.payload, task.options, nobody, may_spool=True)
+            return self._enqueue(task.queue, task.type, task.payload, task.options, task._result)
+        part = self._core.part(task.queue, task.type, task.payload, task.options, nobody)
         enqueued = spool.enqueue(part)
         if enqueued is None:
             return None
@@ -404,12 +426,15 @@ class Client:
 
     # Workflows.
 
-    def signal(self, task: str, name: str, value: Any = None, *, request_id: str | None = None) -> None:
+    def signal(
+        self, task: str, name: str, value: Any = None, *, type: Any = Any, request_id: str | None = None
+    ) -> None:
         """Sends a signal to an unfinished task, which keeps it until a step waits for it.
 
+        A value that is not plain JSON needs the `type` with which the step waits for it.
         Calls with the same `request_id` within 10 minutes send one signal. The client's own retries always do.
         """
-        self._do(workflows.signal(name, value, request_id, task))
+        self._do(workflows.signal(name, value, type, request_id, task))
 
     def signal_by_key(
         self,
@@ -418,12 +443,15 @@ class Client:
         name: str,
         value: Any = None,
         *,
+        type: Any = Any,
         task_type: str | None = None,
         group: str | None = None,
         request_id: str | None = None,
     ) -> str:
         """Sends a signal to the task that holds a unique key, and returns its id."""
-        return self._do(workflows.signal(name, value, request_id, _lookup.Key(queue, unique_key, task_type, group)))
+        return self._do(
+            workflows.signal(name, value, type, request_id, _lookup.Key(queue, unique_key, task_type, group))
+        )
 
     def get_workflow(self, task: str, *, include_values: bool = False, step: str | None = None) -> WorkflowInfo:
         """Returns the steps and unread signals of a task, and on request their values.

@@ -15,10 +15,10 @@ from penstock import _fork, _gevent, _protocol, _timer
 from penstock._clock import monotonic
 from penstock._link import Link
 from penstock._redial import FIRST_TIMEOUT, LONGEST_TIMEOUT, Redial
-from penstock._route import Route, Turn, is_dns_name, read_addresses
+from penstock._route import Route, Turn, is_dns_name, is_loopback, read_addresses
 from penstock._status import NotTaken, error_of
 from penstock._tls import Tls as Tls
-from penstock._tls import TlsOption, credentials_for
+from penstock._tls import TlsOption, check_plaintext, credentials_for
 from penstock._token import Token
 from penstock.errors import Cancelled, DeadlineExceeded, Error, Unauthenticated, Unavailable
 
@@ -39,11 +39,6 @@ def default_endpoint() -> str:
     return os.environ.get("PENSTOCK_ENDPOINT") or DEFAULT_ENDPOINT
 
 
-def _is_this_machine(endpoint: str) -> bool:
-    host = endpoint.rpartition("/")[2].rpartition(":")[0].strip("[]")
-    return host in ("localhost", "::1") or host.startswith("127.") or endpoint.startswith("unix:")
-
-
 class Way(NamedTuple):
     """Where one call goes."""
 
@@ -58,13 +53,17 @@ class Connection:
         """Without an endpoint it follows PENSTOCK_ENDPOINT, which may change: each test may have a broker of its own."""
         _fork.check()
         self._followed = default_endpoint() if endpoint is None else None
-        self._route = Route(read_addresses(default_endpoint() if endpoint is None or endpoint == "" else endpoint))
         self.token = token
         self._tls = tls
         self._credentials = credentials_for(tls)
+        self._route = self._route_to(default_endpoint() if endpoint is None or endpoint == "" else endpoint)
         self.protocol_checked = False
         self._reset()
         _fork.connections.add(self)
+
+    def _route_to(self, endpoint: Endpoint) -> Route:
+        addresses = read_addresses(endpoint)
+        return Route(addresses, loopback_only=check_plaintext(addresses, self._tls, self.token))
 
     def _reset(self) -> None:
         self._lock = threading.Lock()
@@ -108,7 +107,7 @@ class Connection:
         return ",".join(self._route.addresses) if self._followed is None else default_endpoint()
 
     def _follow(self, endpoint: str) -> None:
-        route, credentials = Route(read_addresses(endpoint)), credentials_for(self._tls)
+        route, credentials = self._route_to(endpoint), credentials_for(self._tls)
         with self._lock:
             self._route, self._followed, self._credentials = route, endpoint, credentials
             self.protocol_checked = False
@@ -142,6 +141,8 @@ class Connection:
         error = error_of(call, way.turn.address, in_cluster=way.link.in_cluster)
         if isinstance(error, Cancelled) and way.link.stood_still:
             error = Unavailable(f"broker at {way.turn.address}: the connection stopped responding")
+        if isinstance(error, Unauthenticated) or (isinstance(error, Unavailable) and not error._not_sent):
+            self.token.expire()
         if isinstance(error, Unavailable):
             leader = error.leader if isinstance(error, NotTaken) else None
             # gRPC reconnects by itself, but with the old certificates and timeout, and after a failed DNS lookup it
@@ -242,7 +243,7 @@ class Connection:
         return Link(open_channel, in_cluster=self._route.in_cluster, dns_name=is_dns_name(address))
 
     def _open_channel(self, address: str, connect_timeout: float) -> Any:
-        proxy = None if _is_this_machine(address) else os.environ.get("grpc_proxy")
+        proxy = None if is_loopback(address) else os.environ.get("grpc_proxy")
         options: list[tuple[str, Any]] = [
             ("grpc.max_receive_message_length", 64 << 20),
             ("grpc.keepalive_time_ms", 10_000),

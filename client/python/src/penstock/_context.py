@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextvars
 import datetime
 import logging
 import threading
@@ -11,6 +12,7 @@ from concurrent.futures import Future
 from typing import TYPE_CHECKING, Any, Protocol, Unpack, cast
 
 from penstock import _payload
+from penstock._checkpoint import Checkpoint
 from penstock._clock import monotonic
 from penstock._convert import read
 from penstock._costs import checked_costs
@@ -22,6 +24,7 @@ from penstock._outgoing import write_follow_up
 from penstock._output.writer import Writer
 from penstock._times import Seconds, to_datetime, to_seconds
 from penstock._worker_core import CancelReason
+from penstock.errors import FailedPrecondition
 
 if TYPE_CHECKING:
     from penstock._workflows.scheduler import Scheduler
@@ -32,6 +35,7 @@ _log = logging.getLogger("penstock.worker")
 _TASKS_MAX = 1_000
 _TASK_BYTES_MAX = 2 << 20
 _writer_creation = threading.RLock()
+_follow_ups_lock = threading.RLock()
 
 
 class Reporter(Protocol):
@@ -39,7 +43,7 @@ class Reporter(Protocol):
 
     def progress(self, run: Any, percent: float, text: str) -> None: ...
     def log(self, run: Any, line: str) -> None: ...
-    def checkpoint(self, run: Any, data: bytes) -> None: ...
+    def checkpoint(self, run: Any, checkpoint: Checkpoint) -> None: ...
 
     def write_output(self, run: Any, write: bytes) -> None:
         """Queues a serialized OutputWrite."""
@@ -68,9 +72,11 @@ class Context:
         "_began",
         "_blocked_loop",
         "_callbacks",
+        "_checkpoint_type",
         "_delivery",
         "_detached",
         "_ended",
+        "_interrupted",
         "_output",
         "_reason",
         "_reporter",
@@ -78,12 +84,16 @@ class Context:
         "_run",
         "_scheduler",
         "_sleepers",
+        "_stored_tasks",
         "_task_bytes",
         "_tasks",
+        "_variables",
         "payload",
     )
 
     _blocked_loop: asyncio.AbstractEventLoop | None  # set only by test helpers that call a handler from a coroutine
+    _variables: contextvars.Context  # set only in a batch
+    _checkpoint_type: Any  # set only by read_checkpoint
 
     def __init__(self, delivery: Any, reporter: Reporter, run: Any = None) -> None:
         self._delivery = delivery
@@ -95,6 +105,11 @@ class Context:
         self._callbacks: list[Callable[[], None]] = []
         self._tasks: list[bytes] | None = None
         self._task_bytes = 0
+        self._stored_tasks = 0  # with a checkpoint
+        if delivery.follow_ups:
+            self._tasks = [spec.SerializeToString() for spec in delivery.follow_ups]
+            self._task_bytes, self._stored_tasks = sum(map(len, self._tasks)), len(self._tasks)
+        self._interrupted = False  # asked to stop for a shutdown, even if another reason has followed
         self._attempts_reset = False
         self._detached: set[Future[Any]] | None = None
         self._scheduler: Scheduler | None = None
@@ -164,6 +179,11 @@ class Context:
         limit: float = timeout.seconds + timeout.nanos / 1e9
         return self._began + limit - monotonic() if limit > 0 else float("inf")
 
+    @property
+    def variables(self) -> contextvars.Context:
+        """A copy of the task's context variables. A batch handler finds here what middleware has set for this task."""
+        return self._variables.copy() if hasattr(self, "_variables") else contextvars.copy_context()
+
     # Workflows.
 
     @property
@@ -192,7 +212,7 @@ class Context:
 
     @property
     def cancelled(self) -> bool:
-        """The handler should end soon. What it returns then still counts if it is done, and nobody else has the task."""
+        """The handler should end soon. A return still completes a cancelled task, but never one that is shut down."""
         return self._reason is not None
 
     @property
@@ -220,6 +240,7 @@ class Context:
         """False: it was told before, and this changes nothing."""
         if self._reason is not None and reason not in ("lease_lost", "timeout"):
             return False
+        self._interrupted |= reason == "shutdown"
         self._reason = reason
         for woken in self._sleepers.copy():
             woken.set()
@@ -293,19 +314,29 @@ class Context:
 
     def read_checkpoint(self, type: Any = Any, default: Any = None) -> Any:
         """The same as the value that was saved, or the default if there is none."""
-        data = self.checkpoint
+        data, self._checkpoint_type = self.checkpoint, type
         return _payload.decode_checkpoint(data, type) if data else default
 
     def save_checkpoint(self, value: Any) -> None:
         """Keeps how far the task is for its next attempt, whatever ends this one: bytes, or what JSON can hold.
 
-        At most 64 KiB. Saving often is cheap: only the newest travels.
+        At most 64 KiB. It also stores the follow-up tasks so far, at most 1 MiB, and the next attempt starts with them.
+        Saving often is cheap: only the newest travels.
         """
-        data = _payload.encode(value, "checkpoint")[0]
+        data = _payload.encode_checkpoint(value, getattr(self, "_checkpoint_type", Any))
+        with _follow_ups_lock:
+            checkpoint = Checkpoint(data, self._tasks or (), len(self._tasks or ()), self._task_bytes)
+        checkpoint.check(self._reporter.limits)
+        if checkpoint.count > self._stored_tasks and self._scheduler and self._scheduler.journal.history.called:
+            raise FailedPrecondition(
+                "a checkpoint after a durable step cannot store follow-up tasks, because a replay would add them again; "
+                "enqueue them after the last checkpoint, or use steps instead of checkpoints"
+            )
         if self._output is None:
-            self._reporter.checkpoint(self._run, data)
+            self._reporter.checkpoint(self._run, checkpoint)
         else:
-            self._output.checkpoint(data)
+            self._output.checkpoint(checkpoint)
+        self._stored_tasks = checkpoint.count
 
     @explain_queue_option
     def enqueue(
@@ -315,11 +346,14 @@ class Context:
 
         It counts only if the handler returns. At most 1,000 tasks and 2 MiB.
         """
-        self._add(write_follow_up(new_task(queue, type, payload, options)))
+        task = new_task(queue, type, payload, options)
+        spec = self.variables.run(write_follow_up, task) if hasattr(self, "_variables") else write_follow_up(task)
+        if self._scheduler is not None:
+            self._scheduler.check_follow_up()
+        with _follow_ups_lock:
+            self._add(spec)
 
     def _add(self, spec: bytes) -> None:
-        if self._scheduler is not None:
-            self._scheduler.forbid_in_body("context.enqueue")
         if self._tasks is None:
             self._tasks = []
         if len(self._tasks) >= _TASKS_MAX:

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import weakref
-from typing import Any
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+from google.protobuf.message import Message
 
 from penstock import _at_exit, _django_connections, _fork, _outgoing, _tracing
 from penstock._calls import Calls
@@ -12,14 +15,16 @@ from penstock._connection import Connection, Endpoint
 from penstock._enqueue import Enqueuer
 from penstock._frames import Part
 from penstock._new_task import NewTask as NewTask
-from penstock._options import EnqueueOptions, varint
+from penstock._options import EnqueueOptions, varint, without_timeout
 from penstock._spool.spool import Spool
+from penstock._streams import Stream
 from penstock._times import Seconds, to_seconds
 from penstock._tls import TlsOption
 from penstock._token import Token
 from penstock._waits import Waits
-from penstock._warnings import warn
 from penstock.errors import FailedPrecondition, InvalidArgument
+
+T = TypeVar("T")
 
 
 class Core:
@@ -73,13 +78,20 @@ class Core:
     def connect(self) -> Connection:
         return Connection(self._endpoint, self._tls, self._token)
 
+    def stream(self, path: str, request: Message, read: Callable[[bytes, bool], tuple[T, bool]]) -> Stream[T]:
+        """Streams share their connections with the waits."""
+        connection, release = self.waits.reserve()
+        return Stream(connection, path, request, read, self.fail_fast, release)
+
     def deadline(self, timeout: Seconds | None) -> float:
         return monotonic() + (self.timeout if timeout is None else to_seconds(timeout, "timeout"))
 
-    def part(
-        self, queue: str, type: str, payload: Any, options: EnqueueOptions, done: Any, *, may_spool: bool = False
-    ) -> Part:
-        deadline = self.deadline(options.get("timeout") if options else None)
+    def part(self, queue: str, type: str, payload: Any, options: EnqueueOptions, done: Any) -> Part:
+        _check_transaction(type)
+        timeout: Any = None
+        if "timeout" in options:
+            timeout, options = options.get("timeout"), without_timeout(options)
+        deadline = self.deadline(timeout)
         span = _tracing.EnqueueSpan(queue, 1) if _tracing.enabled else None
         try:
             queue, type, data = _outgoing.write(queue, type, payload, options, span.headers if span else None)
@@ -87,9 +99,6 @@ class Core:
             if span:
                 span.end(error)
             raise
-        if self.spool is not None and not may_spool:
-            self.spool.check_order(data)
-        _check_transaction(type)
         # The field `tasks` of EnqueueManyRequest.
         return Part(
             b"\x12" + varint(len(data)) + data, (queue,), deadline, span.before(done) if span else done, (type,)
@@ -98,6 +107,7 @@ class Core:
     def part_of_many(self, tasks: list[NewTask], timeout: Seconds | None, done: Any) -> Part:
         if len(tasks) > 10_000:
             raise InvalidArgument(f"tasks: must be at most 10,000 in a call, got {len(tasks):,}", field="tasks")
+        _check_transaction(tasks[0].type)
         parts: list[bytes] = []
         queues: list[str] = []
         types: list[str] = []
@@ -109,8 +119,6 @@ class Core:
                 parts += (b"\x12", varint(len(data)), data)
                 queues.append(queue)
                 types.append(type_)
-                if self.spool is not None:
-                    self.spool.check_order(data)
         except Exception as error:
             if span:
                 span.end(error)
@@ -118,7 +126,6 @@ class Core:
                 place = f"tasks[{len(queues)}]"
                 raise type(error)(f"{place}.{error}", field=f"{place}.{error.field}") from None
             raise
-        _check_transaction(tasks[0].type)
         return Part(b"".join(parts), queues, self.deadline(timeout), span.before(done) if span else done, types)
 
     def watched_enqueuer(self) -> Enqueuer:
@@ -161,12 +168,11 @@ class Core:
 
 
 def _check_transaction(type_: str) -> None:
-    if _django_connections.in_atomic_block():
-        warn(
-            "enqueue-in-transaction",
-            type_,
-            f"{type_} was enqueued inside transaction.atomic(), so it can run before the commit or despite a rollback; "
-            "use enqueue_on_commit, transaction.on_commit or enqueue_in",
+    if _django_connections.in_atomic_block() and not _django_connections.enqueues_immediately.get():
+        raise FailedPrecondition(
+            f"{type_} cannot be enqueued inside transaction.atomic(), because it could run before the commit or despite "
+            "a rollback; call penstock.django.enqueue_on_commit(task.with_args(...)), or enqueue it inside "
+            "`with penstock.django.enqueue_immediately():`"
         )
 
 

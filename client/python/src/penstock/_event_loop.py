@@ -16,6 +16,7 @@ from penstock import _django_connections
 from penstock._clock import monotonic
 from penstock._context import Context
 from penstock._current import running
+from penstock._workflows.call import enclosing_step
 
 _log = logging.getLogger("penstock.worker")
 # For asyncio.to_thread. Python derives its default, at most 32, from the host's CPUs and ignores container limits.
@@ -28,6 +29,8 @@ class _ThreadPool(_django_connections.ThreadPool):
         work, caller = super().submit(fn, *args, **kwargs), running.get()
         for context in [caller] if isinstance(caller, Context) else caller or ():
             context._track(work)
+        if (body := enclosing_step.get()) is not None:
+            body.track(work)
         return work
 
 

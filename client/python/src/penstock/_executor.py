@@ -11,36 +11,27 @@ import asyncio
 import functools
 import logging
 import threading
-import traceback
 from collections import deque
 from collections.abc import Callable, Mapping
 from typing import Protocol
 
 from penstock import _timer
 from penstock._attempt import run_on_thread, start_on_loop
+from penstock._attempt_log import is_failure, log_end, log_failure
 from penstock._binding import BoundHandler
 from penstock._clock import monotonic
 from penstock._context import Context, Reporter
-from penstock._current import running
 from penstock._event_loop import EventLoop
-from penstock._outcome import Outcome, clean_middle
+from penstock._outcome import Outcome
 from penstock._processes import Processes
 from penstock._run_queue import RunQueue
 from penstock._verdict import of_error, settle
-from penstock._warnings import warn_task
 from penstock._worker_core import CancelReason, Run, WorkerCore
 
 _log = logging.getLogger("penstock.worker")
 
 # After so long without a turn the threads that run are stuck in their handlers.
 _LOOK = 0.005
-_EXCEEDED = (
-    "more handlers run than max_concurrency allows, because one is stuck after its timeout; add timeouts to blocking "
-    "calls, or use processes=True"
-)
-# Bytes of an error in one log record.
-_LOGGED_MAX = 16 << 10
-_VERBS = {"done": "completed", "retry": "failed", "reject": "rejected", "snooze": "snoozed", "release": "released"}
 
 Ended = list[tuple[Run, Outcome]]
 Write = Callable[[], None]
@@ -57,22 +48,6 @@ def _contexts(runs: list[Run]) -> list[Context]:
     return [runs[0].context] if len(runs) == 1 else [each.context for each in runs]
 
 
-def _log_end(run: Run, outcome: Outcome, level: int) -> None:
-    context = run.context
-    problem = outcome.detail.rstrip() if outcome.surprise and outcome.detail else outcome.message
-    _log.log(
-        logging.ERROR if outcome.surprise else level,
-        "attempt %s task=%s type=%s attempt=%d/%d duration=%.3fs%s",
-        "failed" if outcome.surprise else "suspended" if outcome.steps else _VERBS.get(outcome.kind, outcome.kind),
-        run.id,
-        run.type,
-        context.attempt,
-        context.max_attempts,
-        monotonic() - run.start,
-        f": {clean_middle(problem, _LOGGED_MAX)}" if problem else "",
-    )
-
-
 class Executor:
     def __init__(
         self,
@@ -87,7 +62,7 @@ class Executor:
         self._core = core
         self._lock = lock
         self._handlers = handlers
-        self._log_level = log_level  # for attempts that end without an unexpected error
+        self._log_level = log_level  # for attempts that do not fail
         self._reporter = reporter
         self._told = reporter.told  # with the lock: there may be something to send
         self._processes = processes
@@ -229,9 +204,6 @@ class Executor:
         for run in runs:
             self._core.on_start(run, now)
             run.context = Context(run.delivery, self._reporter, run)
-            if run.type in self._core.type_limits and self._core.exceeds_limit(run.type):
-                # Deferred, because the task's log needs the lock.
-                _timer.call_at(now, functools.partial(warn_task, "exceeded-concurrency", run.context, _EXCEEDED))
         self._busy += len(runs)
         return runs
 
@@ -288,34 +260,48 @@ class Executor:
         contexts = _contexts(runs)
         try:
             if handler.where == "process" and self._processes is not None:
-                return [settle(contexts[0], self._processes.run(handler, contexts[0]))]
+                outcome = self._processes.run(handler, contexts[0])
+                # A child that reports an outcome knows whether its handler ended before a shutdown's request.
+                return [settle(contexts[0], outcome, contexts[0]._interrupted and outcome.error_type == "process")]
             return run_on_thread(handler, contexts, self._loop)
         except BaseException as error:
-            return [settle(context, of_error(error)) for context in contexts]
+            return [settle(context, of_error(error), context._interrupted) for context in contexts]
 
     def _ended(self, runs: list[Run], outcomes: list[Outcome]) -> Ended:
         ended = [(runs[0], outcomes[0])] if len(runs) == 1 else list(zip(runs, outcomes, strict=True))
         for run, outcome in ended:
+            if outcome.kind != "done" and is_failure(run, outcome):
+                if run.ours and not run.timed_out:  # otherwise the session has logged the attempt's end
+                    log_failure(run, outcome)
+            elif _log.isEnabledFor(self._log_level):
+                log_end(run, outcome, self._log_level)
             if run.context._detached and (outcome.kind != "done" or run.context._scheduler is not None):
-                self._report_detached(run)
-            if outcome.surprise or _log.isEnabledFor(self._log_level):
-                token = running.set(run.context)
-                try:
-                    _log_end(run, outcome, self._log_level)
-                except Exception:  # a faulty log filter must not cost the outcome and the slot
-                    traceback.print_exc()
-                running.reset(token)
+                ended = [each for each in ended if each[0] is not run]
+                self._keep_slot(run, outcome)
         return ended
 
-    def _report_detached(self, run: Run) -> None:
-        def report(*, ended: bool) -> None:
-            with self._lock:
-                self._core.on_left_running(run, ended=ended)
-                self._told(monotonic())
+    def _keep_slot(self, run: Run, outcome: Outcome) -> None:
+        """Reports the outcome, and frees the slot only when the code that has outlived the handler has ended."""
+        pending, scheduler = list(run.context._detached.copy()), run.context._scheduler
+        with self._lock:
+            now = monotonic()
+            self._core.on_left_running(
+                run, outcome, now, overdue=bool(scheduler and scheduler.attribution.stuck_bodies)
+            )
+            self._told(now)
 
-        for work in run.context._detached.copy():
-            report(ended=False)
-            work.add_done_callback(lambda _: report(ended=True))
+        def await_next(_: object = None) -> None:
+            while pending:
+                if not (work := pending.pop()).done():
+                    work.add_done_callback(await_next)
+                    return
+            with self._lock:
+                now = monotonic()
+                self._finish([(run, outcome)], now)
+                self.assign(now)
+                self._told(now)
+
+        await_next()
 
     # The event loop.
 
@@ -338,7 +324,7 @@ class Executor:
         try:
             outcomes = task.result()
         except BaseException as error:  # a task that is cancelled before its first step runs none of its code
-            outcomes = [settle(run.context, of_error(error)) for run in runs]
+            outcomes = [settle(run.context, of_error(error), run.context._interrupted) for run in runs]
         ended = self._ended(runs, outcomes)
         for run in runs:
             del self._async_tasks[run]

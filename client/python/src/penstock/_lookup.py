@@ -17,7 +17,6 @@ from penstock._proto import task_pb2 as task_pb
 from penstock._proto import task_service_pb2 as pb
 from penstock._streams import Stream
 from penstock._waits import WAIT
-from penstock._warnings import warn
 from penstock.errors import InvalidArgument
 
 
@@ -70,10 +69,5 @@ def explain(key: Key) -> Operation[models.Explanation]:
 
 
 def cancel(key: Key, reason: str, force: bool) -> Operation[bool]:
-    def cancelled(response: pb.CancelTaskResponse) -> bool:
-        if response.warning:
-            warn("cancel-side-effect", response.task_id, response.warning)
-        return response.state == task_pb.TASK_STATE_CANCELLED
-
     request = pb.CancelTaskRequest(reason=reason, force=force, request_id=uuid.uuid4().hex)
-    return by_key(CANCEL, request, key, cancelled)
+    return by_key(CANCEL, request, key, lambda response: response.state == task_pb.TASK_STATE_CANCELLED)

@@ -14,7 +14,7 @@ from penstock._core import Core
 from penstock._costs import normalize_costs
 from penstock._masks import map_change
 from penstock._names import check_names
-from penstock._options import PLACES, CommonOptions, fill_spec
+from penstock._options import PLACES, CommonOptions, fill_spec, without_timeout
 from penstock._proto import task_pb2 as task_pb
 from penstock._proto import task_service_pb2 as pb
 from penstock._proto import workflow_service_pb2 as workflow_pb
@@ -48,6 +48,8 @@ class TaskChange(CommonOptions, total=False):
     headers: Mapping[str, str | None] | None
     worker_labels: Mapping[str, str | None] | None
     named_costs: Mapping[str, int | None] | None
+    timeout: Seconds | None
+    """Limits this call. Default: the client's."""
 
 
 class TaskFilter(TypedDict, total=False):
@@ -155,7 +157,7 @@ def rerun(task: str, request_id: str) -> Operation[str]:
 def update(task: str, revision: int | None, options: Mapping[str, Any]) -> Operation[models.Changed]:
     request = pb.UpdateTaskRequest(task_id=task, revision=revision)
     check_names(options, {*TaskChange.__annotations__, "revision"}, "an update")
-    changes = normalize_costs(options)
+    changes = normalize_costs(without_timeout(options))
     mask = request.update_mask.paths
     if "payload" in changes:
         request.spec.payload, request.spec.content_type = _payload.encode(changes.pop("payload"))
@@ -167,7 +169,7 @@ def update(task: str, revision: int | None, options: Mapping[str, Any]) -> Opera
         if name in _MAPS:
             changes[name], paths = map_change(name, value)
             mask.extend(paths)
-        elif name != "timeout" and name not in mask:
+        elif name not in mask:
             mask.append(_RETRY_PATHS.get(name, name))
     fill_spec(request.spec, changes)
     return Operation(_UPDATE, request, _changed)
@@ -191,7 +193,7 @@ def watch(core: Core, request: pb.WatchTaskRequest) -> Stream[models.TaskInfo]:
         request.CopyFrom(pb.WatchTaskRequest(task_id=info.id))  # after a reconnect, a key might select a newer task
         return info, info.finished
 
-    return Stream(core.connection, "TaskService/WatchTask", request, read_task, core.fail_fast)
+    return core.stream("TaskService/WatchTask", request, read_task)
 
 
 def subscribe(core: Core, queue: str, type: str, states: Iterable[FinishedState]) -> Stream[models.Update]:
@@ -203,4 +205,4 @@ def subscribe(core: Core, queue: str, type: str, states: Iterable[FinishedState]
     request = pb.SubscribeTasksRequest(type=type)
     assign(request, "queue", queue)
     assign(request, "states", states)
-    return Stream(core.connection, "TaskService/SubscribeTasks", request, read_update, core.fail_fast)
+    return core.stream("TaskService/SubscribeTasks", request, read_update)

@@ -10,8 +10,9 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING
 
+from penstock._checkpoint import Checkpoint
 from penstock._metrics import Attempts
-from penstock._outcome import REPORT_OVERHEAD, Kind, Limits, Outcome
+from penstock._outcome import REPORT_OVERHEAD, Kind, Limits, Outcome, too_large
 from penstock._proto import worker_service_pb2 as pb
 from penstock._wire import OutcomeWriter
 
@@ -28,14 +29,14 @@ class _Report:
 
     __slots__ = ("checkpoint", "data", "duration", "id", "outcome", "run", "token", "uncounted")
 
-    def __init__(self, run: Run, outcome: Outcome, duration: float, data: bytes, for_hooks: bool) -> None:
+    def __init__(self, run: Run, outcome: Outcome, duration: float, data: bytes) -> None:
         self.id = run.id
         self.token = run.token
         self.outcome = outcome
         self.uncounted: Attempts | None = None  # a completion counts once the broker has accepted it
         self.duration = duration  # 0: it never started
         self.data = data  # a serialized TaskOutcome, as a field of WorkRequest
-        self.run = run if for_hooks else None
+        self.run: Run | None = run  # None: the broker has not recorded the outcome
         # The next attempt needs it, so it is resent with the outcome.
         self.checkpoint = None if outcome.kind == "done" else run.checkpoint
 
@@ -54,15 +55,17 @@ class Outbox:
         self._collect_failures = collect_failures
         self._writer = OutcomeWriter()
         self.pending: deque[_Report] = deque()
-        self.progress: dict[str, tuple[int, float, str, bytes | None]] = {}
+        self.progress: dict[str, tuple[int, float, str, Checkpoint | None]] = {}
         self.logs: dict[str, tuple[int, deque[tuple[float, str]]]] = {}
         self._unacknowledged: deque[tuple[int, list[_Report]]] = deque()
         self._next_frame = 1
         self._awaited_frame = 0
         self.failures: list[tuple[Run, Outcome]] = []
         """Failed attempts that the broker has recorded. The session takes them for the hooks."""
-        self.problems: list[tuple[str, str, str]] = []
-        """What exceeded a limit, as event, task and reason. The session takes them for the log."""
+        self.overruled: list[tuple[Run, Outcome | None]] = []
+        """Completions that became failures, or None after a lost lease. The session takes them for the log."""
+        self.unsaved_checkpoints: list[tuple[str, int]] = []
+        """The task and the size of those that a lowered message limit has excluded, also for the log."""
         # The frame that is being built.
         self._size = 0
         self._size_max = 0
@@ -70,7 +73,8 @@ class Outbox:
 
     def add(self, run: Run, outcome: Outcome, duration: float) -> None:
         if len(outcome.result) > self._limits.result:
-            outcome = self._too_large(run.id, "the result", len(outcome.result), "result")
+            outcome = too_large("the result", len(outcome.result), self._limits, "result")
+            self.overruled.append((run, outcome))
         if self.progress and not outcome.steps:  # a suspended task keeps its progress
             # Only a checkpoint still matters, and only if another attempt may follow.
             progress = self.progress.get(run.id)
@@ -79,19 +83,16 @@ class Outbox:
         if not self._collect_failures:
             outcome.error = None  # its traceback keeps the handler's variables alive
         data = self._writer.write(run.id, run.token, outcome, duration, self._limits)
-        self.pending.append(report := _Report(run, outcome, duration, data, self._collect_failures))
+        self.pending.append(report := _Report(run, outcome, duration, data))
         if outcome.kind == "done":
             report.uncounted = self._attempts[run.type]
         elif duration:
             self._attempts[run.type].record(outcome.kind, duration)
 
-    def _too_large(self, task: str, what: str, size: int, limit: str) -> Outcome:
-        message = (
-            f"{what} has {size:,} bytes, but the broker's limits.{limit} allows {getattr(self._limits, limit):,}; "
-            "store large data elsewhere and pass its location"
-        )
-        self.problems.append(("attempt failed", task, message))
-        return Outcome("reject", error_type="result too large", message=message)
+    def _overrule(self, report: _Report, outcome: Outcome) -> None:
+        report.outcome = outcome
+        if report.run is not None:
+            self.overruled.append((report.run, outcome))
 
     def _sent(self) -> Iterator[_Report]:
         return (report for _, reports in self._unacknowledged for report in reports)
@@ -126,17 +127,28 @@ class Outbox:
                 (each.run, each.outcome) for each in reports if each.run and each.outcome.kind in _FAILURES
             ]
 
-    def on_refused(self, refusal: pb.Refusal) -> None:
-        """Corrects what hooks and metrics see of an outcome that the broker did not accept as it was sent."""
+    def on_refused(self, refusal: pb.Refusal) -> bool:
+        """Corrects what hooks and metrics see of an outcome that the broker did not accept as it was sent.
+
+        Returns whether the refusal has turned a completion into a failure.
+        """
         for report in self._sent():
             if (report.id, report.token) != (refusal.task_id, refusal.fencing_token):
                 continue
+            is_done = report.outcome.kind == "done"
             if refusal.reason == pb.Refusal.REASON_STALE_LEASE:
+                if is_done and report.run is not None:
+                    self.overruled.append((report.run, None))
                 report.run = None
                 _count([report], "lost")
-            elif refusal.reason == pb.Refusal.REASON_INVALID and report.outcome.tasks:
+            elif (
+                refusal.reason == pb.Refusal.REASON_INVALID and is_done and (report.outcome.tasks or refusal.permanent)
+            ):
                 kind: Kind = "reject" if refusal.permanent else "retry"
-                report.outcome = Outcome(kind, error_type="enqueue refused", message=refusal.message)
+                error_type = "enqueue refused" if report.outcome.tasks else "result"
+                self._overrule(report, Outcome(kind, error_type=error_type, message=refusal.message, surprise=True))
+                return True
+        return False
 
     def on_resumed(self, lost: set[str]) -> None:
         """Unacknowledged outcomes are resent first. One whose lease has ended arrived before the disconnect."""
@@ -208,7 +220,7 @@ class Outbox:
         """Turns a completion into a rejection, or truncates an error to the current limit."""
         if report.outcome.kind == "done":
             what = "the result with its follow-up tasks"
-            report.outcome = self._too_large(report.id, what, len(report.data) + 2 * _OVERHEAD, "message")
+            self._overrule(report, too_large(what, len(report.data) + 2 * _OVERHEAD, self._limits, "message"))
         report.data = self._writer.write(report.id, report.token, report.outcome, report.duration, self._limits)
 
     def _take_logs(self, request: pb.WorkRequest) -> None:
@@ -226,14 +238,13 @@ class Outbox:
 
     def _take_progress(self, request: pb.WorkRequest) -> None:
         for task, (token, percent, text, checkpoint) in list(self.progress.items()):
-            if checkpoint is not None and len(checkpoint) + REPORT_OVERHEAD > self._limits.message:
-                reason = f"its {len(checkpoint):,} bytes exceed the broker's limits.message"
-                self.problems.append(("checkpoint not saved", task, reason))
+            if checkpoint is not None and checkpoint.size + REPORT_OVERHEAD > self._limits.message:
+                self.unsaved_checkpoints.append((task, checkpoint.size))
                 checkpoint = None
                 self.progress[task] = (token, percent, text, None)
-            if not self._reserve(len(text.encode()) + len(checkpoint or b"") + _OVERHEAD):
+            if not self._reserve(len(text.encode()) + (checkpoint.size if checkpoint else 0) + _OVERHEAD):
                 return
             del self.progress[task]
-            request.progress_reports.add(
-                task_id=task, fencing_token=token, percent=percent, text=text, checkpoint=checkpoint
-            )
+            report = request.progress_reports.add(task_id=task, fencing_token=token, percent=percent, text=text)
+            if checkpoint is not None:
+                checkpoint.fill(report)

@@ -109,7 +109,7 @@ class Outcome:
     @property
     def finished_work(self) -> bool:
         """The handler returned, even if its result cannot be stored."""
-        return self.kind == "done" or (self.kind == "reject" and self.error_type == "result")
+        return self.kind == "done" or (self.kind == "reject" and self.error_type in ("result", "result too large"))
 
     def pack(self) -> list[Any]:
         """For another process. The exception stays here, since many cannot be unpickled."""
@@ -193,6 +193,23 @@ class TooManyFollowUps(ResourceExhausted):
 
 class OutputRejected(ResourceExhausted):
     """An item or the stream exceeds a limit. Rejects the task unless the handler catches it."""
+
+
+class UnstorableResult(Reject):
+    """Shows middleware that the handler has returned a result that cannot be stored."""
+
+    def __init__(self, outcome: Outcome) -> None:
+        super().__init__(outcome.message)
+        self.outcome = outcome
+        self.__cause__ = outcome.error
+
+
+def too_large(what: str, size: int, limits: Limits, limit: str) -> Outcome:
+    message = (
+        f"{what} has {size:,} bytes, but the broker's limits.{limit} allows {getattr(limits, limit):,}; "
+        "store large data elsewhere and pass its location"
+    )
+    return Outcome("reject", error_type="result too large", message=message, surprise=True)
 
 
 def base_types_of(error: BaseException) -> tuple[str, ...]:

@@ -24,6 +24,7 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from penstock import _child, _message_pipe, _signals, _timer
 from penstock._binding import BoundHandler
+from penstock._checkpoint import Checkpoint
 from penstock._child_setup import ChildSetup
 from penstock._clock import monotonic
 from penstock._context import Context
@@ -246,6 +247,7 @@ class _Process:
         """Returns the outcome, the child's state and its resident memory."""
         self._running = context
         context.on_cancel(lambda: self._cancel(context, handler.kill_grace))
+        tasks: list[bytes] = []
         try:
             self._send(self._request(reference, context, limits))
             while True:
@@ -255,6 +257,10 @@ class _Process:
                 if kind == "step_call":
                     method, request, call_id = values
                     values = (method, request, functools.partial(self._replies.send, call_id))
+                elif kind == "checkpoint":
+                    data, start, added, task_bytes = values
+                    tasks[start : start + len(added)] = added
+                    values = (Checkpoint(data, tasks, start + len(added), task_bytes),)
                 elif kind == "flush_output":
                     values = (functools.partial(self._replies.send, *values),)
                 getattr(context._reporter, kind)(context._run, *values)

@@ -8,7 +8,6 @@ from __future__ import annotations
 import functools
 import logging
 import os
-import re
 import socket
 import threading
 import time
@@ -18,7 +17,9 @@ from dataclasses import dataclass, field
 import grpc
 
 from penstock import _protocol, _timer
+from penstock._attempt_log import is_failure, log_failure, log_loss
 from penstock._calls import Calls, Done
+from penstock._checkpoint import Checkpoint
 from penstock._clock import monotonic
 from penstock._connection import Connection, Way
 from penstock._context import Context
@@ -27,13 +28,14 @@ from penstock._gevent import start_daemon
 from penstock._health import Health
 from penstock._hooks import FailureHooks
 from penstock._metrics import Snapshot
-from penstock._outcome import Limits, clean
+from penstock._outcome import Limits, Outcome, clean
 from penstock._output.sender import OutputSender
 from penstock._proto import worker_service_pb2 as pb
 from penstock._times import to_timedelta
+from penstock._token import TokenUnavailable
 from penstock._transport.standard import Duplex
 from penstock._version import __version__
-from penstock._worker_core import Cancel, Run, WorkerCore
+from penstock._worker_core import Cancel, Run, WorkerCore, timeout_outcome
 from penstock._workflows.transport import call_broker
 from penstock.errors import (
     Error,
@@ -59,8 +61,6 @@ _PREDECESSOR_WAIT = 2.0
 _WELCOME = 30.0
 # The configuration of the worker or the broker has to change before a hello can succeed.
 _REJECTIONS = (InvalidArgument, PermissionDenied, Unauthenticated, Unimplemented, _protocol.OutdatedBroker)
-# How gRPC reports a frame over the broker's limit.
-_TOO_LARGE = re.compile(r"larger than max(?: \(\d+ vs\. (\d+)\))?")
 
 
 @dataclass(frozen=True)
@@ -145,6 +145,10 @@ class Session:
 
     def _talk(self) -> Error | None:
         """One stream, from hello to its end."""
+        try:
+            self._connection.token.renew(monotonic() + _WELCOME, lambda: self._closing)
+        except Error as error:
+            return error
         with self.lock:
             hello, number = self._hello(), self._call_number
         try:
@@ -162,9 +166,6 @@ class Session:
             self._connection.move_on(way)  # unless it follows a goodbye, only a proxy ends the stream with OK
             return None
         except grpc.RpcError as failure:
-            if self._welcomed and (too_large := _TOO_LARGE.search(failure.details() or "")):
-                with self.lock:
-                    self.core.on_frame_too_large(int(too_large[1] or 0))
             cause = self._connection.failed(way, failure)
             if checking:
                 cause = _protocol.translate(cause)
@@ -279,8 +280,8 @@ class Session:
                 if wanted:
                     self.executor.queue.add(run, now)
             for refusal in response.refusals:
-                self.core.outbox.on_refused(refusal)
-                if refusal.reason == pb.Refusal.REASON_INVALID:
+                failed = self.core.outbox.on_refused(refusal)
+                if refusal.reason == pb.Refusal.REASON_INVALID and not failed:
                     _log.error("report rejected task=%s problem=%r", refusal.task_id, refusal.message)
                 elif refusal.reason == pb.Refusal.REASON_STALE_LEASE:
                     cancels += self.core.on_stale(refusal.task_id, refusal.fencing_token)
@@ -312,12 +313,18 @@ class Session:
 
     def _take_notices(self) -> None:
         outbox = self.core.outbox
-        for problem in outbox.problems:
-            _log.error("%s task=%s: %s", *problem)
+        for task, size in outbox.unsaved_checkpoints:
+            _log.error("checkpoint not saved task=%s: its %d bytes exceed the broker's limits.message", task, size)
+        for run, failure in outbox.overruled:
+            if failure is None:
+                log_loss(run)
+            else:
+                log_failure(run, failure)
         for run, outcome in outbox.failures:
             if self._hooks is not None and not run.cancel_requested:
                 self._hooks.post(run.context, outcome)
-        outbox.problems.clear()
+        outbox.unsaved_checkpoints.clear()
+        outbox.overruled.clear()
         outbox.failures.clear()
 
     def _on_welcome(self, welcome: pb.Welcome, now: float) -> list[Cancel]:
@@ -327,7 +334,7 @@ class Session:
         limits.error_text = welcome.max_error_bytes or limits.error_text
         limits.log_line = welcome.max_log_line_bytes or limits.log_line
         limits.checkpoint = welcome.max_checkpoint_bytes or limits.checkpoint
-        self.core.on_message_limit(welcome.max_message_bytes)
+        limits.message = welcome.max_message_bytes or limits.message
         if welcome.HasField("max_log_bytes"):
             limits.log = welcome.max_log_bytes
         lost = list(welcome.lost_task_ids)
@@ -369,6 +376,8 @@ class Session:
 
     def _on_rejected(self, error: Error) -> None:
         message = f"the broker at {self._address} rejected this worker: {error.message}"
+        if isinstance(error, TokenUnavailable):
+            message = error.message
         if self._ever_welcomed:
             self._log_once(logging.ERROR, "%s; retrying", message)
             return
@@ -387,6 +396,8 @@ class Session:
             if reason == "lease_lost":
                 with self.lock:
                     self._count_abandoned(run, "lost")
+                if not run.timed_out:
+                    log_loss(run)
             self.executor.cancel(run, reason)
             self._output.confirm(run)
 
@@ -439,14 +450,17 @@ class Session:
             self.executor.assign(now)
             self.told(now)
         for run, _ in cancels:
-            _log.warning("attempt timed out task=%s; its handler was asked to stop", run.id)
+            log_failure(run, timeout_outcome(run))
         self._cancel(cancels)
 
     def _stuck_error(self) -> WorkerStuck:
         stuck = self.core.stuck
         types = ", ".join(sorted({run.type for run in stuck}))
+        problem = "more handlers are stuck after their run timeout than max_stuck allows"
+        if self.core.stuck_type:
+            problem = f"stuck handlers hold all slots that max_concurrency allows for {self.core.stuck_type}"
         return WorkerStuck(
-            f"more handlers are stuck after their run timeout than max_stuck allows (stuck: {len(stuck)}; types: {types}); "
+            f"{problem} (stuck: {len(stuck)}; types: {types}); "
             "restart the process, and add timeouts to blocking calls or use processes=True"
         )
 
@@ -480,12 +494,11 @@ class Session:
             self.core.on_log(run, time.time(), line)
             self.told(monotonic())
 
-    def checkpoint(self, run: Run, data: bytes) -> None:
-        self.core.limits.check_checkpoint(data)
-        if self._output.checkpoint(run, data):
+    def checkpoint(self, run: Run, checkpoint: Checkpoint) -> None:
+        if self._output.checkpoint(run, checkpoint):
             return
         with self.lock:
-            self.core.on_checkpoint(run, data)
+            self.core.on_checkpoint(run, checkpoint)
             self.told(monotonic())
 
     def write_output(self, run: Run, write: bytes) -> None:
@@ -501,6 +514,7 @@ class Session:
         call_broker(self._step_calls, f"WorkflowService/{method}", request, done, lambda: run.ours)
 
     def attempts_reset(self, run: Run) -> None:
+        run.is_last = run.delivery.max_attempts == 1
         if (context := run.context) is not None:  # a child process has set this only on its own context
             context._attempts_reset = True
 
@@ -580,6 +594,8 @@ class Session:
                 for run, _ in core.running_tasks():
                     if not run.timed_out:
                         self._count_abandoned(run, "release")
+                        if is_failure(run, outcome := Outcome("release", interrupted=True)):
+                            log_failure(run, outcome)
                 core.hand_back_running()
                 self.told(monotonic())
             if not self._wait_until(_FLUSH, lambda: not core.unconfirmed or self.refused is not None):

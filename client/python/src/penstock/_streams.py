@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+import sys
 import threading
 from collections.abc import Callable, Iterator
 from typing import Any, Generic, TypeVar
@@ -13,7 +15,7 @@ from penstock import _backoff, _fork, _intercept, _protocol
 from penstock._clock import monotonic
 from penstock._connection import Connection, Way
 from penstock._status import is_refused_for_now
-from penstock.errors import Cancelled, Error, InvalidArgument, Unavailable
+from penstock.errors import Cancelled, Error, InvalidArgument, Unauthenticated, Unavailable
 
 T = TypeVar("T")
 
@@ -31,7 +33,9 @@ class Stream(Generic[T]):
         request: Message,
         read: Callable[[bytes, bool], tuple[T, bool]],
         fail_fast: bool,
+        on_end: Callable[[], None] | None = None,
     ) -> None:
+        self._on_end = {on_end} if on_end else set()  # the thread that takes it calls it
         # Takes a message, and whether it is the first after the broker was away. Gives the value, and whether it is the last.
         self._read = read
         self._connection = connection
@@ -56,8 +60,21 @@ class Stream(Generic[T]):
         try:
             return self._next()
         finally:
-            if self._over and _fork.in_uwsgi_master():
-                self.close()
+            if self._over:
+                self._end()
+                if _fork.in_uwsgi_master():
+                    self.close()
+
+    def _end(self) -> None:
+        try:
+            on_end = self._on_end.pop()
+        except KeyError:
+            return
+        on_end()
+
+    def __del__(self) -> None:
+        if self._on_end and not sys.is_finalizing():
+            self.close()
 
     def _check_fork(self) -> None:
         _fork.check()
@@ -74,6 +91,8 @@ class Stream(Generic[T]):
                 return value
             new = self._call is None
             try:
+                if new:
+                    self._connection.token.renew(math.inf, lambda: self._closed.is_set() or self._connection.closed)
                 call = self._open()
                 with self._way.link:
                     message = next(call)
@@ -86,9 +105,11 @@ class Stream(Generic[T]):
                 error = self._connection.failed(self._way, failure)
                 if self._checking:
                     error = _protocol.translate(error)
-            except (Cancelled, InvalidArgument) as final:
+            except (Cancelled, InvalidArgument, Unauthenticated) as final:
                 self._over = True
-                raise final from None
+                if self._closed.is_set():
+                    break
+                raise final from final.__cause__
             except ValueError:  # the channel was closed in this moment, for a fork
                 self._connection.wait_for_fork()
                 self._call = None
@@ -144,6 +165,7 @@ class Stream(Generic[T]):
                     self._way.link.stream_ended(self._call)
                     self._call = None
         self._connection.release()
+        self._end()
 
     def __enter__(self) -> Stream[T]:
         return self

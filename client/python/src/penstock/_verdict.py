@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from penstock._context import Context
-from penstock._handlers import Handler, _WrongPayload
+from penstock._handlers import Handler, _NewerPayload, _WrongPayload
 from penstock._outcome import (
     Cancelled,
     Decision,
@@ -20,8 +20,10 @@ from penstock._outcome import (
     Retry,
     Snooze,
     TooManyFollowUps,
+    UnstorableResult,
     base_types_of,
     clean_middle,
+    too_large,
 )
 from penstock._workflows.exceptions import ChildFailed, Suspended, UndecodableValue
 
@@ -32,7 +34,7 @@ _TRACE_PART_MAX = 2 << 10
 _LIBRARY = os.path.join(os.path.dirname(__file__), "_")
 
 
-def of_result(handler: Handler, value: Any) -> Outcome:
+def of_result(handler: Handler, context: Context, value: Any) -> Outcome:
     if value is None:
         return Outcome("done")
     try:
@@ -44,6 +46,8 @@ def of_result(handler: Handler, value: Any) -> Outcome:
                 raise ValueError(f"content_type: must be at most {_CONTENT_TYPE_MAX} bytes")
     except BaseException as error:
         return of_invalid_result(error)
+    if len(data) > (limits := context._reporter.limits).result:
+        return too_large("the result", len(data), limits, "result")
     return Outcome("done", result=data, content_type=content_type)
 
 
@@ -57,6 +61,8 @@ def of_invalid_result(error: BaseException) -> Outcome:
 
 def of_error(raised: BaseException) -> Outcome:
     error = _decisive(raised) if isinstance(raised, BaseExceptionGroup) else raised
+    if isinstance(error, UnstorableResult):
+        return error.outcome
     if isinstance(error, Snooze):
         return Outcome("snooze", delay=error.delay, cool=error.cool)
     if isinstance(error, Release):
@@ -69,7 +75,7 @@ def of_error(raised: BaseException) -> Outcome:
         message=_message(error),
     )
     outcome.error, outcome.base_types = raised, base_types_of(error)
-    if isinstance(error, _WrongPayload | UndecodableValue):
+    if isinstance(error, _WrongPayload | _NewerPayload | UndecodableValue):
         outcome.error_type, outcome.surprise = "payload", True
     elif isinstance(error, ChildFailed):
         outcome.error_type, outcome.child_failed = "child failed", True
@@ -89,12 +95,17 @@ def of_error(raised: BaseException) -> Outcome:
     return outcome
 
 
-def settle(context: Context, outcome: Outcome, raised: BaseException | None = None) -> Outcome:
-    """Adds the follow-up tasks. A handler that was asked to stop counts as cancelled unless it finished its work."""
+def settle(context: Context, outcome: Outcome, interrupted: bool, raised: BaseException | None = None) -> Outcome:
+    """Adds the follow-up tasks. A handler that was asked to stop counts as cancelled unless it finished its work.
+
+    `interrupted`: a shutdown asked the handler to stop before it ended, so its work may be unfinished.
+    """
     if context._scheduler is not None:
         outcome = context._scheduler.journal.decide(outcome, raised)
     if context._output is not None:
         outcome = context._output.decide(outcome)
+    if interrupted:
+        return outcome if outcome.kind in ("release", "snooze") else Outcome("release", interrupted=True)
     if outcome.kind == "done":
         outcome.tasks = context._tasks
         return outcome
@@ -103,7 +114,7 @@ def settle(context: Context, outcome: Outcome, raised: BaseException | None = No
         return outcome
     if reason != "shutdown":
         return Outcome("cancelled")
-    return outcome if outcome.kind in ("release", "snooze") else Outcome("release", interrupted=True)
+    return Outcome("release", interrupted=True) if outcome.kind == "cancelled" else outcome
 
 
 def _decisive(group: BaseExceptionGroup[BaseException]) -> BaseException:

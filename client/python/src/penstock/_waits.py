@@ -6,9 +6,8 @@ that are many have connections of their own.
 
 from __future__ import annotations
 
-import contextlib
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import Any
 
 from penstock import _models as models
@@ -52,14 +51,10 @@ class Waits:
         with self._lock:
             self._counts[index] -= 1
 
-    @contextlib.contextmanager
-    def connection(self) -> Iterator[Connection]:
-        """Reserves room for one other long call."""
+    def reserve(self) -> tuple[Connection, Callable[[], None]]:
+        """Reserves room for one other long call. Call the returned function once, when it has ended."""
         index = self._begin()
-        try:
-            yield self._calls[index].connection
-        finally:
-            self._end(index)
+        return self._calls[index].connection, lambda: self._end(index)
 
     def ask(self, task: str, task_type: str, deadline: float, until_failure: bool) -> models.TaskInfo:
         """The task when it is finished or the deadline has passed, or with `until_failure` after a failed attempt."""

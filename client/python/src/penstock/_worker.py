@@ -27,10 +27,11 @@ from penstock._periodic import Periodic
 from penstock._processes import Processes, Recycling
 from penstock._references import importing_module
 from penstock._registry import Handlers
+from penstock._route import read_addresses
 from penstock._session import Session, SessionOptions
 from penstock._times import Seconds, to_seconds
-from penstock._tls import TlsOption
-from penstock._token import FilePath, Token
+from penstock._tls import TlsOption, check_plaintext
+from penstock._token import FilePath, Token, TokenOption
 from penstock._version import __version__
 from penstock._worker_core import WorkerCore
 from penstock._worker_settings import Settings
@@ -70,7 +71,7 @@ class Worker(Handlers):
         prefetch: int | None = None,
         endpoint: Endpoint | None = None,
         tls: TlsOption = None,
-        token: str | None = None,
+        token: TokenOption = None,
         token_file: FilePath | None = None,
         name: str = "",
         labels: Mapping[str, str] | None = None,
@@ -93,10 +94,14 @@ class Worker(Handlers):
         self._token = None if token is None and token_file is None else Token(token, token_file)
         if client is None and (endpoint or tls is not None or self._token):
             client = Client(endpoint, tls=tls, token=token, token_file=token_file)
+        elif endpoint or self._token:
+            check_plaintext(read_addresses(endpoint or default_endpoint()), tls, self._token or Token())
         super().__init__(self.queues[0] if len(self.queues) == 1 else None, client=client)
         self._session: Session | None = None  # the latest one, also after it has stopped
         self._shutdown: ExitStack | None = None  # set while the worker runs
         self._stop_requested = self._drain_requested = False
+        self._was_started = False
+        self._start_error: Exception | None = None
         self._stopped = threading.Event()  # of the latest start
         self._pid = 0  # of that start; a forked child leaves the session to its parent
         self._stopped.set()
@@ -155,7 +160,8 @@ class Worker(Handlers):
 
         with _signals.handled(_signals.STOP, on_signal), self:
             session = self._session
-            assert session is not None
+            if session is None:  # it was stopped before its start
+                return
             _django_connections.around(wait, session)  # the start and stop hooks use this thread's connections
         if len(signals) > 1:
             raise SystemExit(128 + signals[1])
@@ -165,8 +171,10 @@ class Worker(Handlers):
     def wait(self) -> bool:
         """Waits until a worker that was started ends. True: an operator has drained it; then stop it.
 
-        Raises an error if the broker rejects the worker, or `WorkerStuck`.
+        Raises the error of a failed start, the broker's rejection of the worker, or `WorkerStuck`.
         """
+        if self._start_error is not None:
+            raise self._start_error
         session = self._session
         return session.wait() if session is not None else False
 
@@ -178,7 +186,19 @@ class Worker(Handlers):
             raise RuntimeError(
                 "a Worker cannot start while a TestQueue is active; call run_until_idle(), or use TestBroker"
             )
-        self._stop_requested = self._drain_requested = False
+        is_first, self._was_started = not self._was_started, True
+        self._start_error, self._drain_requested = None, False
+        if not is_first:
+            self._stop_requested = False
+        elif self._stop_requested:
+            return
+        try:
+            self._start(loop)
+        except Exception as error:
+            self._start_error = error
+            raise
+
+    def _start(self, loop: asyncio.AbstractEventLoop | None) -> None:
         settings, handlers, hooks = self._settings, self._resolve(), self._all_hooks()
         for each in handlers.values():
             if settings.processes and each.where == "thread" and not each.is_batch:
@@ -211,6 +231,8 @@ class Worker(Handlers):
             session = self._session = Session(connection, options, core)
             executor = Executor(core, session.lock, handlers, session, event_loop, processes, settings.task_log_level)
             session.attach(executor, failure_hooks)
+            if self._stop_requested or self._drain_requested:
+                session.drain()
             # The broker recognizes a renamed schedule at the hello only if the new one exists.
             session.start(after=self._upsert(stack, periodic, session) if periodic else None)
             stack.callback(session.stop)
@@ -281,6 +303,7 @@ class Worker(Handlers):
 
         In one of the worker's handlers or failure hooks, it returns at once, because the shutdown waits for them.
         While the worker is starting, it also returns at once, and the shutdown follows the start.
+        Before the first start, it makes that start return without taking a task.
         """
         self._stop_requested = True
         if self._pid != os.getpid():

@@ -7,6 +7,7 @@ A task is ours from its delivery until its outcome is decided. Decided means tol
 acknowledged. A handler that is still in it by then (its time was up, its lease is lost, the worker ended) is given up: it
 keeps its slot until it returns, and what it returns is nobody's business. Meanwhile the same task may come again under a
 newer lease. Past its run timeout such a handler is stuck, and after a short grace its slot is replaced.
+It keeps counting toward the limit of its type.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from dataclasses import dataclass, field
 from typing import Any, Literal
 
 from penstock import _backoff
+from penstock._checkpoint import Checkpoint
 from penstock._metrics import Attempts
 from penstock._outbox import Outbox
 from penstock._outcome import Limits, Outcome, clean
@@ -42,8 +44,6 @@ _AHEAD = 0.050
 _STUCK_GRACE = 1.0
 # A stream that ends sooner than this after its welcome does not reset the backoff.
 _STABLE = 1.0
-# The lowest limits.message that a broker can have.
-_MESSAGE_MIN = 128 << 10
 _FRAME_BYTES = 1 << 20
 _NEVER = float("inf")
 
@@ -79,7 +79,7 @@ class Run:
         # As told last, for a report tells all at once. Told again on a new stream, for nobody acknowledges reports.
         self.percent = 0.0
         self.text = ""
-        self.checkpoint: bytes | None = None
+        self.checkpoint: Checkpoint | None = None
         self.context: Any = None
         self.output: Any = None  # its channel in the OutputSender
 
@@ -106,7 +106,6 @@ Cancel = tuple[Run, CancelReason]
 class WorkerCore:
     def __init__(self, options: CoreOptions) -> None:
         self._options = options
-        self.type_limits = options.type_limits
         self.limits = Limits()
         self.attempts: defaultdict[str, Attempts] = defaultdict(Attempts)
         """By task type. The session adds the running attempts that are lost or handed back."""
@@ -126,8 +125,9 @@ class WorkerCore:
         self.tasks: dict[str, Run] = {}
         self._given_up: set[Run] = set()
         self._hung: set[Run] = set()  # given up, and stuck for longer than the grace
-        self._left_running: list[Run] = []  # once for each thread or coroutine that has outlived its handler
         self.too_many_stuck = False
+        self.stuck_type = ""
+        """A limited type whose slots are all stuck."""
         self.slots = options.concurrency
         """Including those that replace the slots of stuck handlers."""
         self._next_hand_back = _NEVER  # at the earliest
@@ -144,8 +144,6 @@ class WorkerCore:
         self._short_runs = 0
         self._unrecorded: dict[Run, float] = {}  # announced starts, with the number of their frame once they are sent
         self._flushed = True  # the last frame was empty, which makes the broker acknowledge without delay
-        self._frame_bytes = _MESSAGE_MIN
-        self._largest_frame = 0  # of this stream
 
     # The connection.
 
@@ -162,7 +160,6 @@ class WorkerCore:
         self.connected = True
         self._away_since = None
         self._welcomed_at = now
-        self._largest_frame = 0
         self._lease = lease
         self._last_sent = now
         self._credit_out = 0
@@ -178,23 +175,13 @@ class WorkerCore:
         for run in self.tasks.values():
             if run.percent or run.text or run.checkpoint is not None:
                 self.outbox.progress[run.id] = (run.token, run.percent, run.text, run.checkpoint)
-        self._stuck_changed = bool(self.stuck or self._left_running)
+        self._stuck_changed = bool(self.stuck)
         for task in cancelled:
             cancels += self.on_cancelled(task)
         return cancels
 
     def on_disconnected(self) -> None:
         self.connected = False
-
-    def on_message_limit(self, limit: int) -> None:
-        """0: the broker is too old to report it. Frames then stay small, because a rejected one loses its log lines."""
-        self.limits.message = limit or self.limits.message
-        self._frame_bytes = _FRAME_BYTES if limit else _MESSAGE_MIN
-
-    def on_frame_too_large(self, limit: int | None) -> None:
-        """The stream ended over a frame's size, as with a broker that is too old to report its limit."""
-        if self._largest_frame > _MESSAGE_MIN:
-            self.limits.message = max(limit or self._largest_frame - 1, _MESSAGE_MIN)
 
     def on_session_lost(self) -> list[Cancel]:
         """The session has ended without us: everything was given to others. Returns whom to cancel."""
@@ -300,13 +287,6 @@ class WorkerCore:
             self._starts.append(run)
         return True
 
-    def exceeds_limit(self, type_: str) -> bool:
-        """Whether more handlers of a limited type run than it allows, because stuck ones have lost their slots."""
-        if not (self._hung or self._left_running):
-            return False
-        runs = {*self.tasks.values(), *self._given_up, *self._left_running}
-        return sum(run.started and run.type == type_ for run in runs) > self.type_limits[type_]
-
     @property
     def starts_may_wait(self) -> bool:
         """Handlers may begin before the broker has heard of it. Otherwise a start is sent first: a task that kills its
@@ -332,7 +312,7 @@ class WorkerCore:
                 self.congested = False
             self._short_runs = self._short_runs + 1 if now - run.entered < _SHORT_RUN else 0
             if run.timed_out and not outcome.finished_work:
-                outcome = _timed_out(run)
+                outcome = timeout_outcome(run)
             self._report(run, outcome, now)
             run.ours = False
             del self.tasks[run.id]
@@ -344,18 +324,21 @@ class WorkerCore:
             if run in self._hung:
                 self._hung.remove(run)
                 self._count_slots()
-            else:
-                self._free_slot(run)
+            self._free_slot(run)
             self._stuck_changed |= run.stuck
             self._credit_due = True
 
-    def on_left_running(self, run: Run, *, ended: bool) -> None:
-        """The broker treats such code like a stuck handler, but here it takes no slot."""
-        if ended:
-            self._left_running.remove(run)
-        else:
-            self._left_running.append(run)
-        self._stuck_changed = True
+    def on_left_running(self, run: Run, outcome: Outcome, now: float, *, overdue: bool) -> None:
+        """The handler has ended, but threads or coroutines of it still run. They count as a stuck handler until `on_finish`.
+
+        `overdue`: they have exceeded the timeout of a step. Otherwise their slot is replaced only after the run timeout.
+        """
+        if run.ours:
+            self._report(run, outcome, now)
+            self._drop(run)
+        if not run.stuck:
+            self._mark_stuck(run, now if overdue else run.deadline)
+            self._next_timeout = min(self._next_timeout, run.deadline)
 
     def _report(self, run: Run, outcome: Outcome, now: float) -> None:
         if run.started:
@@ -392,7 +375,7 @@ class WorkerCore:
             told[3] if told and told[0] == run.token else None,
         )
 
-    def on_checkpoint(self, run: Run, checkpoint: bytes) -> None:
+    def on_checkpoint(self, run: Run, checkpoint: Checkpoint) -> None:
         if run.ours:
             run.checkpoint = checkpoint
             self.outbox.progress[run.id] = (run.token, run.percent, run.text, checkpoint)
@@ -423,7 +406,7 @@ class WorkerCore:
                     if run.type in self._options.end_graces:
                         run.deadline = now + self._options.end_graces[run.type]
                         continue
-                self._report(run, _timed_out(run), now)
+                self._report(run, timeout_outcome(run), now)
                 self._drop(run)
                 self._mark_stuck(run, now)
             for run in [run for run in self._given_up if run.deadline <= now]:
@@ -444,9 +427,10 @@ class WorkerCore:
         run.deadline = _NEVER
         self._hung.add(run)
         self._count_slots()
-        self._free_slot(run)
         self._credit_due = True
-        if len(self._hung) > self._options.max_stuck:
+        if sum(each.type == run.type for each in self._hung) >= self._options.type_limits.get(run.type, _NEVER):
+            self.stuck_type = run.type
+        if self.stuck_type or len(self._hung) > self._options.max_stuck:
             self.too_many_stuck = True
             self.drain()
 
@@ -509,7 +493,7 @@ class WorkerCore:
         """Running tasks that have not ended go back; what their handlers return later is ignored."""
         for run, _ in self.running_tasks():
             if run.timed_out:
-                self._report(run, _timed_out(run), run.start + _timeout_of(run))
+                self._report(run, timeout_outcome(run), run.start + _timeout_of(run))
             else:
                 run.started = False  # reported as one that never started: its run does not count
                 self._report(run, Outcome("release", interrupted=True), 0.0)
@@ -588,13 +572,12 @@ class WorkerCore:
         if self._stuck_changed:
             self._stuck_changed = False
             request.stuck_changed = True
-            request.stuck_task_ids.extend(sorted(run.id for run in self.stuck + self._left_running))
+            request.stuck_task_ids.extend(sorted(run.id for run in self.stuck))
         request.draining = self.draining
         self._draining_told = self.draining
-        frame = self.outbox.fill(request, size_max or self._frame_bytes, awaited=bool(announced))
+        frame = self.outbox.fill(request, size_max or _FRAME_BYTES, awaited=bool(announced))
         for run in announced:
             self._unrecorded[run] = request.frame_number
-        self._largest_frame = max(self._largest_frame, len(frame))
         return frame
 
 
@@ -603,7 +586,7 @@ def _timeout_of(run: Run) -> float:
     return float(timeout.seconds + timeout.nanos / 1e9)
 
 
-def _timed_out(run: Run) -> Outcome:
+def timeout_outcome(run: Run) -> Outcome:
     return Outcome(
         "retry",
         error_type="timeout",

@@ -35,6 +35,12 @@ def test_unknown_backend_options_fail() -> None:
         PenstockBackend("x", {"OPTIONS": {"max_retries": 1}})
 
 
+def test_the_token_may_be_a_function(settings: Any) -> None:
+    settings.PENSTOCK = {**settings.PENSTOCK, "TOKEN": lambda: 1 / 0}
+    with pytest.raises(penstock.errors.Unauthenticated, match="ZeroDivisionError"):
+        penstock.default_client().get("1")
+
+
 def test_a_token_file_is_not_needed_before_first_use(settings: Any, tmp_path: Path) -> None:
     settings.PENSTOCK = {**settings.PENSTOCK, "TOKEN_FILE": tmp_path / "missing"}
     with pytest.raises(penstock.Error, match="missing"):

@@ -27,9 +27,11 @@ Steps = Generator[Callable[[], Any], Any, Fetched[Any]]
 
 def fetch(client: Client | AsyncClient, task: NewTask, deadline: float) -> Steps:
     part = client._core.part(task.queue, task.type, task.payload, task.options, nobody)
-    timeout = min(deadline, part.deadline) - monotonic()
+    part.deadline = min(deadline, part.deadline)
     try:
-        enqueued = yield lambda: client._do(operations.enqueue(part), timeout)
+        if client._core.spool is not None:
+            yield lambda: client._follow_spool(part)
+        enqueued = yield lambda: client._do(operations.enqueue(part), part.deadline - monotonic())
     except Error as error:
         part.done(error)
         raise of_one_task(error) from None

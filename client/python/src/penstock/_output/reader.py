@@ -19,7 +19,6 @@ from penstock._models import TaskInfo
 from penstock._operations import Operation
 from penstock._output.models import OutputEnd, OutputEvent, OutputItem, OutputRestart, StreamLink
 from penstock._proto import output_service_pb2 as pb
-from penstock._streams import Stream
 from penstock._times import Seconds
 from penstock.errors import DeadlineExceeded
 
@@ -64,8 +63,7 @@ class _Reader:
             return events, finished
 
         self._cleanup = ExitStack()
-        connection = self._cleanup.enter_context(core.waits.connection())
-        self._responses = Stream(connection, "OutputService/StreamOutput", request, parse, core.fail_fast)
+        self._responses = core.stream("OutputService/StreamOutput", request, parse)
         self._cleanup.callback(self._responses.close)
         self._release = weakref.finalize(self, self._cleanup.close)
         self._release.atexit = False

@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
 from penstock._calls import Calls, Done, Method
+from penstock._checkpoint import Checkpoint
 from penstock._clock import monotonic
 from penstock._outcome import Limits, OutputRejected
 from penstock._proto import output_service_pb2 as pb
@@ -29,14 +30,16 @@ _WRITE_OVERHEAD = 5
 _IDLE_SECONDS = 10.0
 _LEASE_ENDED = "this run no longer holds the task's lease"
 
+Write = bytes | Checkpoint
+"""A serialized OutputWrite, or a checkpoint, which is serialized only if no newer one replaces it."""
+
 
 @dataclass(eq=False, slots=True)
 class Channel:
     """What one run has yet to store."""
 
-    unsent: deque[bytes] = field(default_factory=deque)
-    in_flight: list[bytes] = field(default_factory=list)
-    last_is_checkpoint: bool = False
+    unsent: deque[Write] = field(default_factory=deque)
+    in_flight: list[Write] = field(default_factory=list)
     written: int = 0
     stored: int = 0
     error: Error | None = None
@@ -75,22 +78,19 @@ class OutputSender:
         with self._lock:
             channel = run.output = run.output or Channel()
             if not channel.written and run.checkpoint is not None:  # the broker ignores its frame if that is late
-                self._add(run, channel, pb.OutputWrite(checkpoint=run.checkpoint).SerializeToString())
+                self._add(run, channel, run.checkpoint)
                 run.checkpoint = None
             self._add(run, channel, write)
-            channel.last_is_checkpoint = False
 
-    def checkpoint(self, run: Run, data: bytes) -> bool:
+    def checkpoint(self, run: Run, checkpoint: Checkpoint) -> bool:
         """Returns False if the run has no output, so that the checkpoint belongs in a Work frame."""
         if (channel := run.output) is None or not channel.written:
             return False
-        write = pb.OutputWrite(checkpoint=data).SerializeToString()
         with self._lock:
-            if channel.unsent and channel.last_is_checkpoint:
-                channel.unsent[-1] = write
+            if channel.unsent and isinstance(channel.unsent[-1], Checkpoint):
+                channel.unsent[-1] = checkpoint
             else:
-                self._add(run, channel, write)
-            channel.last_is_checkpoint = True
+                self._add(run, channel, checkpoint)
         return True
 
     def report_cost(self, run: Run, amounts: Mapping[str, int]) -> None:
@@ -130,7 +130,7 @@ class OutputSender:
             for lane in self._lanes.values():
                 lane.ready.notify()
 
-    def _add(self, run: Run, channel: Channel, write: bytes) -> None:
+    def _add(self, run: Run, channel: Channel, write: Write) -> None:
         if channel.error is not None:
             return
         if not channel.unsent:
@@ -175,7 +175,7 @@ class OutputSender:
     def _fail(self, run: Run, channel: Channel, error: Error) -> None:
         """Drops the pending writes. Without a lease, the task's outcome cannot report that, so it is logged."""
         with self._lock:
-            dropped = [*channel.in_flight, *channel.unsent]
+            dropped = [write for write in (*channel.in_flight, *channel.unsent) if isinstance(write, bytes)]
             channel.error, channel.in_flight = error, []
             channel.unsent.clear()
             if (lane := self._lanes.get(run.delivery.spec.queue)) is not None:
@@ -189,16 +189,16 @@ class OutputSender:
                 items,
             )
 
-    def _take(self, lane: _Lane) -> list[tuple[Run, Channel, list[bytes]]]:
+    def _take(self, lane: _Lane) -> list[tuple[Run, Channel, list[Write]]]:
         """Fills one request. A run that does not fit entirely continues after the others."""
-        batches: list[tuple[Run, Channel, list[bytes]]] = []
+        batches: list[tuple[Run, Channel, list[Write]]] = []
         room = min(_REQUEST_BYTES, self._limits.message) - _REQUEST_OVERHEAD
         for run, channel in list(lane.runs.items())[:_BATCHES_MAX]:
             room -= _BATCH_OVERHEAD
-            writes: list[bytes] = []
-            while channel.unsent and (len(channel.unsent[0]) + _WRITE_OVERHEAD <= room or not (batches or writes)):
+            writes: list[Write] = []
+            while channel.unsent and (_size(channel.unsent[0]) <= room or not (batches or writes)):
                 writes.append(channel.unsent.popleft())
-                room -= len(writes[-1]) + _WRITE_OVERHEAD
+                room -= _size(writes[-1])
             if not writes:
                 break
             channel.in_flight = writes
@@ -208,12 +208,15 @@ class OutputSender:
                 lane.runs[run] = channel
         return batches
 
-    def _emit(self, queue: str, batches: list[tuple[Run, Channel, list[bytes]]]) -> list[Error | None]:
+    def _emit(self, queue: str, batches: list[tuple[Run, Channel, list[Write]]]) -> list[Error | None]:
         request = pb.EmitRequest(queue=queue)
         for run, channel, writes in batches:
             batch = request.batches.add(task_id=run.id, fencing_token=run.token, offset=channel.stored)
             for write in writes:
-                batch.writes.add().MergeFromString(write)
+                if isinstance(write, Checkpoint):
+                    write.fill(batch.writes.add())
+                else:
+                    batch.writes.add().MergeFromString(write)
         while any(run.ours for run, _, _ in batches):
             try:
                 response = self._calls.ask(_EMIT, request.SerializeToString(), monotonic() + CALL_TIMEOUT)
@@ -242,6 +245,10 @@ class OutputSender:
             self.confirm(run)
 
         call_broker(self._calls, "ThrottleService/ReportCost", request.SerializeToString(), done, lambda: run.ours)
+
+
+def _size(write: Write) -> int:
+    return (write.size + _WRITE_OVERHEAD if isinstance(write, Checkpoint) else len(write)) + _WRITE_OVERHEAD
 
 
 def _error_of(result: pb.OutputBatchResult) -> Error | None:

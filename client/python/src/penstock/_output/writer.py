@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from google.protobuf.message import Message
 
+from penstock._checkpoint import Checkpoint
 from penstock._codecs.base import reject
 from penstock._codecs.untyped import dumps
 from penstock._costs import checked_costs
@@ -110,14 +111,14 @@ class Writer:
                 self._steps.remove(name)
                 self._write(pb.OutputWrite(restart_step=name).SerializeToString())
 
-    def checkpoint(self, data: bytes) -> None:
+    def checkpoint(self, checkpoint: Checkpoint) -> None:
         """Never waits, because the sender keeps only the last of consecutive checkpoints."""
         with self._lock:
             if not isinstance(self._error, Aborted):  # as without output, a lost lease is no error here
                 self._raise_failed_write()
-            self._context._reporter.checkpoint(self._context._run, data)
+            self._context._reporter.checkpoint(self._context._run, checkpoint)
             if self._written_bytes and not self._last_is_checkpoint:
-                self._written_bytes += len(data)
+                self._written_bytes += checkpoint.size
             self._last_is_checkpoint = True
 
     def count_cost(self, amounts: Mapping[str, int]) -> None:

@@ -84,13 +84,16 @@ class Directory:
     def has_pending(self) -> bool:
         return self._newest_exists() or bool(self.pending())
 
-    def has_own_pending(self) -> bool:
-        """Whether a file that this client has written is still there. Costs nothing once they are delivered."""
+    def own_pending(self) -> Path | None:
+        """The last file that this client has written, if it is still there. Costs nothing once it is delivered."""
         if (name := self._last_written) and not os.path.exists(self.path / name):
             with self._lock:
                 if self._last_written == name:
                     self._last_written = ""
-        return bool(self._last_written)
+        return self.path / name if (name := self._last_written) else None
+
+    def note_installation(self, current: str) -> None:
+        self.installation.note(current, self.has_pending)
 
     def _newest_exists(self) -> bool:
         newest = self._newest

@@ -75,7 +75,7 @@ class Drainer:
         if self._in_pass.acquire(timeout=grace):
             self._in_pass.release()
         self._lock.release()
-        if self._directory.has_own_pending():
+        if self._directory.own_pending():
             warn(
                 "unflushed-spool",
                 str(self._directory.path),
@@ -177,7 +177,7 @@ class Drainer:
                 raise
             self._directory.set_aside(names[0], error)
             return 1
-        self._directory.installation.note(response.installation)
+        self._directory.note_installation(response.installation)
         count = batch.accepted(len(response.results))
         self._directory.remove(names[:count])
         return count

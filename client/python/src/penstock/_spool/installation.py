@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import logging
+from collections.abc import Callable
 from pathlib import Path
-
-from penstock._warnings import warn
 
 _log = logging.getLogger("penstock.spool")
 
 
 class Installation:
     def __init__(self, directory: Path) -> None:
-        self._directory = directory
         self._file = directory / "installation"
         self._seen = ""
 
@@ -22,20 +20,14 @@ class Installation:
         except FileNotFoundError:
             return ""
 
-    def note(self, current: str) -> None:
+    def note(self, current: str, has_pending: Callable[[], bool]) -> None:
         """An in-memory broker reports none. Never raises, because the broker has accepted the task."""
         if current in ("", self._seen):
             return
-        self._seen = current
         try:
-            if (previous := self.read()) not in ("", current):
-                warn(
-                    "changed-installation",
-                    str(self._directory),
-                    f"spool {self._directory} now delivers to another installation than before; give each installation "
-                    "its own spool directory",
-                    _log.name,
-                )
+            if (previous := self.read()) not in ("", current) and has_pending():
+                return  # the files belong to the previous installation, and the current one refuses them
+            self._seen = current
             if previous != current:
                 self._file.touch(0o600)
                 self._file.write_bytes(current.encode())

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import uuid
+from collections.abc import Iterator
 from pathlib import Path
 
 from penstock import _intercept
@@ -12,15 +13,15 @@ from penstock._clock import monotonic, wall_time
 from penstock._enqueue import ENQUEUE_MANY
 from penstock._frames import Part
 from penstock._proto import task_service_pb2 as pb
-from penstock._proto.task_pb2 import TaskSpec
 from penstock._spool.directory import BLOCK_BYTES, Directory, SpoolStatus
 from penstock._spool.drainer import Drainer
 from penstock._spool.handover import await_handover
 from penstock._status import of_one_task
 from penstock._times import Seconds, to_seconds
 from penstock._token import FilePath
-from penstock._warnings import warn
 from penstock.errors import Cancelled, DeadlineExceeded, Error, InvalidArgument, Unavailable
+
+_ORDER_POLL = 0.01
 
 
 def open_spool(calls: Calls, path: FilePath | None, max_bytes: int | None, timeout: Seconds | None) -> Spool | None:
@@ -50,7 +51,7 @@ def open_spool(calls: Calls, path: FilePath | None, max_bytes: int | None, timeo
 
 
 class Spool:
-    """Thread-safe. All methods block."""
+    """Thread-safe. Its methods may block."""
 
     def __init__(self, calls: Calls, directory: Directory, timeout: float) -> None:
         self._calls = calls
@@ -92,7 +93,7 @@ class Spool:
             except (Unavailable, DeadlineExceeded):
                 request.ClearField("spool")  # The file keeps the request id, in case the broker has stored the task.
             else:
-                self._directory.installation.note(response.installation)
+                self._directory.note_installation(response.installation)
                 return response.results[0]
         request.spooled_for = self._calls.connection.endpoint
         for task in request.tasks:
@@ -101,16 +102,21 @@ class Spool:
         self._directory.append(request)
         return None
 
-    def check_order(self, spec: bytes) -> None:
-        """For a task that bypasses the spool."""
-        if self._directory.has_own_pending() and _intercept.current is None and (task := TaskSpec.FromString(spec)).key:
-            warn(
-                "overtaken-spool",
-                task.queue,
-                f"a plain enqueue into {task.queue} with a FIFO key overtakes spooled tasks; use enqueue_or_spool for "
-                "all tasks of the key",
-                "penstock.spool",
-            )
+    def pauses_before(self, part: Part) -> Iterator[float]:
+        """Keeps a plain enqueue with a FIFO key behind this client's spooled tasks. The caller sleeps for each value."""
+        if (file := self._directory.own_pending()) is None or _intercept.current is not None:
+            return
+        if not any(task.key for task in pb.EnqueueManyRequest.FromString(part.data).tasks):
+            return
+        while file.exists():
+            if self._calls.connection.closed:
+                raise Cancelled("the client was closed; nothing was sent")
+            if (left := part.deadline - monotonic()) <= 0:
+                raise DeadlineExceeded(
+                    f"a task with a FIFO key must follow the tasks in the spool {self._directory.path}, which are still "
+                    "pending; nothing was sent. Use enqueue_or_spool for all tasks of the key"
+                )
+            yield min(left, _ORDER_POLL)
 
     def status(self) -> SpoolStatus:
         try:

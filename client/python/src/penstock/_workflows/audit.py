@@ -1,19 +1,13 @@
-"""Warns about runs that the library cannot make agree with earlier ones, and about errors that get lost."""
+"""Warns about runs that the library cannot make agree with earlier ones."""
 
 from __future__ import annotations
-
-import asyncio
-import traceback
-from concurrent.futures import Future
 
 from penstock._context import Context
 from penstock._proto import workflow_service_pb2 as pb
 from penstock._warnings import warn_task
-from penstock._workflows.branches import Branch
 from penstock._workflows.call import Call
 from penstock._workflows.history import History
 from penstock._workflows.races import is_marker
-from penstock._workflows.survey import Survey
 
 
 class Audit:
@@ -21,7 +15,6 @@ class Audit:
         self._context = context
         self._history = history
         self._new: dict[tuple[int, int], str] = {}  # by kind and origin
-        self._failed: dict[Branch, str] = {}
         self._overtaken: list[tuple[list[str], str, int]] = []
 
     def on_uncertain_race(self, name: str) -> None:
@@ -65,38 +58,3 @@ class Audit:
                     "step names until started workflows have ended, and put clocks and random values inside steps",
                 )
                 return
-
-    def on_failed(self, call: Call, survey: Survey) -> None:
-        for branch in survey.lineage(call.branch)[:-1]:
-            if isinstance(branch, asyncio.Future):
-                self._failed[branch] = call.name
-            elif isinstance(branch, Future) and branch not in self._failed:
-                frames = (frame for each in survey.awaiters.get(branch, ()) for frame in survey.stack(each))
-                if not any(frame.f_code is Future.exception.__code__ for frame in frames):
-                    self._watch(branch, call.name)
-
-    def _watch(self, future: Branch, name: str) -> None:
-        def exception(timeout: float | None = None) -> object:
-            self._failed.pop(future, None)
-            return original(timeout)
-
-        self._failed[future] = name
-        original, future.exception = future.exception, exception
-
-    def check_unread(self) -> None:
-        for future, name in self._failed.copy().items():
-            if isinstance(future._exception, Exception) and not _was_raised(future):
-                warn_task(
-                    "unread-step-error",
-                    self._context,
-                    f"the handler completed without reading the error of step {name!r}, so the step is not retried; "
-                    "await its task, or call result() on its future",
-                )
-
-
-def _was_raised(future: Branch) -> bool:
-    if isinstance(future, asyncio.Future):
-        return not future._log_traceback
-    return any(
-        frame.f_code is Future.result.__code__ for frame, _ in traceback.walk_tb(future._exception.__traceback__)
-    )

@@ -91,7 +91,7 @@ class Awaiting(Runtime):
         if not task.done():
             ended: Future[None] = Future()
             task.add_done_callback(lambda _: ended.set_result(None))
-            self._leave_running(name, ended)
+            self._leave_running(ended)
         if late:
             raise timed_out(name, seconds)
         return task.result()

@@ -71,7 +71,7 @@ class Blocking(Runtime):
         thread.start()
         thread.join(seconds)
         if not result.done():
-            self._leave_running(name, result)
+            self._leave_running(result)
             raise timed_out(name, seconds)
         return result.result()
 

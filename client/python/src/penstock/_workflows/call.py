@@ -5,7 +5,7 @@ from __future__ import annotations
 from concurrent.futures import Future
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from typing import Literal
+from typing import Any, Literal
 
 from penstock._clock import monotonic
 from penstock._proto import workflow_service_pb2 as pb
@@ -18,6 +18,12 @@ class Body:
 
     name: str
     ended: bool = False
+    work: set[Future[Any]] = field(default_factory=set)
+    """Its unfinished calls on other threads and tasks."""
+
+    def track(self, work: Future[Any]) -> None:
+        self.work.add(work)
+        work.add_done_callback(self.work.discard)
 
 
 enclosing_step: ContextVar[Body | None] = ContextVar("penstock.step", default=None)

@@ -197,7 +197,6 @@ class Journal:
             self.log.flush()
             if outcome.kind == "done":
                 self.verify_path()
-                self.audit.check_unread()
             if not self.context.cancelled:
                 self.audit.check_renamed()
             if self.outcome is None or (self.outcome.steps and self.finality.overrides_suspension(raised)):

@@ -17,7 +17,7 @@ from penstock._clock import monotonic
 from penstock._convert import read
 from penstock._models import TaskError
 from penstock._new_task import NewTask
-from penstock._outcome import Decision, OutputRejected, Reject, Result, Retry
+from penstock._outcome import Cancelled, Decision, OutputRejected, Reject, Result, Retry
 from penstock._outgoing import write_follow_up
 from penstock._proto import workflow_service_pb2 as pb
 from penstock._signature import ReturnType
@@ -75,7 +75,6 @@ class Runtime(ABC):
     def __init__(self, scheduler: Scheduler) -> None:
         self._scheduler = scheduler
         self._journal = scheduler.journal
-        self._timed_out: dict[str, Future[Any]] = {}
 
     @abstractmethod
     def _branch(self) -> Branch: ...
@@ -110,6 +109,8 @@ class Runtime(ABC):
             is_new = await self._begin(call) is None
             try:
                 if is_new:
+                    with self._validating(name):
+                        returns.check_result()
                     error = await self._execute(call, functools.partial(function, *args, **kwargs), returns, policy)
                 step = await self._outcome(call)
             except asyncio.CancelledError:
@@ -134,21 +135,21 @@ class Runtime(ABC):
         step = journal.history.steps.get(call.name) or pb.Step(state=pb.STEP_STATE_PENDING)
         if self._scheduler.needs_start():
             step = await self._apply(call, pb.ApplyStepRequest(start=pb.ApplyStepRequest.Start()))
-        error = None
+        error, stuck = None, list[Future[None]]()
         is_single = policy.retries is not None and policy.retries.max_attempts == 1
         while not has_ended(step):
             if backoff := to_timedelta(step.retry_delay).total_seconds():
                 await self._wait(self._scheduler.park(call, backoff))
                 journal.check()
+            while stuck:
+                await self._wait(stuck.pop())
+                journal.check()
             journal.context.check()
-            if call.name in self._timed_out and not self._timed_out[call.name].done():
-                journal.warn(
-                    "stuck-step",
-                    f"step {call.name!r} is retried while its timed-out function still runs; give the function's "
-                    "blocking calls their own timeouts",
-                )
+            body = Body(call.name)
             with warn_if_interrupted(journal.context, call.name) if is_single else contextlib.nullcontext():
-                run, error = await self._attempt(call, function, returns, policy.timeout)
+                run, error = await self._attempt(call, body, function, returns, policy.timeout)
+            if policy.timeout is not None and isinstance(error, TimeoutError):
+                stuck = [self._mark_stuck(work) for work in body.work.copy()]
             if error is None:
                 journal.keep_output()
             elif policy.retries is not None and _is_retryable(error):
@@ -158,7 +159,7 @@ class Runtime(ABC):
         return error
 
     async def _attempt(
-        self, call: Call, function: Callable[[], Any], returns: ReturnType, timeout: float | None
+        self, call: Call, body: Body, function: Callable[[], Any], returns: ReturnType, timeout: float | None
     ) -> tuple[pb.ApplyStepRequest.Run, Exception | None]:
         async def invoke() -> Any:
             value = function()
@@ -169,7 +170,7 @@ class Runtime(ABC):
         context, start = self._journal.context, monotonic()
         run, error = pb.ApplyStepRequest.Run(), None
         try:
-            with self._body(call):
+            with self._body(call, body):
                 value = await (invoke() if timeout is None else self._within(call.name, timeout, invoke()))
         except Exception as raised:
             if context.cancelled or self._journal.outcome is not None:
@@ -177,6 +178,7 @@ class Runtime(ABC):
             limits = context._reporter.limits
             run, error = failures.failure(raised, min(limits.result, limits.message // 2)), raised
         else:
+            self._check_shutdown()
             if isinstance(value, Result):
                 run.result.data, run.result.content_type = value.data, value.content_type
             elif value is not None:
@@ -185,10 +187,25 @@ class Runtime(ABC):
         set_duration(run.duration, monotonic() - start, "duration")
         return run, error
 
-    def _leave_running(self, name: str, function: Future[Any]) -> None:
-        self._timed_out[name] = function
+    def _check_shutdown(self) -> None:
+        """Code that returns after a shutdown has asked it to stop may have done only a part of its work."""
+        if self._journal.context._interrupted:
+            raise Cancelled("shutdown")
+
+    def _leave_running(self, function: Future[Any]) -> None:
+        if (body := enclosing_step.get()) is not None:
+            body.track(function)
         with self._journal.lock:
             self._journal.context._track(function)
+
+    def _mark_stuck(self, work: Future[Any]) -> Future[None]:
+        """The returned future finishes with the work, whatever its outcome."""
+        ended: Future[None] = Future()
+        stuck = self._scheduler.attribution.stuck_bodies
+        stuck.add(work)
+        work.add_done_callback(stuck.discard)
+        work.add_done_callback(lambda _: ended.set_result(None))
+        return ended
 
     async def sleep(self, name: str, duration: Seconds) -> None:
         def fill(request: pb.ApplyStepRequest) -> None:
@@ -237,9 +254,10 @@ class Runtime(ABC):
             if step is None or (step.state == pb.STEP_STATE_RUNNING and not step.sealed):
                 apply = functools.partial(self._apply, call)
                 try:
-                    with self._body(call), self._validating(name):
+                    with self._body(call, Body(name)), self._validating(name):
                         fan_out = FanOut(self._journal, apply, step or pb.Step(name=name), max_failures)
                         if await self._feed(items, lambda item: fan_out.add(make(item))):
+                            self._check_shutdown()
                             await fan_out.seal()
                 except Exception as error:
                     self._noted(name, error)
@@ -354,11 +372,11 @@ class Runtime(ABC):
         return journal.history.steps[call.name]
 
     @contextlib.contextmanager
-    def _body(self, call: Call) -> Iterator[None]:
+    def _body(self, call: Call, body: Body) -> Iterator[None]:
         """Wraps application code that later runs skip."""
         if (output := self._journal.context._output) is not None:
             output.restart_step(call.name)
-        token = enclosing_step.set(body := Body(call.name))
+        token = enclosing_step.set(body)
         self._scheduler.set_state(call, "body")
         try:
             with self._scheduler.attribution.watching(call, body):

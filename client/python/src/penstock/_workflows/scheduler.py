@@ -78,7 +78,7 @@ class Scheduler:
         self._calls: dict[str, Call] = {}
         self._states: Counter[State] = Counter()
         self._branches: dict[Branch, None] = {}  # that have called a step, apart from the handler's own
-        self.attribution = Attribution(context, self._calls, self._branches)
+        self.attribution = Attribution(context, self._branches)
         self._last_branch = context._root
         self._abandoned: list[Call] = []  # whose cancellation has yet to be stored
         self._has_abandoned = False  # since the last outcome
@@ -125,6 +125,17 @@ class Scheduler:
         if (body := enclosing_step.get()) is not None:
             problem = f"{what} cannot be used inside a step, which later runs skip; move it to the handler"
             self.journal.reject(body.name, problem)
+
+    def check_follow_up(self) -> None:
+        self.forbid_in_body("context.enqueue")
+        if self.attribution.is_unassigned():
+            with self._lock:
+                name = next((call.name for call in self._in_state("body")), "(timed out)")
+            self.journal.reject(
+                name,
+                "context.enqueue was called from a thread that may belong to this step, which later runs skip; enqueue "
+                "in the handler, and start the handler's threads with pool.submit(contextvars.copy_context().run, function)",
+            )
 
     def close(self) -> Future[None]:
         """Starts no further step. The future finishes when the steps in flight are stored."""
@@ -426,8 +437,6 @@ class Scheduler:
         if self._timeline.advance(step, rivals):
             self.journal.audit.on_uncertain_race(step.name)
         if step.state != pb.STEP_STATE_COMPLETED:
-            if survey is not None and not self._waits.has_lost(call.branch, survey):
-                self.journal.audit.on_failed(call, survey)
             if step.handled or (step.kind == pb.STEP_KIND_RUN and not step.HasField("origin")):
                 self._finality.final.add(step.name)
             else:

@@ -6,11 +6,11 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Unpack
 
 from penstock import _payload
+from penstock._checkpoint import Checkpoint
 from penstock._context import Context
 from penstock._names import suggest_names
 from penstock._new_task import NewTask, explain_queue_option, new_task
 from penstock._options import EnqueueOptions, fill_spec
-from penstock._outcome import Limits
 from penstock._proto import task_pb2 as task_pb
 from penstock._proto import worker_service_pb2 as worker_pb
 from penstock._worker_core import CancelReason
@@ -20,7 +20,7 @@ from penstock.testing._steps import MemorySteps
 class _Nobody(MemorySteps):
     def progress(self, run: Any, percent: float, text: str) -> None: ...
     def log(self, run: Any, line: str) -> None: ...
-    def checkpoint(self, run: Any, data: bytes) -> None: ...
+    def checkpoint(self, run: Any, checkpoint: Checkpoint) -> None: ...
 
 
 @suggest_names
@@ -82,7 +82,7 @@ class FakeContext(Context):
         self.lines.append(line)
 
     def save_checkpoint(self, value: Any) -> None:
-        Limits().check_checkpoint(_payload.encode(value, "checkpoint")[0])
+        super().save_checkpoint(value)
         self.saved.append(value)
 
     @explain_queue_option

@@ -10,8 +10,9 @@ from collections.abc import Sequence
 from itertools import islice
 from typing import Any
 
+from penstock._checkpoint import Checkpoint
 from penstock._context import Context
-from penstock._outcome import Limits, Outcome
+from penstock._outcome import Outcome
 from penstock._proto import task_pb2 as pb
 from penstock._proto import task_service_pb2 as service_pb
 from penstock._proto import worker_service_pb2 as worker_pb
@@ -43,6 +44,7 @@ class Store(MemorySteps):
         self._delayed: dict[str, datetime.timedelta] = {}  # the offset at which a task is due
         self._unique: dict[_UniqueKey, tuple[pb.Task, datetime.timedelta]] = {}  # with the offset of the enqueue
         self._successors: dict[_UniqueKey, pb.Task] = {}  # that wait for the holder of their unique key
+        self._checkpoints: dict[str, Checkpoint] = {}
         self._deliveries = 0
 
     # Only `advance` makes a task due, so that a slow machine does not change the result of a test.
@@ -212,14 +214,12 @@ class Store(MemorySteps):
                 create_time=task.create_time,
                 spec=task.spec,
                 run_timeout=task.run_timeout,
-                checkpoint=task.checkpoint,
             )
+            if task.task_id in self._checkpoints:
+                self._checkpoints[task.task_id].fill(delivery)
         return Context(delivery, self, task)
 
     def finish(self, task: pb.Task, outcome: Outcome) -> None:
-        if len(outcome.result) > Limits().result:
-            message = f"the result has {len(outcome.result):,} bytes; a broker's default limit is 1 MiB"
-            outcome = Outcome("reject", error_type="result", message=message)
         with self._lock:
             attempt = task.attempts[-1]
             attempt.end_time.FromDatetime(self._now())
@@ -264,9 +264,8 @@ class Store(MemorySteps):
     def log(self, run: Any, line: str) -> None:
         _log.info("task=%s type=%s: %s", run.task_id, run.spec.type, line)
 
-    def checkpoint(self, run: Any, data: bytes) -> None:
-        Limits().check_checkpoint(data)
-        run.checkpoint = data
+    def checkpoint(self, run: Any, checkpoint: Checkpoint) -> None:
+        self._checkpoints[run.task_id], run.checkpoint = checkpoint, checkpoint.data
         self.outputs[run.task_id].keep_items()
 
 
