@@ -8,7 +8,7 @@ import { enqueueThrough, type EnqueueMiddleware } from './enqueue_middleware';
 import { EnqueueStreams } from './enqueue_stream';
 import { invalidField, PenstockError, shown, withField } from './errors';
 import { checkNotExiting } from './exit_warning';
-import { Feeds } from './feed';
+import { Feeds, type Told } from './feed';
 import {
   encodeTaskSpec,
   outputServiceCreateStreamLink,
@@ -48,13 +48,14 @@ import { readOutput, type OutputSource } from './output/reader';
 import type { OutputEvent, StreamOptions } from './output/types';
 import { Pages, type PageOptions } from './pages';
 import { checkCodecs, decodeValue, encodeValue, Raw, type Codecs } from './payload';
+import { withOwnPayload } from './propagation/descendants';
 import { checkAvailable } from './unavailable_result';
 import { Calls, type CallOptions } from './rpc/calls';
 import { Channel, type ChannelOptions } from './rpc/channel';
 import { toEndpoints, type TlsOptions } from './rpc/endpoint';
 import { onAbort } from './rpc/stops';
-import { findTls } from './rpc/tls';
-import { findToken, Token, type TokenOptions } from './rpc/token';
+import { choosesPlaintext, findTls } from './rpc/tls';
+import { findToken, protectToken, Token, type TokenOptions } from './rpc/token';
 import * as shapes from './shapes';
 import { toMillis, type Span } from './span';
 import { openSpool, type Spool } from './spool/spool';
@@ -87,7 +88,7 @@ import { performance } from './timers';
 import { traceSend } from './tracing';
 import { sharedDeadline } from './upsert';
 import { Waits } from './waits';
-import { warn } from './warnings';
+import type { Method } from './wire';
 import { toStatus } from './workflows/status';
 import type { SignalTarget, WorkflowStatus } from './workflows/types';
 import { Workflow, type WorkflowRunOptions } from './workflows/workflow';
@@ -201,22 +202,25 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     checkCodecs(options.codecs);
     this.codecs = options.codecs;
     const failFast = options.failFast ?? false;
-    const source = findToken(options);
+    const { inFlightBytes = 16 << 20 } = options;
+    if (!(inFlightBytes >= 1)) throw invalidField('inFlightBytes', `must be at least 1, got ${shown(inFlightBytes)}`);
+    const endpoints = toEndpoints(options.endpoint);
+    const tls = findTls(options);
+    const source = protectToken(findToken(options), endpoints, tls !== undefined || choosesPlaintext(options));
     const connection: ChannelOptions = {
-      endpoints: toEndpoints(options.endpoint),
-      tls: findTls(options),
+      endpoints,
+      tls,
       token: source && new Token(source),
       reconnect: { min: 50, max: 5000 },
     };
     const channel = new Channel(connection);
     this.calls = new Calls(channel, failFast);
-    this.streams = new EnqueueStreams(channel, failFast, options.inFlightBytes ?? 16 << 20);
+    this.streams = new EnqueueStreams(channel, failFast, inFlightBytes);
     this.waits = new Waits(channel, this.calls, connection, failFast);
-    this.feeds = new Feeds(channel, failFast);
+    this.feeds = new Feeds(failFast);
     const links: Links = {
       calls: this.calls,
       codecs: this.codecs,
-      middleware: this.middleware,
       settings: (call, known) => this.settings(call, known),
     };
     this.queues = new Queues(links);
@@ -512,7 +516,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   async *watch(target: TaskTarget, options: { signal?: AbortSignal } = {}): AsyncGenerator<Task, void, undefined> {
     checkOptions(options, ['signal']);
     const { taskId } = await this.resolveTarget(target, options);
-    for await (const { response } of this.feeds.read(taskServiceWatchTask, () => ({ taskId }), options.signal)) {
+    for await (const { response } of this.follow(taskServiceWatchTask, () => ({ taskId }), options.signal)) {
       const task = toTask(response.task!, this.codecs);
       yield task;
       if (isFinished(task.state)) return;
@@ -529,7 +533,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   ): AsyncGenerator<SubscriptionUpdate, void, undefined> {
     checkOptions(options, ['type', 'states', 'signal']);
     const request = { queue, type: options.type, states: options.states };
-    for await (const { response, again } of this.feeds.read(taskServiceSubscribeTasks, () => request, options.signal)) {
+    for await (const { response, again } of this.follow(taskServiceSubscribeTasks, () => request, options.signal)) {
       const tasks = response.events.map(({ taskId, state, ...rest }) => ({ id: taskId, state: state!, ...rest }));
       yield { tasks, missed: response.missed, gap: again };
     }
@@ -537,8 +541,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
 
   /**
    * Cancels a task: true if it is cancelled, false if it or its children still run and were asked to stop. A task that
-   * other callers have joined through the result cache is cancelled only with `force`. Cancelling a successor by its
-   * unique key leaves the earlier task.
+   * other callers have joined through the result cache is cancelled only with `force`.
    */
   async cancel(
     target: TaskTarget,
@@ -546,9 +549,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   ): Promise<boolean> {
     const settings = this.settings(options, { ...shapes.call, reason: true, force: true });
     const request = { ...selectorOf(target), reason: options.reason, force: options.force, requestId: randomUUID() };
-    const { taskId, state, warning } = await this.calls.ask(taskServiceCancelTask, request, settings);
-    if ('uniqueKey' in request && warning !== '') warn('cancel-side-effect', taskId, warning);
-    return state === 'cancelled';
+    return (await this.calls.ask(taskServiceCancelTask, request, settings)).state === 'cancelled';
   }
 
   /** Runs a scheduled or retryable task now, or a dead one again. */
@@ -598,6 +599,11 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   delete(target: TaskTarget, options?: CallSettings): Promise<void>;
   async delete(target: TaskTarget, options?: CallSettings & { dryRun?: boolean }): Promise<unknown> {
     const settings = this.settings(options, { ...shapes.call, dryRun: true });
+    if (typeof target === 'object' && target !== null && !('id' in target)) {
+      const unset = (['type', 'group'] as const).find((name) => name in target && target[name] === undefined);
+      if (unset !== undefined)
+        throw invalidField(unset, `is undefined; give it a value, or omit it to delete the tasks of every ${unset}`);
+    }
     const send = options?.dryRun ? previewDeletion : deleteTasks;
     const deletion = await send(this.calls, selectorOf(target), settings);
     return typeof target === 'string' && options?.dryRun === undefined ? undefined : deletion;
@@ -643,7 +649,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     const found = findUnaryMethod(method);
     // Any method may wait in the broker, as WaitTask does, and must not hold up other calls meanwhile.
     const settings = { ...this.settings(options), once: !found.idempotent, waits: true };
-    return (await this.calls.ask(found, request, settings)) as Response;
+    return (await this.waits.call((calls) => calls.ask(found, request, settings))) as Response;
   }
 
   /** Disconnects. Calls that are under way fail with `CANCELLED`. Spooled tasks get `spoolTimeout` to be delivered. */
@@ -691,7 +697,15 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
 
   /** @internal */
   protected outputResponses(...[request, signal]: Parameters<OutputSource>): ReturnType<OutputSource> {
-    return this.waits.stream((channel) => this.feeds.read(outputServiceStreamOutput, request, signal, channel));
+    return this.follow(outputServiceStreamOutput, request, signal);
+  }
+
+  private follow<Request, Response>(
+    method: Method<Request, Response>,
+    request: () => Request,
+    signal: AbortSignal | undefined,
+  ): AsyncIterable<Told<Response>> {
+    return this.waits.stream((channel) => this.feeds.read(method, request, signal, channel));
   }
 
   /**
@@ -699,8 +713,12 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
    * @internal
    */
   protected async sendUnary(task: TaskSpecInit, options?: CallSettings): Promise<EnqueueResult | undefined> {
-    this.spool?.checkOrder([task]);
-    return (await this.calls.ask(taskServiceEnqueue, { requestId: randomUUID(), task }, this.settings(options))).result;
+    let settings = this.settings(options);
+    if (this.spool?.precedes([task])) {
+      withOwnPayload(task);
+      await this.spool.afterPending(settings, (remaining) => (settings = remaining));
+    }
+    return (await this.calls.ask(taskServiceEnqueue, { requestId: randomUUID(), task }, settings)).result;
   }
 
   /** @internal */
@@ -828,9 +846,24 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     resolve: (results: readonly EnqueueResult[], first: number) => void,
   ): void {
     checkNotExiting();
-    this.spool?.checkOrder(specs);
     const timeout = this.timeoutOf(options);
     const signal = options?.signal;
+    if (!this.spool?.precedes(specs)) return this.sendWhenRoom(specs, timeout, signal, reject, resolve);
+    specs.forEach(withOwnPayload);
+    this.spool
+      .afterPending({ timeout, signal }, (remaining) =>
+        this.sendWhenRoom(specs, remaining.timeout, signal, reject, resolve),
+      )
+      .catch(reject);
+  }
+
+  private sendWhenRoom(
+    specs: readonly TaskSpecInit[],
+    timeout: number,
+    signal: AbortSignal | undefined,
+    reject: (error: Error) => void,
+    resolve: (results: readonly EnqueueResult[], first: number) => void,
+  ): void {
     const stream = this.streams.for(specs);
     if (!stream.full) return this.send(specs, timeout, signal, reject, resolve);
     const begin = performance.now();

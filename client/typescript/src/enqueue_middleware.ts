@@ -1,7 +1,6 @@
 import type { EnqueuedTask } from './client';
 import { withNumericCost } from './costs/check';
 import { invalidField, shown } from './errors';
-import { recordAdditions } from './propagation/losses';
 import type { NewTask } from './task_types';
 
 /**
@@ -19,11 +18,7 @@ export function enqueueThrough(
   tasks: readonly NewTask[],
   send: (tasks: readonly NewTask[]) => Promise<EnqueuedTask[]>,
 ): Promise<EnqueuedTask[]> {
-  if (middleware.length === 0) return enter(middleware, tasks, send);
-  return enter(middleware, tasks.map(withNumericCost), (final) => {
-    recordAdditions(tasks[0], final[0]);
-    return send(final);
-  });
+  return enter(middleware, middleware.length === 0 ? tasks : tasks.map(withNumericCost), send);
 }
 
 async function enter(

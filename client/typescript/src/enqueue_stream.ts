@@ -15,6 +15,7 @@ import { backoff, elapsed } from './rpc/pause';
 import type { Turn } from './rpc/route';
 import { endedEarly, NotLeader, OtherPartition, statusError } from './rpc/status';
 import type { Stream } from './rpc/stream';
+import type { Token } from './rpc/token';
 import { clearInterval, clearTimeout, nextTick, setImmediate, setInterval, setTimeout } from './timers';
 import { Reader, type Writer } from './wire';
 
@@ -78,6 +79,7 @@ class EnqueueStream {
   /** That the stream was opened with; private to the language, so that `console.log` does not find it. */
   #token: string | undefined;
   private connecting = false;
+  private awaitingToken = false;
   /** In a cluster: until the next address is tried. */
   private pausing: NodeJS.Timeout | undefined;
   /** The first turn that has failed since the last answer. */
@@ -160,12 +162,37 @@ class EnqueueStream {
       this.frames.onCut(new PenstockError('UNAVAILABLE', 'the connection stopped responding'), now, false);
       return this.renew(this.stream);
     }
-    if (this.channel.options.token?.current(now) !== this.#token) return this.renew(this.stream);
+    const { token } = this.channel.options;
+    if (token !== undefined) {
+      if (this.awaitsToken(token)) return;
+      if (token.current(now) !== this.#token) return this.renew(this.stream);
+    }
     while (!this.stream.full) {
       const message = this.frames.next(now);
       if (message === undefined) return;
       this.stream.send(message);
     }
+  }
+
+  /** Returns true if the token function must return first. The flush is repeated then. */
+  private awaitsToken(token: Token): boolean {
+    if (this.awaitingToken) return true;
+    const renewal = this.frames.idle ? undefined : token.renew();
+    if (renewal === undefined) return false;
+    this.awaitingToken = true;
+    renewal.then(
+      () => {
+        this.awaitingToken = false;
+        if (!this.closed) this.flush();
+      },
+      (error: unknown) => {
+        this.awaitingToken = false;
+        // Frames in flight still get their responses, and the last of those repeats the flush.
+        if (!this.frames.underWay) this.frames.giveUp(error as PenstockError);
+        this.settled();
+      },
+    );
+    return true;
   }
 
   /** A stream keeps the rights of its token. So a new token needs a new stream, once the old one has answered all. */
@@ -198,7 +225,9 @@ class EnqueueStream {
   }
 
   private open(): void {
-    this.#token = this.channel.options.token?.fresh();
+    const { token } = this.channel.options;
+    if (token !== undefined && this.awaitsToken(token)) return;
+    this.#token = token?.fresh();
     const { route } = this.channel;
     const { turn } = route;
     let left = false;

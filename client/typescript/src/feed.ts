@@ -20,10 +20,7 @@ export class Feeds {
   private readonly closing = new AbortController();
   private readonly stops = new Stops();
 
-  constructor(
-    private readonly channel: Channel,
-    private readonly failFast: boolean,
-  ) {}
+  constructor(private readonly failFast: boolean) {}
 
   close(): void {
     this.closing.abort(gone());
@@ -34,7 +31,7 @@ export class Feeds {
     method: Method<Request, Response>,
     request: () => Request,
     signal: AbortSignal | undefined,
-    channel = this.channel,
+    channel: Channel,
   ): AsyncGenerator<Told<Response>, void, undefined> {
     // In Node.js 20, each `AbortSignal.any` would leave an entry in the client's signal.
     const sources = signal === undefined ? [this.closing.signal] : [signal, this.closing.signal];

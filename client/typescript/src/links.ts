@@ -1,4 +1,3 @@
-import type { EnqueueMiddleware } from './enqueue_middleware';
 import type { AnyShape } from './options';
 import type { Codecs } from './payload';
 import type { CallOptions, Calls } from './rpc/calls';
@@ -8,7 +7,6 @@ import type { CallSettings } from './task_types';
 export interface Links {
   calls: Calls;
   codecs: Codecs | undefined;
-  middleware: readonly EnqueueMiddleware[];
   /** Rejects options that `known` lacks; by default all but `timeout` and `signal`. */
   settings: (options: CallSettings | undefined, known?: AnyShape) => CallOptions;
 }

@@ -1,4 +1,5 @@
 // Rejects unknown options. An ignored option would select a default instead, such as "all tasks of the queue".
+import { types } from 'node:util';
 import { invalidField, shown } from './errors';
 
 export interface AnyShape {
@@ -47,7 +48,7 @@ const translations = new Map<string, string[]>(
     status: ['states'],
     taskid: ['uniqueKey'],
     timelimit: ['runTimeout'],
-    timeout: ['runTimeout'],
+    timeout: ['runTimeout', 'task.runTimeout'],
     timezone: ['times.timeZone'],
     ttl: ['window', 'startWithin'],
     type: ['backoff', 'filter.type'],
@@ -64,6 +65,7 @@ const alternatives = new Map([
   ['opts', 'put the options beside queue, type and payload'],
   ['removeonfail', "use the queue setting 'deadRetention'"],
   ['repeat', 'use client.schedules.upsert()'],
+  ['timeout', "to limit an attempt, set 'runTimeout' on the task, or on each step of a graph"],
 ]);
 
 /** Throws unless `options` is an object with known names only. `path` names the object in errors. */
@@ -98,7 +100,7 @@ export function checkConditions(conditions: object, prefix = ''): void {
     const empty =
       typeof value === 'string'
         ? (name === 'where' ? value.trim() : value) === ''
-        : Array.isArray(value) && value.length === 0;
+        : value === false || (Array.isArray(value) ? value.length === 0 : types.isDate(value) && value.getTime() === 0);
     if (!empty && value !== undefined && value !== null) continue;
     const problem = `is ${empty ? 'empty' : shown(value)}; give it a value, or omit it to match all tasks of the queue`;
     throw invalidField(prefix + name, problem);

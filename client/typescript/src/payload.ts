@@ -47,13 +47,19 @@ const json = 'application/json';
 // Handlers also rely on receiving types such as application/json-rpc decoded.
 const jsonVariant = /^application\/([^;]*\+)?json\b/;
 
-export function encodeValue(value: unknown, codec: AnyCodec | undefined, field: string, sortKeys = false): Encoded {
+export function encodeValue(
+  value: unknown,
+  codec: AnyCodec | undefined,
+  field: string,
+  sortKeys = false,
+  exact = false,
+): Encoded {
   if (codec !== undefined) return { bytes: encodeWith(codec, value, sortKeys), contentType: codec.contentType };
   if (value === undefined) return { bytes: undefined, contentType: undefined };
   if (value instanceof Raw) return value;
   if (ArrayBuffer.isView(value) && types.isUint8Array(value))
     return { bytes: value, contentType: 'application/octet-stream' };
-  return { bytes: toJson(value, field, sortKeys), contentType: json };
+  return { bytes: toJson(value, field, sortKeys, exact), contentType: json };
 }
 
 /** The value in bytes of a content type. Bytes of no type, as from the command line, may be JSON or not. */

@@ -1,5 +1,4 @@
 import { invalidField, shown } from './errors';
-import { warn } from './warnings';
 
 /**
  * A length of time: a number of milliseconds, or a text of numbers with units, such as `'500ms'`, `'30s'`, `'1m'`,
@@ -34,18 +33,12 @@ export function toDelay(delay: Span, field = 'delay'): number {
   if (typeof delay === 'string' && delay.startsWith('-') && text.test(delay.slice(1))) return 0;
   const millis = Math.max(0, toMillis(delay, field));
   if (typeof delay === 'number' && millis > plausibleDelayMax) {
-    warn(
-      'implausible-duration',
+    throw invalidField(
       field,
-      `${field} is more than 20 years; pass a duration in milliseconds, not a timestamp, or a string such as '9000d'`,
+      "is more than 20 years; pass a duration in milliseconds, not a timestamp, or a string such as '9000d'",
     );
   }
   return millis;
-}
-
-/** Whether `Date` would read this string in the machine's time zone. */
-export function isNaiveTime(value: unknown): boolean {
-  return typeof value === 'string' && /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d(\.\d+)?)?$/.test(value);
 }
 
 /** A span for people: `90s`, `2h`, `1.5s`. */

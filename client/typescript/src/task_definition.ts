@@ -4,7 +4,7 @@ import { splitCost, withNumericCost } from './costs/check';
 import { brand } from './identity';
 import { checkOptions, isRecord } from './options';
 import * as shapes from './shapes';
-import { checkDefinition } from './task_spec';
+import { checkDefinition, typed, type Typed } from './task_spec';
 import type { AnyCost, NewTask, TaskOptions, WorkflowGraph } from './task_types';
 
 /** The payload of a defined task: an object of named arguments, or `void` for none. */
@@ -45,7 +45,7 @@ export class TaskDefinition<Payload extends TaskArguments = void, Result = unkno
 
   /** Prepares one task. `options` override the definition's; `headers`, `retryPolicy`, `cache` and named costs are merged by key. */
   with(payload: Payload, options?: TaskOptions<AnyCost> & { queue?: string | undefined }): PreparedTask<Result> {
-    const task: NewTask = { queue: this.queue, type: this.type, payload, ...this.options };
+    const task: NewTask & Typed = { queue: this.queue, type: this.type, payload, [typed]: true, ...this.options };
     if (this.workflow !== undefined) task.workflow = this.workflow;
     if (options !== undefined) override(task, options);
     if (this.options.cache?.key) checkFixedKey(this.type, payload, options?.cache);
@@ -53,12 +53,21 @@ export class TaskDefinition<Payload extends TaskArguments = void, Result = unkno
   }
 }
 
+/** Only a task without arguments can have a cache key in its definition. */
+export function defineTask<Payload extends TaskArguments = void, Result = unknown>(
+  queue: string,
+  type: string,
+  options: TaskOptions<AnyCost> & { cache: { key: string } },
+): [keyof Payload] extends [never]
+  ? TaskDefinition<Payload, Result>
+  : { error: 'all payloads would share one cached result; pass cache.key to with(payload, options) instead' };
 /** Declares a task type. Invalid options throw here, not at the first enqueue. */
 export function defineTask<Payload extends TaskArguments = void, Result = unknown>(
   queue: string,
   type: string,
-  options: TaskOptions<AnyCost> = {},
-): TaskDefinition<Payload, Result> {
+  options?: TaskOptions<AnyCost>,
+): TaskDefinition<Payload, Result>;
+export function defineTask(queue: string, type: string, options: TaskOptions<AnyCost> = {}): unknown {
   return new TaskDefinition(queue, type, options);
 }
 

@@ -14,7 +14,7 @@ import { checkOptions } from './options';
 import { decodeValue, encodeValue, type Codecs } from './payload';
 import { checkAvailable, unavailableType } from './unavailable_result';
 import * as shapes from './shapes';
-import { toDelay } from './span';
+import { toDelay, toMillis, type Span } from './span';
 import type { AnyCost, AnyTasks, NewTask, Task, TaskOptions, UniqueKey } from './task_types';
 import { noBytes, Reader, Writer } from './wire';
 
@@ -22,6 +22,12 @@ import { noBytes, Reader, Writer } from './wire';
 const copied = new Set(
   Object.keys(shapes.taskOptions).filter((name) => !['maxAttempts', 'cache', 'withSignal'].includes(name)),
 );
+
+/** Marks the task of a definition, whose payload type also describes what the handler receives. */
+export const typed = Symbol.for('penstock.typed');
+export interface Typed {
+  [typed]?: boolean;
+}
 
 function toUniqueKey(unique: string | UniqueKey): UniqueKeyInit {
   if (typeof unique === 'string') return { key: unique };
@@ -37,11 +43,12 @@ export function toSpec(
   options: TaskOptions<AnyCost> | undefined,
   codecs: Codecs | undefined,
   known = shapes.taskOptions,
+  exact = false,
 ): TaskSpecInit {
   if (options !== undefined) checkOptions(options, known);
   // The default cache key is a hash of the bytes, so equal values need the same encoding.
   const sortKeys = Boolean(options?.cache);
-  const { bytes, contentType } = encodeValue(payload, codecs?.[type]?.payload, 'payload', sortKeys);
+  const { bytes, contentType } = encodeValue(payload, codecs?.[type]?.payload, 'payload', sortKeys, exact);
   const spec: TaskSpecInit = { queue, type, payload: bytes, contentType };
   if (options !== undefined) addOptions(spec, options);
   return spec;
@@ -56,8 +63,9 @@ export function checkIsTask(task: NewTask<AnyTasks, AnyCost>): void {
 /** The spec of a task that is given as one object. */
 export function specOf(task: NewTask<AnyTasks, AnyCost>, codecs: Codecs | undefined): TaskSpecInit {
   checkIsTask(task);
-  if (!mayHaveOptions(task)) return toSpec(task.queue, task.type, task.payload, undefined, codecs);
-  const spec = toSpec(task.queue, task.type, task.payload, task, codecs, shapes.newTask);
+  const exact = (task as Typed)[typed];
+  if (!mayHaveOptions(task)) return toSpec(task.queue, task.type, task.payload, undefined, codecs, undefined, exact);
+  const spec = toSpec(task.queue, task.type, task.payload, task, codecs, shapes.newTask, exact);
   if ('parent' in task && task.parent !== undefined)
     throw invalidField('parent', 'cannot be set; enqueue a child with step.call');
   if ('signal' in task && task.signal !== undefined)
@@ -113,6 +121,13 @@ export function addOptions(spec: TaskSpecInit, options: TaskOptions<AnyCost>): v
     if (value === undefined) continue;
     if (copied.has(name)) (spec as Record<string, unknown>)[name] = value;
   }
+  // `new Date(null)` is a common spelling of "no deadline".
+  if (options.expireTime !== undefined && new Date(options.expireTime).getTime() <= 0) {
+    throw invalidField(
+      'expireTime',
+      `must be after 1970, got ${shown(options.expireTime)}; pass undefined for no limit`,
+    );
+  }
   if (options.delay !== undefined) spec.delay = toDelay(options.delay);
   if (options.retryPolicy !== undefined || options.maxAttempts !== undefined) {
     spec.retryPolicy = { ...options.retryPolicy };
@@ -152,9 +167,19 @@ export function checkSpec(spec: TaskSpecInit, payloadMax: number): void {
   }
   if (cost !== undefined && !(cost >= 1 && cost <= 1000))
     throw invalidField('cost', `must be 1 to 1000, got ${shown(cost)}; use namedCosts for larger amounts`);
+  checkPositive(spec.runTimeout, 'runTimeout');
+  checkPositive(spec.lifeTimeout, 'lifeTimeout');
+  checkPositive(spec.startWithin, 'startWithin');
+  if (spec.uniqueKey !== undefined && !spec.uniqueKey.key)
+    throw invalidField('uniqueKey', 'must not be empty; omit it for no key');
   if (tags !== undefined && (tags.length > 16 || tags.includes(''))) {
     throw invalidField('tags', 'must be at most 16, and none may be empty');
   }
+}
+
+function checkPositive(span: Span | undefined, field: string): void {
+  if (span === undefined || toMillis(span, field) >= 1) return;
+  throw invalidField(field, `must be at least 1 ms, got ${shown(span)}; omit it for the default`);
 }
 
 export function toTask(message: TaskMessage, codecs: Codecs | undefined): Task {

@@ -1,5 +1,6 @@
 // Trace context and spans, where OpenTelemetry is installed and set up. Names follow its messaging conventions.
 import type * as Api from '@opentelemetry/api';
+import { invalidField } from './errors';
 import * as otel from './opentelemetry';
 import { formatReport, isInstance, reportError } from './worker/error_report';
 import { Release, Snooze } from './worker/outcomes';
@@ -15,14 +16,21 @@ function sizeOf(headers: object): number {
   return Buffer.byteLength(Object.entries(headers).flat().join(''));
 }
 
-/** Tracing never fails an enqueue: a header that does not fit is dropped. The task's own headers take precedence. */
+/** Baggage must fit, because it is part of cache keys. Other headers are dropped. The task's own take precedence. */
 function addHeaders(task: WithHeaders, trace: Record<string, string>): void {
   const headers = { ...task.headers };
   let room = headerBytesMax - sizeOf(headers);
-  const baggageLast = Object.entries(trace).sort(([a], [b]) => Number(a === 'baggage') - Number(b === 'baggage'));
-  for (const [name, value] of baggageLast) {
+  const baggageFirst = Object.entries(trace).sort(([a], [b]) => Number(b === 'baggage') - Number(a === 'baggage'));
+  for (const [name, value] of baggageFirst) {
+    if (name in headers) continue;
     const size = Buffer.byteLength(name + value);
-    if (name in headers || size > room) continue;
+    if (size > room && name === 'baggage') {
+      throw invalidField(
+        'headers',
+        `the baggage has ${size} bytes, but only ${Math.max(room, 0)} of ${headerBytesMax} are free; shorten the baggage or the headers`,
+      );
+    }
+    if (size > room) continue;
     headers[name] = value;
     room -= size;
   }

@@ -82,6 +82,17 @@ export class Waits {
     }
   }
 
+  /** Makes a call that may take long on a connection that has room for it. */
+  async call<Response>(ask: (calls: Calls) => Promise<Response>): Promise<Response> {
+    const connection = this.connection();
+    connection.waits++;
+    try {
+      return await ask(connection.calls);
+    } finally {
+      connection.waits--;
+    }
+  }
+
   close(): void {
     for (const { channel, calls } of this.connections) {
       calls.close();

@@ -5,29 +5,14 @@ import type { Logger } from './worker/logger';
 
 export type WarningCode =
   | 'abandoned-wait'
-  | 'autocommit-outbox'
   | 'busy-branch'
-  | 'cancel-side-effect'
-  | 'changed-installation'
   | 'cleanup-at-suspension'
-  | 'exceeded-concurrency'
   | 'failed-iterator'
-  | 'fixed-cache-key'
-  | 'implausible-duration'
   | 'interrupted-step'
-  | 'late-output'
-  | 'late-step'
-  | 'naive-datetime'
-  | 'overtaken-spool'
   | 'renamed-step'
   | 'replay-diverged'
-  | 'skipped-middleware'
-  | 'stuck-step'
   | 'unawaited-step'
-  | 'unconfirmed-outbox'
-  | 'unflushed-spool'
-  | 'unknown-fields'
-  | 'unordered-output';
+  | 'unflushed-spool';
 type Sink = Pick<Logger, 'warn'>;
 
 const interval = 3_600_000;

@@ -2,8 +2,7 @@
 import { types } from 'node:util';
 import { invalidField, shown } from './errors';
 import { isRecord } from './options';
-import { isNaiveTime, toMillis, type Moment, type Span } from './span';
-import { warn } from './warnings';
+import { toMillis, type Moment, type Span } from './span';
 
 export type { Moment, Span } from './span';
 
@@ -18,6 +17,7 @@ export interface Method<Request, Response> {
 
 export const noBytes: Buffer = Buffer.alloc(0);
 
+const withOffset = /\d:\d\d(:\d\d(\.\d+)?)? ?(Z|GMT|UTC|[+-]\d\d)/i;
 const two32 = 0x1_0000_0000;
 const f64 = new Float64Array(1);
 const f64Bytes = new Uint8Array(f64.buffer);
@@ -222,11 +222,10 @@ export class Writer {
         `must be a valid Date, or a string such as '2030-01-31T12:00:00Z', got ${shown(value)}`,
       );
     }
-    if (isNaiveTime(value)) {
-      warn(
-        'naive-datetime',
+    if (typeof value === 'string' && !withOffset.test(value)) {
+      throw invalidField(
         field,
-        `${field} has no UTC offset, so it is read in this machine's time zone; add an offset or pass a Date`,
+        `has no UTC offset; pass a Date, or a string such as '2030-01-31T12:00:00Z', got ${shown(value)}`,
       );
     }
     const seconds = Math.floor(millis / 1000);

@@ -7,8 +7,12 @@ import { join } from 'node:path';
 import { after, afterEach, test } from 'node:test';
 import { inspect } from 'node:util';
 import { Client, PenstockError, Worker } from '../src/index';
-import { findToken, Token } from '../src/rpc/token';
+import { Channel } from '../src/rpc/channel';
+import { toEndpoints } from '../src/rpc/endpoint';
+import { NotLeader } from '../src/rpc/status';
+import { findToken, protectToken, Token } from '../src/rpc/token';
 import { TestBroker } from '../src/testing';
+import { forever, latch, until } from './worker_setup';
 
 const folder = mkdtempSync(join(tmpdir(), 'penstock-access-'));
 const tokenFile = join(folder, 'token');
@@ -17,6 +21,7 @@ const tokens = { ann: `pst_${'a'.repeat(43)}`, rita: `pst_${'r'.repeat(43)}` };
 
 after(() => rmSync(folder, { recursive: true }));
 afterEach(() => {
+  delete process.env['PENSTOCK_TLS'];
   delete process.env['PENSTOCK_TOKEN'];
   delete process.env['PENSTOCK_TOKEN_FILE'];
 });
@@ -133,4 +138,78 @@ test('a link to a result holds as long as was asked for', async () => {
   const short = await client.resultLink(id, { lifetime: '1m' });
   assert.match(usual.url, /^http:\/\/127\.0\.0\.1:/);
   assert.ok(usual.expireTime.getTime() - short.expireTime.getTime() > 23 * 3_600_000);
+});
+
+test('a token leaves this machine only with TLS, or if plaintext is chosen', () => {
+  // Clients connect at their first call, so none of these is contacted.
+  const token = tokens.ann;
+  for (const host of ['broker.invalid', 'localhost.invalid', '192.0.2.1', '[2001:db8::1]']) {
+    assertRefused(() => new Client({ endpoint: `${host}:1`, token }), 'PENSTOCK_TLS=1', token);
+    assertRefused(() => new Worker({ endpoint: `${host}:1`, token: () => token }), 'PENSTOCK_TLS=0', token);
+  }
+  assert.ok(new Client({ endpoint: 'localhost:1 127.8.0.1:1 [::1]:1 0.0.0.0:1 [::]:1', token }));
+  for (const tls of [false, true]) assert.ok(new Client({ endpoint: 'broker.invalid:1', token, tls }));
+  process.env['PENSTOCK_TLS'] = '0';
+  assert.ok(new Client({ endpoint: 'broker.invalid:1', token }));
+});
+
+test('a leader on another machine gets no token in plaintext, so a follower forwards', async () => {
+  const endpoints = toEndpoints('127.0.0.1:1');
+  const token = new Token(protectToken(findToken({ token: tokens.ann }), endpoints, false)!);
+  const channel = new Channel({ endpoints, tls: undefined, token, reconnect: { min: 1, max: 1 } });
+  channel.moveOn(channel.route.turn, new NotLeader('not the leader', 'leader.invalid:1'));
+  await assert.rejects(channel.ready(), /leader.invalid:1 in plaintext/);
+  assert.deepEqual(
+    [channel.route.turn.endpoint, channel.route.turn.forward],
+    [endpoints[0], { 'penstock-forward': '1' }],
+  );
+  channel.close();
+});
+
+test('concurrent calls share one invocation of the token function', async () => {
+  const value = latch<string>();
+  let invocations = 0;
+  const token = new Token(findToken({ token: () => (invocations++, value) })!);
+  const renewals = [token.renew()!, token.renew()!];
+  value.open(tokens.ann);
+  await Promise.all(renewals);
+  assert.deepEqual([invocations, token.current()], [1, tokens.ann]);
+});
+
+test('a token function that hangs or returns no token fails only the call', async () => {
+  await using broker = await guardedBroker();
+  const { endpoint } = broker;
+  await using slow = new Client({ endpoint, token: forever, timeout: 200 });
+  await using invalid = new Client({ endpoint, token: () => `Bearer ${tokens.ann}` });
+  for (const [client, code] of [
+    [slow, 'DEADLINE_EXCEEDED'],
+    [invalid, 'UNAUTHENTICATED'],
+  ] as const) {
+    await assert.rejects(client.enqueue('mail', 'greet'), { code });
+    await assert.rejects(client.queues.get('mail'), { code });
+  }
+});
+
+test('the error of a token function fails the start of a worker, and is retried later', async () => {
+  await using broker = await guardedBroker();
+  const lines: string[] = [];
+  let available = false;
+  const token = (): Promise<string> =>
+    available ? Promise.resolve(tokens.ann) : Promise.reject(new Error('vault is down'));
+  const options = { endpoint: broker.endpoint, queues: ['mail'], token, log: (line: string) => void lines.push(line) };
+  await assert.rejects(new Worker(options).handle('greet', String).run(), {
+    code: 'UNAUTHENTICATED',
+    message: /vault is down/,
+  });
+  available = true;
+  await using worker = new Worker(options);
+  worker.handle('greet', (_, { step }) => step.run('a', () => 'hello')).start();
+  await until(() => worker.health.connected);
+  available = false;
+  await broker.stop();
+  await broker.restart();
+  await until(() => lines.some((line) => line.includes('vault is down; retrying')));
+  available = true;
+  await using client = new Client({ endpoint: broker.endpoint, token });
+  assert.equal((await client.fetch({ queue: 'mail', type: 'greet' })).value, 'hello');
 });

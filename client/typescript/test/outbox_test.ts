@@ -100,21 +100,35 @@ test('what cannot insert within the transaction is rejected', async () => {
 
 test('a query that may not have run is rejected', async () => {
   const builder = { execute: noInsert };
-  for (const returned of [undefined, null, {}, { changes: 0 }, builder, Promise.resolve(builder)]) {
+  for (const returned of [undefined, Promise.resolve(), null, {}, { changes: 0 }, builder, Promise.resolve(builder)]) {
     const query = (): unknown => returned;
     await assert.rejects(client.enqueueIn(query, task), { field: 'tx' });
     await assert.rejects(client.enqueueIn({ query } as Transaction, task), { field: 'tx' });
   }
 });
 
-test('a lazy query runs once, and only an empty result causes a warning', async (t) => {
-  const warn = t.mock.method(console, 'error', () => undefined);
+test('a lazy query runs once', async (t) => {
   const then = t.mock.fn((resolve: (rows: unknown[]) => void) => resolve([]));
   await client.enqueueIn(() => ({ then, execute: noInsert }), task);
   await client.enqueueIn(() => ({ changes: 1 }), task);
-  assert.deepEqual([then.mock.callCount(), warn.mock.callCount()], [1, 0]);
-  for (let i = 0; i < 2; i++) await client.enqueueIn(() => Promise.resolve(), task);
-  assert.equal(warn.mock.callCount(), 1);
+  assert.equal(then.mock.callCount(), 1);
+});
+
+test('a connection that would commit the row by itself is rejected before the insert', async () => {
+  const idle = { query: noInsert, getTransactionStatus: () => 'I' };
+  await assert.rejects(client.enqueueIn(idle, task), /no open transaction.*BEGIN/);
+  const inserted: number[] = [];
+  const mysql = (serverStatus: number): Transaction => ({
+    beginTransaction: noInsert,
+    execute: (sql) => {
+      if (sql.startsWith('INSERT')) inserted.push(serverStatus);
+      return Promise.resolve([{ serverStatus }]);
+    },
+  });
+  const [withoutAutocommit, autocommit, inTransaction] = [0, 2, 3];
+  await assert.rejects(client.enqueueIn(mysql(autocommit), task), /no open transaction/);
+  for (const status of [withoutAutocommit, inTransaction]) await client.enqueueIn(mysql(status), task);
+  assert.deepEqual(inserted, [withoutAutocommit, inTransaction]);
 });
 
 test("the table is quoted, and the driver's error is passed on", async () => {

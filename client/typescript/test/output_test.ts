@@ -39,7 +39,7 @@ testRejections({
 });
 
 test('output: a timed-out body and an ended run cannot emit', async (t) => {
-  const { worker, queue, lines } = makeWorker(t);
+  const { worker, queue } = makeWorker(t);
   const [timedOut, context] = [latch(), latch<TaskContext>()];
   worker.handle('write', async (_, task) => {
     context.open(task);
@@ -54,7 +54,6 @@ test('output: a timed-out body and an ended run cannot emit', async (t) => {
   void (await context).emit('unawaited');
   await assert.rejects((await context).emit('late'), { code: 'FAILED_PRECONDITION' });
   assert.deepEqual(await valuesOf(task), []);
-  assert.ok(warningsIn(lines).includes('late-output'), lines.join('\n'));
 });
 
 test('output: a handler that awaits only emit is live', async (t) => {
@@ -196,21 +195,22 @@ test('output: a lost lease ends the output of a run that is already cancelled', 
   await assert.rejects(task.emit('lost'));
 });
 
-test('output: a callback of a step that has returned warns', async (t) => {
-  const { worker, queue, lines } = makeWorker(t);
+test('output: a callback of a step that has returned cannot emit', async (t) => {
+  const { worker, queue } = makeWorker(t);
   worker.handle(queue, async (_, task) => {
     let socket: AsyncResource;
     await task.step.run('connect', () => void (socket = new AsyncResource('socket')));
     await task.step.run('ask', () => socket.runInAsyncScope(() => task.emit('token')));
   });
   worker.start();
-  assert.deepEqual(await valuesOf(await client.enqueue(queue, queue)), ['token']);
-  assert.deepEqual(warningsIn(lines), ['unordered-output']);
+  const task = await client.enqueue(queue, queue, null, { maxAttempts: 1 });
+  await assert.rejects(task.result(), /after its step connect has returned/);
+  assert.deepEqual(await valuesOf(task), []);
 });
 
 for (const bound of [false, true]) {
-  test(`output: a callback ${bound ? 'that is bound belongs to its step' : 'without its step warns'}`, async (t) => {
-    const { worker, queue, lines } = makeWorker(t);
+  test(`output: a callback ${bound ? 'that is bound belongs to its step' : 'without its step cannot emit'}`, async (t) => {
+    const { worker, queue } = makeWorker(t);
     const socket = new AsyncResource('socket');
     worker.handle(queue, async (_, task) => {
       const onToken = (): Promise<void> => task.emit('token');
@@ -225,7 +225,8 @@ for (const bound of [false, true]) {
       await Promise.all(['a', 'b'].map(branch));
     });
     worker.start();
-    assert.equal((await valuesOf(await client.enqueue(queue, queue))).length, 6);
-    assert.deepEqual(warningsIn(lines), bound ? [] : ['unordered-output']);
+    const task = await client.enqueue(queue, queue, null, { maxAttempts: 1 });
+    if (bound) assert.equal((await valuesOf(task)).length, 6);
+    else await assert.rejects(task.result(), /outside the running step.*AsyncResource.bind/);
   });
 }

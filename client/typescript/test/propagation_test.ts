@@ -12,17 +12,7 @@ import {
   type TaskContext,
 } from '../src/index';
 import { TestQueue } from '../src/testing';
-import {
-  broker,
-  client,
-  latch,
-  makeWorker,
-  noBackoff,
-  standardError,
-  until,
-  useBroker,
-  warningsIn,
-} from './worker_setup';
+import { broker, client, latch, makeWorker, noBackoff, until, useBroker, warningsIn } from './worker_setup';
 
 useBroker();
 
@@ -94,24 +84,9 @@ for (const [kind, create] of Object.entries(creators)) {
     await client.fetch({ queue, type: 'a', ...noBackoff });
     assert.match(lines.join(), /attempt 1 of .*no tenant/);
   });
-
-  test(`a ${kind} that loses a header warns, unless the worker has the option`, async (t) => {
-    for (const enqueueMiddleware of [undefined, []]) {
-      const { worker, queue, lines } = makeWorker(t, { enqueueMiddleware });
-      worker
-        .handle('a', (_, task) => create(task))
-        .handle('b', () => 0)
-        .start();
-      await client.fetch({ queue, type: 'a', headers: { tracestate: 'a=b' } });
-      assert.deepEqual(warningsIn(lines), []);
-      await client.fetch({ queue, type: 'a', ...ofInitech });
-      assert.deepEqual(warningsIn(lines), enqueueMiddleware ? [] : ['skipped-middleware']);
-    }
-  });
 }
 
-test("a client's middleware reaches the steps of nested graphs, and a schedule warns", async (t) => {
-  const lines = standardError(t);
+test("a client's middleware reaches the steps of nested graphs", async (t) => {
   const producer = new Client({ endpoint: broker.endpoint }).use(tenancy);
   t.after(() => producer.close());
   const { worker, queue } = makeWorker(t);
@@ -120,8 +95,4 @@ test("a client's middleware reaches the steps of nested graphs, and a schedule w
   const output = outer.add('inner', inner.define({ output: inner.add('a', 'a') }));
   const task = await producer.enqueueWorkflow(outer, { output, headers: { own: '1' } });
   assert.deepEqual(await task.result(), { tenant: 'acme', own: '1' });
-  const times = { interval: '1h' };
-  await producer.schedules.create('explicit', { times, task: { queue, type: 'a', group: 'initech', ...ofInitech } });
-  await producer.schedules.create('bare', { times, task: { queue, type: 'a' } });
-  assert.match(lines.join('\n'), /^.*schedule bare .* the header tenant and the group.*$/);
 });

@@ -237,11 +237,12 @@ test('a body that the handler aborts has failed before the next step starts, and
     const slow = step.run('slow', () => (bodies++, setTimeout(1e6, 0, { signal: abort.signal })));
     await Promise.race([slow, step.run('fast', () => until(() => bodies > 0))]);
     abort.abort();
-    const stored = await step.run('next', async () =>
-      (await client.getWorkflow(id)).steps.find(({ name }) => name === 'slow'),
-    );
+    const stored = await step.run('next', async () => {
+      const step = (await client.getWorkflow(id)).steps.find(({ name }) => name === 'slow');
+      return [step?.state, step?.handled];
+    });
     await step.waitForSignal('go');
-    return [stored?.state, stored?.handled];
+    return stored;
   });
   await answer('go');
   assert.deepEqual([await task.result(), bodies], [['failed', true], 1]);

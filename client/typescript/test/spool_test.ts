@@ -59,7 +59,7 @@ test('TestQueue records the task without a spool', async () => {
   queue.assertEnqueued('welcome');
 });
 
-test('overtaking or leaving a spooled task warns, and close delivers it if it can', async (t) => {
+test('a FIFO key does not overtake a spooled task, and close delivers it if it can', async (t) => {
   const lines = standardError(t);
   const options = { endpoint: broker.endpoint, spoolDir: join(root, 'close'), failFast: true };
   const producer = new Client({ ...options, spoolTimeout: 10 });
@@ -67,10 +67,26 @@ test('overtaking or leaving a spooled task warns, and close delivers it if it ca
   await producer.enqueueOrSpool({ queue: 'close', type: 't', key: 'k' });
   await assert.rejects(producer.enqueue('close', 't'));
   assert.deepEqual(warningsIn(lines), []);
-  await assert.rejects(producer.enqueue('close', 't', null, { key: 'k' }));
+  await assert.rejects(producer.enqueue('close', 't', null, { key: 'k', timeout: 10 }), /nothing was sent.*overtake/);
   await producer.close();
   await broker.restart();
   await new Client({ ...options, spoolTimeout: '1m' }).close();
   assert.equal((await client.list({ queue: 'close' })).items.length, 1);
-  assert.deepEqual(warningsIn(lines), ['overtaken-spool', 'unflushed-spool']);
+  assert.deepEqual(warningsIn(lines), ['unflushed-spool']);
+});
+
+test('enqueues with a FIFO key follow the spooled tasks in their order', async (t) => {
+  const producer = new Client({ endpoint: broker.endpoint, spoolDir: join(root, 'order'), spoolTimeout: 10 });
+  t.after(() => producer.close());
+  const task = (type: string) => ({ queue: 'order', type, key: 'k' });
+  await broker.stop();
+  await producer.enqueueOrSpool(task('a'));
+  const later = ['b', 'c'].map((type) => producer.enqueueMany([task(type)]));
+  await broker.restart();
+  await Promise.all(later);
+  const { items } = await client.list({ queue: 'order' });
+  assert.deepEqual(
+    items.map(({ type }) => type),
+    ['a', 'b', 'c'],
+  );
 });

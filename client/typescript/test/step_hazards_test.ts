@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { Release, RetryError, Snooze, type DurableSteps } from '../src/index';
 import { waitForStep } from '../src/testing';
-import { broker, client, forever, makeWorker, noBackoff, until, useBroker, warningsIn } from './worker_setup';
+import { broker, client, makeWorker, noBackoff, until, useBroker, warningsIn } from './worker_setup';
 
 useBroker();
 
@@ -44,11 +44,6 @@ const cases: [name: string, warnings: string[], program: Program][] = [
       if (error === declined) await step.run('refund', () => 1);
       await replayOnce(run);
     },
-  ],
-  [
-    'a body that ignores its timeout',
-    ['stuck-step'],
-    (step) => step.run('a', forever, { timeout: 1, maxAttempts: 2, ...noBackoff }).catch(String),
   ],
 ];
 

@@ -5,13 +5,13 @@ import { test } from 'node:test';
 import { Client, currentTask, defineTask, Release, Snooze, Worker } from '../src/index';
 import { fakeTask, TestQueue } from '../src/testing';
 
-const welcome = defineTask<{ to: string; at?: Date }, string>('mail', 'welcome', { maxAttempts: 3 });
+const welcome = defineTask<{ to: string; at?: string }, string>('mail', 'welcome', { maxAttempts: 3 });
 const audit = defineTask('audit', 'audit');
 
 test("enqueues of the application's client are recorded as a handler would get them", async () => {
   const client = new Client().use((tasks, next) => next(tasks.map((task) => ({ ...task, group: 'acme' }))));
   const queue = new TestQueue({ client });
-  const payload = { to: 'ada', at: new Date(0) };
+  const payload = { to: 'ada', at: new Date(0).toISOString() };
   await client.enqueue(welcome.with(payload, { delay: '1m' }));
   const task = queue.assertEnqueued(welcome, payload);
   assert.deepEqual([task.payload.at, task.delay, task.group], ['1970-01-01T00:00:00.000Z', 60_000, 'acme']);
@@ -27,8 +27,8 @@ test('runUntilIdle runs retries, follow-up tasks and hooks', async () => {
   const events: unknown[] = [];
   const worker = new Worker().handle(audit, () => events.push(currentTask()!.type));
   worker.handle(welcome, ({ to }, task) => {
-    task.enqueue(audit.with());
     task.saveCheckpoint('saved');
+    task.enqueue(audit.with());
     if (task.attempt < 3) throw new Error('again');
     return `${to} ${task.checkpoint}`;
   });

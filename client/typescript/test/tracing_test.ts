@@ -73,20 +73,20 @@ test('a trace goes from the enqueue to the handler, and on to what that enqueues
   assert.deepEqual(inHandler, [request!.spanContext().traceId]);
 });
 
-test('baggage reaches the handler, and is dropped where it does not fit', async () => {
+test('baggage reaches the handler, and fails an enqueue where it does not fit', async () => {
   setUpTracing();
   await using client = new Client({ endpoint: broker.endpoint });
   await using worker = new Worker({ endpoint: broker.endpoint, queues: ['baggage'] });
   const large = { headers: { large: 'x'.repeat(6000) }, maxAttempts: 1 };
   worker.handle('read', (_, task) => {
-    task.enqueue('elsewhere', 'next', 1, large);
+    assert.throws(() => task.enqueue('elsewhere', 'next', 1, large), /baggage/);
     return [propagation.getActiveBaggage()?.getEntry('a')?.value.length ?? 0, 'traceparent' in task.headers];
   });
   worker.start();
   const baggage = propagation.createBaggage({ a: { value: 'x'.repeat(4000) } });
   await context.with(propagation.setBaggage(context.active(), baggage), async () => {
     assert.deepEqual(await (await client.enqueue('baggage', 'read', 1, { maxAttempts: 1 })).result(), [4000, true]);
-    assert.deepEqual(await (await client.enqueue('baggage', 'read', 1, large)).result(), [0, true]);
+    await assert.rejects(client.enqueue('baggage', 'read', 1, large), { field: 'headers', message: /baggage/ });
   });
 });
 

@@ -12,7 +12,6 @@ import { build } from 'esbuild';
 import pg from 'pg';
 import { Client } from '../src/index';
 import { TestBroker } from '../src/testing';
-import { standardError, warningsIn } from './worker_setup';
 
 const directory = mkdtempSync(join(tmpdir(), 'penstock-uploads-'));
 const children: ChildProcess[] = [];
@@ -171,18 +170,19 @@ test('an upload whose task is cancelled fails, and both programs stop gracefully
   await expectEvent('"state":"pending"');
 });
 
-test('the example raises no warning, but enqueueIn outside a transaction does', limit, async (t) => {
+test('the example raises no warning, and enqueueIn needs a transaction', limit, async (t) => {
   assert.doesNotMatch(log, /\[warning /);
   assert.doesNotMatch(JSON.stringify(await client.call('AdminService.ListQueues')), /"warnings"/);
-  const lines = standardError(t);
   const connection = await connect();
   t.after(() => connection.end());
   await connection.query(
     'BEGIN; CREATE TABLE penstock_outbox (uid text, queue text, type text, payload bytea, options text)',
   );
-  await client.enqueueIn(connection, { queue: 'q', type: 't' });
-  assert.deepEqual(warningsIn(lines), []);
+  const olderPg = { query: connection.query.bind(connection), escapeIdentifier: String };
+  for (const tx of [connection, olderPg]) await client.enqueueIn(tx, { queue: 'q', type: 't' });
   await connection.query('COMMIT');
-  await client.enqueueIn(connection, { queue: 'q', type: 't' });
-  assert.deepEqual(warningsIn(lines), ['autocommit-outbox']);
+  for (const tx of [connection, olderPg]) {
+    await assert.rejects(client.enqueueIn(tx, { queue: 'q', type: 't' }), /no open transaction/);
+  }
+  assert.equal((await connection.query('SELECT FROM penstock_outbox')).rowCount, 2);
 });

@@ -49,8 +49,11 @@ class Rig {
     const w = new Writer();
     encodeTaskStart(w, { taskId: id, fencingToken: ++this.token });
     return (
-      this.core.onDelivery({ id, lease: Buffer.from(w.written()), type, runTimeout, lastAttempt }, now, this.cancels) ??
-      -1
+      this.core.onDelivery(
+        { id, lease: Buffer.from(w.written()), queue: 'q', attempt: 1, maxAttempts: 2, type, runTimeout, lastAttempt },
+        now,
+        this.cancels,
+      ) ?? -1
     );
   }
 

@@ -138,7 +138,7 @@ test('the middleware of a batch exits in reverse order, and may end a task alone
 
 test('a stuck slot is replaced, and one more stuck handler stops the worker', async (t) => {
   const { worker, queue } = makeWorker(t, { concurrency: 1, drainGrace: '30d' });
-  worker.handle('work', (hangs) => (hangs ? forever() : 'done'), { concurrency: 1 }).start();
+  worker.handle('work', (hangs) => (hangs ? forever() : 'done')).start();
   const hang = () => client.enqueue(queue, 'work', true, { runTimeout: 20, maxAttempts: 1 });
   await hang();
   assert.equal(await (await client.enqueue(queue, 'work', false)).result(), 'done');

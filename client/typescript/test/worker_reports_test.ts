@@ -138,15 +138,6 @@ test('too many follow-up tasks reject the task instead of repeating its work', a
   await assert.rejects(client.fetch({ queue, type: 'a', maxAttempts: 2 }), /rejected.*at most 1000/);
 });
 
-test("a start beside a stuck handler warns about the type's concurrency", async (t) => {
-  const { worker, queue, lines } = makeWorker(t);
-  const end = latch();
-  worker.handle('a', (hangs) => (hangs ? end : end.open()), { concurrency: 1 }).start();
-  await client.enqueue(queue, 'a', true, { runTimeout: '1s', maxAttempts: 1 });
-  await client.fetch({ queue, type: 'a' });
-  assert.deepEqual(warningsIn(lines), ['exceeded-concurrency']);
-});
-
 test('a shutdown warns if it interrupts a step with a single attempt', async (t) => {
   const { worker, queue, lines } = makeWorker(t);
   const started = latch();

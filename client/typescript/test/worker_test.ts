@@ -65,7 +65,11 @@ test('handlers say what becomes of their tasks', async (t) => {
   const { error, deadReason } = await client.wait(failed.id);
   assert.deepEqual([deadReason, error!.type, error!.message], ['attempts_used_up', 'TypeError', 'x is not a function']);
   assert.match(error!.detail, /worker_test[^]*caused by Error: the reason/);
-  assert.ok(lines.some((line) => line.includes(`task ${failed.id} (fail), attempt 1 of 1, failed: TypeError`)));
+  assert.ok(
+    lines.some((line) =>
+      line.includes(`task ${failed.id} (fail), attempt 1 of 1, failed in queue ${queue} and is dead: TypeError`),
+    ),
+  );
   const lost = await client.enqueue(queue, 'lost');
   await assert.rejects(lost.result(), { message: /result.total: is a BigInt/ });
 });

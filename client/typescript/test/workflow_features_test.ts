@@ -108,20 +108,20 @@ test('a cancelled task starts no further step', async (t) => {
   assert.deepEqual([(await client.wait(id)).state, later], ['cancelled', false]);
 });
 
-test('other work runs beside a wait that is not awaited yet, and is reported if the task suspends without it', async (t) => {
-  const { worker, queue, lines } = makeWorker(t);
-  const late = latch();
+test('other work runs beside a wait that is not awaited yet, and starts no step after the suspension', async (t) => {
+  const { worker, queue } = makeWorker(t);
+  const [late, called] = [latch(), latch()];
   worker.handle('a', async (_, { step, id }) => {
     const approval = step.waitForSignal('go');
     await until(() => stepCount(id));
     await step.run('ask', () => 1);
-    await Promise.all([approval, late.then(() => step.run('late', () => 2))]);
+    await Promise.all([approval, late.then(() => (called.open(), step.run('late', () => 2)))]);
   });
   worker.start();
   const task = await client.enqueue(queue, 'a');
   await waitForStep(client, task.id, 'go');
   late.open();
-  await until(() => lines.some((line) => line.includes('called the step late after its run had ended')));
+  await called;
   assert.equal(await stepCount(task.id), 2);
   await client.signal(task, 'go');
   await task.result();

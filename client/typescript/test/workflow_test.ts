@@ -92,11 +92,11 @@ test('a map can feed a map, and run returns the decoded value the first time', a
   worker.handle(double, ({ n }) => ({ n: 2 * n }));
   worker.handle('a', async (_, { step }) => [
     await step.map('second', double, step.map('first', double, [{ n: 1 }, { n: 2 }])),
-    typeof (await step.run('date', () => new Date())),
+    await step.run('object', () => ({ gone: undefined })).then(Object.keys),
     typeof (await step.run('nothing', () => undefined)),
   ]);
   worker.start();
-  assert.deepEqual(await (await client.enqueue(queue, 'a')).result(), [[{ n: 4 }, { n: 8 }], 'string', 'undefined']);
+  assert.deepEqual(await (await client.enqueue(queue, 'a')).result(), [[{ n: 4 }, { n: 8 }], [], 'undefined']);
 });
 
 test('an invalid step rejects the task, even inside a try block', async (t) => {

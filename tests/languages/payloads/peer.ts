@@ -40,9 +40,9 @@ register(
 );
 register('float', (text) => Buffer.from(text, 'hex').readDoubleBE(), showFloat);
 register('string', parseString, showString);
-register<Date | string>(
+register<string>(
   'time',
-  (text) => new Date(parseInt(text)),
+  (text) => new Date(parseInt(text)).toISOString(),
   (value) => String(new Date(value).getTime()),
 );
 // Go writes nil slices and maps as null.

@@ -3,7 +3,6 @@ import { invalidField, shown } from '../errors';
 import type { CachePolicyInit } from '../gen/messages';
 import { isRecord } from '../options';
 import { toMillis } from '../span';
-import { warn } from '../warnings';
 import type { CachePolicy } from './types';
 
 const durationMax = 365 * 86_400_000;
@@ -34,10 +33,14 @@ function variedHeaders({ vary }: CachePolicy): readonly string[] | undefined {
 
 /** Checks one use of a definition that has a cache key. `override` is the call's own policy. */
 export function checkFixedKey(type: string, payload: unknown, override: CachePolicy | null | undefined): void {
-  if (override === null || override?.key !== undefined || Object.keys(payload ?? {}).length === 0) return;
-  warn(
-    'fixed-cache-key',
-    type,
-    `the definition of ${type} has a cache key, so all payloads get the same result; remove the key, or pass one with each task`,
+  const hasArguments = isRecord(payload) ? Object.keys(payload).length > 0 : payload !== undefined && payload !== null;
+  if (!hasArguments || override === null || override?.key !== undefined) return;
+  throw invalidField(
+    'cache.key',
+    `the definition of ${type} has a key, so all payloads would get the same result; remove the key, or pass one with each task: definition.with(payload, { cache: { key } })`,
   );
+}
+
+export function checkFanOutKey(policy: CachePolicy | null | undefined): void {
+  if (policy?.key) throw invalidField('cache.key', 'all items of a map would get the same result; remove the key');
 }

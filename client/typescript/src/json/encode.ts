@@ -8,9 +8,11 @@ const plainDepthMax = 64;
 const unsupported = 'which JSON cannot represent';
 const { isRawJSON } = JSON as { isRawJSON?: (value: unknown) => boolean };
 
-export function toJson(value: unknown, field: string, sortKeys = false): string {
+/** With `exact`, a type describes the value that is read back, so conversions such as that of a Date are rejected. */
+export function toJson(value: unknown, field: string, sortKeys = false, exact = false): string {
   try {
-    return !sortKeys && isPlain(value, 0) ? JSON.stringify(value) : write(value, '', field, new Set(), sortKeys);
+    if (!sortKeys && isPlain(value, 0, exact)) return JSON.stringify(value);
+    return write(value, '', field, { ancestors: new Set(), sortKeys, exact });
   } catch (error) {
     if (error instanceof PenstockError) throw error;
     const why = types.isNativeError(error) ? error.message : shown(error);
@@ -19,26 +21,33 @@ export function toJson(value: unknown, field: string, sortKeys = false): string 
 }
 
 /** Whether `JSON.stringify` writes the value as `write` would. */
-function isPlain(value: unknown, depth: number): boolean {
+function isPlain(value: unknown, depth: number, exact: boolean): boolean {
   if (typeof value === 'string' || typeof value === 'boolean' || value === null) return true;
   if (typeof value === 'number') return Math.abs(value) <= Number.MAX_SAFE_INTEGER && !Object.is(value, -0);
   if (typeof value !== 'object' || depth > plainDepthMax) return false;
   const prototype: unknown = Object.getPrototypeOf(value);
   if (prototype === Array.prototype) {
-    for (const item of value as unknown[]) if (!isPlain(item, depth + 1)) return false;
+    for (const item of value as unknown[]) if (!isPlain(item, depth + 1, exact)) return false;
     return true;
   }
-  if (prototype !== Object.prototype) return prototype === Date.prototype && !Number.isNaN(Number(value));
+  if (prototype !== Object.prototype) return !exact && prototype === Date.prototype && !Number.isNaN(Number(value));
   for (const key in value) {
     const part = (value as Record<string, unknown>)[key];
-    if (part !== undefined && !isPlain(part, depth + 1)) return false;
+    if (part !== undefined && !isPlain(part, depth + 1, exact)) return false;
   }
   return true;
 }
 
-function write(given: unknown, key: string, path: string, ancestors: Set<object>, sortKeys: boolean): string {
+interface Walk {
+  ancestors: Set<object>;
+  sortKeys: boolean;
+  exact: boolean;
+}
+
+function write(given: unknown, key: string, path: string, walk: Walk): string {
+  const { ancestors, sortKeys, exact } = walk;
   const value = converted(given, key, path);
-  const problem = problemOf(value);
+  const problem = problemOf(value) ?? (exact ? changeOf(given, value) : undefined);
   if (problem !== undefined) throw invalidField(path, problem);
   if (typeof value === 'bigint') return String(value);
   if (typeof value === 'number') return writeNumber(value);
@@ -46,10 +55,10 @@ function write(given: unknown, key: string, path: string, ancestors: Set<object>
   if (ancestors.has(value)) throw invalidField(path, `contains itself, ${unsupported}`);
   ancestors.add(value);
   const parts = Array.isArray(value)
-    ? Array.from(value, (item, index) => write(item, String(index), `${path}[${index}]`, ancestors, sortKeys))
+    ? Array.from(value, (item, index) => write(item, String(index), `${path}[${index}]`, walk))
     : entriesOf(value, sortKeys)
         .filter(([, part]) => part !== undefined)
-        .map(([name, part]) => `${JSON.stringify(name)}:${write(part, name, `${path}.${name}`, ancestors, sortKeys)}`);
+        .map(([name, part]) => `${JSON.stringify(name)}:${write(part, name, `${path}.${name}`, walk)}`);
   ancestors.delete(value);
   return Array.isArray(value) ? `[${parts.join()}]` : `{${parts.join()}}`;
 }
@@ -74,6 +83,21 @@ function converted(value: unknown, key: string, path: string): unknown {
   const { toJSON } = value as { toJSON?: unknown };
   const result: unknown = typeof toJSON === 'function' ? toJSON.call(value, key) : value;
   return types.isBoxedPrimitive(result) ? (result as object).valueOf() : result;
+}
+
+/** A class without methods is equal to its fields. */
+function changeOf(given: unknown, value: unknown): string | undefined {
+  if (types.isDate(given)) return 'is a Date, which would arrive as a string; use date.toISOString()';
+  if (!Object.is(given, value)) return `is ${shown(given)}, which would arrive as another type; use value.toJSON()`;
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) return undefined;
+  if (!hasMethods(Object.getPrototypeOf(value) as object | null)) return undefined;
+  return `is ${shown(value)}, which would arrive without its methods; use a plain object, such as { ...value }`;
+}
+
+function hasMethods(prototype: object | null): boolean {
+  const base = prototype && (Object.getPrototypeOf(prototype) as object | null);
+  if (base === null) return false;
+  return Object.getOwnPropertyNames(prototype).some((name) => name !== 'constructor') || hasMethods(base);
 }
 
 function problemOf(value: unknown): string | undefined {

@@ -1,17 +1,18 @@
 // Inserts outbox rows through the application's database driver, without depending on any.
 import { invalidField, shown } from '../errors';
 import { checkOptions } from '../options';
-import { warn } from '../warnings';
 import { hasMethod, ormInserter, type Insert } from './orms';
-import { mysql, postgres, statement, valuesOf } from './statement';
+import { mysql, postgres, quoted, statement, valuesOf } from './statement';
 import type { MysqlConnection, OutboxOptions, PgClient, Transaction } from './types';
 
 const tableName = /^([A-Za-z_]\w{0,62}\.)?[A-Za-z_]\w{0,55}$/;
 const expected =
   'must be a client of pg, a connection of mysql2/promise, a transaction of Prisma, Drizzle, Knex, Kysely or TypeORM, ' +
   'or a function that inserts the row';
-/** SERVER_STATUS_IN_TRANS of the MySQL protocol. */
+/** SERVER_STATUS_IN_TRANS and SERVER_STATUS_AUTOCOMMIT of the MySQL protocol. */
 const inTransaction = 1;
+const autocommit = 2;
+const noActiveSqlTransaction = '25P01';
 
 export function inserterFor(tx: Transaction, options: OutboxOptions): Insert {
   checkOptions(options, ['table']);
@@ -24,22 +25,9 @@ export function inserterFor(tx: Transaction, options: OutboxOptions): Insert {
   }
   const adapter = ormInserter(tx, table);
   if (adapter !== undefined) return adapter;
-  const insert = typeof tx === 'function' ? functionInserter(tx, options) : driverInserter(tx, table);
-  return async (row) => {
-    if (!wasAutocommitted(tx, await confirm(insert(row), row.type))) return;
-    warn(
-      'autocommit-outbox',
-      row.type,
-      `enqueueIn committed a task of type ${row.type} on its own, so no rollback can remove it; begin a transaction on the connection first`,
-    );
-  };
-}
-
-/** Older versions of pg and other drivers do not report their transaction's status. */
-function wasAutocommitted(tx: object, result: unknown): boolean {
-  if ((tx as { getTransactionStatus?: () => unknown }).getTransactionStatus?.() === 'I') return true;
-  const status = (result as { serverStatus?: unknown }[] | undefined)?.[0]?.serverStatus;
-  return typeof status === 'number' && (status & inTransaction) === 0;
+  if (typeof tx !== 'function') return driverInserter(tx, table);
+  const insert = functionInserter(tx, options);
+  return (row) => confirm(insert(row));
 }
 
 function functionInserter(insert: Insert, { table }: OutboxOptions): Insert {
@@ -56,14 +44,45 @@ function driverInserter(tx: object, table: string): Insert {
   if (hasMethod(tx, 'beginTransaction')) {
     // A callback API would not report a failed insert.
     if ('promise' in tx || !hasMethod(tx, 'execute')) throw invalidField('tx', expected);
-    return (row) => (tx as MysqlConnection).execute(statement(table, mysql), valuesOf(row));
+    const connection = tx as MysqlConnection;
+    return async (row) => {
+      if (await mysqlAutocommits(connection)) throw noTransaction('connection.beginTransaction()');
+      await confirm(connection.execute(statement(table, mysql), valuesOf(row)));
+    };
   }
   if (!hasMethod(tx, 'query')) throw invalidField('tx', expected);
-  return (row) => (tx as PgClient).query(statement(table, postgres), valuesOf(row));
+  const client = tx as PgClient;
+  return async (row) => {
+    if (await pgAutocommits(client, table)) throw noTransaction("client.query('BEGIN')");
+    await confirm(client.query(statement(table, postgres), valuesOf(row)));
+  };
+}
+
+function noTransaction(begin: string): Error {
+  return invalidField('tx', `has no open transaction, so no rollback could remove the task; first await ${begin}`);
+}
+
+async function mysqlAutocommits(connection: MysqlConnection): Promise<boolean> {
+  const result = (await connection.execute('DO 0', [])) as { serverStatus?: number }[] | undefined;
+  return ((result?.[0]?.serverStatus ?? 0) & (inTransaction | autocommit)) === autocommit;
+}
+
+/** Other drivers than pg cannot tell. */
+async function pgAutocommits(client: PgClient & { getTransactionStatus?(): unknown }, table: string): Promise<boolean> {
+  if (client.getTransactionStatus !== undefined) return client.getTransactionStatus() === 'I';
+  if (!hasMethod(client, 'escapeIdentifier')) return false;
+  try {
+    // For older versions of pg. The insert takes the same lock, but this statement needs a transaction.
+    await client.query(`LOCK TABLE ${quoted(table, postgres)} IN ROW EXCLUSIVE MODE`, []);
+    return false;
+  } catch (error) {
+    if ((error as { code?: unknown }).code === noActiveSqlTransaction) return true;
+    throw error;
+  }
 }
 
 /** Most ORMs run a query only when it is awaited or executed, so a function that returns may have inserted nothing. */
-async function confirm(returned: unknown, type: string): Promise<unknown> {
+async function confirm(returned: unknown): Promise<void> {
   const result = await returned;
   if (['execute', 'run', 'toSQL'].some((method) => hasMethod(result, method)) || typeof result === 'function') {
     throw invalidField('tx', 'returned a query without running it; call its execute() or run(), and return the result');
@@ -73,12 +92,9 @@ async function confirm(returned: unknown, type: string): Promise<unknown> {
     throw invalidField('tx', "returned no promise, so the insert may not have run; return the query's promise");
   }
   if (result === undefined) {
-    warn(
-      'unconfirmed-outbox',
-      type,
-      "enqueueIn cannot confirm the insert, because its function resolved with undefined; return the query's " +
-        'result. Most ORMs never run a query that is neither awaited nor returned',
+    throw invalidField(
+      'tx',
+      "resolved with undefined, so the insert may not have run; return the query's result, as in (row) => db.insert(row)",
     );
   }
-  return result;
 }

@@ -12,10 +12,16 @@ export const mysql: Syntax = { escapeName: (name) => `\`${name}\``, escapeParam:
 
 const columns = ['uid', 'queue', 'type', 'payload', 'options'] as const;
 
+export function quoted(table: string, syntax: Syntax): string {
+  return table
+    .split('.')
+    .map((part) => syntax.escapeName(part))
+    .join('.');
+}
+
 export function statement(table: string, syntax: Syntax): string {
-  const name = table.split('.').map((part) => syntax.escapeName(part));
   const placeholders = columns.map((_, index) => syntax.escapeParam(index));
-  return `INSERT INTO ${name.join('.')} (${columns.join(', ')}) VALUES (${placeholders.join(', ')})`;
+  return `INSERT INTO ${quoted(table, syntax)} (${columns.join(', ')}) VALUES (${placeholders.join(', ')})`;
 }
 
 export function valuesOf(row: OutboxRow): (string | Buffer)[] {

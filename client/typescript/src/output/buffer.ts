@@ -3,16 +3,17 @@ import { PenstockError } from '../errors';
 import type { Delivery, OutputWriteInit, ReplayPoint } from '../gen/messages';
 import { scopes } from '../steps/scope';
 import { performance } from '../timers';
+import { noBytes } from '../wire';
 import type { ContextLinks } from '../worker/protocol';
-import { countItems, requestRoom, sizeOf } from './sizes';
+import { countItems, requestRoom, sizeOf, type SizedWrite } from './sizes';
 
 export const bufferBytes = 256 << 10;
 const failureCodes = { stale_lease: 'ABORTED', invalid: 'INVALID_ARGUMENT', too_large: 'RESOURCE_EXHAUSTED' } as const;
 
-interface Entry {
+interface Entry extends SizedWrite {
   id: number;
-  write: OutputWriteInit;
-  size: number;
+  /** Replaces `write`, which only holds the place. */
+  pending: Promise<SizedWrite> | undefined;
 }
 
 export interface BufferEvents {
@@ -41,11 +42,16 @@ export class OutputBuffer {
     private readonly events: BufferEvents,
   ) {}
 
-  add(write: OutputWriteInit): void {
+  /** Later writes wait for a checkpoint that is not ready. */
+  addCheckpoint(checkpoint: SizedWrite | Promise<SizedWrite>): void {
+    if (!(checkpoint instanceof Promise)) return this.add(checkpoint.write, checkpoint.size);
+    this.add({ checkpoint: noBytes }, undefined, checkpoint);
+  }
+
+  add(write: OutputWriteInit, size = sizeOf(write), pending?: Promise<SizedWrite>): void {
     if (this.closed) return;
     if (write.checkpoint !== undefined) this.dropUnsentCheckpoint();
-    const size = sizeOf(write);
-    this.unsent.push({ id: ++this.lastId, write, size });
+    this.unsent.push({ id: ++this.lastId, write, size, pending });
     this.bytes += size;
     if (write.json !== undefined) this.unconfirmedItems++;
     if (!this.sending) void scopes.run({}, () => this.drain());
@@ -76,6 +82,10 @@ export class OutputBuffer {
     this.sending = true;
     try {
       while (this.unsent.length > 0) {
+        if (this.unsent[0]!.pending !== undefined) {
+          await this.resolveEntry(this.unsent[0]!);
+          continue;
+        }
         const entries = this.takeBatch();
         const bytes = entries.reduce((sum, { size }) => sum + size, 0);
         const writes = entries.map(({ write }) => write);
@@ -109,9 +119,18 @@ export class OutputBuffer {
     }
   }
 
+  private async resolveEntry(entry: Entry): Promise<void> {
+    const ready = await entry.pending!;
+    if (this.unsent[0] !== entry) return;
+    this.bytes += ready.size - entry.size;
+    Object.assign(entry, ready, { pending: undefined });
+  }
+
   private takeBatch(): Entry[] {
     let room = Math.min(bufferBytes, requestRoom(this.links.limits));
-    const end = this.unsent.findIndex(({ size }, at) => (room -= size) < 0 && at > 0);
+    const end = this.unsent.findIndex(
+      ({ size, pending }, at) => ((room -= size) < 0 || pending !== undefined) && at > 0,
+    );
     return this.unsent.splice(0, end < 0 ? this.unsent.length : end);
   }
 

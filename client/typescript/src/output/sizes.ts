@@ -7,6 +7,12 @@ const writeOverhead = 40;
 /** Covers the names of the queue and the step, and the overheads of one batch and one write. */
 const requestOverhead = 1024;
 
+export interface SizedWrite {
+  write: OutputWriteInit;
+  size: number;
+}
+
+/** Without the follow-up tasks of a checkpoint. */
 export function sizeOf({ json = '', checkpoint = '', restartStep = '', step = restartStep }: OutputWriteInit): number {
   return Buffer.byteLength(json) + checkpoint.length + Buffer.byteLength(step) + writeOverhead;
 }

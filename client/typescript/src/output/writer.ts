@@ -11,7 +11,7 @@ import type { ContextLinks } from '../worker/protocol';
 import type { TaskContext } from '../worker/task_context';
 import { bufferBytes, OutputBuffer } from './buffer';
 import { Receipt } from './receipt';
-import { requestRoom } from './sizes';
+import type { SizedWrite } from './sizes';
 import { encodeItem } from './value';
 
 /** Only a handler that does not await `emit` gets this far. */
@@ -64,6 +64,7 @@ export class OutputWriter {
     if (this.failure !== undefined) return this.rejected(this.failure);
     let json: string;
     try {
+      this.checkOrigin(body);
       json = encodeItem(value, this.links.limits);
     } catch (error) {
       if ((error as PenstockError).limit) this.overLimit.add(error as Error);
@@ -72,7 +73,6 @@ export class OutputWriter {
     }
     if (step === undefined) this.addOutsideSteps(json);
     else {
-      if (body!.returned) this.warnUnordered(`after its step ${step} has returned`);
       this.stepsWithItems.add(step);
       this.buffer.add({ json, step });
     }
@@ -90,12 +90,9 @@ export class OutputWriter {
     if (this.stepsWithItems.delete(name)) this.buffer.add({ restartStep: name });
   }
 
-  /** Returns false if the checkpoint does not fit into a request. */
-  saveCheckpoint(checkpoint: Uint8Array): boolean {
-    if (checkpoint.length > requestRoom(this.links.limits)) return false;
+  saveCheckpoint(checkpoint: SizedWrite | Promise<SizedWrite>): void {
     // An attempt that resumed from here would skip the items that are missing.
-    if (this.unseen.size === 0) this.buffer.add({ checkpoint });
-    return true;
+    if (this.unseen.size === 0) this.buffer.addCheckpoint(checkpoint);
   }
 
   /** Rejects if items are missing without the handler's knowledge, because a stored step never emits them again. */
@@ -126,8 +123,6 @@ export class OutputWriter {
 
   private addOutsideSteps(json: string): void {
     const afterSequence = this.task.scheduler?.delivered ?? 0;
-    if (afterSequence !== this.blockedAfter && this.task.scheduler?.racesWithBody)
-      this.warnUnordered('outside the running step');
     const ordinal = afterSequence === this.point.afterSequence ? this.point.ordinal + 1 : 1;
     this.point = { afterSequence, ordinal };
     const { kept } = this.buffer;
@@ -136,10 +131,14 @@ export class OutputWriter {
     this.buffer.add({ json, point: this.point });
   }
 
-  private warnUnordered(when: string): void {
-    this.task.warn(
-      'unordered-output',
-      `a retry or replay may repeat or skip items, because a callback emits ${when}; emit in the running step's body, or wrap the callback there with AsyncResource.bind`,
+  private checkOrigin(body: Scope | undefined): void {
+    const { scheduler } = this.task;
+    const isUnknown = body ? body.returned : scheduler?.racesWithBody && scheduler.delivered !== this.blockedAfter;
+    if (!isUnknown) return;
+    const when = body ? `after its step ${body.operation!.name} has returned` : 'outside the running step';
+    throw new PenstockError(
+      'INVALID_ARGUMENT',
+      `a callback emits ${when}, so a replay could repeat or skip the item; emit in the running step's body, or wrap the callback there with AsyncResource.bind(callback)`,
     );
   }
 
@@ -187,7 +186,6 @@ export class OutputWriter {
 
   private rejectLate(what: string): Promise<void> {
     const problem = `the handler called emit after ${what} had ended, so the item is not stored; await the work that emits, and pass it the signal`;
-    this.task.warn('late-output', problem);
     return this.rejected(new PenstockError('FAILED_PRECONDITION', problem));
   }
 

@@ -19,7 +19,11 @@ const notStored = {
 export class Descendants {
   private last: Promise<unknown> | undefined;
 
-  constructor(private readonly middleware: readonly EnqueueMiddleware[]) {}
+  /** `inTask` enters the task's async context, which the code of a batch handler lacks. */
+  constructor(
+    private readonly middleware: readonly EnqueueMiddleware[],
+    private readonly inTask: <Result>(code: () => Result) => Result,
+  ) {}
 
   /** Starts the middleware at once, and calls `accept` in the order of the calls. The result may be awaited later. */
   prepare(
@@ -31,7 +35,7 @@ export class Descendants {
     // These promises are not part of a durable handler.
     return scopes.run({}, () => {
       const previous = this.last;
-      const prepared = this.apply(task, encode)
+      const prepared = this.inTask(() => this.apply(task, encode))
         .finally(() => previous)
         .then((spec) => {
           accept?.(spec);

@@ -1,7 +1,8 @@
 // The way to a broker, or to the leader of a cluster: a link for each broker that was called, and the route that says
 // whose turn it is.
-import type { PenstockError } from '../errors';
+import { PenstockError } from '../errors';
 import type { Endpoint } from './endpoint';
+import { HeldStream } from './held_stream';
 import { Link, type LinkOptions } from './link';
 import type { Liveness } from './liveness';
 import { elapsed } from './pause';
@@ -9,6 +10,7 @@ import { ProtocolCheck } from './protocol';
 import { Route, type Turn } from './route';
 import { endedEarly, NotLeader } from './status';
 import type { Stream, StreamEvents } from './stream';
+import type { Token } from './token';
 
 /** So many links are kept to leaders that are not in the list. */
 const detoursMax = 4;
@@ -86,6 +88,35 @@ export class Channel {
 
   /** Begins a call. Only while there is a connection. The route moves on if it ends with UNAVAILABLE. */
   open(path: string, events: StreamEvents, timeout?: number): Stream {
+    const { token } = this.options;
+    return token?.isFunction
+      ? this.openWithFunction(token, path, events, timeout)
+      : this.openNow(path, events, timeout);
+  }
+
+  private openWithFunction(token: Token, path: string, events: StreamEvents, timeout: number | undefined): Stream {
+    const open = (): Stream => {
+      const used = token.current();
+      const end = (error: PenstockError | undefined): void => {
+        if (error?.code === 'UNAVAILABLE' || error?.code === 'UNAUTHENTICATED') token.distrust(used);
+        events.end(error);
+      };
+      return this.openNow(path, { ...events, end }, timeout);
+    };
+    const renewal = token.renew();
+    if (renewal === undefined) return open();
+    const held = new HeldStream(events, open, () => undefined);
+    renewal.then(
+      () =>
+        this.connected
+          ? held.start()
+          : held.end(new PenstockError('UNAVAILABLE', 'the connection to the broker was lost')),
+      (error: unknown) => held.end(error as PenstockError),
+    );
+    return held;
+  }
+
+  private openNow(path: string, events: StreamEvents, timeout: number | undefined): Stream {
     const { turn } = this.route;
     let responded = false;
     const message = (bytes: Buffer): void => {

@@ -1,3 +1,4 @@
+import { BlockList, isIP } from 'node:net';
 import { invalidField, PenstockError, shown } from '../errors';
 
 /** PEM data as `tls.connect` takes it, or the paths of PEM files. */
@@ -41,6 +42,17 @@ export function toEndpoints(given: string | readonly string[] | undefined): Endp
     const field = given === undefined ? 'PENSTOCK_ENDPOINT' : 'endpoint';
     throw invalidField(field, `must be host:port, such as ${defaultEndpoint}, got ${shown(entry)}`);
   });
+}
+
+/** Resolves no names. The unspecified address also reaches only this machine. */
+export function isLoopback({ host }: Endpoint): boolean {
+  const version = isIP(host);
+  if (version === 0) return host.toLowerCase() === 'localhost';
+  const local = new BlockList();
+  local.addSubnet('127.0.0.0', 8);
+  local.addAddress('0.0.0.0');
+  local.addSubnet('::', 127, 'ipv6');
+  return local.check(host, version === 4 ? 'ipv4' : 'ipv6');
 }
 
 /** Why there is no connection, in words that say what to do. */

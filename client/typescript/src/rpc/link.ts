@@ -8,7 +8,7 @@ import { Liveness } from './liveness';
 import { backoff, elapsed, type Bounds } from './pause';
 import { Http2Stream, messageWriter, sealMessage, type Stream, type StreamEvents } from './stream';
 import { connectOptions, type TlsSettings } from './tls';
-import type { Token } from './token';
+import { plaintextProblem, type Token } from './token';
 
 /** Patience is counted in ticks and not by the clock: while the process is busy, an answer may be there and not read. */
 const tick = 250;
@@ -110,7 +110,7 @@ export class Link {
       ...metadata,
     };
     const token = this.options.token?.current();
-    if (token !== undefined) headers['authorization'] = `Bearer ${token}`;
+    if (token) headers['authorization'] = `Bearer ${token}`;
     if (timeout !== undefined) headers['grpc-timeout'] = grpcTimeout(timeout);
     this.used = true;
     this.failures = 0;
@@ -146,6 +146,8 @@ export class Link {
 
   private connect(): ClientHttp2Session {
     const { endpoint, tls, token, inCluster } = this.options;
+    // The caller then treats a leader that a redirect has named as unreachable.
+    if (token?.mayGoTo(endpoint) === false) throw new Error(plaintextProblem(endpoint));
     token?.fresh();
     const host = endpoint.host.includes(':') ? `[${endpoint.host}]` : endpoint.host;
     // A session that is destroyed waits for its socket, which may be calling a machine that is gone.

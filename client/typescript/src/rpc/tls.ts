@@ -60,6 +60,11 @@ export function findTls(options: {
   return validated(given, (pem) => `tls.${pem}${given[pem] === undefined ? 'File' : ''}`);
 }
 
+/** Whether the option or the environment turns TLS off, as opposed to not mentioning it. */
+export function choosesPlaintext({ tls }: { tls?: boolean | TlsOptions | undefined }): boolean {
+  return tls === false || /^(0|false)$/i.test(process.env['PENSTOCK_TLS'] ?? '');
+}
+
 function fromEnvironment(): TlsSettings | undefined {
   const variable = (suffix: string): string | undefined => process.env[`PENSTOCK_TLS${suffix}`] || undefined;
   const enabled = variable('')?.toLowerCase();

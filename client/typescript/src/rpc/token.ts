@@ -1,20 +1,36 @@
 // The token that a client or worker shows the broker.
 import { closeSync, openSync, readSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { invalidField } from '../errors';
+import { invalidField, PenstockError } from '../errors';
+import { clearTimeout, setTimeout } from '../timers';
+import { isLoopback, type Endpoint } from './endpoint';
 import { elapsed } from './pause';
 
 export interface TokenOptions {
-  /** For a broker with an access file. Default: the file in `PENSTOCK_TOKEN_FILE`, or else `PENSTOCK_TOKEN`. */
-  token?: string | undefined;
+  /**
+   * For a broker with an access file: the token, or a function that returns the current one. The function's value is
+   * reused for up to 1 s. Default: the file in `PENSTOCK_TOKEN_FILE`, or else `PENSTOCK_TOKEN`.
+   */
+  token?: string | (() => string | PromiseLike<string>) | undefined;
   /** Instead of `token`: a file that holds it, and that may be replaced while the program runs. */
   tokenFile?: string | undefined;
 }
 
-/** A token that was checked, and where a newer one may be found. It is plain data, which another thread can be given. */
+/** A token that was checked, and where a newer one may be found. Without `request`, another thread can be given it. */
 export interface TokenSource {
   token: string;
   file: string | undefined;
+  /** The application's function. `token` is empty until it has returned. */
+  request?: (() => unknown) | undefined;
+  /** The connections have no TLS, and the application has not chosen that. */
+  loopbackOnly?: boolean;
+}
+
+/** The token function has failed, so the call was not sent. */
+export class TokenError extends PenstockError {
+  constructor(message: string, cause?: unknown) {
+    super('UNAUTHENTICATED', message, { cause });
+  }
 }
 
 const rule = '1 to 14,336 visible ASCII characters';
@@ -24,10 +40,13 @@ const usual = /^\s*(pst_[\w-]{43}|eyJ[\w-]+\.[\w-]+\.[\w-]+)\s*$/;
 const fileBytes = 32 << 10;
 /** How long a reading of the file counts. */
 const freshTime = 1000;
+/** An invocation of the function that never returns must not block all later calls. */
+const requestTimeout = 30_000;
 
 /** What the options say, or else the environment; undefined: there is no token. */
 export function findToken({ token, tokenFile }: TokenOptions): TokenSource | undefined {
   if (token !== undefined && tokenFile !== undefined) throw invalidField('token', 'set token or tokenFile, not both');
+  if (typeof token === 'function') return { token: '', file: undefined, request: token };
   if (token !== undefined) return ofText(token, 'token');
   if (tokenFile !== undefined) return ofFile(tokenFile, 'tokenFile');
   const { PENSTOCK_TOKEN: text, PENSTOCK_TOKEN_FILE: file } = process.env;
@@ -35,14 +54,78 @@ export function findToken({ token, tokenFile }: TokenOptions): TokenSource | und
   return text ? ofText(text, 'PENSTOCK_TOKEN') : undefined;
 }
 
-/** Follows a token's file. Its fields are private to the language, so that `console.log` does not find them. */
+/** `mayLeave`: the connections have TLS, or the application has chosen plaintext. */
+export function protectToken(
+  source: TokenSource | undefined,
+  endpoints: readonly Endpoint[],
+  mayLeave: boolean,
+): TokenSource | undefined {
+  if (source === undefined || mayLeave) return source;
+  const remote = endpoints.find((endpoint) => !isLoopback(endpoint));
+  if (remote !== undefined) throw invalidField('tls', plaintextProblem(remote));
+  return { ...source, loopbackOnly: true };
+}
+
+export function plaintextProblem({ text }: Endpoint): string {
+  return `the token would travel to ${text} in plaintext; set PENSTOCK_TLS=1 (tls: true), or PENSTOCK_TLS=0 (tls: false) if the network encrypts the traffic`;
+}
+
+/** Follows a token's file or function. Its fields are private to the language, so that `console.log` does not find them. */
 export class Token {
   #source: TokenSource;
   #readAt: number;
+  #requestedAt = -Infinity;
+  #requesting: Promise<void> | undefined;
 
   constructor(source: TokenSource, now = elapsed()) {
     this.#source = source;
     this.#readAt = now;
+  }
+
+  get isFunction(): boolean {
+    return this.#source.request !== undefined;
+  }
+
+  mayGoTo(endpoint: Endpoint): boolean {
+    return this.#source.loopbackOnly !== true || isLoopback(endpoint);
+  }
+
+  /** Returns what a new call must wait for, if the function's value is old. It rejects with a TokenError. */
+  renew(): Promise<void> | undefined {
+    if (!this.isFunction || elapsed() - this.#requestedAt <= freshTime) return undefined;
+    return (this.#requesting ??= this.#request().finally(() => (this.#requesting = undefined)));
+  }
+
+  /** The broker may have ended a call because this value has expired. */
+  distrust(token: string): void {
+    if (token === this.#source.token) this.#requestedAt = -Infinity;
+  }
+
+  async #request(): Promise<void> {
+    const { request } = this.#source;
+    let timer: NodeJS.Timeout | undefined;
+    let value: unknown;
+    try {
+      value = await new Promise((resolve, reject) => {
+        timer = setTimeout(
+          () => reject(new Error(`no result after ${requestTimeout / 1000} s`)),
+          requestTimeout,
+        ).unref();
+        Promise.resolve(request!()).then(resolve, reject);
+      });
+    } catch (error) {
+      if (error instanceof TokenError) throw error;
+      throw new TokenError(
+        `the token function failed: ${error instanceof Error ? error.message : String(error)}`,
+        error,
+      );
+    } finally {
+      clearTimeout(timer);
+    }
+    const token = typeof value === 'string' ? tokenIn(value) : undefined;
+    if (token === undefined) throw new TokenError(`the token function must return a string of ${rule}`);
+    this.#source = { ...this.#source, token };
+    this.#requestedAt = elapsed();
   }
 
   /** For a new call: the file is read again if the last reading is old. */
@@ -55,7 +138,7 @@ export class Token {
     this.#readAt = now;
     const { file } = this.#source;
     try {
-      if (file !== undefined) this.#source = ofFile(file, 'tokenFile');
+      if (file !== undefined) this.#source = { ...this.#source, ...ofFile(file, 'tokenFile') };
     } catch {
       // Somebody may be replacing the file just now, and the last token is better than none.
     }

@@ -42,10 +42,12 @@ export class Drainer {
     this.schedule(0);
   }
 
-  async flush({ timeout, signal }: CallOptions): Promise<void> {
+  /** Ends when the spool is empty, or earlier if `isEnough`. */
+  async flush({ timeout, signal }: CallOptions, isEnough = (): boolean => false): Promise<void> {
     const deadline = elapsed() + timeout;
     let reason = 'a delivery is in progress';
     do {
+      if (isEnough()) return;
       let pause = flushInterval;
       try {
         if (await this.stops.within(() => this.pass(), deadline - elapsed(), signal)) return;

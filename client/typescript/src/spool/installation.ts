@@ -1,7 +1,6 @@
-// Remembers the installation to which a spool delivers, so that a test broker cannot take its files.
+// Remembers the installation to which a spool delivers, so that no other broker takes its files.
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { warn } from '../warnings';
 import { unlessGone } from './files';
 
 export class Installation {
@@ -10,7 +9,7 @@ export class Installation {
 
   /** `endpoint` lists the client's configured addresses. */
   constructor(
-    private readonly directory: string,
+    directory: string,
     readonly endpoint: string,
   ) {
     this.path = join(directory, 'installation');
@@ -25,16 +24,7 @@ export class Installation {
     if (id === '' || id === this.lastSeen) return;
     this.lastSeen = id;
     try {
-      const previous = await this.read();
-      if (previous === id) return;
-      if (previous !== '') {
-        warn(
-          'changed-installation',
-          this.directory,
-          `spool ${this.directory} now delivers to another installation than before; give each installation its own spool directory`,
-        );
-      }
-      await writeFile(this.path, id, { mode: 0o600 });
+      if ((await this.read()) !== id) await writeFile(this.path, id, { mode: 0o600 });
     } catch (error) {
       console.error(`penstock: cannot write ${this.path}: ${(error as Error).message}`);
     }

@@ -12,9 +12,10 @@ import {
 import type { CallOptions, Calls } from '../rpc/calls';
 import type { ChannelOptions } from '../rpc/channel';
 import { elapsed } from '../rpc/pause';
+import { Stops } from '../rpc/stops';
 import { toMillis } from '../span';
 import { checkSpec } from '../task_spec';
-import { hasCode } from '../upsert';
+import { hasCode, sharedDeadline } from '../upsert';
 import { warn } from '../warnings';
 import { Writer } from '../wire';
 import { blockBytes, Directory } from './directory';
@@ -48,6 +49,10 @@ export function openSpool(options: SpoolOptions, calls: Calls, connection: Chann
 
 export class Spool {
   private closing: Promise<void> | undefined;
+  private readonly stops = new Stops();
+  /** The plain enqueues that wait for pending files. */
+  private waiting = 0;
+  private lastWait = Promise.resolve();
 
   constructor(
     private readonly directory: Directory,
@@ -90,15 +95,39 @@ export class Spool {
     return this.onDisk(this.directory.status());
   }
 
-  /** Checks tasks that bypass the spool. */
-  checkOrder(specs: readonly TaskSpecInit[]): void {
-    const keyed = specs.find(({ key }) => key);
-    if (keyed === undefined || !this.directory.hasOwnPending()) return;
-    warn(
-      'overtaken-spool',
-      keyed.queue!,
-      'a plain enqueue with a FIFO key overtakes spooled tasks; use enqueueOrSpool for all tasks of the key',
-    );
+  /** Whether a plain enqueue of these tasks could overtake earlier tasks with their FIFO keys. */
+  precedes(specs: readonly TaskSpecInit[]): boolean {
+    return specs.some(({ key }) => key) && (this.waiting > 0 || this.directory.hasOwnPending());
+  }
+
+  /** Calls `send` with the remaining time once this client's files are delivered, in the order of these calls. */
+  afterPending(options: CallOptions, send: (options: CallOptions) => void): Promise<void> {
+    const previous = this.lastWait;
+    const wait = this.waitAndSend(previous, options, send);
+    this.lastWait = Promise.allSettled([previous, wait]).then(() => undefined);
+    return wait;
+  }
+
+  private async waitAndSend(
+    previous: Promise<void>,
+    options: CallOptions,
+    send: (options: CallOptions) => void,
+  ): Promise<void> {
+    const remaining = sharedDeadline(options);
+    this.waiting++;
+    setPending(options, true);
+    try {
+      await this.stops.within(() => previous, options.timeout, options.signal);
+      await this.drainer.flush(remaining(), () => !this.directory.hasOwnPending());
+    } catch (error) {
+      if (!(error instanceof PenstockError)) throw error;
+      const problem = 'nothing was sent, because a FIFO key must not overtake spooled tasks; use enqueueOrSpool';
+      throw new PenstockError(error.code, `${problem}: ${error.message}`, { cause: error });
+    } finally {
+      this.waiting--;
+      setPending(options, false);
+    }
+    send(remaining());
   }
 
   close(): Promise<void> {

@@ -2,7 +2,6 @@
 import { PenstockError } from '../errors';
 import type { TaskSpecInit } from '../gen/messages';
 import { withOwnPayload } from '../propagation/descendants';
-import { checkDescendant } from '../propagation/losses';
 import { specOf } from '../task_spec';
 import type { NewTask } from '../task_types';
 import { isInstance, reportError } from '../worker/error_report';
@@ -13,15 +12,10 @@ import type { TaskContext } from '../worker/task_context';
 export type PreparedChild = () => TaskSpecInit | Promise<TaskSpecInit>;
 
 /** Starts immediately, because the caller may modify its arguments. Only a step that is not stored needs the result. */
-export function prepareChild(
-  task: TaskContext,
-  { codecs, enqueueMiddleware }: ContextLinks,
-  child: NewTask,
-): PreparedChild {
+export function prepareChild(task: TaskContext, { codecs }: ContextLinks, child: NewTask): PreparedChild {
   const prepared = task.descendants?.prepare(child, (final) => specOf(final, codecs));
   if (prepared !== undefined) return () => prepared.catch(failAttempt);
   const spec = withOwnPayload(specOf(child, codecs));
-  if (enqueueMiddleware === undefined) checkDescendant(task, child, 'child');
   return () => spec;
 }
 

@@ -2,24 +2,28 @@
 import { PenstockError } from '../errors';
 import { Calls, isRefusedForNow } from '../rpc/calls';
 import { Channel } from '../rpc/channel';
-import { Token } from '../rpc/token';
+import { TokenError, type Token } from '../rpc/token';
 import type { Method } from '../wire';
+import type { Logger } from '../worker/logger';
 import type { StepRequest } from '../worker/protocol';
 import type { Settings } from '../worker/settings';
 
 const callTimeout = 30_000;
 const retryDelay = 100;
+const tokenRetryDelay = 1000;
 
 export class StepConnection {
   readonly #channel: Channel;
   readonly #calls: Calls;
+  readonly #logger: Logger;
 
   /** Connects at the first request. */
-  constructor({ endpoints, tls, token }: Settings) {
+  constructor({ endpoints, tls, logger }: Settings, token: Token | undefined) {
+    this.#logger = logger;
     this.#channel = new Channel({
       endpoints,
       tls,
-      token: token && new Token(token),
+      token,
       reconnect: { min: 50, max: 2000 },
     });
     this.#calls = new Calls(this.#channel, false);
@@ -40,10 +44,16 @@ export class StepConnection {
     request: Request,
     signal: AbortSignal,
   ): Promise<Response> {
-    for (;;) {
+    for (let logged = false; ;) {
       try {
         return await this.#calls.ask(method, request, { timeout: callTimeout, signal });
       } catch (error) {
+        if (error instanceof TokenError) {
+          if (!logged) this.#logger.error({ reason: error.message }, `${error.message}; retrying`);
+          logged = true;
+          await this.#calls.sleep(tokenRetryDelay, signal);
+          continue;
+        }
         if (!(error instanceof PenstockError && (error.code === 'DEADLINE_EXCEEDED' || isRefusedForNow(error))))
           throw error;
         await this.#calls.sleep(error.retryAfter ?? retryDelay, signal);

@@ -8,6 +8,7 @@ import { noBytes, Reader } from '../wire';
 import { baseTypesOf, nameOf, reportError } from '../worker/error_report';
 import type { Limits } from '../worker/protocol';
 import type { TaskContext } from '../worker/task_context';
+import { Suspended } from './errors';
 import { copyResponseBody } from './failures/response_body';
 import { restoreFailure, takeSnapshot } from './failures/snapshot';
 import type { Journal } from './journal';
@@ -29,8 +30,8 @@ export class RunStep implements Action {
   private readonly caller = scopes.getStore() ?? {};
   /** What this run has stored. */
   private outcome: Pick<api.Step, 'result' | 'followUps'> | undefined;
-  /** Resolves when the body that last timed out has ended, or counts as stuck. */
-  private previousBody: Promise<void> | undefined;
+  /** The body that last timed out. */
+  private previousBody: Promise<unknown> | undefined;
 
   constructor(
     private readonly task: TaskContext,
@@ -49,7 +50,11 @@ export class RunStep implements Action {
     if (handled.length > 0 || operation.spontaneous) await this.journal.apply({ name, origin, handled, start: {} });
     operation.header = { name, origin };
     operation.spontaneous = false;
-    if (this.previousBody !== undefined) await this.previousBody;
+    if (this.previousBody !== undefined) {
+      // The broker holds the next run until the stuck body has ended.
+      if (!(await settlesWithin(this.previousBody, stuckGrace))) throw new Suspended([name]);
+      if (this.task.cancelReason !== undefined) throw this.task.signal.reason;
+    }
     this.task.output?.restartStep(name);
     const attempt = (operation.step?.attempts ?? 0) + 1;
     const start = performance.now();
@@ -104,7 +109,7 @@ export class RunStep implements Action {
         const running = Promise.resolve(scopes.run(scope, body, { attempt, signal: abort.signal }));
         running.then(resolve, reject);
         timer = setTimeout(() => {
-          this.previousBody = this.watchTimedOut(name, running);
+          this.previousBody = this.watchTimedOut(running);
           const error = expired();
           reject(error);
           abort.abort(error);
@@ -129,15 +134,10 @@ export class RunStep implements Action {
     });
   }
 
-  private async watchTimedOut(name: string, body: Promise<unknown>): Promise<void> {
+  private watchTimedOut(body: Promise<unknown>): Promise<unknown> {
     const { stuckBodies } = this.task.scheduler!;
     stuckBodies.add(body);
-    const ended = Promise.allSettled([body]).then(() => stuckBodies.delete(body));
-    if (await settlesWithin(ended, stuckGrace)) return;
-    this.task.warn(
-      'stuck-step',
-      `the body of step ${name} still runs after its timeout, so it can overlap a retry or later steps; pass its signal to whatever it waits for`,
-    );
+    return Promise.allSettled([body]).then(() => stuckBodies.delete(body));
   }
 
   private describeFailure(thrown: unknown, attempt: number): api.ApplyStepRequestRunInit {
@@ -151,7 +151,7 @@ export class RunStep implements Action {
   }
 
   private encodeResult(value: unknown): api.StepValue {
-    const { bytes = '', contentType = '' } = encodeValue(value, undefined, 'result');
+    const { bytes = '', contentType = '' } = encodeValue(value, undefined, 'result', false, true);
     const data = Buffer.from(bytes);
     if (data.length <= this.limits.result) return { data, contentType };
     throw invalidField(

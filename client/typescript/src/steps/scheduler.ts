@@ -83,8 +83,7 @@ export class Scheduler {
   /** `prepare` checks and encodes the arguments immediately, because the caller may modify them afterwards. */
   start<Value>(name: string, kind: StepKind, prepare: () => Action<Value>): Promise<Value> {
     const operation = this.add(name, kind);
-    if (this.stopped) this.reportLate(`called the step ${name}`);
-    else {
+    if (!this.stopped) {
       operation.header.handled = this.failures.caught();
       this.keepOutput();
       this.gate.onCall(name);
@@ -121,14 +120,12 @@ export class Scheduler {
 
   /** Whether I/O or a timer, rather than an outcome, has resumed the calling code while a body runs. */
   get racesWithBody(): boolean {
-    if (this.reacting || this.stopped) return false;
-    for (const { kind, phase } of this.open) if (kind === 'run' && phase === 'working') return true;
-    return false;
+    return !this.reacting && !this.stopped && this.runsBody;
   }
 
-  reportLate(action: string): void {
-    if (this.onFinished !== undefined)
-      this.task.warn('late-step', `the handler ${action} after its run had ended; ${remedy}`);
+  get runsBody(): boolean {
+    for (const { kind, phase } of this.open) if (kind === 'run' && phase === 'working') return true;
+    return false;
   }
 
   /** Waits for the step bodies and requests in flight, and returns the outcome of the run. */
@@ -271,7 +268,7 @@ export class Scheduler {
   }
 
   private stop(name: string, error: unknown): void {
-    this.halt ??= ownedBy(this.task, outcomeOfStepError(name, error));
+    this.halt ??= ownedBy(this.task, isInstance(error, Suspended) ? error : outcomeOfStepError(name, error));
     this.schedule();
   }
 

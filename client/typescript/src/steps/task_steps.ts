@@ -1,9 +1,9 @@
 // Implements `task.step` for one run.
+import { checkFanOutKey } from '../cache/policy';
 import { invalidField, shown } from '../errors';
 import type * as api from '../gen/messages';
 import { checkOptions, isRecord } from '../options';
 import { decodeValue } from '../payload';
-import { checkDescendant } from '../propagation/losses';
 import * as shapes from '../shapes';
 import { toDelay, type Span } from '../span';
 import type { PreparedTask } from '../task_definition';
@@ -38,6 +38,10 @@ export class TaskSteps {
   ) {
     this.scheduler = new Scheduler(task);
     this.journal = this.scheduler.journal;
+  }
+
+  get wasUsed(): boolean {
+    return this.names.size > 0;
   }
 
   run(name: string, body: Body, options?: StepOptions): Promise<unknown> {
@@ -97,9 +101,9 @@ export class TaskSteps {
       checkOptions(options, { ...shapes.childOptions, maxFailures: true });
       const { maxFailures, ...rest } = options;
       const child = childTask(target, undefined, rest, this.task.queue);
+      checkFanOutKey(child.cache);
       const { codecs, limits } = this.links;
       const specOfItem = (payload: unknown): api.TaskSpecInit => specOf({ ...child, payload }, codecs);
-      if (this.links.enqueueMiddleware === undefined) checkDescendant(this.task, child, 'child');
       const prepare =
         this.task.descendants &&
         ((payload: unknown): PreparedChild => prepareChild(this.task, this.links, { ...child, payload }));

@@ -1,12 +1,10 @@
 import { randomUUID } from 'node:crypto';
-import { decodeDelivery, decodeTaskOutcomeCompleted, encodeDelivery } from '../gen/messages';
+import { decodeDelivery, encodeDelivery } from '../gen/messages';
 import { fromJson } from '../json/decode';
 import { checkOptions } from '../options';
 import { checkCodecs, type Codecs } from '../payload';
 import type { Span } from '../span';
 import type { AnyTasks, NamedCosts, TaskMap } from '../task_types';
-import { noBytes, Reader } from '../wire';
-import { taskStorage } from '../worker/current_task';
 import type { CancelReason } from '../worker/outcomes';
 import { defaultLimits, type ReportLinks, type ToThread } from '../worker/protocol';
 import { TaskContext } from '../worker/task_context';
@@ -40,8 +38,6 @@ export interface FakeTask<Types extends TaskMap<Types> = AnyTasks> extends TaskC
   };
   /** Aborts `signal`. */
   cancel(reason?: CancelReason): void;
-  /** Calls `code` with this task as `currentTask()`. */
-  run<Result>(code: () => Result): Result;
 }
 
 /** Creates a context for calling a handler directly. */
@@ -82,10 +78,8 @@ export function fakeTask<Types extends TaskMap<Types> = AnyTasks>(options: FakeT
     output: [],
     costs: {},
     get enqueued() {
-      const bytes = task.followUps?.written() ?? noBytes;
-      return decodeTaskOutcomeCompleted(new Reader(bytes), bytes.length).enqueue.map((each) =>
-        toRecorded(each, codecs),
-      );
+      const { followUps } = task;
+      return followUps?.first(followUps.count).map((each) => toRecorded(each, codecs)) ?? [];
     },
   };
   let lastCheckpoint: Uint8Array | string | undefined;
@@ -115,5 +109,5 @@ export function fakeTask<Types extends TaskMap<Types> = AnyTasks>(options: FakeT
     codecs,
     enqueueMiddleware: [],
   });
-  return Object.assign(task, { recorded, run: <Result>(code: () => Result) => taskStorage.run(task, code) });
+  return Object.assign(task, { recorded });
 }

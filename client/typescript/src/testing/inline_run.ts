@@ -1,8 +1,8 @@
 // Runs the tasks of a TaskStore with a worker's handlers, on the caller's thread and in its async context.
 import { PenstockError } from '../errors';
-import { decodeTaskOutcome, encodeTaskOutcome } from '../gen/messages';
+import { decodeProgressReport, decodeTaskOutcome, encodeTaskOutcome, type TaskSpec } from '../gen/messages';
 import { clearTimeout, setTimeout } from '../timers';
-import { Reader, Writer } from '../wire';
+import { noBytes, Reader, Writer } from '../wire';
 import { reportError } from '../worker/error_report';
 import { Executor, type Settle } from '../worker/executor';
 import { timeoutVerdict, writeOutcome, type Verdict } from '../worker/outcome_bytes';
@@ -67,8 +67,12 @@ export class InlineRun {
 
   private async attempt(stored: readonly StoredTask[]): Promise<void> {
     for (const task of stored) this.store.checkDeadlines(task);
+    const reported = stored.map((): TaskSpec[] => []);
     const tell = (report: ToThread): void => {
-      if (report.kind === 'checkpoint') stored[report.index]!.checkpoint = Buffer.from(report.checkpoint);
+      if (report.kind !== 'checkpoint') return;
+      const { index, checkpoint, followUps = noBytes } = report;
+      reported[index]!.push(...decodeProgressReport(new Reader(Buffer.from(followUps)), followUps.length).followUps);
+      this.store.saveCheckpoint(stored[index]!.taskId, checkpoint, reported[index]!);
     };
     const { codecs, enqueueMiddleware, logger } = this.settings;
     const reports = { emit: this.store.emit.bind(this.store), reportCost: () => undefined };
@@ -83,6 +87,7 @@ export class InlineRun {
           fencingToken: ++lastFencingToken,
           runTimeout: task.spec.runTimeout,
           hasSteps: false,
+          followUps: this.store.followUps.get(task.taskId) ?? [],
           clockOffsetMicros: 0,
         },
         index,

@@ -26,6 +26,8 @@ export class TaskStore {
   readonly tasks = new Map<string, StoredTask>();
   readonly unfinished = new Set<StoredTask>();
   readonly outputs = new Map<string, RecordedOutput>();
+  /** Those that each task's checkpoint has stored. */
+  readonly followUps = new Map<string, api.TaskSpec[]>();
   /** Moves only by `advance`. */
   private advanced = 0;
   private readonly origin = Date.now();
@@ -101,8 +103,16 @@ export class TaskStore {
   emit({ taskId, writes = [] }: api.OutputBatchInit): undefined {
     for (const write of writes) {
       this.outputs.get(taskId!)!.apply(write);
-      if (write.checkpoint !== undefined) this.tasks.get(taskId!)!.checkpoint = Buffer.from(write.checkpoint);
+      if (write.checkpoint !== undefined) this.saveCheckpoint(taskId!, write.checkpoint, write.followUps ?? []);
     }
+  }
+
+  saveCheckpoint(taskId: string, checkpoint: Uint8Array | string, followUps: readonly api.TaskSpecInit[]): void {
+    this.tasks.get(taskId)!.checkpoint = Buffer.from(checkpoint);
+    this.followUps.set(
+      taskId,
+      followUps.map((spec) => overTheWire(spec, api.encodeTaskSpec, api.decodeTaskSpec)),
+    );
   }
 
   finish(task: StoredTask, { completed, failed, snoozed }: api.TaskOutcome): void {

@@ -5,14 +5,22 @@
 // lease is lost, the worker ends) is given up: its result is ignored, and it keeps its slot until it ends or is found stuck.
 import { decodeTaskStart, encodeTaskOutcome, type HeldTaskInit, type Refusal } from '../gen/messages';
 import { backoff } from '../rpc/pause';
-import { Reader, Writer, type Wide } from '../wire';
+import { noBytes, Reader, Writer, type Wide } from '../wire';
 import type { Claims } from './claims';
 import type { Completions } from './completions';
 import { Confirmations } from './confirmations';
-import { Outbox, partBytes, type Lease, type Outcome } from './outbox';
+import { Outbox, partBytes, type Checkpoint, type Lease, type Outcome } from './outbox';
 import { timeoutMessage, type CancelReason } from './outcomes';
 import { Prefetch } from './prefetch';
-import { defaultLimits, outcomeDead, outcomeDone, type CoreOptions, type Limits, type ToMain } from './protocol';
+import {
+  defaultLimits,
+  outcomeDead,
+  outcomeDone,
+  type AttemptName,
+  type CoreOptions,
+  type Limits,
+  type ToMain,
+} from './protocol';
 
 /** That a request may ask for. */
 const creditMax = 10_000;
@@ -36,10 +44,8 @@ const flapsMax = 4;
 /** A busy worker sends one `settled` message for at least this many outcomes. */
 const settledBatch = 16;
 
-export interface Delivery {
-  id: string;
+export interface Delivery extends AttemptName {
   lease: Lease;
-  type: string;
   runTimeout: number;
   lastAttempt: boolean;
 }
@@ -59,7 +65,9 @@ interface Run extends Delivery {
   replaced: boolean;
   percent: number;
   text: string;
-  checkpoint: Uint8Array | undefined;
+  checkpoint: Checkpoint | undefined;
+  /** Those of its checkpoints, each of which refers to a prefix. */
+  followUps: Writer | undefined;
 }
 
 /** A handler to be asked to end. */
@@ -263,7 +271,10 @@ export class WorkerCore {
     const run: Run = {
       id: task.id,
       lease: task.lease,
+      queue: task.queue,
       type: task.type,
+      attempt: task.attempt,
+      maxAttempts: task.maxAttempts,
       runTimeout: task.runTimeout,
       lastAttempt: task.lastAttempt,
       index: index ?? -1,
@@ -277,6 +288,7 @@ export class WorkerCore {
       percent: 0,
       text: '',
       checkpoint: undefined,
+      followUps: undefined,
     };
     if (index === undefined) {
       this.report(run, released, 0, released.length, false, 0);
@@ -298,10 +310,13 @@ export class WorkerCore {
     if (this.options.reportInvalid) this.reportSettled();
   }
 
-  onInvalid({ taskId, fencingToken, message, permanent }: Refusal): void {
+  /** Returns whether the refusal has failed an attempt. */
+  onInvalid({ taskId, fencingToken, message, permanent }: Refusal): boolean {
     const outcome = this.findOutcome(taskId, fencingToken);
     // The broker rejects an oversized checkpoint in the same way, but that does not fail the attempt.
-    if (outcome?.sent && !message.startsWith('checkpoint')) this.failOutcome(outcome, message, permanent);
+    if (!outcome?.sent || /^(checkpoint|follow_ups)/.test(message)) return false;
+    this.failOutcome(outcome, message, permanent);
+    return true;
   }
 
   onStale(id: string, token: Wide, cancels: Cancel[]): void {
@@ -364,7 +379,7 @@ export class WorkerCore {
     this.freePlace(run);
   }
 
-  /** Gives the slot of a handler that was given up to other tasks. */
+  /** Gives the worker slot of a handler that was given up to other tasks. It keeps the slot of its type. */
   onStuck(index: number): void {
     const run = this.runs[index]!;
     this.stuckChanged ||= !run.stuck;
@@ -372,12 +387,12 @@ export class WorkerCore {
     run.replaced = true;
     this.started--;
     this.givenUp--;
-    if (this.isLimited(run.type)) add(this.heldTypes, run.type, -1);
     this.stalled = false;
     this.creditDue = true;
   }
 
-  onStuckStep(id: string, running: boolean): void {
+  onStuckStep(id: string, type: string, running: boolean): void {
+    if (this.isLimited(type)) add(this.heldTypes, type, running ? 1 : -1);
     if (running) this.stuckSteps.push(id);
     else this.stuckSteps.splice(this.stuckSteps.indexOf(id), 1);
     this.stuckChanged = true;
@@ -398,11 +413,12 @@ export class WorkerCore {
     this.tellProgress(run, undefined);
   }
 
-  onCheckpoint(index: number, checkpoint: Uint8Array): void {
+  onCheckpoint(index: number, state: Uint8Array, newFollowUps?: Uint8Array): void {
     const run = this.runs[index];
     if (run === undefined || !run.ours) return;
-    run.checkpoint = checkpoint;
-    this.tellProgress(run, checkpoint);
+    if (newFollowUps !== undefined) (run.followUps ??= new Writer()).copy(newFollowUps);
+    run.checkpoint = { state, followUps: run.followUps?.written() ?? noBytes };
+    this.tellProgress(run, run.checkpoint);
   }
 
   onLog(index: number, time: number, line: string): void {
@@ -562,8 +578,11 @@ export class WorkerCore {
 
   private failOutcome(outcome: Outcome, message: string, permanent: boolean): void {
     this.outbox.count(outcome, 'failed');
-    if (!this.options.reportInvalid) return;
     const { id, sequence } = outcome;
+    const { queue, type, attempt, maxAttempts } = outcome.task;
+    const dead = permanent || attempt >= maxAttempts;
+    this.messages.push({ kind: 'refused', task: { id, queue, type, attempt, maxAttempts }, message, dead });
+    if (!this.options.reportInvalid) return;
     this.messages.push({ kind: 'invalid', id, sequence, message, permanent });
     // Only the main thread knows whether this was the last attempt. If it was not, the confirmation is ignored.
     this.outbox.deaths.add(id);
@@ -688,17 +707,29 @@ export class WorkerCore {
     const uncounted = done ? run.type : undefined;
     const sequence = this.nextSequence;
     this.outbox.addOutcome(
-      { id: run.id, sequence, uncounted, sent: false, lease: run.lease, bytes, from, to, duration, checkpoint },
+      {
+        id: run.id,
+        task: run,
+        sequence,
+        uncounted,
+        sent: false,
+        lease: run.lease,
+        bytes,
+        from,
+        to,
+        duration,
+        checkpoint,
+      },
       done,
     );
   }
 
-  private tellProgress(run: Run, checkpoint: Uint8Array | undefined): void {
+  private tellProgress(run: Run, checkpoint: Checkpoint | undefined): void {
     this.outbox.setProgress(run.id, run.lease, run.percent, run.text, checkpoint);
   }
 
   private freePlace(run: Run): void {
-    if (this.isLimited(run.type) && !run.replaced) add(this.heldTypes, run.type, -1);
+    if (this.isLimited(run.type)) add(this.heldTypes, run.type, -1);
     this.runs[run.index] = undefined;
     this.claims.free(run.index);
     this.freePlaces.push(run.index);

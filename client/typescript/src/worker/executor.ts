@@ -38,7 +38,7 @@ export class Executor {
   run(task: TaskContext, settle: Settle): void {
     let ended = false;
     const end = (value: unknown, returned = true): void => {
-      if (ended) return task.scheduler?.reportLate('continued');
+      if (ended) return;
       ended = true;
       if (task.scheduler?.journal.loaded) this.durableTypes.add(task.type);
       if (task.scheduler?.suspended && this.registry.handlers.get(task.type)!.releasesAfterWait) {
@@ -100,7 +100,7 @@ export class Executor {
 
   /** A retry would not make an unreadable payload readable, so its task is rejected. */
   private payloadOf(task: TaskContext): unknown {
-    const { check, normalize } = this.registry.handlers.get(task.type)!;
+    const { normalize } = this.registry.handlers.get(task.type)!;
     const codec = this.codecs?.[task.type]?.payload;
     let payload: unknown;
     try {
@@ -108,12 +108,16 @@ export class Executor {
     } catch (error) {
       throw new RejectError(`the payload cannot be read: ${reportError(error).message}`, { cause: error });
     }
-    check.apply(payload, task);
     return payload ?? normalize(payload);
   }
 }
 
 function settleAfterSteps(settle: Settle, task: TaskContext, returned: boolean, value: unknown): void {
+  if (task.cancelReason === 'shutdown' && returned) {
+    // The handler may have returned only because it was asked to stop.
+    returned = false;
+    value = task.signal.reason;
+  } else if (task.cancelReason === undefined && !returned) task.earlyFailure = value;
   const { scheduler } = task;
   if (scheduler === undefined) settleAfterFollowUps(settle, task, returned, value);
   else void scheduler.finish(returned, value).then((outcome) => settleAfterFollowUps(settle, task, ...outcome));
@@ -121,7 +125,11 @@ function settleAfterSteps(settle: Settle, task: TaskContext, returned: boolean, 
 
 function settleAfterFollowUps(settle: Settle, task: TaskContext, returned: boolean, value: unknown): void {
   const pending = task.pendingFollowUps?.splice(0);
-  if (!returned || !pending?.length) return settleAfterReports(settle, task, returned, value);
+  if (!pending?.length) return settleAfterReports(settle, task, returned, value);
+  if (!returned) {
+    // The next attempt needs a checkpoint that still waits for enqueue middleware.
+    return void Promise.allSettled([task.pendingCheckpoint]).then(() => settleAfterReports(settle, task, false, value));
+  }
   Promise.all(pending).then(
     () => settleAfterFollowUps(settle, task, true, value),
     (error: unknown) => settleAfterReports(settle, task, false, error),
@@ -146,7 +154,7 @@ function interruptible(task: TaskContext, result: unknown): unknown {
   const wrapper = new Promise((resolve, reject) => {
     let left = false;
     const leave = (settle: typeof resolve) => (value: unknown) => {
-      if (left) return task.scheduler?.reportLate('continued');
+      if (left) return;
       left = true;
       task.interrupt = outer;
       task.result = outerResult;
@@ -228,7 +236,7 @@ async function callBatch(handler: BatchHandler, items: readonly BatchItem[]): Pr
 }
 
 /**
- * Enters the middleware of every task, calls the batch handler inside that of the last one, and leaves the middleware
+ * Enters the middleware of every task, calls the batch handler outside all of them, and leaves the middleware
  * in reverse order. Each middleware sees the result of its own task.
  */
 async function callBatchThrough(
@@ -236,7 +244,7 @@ async function callBatchThrough(
   handler: BatchHandler,
   items: readonly BatchItem[],
 ): Promise<PromiseSettledResult<unknown>[]> {
-  const entered: { at: number; scope: AsyncResource; resume: (result: PromiseSettledResult<unknown>) => void }[] = [];
+  const entered: { at: number; resume: (result: PromiseSettledResult<unknown>) => void }[] = [];
   const chains: Promise<PromiseSettledResult<unknown>>[] = [];
   const enter = (task: TaskContext, at: number, arrive: () => void): void => {
     let called = false;
@@ -244,7 +252,8 @@ async function callBatchThrough(
       if (called) throw new Error('a middleware called next() twice or too late, which a batch does not allow');
       called = true;
       const result = await new Promise<PromiseSettledResult<unknown>>((resume) => {
-        entered.push({ at, scope: new AsyncResource('PenstockBatch'), resume });
+        task.batchScope = new AsyncResource('PenstockBatch');
+        entered.push({ at, resume });
         arrive();
       });
       if (result.status === 'rejected') throw result.reason;
@@ -264,11 +273,9 @@ async function callBatchThrough(
   };
   await Promise.all(items.map(({ task }, at) => new Promise<void>((arrive) => enter(task, at, arrive))));
   const batch = entered.map(({ at }) => items[at]!);
-  const results = await entered
-    .at(-1)
-    ?.scope.runInAsyncScope(() => inNewScope(undefined, () => callBatch(handler, batch)));
+  const results = batch.length === 0 ? [] : await inNewScope(undefined, () => callBatch(handler, batch));
   for (const [place, { at, resume }] of [...entered.entries()].reverse()) {
-    resume(results![place]!);
+    resume(results[place]!);
     await chains[at];
   }
   return Promise.all(chains);

@@ -40,11 +40,8 @@ export interface HandlerOptions<Payload = unknown> {
   periodic?: Periodic<Payload> | readonly Periodic<Payload>[];
   /** Runs the handler and its middleware in a child process; see the worker's option `sandbox`. */
   sandboxed?: boolean;
-  /**
-   * What happens if a payload has a field that the handler does not read. `warn`, the default, applies only if a field
-   * that it reads is also missing. `reject` makes the task dead.
-   */
-  unknownFields?: 'warn' | 'ignore' | 'reject';
+  /** Types do not exist at run time, so the handler receives all fields of the payload. */
+  unknownFields?: 'ignore';
 }
 
 export interface BatchOptions<Payload = unknown> extends Omit<HandlerOptions<Payload>, 'sandboxed' | 'unknownFields'> {

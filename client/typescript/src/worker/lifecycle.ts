@@ -7,6 +7,7 @@ import { PenstockError } from '../errors';
 import { outputServiceEmit, throttleServiceReportCost } from '../gen/messages';
 import { sessionCode } from '../gen/session_code';
 import { OutputSender } from '../output/sender';
+import { Token } from '../rpc/token';
 import { SandboxPool } from '../sandbox/pool';
 import { StepConnection } from '../steps/connection';
 import { settlesWithin } from '../timers';
@@ -41,6 +42,7 @@ export class Lifecycle {
   private readonly stopping = new AbortController();
   private readonly ended = new AbortController();
   private readonly session: SessionOptions;
+  private readonly token: Token | undefined;
   private readonly pool: SandboxPool;
   private readonly reporter: Reporter;
   private readonly runner: Runner;
@@ -55,10 +57,12 @@ export class Lifecycle {
     const claims = Claims.make(2 * (core.concurrency + core.prefetchMost) + maxStuck);
     const hello = this.hello(core);
     this.metrics = new Metrics(settings.concurrency, registry.handlers.keys());
+    this.token = token && new Token(token);
     this.session = {
       endpoints,
       tls,
-      token,
+      token: token && { ...token, request: undefined },
+      asksForToken: token?.request !== undefined,
       drainGrace,
       hello,
       core,
@@ -70,7 +74,7 @@ export class Lifecycle {
     const executor = new Executor(registry, settings.codecs);
     this.pool = new SandboxPool(settings.sandbox, logger);
     this.reporter = new Reporter(logger, settings.options.logger !== undefined, registry.hooks, executor);
-    const connection = (): StepConnection => (this.steps ??= new StepConnection(settings));
+    const connection = (): StepConnection => (this.steps ??= new StepConnection(settings, this.token));
     const output = new OutputSender(
       (request) => connection().call(outputServiceEmit, request, this.ended.signal),
       () => this.runner.limits,
@@ -93,8 +97,8 @@ export class Lifecycle {
       logger,
       claims,
       post: (message, move) => this.post(message, move),
-      onTooManyStuck: () => {
-        const message = `more than ${maxStuck} handlers are stuck (the option maxStuck), so the worker stops; restart its process`;
+      onTooManyStuck: (problem) => {
+        const message = `${problem}, so the worker stops; restart its process`;
         this.fail(new PenstockError('RESOURCE_EXHAUSTED', message, { limit: 'maxStuck' }));
       },
     });
@@ -265,6 +269,10 @@ export class Lifecycle {
         return runner.onDeadTask(message.bytes);
       case 'invalid':
         return this.reporter.onInvalid(message);
+      case 'refused':
+        return this.reporter.onRefused(message);
+      case 'needsToken':
+        return void this.supplyToken();
       case 'settled':
         return this.reporter.onSettled(message.sequence);
       case 'ping':
@@ -287,6 +295,18 @@ export class Lifecycle {
       case 'draining':
         this.state = 'draining';
         return logger.warn({}, 'an operator is draining this worker');
+    }
+  }
+
+  private async supplyToken(): Promise<void> {
+    const token = this.token!;
+    try {
+      // The session asks after its stream has ended, perhaps at the token's expiry.
+      token.distrust(token.current());
+      await token.renew();
+      this.post({ kind: 'token', token: token.current() });
+    } catch (error) {
+      this.post({ kind: 'token', problem: (error as PenstockError).message });
     }
   }
 

@@ -4,6 +4,7 @@ import { encodeTaskOutcome } from '../gen/messages';
 import { Writer } from '../wire';
 import type { Completions, Fate } from './completions';
 import { Confirmations } from './confirmations';
+import type { AttemptName } from './protocol';
 import { cut } from './text';
 
 // Fields of WorkRequest and its parts.
@@ -27,8 +28,15 @@ export function oversizeProblem(size: number, messageBytes: number): string | un
 /** The fields task_id and fencing_token as they came: all that is told of a task begins with the same two. */
 export type Lease = Uint8Array;
 
+export interface Checkpoint {
+  state: Uint8Array;
+  /** Encoded as fields of a ProgressReport. */
+  followUps: Uint8Array;
+}
+
 export interface Outcome {
   id: string;
+  task: AttemptName;
   lease: Lease;
   /** The task's type, while this is a completion that the metrics have not counted. */
   uncounted: string | undefined;
@@ -42,14 +50,14 @@ export interface Outcome {
   /** Milliseconds; 0: its handler never began. */
   duration: number;
   /** What the next attempt has to receive: told again should the connection break before the outcome is acknowledged. */
-  checkpoint: Uint8Array | undefined;
+  checkpoint: Checkpoint | undefined;
 }
 
 interface Progress {
   lease: Lease;
   percent: number;
   text: string;
-  checkpoint: Uint8Array | undefined;
+  checkpoint: Checkpoint | undefined;
 }
 
 interface Log {
@@ -107,7 +115,7 @@ export class Outbox {
   }
 
   /** Of several reports the last counts, and the last checkpoint. */
-  setProgress(id: string, lease: Lease, percent: number, text: string, checkpoint: Uint8Array | undefined): void {
+  setProgress(id: string, lease: Lease, percent: number, text: string, checkpoint: Checkpoint | undefined): void {
     const told = this.progress.get(id);
     const before = told?.lease === lease ? told.checkpoint : undefined;
     this.progress.set(id, { lease, percent, text, checkpoint: checkpoint ?? before });
@@ -205,13 +213,14 @@ export class Outbox {
     encodeTaskOutcome(w, { failed: { reject: true, error: { type: 'RejectError', message } } });
     this.onOversized(outcome, message);
     Object.assign(outcome, { bytes: w.buffer, from: 0, to: w.pos });
-    this.warn(outcome.id, `task ${outcome.id} failed: ${message}`);
   }
 
   /** False: the frame is full. */
   private writeProgress(w: Writer, limit: number, fits: (size: number) => boolean): boolean {
     for (const [id, report] of this.progress) {
-      const size = Buffer.byteLength(report.text) + (report.checkpoint?.length ?? 0);
+      const { checkpoint } = report;
+      const size =
+        Buffer.byteLength(report.text) + (checkpoint ? checkpoint.state.length + checkpoint.followUps.length : 0);
       if (size + 2 * partBytes > limit) {
         this.warn(
           id,
@@ -228,9 +237,10 @@ export class Outbox {
       w.double(report.percent, 'percent');
       w.tag(34);
       w.string(report.text, 'text');
-      if (report.checkpoint !== undefined) {
+      if (checkpoint !== undefined) {
         w.tag(42);
-        w.raw(report.checkpoint);
+        w.raw(checkpoint.state);
+        w.copy(checkpoint.followUps);
       }
       w.end(at);
       this.progress.delete(id);

@@ -15,7 +15,15 @@ import {
 } from './error_report';
 import { oversizeProblem } from './outbox';
 import { RejectError, Release, RetryError, Snooze } from './outcomes';
-import { outcomeDead, outcomeDone, outcomeFailed, outcomeOther, type ContextLinks, type Limits } from './protocol';
+import {
+  outcomeDead,
+  outcomeDone,
+  outcomeFailed,
+  outcomeInterrupted,
+  outcomeOther,
+  type ContextLinks,
+  type Limits,
+} from './protocol';
 import { TaskCancelled, type TaskContext } from './task_context';
 import { cutMiddle } from './text';
 
@@ -75,12 +83,7 @@ function writeResult(w: Writer, task: TaskContext, value: unknown, { codecs, lim
       w.tag(contentTypeTag);
       w.string(contentType!, 'contentType');
     }
-    const { followUps } = task;
-    if (followUps !== undefined) {
-      w.need(followUps.pos);
-      w.buffer.set(followUps.written(), w.pos);
-      w.pos += followUps.pos;
-    }
+    if (task.followUps !== undefined) w.copy(task.followUps.encoded);
     w.end(at);
     const problem = oversizeProblem(w.pos - start, limits.message);
     if (problem !== undefined) throw new RejectError(problem);
@@ -106,11 +109,13 @@ function writeFailure(w: Writer, task: TaskContext, thrown: unknown, limits: Lim
 
 function writeThrown(w: Writer, task: TaskContext, thrown: unknown, limits: Limits): Verdict {
   const decision = decisionIn(thrown);
-  if (task.cancelReason !== undefined) {
+  const precedesShutdown =
+    task.cancelReason === 'shutdown' && task.earlyFailure !== undefined && task.earlyFailure === thrown;
+  if (task.cancelReason !== undefined && !precedesShutdown) {
     const released = task.cancelReason === 'shutdown' || task.cancelReason === 'lease_lost';
     const interrupted = !(decision instanceof Release || decision instanceof Snooze);
     encodeTaskOutcome(w, released ? { released: { interrupted } } : { cancelled: {} });
-    return { kind: outcomeOther };
+    return { kind: interrupted && task.cancelReason === 'shutdown' ? outcomeInterrupted : outcomeOther };
   }
   const rejection = task.scheduler?.failures.rejectionFor(thrown);
   if (isInstance(thrown, Suspended)) {

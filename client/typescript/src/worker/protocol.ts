@@ -19,6 +19,8 @@ export const outcomeOther = 1;
 export const outcomeFailed = 2;
 /** The attempt failed, and no other will follow. */
 export const outcomeDead = 3;
+/** A shutdown interrupted the handler. */
+export const outcomeInterrupted = 4;
 
 export interface CoreOptions {
   concurrency: number;
@@ -41,6 +43,8 @@ export interface SessionOptions {
   endpoints: Endpoint[];
   tls: TlsOptions | undefined;
   token: TokenSource | undefined;
+  /** The token is a function, which the main thread calls. */
+  asksForToken: boolean;
   hello: HelloInit;
   core: CoreOptions;
   drainGrace: number;
@@ -79,6 +83,15 @@ export interface PlainError {
   field: string | undefined;
 }
 
+/** What the log says about an attempt. */
+export interface AttemptName {
+  id: string;
+  queue: string;
+  type: string;
+  attempt: number;
+  maxAttempts: number;
+}
+
 export type ToMain =
   /** Deliveries: the place in Claims, the start and the end in `bytes` of each. */
   | { kind: 'tasks'; bytes: Uint8Array; at: number[] }
@@ -92,6 +105,8 @@ export type ToMain =
   | { kind: 'deadTask'; bytes: Uint8Array }
   /** An outcome was recorded as a failure. Both threads number the outcomes of `turn` messages, from 0. */
   | { kind: 'invalid'; id: string; sequence: number; message: string; permanent: boolean }
+  /** The same for the log, whether or not the worker has hooks. */
+  | { kind: 'refused'; task: AttemptName; message: string; dead: boolean }
   /** No outcome with a lower sequence number can still be found invalid. */
   | { kind: 'settled'; sequence: number }
   /** Asks for a `pong`, to learn whether the event loop runs. */
@@ -103,6 +118,7 @@ export type ToMain =
   | { kind: 'disconnected' | 'rejected'; broker: string; reason: string }
   | { kind: 'notice'; text: string; fields?: Record<string, unknown> }
   | { kind: 'draining' }
+  | { kind: 'needsToken' }
   | { kind: 'ended'; error: PlainError | undefined };
 
 export type ToThread =
@@ -114,16 +130,18 @@ export type ToThread =
   /** Handlers are about to begin: see Claims. Each of these is answered by a `begin`. */
   | { kind: 'started' }
   | { kind: 'progress'; index: number; percent: number; text: string }
-  | { kind: 'checkpoint'; index: number; checkpoint: Uint8Array }
+  /** `followUps` has those that the run's earlier messages lacked, as fields of a ProgressReport. */
+  | { kind: 'checkpoint'; index: number; checkpoint: Uint8Array; followUps: Uint8Array | undefined }
   | { kind: 'log'; index: number; time: number; line: string }
   /** The handler has outlived its run timeout and ignored its signal. */
   | { kind: 'stuck'; index: number }
   /** A timed-out step body of this task outlives its run, or has ended. */
-  | { kind: 'stuckStep'; id: string; running: boolean }
+  | { kind: 'stuckStep'; id: string; type: string; running: boolean }
   | { kind: 'start' }
   /** The worker's schedules exist now, so another Hello can find those that they replace. */
   | { kind: 'scheduled' }
   | { kind: 'pong' }
+  | { kind: 'token'; token?: string; problem?: string }
   | { kind: 'interrupt' }
   | { kind: 'stop' };
 

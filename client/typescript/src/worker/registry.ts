@@ -2,7 +2,6 @@
 import type { NewSchedule } from '../admin_types';
 import { invalidField, shown } from '../errors';
 import { releasesAfterWait } from '../inspection/cleanup';
-import { PayloadCheck } from '../inspection/payload_check';
 import { payloadNormalizer } from '../no_arguments';
 import { checkOptions } from '../options';
 import { toMillis } from '../span';
@@ -23,7 +22,6 @@ export interface Registered {
   concurrency: number | undefined;
   /** Turns an empty or null payload into what the handler expects. */
   normalize: (payload: unknown) => unknown;
-  check: PayloadCheck;
   handler?: Handler;
   releasesAfterWait?: boolean;
   sandboxed?: boolean | undefined;
@@ -56,12 +54,18 @@ export class Registry {
   add(target: Target, handler: Handler, options: HandlerOptions): void {
     checkOptions(options, ['concurrency', 'periodic', 'sandboxed', 'unknownFields']);
     checkFunction(handler, 'handler');
+    if ((options.unknownFields ?? 'ignore') !== 'ignore') {
+      const remedy = 'remove the option, and validate the payload in the handler, as in schema.strict().parse(payload)';
+      throw invalidField(
+        'unknownFields',
+        `${shown(options.unknownFields)} needs a schema, but types do not exist at run time; ${remedy}`,
+      );
+    }
     const { sandboxed = false } = options;
     if (typeof sandboxed !== 'boolean') throw invalidField('sandboxed', `must be a boolean, got ${shown(sandboxed)}`);
     this.register(target, options, {
       handler,
       sandboxed,
-      check: new PayloadCheck(handler, options.unknownFields),
       releasesAfterWait: releasesAfterWait(handler),
       normalize: payloadNormalizer(handler, typeof target !== 'string'),
     });
@@ -75,7 +79,7 @@ export class Registry {
     const maxWait = toMillis(options.maxWait ?? 10, 'maxWait');
     if (maxWait < 0 || maxWait > 10_000) throw invalidField('maxWait', 'must be 0 to 10 s');
     const normalize = (payload: unknown): unknown => (typeof target === 'string' ? payload : {});
-    this.register(target, options, { batch, maxSize, maxWait, normalize, check: new PayloadCheck(batch, 'ignore') });
+    this.register(target, options, { batch, maxSize, maxWait, normalize });
   }
 
   use(middleware: Middleware): void {

@@ -1,21 +1,27 @@
 // Logs how attempts end, and calls the failed and dead hooks.
 import type { TaskError } from '../gen/messages';
 import { settlesWithin } from '../timers';
-import { isInstance, reportError, toError } from './error_report';
+import { reportError, toError } from './error_report';
 import type { Executor } from './executor';
 import type { Hooks } from './hooks';
 import type { Logger } from './logger';
 import type { Verdict } from './outcome_bytes';
-import { RejectError, RetryError } from './outcomes';
-import { outcomeDead, outcomeDone, outcomeFailed, type ToMain } from './protocol';
+import { RejectError } from './outcomes';
+import { outcomeDead, outcomeDone, outcomeInterrupted, type AttemptName, type ToMain } from './protocol';
 import type { TaskContext } from './task_context';
 
-function fieldsOf({ id, queue, type, attempt, maxAttempts }: TaskContext): Record<string, unknown> {
+function fieldsOf({ id, queue, type, attempt, maxAttempts }: AttemptName): Record<string, unknown> {
   return { taskId: id, queue, type, attempt, maxAttempts };
 }
 
-function nameOf(task: TaskContext): string {
+function nameOf(task: AttemptName): string {
   return `task ${task.id} (${task.type}), attempt ${task.attempt} of ${task.maxAttempts},`;
+}
+
+/** The frames would be the worker's, not the handler's. */
+function withoutStack(error: Error): Error {
+  error.stack = String(error);
+  return error;
 }
 
 export class Reporter {
@@ -38,10 +44,30 @@ export class Reporter {
       const durationMs = Math.round(task.elapsed);
       this.logger.info({ ...fieldsOf(task), durationMs }, `${nameOf(task)} completed in ${durationMs} ms`);
     }
+    if (kind === outcomeInterrupted) this.onInterrupted(task);
     if (error === undefined) return;
-    const dead = kind === outcomeDead;
-    const level = dead ? 'error' : isInstance(error, RetryError) ? 'info' : 'warn';
-    this.logger[level]({ ...fieldsOf(task), err: toError(reportError(error)) }, `${nameOf(task)} failed`);
+    this.logFailure(task, error, kind === outcomeDead);
+    this.callHooks(task, error, kind === outcomeDead);
+  }
+
+  /** A task with a single attempt cannot run again. */
+  onInterrupted(task: TaskContext): void {
+    if (task.maxAttempts === 1)
+      this.logFailure(task, withoutStack(new Error('a shutdown interrupted its only attempt')), true);
+  }
+
+  onRefused({ task, message, dead }: Extract<ToMain, { kind: 'refused' }>): void {
+    this.logFailure(task, withoutStack(new Error(`the broker rejected the outcome: ${message}`)), dead);
+  }
+
+  private logFailure(task: AttemptName, error: Error, dead: boolean): void {
+    this.logger[dead ? 'error' : 'warn'](
+      { ...fieldsOf(task), willRetry: !dead, err: toError(reportError(error)) },
+      `${nameOf(task)} failed in queue ${task.queue} and ${dead ? 'is dead' : 'will be retried'}`,
+    );
+  }
+
+  private callHooks(task: TaskContext, error: Error, dead: boolean): void {
     const failedHooks = this.track(this.notify('failed', task, error));
     if (dead && this.hooks.lists.dead.length > 0) this.dying.set(task.id, { task, error, failedHooks });
   }
@@ -55,11 +81,8 @@ export class Reporter {
     const task = this.unsettled.get(sequence);
     if (task?.id !== id) return;
     this.unsettled.delete(sequence);
-    const kind = permanent || task.isLastAttempt ? outcomeDead : outcomeFailed;
     const error = permanent ? new RejectError(message) : new Error(message);
-    // The frames would be the worker's, not the handler's.
-    error.stack = String(error);
-    this.onVerdict(task, { kind, error });
+    this.callHooks(task, withoutStack(error), permanent || task.isLastAttempt);
   }
 
   onSettled(end: number): void {
@@ -83,11 +106,14 @@ export class Reporter {
     this.lastDeadHook = this.track(this.lastDeadHook.then(() => this.notify('dead', task, error)));
   }
 
-  onStuck(task: TaskContext): void {
-    const remedy = 'pass task.signal to whatever it waits for, or use the option sandboxed';
+  onStuck(task: TaskContext, what: 'handler' | 'step'): void {
+    const problem =
+      what === 'handler'
+        ? 'its handler still runs after the run timeout; pass task.signal'
+        : "the body of a step still runs after its timeout; pass the body's signal";
     this.logger.warn(
       fieldsOf(task),
-      `${nameOf(task)} is stuck: its handler still runs after the run timeout; ${remedy}`,
+      `${nameOf(task)} is stuck: ${problem} to whatever it waits for, or use the option sandboxed`,
     );
   }
 

@@ -4,7 +4,7 @@ import { decodeDeadTask, decodeDelivery, type Delivery } from '../gen/messages';
 import type { Codecs } from '../payload';
 import type { SandboxPool } from '../sandbox/pool';
 import type { AttemptOutcome } from '../task_types';
-import { clearTimeout, nextTick, performance, setImmediate, setTimeout } from '../timers';
+import { clearTimeout, nextTick, performance, setImmediate, setTimeout, settlesWithin } from '../timers';
 import { Reader, Writer } from '../wire';
 import type { Claims } from './claims';
 import { toError } from './error_report';
@@ -17,6 +17,7 @@ import { postTurn, type Post } from './packing';
 import {
   defaultLimits,
   outcomeDone,
+  outcomeInterrupted,
   outcomeOther,
   type ContextLinks,
   type ReportLinks,
@@ -66,13 +67,14 @@ export interface RunnerOptions {
   logger: Logger;
   claims: Claims;
   post: Post<ToThread>;
-  onTooManyStuck: () => void;
+  onTooManyStuck: (problem: string) => void;
 }
 
 export class Runner {
   /** Slots in use. */
   running = 0;
   stuck = 0;
+  private readonly stuckByType = new Map<string, number>();
   private slots: number;
   private closed = false;
   private readonly abandoned = new Map<TaskContext, Abandoned>();
@@ -148,7 +150,11 @@ export class Runner {
   /** The session has ended. */
   close(): void {
     this.slots = 0;
-    for (const task of this.contexts) if (task && !this.abandoned.has(task)) this.count(task, 'released');
+    for (const task of this.contexts) {
+      if (task === undefined || this.abandoned.has(task)) continue;
+      this.count(task, 'released');
+      if (!this.unconfirmed.has(task.index)) this.options.reporter.onInterrupted(task);
+    }
     this.closed = true;
     for (const task of this.contexts) {
       task?.cancel('shutdown');
@@ -245,19 +251,7 @@ export class Runner {
       return undefined;
     }
     this.running++;
-    const task = (this.contexts[index] = new TaskContext(delivery, index, this.links, time));
-    if (this.stuck > 0) this.checkConcurrency(task);
-    return task;
-  }
-
-  private checkConcurrency(task: TaskContext): void {
-    const { concurrency } = this.options.handlers.get(task.type)!;
-    if (concurrency === undefined || this.contexts.filter((each) => each?.type === task.type).length <= concurrency)
-      return;
-    task.warn(
-      'exceeded-concurrency',
-      `with its stuck handlers, this type exceeds its concurrency of ${concurrency}; pass task.signal to whatever the handler waits for, or use the option sandboxed`,
-    );
+    return (this.contexts[index] = new TaskContext(delivery, index, this.links, time));
   }
 
   /** Ends an attempt that was cancelled between taking its slot and the start of its handler. */
@@ -293,7 +287,7 @@ export class Runner {
   private end(task: TaskContext, verdict: Verdict, start: number): void {
     const { index } = task;
     task.end();
-    if (task.scheduler?.stuckBodies.size) void this.reportStuckSteps(task.id, task.scheduler.stuckBodies);
+    if (task.scheduler?.stuckBodies.size) void this.watchStuckSteps(task, task.scheduler.stuckBodies);
     // A handler that blocked the event loop ends before the message about its timeout is read.
     if (!this.options.claims.finish(index)) this.abandon(task, 'timeout');
     const abandoned = this.abandoned.size === 0 ? undefined : this.abandoned.get(task);
@@ -301,7 +295,7 @@ export class Runner {
     const handlerTime = Math.floor(performance.now() - this.callTimes[index]!);
     this.ended.push(index, abandoned ? outcomeOther : verdict.kind, start, this.writer.pos, handlerTime);
     const sequence = this.nextSequence++;
-    if (abandoned?.stuck) this.stuck--;
+    if (abandoned?.stuck) this.countStuck(task.type, -1);
     else this.running--;
     this.soon();
     if (abandoned === undefined) {
@@ -311,6 +305,7 @@ export class Runner {
           ? 'lost'
           : outcomeOfTag(this.writer.buffer[start]!),
       );
+      if (this.closed && verdict.kind === outcomeInterrupted) return;
       if (verdict.error === undefined) this.options.reporter.retain(sequence, task);
       return this.options.reporter.onVerdict(task, verdict);
     }
@@ -319,10 +314,34 @@ export class Runner {
   }
 
   /** Precedes the outcome, so that the broker holds the task's key, throttles and retry. */
-  private async reportStuckSteps(id: string, bodies: Iterable<Promise<unknown>>): Promise<void> {
-    this.options.post({ kind: 'stuckStep', id, running: true });
-    await Promise.allSettled(bodies);
-    this.options.post({ kind: 'stuckStep', id, running: false });
+  private async watchStuckSteps(task: TaskContext, bodies: Iterable<Promise<unknown>>): Promise<void> {
+    const { id, type } = task;
+    this.options.post({ kind: 'stuckStep', id, type, running: true });
+    const ended = Promise.allSettled(bodies);
+    if (!(await settlesWithin(ended, stuckGrace)) && !this.closed) {
+      this.options.reporter.onStuck(task, 'step');
+      this.countStuck(type, 1);
+      await ended;
+      this.countStuck(type, -1);
+    }
+    this.options.post({ kind: 'stuckStep', id, type, running: false });
+  }
+
+  private countStuck(type: string, change: 1 | -1): void {
+    const { concurrency, handlers, maxStuck } = this.options;
+    const ofType = (this.stuckByType.get(type) ?? 0) + change;
+    this.stuckByType.set(type, ofType);
+    this.stuck += change;
+    // A flag of the worker command can lower the worker's concurrency below the type's.
+    const own = handlers.get(type)!.concurrency;
+    const limit = own === undefined ? Infinity : Math.min(own, concurrency);
+    if (change < 0 || (this.stuck <= maxStuck && ofType < limit)) return;
+    this.slots = 0;
+    this.options.onTooManyStuck(
+      ofType < limit
+        ? `more than ${maxStuck} handlers are stuck (the option maxStuck)`
+        : `all slots of the type ${type} (concurrency ${limit}) have stuck handlers`,
+    );
   }
 
   private count(task: TaskContext, outcome: AttemptOutcome): void {
@@ -343,12 +362,8 @@ export class Runner {
   private replaceSlot(task: TaskContext, abandoned: Abandoned): void {
     abandoned.stuck = true;
     this.running--;
-    this.stuck++;
-    this.options.reporter.onStuck(task);
-    if (this.stuck > this.options.maxStuck) {
-      this.slots = 0;
-      this.options.onTooManyStuck();
-    }
+    this.options.reporter.onStuck(task, 'handler');
+    this.countStuck(task.type, 1);
     this.options.post({ kind: 'stuck', index: task.index });
     this.soon();
   }

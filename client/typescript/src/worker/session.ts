@@ -12,7 +12,7 @@ import {
 import { Channel } from '../rpc/channel';
 import { OutdatedBroker } from '../rpc/protocol';
 import { messageWriter, sealMessage, type Stream } from '../rpc/stream';
-import { Token } from '../rpc/token';
+import { Token, TokenError } from '../rpc/token';
 import { noBytes, Reader } from '../wire';
 import { Claims, clockOrigin } from './claims';
 import { Completions } from './completions';
@@ -22,6 +22,7 @@ import type { WorkerHealth } from './health';
 import { postTasks, unpackTurn, type Post } from './packing';
 import { serveProbes } from './probe_server';
 import type { PlainError, SessionOptions, ToMain, ToThread } from './protocol';
+import { TokenRelay } from './token_relay';
 
 /** Longer waits take several timers, because Node fires one of more than 24.8 days at once. */
 const timerMax = 60_000;
@@ -49,6 +50,9 @@ class Session {
   private readonly core: WorkerCore;
   private readonly channel: Channel;
   private readonly claims: Claims;
+  private readonly tokens = new TokenRelay(() => this.tell({ kind: 'needsToken' }));
+  /** Spares a worker with one queue from decoding its name for each task. */
+  private readonly onlyQueue: string | undefined;
   private stream: Stream | undefined;
   private welcomed = false;
   private sessionId = '';
@@ -73,8 +77,6 @@ class Session {
   private beginsAfterWrite = 0;
   /** The stream is replaced once this frame is acknowledged, and with it everything sent before. */
   private lastFrame = Infinity;
-  /** Of a broker that is too old to state its limit in the Welcome. */
-  private learnedMessageBytes = Infinity;
   private everWelcomed = false;
   /** Of the ping that the main thread has not answered. */
   private pingTime: number | undefined;
@@ -86,7 +88,14 @@ class Session {
     this.claims = new Claims(options.claims);
     this.core = new WorkerCore(options.core, this.claims, new Completions(options.completions));
     const { endpoints, tls, token, core } = options;
-    this.channel = new Channel({ endpoints, tls, token: token && new Token(token), reconnect: core.reconnect });
+    const request = options.asksForToken ? this.tokens.request : undefined;
+    this.channel = new Channel({
+      endpoints,
+      tls,
+      token: token && new Token({ ...token, request }),
+      reconnect: core.reconnect,
+    });
+    this.onlyQueue = options.hello.queues?.length === 1 ? options.hello.queues[0] : undefined;
     this.channel.hold();
     if (options.exitWhenBlocked) setInterval(() => this.watchEventLoop(), afterCancel).unref();
     void this.connect();
@@ -119,7 +128,7 @@ class Session {
         core.onProgress(message.index, message.percent, message.text);
         break;
       case 'checkpoint':
-        core.onCheckpoint(message.index, message.checkpoint);
+        core.onCheckpoint(message.index, message.checkpoint, message.followUps);
         break;
       case 'log':
         core.onLog(message.index, message.time, message.line);
@@ -128,13 +137,16 @@ class Session {
         core.onStuck(message.index);
         break;
       case 'stuckStep':
-        core.onStuckStep(message.id, message.running);
+        core.onStuckStep(message.id, message.type, message.running);
         break;
       case 'scheduled':
         core.wantsNewStream = true;
         break;
       case 'pong':
         this.pingTime = undefined;
+        break;
+      case 'token':
+        this.tokens.onResponse(message);
         break;
       case 'interrupt':
         this.interrupted = true;
@@ -192,7 +204,6 @@ class Session {
   private onEnd(error: PenstockError | undefined): void {
     const wasConnected = this.welcomed;
     this.leaveStream();
-    if (wasConnected) this.learnedMessageBytes = messageLimitIn(error);
     if (error?.code === 'NOT_FOUND' && this.sessionId !== '') {
       // What we hold was given to others. A new session begins with the next Hello.
       this.sessionId = '';
@@ -209,7 +220,7 @@ class Session {
   private onRejected(error: PenstockError): void {
     // Fields of the hello are options of the worker.
     const [problem, field] = [error.message, error.field].map((text) => text?.replace(/^hello\./, ''));
-    const message = `the broker rejected this worker: ${problem}`;
+    const message = error instanceof TokenError ? error.message : `the broker rejected this worker: ${problem}`;
     if (!this.everWelcomed && !this.stopping) return this.end({ code: error.code, message, field });
     // Each broker has its own access file, so try the next one, but without the short pauses of a failover.
     this.channel.moveOn(this.channel.route.turn, error);
@@ -243,7 +254,7 @@ class Session {
       const end = reader.pos + size;
       if (tag === 18) {
         const start = reader.pos;
-        const index = this.core.onDelivery(readDelivery(reader, end), time, cancels);
+        const index = this.core.onDelivery(readDelivery(reader, end, this.onlyQueue), time, cancels);
         if (index !== undefined) at.push(index, start, end);
       } else if (tag === 24) acknowledged = reader.long();
       else if (tag === 10) this.onWelcome(decodeWelcome(reader, end), time, cancels);
@@ -279,7 +290,7 @@ class Session {
       logLine: welcome.maxLogLineBytes || limits.logLine,
       log: welcome.maxLogBytes ?? limits.log,
       checkpoint: welcome.maxCheckpointBytes || limits.checkpoint,
-      message: welcome.maxMessageBytes || this.learnedMessageBytes,
+      message: welcome.maxMessageBytes || limits.message,
     };
     const { resumed, lease, lostTaskIds, cancelledTaskIds } = welcome;
     cancels.push(...this.core.onWelcome(resumed, lease ?? 30_000, lostTaskIds, cancelledTaskIds, time));
@@ -288,8 +299,7 @@ class Session {
 
   private onRefusal(refusal: Refusal, cancels: Cancel[]): void {
     if (refusal.reason === 'stale_lease') this.core.onStale(refusal.taskId, refusal.fencingToken, cancels);
-    if (refusal.reason === 'invalid') {
-      this.core.onInvalid(refusal);
+    if (refusal.reason === 'invalid' && !this.core.onInvalid(refusal)) {
       this.tell({
         kind: 'notice',
         text: `the broker rejected a report for task ${refusal.taskId}: ${refusal.message}`,
@@ -461,17 +471,18 @@ class Session {
   }
 }
 
-/** The limit that gRPC names when it rejects a message as too large; Infinity for any other end of a stream. */
-function messageLimitIn(error: PenstockError | undefined): number {
-  if (error?.code !== 'RESOURCE_EXHAUSTED') return Infinity;
-  return Number(/larger than max \(\d+ vs\. (\d+)\)/.exec(error.message)?.[1] ?? Infinity);
-}
-
 /** What this thread needs of a delivery. The main thread reads the rest. */
-function readDelivery(reader: Reader, end: number): Delivery {
-  const task: Delivery = { id: '', lease: noBytes, type: '', runTimeout: 0, lastAttempt: false };
-  let attempt = 0;
-  let maxAttempts = 0;
+function readDelivery(reader: Reader, end: number, queue = ''): Delivery {
+  const task: Delivery = {
+    id: '',
+    lease: noBytes,
+    queue,
+    type: '',
+    attempt: 0,
+    maxAttempts: 0,
+    runTimeout: 0,
+    lastAttempt: false,
+  };
   const start = reader.pos;
   while (reader.pos < end) {
     const tag = reader.uint32();
@@ -482,18 +493,19 @@ function readDelivery(reader: Reader, end: number): Delivery {
       task.lease = Buffer.allocUnsafe(reader.pos - start);
       reader.buffer.copy(task.lease, 0, start, reader.pos);
     } else if (tag === 58) task.runTimeout = reader.span();
-    else if (tag === 24) attempt = reader.uint32();
-    else if (tag === 32) maxAttempts = reader.uint32();
+    else if (tag === 24) task.attempt = reader.uint32();
+    else if (tag === 32) task.maxAttempts = reader.uint32();
     else if (tag === 50) {
       const last = reader.uint32() + reader.pos;
       while (reader.pos < last) {
         const inner = reader.uint32();
         if (inner === 18) task.type = reader.string();
+        else if (inner === 10 && queue === '') task.queue = reader.string();
         else reader.skip(inner & 7);
       }
     } else reader.skip(tag & 7);
   }
-  task.lastAttempt = attempt >= maxAttempts;
+  task.lastAttempt = task.attempt >= task.maxAttempts;
   return task;
 }
 

@@ -6,8 +6,8 @@ import { invalidField, shown } from '../errors';
 import { checkOptions, isRecord, type Shape } from '../options';
 import { checkCodecs } from '../payload';
 import { toEndpoints, type Endpoint } from '../rpc/endpoint';
-import { findTls, type TlsSettings } from '../rpc/tls';
-import { findToken, type TokenSource } from '../rpc/token';
+import { choosesPlaintext, findTls, type TlsSettings } from '../rpc/tls';
+import { findToken, protectToken, type TokenSource } from '../rpc/token';
 import { toMillis, type Span } from '../span';
 import { checkName } from '../task_spec';
 import { guarded, logLevels, textLogger, type Logger } from './logger';
@@ -86,6 +86,8 @@ export function toSettings(options: WorkerOptions): Settings {
   ) {
     throw invalidField('enqueueMiddleware', `must be an array of functions, got ${shown(enqueueMiddleware)}`);
   }
+  const endpoints = toEndpoints(options.endpoint);
+  const tls = findTls(options);
   return {
     options: { ...options },
     queues,
@@ -95,9 +97,9 @@ export function toSettings(options: WorkerOptions): Settings {
     enqueueMiddleware,
     concurrency,
     maxStuck,
-    endpoints: toEndpoints(options.endpoint),
-    tls: findTls(options),
-    token: findToken(options),
+    endpoints,
+    tls,
+    token: protectToken(findToken(options), endpoints, tls !== undefined || choosesPlaintext(options)),
     name: options.name ?? defaultName(process.argv[1] ?? 'node'),
     lease: toDuration(options.lease ?? 30_000, 'lease'),
     drainGrace: toDuration(options.drainGrace ?? 25_000, 'drainGrace'),

@@ -1,3 +1,4 @@
+import type { AsyncResource } from 'node:async_hooks';
 import { withNumericCost } from '../costs/check';
 import { CostReporter } from '../costs/reporter';
 import { invalidField, PenstockError, shown } from '../errors';
@@ -6,7 +7,6 @@ import { brand } from '../identity';
 import { checkOptions } from '../options';
 import { OutputWriter } from '../output/writer';
 import { Descendants } from '../propagation/descendants';
-import { checkDescendant } from '../propagation/losses';
 import * as shapes from '../shapes';
 import type { Scheduler } from '../steps/scheduler';
 import { scopes, type Scope } from '../steps/scope';
@@ -20,13 +20,13 @@ import { injectTrace } from '../tracing';
 import { hasCode } from '../upsert';
 import { warn, type WarningCode } from '../warnings';
 import { Writer } from '../wire';
+import { Checkpoints } from './checkpoints';
+import { taskStorage } from './current_task';
+import { FollowUps } from './follow_ups';
 import type { CancelReason } from './outcomes';
 import type { ContextLinks, StepRequest } from './protocol';
 import { cut } from './text';
 
-/** What a completion may enqueue. */
-const followUpsMax = 1000;
-const followUpBytesMax = 2 << 20;
 const followUpPayloadMax = 1 << 20;
 /** How long a cancelled task may take to store a step. */
 const cancelledStepTimeout = 5000;
@@ -59,8 +59,10 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   #begin: number;
   #abort: AbortController | undefined;
   #cancelled: TaskCancelled | undefined;
-  #followUps: Writer | undefined;
-  #followUpCount = 0;
+  #followUps: FollowUps | undefined;
+  /** The handler's follow-up tasks that enqueue middleware has not passed on. */
+  #inMiddleware = 0;
+  #enqueuedInStep = false;
   #ended = false;
   #steps: TaskSteps | undefined;
   #descendants: Descendants | undefined;
@@ -68,7 +70,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   #holdsLease = true;
   #output: OutputWriter | undefined;
   #costs: CostReporter | undefined;
-  #savedCheckpoint: Uint8Array | undefined;
+  #checkpoints: Checkpoints | undefined;
   #cancelListeners: Set<() => void> | undefined;
   /**
    * The promise of the handler, or of its middleware while the handler is not running.
@@ -85,6 +87,16 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
    * @internal
    */
   pendingFollowUps: Promise<unknown>[] | undefined;
+  /**
+   * What the handler threw before it was asked to stop.
+   * @internal
+   */
+  declare earlyFailure?: unknown;
+  /**
+   * In a batch: the async context inside this task's middleware.
+   * @internal
+   */
+  declare batchScope?: AsyncResource;
 
   /** @internal */
   constructor(delivery: Delivery, index: number, links: ContextLinks, begin = performance.now()) {
@@ -92,6 +104,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
     this.#delivery = delivery;
     this.#index = index;
     this.#links = links;
+    if (delivery.followUps.length > 0) this.#followUps = new FollowUps(delivery.followUps);
   }
 
   get id(): string {
@@ -190,7 +203,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
     if (this.#output === undefined) {
       this.#output = new OutputWriter(this, this.#links);
       // The session may still be sending this checkpoint, and the broker would ignore it after the first item.
-      if (this.#savedCheckpoint !== undefined && !this.#ended) this.#output.saveCheckpoint(this.#savedCheckpoint);
+      if (!this.#ended) this.#checkpoints?.sendWithOutput();
     }
     return this.#output.emit(value, this.#body);
   }
@@ -199,9 +212,9 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   reportCost(costs: NamedCosts): void {
     const count = (this.#costs ??= new CostReporter(this, this.#links)).prepare(costs);
     if (!this.#ended) return this.#unlessReplayed(count);
-    this.warn(
-      'late-output',
-      'the handler called reportCost after its run had ended, so the report is lost; await the work that reports',
+    this.#links.logger?.warn(
+      { taskId: this.id },
+      `cannot report the cost of task ${this.id}, because its run has ended`,
     );
   }
 
@@ -222,23 +235,17 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
     return scope?.operation?.node.tracker === this.#steps.scheduler.tracker ? scope : undefined;
   }
 
-  /** Keeps something for the next attempt, should there be one: a text, or bytes. */
+  /** Saves a string or bytes for the next attempt, together with the follow-up tasks so far. */
   saveCheckpoint(checkpoint: string | Uint8Array): void {
-    if (typeof checkpoint !== 'string' && !(Array.isArray(checkpoint) || 'byteLength' in Object(checkpoint))) {
-      throw invalidField(
-        'checkpoint',
-        `must be a string or a Uint8Array, got ${shown(checkpoint)}; use JSON.stringify`,
-      );
-    }
-    const bytes = typeof checkpoint === 'string' ? Buffer.from(checkpoint) : new Uint8Array(checkpoint);
-    const max = this.#links.limits.checkpoint;
-    if (bytes.length > max) {
-      const problem = `must be at most ${max} bytes (the broker's limits.checkpoint), got ${bytes.length}; store it elsewhere and save a reference`;
-      throw invalidField('checkpoint', problem, { limit: 'limits.checkpoint' });
-    }
-    if (this.#ended || this.#output?.saveCheckpoint(bytes)) return;
-    this.#savedCheckpoint = bytes;
-    this.#links.tell({ kind: 'checkpoint', index: this.#index, checkpoint: bytes });
+    const followUps = (this.#followUps?.count ?? 0) + this.#inMiddleware;
+    (this.#checkpoints ??= new Checkpoints(this, this.#links)).save(checkpoint, followUps, this.#enqueuedInStep);
+  }
+
+  /** Calls `code` with this task as `currentTask()`. In a batch, `code` also gets the async context of the task's middleware. */
+  run<Result>(code: () => Result): Result {
+    if (this.batchScope === undefined) return taskStorage.run(this, code);
+    const scope = scopes.getStore();
+    return this.batchScope.runInAsyncScope(() => (scope === undefined ? code() : scopes.run(scope, code)));
   }
 
   /** Enqueues a task if, and only if, this one is completed. */
@@ -259,23 +266,41 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
     if (typeof first !== 'string' && type !== undefined) {
       throw invalidField('options', 'pass the payload and options to definition.with(payload, options)');
     }
+    const body = this.#steps && this.#ownerOfFollowUp();
     const { codecs } = this.#links;
     const { descendants } = this;
     if (descendants === undefined) {
-      const spec = toFollowUp(
-        typeof first === 'string' ? toSpec(first, type!, payload, options, codecs) : specOf(first, codecs),
-      );
-      if (this.#links.enqueueMiddleware === undefined) checkDescendant(this, spec, 'follow-up');
-      return this.addFollowUp(spec);
+      const spec = typeof first === 'string' ? toSpec(first, type!, payload, options, codecs) : specOf(first, codecs);
+      return this.addFollowUp(toFollowUp(spec));
     }
     checkOptions(options ?? {}, shapes.taskOptions);
-    const body = this.#body?.addFollowUp && this.#body;
     const prepared = descendants.prepare(
       typeof first === 'string' ? { ...withNumericCost(options ?? {}), queue: first, type: type!, payload } : first,
       (final) => toFollowUp(specOf(final, codecs)),
-      (spec) => scopes.run(body ?? {}, () => this.addFollowUp(spec)),
+      (spec) => {
+        scopes.run(body ?? {}, () => this.addFollowUp(spec));
+        if (body === undefined) this.#inMiddleware--;
+      },
     );
+    if (body === undefined) this.#inMiddleware++;
     ((body ?? this).pendingFollowUps ??= []).push(prepared);
+  }
+
+  /** The scope of the body that enqueues, or undefined for the handler's own code. */
+  #ownerOfFollowUp(): Scope | undefined {
+    const body = this.#body;
+    if (body?.addFollowUp !== undefined) {
+      this.#enqueuedInStep = true;
+      return body;
+    }
+    const current = taskStorage.getStore();
+    // A batch handler has no current task, but its first step gives it a scope.
+    const isHandler = current === this || (current === undefined && scopes.getStore()?.tracker !== undefined);
+    if ((isHandler && !body?.returned) || !this.scheduler!.runsBody) return undefined;
+    throw new PenstockError(
+      'FAILED_PRECONDITION',
+      "a callback without the running step's async context cannot enqueue, because a replay would lose the task; wrap the callback in the step's body with AsyncResource.bind(callback)",
+    );
   }
 
   /**
@@ -284,7 +309,9 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
    */
   get descendants(): Descendants | undefined {
     const { enqueueMiddleware } = this.#links;
-    return enqueueMiddleware?.length ? (this.#descendants ??= new Descendants(enqueueMiddleware)) : undefined;
+    return enqueueMiddleware?.length
+      ? (this.#descendants ??= new Descendants(enqueueMiddleware, (code) => this.run(code)))
+      : undefined;
   }
 
   /** @internal */
@@ -295,19 +322,17 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
       encodeTaskSpec(encoded, spec);
       return addToStep(Buffer.from(encoded.written()));
     }
-    const w = (this.#followUps ??= new Writer());
-    const start = w.pos;
-    try {
-      writeFollowUp(w, spec);
-      if (this.#followUpCount === followUpsMax || w.pos > followUpBytesMax) {
-        const problem = `a handler can enqueue at most ${followUpsMax} tasks of 2 MiB in total; use a client for more`;
-        throw new PenstockError('RESOURCE_EXHAUSTED', problem, { limit: 'followUps' });
-      }
-    } catch (error) {
-      w.pos = start;
-      throw error;
-    }
-    this.#followUpCount++;
+    (this.#followUps ??= new FollowUps()).add(spec);
+  }
+
+  /** @internal */
+  get hasCalledStep(): boolean {
+    return this.#steps?.wasUsed === true;
+  }
+
+  /** @internal */
+  get pendingCheckpoint(): Promise<void> | undefined {
+    return this.#checkpoints?.pending;
   }
 
   /** @internal */
@@ -418,7 +443,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   }
 
   /** @internal */
-  get followUps(): Writer | undefined {
+  get followUps(): FollowUps | undefined {
     return this.#followUps;
   }
 
@@ -443,11 +468,4 @@ function toFollowUp(spec: TaskSpecInit): TaskSpecInit {
   if (spec.cache) throw invalidField('cache', 'is not allowed in a follow-up task; pass { cache: null }');
   injectTrace(spec);
   return spec;
-}
-
-function writeFollowUp(w: Writer, spec: TaskSpecInit): void {
-  w.tag(26); // TaskOutcome.Completed.enqueue
-  const at = w.begin();
-  encodeTaskSpec(w, spec);
-  w.end(at);
 }

@@ -31,6 +31,7 @@ export class Worker<Types extends TaskMap<Types> = AnyTasks> {
   readonly #registry: Registry;
   #lifecycle: Lifecycle | undefined;
   private ownsProcess = false;
+  private stopRequested = false;
   private over: Promise<void> | undefined;
 
   constructor(options: WorkerOptions = {}) {
@@ -102,7 +103,14 @@ export class Worker<Types extends TaskMap<Types> = AnyTasks> {
   }
 
   get health(): WorkerHealth {
-    return this.#lifecycle?.health ?? { state: 'created', connected: false, running: 0, stuck: 0 };
+    return (
+      this.#lifecycle?.health ?? {
+        state: this.stopRequested ? 'stopped' : 'created',
+        connected: false,
+        running: 0,
+        stuck: 0,
+      }
+    );
   }
 
   /** Returns the worker's metrics in the Prometheus text format. */
@@ -137,6 +145,10 @@ export class Worker<Types extends TaskMap<Types> = AnyTasks> {
   /** Begins to take tasks, and returns at once. `stopped` tells the end. */
   start(): void {
     this.checkStartable();
+    if (this.stopRequested) {
+      this.over = Promise.resolve();
+      return;
+    }
     this.#lifecycle = new Lifecycle(this.#settings, this.#registry, this.ownsProcess);
     this.over = this.#lifecycle.run();
     // Whoever waits for it is told.
@@ -148,8 +160,12 @@ export class Worker<Types extends TaskMap<Types> = AnyTasks> {
     return this.over ?? Promise.resolve();
   }
 
-  /** Takes no more tasks, and resolves when those that run are finished and the broker knows; also if it failed before. */
+  /**
+   * Takes no more tasks, and resolves when those that run are finished and the broker knows; also if it failed before.
+   * A worker that has not started yet will take no task.
+   */
   async stop(): Promise<void> {
+    this.stopRequested = true;
     this.#lifecycle?.stop();
     await this.over?.catch(() => undefined);
   }

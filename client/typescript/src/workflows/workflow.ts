@@ -1,4 +1,5 @@
 // The builder of graphs. A step can refer only to earlier steps, so a graph cannot have a cycle.
+import { checkFanOutKey, checkFixedKey } from '../cache/policy';
 import { withNumericCost } from '../costs/check';
 import { invalidField, shown } from '../errors';
 import type { WorkflowStepInit } from '../gen/messages';
@@ -243,6 +244,8 @@ export class Workflow<Types extends TaskMap<Types> = AnyTasks, Input extends Tas
     const { dependsOn, when, allowFailure, ...childOptions } = options;
     // The broker replaces an empty queue with the workflow's.
     step.draft = childTask(target, this.#extractInputs(step, payload), childOptions, '');
+    if (step.forEach !== undefined) checkFanOutKey(step.draft.cache);
+    if (step.draft.cache?.key) checkFixedKey(step.draft.type, payload, childOptions.cache);
     return this.#add(step, { dependsOn, when, allowFailure });
   }
 

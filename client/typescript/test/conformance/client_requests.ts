@@ -1,6 +1,7 @@
 // What the kit asks a client to do.
 import {
   Client,
+  defineTask,
   PenstockError,
   Raw,
   type EnqueuedTask,
@@ -8,7 +9,7 @@ import {
   type Task,
   type TaskOptions,
 } from '../../src/index';
-import { errorToKit, fromKit, tlsOption, toKit, type Json } from './json';
+import { errorToKit, fromKit, tlsOption, tokenOption, toKit, type Json } from './json';
 import { buildWorkflow } from './workflows';
 
 type Send = (message: Json) => void;
@@ -82,9 +83,16 @@ const job = ({ id, ...rest }: { id: string }): unknown => toKit({ jobId: id, ...
 export async function clientRequest(request: Request, send: Send): Promise<unknown> {
   const r = fromKit(request) as Request;
   if (r.do === 'open') {
-    const { endpoint, timeout, failFast, token, tokenFile, spoolDir, spoolMaxBytes, spoolTimeout } = r;
+    const token = tokenOption(r.token, r.tokenFunction);
+    const { endpoint, timeout, failFast, tokenFile, spoolDir, spoolMaxBytes, spoolTimeout } = r;
     const settings = { endpoint, timeout, failFast, token, tokenFile, spoolDir, spoolMaxBytes, spoolTimeout };
     clients.set(r.client, new Client({ ...settings, ...tlsOption(r.tlsCa) }));
+    return {};
+  }
+  if (r.do === 'define') {
+    // Parameters exist only at compile time, so a definition learns of them at its first use.
+    const { queue = 'defined', type = 'defined', ...options } = r.task;
+    defineTask<{ customer: string }>(queue, type, options as TaskOptions).with({ customer: 'ann' });
     return {};
   }
   const client = clients.get(r.client);

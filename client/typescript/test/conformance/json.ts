@@ -1,11 +1,19 @@
 // Between the JSON of the conformance kit and the values of this library.
-import { readFileSync } from 'node:fs';
-import { PenstockError } from '../../src/index';
+import { existsSync, readFileSync } from 'node:fs';
+import { PenstockError, type TokenOptions } from '../../src/index';
 
 export type Json = Record<string, unknown>;
 
 export function tlsOption(caFile: string | undefined): { tls?: { ca: Buffer } } {
   return caFile === undefined ? {} : { tls: { ca: readFileSync(caFile) } };
+}
+
+export function tokenOption(token: string | undefined, file: string | undefined): TokenOptions['token'] {
+  if (file === undefined) return token;
+  return () => {
+    const text = existsSync(file) ? readFileSync(file, 'utf8') : '';
+    return text.trim() === '' ? Promise.reject(new Error('no token')) : Promise.resolve(text);
+  };
 }
 
 /** Fields that are seconds there and milliseconds here. */

@@ -10,7 +10,7 @@ import {
   type TaskContext,
 } from '../../src/index';
 import { newTask } from './client_requests';
-import { errorToKit, fromKit, tlsOption, toKit, type Json } from './json';
+import { errorToKit, fromKit, tlsOption, tokenOption, toKit, type Json } from './json';
 import { runSteps } from './workflows';
 
 type Send = (message: Json) => void;
@@ -49,10 +49,10 @@ function begin(task: TaskContext, send: Send): { run: Json; ended: Promise<unkno
   return { run: toKit(run) as Json, ended };
 }
 
-function work(request: Request, send: Send): Json {
+async function work(request: Request, send: Send): Promise<Json> {
   const r = fromKit(request) as Request;
   const name = r.worker as string;
-  const { endpoint, queues, concurrency, lease, drainGrace, labels, token, tokenFile } = r;
+  const { endpoint, queues, concurrency, lease, drainGrace, labels, tokenFile } = r;
   const worker = new Worker({
     endpoint,
     queues,
@@ -60,7 +60,7 @@ function work(request: Request, send: Send): Json {
     lease,
     drainGrace,
     labels,
-    token,
+    token: tokenOption(r.token, r.tokenFunction),
     tokenFile,
     ...tlsOption(r.tlsCa),
     name: r.name,
@@ -94,6 +94,11 @@ function work(request: Request, send: Send): Json {
     );
   }
   workers.set(name, worker);
+  if (r.stopFirst) {
+    await worker.stop();
+    await worker.run();
+    return {};
+  }
   worker.start();
   worker.stopped.then(
     () => {
@@ -104,15 +109,17 @@ function work(request: Request, send: Send): Json {
   return {};
 }
 
+function followUp(task: TaskContext, given: Request): void {
+  const { queue, type, payload, ...options } = newTask(given);
+  task.enqueue(queue, type, payload, options);
+}
+
 function end({ task, end: finish }: Run, request: Request, send: Send): Json {
   const r = fromKit(request) as Request;
   const message: string = r.error?.message ?? 'the kit says so';
   switch (r.outcome) {
     case 'done':
-      for (const each of request.enqueue ?? []) {
-        const { queue, type, payload, ...options } = newTask(each);
-        task.enqueue(queue, type, payload, options);
-      }
+      for (const each of request.enqueue ?? []) followUp(task, each);
       finish(r.json ?? (r.result && new Raw(r.result, r.contentType ?? '')));
       return {};
     case 'steps':
@@ -160,6 +167,7 @@ export async function workerRequest(request: Request, send: Send): Promise<unkno
   if (request.do === 'progress') task.progress(r.percent, r.text);
   else if (request.do === 'log') task.log(r.text);
   else if (request.do === 'checkpoint') task.saveCheckpoint(r.checkpoint);
+  else if (request.do === 'follow_up') followUp(task, request.task);
   else if (request.do === 'emit') await emit(task, request);
   else if (request.do === 'report_cost') task.reportCost(request.costs);
   else if (request.do === 'block') {
