@@ -90,12 +90,12 @@ class PayloadsTest(unittest.TestCase):
         self.assertEqual(self.deliver("typescript", "time", "1970-01-01T09:00:00"), {"ok": "0"})
         self.assertIn(FIELD, self.deliver("go", "time", "1970-01-01T09:00:00")["error"])
 
-    def test_durations_have_the_documented_units(self) -> None:
+    def test_a_duration_in_the_unit_of_another_language_fails_with_the_field(self) -> None:
         request = {"do": "enqueue", "kind": "duration", "notation": "5000"}
         to_go = self.peers["python"].ask({**request, "queue": "go"})["ok"]
         to_python = self.peers["go"].ask({**request, "queue": "python"})["ok"]
         self.assertIn(FIELD, self.outcome(to_go)["error"])
-        self.assertEqual(self.outcome(to_python), {"ok": str(5000 * 10**9)})
+        self.assertIn(f"{FIELD}: is more than 20 years", self.outcome(to_python)["error"])
 
     def check(self, samples: Iterable[Sample], may_fail: bool) -> None:
         sent = []

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import datetime
+import functools
 from collections import OrderedDict
 from dataclasses import dataclass
 from typing import Annotated, Any
@@ -17,7 +18,6 @@ from penstock import Fetched, NewTask, errors
 from penstock._proto import task_pb2 as task_pb
 from penstock._proto import task_service_pb2 as pb
 from penstock.testing import FakeContext, TestBroker, TestQueue
-from worker_support import warnings_in
 
 reports = penstock.Handlers("reports")
 MAY = datetime.date(2030, 5, 1)
@@ -78,13 +78,13 @@ class Query:
 
 
 @reports.task("cache.search", cache={"ttl": 3600})
-def search(query: Query, extra: Any) -> None: ...
+def search(query: Query, extra: tuple[set[int | str], OrderedDict[str, int]]) -> None: ...
 
 
 @pytest.mark.parametrize(("keys", "ids"), [("ab", [0, 8]), ("ba", [8, 0])])  # 0 and 8 collide in a set's hash table
 def test_nested_dicts_and_sets_are_sorted_unless_they_are_ordered(keys: str, ids: list[int]) -> None:
     query = Query([dict.fromkeys(keys, 1)], set(ids), OrderedDict(z=MAY, y=MAY))
-    extra = [{*ids, "x"}, OrderedDict(z=1, y=1)]
+    extra: Any = ({*ids, "x"}, OrderedDict(z=1, y=1))
     untyped = NewTask("reports", "cache.search", {"query": query, "extra": extra}, cache={"ttl": 1})
     for written in search.with_args(query, extra).write(), untyped.write():
         assert task_pb.TaskSpec.FromString(written).payload == (
@@ -254,33 +254,37 @@ def sales(region: str = "emea", since: datetime.date = MAY, unset: Any = UNSET, 
 SPELLINGS: list[dict[str, Any]] = [{}, {"region": "emea"}, {"since": MAY}, {"region": "emea", "since": MAY}]
 
 
-def test_an_invalidation_covers_omitted_and_explicit_defaults(penstock_broker: TestBroker) -> None:
+def test_omitted_and_explicit_defaults_have_one_key(penstock_broker: TestBroker) -> None:
     other = sales.enqueue("apac")
     for invalidated in SPELLINGS:
-        assert not any(sales.enqueue(**each).duplicate for each in SPELLINGS)
+        assert [sales.enqueue(**each).duplicate for each in SPELLINGS] == [False, True, True, True]
         assert sales.invalidate(**invalidated)
-    assert not any(sales.enqueue(**each).duplicate for each in SPELLINGS)
     assert sales.enqueue("apac") == other
     assert asyncio.run(sales.ainvalidate("apac", MAY))
-    assert sales.enqueue().duplicate
+    assert not sales.enqueue("apac").duplicate
 
 
-def test_middleware_may_require_an_optional_argument(penstock_broker: TestBroker, monkeypatch: Any) -> None:
-    def route(task: NewTask) -> NewTask:
-        task.options["group"] = task.payload.pop("region")
-        return task
+def test_defaults_are_filled_in_wherever_the_cache_is_set(penstock_broker: TestBroker, monkeypatch: Any) -> None:
+    plain, client = sales.options(cache=None), penstock.default_client()
+    assert plain.with_args().payload == {}
+    assert client.enqueue(plain.with_args(), cache={"ttl": 60}) == sales.enqueue("emea")
+    assert plain.invalidate()
+    monkeypatch.setattr(
+        "penstock._outgoing._middleware", [lambda task: NewTask(task.queue, task.type, task.payload, cache={"ttl": 60})]
+    )
+    plain.enqueue()
+    assert plain.invalidate()
 
-    monkeypatch.setattr("penstock._outgoing._middleware", [route])
-    sales.enqueue("emea", MAY)
-    assert sales.invalidate("emea")
 
+def test_a_cached_call_keeps_defaults_that_json_or_a_decorator_would_change(penstock_queue: TestQueue) -> None:
+    def with_session(function: Any) -> Any:
+        @functools.wraps(function)
+        def call(*args: Any, **kwargs: Any) -> Any:
+            return function(*args, session="open", **kwargs)
 
-def test_too_many_defaults_are_reported(penstock_broker: TestBroker, caplog: pytest.LogCaptureFixture) -> None:
-    @penstock.Handlers("q").task(cache={"ttl": 60})
-    def wide(a: int = 0, b: int = 0, c: int = 0, d: int = 0, e: int = 0, f: int = 0, g: int = 0) -> None: ...
+        return call
 
-    wide.enqueue(1, 0, 0, 0, 0, 0, 0)
-    assert wide.invalidate(1)
-    assert warnings_in(caplog) == []
-    wide.invalidate()
-    assert warnings_in(caplog) == ["partial-invalidation"]
+    handlers = penstock.Handlers("q")
+    task = handlers.task("cache.kept", cache={"ttl": 60})(with_session(lambda only=("a",), session=None: repr(only)))
+    assert task.with_args(only=("a",)) == task.with_args()
+    assert task.enqueue().wait() == "('a',)"

@@ -18,7 +18,7 @@ from psycopg_pool import ConnectionPool
 
 import penstock
 from penstock import NewTask, aenqueue_in, enqueue_in
-from penstock.errors import InvalidArgument
+from penstock.errors import FailedPrecondition, InvalidArgument
 from penstock.testing import TestBroker, TestQueue
 from services import TIMEOUT, Postgres
 
@@ -112,6 +112,31 @@ def test_misuse_and_driver_errors_are_raised(database: sqlite3.Connection) -> No
         asyncio.run(double.aenqueue_in(database, 1))
     with pytest.raises(sqlite3.OperationalError, match="no such table"):
         enqueue_in(database, double.with_args(1), table="order")
+
+
+def test_a_row_outside_a_transaction_is_not_inserted(database: sqlite3.Connection) -> None:
+    database.isolation_level = None
+    with pytest.raises(FailedPrecondition, match="no transaction is open"):
+        double.enqueue_in(database.cursor(), 1)
+    assert rows(database) == []
+    database.execute("BEGIN")
+    double.enqueue_in(database, 1)
+    assert len(rows(database)) == 1
+
+
+def test_postgresql_in_autocommit_mode_needs_a_transaction(postgres: Postgres) -> None:
+    async def write() -> Any:
+        async with await psycopg.AsyncConnection.connect(postgres.url, autocommit=True) as connection:
+            await connection.execute(f"CREATE TEMPORARY TABLE penstock_outbox {COLUMNS}")
+            with pytest.raises(FailedPrecondition):
+                await double.aenqueue_in(connection, 1)
+            async with connection.transaction():
+                await double.aenqueue_in(connection, 2)
+            await connection.set_autocommit(False)
+            await double.aenqueue_in(connection, 3)
+            return await (await connection.execute("SELECT payload FROM penstock_outbox")).fetchall()
+
+    assert asyncio.run(write()) == [(b'{"tx":2}',), (b'{"tx":3}',)]
 
 
 def test_middleware_and_trace_apply(database: sqlite3.Connection, monkeypatch: pytest.MonkeyPatch) -> None:

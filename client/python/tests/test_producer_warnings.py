@@ -1,17 +1,15 @@
-"""Caches, outboxes, spools and unique keys lose or mix up nothing silently."""
+"""Caches, spools and unique keys lose or mix up nothing silently."""
 
 from __future__ import annotations
 
-import contextlib
-import sqlite3
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 import penstock
-from penstock import Client, Handlers, NewTask, Worker, default_client
-from penstock._tracing import with_headers
+from penstock import Client, Handlers, Worker, default_client
+from penstock._warnings import warn
 from penstock.testing import TestBroker, TestQueue
 from worker_support import PATIENCE, warnings_in
 
@@ -23,24 +21,6 @@ def test_vary_selects_the_headers_of_a_cache_key(vary: Any, runs: int, penstock_
     calls = [{"tenant": tenant, "request": str(index)} for index, tenant in enumerate("aab")]
     tasks = {default_client().enqueue("q", "t", headers=each, cache={"ttl": 60, "vary": vary}) for each in calls}
     assert len(tasks) == runs
-
-
-def test_a_fixed_cache_key_is_reported_if_the_task_has_parameters(caplog: Log) -> None:
-    Handlers("q").task("rates", cache={"ttl": 1, "key": "k"})(lambda: None)
-    assert not warnings_in(caplog)
-    Handlers("q").task("profile", cache={"ttl": 1, "key": "k"})(lambda user: user)
-    assert warnings_in(caplog) == ["fixed-cache-key"]
-
-
-def test_an_outbox_row_outside_a_transaction_is_reported(caplog: Log) -> None:
-    with contextlib.closing(sqlite3.connect(":memory:", isolation_level=None)) as database:
-        database.execute("CREATE TABLE penstock_outbox (uid, queue, type, payload, options)")
-        database.execute("BEGIN")
-        penstock.enqueue_in(database, NewTask("q", "t"))
-        database.execute("COMMIT")
-        assert not warnings_in(caplog)
-        penstock.enqueue_in(database.cursor(), NewTask("q", "t"))
-    assert warnings_in(caplog) == ["autocommit-outbox"]
 
 
 def test_an_unflushed_spool_is_reported(tmp_path: Path, caplog: Log) -> None:
@@ -75,9 +55,13 @@ def test_the_test_queue_runs_the_newest_payload_after_the_holder(conflict: Any) 
     assert seen == [1, 1, 3]
 
 
-def test_dropped_baggage_is_reported(caplog: Log) -> None:
-    assert with_headers({}, {"baggage": "x" * 9000}) == {"headers": {}}
-    assert warnings_in(caplog) == ["dropped-trace-header"]
+def test_a_warning_can_be_ignored(caplog: Log, monkeypatch: pytest.MonkeyPatch) -> None:
+    penstock.ignore_warning("code-of-another-version")
+    penstock.ignore_warning("first")
+    monkeypatch.setenv("PENSTOCK_IGNORE_WARNINGS", "second:other, third:subject")
+    for code in ("first", "second", "second", "third"):
+        warn(code, "subject", "a message")
+    assert warnings_in(caplog) == ["second"]
 
 
 def test_retrying_a_compensated_graph_is_skipped_or_refused(penstock_broker: TestBroker) -> None:

@@ -221,13 +221,13 @@ def test_random_values_round_trip_unless_their_union_is_ambiguous(penstock_broke
         (Login, Login(ratio=float("inf")), ".ratio"),
         (Login, AdminLogin(), ""),
         (Any, [Login(password=pydantic.SecretStr("hunter2"))], "[0].password"),
-        (pydantic.SecretStr, pydantic.SecretStr("hunter2"), ""),
+        (pydantic.SecretStr | None, pydantic.SecretStr("hunter2"), ""),
         (pydantic.EmailStr, "nobody", ""),
     ],
 )
 def test_a_value_that_would_change_fails_the_enqueue(annotation: Any, value: Any, place: str) -> None:
     with pytest.raises(PayloadError) as raised:
-        echo(Handlers("q"), "t", annotation, {}).options(timeout=0.1).enqueue(value)
+        echo(Handlers("q"), "t", annotation, {}).enqueue(value)
     assert raised.value.field == "payload.value" + place
     assert "hunter2" not in str(raised.value)
 
@@ -267,18 +267,6 @@ def test_a_registered_codec_applies_at_any_depth(penstock_broker: TestBroker) ->
         assert penstock_broker.client().enqueue("q", "t", {"value": [{"item": Wave(1, 2)}]}).wait() == [
             {"item": [1, 2]}
         ]
-
-
-def test_an_inaccurate_return_type_is_logged(penstock_broker: TestBroker, caplog: pytest.LogCaptureFixture) -> None:
-    worker = Worker(queues=["q"])
-
-    @worker.task("t")
-    def count() -> int:
-        return "many"  # type: ignore[return-value]
-
-    with worker:
-        assert penstock_broker.client().wait(count.enqueue()) == "many"
-    assert "result: must be an integer" in caplog.text
 
 
 def test_empty_null_and_empty_object_mean_no_arguments(penstock_broker: TestBroker) -> None:

@@ -103,7 +103,7 @@ def test_every_kind_of_step_across_a_restart(processes: bool, penstock_broker: T
         penstock_broker.stop()
         penstock_broker.start()
         penstock_broker.advance(timedelta(days=30))
-        default_client().signal(task, "due", date(2027, 3, 1))
+        default_client().signal(task, "due", date(2027, 3, 1), type=date)
         assert task.wait(PATIENCE) == [2027, 900_000, 3, [0, 8, 16]]
     assert (tmp_path / "log").read_text() == "charged\n"
     with pytest.raises(errors.FailedPrecondition, match="is completed and has not started step 'typo'"):

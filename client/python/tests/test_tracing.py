@@ -7,6 +7,8 @@ import asyncio
 import pytest
 
 from penstock import Client, Context, NewTask, Reject, Worker, Workflow
+from penstock._tracing import with_headers
+from penstock.errors import InvalidArgument
 from penstock.testing import TestBroker
 from worker_support import until
 
@@ -64,9 +66,14 @@ def test_a_handler_continues_the_trace_of_the_enqueue(
     assert (process.attributes or {})["error.type"] == "Reject"
 
 
-@pytest.mark.parametrize("padding", [0, 4070])
-def test_follow_up_tasks_get_the_trace_and_the_baggage_that_fits(
-    penstock_broker: TestBroker, provider: InMemorySpanExporter, padding: int
+def test_baggage_must_fit_and_other_trace_headers_are_dropped() -> None:
+    assert with_headers({}, {"tracestate": "x" * 5000, "baggage": "x" * 5000}) == {"headers": {"baggage": "x" * 5000}}
+    with pytest.raises(InvalidArgument, match="baggage"):
+        with_headers({"headers": {"own": "x" * 5000}}, {"baggage": "x" * 5000})
+
+
+def test_follow_up_tasks_get_the_trace_and_the_baggage(
+    penstock_broker: TestBroker, provider: InMemorySpanExporter
 ) -> None:
     worker, client = Worker(queues=["mail"]), penstock_broker.client()
 
@@ -75,18 +82,17 @@ def test_follow_up_tasks_get_the_trace_and_the_baggage_that_fits(
         context.enqueue("later", "second")
         return baggage.get_baggage("a")
 
-    value = "x" + "x" * padding
-    token = otel_context.attach(baggage.set_baggage("a", value, baggage.set_baggage("b", value)))
+    token = otel_context.attach(baggage.set_baggage("a", "x"))
     try:
         with trace.get_tracer("test").start_as_current_span("request") as request:
             task = first.enqueue()
     finally:
         otel_context.detach(token)
     with worker:
-        assert task.wait() == (None if padding else "x")
+        assert task.wait() == "x"
     headers = client.get(next(client.list("later")).id, include_payload=True).headers
     assert f"{request.get_span_context().trace_id:032x}" in headers["traceparent"]
-    assert ("baggage" in headers) == (not padding)
+    assert "baggage" in headers
 
 
 @pytest.mark.full

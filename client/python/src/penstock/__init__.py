@@ -74,7 +74,7 @@ from penstock._models import (
 )
 from penstock._new_task import NewTask
 from penstock._operations import FinishedState, TaskChange, TaskFilter
-from penstock._options import EnqueueOptions
+from penstock._options import CallOptions, EnqueueOptions
 from penstock._outcome import Cancelled, Reject, Release, Result, Retry, Snooze
 from penstock._outgoing import on_enqueue
 from penstock._output.models import OutputEnd, OutputEvent, OutputItem, OutputRestart, StreamLink
@@ -123,6 +123,7 @@ __all__ = [
     "CacheLookup",
     "CachePolicy",
     "CacheStats",
+    "CallOptions",
     "CancelReason",
     "Cancelled",
     "CatchUp",

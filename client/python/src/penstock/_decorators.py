@@ -42,6 +42,8 @@ class CallShape:
     reads_kwargs: bool = False
     namespaces: dict[str, dict[str, Any]] = field(default_factory=dict)
     """The parameters that a wrapper declares or supplies, each with further globals for its annotation."""
+    supplied: set[str] = field(default_factory=set)
+    """The keywords that a wrapper may pass itself."""
 
     @property
     def needs_keywords(self) -> bool:
@@ -96,6 +98,7 @@ class _Wrapper:
         """Turns the shape of the wrapped function into that of the wrapper."""
         own = {each.name: self._annotate(each, shape) for each in self._named}
         supplied, consumed = self._keywords()
+        shape.supplied |= supplied - own.keys()
         rest = self._passed_through(shape.parameters)
         for name in sorted(consumed - {each.name for each in rest}):
             rest.append(Parameter(name, Parameter.KEYWORD_ONLY, default=...))

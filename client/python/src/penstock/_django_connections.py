@@ -11,10 +11,14 @@ import logging
 import sys
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future, ThreadPoolExecutor
+from contextvars import ContextVar
 from typing import Any, TypeVar
 
 _log = logging.getLogger("penstock.worker")
 R = TypeVar("R")
+
+enqueues_immediately = ContextVar("penstock.enqueues_immediately", default=False)
+"""Whether a plain enqueue is allowed inside a transaction."""
 
 
 def is_set_up() -> bool:

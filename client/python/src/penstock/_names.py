@@ -18,7 +18,7 @@ _FOREIGN = {
     "max_attempts": "max_retries retries attempts retry autoretry_for retry_policy",
     "unique_key": "task_id job_id deduplication",
     "start_within": "expires ttl max_age",
-    "run_timeout": "time_limit soft_time_limit job_timeout",
+    "run_timeout": "timeout time_limit soft_time_limit job_timeout",
     "backoff": "retry_backoff",
     "initial_backoff": "default_retry_delay min_backoff interval_start",
     "max_backoff": "retry_backoff_max interval_max",

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar, Unpack, cast
 
 from penstock._costs import normalize_costs
 from penstock._names import check_names, wrap_like
-from penstock._options import GRAPH, OPTION_NAMES, EnqueueOptions, override, write_task
+from penstock._options import GRAPH, OPTION_NAMES, CallOptions, EnqueueOptions, override, without_timeout, write_task
 
 if TYPE_CHECKING:
     import typing_extensions
@@ -81,8 +81,19 @@ def new_task(queue: str | NewTask, type: str | None, payload: Any, options: Enqu
         raise TypeError("a NewTask already has a type and a payload; only options may follow it")
     merged = override(task.options, options)
     copy = NewTask(task.queue, task.type, task.payload, **merged)
-    copy._result, copy._client = task._result, task._client
+    copy._result, copy._client, copy._signature = task._result, task._client, task._signature
+    if options.get("cache") and task._signature is not None:
+        copy.payload = task._signature.with_defaults(task.payload)
     return copy
+
+
+def task_of_call(queue: str | NewTask, type: str | None, payload: Any, options: CallOptions) -> NewTask:
+    """`new_task` for a call of a client. The result keeps the call's `timeout` for `Core.part`, and goes nowhere else."""
+    if "timeout" not in options:
+        return new_task(queue, type, payload, options)
+    task = new_task(queue, type, payload, without_timeout(options))
+    cast(CallOptions, task.options)["timeout"] = options["timeout"]
+    return task
 
 
 def explain_queue_option(method: F) -> F:

@@ -71,8 +71,6 @@ class CommonOptions(TypedDict, total=False):
     """Words to find the task by."""
     content_type: str | None
     """What the payload is. Default: as the library wrote it."""
-    timeout: Seconds | None
-    """Of this call. Default: the client's."""
 
 
 class EnqueueOptions(CommonOptions, total=False):
@@ -85,9 +83,20 @@ class EnqueueOptions(CommonOptions, total=False):
     """Only a worker with all of these labels runs the task."""
     headers: Mapping[str, str] | None
     """Texts for the handler."""
-    signal: str | tuple[str, Any] | None
-    """A signal's name, or its name and value. It goes to the new task, or to the holder of `unique_key`. If the holder
-    completes or dies without reading it, this task is enqueued."""
+    signal: str | tuple[str, Any] | tuple[str, Any, Any] | None
+    """A signal's name, `(name, value)` or `(name, value, type)`. It goes to the new task, or to the holder of
+    `unique_key`. If the holder completes or dies without reading it, this task is enqueued."""
+
+
+class CallOptions(EnqueueOptions, total=False):
+    """The options of a client's enqueue."""
+
+    timeout: Seconds | None
+    """Limits this call, whereas `run_timeout` limits an attempt. Default: the client's."""
+
+
+def without_timeout(options: Mapping[str, Any]) -> EnqueueOptions:
+    return cast(EnqueueOptions, {name: value for name, value in options.items() if name != "timeout"})
 
 
 # Where an option stands in a TaskSpec, if not in a field of its name.
@@ -148,7 +157,7 @@ def fill_spec(spec: task_pb.TaskSpec, options: Mapping[str, Any]) -> None:
                 value.fill(spec)
                 continue
             check_names([name], OPTION_NAMES, "a task")
-        if value is None or name == "timeout":
+        if value is None:
             continue
         if name in _RANGES and isinstance(value, int | float):
             low, high = _RANGES[name]
@@ -171,15 +180,19 @@ def fill_spec(spec: task_pb.TaskSpec, options: Mapping[str, Any]) -> None:
             assign(getattr(spec, part), own_name, value, name)
         else:
             assign(spec, name, value)
+            if name == "expire_time" and spec.expire_time.seconds <= 0:
+                raise InvalidArgument(f"expire_time: must be after 1970, got {value}; pass None for none", field=name)
 
 
 def _fill_signal(signal: task_pb.TaskSignal, option: Any) -> None:
     pair = (option, None) if isinstance(option, str) else option
-    if not isinstance(pair, tuple) or len(pair) != 2:
+    if not isinstance(pair, tuple) or len(pair) not in (2, 3):
         raise InvalidArgument(f"signal: must be a name or a tuple (name, value), got {option!r:.60}", field="signal")
     assign(signal, "name", pair[0], "signal")
     if pair[1] is not None:
-        signal.data, signal.content_type = _payload.encode(pair[1], "signal")
+        signal.data, signal.content_type = _payload.encode_as(
+            pair[1], (*pair, Any)[2], "signal", "pass signal=(name, value, {}), and wait for it with that type"
+        )
 
 
 _NAME = re.compile(r"[A-Za-z0-9._:/-]{1,256}")

@@ -11,6 +11,7 @@ from google.protobuf.message import Message
 
 from penstock._codecs import protobuf
 from penstock._codecs.base import Codec
+from penstock._codecs.plain import MissingType, is_plain, suggest_type
 from penstock._codecs.resolve import codec_for
 from penstock._codecs.untyped import dumps, to_plain
 from penstock.errors import DataLoss, PayloadError
@@ -31,6 +32,21 @@ def encode(value: Any, what: str = "payload") -> tuple[bytes, str]:
     if isinstance(value, Message):  # cache keys and the fingerprints of maps are hashes of these bytes
         return value.SerializeToString(deterministic=True), PROTOBUF
     return bytes(value), BYTES
+
+
+def encode_as(value: Any, wanted: Any, what: str, remedy: str) -> tuple[bytes, str]:
+    """Like `encode`, for a value that is read as `wanted`. `remedy` says how to give the type, which replaces its {}."""
+    if is_plain(value) or isinstance(value, BINARY):
+        return encode(value, what)
+    try:
+        return dumps(codec_for(wanted).encode(value, what), what), JSON
+    except MissingType as error:
+        raise error.with_remedy(remedy.format(suggest_type(value))) from None
+
+
+def encode_checkpoint(value: Any, wanted: Any) -> bytes:
+    """`wanted` is the type with which the run has read its checkpoint."""
+    return encode_as(value, wanted, "checkpoint", "call read_checkpoint({}) before you save it")[0]
 
 
 def copy_json(value: Any, *, cached: bool) -> Any:

@@ -107,14 +107,14 @@ class Handlers:
         max_concurrency: int = 0,
         processes: bool = False,
         kill_grace: float = 5.0,
-        unknown_fields: UnknownFields = "warn",
+        unknown_fields: UnknownFields = "fail",
         **options: Unpack[EnqueueOptions],
     ) -> Any:
         """Makes a function a task: the worker runs it, and `function.enqueue(...)` enqueues it with its own arguments.
 
         The payload is a JSON object with the arguments by their names. Without a type its name is that of module and
-        function. `processes`: it runs in a process of its own. `unknown_fields`: what to do with a payload field that
-        the function does not declare. The other options are those of its enqueues.
+        function. `processes`: it runs in a process of its own. `unknown_fields`: whether a payload field that the
+        function does not declare fails the attempt, is ignored, or rejects the task. The other options are those of its enqueues.
         """
 
         def decorate(function: Callable[..., Any]) -> Task[Any, Any]:
@@ -137,7 +137,7 @@ class Handlers:
         max_concurrency: int = 0,
         processes: bool = False,
         kill_grace: float = 5.0,
-        unknown_fields: UnknownFields = "warn",
+        unknown_fields: UnknownFields = "fail",
     ) -> Callable[[F], F]:
         """Makes a function handle tasks that others enqueue. Its parameter gets the payload, as its annotation says:
         a dataclass, a Protobuf message, bytes, or any type of JSON."""
@@ -163,7 +163,7 @@ class Handlers:
         max_size: int = 100,
         max_wait: float = 0.01,
         max_concurrency: int = 0,
-        unknown_fields: UnknownFields = "warn",
+        unknown_fields: UnknownFields = "fail",
     ) -> Callable[[F], F]:
         """Makes a function handle several tasks at once: it gets a list of payloads, and returns None or a list with a
         result or an exception for each. With a first parameter `contexts: list[Context]` it gets those too.

@@ -3,36 +3,45 @@
 from __future__ import annotations
 
 import contextlib
+import copy
 import functools
 import inspect
 import types
 import typing
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from typing import Any
 
+from google.protobuf.message import Message
+
 from penstock import _payload
-from penstock._codecs import hazards
-from penstock._codecs.base import Codec, reject
+from penstock._codecs import hazards, hints
+from penstock._codecs.base import Codec, equal, reject
+from penstock._codecs.plain import ANY, MissingType, suggest_type
 from penstock._codecs.resolve import codec_for, codec_or_any
 from penstock._codecs.unions import Nullable
-from penstock._codecs.untyped import dumps, to_plain
+from penstock._codecs.untyped import dumps
 from penstock._context import Context
 from penstock._decorators import POSITIONAL, CallShape, call_shape, signature_of
 from penstock._names import nearest
 from penstock._options import OPTION_NAMES
-from penstock._warnings import warn
+from penstock._outcome import Result
 from penstock.errors import PayloadError
 
 if typing.TYPE_CHECKING:
     from penstock._periodic import Declaration
 
 _EMPTY = inspect.Parameter.empty
+_UNTYPED = (_EMPTY, Any, "Any")
+_STRING = codec_for(str)
 # These are understood even if they are imported only under TYPE_CHECKING.
 _OWN_NAMES = {"Context": Context, "penstock": types.SimpleNamespace(Context=Context)}
 
 
 class ReturnType:
     """Encodes and decodes the results of any callable by its return annotation."""
+
+    _REMEDY = "give the step a function with a return annotation, as in `def load() -> {}`"
+    _decodes_results = True
 
     def __init__(self, function: Callable[..., Any], *, batch: bool = False) -> None:
         self._name = getattr(function, "__qualname__", repr(function))
@@ -56,38 +65,71 @@ class ReturnType:
     def _item(self, hint: Any) -> Any:
         return (typing.get_args(hint) or (Any,))[0] if self._batch else hint
 
-    @functools.cached_property
-    def result(self) -> Any:
-        """How to decode the result. A return type that is unsupported or unavailable at run time counts as Any."""
+    def _result_hint(self) -> Any:
+        """The annotation of the values that are encoded. One that is unavailable at run time counts as Any."""
         try:
-            hint = self._item(self._evaluate(self._returns))
-            return hint if _payload.is_read_directly(hint) else codec_for(hint)
+            hint = self._evaluate(self._returns)
         except (NameError, AttributeError, TypeError):
             return Any
+        while hasattr(kind := typing.get_origin(hint) or hint, "__await__") and isinstance(kind, type):
+            hint = (typing.get_args(hint) or (Any,))[-1 if kind is Coroutine else 0]
+        if self._batch:
+            hint = self._item(_without(hint, type(None)))
+        return _without(hint, Result, BaseException)
+
+    @functools.cached_property
+    def result(self) -> Any:
+        """How to decode the result. An unsupported return type counts as Any."""
+        hint = self._result_hint()
+        try:
+            return hint if _payload.is_read_directly(hint) else codec_for(hint)
+        except TypeError:
+            return Any
+
+    def check_result(self) -> None:
+        """Raises PayloadError if the annotation shows that every result would be rejected."""
+        hint = Any if self._returns is _EMPTY else self._result_hint()
+        try:
+            if not _payload.is_read_directly(hint):
+                hints.check_result(hint)
+        except TypeError as error:
+            raise PayloadError(f"{self._name}: its return type: {error}", field="result") from None
 
     def encode_result(self, value: Any) -> tuple[bytes, str]:
-        """Returns the data and its content type. Raises PayloadError only if the value has no JSON form at all."""
+        """Returns the data and its content type. Raises PayloadError if the value would not come back unchanged."""
+        wanted = self.result
         try:
-            # Empty data would be read as None.
-            raw = isinstance(value, _payload.BINARY) and value != b""
-            if isinstance(self.result, Codec) and not raw:
-                return dumps(self.result.encode(value, "result"), "result"), _payload.JSON
+            if not isinstance(value, _payload.BINARY):
+                codec = wanted if isinstance(wanted, Codec) else _STRING if wanted is str else ANY
+                data = dumps(codec.encode(value, "result"), "result")
+                if codec is ANY and wanted is not Any and wanted is not ANY:
+                    _check_binary_result(data, wanted)
+                return data, _payload.JSON
+            if isinstance(wanted, Codec) and value == b"":  # empty data would be read as None
+                return dumps(wanted.encode(value, "result"), "result"), _payload.JSON
+            if isinstance(value, Message) and self._returns in _UNTYPED and self._decodes_results:
+                raise MissingType("result: without a type, a Protobuf message would become bytes", field="result")
             return _payload.encode(value, "result")
-        except (TypeError, RecursionError) as error:
-            # The work is done, so an inaccurate annotation does not fail the task.
-            data = dumps(to_plain(value, "result", lossy=True), "result")
-            expectation, got, _ = str(error).partition(", got ")  # the rest, and other messages, show the value
-            detail = expectation if got else getattr(error, "field", "result")
-            problem = f"the result is stored, but cannot be read back unchanged ({detail}); correct its annotation"
-            warn("lossy-result", self._name, f"{self._name}: {problem}", "penstock.worker")
-            return data, _payload.JSON
+        except MissingType as error:
+            remedy = self._REMEDY.format(suggest_type(value))
+            if wanted is Any and self._returns not in _UNTYPED:
+                remedy += ", with a supported type that is imported outside of `if TYPE_CHECKING`"
+            raise error.with_remedy(remedy) from None
+        except PayloadError as error:
+            raise PayloadError(_without_values(error), field=error.field) from None
+        except TypeError as error:  # a nested annotation is not supported
+            reject("result", str(error))
+        except RecursionError:
+            reject("result", "it contains itself or is nested too deeply")
 
 
 class Signature(ReturnType):
+    _REMEDY = "annotate the return type of the handler, as in `-> {}`"
+
     def __init__(self, function: Callable[..., Any], *, fields: bool, batch: bool = False) -> None:
         """With `fields`, the parameters are the fields of a JSON object. Otherwise one parameter is the whole payload."""
         super().__init__(function, batch=batch)
-        self.fields = fields
+        self.fields = self._decodes_results = fields
         self.periodic: list[Declaration] = []
         self.is_async = inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(type(function).__call__)
         if inspect.isasyncgenfunction(function) or (inspect.isgeneratorfunction(function) and not batch):
@@ -110,6 +152,7 @@ class Signature(ReturnType):
             self._resolve_fields()
         elif self.parameters:
             self._resolve_payload()
+        self.check_result()
 
     def _resolve_wrapper_annotation(self, parameter: inspect.Parameter) -> inspect.Parameter:
         """What a decorator supplies, such as a database session, need not have a type that a payload can hold."""
@@ -138,8 +181,16 @@ class Signature(ReturnType):
         except TypeError as error:
             raise TypeError(f"{self._name}: {name}: {error}") from None
 
+    def _check_validators(self, parameter: inspect.Parameter) -> None:
+        self._hint(parameter)  # raises if the annotation is unavailable
+        try:
+            hints.check_validators(self._evaluate(parameter.annotation, extras=True))
+        except TypeError as error:
+            raise TypeError(f"{self._name}: {parameter.name}: {error}") from None
+
     def _resolve_fields(self) -> None:
         for each in self.parameters:
+            self._check_validators(each)
             if each.kind in (each.VAR_POSITIONAL, each.POSITIONAL_ONLY):
                 raise TypeError(
                     f"{self._name}: {each.name!r} has no name in the payload; make it an ordinary parameter"
@@ -158,6 +209,7 @@ class Signature(ReturnType):
             raise TypeError(
                 f"{self._name}: a handler must take one parameter, the payload, optionally preceded by a penstock.Context"
             )
+        self._check_validators(first)
         hint = self._item(self._hint(first))
         self.payload = hint if _payload.is_read_directly(hint) else self._codec(first.name, hint)
 
@@ -182,6 +234,9 @@ class Signature(ReturnType):
             if codec is not None and type(value) is not codec.native:
                 try:
                     payload[name] = codec.encode(value, f"payload.{name}")
+                except MissingType as error:
+                    remedy = f"annotate it in {self._name}, as in `{name}: {suggest_type(value)}`"
+                    raise error.with_remedy(remedy) from None
                 except PayloadError:
                     raise
                 except TypeError as error:  # a nested annotation is not supported
@@ -190,15 +245,32 @@ class Signature(ReturnType):
                     reject(f"payload.{name}", "it contains itself or is nested too deeply")
         return payload
 
-    def encode_defaults(self) -> dict[str, Any]:
-        """Returns the JSON form of each default that a caller can also pass. A sentinel object has none."""
-        defaults: dict[str, Any] = {}
+    def is_untyped(self, name: str) -> bool:
+        return self._codecs.get(name, self._other_fields) is ANY
+
+    def write_cached(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
+        return self.with_defaults(self.write(args, kwargs))
+
+    def with_defaults(self, payload: dict[str, Any]) -> dict[str, Any]:
+        """Gives an omitted argument and its explicit default the same payload, and therefore the same cache key."""
+        payload = dict(payload)
+        for name, (default, arrives_intact) in self._defaults.items():
+            if arrives_intact:
+                payload.setdefault(name, copy.deepcopy(default))  # middleware may change it
+            elif name in payload and dumps(payload[name], "payload") == dumps(default, "payload"):
+                del payload[name]  # such as a tuple, which would arrive as a list
+        return payload
+
+    @functools.cached_property
+    def _defaults(self) -> dict[str, tuple[Any, bool]]:
+        """The JSON form of each default that a caller can also pass, and whether it decodes to that default."""
+        defaults = {}
         for each in self.parameters:
-            if each.default is not _EMPTY:
-                with contextlib.suppress(PayloadError):
-                    field = _payload.copy_json(self.encode({each.name: each.default}), cached=True)
-                    dumps(field, "payload")  # rejects infinity
-                    defaults |= field
+            if each.default is not _EMPTY and each.name not in self._shape.supplied:
+                with contextlib.suppress(PayloadError):  # a sentinel object or infinity has no JSON form
+                    plain = _payload.copy_json(self.encode({each.name: each.default})[each.name], cached=True)
+                    received = self._codecs[each.name].decode(plain, "payload")
+                    defaults[each.name] = plain, type(received) is type(each.default) and equal(received, each.default)
         return defaults
 
     def _check_call(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
@@ -235,6 +307,8 @@ class Signature(ReturnType):
         if not isinstance(value, dict):
             value = {} if value is None else reject("payload", "must be an object with the handler's parameters")
         if not self._required <= value.keys():
+            if self._other_fields is None:  # a parameter may have been renamed
+                hazards.note_dropped("payload", value.keys() - self._codecs.keys())
             reject(f"payload.{min(self._required - value.keys())}", "is missing")
         arguments = {}
         for name, item in value.items():
@@ -258,6 +332,30 @@ class Signature(ReturnType):
                 with contextlib.suppress(PayloadError):
                     return _payload.decode(equivalent, _payload.JSON, self.payload)
             raise
+
+
+def _without(hint: Any, *kinds: type) -> Any:
+    """Removes the subclasses of `kinds` from a union. Any remains if nothing else does."""
+    members = typing.get_args(hint) if typing.get_origin(hint) in (typing.Union, types.UnionType) else (hint,)
+    kept = tuple(each for each in members if not (isinstance(each, type) and issubclass(each, kinds)))
+    return hint if kept == members else typing.Union[kept] if kept else Any  # noqa: UP007 - built at run time
+
+
+def _check_binary_result(data: bytes, wanted: type) -> None:
+    """JSON may stand for a Protobuf message, but not for bytes."""
+    if wanted is bytes:
+        reject("result", "must be bytes; correct the value or the return annotation")
+    _payload.decode(data, _payload.JSON, wanted, "result")
+
+
+def _without_values(error: PayloadError) -> str:
+    """A task's error is logged, and visible to callers who may not read its result."""
+    message, got, _ = str(error).partition(", got ")
+    if got:
+        return f"{message}; correct the value or the return annotation"
+    if " would arrive as " in message:
+        return f"{error.field}: it would not come back unchanged; {message.rpartition('; ')[2]}"
+    return message
 
 
 def _definition_of(function: Any) -> Any:

@@ -22,7 +22,6 @@ from penstock._task_id import AsyncTaskId, TaskId
 from penstock._times import Seconds
 from penstock._transactional.enqueue import aenqueue_in, enqueue_in
 from penstock._waits import awaited_result
-from penstock._warnings import warn
 from penstock._workflows.graph import STEP_OPTIONS, StepOptions
 from penstock.errors import InvalidArgument
 
@@ -59,14 +58,13 @@ class Task(Generic[P, R]):
         self._signature = signature
         self._queue = queue
         self._client = client
-        self._options = _reusable(options)
+        self._set_options(options)
         fill_spec(task_pb.TaskSpec(), self._options)
         if signature.parameters and (cache := options.get("cache")) and cache.get("key"):
-            warn(
-                "fixed-cache-key",
-                type,
-                f"the definition of {type} has a cache key, so calls with different arguments get the same result; "
-                "remove the key, or set it per call with options(cache=...)",
+            raise InvalidArgument(
+                f"cache.key: in the definition of {type}, a key would give all arguments the same result; remove it, "
+                'or set it per call with options(cache={"key": ...})',
+                field="cache.key",
             )
 
     def __repr__(self) -> str:
@@ -95,6 +93,10 @@ class Task(Generic[P, R]):
             raise TypeError(f"{name} requires a penstock.Context; call {name}.function(context, ...)")
         return self._function(*args, **kwargs)
 
+    def _set_options(self, options: EnqueueOptions) -> None:
+        self._options = _reusable(options)
+        self._write = self._signature.write_cached if options.get("cache") else self._signature.write
+
     def _copy(self) -> Task[P, R]:
         copy: Task[P, R] = object.__new__(Task)
         vars(copy).update(vars(self))
@@ -112,7 +114,7 @@ class Task(Generic[P, R]):
         copy = self._copy()
         if isinstance(options.get("depends_on"), Iterator):
             options["depends_on"] = list(options["depends_on"])
-        copy._options = _reusable(override(self._options, options))
+        copy._set_options(override(self._options, options))
         if queue is not None:
             name = check_name(queue, "queue")
             copy._queue = lambda: name
@@ -129,26 +131,26 @@ class Task(Generic[P, R]):
 
         The arguments are checked and copied now.
         """
-        payload = _payload.copy_json(self._signature.write(args, kwargs), cached=bool(self._options.get("cache")))
+        payload = _payload.copy_json(self._write(args, kwargs), cached=bool(self._options.get("cache")))
         task: NewTask[R] = NewTask(self._queue(), self.type, payload, **self._options_for(args))
         task._result, task._client, task._signature = self._signature.result, self._client, self._signature
         return task
 
     def enqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> TaskId[R]:
         """Enqueues a call of the function. When this returns, the task is on the broker's disk."""
-        payload = self._signature.write(args, kwargs)
+        payload = self._write(args, kwargs)
         client = self._client or default_client()
         return client._enqueue(self._queue(), self.type, payload, self._options_for(args), self._signature.result)
 
     def submit(self, /, *args: P.args, **kwargs: P.kwargs) -> Future[TaskId[R]]:
         """Like `enqueue`, without waiting for the broker."""
-        payload = self._signature.write(args, kwargs)
+        payload = self._write(args, kwargs)
         client = self._client or default_client()
         return client._submit(self._queue(), self.type, payload, self._options_for(args), self._signature.result)
 
     async def aenqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> AsyncTaskId[R]:
         """Like `enqueue`, for asyncio."""
-        payload = self._signature.write(args, kwargs)
+        payload = self._write(args, kwargs)
         client = (self._client or default_client()).as_async()
         return await client._enqueue(self._queue(), self.type, payload, self._options_for(args), self._signature.result)
 

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
 from penstock._outcome import clean_middle
-from penstock._warnings import warn
+from penstock.errors import InvalidArgument
 
 if TYPE_CHECKING:
     from penstock._context import Context
@@ -77,19 +77,19 @@ def current_headers() -> dict[str, str]:
 
 
 def with_headers(options: EnqueueOptions, trace_headers: Mapping[str, str]) -> EnqueueOptions:
-    """Adds the trace headers that fit beside the caller's. Baggage is dropped first, and `traceparent` last."""
+    """Adds the trace headers that fit beside the caller's. Baggage must fit, because handlers and cache keys use it."""
     headers = dict(options.get("headers") or {})
     room = _MAX_HEADER_BYTES - sum(len(f"{name}{value}".encode(errors="replace")) for name, value in headers.items())
     for name in sorted(
-        trace_headers.keys() - headers.keys(), key=lambda name: ("baggage" in name, name != "traceparent")
+        trace_headers.keys() - headers.keys(), key=lambda name: ("baggage" not in name, name != "traceparent")
     ):
         size = len((name + trace_headers[name]).encode())
         if size <= room:
             headers[name] = trace_headers[name]
             room -= size
-        else:
-            problem = f"the trace header {name} was dropped, because a task's headers are limited to 8 KiB"
-            warn("dropped-trace-header", name, f"{problem}; move large values into the payload")
+        elif "baggage" in name:
+            problem = f"the trace's {name} ({size:,} bytes) does not fit into the 8 KiB of a task's headers"
+            raise InvalidArgument(f"headers: {problem}; move large values into the payload", field="headers")
     return {**options, "headers": headers}
 
 

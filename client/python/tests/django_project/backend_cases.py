@@ -4,14 +4,16 @@ import asyncio
 import datetime
 import json
 from collections.abc import Iterator
+from contextlib import nullcontext
 from typing import Any
 
 import pytest
+from django.db.transaction import atomic, set_rollback
 from django.utils import timezone
 
 import penstock
-from notes.tasks.framework import add, add_async, not_json, parse, third_time
-from penstock.django import project
+from notes.tasks.framework import add, add_async, by_number, not_json, parse, third_time
+from penstock.django import enqueue_immediately, project
 from penstock.django._tasks_api import TaskResultDoesNotExist, signals
 from penstock.testing import TestBroker, TestQueue
 
@@ -105,3 +107,46 @@ def test_a_test_queue_runs_framework_tasks() -> None:
     with TestQueue(inline=True) as queue:
         assert add_async.get_result(add_async.enqueue(1, 2).id).return_value == 3
         queue.assert_enqueued(add_async.module_path)
+
+
+@pytest.mark.parametrize("helper", [nullcontext, TestQueue])
+@pytest.mark.parametrize(
+    "commits",
+    [
+        pytest.param("real", marks=pytest.mark.django_db(transaction=True)),
+        pytest.param("TestCase", marks=pytest.mark.django_db),
+    ],
+)
+def test_an_enqueue_waits_for_the_commit(helper: Any, commits: str, statuses: list[str]) -> None:
+    with helper():
+        with atomic():
+            discarded = add.enqueue(1, 2)
+            with enqueue_immediately():
+                immediate = add.enqueue(1, 2)
+            set_rollback(True)
+        with atomic():
+            with atomic():
+                committed = add.using(queue_name="urgent").enqueue(3, 4)
+            with pytest.raises(TaskResultDoesNotExist):
+                committed.refresh()
+            assert (committed.enqueued_at, statuses) == (None, ["READY"])
+        assert (committed.enqueued_at is not None, statuses) == (True, ["READY", "READY"])
+        found = add.get_result(committed.id)
+        assert (found.id, found.args, found.task.queue_name) == (committed.id, [3, 4], "urgent")
+        assert add.get_result(immediate.id).args == add.get_result(add.enqueue(1, 2).id).args
+        with pytest.raises(TaskResultDoesNotExist):
+            discarded.refresh()
+
+
+@pytest.mark.django_db
+def test_a_task_knows_the_id_that_was_returned_before_the_commit(penstock_queue: TestQueue) -> None:
+    with atomic():
+        result = third_time.enqueue()
+    penstock_queue.run_until_idle()
+    result.refresh()
+    assert result.return_value == result.id
+
+
+def test_a_return_value_makes_a_json_round_trip() -> None:
+    with TestQueue(inline=True):
+        assert by_number.get_result(by_number.enqueue().id).return_value == {"1": "one"}

@@ -15,7 +15,7 @@ import penstock
 from notes.models import Note
 from notes.tasks.native import read
 from penstock import NewTask
-from penstock.django import enqueue_on_commit
+from penstock.django import enqueue_immediately, enqueue_on_commit
 from penstock.testing import TestBroker, TestQueue
 
 Types = Callable[[], list[str]]
@@ -129,14 +129,20 @@ def test_async_code_is_told_what_to_use() -> None:
         asyncio.run(view())
 
 
-def test_a_plain_enqueue_in_a_transaction_is_reported(enqueued: Types, caplog: Any, tmp_path: Any) -> None:
-    task = NewTask("q", tmp_path.name)  # a new type, since warnings are rate-limited
-    with atomic():
-        enqueue_on_commit(task)
-    assert "[warning" not in caplog.text
-    with atomic():
-        penstock.default_client().enqueue(task)
-    assert "[warning enqueue-in-transaction]" in caplog.text
+def test_a_plain_enqueue_in_a_transaction_is_refused(enqueued: Types) -> None:
+    client, task, flow = penstock.default_client(), NewTask("q", "refused"), penstock.Workflow("flow")
+    flow.call("only", task)
+    with atomic("other"):
+        for call in client.enqueue, client.submit, client.fetch, lambda _: client.enqueue_many([task]), flow.enqueue:
+            with pytest.raises(penstock.errors.FailedPrecondition, match="enqueue_on_commit"):
+                call(None if call == flow.enqueue else task)
+        with enqueue_immediately():
+            client.enqueue("q", "immediately")
+        with pytest.raises(penstock.errors.FailedPrecondition):
+            read.enqueue()
+        set_rollback(True, "other")
+    client.enqueue("q", "outside")
+    assert enqueued() == ["immediately", "outside"]
 
 
 @real_commits

@@ -5,6 +5,7 @@ from django.db import connection, connections
 from django.db.transaction import atomic, set_rollback
 
 from penstock import NewTask, enqueue_in
+from penstock.errors import FailedPrecondition
 from penstock.testing import TestQueue
 
 pytestmark = pytest.mark.django_db(databases="__all__")
@@ -34,11 +35,13 @@ def test_a_test_queue_receives_a_task_at_its_commit(penstock_queue: TestQueue) -
 
 
 @pytest.mark.django_db(transaction=True)
-def test_a_row_outside_a_transaction_is_reported(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_row_outside_a_transaction_is_not_inserted() -> None:
     with connection.cursor() as cursor:
         cursor.execute("CREATE TEMPORARY TABLE alone (uid, queue, type, payload, options)")
-    with atomic():
-        enqueue_in(connection, NewTask("q", "t"), table="alone")
-    assert "[warning" not in caplog.text
-    enqueue_in(connection, NewTask("q", "t"), table="alone")
-    assert "[warning autocommit-outbox]" in caplog.text
+        with atomic():
+            enqueue_in(connection, NewTask("q", "inside"), table="alone")
+        with pytest.raises(FailedPrecondition, match="no transaction is open"):
+            enqueue_in(connection, NewTask("q", "outside"), table="alone")
+        assert cursor.execute("SELECT type FROM alone").fetchall() == [("inside",)]
+    with TestQueue(), pytest.raises(FailedPrecondition):
+        enqueue_in(connection, NewTask("q", "outside"))

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import contextlib
 import os
 
 from penstock import _outgoing
 from penstock._cache.policy import CachePolicy
-from penstock._cache.spellings import other_spellings
 from penstock._calls import Method
 from penstock._convert import assign
 from penstock._frames import Part
@@ -59,9 +57,8 @@ def _invalidations_of(task: NewTask) -> list[pb.InvalidateCacheRequest]:
         request.task.MergeFromString(spec)
         return request
 
-    others = [] if policy.get("key") else other_spellings(task)  # before middleware can change the payload
-    requests = [request_for(task.payload)]
-    for payload in others:
-        with contextlib.suppress(Exception):  # a spelling that middleware rejects cannot have been enqueued
-            requests.append(request_for(payload))
-    return requests
+    if task._signature is None or task.options.get("cache"):
+        return [request_for(task.payload)]
+    # The call got its option `cache` from the enqueue, which fills in the defaults, or from middleware, which does not.
+    filled = task._signature.with_defaults(task.payload)
+    return [request_for(each) for each in ([filled] if filled == task.payload else [filled, task.payload])]

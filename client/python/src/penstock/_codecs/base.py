@@ -12,10 +12,12 @@ from penstock.errors import PayloadError
 
 
 class Codec:
-    """This base class is the codec of `Any`. `place` is the path of the value, such as `payload.items[2]`."""
+    """`place` is the path of the value, such as `payload.items[2]`."""
 
     native: type | None = None
     """Values of exactly this class are their own JSON form, so callers may skip both methods."""
+    needs_type = False
+    """Whether a reader without this codec is known to get values of another type."""
 
     def matches(self, value: Any) -> bool:
         """Whether the value has the annotated class. A union uses this to choose among its members."""
@@ -30,8 +32,11 @@ class Codec:
         return value
 
 
-ANY = Codec()
 Resolver = Callable[[Any], Codec]
+
+
+class UnknownChoice(PayloadError):
+    """A value that an Enum or a Literal lacks. A newer version of the code may have it."""
 
 
 def reject(place: str, problem: str) -> NoReturn:
@@ -63,7 +68,7 @@ def require_same(sent: Any, received: Any, place: str, remedy: str) -> None:
     if type(sent) is type(received):
         if equal(sent, received):
             return
-        before, after = _parts(sent), _parts(received)
+        before, after = parts_of(sent), parts_of(received)
         if before is not None and after is not None and before.keys() == after.keys():
             for key, part in before.items():
                 step = f"[{key}]" if isinstance(sent, list | tuple) else f".{key}"
@@ -83,7 +88,7 @@ def require_same(sent: Any, received: Any, place: str, remedy: str) -> None:
         reject(place, f"{describe(sent)} would arrive as {describe(received)}; {remedy}")
 
 
-def _parts(value: Any) -> dict[Any, Any] | None:
+def parts_of(value: Any) -> dict[Any, Any] | None:
     if isinstance(value, dict):
         return value
     if isinstance(value, list | tuple):

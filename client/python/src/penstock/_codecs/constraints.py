@@ -8,16 +8,19 @@ from typing import Annotated, Any
 
 from penstock._codecs.base import Codec, reject
 from penstock._codecs.untyped import to_plain
-from penstock._warnings import warn
 
 _NAMES = ("gt", "ge", "lt", "le", "min_length", "max_length", "pattern")
 
 
-def constrain(codec: Codec, metadata: Sequence[Any]) -> Codec:
+def reject_validators(metadata: Sequence[Any]) -> None:
     for kind in map(type, metadata):
         if kind.__module__ == "pydantic.functional_validators" and kind.__name__.endswith("Validator"):
             problem = f"an annotation's {kind.__name__} does not run outside a Pydantic model"
-            warn("ignored-validator", kind.__name__, f"{problem}; make the value a field of a model")
+            raise TypeError(f"{problem}; make the value a field of a pydantic.BaseModel, or remove the validator")
+
+
+def constrain(codec: Codec, metadata: Sequence[Any]) -> Codec:
+    reject_validators(metadata)
     limits = {
         name: limit
         for item in metadata
@@ -33,6 +36,7 @@ class _Constrained(Codec):
     def __init__(self, inner: Codec, limits: dict[str, Any]) -> None:
         import pydantic
 
+        self.needs_type = inner.needs_type
         self._inner = inner
         self._adapter: pydantic.TypeAdapter[Any] = pydantic.TypeAdapter(Annotated[Any, pydantic.Field(**limits)])
         self._invalid = pydantic.ValidationError

@@ -7,7 +7,8 @@ from collections import OrderedDict
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from penstock._codecs.base import ANY, Codec, mismatch, reject, require_same
+from penstock._codecs.base import Codec, mismatch, parts_of, reject, require_same
+from penstock._codecs.plain import ANY, is_plain, require_string_key
 from penstock._codecs.untyped import key_text, to_list, to_plain
 from penstock.errors import PayloadError
 
@@ -18,7 +19,7 @@ def _need_no_conversion(values: Iterable[Any], codec: Codec) -> bool:
 
 class Array(Codec):
     def __init__(self, annotated: type, concrete: type, item: Codec) -> None:
-        self.native = list if concrete is list and item is ANY else None
+        self.needs_type = item.needs_type or concrete not in (list, tuple)
         self._annotated = annotated
         self._concrete = concrete
         self._item = item
@@ -31,7 +32,7 @@ class Array(Codec):
             if isinstance(value, str | bytes | bytearray | Mapping) or not isinstance(value, Iterable):
                 mismatch(value, place, "an array")
             value = to_list(value)
-        if not _need_no_conversion(value, self._item):
+        if not (is_plain(value) if self._item is ANY else _need_no_conversion(value, self._item)):
             value = [self._item.encode(item, f"{place}[{index}]") for index, item in enumerate(value)]
         if self._concrete in (set, frozenset):
             plain = value if self._item.native in (str, int) else to_plain(value, place)
@@ -52,6 +53,7 @@ class Array(Codec):
 
 class FixedTuple(Codec):
     def __init__(self, items: list[Codec]) -> None:
+        self.needs_type = any(item.needs_type for item in items)
         self._items = items
 
     def matches(self, value: Any) -> bool:
@@ -72,7 +74,8 @@ class FixedTuple(Codec):
 
 class Dictionary(Codec):
     def __init__(self, concrete: type, key: Codec, item: Codec) -> None:
-        self.native = dict if concrete is dict and key is ANY and item is ANY else None
+        self.needs_type = item.needs_type or concrete is not dict or not (key is ANY or key.native is str)
+        self._is_untyped = key is ANY or item is ANY
         self._concrete = concrete
         self._key = key
         self._item = item
@@ -87,8 +90,10 @@ class Dictionary(Codec):
     def encode(self, value: Any, place: str) -> Any:
         if type(value) is not dict and not isinstance(value, Mapping):
             plain = to_plain(value, place)
+            if self._item is ANY and isinstance(plain, dict):
+                ANY.encode(parts_of(value), place)
             value = plain if isinstance(plain, dict) else mismatch(value, place, "an object")
-        if self._is_plain(value):
+        if self._is_plain(value) and (not self._is_untyped or is_plain(value)):
             return value
         encoded = {
             self._encode_key(key, place): self._item.encode(item, f"{place}.{key}") for key, item in value.items()
@@ -100,7 +105,10 @@ class Dictionary(Codec):
     def _encode_key(self, key: Any, place: str) -> str:
         if type(key) is self._key.native and type(key) in (str, int):
             return str(key)
-        typed = self._key is not ANY and self._key.matches(key)
+        if self._key is ANY:
+            require_string_key(key, place)
+            return str(key)
+        typed = self._key.matches(key)
         text = key_text(self._key.encode(key, place) if typed else key, place)
         received = self._decode_key(text, place)
         if typed:

@@ -1,43 +1,33 @@
-"""Reports values that decode or encode without an error, but probably not as their sender meant."""
+"""Finds values that would decode without an error, but not as their sender meant."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from contextvars import ContextVar
+from typing import NamedTuple
 
-from penstock._warnings import warn_task
+from penstock._codecs.base import reject
 
-_DECADES = 20 * 365 * 86_400
+_DURATION_MAX = 20 * 365 * 86_400
 
-dropped_fields: ContextVar[list[str] | None] = ContextVar("penstock.dropped_fields", default=None)
+
+class Dropped(NamedTuple):
+    name: str
+    by_convention: bool
+    """Pydantic and Protobuf define that unknown fields are dropped."""
+
+
+dropped_fields: ContextVar[list[Dropped] | None] = ContextVar("penstock.dropped_fields", default=None)
 """Set while a handler's payload is decoded."""
 
 
-def note_dropped(owner: str, names: Iterable[str]) -> None:
+def note_dropped(owner: str, names: Iterable[str], *, by_convention: bool = False) -> None:
     """`owner` is a class name. A path could contain the keys of a dict, which are data."""
     if (dropped := dropped_fields.get()) is not None:
-        dropped.extend(f"{owner}.{name}" for name in names)
+        dropped.extend(Dropped(f"{owner}.{name}", by_convention) for name in names)
 
 
-def check_seconds(value: object) -> None:
-    """Python writes a timedelta as a float. Go writes an integer, usually of whole milliseconds."""
-    if type(value) is int and (abs(value) >= _DECADES or (value % 1_000_000 == 0 and value % 86_400 != 0)):
-        _warn(
-            "implausible-duration",
-            "a timedelta was read as seconds from a number that looks like the nanoseconds of Go's time.Duration; send "
-            "duration.Seconds()",
-        )
-
-
-def warn_of_naive_datetime() -> None:
-    _warn(
-        "naive-datetime",
-        "a datetime without a time zone is sent as a string, which JavaScript reads as local time and Go rejects; give "
-        "it a time zone, or annotate it as a datetime",
-    )
-
-
-def _warn(code: str, message: str) -> None:
-    from penstock._current import current_task  # which imports the codecs
-
-    warn_task(code, current_task(), message)
+def check_seconds(value: object, place: str) -> None:
+    """Python writes a timedelta as a float. Go writes a time.Duration as an integer of nanoseconds."""
+    if type(value) is int and abs(value) > _DURATION_MAX:
+        reject(place, "is more than 20 years, because a timedelta is read as seconds; in Go, send duration.Seconds()")

@@ -10,25 +10,25 @@ from typing import Any
 from penstock._codecs import hazards
 
 
-def compare(sent: Any, received: Any) -> None:
+def compare(sent: Any, received: Any, place: str) -> None:
     kind: Any = type(received)
     if kind is datetime.timedelta:
-        hazards.check_seconds(sent)
+        hazards.check_seconds(sent, place)
     elif not isinstance(sent, dict | list):
         return
     elif getattr(kind, "__pydantic_root_model__", False):
-        compare(sent, received.root)
+        compare(sent, received.root, place)
     elif isinstance(received, list | tuple | deque):
-        for pair in zip(sent, received, strict=False):
-            compare(*pair)
+        for index, (before, after) in enumerate(zip(sent, received, strict=False)):
+            compare(before, after, f"{place}[{index}]")
     elif isinstance(sent, dict) and isinstance(received, dict):
         for key, item in received.items():
-            compare(sent.get(str(key)), item)
+            compare(sent.get(str(key)), item, f"{place}.{key}")
     elif isinstance(sent, dict) and (attributes := _attributes_of(kind)):
         for key in sent.keys() & attributes.keys():
-            compare(sent[key], getattr(received, attributes[key], None))
+            compare(sent[key], getattr(received, attributes[key], None), f"{place}.{key}")
         if (unknown := sent.keys() - attributes.keys()) and not _expects_others(kind):
-            hazards.note_dropped(kind.__name__, unknown)
+            hazards.note_dropped(kind.__name__, unknown, by_convention=True)
 
 
 @functools.lru_cache(4096)

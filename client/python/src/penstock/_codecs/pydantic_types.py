@@ -9,7 +9,7 @@ from typing import Any, get_origin
 import pydantic
 import pydantic_core
 
-from penstock._codecs.base import Codec, equal, reject, require_same
+from penstock._codecs.base import Codec, UnknownChoice, equal, reject, require_same
 from penstock._codecs.pydantic_hazards import compare
 from penstock._codecs.pydantic_sets import sort_sets
 from penstock._codecs.untyped import to_plain
@@ -26,11 +26,14 @@ _WRITE: tuple[dict[str, Any], ...] = (
     {"by_alias": True, "round_trip": True},
     {"by_alias": False, "round_trip": True},
 )
+_UNKNOWN_CHOICES = ("enum", "literal_error", "union_tag_invalid")
 _REMEDY = "annotate its exact type, and check the model's serializers, validators and excluded fields"
 
 
 class Pydantic(Codec):
     """Validators and serializers can do anything, so every encoded value is decoded again and compared."""
+
+    needs_type = True
 
     def __init__(self, annotation: Any) -> None:
         self._kind = get_origin(annotation) or annotation
@@ -80,7 +83,7 @@ class Pydantic(Codec):
         except ValueError as error:
             reject(place, str(error))
         received = self._validate(data, place)
-        compare(value, received)
+        compare(value, received, place)
         return received
 
     def _validate(self, data: bytes, place: str) -> Any:
@@ -89,6 +92,8 @@ class Pydantic(Codec):
         except pydantic.ValidationError as error:
             first = error.errors()[0]
             path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in first["loc"])
+            if first["type"] in _UNKNOWN_CHOICES:
+                raise UnknownChoice(f"{place}{path}: {first['msg']}", field=place + path) from None
             reject(place + path, first["msg"])
 
 

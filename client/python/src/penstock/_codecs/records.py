@@ -9,7 +9,8 @@ from collections.abc import Mapping
 from typing import Any, get_args, get_origin
 
 from penstock._codecs import hazards
-from penstock._codecs.base import ANY, Codec, Resolver, mismatch, reject, require_same
+from penstock._codecs.base import Codec, Resolver, mismatch, reject, require_same
+from penstock._codecs.plain import ANY
 from penstock._codecs.unions import Nullable
 from penstock._codecs.untyped import to_plain
 
@@ -87,16 +88,15 @@ class _Record(Codec):
         return encoded
 
     def _decode_fields(self, value: Any, place: str) -> dict[str, Any]:
-        """Unknown fields are dropped, so that producers can be upgraded before workers."""
+        """Unknown fields are dropped. A handler's option decides whether that fails its attempt."""
+        if isinstance(value, dict) and not value.keys() <= self._fields.keys():
+            hazards.note_dropped(self._kind.__name__, value.keys() - self._fields.keys())
         self._check(value, place)
-        decoded = {
+        return {
             name: value[name] if type(value[name]) is codec.native else codec.decode(value[name], f"{place}.{name}")
             for name, codec in self._fields.items()
             if name in value
         }
-        if len(decoded) < len(value):
-            hazards.note_dropped(self._kind.__name__, value.keys() - decoded.keys())
-        return decoded
 
 
 class TypedDictionary(_Record):
@@ -116,6 +116,8 @@ class TypedDictionary(_Record):
 class NamedTuple(_Record):
     """Written as an array, and read from an array or an object."""
 
+    needs_type = True
+
     def _declared(self) -> dict[str, bool]:
         return {name: name not in self._kind._field_defaults for name in self._kind._fields}
 
@@ -132,6 +134,8 @@ class NamedTuple(_Record):
 
 
 class Dataclass(_Record):
+    needs_type = True
+
     def __init__(self, annotation: Any, resolve: Resolver) -> None:
         super().__init__(annotation, resolve)
         kind = self._kind
@@ -168,7 +172,8 @@ class Dataclass(_Record):
             if type(item) is codec.native:
                 encoded[name] = item
             elif item is not dataclasses.MISSING:
-                encoded[name] = codec.encode(item, f"{place}.{name}")
+                restored = codec is not ANY or name not in self._not_in_init
+                encoded[name] = codec.encode(item, f"{place}.{name}") if restored else item
         return encoded
 
     def decode(self, value: Any, place: str) -> Any:

@@ -14,7 +14,8 @@ from collections import abc
 from typing import Any, TypeVar, get_args, get_origin
 
 from penstock._codecs import constraints, containers, records, scalars, unions
-from penstock._codecs.base import ANY, Codec, mismatch, reject
+from penstock._codecs.base import Codec, mismatch, reject
+from penstock._codecs.plain import ANY
 
 T = TypeVar("T")
 
@@ -47,6 +48,8 @@ def register_codec(type: type[T], *, encode: abc.Callable[[T], Any], decode: abc
 
 
 class _Custom(Codec):
+    needs_type = True
+
     def __init__(self, kind: type, write: abc.Callable[[Any], Any], read: abc.Callable[[Any], Any]) -> None:
         self._kind = kind
         self._write = write
@@ -106,6 +109,11 @@ def codec_for(annotation: Any) -> Codec:
         return _make(annotation)
     # `A | B` equals `B | A`, but they decode differently.
     return _cached(annotation, "" if isinstance(annotation, type) else repr(annotation))
+
+
+def needs_type(wanted: Any) -> bool:
+    """Whether values of a result type, which is a codec or is read directly, change if they are read as Any."""
+    return wanted.needs_type if isinstance(wanted, Codec) else wanted not in (Any, str, bytes)
 
 
 def codec_or_any(annotation: Any) -> Codec:

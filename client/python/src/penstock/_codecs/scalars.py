@@ -16,8 +16,9 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from penstock._codecs import hazards
-from penstock._codecs.base import Codec, describe, mismatch, reject
+from penstock._codecs.base import Codec, UnknownChoice, describe, mismatch, reject
 from penstock._codecs.untyped import to_plain
+from penstock.errors import PayloadError
 
 _Convert = Callable[[Any], Any]
 _INVALID = (ValueError, TypeError, ArithmeticError, LookupError)
@@ -29,6 +30,7 @@ class Scalar(Codec):
 
     def __init__(self, kind: type, expected: str, wire: tuple[type, ...], read: _Convert, write: _Convert) -> None:
         self.native = kind if kind in wire else None
+        self.needs_type = self.native is None
         self._kind = kind
         self._expected = expected
         self._wire = wire
@@ -62,8 +64,24 @@ class Scalar(Codec):
             reject(place, f"must be {self._expected}, got {describe(value)} ({error!s:.200})")
 
 
+class _Duration(Scalar):
+    def decode(self, value: Any, place: str) -> Any:
+        hazards.check_seconds(value, place)
+        return super().decode(value, place)
+
+
+class _Flags(Scalar):
+    def decode(self, value: Any, place: str) -> Any:
+        try:
+            return super().decode(value, place)
+        except PayloadError as error:
+            raise UnknownChoice(str(error), field=place) if type(value) is int else error from None
+
+
 class Bytes(Codec):
     """Base64, as in Go and in proto3 JSON."""
+
+    needs_type = True
 
     def __init__(self, kind: type) -> None:
         self._kind = kind
@@ -88,6 +106,8 @@ class Choice(Codec):
         pairs = [(to_plain(choice, repr(choice)), choice) for choice in choices]
         self._choices = {self._key(plain): choice for plain, choice in pairs}
         self._kinds = {type(choice) for _, choice in pairs}
+        self._wire = {type(plain) for plain, _ in pairs}
+        self.needs_type = self._kinds != self._wire
         self._expected = "one of " + ", ".join(repr(plain) for plain, _ in pairs)
         if len(self._choices) < len(pairs):
             raise TypeError(f"two choices have the same JSON form: {self._expected}")
@@ -106,7 +126,11 @@ class Choice(Codec):
 
     def decode(self, value: Any, place: str) -> Any:
         key = self._key(value)
-        return self._choices[key] if key in self._choices else mismatch(value, place, self._expected)
+        if key in self._choices:
+            return self._choices[key]
+        if type(value) in self._wire:
+            raise UnknownChoice(f"{place}: must be {self._expected}, got {describe(value)}", field=place)
+        return mismatch(value, place, self._expected)
 
 
 def _integer(number: float) -> int:
@@ -131,11 +155,6 @@ def _write_time(value: datetime.time) -> str:
     if value.tzinfo is not None and value.utcoffset() is None:
         raise ValueError("its time zone has no fixed offset; pass the zone separately")
     return value.isoformat()
-
-
-def _read_timedelta(kind: type[datetime.timedelta], seconds: float) -> datetime.timedelta:
-    hazards.check_seconds(seconds)
-    return kind(seconds=seconds)
 
 
 def _write_timedelta(value: datetime.timedelta) -> float:
@@ -167,7 +186,7 @@ def scalar_codec(kind: Any) -> Codec | None:
     if kind is type(None):
         return Scalar(kind, "null", (kind,), lambda _: None, lambda _: None)
     if issubclass(kind, enum.Flag):
-        return Scalar(kind, f"a combination of {kind.__name__} flags", (int,), kind, lambda value: value.value)
+        return _Flags(kind, f"a combination of {kind.__name__} flags", (int,), kind, lambda value: value.value)
     if issubclass(kind, enum.Enum):
         return Choice(kind)
     if issubclass(kind, str):
@@ -177,9 +196,7 @@ def scalar_codec(kind: Any) -> Codec | None:
     if issubclass(kind, _AS_STRING):
         return Scalar(kind, f"a {kind.__name__}", (str,), kind, str)
     if issubclass(kind, datetime.timedelta):
-        return Scalar(
-            kind, "a number of seconds", _NUMBER, lambda value: _read_timedelta(kind, value), _write_timedelta
-        )
+        return _Duration(kind, "a number of seconds", _NUMBER, lambda value: kind(seconds=value), _write_timedelta)
     for base, expected, write in _ISO_8601:
         if base in kind.__mro__:
             return Scalar(base, expected, (str,), kind.fromisoformat, write)

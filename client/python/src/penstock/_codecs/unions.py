@@ -7,7 +7,7 @@ import datetime
 from typing import Annotated, Any, get_origin
 
 from penstock._codecs import hazards
-from penstock._codecs.base import Codec, Resolver, describe, reject, require_same
+from penstock._codecs.base import Codec, Resolver, UnknownChoice, describe, reject, require_same
 from penstock._codecs.untyped import to_plain
 from penstock.errors import PayloadError
 
@@ -17,6 +17,7 @@ _AMBIGUOUS = "the union is ambiguous in JSON, so use one type, or classes with a
 class Nullable(Codec):
     def __init__(self, inner: Codec) -> None:
         self.native = inner.native
+        self.needs_type = inner.needs_type
         self._inner = inner
 
     def matches(self, value: Any) -> bool:
@@ -39,6 +40,7 @@ class OneOf(Codec):
         if datetime.date in kinds and datetime.datetime in kinds:  # a datetime would also accept a date
             codecs.insert(kinds.index(datetime.datetime), codecs[kinds.index(datetime.date)])
         self._fields = {codec: _field_names(get_origin(kind) or kind) for kind, codec in codecs}
+        self.needs_type = any(codec.needs_type for codec in self._fields)
         self._several_records = sum(map(bool, self._fields.values())) > 1
         self._numbers = {
             kind: codec for kind, codec in codecs if kind in (int, float) and int in kinds and float in kinds
@@ -89,7 +91,7 @@ class OneOf(Codec):
 
 
 def _deepest(errors: list[PayloadError]) -> PayloadError:
-    return max(errors, key=lambda error: len(error.field or ""))
+    return max(errors, key=lambda error: (len(error.field or ""), isinstance(error, UnknownChoice)))
 
 
 def _field_names(kind: Any) -> set[str]:

@@ -17,7 +17,6 @@ from typing import Any
 from google.protobuf.message import Message
 
 import penstock._codecs  # `resolve` imports this module, so it is looked up at call time
-from penstock._codecs import hazards
 from penstock._codecs.base import reject
 
 _MAX_DEPTH = 100
@@ -40,8 +39,8 @@ def dumps(value: Any, place: str) -> bytes:
         reject(place, str(error))
 
 
-def to_plain(value: Any, place: str, *, lossy: bool = False, sort: bool = False, parents: tuple[int, ...] = ()) -> Any:
-    """Returns what a JSON parser would read. With `lossy`, Pydantic models need not round-trip.
+def to_plain(value: Any, place: str, *, sort: bool = False, parents: tuple[int, ...] = ()) -> Any:
+    """Returns what a JSON parser would read.
 
     An OrderedDict keeps its class and order. With `sort`, the keys of every other dict are sorted.
     """
@@ -62,13 +61,10 @@ def to_plain(value: Any, place: str, *, lossy: bool = False, sort: bool = False,
         reject(place, "it is nested too deeply")
     parents = (*parents, id(value))
     if isinstance(value, list | tuple):
-        return [
-            to_plain(item, f"{place}[{index}]", lossy=lossy, sort=sort, parents=parents)
-            for index, item in enumerate(value)
-        ]
+        return [to_plain(item, f"{place}[{index}]", sort=sort, parents=parents) for index, item in enumerate(value)]
     if isinstance(value, dict):
         plain = {
-            key_text(key, place): to_plain(item, f"{place}.{key}", lossy=lossy, sort=sort, parents=parents)
+            key_text(key, place): to_plain(item, f"{place}.{key}", sort=sort, parents=parents)
             for key, item in value.items()
         }
         if isinstance(value, OrderedDict):
@@ -76,9 +72,7 @@ def to_plain(value: Any, place: str, *, lossy: bool = False, sort: bool = False,
         elif sort:
             plain = dict(sorted(plain.items()))
         return plain if len(plain) == len(value) else reject(place, "two of its keys are the same string in JSON")
-    if lossy and hasattr(type(value), "model_dump"):
-        return value.model_dump(mode="json", by_alias=True)
-    return to_plain(_by_class(value, place), place, lossy=lossy, sort=sort, parents=parents)
+    return to_plain(_by_class(value, place), place, sort=sort, parents=parents)
 
 
 def to_list(items: Iterable[Any]) -> list[Any]:
@@ -115,8 +109,12 @@ def _by_class(value: Any, place: str = "") -> Any:
             return resolve.codec_for(kind).encode(value, place)
         except (TypeError, RecursionError):  # The receiver may use another class, so the annotations are not binding.
             return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
-    if isinstance(value, datetime.datetime) and value.tzinfo is None:
-        hazards.warn_of_naive_datetime()
+    if isinstance(value, datetime.datetime) and value.utcoffset() is None:
+        reject(
+            place,
+            "a datetime without a time zone is local time in JavaScript and invalid in Go; give it one, as in "
+            "datetime.now(UTC), or annotate it as a datetime",
+        )
     if isinstance(value, enum.Enum):
         return value.value
     if isinstance(value, set | frozenset | deque):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import importlib
-import inspect
 import re
 from contextlib import closing
 from typing import Any
@@ -42,13 +41,20 @@ class Writer:
         with closing(self._tx.cursor()) as cursor:
             return cursor.execute(self._statement(), tuple(row))
 
-    def has_committed(self) -> bool:
-        """After `insert`: whether the driver shows that no transaction is open."""
-        if self.django_connection is not None:
-            return bool(self.django_connection.autocommit and not self.django_connection.in_atomic_block)
+    def autocommits(self) -> bool:
+        """Whether the driver shows that an insert would be committed on its own."""
+        if (database := self.django_connection) is not None:
+            enabled = database.settings_dict["AUTOCOMMIT"] if database.connection is None else database.autocommit
+            return bool(enabled and not database.in_atomic_block)
         if self._driver == "sqlalchemy":
             return _sqlalchemy_autocommits(self._tx)
-        return _is_idle(getattr(self._tx, "connection", self._tx))
+        return _autocommits(getattr(self._tx, "connection", self._tx))
+
+    async def autocommits_async(self) -> bool:
+        if self._driver != "sqlalchemy":
+            return self.autocommits()
+        tx = self._tx if hasattr(self._tx, "run_sync") else self._tx()  # a scoped session
+        return bool(await tx.run_sync(_sqlalchemy_autocommits))
 
     def _statement(self) -> str:
         quote = "`" if self._driver in _MYSQL or getattr(self.django_connection, "vendor", "") == "mysql" else '"'
@@ -65,23 +71,37 @@ class Writer:
         return sql.table(name, *columns, schema=schema or None)
 
 
-def _is_idle(connection: Any) -> bool:
+def _autocommits(connection: Any) -> bool:
     if hasattr(connection, "is_in_transaction"):  # asyncpg
         return not connection.is_in_transaction()
-    if hasattr(connection, "in_transaction"):  # sqlite3
-        return not connection.in_transaction
+    if hasattr(connection, "in_transaction"):  # sqlite3, which has `autocommit` since Python 3.12
+        begins = connection.isolation_level is not None and getattr(connection, "autocommit", None) is not True
+        return not (connection.in_transaction or begins)
     if hasattr(connection, "server_status"):  # PyMySQL, whose lowest bit is SERVER_STATUS_IN_TRANS
-        return not connection.server_status & 1
+        return bool(connection.get_autocommit()) and not connection.server_status & 1
+    if getattr(connection, "autocommit", None) is not True or not _is_idle(connection):
+        return False
+    if hasattr(connection, "get_transaction_status"):  # psycopg2, whose `with` block begins at its first statement
+        with connection.cursor() as cursor:
+            cursor.execute("SELECT 1")
+    return _is_idle(connection)
+
+
+def _is_idle(connection: Any) -> bool:
     return getattr(getattr(connection, "info", None), "transaction_status", None) == 0  # libpq's PQTRANS_IDLE
 
 
 def _sqlalchemy_autocommits(tx: Any) -> bool:
-    tx = getattr(tx, "sync_session", None) or getattr(tx, "sync_connection", tx)
     if hasattr(tx, "get_bind"):  # a session
-        if tx.bind is None or inspect.iscoroutinefunction(tx.connection):
+        if tx.bind is None:
             return False
         tx = tx.connection()
-    return _is_idle(tx.connection.driver_connection)
+    if not tx.in_transaction():
+        tx.begin()  # as the insert would; a listener may send BEGIN
+    # The adapter of asyncpg has its own setting, and begins at the first statement.
+    if getattr(tx.connection.dbapi_connection, "autocommit", None) is False:
+        return False
+    return _autocommits(tx.connection.driver_connection)
 
 
 def _driver_class(tx: object) -> type:

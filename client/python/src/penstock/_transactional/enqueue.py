@@ -11,7 +11,7 @@ from penstock._new_task import NewTask, require_new_task
 from penstock._proto import task_pb2 as task_pb
 from penstock._transactional.drivers import Writer
 from penstock._transactional.row import OutboxRow, to_row, to_spec
-from penstock._warnings import warn
+from penstock.errors import FailedPrecondition
 
 
 def enqueue_in(tx: object, task: NewTask[Any], *, table: str = "penstock_outbox") -> str:
@@ -24,9 +24,10 @@ def enqueue_in(tx: object, task: NewTask[Any], *, table: str = "penstock_outbox"
     if writer.is_async:
         raise TypeError(f"{type(tx).__name__} is asynchronous; use await aenqueue_in(...)")
     with _traced(require_new_task(task)) as (row, spec):
+        if (test_queue is None or writer.django_connection is not None) and writer.autocommits():
+            raise _no_transaction(task)
         if test_queue is None:
             writer.insert(row)
-            _check_transaction(writer, task)
         elif writer.django_connection is None:
             test_queue.enqueue([spec])
         else:
@@ -43,21 +44,19 @@ async def aenqueue_in(tx: object, task: NewTask[Any], *, table: str = "penstock_
         raise TypeError(f"{type(tx).__name__} is synchronous; use enqueue_in(...)")
     with _traced(require_new_task(task)) as (row, spec):
         if test_queue is None:
+            if await writer.autocommits_async():
+                raise _no_transaction(task)
             await writer.insert(row)
-            _check_transaction(writer, task)
         else:
             await test_queue.aenqueue([spec])
     return row.uid
 
 
-def _check_transaction(writer: Writer, task: NewTask[Any]) -> None:
-    if writer.has_committed():
-        warn(
-            "autocommit-outbox",
-            task.type,
-            f"the outbox row of {task.type} was committed on its own, because no transaction is open; call enqueue_in "
-            "inside the transaction that changes your data",
-        )
+def _no_transaction(task: NewTask[Any]) -> FailedPrecondition:
+    return FailedPrecondition(
+        f"no transaction is open, so the outbox row of {task.type} would be committed on its own; call enqueue_in inside "
+        "the transaction that changes your data, such as `with transaction.atomic():` or `with connection.transaction():`"
+    )
 
 
 @contextmanager

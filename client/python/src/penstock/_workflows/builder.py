@@ -9,22 +9,23 @@ from typing import Any, Concatenate, ParamSpec, TypeVar, Unpack, overload
 
 from penstock import _payload
 from penstock._client import Client
-from penstock._codecs.base import Codec
+from penstock._codecs.base import Codec, parts_of
 from penstock._codecs.containers import Array
-from penstock._codecs.resolve import codec_for
+from penstock._codecs.plain import ANY, MissingType
+from penstock._codecs.resolve import codec_for, needs_type
 from penstock._codecs.unions import Nullable
 from penstock._convert import assign
 from penstock._defaults import default_client
 from penstock._names import check_names, suggest_names
 from penstock._new_task import NewTask, require_new_task
-from penstock._options import GRAPH, EnqueueOptions, check_name
+from penstock._options import GRAPH, CallOptions, EnqueueOptions, check_name, without_timeout
 from penstock._proto import task_pb2 as pb
 from penstock._task import Task
 from penstock._task_id import AsyncTaskId, TaskId
 from penstock._times import Seconds
 from penstock._workflows.children import queue_of
 from penstock._workflows.graph import STEP_OPTIONS, Graph, Step, StepOptions
-from penstock.errors import InvalidArgument
+from penstock.errors import InvalidArgument, PayloadError
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -55,6 +56,7 @@ class Workflow:
         self._client = client
         self._steps: dict[str, tuple[bytes, NewTask | None]] = {}
         self._default_result: Any = Any
+        self._untyped_inputs: dict[str, str] = {}  # parts of the input, and the unannotated parameters that get them
 
     def __repr__(self) -> str:
         return f"<penstock.Workflow {self.name}>"
@@ -113,7 +115,29 @@ class Workflow:
         values, sources = _split(task._signature.bind(args, kwargs))
         new: NewTask = NewTask(queue_of(task), task.type, task._signature.encode(values) | sources, **options)
         new._result, new._client = task._signature.result, task._client
+        for field, source in sources.items():
+            if task._signature.is_untyped(field):
+                self._pass_untyped(for_each if source is self.item else source, f"the parameter {field} of {task.type}")
         return self._add_task(name, new, for_each, step_options)
+
+    def _pass_untyped(self, source: Step[Any] | None, parameter: str) -> None:
+        if not isinstance(source, Step) or _is_binary(source._result):  # `_add_task` rejects these
+            return
+        if source.name.partition(".")[0] == self.input.name:
+            self._untyped_inputs[source.name] = parameter
+        elif needs_type(source._result):
+            problem = f"without a type, the result of step {source.name!r} would become plain JSON"
+            raise PayloadError(f"{problem}; annotate {parameter}", field="payload")
+
+    def _check_input(self, input: Any) -> None:
+        for path, parameter in self._untyped_inputs.items():
+            value = input
+            for field in path.split(".")[1:]:
+                value = (parts_of(value) or {}).get(field)
+            try:
+                ANY.encode(value, path.removeprefix("$"))
+            except MissingType as error:
+                raise error.with_remedy(f"annotate {parameter}") from None
 
     def _add_task(self, name: str, task: NewTask, for_each: Step[Any] | None, options: Mapping[str, Any]) -> Step[Any]:
         step, payload, result = pb.WorkflowStep(name=name), task.payload, task._result
@@ -181,6 +205,7 @@ class Workflow:
 
         The result is that of `output`, by default of the last step that runs on success unless it is a fan-out.
         """
+        self._check_input(input)
         name = "" if output is None else self._name_of(output, "output")
         merged: dict[str, Any] = {**options, GRAPH: Graph(tuple(self._steps.values()), name, self._fail_fast)}
         task: NewTask = NewTask(self._queue, self.name, input, **merged)
@@ -188,26 +213,28 @@ class Workflow:
         return task
 
     @overload
-    def enqueue(self, input: Any = ..., *, output: Step[R], **options: Unpack[EnqueueOptions]) -> TaskId[R]: ...
+    def enqueue(self, input: Any = ..., *, output: Step[R], **options: Unpack[CallOptions]) -> TaskId[R]: ...
     @overload
-    def enqueue(self, input: Any = ..., **options: Unpack[EnqueueOptions]) -> TaskId[Any]: ...
+    def enqueue(self, input: Any = ..., **options: Unpack[CallOptions]) -> TaskId[Any]: ...
     def enqueue(
-        self, input: Any = None, *, output: Step[Any] | None = None, **options: Unpack[EnqueueOptions]
+        self, input: Any = None, *, output: Step[Any] | None = None, **options: Unpack[CallOptions]
     ) -> TaskId[Any]:
         """Starts a run, with the arguments of `build`."""
-        return self._producer().enqueue(self.build(input, output=output, **options))
+        task = self.build(input, output=output, **without_timeout(options))
+        return self._producer().enqueue(task, timeout=options.get("timeout"))
 
     @overload
     async def aenqueue(
-        self, input: Any = ..., *, output: Step[R], **options: Unpack[EnqueueOptions]
+        self, input: Any = ..., *, output: Step[R], **options: Unpack[CallOptions]
     ) -> AsyncTaskId[R]: ...
     @overload
-    async def aenqueue(self, input: Any = ..., **options: Unpack[EnqueueOptions]) -> AsyncTaskId[Any]: ...
+    async def aenqueue(self, input: Any = ..., **options: Unpack[CallOptions]) -> AsyncTaskId[Any]: ...
     async def aenqueue(
-        self, input: Any = None, *, output: Step[Any] | None = None, **options: Unpack[EnqueueOptions]
+        self, input: Any = None, *, output: Step[Any] | None = None, **options: Unpack[CallOptions]
     ) -> AsyncTaskId[Any]:
         """Like `enqueue`, for asyncio."""
-        return await self._producer().as_async().enqueue(self.build(input, output=output, **options))
+        task = self.build(input, output=output, **without_timeout(options))
+        return await self._producer().as_async().enqueue(task, timeout=options.get("timeout"))
 
     def _producer(self) -> Client:
         if not self._queue:

@@ -17,14 +17,15 @@ _SIGNAL = Method("WorkflowService/SignalTask", pb.SignalTaskResponse)
 _RETRY = Method("WorkflowService/RetryWorkflow", pb.RetryWorkflowResponse, once=True)
 
 
-def signal(name: str, value: Any, request_id: str | None, target: str | Key) -> Operation[str]:
+def signal(name: str, value: Any, type: Any, request_id: str | None, target: str | Key) -> Operation[str]:
     request = pb.SignalTaskRequest(name=name, request_id=request_id or uuid.uuid4().hex)
     if isinstance(target, Key):
         target.fill(request)
     else:
         request.task_id = target
     if value is not None:
-        request.value.data, request.value.content_type = _payload.encode(value, "value")
+        remedy = "pass type={} to this call and to wait_for_signal"
+        request.value.data, request.value.content_type = _payload.encode_as(value, type, "value", remedy)
     return Operation(_SIGNAL, request, lambda response: str(response.task_id))
 
 

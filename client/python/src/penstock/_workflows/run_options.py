@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Literal, NamedTuple, TypedDict
 
-from penstock._options import fill_spec
+from penstock._options import fill_spec, without_timeout
 from penstock._proto import task_pb2
 from penstock._times import Seconds, to_seconds
 from penstock.errors import InvalidArgument
@@ -45,5 +45,5 @@ def parse(options: Mapping[str, Any]) -> RunPolicy:
     if options.get("backoff_multiplier") is not None and options.get("backoff") not in (None, "exponential"):
         raise InvalidArgument("backoff_multiplier: requires exponential backoff", field="backoff_multiplier")
     spec = task_pb2.TaskSpec()
-    fill_spec(spec, options)
+    fill_spec(spec, without_timeout(options))
     return RunPolicy(spec.retry_policy if spec.HasField("retry_policy") else None, seconds.get("timeout"))

@@ -155,7 +155,7 @@ class Steps:
         `task` receives the item as its first argument. It may also be a function that returns the `NewTask` for an item,
         whose results are then decoded as `type`. Every run must produce the same items in the same order.
         """
-        step = block_on(self._runtime.map(name, child_factory(task, self._queue), items, max_failures))
+        step = block_on(self._runtime.map(name, child_factory(task, self._queue, type), items, max_failures))
         return MapResults(self._runtime, step, _result_type(task, type))
 
 
@@ -235,5 +235,5 @@ class AsyncSteps:
     async def map(
         self, name: str, task: Any, items: _Items[Any], *, max_failures: int = 0, type: Any = Any
     ) -> AsyncMapResults[Any]:
-        step = await self._runtime.map(name, child_factory(task, self._queue), items, max_failures)
+        step = await self._runtime.map(name, child_factory(task, self._queue, type), items, max_failures)
         return AsyncMapResults(self._runtime, step, _result_type(task, type))

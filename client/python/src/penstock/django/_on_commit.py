@@ -6,7 +6,8 @@ import contextvars
 import copy
 import functools
 import logging
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from typing import Any
 
 from django.db import connections
@@ -16,6 +17,7 @@ from django.utils.asyncio import async_unsafe
 from penstock import _intercept
 from penstock._client import Client
 from penstock._defaults import default_client
+from penstock._django_connections import enqueues_immediately
 from penstock._new_task import NewTask
 from penstock.errors import DeadlineExceeded, Error, ResourceExhausted, TaskDead, Unavailable
 
@@ -39,20 +41,52 @@ def enqueue_on_commit(task: NewTask[Any], *, using: str | None = None, robust: b
             f"enqueue_on_commit expects task.with_args(...), workflow.build(...) or a penstock.NewTask, got {task!r}"
         )
     task.write()  # an invalid task fails while the transaction can still roll back
-    enqueue = functools.partial(_enqueue, task._client, copy.deepcopy(task), robust)
+    enqueue = functools.partial(enqueue_committed, task._client, copy.deepcopy(task), robust)
     databases = [connections[using]] if using is not None else connections.all(initialized_only=True)
     after_commit(databases, enqueue)
 
 
-def after_commit(databases: Iterable[BaseDatabaseWrapper], enqueue: Enqueue) -> None:
+@contextmanager
+def enqueue_immediately() -> Iterator[None]:
+    """Allows plain enqueues inside a transaction. Their tasks may run before the commit, and survive a rollback."""
+    token = enqueues_immediately.set(True)
+    try:
+        yield
+    finally:
+        enqueues_immediately.reset(token)
+
+
+def after_commit(databases: Iterable[BaseDatabaseWrapper], enqueue: Enqueue, *, in_tests: bool = False) -> None:
+    """With `in_tests`, the end of the application's outermost block counts as the commit even without a `TestQueue`."""
     pending = {database.alias for database in databases if in_transaction(database)}
     if not pending:
         enqueue(False)
     context = contextvars.copy_context()  # for the caller's trace and enqueue middleware
     for alias in pending:
         database = connections[alias]
-        database.on_commit(OnCommit(alias, pending, lambda in_outage: context.run(enqueue, in_outage)))
+        database.on_commit(OnCommit(alias, pending, lambda in_outage: context.run(enqueue, in_outage), in_tests))
         vars(database).setdefault("run_and_clear_commit_hooks", functools.partial(_run_commit_hooks, database))
+        if in_tests and database.atomic_blocks and _is_of_test(database.atomic_blocks[0]):
+            vars(database).setdefault("savepoint_commit", functools.partial(_commit_savepoint, database))
+
+
+def awaits_commit(database: BaseDatabaseWrapper) -> bool:
+    """Whether the application has a block open whose end `after_commit` notices with `in_tests`."""
+    own = [block for block in database.atomic_blocks if not _is_of_test(block)]
+    return bool(own) and (own[0] is database.atomic_blocks[0] or own[0].savepoint or _intercept.current is not None)
+
+
+def _commit_savepoint(database: BaseDatabaseWrapper, savepoint: str) -> None:
+    """Inside a test's transaction, the application's outermost block is a savepoint."""
+    type(database).savepoint_commit(database, savepoint)
+    if _intercept.current is None and database.atomic_blocks and all(map(_is_of_test, database.atomic_blocks)):
+        for _, callback, _ in list(database.run_on_commit):
+            if isinstance(callback, OnCommit) and callback.in_tests:
+                callback()
+
+
+def _is_of_test(block: object) -> bool:
+    return bool(getattr(block, "_from_testcase", False))
 
 
 def _run_commit_hooks(database: BaseDatabaseWrapper) -> None:
@@ -76,15 +110,14 @@ def in_transaction(database: BaseDatabaseWrapper) -> bool:
     """Under a `TestQueue`, the transaction that Django wraps around a test does not count."""
     if not database.in_atomic_block:
         return database.connection is not None and not database.autocommit
-    return _intercept.current is None or not all(
-        getattr(block, "_from_testcase", False) for block in database.atomic_blocks
-    )
+    return _intercept.current is None or not all(map(_is_of_test, database.atomic_blocks))
 
 
 class OnCommit:
     """The callback for one database. The last of a task's callbacks enqueues it; repeated calls do nothing."""
 
-    def __init__(self, alias: str, pending: set[str], enqueue: Enqueue) -> None:
+    def __init__(self, alias: str, pending: set[str], enqueue: Enqueue, in_tests: bool) -> None:
+        self.in_tests = in_tests
         self._alias = alias
         self._pending = pending
         self._enqueue = enqueue
@@ -109,7 +142,8 @@ class OnCommit:
             self.errors.append(error)
 
 
-def _enqueue(client: Client | None, task: NewTask[Any], robust: bool, in_outage: bool) -> None:
+@enqueue_immediately()  # another database may still have a transaction
+def enqueue_committed(client: Client | None, task: NewTask[Any], robust: bool, in_outage: bool) -> None:
     try:
         client = client or default_client()
         if client._core.spool is not None:

@@ -10,9 +10,10 @@ from typing import Any
 
 from django.utils import timezone
 
+from penstock._codecs.untyped import to_plain
 from penstock._context import Context
 from penstock._outcome import Cancelled, Reject, Release, Snooze
-from penstock.django._task_results import Call, update
+from penstock.django._task_results import ID_HEADER, Call, update
 from penstock.django._tasks_api import Task, TaskContext, TaskError, TaskResultStatus, normalize_json, signals
 
 
@@ -48,7 +49,7 @@ def handler_for(task: Task[..., Any]) -> Callable[..., Any]:
 class _Attempt:
     def __init__(self, task: Task[..., Any], context: Context, call: Call) -> None:
         self._is_last = context.attempt >= context.max_attempts
-        self.result = call.result(task, context.id, context.queue, context.create_time)
+        self.result = call.result(task, context.headers.get(ID_HEADER, context.id), context.queue, context.create_time)
         self.sender = type(self.result.task.get_backend())
         now = timezone.now()
         # Django counts attempts by this list. A delivery does not name earlier workers.
@@ -62,7 +63,7 @@ class _Attempt:
 
     def succeed(self, value: Any) -> Any:
         try:
-            value = normalize_json(value)
+            value = to_plain(normalize_json(value), "result")  # Django specifies a JSON round trip
         except (TypeError, ValueError) as error:
             raise Reject(f"the task ran, but its return value is not JSON: {error}") from error
         update(self.result, status=TaskResultStatus.SUCCESSFUL, finished_at=timezone.now(), _return_value=value)

@@ -14,6 +14,9 @@ from django.utils import timezone
 from penstock import _models as models
 from penstock.django._tasks_api import Task, TaskError, TaskResult, TaskResultStatus
 
+ID_HEADER = "django-result-id"
+"""The ID of a result that was returned before its task was enqueued."""
+
 _STATUSES = {
     "running": TaskResultStatus.RUNNING,
     "completed": TaskResultStatus.SUCCESSFUL,

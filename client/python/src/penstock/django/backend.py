@@ -2,21 +2,26 @@
 
 from __future__ import annotations
 
-import datetime
 import math
+import secrets
 from typing import Any
 
 from django.apps import apps
 from django.core import checks
+from django.db import connections
 from django.utils import timezone
 
 from penstock import _payload
 from penstock._defaults import default_client
+from penstock._django_connections import enqueues_immediately
+from penstock._models import TaskInfo
+from penstock._new_task import NewTask
 from penstock._options import EnqueueOptions
 from penstock.django._discovery import discover, project
+from penstock.django._on_commit import after_commit, awaits_commit, enqueue_committed, enqueue_immediately
 from penstock.django._settings import checked
 from penstock.django._task_handler import handler_for
-from penstock.django._task_results import Call, update_from_broker
+from penstock.django._task_results import ID_HEADER, Call, update, update_from_broker
 from penstock.django._tasks_api import (
     BaseTaskBackend,
     Task,
@@ -25,7 +30,7 @@ from penstock.django._tasks_api import (
     normalize_json,
     signals,
 )
-from penstock.errors import InvalidArgument, NotFound, PermissionDenied
+from penstock.errors import FailedPrecondition, InvalidArgument, NotFound, PermissionDenied
 
 __all__ = ["PenstockBackend"]
 
@@ -67,21 +72,43 @@ class PenstockBackend(BaseTaskBackend):
         if run_after is not None and timezone.is_naive(run_after):
             run_after = timezone.make_aware(run_after, timezone.get_default_timezone())
         call = Call(normalize_json(args), normalize_json(kwargs), self.alias, task.priority, run_after)
-        task_id = default_client().enqueue(
-            task.queue_name,
-            task.module_path,
-            call,
-            priority=_priority(task.priority),
-            run_time=run_after,
-            **self._options,
-        )
-        result = call.result(task, str(task_id), task.queue_name, datetime.datetime.now(datetime.UTC))
-        signals.task_enqueued.send(type(self), task_result=result)
+        options = self._options | {"priority": _priority(task.priority), "run_time": run_after}
+        databases = [each for each in connections.all(initialized_only=True) if awaits_commit(each)]
+        if not databases or enqueues_immediately.get():
+            with enqueue_immediately():
+                task_id = default_client().enqueue(task.queue_name, task.module_path, call, **options)
+            result = call.result(task, str(task_id), task.queue_name, None)
+            self._announce(result)
+            return result
+        result = call.result(task, f"{secrets.token_hex(12)}-{task.queue_name}", task.queue_name, None)
+        new = self._with_own_id(result, call, options)
+
+        def enqueue(in_outage: bool) -> None:
+            enqueue_committed(None, new, False, in_outage)
+            self._announce(result)
+
+        after_commit(databases, enqueue, in_tests=True)
         return result
+
+    def _with_own_id(self, result: TaskResult[Any], call: Call, options: dict[str, Any]) -> NewTask:
+        if options.get("unique_key") or options.get("cache"):
+            raise FailedPrecondition(
+                f"TASKS[{self.alias!r}] has the option unique_key or cache, so only the broker can choose a task's ID; "
+                "inside a transaction, call transaction.on_commit(lambda: task.enqueue(...))"
+            )
+        own = {"unique_key": result.id, "headers": {**(options.get("headers") or {}), ID_HEADER: result.id}}
+        payload = _payload.copy_json(call, cached=False)
+        new: NewTask = NewTask(result.task.queue_name, result.task.module_path, payload, **options | own)
+        new.write()  # an invalid task fails while the transaction can still roll back
+        return new
+
+    def _announce(self, result: TaskResult[Any]) -> None:
+        update(result, enqueued_at=timezone.now())
+        signals.task_enqueued.send(type(self), task_result=result)
 
     def get_result(self, result_id: str) -> TaskResult[Any]:
         try:
-            info = default_client().get(str(result_id), include_payload=True)
+            info = _find(str(result_id))
         except (InvalidArgument, NotFound) as error:
             raise TaskResultDoesNotExist(result_id) from error
         if info.withheld:
@@ -91,9 +118,17 @@ class PenstockBackend(BaseTaskBackend):
         if info.type not in _tasks:
             raise TaskResultDoesNotExist(f"{result_id} has the type {info.type}, which is not a task of this backend")
         call: Call = _payload.decode(info.payload, info.content_type, Call)
-        result = call.result(_tasks[info.type], info.id, info.queue, info.create_time)
+        result = call.result(_tasks[info.type], str(result_id), info.queue, info.create_time)
         update_from_broker(result, info)
         return result
+
+
+def _find(result_id: str) -> TaskInfo:
+    """The broker's IDs have no hyphen. One of the backend's own is the task's unique key, and ends in its queue."""
+    _, hyphen, queue = result_id.partition("-")
+    if hyphen:
+        return default_client().get_by_key(queue, result_id, include_payload=True)
+    return default_client().get(result_id, include_payload=True)
 
 
 def _priority(priority: int) -> int:

@@ -40,3 +40,8 @@ def third_time(context: Any) -> Any:
     if context.attempt < 3:
         raise OSError("not yet")
     return context.task_result.id
+
+
+@task
+def by_number() -> dict[int, str]:
+    return {1: "one"}
