@@ -12,11 +12,11 @@
 #include <vector>
 
 #include "common/clock.h"
+#include "common/grpc/grpc_time.h"
 #include "common/grpc/status_grpc.h"
 #include "common/grpc/token.h"
 #include "common/mutex.h"
 #include "common/text.h"
-#include "grpc/support/time.h"
 #include "grpcpp/client_context.h"
 
 namespace penstock {
@@ -39,14 +39,6 @@ absl::StatusOr<std::string> InvokeTokenFunction(const AccessToken::Function& fun
   } catch (...) {
     return TokenFunctionError("it threw an exception");
   }
-}
-
-// By ElapsedNow.
-absl::Duration DeadlineOfCall(const grpc::ClientContext& context) {
-  const gpr_timespec deadline = gpr_convert_clock_type(context.raw_deadline(), GPR_CLOCK_MONOTONIC);
-  const gpr_timespec now = gpr_now(GPR_CLOCK_MONOTONIC);
-  return ElapsedNow() + (absl::Seconds(deadline.tv_sec) - absl::Seconds(now.tv_sec)) +
-         absl::Nanoseconds(deadline.tv_nsec - now.tv_nsec);
 }
 
 }  // namespace
@@ -175,7 +167,7 @@ class TokenFunction::HeldCall final : public grpc::experimental::Interceptor {
  public:
   HeldCall(std::shared_ptr<State> state, grpc::ClientContext* context) : state_(std::move(state)) {
     waiter_.context = context;
-    waiter_.deadline = DeadlineOfCall(*context);
+    waiter_.deadline = ElapsedNow() + TimeUntil(context->raw_deadline());
   }
 
   void Intercept(grpc::experimental::InterceptorBatchMethods* batch) override {
