@@ -312,14 +312,18 @@ def test_a_map_resumes_although_middleware_changes_every_payload(
     def add_nonce(task: NewTask) -> NewTask:
         return NewTask(task.queue, task.type, {**task.payload, "nonce": uuid.uuid4()}, **task.options)
 
-    @worker.task(initial_backoff=0.001)
+    @worker.task(unknown_fields="ignore")
+    def tolerant(number: int) -> int:
+        return 2 * number
+
+    @worker.task(initial_backoff=0.001, unknown_fields="ignore")
     def parent(context: Context) -> list[int]:
         def items() -> Iterator[int]:
             yield from range(1_500)
             if context.attempt == 1:
                 raise ConnectionError("the cursor broke")
 
-        return list(context.step.map("all", double, items()))
+        return list(context.step.map("all", tolerant, items()))
 
     with worker:
         assert parent.enqueue().wait(PATIENCE) == list(range(0, 3_000, 2))
@@ -412,4 +416,4 @@ def test_helpers_without_a_broker_store_results_and_reject_waits(on_loop: bool, 
         assert (tmp_path / "log").read_text() == "charged\n"
         with pytest.raises(NotImplementedError, match="steps that wait.*use TestBroker"):
             everything.enqueue(str(tmp_path / "log")).wait()
-    assert FakeContext().step.run("untyped", lambda: date(2027, 1, 31)) == "2027-01-31"
+    assert FakeContext().step.run("untyped", lambda: (2027, 1)) == [2027, 1]  # type: ignore[comparison-overlap]

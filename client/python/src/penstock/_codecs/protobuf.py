@@ -8,7 +8,6 @@ from collections.abc import Iterator
 from typing import Any
 
 from google.protobuf import json_format, unknown_fields
-from google.protobuf.descriptor import Descriptor
 from google.protobuf.message import DecodeError, Message
 
 from penstock._codecs import hazards
@@ -58,8 +57,8 @@ def from_json(value: Any, kind: type[Message], what: str) -> Message:
     return message
 
 
-def _unknown_enums(value: Any, message: Descriptor) -> Iterator[str]:
-    """Yields `field=NAME` for each enum name that a lenient parser would replace with the default."""
+def _unknown_enums(value: Any, message: Any) -> Iterator[str]:
+    """Yields `field=NAME` for each enum name that a lenient parser would replace with the default. `message` is a descriptor."""
     if not isinstance(value, dict) or message.full_name in _FREE_FORM:
         return
     fields = {name: field for field in message.fields for name in (field.name, field.json_name)}

@@ -72,7 +72,7 @@ class PenstockBackend(BaseTaskBackend):
         if run_after is not None and timezone.is_naive(run_after):
             run_after = timezone.make_aware(run_after, timezone.get_default_timezone())
         call = Call(normalize_json(args), normalize_json(kwargs), self.alias, task.priority, run_after)
-        options = self._options | {"priority": _priority(task.priority), "run_time": run_after}
+        options: dict[str, Any] = self._options | {"priority": _priority(task.priority), "run_time": run_after}
         databases = [each for each in connections.all(initialized_only=True) if awaits_commit(each)]
         if not databases or enqueues_immediately.get():
             with enqueue_immediately():
@@ -96,7 +96,10 @@ class PenstockBackend(BaseTaskBackend):
                 f"TASKS[{self.alias!r}] has the option unique_key or cache, so only the broker can choose a task's ID; "
                 "inside a transaction, call transaction.on_commit(lambda: task.enqueue(...))"
             )
-        own = {"unique_key": result.id, "headers": {**(options.get("headers") or {}), ID_HEADER: result.id}}
+        own: dict[str, Any] = {
+            "unique_key": result.id,
+            "headers": {**(options.get("headers") or {}), ID_HEADER: result.id},
+        }
         payload = _payload.copy_json(call, cached=False)
         new: NewTask = NewTask(result.task.queue_name, result.task.module_path, payload, **options | own)
         new.write()  # an invalid task fails while the transaction can still roll back
