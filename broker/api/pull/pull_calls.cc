@@ -47,9 +47,12 @@ absl::StatusOr<Span> ToLeaseDuration(const FieldPath& field, const Message& mess
 size_t ResponseBudget(uint32_t max_tasks, const ApiLimits& limits) {
   constexpr size_t kDeliveryOverhead = 160;
   constexpr size_t kSpecOverhead = 64 << 10;
-  const size_t reserved = max_tasks * kDeliveryOverhead + kSpecOverhead + limits.payload + limits.headers +
-                          limits.checkpoint + kStoredFollowUpBytes;
-  return limits.message > reserved ? limits.message - reserved : 1;
+  const size_t reserved =
+      max_tasks * kDeliveryOverhead + kSpecOverhead + limits.payload + limits.headers + limits.checkpoint;
+  if (limits.message <= reserved) return 1;
+  const size_t room = limits.message - reserved;
+  // Stored follow-up tasks are rare, so they must not reduce a low limit to one task per response.
+  return room - std::min(kStoredFollowUpBytes, room / 2);
 }
 
 absl::StatusOr<PollCommand> ToPoll(const v1::LeaseRequest& request, const ApiLimits& limits, const Call& call) {

@@ -75,7 +75,7 @@ class Dispatch(PullCase):
     def test_a_response_stays_below_the_message_limit(self) -> None:
         for _ in range(5):
             self.add(payloadText="x" * 2**20)
-        self.assertEqual(len(self.b.grpc("Lease", self.request(maxTasks=5))["deliveries"]), 3)
+        self.assertEqual(len(self.b.grpc("Lease", self.request(maxTasks=5))["deliveries"]), 2)
 
     def test_a_stream_keeps_its_lease_and_its_suspect_is_leased_alone(self) -> None:
         suspect = self.add(priority=9)
