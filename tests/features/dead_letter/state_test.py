@@ -17,7 +17,8 @@ class State(DeadLetterCase, CliCase):
         task = self.start(child(key="k"))
         self.signal(task, "go", "x" * 1000)
         run = self.take("c")
-        run.stream.say({"progressReports": [lease_of(run.delivery) | {"checkpoint": b64("half")}]})
+        saved = {"checkpoint": b64("half"), "followUps": [child("page")]}
+        run.stream.say({"progressReports": [lease_of(run.delivery) | saved]})
         run.end(FAILED)
         self.assertEqual(self.place(task), ("dlq", "available"))
         self.start(child(key="k", payload=encode("earlier")))
@@ -28,7 +29,7 @@ class State(DeadLetterCase, CliCase):
         self.assertEqual(run.input, "earlier")
         run.complete()
         run = self.take("c")
-        self.assertEqual(run.delivery["checkpoint"], b64("half"))
+        self.assertEqual({field: run.delivery[field] for field in saved}, saved)
         run.apply("wait", signal={"name": "go"})
         run.suspend("wait")
         self.assertEqual(self.take("c").results("wait"), ["x" * 1000])

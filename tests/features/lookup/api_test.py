@@ -3,6 +3,7 @@
 
 from urllib.parse import urlencode
 
+from harness.cli import CliCase
 from harness.messages import Json, child, decode, encode, graph, lease_of, step
 from harness.tiers import main
 from harness.waiting import until
@@ -80,7 +81,7 @@ class Identifiers(LookupCase):
         self.assert_matches([])
 
 
-class Lookup(LookupCase):
+class Lookup(LookupCase, CliCase):
     def setUp(self) -> None:
         self.on_disk()
 
@@ -121,14 +122,36 @@ class Lookup(LookupCase):
         self.refused("failed_precondition", self.call, "CancelTask", requestId="r", **BY_KEY)
         self.assertEqual(self.call("CancelTask", requestId="s", **BY_KEY)["taskId"], second)
 
-    def test_the_successor_comes_before_the_holder(self) -> None:
-        run = self.handler(uniqueKey=KEY)
-        successor = self.start(child("h", uniqueKey=KEY | {"conflict": "UNIQUE_CONFLICT_REPLACE"}))
+    def replace(self) -> str:
+        return self.start(child("h", uniqueKey=KEY | {"conflict": "UNIQUE_CONFLICT_REPLACE"}))
+
+    def test_a_cancellation_by_key_takes_the_holder_and_its_successor_once(self) -> None:
+        run, successor = self.handler(uniqueKey=KEY), self.replace()
         self.assert_matches([run.id, successor], uniqueKey="k")
-        cancelled = self.call("CancelTask", **BY_KEY)
-        self.assertEqual(cancelled["taskId"], successor)
-        self.assertIn(run.id, cancelled["warning"])
-        self.assertEqual(self.find(), run.id)
+        self.assertEqual(self.find(), successor)
+        expected = {"taskId": run.id, "state": "TASK_STATE_RUNNING"}
+        self.assertEqual(self.call("CancelTask", requestId="r", **BY_KEY), expected)
+        self.assertEqual(self.state(successor), "cancelled")
+        newer = self.replace()
+        self.assertEqual(self.call("CancelTask", requestId="r", **BY_KEY), expected)
+        run.obey_cancel()
+        self.assertEqual(self.take("h").id, newer)
+
+    def test_a_cancellation_by_id_takes_only_that_task(self) -> None:
+        run = self.handler(uniqueKey=KEY)
+        self.call("CancelTask", taskId=self.replace())
+        self.assertNotIn("cancelRequested", self.get(run.id))
+        successor = self.replace()
+        self.call("CancelTask", taskId=run.id)
+        run.obey_cancel()
+        self.assertEqual(self.take("h").id, successor)
+
+    def test_the_cli_cancels_both_tasks_of_a_key(self) -> None:
+        run, successor = self.handler(uniqueKey=KEY), self.replace()
+        output, _ = self.cli("task", "cancel", "--queue", "q", "--unique-key", "k")
+        self.assertIn(f"task {run.id} is running; cancellation requested", output)
+        run.obey_cancel()
+        self.assertEqual(self.state(successor), "cancelled")
 
     def test_a_wait_by_key_gets_the_result_of_the_newest_payload(self) -> None:
         run = self.handler(uniqueKey=KEY)

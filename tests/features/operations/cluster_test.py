@@ -1,6 +1,8 @@
 #!/usr/bin/python3
 """Checks that depend on the caller or on a broker's options, in a cluster."""
 
+import signal
+
 from harness.task_cluster import TWO_PARTITIONS, TaskCluster
 from harness.tiers import main
 from harness.waiting import until
@@ -17,6 +19,24 @@ class Follower(TaskCluster):
         self.use("c")
         self.refused("invalid_argument", self.b.enqueue, "apart", payload="order-42")
         self.assertEqual(until(lambda: self.installation("q")), until(lambda: self.installation("apart")))
+
+    def test_a_bootstrap_keeps_the_installation_id_of_a_standalone_broker(self) -> None:
+        cluster = self.make()
+        self.start_standalone("b")
+        self.use("b")
+        spool = {"endpoint": cluster.endpoints, "installation": self.installation("q")}
+        cluster.end("b", how=signal.SIGTERM)
+        cluster.setup["options"] += TWO_PARTITIONS
+        cluster.start()
+        cluster.begin()
+        self.lead("a", "c")
+        self.use("c")
+        until(lambda: self.installation("apart"))
+        for queue in "q", "apart":
+            tasks = [{"queue": queue, "type": "t"}]
+            self.assertEqual(self.call("EnqueueMany", tasks=tasks, spool=spool)["installation"], spool["installation"])
+            other = spool | {"installation": "another"}
+            self.refused("permission_denied", self.call, "EnqueueMany", tasks=tasks, spool=other)
 
 
 class AccessControl(TaskCluster):

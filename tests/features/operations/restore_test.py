@@ -47,6 +47,18 @@ class Restore(TaskCase):
         self.switch_to("staging")
         self.assertNotEqual(self.owner(), self.original_owner)
 
+    def test_only_a_new_installation_refuses_the_originals_spools(self) -> None:
+        tasks = [{"queue": "q", "type": "t"}]
+        installation = self.call("EnqueueMany", tasks=tasks, spool={})["installation"]
+        spool = {"endpoint": "broker:7420", "installation": installation}
+        self.back_up()
+        self.run_broker("same", *self.restore)
+        self.run_broker("staging", *self.restore, "--new-installation")
+        self.switch_to("same")
+        self.assertEqual(self.call("EnqueueMany", tasks=tasks, spool=spool)["installation"], installation)
+        self.switch_to("staging")
+        self.refused("permission_denied", self.call, "EnqueueMany", tasks=tasks, spool=spool)
+
     def test_a_new_installation_is_paused_until_it_is_resumed(self) -> None:
         task = self.b.enqueue("mail")
         self.b.enqueue("held")

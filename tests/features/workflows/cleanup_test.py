@@ -29,7 +29,7 @@ class Cleanup(WorkflowCase, CliCase):
             self.assertIn("penstock workflow cancel", notes)
         self.assertEqual(self.state(workflow), "blocked")
 
-    def test_only_a_new_cancellation_stops_the_cleanup(self) -> None:
+    def test_only_the_cancellation_of_its_task_stops_the_cleanup(self) -> None:
         self.on_disk()
         workflow = self.blocked(self.start(TIDY))
         for _ in range(2):
@@ -37,8 +37,9 @@ class Cleanup(WorkflowCase, CliCase):
             self.assertEqual(self.call("CancelTask", taskId=workflow, requestId="r"), blocked)
             self.crash()
         tidy = self.child_of(workflow, "tidy")
-        self.assertEqual(self.state(tidy), "available")
         self.cli("workflow", "cancel", workflow)
+        self.assertEqual(self.state(tidy), "available")
+        self.cli("task", "cancel", tidy)
         self.ends(workflow, "cancelled")
         self.assertEqual(self.state(tidy), "cancelled")
 

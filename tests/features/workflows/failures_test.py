@@ -102,7 +102,7 @@ class Policies(WorkflowCase):
         self.assertFalse(self.get(tidy.id).get("cancelRequested"))
         tidy.complete()
         self.ends(root, "cancelled")
-        self.assert_steps(root, tidy="completed")
+        self.assert_steps(root, a="cancelled", b="skipped", alert="cancelled", tidy="completed")
 
     def test_a_handler_that_returns_early_cancels_its_children_first(self) -> None:
         run = self.handler()
