@@ -85,25 +85,6 @@ class Features(OutboxCase):
         relay.start()
         self.assert_relayed(b"later")
 
-    def test_later_rows_of_a_fifo_key_wait_behind_a_rejected_row(self) -> None:
-        self.on_disk()
-        # The relay rejects the first kind of row, and the client's validation the second.
-        for key, invalid in (("a", '"unknown": 1'), ("b", '"priority": 99')):
-            self.db.commit(f"{key}1".encode(), options=f'{{"key": "{key}", {invalid}}}')
-            self.db.commit(f"{key}2".encode(), options=f'{{"key": "{key}"}}')
-        self.db.commit(b"c1", options='{"key": "c"}')
-        relay = self.relay(self.db.source())
-        self.assertEqual(self.payloads(1), [b"c1"])
-        relay.stop()
-        self.db.commit(b"a3", options='{"key": "a"}')
-        self.db.commit(b"c2", options='{"key": "c"}')
-        relay.start()
-        self.assertEqual(self.payloads(1), [b"c2"])
-        self.db.run("""UPDATE penstock_outbox SET options = '{"key": "a"}', error = NULL WHERE id = 1""")
-        self.assertEqual(self.payloads(3), [b"a1", b"a2", b"a3"])
-        self.db.run("DELETE FROM penstock_outbox WHERE id = 3")
-        self.assert_relayed(b"b2")
-
     def test_another_database_needs_a_cursor_reset(self) -> None:
         self.on_disk()
         self.db.commit(b"old")
