@@ -58,7 +58,7 @@
       ok:
         schedule:
           times: {cron: 0 4 * * *, time_zone: Europe/Berlin, end_time: '2095-01-01T00:00:00Z'}
-          task: {payload: null, priority: 9, headers: {tenant: acme, plan: pro}, retry_policy: {max_attempts: 3, initial_backoff: 5}}
+          task: {payload: '', priority: 9, headers: {tenant: acme, plan: pro}, retry_policy: {max_attempts: 3, initial_backoff: 5}}
 
 - rule: a schedule update resets the named parts, and an upsert all parts of the task
   given:
