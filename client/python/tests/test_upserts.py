@@ -45,5 +45,5 @@ def test_a_periodic_declaration_resets_what_it_omits(penstock_broker: TestBroker
     worker.task("report")(lambda: None).periodic(cron="@weekly")
     with worker:
         until(lambda: schedules.get("q/report").times.cron == "@weekly")
-    report = schedules.get("q/report")
-    assert (report.times.time_zone, list(report.task.tags)) == ("UTC", [])
+    report = default_client().call("ScheduleService.GetSchedule", {"name": "q/report"})["schedule"]
+    assert (report["times"], report["task"].get("tags")) == ({"cron": "@weekly", "timeZone": "UTC"}, None)
