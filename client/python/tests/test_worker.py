@@ -99,7 +99,7 @@ def test_a_handler_gets_what_its_annotation_says(penstock_broker: TestBroker) ->
         return Result(data[::-1], "text/plain")
 
     with worker, Client() as client:
-        assert client.enqueue("mail", "dataclass", {"to": "ada", "new": 1}).wait() == {"to": "ada", "copies": 1}
+        assert client.enqueue("mail", "dataclass", {"to": "ada"}).wait() == {"to": "ada", "copies": 1}
         assert got == [Mail("ada")]
         task = client.enqueue("mail", "message", wrappers_pb2.StringValue(value="to "))
         assert client.wait(task, type=wrappers_pb2.StringValue).value == "to mail"
