@@ -14,7 +14,7 @@ absl::Status FillTask(NewTask task, v1::TaskSpec* out) {
   if (task.options.delay != absl::ZeroDuration())
     return InvalidField("task.delay", "must not be set, because the schedule determines when the task runs");
   if (task.options.timeout != absl::ZeroDuration())
-    return InvalidField("task.timeout", "is not supported in schedules");
+    return InvalidField("task.timeout", "limits only a client's call; set run_timeout to limit an attempt");
   RETURN_IF_ERROR(RejectCallOptions(task));
   return FillTaskSpec(std::move(task), out);
 }
