@@ -60,7 +60,7 @@ def result_of(function: Any) -> Any:
         return handlers.task("t")(function).enqueue().wait()
 
 
-CHANGING = [PRICE, datetime.now(UTC), UUID(int=1), {1}, Size.BIG, Box(1), {1: "a"}, collections.Counter("a")]
+CHANGING = [PRICE, datetime.now(UTC), UUID(int=1), {1}, enum.Enum("Color", "RED").RED, Box(1), {1: "a"}]
 
 
 @pytest.mark.parametrize("value", CHANGING, ids=lambda value: type(value).__name__)
@@ -92,6 +92,13 @@ def test_a_key_in_a_long_list_of_dicts_is_checked() -> None:
 
 def test_plain_values_and_tuples_need_no_annotation(penstock_queue: TestQueue) -> None:
     assert untyped.enqueue({"a": [1, 2.5, None, True, ("x", {})]}).wait() == {"a": [1, 2.5, None, True, ["x", {}]]}
+
+
+def test_subclasses_that_arrive_equal_need_no_annotation(penstock_queue: TestQueue) -> None:
+    value = collections.defaultdict(list, {Size.BIG: [Size.BIG, collections.Counter("aa")]})
+    assert untyped.enqueue(value).wait() == value
+    with pytest.raises(PayloadError, match="without a type"):
+        untyped.enqueue(collections.OrderedDict(price=PRICE))
 
 
 def test_a_raw_payload_keeps_its_json_form_except_a_naive_datetime(penstock_queue: TestQueue) -> None:

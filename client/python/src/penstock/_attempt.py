@@ -90,7 +90,7 @@ def _run(handler: BoundHandler, contexts: list[Context], loop: EventLoop) -> lis
                 for middleware in handler.middleware:
                     stack.enter_context(loop.adapt(middleware(context)))
                 outcome = _call(handler, context, loop)
-                if outcome.kind != "done":
+                if outcome.kind != "done" and not _is_decided(context):
                     raise UnstorableResult(outcome)
     except BaseException as error:
         outcome, raised = of_error(error), error
@@ -102,6 +102,11 @@ def _run(handler: BoundHandler, contexts: list[Context], loop: EventLoop) -> lis
         context._output.drain()
     # No outcome: a middleware has suppressed the exception.
     return [settle(context, outcome or Outcome("done"), interrupted, raised)]
+
+
+def _is_decided(context: Context) -> bool:
+    """Whether a step has set the outcome, as a suspension does, so that the handler's result does not count."""
+    return context._scheduler is not None and context._scheduler.journal.outcome is not None
 
 
 def _call(handler: BoundHandler, context: Context, loop: EventLoop) -> Outcome:
@@ -141,7 +146,7 @@ async def _run_async(handler: BoundHandler, contexts: list[Context]) -> list[Out
                 for middleware in handler.middleware:
                     await enter(stack, middleware(context))
                 outcome = await _call_async(handler, context)
-                if outcome.kind != "done":
+                if outcome.kind != "done" and not _is_decided(context):
                     raise UnstorableResult(outcome)
     except BaseException as error:
         outcome, raised = of_error(error), error

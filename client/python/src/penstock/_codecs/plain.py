@@ -1,9 +1,8 @@
-"""The codec of `Any`. Without a type, only plain JSON values come back as they were sent, and tuples as lists."""
+"""The codec of `Any`. Without a type, only values that equal their JSON form come back, and tuples as lists."""
 
 from __future__ import annotations
 
 import datetime
-import sys
 from collections.abc import Iterable, Sequence
 from itertools import chain
 from typing import Any
@@ -62,7 +61,7 @@ def _is_plain_table(rows: Sequence[dict[Any, Any]]) -> bool:
 
 
 def require_string_key(key: Any, place: str) -> None:
-    if type(key) is not str:
+    if not isinstance(key, str):
         raise MissingType(f"{place}: without a type, its {type(key).__name__} key would become a str", field=place)
 
 
@@ -70,24 +69,19 @@ def _reject_changed_part(value: Any, place: str, parents: tuple[int, ...]) -> No
     kind = type(value)
     if id(value) in parents:
         reject(place, "it contains itself")
-    if kind is dict:
+    if isinstance(value, dict):
         for key, item in value.items():
             require_string_key(key, place)
             _reject_changed_part(item, f"{place}.{key}", (*parents, id(value)))
-    elif kind is list or kind is tuple:
+    elif isinstance(value, list | tuple):
         for index, item in enumerate(value):
             _reject_changed_part(item, f"{place}[{index}]", (*parents, id(value)))
     elif kind not in _SCALARS:
         # This raises the better error for a value that has no JSON form at all.
         plain = "" if isinstance(value, datetime.datetime) else to_plain(value, place)
-        if not (type(plain) is str and _is_lazy(value)):
+        if type(plain) not in _SCALARS or plain != value:
             problem = f"without a type, this {kind.__name__} would become a plain {type(plain).__name__}"
             raise MissingType(f"{place}: {problem}", field=place)
-
-
-def _is_lazy(value: Any) -> bool:
-    """Django's lazy strings stand for the str that they become."""
-    return isinstance(value, getattr(sys.modules.get("django.utils.functional"), "Promise", ()))
 
 
 def suggest_type(value: Any, depth: int = 0) -> str:
