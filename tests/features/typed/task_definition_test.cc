@@ -309,7 +309,7 @@ TEST_F(TypedTasks, StructsDetectAMisspelledField) {
 TEST_F(TypedTasks, AnUnknownEnumNameFailsTheAttemptBeforeTheHandler) {
   const auto handler = [](TaskContext&, const v1::Task&) { return 1; };
   worker_.Register<v1::Task, int>("default", handler);
-  worker_.RegisterBatch<Size, int>("batch", [](auto tasks) { return std::vector<int>(tasks.size()); });
+  worker_.RegisterBatch<std::vector<Size>, int>("batch", [](auto tasks) { return std::vector<int>(tasks.size()); });
   worker_.Register<v1::Task, int>("reject", handler, {.unknown_fields = UnknownFields::kReject});
   worker_.Register<v1::Task, int>("ignore", handler, {.unknown_fields = UnknownFields::kIgnore});
   ASSERT_TRUE(worker_.Start().ok());
@@ -318,13 +318,13 @@ TEST_F(TypedTasks, AnUnknownEnumNameFailsTheAttemptBeforeTheHandler) {
     return client_->WaitTask(client_->Enqueue("q", type, payload, options).value(), kLong).value();
   };
   const json message = {{"state", "huge"}};
-  for (const TaskInfo& task : {finish("default", message), finish("batch", json("huge"))}) {
-    ASSERT_EQ(task.attempts.size(), 2U);
+  for (const TaskInfo& task : {finish("default", message), finish("batch", json::array({"huge"}))}) {
+    ASSERT_EQ(task.attempt, 2);
     EXPECT_THAT(task.attempts.back().error_message, HasSubstr("huge"));
   }
   const TaskInfo rejected = finish("reject", message);
   EXPECT_EQ(rejected.state, TaskState::kDead);
-  EXPECT_EQ(rejected.attempts.size(), 1U);
+  EXPECT_EQ(rejected.attempt, 1);
   EXPECT_EQ(finish("ignore", message).state, TaskState::kCompleted);
 }
 

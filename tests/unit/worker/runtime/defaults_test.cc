@@ -49,16 +49,29 @@ TEST_F(HandlerDefaultsTest, CheckpointStoresAChosenPrefixOfTheFollowUps) {
   EXPECT_THAT(FollowUpTypes(), ElementsAre("stored", "last"));
 }
 
+TEST_F(HandlerDefaultsTest, FollowUpsBeforeTheCheckpointIsReadAreNotRepeated) {
+  Start([](TaskContext& context) {
+    RETURN_IF_ERROR(FollowUp(context, "start"));
+    const bool resumed = !context.checkpoint().empty();
+    RETURN_IF_ERROR(FollowUp(context, "page"));
+    RETURN_IF_ERROR(context.SaveCheckpoint("1"));
+    return resumed ? absl::OkStatus() : absl::UnavailableError("again");
+  });
+  EXPECT_EQ(FinishWithOneRetry().state, TaskState::kCompleted);
+  EXPECT_THAT(FollowUpTypes(), ElementsAre("start", "page", "page"));
+}
+
 TEST_F(HandlerDefaultsTest, CheckpointAfterAStepRefusesNewFollowUps) {
   Start([](TaskContext& context) {
     RETURN_IF_ERROR(FollowUp(context, "before"));
     RETURN_IF_ERROR(context.SaveCheckpoint("1"));
-    RETURN_IF_ERROR(context.Step("step", [&] {
+    const auto body = [&] {
       RETURN_IF_ERROR(context.SaveCheckpoint("2"));
       RETURN_IF_ERROR(FollowUp(context, "inside"));
       EXPECT_TRUE(absl::IsFailedPrecondition(context.SaveCheckpoint("3")));
       return absl::OkStatus();
-    }));
+    };
+    RETURN_IF_ERROR(context.Step("step", body));
     EXPECT_TRUE(absl::IsFailedPrecondition(context.SaveCheckpoint("4")));
     return absl::OkStatus();
   });
@@ -116,7 +129,7 @@ TEST_F(HandlerDefaultsTest, RefusedCompletionIsLoggedOnce) {
   Start([](TaskContext& context) { return context.Enqueue(NewTask{"next", "large", std::string(3 << 19, 'x')}); });
   const std::string id = FinishWithOneRetry().id.ToString();
   ASSERT_TRUE(log_.Await("attempt failed"));
-  EXPECT_THAT(log_.With(id), ElementsAre(HasSubstr("next=dead")));
+  EXPECT_THAT(log_.With("attempt failed task=" + id), ElementsAre(HasSubstr("next=dead")));
 }
 
 TEST_F(HandlerDefaultsTest, InterruptedSingleAttemptIsLogged) {

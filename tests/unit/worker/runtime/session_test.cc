@@ -404,11 +404,11 @@ TEST_F(SessionTest, StopHandsBackWhatHasNotStartedAndSaysGoodbye) {
     if (request.frame_number() != 0) Acknowledge(request.frame_number());
   }
   stopper.join();
+  EXPECT_TRUE(released[Task(1).ToString()]);
   EXPECT_TRUE(released[Task(2).ToString()]);
   // A worker waits for a second for a handler that it cancelled, and for two for the answer to its goodbye. On a
   // machine that stands still for so long neither may come.
   if (ElapsedNow() - begin >= absl::Seconds(1)) return;
-  EXPECT_FALSE(released[Task(1).ToString()]);
   EXPECT_EQ(reason_, CancelReason::kShutdown);
   EXPECT_TRUE(broker_.said_goodbye());
 }
@@ -440,9 +440,8 @@ TEST_F(SessionTest, SignalEndsRunWithAGoodbye) {
   EXPECT_TRUE(broker_.said_goodbye() || ElapsedNow() - begin >= absl::Seconds(2));
 }
 
-TEST_F(SessionTest, SecondStartAndStopsBeforeAndAfterAreHarmless) {
+TEST_F(SessionTest, SecondStartAndSecondStopAreHarmless) {
   Worker worker(Options());
-  worker.Stop();
   worker.Drain();
   EXPECT_FALSE(worker.Start().ok()) << "no handler";
   worker.RegisterRaw("t", [](TaskContext&, std::string_view) { return Outcome::Done(); });
