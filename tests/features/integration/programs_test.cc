@@ -116,7 +116,7 @@ TEST_F(ProgramsTest, FirstProcessLeavesNoZombiesAndPassesSignalsOn) {
   auto worker = StartWorker(
       "  - plugin: " + CrashingPluginPath() +
           "\n"
-          "  - type: litter\n    command: [/bin/sh, -c, \"(setsid sleep 0 &); (sleep 0 &); (sleep 1000 &)\"]\n"
+          "  - type: litter\n    command: [/bin/sh, -c, \"(setsid sleep 0 &); (sleep 0 &); (sleep 1000 >&- 2>&- &)\"]\n"
           "  - type: zombies\n    command: [/bin/sh, -c, \"cat /proc/[0-9]*/stat | grep -c ') Z '; true\"]\n",
       "", container);
   const auto run = [&](const std::string& type) {
