@@ -53,7 +53,7 @@ class StuckCleanupTest : public SessionFixture {
 
   TaskId StartGraph(const std::string& charge, const std::string& when) {
     return Enqueue(
-        fmt::format("workflow {{ steps {{ name: 'charge' task {{ {} }} }}"
+        fmt::format("workflow {{ name: 'order' steps {{ name: 'charge' task {{ {} }} }}"
                     " steps {{ name: 'refund' depends_on: 'charge' when: {} task {{ type: 't' }} }} }}",
                     charge, when));
   }
@@ -95,7 +95,7 @@ TEST_F(StuckCleanupTest, ADeferredTaskWaitsForAChildThatOutlastsTheLifeTimeout) 
 
 TEST_F(StuckCleanupTest, FailureAndAlwaysStepsWaitForAnyDescendant) {
   for (const char* when : {"WHEN_FAILURE", "WHEN_ALWAYS"}) {
-    for (const char* charge : {"type: 't'", "workflow { steps { name: 'inner' task { type: 't' } } }"}) {
+    for (const char* charge : {"type: 't'", "workflow { name: 'pay' steps { name: 'inner' task { type: 't' } } }"}) {
       const TaskId graph = StartGraph(charge, when);
       const TaskId child = OnlyDelivery();
       ListAsStuck({child}, Outcome(child, OutcomeKind::kRejected));
