@@ -83,6 +83,11 @@ CancelReason TaskContext::cancel_reason() const {
   return shared_->reason;
 }
 
+const std::string& TaskContext::checkpoint() const {
+  if (task_.follow_ups != nullptr) task_.follow_ups->EndRepeats();
+  return task_.checkpoint;
+}
+
 absl::Status TaskContext::Check() const {
   switch (cancel_reason()) {
     case CancelReason::kNone:
@@ -424,7 +429,7 @@ void Executor::Shared::Run(std::vector<TaskDelivery>& tasks, Runs& runs, std::ve
     if (tasks[i].follow_ups != nullptr) {
       MutexLock lock(runs[i]->mu);
       runs[i]->stored_follow_ups = tasks[i].follow_ups->inherited;
-      runs[i]->follow_ups = std::move(tasks[i].follow_ups);
+      runs[i]->follow_ups = tasks[i].follow_ups;
     }
   }
   const std::string& type = tasks.front().type;

@@ -1,6 +1,7 @@
 #ifndef PENSTOCK_WORKER_FOLLOW_UPS_H_
 #define PENSTOCK_WORKER_FOLLOW_UPS_H_
 
+#include <atomic>
 #include <cstddef>
 #include <memory>
 #include <string>
@@ -38,6 +39,11 @@ struct FollowUps {
   size_t bytes = 0;      // of all tasks, encoded
   size_t inherited = 0;  // how many of the first tasks an earlier run has stored with its checkpoint
   mutable Mutex growth_mu;
+  // Until a run has read its checkpoint, it may repeat the inherited tasks in their order.
+  size_t repeated = 0;
+  std::atomic<bool> may_repeat = true;
+
+  void EndRepeats() { may_repeat = false; }  // thread-safe
 
   // Precedes Add.
   void Inherit(v1::TaskSpec task) {
@@ -48,6 +54,13 @@ struct FollowUps {
 
   // ResourceExhausted says which limit the task would go over; then it is not added.
   absl::Status Add(v1::TaskSpec task) {
+    if (repeated < inherited && may_repeat) {
+      const v1::TaskSpec& stored = tasks[repeated++];
+      if (task.queue() == stored.queue() && task.type() == stored.type() && task.payload() == stored.payload()) {
+        return absl::OkStatus();
+      }
+      EndRepeats();
+    }
     if (tasks.size() >= kFollowUpsMax) {
       return FollowUpLimitError(fmt::format(
           "a handler can enqueue at most {} tasks; let one of them enqueue the rest, or use a client", kFollowUpsMax));

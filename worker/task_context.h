@@ -195,7 +195,7 @@ class TaskContext {
   [[nodiscard]] absl::Status ReportCost(const std::string& unit, int64_t amount);
 
   // What an attempt before this one saved last; empty: nothing.
-  const std::string& checkpoint() const { return task_.checkpoint; }
+  const std::string& checkpoint() const;
   // Saves the task's position and its follow-up tasks so far for the next run, however this one ends. Replaces the
   // previous checkpoint. It is sent in the background, so a worker that crashes may leave the previous one.
   //

@@ -42,6 +42,29 @@ func TestARetryKeepsTheFollowUpTasksBeforeItsCheckpoint(t *testing.T) {
 	}
 }
 
+func TestAFollowUpBeforeTheCheckpointIsLoadedIsNotRepeated(t *testing.T) {
+	onBothBackends(t, func(t *testing.T, backend testBackend) {
+		runDurable(t, backend, newOrderWorker(), "completed 1", func(ctx context.Context) (any, error) {
+			task, page := penstock.TaskFrom(ctx), 0
+			must(0, task.Enqueue("invoices", "start", nil, penstock.Delay(time.Hour)))(t)
+			resumed := must(task.LoadCheckpoint(&page))(t)
+			must(0, task.Enqueue("invoices", "page", nil, penstock.Delay(time.Hour)))(t)
+			must(0, task.SaveCheckpoint(1))(t)
+			if !resumed {
+				return nil, errDeclined
+			}
+			return page, nil
+		}, penstock.Retry(quickRetries))
+		var types []string
+		for task, err := range backend.Client().Tasks(t.Context(), penstock.TaskFilter{Queue: "invoices"}) {
+			types = append(types, must(task, err)(t).Spec.Type)
+		}
+		if slices.Sort(types); fmt.Sprint(types) != "[page page start]" {
+			t.Errorf("got the follow-up tasks %v", types)
+		}
+	})
+}
+
 func TestACheckpointFailsIfItCannotStoreItsFollowUpTasks(t *testing.T) {
 	enqueue := func(ctx context.Context, bytes int) error {
 		return penstock.TaskFrom(ctx).Enqueue("q", "t", make([]byte, bytes))

@@ -68,6 +68,8 @@ type Task struct {
 	bytes  int             // of those
 	stored int             // how many of those a checkpoint has stored
 	ended  bool            // the attempt is over
+	// Until the run loads its checkpoint, it may repeat these stored follow-up tasks in their order.
+	repeatable []*pb.TaskSpec
 }
 
 func newTask(worker *Worker, run *session.Run) *Task {
@@ -78,6 +80,7 @@ func newTask(worker *Worker, run *session.Run) *Task {
 		CreateTime: delivery.CreateTime.AsTime(), Headers: spec.Headers, Tags: spec.Tags, Key: spec.Key, Group: spec.Group,
 		Payload: Payload{spec.Payload, spec.ContentType}, Checkpoint: delivery.Checkpoint, Parent: parentOf(spec),
 		worker: worker, run: run, next: slices.Clip(delivery.FollowUps), stored: len(delivery.FollowUps),
+		repeatable: delivery.FollowUps,
 	}
 	for _, followUp := range delivery.FollowUps {
 		task.bytes += proto.Size(followUp)
@@ -180,6 +183,9 @@ func (t *Task) LoadCheckpoint(into any) (bool, error) {
 	if len(t.Checkpoint) == 0 {
 		return false, nil
 	}
+	t.mu.Lock()
+	t.repeatable = nil
+	t.mu.Unlock()
 	if err := decodeInto(Payload{Bytes: t.Checkpoint}, into); err != nil {
 		return false, fmt.Errorf("penstock: the checkpoint %w", err)
 	}
@@ -258,6 +264,13 @@ func (t *Task) appendFollowUp(spec *pb.TaskSpec) error {
 	defer t.mu.Unlock()
 	if t.ended {
 		return &Error{Message: "the attempt has ended; enqueue through a Client instead", code: codes.FailedPrecondition, kind: ErrState}
+	}
+	if len(t.repeatable) > 0 {
+		if stored := t.repeatable[0]; spec.Queue == stored.Queue && spec.Type == stored.Type && slices.Equal(spec.Payload, stored.Payload) {
+			t.repeatable = t.repeatable[1:]
+			return nil
+		}
+		t.repeatable = nil
 	}
 	size := proto.Size(spec)
 	if len(t.next) == nextTasksMax {

@@ -40,6 +40,24 @@ def test_a_child_process_keeps_the_follow_ups_of_its_checkpoint(crash: bool) -> 
     assert sorted(each.type for each in default_client().list("invoices")) == [f"page{page}" for page in range(5)]
 
 
+@with_broker
+def test_a_follow_up_before_the_checkpoint_is_read_is_not_repeated() -> None:
+    worker = Worker(queues=["q"])
+
+    @worker.task("export")
+    def export(context: Context) -> None:
+        context.enqueue("invoices", "start")
+        resumed = context.read_checkpoint(bool, False)
+        context.enqueue("invoices", "page")
+        context.save_checkpoint(True)
+        if not resumed:
+            raise penstock.Retry(delay=0)
+
+    with worker:
+        export.enqueue().wait(PATIENCE)
+    assert sorted(each.type for each in default_client().list("invoices")) == ["page", "page", "start"]
+
+
 def test_the_test_queue_keeps_the_follow_ups_of_a_checkpoint() -> None:
     handlers, pages = Handlers("q"), list[str]()
     task = handlers.task("export")(export)

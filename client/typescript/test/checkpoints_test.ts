@@ -83,3 +83,19 @@ test('while a body runs, only its own code and the handler can enqueue', async (
   await client.fetch({ queue, type: 'a', maxAttempts: 1 });
   assert.equal((await client.list({ queue: `${queue}.next` })).items.length, 3);
 });
+
+test('a follow-up task that precedes the reading of the checkpoint is not repeated', async () => {
+  const worker = new Worker({ queues: ['import'] }).handle('import', (_, task) => {
+    task.enqueue('pages', 'start');
+    const resumed = task.checkpoint !== undefined;
+    task.enqueue('pages', 'page');
+    task.saveCheckpoint('1');
+    if (!resumed) throw new Error('the connection broke');
+  });
+  await using queue = new TestQueue({ worker, inline: true });
+  await queue.client.enqueue('import', 'import');
+  assert.deepEqual(
+    queue.enqueued().map(({ type }) => type),
+    ['import', 'start', 'page', 'page'],
+  );
+});

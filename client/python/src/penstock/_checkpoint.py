@@ -41,3 +41,11 @@ class Checkpoint:
         message.checkpoint = self.data
         for spec in self.tasks[: self.count]:
             message.follow_ups.add().MergeFromString(spec)
+
+
+def is_repeat(spec: bytes, stored: Any) -> bool:
+    """`stored` is a TaskSpec or None. Headers do not count, because each attempt has its own trace context."""
+    if stored is None:
+        return False
+    task = type(stored).FromString(spec)
+    return (task.queue, task.type, task.payload) == (stored.queue, stored.type, stored.payload)

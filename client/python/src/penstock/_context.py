@@ -7,12 +7,12 @@ import contextvars
 import datetime
 import logging
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import Future
 from typing import TYPE_CHECKING, Any, Protocol, Unpack, cast
 
 from penstock import _payload
-from penstock._checkpoint import Checkpoint
+from penstock._checkpoint import Checkpoint, is_repeat
 from penstock._clock import monotonic
 from penstock._convert import read
 from penstock._costs import checked_costs
@@ -79,6 +79,7 @@ class Context:
         "_interrupted",
         "_output",
         "_reason",
+        "_repeatable",
         "_reporter",
         "_root",
         "_run",
@@ -94,6 +95,7 @@ class Context:
     _blocked_loop: asyncio.AbstractEventLoop | None  # set only by test helpers that call a handler from a coroutine
     _variables: contextvars.Context  # set only in a batch
     _checkpoint_type: Any  # set only by read_checkpoint
+    _repeatable: Iterator[Any] | None  # stored follow-up tasks, which the run may repeat until it reads its checkpoint
 
     def __init__(self, delivery: Any, reporter: Reporter, run: Any = None) -> None:
         self._delivery = delivery
@@ -106,7 +108,9 @@ class Context:
         self._tasks: list[bytes] | None = None
         self._task_bytes = 0
         self._stored_tasks = 0  # with a checkpoint
+        self._repeatable = None
         if delivery.follow_ups:
+            self._repeatable = iter(delivery.follow_ups)
             self._tasks = [spec.SerializeToString() for spec in delivery.follow_ups]
             self._task_bytes, self._stored_tasks = sum(map(len, self._tasks)), len(self._tasks)
         self._interrupted = False  # asked to stop for a shutdown, even if another reason has followed
@@ -310,6 +314,7 @@ class Context:
     @property
     def checkpoint(self) -> bytes:
         """What an attempt before this one saved last. Empty: nothing."""
+        self._repeatable = None
         return bytes(self._delivery.checkpoint)
 
     def read_checkpoint(self, type: Any = Any, default: Any = None) -> Any:
@@ -354,6 +359,10 @@ class Context:
             self._add(spec)
 
     def _add(self, spec: bytes) -> None:
+        if (repeatable := self._repeatable) is not None:
+            if is_repeat(spec, next(repeatable, None)):
+                return
+            self._repeatable = None
         if self._tasks is None:
             self._tasks = []
         if len(self._tasks) >= _TASKS_MAX:

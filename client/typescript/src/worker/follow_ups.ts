@@ -16,9 +16,16 @@ export class FollowUps {
   private readonly offsets = [0];
   private readonly decoded: TaskSpec[] = [];
   private reported = 0;
+  /** Until the run reads its checkpoint, it may repeat these restored tasks. The next one is the last. */
+  private repeatable: TaskSpec[] = [];
 
-  constructor(restored: readonly TaskSpecInit[] = []) {
+  constructor(restored: readonly TaskSpec[] = []) {
     for (const spec of restored) this.add(spec);
+    this.repeatable = [...restored].reverse();
+  }
+
+  endRepeats(): void {
+    this.repeatable.length = 0;
   }
 
   get count(): number {
@@ -28,6 +35,16 @@ export class FollowUps {
   /** As fields of TaskOutcome.Completed. */
   get encoded(): Buffer {
     return this.writer.written();
+  }
+
+  /** Whether the task is the next restored one, which the run then need not add. */
+  isRepeat(task: () => TaskSpecInit): boolean {
+    const stored = this.repeatable.pop();
+    if (stored === undefined) return false;
+    const { queue, type = '', payload = '' } = task();
+    if (queue === stored.queue && type === stored.type && stored.payload.equals(Buffer.from(payload))) return true;
+    this.endRepeats();
+    return false;
   }
 
   add(spec: TaskSpecInit): void {

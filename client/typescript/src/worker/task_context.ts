@@ -153,6 +153,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   /** What the attempt before saved. */
   get checkpoint(): Buffer | undefined {
     const { checkpoint } = this.#delivery;
+    this.#followUps?.endRepeats();
     return checkpoint.length === 0 ? undefined : checkpoint;
   }
   /** Milliseconds until the attempt fails for taking too long. */
@@ -269,10 +270,10 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
     const body = this.#steps && this.#ownerOfFollowUp();
     const { codecs } = this.#links;
     const { descendants } = this;
-    if (descendants === undefined) {
-      const spec = typeof first === 'string' ? toSpec(first, type!, payload, options, codecs) : specOf(first, codecs);
-      return this.addFollowUp(toFollowUp(spec));
-    }
+    const encode = (): TaskSpecInit =>
+      toFollowUp(typeof first === 'string' ? toSpec(first, type!, payload, options, codecs) : specOf(first, codecs));
+    if (body === undefined && this.#followUps?.isRepeat(encode)) return;
+    if (descendants === undefined) return this.addFollowUp(encode());
     checkOptions(options ?? {}, shapes.taskOptions);
     const prepared = descendants.prepare(
       typeof first === 'string' ? { ...withNumericCost(options ?? {}), queue: first, type: type!, payload } : first,
