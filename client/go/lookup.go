@@ -60,7 +60,7 @@ func (c *Client) ExplainUnique(ctx context.Context, queue, uniqueKey string, opt
 }
 
 // CancelUnique is Cancel for the task that GetUnique returns. Callers cannot join a task that has a unique key, so it
-// needs no force. Cancelling a successor leaves the earlier task.
+// needs no force. It cancels both the holder of the key and its successor.
 func (c *Client) CancelUnique(ctx context.Context, queue, uniqueKey, reason string, options ...LookupOption) (bool, error) {
 	taskType, group, err := checkLookup(queue, uniqueKey, options)
 	if err != nil {

@@ -158,13 +158,14 @@ class Commands(WorkflowCase):
                 self.assertIsInstance(parse(self.cli("workflow", *command, "-o", output)[0]), dict, command)
             self.assertIn(workflow, str(parse(self.cli("workflow", "list", "--limit=1", "-o", output)[0])))
 
-    def test_a_second_cancel_ends_cleanup_steps(self) -> None:
+    def test_a_second_cancel_lets_cleanup_steps_finish(self) -> None:
         self.write("a: {sleep: 1d}", "clean: {type: t, depends_on: a, when: always}")
         workflow = self.start()
         self.assertIn("will be cancelled", self.cli("workflow", "cancel", workflow)[0])
         until(lambda: self.steps(workflow)["clean"]["state"] == "STEP_STATE_RUNNING")
         self.assertIn("will be cancelled", self.cli("workflow", "get", workflow)[0])
         self.cli("workflow", "cancel", workflow)
+        self.complete("1")
         self.assertIn("is cancelled", self.cli("task", "wait", workflow, code=1)[1])
 
     def test_children_are_paged_and_filtered(self) -> None:

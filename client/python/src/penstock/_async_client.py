@@ -355,7 +355,7 @@ class AsyncClient:
         group: str | None = None,
         force: bool = False,
     ) -> bool:
-        """Like `cancel`, for the task that `get_by_key` returns. Cancelling a successor leaves the earlier task."""
+        """Like `cancel`, for the holder of the key and its successor."""
         return await self._do(_lookup.cancel(_lookup.Key(queue, unique_key, task_type, group), reason, force))
 
     async def delete_by_key(

@@ -409,7 +409,7 @@ class Client:
         group: str | None = None,
         force: bool = False,
     ) -> bool:
-        """Like `cancel`, for the task that `get_by_key` returns. Cancelling a successor leaves the earlier task."""
+        """Like `cancel`, for the holder of the key and its successor."""
         return self._do(_lookup.cancel(_lookup.Key(queue, unique_key, task_type, group), reason, force))
 
     def delete_by_key(
