@@ -112,16 +112,17 @@ Outcome RunCommand(const CommandOptions& options, TaskContext& context, std::str
   ProgramOutput output(options.result_max);
   const auto take_result = [&](std::string_view text) { output.Add(text); };
   FollowUpFile follow_ups(files, context);
-  std::string_view errors_read;  // while they are handled
+  bool at_last_byte = false;  // of those that were read from the standard error
   ErrorLines lines(context, [&](std::string_view checkpoint) {
     order.Update();
-    const bool is_last = errors_read.ends_with(std::string(checkpoint) + '\n') && !program.HasUnreadErrors();
+    const bool is_last = at_last_byte && !program.HasUnreadErrors();
     return follow_ups.SaveCheckpoint(std::string(checkpoint), order.SizeAtLine(is_last));
   });
   const auto take_errors = [&](std::string_view text) {
-    errors_read = text;
-    lines.Add(text);
-    errors_read = {};
+    lines.Add(text.substr(0, text.size() - 1));
+    at_last_byte = true;
+    lines.Add(text.substr(text.size() - 1));
+    at_last_byte = false;
   };
   absl::Status checkpoint_error;
   bool wrote_checkpoint_file = false;
@@ -131,7 +132,8 @@ Outcome RunCommand(const CommandOptions& options, TaskContext& context, std::str
     if (is_faulty()) return;
     order.Update();
     const std::optional<size_t> size = order.SizeAtCheckpointFile();
-    std::optional<std::string> checkpoint = files.NewCheckpoint(ended);
+    std::optional<std::string> checkpoint = files.NewCheckpoint(ended || order.IsCheckpointFileComplete(),
+                                                                [&] { return order.WasCheckpointFileWritten(); });
     wrote_checkpoint_file |= checkpoint.has_value();
     if (wrote_checkpoint_file && lines.output().has_emitted()) {
       checkpoint_error = CheckpointFileWithItems();

@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <optional>
 #include <string>
+#include <string_view>
 
 #include "absl/status/status.h"
 #include "worker/daemon/run_files.h"
@@ -17,17 +18,19 @@ class FollowUpFile {
   FollowUpFile(const RunFiles& files, TaskContext& context) : files_(files), context_(context) {}
 
   // Saves the checkpoint with the objects in the first `size` bytes of the file. Keeps the previous checkpoint if the
-  // size is unknown, or if those bytes are not complete and valid objects.
+  // size is unknown, or if those bytes are not complete and valid objects. Logs the first such case.
   absl::Status SaveCheckpoint(std::string checkpoint, std::optional<size_t> size);
   // Adds the remaining objects, once the program has succeeded.
   absl::Status EnqueueRest();
 
  private:
   absl::Status EnqueueUpTo(size_t size);
+  absl::Status Skip(std::string_view reason);
 
   const RunFiles& files_;
   TaskContext& context_;
   std::string enqueued_;  // the start of the file
+  bool has_skipped_ = false;
 };
 
 }  // namespace penstock

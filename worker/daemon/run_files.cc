@@ -125,15 +125,15 @@ RunFiles::Stamp RunFiles::StampOfCheckpoint() const {
   return {info.st_ino, info.st_size, info.st_mtim};
 }
 
-std::optional<std::string> RunFiles::NewCheckpoint(bool ended) {
+std::optional<std::string> RunFiles::NewCheckpoint(bool complete, const std::function<bool()>& was_written) {
   const Stamp now = StampOfCheckpoint();
   const bool settled = std::exchange(looked_, now) == now;
-  // At the end it is read in any case: times of files are too coarse to tell the last of two quick writes.
-  if (!ended && (now == read_ || !settled)) return std::nullopt;
+  // A complete file is always read, because file times are too coarse to distinguish two quick writes.
+  if (!complete && (now == read_ || !settled)) return std::nullopt;
   read_ = now;
   absl::StatusOr<std::string> content = ReadFile(checkpoint_path(), kCheckpointBytesMax);
   if (!content.ok() || content->empty() || *content == checkpoint_) return std::nullopt;
-  if (!(StampOfCheckpoint() == now)) return std::nullopt;  // it was written again meanwhile
+  if (!(StampOfCheckpoint() == now) || was_written()) return std::nullopt;
   checkpoint_ = *content;
   return *std::move(content);
 }

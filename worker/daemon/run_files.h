@@ -4,6 +4,7 @@
 #include <sys/types.h>
 #include <time.h>
 
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -36,9 +37,10 @@ class RunFiles {
   std::string checkpoint_path() const { return folder_ + "/" + kCheckpointName; }
   std::string tasks_path() const { return folder_ + "/" + kTasksName; }
 
-  // What the command wrote into the checkpoint's file since this was asked last. While it runs, that counts once it has
-  // not changed between two looks, for it may be in the middle of writing; nothing means nothing new.
-  std::optional<std::string> NewCheckpoint(bool ended);
+  // What the command wrote into the checkpoint's file since this was asked last. Unless the write is known to be
+  // `complete`, the file must be unchanged since the previous call. `was_written` is called after the read, and
+  // discards it by returning true.
+  std::optional<std::string> NewCheckpoint(bool complete, const std::function<bool()>& was_written);
   // What it wrote into the file of tasks. ResourceExhausted: more than a completion can take.
   absl::StatusOr<std::string> Tasks() const;
 

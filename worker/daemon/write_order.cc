@@ -39,7 +39,7 @@ class WriteOrder::Events {
   // Returns -1 if the path cannot be watched.
   int Watch(const std::string& path, History* history) {
     MutexLock lock(mu_);
-    const int watch = inotify_add_watch(fd_, path.c_str(), IN_MODIFY | IN_MOVED_TO);
+    const int watch = inotify_add_watch(fd_, path.c_str(), IN_MODIFY | IN_MOVED_TO | IN_CLOSE_WRITE);
     if (watch >= 0) histories_[watch] = history;
     return watch;
   }
@@ -76,12 +76,15 @@ class WriteOrder::Events {
       for (const auto& [watch, history] : histories_) history->incomplete = true;
     }
     const auto found = histories_.find(event.wd);
-    if (found == histories_.end() || (event.mask & (IN_MODIFY | IN_MOVED_TO)) == 0) return;
+    if (found == histories_.end()) return;
     History& history = *found->second;
+    if (name == RunFiles::kCheckpointName) history.checkpoint_complete = (event.mask & IN_MODIFY) == 0;
+    if ((event.mask & (IN_MODIFY | IN_MOVED_TO)) == 0) return;
     if (name == RunFiles::kTasksName) {
       ++history.version;
     } else if (name == RunFiles::kCheckpointName) {
       history.at_checkpoint = history.version;
+      ++history.checkpoint_writes;
     } else if (name.empty()) {
       history.at_first_error = history.at_first_error.value_or(history.version);
       history.at_last_error = history.version;
@@ -126,6 +129,14 @@ void WriteOrder::Update() {
 
 void WriteOrder::ForgetErrors() {
   if (seen_.at_last_error) Events::Shared().ForgetErrors(seen_, live_);
+}
+
+bool WriteOrder::WasCheckpointFileWritten() const {
+  // A rename is visible before its event is queued. It locks the directory until then, so a listing waits for the
+  // event.
+  std::error_code error;
+  const std::filesystem::directory_iterator listing(files_.folder(), error);
+  return Events::Shared().Read(live_).checkpoint_writes != seen_.checkpoint_writes;
 }
 
 std::optional<size_t> WriteOrder::SizeAtCheckpointFile() const {

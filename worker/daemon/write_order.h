@@ -27,6 +27,11 @@ class WriteOrder {
   // Everything that the standard error had at the last Update has been handled.
   void ForgetErrors();
 
+  // Whether the checkpoint file was closed or renamed into place after its last write, as of the last Update.
+  bool IsCheckpointFileComplete() const { return seen_.checkpoint_complete && !seen_.incomplete; }
+  // Whether the checkpoint file was written after the last Update.
+  bool WasCheckpointFileWritten() const;
+
   // The size of the enqueue file at the last write of the checkpoint file, as of the last Update. nullopt: unknown.
   std::optional<size_t> SizeAtCheckpointFile() const;
   // The same for a line that was read from the standard error before the last Update. `is_last`: nothing follows it.
@@ -41,6 +46,8 @@ class WriteOrder {
     std::optional<uint64_t> at_checkpoint;   // the version at the last write of the checkpoint file
     std::optional<uint64_t> at_first_error;  // of the writes to the standard error that are not forgotten
     std::optional<uint64_t> at_last_error;
+    uint64_t checkpoint_writes = 0;
+    bool checkpoint_complete = false;
     bool incomplete = false;  // events are missing
   };
 
