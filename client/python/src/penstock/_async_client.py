@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import uuid
 from collections.abc import AsyncIterator, Iterable, Mapping
-from typing import Any, Unpack, overload
+from typing import Any, Unpack, cast, overload
 
 from penstock import _call_sequence, _deletion, _intercept, _lookup
 from penstock import _models as models
@@ -17,6 +17,7 @@ from penstock._cache import results as cache_results
 from penstock._cache.models import Fetched
 from penstock._connection import Endpoint
 from penstock._core import Core
+from penstock._django_connections import ask_enclosing_thread
 from penstock._frames import Part, nobody
 from penstock._generic_call import generic_call
 from penstock._loop import waiter
@@ -104,6 +105,8 @@ class AsyncClient:
     async def _enqueue(
         self, queue: str, type: str, payload: Any, options: EnqueueOptions, result: Any
     ) -> AsyncTaskId[Any]:
+        if is_open := ask_enclosing_thread():
+            await self._core.check_enclosing_transaction(is_open, type, cast(CallOptions, options).get("timeout"))
         future, done = waiter()
         part = self._core.part(queue, type, payload, options, done)
         await self._send(part)
@@ -116,6 +119,8 @@ class AsyncClient:
         tasks = [task if type(task) is NewTask else require_new_task(task) for task in tasks]
         if not tasks:
             return []
+        if is_open := ask_enclosing_thread():
+            await self._core.check_enclosing_transaction(is_open, tasks[0].type, timeout)
         future, done = waiter()
         part = self._core.part_of_many(tasks, timeout, done)
         await self._send(part)
@@ -157,6 +162,8 @@ class AsyncClient:
         task, spool = task_of_call(queue, type, payload, options), self._core.require_spool()
         if _intercept.current is not None:
             return await self._enqueue(task.queue, task.type, task.payload, task.options, task._result)
+        if is_open := ask_enclosing_thread():
+            await self._core.check_enclosing_transaction(is_open, task.type, options.get("timeout"))
         part = self._core.part(task.queue, task.type, task.payload, task.options, nobody)
         enqueued = await asyncio.to_thread(spool.enqueue, part)
         if enqueued is None:
@@ -174,6 +181,8 @@ class AsyncClient:
     async def fetch(self, task: NewTask[T], timeout: Seconds = 30.0) -> Fetched[T]:
         """Enqueues a task and waits for its result. A small cached result takes one round trip. Errors as in `wait`."""
         steps = cache_results.fetch(self, require_new_task(task), self._core.deadline(timeout))
+        if is_open := ask_enclosing_thread():
+            await self._core.check_enclosing_transaction(is_open, task.type, timeout)
         return await _call_sequence.run_async(steps, lambda call: call())
 
     async def invalidate_cache(self, target: NewTask | str, /, *, key: str | None = None, all: bool = False) -> bool:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 import weakref
 from collections.abc import Callable
+from concurrent.futures import Future
 from typing import Any, TypeVar
 
 from google.protobuf.message import Message
@@ -22,7 +24,7 @@ from penstock._times import Seconds, to_seconds
 from penstock._tls import TlsOption
 from penstock._token import Token
 from penstock._waits import Waits
-from penstock.errors import FailedPrecondition, InvalidArgument
+from penstock.errors import DeadlineExceeded, FailedPrecondition, InvalidArgument
 
 T = TypeVar("T")
 
@@ -85,6 +87,20 @@ class Core:
 
     def deadline(self, timeout: Seconds | None) -> float:
         return monotonic() + (self.timeout if timeout is None else to_seconds(timeout, "timeout"))
+
+    async def check_enclosing_transaction(self, is_open: Future[bool], type: str, timeout: Seconds | None) -> None:
+        """Takes the result of `ask_enclosing_thread`."""
+        if _django_connections.enqueues_immediately.get():
+            return
+        try:
+            refused = await asyncio.wait_for(asyncio.wrap_future(is_open), self.deadline(timeout) - monotonic())
+        except TimeoutError:
+            raise DeadlineExceeded(
+                f"{type} was not enqueued: timed out checking for a transaction, because the thread that called "
+                "async_to_sync is busy"
+            ) from None
+        if refused:
+            raise _in_transaction(type, "await sync_to_async(penstock.django.enqueue_on_commit)")
 
     def part(self, queue: str, type: str, payload: Any, options: EnqueueOptions, done: Any) -> Part:
         _check_transaction(type)
@@ -169,11 +185,14 @@ class Core:
 
 def _check_transaction(type_: str) -> None:
     if _django_connections.in_atomic_block() and not _django_connections.enqueues_immediately.get():
-        raise FailedPrecondition(
-            f"{type_} cannot be enqueued inside transaction.atomic(), because it could run before the commit or despite "
-            "a rollback; call penstock.django.enqueue_on_commit(task.with_args(...)), or enqueue it inside "
-            "`with penstock.django.enqueue_immediately():`"
-        )
+        raise _in_transaction(type_, "call penstock.django.enqueue_on_commit")
+
+
+def _in_transaction(type_: str, remedy: str) -> FailedPrecondition:
+    return FailedPrecondition(
+        f"{type_} cannot be enqueued inside transaction.atomic(), because it could run before the commit or despite "
+        f"a rollback; {remedy}(task.with_args(...)), or enqueue it inside `with penstock.django.enqueue_immediately():`"
+    )
 
 
 _cores: weakref.WeakSet[Core] = weakref.WeakSet()

@@ -36,6 +36,19 @@ def in_atomic_block() -> bool:
     return not all(getattr(block, "_from_testcase", False) for block in blocks)
 
 
+def ask_enclosing_thread() -> Future[bool] | None:
+    """Runs `in_atomic_block` on the thread that waits in `async_to_sync` for the caller. None if there is none."""
+    if not is_set_up():
+        return None
+    if (executor := getattr(sys.modules["asgiref.sync"].AsyncToSync.executors, "current", None)) is None:
+        return None
+    try:
+        answer: Future[bool] = executor.submit(in_atomic_block)
+    except RuntimeError:  # `async_to_sync` has returned, or this is its own thread
+        return None
+    return answer
+
+
 def around(function: Callable[..., R], *arguments: Any) -> R:
     """Calls the function, and closes the thread's broken or expired connections before and after."""
     if not is_set_up():

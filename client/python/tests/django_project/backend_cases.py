@@ -127,8 +127,13 @@ def test_an_enqueue_waits_for_the_commit(helper: Any, commits: str, statuses: li
         with atomic():
             with atomic():
                 committed = add.using(queue_name="urgent").enqueue(3, 4)
+            committed.refresh()
+            assert (committed.status, add.get_result(committed.id).args) == ("READY", [3, 4])
+            with atomic():
+                undone = add.enqueue(5, 6)
+                set_rollback(True)
             with pytest.raises(TaskResultDoesNotExist):
-                committed.refresh()
+                undone.refresh()
             assert (committed.enqueued_at, statuses) == (None, ["READY"])
         assert (committed.enqueued_at is not None, statuses) == (True, ["READY", "READY"])
         found = add.get_result(committed.id)

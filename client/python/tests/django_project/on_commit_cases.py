@@ -3,11 +3,13 @@
 import asyncio
 import contextvars
 import socket
+import threading
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
 import pytest
+from asgiref.sync import async_to_sync, sync_to_async
 from django.core.exceptions import SynchronousOnlyOperation
 from django.db.transaction import atomic, on_commit, set_rollback
 
@@ -143,6 +145,38 @@ def test_a_plain_enqueue_in_a_transaction_is_refused(enqueued: Types) -> None:
         set_rollback(True, "other")
     client.enqueue("q", "outside")
     assert enqueued() == ["immediately", "outside"]
+
+
+def test_an_async_enqueue_in_an_enclosing_transaction_is_refused(enqueued: Types) -> None:
+    client, task = penstock.default_client().as_async(), NewTask("q", "refused")
+    with atomic("other"):
+        for call, arguments in (client.enqueue, task), (client.fetch, task), (client.enqueue_many, [task]):
+            with pytest.raises(penstock.errors.FailedPrecondition, match=r"sync_to_async.*enqueue_on_commit"):
+                async_to_sync(call)(arguments)
+        with pytest.raises(penstock.errors.FailedPrecondition):
+            async_to_sync(read.aenqueue)()
+        with enqueue_immediately():
+            async_to_sync(client.enqueue)("q", "immediately")
+        async_to_sync(sync_to_async(enqueue_on_commit))(NewTask("q", "on-commit"))
+        assert enqueued() == ["immediately"]
+    async_to_sync(client.enqueue)("q", "outside")
+    assert enqueued() == ["immediately", "on-commit", "outside"]
+
+
+def test_a_busy_enclosing_thread_does_not_hold_an_enqueue_beyond_its_timeout(penstock_queue: TestQueue) -> None:
+    async def view() -> None:
+        release = threading.Event()
+        busy = asyncio.create_task(sync_to_async(release.wait)())
+        await asyncio.sleep(0)
+        try:
+            await penstock.default_client().as_async().enqueue("q", "t", timeout=0.01)
+        finally:
+            release.set()
+            await busy
+
+    with pytest.raises(penstock.errors.DeadlineExceeded, match="async_to_sync"):
+        async_to_sync(view)()
+    assert not penstock_queue.tasks
 
 
 @real_commits

@@ -56,18 +56,31 @@ def enqueue_immediately() -> Iterator[None]:
         enqueues_immediately.reset(token)
 
 
-def after_commit(databases: Iterable[BaseDatabaseWrapper], enqueue: Enqueue, *, in_tests: bool = False) -> None:
-    """With `in_tests`, the end of the application's outermost block counts as the commit even without a `TestQueue`."""
+def after_commit(
+    databases: Iterable[BaseDatabaseWrapper], enqueue: Enqueue, *, in_tests: bool = False, note: Any = None
+) -> None:
+    """With `in_tests`, the end of the application's outermost block counts as the commit even without a `TestQueue`.
+
+    `pending_notes` has the `note` until the commit or a rollback.
+    """
     pending = {database.alias for database in databases if in_transaction(database)}
     if not pending:
         enqueue(False)
     context = contextvars.copy_context()  # for the caller's trace and enqueue middleware
     for alias in pending:
         database = connections[alias]
-        database.on_commit(OnCommit(alias, pending, lambda in_outage: context.run(enqueue, in_outage), in_tests))
+        database.on_commit(OnCommit(alias, pending, lambda in_outage: context.run(enqueue, in_outage), in_tests, note))
         vars(database).setdefault("run_and_clear_commit_hooks", functools.partial(_run_commit_hooks, database))
         if in_tests and database.atomic_blocks and _is_of_test(database.atomic_blocks[0]):
             vars(database).setdefault("savepoint_commit", functools.partial(_commit_savepoint, database))
+
+
+def pending_notes() -> Iterator[Any]:
+    """The notes of the enqueues that wait for a transaction of this thread."""
+    for database in connections.all(initialized_only=True):
+        for _, callback, _ in database.run_on_commit:
+            if isinstance(callback, OnCommit) and callback.note is not None and callback.is_pending:
+                yield callback.note
 
 
 def awaits_commit(database: BaseDatabaseWrapper) -> bool:
@@ -116,16 +129,21 @@ def in_transaction(database: BaseDatabaseWrapper) -> bool:
 class OnCommit:
     """The callback for one database. The last of a task's callbacks enqueues it; repeated calls do nothing."""
 
-    def __init__(self, alias: str, pending: set[str], enqueue: Enqueue, in_tests: bool) -> None:
+    def __init__(self, alias: str, pending: set[str], enqueue: Enqueue, in_tests: bool, note: Any) -> None:
         self.in_tests = in_tests
+        self.note = note
         self._alias = alias
         self._pending = pending
         self._enqueue = enqueue
         self.interceptor = _intercept.current
         self.errors: list[Exception] | None = None  # shared by the callbacks of a real commit
 
+    @property
+    def is_pending(self) -> bool:
+        return self._alias in self._pending
+
     def __call__(self) -> None:
-        if self._alias in self._pending:
+        if self.is_pending:
             self._pending.remove(self._alias)
             if not self._pending:
                 self._run()

@@ -18,7 +18,13 @@ from penstock._models import TaskInfo
 from penstock._new_task import NewTask
 from penstock._options import EnqueueOptions
 from penstock.django._discovery import discover, project
-from penstock.django._on_commit import after_commit, awaits_commit, enqueue_committed, enqueue_immediately
+from penstock.django._on_commit import (
+    after_commit,
+    awaits_commit,
+    enqueue_committed,
+    enqueue_immediately,
+    pending_notes,
+)
 from penstock.django._settings import checked
 from penstock.django._task_handler import handler_for
 from penstock.django._task_results import ID_HEADER, Call, update, update_from_broker
@@ -87,7 +93,7 @@ class PenstockBackend(BaseTaskBackend):
             enqueue_committed(None, new, False, in_outage)
             self._announce(result)
 
-        after_commit(databases, enqueue, in_tests=True)
+        after_commit(databases, enqueue, in_tests=True, note=(result.id, task, call))
         return result
 
     def _with_own_id(self, result: TaskResult[Any], call: Call, options: dict[str, Any]) -> NewTask:
@@ -110,6 +116,10 @@ class PenstockBackend(BaseTaskBackend):
         signals.task_enqueued.send(type(self), task_result=result)
 
     def get_result(self, result_id: str) -> TaskResult[Any]:
+        for pending_id, task, call in pending_notes():
+            if pending_id == result_id:
+                pending: TaskResult[Any] = call.result(task, result_id, task.queue_name, None)
+                return pending
         try:
             info = _find(str(result_id))
         except (InvalidArgument, NotFound) as error:
@@ -120,8 +130,8 @@ class PenstockBackend(BaseTaskBackend):
             discover()
         if info.type not in _tasks:
             raise TaskResultDoesNotExist(f"{result_id} has the type {info.type}, which is not a task of this backend")
-        call: Call = _payload.decode(info.payload, info.content_type, Call)
-        result = call.result(_tasks[info.type], str(result_id), info.queue, info.create_time)
+        stored: Call = _payload.decode(info.payload, info.content_type, Call)
+        result = stored.result(_tasks[info.type], str(result_id), info.queue, info.create_time)
         update_from_broker(result, info)
         return result
 
