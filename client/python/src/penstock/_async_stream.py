@@ -3,15 +3,69 @@
 from __future__ import annotations
 
 import asyncio
-import queue
-import threading
 from collections.abc import Callable
 from typing import Any, Generic, TypeVar
 
+from penstock._link import Link
 from penstock._loop import waiter
-from penstock._streams import Stream
+from penstock._streams import Stream, Waiting
+from penstock._token import unavailable
+from penstock._transport.standard import on_own_thread
+from penstock.errors import Cancelled
 
 S = TypeVar("S")
+
+# How often a stream that waits for the token function checks whether its client was closed, in seconds.
+_POLL = 0.5
+
+
+async def _result_of(start: Callable[[Callable[[Any], None]], None]) -> Any:
+    future, done = waiter()
+    start(done)
+    return await future
+
+
+class _WaitingOnLoop(Waiting):
+    """Suspends instead of blocking, so that a stream needs no thread."""
+
+    _wake: Callable[[Any], None] | None = None
+
+    async def for_token(self) -> None:
+        if (renewal := self._connection.token.renewal()) is None:
+            return
+        renewal.add_done_callback(lambda _: self.interrupt())
+        while not renewal.done():
+            if self._is_closed():
+                raise Cancelled("the client was closed")
+            await self._sleep(_POLL, unless=renewal.done)
+        if (cause := renewal.result()) is not None:
+            raise unavailable(cause)
+
+    async def for_message(self, link: Link, call: Any) -> bytes | None:
+        message: bytes | None = await _result_of(lambda done: link.transport.read(call, done))
+        return message
+
+    async def for_test_queue(self, call: Callable[[], bytes]) -> bytes:
+        message: bytes = await _result_of(lambda done: on_own_thread(call, done))  # it may run handlers
+        return message
+
+    async def for_fork(self) -> None:
+        await _result_of(lambda done: self._connection.run(lambda: done(None)))
+
+    async def pause(self, seconds: float) -> None:
+        await self._sleep(seconds, unless=self._is_closed)
+
+    async def _sleep(self, seconds: float, unless: Callable[[], bool]) -> None:
+        woken, self._wake = waiter()
+        try:
+            if not unless() and not self._closed.is_set():
+                await asyncio.wait([woken], timeout=seconds)
+        finally:
+            self._wake = None
+
+    def interrupt(self) -> None:
+        if (wake := self._wake) is not None:
+            wake(None)
 
 
 class AsyncStream(Generic[S]):
@@ -19,23 +73,16 @@ class AsyncStream(Generic[S]):
 
     def __init__(self, stream: Stream[S]) -> None:
         self._stream = stream
-        # A thread of its own reads: those of the loop are few, and the interpreter waits for them when it ends.
-        self._thread: threading.Thread | None = None
-        self._lock = threading.Lock()  # orders a new request and the thread's exit
-        self._wanted: queue.SimpleQueue[Callable[[Any], None]] = queue.SimpleQueue()
+        stream._waiting = _WaitingOnLoop(stream._connection, stream._closed)
+        self._reading = asyncio.Lock()
 
     def __aiter__(self) -> AsyncStream[S]:
         return self
 
     async def __anext__(self) -> S:
-        future, done = waiter()
-        with self._lock:
-            if self._thread is None:
-                self._thread = threading.Thread(target=self._read, name="penstock-stream", daemon=True)
-                self._thread.start()
-            self._wanted.put(done)
         try:
-            values: list[S] = await future
+            async with self._reading:
+                values = await self._stream._advance()
         except asyncio.CancelledError:
             self._stream.close()
             raise
@@ -43,31 +90,9 @@ class AsyncStream(Generic[S]):
             raise StopAsyncIteration
         return values[0]
 
-    def _read(self) -> None:
-        """Reads one value for each that is wanted. None at the end, and then again whenever somebody asks."""
-        while True:
-            done = self._wanted.get()
-            try:
-                answer: Any = [next(self._stream)]
-            except StopIteration:
-                answer = []
-            except Exception as error:
-                answer = error
-            done(answer)
-            if isinstance(answer, list) and answer:
-                continue
-            with self._lock:
-                if self._wanted.empty():
-                    self._thread = None
-                    return
-
     async def close(self) -> None:
         """Ends the iteration, also one that waits."""
-        self._close()
-
-    def _close(self) -> None:
         self._stream.close()
-        self._wanted.put(lambda answer: None)  # so that the thread sees it
 
     async def __aenter__(self) -> AsyncStream[S]:
         return self

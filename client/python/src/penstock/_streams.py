@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import math
 import sys
 import threading
@@ -14,6 +15,7 @@ from google.protobuf.message import Message
 from penstock import _backoff, _fork, _intercept, _protocol
 from penstock._clock import monotonic
 from penstock._connection import Connection, Way
+from penstock._link import Link
 from penstock._status import is_refused_for_now
 from penstock.errors import Cancelled, Error, InvalidArgument, Unauthenticated, Unavailable
 
@@ -21,6 +23,36 @@ T = TypeVar("T")
 
 # A stream that lasted this many seconds resets the backoff. A message does not: a proxy may cut each stream after one.
 _STABLE = 1.0
+
+
+class Waiting:
+    """Every way in which a stream waits. These methods block, so their coroutines never suspend."""
+
+    def __init__(self, connection: Connection, closed: threading.Event) -> None:
+        self._connection = connection
+        self._closed = closed
+
+    def _is_closed(self) -> bool:
+        return self._closed.is_set() or self._connection.closed
+
+    async def for_token(self) -> None:
+        self._connection.token.renew(math.inf, self._is_closed)
+
+    async def for_message(self, link: Link, call: Any) -> bytes | None:
+        """None at the end of the call."""
+        return next(call, None)
+
+    async def for_test_queue(self, call: Callable[[], bytes]) -> bytes:
+        return call()
+
+    async def for_fork(self) -> None:
+        self._connection.wait_for_fork()
+
+    async def pause(self, seconds: float) -> None:
+        self._closed.wait(seconds)
+
+    def interrupt(self) -> None:
+        """Any thread calls this after it has set `closed`."""
 
 
 class Stream(Generic[T]):
@@ -44,6 +76,7 @@ class Stream(Generic[T]):
         self._fail_fast = fail_fast
         self._lock = threading.Lock()
         self._closed = threading.Event()
+        self._waiting = Waiting(connection, self._closed)
         self._call: Any = None
         self._way: Way  # of the call
         self._checking = False  # the call is GetProtocol
@@ -56,9 +89,21 @@ class Stream(Generic[T]):
         return self
 
     def __next__(self) -> T:
+        try:
+            self._advance().send(None)
+        except StopIteration as finished:
+            values: list[T] = finished.value
+        else:
+            raise AssertionError("a synchronous stream was unexpectedly suspended")
+        if not values:
+            raise StopIteration
+        return values[0]
+
+    async def _advance(self) -> list[T]:
+        """The next value, or an empty list at the end."""
         self._check_fork()
         try:
-            return self._next()
+            return await self._next()
         finally:
             if self._over:
                 self._end()
@@ -81,25 +126,26 @@ class Stream(Generic[T]):
         if self._call is not None and self._way.link.inherited:
             self._call, self._lock = None, threading.Lock()
 
-    def _next(self) -> T:
+    async def _next(self) -> list[T]:
         first_way: Way | None = None
         while not self._over and not self._closed.is_set():
             if _intercept.current is not None:
-                value, self._over = self._read(
-                    _intercept.current.call(self._path, self._request.SerializeToString()), False
-                )
-                return value
+                ask = functools.partial(_intercept.current.call, self._path, self._request.SerializeToString())
+                value, self._over = self._read(await self._waiting.for_test_queue(ask), False)
+                return [value]
             new = self._call is None
             try:
                 if new:
-                    self._connection.token.renew(math.inf, lambda: self._closed.is_set() or self._connection.closed)
+                    await self._waiting.for_token()
                 call = self._open()
                 with self._way.link:
-                    message = next(call)
+                    message = await self._waiting.for_message(self._way.link, call)
+                    if message is None:
+                        raise EOFError
                     if self._checking:
-                        next(call, None)
+                        await self._waiting.for_message(self._way.link, call)
                         self._way.link.stream_ended(call)
-            except StopIteration:  # the broker stops
+            except EOFError:  # the broker stops
                 error: Error = Unavailable("the broker ended the call")
             except grpc.RpcError as failure:
                 error = self._connection.failed(self._way, failure)
@@ -111,7 +157,7 @@ class Stream(Generic[T]):
                     break
                 raise final from final.__cause__
             except ValueError:  # the channel was closed in this moment, for a fork
-                self._connection.wait_for_fork()
+                await self._waiting.for_fork()
                 self._call = None
                 continue
             else:
@@ -123,7 +169,7 @@ class Stream(Generic[T]):
                     continue
                 value, self._over = self._read(message, new and self._heard_before)
                 self._heard_before = True
-                return value
+                return [value]
             self._call = None
             if self._closed.is_set():
                 break
@@ -135,8 +181,8 @@ class Stream(Generic[T]):
                 self._over = True
                 raise error
             self._failures = 1 if monotonic() - self._opened_at > _STABLE else self._failures + 1
-            self._closed.wait(self._connection.pause(_backoff.pause(self._failures)))
-        raise StopIteration
+            await self._waiting.pause(self._connection.pause(_backoff.pause(self._failures)))
+        return []
 
     def _open(self) -> Any:
         with self._lock:
@@ -158,6 +204,7 @@ class Stream(Generic[T]):
         """Ends the iteration, also one that waits."""
         self._check_fork()
         self._closed.set()
+        self._waiting.interrupt()
         with self._lock:
             if self._call is not None:
                 self._call.cancel()

@@ -125,7 +125,6 @@ class AsyncOutputStream(_Reader):
     def __init__(self, core: Core, task: str, after: int, timeout: Seconds | None) -> None:
         super().__init__(core, task, after, timeout)
         self._async_responses = AsyncStream(self._responses)
-        self._cleanup.callback(self._async_responses._close)
         self._pending: asyncio.Future[list[OutputEvent] | None] | None = None
 
     async def __aiter__(self) -> AsyncIterator[OutputEvent]:

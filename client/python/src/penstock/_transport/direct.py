@@ -2,6 +2,7 @@
 
 The public API hands every stream message between three threads, starts a thread for each isolated future, and costs a
 blocking call about as much CPU time as the C core does. Here each call has a completion queue that one thread polls.
+It also has no way to read a stream without blocking, so `read` adds one to grpcio's own call object.
 
 cygrpc is not a public API. This is the only module that uses it, and only with the versions that are tested.
 """
@@ -56,6 +57,34 @@ class DirectTransport(Transport):
             raise
         future.poller = poller
         return future
+
+    def read(self, call: Any, done: Callable[[Any], None]) -> None:
+        """Does what `next(call)` does, but on the one thread that grpcio runs for the channel."""
+        channels: Any = sys.modules["grpc._channel"]
+        if type(call) is not channels._MultiThreadedRendezvous:
+            super().read(call, done)
+            return
+        state = call._state
+        update_state = channels._event_handler(state, None)
+
+        def ended(call: Any) -> None:
+            done(None if call.code() is grpc.StatusCode.OK else call)
+
+        def received(event: Any) -> Any:
+            was_last_event = update_state(event)
+            with state.condition:
+                message, state.response = state.response, None
+            if message is None:
+                call.add_done_callback(ended)
+            else:
+                done(message)
+            return was_last_event
+
+        with state.condition:
+            if state.code is None and call._call.operate((_cygrpc.ReceiveMessageOperation(_NO_FLAGS),), received):
+                state.due.add(_cygrpc.OperationType.receive_message)
+                return
+        call.add_done_callback(ended)
 
     def duplex(self, path: str, first: bytes, metadata: Metadata, on_written: Callable[[], None]) -> Duplex:
         return _Duplex(self._require_channel()._channel, path, first, metadata, on_written)

@@ -7,6 +7,7 @@ import threading
 from collections.abc import Callable, Iterator
 from typing import Any, Protocol
 
+from penstock import _gevent
 from penstock._clock import GrpcTimeout
 from penstock._token import Metadata
 
@@ -61,9 +62,26 @@ class Transport:
         """Like grpcio's `future`. The caller must add exactly one done callback."""
         return self.method("unary_unary", path).future(request, timeout=GrpcTimeout(timeout), metadata=metadata)
 
+    def read(self, call: Any, done: Callable[[Any], None]) -> None:
+        """Starts reading one message of a `unary_stream` call. `done` gets it, an exception, or None at the end."""
+        on_own_thread(lambda: next(call, None), done)
+
     def duplex(self, path: str, first: bytes, metadata: Metadata, on_written: Callable[[], None]) -> Duplex:
         """Opens a stream and starts writing its first message."""
         return _IteratorDuplex(self.method("stream_stream", path), first, metadata, on_written)
+
+
+def on_own_thread(function: Callable[[], Any], done: Callable[[Any], None]) -> None:
+    """Passes the result or the exception to `done`. An executor has few threads, and would delay the process's exit."""
+
+    def run() -> None:
+        try:
+            result = function()
+        except Exception as error:
+            result = error
+        done(result)
+
+    _gevent.start_daemon("penstock-stream", run)
 
 
 class _IteratorDuplex:
