@@ -6,7 +6,7 @@ from collections.abc import Awaitable
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from decimal import Decimal
-from typing import Any
+from typing import Any, TypedDict
 from uuid import UUID
 
 import pydantic
@@ -20,6 +20,10 @@ from penstock.testing import FakeContext, TestBroker, TestQueue
 from worker_support import PATIENCE
 
 PRICE = Decimal("19.90")
+
+
+class Color(enum.Enum):
+    RED = 1
 
 
 class Size(enum.StrEnum):
@@ -60,7 +64,7 @@ def result_of(function: Any) -> Any:
         return handlers.task("t")(function).enqueue().wait()
 
 
-CHANGING = [PRICE, datetime.now(UTC), UUID(int=1), {1}, enum.Enum("Color", "RED").RED, Box(1), {1: "a"}]
+CHANGING = [PRICE, datetime.now(UTC), UUID(int=1), {1}, Color.RED, Box(1), {1: "a"}]
 
 
 @pytest.mark.parametrize("value", CHANGING, ids=lambda value: type(value).__name__)
@@ -209,3 +213,25 @@ def test_a_graph_passes_only_plain_values_to_unannotated_parameters() -> None:
     flow.build({"note": "a", "price": PRICE})
     with pytest.raises(PayloadError, match=r"input.note: .*annotate the parameter value of untyped"):
         flow.build({"note": PRICE})
+
+
+class Order(TypedDict):
+    meta: dict[str, Any]
+
+
+@tasks.task("ship")
+def ship(order: Order | None = None, weight: float = 0.0, count: int = 0) -> None: ...
+
+
+def test_the_remedy_names_the_field_that_lacks_a_type() -> None:
+    with pytest.raises(PayloadError, match=r"annotate it in Box, as in `item: Decimal`$"):
+        mixed.with_args(box=Box(PRICE))
+    with pytest.raises(PayloadError, match=r"annotate it in Order, as in `meta: dict\[str, Decimal\]`$"):
+        ship.with_args({"meta": {"price": PRICE}})
+
+
+@pytest.mark.parametrize("name", ["weight", "count"])
+def test_a_mismatch_names_the_class_that_was_passed(name: str) -> None:
+    arguments: dict[str, Any] = {name: PRICE}
+    with pytest.raises(PayloadError, match=r"must be an? \w+, got Decimal"):
+        ship.with_args(**arguments)

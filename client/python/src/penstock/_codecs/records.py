@@ -10,9 +10,10 @@ from typing import Any, get_args, get_origin
 
 from penstock._codecs import hazards
 from penstock._codecs.base import Codec, Resolver, mismatch, reject, require_same
-from penstock._codecs.plain import ANY
+from penstock._codecs.plain import ANY, MissingType, suggest_type
 from penstock._codecs.unions import Nullable
 from penstock._codecs.untyped import to_plain
+from penstock.errors import PayloadError
 
 
 def substitute(hint: Any, variables: Mapping[Any, Any]) -> Any:
@@ -84,8 +85,14 @@ class _Record(Codec):
         fields, encoded = self._fields, {}
         for name, item in value.items():
             codec = fields.get(name) or reject(f"{place}.{name}", f"is not a field of {self._kind.__name__}")
-            encoded[name] = item if type(item) is codec.native else codec.encode(item, f"{place}.{name}")
+            try:
+                encoded[name] = item if type(item) is codec.native else codec.encode(item, f"{place}.{name}")
+            except MissingType as error:
+                raise self._untyped_field(error, name, item) from None
         return encoded
+
+    def _untyped_field(self, error: MissingType, name: str, item: Any) -> PayloadError:
+        return error.with_remedy(f"annotate it in {self._kind.__name__}, as in `{name}: {suggest_type(item)}`")
 
     def _decode_fields(self, value: Any, place: str) -> dict[str, Any]:
         """Unknown fields are dropped. A handler's option decides whether that fails its attempt."""
@@ -173,7 +180,10 @@ class Dataclass(_Record):
                 encoded[name] = item
             elif item is not dataclasses.MISSING:
                 restored = codec is not ANY or name not in self._not_in_init
-                encoded[name] = codec.encode(item, f"{place}.{name}") if restored else item
+                try:
+                    encoded[name] = codec.encode(item, f"{place}.{name}") if restored else item
+                except MissingType as error:
+                    raise self._untyped_field(error, name, item) from None
         return encoded
 
     def decode(self, value: Any, place: str) -> Any:

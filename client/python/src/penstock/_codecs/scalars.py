@@ -48,6 +48,8 @@ class Scalar(Codec):
                 reject(place, f"cannot encode {describe(value)}: {error}")
         # Another class with the same JSON form, such as a str for a UUID, arrives as the annotated class.
         plain = to_plain(value, place)
+        if type(plain) not in self._wire:
+            mismatch(value, place, self._expected)
         received = self.decode(plain, place)
         if type(plain) in _NUMBER and self._write is _float and float(received) != plain:
             reject(place, f"{describe(value)} would be rounded to {received!r}")
