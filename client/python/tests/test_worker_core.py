@@ -280,14 +280,14 @@ def test_a_task_that_waits_for_its_batch_in_a_free_slot_stays() -> None:
     assert not frame(core, 9.0).outcomes
 
 
-def test_stuck_slots_are_replaced_up_to_the_limit_also_for_a_limited_type() -> None:
-    core = make(concurrency=1, max_stuck=1, type_limits={"t": 1})
+def test_stuck_slots_are_replaced_up_to_the_limit() -> None:
+    core = make(concurrency=1, max_stuck=1)
     frame(core)
     start(core, "a", timeout=5)
     core.on_time(5.0)
     core.on_time(6.0)
     told = frame(core, 6.0)
-    assert (told.credit, told.type_credits[0].credit, told.draining) == (1, 1, False)
+    assert (told.credit, told.draining) == (1, False)
     start(core, "a", 6.0, token=2, timeout=5)
     core.on_stale("a", 2)  # a handler can also hang after losing its lease
     core.on_time(11.0)

@@ -325,8 +325,10 @@ export class Throttles {
       if (throttle[list]?.length === 0) change[list] = null;
     }
     const update = (remaining: () => CallSettings): Promise<Throttle> => this.update(name, change, remaining());
-    const initial = Object.fromEntries(Object.entries(throttle).filter(([, value]) => value !== null));
-    initial.circuitBreaker = breakerChange(throttle.circuitBreaker).circuitBreaker;
+    const initial = {
+      ...Object.fromEntries(Object.entries(throttle).filter(([, value]) => value !== null)),
+      circuitBreaker: breakerChange(throttle.circuitBreaker).circuitBreaker,
+    };
     return upsert(this.#links.settings(options), update, (remaining) => this.create(name, initial, remaining()));
   }
 
