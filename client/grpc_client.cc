@@ -402,7 +402,7 @@ class GrpcClient : public Client {
     request.set_task_id(id.ToString());
     request.set_reason(reason);
     request.set_force(force);
-    request.set_request_id(RandomHexId());  // a second cancellation would stop a graph's cleanup
+    request.set_request_id(RandomHexId());  // a second cancellation would end a pull lease
     return calls_.Ask(&Stub::CancelTask, request);
   }
 

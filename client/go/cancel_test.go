@@ -48,18 +48,14 @@ func lossyClient(t *testing.T, broker *penstocktest.Broker) *penstock.Client {
 func TestARetriedCancellationIsNotASecondOne(t *testing.T) {
 	broker, ctx := penstocktest.Start(t), t.Context()
 	client, lossy := broker.Client(), lossyClient(t, broker)
-	flow := &penstock.Workflow{Name: "graph"}
-	pack := flow.Add("pack", Pack.With(""))
-	flow.Add("cleanup", Refund.With(""), penstock.StepOptions{DependsOn: []string{pack}, When: penstock.Always})
-	id := must(penstock.DefineWorkflow[none, none]("orders", flow).Enqueue(ctx, client, none{}))(t)
-	cleanup := func() string { return must(client.GetWorkflow(ctx, id))(t).Steps[1].State }
-	must(lossy.Cancel(ctx, id, ""))(t)
-	eventually(func() bool { return cleanup() != "pending" })
-	if state := cleanup(); state != "running" {
-		t.Fatalf("the cleanup is %s", state)
-	}
-	must(lossy.Cancel(ctx, id, ""))(t)
-	if state := must(client.Wait(ctx, id))(t).State; state != penstock.Cancelled {
-		t.Errorf("the workflow is %s", state)
+	id := must(Pack.Enqueue(ctx, client, ""))(t)
+	queue := must(client.Get(ctx, id))(t).Spec.Queue
+	must(client.Call(ctx, "WorkerService.Lease", map[string]any{"queues": []string{queue}}))(t)
+	// The second cancellation of a task ends its pull lease.
+	for _, want := range []penstock.State{penstock.Running, penstock.Cancelled} {
+		must(lossy.Cancel(ctx, id, ""))(t)
+		if state := must(client.Get(ctx, id))(t).State; state != want {
+			t.Errorf("the task is %s, want %s", state, want)
+		}
 	}
 }
