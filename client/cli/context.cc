@@ -36,7 +36,14 @@ ClientOptions CommandContext::MakeClientOptions() const {
   options.key_file = globals.tls_key;
   options.server_name = globals.tls_server_name;
   // The flags already include the environment.
-  if (globals.tls || !(globals.tls_ca + globals.tls_cert + globals.tls_server_name).empty()) options.tls = true;
+  if (globals.tls || !(globals.tls_ca + globals.tls_cert + globals.tls_server_name).empty()) {
+    options.tls = true;
+  } else {
+    // A flag that clears a variable chooses plaintext.
+    for (const char* name : {"PENSTOCK_TLS_CA", "PENSTOCK_TLS_CERT", "PENSTOCK_TLS_SERVER_NAME"}) {
+      if (const char* value = std::getenv(name); value != nullptr && *value != '\0') options.tls = false;
+    }
+  }
   options.token_file = globals.token_file;
   return options;
 }

@@ -178,6 +178,7 @@ class OnDisk(WorkflowCase):
             self.call("CancelTask", taskId=task)
         self.assert_steps(nested, a="cancelled", clean="running")
         self.call("CancelTask", taskId=root)
+        self.take("clean").complete(0)
         self.ends(root, "cancelled")
 
     def test_workflows_that_need_each_others_keys_do_not_deadlock(self) -> None:
