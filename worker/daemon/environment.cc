@@ -85,7 +85,7 @@ absl::StatusOr<std::string> ExpandVariables(std::string_view value) {
     } else {
       if (const std::string name = value.starts_with('$') ? LeadingVariableName(value.substr(1)) : "";
           IsInheritedVariable(name)) {
-        return absl::InvalidArgumentError("contains $" + name + ", which is not expanded; write ${" + name + "}");
+        return absl::InvalidArgumentError(fmt::format("contains ${0}, which is not expanded; write ${{{0}}}", name));
       }
       expanded += value.front();
       value.remove_prefix(1);
