@@ -160,3 +160,48 @@
   then:
     - {answer: wait, ok: {state: completed, attempt: 1}}
     - {do: enqueue, task: {type: other}}
+
+- rule: 'defaults: an unknown enum name fails the attempt before the handler runs'
+  given:
+    - {do: work, types: [{type: work, takes: TaskFilter}]}
+  when:
+    - do: enqueue
+      task: {json: {states: [TASK_STATE_ARCHIVED]}, retry_policy: {initial_backoff: 3600, max_backoff: 3600}}
+      ok: {task_id: !as task}
+  then:
+    - {task: $task, until: {state: retrying, error: {message: !has TASK_STATE_ARCHIVED}}}
+    - {none: {event: run}}
+    - {do: enqueue, task: {json: {states: [TASK_STATE_DEAD]}}, ok: {task_id: !as task}}
+    - *run
+
+- rule: 'defaults: a batch handler sees the context of none of its tasks'
+  given:
+    - {do: enqueue, task: {headers: {tenant: ann}}}
+    - {do: enqueue, task: {headers: {tenant: bob}}}
+  when:
+    - {do: work, tenant_middleware: true, types: [{type: work, batch: 2, batch_wait: 3600}]}
+  then:
+    - {event: batch, tenant: null, runs: !any-order [{tenant: ann}, {tenant: bob}]}
+
+- rule: 'defaults: an empty $each does not select the whole queue for a bulk job'
+  each: [group, type]
+  given:
+    - *enqueue
+  when:
+    - {do: bulk.cancel_where, queue: $queue, field: $each, value: '', fails: INVALID_ARGUMENT}
+  then:
+    - {task: $task, is: {state: available}}
+
+- rule: 'defaults: a follow-up task that every attempt adds before it reads its checkpoint is enqueued once'
+  given:
+    - {do: work, types: [{type: work, first_follow_up: {type: started, delay: 3600}}]}
+    - *enqueue
+    - *run
+  when:
+    - {do: checkpoint, run: $run, checkpoint: '2'}
+    - *retry
+    - {event: run, task_id: $task, run: !as run, checkpoint: '2'}
+    - *done
+  then:
+    - *completed
+    - {do: list, filter: {queue: $queue, states: [scheduled]}, ok: {tasks: [{spec: {type: started}}]}}
