@@ -179,7 +179,7 @@
     - {do: enqueue, task: {headers: {tenant: ann}}}
     - {do: enqueue, task: {headers: {tenant: bob}}}
   when:
-    - {do: work, tenant_middleware: true, types: [{type: work, batch: 2, batch_wait: 3600}]}
+    - {do: work, tenant_middleware: true, types: [{type: work, batch: 2, batch_wait: 10}]}
   then:
     - {event: batch, tenant: null, runs: !any-order [{tenant: ann}, {tenant: bob}]}
 
@@ -194,7 +194,7 @@
 
 - rule: 'defaults: a follow-up task that every attempt adds before it reads its checkpoint is enqueued once'
   given:
-    - {do: work, types: [{type: work, first_follow_up: {type: started, delay: 3600}}]}
+    - {do: work, types: [{type: work, first_follow_up: {queue: $queue, type: started, delay: 3600}}]}
     - *enqueue
     - *run
   when:
