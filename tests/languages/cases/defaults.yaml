@@ -169,7 +169,7 @@
       task: {json: {states: [TASK_STATE_ARCHIVED]}, retry_policy: {initial_backoff: 3600, max_backoff: 3600}}
       ok: {task_id: !as task}
   then:
-    - {task: $task, until: {state: retryable, error: {message: !has TASK_STATE_ARCHIVED}}}
+    - {task: $task, until: {state: retryable, attempts: [{error: {message: !has TASK_STATE_ARCHIVED}}]}}
     - {none: {event: run}}
     - {do: enqueue, task: {json: {states: [TASK_STATE_DEAD]}}, ok: {task_id: !as task}}
     - *run
