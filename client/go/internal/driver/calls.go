@@ -261,6 +261,11 @@ var calls = map[string]call{
 	"bulk.start": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
 		return shown(c.Bulk().Start(ctx, get(r, "spec", penstock.BulkSpec{})))
 	},
+	"bulk.cancel_where": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
+		var filter penstock.TaskFilter
+		read(object{"queue": r["queue"], text(r, "field"): r["value"]}, &filter)
+		return shown(c.Bulk().Start(ctx, penstock.BulkSpec{Action: penstock.BulkCancel, Filter: filter}))
+	},
 	"bulk.get": func(ctx context.Context, c *penstock.Client, r object) (any, error) {
 		return shown(c.Bulk().Get(ctx, text(r, "job_id")))
 	},

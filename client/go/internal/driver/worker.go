@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"penstock.internal/penstock"
+	"penstock.internal/penstock/internal/pb"
 )
 
 // runs are all handlers of all workers. They do what the kit tells them.
@@ -56,14 +57,18 @@ func (r *runs) put(order object) bool {
 }
 
 // play tells the kit of runs, and does with them what it says until all have ended.
-func (r *runs) play(worker string, runs []*run, batch bool) {
+func (r *runs) play(ctx context.Context, worker string, runs []*run, batch bool) {
 	orders := r.begin(runs)
 	shown := make([]any, len(runs))
 	for i, run := range runs {
 		shown[i] = run.show(worker)
 	}
 	if batch {
-		r.driver.write(object{"event": "batch", "worker": worker, "runs": shown})
+		event := object{"event": "batch", "worker": worker, "runs": shown}
+		if tenant := ctx.Value(tenantKey{}); tenant != nil {
+			event["tenant"] = tenant
+		}
+		r.driver.write(event)
 	} else {
 		event := shown[0].(object)
 		event["event"] = "run"
@@ -115,13 +120,20 @@ func reasonOf(cause error) string {
 
 func (r *run) show(worker string) any {
 	task := r.task
+	var checkpoint []byte
+	if _, err := task.LoadCheckpoint(&checkpoint); err != nil {
+		panic(err)
+	}
 	out := object{
 		"worker": worker, "run": r.number, "task_id": task.ID, "attempt": task.Attempt, "max_attempts": task.MaxAttempts,
-		"fencing_token": task.FencingToken, "checkpoint": show(task.Checkpoint),
+		"fencing_token": task.FencingToken, "checkpoint": show(checkpoint),
 		"spec": show(penstock.TaskSpec{
 			Queue: task.Queue, Type: task.Type, Payload: task.Payload.Bytes, ContentType: task.Payload.ContentType,
 			Headers: task.Headers, Tags: task.Tags, Key: task.Key, Group: task.Group, Parent: task.Parent,
 		}),
+	}
+	if tenant := r.ctx.Value(tenantKey{}); tenant != nil {
+		out["tenant"] = tenant
 	}
 	if deadline, ok := r.ctx.Deadline(); ok {
 		out["time_left"] = time.Until(deadline).Seconds()
@@ -204,6 +216,14 @@ func (r *run) finish() (any, error) {
 	return r.result, r.err
 }
 
+type tenantKey struct{}
+
+func withTenant(next penstock.Handler) penstock.Handler {
+	return func(ctx context.Context, task *penstock.Task) (penstock.Payload, error) {
+		return next(context.WithValue(ctx, tenantKey{}, task.Headers["tenant"]), task)
+	}
+}
+
 func (d *driver) newWorker(request object, config *tls.Config) *penstock.Worker {
 	name := request["worker"].(string)
 	options := penstock.WorkerOptions{
@@ -224,16 +244,19 @@ func (d *driver) newWorker(request object, config *tls.Config) *penstock.Worker 
 		}
 	}
 	worker := penstock.NewWorker(options)
+	if get(request, "tenant_middleware", false) {
+		worker.Use(withTenant)
+	}
 	for _, one := range request["types"].([]any) {
 		handled := one.(object)
 		taskType, most := get(handled, "type", ""), get(handled, "max_concurrency", 0)
 		if size := get(handled, "batch", 0); size > 0 {
-			penstock.HandleBatch(worker, taskType, func(_ context.Context, tasks []*penstock.BatchTask[penstock.Payload, any]) error {
+			penstock.HandleBatch(worker, taskType, func(ctx context.Context, tasks []*penstock.BatchTask[penstock.Payload, any]) error {
 				all := make([]*run, len(tasks))
 				for i, task := range tasks {
 					all[i] = &run{ctx: task.Context, task: task.Task}
 				}
-				d.runs.play(name, all, true)
+				d.runs.play(ctx, name, all, true)
 				for i, task := range tasks {
 					task.Result, task.Err = all[i].finish()
 				}
@@ -241,11 +264,28 @@ func (d *driver) newWorker(request object, config *tls.Config) *penstock.Worker 
 			}, penstock.BatchOptions{MaxSize: size, MaxWait: get(handled, "batch_wait", time.Duration(0)), MaxConcurrency: most})
 			continue
 		}
-		penstock.Handle(worker, taskType, func(ctx context.Context, task *penstock.Task, _ penstock.Payload) (any, error) {
+		handle := func(ctx context.Context, task *penstock.Task) (any, error) {
+			if first, ok := handled["first_follow_up"].(object); ok {
+				if err := task.EnqueueTask(taskOf(first)); err != nil {
+					return nil, err
+				}
+			}
 			one := &run{ctx: ctx, task: task}
-			d.runs.play(name, []*run{one}, false)
+			d.runs.play(ctx, name, []*run{one}, false)
 			return one.finish()
-		}, penstock.HandlerOptions{MaxConcurrency: most})
+		}
+		if handled["takes"] == "TaskFilter" {
+			register[*pb.TaskFilter](worker, taskType, handle, most)
+		} else {
+			register[penstock.Payload](worker, taskType, handle, most)
+		}
 	}
 	return worker
+}
+
+// register adds a handler whose payload is decoded as In.
+func register[In any](worker *penstock.Worker, taskType string, handle func(context.Context, *penstock.Task) (any, error), maxConcurrency int) {
+	penstock.Handle(worker, taskType, func(ctx context.Context, task *penstock.Task, _ In) (any, error) {
+		return handle(ctx, task)
+	}, penstock.HandlerOptions{MaxConcurrency: maxConcurrency})
 }
