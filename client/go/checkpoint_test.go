@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"regexp"
 	"slices"
 	"testing"
@@ -63,6 +64,44 @@ func TestAFollowUpBeforeTheCheckpointIsLoadedIsNotRepeated(t *testing.T) {
 			t.Errorf("got the follow-up tasks %v", types)
 		}
 	})
+}
+
+func TestAResumedRunLosesNoFollowUpTaskThatResemblesAStoredOne(t *testing.T) {
+	unique := func(key string) penstock.TaskOption { return penstock.Unique(key) }
+	for name, option := range map[string]func(string) penstock.TaskOption{"key": penstock.Key, "group": penstock.Group, "unique key": unique} {
+		t.Run(name, func(t *testing.T) {
+			onBothBackends(t, func(t *testing.T, backend testBackend) {
+				runDurable(t, backend, newOrderWorker(), "completed 2", func(ctx context.Context) (any, error) {
+					task := penstock.TaskFrom(ctx)
+					must(0, task.Enqueue("invoices", "same", nil, penstock.Delay(time.Hour), option("same")))(t)
+					must(0, task.Enqueue("invoices", "other", nil, penstock.Delay(time.Hour), option(fmt.Sprint(task.Attempt))))(t)
+					must(0, task.SaveCheckpoint(1))(t)
+					if task.Attempt == 1 {
+						return nil, errDeclined
+					}
+					return task.Attempt, nil
+				}, penstock.Retry(quickRetries))
+				var types []string
+				for task, err := range backend.Client().Tasks(t.Context(), penstock.TaskFilter{Queue: "invoices"}) {
+					types = append(types, must(task, err)(t).Spec.Type)
+				}
+				if slices.Sort(types); fmt.Sprint(types) != "[other other same]" {
+					t.Errorf("got the follow-up tasks %v", types)
+				}
+			})
+		})
+	}
+}
+
+func TestOnlyLoadCheckpointReadsTheCheckpoint(t *testing.T) {
+	if _, found := reflect.TypeFor[penstock.Task]().FieldByName("Checkpoint"); found {
+		t.Error("a run that reads a field would lose the follow-up tasks that equal stored ones")
+	}
+	attempt, page := penstocktest.NewAttempt(t, durableTask.With(none{})), 0
+	attempt.SetCheckpoint(7)
+	if found := must(attempt.Task.LoadCheckpoint(&page))(t); !found || page != 7 {
+		t.Errorf("got %v, %d", found, page)
+	}
 }
 
 func TestACheckpointFailsIfItCannotStoreItsFollowUpTasks(t *testing.T) {

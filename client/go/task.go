@@ -57,8 +57,6 @@ type Task struct {
 	Group        string
 	Parent       *TaskParent // nil unless a workflow enqueued the task
 	Payload      Payload
-	// Checkpoint is what an attempt before this one saved last; LoadCheckpoint reads it.
-	Checkpoint []byte
 
 	worker *Worker
 	run    *session.Run
@@ -78,7 +76,7 @@ func newTask(worker *Worker, run *session.Run) *Task {
 		ID: delivery.TaskId, Queue: spec.Queue, Type: spec.Type,
 		Attempt: int(delivery.Attempt), MaxAttempts: int(delivery.MaxAttempts), FencingToken: delivery.FencingToken,
 		CreateTime: delivery.CreateTime.AsTime(), Headers: spec.Headers, Tags: spec.Tags, Key: spec.Key, Group: spec.Group,
-		Payload: Payload{spec.Payload, spec.ContentType}, Checkpoint: delivery.Checkpoint, Parent: parentOf(spec),
+		Payload: Payload{spec.Payload, spec.ContentType}, Parent: parentOf(spec),
 		worker: worker, run: run, next: slices.Clip(delivery.FollowUps), stored: len(delivery.FollowUps),
 		repeatable: delivery.FollowUps,
 	}
@@ -179,14 +177,15 @@ func (t *Task) followUpsToStore() (session.FollowUps, error) {
 }
 
 // LoadCheckpoint reads what an attempt before this one saved into a variable of the same type. False: there is nothing.
+// A []byte receives the saved bytes. Follow-up tasks that the run repeats before this call are enqueued once.
 func (t *Task) LoadCheckpoint(into any) (bool, error) {
-	if len(t.Checkpoint) == 0 {
+	if t.run == nil || len(t.run.Delivery.Checkpoint) == 0 {
 		return false, nil
 	}
 	t.mu.Lock()
 	t.repeatable = nil
 	t.mu.Unlock()
-	if err := decodeInto(Payload{Bytes: t.Checkpoint}, into); err != nil {
+	if err := decodeInto(Payload{Bytes: t.run.Delivery.Checkpoint}, into); err != nil {
 		return false, fmt.Errorf("penstock: the checkpoint %w", err)
 	}
 	return true, nil
@@ -266,7 +265,7 @@ func (t *Task) appendFollowUp(spec *pb.TaskSpec) error {
 		return &Error{Message: "the attempt has ended; enqueue through a Client instead", code: codes.FailedPrecondition, kind: ErrState}
 	}
 	if len(t.repeatable) > 0 {
-		if stored := t.repeatable[0]; spec.Queue == stored.Queue && spec.Type == stored.Type && slices.Equal(spec.Payload, stored.Payload) {
+		if isRepeat(spec, t.repeatable[0]) {
 			t.repeatable = t.repeatable[1:]
 			return nil
 		}
@@ -282,6 +281,12 @@ func (t *Task) appendFollowUp(spec *pb.TaskSpec) error {
 	t.next = append(t.next, spec)
 	t.bytes += size
 	return nil
+}
+
+// isRepeat ignores headers and times, which may differ in each attempt.
+func isRepeat(spec, stored *pb.TaskSpec) bool {
+	return spec.Queue == stored.Queue && spec.Type == stored.Type && slices.Equal(spec.Payload, stored.Payload) &&
+		spec.Key == stored.Key && spec.Group == stored.Group && spec.UniqueKey.GetKey() == stored.UniqueKey.GetKey()
 }
 
 type taskKey struct{}
