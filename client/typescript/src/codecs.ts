@@ -1,11 +1,15 @@
 // Calls an application's codec. Its `decode` cannot see the content type, and many JSON values are also valid Protobuf.
-import { PenstockError } from './errors';
+import { types } from 'node:util';
+import { PenstockError, shown } from './errors';
 import { fromJson } from './json/decode';
 import type { AnyCodec } from './payload';
 
 export const declaresJson = /^[^;]*[/+]json\s*(;|$)/i;
 const declaresText = /^\s*text\//i;
 const binarySuffix = /^[^;]*?(protobuf|(?<=[/+])proto|msgpack|cbor|avro)\s*(;|$)/i;
+
+/** A codec's `fromJson` has thrown, for example for an enum name that only a newer schema has. */
+export class ConversionError extends PenstockError {}
 
 /** The encoding that a content type declares, if the library knows it. */
 function encodingOf(contentType: string): string | undefined {
@@ -29,7 +33,7 @@ export function decodeWith(codec: AnyCodec, bytes: Buffer, contentType: string, 
       `the ${field} is ${contentType || 'untyped'}, but its codec reads ${codec.contentType}; ${remedy}`,
     );
   const json = given === 'json' && isJson(bytes);
-  if (json && codec.fromJson !== undefined) return codec.fromJson(fromJson(bytes, field));
+  if (json && codec.fromJson !== undefined) return convert(codec, fromJson(bytes, field), field);
   if (own === undefined || own === given) return codec.decode(bytes);
   if (json) {
     if (own === 'protobuf' && /^\s*(null|\{\s*\})\s*$/.test(bytes.toString())) return codec.decode(Buffer.alloc(0));
@@ -41,6 +45,15 @@ export function decodeWith(codec: AnyCodec, bytes: Buffer, contentType: string, 
   // A decoder skips unknown fields, so they are missing when the value is encoded again.
   if (doubtful && codec.encode(value).length < bytes.length) throw mismatch('set the content type of the data');
   return value;
+}
+
+function convert(codec: AnyCodec, value: unknown, field: string): unknown {
+  try {
+    return codec.fromJson!(value);
+  } catch (cause) {
+    const problem = types.isNativeError(cause) ? cause.message : shown(cause);
+    throw new ConversionError('INVALID_ARGUMENT', `the codec cannot convert the ${field}: ${problem}`, { cause });
+  }
 }
 
 function isJson(bytes: Buffer): boolean {

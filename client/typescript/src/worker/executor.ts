@@ -1,5 +1,6 @@
 // Calls handlers in the same way for a worker, a sandbox process and TestQueue: payload, async context, span, middleware.
 import { AsyncResource } from 'node:async_hooks';
+import { ConversionError } from '../codecs';
 import { shown } from '../errors';
 import { decodeValue, type Codecs } from '../payload';
 import { belongsToOtherTask } from '../steps/errors';
@@ -98,7 +99,7 @@ export class Executor {
       : callThrough(middleware, task, () => interruptible(task, handler(payload, task)));
   }
 
-  /** A retry would not make an unreadable payload readable, so its task is rejected. */
+  /** An unreadable payload rejects its task. JSON that the codec cannot convert is retried, for an upgraded worker. */
   private payloadOf(task: TaskContext): unknown {
     const { normalize } = this.registry.handlers.get(task.type)!;
     const codec = this.codecs?.[task.type]?.payload;
@@ -106,6 +107,7 @@ export class Executor {
     try {
       payload = decodeValue(task.payloadBytes, task.contentType, codec);
     } catch (error) {
+      if (error instanceof ConversionError) throw error;
       throw new RejectError(`the payload cannot be read: ${reportError(error).message}`, { cause: error });
     }
     return payload ?? normalize(payload);
