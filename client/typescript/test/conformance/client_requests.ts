@@ -260,6 +260,8 @@ async function adminRequest(client: Client, r: Request): Promise<unknown> {
       return throttles.delete(r.name).then(() => ({}));
     case 'bulk.start':
       return job(await bulk.start(r.spec));
+    case 'bulk.cancel_where':
+      return job(await bulk.start({ action: 'cancel', filter: { queue: r.queue, [r.field as string]: r.value } }));
     case 'bulk.get':
       return job(await bulk.get(r.jobId));
     case 'bulk.stop':

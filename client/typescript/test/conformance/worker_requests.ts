@@ -1,4 +1,6 @@
 // What the kit asks a worker and its handlers to do.
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { decodeMessage, encodeMessage } from '../../src/generic/messages';
 import {
   PenstockError,
   Raw,
@@ -7,8 +9,10 @@ import {
   Snooze,
   TaskCancelled,
   Worker,
+  type Codec,
   type TaskContext,
 } from '../../src/index';
+import { Reader, Writer } from '../../src/wire';
 import { newTask } from './client_requests';
 import { errorToKit, fromKit, tlsOption, tokenOption, toKit, type Json } from './json';
 import { runSteps } from './workflows';
@@ -24,7 +28,19 @@ interface Run {
 
 const workers = new Map<string, Worker>();
 const runs = new Map<number, Run>();
+const tenants = new AsyncLocalStorage<string | undefined>();
 let lastRun = 0;
+
+/** Stands for an application's Protobuf library, whose JSON parser throws for an unknown enum name. */
+function protobufCodec(message: string): Codec {
+  const encode = (value: unknown): Buffer => {
+    const w = new Writer();
+    encodeMessage(w, message, value, '');
+    return w.written();
+  };
+  const decode = (bytes: Uint8Array): unknown => decodeMessage(new Reader(Buffer.from(bytes)), message, bytes.length);
+  return { contentType: 'application/x-protobuf', encode, decode, fromJson: (value) => decode(encode(value)) };
+}
 
 function begin(task: TaskContext, send: Send): { run: Json; ended: Promise<unknown> } {
   const number = ++lastRun;
@@ -45,7 +61,8 @@ function begin(task: TaskContext, send: Send): { run: Json; ended: Promise<unkno
   const { id, attempt, maxAttempts, fencingToken, checkpoint, timeLeft } = task;
   const { queue, type, payloadBytes, contentType, headers, tags, key, group, parent } = task;
   const spec = { queue, type, payload: payloadBytes, contentType, headers, tags, key, group, parent };
-  const run = { run: number, taskId: id, attempt, maxAttempts, fencingToken, spec, checkpoint, timeLeft };
+  const tenant = task.run(() => tenants.getStore());
+  const run = { run: number, taskId: id, attempt, maxAttempts, fencingToken, spec, checkpoint, timeLeft, tenant };
   return { run: toKit(run) as Json, ended };
 }
 
@@ -53,7 +70,10 @@ async function work(request: Request, send: Send): Promise<Json> {
   const r = fromKit(request) as Request;
   const name = r.worker as string;
   const { endpoint, queues, concurrency, lease, drainGrace, labels, tokenFile } = r;
+  const codecs: Record<string, { payload: Codec }> = {};
+  for (const { type, takes } of r.types) if (takes) codecs[type] = { payload: protobufCodec(takes) };
   const worker = new Worker({
+    codecs,
     endpoint,
     queues,
     concurrency,
@@ -68,12 +88,15 @@ async function work(request: Request, send: Send): Promise<Json> {
     prefetch: r.prefetch,
     healthAddress: r.healthAddress,
   });
-  for (const { type, maxConcurrency, batch, batchWait } of r.types) {
+  if (r.tenantMiddleware) worker.use((task, next) => tenants.run(task.headers['tenant'], next));
+  for (const [at, { type, maxConcurrency, batch, batchWait }] of r.types.entries()) {
+    const { first_follow_up: firstFollowUp } = request.types[at];
     const options = { concurrency: maxConcurrency };
     if (batch === undefined) {
       worker.handle(
         type,
         (_, task) => {
+          if (firstFollowUp) followUp(task, firstFollowUp);
           const { run, ended } = begin(task, send);
           send({ event: 'run', worker: name, ...run });
           return ended;
@@ -86,7 +109,7 @@ async function work(request: Request, send: Send): Promise<Json> {
       type,
       async (tasks) => {
         const begun = tasks.map(({ task }) => begin(task, send));
-        send({ event: 'batch', worker: name, runs: begun.map(({ run }) => run) });
+        send({ event: 'batch', worker: name, tenant: tenants.getStore(), runs: begun.map(({ run }) => run) });
         const results = await Promise.allSettled(begun.map(({ ended }) => ended));
         return results.map((result) => (result.status === 'fulfilled' ? result.value : (result.reason as Error)));
       },
