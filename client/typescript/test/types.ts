@@ -135,3 +135,43 @@ export const fakeSteps = (rest: Pick<penstock.Steps, 'sleep' | 'waitForSignal' |
 });
 export const fakeStatus = (status: Omit<penstock.StepStatus, 'winner' | 'attempts' | 'handled'>): penstock.StepStatus =>
   status;
+
+type Tree = Date | Tree[] | { [name: string]: Tree };
+interface Order {
+  id?: string & { brand: 'order' };
+  at: Date;
+  history?: readonly { at: Date | null }[];
+  pair: [URL, number];
+}
+
+export async function results(
+  client: Client<{ now: { result: Date } }>,
+  worker: Worker,
+  task: TaskContext,
+): Promise<void> {
+  const place = defineTask<{ id: number }, Order>('shop', 'place');
+  worker.handle(place, () => ({ at: new Date(), pair: [new URL('a:b'), 1] as [URL, number] }));
+  worker.handleBatch(defineTask<{ id: number }, Date>('shop', 'now'), (items) => items.map(() => new Date()));
+  const run = async <Payload extends object, Result>(
+    definition: penstock.TaskDefinition<Payload, Result>,
+    payload: Payload,
+  ): Promise<Result> => (await client.enqueue(definition.with(payload))).result();
+  const order = await run(place, { id: 1 });
+  order satisfies { at: string; history?: readonly { at: string | null }[]; pair: [string, number] };
+  order.id satisfies string | undefined;
+  (await client.result(place, 'id')).at satisfies string;
+  (await task.step.call('a', place.with({ id: 1 }))).at satisfies string;
+  (await (await client.enqueue('shop', 'now')).result()) satisfies string;
+  (await run(defineTask<object, Tree>('shop', 'tree'), {})) satisfies penstock.JsonValue;
+  (await run(defineTask<object, penstock.JsonValue>('shop', 'json'), {})) satisfies penstock.JsonValue;
+  (await run(defineTask<object, Buffer>('shop', 'bytes'), {})) satisfies Buffer;
+  (await run(defineTask<object, { value: unknown } | undefined>('shop', 'maybe'), {}))?.value satisfies unknown;
+  const coded = defineTask<object, penstock.Decoded<{ at: Date }>>('shop', 'coded');
+  worker.handle(coded, () => ({ at: new Date() }));
+  (await run(coded, {})).at satisfies Date;
+
+  // @ts-expect-error -- it arrives as a string
+  order.at satisfies Date;
+  // @ts-expect-error -- another result
+  worker.handle(place, () => 5);
+}
