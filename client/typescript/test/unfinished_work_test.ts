@@ -96,3 +96,12 @@ test('a stop during the start takes no task, and a failed start is reported', as
   await failing.stop();
   await assert.rejects(failing.stopped, /no database/);
 });
+
+test('the size of a result is checked after middleware, which may replace it', async (t) => {
+  const { worker, queue, lines } = makeWorker(t);
+  worker.use((task, next) => next().then((result) => (task.group === 'offloaded' ? 'reference' : result)));
+  worker.handle('a', () => Buffer.alloc(8 << 20)).start();
+  assert.equal(await (await client.enqueue(queue, 'a', null, { group: 'offloaded' })).result(), 'reference');
+  const { id } = await client.wait(await client.enqueue(queue, 'a'));
+  assert.match(lines.join('\n'), new RegExp(`${id}.*is dead.*the result has`));
+});
