@@ -36,10 +36,8 @@ export function toSchedule(
   // The ticks decide when the task runs, not the definition's delay.
   const task = { ...target.options, delay: undefined, runTime: undefined, queue, type: target.type, payload };
   const schedule = { times: { cron, interval, timeZone }, task, overlap, catchUp };
-  encodeSchedule(new Writer(), {
-    ...schedule,
-    task: specOf({ ...task, ...{ [typed]: target.options !== undefined } }, codecs),
-  });
+  const marked = { ...task, [typed]: target.options !== undefined };
+  encodeSchedule(new Writer(), { ...schedule, task: specOf(marked, codecs) });
   return [name, schedule];
 }
 
