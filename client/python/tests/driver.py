@@ -17,13 +17,15 @@ import queue
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextvars import ContextVar
 from pathlib import Path
 from typing import Any
 
 import penstock
 from driver_workflows import Script, build_graph
 from penstock import Context, NewTask, errors
+from penstock._proto.task_pb2 import TaskFilter
 
 ASYNC = "async" in sys.argv[1:]
 Json = dict[str, Any]
@@ -138,6 +140,16 @@ def show_id(task: Any) -> Json:
 
 _runs: dict[int, Orders] = {}
 _numbers = itertools.count(1)
+_tenant: ContextVar[str | None] = ContextVar("tenant", default=None)
+
+
+@contextlib.contextmanager
+def tenant_middleware(context: Context) -> Iterator[None]:
+    token = _tenant.set(context.headers.get("tenant"))
+    try:
+        yield
+    finally:
+        _tenant.reset(token)
 
 
 class Orders:
@@ -182,7 +194,10 @@ class Conversation:
         for number, context in self.contexts.items():
             _runs[number] = self.orders
             runs.append(self._show(worker, number, context))
-        write({"event": "batch", "worker": worker, "runs": runs} if batch else {"event": "run", **runs[0]})
+        if batch:
+            write({"event": "batch", "worker": worker, "tenant": _tenant.get(), "runs": runs})
+        else:
+            write({"event": "run", **runs[0]})
         for number, context in self.contexts.items():
             context.on_cancel(lambda number=number, context=context: self._cancelled(number, context))  # type: ignore[misc]
         self.ended: dict[int, Any] = {}
@@ -201,6 +216,7 @@ class Conversation:
             "spec": spec,
             "checkpoint": show(context.checkpoint),
             "time_left": left if left < 1e9 else None,
+            "tenant": context.variables.get(_tenant),
         }
 
     def _cancelled(self, number: int, context: Context) -> None:
@@ -290,22 +306,30 @@ def outcome_of(order: Json) -> Any:
     return error
 
 
-def handler_of(worker: str) -> Callable[..., Any]:
+def handler_of(worker: str, options: Json) -> Callable[..., Any]:
+    def begin(context: Context) -> Conversation:
+        if "first_follow_up" in options:
+            context.enqueue(new_task(options["first_follow_up"]))
+        return Conversation(worker, [context], False)
+
     def handle(context: Context, payload: bytes) -> Any:
-        talk = Conversation(worker, [context], False)
+        talk = begin(context)
         while not talk.obey(talk.orders.get()):
             pass
         answer = unwrap(talk)
         return answer.run(answer.steps) if isinstance(answer, Script) else answer
 
     async def ahandle(context: Context, payload: bytes) -> Any:
-        talk = Conversation(worker, [context], False)
+        talk = begin(context)
         while not await talk.aobey(await talk.orders.aget()):
             pass
         answer = unwrap(talk)
         return await answer.arun(answer.steps) if isinstance(answer, Script) else answer
 
-    return ahandle if ASYNC else handle
+    handler = ahandle if ASYNC else handle
+    if "takes" in options:
+        handler.__annotations__["payload"] = {"TaskFilter": TaskFilter}[options["takes"]]
+    return handler
 
 
 def unwrap(talk: Conversation) -> Any:
@@ -375,6 +399,8 @@ def work(request: Json) -> Json:
     name = request["worker"]
     options = {option: request[option] for option in names if option in request}
     worker = penstock.Worker(tls=tls_of(request), **options, **token_function_of(request))
+    if request.get("tenant_middleware"):
+        worker.use(tenant_middleware)
     for each in request["types"]:
         most = each.get("max_concurrency", 0)
         if "batch" in each:
@@ -383,7 +409,7 @@ def work(request: Json) -> Json:
                 batch_handler_of(name)
             )
         else:
-            worker.handler(each["type"], max_concurrency=most)(handler_of(name))
+            worker.handler(each["type"], max_concurrency=most)(handler_of(name, each))
     if request.get("stop_first"):
         _workers[name] = worker
         worker.stop()
@@ -657,6 +683,7 @@ CALLS: dict[str, Callable[[Any, Json], Any]] = {
     "throttle.list": lambda c, r: {"throttles": show(now(c.throttles.list()))},
     "throttle.delete": lambda c, r: now(c.throttles.delete(r["name"])) or {},
     "bulk.start": start_job,
+    "bulk.cancel_where": lambda c, r: show(now(c.bulk.start("cancel", r["queue"], **{r["field"]: r["value"]}))),
     "bulk.get": lambda c, r: show(now(c.bulk.get(r["job_id"]))),
     "bulk.list": lambda c, r: {"jobs": show(now(c.bulk.list()))},
     "bulk.stop": lambda c, r: show(now(c.bulk.stop(r["job_id"]))),
