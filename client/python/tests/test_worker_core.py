@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from penstock._checkpoint import Checkpoint
-from penstock._outcome import Outcome
+from penstock._outcome import Kind, Outcome
 from penstock._proto import worker_service_pb2 as pb
 from penstock._worker_core import CoreOptions, Run, WorkerCore
 
@@ -158,14 +158,15 @@ def test_an_attempt_whose_time_is_up_has_failed_and_its_handler_keeps_the_slot()
     assert (told.stuck_changed, list(told.stuck_task_ids), told.credit) == (True, [], 1)
 
 
-def test_with_a_grace_an_attempt_fails_when_its_handler_has_ended() -> None:
+@pytest.mark.parametrize("kind", ["cancelled", "done"])
+def test_with_a_grace_an_attempt_fails_when_its_handler_has_ended(kind: Kind) -> None:
     core = make(end_graces={"t": 2.0})
     frame(core)
     run = start(core, "a", timeout=5)
     frame(core)
     assert core.on_time(5.0) == [(run, "timeout")]
     assert not frame(core, 5.0).outcomes
-    core.on_finish(run, Outcome("cancelled"), 5.5)
+    core.on_finish(run, Outcome(kind), 5.5)
     assert frame(core, 5.5).outcomes[0].failed.error.type == "timeout"
 
 

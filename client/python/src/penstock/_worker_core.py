@@ -311,7 +311,7 @@ class WorkerCore:
             if self.congested and now - run.start < _WAIT_MAX:
                 self.congested = False
             self._short_runs = self._short_runs + 1 if now - run.entered < _SHORT_RUN else 0
-            if run.timed_out and not outcome.finished_work:
+            if run.timed_out:
                 outcome = timeout_outcome(run)
             self._report(run, outcome, now)
             run.ours = False
