@@ -184,8 +184,12 @@ class Core:
 
 
 def _check_transaction(type_: str) -> None:
-    if _django_connections.in_atomic_block() and not _django_connections.enqueues_immediately.get():
+    if not _django_connections.is_set_up() or _django_connections.enqueues_immediately.get():
+        return
+    if _django_connections.in_atomic_block():
         raise _in_transaction(type_, "call penstock.django.enqueue_on_commit")
+    if _django_connections.loop_runs_in_atomic_block():
+        raise _in_transaction(type_, "outside the event loop, call penstock.django.enqueue_on_commit")
 
 
 def _in_transaction(type_: str, remedy: str) -> FailedPrecondition:

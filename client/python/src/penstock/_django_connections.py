@@ -36,6 +36,17 @@ def in_atomic_block() -> bool:
     return not all(getattr(block, "_from_testcase", False) for block in blocks)
 
 
+def loop_runs_in_atomic_block() -> bool:
+    """Whether this thread has entered its event loop inside a transaction. Django hides that connection from the loop."""
+    if (loop := asyncio._get_running_loop()) is None:
+        return False
+    asyncio._set_running_loop(None)
+    try:
+        return in_atomic_block()
+    finally:
+        asyncio._set_running_loop(loop)
+
+
 def ask_enclosing_thread() -> Future[bool] | None:
     """Runs `in_atomic_block` on the thread that waits in `async_to_sync` for the caller. None if there is none."""
     if not is_set_up():

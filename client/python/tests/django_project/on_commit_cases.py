@@ -163,6 +163,18 @@ def test_an_async_enqueue_in_an_enclosing_transaction_is_refused(enqueued: Types
     assert enqueued() == ["immediately", "on-commit", "outside"]
 
 
+def test_an_enqueue_on_an_event_loop_inside_a_transaction_is_refused(enqueued: Types) -> None:
+    client, task = penstock.default_client().as_async(), NewTask("q", "refused")
+    with atomic("other"):
+        for call in read.aenqueue(), client.enqueue_many([task]), client.fetch(task):
+            with pytest.raises(penstock.errors.FailedPrecondition, match=r"outside the event loop.*enqueue_on_commit"):
+                asyncio.run(call)
+        with enqueue_immediately():
+            asyncio.run(client.enqueue("q", "immediately"))
+    asyncio.run(client.enqueue("q", "outside"))
+    assert enqueued() == ["immediately", "outside"]
+
+
 def test_a_busy_enclosing_thread_does_not_hold_an_enqueue_beyond_its_timeout(penstock_queue: TestQueue) -> None:
     async def view() -> None:
         release = threading.Event()
