@@ -6,6 +6,7 @@ import asyncio
 import base64
 import json
 import sqlite3
+import types
 from collections.abc import Iterator
 from contextlib import closing
 from datetime import UTC, datetime
@@ -18,6 +19,7 @@ from psycopg_pool import ConnectionPool
 
 import penstock
 from penstock import NewTask, aenqueue_in, enqueue_in
+from penstock._transactional.drivers import _autocommits
 from penstock.errors import FailedPrecondition, InvalidArgument
 from penstock.testing import TestBroker, TestQueue
 from services import TIMEOUT, Postgres
@@ -179,3 +181,36 @@ def test_a_test_queue_replaces_the_table(database: sqlite3.Connection, penstock_
     double.enqueue_in(database, 1)
     penstock_queue.assert_enqueued(double.with_args(1))
     assert rows(database) == []
+
+
+def test_mysqlclient_in_autocommit_mode_needs_a_transaction() -> None:
+    """Installing the driver needs a C compiler, so this class responds as it does with MariaDB."""
+
+    class Connection:
+        __module__ = "MySQLdb.connections"
+        OperationalError = sqlite3.OperationalError
+        autocommits, began, inserts = True, False, 0
+
+        def get_autocommit(self) -> bool:
+            return self.autocommits
+
+        def cursor(self) -> Any:
+            return types.SimpleNamespace(execute=self._execute, close=lambda: None)
+
+        def _execute(self, statement: str, values: object = None) -> None:
+            if statement.startswith("RELEASE") and not self.began:
+                raise self.OperationalError(1305, "SAVEPOINT does not exist")
+            self.inserts += statement.startswith("INSERT")
+
+    connection = Connection()
+    with pytest.raises(FailedPrecondition, match="no transaction is open"):
+        double.enqueue_in(connection, 1)
+    for connection.autocommits, connection.began in (True, True), (False, False):
+        double.enqueue_in(connection, 1)
+    assert connection.inserts == 2
+
+
+@pytest.mark.parametrize(("autocommit", "began"), [(True, False), (True, True), (False, False)])
+def test_a_driver_behind_sqlalchemy_may_lack_an_isolation_level(autocommit: bool, began: bool) -> None:
+    mysql_connector = types.SimpleNamespace(autocommit=autocommit, in_transaction=began)
+    assert _autocommits(mysql_connector) == (autocommit and not began)

@@ -15,6 +15,7 @@ _TABLE = re.compile(r"([A-Za-z_][A-Za-z0-9_]{0,62}\.)?[A-Za-z_][A-Za-z0-9_]{0,55
 _MYSQL = {"MySQLdb", "pymysql"}
 _DRIVERS = {"django", "sqlalchemy", "psycopg", "psycopg2", "asyncpg", "sqlite3", *_MYSQL}
 _PLACEHOLDERS = {"sqlite3": "?, ?, ?, ?, ?", "asyncpg": "$1, $2, $3, $4, $5"}
+_NO_SUCH_SAVEPOINT = 1305  # MySQL's ER_SP_DOES_NOT_EXIST
 
 
 class Writer:
@@ -74,9 +75,11 @@ class Writer:
 def _autocommits(connection: Any) -> bool:
     if hasattr(connection, "is_in_transaction"):  # asyncpg
         return not connection.is_in_transaction()
-    if hasattr(connection, "in_transaction"):  # sqlite3, which has `autocommit` since Python 3.12
-        begins = connection.isolation_level is not None and getattr(connection, "autocommit", None) is not True
-        return not (connection.in_transaction or begins)
+    if hasattr(connection, "in_transaction"):  # sqlite3, which has `autocommit` since Python 3.12, or MySQL Connector
+        begins = getattr(connection, "isolation_level", "") is not None
+        return not connection.in_transaction and (not begins or getattr(connection, "autocommit", None) is True)
+    if any(base.__module__.startswith("MySQLdb.") for base in connection.__class__.__mro__):
+        return bool(connection.get_autocommit()) and not _keeps_savepoint(connection)
     if hasattr(connection, "server_status"):  # PyMySQL, whose lowest bit is SERVER_STATUS_IN_TRANS
         return bool(connection.get_autocommit()) and not connection.server_status & 1
     if getattr(connection, "autocommit", None) is not True or not _is_idle(connection):
@@ -85,6 +88,19 @@ def _autocommits(connection: Any) -> bool:
         with connection.cursor() as cursor:
             cursor.execute("SELECT 1")
     return _is_idle(connection)
+
+
+def _keeps_savepoint(connection: Any) -> bool:
+    """Whether a transaction is open. mysqlclient hides the server's status, and MySQL has no variable for it."""
+    with closing(connection.cursor()) as cursor:
+        cursor.execute("SAVEPOINT penstock_probe")
+        try:
+            cursor.execute("RELEASE SAVEPOINT penstock_probe")
+        except connection.OperationalError as error:
+            if error.args[0] != _NO_SUCH_SAVEPOINT:
+                raise
+            return False
+    return True
 
 
 def _is_idle(connection: Any) -> bool:
