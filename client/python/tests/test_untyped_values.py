@@ -106,9 +106,10 @@ def test_subclasses_that_arrive_equal_need_no_annotation(penstock_queue: TestQue
 
 
 def test_a_raw_payload_keeps_its_json_form_except_a_naive_datetime(penstock_queue: TestQueue) -> None:
-    assert default_client().enqueue("q", "untyped", {"value": Box({1: PRICE})}).wait() == {"item": {"1": "19.90"}}
+    task = default_client().enqueue("q", "elsewhere", {"value": Box({1: PRICE})})
+    assert default_client().get(task, include_payload=True).payload == b'{"value":{"item":{"1":"19.90"}}}'
     with pytest.raises(PayloadError, match=r"payload.value\[0\]: a datetime without a time zone"):
-        default_client().enqueue("q", "untyped", {"value": [datetime.fromisoformat("2030-01-01")]})
+        default_client().enqueue("q", "elsewhere", {"value": [datetime.fromisoformat("2030-01-01")]})
 
 
 def test_a_step_names_the_function_to_write_and_is_not_repeated() -> None:
@@ -235,3 +236,31 @@ def test_a_mismatch_names_the_class_that_was_passed(name: str) -> None:
     arguments: dict[str, Any] = {name: PRICE}
     with pytest.raises(PayloadError, match=r"must be an? \w+, got Decimal"):
         ship.with_args(**arguments)
+
+
+@pytest.mark.parametrize("value", [PRICE, [{"net": PRICE}], {1: "one"}])
+def test_an_enqueue_by_name_follows_the_definition_in_this_process(value: Any) -> None:
+    handlers, client = Handlers("q"), default_client()
+    handlers.task("by-name.task")(lambda price: None)
+    handlers.handler("by-name.handler")(lambda order: None)
+    with TestQueue(handlers) as tasks:
+        for type_ in ("by-name.task", "by-name.handler"):
+            with pytest.raises(PayloadError, match=r"payload\.price.*without a type.*annotate"):
+                client.enqueue("q", type_, {"price": value})
+            with pytest.raises(PayloadError, match="without a type"):
+                client.enqueue_many([NewTask("q", type_, {"price": value})])
+            with pytest.raises(PayloadError, match="without a type"):
+                client.enqueue("q", type_, {"price": value}, cache={"ttl": 60})
+        assert not tasks.tasks
+
+
+def test_an_enqueue_by_name_may_use_the_json_form_of_a_typed_field() -> None:
+    handlers, client = Handlers("q"), default_client()
+
+    @handlers.task("by-name.typed")
+    def charge(price: Decimal, order: UUID, note: Any) -> bool:
+        return (price, order, note) == (PRICE, UUID(int=1), {"1": "one"})
+
+    with TestQueue(handlers):
+        payload = {"price": PRICE, "order": str(UUID(int=1)), "note": {"1": "one"}}
+        assert client.enqueue("q", "by-name.typed", payload).wait()

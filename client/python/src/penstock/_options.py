@@ -8,8 +8,9 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any, Literal, TypedDict, cast
 
-from penstock import _payload
+from penstock import _definitions, _payload
 from penstock._cache.policy import CachePolicy, fill_cache, sort_arguments
+from penstock._codecs.untyped import dumps_if_plain
 from penstock._convert import assign
 from penstock._costs import checked_costs, normalize_costs
 from penstock._names import check_names
@@ -222,9 +223,11 @@ def _head(queue: str, type_: str, content_type: str, options: Mapping[str, Any])
 
 def write_task(queue: str, type_: str, payload: Any, options: Mapping[str, Any]) -> bytes:
     """A TaskSpec on the wire. Its fields may come in any order, so that all but the payload is written once for many."""
-    if options and options.get("cache"):
-        payload = sort_arguments(payload)
-    data, content_type = _payload.encode(payload)
+    data, content_type, cached = None, _payload.JSON, options and options.get("cache")
+    if type(payload) is dict and (cached or (data := dumps_if_plain(payload)) is None):
+        _definitions.check_payload(type_, payload)
+    if data is None:
+        data, content_type = _payload.encode(sort_arguments(payload) if cached else payload)
     if options:
         head = _head(queue, type_, content_type, options)
     else:

@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any, Concatenate, ParamSpec, TypeVar, Unpack, overload
 
+from penstock import _definitions
 from penstock._binding import BoundHandler, Middleware
 from penstock._client import Client
 from penstock._context import Context
@@ -318,6 +319,7 @@ class Handlers:
             _check_same(node._handlers.get(handler.type, handler), handler)
         remember(handler.type, handler.function)
         self._handlers[handler.type] = handler
+        _definitions.define(handler.type, handler.signature)
 
 
 def _merge(nodes: list[Handlers]) -> dict[str, Handler]:

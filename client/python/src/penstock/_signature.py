@@ -16,7 +16,7 @@ from google.protobuf.message import Message
 from penstock import _payload
 from penstock._codecs import hazards, hints
 from penstock._codecs.base import Codec, equal, reject
-from penstock._codecs.plain import ANY, MissingType, suggest_type
+from penstock._codecs.plain import ANY, MissingType, is_plain, suggest_type
 from penstock._codecs.resolve import codec_for, codec_or_any
 from penstock._codecs.unions import Nullable
 from penstock._codecs.untyped import dumps
@@ -244,6 +244,25 @@ class Signature(ReturnType):
                 except RecursionError:
                     reject(f"payload.{name}", "it contains itself or is nested too deeply")
         return payload
+
+    def check_untyped(self, payload: dict[str, Any]) -> None:
+        """For an enqueue by name. Raises PayloadError if a value would change because its place has no type."""
+        if self.fields:
+            parts = [
+                (name, f"payload.{name}", self._codecs.get(name, self._other_fields), payload[name]) for name in payload
+            ]
+        else:
+            whole = ANY if self.payload is Any else self.payload
+            parts = [(each.name, "payload", whole, payload) for each in self.parameters[:1]]
+        for name, place, codec, value in parts:
+            try:
+                if isinstance(codec, Codec) and not is_plain(value):
+                    codec.encode(value, place)
+            except MissingType as error:
+                suggestion = f"list[{suggest_type(value)}]" if self._batch else suggest_type(value)
+                raise error.with_remedy(f"annotate it in {self._name}, as in `{name}: {suggestion}`") from None
+            except (PayloadError, TypeError, RecursionError):
+                continue  # the caller may pass the JSON form of a typed value, which the worker decodes
 
     def is_untyped(self, name: str) -> bool:
         return self._codecs.get(name, self._other_fields) is ANY

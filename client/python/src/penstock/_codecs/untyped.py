@@ -11,12 +11,12 @@ import math
 import re
 import sys
 from collections import OrderedDict, deque
-from collections.abc import Iterable, Mapping
-from typing import Any
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, NoReturn
 
 from google.protobuf.message import Message
 
-import penstock._codecs  # `resolve` imports this module, so it is looked up at call time
+import penstock._codecs  # `plain` and `resolve` import this module, so they are looked up at call time
 from penstock._codecs.base import reject
 
 _MAX_DEPTH = 100
@@ -37,6 +37,19 @@ def dumps(value: Any, place: str) -> bytes:
         return _encode(plain).encode()
     except ValueError as error:
         reject(place, str(error))
+
+
+def dumps_if_plain(value: Any) -> bytes | None:
+    """Like `dumps`, but returns None if it may have to convert a value or a key."""
+    try:
+        text = _encode(value, _refuse)
+        return None if _CONVERTED_KEY.search(text) and not penstock._codecs.plain.is_plain(value) else text.encode()
+    except (TypeError, ValueError, RecursionError):
+        return None
+
+
+def _refuse(value: Any) -> NoReturn:
+    raise TypeError
 
 
 def to_plain(value: Any, place: str, *, sort: bool = False, parents: tuple[int, ...] = ()) -> Any:
@@ -144,13 +157,12 @@ def _require_unique_keys(pairs: list[tuple[str, Any]]) -> None:
 
 
 _check_keys = json.JSONDecoder(object_pairs_hook=_require_unique_keys).raw_decode
-_encoder = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_by_class)
 _make_encoder = getattr(json.encoder, "c_make_encoder", None)
 
 
-def _encode(value: Any) -> str:
+def _encode(value: Any, convert: Callable[[Any], Any] = _by_class) -> str:
     if _make_encoder is None:
-        return _encoder.encode(value)
-    # What `_encoder.encode` does in CPython, without the setup that dominates for small payloads.
-    encode = _make_encoder({}, _by_class, json.encoder.encode_basestring, None, ":", ",", False, False, False)
+        return json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=convert)
+    # What `json.dumps` does in CPython, without the setup that dominates for small payloads.
+    encode = _make_encoder({}, convert, json.encoder.encode_basestring, None, ":", ",", False, False, False)
     return "".join(encode(value, 0))
