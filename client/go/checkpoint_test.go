@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
 	"regexp"
 	"slices"
 	"testing"
@@ -75,6 +74,7 @@ func TestAResumedRunLosesNoFollowUpTaskThatResemblesAStoredOne(t *testing.T) {
 					task := penstock.TaskFrom(ctx)
 					must(0, task.Enqueue("invoices", "same", nil, penstock.Delay(time.Hour), option("same")))(t)
 					must(0, task.Enqueue("invoices", "other", nil, penstock.Delay(time.Hour), option(fmt.Sprint(task.Attempt))))(t)
+					must(task.LoadCheckpoint(new(int)))(t)
 					must(0, task.SaveCheckpoint(1))(t)
 					if task.Attempt == 1 {
 						return nil, errDeclined
@@ -93,15 +93,27 @@ func TestAResumedRunLosesNoFollowUpTaskThatResemblesAStoredOne(t *testing.T) {
 	}
 }
 
-func TestOnlyLoadCheckpointReadsTheCheckpoint(t *testing.T) {
-	if _, found := reflect.TypeFor[penstock.Task]().FieldByName("Checkpoint"); found {
-		t.Error("a run that reads a field would lose the follow-up tasks that equal stored ones")
-	}
-	attempt, page := penstocktest.NewAttempt(t, durableTask.With(none{})), 0
-	attempt.SetCheckpoint(7)
-	if found := must(attempt.Task.LoadCheckpoint(&page))(t); !found || page != 7 {
-		t.Errorf("got %v, %d", found, page)
-	}
+func TestARunThatReadsTheCheckpointFieldKeepsIdenticalFollowUpTasks(t *testing.T) {
+	onBothBackends(t, func(t *testing.T, backend testBackend) {
+		runDurable(t, backend, newOrderWorker(), "completed 2", func(ctx context.Context) (any, error) {
+			task := penstock.TaskFrom(ctx)
+			resumed := len(task.Checkpoint) > 0
+			must(0, task.Enqueue("invoices", "page", nil, penstock.Delay(time.Hour)))(t)
+			must(0, task.SaveCheckpoint(1))(t)
+			if !resumed {
+				return nil, errDeclined
+			}
+			return task.Attempt, nil
+		}, penstock.Retry(quickRetries))
+		count := 0
+		for task, err := range backend.Client().Tasks(t.Context(), penstock.TaskFilter{Queue: "invoices"}) {
+			must(task, err)(t)
+			count++
+		}
+		if count != 2 {
+			t.Errorf("got %d follow-up tasks for 2 pages", count)
+		}
+	})
 }
 
 func TestACheckpointFailsIfItCannotStoreItsFollowUpTasks(t *testing.T) {

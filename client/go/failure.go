@@ -104,8 +104,6 @@ func typeOf(err error) string {
 		case "*errors.errorString", "*fmt.wrapError", "*fmt.wrapErrors", "*errors.joinError", "*penstock.decision":
 		case "*penstock.panicError", "*penstock.thrownError":
 			return "panic"
-		case "penstock.oversizedResult":
-			return ErrResultTooLarge.Error()
 		default:
 			return name
 		}

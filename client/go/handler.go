@@ -71,7 +71,7 @@ func Handle[In, Out any](worker *Worker, taskType string, handle func(ctx contex
 		if err != nil {
 			return Payload{}, err
 		}
-		return task.handlerResult(out)
+		return encodeResult(out)
 	}
 	made := &handler{single: run, unknown: last(options).UnknownFields}
 	if len(options) > 0 {
@@ -131,7 +131,7 @@ func HandleBatch[In, Out any](worker *Worker, taskType string, handle func(ctx c
 				if task.Err != nil {
 					members[i].err = task.Err
 				} else {
-					members[i].result, members[i].err = members[i].task.handlerResult(task.Result)
+					members[i].result, members[i].err = encodeResult(task.Result)
 				}
 			}
 		},

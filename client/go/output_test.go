@@ -117,9 +117,7 @@ func TestOutputResumesAtItsCheckpoint(t *testing.T) {
 	onBothBackends(t, func(t *testing.T, backend testBackend) {
 		id := startEmitter(t, backend, func(ctx context.Context, task *penstock.Task) error {
 			if task.Attempt > 1 {
-				var saved []byte
-				must(task.LoadCheckpoint(&saved))(t)
-				return task.Emit(ctx, string(saved))
+				return task.Emit(ctx, string(task.Checkpoint))
 			}
 			return errors.Join(task.SaveCheckpoint(0), task.Emit(ctx, 1), task.SaveCheckpoint(1), task.SaveCheckpoint(2), task.Emit(ctx, 3), errDeclined)
 		}, penstock.Retry(quickRetry))

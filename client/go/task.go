@@ -57,6 +57,8 @@ type Task struct {
 	Group        string
 	Parent       *TaskParent // nil unless a workflow enqueued the task
 	Payload      Payload
+	// Checkpoint is what an attempt before this one saved last; LoadCheckpoint reads it.
+	Checkpoint []byte
 
 	worker *Worker
 	run    *session.Run
@@ -76,7 +78,7 @@ func newTask(worker *Worker, run *session.Run) *Task {
 		ID: delivery.TaskId, Queue: spec.Queue, Type: spec.Type,
 		Attempt: int(delivery.Attempt), MaxAttempts: int(delivery.MaxAttempts), FencingToken: delivery.FencingToken,
 		CreateTime: delivery.CreateTime.AsTime(), Headers: spec.Headers, Tags: spec.Tags, Key: spec.Key, Group: spec.Group,
-		Payload: Payload{spec.Payload, spec.ContentType}, Parent: parentOf(spec),
+		Payload: Payload{spec.Payload, spec.ContentType}, Checkpoint: delivery.Checkpoint, Parent: parentOf(spec),
 		worker: worker, run: run, next: slices.Clip(delivery.FollowUps), stored: len(delivery.FollowUps),
 		repeatable: delivery.FollowUps,
 	}
@@ -177,15 +179,12 @@ func (t *Task) followUpsToStore() (session.FollowUps, error) {
 }
 
 // LoadCheckpoint reads what an attempt before this one saved into a variable of the same type. False: there is nothing.
-// A []byte receives the saved bytes. Follow-up tasks that the run repeats before this call are enqueued once.
 func (t *Task) LoadCheckpoint(into any) (bool, error) {
-	if t.run == nil || len(t.run.Delivery.Checkpoint) == 0 {
+	if len(t.Checkpoint) == 0 {
 		return false, nil
 	}
-	t.mu.Lock()
-	t.repeatable = nil
-	t.mu.Unlock()
-	if err := decodeInto(Payload{Bytes: t.run.Delivery.Checkpoint}, into); err != nil {
+	t.dropRepeats()
+	if err := decodeInto(Payload{Bytes: t.Checkpoint}, into); err != nil {
 		return false, fmt.Errorf("penstock: the checkpoint %w", err)
 	}
 	return true, nil
@@ -264,15 +263,8 @@ func (t *Task) appendFollowUp(spec *pb.TaskSpec) error {
 	if t.ended {
 		return &Error{Message: "the attempt has ended; enqueue through a Client instead", code: codes.FailedPrecondition, kind: ErrState}
 	}
-	if len(t.repeatable) > 0 {
-		if isRepeat(spec, t.repeatable[0]) {
-			t.repeatable = t.repeatable[1:]
-			return nil
-		}
-		t.repeatable = nil
-	}
 	size := proto.Size(spec)
-	if len(t.next) == nextTasksMax {
+	if len(t.next)-len(t.repeatable) >= nextTasksMax {
 		return overLimit("a handler can enqueue at most %d tasks; let one of them enqueue the rest, or use a Client", nextTasksMax)
 	}
 	if t.bytes+size > nextBytesMax {
@@ -281,6 +273,23 @@ func (t *Task) appendFollowUp(spec *pb.TaskSpec) error {
 	t.next = append(t.next, spec)
 	t.bytes += size
 	return nil
+}
+
+// dropRepeats removes the follow-up tasks that repeat the stored ones. Only a load of the checkpoint shows that the
+// handler has enqueued them before resuming, because it may read the field Checkpoint instead.
+func (t *Task) dropRepeats() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	stored := t.repeatable
+	if t.repeatable = nil; len(stored) == 0 || t.stored != len(stored) {
+		return
+	}
+	added := t.next[len(stored):]
+	for i := 0; i < len(stored) && len(added) > 0 && isRepeat(added[0], stored[i]); i++ {
+		t.bytes -= proto.Size(added[0])
+		added = added[1:]
+	}
+	t.next = slices.Concat(stored, added)
 }
 
 // isRepeat ignores headers and times, which may differ in each attempt.

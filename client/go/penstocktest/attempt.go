@@ -18,14 +18,14 @@ import (
 type Attempt struct {
 	recorder
 	Context context.Context
-	// Task is in its first attempt. A test may change its fields, such as Attempt.
+	// Task is in its first attempt. A test may change its fields, such as Attempt or Checkpoint.
 	Task *penstock.Task
 	// Cancel ends Context with a cause such as penstock.ErrTaskCancelled.
 	Cancel context.CancelCauseFunc
 
 	take     func() *pb.WorkRequest
 	store    *store
-	delivery *pb.Delivery
+	id       string
 	mu       sync.Mutex
 	reported Reported
 }
@@ -49,24 +49,13 @@ func NewAttempt(tb testing.TB, newTask penstock.NewTask) *Attempt {
 	base, cancel := context.WithCancelCause(tb.Context())
 	id, store := rand.Text(), newStore(false)
 	store.byID[id] = &task{Task: &pb.Task{TaskId: id, Spec: spec}}
-	delivery := &pb.Delivery{
+	ctx, take := library.NewTask(base, &pb.Delivery{
 		TaskId: id, FencingToken: 1, Attempt: 1, MaxAttempts: maxAttempts(spec),
 		CreateTime: timestamppb.Now(), Spec: spec, RunTimeout: spec.RunTimeout,
-	}
-	ctx, take := library.NewTask(base, delivery, store)
-	attempt := &Attempt{Context: ctx, Task: penstock.TaskFrom(ctx), Cancel: cancel, take: take, store: store, delivery: delivery}
+	}, store)
+	attempt := &Attempt{Context: ctx, Task: penstock.TaskFrom(ctx), Cancel: cancel, take: take, store: store, id: id}
 	attempt.recorder = recorder{tb, func() []*pb.TaskSpec { return append(store.specs(), library.FollowUps(attempt.Task)...) }}
 	return attempt
-}
-
-// SetCheckpoint sets the value that LoadCheckpoint reads, as if an earlier attempt had saved it. Call it before the handler.
-func (a *Attempt) SetCheckpoint(value any) {
-	a.tb.Helper()
-	spec, err := library.Encode(penstock.NewTask{Queue: a.Task.Queue, Type: a.Task.Type, Payload: value})
-	if err != nil {
-		a.tb.Fatal(err)
-	}
-	a.delivery.Checkpoint = spec.Payload
 }
 
 // Reported returns the handler's progress, checkpoint, log, output and costs so far.
@@ -91,6 +80,6 @@ func (a *Attempt) Reported() Reported {
 	}
 	reported := a.reported
 	reported.Costs = costs
-	a.store.copyOutput(a.delivery.TaskId, &reported)
+	a.store.copyOutput(a.id, &reported)
 	return reported
 }

@@ -29,7 +29,7 @@ func newWorker() *penstock.Worker {
 	worker := penstock.NewWorker(penstock.WorkerOptions{})
 	step.Handle(worker, func(ctx context.Context, task *penstock.Task, how string) (string, error) {
 		task.Log(how)
-		first := !must(task.LoadCheckpoint(new(int)))
+		first := len(task.Checkpoint) == 0
 		must(0, task.SaveCheckpoint(1))
 		switch {
 		case how == "fail", how == "retry" && first:

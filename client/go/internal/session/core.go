@@ -10,7 +10,6 @@ package session
 import (
 	"maps"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -101,8 +100,6 @@ type Core struct {
 	acknowledged   uint64
 	flushDue       bool // the broker delays acknowledgements unless the latest request is empty
 
-	resultLimit atomic.Int64 // a copy of limits.Result for handlers
-
 	outcomeAlone bool // the next outcome needs a frame of its own
 	round        round
 
@@ -177,7 +174,6 @@ func (c *Core) Held() []*pb.HeldTask {
 func (c *Core) OnWelcome(welcome *pb.Welcome, now time.Duration) []Cancel {
 	c.connected, c.lastSent, c.credit, c.drainingTold = true, now, 0, false
 	c.limits.take(welcome)
-	c.resultLimit.Store(int64(c.limits.Result))
 	c.outcomeAlone, c.lastStartFrame, c.flushDue = false, 0, false
 	c.round = round{}
 	if lease := welcome.Lease.AsDuration(); lease > 0 {

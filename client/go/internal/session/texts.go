@@ -55,16 +55,6 @@ func (c *Core) MessageLimit() int { return c.limits.Message }
 // ResultLimit is the size of the largest result that the broker accepts.
 func (c *Core) ResultLimit() int { return c.limits.Result }
 
-// CheckResult fails if the broker would not accept a result of this size. It needs no lock, but a welcome.
-func (c *Core) CheckResult(bytes int) error {
-	if limit := int(c.resultLimit.Load()); bytes > limit {
-		return fmt.Errorf(resultTooLarge, bytes, limit)
-	}
-	return nil
-}
-
-const resultTooLarge = "the result has %d bytes, but the broker accepts at most %d (limits.result); store it elsewhere and return a reference"
-
 func (l *Limits) fitsCheckpoint(checkpoint []byte, followUpBytes int) bool {
 	return len(checkpoint) <= l.Checkpoint && len(checkpoint)+followUpBytes+progressTextMax+4*partBytes <= l.Message
 }
@@ -79,7 +69,7 @@ func (l *Limits) clean(message *pb.TaskOutcome) int {
 	if completed := message.GetCompleted(); completed != nil {
 		switch size := sizeOf(message); {
 		case len(completed.Result) > l.Result:
-			reject("result too large", resultTooLarge, len(completed.Result), l.Result)
+			reject("result too large", "the result has %d bytes, but the broker accepts at most %d (limits.result); store it elsewhere and return a reference", len(completed.Result), l.Result)
 		case len(completed.ContentType) > contentTypeMax:
 			reject("invalid result", "the result's content type has %d bytes; use at most %d", len(completed.ContentType), contentTypeMax)
 		case size+partBytes > l.Message:
