@@ -49,7 +49,6 @@ import type { OutputEvent, StreamOptions } from './output/types';
 import { Pages, type PageOptions } from './pages';
 import { checkCodecs, decodeValue, encodeValue, Raw, type Codecs } from './payload';
 import { withOwnPayload } from './propagation/descendants';
-import type { Received } from './received';
 import { checkAvailable } from './unavailable_result';
 import { Calls, type CallOptions } from './rpc/calls';
 import { Channel, type ChannelOptions } from './rpc/channel';
@@ -248,7 +247,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
     ...rest: undefined extends PayloadOf<Types, Type>
       ? [payload?: PayloadOf<Types, Type>, options?: EnqueueOptions<AnyCost>]
       : [payload: PayloadOf<Types, Type>, options?: EnqueueOptions<AnyCost>]
-  ): Promise<EnqueuedTask<Received<ResultOf<Types, Type>>>>;
+  ): Promise<EnqueuedTask<ResultOf<Types, Type>>>;
   enqueue(
     first: string | NewTask,
     second?: string | CallSettings,

@@ -9,7 +9,6 @@ export type * from './outbox/types';
 export type * from './output/types';
 export { Pages, type Page, type PageOptions } from './pages';
 export { Raw, type Codec, type Codecs } from './payload';
-export type { Decoded, Received } from './received';
 export type { TlsOptions } from './rpc/endpoint';
 export type { TokenOptions } from './rpc/token';
 export type { Moment, Span } from './span';

@@ -3,7 +3,6 @@ import { checkFixedKey } from './cache/policy';
 import { splitCost, withNumericCost } from './costs/check';
 import { brand } from './identity';
 import { checkOptions, isRecord } from './options';
-import type { Received } from './received';
 import * as shapes from './shapes';
 import { checkDefinition, typed, type Typed } from './task_spec';
 import type { AnyCost, NewTask, TaskOptions, WorkflowGraph } from './task_types';
@@ -23,9 +22,8 @@ export interface PreparedTask<Result = unknown> extends TaskOptions {
   readonly [resultType]: Result;
 }
 
-/** Created by `defineTask`. Its handler returns `_Returned`, which callers receive as `Result`. */
-// eslint-disable-next-line @typescript-eslint/no-unused-vars -- `Worker.handle` infers it
-export class TaskDefinition<Payload extends TaskArguments = void, Result = unknown, _Returned = Result> {
+/** Created by `defineTask`. */
+export class TaskDefinition<Payload extends TaskArguments = void, Result = unknown> {
   static {
     brand(this, 'TaskDefinition');
   }
@@ -61,14 +59,14 @@ export function defineTask<Payload extends TaskArguments = void, Result = unknow
   type: string,
   options: TaskOptions<AnyCost> & { cache: { key: string } },
 ): [keyof Payload] extends [never]
-  ? TaskDefinition<Payload, Received<Result>, Result>
+  ? TaskDefinition<Payload, Result>
   : { error: 'all payloads would share one cached result; pass cache.key to with(payload, options) instead' };
 /** Declares a task type. Invalid options throw here, not at the first enqueue. */
 export function defineTask<Payload extends TaskArguments = void, Result = unknown>(
   queue: string,
   type: string,
   options?: TaskOptions<AnyCost>,
-): TaskDefinition<Payload, Received<Result>, Result>;
+): TaskDefinition<Payload, Result>;
 export function defineTask(queue: string, type: string, options: TaskOptions<AnyCost> = {}): unknown {
   return new TaskDefinition(queue, type, options);
 }

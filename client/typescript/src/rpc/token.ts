@@ -70,16 +70,6 @@ export function plaintextProblem({ text }: Endpoint): string {
   return `the token would travel to ${text} in plaintext; set PENSTOCK_TLS=1 (tls: true), or PENSTOCK_TLS=0 (tls: false) if the network encrypts the traffic`;
 }
 
-/** When a JWT expires, in milliseconds since 1970. Infinity for any other token. */
-export function expiryOf(token: string): number {
-  try {
-    const { exp } = JSON.parse(Buffer.from(token.split('.')[1] ?? '', 'base64url').toString()) as { exp?: unknown };
-    return typeof exp === 'number' ? exp * 1000 : Infinity;
-  } catch {
-    return Infinity;
-  }
-}
-
 /** Follows a token's file or function. Its fields are private to the language, so that `console.log` does not find them. */
 export class Token {
   #source: TokenSource;

@@ -1,5 +1,4 @@
 // The public types of durable steps.
-import type { Received } from '../received';
 import type { Span } from '../span';
 import type { PreparedTask, TaskArguments, TaskDefinition } from '../task_definition';
 import type { AnyCost, AnyTasks, Given, PayloadOf, ResultOf, RetryPolicy, TaskMap } from '../task_types';
@@ -99,7 +98,7 @@ export interface Steps<Types extends TaskMap<Types> = AnyTasks> {
     ...rest: undefined extends PayloadOf<Types, Type>
       ? [payload?: PayloadOf<Types, Type>, options?: ChildOptions<AnyCost>]
       : [payload: PayloadOf<Types, Type>, options?: ChildOptions<AnyCost>]
-  ): Promise<Received<ResultOf<Types, Type>>>;
+  ): Promise<ResultOf<Types, Type>>;
 
   /** Enqueues one child per payload, and waits for all of them. `items` must be the same in every run. */
   map<Payload extends TaskArguments, Result, MaxFailures extends number = 0>(
@@ -114,7 +113,7 @@ export interface Steps<Types extends TaskMap<Types> = AnyTasks> {
     type: Type,
     items: Items<PayloadOf<Types, Type>>,
     options?: MapOptions<MaxFailures, AnyCost>,
-  ): MapResults<Received<ResultOf<Types, Type>>, Tolerated<MaxFailures>>;
+  ): MapResults<ResultOf<Types, Type>, Tolerated<MaxFailures>>;
 }
 
 /** The type of `task.step`. New methods belong here, because applications may implement `Steps`. */

@@ -287,9 +287,6 @@ export class Lifecycle {
       case 'disconnected':
         this.connected = false;
         return logger.warn({ broker: message.broker, reason: message.reason }, `${message.reason}; reconnecting`);
-      case 'expired':
-        this.connected = false;
-        return logger.info({ broker: message.broker }, `${message.reason}; reconnecting`);
       case 'rejected':
         this.connected = false;
         return logger.error({ broker: message.broker, reason: message.reason }, `${message.reason}; retrying`);

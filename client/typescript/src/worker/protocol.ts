@@ -115,7 +115,7 @@ export type ToMain =
   | { kind: 'takenBack' }
   | { kind: 'cancel'; index: number; reason: CancelReason }
   | { kind: 'connected'; broker: string; limits: Limits }
-  | { kind: 'disconnected' | 'expired' | 'rejected'; broker: string; reason: string }
+  | { kind: 'disconnected' | 'rejected'; broker: string; reason: string }
   | { kind: 'notice'; text: string; fields?: Record<string, unknown> }
   | { kind: 'draining' }
   | { kind: 'needsToken' }

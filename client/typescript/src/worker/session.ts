@@ -12,7 +12,7 @@ import {
 import { Channel } from '../rpc/channel';
 import { OutdatedBroker } from '../rpc/protocol';
 import { messageWriter, sealMessage, type Stream } from '../rpc/stream';
-import { expiryOf, Token, TokenError } from '../rpc/token';
+import { Token, TokenError } from '../rpc/token';
 import { noBytes, Reader } from '../wire';
 import { Claims, clockOrigin } from './claims';
 import { Completions } from './completions';
@@ -38,8 +38,6 @@ const acknowledgementDelay = 100;
 
 /** The longest backoff of a rejected worker that has tasks, which the broker keeps only for its session grace period. */
 const pauseWithTasks = 500;
-/** The broker's clock may be this far ahead when it ends a stream at the token's expiry. */
-const clockSkew = 2000;
 
 /** The configuration of the worker or the broker has to change before a Hello can succeed. */
 const rejections = new Set(['INVALID_ARGUMENT', 'UNAUTHENTICATED', 'PERMISSION_DENIED', 'UNIMPLEMENTED']);
@@ -57,8 +55,6 @@ class Session {
   private readonly onlyQueue: string | undefined;
   private stream: Stream | undefined;
   private welcomed = false;
-  /** Of the token that the broker has last accepted. */
-  private tokenExpiry = Infinity;
   private sessionId = '';
   private timer: NodeJS.Timeout | undefined;
   private reconnectTimer: NodeJS.Timeout | undefined;
@@ -218,8 +214,6 @@ class Session {
     }
     if (error instanceof OutdatedBroker) return this.onRejected(error);
     if (!wasConnected && error !== undefined && rejections.has(error.code)) return this.onRejected(error);
-    if (wasConnected && error?.code === 'UNAVAILABLE' && Date.now() + clockSkew >= this.tokenExpiry)
-      return this.reconnect('expired', 'the token has expired', this.channel.pause(this.core.reconnectPause(now())));
     this.away(error ?? new PenstockError('UNAVAILABLE', 'the broker ended the stream'));
   }
 
@@ -238,7 +232,7 @@ class Session {
     this.reconnect('disconnected', error.message, this.channel.pause(this.core.reconnectPause(now())));
   }
 
-  private reconnect(kind: 'disconnected' | 'expired' | 'rejected', reason: string, pause: number): void {
+  private reconnect(kind: 'disconnected' | 'rejected', reason: string, pause: number): void {
     this.notify();
     if (this.ended || (this.stopping && this.core.idle)) return;
     if (this.awayReasons.get(this.address) !== reason) {
@@ -288,7 +282,6 @@ class Session {
     this.sessionId = welcome.sessionId;
     this.welcomed = true;
     this.everWelcomed = true;
-    this.tokenExpiry = expiryOf(this.channel.options.token?.current() ?? '');
     this.awayReasons.clear();
     const { limits } = this.core;
     this.core.limits = {

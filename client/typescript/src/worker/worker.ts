@@ -46,7 +46,7 @@ export class Worker<Types extends TaskMap<Types> = AnyTasks> {
 
   /** Registers the handler of a defined task. What it returns is the task's result; what it throws fails the attempt. */
   handle<Payload extends TaskArguments, Result>(
-    definition: TaskDefinition<Payload, unknown, Result>,
+    definition: TaskDefinition<Payload, Result>,
     handler: Handler<Given<Payload>, Given<Result>, Types>,
     options?: HandlerOptions<Given<Payload>>,
   ): this;
@@ -63,7 +63,7 @@ export class Worker<Types extends TaskMap<Types> = AnyTasks> {
 
   /** Registers a handler that gets several tasks of a type at once. */
   handleBatch<Payload extends TaskArguments, Result>(
-    definition: TaskDefinition<Payload, unknown, Result>,
+    definition: TaskDefinition<Payload, Result>,
     handler: BatchHandler<Given<Payload>, Given<Result>, Types>,
     options?: BatchOptions<Given<Payload>>,
   ): this;

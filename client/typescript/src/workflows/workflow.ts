@@ -5,7 +5,6 @@ import { invalidField, shown } from '../errors';
 import type { WorkflowStepInit } from '../gen/messages';
 import { brand } from '../identity';
 import { checkOptions, isRecord, type AnyShape } from '../options';
-import type { Received } from '../received';
 import * as shapes from '../shapes';
 import { toDelay, type Span } from '../span';
 import type { MapOptions, SignalWaitOptions } from '../steps/types';
@@ -158,7 +157,7 @@ export class Workflow<Types extends TaskMap<Types> = AnyTasks, Input extends Tas
     name: string,
     type: Type,
     ...rest: AddArguments<PayloadOf<Types, Type>, AllowFailure>
-  ): StepRef<Received<ResultOf<Types, Type>> | Tolerated<AllowFailure>>;
+  ): StepRef<ResultOf<Types, Type> | Tolerated<AllowFailure>>;
   add(
     name: string,
     target: ChildTarget,
@@ -187,7 +186,7 @@ export class Workflow<Types extends TaskMap<Types> = AnyTasks, Input extends Tas
     type: Type,
     items: StepRef<readonly Item[]>,
     ...rest: MapArguments<Given<Item>, PayloadOf<Types, Type>, MaxFailures, AllowFailure>
-  ): StepRef<(Received<ResultOf<Types, Type>> | Tolerated<MaxFailures>)[] | Tolerated<AllowFailure>>;
+  ): StepRef<(ResultOf<Types, Type> | Tolerated<MaxFailures>)[] | Tolerated<AllowFailure>>;
   map(
     name: string,
     target: ChildTarget,
