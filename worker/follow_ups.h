@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <memory>
 #include <string>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -55,10 +56,10 @@ struct FollowUps {
   // ResourceExhausted says which limit the task would go over; then it is not added.
   absl::Status Add(v1::TaskSpec task) {
     if (repeated < inherited && may_repeat) {
-      const v1::TaskSpec& stored = tasks[repeated++];
-      if (task.queue() == stored.queue() && task.type() == stored.type() && task.payload() == stored.payload()) {
-        return absl::OkStatus();
-      }
+      const auto identity = [](const v1::TaskSpec& spec) {
+        return std::tie(spec.queue(), spec.type(), spec.payload(), spec.key(), spec.group(), spec.unique_key().key());
+      };
+      if (identity(task) == identity(tasks[repeated++])) return absl::OkStatus();
       EndRepeats();
     }
     if (tasks.size() >= kFollowUpsMax) {

@@ -47,6 +47,7 @@ def test_a_follow_up_before_the_checkpoint_is_read_is_not_repeated() -> None:
     @worker.task("export")
     def export(context: Context) -> None:
         context.enqueue("invoices", "start")
+        context.enqueue("invoices", "keyed", key=f"attempt-{context.attempt}")
         resumed = context.read_checkpoint(bool, False)
         context.enqueue("invoices", "page")
         context.save_checkpoint(True)
@@ -55,7 +56,8 @@ def test_a_follow_up_before_the_checkpoint_is_read_is_not_repeated() -> None:
 
     with worker:
         export.enqueue().wait(PATIENCE)
-    assert sorted(each.type for each in default_client().list("invoices")) == ["page", "page", "start"]
+    types = sorted(each.type for each in default_client().list("invoices"))
+    assert types == ["keyed", "keyed", "page", "page", "start"]
 
 
 def test_the_test_queue_keeps_the_follow_ups_of_a_checkpoint() -> None:

@@ -87,6 +87,7 @@ test('while a body runs, only its own code and the handler can enqueue', async (
 test('a follow-up task that precedes the reading of the checkpoint is not repeated', async () => {
   const worker = new Worker({ queues: ['import'] }).handle('import', (_, task) => {
     task.enqueue('pages', 'start');
+    task.enqueue('pages', 'keyed', {}, { key: `attempt-${task.attempt}` });
     const resumed = task.checkpoint !== undefined;
     task.enqueue('pages', 'page');
     task.saveCheckpoint('1');
@@ -96,6 +97,6 @@ test('a follow-up task that precedes the reading of the checkpoint is not repeat
   await queue.client.enqueue('import', 'import');
   assert.deepEqual(
     queue.enqueued().map(({ type }) => type),
-    ['import', 'start', 'page', 'page'],
+    ['import', 'start', 'keyed', 'page', 'keyed', 'page'],
   );
 });

@@ -47,5 +47,8 @@ def is_repeat(spec: bytes, stored: Any) -> bool:
     """`stored` is a TaskSpec or None. Headers do not count, because each attempt has its own trace context."""
     if stored is None:
         return False
-    task = type(stored).FromString(spec)
-    return (task.queue, task.type, task.payload) == (stored.queue, stored.type, stored.payload)
+    return _identity(type(stored).FromString(spec)) == _identity(stored)
+
+
+def _identity(task: Any) -> tuple[object, ...]:
+    return task.queue, task.type, task.payload, task.key, task.group, task.unique_key.key

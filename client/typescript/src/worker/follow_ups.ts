@@ -41,8 +41,10 @@ export class FollowUps {
   isRepeat(task: () => TaskSpecInit): boolean {
     const stored = this.repeatable.pop();
     if (stored === undefined) return false;
-    const { queue, type = '', payload = '' } = task();
-    if (queue === stored.queue && type === stored.type && stored.payload.equals(Buffer.from(payload))) return true;
+    const spec = task();
+    const identity = ({ queue, type, key, group, uniqueKey }: TaskSpecInit): string =>
+      JSON.stringify([queue, type ?? '', key ?? '', group ?? '', uniqueKey?.key ?? '']);
+    if (identity(spec) === identity(stored) && stored.payload.equals(Buffer.from(spec.payload ?? ''))) return true;
     this.endRepeats();
     return false;
   }
