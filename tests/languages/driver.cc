@@ -18,6 +18,7 @@
 #include "client/client.h"
 #include "client/typed/task_definition.h"
 #include "common/mutex.h"
+#include "penstock/v1/task.pb.h"
 #include "tests/languages/driver_json.h"
 #include "tests/languages/driver_output.h"
 #include "tests/languages/driver_steps.h"
@@ -78,6 +79,15 @@ class Output {
 };
 
 // --- handlers ---
+
+thread_local std::optional<std::string> current_tenant;
+
+Outcome WithTenant(TaskContext& context, std::string_view payload, const RawHandler& next) {
+  const std::optional<std::string> outer = std::exchange(current_tenant, context.headers().at("tenant"));
+  Outcome outcome = next(context, payload);
+  current_tenant = outer;
+  return outcome;
+}
 
 const char* Word(CancelReason reason) {
   constexpr const char* kWords[] = {"none", "cancelled", "lease_lost", "timeout", "shutdown"};
@@ -150,10 +160,12 @@ class Runs {
       Json run = ToJson(task.context, task.payload);
       run["run"] = first + static_cast<int>(runs.size());
       run["worker"] = worker;
+      if (task.context.headers().contains("tenant")) run["tenant"] = task.context.headers().at("tenant");
       runs.push_back(std::move(run));
     }
     Json event = batch ? Json{{"worker", worker}, {"runs", runs}} : runs.front();
     event["event"] = batch ? "batch" : "run";
+    if (current_tenant) event["tenant"] = *current_tenant;
     output_->Write(event);
     // Only now: an event about a run comes after the run's own.
     std::vector<std::unique_ptr<std::stop_callback<std::function<void()>>>> callbacks;
@@ -280,12 +292,21 @@ void RegisterType(const std::string& name, const Json& type, Runs* runs, Worker*
                               .max_concurrency = max_concurrency});
     return;
   }
-  worker->RegisterRaw(type.at("type"),
-                      [=](TaskContext& context, std::string_view payload) {
-                        const RawBatchTask task{context, payload};
-                        return runs->Run(name, {&task, 1}, false).front();
-                      },
-                      {.max_concurrency = max_concurrency});
+  const auto handler = [=](TaskContext& context, std::string_view payload) {
+    if (type.contains("first_follow_up")) {
+      const absl::Status status = context.Enqueue(ToNewTask(type.at("first_follow_up")));
+      if (!status.ok()) return Outcome::FromStatus(status);
+    }
+    const RawBatchTask task{context, payload};
+    return runs->Run(name, {&task, 1}, false).front();
+  };
+  if (type.value("takes", "") == "TaskFilter") {
+    worker->Register<v1::TaskFilter, void>(
+        type.at("type"), [=](TaskContext& context, const v1::TaskFilter&) { return handler(context, ""); },
+        {.max_concurrency = max_concurrency});
+    return;
+  }
+  worker->RegisterRaw(type.at("type"), handler, {.max_concurrency = max_concurrency});
 }
 
 // A worker, and who tells when it ends by itself.
@@ -294,6 +315,7 @@ class RunningWorker {
   RunningWorker(const Json& request, Runs* runs, Output* output)
       : name_(request.at("worker")), worker_(ToWorkerOptions(request)), output_(output) {
     for (const Json& type : request.at("types")) RegisterType(name_, type, runs, &worker_);
+    if (request.value("tenant_middleware", false)) worker_.Use(WithTenant);
   }
   ~RunningWorker() { Stop(); }
 
@@ -385,6 +407,11 @@ Json Define(const Json& request) {
   }
 }
 
+Json CancelWhere(Client& client, const Json& request) {
+  const Json filter = {{"queue", request.at("queue")}, {request.at("field").get<std::string>(), request.at("value")}};
+  return Answer(client.Bulk().Start({.action = BulkAction::kCancel, .filter = ToTaskFilter(filter)}));
+}
+
 using Call = std::function<Json(Client&, const Json&)>;
 
 const std::map<std::string, Call>& TaskCalls() {
@@ -462,6 +489,7 @@ const std::map<std::string, Call>& TaskCalls() {
       {"fetch", Fetch},
       {"cache.invalidate", InvalidateCache},
       {"bulk.start", [](Client& c, const Json& r) { return Answer(c.Bulk().Start(ToBulkJobSpec(r.at("spec")))); }},
+      {"bulk.cancel_where", CancelWhere},
       {"bulk.get", [](Client& c, const Json& r) { return Answer(c.Bulk().Get(r.at("job_id"))); }},
       {"bulk.list", [](Client& c, const Json&) { return Answer("jobs", c.Bulk().List()); }},
       {"bulk.stop", [](Client& c, const Json& r) { return Answer(c.Bulk().Stop(r.at("job_id"))); }},
