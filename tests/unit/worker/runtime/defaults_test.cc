@@ -6,6 +6,7 @@
 
 #include "client/trace_context.h"
 #include "common/status.h"
+#include "penstock/v1/task.pb.h"
 #include "tests/unit/worker/runtime/library_fixture.h"
 
 namespace penstock::library_test {
@@ -59,6 +60,17 @@ TEST_F(HandlerDefaultsTest, FollowUpsBeforeTheCheckpointIsReadAreNotRepeated) {
   });
   EXPECT_EQ(FinishWithOneRetry().state, TaskState::kCompleted);
   EXPECT_THAT(FollowUpTypes(), ElementsAre("start", "page", "page"));
+}
+
+TEST_F(HandlerDefaultsTest, RetryAfterAnEmptyCheckpointStartsWithoutFollowUps) {
+  Start([](TaskContext& context) {
+    EXPECT_EQ(context.checkpoint(), "");
+    RETURN_IF_ERROR(FollowUp(context, "page"));
+    RETURN_IF_ERROR(context.SaveCheckpoint(""));  // like the next page's token after the last page
+    return context.attempt() == 2 ? absl::OkStatus() : absl::UnavailableError("again");
+  });
+  EXPECT_EQ(FinishWithOneRetry().state, TaskState::kCompleted);
+  EXPECT_THAT(FollowUpTypes(), ElementsAre("page"));
 }
 
 TEST_F(HandlerDefaultsTest, CheckpointAfterAStepRefusesNewFollowUps) {
@@ -123,6 +135,27 @@ TEST_F(HandlerDefaultsTest, EachFailedAttemptIsLoggedOnce) {
   EXPECT_THAT(log_.With("attempt failed task=" + id + " queue=q type=t"),
               ElementsAre(HasSubstr(R"(attempt=1 max_attempts=2 next=retry error_type="UNAVAILABLE" error="declined")"),
                           HasSubstr("attempt=2 max_attempts=2 next=dead")));
+}
+
+TEST_F(HandlerDefaultsTest, TimedOutAttemptIsLoggedOnce) {
+  Start([](TaskContext& context) {
+    context.WaitForCancel(kLong);
+    return context.Check();
+  });
+  const TaskInfo task = Finish({"q", "t", "", {.max_attempts = 1, .run_timeout = absl::Seconds(1)}});
+  worker_->Stop();
+  EXPECT_THAT(log_.With("attempt failed task=" + task.id.ToString() + " queue=q type=t"),
+              ElementsAre(HasSubstr(R"(next=dead error_type="timeout")")));
+}
+
+TEST_F(HandlerDefaultsTest, UndecodablePayloadIsLogged) {
+  Worker worker(options_);
+  worker.Register<v1::RetryPolicy, void>("t", [](TaskContext&, const v1::RetryPolicy&) {});
+  ASSERT_TRUE(worker.Start().ok());
+  const TaskInfo task = Finish({"q", "t", R"({"maxAttempts": 19.9})", {.content_type = "application/json"}});
+  EXPECT_EQ(task.state, TaskState::kDead);
+  EXPECT_THAT(log_.With("attempt failed task=" + task.id.ToString()),
+              ElementsAre(HasSubstr(R"(next=dead error_type="payload")")));
 }
 
 TEST_F(HandlerDefaultsTest, RefusedCompletionIsLoggedOnce) {
