@@ -322,6 +322,7 @@ class Protocol(SpoolCase):
         self.assertRegex(self.reason(files[0]), "^INVALID_ARGUMENT")
         self.assertEqual(self.stored(), ["c"])
         self.broker = self.disk_broker(self.scratch(), "--limits.payload", "2MiB")
+        (self.dir / "installation").unlink()
         (self.dir / "failed" / files[2].name).rename(files[2])
         self.recover(failed=2)
         self.assertEqual([len(payload) for payload in self.stored()], [2 << 20])
