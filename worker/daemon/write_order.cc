@@ -1,8 +1,11 @@
 #include "worker/daemon/write_order.h"
 
+#include <fcntl.h>
 #include <sys/inotify.h>
 #include <unistd.h>
 
+#include <cerrno>
+#include <csignal>
 #include <cstring>
 #include <filesystem>
 #include <map>
@@ -24,6 +27,18 @@ size_t SizeOrZero(const std::string& path) {
 bool WasModifiedAfter(const std::string& path, const std::string& other) {
   std::error_code error;  // a missing file has the earliest time
   return std::filesystem::last_write_time(path, error) > std::filesystem::last_write_time(other, error);
+}
+
+// The kernel refuses a read lease while any process has the file open for writing.
+bool IsOpenForWriting(const std::string& path) {
+  const int fd = open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+  if (fd < 0) return false;
+  // A writer that opens the file during the lease raises a signal. SIGURG is ignored by default.
+  const bool refused = fcntl(fd, F_SETSIG, SIGURG) == 0 && fcntl(fd, F_SETLEASE, F_RDLCK) != 0 && errno == EAGAIN;
+  // Closing is not enough: a child process that is being started may hold a copy of the descriptor.
+  fcntl(fd, F_SETLEASE, F_UNLCK);
+  close(fd);
+  return refused;
 }
 
 }  // namespace
@@ -132,6 +147,8 @@ void WriteOrder::ForgetErrors() {
 }
 
 bool WriteOrder::WasCheckpointFileWritten() const {
+  // A write in place is visible before its event is queued, but its writer still has the file open.
+  if (IsCheckpointFileComplete() && IsOpenForWriting(files_.checkpoint_path())) return true;
   // A rename is visible before its event is queued. It locks the directory until then, so a listing waits for the
   // event.
   std::error_code error;

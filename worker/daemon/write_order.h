@@ -29,7 +29,7 @@ class WriteOrder {
 
   // Whether the checkpoint file was closed or renamed into place after its last write, as of the last Update.
   bool IsCheckpointFileComplete() const { return seen_.checkpoint_complete && !seen_.incomplete; }
-  // Whether the checkpoint file was written after the last Update.
+  // Whether the checkpoint file may have been written after the last Update.
   bool WasCheckpointFileWritten() const;
 
   // The size of the enqueue file at the last write of the checkpoint file, as of the last Update. nullopt: unknown.

@@ -11,6 +11,7 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "tests/unit/worker/daemon/command_fixture.h"
+#include "worker/daemon/write_order.h"
 #include "worker/follow_ups.h"
 
 namespace penstock {
@@ -82,6 +83,18 @@ TEST_F(CheckpointOrderTest, SteadilyRewrittenFileIsSavedWithItsFollowUps) {
     ASSERT_FALSE(order_->checkpoints.empty()) << save;
     EXPECT_EQ(order_->checkpoints[0], std::to_string(order_->follow_ups[0])) << save;
   }
+}
+
+TEST(WriteOrderTest, ReopenedCheckpointFileMayHaveAnUnreportedWrite) {
+  RunFiles files;
+  ASSERT_EQ(files.Make("", "{}"), absl::OkStatus());
+  WriteOrder order(files);
+  std::ofstream(files.checkpoint_path()) << "1\n";
+  order.Update();
+  EXPECT_FALSE(order.WasCheckpointFileWritten());
+
+  const std::ofstream appender(files.checkpoint_path(), std::ios::app);
+  EXPECT_TRUE(order.WasCheckpointFileWritten());
 }
 
 TEST_F(CheckpointOrderTest, SkippedCheckpointsAreLoggedOnce) {
