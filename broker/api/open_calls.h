@@ -49,7 +49,8 @@ class OpenCalls {
 
 // What such a call ends with.
 inline absl::Status StoppingError() {
-  return absl::UnavailableError("the broker is stopping or restarting, or permissions have changed; reconnect");
+  return absl::UnavailableError(
+      "the broker is stopping or restarting, or the token has expired, or permissions have changed; reconnect");
 }
 
 }  // namespace penstock::broker
