@@ -118,11 +118,8 @@ TaskDelivery ToDelivery(v1::Delivery* in) {
   task.key = std::move(*spec.mutable_key());
   task.group = std::move(*spec.mutable_group());
   task.checkpoint = std::move(*in->mutable_checkpoint());
-  // After an empty checkpoint, the handler starts from the beginning and adds its follow-up tasks again.
-  if (!task.checkpoint.empty() && !in->follow_ups().empty()) {
-    task.follow_ups = std::make_shared<FollowUps>();
-    for (v1::TaskSpec& follow_up : *in->mutable_follow_ups()) task.follow_ups->Inherit(std::move(follow_up));
-  }
+  if (!in->follow_ups().empty()) task.follow_ups = std::make_shared<FollowUps>();
+  for (v1::TaskSpec& follow_up : *in->mutable_follow_ups()) task.follow_ups->Inherit(std::move(follow_up));
   task.has_steps = in->has_steps();
   if (spec.has_parent()) task.parent = ToTaskParent(spec.parent());
   return task;

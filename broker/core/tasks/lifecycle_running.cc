@@ -301,7 +301,8 @@ void Lifecycle::SaveCheckpoint(Lease* lease, std::string_view checkpoint, std::s
 void Lifecycle::PutCheckpoint(TaskId task, std::string_view checkpoint, std::string_view follow_ups) {
   records::CheckpointRecord saved;
   saved.set_checkpoint(std::string(checkpoint));
-  saved.set_follow_ups(std::string(follow_ups));
+  // After an empty checkpoint, the handler starts from the beginning and adds its follow-up tasks again.
+  if (!checkpoint.empty()) saved.set_follow_ups(std::string(follow_ups));
   context_.Put(Family::kTasks, context_.keys.Checkpoint(task), saved);
 }
 

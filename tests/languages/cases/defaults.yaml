@@ -205,3 +205,19 @@
   then:
     - *completed
     - {do: list, filter: {queue: $queue, states: [scheduled]}, ok: {tasks: [{spec: {type: started}}]}}
+
+- rule: 'defaults: a retry after an empty checkpoint starts without follow-up tasks'
+  given:
+    - {do: work}
+    - *enqueue
+    - *run
+  when:
+    - *page_1
+    - {do: checkpoint, run: $run, checkpoint: ''}
+    - *retry
+    - *run
+    - *page_1
+    - *done
+  then:
+    - *completed
+    - {do: list, filter: {queue: $queue, states: [scheduled]}, ok: {tasks: [{spec: {type: page1}}]}}
