@@ -204,7 +204,7 @@ class BrokerStates(SpoolCase):
         self.broker = self.disk_broker(self.scratch())
         self.broker.call("AdminService.CreateQueue", {"queue": {"name": self.queue}})
         producer = self.start()
-        with self.assertRaisesRegex(Refused, "^PERMISSION_DENIED.*another installation.*`installation`"):
+        with self.assertRaisesRegex(Refused, DENIED + ".*another installation.*`installation`"):
             self.flush(producer)
         self.assertEqual((self.stored(), self.pending()), ([], [file]))
         (self.dir / "installation").unlink()
