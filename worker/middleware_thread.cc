@@ -1,8 +1,25 @@
 #include "worker/middleware_thread.h"
 
+#include <cstddef>
+#include <system_error>
+
 namespace penstock {
 
-MiddlewareThread::MiddlewareThread() : thread_([this] { Serve(); }) {}
+// The middleware of up to 1,000 tasks is nested on one stack. Only the pages that it touches use memory.
+constexpr size_t kMiddlewareStackBytes = 128 << 20;
+
+MiddlewareThread::MiddlewareThread() {
+  const auto serve = [](void* self) -> void* {
+    static_cast<MiddlewareThread*>(self)->Serve();
+    return nullptr;
+  };
+  pthread_attr_t attributes;
+  pthread_attr_init(&attributes);
+  pthread_attr_setstacksize(&attributes, kMiddlewareStackBytes);
+  const int error = pthread_create(&thread_, &attributes, serve, this);
+  pthread_attr_destroy(&attributes);
+  if (error != 0) throw std::system_error(error, std::generic_category(), "cannot start a thread for middleware");
+}
 
 MiddlewareThread::~MiddlewareThread() {
   {
@@ -10,7 +27,7 @@ MiddlewareThread::~MiddlewareThread() {
     stopping_ = true;
     changed_.SignalAll();
   }
-  thread_.join();
+  pthread_join(thread_, nullptr);
 }
 
 void MiddlewareThread::Run(const Job& middleware) {

@@ -1,8 +1,9 @@
 #ifndef PENSTOCK_WORKER_MIDDLEWARE_THREAD_H_
 #define PENSTOCK_WORKER_MIDDLEWARE_THREAD_H_
 
+#include <pthread.h>
+
 #include <functional>
-#include <thread>
 
 #include "common/mutex.h"
 
@@ -35,7 +36,7 @@ class MiddlewareThread {
   const Job* middleware_ = nullptr;
   const Job* handler_ = nullptr;
   bool stopping_ = false;
-  std::thread thread_;
+  pthread_t thread_;
 };
 
 }  // namespace penstock

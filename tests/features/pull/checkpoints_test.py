@@ -57,7 +57,7 @@ class Checkpoints(PullCase):
         self.extend(delivery, percent=6)
         self.finish(delivery, **RETRY)
         run = self.take("t")
-        self.assertEqual(stored(run.delivery), saved("", PAGES[1:]))
+        self.assertEqual(stored(run.delivery), saved("", []), "an empty checkpoint starts over")
         self.assertEqual(self.emit(run.delivery, {"text": "a"}, saved("3", PAGES)), "")
         run.end(RETRY)
         delivery = self.one()

@@ -114,14 +114,8 @@ TEST_F(BatchRunTest, WrongNumberOfOutcomesFailsAllThroughTheMiddlewareToo) {
 
 // The most that a batch may have: the middleware of each is called within that of the one before.
 TEST_F(BatchRunTest, AThousandTasksGoThroughTheMiddleware) {
-  size_t most = 1'000;
-#ifdef __has_feature
-#if __has_feature(address_sanitizer)
-  most = 100;  // frames are many times larger with it, and the stack is not
-#endif
-#endif
-  const std::vector<std::string> payloads(most, "p");
-  EXPECT_EQ(Run(WrapBatch(Echo(), {Noting("x"), Noting("y"), Noting("z")}), payloads).size(), most);
+  const std::vector<std::string> payloads(1'000, "p");
+  EXPECT_EQ(Run(WrapBatch(Echo(), {Noting("x"), Noting("y"), Noting("z")}), payloads).size(), payloads.size());
 }
 
 }  // namespace
