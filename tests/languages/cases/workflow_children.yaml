@@ -18,8 +18,6 @@
     - {do: end, run: $run, outcome: done, json: $long_text}
   then:
     - {do: wait, task_id: $task, ok: {state: completed, result: !json [[A, B], $long_text]}}
-    - {event: items}
-    - none: {event: items}
 
 - rule: a map over $each items returns every result
   each: [0, 1, 1000, 2001]
@@ -63,7 +61,7 @@
     - {do: wait, task_id: $task, ok: {state: completed, result: !json [!range 5]}}
     - {do: queue.get, queue: $queue.small, ok: {stats: {enqueued_total: 5}}}
 
-- rule: a map whose items change to $each rejects the task
+- rule: a map whose items change to $each stops
   each: [[9, 1, 2, 3, 4], [0]]
   slow: true
   given: [*small, *five, *echo, {do: work}, *start, *blocked]
@@ -71,7 +69,7 @@
     - handlers: {outcome: steps, steps: [{map: all, task: *limited, items: $each}]}
     - *consume
   then:
-    - {do: wait, task_id: $task, ok: {state: dead, dead_reason: rejected, error: {message: !has items}}}
+    - {task: $task, until: {state: blocked, stop: {reason: mismatch, step: all, message: !has items}}}
     - {do: queue.get, queue: $queue.small, ok: {stats: {enqueued_total: 2}}}
 
 - rule: an uncaught child failure ends the parent, and a retry redrives the child

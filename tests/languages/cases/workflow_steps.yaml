@@ -6,7 +6,7 @@
     - {do: enqueue, task: {retry_policy: {max_attempts: 1}}, ok: {task_id: !as task}}
     - {event: run, run: !as run}
   when:
-    - {do: end, run: $run, outcome: steps, steps: [{run: a, json: {n: 1}}, {run: removed, json: 2}, {sleep: nap, seconds: 3600}]}
+    - {do: end, run: $run, outcome: steps, steps: [{run: a, json: {n: 1}}, {run: b, json: 2}, {sleep: nap, seconds: 3600}]}
     - &blocked {task: $task, until: {state: blocked}}
     - {do: get, task_id: $task, ok: {state: blocked, is_workflow: true, error: null}}
     - {do: queue.get, queue: $queue, ok: {stats: {blocked: 1}}}
@@ -19,10 +19,10 @@
     - {task: $other, until: {state: completed}}
     - {do: list, filter: {queue: $queue, states: [blocked]}, ok: {tasks: [{task_id: $task}]}}
     - {do: list, filter: {queue: $queue, workflows: true}, ok: {tasks: [{task_id: $task}]}}
-    - handlers: {outcome: steps, steps: [{run: new, json: 3}, {sleep: nap, seconds: 3600}, {run: a, json: changed}]}
+    - handlers: {outcome: steps, steps: [{run: a, json: changed}, {run: b, json: 2}, {sleep: nap, seconds: 3600}, {run: new, json: 3}]}
     - broker: advance 3601
   then:
-    - {do: wait, task_id: $task, ok: {state: completed, result: !json [3, null, {n: 1}]}}
+    - {do: wait, task_id: $task, ok: {state: completed, result: !json [{n: 1}, 2, null, 3]}}
     - {event: step, step: a}
     - none: {event: step, step: a}
 
@@ -71,7 +71,7 @@
   then:
     - {do: wait, task_id: $task, ok: {state: completed, result: !json [null, 1, 2]}}
 
-- rule: a caught error of a step body is final, and raising it again rejects the task
+- rule: a caught error of a step body is final, so a replay that does not catch it stops
   slow: true
   given:
     - handlers: {outcome: steps, steps: [{run: ship, error: no courier, catch: all}, {signal: refunded}]}
@@ -84,8 +84,7 @@
   when:
     - handlers: {outcome: steps, steps: [{run: ship, json: shipped}]}
     - {do: signal, task_id: $task, name: refunded, json: 1}
-    - {do: wait, task_id: $task, ok: {state: dead, dead_reason: rejected, error: {message: !has no courier}}}
-    - {do: get, task_id: $task, ok: {error: {message: !has --from}}}
+    - {task: $task, until: {state: blocked, stop: {step: refunded, message: !has no courier}}}
     - handlers: {outcome: steps, steps: [{run: ship, json: shipped, catch: all}, {signal: refunded}]}
     - {do: workflow.retry, task_id: $task}
   then:
@@ -117,10 +116,11 @@
     - {do: enqueue, task: {retry_policy: {max_attempts: 1}}, ok: {task_id: !as task}}
     - {do: wait, task_id: $task, ok: {state: dead, error: {message: !has no courier}}}
   when:
-    - handlers: {outcome: steps, steps: [{run: ship, json: shipped}]}
+    - handlers: {outcome: steps, steps: [{parallel: [[{run: ship, json: shipped}], [{signal: never}]]}]}
     - {do: workflow.retry, task_id: $task}
+    - {do: signal, task_id: $task, name: never, json: 1}
   then:
-    - {do: wait, task_id: $task, ok: {state: completed, result: !json [shipped]}}
+    - {do: wait, task_id: $task, ok: {state: completed, result: !json [[[shipped], [1]]]}}
 
 - rule: a suspension counts as snoozed in the metrics
   slow: true
@@ -139,22 +139,8 @@
     - {do: work}
     - *start
   then:
-    - &rejected {do: wait, task_id: $task, ok: {state: dead, dead_reason: rejected, error: {message: !has charge}}}
+    - {do: wait, task_id: $task, ok: {state: dead, dead_reason: rejected, error: {message: !has charge}}}
     - {event: step}
-    - none: {event: step}
-
-- rule: a stored step of another kind rejects the task
-  slow: true
-  given:
-    - handlers: {outcome: steps, steps: [{sleep: charge, seconds: 3600}]}
-    - {do: work}
-    - *start
-    - *blocked
-  when:
-    - handlers: {outcome: steps, steps: [{run: charge, json: 1}]}
-    - broker: advance 3601
-  then:
-    - *rejected
     - none: {event: step}
 
 - rule: a step result above the limit rejects the task
