@@ -133,7 +133,7 @@
     - *start
     - {event: run, run: !as run}
     - {do: drain}
-    - {call: AdminService.ListWorkers, with: {queue: $queue}, until: {workers: [{draining: true}]}}
+    - {call: AdminService.ListWorkers, until: {workers: !with [{name: $name, draining: true}]}}
   when:
     - {do: end, run: $run, outcome: steps, steps: [{run: charge, json: 1}]}
     - {task: $task, until: {state: available}}
@@ -172,6 +172,7 @@
 
 - rule: 'deploys: a step with one attempt does not start again after a crash'
   slow: true
+  broker: {sessions.grace: 100ms}
   given:
     - driver: {}
     - handlers: {outcome: steps, steps: [{run: charge, seconds: 60, json: 1, max_attempts: 1}]}
