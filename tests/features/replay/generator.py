@@ -3,6 +3,7 @@
 import itertools
 import random
 from dataclasses import dataclass, replace
+from enum import StrEnum
 
 from programs import CHILD, LAST_STEP, STYLES, Block, Node
 
@@ -12,6 +13,14 @@ HOUR_MS = 3_600_000
 MAX_DEPTH = 3
 # Once a program has this many steps, the generator only closes its open blocks.
 TARGET_STEPS = 7
+
+
+class Concurrency(StrEnum):
+    """The concurrent forms that a library replays."""
+
+    NONE = "none"
+    PARALLEL = "parallel"
+    NATIVE = "native"
 
 
 @dataclass(frozen=True)
@@ -25,18 +34,22 @@ class _Context:
     caught: tuple[str, ...] = ()
 
 
-def generate(seed: int) -> Block:
-    return _Generator(seed).program()
+def generate(seed: int, concurrency: Concurrency) -> Block:
+    return _Generator(seed, concurrency).program()
 
 
 class _Generator:
-    def __init__(self, seed: int) -> None:
+    def __init__(self, seed: int, concurrency: Concurrency) -> None:
+        self.native = concurrency == Concurrency.NATIVE
         self.random = random.Random(seed)
         self.steps = 0
         self.conditions = ["=timeout"]
-        self.constructs = [self.try_catch, self.parallel, self.loop, self.branch]
-        self.constructs += [self.try_catch, self.completed, self.race, self.reminders, self.timeout]
-        self.constructs += [self.select, self.saga]
+        self.constructs = [self.try_catch, self.try_catch, self.loop, self.branch]
+        self.constructs += [self.reminders, self.select, self.saga]
+        if concurrency != Concurrency.NONE:
+            self.constructs += [self.parallel] * (1 if self.native else 2)
+        if self.native:
+            self.constructs += [self.completed, self.race, self.timeout]
         # A few consecutive seeds cover every construct.
         self.first = self.constructs[seed % len(self.constructs)]
 
@@ -140,7 +153,8 @@ class _Generator:
 
     def reminders(self, context: _Context) -> Block:
         """Waits repeatedly for one signal, which the losers of earlier races must leave alone."""
-        race = self.styled("race", steps=[self.named("signal", signal="x"), self.named("sleep", ms=1)])
+        steps = [self.named("signal", signal="x"), self.named("sleep", ms=1)]
+        race = self.styled("race", steps=steps) if self.native else self.named("select", steps=steps)
         loop = {"op": "loop", "times": 2, "body": [race, self.step(context, "run")]}
         return [loop, self.named("signal", signal="x")]
 

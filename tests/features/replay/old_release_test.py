@@ -9,7 +9,7 @@ import builds
 from batch import BatchRunner
 from campaign import Campaign
 from deployment import Broker, Interpreter
-from generator import generate
+from generator import Concurrency, generate
 from harness.old_build import PREVIOUS_RELEASE, old_programs
 from harness.paths import BIN
 from harness.waiting import until
@@ -46,9 +46,9 @@ class UpgradingRunner(BatchRunner):
 
 
 class UpgradeTests:
-    """A subclass names the function that builds its interpreters, and the arguments for each mode."""
+    """A subclass names the function that builds its interpreters, and the arguments and forms of each mode."""
 
-    modes = ((),)
+    modes = (((), Concurrency.PARALLEL),)
 
     @classmethod
     def setUpClass(cls):
@@ -63,10 +63,10 @@ class UpgradeTests:
         return broker, self.enterContext(closing(interpreter))
 
     def check_upgrade(self, next_command):
-        for mode in self.modes:
+        for mode, concurrency in self.modes:
             broker, interpreter = self.start_old_release(*mode)
             campaign = Campaign(UpgradingRunner(broker, interpreter, [*next_command, *mode]))
-            trials = campaign.explore({seed: generate(seed) for seed in range(1, 17)}, sample=1)
+            trials = campaign.explore({seed: generate(seed, concurrency) for seed in range(1, 17)}, sample=1)
             saga = Trial(broker, 0, SAGA, Interruption("suspend", 0, ((1,), "")))
             # The first batch spans the upgrade, and the others run entirely after it.
             campaign.run([saga, *sorted(trials, key=lambda trial: not trial.interruption.crashes)])
@@ -83,11 +83,12 @@ class UpgradeTests:
 
 class Python(UpgradeTests, unittest.TestCase):
     build = staticmethod(builds.python)
-    modes = (("asyncio",), ("threads",))
+    modes = ((("asyncio",), Concurrency.NATIVE), (("threads",), Concurrency.NONE))
 
 
 class TypeScript(UpgradeTests, unittest.TestCase):
     build = staticmethod(builds.typescript)
+    modes = (((), Concurrency.NATIVE),)
 
 
 class Go(UpgradeTests, unittest.TestCase):

@@ -4,7 +4,7 @@ import unittest
 from dataclasses import replace
 
 import oracle
-from generator import generate
+from generator import Concurrency, generate
 from history import Effect, History
 from programs import TASK_ATTEMPTS, walk
 
@@ -139,12 +139,12 @@ class OracleTest(unittest.TestCase):
 
 class GeneratorTest(unittest.TestCase):
     def features(self):
-        nodes = [node for seed in range(1, 23) for node in walk(generate(seed))]
+        nodes = [node for seed in range(1, 23) for node in walk(generate(seed, Concurrency.NATIVE))]
         return {word for node in nodes for word in (node["op"], *(field for field in node if node[field]))}
 
     def test_a_seed_determines_its_program(self):
-        self.assertEqual(generate(7), generate(7))
-        self.assertNotEqual(generate(7), generate(8))
+        self.assertEqual(generate(7, Concurrency.NATIVE), generate(7, Concurrency.NATIVE))
+        self.assertNotEqual(generate(7, Concurrency.NATIVE), generate(8, Concurrency.NATIVE))
 
     def test_the_default_seeds_use_every_feature(self):
         steps = {"run", "sleep", "signal", "call", "defer", "timer", "select", "fails", "attempts", "releases"}

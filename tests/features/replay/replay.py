@@ -10,7 +10,7 @@ from pathlib import Path
 from batch import BatchRunner
 from campaign import Campaign
 from deployment import Broker, Interpreter
-from generator import generate
+from generator import Concurrency, generate
 from harness.waiting import LIMIT
 
 
@@ -18,6 +18,7 @@ def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="run [LANGUAGE]", description="Check a library with random programs.")
     parser.add_argument("--seed", type=int, help="start at this seed (default: 1)")
     parser.add_argument("--seeds", type=int, help="run this many programs (default: 22, or 1 with --seed)")
+    parser.add_argument("--concurrency", type=Concurrency, choices=list(Concurrency), default=Concurrency.NONE)
     parser.add_argument("--program", type=Path, help="read the program from this file; its last step must be `end`")
     parser.add_argument("--every-point", action="store_true", help="interrupt at all points instead of one per kind")
     parser.add_argument("--only", metavar="KIND:NUMBER", help="apply only this interruption")
@@ -32,7 +33,7 @@ def main() -> int:
     first = 1 if options.seed is None else options.seed
     count = options.seeds or (22 if options.seed is None and not options.program else 1)
     given = options.program and json.loads(options.program.read_text())
-    programs = {seed: given or generate(seed) for seed in range(first, first + count)}
+    programs = {seed: given or generate(seed, options.concurrency) for seed in range(first, first + count)}
     with (
         tempfile.TemporaryDirectory() as directory,
         closing(Broker(Path(directory))) as broker,

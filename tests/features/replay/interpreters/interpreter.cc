@@ -3,13 +3,12 @@
 #include <chrono>
 #include <condition_variable>
 #include <cstdlib>
-#include <deque>
-#include <future>
+#include <functional>
 #include <iostream>
 #include <map>
 #include <mutex>
 #include <set>
-#include <thread>
+#include <stop_token>
 
 #include "worker/json_handler.h"
 
@@ -78,39 +77,6 @@ class Runner {
 
 Runner runner;
 
-// Runs functions on threads, and returns their results in order of completion. The destructor cancels the rest.
-class Completions {
- public:
-  explicit Completions(const TaskContext& context) : context_(context.WithStopToken(stop_.get_token())) {}
-  ~Completions() { stop_.request_stop(); }
-
-  void Start(std::function<std::string(TaskContext&)> function) {
-    threads_.emplace_back([this, function = std::move(function)] {
-      std::packaged_task task([&] { return function(context_); });
-      task();
-      const std::lock_guard lock(mutex_);
-      ended_.push_back(task.get_future());
-      changed_.notify_one();
-    });
-  }
-
-  std::string Next() {
-    std::unique_lock lock(mutex_);
-    changed_.wait(lock, [&] { return !ended_.empty(); });
-    std::future<std::string> result = std::move(ended_.front());
-    ended_.pop_front();
-    return result.get();
-  }
-
- private:
-  std::stop_source stop_;
-  TaskContext context_;
-  std::mutex mutex_;
-  std::condition_variable changed_;
-  std::deque<std::future<std::string>> ended_;
-  std::vector<std::jthread> threads_;
-};
-
 std::string Text(const Json& node, const char* field) { return node.at(field).get<std::string>(); }
 absl::Duration Time(const Json& node) { return absl::Milliseconds(node.value("ms", 0)); }
 
@@ -119,7 +85,6 @@ struct Steps {
   std::string task;
   std::string scope;
   std::string trace;
-  bool cancellable = false;
 
   std::string Name(const Json& node) const { return Text(node, "name") + scope; }
   Json Effect(const Json& node) const {
@@ -154,7 +119,7 @@ struct Steps {
       if (Text(response, "error") == "Declined") throw Declined(code, Text(response, "message"));
       throw Unavailable(code, Text(response, "message"));
     };
-    if (cancellable || node.contains("attempts")) {
+    if (node.contains("attempts")) {
       return context.Step(Name(node), {.max_attempts = node.value("attempts", 0), .initial_backoff = Time(node)}, body)
           .value();
     }
@@ -206,7 +171,7 @@ class Interpreter {
  private:
   void Node(const Json& node, const std::string& scope) {
     const std::string op = Text(node, "op");
-    const Steps steps{context_.id().ToString(), scope, trace_, op == "race" || op == "completed"};
+    const Steps steps{context_.id().ToString(), scope, trace_};
     if (op == "if") {
       Block(node.at(trace_.find(Text(node, "contains")) != std::string::npos ? "then" : "else"), scope);
     } else if (op == "loop") {
@@ -215,10 +180,6 @@ class Interpreter {
       Try(node, scope);
     } else if (op == "parallel") {
       Parallel(node, scope);
-    } else if (op == "race" && Text(node.at("steps").back(), "op") == "timer") {
-      RaceTimer(node.at("steps").front(), node.at("steps").back(), steps);
-    } else if (op == "race" || op == "completed") {
-      Concurrently(node, steps);
     } else if (op != "interrupt") {
       trace_ += steps.Entry(context_, node);
     } else if (scope == Text(node, "scope")) {
@@ -258,38 +219,9 @@ class Interpreter {
         return absl::OkStatus();
       });
     }
-    // With raw threads, any later step makes a failure final, whereas the oracle expects an uncaught one to be retried.
-    const bool may_fail = node.dump().find(R"("fails")") != std::string::npos;
-    if (may_fail || node.at("style").get<int>() % 2 == 0) {
-      ThrowIfError(context_.Parallel(branches));
-    } else {
-      std::vector<std::future<absl::Status>> futures;
-      for (const auto& branch : branches) futures.push_back(std::async(std::launch::async, branch));
-      for (std::future<absl::Status>& future : futures) ThrowIfError(future.get());
-    }
+    ThrowIfError(context_.Parallel(branches));
     const size_t common = trace_.size();
     for (const Interpreter& copy : copies) trace_ += copy.trace_.substr(common);
-  }
-
-  void Concurrently(const Json& node, const Steps& steps) {
-    Completions completions(context_);
-    for (const Json& step : node.at("steps")) {
-      completions.Start([&steps, &step](TaskContext& context) { return steps.Entry(context, step); });
-    }
-    for (size_t i = 0; i < node.at("steps").size(); ++i) {
-      trace_ += completions.Next();
-      if (Text(node, "op") == "race") return;
-      Block(node.at("body"), steps.scope + "." + std::to_string(i));
-    }
-  }
-
-  void RaceTimer(const Json& run, const Json& timer, const Steps& steps) {
-    std::stop_source stop;
-    TaskContext cancellable = context_.WithStopToken(stop.get_token());
-    std::future<std::string> entry = std::async(std::launch::async, [&] { return steps.Entry(cancellable, run); });
-    const bool in_time = entry.wait_for(absl::ToChronoMilliseconds(Time(timer))) == std::future_status::ready;
-    stop.request_stop();
-    trace_ += in_time ? entry.get() : steps.Name(timer) + "=;";
   }
 
   TaskContext& context_;

@@ -21,7 +21,7 @@ import (
 
 type node struct {
 	Op, Name, Signal, Contains, Scope       string
-	Attempts, Ms, Times, Style              int
+	Attempts, Ms, Times                     int
 	Rethrow                                 bool
 	Labels                                  []string
 	Steps, Then, Else, Body, Catch, Finally []node
@@ -114,12 +114,6 @@ func runStep(ctx context.Context, n node, scope, trace string) (entry string, er
 		}
 	case "call":
 		value, err = penstock.Call(ctx, name, child, effect(ctx, name, trace))
-	case "timer":
-		select {
-		case <-time.After(n.duration()):
-		case <-ctx.Done():
-			err = ctx.Err()
-		}
 	case "defer":
 		err = penstock.Defer(ctx, name, child.With(effect(ctx, name, trace)))
 	case "select":
@@ -167,8 +161,6 @@ func runNode(ctx context.Context, n node, scope string, trace *string) (err erro
 		return runTry(ctx, n, scope, trace)
 	case "parallel":
 		return runParallel(ctx, n, scope, trace)
-	case "completed", "race":
-		return runAsCompleted(ctx, n, scope, trace)
 	case "interrupt":
 		if scope != n.Scope {
 			return nil
@@ -202,57 +194,11 @@ func runParallel(ctx context.Context, n node, scope string, trace *string) error
 	for i, block := range n.Branches {
 		branches = append(branches, func(ctx context.Context) error { return runBlock(ctx, block, scope, &traces[i]) })
 	}
-	run := penstock.Parallel
-	if n.Style%2 == 1 {
-		run = runGroup
-	}
-	if err := run(ctx, branches...); err != nil {
+	if err := penstock.Parallel(ctx, branches...); err != nil {
 		return err
 	}
 	for _, added := range traces {
 		*trace += added[prefix:]
-	}
-	return nil
-}
-
-// runGroup works like errgroup.WithContext.
-func runGroup(ctx context.Context, branches ...func(context.Context) error) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	var group sync.WaitGroup
-	for _, branch := range branches {
-		group.Go(func() {
-			if err := branch(ctx); err != nil {
-				cancel(err)
-			}
-		})
-	}
-	group.Wait()
-	return context.Cause(ctx)
-}
-
-func runAsCompleted(ctx context.Context, n node, scope string, trace *string) error {
-	type outcome struct {
-		entry string
-		err   error
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	outcomes, before := make(chan outcome, len(n.Steps)), *trace
-	for _, step := range n.Steps {
-		go func() {
-			entry, err := runStep(ctx, step, scope, before)
-			outcomes <- outcome{entry, err}
-		}()
-	}
-	for i := range n.Steps {
-		next := <-outcomes
-		if *trace += next.entry; next.err != nil || n.Op == "race" {
-			return next.err
-		}
-		if err := runBlock(ctx, n.Body, fmt.Sprint(scope, ".", i), trace); err != nil {
-			return err
-		}
 	}
 	return nil
 }

@@ -7,7 +7,6 @@ import asyncio
 import itertools
 import json
 import os
-import queue
 import sys
 import threading
 from collections.abc import Callable, Coroutine
@@ -238,52 +237,9 @@ def run_blocking(work: Work) -> str:
     raise AssertionError("a blocking handler awaited the event loop")
 
 
-def start_threads(works: list[Work]) -> list[futures.Future[str]]:
-    pool = futures.ThreadPoolExecutor(len(works))
-    started = [pool.submit(run_blocking, work) for work in works]
-    pool.shutdown(wait=False)
-    return started
-
-
 class ThreadBranch(Branch):
     async def resolve(self, result: Any) -> Any:
         return result.result() if isinstance(result, futures.Future) else result
-
-    def start(self, steps: list[Json], scope: str) -> list[futures.Future[str]]:
-        return start_threads([self.step(step, scope, self.trace) for step in steps])
-
-    async def parallel(self, node: Json, scope: str) -> list[str]:
-        branches = [replace(self).fork(block, scope) for block in node["branches"]]
-        with futures.ThreadPoolExecutor(len(branches)) as pool:
-            started = [pool.submit(run_blocking, branch) for branch in branches]
-            if node["style"] % 2:
-                for future in futures.as_completed(started):
-                    future.result()
-            return [future.result() for future in started]
-
-    async def completed(self, node: Json, scope: str) -> None:
-        started = self.start(node["steps"], scope)
-        ended: queue.Queue[futures.Future[str]] = queue.Queue()
-        if node["style"] % 2:
-            ordered = futures.as_completed(started)
-        else:
-            for future in started:
-                future.add_done_callback(ended.put)
-            ordered = (ended.get() for _ in started)
-        for index, future in enumerate(ordered):
-            self.trace += future.result()
-            await self.block(node["body"], f"{scope}.{index}")
-
-    async def race(self, node: Json, scope: str) -> str:
-        *others, last = node["steps"]
-        if last["op"] == "timer":
-            try:
-                return self.start(others, scope)[0].result(timeout=last["ms"] / 1000)
-            except TimeoutError:
-                return f"{last['name']}{scope}=;"
-        started = self.start(node["steps"], scope)
-        done, _ = futures.wait(started, return_when=futures.FIRST_COMPLETED)
-        return next(future for future in started if future in done).result()
 
 
 async def async_program(context: penstock.Context) -> str:
