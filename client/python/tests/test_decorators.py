@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import datetime
 import functools
+import inspect
 import sqlite3
 from typing import Any
 
@@ -51,72 +52,43 @@ def test_a_decorator_sees_the_same_positional_and_keyword_arguments() -> None:
         assert parent.enqueue().wait(PATIENCE) == invoice(4)
 
 
-def test_decorators_may_supply_add_and_convert_arguments() -> None:
+def test_decorators_may_supply_and_add_arguments() -> None:
     def report(db: sqlite3.Connection, day: datetime.date) -> str:
         return repr((db, day))
 
-    def report_with_db_last(day: datetime.date, db: sqlite3.Connection) -> str:
+    def report_with_optional_db(day: datetime.date, db: sqlite3.Connection | None = None) -> str:
         return repr((db, day))
 
-    first: Any = report
-    last: Any = report_with_db_last
+    required: Any = report
+    optional: Any = report_with_optional_db
 
-    @functools.wraps(first)
+    @functools.wraps(required)
     def prepends(*args: Any, **kwargs: Any) -> Any:
-        return first("db", *args, **kwargs)
+        return required("db", *args, **kwargs)
 
-    @functools.wraps(last)
-    def appends(*args: Any) -> Any:
-        return last(*args, "db")
-
-    @functools.wraps(last)
+    @functools.wraps(optional)
     def adds_an_option(*args: Any, db_name: str = "main", **kwargs: Any) -> Any:
-        return last(*args, db=db_name, **kwargs)
+        return optional(*args, db=db_name, **kwargs)
 
-    @functools.wraps(first)
-    def edits_kwargs(**kwargs: Any) -> Any:
-        kwargs["db"] = kwargs.pop("db_name", "main")
-        return first(**kwargs)
+    @functools.wraps(required)
+    def declares(day: datetime.date) -> Any:
+        return required("db", day)
 
-    @functools.wraps(first)
-    def converts(day: int) -> Any:
-        return first("db", DAY.replace(day=day))
-
-    class Prepending:
-        def __init__(self, function: Any) -> None:
-            functools.update_wrapper(self, function)
-            self.function = function
-
-        def __call__(self, *args: Any, **kwargs: Any) -> Any:
-            return self.function("db", *args, **kwargs)
-
+    worker = penstock.Worker(queues=["q"])
+    with pytest.raises(TypeError, match="db: .*__signature__"):
+        worker.task("undeclared")(prepends)
+    signature = inspect.signature(report)
+    vars(prepends)["__signature__"] = signature.replace(parameters=[signature.parameters["day"]])
     calls: list[Any] = [
         (prepends, (DAY,), {}),
         (describing(functools.cache(prepends)), (), {"day": DAY}),
-        (appends, (DAY,), {}),
         (adds_an_option, (DAY,), {"db_name": "replica"}),
-        (edits_kwargs, (), {"day": DAY, "db_name": "replica"}),
-        (converts, (7,), {}),
-        (Prepending(first), (DAY,), {}),
+        (declares, (DAY,), {}),
     ]
-    worker = penstock.Worker(queues=["q"])
     tasks = [worker.task(f"t{index}", max_attempts=1)(call[0]) for index, call in enumerate(calls)]
+    with pytest.raises(TypeError, match="force.*__signature__"):
+        tasks[0].enqueue(DAY, force=True)
     with worker:
         for task, (function, args, kwargs) in zip(tasks, calls, strict=True):
             assert "day" in task.with_args(*args, **kwargs).payload
             assert task.enqueue(*args, **kwargs).wait(PATIENCE) == function(*args, **kwargs)
-
-
-def test_a_decorator_that_reads_only_kwargs_finds_every_argument_there() -> None:
-    worker = penstock.Worker(queues=["q"])
-
-    def invoice(customer: int) -> Any:
-        return customer
-
-    @functools.wraps(invoice)
-    def wrapper(*args: Any, **kwargs: Any) -> Any:
-        return [kwargs.get("customer"), invoice(*args, **kwargs)]
-
-    task = worker.task("invoice")(wrapper)
-    with worker:
-        assert task.enqueue(7).wait(PATIENCE) == [7, 7]

@@ -21,7 +21,7 @@ from penstock._codecs.resolve import codec_for, codec_or_any
 from penstock._codecs.unions import Nullable
 from penstock._codecs.untyped import dumps
 from penstock._context import Context
-from penstock._decorators import POSITIONAL, CallShape, call_shape, signature_of
+from penstock._decorators import DECORATOR_NOTE, POSITIONAL, CallShape, call_shape, signature_of
 from penstock._names import nearest
 from penstock._options import OPTION_NAMES
 from penstock._outcome import Result
@@ -54,10 +54,10 @@ class ReturnType:
         if isinstance(function, type):
             self._returns = function
 
-    def _evaluate(self, annotation: Any, *, extras: bool = False, namespace: dict[str, Any] | None = None) -> Any:
+    def _evaluate(self, annotation: Any, *, extras: bool = False) -> Any:
         if annotation is _EMPTY:
             return Any
-        names = _OWN_NAMES | getattr(self._definition, "__globals__", {}) | (namespace or {})
+        names = _OWN_NAMES | getattr(self._definition, "__globals__", {})
         variables = {each.__name__: each for each in getattr(self._definition, "__type_params__", ())}
         holder = types.SimpleNamespace(__annotations__={"value": annotation})
         return typing.get_type_hints(holder, names, variables, include_extras=extras)["value"]
@@ -140,7 +140,7 @@ class Signature(ReturnType):
         first = self._hint(parameters[0]) if parameters else None
         self.wants_context = first is Context or (batch and typing.get_args(first) == (Context,))
         self.parameters = parameters[self.wants_context :]
-        # A parameter that a decorator supplies is optional, and may precede required ones.
+        # A wrapper's optional parameter may precede required ones.
         self._call = inspect.Signature(self.parameters, __validate_parameters__=False)
         self._codecs: dict[str, Codec] = {}
         self._other_fields: Codec | None = None  # the codec of **kwargs
@@ -155,11 +155,11 @@ class Signature(ReturnType):
         self.check_result()
 
     def _resolve_wrapper_annotation(self, parameter: inspect.Parameter) -> inspect.Parameter:
-        """What a decorator supplies, such as a database session, need not have a type that a payload can hold."""
-        if parameter.name not in self._shape.namespaces:
+        """A decorator may supply an optional parameter, such as a database session, whose type no payload can hold."""
+        if not self.decorated or parameter.default is _EMPTY:
             return parameter
         try:
-            hint = self._evaluate(parameter.annotation, extras=True, namespace=self._shape.namespaces[parameter.name])
+            hint = self._evaluate(parameter.annotation, extras=True)
             if hint is not Context:
                 codec_for(hint)
         except (NameError, AttributeError, TypeError):
@@ -179,7 +179,8 @@ class Signature(ReturnType):
         try:
             return codec_for(hint)
         except TypeError as error:
-            raise TypeError(f"{self._name}: {name}: {error}") from None
+            note = f". {DECORATOR_NOTE}" if self.decorated else ""
+            raise TypeError(f"{self._name}: {name}: {error}{note}") from None
 
     def _check_validators(self, parameter: inspect.Parameter) -> None:
         self._hint(parameter)  # raises if the annotation is unavailable
@@ -285,11 +286,13 @@ class Signature(ReturnType):
         """The JSON form of each default that a caller can also pass, and whether it decodes to that default."""
         defaults = {}
         for each in self.parameters:
-            if each.default is not _EMPTY and each.name not in self._shape.supplied:
+            if each.default is not _EMPTY:
                 with contextlib.suppress(PayloadError):  # a sentinel object or infinity has no JSON form
                     plain = _payload.copy_json(self.encode({each.name: each.default})[each.name], cached=True)
                     received = self._codecs[each.name].decode(plain, "payload")
-                    defaults[each.name] = plain, type(received) is type(each.default) and equal(received, each.default)
+                    intact = type(received) is type(each.default) and equal(received, each.default)
+                    # A decorator may supply the argument only if it is absent.
+                    defaults[each.name] = plain, intact and not (self.decorated and plain is None)
         return defaults
 
     def _check_call(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
@@ -298,17 +301,18 @@ class Signature(ReturnType):
                 parameter, option = nearest(name, self._codecs), nearest(name, OPTION_NAMES | {"queue"})
                 hint = repr(parameter) if parameter else option and f".options({option}=...)"
                 problem = f"{self._name}() got an unexpected keyword argument {name!r}"
-                raise TypeError(f"{problem}; did you mean {hint}?" if hint else problem)
+                note = f". {DECORATOR_NOTE}" if self.decorated else ""
+                raise TypeError(f"{problem}; did you mean {hint}?" if hint else problem + note)
         try:
             self._call.bind(*args, **kwargs)
         except TypeError as error:
             if self.decorated:
-                error.add_note("If a decorator changes the parameters, declare them in its wrapper's __signature__.")
+                error.add_note(DECORATOR_NOTE)
             raise
 
     def take_positional(self, arguments: dict[str, Any], count: int) -> tuple[Any, ...]:
         """Removes and returns the first `count` arguments, by the current order of the parameters."""
-        if self._shape.needs_keywords:
+        if not self._shape.takes_args:
             return ()
         taken = []
         for each in self.parameters[: count if self._shape.takes_kwargs else None]:
