@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
 import email.message
 import http
 import io
@@ -22,13 +21,6 @@ import pytest
 import penstock
 from penstock._proto import workflow_service_pb2 as pb
 from penstock._workflows import failures
-
-
-@dataclasses.dataclass(frozen=True, slots=True)
-class Card:
-    expires: date
-    limit: Decimal
-    owner: str | None = None
 
 
 class Declined(ConnectionError):
@@ -62,12 +54,12 @@ def error_of(function: Callable[..., object], *args: Any) -> Any:
     ("error", "attributes"),
     [
         (FileNotFoundError(2, "missing", "a.txt"), "errno strerror filename"),
-        (KeyError(("a", 1)), ""),
-        (ValueError("x" * 20_000, {"password": "too short", 1: {b"\xff"}}), ""),
-        (subprocess.CalledProcessError(3, ["ship"], b"out"), "returncode cmd stdout"),
+        (KeyError("a"), ""),
+        (ValueError("x" * 20_000, b"\xff", date(2027, 1, 31), Decimal("1.50")), ""),
+        (subprocess.CalledProcessError(3, "ship", b"out"), "returncode stdout"),
         (error_of(json.loads, "[1,"), "pos msg"),
         (error_of(b"\xff".decode), "start object reason"),
-        (Declined(detail=[Card(date(2027, 1, 31), Decimal("1.50")), http.HTTPStatus.GONE]), "detail"),
+        (Declined(detail=http.HTTPStatus.GONE), "detail"),
         (urllib.error.HTTPError("/a", 404, "gone", email.message.Message(), io.BytesIO()), "code reason"),
         (penstock.Retry("later", delay=3), "delay"),
         (penstock.errors.Unavailable("down", retry_after=2), "retry_after"),
@@ -81,13 +73,36 @@ def test_the_class_and_attributes_are_restored(error: Exception, attributes: str
         assert repr(getattr(restored, name)) == repr(getattr(error, name))
 
 
-def test_a_response_is_restored_without_credentials() -> None:
-    request = httpx.Request("GET", "http://shop.invalid/a", headers={"Authorization": "Bearer hunter2"})
-    response = httpx.Response(429, request=request, json={"code": "slow"}, headers={"Retry-After": "7"})
-    error = replayed(error_of(response.raise_for_status))
+def test_a_response_keeps_only_its_status_and_body() -> None:
+    request = httpx.Request("POST", "http://shop.invalid/a", headers={"X-Shop": "hunter2"}, content="key=hunter2")
+    response = httpx.Response(429, request=request, json={"code": "slow"}, headers={"X-Session": "hunter2"})
+    original = error_of(response.raise_for_status)
+    error = replayed(original)
     assert (error.response.status_code, error.response.json()) == (429, {"code": "slow"})
-    assert (error.response.headers["retry-after"], error.request.url.path) == ("7", "/a")
-    assert error.request.headers["authorization"] == error.response.request.headers["authorization"] == "[redacted]"
+    fields = json.loads(stored(original).result.data)["python"]["fields"]
+    assert [name for name, _ in fields] == ["response"]
+    assert not hasattr(error.response, "headers")
+
+
+def test_other_objects_are_not_stored() -> None:
+    error = Declined(detail={"key": "hunter2"})
+    metadata = {"HTTPStatusCode": 400, "HTTPHeaders": {"x-token": "hunter2"}}
+    vars(error).update(code=7, response={"Error": {"Code": "Throttled"}, "ResponseMetadata": metadata})
+    error.__cause__ = urllib.error.HTTPError("/?key=hunter2", 403, "no", email.message.Message(), io.BytesIO())
+    assert b"hunter2" not in stored(error).result.data
+    response = {"Error": {"Code": "Throttled"}, "ResponseMetadata": {"HTTPStatusCode": 400}}
+    assert vars(replayed(error)) == {"code": 7, "response": response}
+
+
+def test_objects_in_an_error_of_the_previous_release_are_restored() -> None:
+    card = {
+        "kind": "object",
+        "classes": ["types:SimpleNamespace"],
+        "fields": [["limit", {"kind": "set", "value": [1]}]],
+    }
+    error = {"kind": "error", "classes": ["ValueError"], "text": "no", "args": ["no"], "fields": [["card", card]]}
+    step = pb.Step(result={"data": json.dumps({"python": error}).encode()})
+    assert vars(failures.restore(step)[0])["card"].limit == {1}
 
 
 def test_groups_causes_cycles_and_local_classes_are_restored() -> None:
@@ -102,14 +117,17 @@ def test_groups_causes_cycles_and_local_classes_are_restored() -> None:
 
 def test_a_validation_error_is_restored() -> None:
     error = error_of(pydantic.TypeAdapter(list[pydantic.PositiveInt]).validate_python, ["x", -1])
-    assert replayed(error).errors() == error.errors()
+    restored: Any = failures.restore(stored(error))[0]
+    assert restored.errors(include_input=False) == error.errors(include_input=False)
 
 
 def test_a_large_error_keeps_its_small_attributes() -> None:
-    step = stored(Declined(detail={"rows": ["x" * 1_000] * 1_000, "code": 402}))
+    large = Declined(detail="x" * 1_000_000)
+    vars(large)["code"] = 402
+    step = stored(large)
     error, problem = failures.restore(step)
     assert len(step.result.data) <= 256 << 10
-    assert vars(error)["detail"]["code"] == 402
+    assert vars(error)["code"] == 402
     assert "too large" in problem
 
 

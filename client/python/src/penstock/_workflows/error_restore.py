@@ -18,7 +18,7 @@ from typing import Any
 
 from penstock._workflows.error_capture import DESCRIPTORS, TEXT_TYPES, blank, class_name, message_of
 from penstock._workflows.exceptions import StepFailed
-from penstock._workflows.http_body import attach_body
+from penstock._workflows.http_body import StoredResponse, attach_body
 
 _BUILTINS = {cls.__name__: cls for cls in (dict, tuple, set, frozenset, str, int, float)}
 _STAND_IN = "_penstock_stand_in"
@@ -60,6 +60,8 @@ class Restorer:
             return self.error(state)
         if kind == "bytes":
             return base64.b64decode(value)
+        if kind == "response":
+            return StoredResponse(*value)
         if kind == "timedelta":
             return datetime.timedelta(*value)
         with contextlib.suppress(TypeError, ValueError, AttributeError):  # such as a key that has lost its hash
@@ -71,6 +73,7 @@ class Restorer:
                 return enums[-1](value)
         if "fields" not in state:
             return value
+        # Only Penstock 0.1 stored other objects.
         return _object(_lookup(state["classes"][0]), value, dict(self._value(state["fields"])))
 
 
@@ -160,6 +163,7 @@ def _validation_error(title: str, details: list[dict[str, Any]]) -> BaseExceptio
     """Pydantic's error is native and has only this constructor."""
     core = sys.modules["pydantic_core"]
     for each in details:
+        each["loc"] = tuple(each["loc"])
         if "url" not in each:
             each["type"] = core.PydanticCustomError(each["type"], each["msg"], each.get("ctx"))
     error: BaseException = core.ValidationError.from_exception_data(title, details)

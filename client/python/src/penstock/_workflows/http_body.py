@@ -1,14 +1,35 @@
-"""urllib's HTTPError is an open response. This copies its body for replays, and leaves it readable."""
+"""The HTTP responses of stored errors. urllib's HTTPError is an open response, whose body is copied and stays readable."""
 
 from __future__ import annotations
 
 import io
+import json
 import threading
 from concurrent import futures
+from dataclasses import dataclass
 from typing import Any
 
 _SIZE_MAX = 64 << 10
 _PATIENCE = 1.0
+
+
+@dataclass(frozen=True)
+class StoredResponse:
+    """What a replay has of `error.response`."""
+
+    status_code: int
+    content: bytes
+
+    @property
+    def status(self) -> int:
+        return self.status_code
+
+    @property
+    def text(self) -> str:
+        return self.content.decode(errors="replace")
+
+    def json(self) -> Any:
+        return json.loads(self.content)
 
 
 class _Prefetched(io.RawIOBase):
