@@ -390,6 +390,8 @@ def work(request: Json) -> Json:
         "lease",
         "drain_grace",
         "labels",
+        "release",
+        "retiring",
         "name",
         "prefetch",
         "max_stuck",
@@ -480,6 +482,8 @@ def wait(client: Any, request: Json) -> Json:
 
 
 def update(client: Any, request: Json) -> Json:
+    if "release" in request:
+        return {"revision": now(client.update(request["task_id"], release=request["release"])).revision}
     change = dict(request["change"])
     if "payload" in change or "json" in change:
         change["payload"] = payload_of(change)

@@ -26,6 +26,7 @@ from penstock._admin_models import (
     QueuePause,
     QueueSettings,
     QueueStats,
+    ReleaseStats,
     RetryPolicy,
     RetryPolicyChange,
     Schedule,
@@ -71,6 +72,7 @@ from penstock._models import (
     TimeEstimate,
     Update,
     WaitReason,
+    WorkflowStop,
 )
 from penstock._new_task import NewTask
 from penstock._operations import FinishedState, TaskChange, TaskFilter
@@ -172,6 +174,7 @@ __all__ = [
     "Reject",
     "RelatedTasks",
     "Release",
+    "ReleaseStats",
     "Result",
     "ResultLink",
     "Retry",
@@ -220,6 +223,7 @@ __all__ = [
     "Worker",
     "Workflow",
     "WorkflowInfo",
+    "WorkflowStop",
     "__version__",
     "aenqueue_in",
     "current_task",

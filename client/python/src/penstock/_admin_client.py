@@ -195,10 +195,11 @@ class Bulk:
         limit: int | None = None,
         reason: str | None = None,
         dry_run: bool = False,
+        target_release: str | None = None,
         **filter: Unpack[TaskFilter],
     ) -> models.BulkJob:
-        """Cancels, retries, deletes or reruns all tasks of a queue that a filter names. Answers at once."""
-        options = {"rate": rate, "limit": limit, "reason": reason, "dry_run": dry_run}
+        """Applies an action to all tasks of a queue that match a filter, in the background."""
+        options = {"rate": rate, "limit": limit, "reason": reason, "dry_run": dry_run, "target_release": target_release}
         return self._do(admin.start_job(action, queue, options, filter))
 
     def get(self, job: str) -> models.BulkJob:

@@ -14,7 +14,7 @@ Backoff = Literal["exponential", "linear", "fixed"]
 CatchUp = Literal["none", "one", "all"]
 Overlap = Literal["allow", "skip", "cancel_previous"]
 ThrottlePer = Literal["all", "queue", "type", "group", "key"]
-BulkAction = Literal["cancel", "retry", "delete", "rerun"]
+BulkAction = Literal["cancel", "retry", "delete", "rerun", "set_release"]
 BulkJobState = Literal["running", "done", "stopped", "failed"]
 
 
@@ -128,6 +128,15 @@ class CacheStats:
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
+class ReleaseStats:
+    """The unfinished tasks of a queue that are pinned to a release, and that release's workers."""
+
+    release: str
+    tasks: int
+    workers: int
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
 class QueueStats:
     """How many tasks a queue has, and had since it was created."""
 
@@ -159,6 +168,9 @@ class QueueStats:
     dead_lettered: int = 0
     """The available tasks that came from `Queue.dead_letter_sources`."""
     dead_letters_unhandled: bool = False
+    releases: list[ReleaseStats] = field(default_factory=list)
+    stopped: int = 0
+    """Workflows with a `TaskInfo.stop`."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

@@ -11,7 +11,8 @@ from penstock.errors import PermissionDenied
 
 TaskState = Literal["scheduled", "blocked", "available", "running", "retryable", "completed", "cancelled", "dead"]
 DeadReason = Literal["attempts_used_up", "rejected", "expired", "dropped", "timed_out", "quarantined", "child_failed"]
-AttemptOutcome = Literal["completed", "failed", "snoozed", "released", "lost", "cancelled"]
+AttemptOutcome = Literal["completed", "failed", "snoozed", "released", "lost", "cancelled", "stopped"]
+StopReason = Literal["mismatch", "invalid_step"]
 
 T = TypeVar("T")
 
@@ -62,6 +63,16 @@ class TaskParent:
     step: str
     index: int | None
     """The position in a fan-out, from 0. None if the step has a single task."""
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class WorkflowStop:
+    """Why a worker's code cannot continue a durable handler."""
+
+    reason: StopReason
+    step: str
+    message: str
+    time: datetime | None
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -128,6 +139,9 @@ class TaskInfo:
     """The number of items and restart markers in the task's output stream."""
     superseded_by: str = ""
     """For a dead or dead-lettered task: the newer task with its unique key. A superseded task cannot be redriven."""
+    release: str = ""
+    """The release to which a durable handler is pinned."""
+    stop: WorkflowStop | None = None
     _listed_error: TaskError | None = field(default=None, repr=False, metadata={"source": "last_error"})
 
     @property

@@ -48,6 +48,8 @@ class TaskChange(CommonOptions, total=False):
     headers: Mapping[str, str | None] | None
     worker_labels: Mapping[str, str | None] | None
     named_costs: Mapping[str, int | None] | None
+    release: str | None
+    """Moves a started durable handler to this release, or unpins it with None. Pass it alone."""
     timeout: Seconds | None
     """Limits this call. Default: the client's."""
 
@@ -74,6 +76,10 @@ class TaskFilter(TypedDict, total=False):
     """The direct children of this task."""
     workflows: bool
     """Only tasks with `is_workflow`."""
+    release: str
+    """Workflows that are pinned to this release."""
+    stopped: bool
+    """Only workflows with a `stop`."""
 
 
 def fill_filter(message: Any, queue: str, filter: Mapping[str, Any], options: Iterable[str]) -> None:
@@ -159,6 +165,8 @@ def update(task: str, revision: int | None, options: Mapping[str, Any]) -> Opera
     check_names(options, {*TaskChange.__annotations__, "revision"}, "an update")
     changes = normalize_costs(without_timeout(options))
     mask = request.update_mask.paths
+    if "release" in changes:
+        assign(request, "release", changes.pop("release") or "")
     if "payload" in changes:
         request.spec.payload, request.spec.content_type = _payload.encode(changes.pop("payload"))
         mask.extend(["payload", "content_type"])

@@ -72,6 +72,8 @@ class SessionOptions:
     lease: float
     drain_grace: float
     labels: Mapping[str, str] = field(default_factory=dict)
+    release: str = ""
+    retiring: bool = False
     schedules: list[str] = field(default_factory=list)
     types_with_dead_hook: frozenset[str] = frozenset()
 
@@ -227,6 +229,8 @@ class Session:
             late_acknowledgements=True,
             durable_steps=True,
             labels=options.labels,
+            release=options.release,
+            retiring=options.retiring,
             declared_schedules=pb.DeclaredSchedules(names=options.schedules),
         )
         hello.lease.seconds, hello.lease.nanos = int(options.lease), int(options.lease % 1 * 1e9)

@@ -62,7 +62,7 @@ def credentials_for(tls: TlsOption) -> Credentials | None:
 
 def check_plaintext(addresses: Iterable[str], tls: TlsOption, token: Token) -> bool:
     """Raises if the token would leave this machine in plaintext. Returns whether it is confined to this machine."""
-    if not token.is_set or tls is not None or os.environ.get("PENSTOCK_TLS") or tls_from_environment():
+    if not token.is_set or tls is not None or read_switch("PENSTOCK_TLS") is not None or tls_from_environment():
         return False
     for address in addresses:
         if not is_loopback(address):
@@ -74,12 +74,18 @@ def check_plaintext(addresses: Iterable[str], tls: TlsOption, token: Token) -> b
     return True
 
 
+def read_switch(variable: str) -> bool | None:
+    """Returns None if the environment variable is unset or empty."""
+    text = os.environ.get(variable, "").strip().lower()
+    if text not in ("", "0", "false", "1", "true"):
+        raise InvalidArgument(f"{variable}: must be 1, true, 0 or false, got {text!r}", field=variable)
+    return text in ("1", "true") if text else None
+
+
 def tls_from_environment() -> Tls | None:
-    switch = os.environ.get("PENSTOCK_TLS", "").lower()
-    if switch not in ("", "0", "false", "1", "true"):
-        raise InvalidArgument(f"PENSTOCK_TLS: must be 1, true, 0 or false, got {switch!r}", field="PENSTOCK_TLS")
+    switch = read_switch("PENSTOCK_TLS")
     settings = {option: os.environ[name] for option, name in _VARIABLES.items() if os.environ.get(name)}
-    if switch in ("0", "false") or not (switch or settings):
+    if switch is False or not (switch or settings):
         return None
     return Tls(**settings)
 

@@ -30,7 +30,7 @@ from penstock._registry import Handlers
 from penstock._route import read_addresses
 from penstock._session import Session, SessionOptions
 from penstock._times import Seconds, to_seconds
-from penstock._tls import TlsOption, check_plaintext
+from penstock._tls import TlsOption, check_plaintext, read_switch
 from penstock._token import FilePath, Token, TokenOption
 from penstock._version import __version__
 from penstock._worker_core import WorkerCore
@@ -61,6 +61,9 @@ class Worker(Handlers):
     `max_memory_per_child` (bytes): when a child is replaced. `preload`: forks children from a process that has imported
     the application, unless that is unsafe; "force" always forks. `health_address`: HOST:PORT for /healthz, /readyz and
     /metrics.
+
+    `release`: pins the durable handlers that this worker starts; by default PENSTOCK_RELEASE. `retiring`: takes only the
+    tasks that are pinned to it; by default PENSTOCK_RETIRING.
     """
 
     def __init__(
@@ -84,6 +87,8 @@ class Worker(Handlers):
         max_memory_per_child: int | None = None,
         preload: bool | Literal["force"] = False,
         health_address: str | None = None,
+        release: str | None = None,
+        retiring: bool | None = None,
     ) -> None:
         if isinstance(queues, str):
             raise InvalidArgument(f"queues: must be a list of names: [{queues!r}]", field="queues")
@@ -125,6 +130,8 @@ class Worker(Handlers):
             max_memory_per_child=max_memory_per_child,
             preload=preload,
             health_address=health_address,
+            release=os.environ.get("PENSTOCK_RELEASE", "").strip() if release is None else release,
+            retiring=bool(read_switch("PENSTOCK_RETIRING")) if retiring is None else retiring,
             modules=[module] if (module := importing_module()) else [],
         )
 

@@ -37,6 +37,8 @@ class Settings:
     program: str = ""
     """The first part of the default name."""
     preload: bool | Literal["force"] = False
+    release: str = ""
+    retiring: bool = False
     owns_process: bool = False
     task_log_level: int = logging.DEBUG
 
@@ -79,6 +81,8 @@ class Settings:
             )
         for queue in queues:
             check_name(queue, "queues")
+        if self.retiring and not self.release:
+            raise InvalidArgument("retiring: needs a release; pass release= or set PENSTOCK_RELEASE", field="retiring")
         script = Path(sys.argv[0])
         program = self.program or (script.parent.name if script.name == "__main__.py" else script.name) or "python"
         return SessionOptions(
@@ -89,6 +93,8 @@ class Settings:
             lease=self.lease,
             drain_grace=self.drain_grace,
             labels=self.labels,
+            release=self.release,
+            retiring=self.retiring,
             schedules=schedules,
             types_with_dead_hook=frozenset(each.type for each in handlers if each.hooks.dead),
         )

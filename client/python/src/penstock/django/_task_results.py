@@ -65,7 +65,7 @@ def update(result: TaskResult[Any], **fields: Any) -> None:
 
 
 def update_from_broker(result: TaskResult[Any], info: models.TaskInfo) -> None:
-    attempts = [attempt for attempt in info.attempts if attempt.outcome not in ("snoozed", "released")]
+    attempts = [attempt for attempt in info.attempts if attempt.outcome not in ("snoozed", "released", "stopped")]
     status = _STATUSES.get(info.state, TaskResultStatus.READY)
     errors = [_error(attempt.error) for attempt in attempts if attempt.error is not None]
     if status == TaskResultStatus.FAILED and not errors:
