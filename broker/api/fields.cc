@@ -4,6 +4,7 @@
 #include <array>
 #include <cmath>
 
+#include "broker/model/release.h"
 #include "common/names.h"
 #include "common/status.h"
 #include "common/status_details.h"
@@ -68,6 +69,14 @@ absl::Status CheckNewQualifiedName(const FieldPath& field, std::string_view name
                                    size_t size_max) {
   if (!queue.empty() && name.ends_with(fmt::format("@{}", queue))) name.remove_suffix(queue.size() + 1);
   return CheckName(field, name, size_max);
+}
+
+absl::Status CheckRelease(const FieldPath& field, std::string_view release) {
+  RETURN_IF_ERROR(CheckSize(field, release, 0, releases::kMaxReleaseBytes));
+  for (const char c : release) {
+    if (c <= ' ' || c > '~') return BadField(field, "must consist of printable ASCII characters, without spaces");
+  }
+  return absl::OkStatus();
 }
 
 absl::Status CheckLabels(const FieldPath& field, const google::protobuf::Map<std::string, std::string>& labels,

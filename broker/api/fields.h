@@ -48,6 +48,8 @@ absl::Status BadField(const FieldPath& field, std::string_view problem);
 
 // 1 to `size_max` characters of A-Z a-z 0-9 . _ : - /.
 absl::Status CheckName(const FieldPath& field, std::string_view name, size_t size_max);
+// As in Hello.release. It may be empty.
+absl::Status CheckRelease(const FieldPath& field, std::string_view release);
 // The name of a schedule or throttle: NAME or NAME@QUEUE (access/team_names.h).
 absl::Status CheckQualifiedName(const FieldPath& field, std::string_view name, size_t size_max);
 // The name of a new one, which may only be qualified with its own queue.

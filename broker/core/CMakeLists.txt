@@ -123,6 +123,7 @@ penstock_library(penstock_core
     flows/graph_inputs.cc
     flows/graph_runner.cc
     flows/handler_steps.cc
+    flows/held_polls.cc
     flows/history.cc
     flows/inheritance.cc
     flows/journal_entries.cc
@@ -151,6 +152,7 @@ penstock_library(penstock_core
     costs/messages.cc
     costs/oversized.cc
     costs/refund_limits.cc
+    costs/step_costs.cc
     costs/unit_meters.cc
   UNIT
     quota/accounts.cc
@@ -190,6 +192,9 @@ penstock_library(penstock_core
     lookup/key_index.cc
     lookup/key_queries.cc
     references/queue_references.cc
+    releases/counts.cc
+    releases/pins.cc
+    releases/repin.cc
     routes/permissions.cc
   DEPENDS penstock_storage penstock_records penstock_status_details absl::btree absl::flat_hash_map absl::flat_hash_set
           absl::node_hash_map absl::span

@@ -29,6 +29,7 @@
 #include "broker/core/flows/explain.h"
 #include "broker/core/flows/flows.h"
 #include "broker/core/flows/pending_cleanup.h"
+#include "broker/core/flows/retry.h"
 #include "broker/core/flows/signals.h"
 #include "broker/core/flows/successor.h"
 #include "broker/core/lookup/backfill.h"
@@ -37,6 +38,8 @@
 #include "broker/core/pull/leases.h"
 #include "broker/core/pull/polls.h"
 #include "broker/core/quota/enforce.h"
+#include "broker/core/releases/counts.h"
+#include "broker/core/releases/pins.h"
 #include "broker/core/result_cache/enqueue.h"
 #include "broker/core/result_cache/entries.h"
 #include "broker/core/state/checkpoint.h"
@@ -120,6 +123,21 @@ struct BrokerCore::Parts {
     workflows.env().count_outcome = [this](const Lease& lease, const ErrorText* error) {
       sessions.CountOutcome(lease, error);
     };
+    workflows.env().release_of_worker = [this](const Lease& lease) {
+      const Session* session = sessions.Find(lease.session);
+      return session == nullptr ? std::string_view() : std::string_view(session->release);
+    };
+    explainer.set_check_retry([this](const Lifecycle::StoredTask& task) -> absl::Status {
+      RETURN_IF_ERROR(flows::CheckRetry(workflows.env(), task.id));
+      RETURN_IF_ERROR(lifecycle.CheckKeyAllowsRedrive(task, task.lane.queue));
+      return flows::CheckRedrive(workflows.env(), task);
+    });
+    workflows.env().cool = [this](const Lease& lease, CoolScope scope, Time until) {
+      SessionMessage message;
+      dispatcher.HandlerCools(lease, scope, until, &message);
+      workflows.env().started_cooldowns = std::move(message.cooldowns);
+    };
+    workflows.env().meters = &throttles.meters();
     explainer.set_explain_blocked(
         [this](const Lifecycle::StoredTask& task) { return flows::ExplainBlocked(workflows.env(), explainer, task); });
     dispatcher.set_sessions(&sessions);
@@ -235,6 +253,7 @@ absl::StatusOr<std::unique_ptr<BrokerCore>> BrokerCore::Recover(const CoreOption
   };
   RETURN_IF_ERROR(load('t', [&](auto key, auto value) { return RestoreType(key, value, &context.state); }));
   RETURN_IF_ERROR(load('q', [&](auto key, auto value) { return RestoreQueue(key, value, &context.state); }));
+  RETURN_IF_ERROR(load('y', [&](auto key, auto value) { return releases::RestoreCount(key, value, &context.state); }));
   RETURN_IF_ERROR(parts->checkpointer.Recover(store, parts->applied.sequence));
   if (!options.paused) context.usage.Start();
   RETURN_IF_ERROR(load('s', [&](std::string_view key, std::string_view value) -> absl::Status {
@@ -331,6 +350,7 @@ CoreBatch BrokerCore::Step(absl::Span<Command> commands, CoreNow now) {
   const bool dispatch_done = parts_->dispatcher.Run();
   if (!dispatch_done) parts_->more_work = true;
   parts_->polls.Tick(dispatch_done);
+  parts_->workflows.held_polls().Tick(parts_->sessions);
   // The dispatcher ends the expired tasks that it finds. Their events are dispatched in the next step.
   if (parts_->EnqueueEvents()) parts_->more_work = true;
   parts_->lifecycle.dead_hooks().Tick(parts_->sessions.budget());
@@ -397,6 +417,7 @@ void BrokerCore::Parts::Apply(Command& command) {
           [&](CancelTaskCommand& cancel) { Cancel(cancel); },
           [&](RetryTaskCommand& retry) { Retry(retry); },
           [&](UpdateTaskCommand& update) { Update(update); },
+          [&](SetReleaseCommand& set) { context.ReplyTo(set.ticket, releases::SetRelease(workflows.env(), set)); },
           [&](DeleteTaskCommand& gone) { eraser.Apply(gone); },
           [&](erasure::EraseCommand& erase) { eraser.Add(erase); },
           [&](MoveTaskCommand& move) { dead_letter::Mover(workflows.env(), dispatcher.deliverer()).Apply(move); },
@@ -776,16 +797,22 @@ void BrokerCore::Committed() {
 CoreNow BrokerCore::next_deadline() const {
   if (parts_->context.options.paused) return {kNever, kNever};
   if (parts_->more_work || !parts_->started || parts_->checkpointer.unfinished()) return {0, 0};
-  return {std::min({parts_->timers.next_wake(), parts_->janitor.next_due(), parts_->compaction_sweeper.next_due(),
-                    parts_->key_backfill.next_due(), parts_->schedules.next_due(),
-                    parts_->throttles.meters().next_wake(), parts_->queue_admin.next_due(),
-                    parts_->workflows.next_due(), parts_->eraser.next_due(), parts_->streams.collector().next_due(),
-                    parts_->pull_leases.next_deadline(), parts_->timeouts.next_due()}),
-          std::min({parts_->sessions.next_deadline(), parts_->polls.next_deadline(),
-                    parts_->lifecycle.dead_hooks().next_due()})};
+  return {
+      std::min({parts_->timers.next_wake(), parts_->janitor.next_due(), parts_->compaction_sweeper.next_due(),
+                parts_->key_backfill.next_due(), parts_->schedules.next_due(), parts_->throttles.meters().next_wake(),
+                parts_->queue_admin.next_due(), parts_->workflows.next_due(), parts_->workflows.held_polls().next_due(),
+                parts_->eraser.next_due(), parts_->streams.collector().next_due(), parts_->pull_leases.next_deadline(),
+                parts_->timeouts.next_due()}),
+      std::min({parts_->sessions.next_deadline(), parts_->polls.next_deadline(),
+                parts_->lifecycle.dead_hooks().next_due()})};
 }
 
-void BrokerCore::StopDispatch() { parts_->dispatcher.Stop(); }
+void BrokerCore::StopDispatch() {
+  parts_->dispatcher.Stop();
+  StopHolding();
+}
+
+void BrokerCore::StopHolding() { parts_->workflows.held_polls().Stop(); }
 
 bool BrokerCore::owes_answers() const { return !parts_->lists.empty() || parts_->eraser.owes_replies(); }
 

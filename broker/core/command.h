@@ -30,6 +30,7 @@
 #include "broker/model/task_terms.h"
 #include "broker/model/types.h"
 #include "broker/model/warnings.h"
+#include "broker/model/workflow.h"
 
 namespace penstock::v1 {
 class ApplyStepRequest;
@@ -108,6 +109,8 @@ struct OpenSessionCommand {
   std::vector<HeldTask> held_tasks;
   bool durable_steps = false;
   bool is_library = false;  // it can be expected to report starts and timeouts; see timeouts/README.md
+  std::string release = {};
+  bool retiring = false;
   std::shared_ptr<const std::vector<std::string>> declared_schedules = nullptr;  // null: not reported
   static bool read_only() { return false; }
 };
@@ -139,12 +142,17 @@ struct TaskOutcome {
   CoolScope cool = CoolScope::kNone;
   bool child_failed = false;  // rejected
   bool keep_backoff = false;  // failed: `delay` cannot shorten the backoff
+  // Rejected: the worker cannot continue the durable handler; see Lifecycle::Stop.
+  flows::StopReason stop = flows::StopReason::kNone;
   // Released: by a shutdown, not by the handler. Absent: true if the worker is draining.
   std::optional<bool> interrupted = std::nullopt;
   // Completed: enqueued in the same commit, or the outcome counts as failed. Null: none, as mostly.
   std::shared_ptr<const std::vector<NewTask>> enqueue;
   // Snoozed: the steps on which the handler is suspended. Null: it is a plain snooze.
   std::shared_ptr<const std::vector<std::string>> steps = nullptr;
+  // With `stop`: as in penstock.v1.WorkflowStop.
+  std::string_view stop_step = {};
+  std::string_view stop_message = {};
 };
 
 struct ProgressReport {
@@ -283,6 +291,17 @@ struct UpdateTaskCommand {
   bool keep_start = true;
   std::shared_ptr<const void> keepalive;
   bool redrive = false;  // the task is dead, and is retried in its new form
+  static bool read_only() { return false; }
+};
+
+// Moves a started handler to another release; see releases/README.md. Answered by an UpdateReply, whose run_time is 0
+// unless the task waits for a time.
+struct SetReleaseCommand {
+  Ticket ticket;
+  TaskId task;
+  std::string release;  // empty: any worker may continue it
+  std::optional<uint32_t> revision = {};
+  bool redrive = false;  // the task is dead, and is retried on that release
   static bool read_only() { return false; }
 };
 
@@ -624,7 +643,7 @@ using Command =
                  result_cache::GetCommand, result_cache::InvalidateCommand, cursors::CursorCommand,
                  cursors::ListCommand, cursors::SourceCommand, compaction::StartCommand, compaction::BudgetCommand,
                  erasure::EraseCommand, output::EmitCommand, output::FollowCommand, RaiseWarningCommand,
-                 DismissWarningCommand, DeliveriesReleased, costs::ReportCommand>;
+                 DismissWarningCommand, DeliveriesReleased, SetReleaseCommand, costs::ReportCommand>;
 
 }  // namespace penstock::broker
 

@@ -140,6 +140,8 @@ struct WaitReason {
     kUniqueKeyHeld = 22,
     kStuckHandler = 23,
     kDeadLettered = 24,
+    kStopped = 25,
+    kNoWorkerWithRelease = 26,
   };
   Code code = Code::kTurn;
   std::string text;
@@ -226,6 +228,7 @@ struct QueueCounters {
   uint64_t cancelled_total = 0;
   uint64_t dead_total = 0;
   uint64_t blocked = 0;
+  uint64_t stopped = 0;  // records with a stop, in any state
 
   friend bool operator==(const QueueCounters&, const QueueCounters&) = default;
 };
@@ -235,6 +238,13 @@ struct PauseView {
   QueuePart part;
   Time until = kNever;  // kNever: it is to be resumed
   bool cooled = false;  // a handler asked for it; otherwise an operator
+};
+
+// As in penstock.v1.ReleaseStats.
+struct ReleaseView {
+  std::string release;
+  uint64_t tasks = 0;
+  uint32_t workers = 0;
 };
 
 struct QueueView {
@@ -261,6 +271,7 @@ struct QueueView {
   uint64_t dead_lettered = 0;
   bool dead_letters_unhandled = false;
   std::vector<std::string> suspended_routes = {};  // notices for the status
+  std::vector<ReleaseView> releases = {};
 };
 
 struct WorkerView {
@@ -283,6 +294,8 @@ struct WorkerView {
   std::map<std::string, std::string> labels;
   bool pull = false;
   uint32_t waiting_polls = 0;
+  std::string release = {};
+  bool retiring = false;
 };
 
 // A throttle that exists, and how many of the queues, types, groups or keys that it counts apart it keeps waiting now.
@@ -390,9 +403,17 @@ struct EnqueueReply {
   tenancy::ProducerChanges changes = {};
 };
 
+// For the audit log.
+struct StartedCooldown {
+  std::string queue;
+  QueuePart part;
+  Span duration = 0;
+};
+
 struct WorkflowReply {
   std::string response;  // serialized, with wall times
   tenancy::ProducerChanges changes = {};
+  std::vector<StartedCooldown> cooldowns = {};
 };
 
 struct Delivery {
@@ -408,9 +429,14 @@ struct Delivery {
   std::shared_ptr<const void> keepalive;
   std::shared_ptr<const TaskCheckpoint> checkpoint;  // null: none
   Span clock_offset = 0;                             // included in create_time
+  // As in penstock.v1.Delivery. Null: none.
+  std::shared_ptr<const std::string> first_step = nullptr;
 
   std::string_view checkpoint_data() const { return checkpoint == nullptr ? std::string_view() : checkpoint->data; }
-  size_t bytes() const { return checkpoint == nullptr ? spec.size() : spec.size() + checkpoint->bytes(); }
+  size_t bytes() const {
+    return spec.size() + (checkpoint == nullptr ? 0 : checkpoint->bytes()) +
+           (first_step == nullptr ? 0 : first_step->size());
+  }
 };
 
 // For a worker's hook. Its create_time is wall time already.
@@ -431,13 +457,6 @@ struct Refusal {
   RefusalReason reason = RefusalReason::kStaleLease;
   std::string message = {};  // invalid: what is wrong
   bool permanent = false;    // invalid: the task is not retried
-};
-
-// For the audit log.
-struct StartedCooldown {
-  std::string queue;
-  QueuePart part;
-  Span duration = 0;
 };
 
 namespace pull {

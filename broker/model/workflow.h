@@ -28,16 +28,14 @@ inline constexpr std::string_view kGraphLabel = "~graph=yes";
 // Required by a task whose handler has stored a step, and given to sessions with Hello.durable_steps.
 inline constexpr std::string_view kStepsLabel = "~durable-steps=yes";
 
-// "~" sorts after every valid label, so the result is a LabelText too.
-inline std::string WithStepsLabel(std::string_view labels) {
-  std::string text(labels);
-  if (!text.ends_with(kStepsLabel)) text.append(text.empty() ? "" : "\n").append(kStepsLabel);
-  return text;
-}
-
 // The due time of a task that is blocked without a deadline. It is in the year 6536, and unlike kNever it is valid for
 // a timer and for the holder of a FIFO key.
 inline constexpr Time kIndefinite = Time{1} << 57;
+
+// The numbers are stored and equal penstock.v1.StopReason.
+enum class StopReason : uint8_t { kNone = 0, kMismatch = 1, kInvalidStep = 2 };
+inline constexpr size_t kMaxStopStepBytes = 256;
+inline constexpr size_t kMaxStopMessageBytes = 1 << 10;
 
 // Where a child reports its end.
 struct ParentLink {

@@ -336,7 +336,7 @@ void AddBulk(const BulkJobs::Figures& bulk, Families* out) {
   for (const auto& [action, word] :
        {std::pair(v1::BULK_ACTION_CANCEL, "cancel"), std::pair(v1::BULK_ACTION_DELETE, "delete"),
         std::pair(v1::BULK_ACTION_MOVE, "move"), std::pair(v1::BULK_ACTION_RERUN, "rerun"),
-        std::pair(v1::BULK_ACTION_RETRY, "retry")}) {
+        std::pair(v1::BULK_ACTION_RETRY, "retry"), std::pair(v1::BULK_ACTION_SET_RELEASE, "set_release")}) {
     const auto found = bulk.tasks.find(action);
     const BulkJobs::Figures::Tasks tasks = found == bulk.tasks.end() ? BulkJobs::Figures::Tasks() : found->second;
     out->Add({{"action", word}, {"outcome", "changed"}}, tasks.changed);

@@ -30,6 +30,9 @@ class Keys {
   std::string OfApi(ApiRecord kind, std::string_view id) const {
     return First(static_cast<char>(kind)) + std::string(id);
   }
+  std::string PinnedCount(QueueId queue, std::string_view release) const {
+    return Make('y', queue.value()) + std::string(release);
+  }
   std::string IdSalt(BlockId first) const { return Make('z', first.value()); }
   std::string KeyIndexProgress() const { return First('x'); }
   std::string QueueSweep() const { return First('e'); }

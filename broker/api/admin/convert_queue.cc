@@ -180,6 +180,12 @@ void ToProto(const QueueView& queue, const Rates& rates, Time now, v1::Queue* ou
   stats->set_finish_rate(rates.finish);
   if (queue.drained_in.known()) ToProto(queue.drained_in, stats->mutable_drained_in());
   for (const std::string& type : queue.unhandled_types) stats->add_unhandled_types(type);
+  for (const ReleaseView& view : queue.releases) {
+    v1::ReleaseStats* release = stats->add_releases();
+    release->set_release(view.release);
+    release->set_tasks(view.tasks);
+    release->set_workers(view.workers);
+  }
   for (const std::string& source : queue.dead_letter_sources) out->add_dead_letter_sources(source);
   stats->set_dead_letters_unhandled(queue.dead_letters_unhandled);
 }
@@ -199,6 +205,7 @@ void AddToTotals(const QueueView& queue, Time now, v1::QueueStats* totals) {
   totals->set_running(totals->running() + counters.running);
   totals->set_retryable(totals->retryable() + counters.retryable);
   totals->set_blocked(totals->blocked() + counters.blocked);
+  totals->set_stopped(totals->stopped() + counters.stopped);
   totals->set_dead(totals->dead() + counters.dead);
   totals->set_dead_lettered(totals->dead_lettered() + queue.dead_lettered);
   totals->set_enqueued_total(totals->enqueued_total() + counters.enqueued_total);
@@ -241,6 +248,8 @@ void ToProto(const WorkerView& worker, v1::Worker* out) {
   out->set_pull(worker.pull);
   out->set_waiting_polls(static_cast<int32_t>(worker.waiting_polls));
   out->mutable_labels()->insert(worker.labels.begin(), worker.labels.end());
+  out->set_release(worker.release);
+  out->set_retiring(worker.retiring);
 }
 
 }  // namespace penstock::broker

@@ -134,6 +134,11 @@ void KeepWorst(const StatusSizes& most, v1::GetStatusResponse* status) {
     const v1::QueueStats& second = b->stats();
     if (first.unhandled_types().empty() != second.unhandled_types().empty()) return second.unhandled_types().empty();
     if (first.dead_letters_unhandled() != second.dead_letters_unhandled()) return first.dead_letters_unhandled();
+    if ((first.stopped() == 0) != (second.stopped() == 0)) return second.stopped() == 0;
+    const auto served = [](const v1::QueueStats& stats) {
+      return stats.releases().empty() || stats.releases(0).workers() > 0;
+    };
+    if (served(first) != served(second)) return served(second);
     return first.oldest_age() != second.oldest_age() ? first.oldest_age() > second.oldest_age() : a->name() < b->name();
   });
   keep(status->mutable_workers(), most.workers, [](const v1::Worker* a, const v1::Worker* b) {

@@ -66,7 +66,9 @@ void FillStatus(const Api& api, const StatusReply& status, const StatusSizes& mo
   // What is wrong comes first, or a few of many might look healthy. Stable: queues without waiting tasks stay in the
   // order of their names.
   const auto queue_order = [](const QueueView* queue) {
-    return std::tuple(queue->unhandled_types.empty(), !queue->dead_letters_unhandled, queue->oldest_available);
+    const bool served = queue->releases.empty() || queue->releases.front().workers > 0;
+    return std::tuple(queue->unhandled_types.empty(), !queue->dead_letters_unhandled, queue->counters.stopped == 0,
+                      served, queue->oldest_available);
   };
   std::stable_sort(queues.begin(), queues.end(),
                    [&](const QueueView* a, const QueueView* b) { return queue_order(a) < queue_order(b); });

@@ -54,6 +54,15 @@ absl::Status CheckTargetQueue(const v1::BulkJobSpec& spec, const ApiLimits& limi
   return CheckPartition(at, spec.target_queue(), limits);
 }
 
+absl::Status CheckTargetRelease(const v1::BulkJobSpec& spec) {
+  const FieldPath at("spec.target_release");
+  if (spec.action() != v1::BULK_ACTION_SET_RELEASE) {
+    return spec.has_target_release() ? BadField(at, "applies only when setting a release; omit it") : absl::OkStatus();
+  }
+  if (!spec.has_target_release()) return BadField(at, "is required; an empty one lets any worker continue the tasks");
+  return CheckRelease(at, spec.target_release());
+}
+
 // Answers with the job, once it comes.
 template <class Response>
 BulkJobs::Done AnswerWith(Response* response, Call& call) {
@@ -203,7 +212,7 @@ std::vector<v1::TaskState> StatesOf(v1::BulkAction action) {
       return {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_AVAILABLE, v1::TASK_STATE_RUNNING, v1::TASK_STATE_RETRYABLE,
               v1::TASK_STATE_BLOCKED};
     case v1::BULK_ACTION_RETRY:
-      return {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_RETRYABLE, v1::TASK_STATE_DEAD};
+      return {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_RETRYABLE, v1::TASK_STATE_DEAD, v1::TASK_STATE_BLOCKED};
     case v1::BULK_ACTION_DELETE:
       return {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_AVAILABLE, v1::TASK_STATE_RETRYABLE,
               v1::TASK_STATE_DEAD,      v1::TASK_STATE_CANCELLED, v1::TASK_STATE_BLOCKED};
@@ -211,6 +220,9 @@ std::vector<v1::TaskState> StatesOf(v1::BulkAction action) {
       return {v1::TASK_STATE_COMPLETED, v1::TASK_STATE_CANCELLED, v1::TASK_STATE_DEAD};
     case v1::BULK_ACTION_MOVE:
       return {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_AVAILABLE, v1::TASK_STATE_RETRYABLE};
+    case v1::BULK_ACTION_SET_RELEASE:
+      return {v1::TASK_STATE_AVAILABLE, v1::TASK_STATE_RUNNING, v1::TASK_STATE_RETRYABLE, v1::TASK_STATE_BLOCKED,
+              v1::TASK_STATE_DEAD};
     default:
       return {};
   }
@@ -233,7 +245,9 @@ absl::StatusOr<std::shared_ptr<const TaskFilter>> ToBulkFilter(const v1::BulkJob
   if (erases) filter.set_created_by(begin);
   // What a retry did not help is not retried again and again by the same job, and a task that dies later is not
   // deleted. One that failed meanwhile is cancelled all the same.
-  if (spec.action() != v1::BULK_ACTION_CANCEL && !erases) filter.set_settled_by(begin);
+  const bool takes_all = spec.action() == v1::BULK_ACTION_CANCEL || spec.action() == v1::BULK_ACTION_SET_RELEASE;
+  if (!takes_all && !erases) filter.set_settled_by(begin);
+  if (spec.action() == v1::BULK_ACTION_RETRY) filter.set_blocked_needs_stop();
   // A moved task that fails again returns to the dead-letter queue, and must stay there.
   if (spec.action() == v1::BULK_ACTION_MOVE) filter.set_created_by(begin);
   // A rerun needs the input. A deletion with the default states must not reach more cancelled tasks than it used to.
@@ -255,7 +269,8 @@ absl::StatusOr<BulkOrder> ToOrder(const v1::StartBulkJobRequest& request, const 
   if (StatesOf(spec.action()).empty()) {
     return BadField(
         FieldPath(at, "action"),
-        "must be BULK_ACTION_CANCEL, BULK_ACTION_RETRY, BULK_ACTION_DELETE, BULK_ACTION_RERUN or BULK_ACTION_MOVE");
+        "must be BULK_ACTION_CANCEL, BULK_ACTION_RETRY, BULK_ACTION_DELETE, BULK_ACTION_RERUN, BULK_ACTION_MOVE or "
+        "BULK_ACTION_SET_RELEASE");
   }
   if (!spec.has_filter()) return BadField(FieldPath(at, "filter"), "is required");
   if (spec.keep_selection() && !spec.dry_run()) return BadField(FieldPath(at, "keep_selection"), "requires dry_run");
@@ -274,6 +289,7 @@ absl::StatusOr<BulkOrder> ToOrder(const v1::StartBulkJobRequest& request, const 
   RETURN_IF_ERROR(ToBulkFilter(spec, limits, now).status());
   RETURN_IF_ERROR(CheckStates(spec));
   RETURN_IF_ERROR(CheckTargetQueue(spec, limits));
+  RETURN_IF_ERROR(CheckTargetRelease(spec));
   if (spec.filter().states().empty()) {
     for (v1::TaskState state : StatesOf(spec.action())) spec.mutable_filter()->add_states(state);
   }

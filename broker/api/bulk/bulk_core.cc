@@ -47,6 +47,8 @@ Command CommandFor(const v1::BulkJob& job, TaskId task) {
       return CancelTaskCommand{{}, task, job.spec().reason(), NameHash(job.job_id()), /*force=*/true};
     case v1::BULK_ACTION_RETRY:
       return RetryTaskCommand{.ticket = {}, .task = task, .bulk = true};
+    case v1::BULK_ACTION_SET_RELEASE:
+      return SetReleaseCommand{{}, task, job.spec().target_release()};
     default:
       return DeleteTaskCommand{{}, task};
   }

@@ -195,6 +195,9 @@ absl::StatusOr<std::shared_ptr<BulkJob>> FromRecord(const records::BulkJobRecord
 }
 
 bool IsToChange(const v1::BulkJobSpec& spec, const v1::Task& task) {
+  if (spec.action() == v1::BULK_ACTION_SET_RELEASE) {
+    return task.is_workflow() && !task.spec().has_workflow() && task.release() != spec.target_release();
+  }
   // A running task that was asked to stop is not asked again.
   return spec.action() != v1::BULK_ACTION_CANCEL || !task.cancel_requested();
 }
@@ -210,6 +213,8 @@ BulkFate FateOf(const v1::BulkJobSpec& spec, const v1::Task* task, bool fits) {
                                                                                    : BulkFate::kSkipped;
     case v1::BULK_ACTION_RETRY:
       return task->state() == v1::TASK_STATE_CANCELLED ? BulkFate::kSkipped : BulkFate::kChanged;
+    case v1::BULK_ACTION_SET_RELEASE:
+      return task->release() == spec.target_release() ? BulkFate::kChanged : BulkFate::kSkipped;
     default:
       return BulkFate::kSkipped;
   }

@@ -480,7 +480,7 @@ void ToProto(const SpanEstimate& estimate, v1::TimeEstimate* out) {
 }
 
 // The core has the contract's numbers in words of its own; a reason that the contract gets is one of the core's, too.
-static_assert(static_cast<int>(WaitReason::Code::kDeadLettered) == v1::WaitReason::Code_MAX);
+static_assert(static_cast<int>(WaitReason::Code::kNoWorkerWithRelease) == v1::WaitReason::Code_MAX);
 
 void ToProto(const ExplainReply& explain, v1::ExplainTaskResponse* out) {
   out->set_state(ToProto(explain.state));

@@ -69,6 +69,7 @@ absl::StatusOr<TaskFilter> TaskFilter::MakeForAnyQueue(const FieldPath& at, cons
   RETURN_IF_ERROR(CheckSize(FieldPath(at, "error"), fields.error(), 0, limits.label));
   RETURN_IF_ERROR(CheckSize(FieldPath(at, "text"), fields.text(), 0, limits.label));
   RETURN_IF_ERROR(CheckSize(FieldPath(at, "dead_letter_source"), fields.dead_letter_source(), 0, limits.name));
+  RETURN_IF_ERROR(CheckRelease(FieldPath(at, "release"), fields.release()));
   TaskFilter filter;
   filter.fields_ = fields;
   if (!fields.parent().empty()) {
@@ -126,6 +127,9 @@ absl::StatusOr<bool> TaskFilter::Fits(const v1::Task& task, TaskReader* reader) 
   if (keeps_little && !task.input_kept() && NeedsInput()) return false;
   if (!fields_.type().empty() && spec.type() != fields_.type()) return false;
   if (fields_.workflows() && !task.is_workflow()) return false;
+  if (!fields_.release().empty() && task.release() != fields_.release()) return false;
+  const bool needs_stop = fields_.stopped() || (blocked_needs_stop_ && task.state() == v1::TASK_STATE_BLOCKED);
+  if (needs_stop && !task.has_stop()) return false;
   if (!MatchesSource(fields_.dead_letter_source(), task.dead_letter_source())) return false;
   if (!fields_.parent().empty() && spec.parent().task_id() != fields_.parent()) return false;
   // The key index also lists a dead-lettered task under its source queue.
@@ -141,6 +145,11 @@ absl::StatusOr<bool> TaskFilter::Fits(const v1::Task& task, TaskReader* reader) 
   if (settled_by_ && task.has_end_time() &&
       TimeUtil::TimestampToMicroseconds(task.end_time()) > reader->ToWall(*settled_by_))
     return false;
+  if (settled_by_ && blocked_needs_stop_ && task.has_stop()) {
+    ASSIGN_OR_RETURN(const TaskId id, CheckTaskId(FieldPath("task_id"), task.task_id()));
+    ASSIGN_OR_RETURN(const Time stop_time, reader->LastStopTime(id));
+    if (stop_time > *settled_by_) return false;
+  }
   ASSIGN_OR_RETURN(const bool fits, FitsLastAttempt(task, reader));
   if (!fits || (where_ && !where_->Fits(spec.payload()))) return false;
   if (text_.empty()) return true;

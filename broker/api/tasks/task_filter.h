@@ -51,7 +51,9 @@ class TaskFilter {
   // A quick test of the identifiers, which saves reading most tasks that do not match.
   bool MayFit(const FinishedTask& task) const;
   // Whether a task that no worker ever had can fit.
-  bool MayFitUntouched() const { return error_.empty() && fields_.dead_letter_source().empty(); }
+  bool MayFitUntouched() const {
+    return !fields_.stopped() && error_.empty() && fields_.dead_letter_source().empty() && fields_.release().empty();
+  }
   bool FitsCreateTime(Time time) const { return time >= start_create_time_ && time < end_create_time_; }
   Time start_create_time() const { return start_create_time_; }
   // What has to be read of a task for Fits.
@@ -62,6 +64,8 @@ class TaskFilter {
   // Only tasks that have been as they are since this partition time: for whoever changes what fits, and must not meet
   // again what failed a second time. Counts for retryable and dead tasks.
   void set_settled_by(Time time) { settled_by_ = time; }
+  // For a retry: a blocked task then matches only if it is stopped, and has not stopped again after settled_by.
+  void set_blocked_needs_stop() { blocked_needs_stop_ = true; }
   // Excludes tasks that were enqueued after this partition time.
   void set_created_by(Time time) { created_by_ = time; }
   // A finished task then matches a tag, FIFO key, group or parent only if its input was kept, as before format 6.
@@ -90,6 +94,7 @@ class TaskFilter {
   std::optional<Time> created_by_;
   bool shows_last_error_ = false;
   bool identifiers_need_input_ = false;
+  bool blocked_needs_stop_ = false;
 };
 
 }  // namespace penstock::broker

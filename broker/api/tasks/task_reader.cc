@@ -64,6 +64,7 @@ void TaskReader::ShowAttempt(const records::AttemptRecord& record, v1::Attempt* 
   if (record.end_time() != 0) Show(record.end_time(), out->mutable_end_time());
   out->set_outcome(static_cast<v1::AttemptOutcome>(record.outcome()));
   if (record.outcome() != v1::ATTEMPT_OUTCOME_FAILED && record.outcome() != v1::ATTEMPT_OUTCOME_LOST &&
+      record.outcome() != v1::ATTEMPT_OUTCOME_STOPPED &&
       (record.outcome() != v1::ATTEMPT_OUTCOME_CANCELLED || record.error_message().empty())) {
     return;
   }
@@ -166,6 +167,13 @@ absl::Status TaskReader::ShowRecord(TaskId task, const records::TaskRecord& reco
     out->set_is_workflow(true);
     RETURN_IF_ERROR(workflows::ShowOverview(*this, task, record, out));
   }
+  if (record.has_stop()) {
+    v1::WorkflowStop* stop = out->mutable_stop();
+    stop->set_reason(static_cast<v1::StopReason>(record.stop().reason()));
+    stop->set_step(record.stop().step());
+    stop->set_message(record.stop().message());
+    Show(record.stop().time(), stop->mutable_time());
+  }
   out->set_attempt(static_cast<int32_t>(record.attempt()));
   if (record.has_output()) {
     const absl::StatusOr<uint64_t> entries = output::CountEntries(*store_, keys_, task);
@@ -180,6 +188,7 @@ absl::Status TaskReader::ShowRecord(TaskId task, const records::TaskRecord& reco
   if (out->max_attempts() != 0)
     out->set_max_attempts(out->max_attempts() + static_cast<int32_t>(record.attempt_base()));
   out->set_cancel_reason(record.cancel_reason());
+  out->set_release(record.release());
   if (IsFinal(state)) {
     Show(record.end_time(), out->mutable_end_time());
     if (record.forget_time() != 0) Show(record.forget_time(), out->mutable_forget_time());
@@ -395,8 +404,10 @@ void TaskReader::FillEnd(const TaskSnapshot& snapshot, const TaskParts& parts, v
   if (!keeps_spec) {
     out->clear_max_attempts();
     out->clear_run_timeout();
+    out->clear_release();
     out->clear_checkpoint();
   }
+  out->clear_stop();
   out->set_state(ToProto(snapshot.state));
   out->set_attempt(static_cast<int32_t>(snapshot.attempt));
   SetTimestamp(snapshot.end_time, out->mutable_end_time());
@@ -437,6 +448,13 @@ absl::StatusOr<std::optional<records::AttemptRecord>> TaskReader::LastAttempt(Ta
   if (absl::IsNotFound(last.status())) return std::nullopt;
   RETURN_IF_ERROR(Annotate(last.status(), "task " + task.ToString()));
   return *std::move(last);
+}
+
+absl::StatusOr<Time> TaskReader::LastStopTime(TaskId task) const {
+  const auto record = GetRecord<records::TaskRecord>(*store_, Family::kTasks, keys_.TaskRecord(task));
+  if (absl::IsNotFound(record.status())) return Time{0};
+  RETURN_IF_ERROR(Annotate(record.status(), "task " + task.ToString()));
+  return Time{record->stop().last_time()};
 }
 
 absl::Status TaskReader::ReadLastError(TaskId task, v1::Task* out) const {

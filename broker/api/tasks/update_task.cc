@@ -10,6 +10,7 @@
 #include "broker/api/tasks/header_update.h"
 #include "broker/api/tasks/task_walk.h"
 #include "broker/api/tasks/task_watch.h"
+#include "broker/api/ticket_table.h"
 #include "broker/api/workflows/permissions.h"
 #include "broker/api/workflows/specs.h"
 #include "common/spec_update.h"
@@ -56,12 +57,27 @@ class TaskUpdater final : public std::enable_shared_from_this<TaskUpdater> {
 
   absl::Status Start() {
     ASSIGN_OR_RETURN(task_, CheckTaskId(FieldPath("task_id"), request_.task_id()));
+    if (request_.has_release()) return SetRelease();
     ASSIGN_OR_RETURN(fields_, ChangedFields(request_));
     Try();
     return absl::OkStatus();
   }
 
  private:
+  absl::Status SetRelease() {
+    const FieldPath field("release");
+    RETURN_IF_ERROR(CheckRelease(field, request_.release()));
+    if (request_.spec().ByteSizeLong() != 0 || !request_.update_mask().paths().empty()) {
+      return BadField(field, "cannot be combined with changes of the spec; send only the release");
+    }
+    SetReleaseCommand command{{}, task_, request_.release()};
+    if (request_.has_revision()) command.revision = request_.revision();
+    command.redrive = request_.retry();
+    Ask(context_.door, context_.tickets, std::move(command), kSmallCommandBytes,
+        [self = shared_from_this()](const Reply& reply) { self->OnReply(reply); });
+    return absl::OkStatus();
+  }
+
   void Try() {
     ReadTaskNow(TaskSourceOf(context_), task_, {.payload = true},
                 [self = shared_from_this()](absl::StatusOr<v1::Task> task) {
@@ -123,7 +139,7 @@ class TaskUpdater final : public std::enable_shared_from_this<TaskUpdater> {
     if (update == nullptr)
       return call_.End(absl::InternalError("internal error: unexpected response from the broker core"));
     response_.set_revision(update->revision);
-    SetTimestamp(update->run_time, response_.mutable_run_time());
+    if (update->run_time != 0) SetTimestamp(update->run_time, response_.mutable_run_time());
     call_.End(absl::OkStatus());
   }
 

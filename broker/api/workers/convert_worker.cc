@@ -129,6 +129,15 @@ absl::Status ConvertSuspension(const FieldPath& at, const v1::TaskOutcome::Snooz
   return absl::OkStatus();
 }
 
+// An unknown reason must not kill the workflow, or repeat a step that may have had an effect.
+void ConvertStop(const v1::TaskOutcome::Failed& failed, TaskOutcome* outcome) {
+  if (!failed.reject() || failed.stop() == v1::STOP_REASON_UNSPECIFIED) return;
+  outcome->stop =
+      failed.stop() == v1::STOP_REASON_MISMATCH ? flows::StopReason::kMismatch : flows::StopReason::kInvalidStep;
+  outcome->stop_step = CutEnd(failed.step(), flows::kMaxStopStepBytes);
+  outcome->stop_message = CutEnd(failed.error().message(), flows::kMaxStopMessageBytes);
+}
+
 absl::Status ConvertOutcome(v1::TaskOutcome* from, const ApiLimits& limits, Time now, TaskOutcome* outcome) {
   RETURN_IF_ERROR(ReadSpan(FieldPath("run_duration"), from->has_run_duration(), from->run_duration(), 0,
                            limits.postpone_max, &outcome->run_duration));
@@ -156,6 +165,8 @@ absl::Status ConvertOutcome(v1::TaskOutcome* from, const ApiLimits& limits, Time
         return BadField(FieldPath(at, "cool"), "requires retry_after, because a rejected task has no backoff");
       if (failed->child_failed() && !failed->reject())
         return BadField(FieldPath(at, "child_failed"), "requires reject");
+      if (failed->stop() != v1::STOP_REASON_UNSPECIFIED && !failed->reject())
+        return BadField(FieldPath(at, "stop"), "requires reject");
       outcome->child_failed = failed->child_failed();
       outcome->keep_backoff = failed->keep_backoff();
       CutError(failed->mutable_error(), limits.error_text);
@@ -272,6 +283,7 @@ class WorkReader {
       error->set_message(std::string(status.message()));
       outcome.error = {error->type(), error->message(), {}};
     }
+    if (outcome.kind == OutcomeKind::kRejected) ConvertStop(from->failed(), &outcome);
     outcome.task = task;
     outcome.token = FencingToken(from->fencing_token());
     work_.input.outcomes.push_back(std::move(outcome));
@@ -361,6 +373,12 @@ absl::StatusOr<Sized<OpenSessionCommand>> ToCommand(const v1::Hello& hello, cons
   RETURN_IF_ERROR(CheckSize(FieldPath(at, "version"), hello.version(), 0, limits.label));
   RETURN_IF_ERROR(CheckLabels(FieldPath(at, "labels"), hello.labels(), limits.worker_labels, limits.label_part));
   command.labels.insert(hello.labels().begin(), hello.labels().end());
+  RETURN_IF_ERROR(CheckRelease(FieldPath(at, "release"), hello.release()));
+  if (hello.retiring() && hello.release().empty()) {
+    return BadField(FieldPath(at, "retiring"), "requires a release, because the worker would take no task");
+  }
+  command.release = hello.release();
+  command.retiring = hello.retiring();
   command.worker_name = hello.worker_name();
   command.concurrency = static_cast<uint32_t>(hello.concurrency());
   command.host = hello.host();

@@ -8,6 +8,7 @@
 #include "broker/core/admin/queue_warnings.h"
 #include "broker/core/dead_letter/targets.h"
 #include "broker/core/events/event_queue.h"
+#include "broker/core/releases/counts.h"
 #include "broker/core/routes/permissions.h"
 #include "broker/core/state/queue_metadata.h"
 #include "broker/core/tasks/waiting_bytes.h"
@@ -333,6 +334,7 @@ absl::Status QueueAdmin::Delete(QueueState* queue, bool force) {
   // The janitor forgets its dead tasks, and what else is left of it.
   context_.queue_deleted = true;
   context_.commit.Delete(Family::kMeta, context_.keys.Queue(queue->id));
+  releases::DeleteCounts(context_, *queue);
   context_.Fact(LogFact::Kind::kQueueDeleted, FormatLogMessage("queue={}", queue->name));
   lifecycle_.EndSubscriptions(*queue);
   pauses_.Forget(queue);

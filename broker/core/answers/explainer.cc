@@ -9,6 +9,7 @@
 #include "broker/core/result_cache/entries.h"
 #include "broker/core/tasks/last_attempt.h"
 #include "broker/model/labels.h"
+#include "broker/model/release.h"
 #include "common/status.h"
 #include "common/units.h"
 #include "fmt/format.h"
@@ -23,8 +24,7 @@ using Code = WaitReason::Code;
 
 // "gpu=yes, zone=eu"
 std::string LabelsShown(std::string_view labels) {
-  if (labels.ends_with(flows::kStepsLabel)) labels.remove_suffix(flows::kStepsLabel.size());
-  return fmt::format("{}", fmt::join(SplitLabels(labels), ", "));
+  return fmt::format("{}", fmt::join(SplitLabels(releases::UserLabels(labels)), ", "));
 }
 
 // "1 worker", "2 workers"
@@ -40,12 +40,14 @@ bool EndsByItself(const WaitReason& reason) {
     case Code::kNoWorker:
     case Code::kDeadLettered:
     case Code::kNoWorkerWithLabels:
+    case Code::kNoWorkerWithRelease:
     case Code::kWorkersDraining:
     case Code::kBrokerStopping:
     case Code::kSuspect:
     case Code::kCircuitOpen:
     case Code::kUniqueKeyHeld:
     case Code::kStuckHandler:
+    case Code::kStopped:
       return false;
     case Code::kWorkersBusy:
     case Code::kKeyHeld:
@@ -135,6 +137,12 @@ void Explainer::Answer(const ExplainTaskCommand& command) {
   auto reply = Explain(command.task);
   if (!reply.ok()) return context_.ReplyTo(command.ticket, reply.status());
   if (!IsFinal(reply->state)) reply->cache = result_cache::Entries(context_, lifecycle_).Describe(command.task);
+  if (reply->state == State::kDead) {
+    const auto dead = lifecycle_.Load(command.task);
+    const absl::Status retry = dead.ok() && dead->record->has_journal() ? check_retry_(*dead) : absl::OkStatus();
+    // It waits for nothing, so no code applies.
+    if (!retry.ok()) reply->reasons.push_back(Reason(Code{}, std::string(retry.message())));
+  }
   if (const pull::LeaseTerms* terms = context_.state.pull_leases().Find(command.task)) {
     const char* remedy = context_.state.FindLease(command.task)->cancel_requested
                              ? "cancellation was requested, and cancelling it again ends the lease"
@@ -298,6 +306,17 @@ void Explainer::AddWorkers(const Lifecycle::StoredTask& task, const QueueState& 
         fmt::format(
             "its queue {} is misplaced in partition {}, where no worker can reach it; see penstock cluster status",
             queue.name, context_.options.partition)));
+  } else if (no_worker && task.record && !task.record->release().empty()) {
+    reasons->push_back(
+        Reason(Code::kNoWorkerWithRelease,
+               fmt::format("no connected worker of release {} handles type {} in queue {}; start one, or use penstock "
+                           "workflow move {} --to RELEASE",
+                           task.record->release(), type, queue.name, task.id.ToString())));
+  } else if (no_worker && workers.retiring > 0) {
+    reasons->push_back(Reason(
+        Code::kNoWorker,
+        fmt::format("every worker that handles type {} in queue {} is retiring, and takes only its pinned workflows",
+                    type, queue.name)));
   } else if (no_worker && queue.metadata->version != 0) {
     reasons->push_back(
         Reason(Code::kNoWorker,

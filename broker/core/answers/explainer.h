@@ -29,6 +29,9 @@ class Explainer {
   absl::StatusOr<ExplainReply> Explain(TaskId task);
   using ExplainBlocked = std::function<absl::StatusOr<std::vector<WaitReason>>(const Lifecycle::StoredTask&)>;
   void set_explain_blocked(ExplainBlocked explain) { explain_blocked_ = std::move(explain); }
+  // Tells whether a dead workflow can be retried without naming a step.
+  using CheckRetry = std::function<absl::Status(const Lifecycle::StoredTask&)>;
+  void set_check_retry(CheckRetry check) { check_retry_ = std::move(check); }
   // The first reason that keeps a task that is available from being handed out, as text; empty: none.
   std::string WaitingReason(const Lifecycle::StoredTask& task);
   // Names the worker that holds a delivered task without having started it; empty once it has started.
@@ -53,6 +56,7 @@ class Explainer {
   Dispatcher& dispatcher_;
   Estimator& estimator_;
   ExplainBlocked explain_blocked_;
+  CheckRetry check_retry_;
 };
 
 }  // namespace penstock::broker

@@ -272,6 +272,8 @@ WorkerView Queries::ViewOf(SessionNumber number, const Session& session) const {
   view.pid = session.pid;
   view.version = session.version;
   view.labels = session.labels;
+  view.release = session.release;
+  view.retiring = session.retiring;
   view.queues = session.queues;
   for (const HandledType& type : session.types) view.types.push_back(type.type);
   view.concurrency = session.concurrency;

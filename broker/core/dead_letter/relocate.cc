@@ -19,7 +19,8 @@ std::string Serialize(const v1::TaskSpec& spec) {
 }
 
 bool CanRelocate(const Lifecycle::StoredTask& task) {
-  return task.block != nullptr && task.extras().parent.task == 0 && !(task.record && task.record->has_steps());
+  const bool started = task.record && (task.record->has_steps() || !task.record->release().empty());
+  return task.block != nullptr && task.extras().parent.task == 0 && !started;
 }
 
 bool HasTrustedSender(const Lifecycle::StoredTask& task) {

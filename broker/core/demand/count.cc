@@ -7,6 +7,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
 #include "broker/model/labels.h"
+#include "broker/model/release.h"
 
 namespace penstock::broker::demand {
 namespace {
@@ -107,7 +108,7 @@ class CountStep {
     if (is_new && (pool_.types.empty() || pool_.types.contains(context_.state.TypeName(type)))) {
       const std::vector<std::string_view> required = SplitLabels(context_.state.TypeLabels(type));
       entry->second = std::all_of(required.begin(), required.end(), [this](std::string_view label) {
-        return label == flows::kStepsLabel || pool_.labels.contains(label);
+        return label == flows::kStepsLabel || label.starts_with(releases::kLabelPrefix) || pool_.labels.contains(label);
       });
     }
     return entry->second;

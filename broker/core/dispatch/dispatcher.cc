@@ -5,6 +5,7 @@
 
 #include "broker/core/tasks/waiting_bytes.h"
 #include "broker/model/labels.h"
+#include "broker/model/release.h"
 #include "fmt/format.h"
 #include "fmt/ranges.h"
 
@@ -41,9 +42,10 @@ void Dispatcher::SessionConnected(Session* session) {
   std::sort(queues.begin(), queues.end());
   std::sort(types.begin(), types.end());
   std::string labels = LabelText(session->labels);
-  if (session->durable_steps) labels = flows::WithStepsLabel(labels);
+  if (session->durable_steps) labels = releases::StartedLabels(labels, session->release);
   const std::string key =
-      fmt::format("{}{}|{}|{}", session->pull ? "~" : "", fmt::join(queues, ","), fmt::join(types, ","), labels);
+      fmt::format("{}{}|{}|{}{}", session->pull ? "~" : "", fmt::join(queues, ","), fmt::join(types, ","), labels,
+                  session->release.empty() ? "" : fmt::format(" {} {}", session->release, session->retiring));
   std::unique_ptr<Subscription>& subscription = subscriptions_[key];
   const bool added = subscription == nullptr;
   if (added) {
@@ -51,6 +53,8 @@ void Dispatcher::SessionConnected(Session* session) {
     subscription->id = next_subscription_++;
     subscription->key = key;
     subscription->pull = session->pull;
+    subscription->release = session->release;
+    subscription->retiring = session->retiring;
     subscription->queues = {queues.begin(), queues.end()};
     subscription->types = {types.begin(), types.end()};
     for (std::string_view label : SplitLabels(labels)) subscription->labels.emplace(label);
@@ -593,11 +597,14 @@ Dispatcher::WorkersFor Dispatcher::FindWorkers(const QueueState& queue, TypeId t
   }
   if (found.fitting.connected > 0) return found;
   for (const auto& [key, subscription] : ready_.SubscribersOf(queue)) {
-    if (FitOf(context_.state, *subscription, queue, type) != Fit::kLabelsMissing) continue;
+    const Fit fit = FitOf(context_.state, *subscription, queue, type);
+    if (fit == Fit::kRetiring) found.retiring += CountWorkers(subscription).connected;
+    if (fit != Fit::kLabelsMissing) continue;
     const Subscription::Workers& workers = CountWorkers(subscription);
     if (workers.connected == 0) continue;
     std::vector<std::string> missing;
     for (std::string_view label : SplitLabels(context_.state.TypeLabels(type))) {
+      if (label.starts_with(releases::kLabelPrefix)) continue;
       // The reserved label comes last, and is reported only if no other is missing.
       if (label == flows::kStepsLabel && !missing.empty()) break;
       if (!subscription->labels.contains(ToAbsl(label))) missing.emplace_back(label);
@@ -626,6 +633,20 @@ Time Dispatcher::OldestSince(QueueState* queue) {
   }
 }
 
+std::vector<ReleaseView> Dispatcher::DescribeReleases(const QueueState& queue) const {
+  constexpr size_t kReleasesShown = 100;
+  std::vector<ReleaseView> views;
+  if (queue.pinned.empty()) return views;
+  absl::flat_hash_map<std::string, uint32_t> workers;
+  for (const auto& [key, subscription] : ready_.SubscribersOf(queue)) {
+    workers[subscription->release] += CountWorkers(subscription).connected;
+  }
+  for (const auto& [release, tasks] : queue.pinned) views.push_back({release, tasks, workers[release]});
+  std::stable_partition(views.begin(), views.end(), [](const ReleaseView& view) { return view.workers == 0; });
+  views.resize(std::min(views.size(), kReleasesShown));
+  return views;
+}
+
 void Dispatcher::Describe(QueueState* of, QueueView* view) {
   const QueueState& queue = *of;
   view->oldest_available = OldestSince(of);
@@ -635,6 +656,7 @@ void Dispatcher::Describe(QueueState* of, QueueView* view) {
   std::sort(waiting_types.begin(), waiting_types.end());
   waiting_types.erase(std::unique(waiting_types.begin(), waiting_types.end()), waiting_types.end());
   cooldowns_.Describe(queue, waiting_types, view);
+  view->releases = DescribeReleases(queue);
   for (TypeId type : waiting_types) {
     if (view->unhandled_types.size() == kUnhandledShown) break;
     if (context_.state.IsGraph(type)) continue;
@@ -645,6 +667,11 @@ void Dispatcher::Describe(QueueState* of, QueueView* view) {
       text += " (no worker supports durable steps)";
     } else if (!workers.missing.empty()) {
       text += fmt::format(" (no worker has {})", fmt::join(workers.missing, ", "));
+    } else if (const std::string_view release = releases::ReleaseOf(context_.state.TypeLabels(type));
+               !release.empty()) {
+      text += fmt::format(" (no worker has release {})", release);
+    } else if (workers.retiring > 0) {
+      text += " (its workers are retiring)";
     }
     // Several sets of labels of one type may lack the same.
     const auto& known = view->unhandled_types;

@@ -115,6 +115,7 @@ class Dispatcher : public SessionObserver {
     std::vector<Subscription*> subscriptions;  // of these
     uint32_t without_labels = 0;               // if none fits: connected workers that only lack labels
     std::vector<std::string> missing;          // labels that the best of those lacks
+    uint32_t retiring = 0;                     // if none fits: connected workers that would, but are retiring
 
     // The sessions of `subscriptions`, sorted by number.
     std::vector<const Session*> ListSessions() const;
@@ -146,6 +147,7 @@ class Dispatcher : public SessionObserver {
   void Stop() { stopped_ = true; }
 
  private:
+  std::vector<ReleaseView> DescribeReleases(const QueueState& queue) const;
   bool Deal();
   void Refresh(Lane* lane);
   // Something keeps the lane's tasks from being ready: they wait all the same.

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "broker/model/labels.h"
+#include "broker/model/release.h"
 #include "common/text.h"
 
 namespace penstock::broker {
@@ -42,10 +43,13 @@ Fit FitOf(const CoreState& state, const Subscription& subscription, const QueueS
   if (!subscription.queues.contains(queue.name)) return Fit::kNo;
   const bool any_type = subscription.pull && subscription.types.empty();
   if (!any_type && !subscription.types.contains(ToAbsl(state.TypeName(type)))) return Fit::kNo;
-  for (std::string_view label : SplitLabels(state.TypeLabels(type))) {
+  const std::string_view labels = state.TypeLabels(type);
+  const std::string_view release = releases::ReleaseOf(labels);
+  if (!release.empty() && release != subscription.release) return Fit::kNo;
+  for (std::string_view label : SplitLabels(labels)) {
     if (!subscription.labels.contains(ToAbsl(label))) return Fit::kLabelsMissing;
   }
-  return Fit::kYes;
+  return subscription.retiring && release.empty() ? Fit::kRetiring : Fit::kYes;
 }
 
 bool ReadyIndex::Matches(const Subscription& subscription, const LaneClass& lane_class) const {

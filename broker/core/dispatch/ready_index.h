@@ -222,7 +222,9 @@ struct Taker {
 // Workers that take the same types from the same queues and have the same labels.
 struct Subscription {
   uint32_t id = 0;
-  std::string key;  // its queues, types and labels
+  std::string key;  // its queues, types, labels and release
+  std::string release;
+  bool retiring = false;
   absl::flat_hash_set<std::string> queues;
   absl::flat_hash_set<std::string> types;
   absl::flat_hash_set<std::string> labels;                  // lines of LabelText
@@ -265,7 +267,8 @@ struct Subscription {
 
 // Whether workers of a subscription run tasks of a queue and type.
 enum class Fit : uint8_t {
-  kNo,             // they do not take the queue, or do not handle the type
+  kNo,             // they do not take the queue, do not handle the type, or have another release
+  kRetiring,       // they would, but the tasks are not pinned to them
   kLabelsMissing,  // only the labels that the type asks for are missing, some or all
   kYes,
 };

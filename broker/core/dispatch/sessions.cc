@@ -88,6 +88,8 @@ void Sessions::Record(const Session& session) {
   record.set_version(session.version);
   record.set_connect_time(session.connect_time);
   record.mutable_labels()->insert(session.labels.begin(), session.labels.end());
+  record.set_release(session.release);
+  record.set_retiring(session.retiring);
   record.set_pull(session.pull);
   record.set_sqs(session.sqs);
   record.set_durable_steps(session.pull && session.durable_steps);
@@ -109,6 +111,8 @@ void Sessions::Restore(const records::SessionRecord& record, SessionNumber numbe
   session->pid = record.pid();
   session->version = record.version();
   session->labels.insert(record.labels().begin(), record.labels().end());
+  session->release = record.release();
+  session->retiring = record.retiring();
   session->connect_time = record.connect_time();
   session->newer_record = IfNewer(record);
   session->last_heard = context_.now.elapsed;
@@ -196,6 +200,8 @@ void Sessions::Resume(Session* session, const OpenSessionCommand& command) {
   session->pid = command.pid;
   session->version = command.version;
   session->labels = command.labels;
+  session->release = command.release;
+  session->retiring = command.retiring;
   session->durable_steps = command.durable_steps;
   session->is_library = command.is_library;
   session->stuck_tasks.clear();
@@ -355,6 +361,7 @@ void Sessions::ApplyOutcome(Session* session, const TaskOutcome& reported, Sessi
       break;
     }
     case OutcomeKind::kRejected:
+      if (outcome.stop != flows::StopReason::kNone) return lifecycle_.Stop(lease, session->worker_name, outcome);
       lifecycle_.Fail(lease, session->worker_name, outcome.error, std::nullopt,
                       outcome.child_failed ? DeadReason::kChildFailed : DeadReason::kRejected);
       break;

@@ -37,6 +37,8 @@ struct Session {
   int32_t pid = 0;
   std::string version;
   std::map<std::string, std::string> labels;
+  std::string release;
+  bool retiring = false;
   Time connect_time = 0;
   std::string newer_record;  // see IfNewer (storage/records.h)
 

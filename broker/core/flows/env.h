@@ -4,11 +4,16 @@
 #include <functional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "broker/core/flows/journals.h"
 #include "broker/core/flows/work_list.h"
 #include "broker/core/tasks/enqueuer.h"
 #include "broker/core/tasks/lifecycle.h"
+
+namespace penstock::broker {
+class Meters;
+}  // namespace penstock::broker
 
 namespace penstock::broker::flows {
 
@@ -16,6 +21,10 @@ using StoredTask = Lifecycle::StoredTask;
 
 inline Span ToSpan(const google::protobuf::Duration& duration) {
   return duration.seconds() * kSecond + duration.nanos() / 1'000;
+}
+inline void ShowSpan(Span span, google::protobuf::Duration* out) {
+  out->set_seconds(span / kSecond);
+  out->set_nanos(static_cast<int32_t>(span % kSecond * 1'000));
 }
 inline bool IsDead(const StoredTask& task) {
   return task.record && static_cast<State>(task.record->state()) == State::kDead;
@@ -31,6 +40,12 @@ struct Env {
   const Cancel cancel;
   // Reports a failure, or a success if the error is null, to the circuit breakers of a running task.
   std::function<void(const Lease&, const ErrorText*)> count_outcome = {};
+  // Hello.release of the worker that runs a task.
+  std::function<std::string_view(const Lease&)> release_of_worker = {};
+  // Starts a cooldown, and adds it to `started_cooldowns` if it is to be audited with the reply.
+  std::function<void(const Lease&, CoolScope, Time until)> cool = {};
+  std::vector<StartedCooldown> started_cooldowns = {};
+  Meters* meters = nullptr;
   Journals journals{context};
   WorkList work{context};
   int64_t spent = 0;  // of CoreOptions::workflow_budget in this batch

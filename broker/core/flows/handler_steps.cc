@@ -1,7 +1,9 @@
 #include "broker/core/flows/handler_steps.h"
 
 #include <algorithm>
+#include <string_view>
 
+#include "absl/container/flat_hash_set.h"
 #include "broker/core/flows/children.h"
 #include "broker/core/flows/deferred.h"
 #include "broker/core/flows/history.h"
@@ -10,6 +12,8 @@
 #include "broker/core/flows/select.h"
 #include "broker/core/flows/signals.h"
 #include "broker/core/output/streams.h"
+#include "broker/core/releases/pins.h"
+#include "broker/core/timeouts/restart.h"
 #include "common/status_details.h"
 #include "fmt/format.h"
 
@@ -64,7 +68,8 @@ absl::Status CheckPage(const StepRecord& map, const StepRequest::Map& page) {
 absl::Status CheckRequest(Env& env, Flow* flow, const StepRecord* step, const StepRequest& request) {
   if (step != nullptr && (IsCase(*step) || step->kind() != static_cast<uint32_t>(KindOf(request)))) {
     return absl::FailedPreconditionError(fmt::format(
-        "step {} was another kind of step in an earlier run; give the new step its own name", step->name()));
+        "step {} was another kind of step in an earlier run; restore it, or put the change behind `patched`",
+        step->name()));
   }
   ASSIGN_OR_RETURN(const int cases, request.has_select() ? CheckSelect(env, flow, step, request) : 0);
   if (flow->journal.steps_size() + (step == nullptr ? 1 : 0) + cases > kMaxSteps) {
@@ -121,19 +126,69 @@ bool MakesProgress(const StepRecord* step, const StepRequest& request) {
 }
 
 absl::Status NoteProgress(Env& env, Flow* flow, Lease* lease) {
-  const CoreState& state = env.context.state;
-  ASSIGN_OR_RETURN(const TypeId type,
-                   env.enqueuer.TypeFor(std::string(state.TypeName(lease->type)),
-                                        WithStepsLabel(state.TypeLabels(lease->type)), flow->definition->spec.queue()));
+  ASSIGN_OR_RETURN(const TypeId type, releases::TypeAtStep(env, *lease));
   env.lifecycle.NoteStep(lease, type);
   flow->journal.set_progress_token(lease->token.value());
   return absl::OkStatus();
 }
 
-absl::StatusOr<const StepRecord*> StoreStep(Env& env, Flow* flow, Lease* lease, const StepRequest& request) {
+// Gives a stored wait the name of the request, unless an earlier request has done so.
+absl::Status RenameWait(Env& env, Flow* flow, const StepRequest& request) {
+  const StepRequest::Signal& signal = request.signal();
+  if (signal.replaces().empty() || flow->FindStep(request.name()) != nullptr) return absl::OkStatus();
+  StepRecord* wait = flow->FindStep(signal.replaces());
+  if (wait == nullptr || IsCase(*wait) || wait->kind() != v1::STEP_KIND_SIGNAL || wait->type() != signal.name()) {
+    return absl::FailedPreconditionError(
+        fmt::format("step {} cannot replace step {}, which is not a wait for signal {}", request.name(),
+                    signal.replaces(), signal.name()));
+  }
+  wait->set_name(request.name());
+  env.journals.Changed(flow);
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::vector<std::string>> NewPatches(const Flow& flow, const StepRequest& request) {
+  if (request.patches().empty()) return std::vector<std::string>();
+  const auto& stored = flow.journal.patches();
+  absl::flat_hash_set<std::string_view> known(stored.begin(), stored.end());
+  std::vector<std::string> added;
+  for (const std::string& name : request.patches()) {
+    if (known.insert(name).second) added.push_back(name);
+  }
+  if (std::ssize(known) <= kMaxSteps) return added;
+  return InvalidField("patches",
+                      fmt::format("a task can have at most {}; give a change in a loop one name", kMaxSteps));
+}
+
+void StorePatches(Env& env, Flow* flow, const std::vector<std::string>& names) {
+  if (names.empty() || flow->journal.steps().empty()) return;
+  for (const std::string& name : names) flow->journal.add_patches(name);
+  env.journals.Changed(flow);
+}
+
+absl::Status RestartRunTimeout(Env& env, Flow* flow, Lease* lease, v1::ApplyStepResponse* response) {
+  if (flow->timed_run != lease->token) {
+    ASSIGN_OR_RETURN(const StoredTask task, env.lifecycle.Load(lease->task));
+    if (task.block == nullptr) return absl::DataLossError("the task's block is missing");
+    const QueueState* queue = env.context.state.FindQueue(lease->queue);
+    const SlotExtras& extras = task.extras();
+    flow->timed_run = lease->token;
+    flow->run_timeout = extras.run_timeout != 0 ? extras.run_timeout : queue->settings.run_timeout;
+    flow->life_end =
+        extras.life_timeout != 0 ? Lifecycle::LifeEnd(extras, lease->create_time, task.record.get(), queue) : kNever;
+  }
+  const Span timeout = std::max<Span>(std::min<Span>(flow->run_timeout, flow->life_end - env.now()), 1);
+  timeouts::Restart(env.context, lease, timeout);
+  ShowSpan(timeout, response->mutable_run_timeout());
+  return absl::OkStatus();
+}
+
+absl::StatusOr<StepRecord*> StoreStep(Env& env, Flow* flow, Lease* lease, const StepRequest& request) {
   records::JournalRecord& journal = flow->journal;
+  RETURN_IF_ERROR(RenameWait(env, flow, request));
   StepRecord* step = flow->FindStep(request.name());
   RETURN_IF_ERROR(CheckRequest(env, flow, step, request));
+  RETURN_IF_ERROR(CheckStart(env, *lease, step, request.start()));
   if (journal.steps().empty()) RETURN_IF_ERROR(env.lifecycle.streams().CheckFirstStep(*lease));
   if (MakesProgress(step, request)) {
     RETURN_IF_ERROR(NoteProgress(env, flow, lease));
@@ -160,6 +215,13 @@ absl::StatusOr<const StepRecord*> StoreStep(Env& env, Flow* flow, Lease* lease, 
   if (step->children() > children) RETURN_IF_ERROR(NoteProgress(env, flow, lease));
   ResolveWaits(env, flow);
   return step;
+}
+
+// Returns whether the body may run. A step that starts only once is progress, because no later run repeats it.
+absl::StatusOr<bool> ApplyStart(Env& env, Flow* flow, StepRecord* step, Lease* lease, const StepRequest::Start& start) {
+  if (HasEnded(*step) || !StartBody(env, flow, step, lease, start)) return false;
+  if (start.once()) RETURN_IF_ERROR(NoteProgress(env, flow, lease));
+  return true;
 }
 
 void MarkHandled(Env& env, Flow* flow, const StepRequest& request) {
@@ -204,11 +266,12 @@ void StoreSuspension(Env& env, Flow* flow, const std::vector<StepRecord*>& await
 absl::StatusOr<v1::ReadStepsResponse> ReadSteps(Env& env, const GetStepsCommand& command) {
   ASSIGN_OR_RETURN(const Lease* lease, env.CheckLease(command.task, command.token.value_or(FencingToken())));
   v1::ReadStepsResponse response;
-  if (command.ordered) response.mutable_history();
+  if (command.ordered) response.mutable_history()->set_steps_left(kMaxSteps);
   if (!lease->exceptional && command.results_from.empty()) return response;
   ASSIGN_OR_RETURN(Flow * flow, LoadRunningFlow(env, *lease, command.ordered));
   if (command.results_from.empty()) {
     ShowAllSteps(env, *flow, command.ordered, response.mutable_steps());
+    *response.mutable_patches() = flow->journal.patches();
   } else if (const StepRecord* first = flow->FindStep(command.results_from)) {
     RETURN_IF_ERROR(ShowResultsFrom(env, *flow, *first, response.mutable_steps()));
   } else {
@@ -225,15 +288,24 @@ absl::StatusOr<v1::ApplyStepResponse> ApplyStep(Env& env, const ApplyStepCommand
   const bool ordered = request.has_origin() || request.has_poll();
   ASSIGN_OR_RETURN(Lease * lease, env.CheckLease(command.task, command.token));
   ASSIGN_OR_RETURN(Flow * flow, LoadRunningFlow(env, *lease, ordered));
+  ASSIGN_OR_RETURN(const std::vector<std::string> patches, NewPatches(*flow, request));
   MarkHandled(env, flow, request);
   v1::ApplyStepResponse response;
+  bool advanced = true;
   if (request.has_poll()) {
     RETURN_IF_ERROR(PollHistory(env, flow, request.poll()));
     ShowStepsAfter(env, *flow, request.poll().seen(), response.mutable_ended());
+    advanced = !response.ended().empty();
   } else {
-    ASSIGN_OR_RETURN(const StepRecord* step, StoreStep(env, flow, lease, request));
+    ASSIGN_OR_RETURN(StepRecord * step, StoreStep(env, flow, lease, request));
+    if (request.has_start()) {
+      ASSIGN_OR_RETURN(advanced, ApplyStart(env, flow, step, lease, request.start()));
+    }
     ShowToWorker(env, *flow, *step, response.mutable_step());
+    if (request.has_start() && advanced) response.mutable_step()->clear_retry_delay();
   }
+  StorePatches(env, flow, patches);
+  if (advanced) RETURN_IF_ERROR(RestartRunTimeout(env, flow, lease, &response));
   if (ordered) ShowHistory(*flow, response.mutable_history());
   return response;
 }

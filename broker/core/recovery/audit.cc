@@ -15,6 +15,7 @@
 #include "broker/core/recovery/feature_audit.h"
 #include "broker/core/recovery/journal_audit.h"
 #include "broker/core/recovery/key_index_audit.h"
+#include "broker/core/releases/counts.h"
 #include "broker/core/state/checkpoint.h"
 #include "broker/core/state/clock_note.h"
 #include "broker/core/state/core_context.h"
@@ -72,6 +73,7 @@ class Audit : public AuditReader {
     CheckWorkflows();
     output::AuditStreams(context_, records_, &report_);
     CompareQueues();
+    ComparePinned();
     CompareStoredBytes();
     report_.types = context_.state.type_count();
     report_.sessions = sessions_.size();
@@ -96,6 +98,9 @@ class Audit : public AuditReader {
          [&](std::string_view key, std::string_view value) { Need(RestoreType(key, value, &context_.state), "type"); });
     Each(Family::kMeta, 'q', [&](std::string_view key, std::string_view value) {
       Need(RestoreQueue(key, value, &context_.state), "queue");
+    });
+    Each(Family::kMeta, 'y', [&](std::string_view key, std::string_view value) {
+      Need(releases::RestoreCount(key, value, &context_.state), "the count of a release");
     });
     Each(Family::kMeta, 's', [&](std::string_view key, std::string_view value) {
       const auto record = Read<records::SessionRecord>(key, value, "session");
@@ -611,7 +616,21 @@ class Audit : public AuditReader {
     for (const std::string& difference : stored_bytes_.Compare(report_.applied.time_micros)) Problem("{}", difference);
   }
 
+  void ComparePinned() {
+    std::map<QueueId, std::map<std::string, uint64_t>> pinned;
+    for (const auto& [task, record] : records_) {
+      if (record.release().empty() || IsFinal(static_cast<State>(record.state()))) continue;
+      ++pinned[QueueId(record.queue_id())][record.release()];
+    }
+    for (const auto& [name, queue] : context_.state.queues()) {
+      if (queue->pinned != pinned[queue->id]) Problem("queue {} miscounts the tasks of its releases", name);
+    }
+  }
+
   void CompareQueues() {
+    for (const auto& [task, record] : records_) {
+      if (record.has_stop()) ++counters_[QueueId(record.queue_id())].stopped;
+    }
     for (const auto& [name, queue] : context_.state.queues()) {
       const QueueCounters& kept = queue->counters;
       const QueueCounters& c = counters_[queue->id];
@@ -623,6 +642,7 @@ class Audit : public AuditReader {
       compare("running", kept.running, c.running);
       compare("retryable", kept.retryable, c.retryable);
       compare("blocked", kept.blocked, c.blocked);
+      compare("stopped", kept.stopped, c.stopped);
       compare("dead", kept.dead, c.dead);
       if (queue->waiting_bytes != bytes_[queue->id]) {
         Problem("queue {} counts {} waiting bytes but has {}", name, queue->waiting_bytes, bytes_[queue->id]);

@@ -15,6 +15,7 @@
 #include "broker/core/recovery/feature_repair.h"
 #include "broker/core/recovery/journal_repair.h"
 #include "broker/core/recovery/record_copier.h"
+#include "broker/core/releases/counts.h"
 #include "broker/core/state/checkpoint.h"
 #include "broker/core/state/core_context.h"
 #include "broker/core/state/epochs.h"
@@ -24,6 +25,7 @@
 #include "broker/core/tasks/lifecycle.h"
 #include "broker/core/tasks/timers.h"
 #include "broker/model/labels.h"
+#include "broker/model/release.h"
 #include "broker/storage/history.h"
 #include "broker/storage/task_block.h"
 #include "broker/storage/task_records.h"
@@ -176,7 +178,7 @@ class Rebuilder {
       QueueCounters& counters = queue->counters;
       counters = known_.state.FindQueue(queue->id)->counters;
       counters.scheduled = counters.available = counters.running = counters.retryable = counters.dead = 0;
-      counters.blocked = 0;
+      counters.blocked = counters.stopped = 0;
     }
     epoch_seen_ = report_.applied.epoch;
     time_seen_ = report_.applied.time_micros;
@@ -341,6 +343,8 @@ class Rebuilder {
     *record.mutable_labels() = spec.worker_labels();
     if (spec.has_workflow()) {
       SetLabels(flows::kGraphLabel, record.mutable_labels());
+    } else if (task.record && !task.record->release().empty()) {
+      SetLabels(releases::StartedLabels("", task.record->release()), record.mutable_labels());
     } else if (task.record && task.record->has_steps() &&
                type != RegisteredType(task.block->lane_of(task.id.slot()).type)) {
       SetLabels(flows::kStepsLabel, record.mutable_labels());
@@ -406,7 +410,10 @@ class Rebuilder {
   void SaveRecord(const Facts& facts) {
     if (facts.has_output) facts.record->set_has_output(true);
     if (facts.record->has_output()) streams_.push_back(facts.id);
+    if (facts.record->ending()) facts.record->clear_stop();
+    if (facts.record->has_stop()) new_.state.Count(new_.state.FindQueue(facts.lane.queue), Counter::kStopped, 1);
     new_.Put(Family::kTasks, keys_.TaskRecord(facts.id), *facts.record);
+    if (!IsFinal(facts.state())) releases::Count(new_, *facts.record, releases::Change::kAdd);
     for (const auto& [key, value] : facts.belongings) new_.commit.Put(Family::kTasks, key, value);
     const bool ended = facts.state() == State::kCompleted || facts.state() == State::kCancelled;
     if (facts.changed != nullptr && !ended) new_.Put(Family::kTasks, keys_.Spec(facts.id), facts.changed->record);

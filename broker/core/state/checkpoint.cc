@@ -5,6 +5,7 @@
 
 #include "absl/container/flat_hash_set.h"
 #include "broker/model/labels.h"
+#include "broker/model/release.h"
 #include "common/coding.h"
 #include "common/status.h"
 #include "fmt/format.h"
@@ -25,8 +26,9 @@ absl::StatusOr<std::vector<FreshRun>> NoSegment(LaneId /*lane*/, uint64_t /*segm
 
 absl::Status RestoreType(std::string_view key, std::string_view value, CoreState* state) {
   ASSIGN_OR_RETURN(const records::TypeRecord record, OpenRecord<records::TypeRecord>(key, value));
-  state->AddType(TypeId(Decoder(key.substr(2)).Big32()), record.name(), LabelText(record.labels()));
-  ++state->types_by_queue()[record.queue()];
+  const std::string labels = LabelText(record.labels());
+  state->AddType(TypeId(Decoder(key.substr(2)).Big32()), record.name(), labels);
+  if (releases::ReleaseOf(labels).empty()) ++state->types_by_queue()[record.queue()];
   return absl::OkStatus();
 }
 

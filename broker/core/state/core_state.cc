@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "broker/model/release.h"
 #include "broker/storage/identifiers.h"
 #include "common/coding.h"
 #include "common/text.h"
@@ -88,6 +89,7 @@ TypeId CoreState::FindBaseType(std::string_view name) const {
 void CoreState::AddType(TypeId id, std::string name, std::string labels) {
   next_.type = std::max(next_.type, id.value() + 1);
   if (!labels.empty()) labelled_types_ = true;
+  if (!releases::ReleaseOf(labels).empty()) ++pinned_types_;
   types_[labels.empty() ? name : LabelledName(name, labels)] = id;
   auto [base, added] = base_types_.try_emplace(name, id);
   if (!added) base->second = std::min(base->second, id);

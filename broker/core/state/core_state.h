@@ -94,6 +94,7 @@ struct QueueState {
   uint64_t cache_generation = 0;  // see result_cache/README.md
   usage::QueueTotals totals;
   std::vector<quota::Account*> quotas;
+  std::map<std::string, uint64_t> pinned = {};  // by release; see releases/counts.h
 };
 
 // A block of which something has been taken, and which still holds living tasks. In this order its members fill two
@@ -152,7 +153,7 @@ struct Lease {
   bool started = false;
   bool cancel_requested = false;
   bool stuck = false;
-  uint32_t run_timeout_seconds = 0;  // as delivered, rounded up; 0 after a recovery
+  uint32_t run_timeout_seconds = 0;  // from start_time, rounded up; 0 after a recovery
   Time create_time = 0;
   Time start_time = 0;      // when delivered, until it is started
   Time available_time = 0;  // since when it had waited; 0 after a recovery
@@ -220,15 +221,16 @@ enum class Counter : uint8_t {
   kCancelledTotal,
   kDeadTotal,
   kBlocked,
+  kStopped,
 };
-// Without kBlocked, which has its own section in a delta.
+// Without kBlocked and kStopped, which have their own sections in a delta.
 inline constexpr int kCounterCount = 10;
 // In the same order.
-inline constexpr uint64_t QueueCounters::*kCounters[kCounterCount + 1] = {
+inline constexpr uint64_t QueueCounters::*kCounters[kCounterCount + 2] = {
     &QueueCounters::scheduled,       &QueueCounters::available,    &QueueCounters::running,
     &QueueCounters::retryable,       &QueueCounters::dead,         &QueueCounters::enqueued_total,
     &QueueCounters::completed_total, &QueueCounters::failed_total, &QueueCounters::cancelled_total,
-    &QueueCounters::dead_total,      &QueueCounters::blocked};
+    &QueueCounters::dead_total,      &QueueCounters::blocked,      &QueueCounters::stopped};
 inline uint64_t& CounterOf(QueueCounters& counters, Counter counter) {
   return counters.*kCounters[static_cast<size_t>(counter)];
 }
@@ -288,16 +290,16 @@ class CoreState {
   std::string_view TypeLabels(TypeId id) const;
   bool has_labelled_types() const { return labelled_types_; }
   bool IsGraph(TypeId id) const { return labelled_types_ && TypeLabels(id) == flows::kGraphLabel; }
-  uint32_t PrecedenceOf(TypeId id) const {
-    return TypeLabels(id).ends_with(flows::kStepsLabel) ? kStartedPrecedence : PrecedenceBits(id);
-  }
+  bool IsStartedHandler(TypeId id) const { return TypeLabels(id).ends_with(flows::kStepsLabel); }
+  uint32_t PrecedenceOf(TypeId id) const { return IsStartedHandler(id) ? kStartedPrecedence : PrecedenceBits(id); }
   // The one that stands for all types of the same name where they count together: throttles, usual run times. The
   // oldest of them.
   TypeId BaseType(TypeId id) const { return labelled_types_ ? FindBaseType(TypeName(id)) : RegisteredType(id); }
   TypeId FindBaseType(std::string_view name) const;
   void AddType(TypeId id, std::string name, std::string labels);
-  size_t type_count() const { return type_names_.size(); }
-  // The number of types by TypeRecord.queue.
+  // Excludes the types of pinned tasks, of which every deploy adds some.
+  size_t type_count() const { return type_names_.size() - pinned_types_; }
+  // The same by TypeRecord.queue.
   std::map<std::string, uint64_t>& types_by_queue() { return types_by_queue_; }
   struct TypeTexts {
     std::string name;
@@ -497,6 +499,7 @@ class CoreState {
   absl::btree_map<TypeId, TypeTexts> type_names_;
   absl::flat_hash_map<std::string, TypeId> base_types_;
   bool labelled_types_ = false;
+  size_t pinned_types_ = 0;
   RunSketches run_sketches_;
   IdMap<Lane, 16'384> lanes_;
   // By their keys, without a copy of them.

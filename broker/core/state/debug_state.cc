@@ -18,6 +18,8 @@ std::string RenderState(const CoreState& state) {
         queue->draining ? " draining" : "",
         queue->settings.max_waiting_bytes != 0 ? fmt::format(" bytes={}", queue->waiting_bytes) : "");
     if (c.blocked != 0) out += fmt::format("  blocked={}\n", c.blocked);
+    if (c.stopped != 0) out += fmt::format("  stopped={}\n", c.stopped);
+    for (const auto& [release, tasks] : queue->pinned) out += fmt::format("  release {} pinned={}\n", release, tasks);
     for (const auto& [part, until] : queue->pauses) {
       if (part.scope == CoolScope::kQueue && until == kNever) continue;  // said above
       out += fmt::format("pause {}/{}/{} until={}\n", name, static_cast<int>(part.scope), part.name,

@@ -281,7 +281,7 @@ absl::StatusOr<UpdateReply> Enqueuer::Change(const UpdateTaskCommand& command) {
     return absl::FailedPreconditionError("the task is finished");
   }
   if (stored.block == nullptr) return absl::DataLossError("the task's block is missing");
-  if (stored.record && stored.record->has_steps()) {
+  if (stored.record && (stored.record->has_steps() || !stored.record->release().empty())) {
     return absl::FailedPreconditionError("the workflow has started and can no longer be changed");
   }
   const uint32_t revision = stored.record ? stored.record->revision() : 0;

@@ -58,6 +58,8 @@ class Lifecycle {
     bool dead() const { return record && static_cast<State>(record->state()) == State::kDead; }
     // Also true once it is due, until it is delivered.
     bool blocked() const { return record && static_cast<State>(record->state()) == State::kBlocked; }
+    // Also true while it is tried again.
+    bool stopped() const { return record && record->has_stop(); }
     // Its run time is only the next check for an obstacle; see lifecycle_parked.cc.
     bool parked() const {
       return record && record->parked_until() != 0 && record->parked_until() == record->run_time();
@@ -95,6 +97,12 @@ class Lifecycle {
     virtual void GraphTaken(TaskId task, bool has_journal) = 0;
     // Returns when a handler that suspends on these steps is due again.
     virtual absl::StatusOr<Time> Await(TaskId task, const std::vector<std::string>& steps) = 0;
+    // The running handler cannot continue. Returns why it stops, or kNone if it must be rejected instead.
+    virtual flows::StopReason Stop(const Lease& lease, flows::StopReason reported) = 0;
+    // The lease of a task that may have steps is ending, or its cancellation was requested.
+    virtual void LeaseChanged(TaskId task) = 0;
+    // As in Delivery::first_step.
+    virtual std::shared_ptr<const std::string> FirstStep(const Lease& lease) = 0;
   };
   void set_workflows(Workflows* workflows) { workflows_ = workflows; }
   void set_streams(output::Streams* streams) { streams_ = streams; }
@@ -216,7 +224,7 @@ class Lifecycle {
     if (life_end < deadline.time) deadline = {life_end, DeadReason::kTimedOut};
     return deadline;
   }
-  // Scheduled or retryable, and due now; or dead, and redriven. FailedPrecondition for other states.
+  // Scheduled, retryable or stopped, and due now; or dead, and redriven. FailedPrecondition for other states.
   absl::Status RunNow(TaskId task);
 
   // --- unique keys; `key` is from Keys::Unique, and a name is explained in broker/model/key_scope.h ---
@@ -272,14 +280,24 @@ class Lifecycle {
   absl::Status Hide(const StoredTask& task, Span duration);
 
   // --- of a workflow ---
-  // The running handler has stored a new step. From now on the task has `type`, which only capable workers take.
+  // The running handler has stored a new step. If it is the first, the task gets `type` (releases::TypeAtStep).
   void NoteStep(Lease* lease, TypeId type);
   // The running handler has stored a step that is no progress and may end with the attempt: a callback or a failure.
   void NoteProvisionalStep(Lease* lease);
+  // A throttle has counted the cost of a step; see kStepCostsBit.
+  void NoteStepCosts(Lease* lease);
+  // Gives a started handler the type of another release. Returns when it is due, or 0 if it is running or stays dead.
+  absl::StatusOr<Time> Repin(StoredTask task, TypeId type, bool redrive);
   // A signal has created the journal of an unfinished task.
   absl::Status NoteJournal(const StoredTask& task);
   // Blocks a running task without using an attempt.
   absl::Status Suspend(Lease* lease, std::string_view worker, const std::vector<std::string>& steps);
+  // Blocks a running task whose worker cannot continue it, without using an attempt. A plain task is rejected.
+  void Stop(Lease* lease, std::string_view worker, const TaskOutcome& outcome);
+  // Makes a stopped task due now. Has no effect if it is already due or running.
+  absl::Status ReplayStopped(const StoredTask& task);
+  // REQUIRES: the task has steps.
+  std::shared_ptr<const std::string> FirstStep(const Lease& lease) { return workflows_->FirstStep(lease); }
   // REQUIRES: the task has left its lane.
   void StartGraph(const StoredTask& task);
   // Changes when a blocked task is due.
@@ -337,6 +355,8 @@ class Lifecycle {
 
   static LaneKey LaneOf(const records::TaskRecord& record);
   static void SetLane(const LaneKey& lane, TypeId type, uint8_t priority, records::TaskRecord* record);
+  // Also sets and counts the release that the type names.
+  void SetStartedType(TypeId type, records::TaskRecord* record);
   // When a task with a timer of its own may be due, from `due` on.
   static Time FreeDue(const StoredTask& task, const Lane& lane, Time due);
   void MoveUniqueKey(const StoredTask& task, QueueId to, std::string_view name);
@@ -482,6 +502,9 @@ class Lifecycle {
   // lane. REQUIRES: it has a journal.
   bool DeferEnd(Lease* lease, const WorkflowEnd& end, records::TaskRecord* record);
   bool DeferEnd(const StoredTask& task, State state, DeadReason reason, records::TaskRecord* record);
+  // The caller stores or deletes the record.
+  void ClearStop(records::TaskRecord* record);
+  void CountStop(const records::TaskRecord& record, int64_t change);
   // `record` is final, and not completed.
   void ReportFailure(TaskId child, const flows::ParentLink& parent, const records::TaskRecord& record);
   void ReportDeletion(TaskId child, const TaskBlock& block);

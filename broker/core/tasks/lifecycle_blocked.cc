@@ -1,5 +1,6 @@
 // The transitions into and out of the state `blocked`, and the reports of children. flows/ decides when they happen.
 
+#include <algorithm>
 #include <string>
 #include <utility>
 #include <vector>
@@ -21,20 +22,40 @@ void MarkStarted(const CoreState& state, records::TaskRecord* record) {
     record->set_type_id(WithPrecedence(type, kStartedPrecedence).value());
 }
 
+// When a stopped workflow is replayed without a retry.
+Time NextReplay(const records::TaskRecord::Stop& stop, Time now) {
+  if (static_cast<flows::StopReason>(stop.reason()) != flows::StopReason::kMismatch) return flows::kIndefinite;
+  return now + std::clamp<Span>((now - stop.time()) / 4, kSecond, 10 * kMinute);
+}
+
 }  // namespace
 
 void Lifecycle::NoteStep(Lease* lease, TypeId type) {
   records::TaskRecord record = RecordOf(*lease);
-  const auto type_id = WithIsolation(type, IsolationOf(lease->type)).value();
+  const bool first = !context_.state.IsStartedHandler(TypeId(record.type_id()));
+  // An operator may have moved the task to another release during this run.
+  if (!first) type = RegisteredType(TypeId(record.type_id()));
+  const auto type_id =
+      WithStepCosts(WithIsolation(type, IsolationOf(lease->type)), HasStepCosts(TypeId(record.type_id()))).value();
   if (record.has_steps() && record.attempt_base() == lease->attempt - 1u && record.type_id() == type_id &&
-      record.lost_runs() == 0)
+      record.lost_runs() == 0 && !record.has_stop())
     return;
+  ClearStop(&record);
   quarantine::ClearSuspicion(&record);
   MakeExceptional(lease, &record);
   record.set_has_journal(true);
   record.set_has_steps(true);
   record.set_attempt_base(lease->attempt - 1u);
+  if (first) SetStartedType(type, &record);
   record.set_type_id(type_id);
+  PutRecord(lease->task, record);
+}
+
+void Lifecycle::NoteStepCosts(Lease* lease) {
+  records::TaskRecord record = RecordOf(*lease);
+  if (HasStepCosts(TypeId(record.type_id()))) return;
+  MakeExceptional(lease, &record);
+  record.set_type_id(WithStepCosts(TypeId(record.type_id()), true).value());
   PutRecord(lease->task, record);
 }
 
@@ -89,6 +110,54 @@ absl::Status Lifecycle::Suspend(Lease* lease, std::string_view worker, const std
   MarkStarted(context_.state, &record);
   Return(lease, &stored, std::move(record), due, TimerKind::kBlocked);
   return absl::OkStatus();
+}
+
+void Lifecycle::Stop(Lease* lease, std::string_view worker, const TaskOutcome& outcome) {
+  if (lease->cancel_requested) return FinishCancelled(lease, worker, true);
+  LoadDetails(lease);
+  const auto reason = static_cast<uint32_t>(workflows_->Stop(*lease, outcome.stop));
+  records::TaskRecord record = RecordOf(*lease);
+  AttemptEnd end{.kind = AttemptEnd::kFailed, .worker = worker, .error = outcome.error, .reported = true};
+  if (reason == static_cast<uint32_t>(flows::StopReason::kNone)) {
+    // Unlike after other rejections, the worker has not called its dead hook.
+    EndAttempt(*lease, end, &record);
+    return Reject(lease, std::move(record), DeadReason::kRejected);
+  }
+  if (!record.has_stop()) {
+    record.mutable_stop()->set_time(context_.now.wall);
+    CountStop(record, 1);
+  }
+  records::TaskRecord::Stop* stop = record.mutable_stop();
+  const bool repeated =
+      stop->reason() == reason && stop->step() == outcome.stop_step && stop->message() == outcome.stop_message;
+  stop->set_reason(reason);
+  stop->set_step(std::string(outcome.stop_step));
+  stop->set_message(std::string(outcome.stop_message));
+  stop->set_last_time(context_.now.wall);
+  const Time due = NextReplay(*stop, context_.now.wall);
+  record.set_has_journal(true);
+  record.set_has_steps(true);
+  end.kind = repeated ? AttemptEnd::kStoppedAgain : AttemptEnd::kStopped;
+  EndAttempt(*lease, end, &record);
+  MarkStarted(context_.state, &record);
+  const auto stored = LoadRunning(*lease, record);
+  Return(lease, stored.ok() ? &*stored : nullptr, std::move(record), due, TimerKind::kBlocked);
+}
+
+absl::Status Lifecycle::ReplayStopped(const StoredTask& task) {
+  if (WasPurged(task.id)) return absl::NotFoundError("the task was purged");
+  if (context_.state.FindLease(task.id) != nullptr || !task.blocked()) return absl::OkStatus();
+  return Reblock(task, std::min<Time>(task.record->run_time(), context_.now.wall));
+}
+
+void Lifecycle::CountStop(const records::TaskRecord& record, int64_t change) {
+  QueueState* queue = record.has_stop() ? context_.state.FindQueue(QueueId(record.queue_id())) : nullptr;
+  if (queue != nullptr) context_.state.Count(queue, Counter::kStopped, change);
+}
+
+void Lifecycle::ClearStop(records::TaskRecord* record) {
+  CountStop(*record, -1);
+  record->clear_stop();
 }
 
 Lease Lifecycle::Borrow(const StoredTask& task, const records::TaskRecord& record) {

@@ -6,6 +6,7 @@
 #include "broker/core/lookup/key_index.h"
 #include "broker/core/output/streams.h"
 #include "broker/core/quarantine/suspicion.h"
+#include "broker/core/releases/counts.h"
 #include "broker/core/result_cache/entries.h"
 #include "broker/core/state/lane_head.h"
 #include "broker/core/tasks/backoff.h"
@@ -66,6 +67,8 @@ void Lifecycle::StoreCompletion(Lease* lease, std::string_view worker, std::stri
   const TaskId task = lease->task;
   QueueState* queue = context_.state.FindQueue(lease->queue);
   if (FitsHistory(record)) {
+    if (!record.release().empty()) releases::Count(context_, record, releases::Change::kRemove);
+    record.clear_release();
     KeepInput(*lease, queue, &record);
     DropCheckpoint(task, &record);
     if (lease->exceptional) context_.commit.Delete(Family::kTasks, context_.keys.TaskRecord(task));
@@ -244,6 +247,7 @@ void Lifecycle::MakeExceptional(Lease* lease, records::TaskRecord* record) {
 
 void Lifecycle::RequestCancel(Lease* lease, std::string_view reason) {
   context_.state.RequestCancel(lease);
+  if (lease->exceptional) workflows_->LeaseChanged(lease->task);
   if (reason.empty()) return;
   records::TaskRecord record = RecordOf(*lease);
   MakeExceptional(lease, &record);
@@ -399,6 +403,8 @@ void Lifecycle::PutFinalRecord(TaskId task, QueueState* queue, State state, Dead
     retention = usage::CapRetention(context_, *queue, settings.cancelled_retention.value_or(retention));
   // What a redrive would go on from stays with a dead task.
   if (state != State::kDead) DropCheckpoint(task, record);
+  releases::Count(context_, *record, releases::Change::kRemove);
+  if (state != State::kDead) record->clear_release();
   quarantine::EndIsolation(record);
   record->clear_slot();
   record->set_state(static_cast<uint32_t>(state));
@@ -419,6 +425,7 @@ void Lifecycle::PutFinalRecord(TaskId task, QueueState* queue, State state, Dead
 
 void Lifecycle::EndWithRecord(Lease* lease, records::TaskRecord record, State state, DeadReason reason,
                               std::string_view result, std::string_view content_type) {
+  ClearStop(&record);
   if (record.has_journal() && state != State::kCompleted && DeferEnd(lease, {state, reason}, &record)) return;
   QueueState* queue = context_.state.FindQueue(lease->queue);
   LoadDetails(lease);

@@ -3,6 +3,7 @@
 #include "broker/core/lookup/key_index.h"
 #include "broker/core/output/streams.h"
 #include "broker/core/quarantine/suspicion.h"
+#include "broker/core/releases/counts.h"
 #include "broker/core/state/lane_head.h"
 #include "broker/core/tasks/lifecycle.h"
 #include "broker/core/usage/slots.h"
@@ -123,6 +124,7 @@ void Lifecycle::EndWaiting(const StoredTask& task, State state, DeadReason reaso
   context_.Promise(*queue);
   records::TaskRecord record = task.record ? *task.record : NewRecord(task);
   if (state == State::kCancelled && !record.ending()) record.set_cancel_reason(std::string(cancel_reason));
+  ClearStop(&record);
   if (record.has_journal() && DeferEnd(task, state, reason, &record)) return;
   state == State::kDead ? RetireUniqueKeyOf(task, &record) : ReleaseUniqueKeyOf(task);
   if (state != State::kDead) KeepInput(task, queue, &record);
@@ -162,6 +164,7 @@ void Lifecycle::Requeue(const StoredTask& task, State state, Time due, records::
 
 absl::Status Lifecycle::RunNow(TaskId task) {
   ASSIGN_OR_RETURN(StoredTask stored, LoadUnfinished(task));
+  if (stored.stopped()) return ReplayStopped(stored);
   QueueState* queue = context_.state.FindQueue(stored.lane.queue);
   records::TaskRecord record;
   if (stored.record) {
@@ -203,6 +206,7 @@ absl::Status Lifecycle::Redrive(StoredTask task) {
   context_.commit.Delete(Family::kIndex, context_.keys.Done(queue->id, State::kDead, record.end_time(), task.id));
   context_.commit.Delete(Family::kIndex, context_.keys.Retention(record.forget_time(), task.id));
   context_.state.Count(queue, Counter::kDead, -1);
+  releases::Count(context_, record, releases::Change::kAdd);
   quarantine::ClearSuspicion(&record);
   record.clear_predecessor_id();
   record.set_attempt_base(record.attempt());
@@ -230,6 +234,8 @@ void Lifecycle::Forget(TaskId task, const records::TaskRecord& record, Forgettin
   for (uint32_t i = 0; i < record.log_records(); ++i) {
     context_.commit.Delete(Family::kTasks, context_.keys.Log(task, i));
   }
+  CountStop(record, -1);
+  if (!IsFinal(state)) releases::Count(context_, record, releases::Change::kRemove);
   if (record.has_journal()) workflows_->Deleted(task);
   if (record.has_journal()) dead_hooks_.Forget(task);
   if (record.has_output()) streams_->Deleted(task, why);

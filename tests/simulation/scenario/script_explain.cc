@@ -36,6 +36,8 @@ std::string CodeText(WaitReason::Code code) {
       return "no worker";
     case WaitReason::Code::kNoWorkerWithLabels:
       return "no worker with labels";
+    case WaitReason::Code::kNoWorkerWithRelease:
+      return "no worker with release";
     case WaitReason::Code::kWorkersDraining:
       return "workers draining";
     case WaitReason::Code::kWorkersBusy:
@@ -54,6 +56,8 @@ std::string CodeText(WaitReason::Code code) {
       return "stuck_handler";
     case WaitReason::Code::kDeadLettered:
       return "dead_lettered";
+    case WaitReason::Code::kStopped:
+      return "stopped";
     case WaitReason::Code::kPrefetched:
       return "prefetched";
     case WaitReason::Code::kSuspect:

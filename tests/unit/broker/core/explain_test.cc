@@ -537,6 +537,7 @@ class World {
         return;
       case Code::kNoWorker:
       case Code::kNoWorkerWithLabels:
+      case Code::kNoWorkerWithRelease:
       case Code::kWorkersDraining:
       case Code::kWorkersBusy:
       case Code::kSuspect:
@@ -549,6 +550,7 @@ class World {
       case Code::kUniqueKeyHeld:
       case Code::kStuckHandler:
       case Code::kDeadLettered:
+      case Code::kStopped:
       case Code::kPrefetched:
       case Code::kBrokerStopping:
         FAIL() << reason.text;
