@@ -18,11 +18,12 @@
 namespace penstock {
 
 enum class BulkAction {
-  kCancel = 1,  // tasks that wait or run
-  kRetry = 2,   // scheduled and retryable ones run now, dead ones are redriven
-  kDelete = 3,  // waiting, dead and cancelled tasks; completed ones only if the filter names that state
-  kRerun = 4,   // finished tasks, see Client::RerunTask; those without their input are skipped
-  kMove = 5,    // waiting tasks, to target_queue
+  kCancel = 1,      // tasks that wait or run
+  kRetry = 2,       // scheduled and retryable ones run now, dead ones are redriven
+  kDelete = 3,      // waiting, dead and cancelled tasks; completed ones only if the filter names that state
+  kRerun = 4,       // finished tasks, see Client::RerunTask; those without their input are skipped
+  kMove = 5,        // waiting tasks, to target_queue
+  kSetRelease = 6,  // started durable handlers, to target_release
 };
 
 struct BulkJobSpec {
@@ -34,6 +35,7 @@ struct BulkJobSpec {
   bool dry_run = false;           // only count what fits
   std::string target_queue = {};  // of a move; empty: where each task was dead-lettered from
   bool all = false;               // required, except in a dry run, if the filter has no condition besides the queue
+  std::optional<std::string> target_release = {};  // required for kSetRelease; empty: any worker
 };
 
 enum class BulkJobState { kUnknown = 0, kRunning = 1, kDone = 2, kStopped = 3, kFailed = 4 };

@@ -41,6 +41,8 @@ struct WaitReason {
     kUniqueKeyHeld = 22,
     kStuckHandler = 23,
     kDeadLettered = 24,
+    kStopped = 25,
+    kNoWorkerWithRelease = 26,
   };
   Code code = Code::kUnknown;
   std::string text = {};

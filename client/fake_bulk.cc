@@ -25,6 +25,9 @@ absl::StatusOr<BulkJobInfo> FakeBulk::Start(BulkJobSpec spec, const std::string&
   if (spec.action == BulkAction::kMove || !spec.target_queue.empty()) {
     return absl::UnimplementedError("FakeClient cannot move tasks; use TestBroker");
   }
+  if (spec.action == BulkAction::kSetRelease || spec.target_release) {
+    return absl::UnimplementedError("FakeClient has no releases; use TestBroker");
+  }
   RETURN_IF_ERROR(CheckBulkScope(spec));
   std::vector<TaskState> valid = StatesOf(spec.action);
   if (spec.filter.states.empty()) spec.filter.states = valid;

@@ -355,7 +355,7 @@ absl::StatusOr<std::vector<TaskId>> FakeClient::Find(const TaskFilter& filter) c
     const bool tagged =
         filter.tag.empty() || std::find(info.tags.begin(), info.tags.end(), filter.tag) != info.tags.end();
     // A fake runs no steps, so none of its tasks has a parent.
-    if (filter.parent || (filter.workflows && !info.is_workflow)) continue;
+    if (filter.parent || filter.stopped || !filter.release.empty() || (filter.workflows && !info.is_workflow)) continue;
     if (info.queue == filter.queue && IsOrAny(filter.states, info.state) && IsOrAny(filter.type, info.type) && tagged &&
         IsOrAny(filter.key, info.key) && IsOrAny(filter.group, info.group) &&
         IsOrAny(filter.unique_key, info.unique_key)) {
@@ -427,6 +427,7 @@ absl::StatusOr<ChangedTask> FakeClient::UpdateTask(TaskId id, const TaskChange& 
   MutexLock lock(mu_);
   ASSIGN_OR_RETURN(const TaskInfo before, InfoLocked(id));
   if (before.finished()) return absl::FailedPreconditionError("the task is finished");
+  if (change.release) return absl::UnimplementedError("FakeClient has no releases; use TestBroker");
   if (change.revision.value_or(before.revision) != before.revision) {
     return absl::AbortedError("the task is at revision " + std::to_string(before.revision));
   }

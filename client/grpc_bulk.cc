@@ -29,6 +29,8 @@ TaskFilter ToTaskFilter(const v1::TaskFilter& filter) {
   out.parent = TaskId::Parse(filter.parent());
   out.workflows = filter.workflows();
   out.unique_key = filter.unique_key();
+  out.release = filter.release();
+  out.stopped = filter.stopped();
   return out;
 }
 
@@ -41,6 +43,7 @@ BulkJobInfo ToBulkJobInfo(const v1::BulkJob& job) {
   info.spec.limit = job.spec().limit();
   info.spec.reason = job.spec().reason();
   info.spec.target_queue = job.spec().target_queue();
+  if (job.spec().has_target_release()) info.spec.target_release = job.spec().target_release();
   info.spec.dry_run = job.spec().dry_run();
   info.state = static_cast<BulkJobState>(job.state());
   info.create_time = FromProto(job.create_time());
@@ -75,6 +78,7 @@ class GrpcBulk final : public BulkClient {
     out->set_limit(spec.limit);
     out->set_reason(spec.reason);
     out->set_target_queue(spec.target_queue);
+    if (spec.target_release) out->set_target_release(*spec.target_release);
     out->set_dry_run(spec.dry_run);
     request.set_request_id(request_id.empty() ? RandomHexId() : request_id);
     if (!spec.filter.unique_key.empty()) return StartByKey(request);

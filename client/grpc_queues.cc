@@ -123,6 +123,10 @@ QueueInfo ToQueueInfo(const v1::Queue& queue) {
   info.stored_bytes_incomplete = stats.stored_bytes_incomplete();
   info.dead_letter_sources.assign(queue.dead_letter_sources().begin(), queue.dead_letter_sources().end());
   info.dead_lettered = stats.dead_lettered();
+  for (const v1::ReleaseStats& release : stats.releases()) {
+    info.releases.push_back({release.release(), release.tasks(), release.workers()});
+  }
+  info.stopped = stats.stopped();
   info.enqueued_total = stats.enqueued_total();
   info.completed_total = stats.completed_total();
   info.cancelled_total = stats.cancelled_total();

@@ -82,6 +82,13 @@ struct QueuePause {
   bool cooled = false;                      // a handler asked for it, see worker/outcome.h; else Pause
 };
 
+// The work that a release has left in a queue.
+struct ReleaseStats {
+  std::string release = {};
+  uint64_t tasks = 0;    // unfinished, and pinned to it
+  uint32_t workers = 0;  // connected, and serving the queue
+};
+
 struct QueueInfo {
   std::string name = {};
   QueueSettings settings = {};  // those in force: all are set, cancelled_retention if it has one of its own
@@ -115,6 +122,8 @@ struct QueueInfo {
   bool stored_bytes_incomplete = false;               // the broker is still counting after an upgrade or repair
   std::vector<std::string> dead_letter_sources = {};  // the queues that have this one as their dead_letter_queue
   uint64_t dead_lettered = 0;                         // available tasks that came from those queues
+  std::vector<ReleaseStats> releases = {};            // at most 100; those without a worker come first
+  uint64_t stopped = 0;                               // workflows with TaskInfo::stop
 };
 
 // A FIFO key that a task holds: the others of the key wait for that one.

@@ -148,10 +148,23 @@ struct TaskAttempt {
   std::string worker = {};
   absl::Time start_time = {};
   std::optional<absl::Time> end_time = {};
-  std::string outcome = {};  // completed, failed, snoozed, released, lost, cancelled; empty while it runs
+  std::string outcome = {};  // completed, failed, snoozed, released, lost, cancelled, stopped; empty while it runs
   std::string error_type = {};
   std::string error_message = {};
   std::string error_detail = {};
+};
+
+// Why a worker's code cannot continue a durable handler. The workflow keeps its steps, children and signals.
+struct WorkflowStop {
+  enum class Reason {
+    kUnknown = 0,
+    kMismatch = 1,     // the replay does not match the stored steps; the broker tries again by itself
+    kInvalidStep = 2,  // a step cannot be stored or replayed; the workflow waits for a retry
+  };
+  Reason reason = Reason::kUnknown;
+  std::string step = {};
+  std::string message = {};  // the cause and its remedy
+  absl::Time time = {};      // when it first stopped since its last progress
 };
 
 // A task's whole story.
@@ -205,6 +218,8 @@ struct TaskInfo {
   std::map<std::string, uint64_t> named_costs = {};
   // Of a dead or dead-lettered task: the newer task with the same unique key, which prevents a redrive.
   std::optional<TaskId> superseded_by = {};
+  std::string release = {};  // to which an unfinished or dead durable handler is pinned
+  std::optional<WorkflowStop> stop = {};
 
   bool finished() const {
     return state == TaskState::kCompleted || state == TaskState::kCancelled || state == TaskState::kDead;

@@ -49,11 +49,14 @@ struct TaskChange {
   std::optional<uint32_t> revision = {};
 
   std::optional<std::map<std::string, uint64_t>> named_costs = {};  // merged; an empty map removes all
+
+  // Moves a started durable handler to this release; empty: any worker may continue it. It excludes all other changes.
+  std::optional<std::string> release = {};
 };
 
 struct ChangedTask {
   uint32_t revision = 0;     // that it has now
-  absl::Time run_time = {};  // when it is due
+  absl::Time run_time = {};  // when it is due; the zero time if a moved workflow waits for no time
 };
 
 }  // namespace penstock

@@ -30,6 +30,8 @@ struct TaskFilter {
   std::optional<TaskId> parent = {};                 // the direct children of this workflow
   bool workflows = false;                            // only tasks with TaskInfo::is_workflow
   std::string unique_key = {};                       // all retained tasks with this key; uses an index
+  std::string release = {};                          // workflows that are pinned to it
+  bool stopped = false;                              // only workflows with TaskInfo::stop
 };
 
 struct TaskPage {

@@ -478,6 +478,11 @@ absl::Status FillUpdate(TaskId id, const TaskChange& change, v1::UpdateTaskReque
   request->set_task_id(id.ToString());
   if (change.revision) request->set_revision(*change.revision);
   request->mutable_update_mask()->mutable_paths()->Assign(fields.begin(), fields.end());
+  if (change.release) {
+    if (!fields.empty()) return InvalidField("release", "cannot be combined with other changes");
+    request->set_release(*change.release);
+    return absl::OkStatus();
+  }
   return fields.empty() ? InvalidField("change", "must set at least one field") : absl::OkStatus();
 }
 
@@ -497,6 +502,8 @@ void FillTaskFilter(const TaskFilter& filter, v1::TaskFilter* out) {
   if (filter.parent) out->set_parent(filter.parent->ToString());
   out->set_workflows(filter.workflows);
   out->set_unique_key(filter.unique_key);
+  out->set_release(filter.release);
+  out->set_stopped(filter.stopped);
 }
 
 FinishedTask ToFinishedTask(const v1::TaskEvent& event) {
@@ -513,7 +520,7 @@ FinishedTask ToFinishedTask(const v1::TaskEvent& event) {
 }
 
 // The library has the contract's numbers in words of its own; a reason that the contract gets is one of these, too.
-static_assert(static_cast<int>(WaitReason::Code::kDeadLettered) == v1::WaitReason::Code_MAX);
+static_assert(static_cast<int>(WaitReason::Code::kNoWorkerWithRelease) == v1::WaitReason::Code_MAX);
 
 TaskExplanation ToExplanation(const v1::ExplainTaskResponse& response) {
   TaskExplanation explanation;
@@ -625,6 +632,12 @@ TaskInfo ToTaskInfo(v1::Task task) {
   info.previous_step = task.previous_step();
   info.dead_letter_source = task.dead_letter_source();
   info.superseded_by = TaskId::Parse(task.superseded_by());
+  info.release = task.release();
+  if (task.has_stop()) {
+    const v1::WorkflowStop& stop = task.stop();
+    info.stop = WorkflowStop{static_cast<WorkflowStop::Reason>(stop.reason()), stop.step(), stop.message(),
+                             FromProto(stop.time())};
+  }
   return info;
 }
 

@@ -12,7 +12,7 @@ penstock_library(penstock_cli
           deletion.cc task_delete_command.cc task_selector.cc task_stream_command.cc
   UNIT    workflow/definition.cc workflow/source_map.cc workflow/task_options.cc workflow/view.cc workflow/workflow_command.cc
           workflow/yaml_document.cc bench/workflow_bench.cc spool_command.cc cache_command.cc source_command.cc source_view.cc
-          bench/bench_queue.cc bench/bench_result.cc bench/bench_run.cc workflow/graph_lint.cc workflow/placeholders.cc
+          bench/bench_queue.cc bench/bench_result.cc bench/bench_run.cc workflow/graph_lint.cc workflow/placeholders.cc workflow/releases.cc
   DEPENDS penstock_replica penstock_client penstock_worker penstock_grpc penstock_common fmt::fmt
   PRIVATE_DEPENDS penstock_access penstock_config OpenSSL::Crypto)
 target_include_directories(penstock_cli SYSTEM PRIVATE ${CLI11_INCLUDE_DIR} ${NLOHMANN_JSON_INCLUDE_DIR})

@@ -129,6 +129,8 @@ std::string RenderJob(const CommandContext& context, const v1::BulkJob& job) {
   facts.Add("action", ActionWord(spec.action()) + (spec.dry_run() ? " (dry run: no tasks are changed)" : ""));
   facts.Add("queue", Printable(spec.filter().queue()));
   facts.Add("target", Printable(spec.target_queue()));
+  if (spec.has_target_release())
+    facts.Add("release", spec.target_release().empty() ? "none" : Printable(spec.target_release()));
   facts.Add("tasks", Describe(spec.filter()));
   if (spec.rate() > 0) facts.Add("rate", RateText(spec.rate()));
   if (spec.limit() > 0) facts.Add("limit", CountOf(spec.limit(), "task"));
@@ -205,8 +207,8 @@ void AddBulkCommands(const CommandGroup& root) {
                  v1::TASK_STATE_BLOCKED},
                 "penstock bulk cancel --queue mail --where 'payload.customer == 42' --dry-run\n"
                 "penstock bulk cancel --queue mail --where 'payload.customer == 42' --reason \"opted out\" --yes");
-  AddBulkAction(group, v1::BULK_ACTION_RETRY, "Run scheduled and retryable tasks now, and redrive dead tasks",
-                {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_RETRYABLE, v1::TASK_STATE_DEAD},
+  AddBulkAction(group, v1::BULK_ACTION_RETRY, "Run scheduled, retryable and stopped tasks now, and redrive dead tasks",
+                {v1::TASK_STATE_SCHEDULED, v1::TASK_STATE_RETRYABLE, v1::TASK_STATE_DEAD, v1::TASK_STATE_BLOCKED},
                 "penstock bulk retry --queue mail --state dead --error timeout --rate 100/s\n"
                 "penstock bulk retry --queue mail --state retryable --limit 10");
   AddBulkAction(group, v1::BULK_ACTION_DELETE,

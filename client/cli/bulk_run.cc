@@ -31,6 +31,7 @@ std::string_view DoneWord(v1::BulkAction action) {
     case v1::BULK_ACTION_RERUN:
       return "re-enqueued";
     case v1::BULK_ACTION_MOVE:
+    case v1::BULK_ACTION_SET_RELEASE:
       return "moved";
     default:
       return "deleted";

@@ -15,6 +15,7 @@
 #include "client/cli/status_screen.h"
 #include "client/cli/task_fields.h"
 #include "client/cli/task_view.h"
+#include "client/cli/workflow/releases.h"
 #include "client/ignored_settings.h"
 #include "client/proto_time.h"
 #include "common/units.h"
@@ -179,6 +180,15 @@ std::string RenderQueue(CommandContext& context, const v1::Queue& queue) {
                                   CountOf(stats.failed_total(), "attempt")));
   for (const std::string& type : stats.unhandled_types()) {
     facts.Add("unhandled", Paint(Printable(type) + ": " + UnhandledText(queue, "it"), Style::kYellow, context.Color()));
+  }
+  if (stats.stopped() > 0) {
+    facts.Add("stopped", Paint(fmt::format("{}: penstock workflow list -q {} --stopped",
+                                           CountOf(stats.stopped(), "workflow"), Printable(queue.name())),
+                               Style::kYellow, context.Color()));
+  }
+  for (const v1::ReleaseStats& release : stats.releases()) {
+    facts.Add("release", Paint(Printable(release.release()) + ": " + ReleaseWork(release),
+                               release.workers() == 0 ? Style::kYellow : Style::kPlain, context.Color()));
   }
   AddQueueKindFacts(queue, &facts);
   const std::string applies_to = queue.has_sqs() ? "native workers only: " : "";

@@ -51,6 +51,13 @@ absl::StatusOr<v1::BulkJob> CountTasks(CommandContext& context, v1::BulkJobSpec 
 
 absl::Status ConfirmJob(CommandContext& context, bool yes, const v1::BulkJobSpec& spec, std::string_view tasks) {
   const std::string& queue = spec.filter().queue();
+  if (spec.action() == v1::BULK_ACTION_SET_RELEASE) {
+    const std::string& release = spec.target_release();
+    const std::string change = release.empty() ? fmt::format("unpin {}", tasks)
+                                               : fmt::format("move {} to release {}", tasks, Printable(release));
+    return context.Confirm(yes, fmt::format("This will {} in queue {}: {}.", change, queue, Describe(spec.filter())),
+                           queue);
+  }
   const std::string action = Word(v1::BulkAction_Name(spec.action()), "BULK_ACTION_");
   return context.Confirm(
       yes, fmt::format("This will {} {} in queue {}: {}.", action, tasks, queue, Describe(spec.filter())), queue);

@@ -9,6 +9,7 @@
 #include "client/cli/output.h"
 #include "client/cli/queue_kinds.h"
 #include "client/cli/table.h"
+#include "client/cli/workflow/releases.h"
 #include "client/proto_time.h"
 #include "common/units.h"
 #include "fmt/format.h"
@@ -62,6 +63,8 @@ Row StatusRow(const v1::Worker& worker) {
   if (stuck > 0) notes.push_back(fmt::format("{} stuck", stuck));
   const Style style = notes.empty() ? Style::kDim : Style::kYellow;
   if (worker.pull()) notes.push_back("polling");
+  if (!worker.release().empty()) notes.push_back("release " + worker.release());
+  if (worker.retiring()) notes.push_back("retiring");
   // Tasks that were delivered ahead of time.
   const int prefetched = worker.running() - worker.started();
   if (prefetched > 0) notes.push_back(fmt::format("{} prefetched", prefetched));
@@ -179,6 +182,7 @@ class Screen {
         Warn(fmt::format("queue {0}: {1}; see penstock dead list -q {0}", queue->name(), DeadLetterSummary(*queue)),
              Style::kYellow);
       }
+      for (const std::string& notice : ReleaseNotices(*queue)) Warn(notice, Style::kYellow);
       const auto& types = queue->stats().unhandled_types();
       if (types.empty()) continue;
       Warn(fmt::format("queue {}: {}; its tasks wait until one does", queue->name(),
@@ -313,7 +317,8 @@ std::string RenderStatus(const v1::GetStatusResponse& status, const ScreenOption
 bool IsHealthy(const v1::GetStatusResponse& status) {
   return status.broker().problems_size() == 0 && !status.broker().enqueues_refused() &&
          std::all_of(status.queues().begin(), status.queues().end(), [](const v1::Queue& queue) {
-           return queue.stats().unhandled_types_size() == 0 && !queue.stats().dead_letters_unhandled();
+           return queue.stats().unhandled_types_size() == 0 && !queue.stats().dead_letters_unhandled() &&
+                  queue.stats().stopped() == 0;
          });
 }
 

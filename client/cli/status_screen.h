@@ -28,7 +28,7 @@ struct ScreenOptions {
 
 std::string RenderStatus(const v1::GetStatusResponse& status, const ScreenOptions& options);
 
-// No problems, and every waiting task has a worker that could run it.
+// No problems, no stopped workflow, and every waiting task has a worker that could run it.
 bool IsHealthy(const v1::GetStatusResponse& status);
 
 // "paused, relaxed": what is out of the ordinary about a queue.

@@ -56,7 +56,7 @@ absl::StatusOr<int> ExplainTasks(CommandContext& context, const TaskSelector& ta
     if (explain.state() == v1::TASK_STATE_DEAD && context.globals.format == Format::kTable) {
       ASSIGN_OR_RETURN(const v1::Task task, GetTask(context, id, /*include_payload=*/false));
       if (task.state() == v1::TASK_STATE_DEAD) {
-        return PrintStory(context, explain, id, [&] { return RenderDeadExplanation(context, task); });
+        return PrintStory(context, explain, id, [&] { return RenderDeadExplanation(context, task, explain); });
       }
     }
     return PrintStory(context, explain, id, [&] { return RenderExplanation(context, id, explain); });

@@ -42,6 +42,8 @@ void AddTaskFilterOptions(CLI::App& command, TaskFilterOptions* out) {
       "Match tasks that were dead-lettered from this queue; '*' means any")
       ->check(RejectEmpty);
   add("--workflows", "workflows", "Match only graphs and tasks with durable steps");
+  add("--release RELEASE", "release", "Match workflows that are pinned to this release")->check(RejectEmpty);
+  add("--stopped", "stopped", "Match only workflows that their code cannot continue");
   AddMoment(command, "--created-after", &out->created_after,
             "Match tasks enqueued at or after this time; a duration such as 2h means that long ago");
   AddMoment(command, "--created-before", &out->created_before, "Match tasks enqueued before this time");
@@ -97,6 +99,7 @@ std::string Describe(const v1::TaskFilter& filter) {
     parts.push_back(absl::StrJoin(filter.states(), " or ", AppendWord));
   }
   if (filter.workflows()) parts.emplace_back("workflows");
+  if (filter.stopped()) parts.emplace_back("stopped");
   const auto add = [&](std::string_view what, const std::string& value) {
     if (!value.empty()) parts.push_back(fmt::format("{} {}", what, Printable(value)));
   };
@@ -109,6 +112,7 @@ std::string Describe(const v1::TaskFilter& filter) {
   add("with key", filter.key());
   add("in group", filter.group());
   add("children of", filter.parent());
+  add("pinned to release", filter.release());
   add("dead-lettered from", filter.dead_letter_source() == "*" ? "any queue" : filter.dead_letter_source());
   add_time("created since", filter.has_start_create_time(), filter.start_create_time());
   add_time("created before", filter.has_end_create_time(), filter.end_create_time());

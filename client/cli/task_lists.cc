@@ -7,6 +7,7 @@
 #include "client/cli/dead_letters.h"
 #include "client/cli/task_filter_options.h"
 #include "client/cli/task_view.h"
+#include "client/cli/workflow/releases.h"
 #include "client/proto_time.h"
 #include "common/status_details.h"
 #include "common/units.h"
@@ -114,6 +115,11 @@ absl::Status ListNewest(CommandContext& context, const ListArguments& arguments)
   return absl::OkStatus();
 }
 
+absl::Status ListWorkflowsAndReleases(CommandContext& context, const ListArguments& arguments) {
+  RETURN_IF_ERROR(ListNewest(context, arguments));
+  return PrintReleaseSummary(context, arguments.filter.filter);
+}
+
 absl::Status ListTasks(CommandContext& context, const ListArguments& arguments) {
   if (arguments.newest || arguments.filter.filter.workflows() || !arguments.filter.filter.text().empty())
     return ListNewest(context, arguments);
@@ -189,9 +195,11 @@ void AddTaskListCommand(const CommandGroup& group) {
 }
 
 void AddWorkflowListCommand(const CommandGroup& group) {
-  auto [list, arguments] = group.Add(
-      "list", "List graphs and tasks with durable steps, newest first",
-      "penstock workflow list\npenstock workflow list --type nightly-import --state blocked,dead", ListNewest);
+  auto [list, arguments] =
+      group.Add("list", "List graphs and tasks with durable steps, newest first, and the releases that have work",
+                "penstock workflow list\npenstock workflow list --type nightly-import --state blocked,dead\n"
+                "penstock workflow list --stopped --release v41",
+                ListWorkflowsAndReleases);
   arguments.things = "workflows";
   arguments.filter.filter.set_workflows(true);
   AddAnyStateOption(list, &arguments.filter);

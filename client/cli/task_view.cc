@@ -39,17 +39,19 @@ ColumnCell SparseCell(const char* title, int optional, const std::string& text) 
 class Story : private Facts {
  public:
   Story(const CommandContext& context, const v1::Task& task)
-      : Facts(kLabelWidth), task_(task), now_(context.Now()), color_(context.Color()) {}
+      : Facts(kLabelWidth), context_(context), task_(task), now_(context.Now()), color_(context.Color()) {}
 
   // `explained`: lines that say why it is not running.
   std::string Render(const std::string& explained) {
     const v1::TaskSpec& spec = task_.spec();
     Add("task", Paint(task_.task_id(), Style::kBold, color_));
     Add("state", State());
+    AddStopFacts(context_, task_, this);
     text += explained;
     if (explained.empty()) Add("waiting", Paint(Printable(task_.waiting_reason()), Style::kYellow, color_));
     Add("queue", Printable(spec.queue()));
     Add("type", Printable(spec.type()));
+    Add("release", Printable(task_.release()));
     Add("parent", ParentText(spec));
     Add("step", Printable(CurrentStepText(task_)));
     if (task_.is_workflow()) Add("steps", "penstock workflow get " + task_.task_id());
@@ -89,6 +91,7 @@ class Story : private Facts {
     if (task_.state() == v1::TASK_STATE_DEAD) state += fmt::format(", {}", ReasonWord(task_.dead_reason()));
     if (!task_.dead_letter_source().empty()) state += ", dead-lettered from " + Printable(task_.dead_letter_source());
     if (!task_.superseded_by().empty()) state += ", superseded by task " + Printable(task_.superseded_by());
+    if (task_.has_stop()) state += ", stopped";
     if (task_.cancel_requested()) state += ", cancellation requested";
     if (task_.stuck()) state += ", stuck: the attempt was abandoned but its handler still occupies a slot";
     return state;
@@ -175,6 +178,7 @@ class Story : private Facts {
     }
   }
 
+  const CommandContext& context_;
   const v1::Task& task_;
   const absl::Time now_;
   const bool color_;
@@ -193,6 +197,7 @@ Cell NoteOf(const v1::Task& task) {
     return "dead-lettered from " + task.dead_letter_source();
   if (task.stuck()) return Cell("stuck", Style::kYellow);
   if (task.cancel_requested()) return "cancellation requested";
+  if (task.has_stop()) return Cell("stopped: " + task.stop().message(), Style::kYellow);
   if (!task.waiting_reason().empty()) return Cell(task.waiting_reason(), Style::kYellow);
   if (task.has_progress()) return Cell(ProgressText(task.progress()));
   if (task.spec().has_parent()) return Cell(StepOfChild(task.spec().parent()), Style::kDim);
@@ -243,6 +248,20 @@ std::string ErrorLine(const v1::TaskError& error) {
   return Printable(StripAnsi(error.type().empty() ? error.message() : error.type() + ": " + error.message()));
 }
 
+void AddStopFacts(const CommandContext& context, const v1::Task& task, Facts* facts) {
+  if (!task.has_stop()) return;
+  const v1::WorkflowStop& stop = task.stop();
+  std::string where = RelativeAndExact(FromProto(stop.time()), context.Now());
+  if (!stop.step().empty()) where += ", at step " + Printable(stop.step());
+  facts->Add("stopped", where);
+  facts->Add("cause", Paint(Printable(StripAnsi(stop.message())), Style::kYellow, context.Color()));
+}
+
+std::string RetryAdvice(const std::string& id, const v1::ExplainTaskResponse& explain) {
+  const bool refused = explain.state() == v1::TASK_STATE_DEAD && !explain.reasons().empty();
+  return refused ? Printable(explain.reasons(0).text()) : "penstock workflow retry " + id;
+}
+
 std::string RenderTask(const CommandContext& context, const v1::Task& task, const v1::ExplainTaskResponse* explain) {
   return Story(context, task).Render(explain == nullptr ? "" : ExplainLines(context, *explain, kLabelWidth));
 }
@@ -258,7 +277,8 @@ std::string RenderExplanation(const CommandContext& context, const std::string& 
   return facts.text + ExplainLines(context, explain, kLabelWidth);
 }
 
-std::string RenderDeadExplanation(const CommandContext& context, const v1::Task& task) {
+std::string RenderDeadExplanation(const CommandContext& context, const v1::Task& task,
+                                  const v1::ExplainTaskResponse& explain) {
   Facts facts(kLabelWidth);
   facts.Add("task", Paint(task.task_id(), Style::kBold, context.Color()));
   facts.Add("state", Paint(StateWord(task.state()), StyleOf(task.state()), context.Color()));
@@ -267,7 +287,8 @@ std::string RenderDeadExplanation(const CommandContext& context, const v1::Task&
     facts.Add("error", ErrorLine(task.attempts().rbegin()->error()));
   }
   facts.Add("parent", ParentText(task.spec()));
-  facts.Add("to retry", (task.is_workflow() ? "penstock workflow retry " : "penstock dead redrive ") + task.task_id());
+  facts.Add("to retry",
+            task.is_workflow() ? RetryAdvice(task.task_id(), explain) : "penstock dead redrive " + task.task_id());
   return facts.text;
 }
 
@@ -288,6 +309,7 @@ Row TaskRow(const v1::Task& task, absl::Time now) {
           SparseCell("TAGS", 4, absl::StrJoin(task.spec().tags(), ",")),
           SparseCell("PARENT", 4, task.spec().parent().task_id()),
           SparseCell("STEP", 5, CurrentStepText(task)),
+          SparseCell("RELEASE", 5, task.release()),
           SparseCell("DURATION", 5, WorkflowDurationText(task, now)),
           {{.title = "NOTES", .shrink_to = 16}, NoteOf(task)}};
 }

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "client/cli/context.h"
+#include "client/cli/output.h"
 #include "client/cli/table.h"
 #include "penstock/v1/task.pb.h"
 #include "penstock/v1/task_service.pb.h"
@@ -27,6 +28,11 @@ std::string ParentText(const v1::TaskSpec& spec);
 // "40% copying", and how long the rest will take if that can be told.
 std::string ProgressText(const v1::Progress& progress);
 
+// Adds where and why a workflow has stopped, if it has.
+void AddStopFacts(const CommandContext& context, const v1::Task& task, Facts* facts);
+// The command that retries a dead workflow, or the broker's reason for refusing it.
+std::string RetryAdvice(const std::string& id, const v1::ExplainTaskResponse& explain);
+
 // The whole story, every attempt with its error included.
 // `explain`: why it is not running, if it waits and that is known.
 std::string RenderTask(const CommandContext& context, const v1::Task& task,
@@ -35,7 +41,8 @@ std::string RenderTask(const CommandContext& context, const v1::Task& task,
 std::string RenderExplanation(const CommandContext& context, const std::string& id,
                               const v1::ExplainTaskResponse& explain);
 // The explanation for a dead task: why it died, and how to run it again.
-std::string RenderDeadExplanation(const CommandContext& context, const v1::Task& task);
+std::string RenderDeadExplanation(const CommandContext& context, const v1::Task& task,
+                                  const v1::ExplainTaskResponse& explain);
 
 // A task in a list.
 Row TaskRow(const v1::Task& task, absl::Time now);

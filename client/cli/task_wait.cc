@@ -46,7 +46,9 @@ std::string MissingWorkerText(Connection& broker, const std::string& id) {
   const auto response = broker.Call(&TaskStub::ExplainTask, request, absl::Seconds(2));
   if (!response.ok()) return "";  // the timeout is the error to report
   for (const v1::WaitReason& reason : response->reasons()) {
-    if (reason.code() == v1::WaitReason::CODE_NO_WORKER || reason.code() == v1::WaitReason::CODE_NO_WORKER_WITH_LABELS)
+    if (reason.code() == v1::WaitReason::CODE_NO_WORKER ||
+        reason.code() == v1::WaitReason::CODE_NO_WORKER_WITH_LABELS ||
+        reason.code() == v1::WaitReason::CODE_NO_WORKER_WITH_RELEASE || reason.code() == v1::WaitReason::CODE_STOPPED)
       return fmt::format(" ({})", Printable(reason.text()));
   }
   return "";

@@ -13,28 +13,31 @@ namespace {
 std::string StateOf(const v1::Worker& worker) {
   if (!worker.connected()) return "disconnected";
   if (worker.pull()) return "polling";
-  return worker.draining() ? "draining" : "connected";
+  if (worker.draining()) return "draining";
+  return worker.retiring() ? "retiring" : "connected";
 }
 
 Row WorkerRow(const v1::Worker& worker, absl::Time now) {
   const int stuck = worker.stuck_task_ids_size();
   // In an order of their own: a map's has none.
   const std::map<std::string, std::string> labels(worker.labels().begin(), worker.labels().end());
-  return {{{.title = "NAME", .shrink_to = 12}, {worker.name(), Style::kBold}},
-          {{.title = "ID"}, worker.worker_id()},
-          {{.title = "STATE"},
-           {StateOf(worker), worker.connected() && !worker.draining() ? Style::kPlain : Style::kYellow}},
-          {{.title = "SLOTS", .right = true}, fmt::format("{}/{}", worker.started() + stuck, worker.concurrency())},
-          {{.title = "STUCK", .right = true}, {std::to_string(stuck), stuck > 0 ? Style::kYellow : Style::kDim}},
-          {{.title = "LAST SEEN", .right = true}, penstock::FormatDuration(FromProto(worker.silence())) + " ago"},
-          {{.title = "CONNECTED", .right = true, .optional = 1}, Relative(FromProto(worker.connect_time()), now)},
-          {{.title = "HOST:PID", .shrink_to = 10, .optional = 1},
-           worker.pull() ? "-" : fmt::format("{}:{}", worker.host(), worker.pid())},
-          {{.title = "QUEUES", .shrink_to = 10}, absl::StrJoin(worker.queues(), ",")},
-          {{.title = "TYPES", .shrink_to = 10},
-           worker.pull() && worker.types().empty() ? "*" : absl::StrJoin(worker.types(), ",")},
-          {{.title = "LABELS", .shrink_to = 10, .optional = 1}, absl::StrJoin(labels, ",", absl::PairFormatter("="))},
-          {{.title = "VERSION", .optional = 1}, worker.version()}};
+  return {
+      {{.title = "NAME", .shrink_to = 12}, {worker.name(), Style::kBold}},
+      {{.title = "ID"}, worker.worker_id()},
+      {{.title = "RELEASE", .shrink_to = 10, .hide_dashes = true}, worker.release().empty() ? "-" : worker.release()},
+      {{.title = "STATE"},
+       {StateOf(worker), worker.connected() && !worker.draining() ? Style::kPlain : Style::kYellow}},
+      {{.title = "SLOTS", .right = true}, fmt::format("{}/{}", worker.started() + stuck, worker.concurrency())},
+      {{.title = "STUCK", .right = true}, {std::to_string(stuck), stuck > 0 ? Style::kYellow : Style::kDim}},
+      {{.title = "LAST SEEN", .right = true}, penstock::FormatDuration(FromProto(worker.silence())) + " ago"},
+      {{.title = "CONNECTED", .right = true, .optional = 1}, Relative(FromProto(worker.connect_time()), now)},
+      {{.title = "HOST:PID", .shrink_to = 10, .optional = 1},
+       worker.pull() ? "-" : fmt::format("{}:{}", worker.host(), worker.pid())},
+      {{.title = "QUEUES", .shrink_to = 10}, absl::StrJoin(worker.queues(), ",")},
+      {{.title = "TYPES", .shrink_to = 10},
+       worker.pull() && worker.types().empty() ? "*" : absl::StrJoin(worker.types(), ",")},
+      {{.title = "LABELS", .shrink_to = 10, .optional = 1}, absl::StrJoin(labels, ",", absl::PairFormatter("="))},
+      {{.title = "VERSION", .optional = 1}, worker.version()}};
 }
 
 }  // namespace

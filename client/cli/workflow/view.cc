@@ -91,6 +91,7 @@ std::string RenderSnapshot(const CommandContext& context, const Snapshot& snapsh
   const bool dead = task.state() == v1::TASK_STATE_DEAD;
   std::string state = Paint(StateWord(task.state()), StyleOf(task.state()), context.Color());
   if (dead) state += ", " + ReasonWord(task.dead_reason());
+  if (task.has_stop()) state += ", stopped";
   if (!task.has_end_time() && snapshot.workflow.ending() != v1::TASK_STATE_UNSPECIFIED) {
     state += fmt::format("; will be {} once its children have ended", StateWord(snapshot.workflow.ending()));
   }
@@ -101,9 +102,11 @@ std::string RenderSnapshot(const CommandContext& context, const Snapshot& snapsh
   facts.Add("parent", ParentText(task.spec()));
   facts.Add("state", state);
   if (task.has_progress()) facts.Add("progress", ProgressText(task.progress()));
-  facts.text += ExplainLines(context, snapshot.explanation, kWidth);
+  facts.Add("release", Printable(task.release()));
+  AddStopFacts(context, task, &facts);
+  if (!dead) facts.text += ExplainLines(context, snapshot.explanation, kWidth);
   if (dead && !task.attempts().empty()) facts.Add("error", ErrorLine(task.attempts().rbegin()->error()));
-  if (dead) facts.Add("to retry", "penstock workflow retry " + task.task_id());
+  if (dead) facts.Add("to retry", RetryAdvice(task.task_id(), snapshot.explanation));
   facts.Add("created", RelativeAndExact(FromProto(task.create_time()), now));
   if (task.has_end_time()) facts.Add("ended", RelativeAndExact(FromProto(task.end_time()), now));
   if (task.has_workflow_start_time()) {

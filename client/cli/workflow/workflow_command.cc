@@ -8,6 +8,7 @@
 #include "client/cli/task_view.h"
 #include "client/cli/task_wait.h"
 #include "client/cli/workflow/definition.h"
+#include "client/cli/workflow/releases.h"
 #include "client/cli/workflow/value_text.h"
 #include "client/cli/workflow/view.h"
 #include "client/proto_time.h"
@@ -126,7 +127,7 @@ absl::Status Get(CommandContext& context, const GetArguments& arguments) {
   with_values.set_task_id(id);
   with_values.set_include_values(true);
   ASSIGN_OR_RETURN(snapshot.workflow, Call(context, &WorkflowStub::GetWorkflow, with_values));
-  if (!snapshot.task.has_end_time()) {
+  if (!snapshot.task.has_end_time() || snapshot.task.state() == v1::TASK_STATE_DEAD) {
     ASSIGN_OR_RETURN(snapshot.explanation, Call(context, &TaskStub::ExplainTask, id));
   }
   return PrintObject(context, SnapshotJson(snapshot), id, [&] { return RenderSnapshot(context, snapshot); });
@@ -276,11 +277,10 @@ absl::StatusOr<int> Retry(CommandContext& context, const RetryArguments& argumen
 }
 
 void AddRetry(const CommandGroup& group) {
-  auto [command, arguments] =
-      group.Add("retry", "Resume dead workflows from their failed steps, keeping completed steps",
-                "penstock workflow retry 0000000004000\n"
-                "penstock workflow retry 0000000004000 --from split --wait",
-                Retry);
+  auto [command, arguments] = group.Add("retry", "Resume dead or stopped workflows, keeping completed steps",
+                                        "penstock workflow retry 0000000004000\n"
+                                        "penstock workflow retry 0000000004000 --from split --wait",
+                                        Retry);
   AddTaskSelector(command, &arguments.tasks, "WORKFLOW");
   AddText(command, "--from", &arguments.from_step, "STEP", "Also run this step and all steps after it again");
   command.add_flag("--wait", arguments.wait, "Wait for the workflow to finish, up to --timeout, and print its result");
@@ -300,6 +300,7 @@ void AddWorkflowCommands(const CommandGroup& root) {
   workflow::AddSignal(group);
   workflow::AddCancel(group);
   workflow::AddRetry(group);
+  AddWorkflowMoveCommand(group);
 }
 
 }  // namespace penstock::cli

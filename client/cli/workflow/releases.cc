@@ -1,0 +1,131 @@
+#include "client/cli/workflow/releases.h"
+
+#include <cstdint>
+
+#include "client/cli/command.h"
+#include "client/cli/selection.h"
+#include "common/units.h"
+#include "fmt/format.h"
+
+namespace penstock::cli {
+namespace {
+
+struct MoveArguments : BulkRunOptions {
+  std::string queue;
+  std::string from;
+  std::string to;
+  std::string type;
+  bool unpin = false;
+  bool dry_run = false;
+};
+
+absl::Status MoveWorkflow(CommandContext& context, const std::string& id, const std::string& release) {
+  v1::UpdateTaskRequest request;
+  request.set_task_id(id);
+  request.set_release(release);
+  ASSIGN_OR_RETURN(const v1::UpdateTaskResponse response, Call(context, &TaskStub::UpdateTask, request));
+  return PrintMessage(context, response, id, [&] {
+    return release.empty() ? fmt::format("workflow {} unpinned\n", id)
+                           : fmt::format("workflow {} moved to release {}\n", id, release);
+  });
+}
+
+absl::StatusOr<int> MoveWorkflows(CommandContext& context, const MoveArguments& arguments) {
+  if (arguments.to.empty() && !arguments.unpin) return absl::InvalidArgumentError("--to or --unpin is required");
+  if (arguments.ids.empty() == arguments.from.empty()) {
+    return absl::InvalidArgumentError("use either workflow IDs, or --queue with --from");
+  }
+  if (!arguments.ids.empty()) {
+    return context.ForEach(arguments.ids,
+                           [&](const std::string& id) { return MoveWorkflow(context, id, arguments.to); });
+  }
+  v1::BulkJobSpec spec;
+  spec.set_action(v1::BULK_ACTION_SET_RELEASE);
+  spec.set_target_release(arguments.to);
+  spec.set_dry_run(arguments.dry_run);
+  spec.mutable_filter()->set_queue(arguments.queue);
+  spec.mutable_filter()->set_release(arguments.from);
+  spec.mutable_filter()->set_type(arguments.type);
+  return ConfirmAndRunBulkJob(context, spec, arguments);
+}
+
+Row ReleaseRow(const v1::Queue& queue, const v1::ReleaseStats& release) {
+  return {{{.title = "RELEASE"}, {release.release(), Style::kBold}},
+          {{.title = "QUEUE", .shrink_to = 10}, queue.name()},
+          {{.title = "UNFINISHED", .right = true}, FormatCount(release.tasks())},
+          {{.title = "WORKERS", .right = true},
+           release.workers() == 0 ? Cell("none", Style::kYellow) : Cell(FormatCount(release.workers()))}};
+}
+
+}  // namespace
+
+std::string ReleaseWork(const v1::ReleaseStats& release) {
+  return fmt::format("{}, {}", CountOf(release.tasks(), "unfinished workflow"),
+                     release.workers() == 0 ? "no worker" : CountOf(release.workers(), "worker"));
+}
+
+std::vector<std::string> ReleaseNotices(const v1::Queue& queue) {
+  constexpr int kReleasesNamed = 3;
+  std::vector<std::string> notices;
+  if (const uint64_t stopped = queue.stats().stopped(); stopped > 0) {
+    notices.push_back(
+        fmt::format("queue {0}: {1}; fix or roll back the code, and see penstock workflow list -q {0} --stopped",
+                    queue.name(), CountOf(stopped, "stopped workflow")));
+  }
+  int unserved = 0;
+  for (const v1::ReleaseStats& release : queue.stats().releases()) {
+    if (release.workers() > 0 || ++unserved > kReleasesNamed) continue;
+    notices.push_back(fmt::format(
+        "queue {0}: release {1} has {2}; start one, or use penstock workflow move -q {0} --from {1} --to RELEASE",
+        queue.name(), Printable(release.release()),
+        CountOf(release.tasks(), "unfinished workflow") + " and no worker"));
+  }
+  if (unserved > kReleasesNamed) {
+    notices.push_back(fmt::format("queue {0}: more releases have no worker; see penstock queue get {0}", queue.name()));
+  }
+  return notices;
+}
+
+absl::Status PrintReleaseSummary(CommandContext& context, const v1::TaskFilter& filter) {
+  const TableOptions options = context.MakeTableOptions();
+  if (context.globals.format != Format::kTable || !options.headers) return absl::OkStatus();
+  Table table;
+  bool any = false;
+  const auto add = [&](const v1::Queue& queue) {
+    for (const v1::ReleaseStats& release : queue.stats().releases()) {
+      if (!filter.release().empty() && release.release() != filter.release()) continue;
+      table.Add(ReleaseRow(queue, release));
+      any = true;
+    }
+  };
+  if (filter.queue().empty()) {
+    RETURN_IF_ERROR(WalkPages(context, {.limit = 0, .page_token = {}}, &AdminStub::ListQueues, {},
+                              &v1::ListQueuesResponse::queues, add)
+                        .status());
+  } else {
+    ASSIGN_OR_RETURN(const v1::GetQueueResponse response, Call(context, &AdminStub::GetQueue, filter.queue()));
+    add(response.queue());
+  }
+  if (any) context.console.out << "\n" << table.Render(options);
+  return absl::OkStatus();
+}
+
+void AddWorkflowMoveCommand(const CommandGroup& group) {
+  auto [command, arguments] = group.Add("move", "Move started workflows to another release, from their next run on",
+                                        "penstock workflow move 0000000004000 --to v42\n"
+                                        "penstock workflow move --queue orders --from v41 --to v42 --yes",
+                                        MoveWorkflows);
+  AddNames(command, "WORKFLOW", &arguments.ids, "One or more workflow IDs; omit them with --from")->required(false);
+  AddText(command, "--to", &arguments.to, "RELEASE", "Pin the workflows to this release")->check(RejectEmpty);
+  command.add_flag("--unpin", arguments.unpin, "Let a worker of any release continue them")->excludes("--to");
+  AddText(command, "-q,--queue", &arguments.queue, "QUEUE", "Move the workflows of this queue");
+  AddText(command, "--from", &arguments.from, "RELEASE", "Move all unfinished and dead workflows of this release")
+      ->check(RejectEmpty)
+      ->needs("--queue");
+  AddText(command, "--type", &arguments.type, "TYPE", "Move only workflows of this type")->check(RejectEmpty);
+  command.add_flag("--dry-run", arguments.dry_run, "Count the matching workflows without moving them");
+  command.add_flag("--yes", arguments.yes, "Skip the confirmation prompt");
+  for (const char* option : {"--queue", "--type", "--dry-run"}) command.get_option(option)->needs("--from");
+}
+
+}  // namespace penstock::cli

@@ -1,0 +1,29 @@
+#ifndef PENSTOCK_CLIENT_CLI_WORKFLOW_RELEASES_H_
+#define PENSTOCK_CLIENT_CLI_WORKFLOW_RELEASES_H_
+
+// Releases and stopped workflows, as the CLI shows and moves them.
+
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "client/cli/context.h"
+#include "penstock/v1/admin_service.pb.h"
+#include "penstock/v1/task.pb.h"
+
+namespace penstock::cli {
+
+class CommandGroup;
+
+// "3 unfinished workflows, no worker"
+std::string ReleaseWork(const v1::ReleaseStats& release);
+// A sentence with a remedy for the queue's stopped workflows, and one for each release without a worker.
+std::vector<std::string> ReleaseNotices(const v1::Queue& queue);
+// Prints the releases that have work in the filter's queues. Only a table with headers has this summary.
+absl::Status PrintReleaseSummary(CommandContext& context, const v1::TaskFilter& filter);
+
+void AddWorkflowMoveCommand(const CommandGroup& group);
+
+}  // namespace penstock::cli
+
+#endif  // PENSTOCK_CLIENT_CLI_WORKFLOW_RELEASES_H_
