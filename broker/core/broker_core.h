@@ -52,6 +52,8 @@ class BrokerCore {
 
   // Hands out no more tasks, for a shutdown.
   void StopDispatch();
+  // From the next step on, every poll of a durable handler is answered at once. StopDispatch includes this.
+  void StopHolding();
 
   // Somebody who asked in an earlier step is answered in a later one.
   bool owes_answers() const;

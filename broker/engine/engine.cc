@@ -116,6 +116,7 @@ void Engine::Run() {
       dispatch_stopped = true;
       core_->StopDispatch();
     }
+    if (ending) core_->StopHolding();
     if (clock_.Look()) core_->SetClock(clock_.note());
     const CoreNow now = core_clock_.Read(clock_.ReadPartition(), worker_commands_taken_, mailbox_.worker_put_count());
     const absl::Duration before_step = clock_.Read().elapsed;

@@ -102,6 +102,7 @@ absl::Status AddDeliveries(const PollReply& reply, v1::LeaseResponse* response) 
       }
     }
     out->set_has_steps(delivery.has_steps);
+    if (delivery.first_step != nullptr) out->set_first_step(*delivery.first_step);
     if (!out->mutable_spec()->ParseFromArray(delivery.spec.data(), static_cast<int>(delivery.spec.size()))) {
       return absl::DataLossError(fmt::format("task {}: its stored spec is corrupt", out->task_id()));
     }

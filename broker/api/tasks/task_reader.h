@@ -60,6 +60,8 @@ class TaskReader {
 
   // The last of its attempts that have ended; none: none has.
   absl::StatusOr<std::optional<records::AttemptRecord>> LastAttempt(TaskId task) const;
+  // In partition time. 0: the task is not stopped.
+  absl::StatusOr<Time> LastStopTime(TaskId task) const;
   // Sets Task.last_error, if that attempt failed or was lost.
   absl::Status ReadLastError(TaskId task, v1::Task* out) const;
 

@@ -12,9 +12,9 @@ namespace {
 
 using Wire = v1::Delivery;
 
-// Of a delivery everything but spec and checkpoint: nine tags, six varints, an id, two times.
+// Of a delivery everything but spec, first step and checkpoint: nine tags, six varints, an id, two times.
 constexpr size_t kFixedBytesMax = 128;
-// Tags and lengths of the delivery, its spec and its checkpoint.
+// Tags and lengths of the delivery, its spec, its first step and its checkpoint.
 constexpr size_t kFramingBytesMax = 24;
 // Where lanes take turns, each spec lies in another block, and in no cache of the processor. So the memory is asked for
 // a spec so many deliveries before it is copied.
@@ -35,6 +35,8 @@ void Write(const Delivery& delivery, WireWriter* out) {
   writer.Number(Wire::kClockOffsetMicrosFieldNumber, static_cast<uint64_t>(delivery.clock_offset));
   const std::string_view written(fixed, static_cast<size_t>(writer.at() - fixed));
   size_t size = written.size() + WireWriter::SizeOfBytes(Wire::kSpecFieldNumber, delivery.spec.size());
+  const std::string* const first_step = delivery.first_step.get();
+  if (first_step != nullptr) size += WireWriter::SizeOfBytes(Wire::kFirstStepFieldNumber, first_step->size());
   const TaskCheckpoint* const checkpoint = delivery.checkpoint.get();
   if (checkpoint != nullptr) {
     if (!checkpoint->data.empty())
@@ -44,6 +46,7 @@ void Write(const Delivery& delivery, WireWriter* out) {
   out->Message(v1::WorkResponse::kDeliveriesFieldNumber, size);
   out->Raw(written);
   out->Bytes(Wire::kSpecFieldNumber, delivery.spec);
+  if (first_step != nullptr) out->Bytes(Wire::kFirstStepFieldNumber, *first_step);
   if (checkpoint == nullptr) return;
   if (!checkpoint->data.empty()) out->Bytes(Wire::kCheckpointFieldNumber, checkpoint->data);
   out->Raw(checkpoint->follow_ups);

@@ -47,9 +47,9 @@ void Ledger::BeginRun(Lease* lease, const TaskPlace& place, const TaskCost& cost
   RunCosts run{ExtractNamedCosts(cost.named), woken, {}, context_.now.wall};
   if (!woken) spent_.Erase(lease->task);
   for (const auto& [rule, key] : counting) {
-    const uint64_t amount = meters_.AmountOf(*rule, cost);
+    const uint64_t amount = rule->SkipsRun(place) ? 0 : meters_.AmountOf(*rule, cost);
     const bool is_declared = FindNamedCost(run.declared, rule->unit).has_value();
-    if (is_declared && !woken) meters_.AddToAverage(*rule, amount);
+    if (is_declared && !woken && !rule->SkipsRun(place)) meters_.AddToAverage(*rule, amount);
     if (rule->bucket.interval > 0) {
       run.charges[rule->id].reserved = amount;
       refund_limits_.AddRun(key, lease->token, DeficitOf(key));
@@ -82,11 +82,16 @@ absl::Status Ledger::Report(const ReportCommand& report) {
     for (const auto& [rule, key] : counting) {
       if (rule->unit != unit || rule->bucket.interval == 0) continue;
       Charge& charge = run.charges[rule->id];
+      if (!charge.reported || total >= *charge.reported) {
+        const uint64_t covered = CoverBySteps(*lease, key, total - charge.reported.value_or(0));
+        if (covered > 0) charge.reserved = charge.total() + covered;
+      }
       if (total > charge.total()) meters_.ChargeExcess(*rule, key, total - charge.total());
       charge.reported = std::max(total, charge.reported.value_or(0));
     }
   }
   context_.state.SetRunCosts(lease, std::move(run));
+  SettleSteps(*lease, /*run_ended=*/false);
   context_.Promise(*context_.state.FindQueue(lease->queue));
   return absl::OkStatus();
 }
@@ -102,7 +107,9 @@ void Ledger::NoteStep(const ApplyStepCommand& step) {
 void Ledger::EndRun(const Lease& lease, const TaskOutcome& outcome) {
   const RunCosts* run = context_.state.FindRunCosts(lease.task);
   if (run == nullptr || lease.stuck) return;
-  const bool suspends = outcome.steps != nullptr;
+  SettleSteps(lease, /*run_ended=*/true);
+  const bool by_steps = HasStepCosts(lease.type) || step_charges_.contains(lease.token);
+  const bool suspends = outcome.steps != nullptr || outcome.stop == flows::StopReason::kMismatch;
   v1::TaskSpec totals;
   for (const auto& [rule, key] : meters_.UnitMetersOf(Meters::PlaceOf(context_.state, lease))) {
     const auto found = run->charges.find(rule->id);
@@ -116,7 +123,7 @@ void Ledger::EndRun(const Lease& lease, const TaskOutcome& outcome) {
     if (!charge.reported && !idle) continue;
     const uint64_t used = charge.reported.value_or(0);
     if (suspends && (charge.reported || spent)) (*totals.mutable_named_costs())[rule->unit] = spent.value_or(0) + used;
-    if (!suspends && (charge.reported || spent) && !FindNamedCost(run->declared, rule->unit)) {
+    if (!suspends && !by_steps && (charge.reported || spent) && !FindNamedCost(run->declared, rule->unit)) {
       meters_.AddToAverage(*rule, spent.value_or(0) + used);
     }
     if (used >= charge.reserved) continue;
@@ -129,7 +136,17 @@ void Ledger::EndRun(const Lease& lease, const TaskOutcome& outcome) {
   spent_.Set(lease.task, totals.SerializeAsString());
 }
 
+void Ledger::EndLease(const Lease& lease) {
+  refund_limits_.RemoveRun(lease.token);
+  if (const auto steps = step_charges_.extract(lease.token)) {
+    ForgetSteps(&steps.mapped(), [](const StepCharge&) { return true; });
+  }
+}
+
 void Ledger::CancelRefunds(ThrottleId throttle, bool new_unit) {
+  for (auto& [token, charges] : step_charges_) {
+    ForgetSteps(&charges, [throttle](const StepCharge& charge) { return charge.key.throttle == throttle; });
+  }
   for (const auto& [task, run] : context_.state.run_costs()) {
     if (!run.charges.contains(throttle)) continue;
     RunCosts changed = run;

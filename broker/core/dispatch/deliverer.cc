@@ -177,7 +177,8 @@ bool Deliverer::FrontIsBefore(const Lane& lane, const TimerPosition& timer) cons
 // --- delivery ---
 
 TaskPlace Deliverer::PlaceOf(const Lane& lane, TypeId type) const {
-  return {lane.key.queue, context_.state.BaseType(type), lane.group, lane.key.fifo ? lane.key.name : 0, lane.id};
+  return {lane.key.queue,    context_.state.BaseType(type), lane.group, lane.key.fifo ? lane.key.name : 0, lane.id,
+          HasStepCosts(type)};
 }
 
 Deliverer::Admission Deliverer::Admit(const Lane& lane, TypeId type, const TaskCost& cost,
@@ -488,7 +489,10 @@ void Deliverer::Lend(Lane* lane, Session* session, SessionMessage& message, cons
   }
   added->run_timeout_seconds =
       static_cast<uint32_t>((static_cast<uint64_t>(delivery.run_timeout) + kSecond - 1) / kSecond);
-  if (record != nullptr) delivery.has_steps = record->has_steps();
+  if (record != nullptr && record->has_steps()) {
+    delivery.has_steps = true;
+    delivery.first_step = lifecycle_.FirstStep(*added);
+  }
   if (record != nullptr && record->has_checkpoint()) {
     delivery.checkpoint = lifecycle_.LoadCheckpoint(loan.task, *record);
   }

@@ -34,6 +34,12 @@ WaitReason ReasonOfStep(Env& env, const StepRecord& step, TaskId child) {
     return MakeReason(ReasonCode::kSleep, fmt::format("step {} is sleeping for another {}", step.name(), left),
                       step.wake_time());
   }
+  if (step.cost_taken() || step.cost_yielded()) {
+    return MakeReason(
+        ReasonCode::kThrottled,
+        fmt::format("step {} is waiting for a rate limit to admit its cost, for another {}", step.name(), left),
+        step.wake_time());
+  }
   if (step.kind() == v1::STEP_KIND_RUN) {
     return MakeReason(
         ReasonCode::kSleep,
@@ -63,6 +69,18 @@ WaitReason ReasonOfStep(Env& env, const StepRecord& step, TaskId child) {
                                                        step.type(), step.cancelling() ? " to stop" : ""));
 }
 
+WaitReason ReasonOfStop(const Env& env, const StoredTask& task) {
+  const records::TaskRecord::Stop& stop = task.record->stop();
+  const Time replay = task.record->run_time() < kIndefinite ? task.record->run_time() : 0;
+  const std::string next =
+      replay != 0 ? "it is replayed in " + penstock::FormatDuration(ToDuration(std::max<Span>(replay - env.now(), 0)))
+                  : fmt::format("after a fix, use `penstock workflow retry {}`", task.id.ToString());
+  return MakeReason(ReasonCode::kStopped,
+                    fmt::format("the workflow is stopped{}: {}; {}",
+                                stop.step().empty() ? "" : " at step " + stop.step(), stop.message(), next),
+                    replay);
+}
+
 absl::Status AddChildReasons(Explainer& explainer, TaskId child, std::vector<WaitReason>* reasons) {
   auto reply = explainer.Explain(child);
   if (absl::IsNotFound(reply.status())) return absl::OkStatus();  // purged; the janitor is about to report it
@@ -83,6 +101,7 @@ absl::Status AddChildReasons(Explainer& explainer, TaskId child, std::vector<Wai
 }  // namespace
 
 absl::StatusOr<std::vector<WaitReason>> ExplainBlocked(Env& env, Explainer& explainer, const StoredTask& task) {
+  if (task.stopped()) return std::vector<WaitReason>{ReasonOfStop(env, task)};
   ASSIGN_OR_RETURN(const Flow* flow, env.Define(task));
   const bool awaits_all = flow->definition->graph || flow->journal.has_ending();
   std::vector<WaitReason> reasons;

@@ -81,8 +81,8 @@ absl::StatusOr<ParentStep> FindParentStep(Env& env, const Flow& child) {
 }  // namespace
 
 void Flows::Apply(const GetStepsCommand& command) {
-  if (command.token) return Respond(env_, command.ticket, ReadSteps(env_, command));
-  Respond(env_, command.ticket, FindWorkflow(env_, command));
+  if (!command.token) return Respond(env_, command.ticket, FindWorkflow(env_, command));
+  held_polls_.Respond(command, ReadSteps(env_, command));
 }
 
 void Flows::Apply(const ListChildrenCommand& command) { Respond(env_, command.ticket, ListChildren(env_, command)); }
@@ -90,7 +90,7 @@ void Flows::Apply(const ListChildrenCommand& command) { Respond(env_, command.ti
 void Flows::Apply(const ApplyStepCommand& command) {
   // The size of a batch of commands bounds this work, so it must not delay other workflows.
   const int64_t spent = env_.spent;
-  Respond(env_, command.ticket, ApplyStep(env_, command));
+  held_polls_.Respond(command, ApplyStep(env_, command));
   env_.spent = spent;
 }
 
@@ -191,6 +191,31 @@ absl::StatusOr<Time> Flows::Await(TaskId task, const std::vector<std::string>& s
   return AwaitSteps(env_, task, steps);
 }
 
+StopReason Flows::Stop(const Lease& lease, StopReason reported) {
+  const auto loaded = env_.Define(lease.task);
+  if (!Check(lease.task, loaded.status())) return reported;
+  records::JournalRecord& journal = (*loaded)->journal;
+  // Without steps there is nothing to match, and each replay would repeat the code before the first step.
+  const StopReason reason = journal.steps().empty() ? StopReason::kInvalidStep : reported;
+  const bool is_plain = std::all_of(journal.steps().begin(), journal.steps().end(), [](const StepRecord& step) {
+    return step.kind() == v1::STEP_KIND_RUN || step.kind() == v1::STEP_KIND_CALLBACK;
+  });
+  if (reason == StopReason::kInvalidStep && is_plain && lease.parent.task == 0) return StopReason::kNone;
+  journal.clear_idle();       // so that signals stay unread
+  journal.clear_discarded();  // by DropAllSteps
+  env_.journals.Changed(*loaded);
+  return reason;
+}
+
+std::shared_ptr<const std::string> Flows::FirstStep(const Lease& lease) {
+  const auto flow = env_.journals.Load(lease.task);
+  if (!flow.ok()) return nullptr;  // ReadSteps reports the error
+  for (const StepRecord& step : (*flow)->journal.steps()) {
+    if (IsRequired(step)) return std::make_shared<const std::string>(step.name());
+  }
+  return nullptr;
+}
+
 void Flows::KeepProgress(TaskId task, double percent, const std::string& text, Time time) {
   const auto flow = env_.journals.Load(task);
   if (!Check(task, flow.status()) || (*flow)->journal.steps().empty()) return;
@@ -222,6 +247,7 @@ void Flows::Flush() {
 absl::Status Flows::Advance(const WorkList::Item& item) {
   ASSIGN_OR_RETURN(Flow * flow, env_.journals.Load(item.task));
   flow->joining = false;
+  held_polls_.Recheck(item.task);
   RETURN_IF_ERROR(ForwardSignals(env_, flow));
   if (flow->journal.discarded()) return CollectGarbage(env_, flow);
   const auto task = env_.lifecycle.Load(item.task);
@@ -250,7 +276,7 @@ absl::Status Flows::AdvanceBlocked(Flow* flow, const StoredTask& task) {
     RETURN_IF_ERROR(CancelStoppedChildren(env_, flow));
     RETURN_IF_ERROR(AdvanceDeferred(env_, flow));
   } else {
-    if (task.record->run_time() <= env_.now()) return absl::OkStatus();
+    if (task.stopped() || task.record->run_time() <= env_.now()) return absl::OkStatus();
     return env_.lifecycle.Reblock(task, HandlerDue(env_, *flow));
   }
   if (!flow->AllStepsEnded() || MustRunDeferred(flow)) return env_.lifecycle.Reblock(task, NextWakeTime(*flow));

@@ -1,12 +1,14 @@
 #ifndef PENSTOCK_BROKER_CORE_FLOWS_FLOWS_H_
 #define PENSTOCK_BROKER_CORE_FLOWS_FLOWS_H_
 
+#include <memory>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "broker/core/flows/env.h"
+#include "broker/core/flows/held_polls.h"
 
 namespace penstock::broker::flows {
 
@@ -18,6 +20,7 @@ class Flows final : public Lifecycle::Workflows, public Enqueuer::Signals {
       : env_{context, lifecycle, enqueuer, std::move(cancel)} {}
 
   Env& env() { return env_; }
+  HeldPolls& held_polls() { return held_polls_; }
   absl::Status Restore() { return env_.work.Restore(); }
   // Advances workflows within the batch's budget. False: there were none.
   bool Tick();
@@ -44,6 +47,9 @@ class Flows final : public Lifecycle::Workflows, public Enqueuer::Signals {
   absl::Status CheckRevive(const StoredTask& task) override;
   void GraphTaken(TaskId task, bool has_journal) override;
   absl::StatusOr<Time> Await(TaskId task, const std::vector<std::string>& steps) override;
+  StopReason Stop(const Lease& lease, StopReason reported) override;
+  void LeaseChanged(TaskId task) override { held_polls_.Recheck(task); }
+  std::shared_ptr<const std::string> FirstStep(const Lease& lease) override;
 
   absl::Status CheckSignals(const EnqueueCommand& command) override;
   absl::Status DeliverSignals(const EnqueueCommand& command, EnqueueReply* reply) override;
@@ -56,6 +62,7 @@ class Flows final : public Lifecycle::Workflows, public Enqueuer::Signals {
   bool Check(TaskId task, const absl::Status& status);
 
   Env env_;
+  HeldPolls held_polls_{env_};
 };
 
 }  // namespace penstock::broker::flows

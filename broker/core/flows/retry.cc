@@ -98,6 +98,27 @@ absl::StatusOr<TaskId> ChildAt(Env& env, const Flow& flow, const StepRecord& ste
   return page.states[index % kPageChildren] == v1::STEP_STATE_FAILED ? page.ids[index % kPageChildren] : TaskId();
 }
 
+// For the next two, `from` may be null. The caller removes that step and the later ones.
+absl::Status RedriveFrom(Env& env, StoredTask task, Flow* flow, const StepRecord* from) {
+  flow->retry_from = from;
+  absl::Status status = from != nullptr ? CheckRetryFromStep(env, task, flow) : CheckRetry(env, task.id);
+  if (status.ok()) status = env.lifecycle.Redrive(std::move(task));
+  flow->retry_from = nullptr;
+  return status;
+}
+
+// A stopped workflow has undone nothing, and its parent is still waiting for it.
+absl::Status ReplayFrom(Env& env, const StoredTask& task, Flow* flow, const StepRecord* from) {
+  if (from != nullptr && env.context.state.FindLease(task.id) != nullptr) {
+    return absl::FailedPreconditionError(
+        "the workflow is being replayed; repeat the command when it has stopped again");
+  }
+  RETURN_IF_ERROR(env.lifecycle.ReplayStopped(task));
+  env.journals.Changed(flow);
+  env.work.Add(flow->id);  // to cancel the children of removed steps
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 std::vector<int> Dependents(const Graph& graph, std::vector<bool> marked) {
@@ -167,18 +188,14 @@ absl::Status PrepareRedrive(Env& env, const StoredTask& task) {
 
 absl::StatusOr<v1::RetryWorkflowResponse> RetryWorkflow(Env& env, const RetryWorkflowCommand& command) {
   ASSIGN_OR_RETURN(StoredTask task, env.lifecycle.LoadUnfinished(command.task));
-  if (!IsDead(task)) return absl::FailedPreconditionError("the task is not dead");
+  if (!IsDead(task) && !task.stopped()) return absl::FailedPreconditionError("the task is not dead or stopped");
   ASSIGN_OR_RETURN(Flow * flow, env.Define(task));
   StepRecord* from = flow->FindStep(command.from_step);
   if (from == nullptr && !command.from_step.empty()) {
     return absl::NotFoundError(fmt::format("task {} has no step {}", task.id.ToString(), command.from_step));
   }
   if (from != nullptr && IsCase(*from)) from = flow->FindStep(from->select_id());
-  flow->retry_from = from;
-  absl::Status redriven = from != nullptr ? CheckRetryFromStep(env, task, flow) : CheckRetry(env, task.id);
-  if (redriven.ok()) redriven = env.lifecycle.Redrive(std::move(task));
-  flow->retry_from = nullptr;
-  RETURN_IF_ERROR(redriven);
+  RETURN_IF_ERROR(task.stopped() ? ReplayFrom(env, task, flow, from) : RedriveFrom(env, std::move(task), flow, from));
   env.context.effects.needs_sync = true;
   auto& steps = *flow->journal.mutable_steps();
   if (from != nullptr && flow->definition->graph) {

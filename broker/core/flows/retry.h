@@ -1,7 +1,7 @@
 #ifndef PENSTOCK_BROKER_CORE_FLOWS_RETRY_H_
 #define PENSTOCK_BROKER_CORE_FLOWS_RETRY_H_
 
-// Redriving dead workflows and their dead children.
+// Redriving dead workflows and their dead children, and replaying stopped workflows.
 
 #include <vector>
 

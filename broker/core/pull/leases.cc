@@ -106,6 +106,7 @@ absl::StatusOr<PollReply> Leases::Replay(const Session& poller, const PollReques
                       .keepalive = stored,
                       .checkpoint = lifecycle_.LoadCheckpoint(task, record)};
     delivery.has_steps = record.has_steps();
+    if (delivery.has_steps) delivery.first_step = lifecycle_.FirstStep(*lease);
     terms.poll = poll.ticket;
     reply.tasks.push_back({std::move(delivery), Renew(lease, terms, poll.duration), FirstReceiveTime(*lease, &record),
                            IdSaltOf(context_, task)});

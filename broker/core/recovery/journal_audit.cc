@@ -99,7 +99,7 @@ class JournalAudit {
     const bool idle = IsBlocked(*task) && !work.ok() && task->record->run_time() > report_.applied.time_micros;
     v1::TaskSpec spec;
     RETURN_IF_ERROR(ParseRecord(task->spec, &spec));
-    if (idle) CheckWaits(*task->record, spec.has_workflow());
+    if (idle && !task->record->has_stop()) CheckWaits(*task->record, spec.has_workflow());
     return spec.has_workflow() && !steps.empty() ? CheckOrder(spec.workflow(), idle) : absl::OkStatus();
   }
 

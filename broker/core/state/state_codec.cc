@@ -35,6 +35,7 @@ enum Section : char {
   kLane = 20,
   kBlockedTasks = 21,
   kPullLease = 22,
+  kStoppedTasks = 27,
   kStoredBytes = 30,
   kCoverage = 31,
   kRunCosts = 40,
@@ -81,6 +82,7 @@ void PutQueue(std::string* out, QueueState& queue) {
   PutSection(out, kQueueCounters, queue.id.value());
   for (int i = 0; i < kCounterCount; ++i) PutVarint(out, CounterOf(queue.counters, static_cast<Counter>(i)));
   if (queue.counters.blocked != 0) PutSection(out, kBlockedTasks, queue.id.value(), queue.counters.blocked);
+  if (queue.counters.stopped != 0) PutSection(out, kStoppedTasks, queue.id.value(), queue.counters.stopped);
   if (queue.bytes_noted) PutSection(out, kWaitingBytes, queue.id.value(), queue.waiting_bytes);
   if (const usage::QueueTotals& totals = queue.totals; totals.bytes != 0 || totals.open_bytes != 0) {
     PutSection(out, kStoredBytes, queue.id.value(), ZigZag(totals.bytes), totals.open_bucket,
@@ -637,10 +639,12 @@ absl::Status ApplyDelta(std::string_view body, uint64_t sequence, SegmentReader 
         queue->totals = {};
         break;
       }
-      case kBlockedTasks: {
+      case kBlockedTasks:
+      case kStoppedTasks: {
         QueueState* queue = state->FindQueue(QueueId(GetVarint32(decoder)));
-        const uint64_t blocked = decoder.Varint();
-        if (queue != nullptr) queue->counters.blocked = blocked;
+        const uint64_t count = decoder.Varint();
+        const Counter counter = section == kBlockedTasks ? Counter::kBlocked : Counter::kStopped;
+        if (queue != nullptr) CounterOf(queue->counters, counter) = count;
         break;
       }
       case kStoredBytes:

@@ -16,6 +16,8 @@ struct AttemptEnd {
     kFailed,  // also a rejection, and an expired pull lease
     kSnoozed,
     kSuspended,  // on steps or a callback
+    kStopped,
+    kStoppedAgain,  // in the same way as before
     kReleased,
     kRecalled,  // the delivery is undone
     kCancelled,

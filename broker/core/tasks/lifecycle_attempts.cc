@@ -35,7 +35,10 @@ AttemptRule RuleFor(AttemptEnd::Kind kind, bool started) {
               .counts_failure = true};
     case AttemptEnd::kSnoozed:
       return {.outcome = v1::ATTEMPT_OUTCOME_SNOOZED, .clears_suspicion = true};
+    case AttemptEnd::kStopped:
+      return {.outcome = v1::ATTEMPT_OUTCOME_STOPPED, .clears_suspicion = true};
     case AttemptEnd::kSuspended:
+    case AttemptEnd::kStoppedAgain:
       return {.clears_suspicion = true};
     case AttemptEnd::kReleased:
       if (!started) return {};
@@ -57,6 +60,12 @@ AttemptRule RuleFor(AttemptEnd::Kind kind, bool started) {
   std::abort();
 }
 
+// A delivery that never started says nothing about whether the workflow can continue.
+bool KeepsStop(AttemptEnd::Kind kind, bool started) {
+  return kind == AttemptEnd::kStopped || kind == AttemptEnd::kStoppedAgain || kind == AttemptEnd::kRecalled ||
+         (kind == AttemptEnd::kReleased && !started);
+}
+
 // Excludes the last attempt from max_attempts. False: the task must run at most once, or has too many attempts.
 bool RefundAttempt(const RetryPolicy& policy, records::TaskRecord* record) {
   constexpr uint32_t kRefundsMax = 50'000;  // Lease::attempt has 16 bits
@@ -76,6 +85,8 @@ void Lifecycle::EndAttempt(const Lease& lease, const AttemptEnd& end, records::T
   if (end.reported) record->set_last_token(lease.token.value());
   if (end.reported && rule.clears_suspicion) quarantine::ClearSuspicion(record);
   if (rule.outcome != v1::ATTEMPT_OUTCOME_UNSPECIFIED) AddAttempt(lease, end.worker, rule.outcome, end.error, record);
+  if (record->has_stop() && !KeepsStop(end.kind, lease.started)) ClearStop(record);
+  if (record->has_steps()) workflows_->LeaseChanged(lease.task);
   if (rule.closes_callback && record->has_steps()) workflows_->AttemptEnded(lease.task, record);
   if (record->has_output()) {
     const std::string warning = streams_->AttemptEnded(lease, end.kind == AttemptEnd::kCompleted);

@@ -3,7 +3,7 @@ penstock_library(penstock_workflow_simulation
   DEPENDS penstock_recount penstock_core)
 
 penstock_test(workflow_simulation_test
-  SOURCES deferred_test.cc history_test.cc precedence_test.cc progress_test.cc recovery_test.cc regression_test.cc simulation_test.cc
+  SOURCES deferred_test.cc held_polls_test.cc history_test.cc precedence_test.cc progress_test.cc recovery_test.cc regression_test.cc simulation_test.cc
   DEPENDS penstock_workflow_simulation penstock_test_core
   LABELS quick reliability)
 

@@ -55,6 +55,7 @@ class WorkflowFixture : public ::testing::Test {
         tokens_[delivery.task] = delivery.token;
       }
     }
+    for (const Reply& reply : effects.replies) replies_[reply.ticket] = reply;
     return effects.replies.empty() ? Reply() : effects.replies.front();
   }
   TaskId Enqueue(const std::string& text) {
@@ -87,6 +88,7 @@ class WorkflowFixture : public ::testing::Test {
   const Ticket ticket_ = driver_.NewTicket();
   std::vector<TaskId> delivered_;
   std::map<TaskId, FencingToken> tokens_;
+  std::map<Ticket, Reply> replies_;  // the latest of each ticket
 };
 
 }  // namespace penstock::broker::flowsim

@@ -379,7 +379,7 @@ TEST_F(BulkJobsTest, OrdersAreChecked) {
   absl::Status status = Start().status();
   EXPECT_TRUE(absl::IsFailedPrecondition(status));
   EXPECT_THAT(status.message(),
-              HasSubstr("retry does not apply to running tasks; valid states: scheduled, retryable, dead"));
+              HasSubstr("retry does not apply to running tasks; valid states: scheduled, retryable, dead, blocked"));
   spec_.set_action(v1::BULK_ACTION_RERUN);
   spec_.mutable_filter()->set_states(0, v1::TASK_STATE_COMPLETED);
   spec_.mutable_filter()->set_error("refused");
