@@ -125,7 +125,8 @@ struct TaskPlace {
   TypeId type;         // its base type
   uint64_t group = 0;  // NameHash; 0: none
   uint64_t key = 0;
-  LaneId lane = {};  // only of a waiting task
+  LaneId lane = {};         // only of a waiting task
+  bool step_costs = false;  // likewise; see kStepCostsBit
 };
 
 // What a task counts as.

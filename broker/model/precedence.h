@@ -24,7 +24,14 @@ inline uint32_t PrecedenceBits(TypeId type) { return type.value() >> kPrecedence
 inline TypeId WithPrecedence(TypeId type, uint32_t precedence) {
   return TypeId((type.value() & ~(kStartedPrecedence << kPrecedenceShift)) | precedence << kPrecedenceShift);
 }
-// The id of the TypeRecord, without precedence and isolation.
+// Bit 28 marks a workflow whose steps take from rate limits with a unit. Its runs pass those limits, so it needs
+// separate lanes too.
+inline constexpr uint32_t kStepCostsBit = 1U << 28;
+inline bool HasStepCosts(TypeId type) { return (type.value() & kStepCostsBit) != 0; }
+inline TypeId WithStepCosts(TypeId type, bool has) {
+  return TypeId(has ? type.value() | kStepCostsBit : type.value() & ~kStepCostsBit);
+}
+// The id of the TypeRecord, without these bits and isolation.
 inline TypeId RegisteredType(TypeId type) { return TypeId(type.value() & ((1U << kPrecedenceShift) - 1)); }
 
 }  // namespace penstock::broker

@@ -21,11 +21,11 @@ int64_t RateWindow::Available(const WindowEntries& entries, Time now) const {
   return available;
 }
 
-void RateWindow::Take(Time now, uint64_t amount, WindowEntries* entries) const {
+void RateWindow::Reserve(Time now, Time start, uint64_t amount, WindowEntries* entries) const {
   if (period == 0 || amount == 0) return;
   std::erase_if(*entries, [now](const WindowEntry& entry) { return entry.end <= now; });
   const Span slice = (period + kSlices - 1) / kSlices;
-  const Time end = now + period;
+  const Time end = start + period;
   if (entries->empty() || entries->back().end / slice < end / slice) entries->emplace_back();
   WindowEntry& last = entries->back();
   last.end = std::max(last.end, end);

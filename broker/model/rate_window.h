@@ -32,7 +32,9 @@ struct RateWindow {
   Time AvailableAt(const WindowEntries& entries, uint64_t amount) const;
   // Negative if the window holds more than the limit.
   int64_t Available(const WindowEntries& entries, Time now) const;
-  void Take(Time now, uint64_t amount, WindowEntries* entries) const;
+  void Take(Time now, uint64_t amount, WindowEntries* entries) const { Reserve(now, now, amount, entries); }
+  // Takes an amount that is used at `start`. It counts from now on, so that nothing overtakes it.
+  void Reserve(Time now, Time start, uint64_t amount, WindowEntries* entries) const;
   // Returns a part of what was taken at `taken_at`.
   void Refund(Time taken_at, Time now, uint64_t amount, WindowEntries* entries) const;
 };

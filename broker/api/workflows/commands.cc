@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 
+#include "broker/api/costs/convert.h"
 #include "broker/api/lookup/task_key.h"
 #include "broker/api/tasks/convert.h"
 #include "broker/api/workers/follow_ups.h"
@@ -48,6 +49,9 @@ absl::Status CheckRun(const v1::ApplyStepRequest::Run& run, const ApiLimits& lim
   RETURN_IF_ERROR(CheckValue(FieldPath(at, "result"), run.result(), result_bytes, limits));
   RETURN_IF_ERROR(ToRetryPolicyChange(FieldPath(at, "retry_policy"), run.retry_policy(), limits).status());
   RETURN_IF_ERROR(CheckNumber(FieldPath(at, "attempt"), run.attempt(), 0, kAttemptsMax));
+  RETURN_IF_ERROR(CheckSpan(FieldPath(at, "retry_after"), run.retry_after(), 0, limits.postpone_max).status());
+  RETURN_IF_ERROR(CheckEnum(FieldPath(at, "cool"), v1::CoolScope_IsValid, run.cool(),
+                            "not a valid cooldown scope; expected queue, type, group or key"));
   RETURN_IF_ERROR(CheckStoredFollowUps(FieldPath(at, "follow_ups"), run.follow_ups(), limits, now,
                                        "enqueue them outside the step"));
   return CheckSpan(FieldPath(at, "duration"), run.duration(), 0, limits.postpone_max).status();
@@ -92,7 +96,7 @@ absl::Status CheckAction(const v1::ApplyStepRequest& request, const ApiLimits& l
     case v1::ApplyStepRequest::kRun:
       return CheckRun(request.run(), limits, now);
     case v1::ApplyStepRequest::kStart:
-      return absl::OkStatus();
+      return costs::CheckAmounts(FieldPath("start.named_costs"), request.start().named_costs());
     case v1::ApplyStepRequest::kSelect:
       return CheckSelect(request, limits, now);
     case v1::ApplyStepRequest::kDeferred:
@@ -104,6 +108,9 @@ absl::Status CheckAction(const v1::ApplyStepRequest& request, const ApiLimits& l
     case v1::ApplyStepRequest::kSignal: {
       const FieldPath at("signal");
       RETURN_IF_ERROR(CheckSignalName(FieldPath(at, "name"), request.signal().name()));
+      if (!request.signal().replaces().empty()) {
+        RETURN_IF_ERROR(CheckStepName(FieldPath(at, "replaces"), request.signal().replaces()));
+      }
       return CheckSpan(FieldPath(at, "timeout"), request.signal().timeout(), 0, limits.start_max).status();
     }
     case v1::ApplyStepRequest::kCall:
@@ -241,6 +248,9 @@ absl::StatusOr<ApplyStepCommand> ToCommand(const v1::ApplyStepRequest& request, 
   ASSIGN_OR_RETURN(ApplyStepCommand command, ToTaskCommand<ApplyStepCommand>(request));
   if (!request.has_poll()) RETURN_IF_ERROR(CheckStepName(FieldPath("name"), request.name()));
   RETURN_IF_ERROR(CheckCount(FieldPath("handled"), request.handled_size(), flows::kMaxSteps));
+  const FieldPath patches("patches");
+  RETURN_IF_ERROR(CheckCount(patches, request.patches_size(), flows::kMaxSteps));
+  for (int i = 0; i < request.patches_size(); ++i) RETURN_IF_ERROR(CheckStepName(patches.At(i), request.patches(i)));
   RETURN_IF_ERROR(CheckOrigin(request, limits));
   RETURN_IF_ERROR(CheckAction(request, limits, now));
   command.token = FencingToken(request.fencing_token());

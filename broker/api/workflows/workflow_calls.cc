@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "broker/api/access/guard.h"
 #include "broker/api/calls.h"
 #include "broker/api/lookup/task_type.h"
 #include "broker/api/own_call.h"
@@ -25,6 +26,11 @@ void Submit(Api& api, absl::StatusOr<CommandType> command, size_t request_bytes,
     const auto* value = std::get_if<WorkflowReply>(&reply.value);
     if (reply.status.ok() && (value == nullptr || !response->ParseFromString(value->response))) {
       return call.End(absl::InternalError("internal error: unexpected response from the broker core"));
+    }
+    if (value != nullptr) {
+      for (const StartedCooldown& cooldown : value->cooldowns) {
+        AuditCooldown(api, call.caller(), call.pass().get(), cooldown);
+      }
     }
     // The guard audits every signal from the dashboard.
     if (value == nullptr || value->changes.empty() || call.caller().dashboard) return call.End(reply.status);

@@ -4,7 +4,7 @@
 
 namespace penstock::broker::costs {
 
-int64_t RefundLimits::Stack::Remove(FencingToken run, int64_t amount) {
+int64_t RefundLimits::Stack::Remove(Run run, int64_t amount) {
   int64_t removed = 0;
   for (auto layer = layers.upper_bound(run); removed < amount && layer != layers.begin();) {
     --layer;
@@ -24,20 +24,21 @@ void RefundLimits::NoteDeficit(const MeterKey& key, int64_t deficit) {
   stack.Remove(*stack.runs.rbegin(), stack.total - deficit);
 }
 
-void RefundLimits::AddRun(const MeterKey& key, FencingToken run, int64_t deficit) {
+void RefundLimits::AddRun(const MeterKey& key, Run run, int64_t deficit) {
   Stack& stack = stacks_[key];
+  last_token_ = std::max(last_token_, run.token);
   stack.runs.insert(run);
   stack.layers[run] = deficit - stack.total;
   stack.total = deficit;
   meters_of_runs_.emplace(run, key);
 }
 
-int64_t RefundLimits::TakeRefund(const MeterKey& key, FencingToken run, int64_t unused) {
+int64_t RefundLimits::TakeRefund(const MeterKey& key, Run run, int64_t unused) {
   const auto found = stacks_.find(key);
   return found == stacks_.end() ? 0 : found->second.Remove(run, unused);
 }
 
-void RefundLimits::RemoveRun(FencingToken run) {
+void RefundLimits::RemoveRun(Run run) {
   while (const auto meter = meters_of_runs_.extract(run)) {
     Stack& stack = stacks_.at(meter.mapped());
     const auto next = stack.runs.erase(stack.runs.find(run));

@@ -56,6 +56,30 @@ void Meters::ChargeExcess(const ThrottleRule& rule, const MeterKey& key, uint64_
   if (Load& load = loads_[rule.id]; load.taken > 0) load.cost += amount;
 }
 
+Time Meters::Reserve(const ThrottleRule& rule, const MeterKey& key, uint64_t amount) {
+  const Time now = context_.now.wall;
+  ledger_.NoteRefill(key);
+  MeterTimes times = context_.state.TimesOf(key);
+  if (times == MeterTimes()) context_.state.PruneTimes(now);
+  const Time start = std::max(rule.AvailableAt(times, amount), now);
+  times.full = rule.bucket.Take(times.full, now, amount);
+  rule.window.Reserve(now, start, amount, &times.window);
+  context_.state.SetTimes(key, std::move(times));
+  if (Load& load = loads_[rule.id]; load.taken > 0) load.cost += amount;
+  return start;
+}
+
+Time Meters::TurnOfWaitingTasks(const ThrottleRule& rule, const MeterKey& key) {
+  const Meter* meter = Find(key);
+  if (meter == nullptr || meter->waiting.empty()) return 0;
+  return rule.AvailableAt(context_.state.TimesOf(key), std::max(meter->need, meter->claimed));
+}
+
+MeterVerdict Meters::JudgeWithoutRate(const ThrottleRule& rule, const MeterKey& key) {
+  const MeterVerdict verdict = Judge(rule, key, 1);
+  return verdict.state == MeterState::kRate ? MeterVerdict() : verdict;
+}
+
 void Meters::Refund(const ThrottleRule& rule, const MeterKey& key, Time reserved_at, uint64_t unused, int64_t refill) {
   Load& load = loads_[key.throttle];
   load.cost -= std::min(load.cost, unused);

@@ -129,6 +129,10 @@ class Meters {
   // The throttle that rejects a task because it can never fit, or null. A started workflow is never rejected.
   const ThrottleRule* FindExceeded(const TaskPlace& place, const TaskCost& cost, const records::TaskRecord* record);
   void ChargeExcess(const ThrottleRule& rule, const MeterKey& key, uint64_t amount);
+  // Takes the amount behind all earlier ones, and returns the moment from which it may be used.
+  Time Reserve(const ThrottleRule& rule, const MeterKey& key, uint64_t amount);
+  // When the rate admits the first of the tasks that wait for it. 0: none waits.
+  Time TurnOfWaitingTasks(const ThrottleRule& rule, const MeterKey& key);
   // `refill`: the nanoseconds that the bucket gains.
   void Refund(const ThrottleRule& rule, const MeterKey& key, Time reserved_at, uint64_t unused, int64_t refill);
   // Bases the estimates of throttles that have not counted a task yet on a waiting one.
@@ -238,6 +242,7 @@ class Meters {
   using MeterMap = absl::btree_map<MeterKey, std::unique_ptr<Meter>>;
 
   MeterVerdict Judge(const ThrottleRule& rule, const MeterKey& key, uint64_t cost);
+  MeterVerdict JudgeWithoutRate(const ThrottleRule& rule, const MeterKey& key);
   // As Judge, but respects claims. `cost` is as in Check.
   MeterVerdict JudgeLane(const ThrottleRule& rule, const MeterKey& key, const TaskCost* cost, LaneId lane) {
     if (rule.unit.empty()) return Judge(rule, key, cost == nullptr ? 0 : cost->plain);

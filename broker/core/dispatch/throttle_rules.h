@@ -60,6 +60,10 @@ struct ThrottleRule {
     times->full = bucket.Take(times->full, now, amount);
     window.Take(now, amount, &times->window);
   }
+  // Whether it counts the costs of steps.
+  bool is_unit_rate() const { return !unit.empty() && bucket.interval > 0; }
+  // Whether it counts only the steps of the task, and not its runs.
+  bool SkipsRun(const TaskPlace& place) const { return place.step_costs && is_unit_rate(); }
   // Whether it rejects large tasks. A plain cost above a burst leaves a debt, and one above max_running runs alone.
   bool has_capacity() const { return !unit.empty() || window.period > 0; }
   // The highest amount that fits, if it has a capacity.

@@ -110,6 +110,7 @@ void DiscardJournal(Env& env, Flow* flow) {
   journal.clear_signals();
   journal.clear_ending();
   journal.clear_progress();
+  journal.clear_patches();
   journal.set_discarded(true);
   env.journals.Changed(flow);
   if (!journal.garbage().empty()) env.work.Add(flow->id);
@@ -117,6 +118,7 @@ void DiscardJournal(Env& env, Flow* flow) {
 
 void DropAllSteps(Env& env, Flow* flow, records::TaskRecord* record) {
   record->clear_has_steps();
+  record->set_type_id(WithStepCosts(TypeId(record->type_id()), false).value());
   if (const TypeId type(record->type_id()); PrecedenceBits(type) == kStartedPrecedence) {
     record->set_type_id(WithPrecedence(type, 0).value());
   }

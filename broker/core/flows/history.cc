@@ -103,6 +103,7 @@ void ShowHistory(const Flow& flow, v1::StepHistory* out) {
   const auto& steps = flow.journal.steps();
   const auto has_signal = [&](const StepRecord& step) { return FindSignal(flow, step).has_value(); };
   out->set_last_sequence(flow.journal.last_sequence());
+  out->set_steps_left(static_cast<uint32_t>(std::max(kMaxSteps - steps.size(), 0)));
   out->set_signal_available(!flow.journal.signals().empty() && std::any_of(steps.begin(), steps.end(), has_signal));
 }
 

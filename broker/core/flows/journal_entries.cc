@@ -14,7 +14,7 @@ constexpr size_t kSingleRecordBytes = 2 << 10;
 // Differs if the step has changed. Most steps are completed, and only these fields of them can change.
 size_t StepDigest(const StepRecord& step) {
   if (step.state() == v1::STEP_STATE_COMPLETED)
-    return absl::HashOf(step.id(), step.sequence(), step.awaited(), step.unused());
+    return absl::HashOf(step.id(), step.name(), step.sequence(), step.awaited(), step.unused());
   return absl::HashOf(step.SerializeAsString());
 }
 

@@ -5,6 +5,22 @@
 #include "broker/core/flows/journal_entries.h"
 
 namespace penstock::broker::flows {
+namespace {
+
+// A step that a library has stored to record a race with a native timer.
+bool IsRaceMarker(std::string_view name) {
+  return name.starts_with("(lost race ") || name.starts_with("(native timer ") || name.ends_with(" (lost race)");
+}
+
+}  // namespace
+
+bool IsRequired(const StepRecord& step) {
+  if (IsCase(step) || step.kind() == v1::STEP_KIND_CALLBACK) return false;
+  if (step.kind() != v1::STEP_KIND_RUN) return !IsPending(step);
+  if (!HasEnded(step)) return step.once_token() != 0;
+  if (step.state() == v1::STEP_STATE_COMPLETED) return !IsRaceMarker(step.name());
+  return step.state() == v1::STEP_STATE_FAILED && (step.handled() || step.attempts() > 0 || step.failure_token() == 0);
+}
 
 std::string_view PreviewOf(std::string_view data) {
   if (data.size() <= kPreviewBytes) return data;

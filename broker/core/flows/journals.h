@@ -59,6 +59,9 @@ inline bool IsDoomed(const StepRecord& map) {
          (!map.cancelling() && map.next_offset() == map.children() && map.failed() > map.max_failures());
 }
 
+// Whether a replay of a durable handler must call the step. It also holds between runs, before failures are forgotten.
+bool IsRequired(const StepRecord& step);
+
 // A decoded ChildPageRecord.
 struct ChildPage {
   std::vector<TaskId> ids;
@@ -106,6 +109,10 @@ struct Flow {
   const StepRecord* retry_from = nullptr;  // during RetryWorkflow
   // While it is dead: the result of searching it and its descendants, which each of its dead children needs.
   std::optional<Compensation> compensation;
+  // The timeouts of the run with this token, once it has stored a step.
+  FencingToken timed_run;
+  Span run_timeout = 0;
+  Time life_end = kNever;
 
   // For Journals:
   bool stored = false;

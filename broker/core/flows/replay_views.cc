@@ -15,9 +15,14 @@ constexpr uint32_t kBatchedChildren = 100;
 // What reading a child costs, in bytes of a batch.
 constexpr size_t kChildReadBytes = 256;
 
-void ShowSpan(Span span, google::protobuf::Duration* out) {
-  out->set_seconds(span / kSecond);
-  out->set_nanos(static_cast<int32_t>(span % kSecond * 1'000));
+void ShowCases(const Flow& flow, const StepRecord& select, v1::Step* out) {
+  for (const StepRecord& step : flow.journal.steps()) {
+    if (step.select_id() != select.id()) continue;
+    v1::Step::Case* shown = out->add_cases();
+    shown->set_name(step.name().substr(select.name().size() + 1));
+    shown->set_kind(static_cast<v1::StepKind>(step.kind()));
+    shown->set_type(step.type());
+  }
 }
 
 bool HasLargeResult(const StepRecord& outcome) {
@@ -94,6 +99,8 @@ void ShowToWorker(const Env& env, const Flow& flow, const StepRecord& step, v1::
   out->set_next_offset(step.next_offset());
   out->set_fingerprint(step.fingerprint());
   out->set_sequence(step.sequence());
+  out->set_required(IsRequired(step));
+  if (step.kind() == v1::STEP_KIND_SELECT && IsRunning(step)) ShowCases(flow, step, out);
   if (step.has_after_sequence()) out->mutable_origin()->set_after_sequence(step.after_sequence());
   if (step.origin_delay() != 0) ShowSpan(step.origin_delay(), out->mutable_origin()->mutable_delay());
   if (IsRegistered(step)) return out->set_state(v1::STEP_STATE_COMPLETED);

@@ -58,7 +58,8 @@ absl::StatusOr<int> CheckSelect(Env& env, Flow* flow, const StepRecord* select, 
   }
   if (same) return select == nullptr ? cases.size() : 0;
   return absl::FailedPreconditionError(fmt::format(
-      "the cases of step {} have changed since an earlier run; give the new select its own name", request.name()));
+      "the cases of step {} have changed since an earlier run; restore them, or put the change behind `patched`",
+      request.name()));
 }
 
 void StartSelect(Env& env, Flow* flow, StepRecord* select, const v1::ApplyStepRequest::Select& request) {

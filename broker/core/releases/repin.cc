@@ -14,7 +14,8 @@ namespace penstock::broker {
 void Lifecycle::SetStartedType(TypeId type, records::TaskRecord* record) {
   const bool counted = !IsFinal(static_cast<State>(record->state()));
   if (counted) releases::Count(context_, *record, releases::Change::kRemove);
-  record->set_type_id(WithIsolation(type, IsolationOf(TypeId(record->type_id()))).value());
+  const TypeId before(record->type_id());
+  record->set_type_id(WithStepCosts(WithIsolation(type, IsolationOf(before)), HasStepCosts(before)).value());
   record->set_release(std::string(releases::ReleaseOf(context_.state.TypeLabels(type))));
   if (counted) releases::Count(context_, *record, releases::Change::kAdd);
 }

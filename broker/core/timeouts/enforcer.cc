@@ -67,8 +67,10 @@ void Enforcer::Check(Session* session, const LeaseList& leases) {
 }
 
 Enforcer::Clock Enforcer::ClockOf(const Lease& lease) {
-  if (const auto found = previous_.find(lease.token); found != previous_.end()) return found->second;
-  if (lease.run_timeout_seconds != 0) return {lease.start_time, lease.run_timeout_seconds * kSecond};
+  const uint32_t seconds = lease.run_timeout_seconds;
+  const auto found = previous_.find(lease.token);
+  if (found != previous_.end() && found->second.lease_seconds == seconds) return found->second;
+  if (seconds != 0) return {lease.start_time, seconds * kSecond, seconds};
   return {context_.now.wall, ReadTimeout(lease)};
 }
 

@@ -25,6 +25,7 @@ class Enforcer {
   struct Clock {
     Time start = 0;  // since when the lease has had a slot
     Span timeout = 0;
+    uint32_t lease_seconds = 0;  // Lease::run_timeout_seconds, which a step changes
     uint32_t overdue_sweeps = 0;
   };
   using Clocks = absl::flat_hash_map<FencingToken, Clock>;
