@@ -10,11 +10,11 @@
 namespace penstock::cli {
 namespace {
 
-struct MoveArguments : BulkRunOptions {
-  std::string queue;
+struct MoveArguments {
+  TaskSelector tasks;  // with `from`, its queue, type and group are a filter
   std::string from;
   std::string to;
-  std::string type;
+  bool yes = false;
   bool unpin = false;
   bool dry_run = false;
 };
@@ -32,21 +32,23 @@ absl::Status MoveWorkflow(CommandContext& context, const std::string& id, const 
 
 absl::StatusOr<int> MoveWorkflows(CommandContext& context, const MoveArguments& arguments) {
   if (arguments.to.empty() && !arguments.unpin) return absl::InvalidArgumentError("--to or --unpin is required");
-  if (arguments.ids.empty() == arguments.from.empty()) {
-    return absl::InvalidArgumentError("use either workflow IDs, or --queue with --from");
+  const TaskSelector& tasks = arguments.tasks;
+  if (arguments.from.empty()) {
+    if (!tasks.queue.empty() && tasks.unique_key.empty()) {
+      return absl::InvalidArgumentError("--queue requires --from or --unique-key");
+    }
+    return ForEachTask(context, tasks, [&](const std::string& id) { return MoveWorkflow(context, id, arguments.to); });
   }
-  if (!arguments.ids.empty()) {
-    return context.ForEach(arguments.ids,
-                           [&](const std::string& id) { return MoveWorkflow(context, id, arguments.to); });
-  }
+  if (tasks.group && tasks.group->empty()) return absl::InvalidArgumentError("--group: must not be empty with --from");
   v1::BulkJobSpec spec;
   spec.set_action(v1::BULK_ACTION_SET_RELEASE);
   spec.set_target_release(arguments.to);
   spec.set_dry_run(arguments.dry_run);
-  spec.mutable_filter()->set_queue(arguments.queue);
+  spec.mutable_filter()->set_queue(tasks.queue);
   spec.mutable_filter()->set_release(arguments.from);
-  spec.mutable_filter()->set_type(arguments.type);
-  return ConfirmAndRunBulkJob(context, spec, arguments);
+  spec.mutable_filter()->set_type(tasks.type);
+  spec.mutable_filter()->set_group(tasks.group.value_or(""));
+  return ConfirmAndRunBulkJob(context, spec, {.yes = arguments.yes});
 }
 
 Row ReleaseRow(const v1::Queue& queue, const v1::ReleaseStats& release) {
@@ -115,17 +117,20 @@ void AddWorkflowMoveCommand(const CommandGroup& group) {
                                         "penstock workflow move 0000000004000 --to v42\n"
                                         "penstock workflow move --queue orders --from v41 --to v42 --yes",
                                         MoveWorkflows);
-  AddNames(command, "WORKFLOW", &arguments.ids, "One or more workflow IDs; omit them with --from")->required(false);
+  AddNames(command, "WORKFLOW", &arguments.tasks.ids, "One or more workflow IDs")->required(false);
   AddText(command, "--to", &arguments.to, "RELEASE", "Pin the workflows to this release")->check(RejectEmpty);
   command.add_flag("--unpin", arguments.unpin, "Let a worker of any release continue them")->excludes("--to");
-  AddText(command, "-q,--queue", &arguments.queue, "QUEUE", "Move the workflows of this queue");
+  AddText(command, "-q,--queue", &arguments.tasks.queue, "QUEUE", "Use this queue for --from or --unique-key");
+  AddUniqueKeyOption(command, &arguments.tasks.unique_key);
+  AddKeyScopeOptions(command, &arguments.tasks);
+  command.get_option("--type")->description("Move only workflows of this type");
+  command.get_option("--group")->description("Move only workflows in this group");
   AddText(command, "--from", &arguments.from, "RELEASE", "Move all unfinished and dead workflows of this release")
       ->check(RejectEmpty)
-      ->needs("--queue");
-  AddText(command, "--type", &arguments.type, "TYPE", "Move only workflows of this type")->check(RejectEmpty);
-  command.add_flag("--dry-run", arguments.dry_run, "Count the matching workflows without moving them");
+      ->needs("--queue")
+      ->excludes("WORKFLOW", "--unique-key");
+  command.add_flag("--dry-run", arguments.dry_run, "Count the matching workflows without moving them")->needs("--from");
   command.add_flag("--yes", arguments.yes, "Skip the confirmation prompt");
-  for (const char* option : {"--queue", "--type", "--dry-run"}) command.get_option(option)->needs("--from");
 }
 
 }  // namespace penstock::cli

@@ -92,6 +92,7 @@ workflow list -o json => {flow}
 workflow get {flow} -o json => approve
 workflow cancel {flow}
 workflow retry {dead_flow}
+workflow move --queue mail --from v1 --to v2 --yes => 0 moved
 dead list => {dead}
 dead show {dead} => withheld
 read-payloads> dead show {dead} => private-text

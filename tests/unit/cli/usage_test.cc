@@ -137,6 +137,7 @@ TEST_F(UsageTest, EveryCommandPrintsJsonAndYaml) {
       "workflow signal",
       "workflow cancel",
       "workflow retry",
+      "workflow move",  // tested in releases_cli
       "bench workflow",
   };
   // What else the others need to be called with. Commands that are not here need nothing.

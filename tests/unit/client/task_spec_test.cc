@@ -43,6 +43,30 @@ TEST(TaskSpecTest, EveryFieldArrives) {
             "\"yes\" }");
 }
 
+TEST(TaskSpecTest, ConvertsReleasesAndStops) {
+  v1::UpdateTaskRequest unpin;
+  ASSERT_TRUE(FillUpdate(TaskId(0, 1, 0), {.release = ""}, &unpin).ok());
+  EXPECT_TRUE(unpin.has_release());
+  EXPECT_EQ(unpin.spec().ByteSizeLong(), 0U);
+  v1::UpdateTaskRequest mixed;
+  EXPECT_EQ(FieldOf(FillUpdate(TaskId(0, 1, 0), {.priority = 1, .release = "v2"}, &mixed)), "release");
+
+  v1::TaskFilter filter;
+  FillTaskFilter({.release = "v1", .stopped = true}, &filter);
+  EXPECT_EQ(filter.release(), "v1");
+  EXPECT_TRUE(filter.stopped());
+
+  v1::Task task;
+  EXPECT_FALSE(ToTaskInfo(task).stop.has_value());
+  task.set_release("v1");
+  task.mutable_stop()->set_reason(v1::STOP_REASON_INVALID_STEP);
+  task.mutable_stop()->set_step("charge");
+  const TaskInfo info = ToTaskInfo(task);
+  EXPECT_EQ(info.release, "v1");
+  EXPECT_EQ(info.stop.value_or(WorkflowStop()).reason, WorkflowStop::Reason::kInvalidStep);
+  EXPECT_EQ(info.stop.value_or(WorkflowStop()).step, "charge");
+}
+
 TEST(TaskSpecTest, WhatWasAskedForComesBack) {
   v1::TaskSpec spec;
   ASSERT_TRUE(google::protobuf::TextFormat::ParseFromString(

@@ -41,8 +41,8 @@ export function signalWorkflow(task: Task, { steps = [], graph }: GetWorkflowRes
 export const signalStep = (task: Task, step: Step): Action =>
   sendSignal(task, { choices: acceptsSignal(step) ? [step.type ?? ''] : [], initial: step.type });
 
-export const retryWorkflow = ({ taskId = '', state, spec }: Task, fromStep?: string): Action => ({
-  offered: mayChange('operate', spec?.queue) && state === 'TASK_STATE_DEAD',
+export const retryWorkflow = ({ taskId = '', state, spec, stop }: Task, fromStep?: string): Action => ({
+  offered: mayChange('operate', spec?.queue) && (state === 'TASK_STATE_DEAD' || !!stop),
   verb: 'Retry workflow',
   title: `Retry ${taskId}`,
   text: 'Completed steps keep their results. Dead children are redriven, and missing ones are enqueued again. If a compensation has undone a step, retry from that step instead.',

@@ -1,7 +1,7 @@
 import { taskActions } from '../actions/task';
 import { call } from '../api/connect';
 import { isFinal, isUnfinished, seconds, stateOf } from '../api/values';
-import type { ExplainTaskResponse, GetWorkflowResponse, Progress, Task, WaitReasonCode } from '../gen/api';
+import type { ExplainTaskResponse, GetWorkflowResponse, Progress, Task, WaitReasonCode, WorkflowStop } from '../gen/api';
 import { Output } from '../output/card';
 import { Actions, Badge, Bar, Card, Copyable, Empty, Facts, Heading, Note, StateBadge } from '../parts/bits';
 import { TaskCache } from '../parts/cache';
@@ -152,6 +152,16 @@ function Dead({ task }: { task: Task }) {
   );
 }
 
+const Stopped = ({ stop: { step, message, time } }: { stop: WorkflowStop }) => (
+  <section class="verdict warn" aria-label="Why this workflow is stopped">
+    <h2>Stopped{step && ` at step ${step}`}</h2>
+    <Failure error={{ message }} />
+    <p>
+      Since: <When time={time} />
+    </p>
+  </section>
+);
+
 function Elapsed({ start, end }: { start: string; end: string | undefined }) {
   const now = useNow();
   return <>{span(((end ? Date.parse(end) : now) - Date.parse(start)) / 1000)}</>;
@@ -182,6 +192,7 @@ function Details({ task, workflow }: Story) {
           ['Dead-lettered from', source && <a href={queueHref(source)}>{source}</a>],
           ['Superseded by', supersededBy && <a href={taskHref(supersededBy)}>{supersededBy}</a>],
           ['Type', among('type', type)],
+          ['Release', task.release],
           ['Current step', currentStepOf(task)],
           ['Duration', workflowStartTime && <Elapsed start={workflowStartTime} end={task.endTime} />],
           ['Children', task.isWorkflow && <a href={tasksHref({ parent: task.taskId })}>View children</a>],
@@ -285,6 +296,7 @@ export function OneTask({ id }: { id: string }) {
                   <ParentLink parent={task.spec.parent} />
                 </p>
               )}
+              {task.stop && <Stopped stop={task.stop} />}
               {task.state === 'TASK_STATE_BLOCKED' ? (
                 <Blocked {...{ task, why, workflow }} />
               ) : (

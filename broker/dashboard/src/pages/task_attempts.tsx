@@ -10,7 +10,14 @@ import { stripAnsi } from '../text/ansi';
 import { count, span } from '../text/format';
 
 const attemptsShown = 5;
-const tones: Record<string, Tone> = { running: 'busy', completed: 'good', failed: 'bad', lost: 'bad', snoozed: 'warn' };
+const tones: Record<string, Tone> = {
+  running: 'busy',
+  completed: 'good',
+  failed: 'bad',
+  lost: 'bad',
+  snoozed: 'warn',
+  stopped: 'warn',
+};
 
 const outcomeOf = ({ outcome }: Attempt) => enumWords(outcome, 'ATTEMPT_OUTCOME') || 'running';
 const timeOf = (time: string | undefined, otherwise: number) => (time ? Date.parse(time) : otherwise);

@@ -17,6 +17,7 @@ function remedy({ code, throttle }: WaitReason, queue: string | undefined): [hre
       return [href('throttles', throttle), 'View circuit breaker'];
     case 'CODE_NO_WORKER':
     case 'CODE_NO_WORKER_WITH_LABELS':
+    case 'CODE_NO_WORKER_WITH_RELEASE':
     case 'CODE_WORKERS_DRAINING':
     case 'CODE_WORKERS_BUSY':
       return [href('workers'), 'View workers'];
