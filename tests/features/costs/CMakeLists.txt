@@ -1,5 +1,6 @@
 set(here ${CMAKE_CURRENT_SOURCE_DIR})
 set(options FILTER unittest BUILDS programs REQUIRES python-grpc)
 penstock_check(costs_api COMMAND ${here}/api_test.py LABELS quick ${options})
+penstock_check(costs_steps COMMAND ${here}/steps_test.py LABELS quick ${options})
 penstock_check(costs_cluster COMMAND ${here}/cluster_test.py FULL_ONLY REQUIRES etcd COST 30 ${options})
 penstock_check(costs_stored COMMAND ${here}/stored_test.py FULL_ONLY PROPERTIES FIXTURES_REQUIRED release_8c2ac4de ${options})

@@ -18,7 +18,7 @@ Handler::Handler(Context& context, const Delivery& delivery)
 void Handler::Start(Report report) {
   report_ = std::move(report);
   if (spec_.queue() == kEvents) return End(OutcomeKind::kCompleted);
-  if (spec_.named_costs().contains("tokens") && context_.random.OneIn(2)) ReportCost();
+  if (spec_.named_costs().contains("tokens") && context_.random.OneIn(2)) ReportCost(spec_.named_costs().at("tokens"));
   context_.After(context_.random.About(100 * kMilli), [this, self = shared_from_this()] {
     if (spec_.type() == "callback") return OpenCallback();
     if (spec_.type() == "durable") program_ = ProgramOf(spec_.payload());
@@ -53,7 +53,13 @@ void Handler::RunPlain() {
 void Handler::RunStep(size_t index) {
   if (index == program_.size()) return RunPlain();
   if (context_.Misbehaves(15)) return End(OutcomeKind::kFailed);
+  if (index > 0 && context_.Misbehaves(30)) {
+    context_.Count("workflow stopped");
+    outcome_.stop = flows::StopReason::kMismatch;
+    return End(OutcomeKind::kRejected);
+  }
   const auto request = std::make_shared<v1::ApplyStepRequest>(program_[index].request);
+  if (index == 1) request->add_patches("patch");
   if (request->has_run()) request->mutable_run()->mutable_result()->set_data(result_);
   if (request->has_run() && request->has_origin() && context_.Misbehaves(3)) {
     request->mutable_run()->mutable_error()->set_type("handler");
@@ -62,9 +68,35 @@ void Handler::RunStep(size_t index) {
   request->mutable_handled()->Assign(caught_.begin(), caught_.end());
   output_.BeforeStep(index);
   output_.Flush(spec_.queue(), [this, self = shared_from_this(), request, index] {
-    context_.CallUntilAnswered(ApplyStepCommand{Ticket(), outcome_.task, outcome_.token, request},
-                               [self, index](const Reply& reply) { self->OnStep(index, reply); });
+    const bool starts = request->has_run() && request->has_origin() && outcome_.task.value() % 2 == 0;
+    starts ? StartBody(index, request) : Apply(index, request);
   });
+}
+
+void Handler::StartBody(size_t index, const std::shared_ptr<v1::ApplyStepRequest>& run) {
+  const auto request = std::make_shared<v1::ApplyStepRequest>(*run);
+  request->mutable_start()->set_once(!run->run().has_retry_policy());
+  (*request->mutable_start()->mutable_named_costs())["tokens"] = kTokensPerSecond / 2;
+  const auto on_start = [this, self = shared_from_this(), index, run](const Reply& reply) {
+    v1::ApplyStepResponse response;
+    if (!reply.status.ok() || !response.ParseFromString(std::get<WorkflowReply>(reply.value).response)) {
+      return OnStep(index, reply);
+    }
+    const v1::Step& step = response.step();
+    if (step.error().type() == "interrupted") context_.Count("step interrupted");
+    if (step.has_retry_delay() && step.attempts() == 0) context_.Count("step waits for its cost");
+    if (step.state() != v1::STEP_STATE_PENDING || step.has_retry_delay()) return OnStep(index, reply);
+    context_.Expect(response.has_run_timeout(), "step", outcome_.task, "a start did not restart the run timeout");
+    if (context_.Misbehaves(4)) return End(OutcomeKind::kFailed);
+    if (context_.random.OneIn(2)) ReportCost(kTokensPerSecond / 2);
+    Apply(index, run);
+  };
+  context_.CallUntilAnswered(ApplyStepCommand{Ticket(), outcome_.task, outcome_.token, request}, on_start);
+}
+
+void Handler::Apply(size_t index, const std::shared_ptr<v1::ApplyStepRequest>& request) {
+  context_.CallUntilAnswered(ApplyStepCommand{Ticket(), outcome_.task, outcome_.token, request},
+                             [self = shared_from_this(), index](const Reply& reply) { self->OnStep(index, reply); });
 }
 
 void Handler::OnStep(size_t index, const Reply& reply) {
@@ -110,6 +142,7 @@ void Handler::CheckReplay(const v1::Step& step) {
   auto& known = context_.ledger.step_results;
   const bool is_final = step.state() == v1::STEP_STATE_COMPLETED || step.handled();
   if (!is_final || context_.ledger.restarted.contains(task)) return;
+  context_.Expect(step.required(), "step", task, "a final outcome is not required");
   const std::string outcome =
       fmt::format("{} {} {} {}", step.sequence(), step.handled(), step.winner(), step.result().data());
   const auto [first, added] = known.try_emplace({task, step.name()}, outcome);
@@ -120,8 +153,8 @@ void Handler::CheckReplay(const v1::Step& step) {
 }
 
 // The report races with the outcome.
-void Handler::ReportCost() {
-  const uint64_t used = context_.random.Below(2 * spec_.named_costs().at("tokens") + 1);
+void Handler::ReportCost(uint64_t estimate) {
+  const uint64_t used = context_.random.Below(2 * estimate + 1);
   const costs::ReportCommand report{Ticket(), outcome_.task, outcome_.token, {{"tokens", used}}};
   context_.CallUntilAnswered(report, [&context = context_, task = outcome_.task](const Reply& reply) {
     context.Expect(reply.status.ok() || absl::IsAborted(reply.status), "cost", task, reply.status.ToString());

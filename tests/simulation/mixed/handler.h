@@ -26,11 +26,14 @@ class Handler : public std::enable_shared_from_this<Handler> {
  private:
   void RunPlain();
   void RunStep(size_t index);
+  // Sends a start with a cost or `once`, and then stores the `run` step if its body may run.
+  void StartBody(size_t index, const std::shared_ptr<v1::ApplyStepRequest>& run);
+  void Apply(size_t index, const std::shared_ptr<v1::ApplyStepRequest>& request);
   void OnStep(size_t index, const Reply& reply);
   // Sends a poll, and then applies the step again.
   void Poll(size_t index, const v1::ApplyStepResponse& last);
   void CheckReplay(const v1::Step& step);
-  void ReportCost();
+  void ReportCost(uint64_t estimate);
   void OpenCallback();
   void FinishCallback(uint64_t id);
   void Suspend(const std::string& step);

@@ -62,6 +62,7 @@ class MixedSimulationTest : public ::testing::Test {
     required.insert(required.end(),
                     {"output fenced", "output restarted", "tag inherited across groups", "erasure refused"});
     required.insert(required.end(), {"cost reported", "error: cost exceeds limit", "signal carried by a duplicate"});
+    required.insert(required.end(), {"step interrupted", "step waits for its cost", "workflow stopped"});
     for (const std::string& event : required) EXPECT_GT(counts[event], 0u) << "never happened: " << event;
   }
 };

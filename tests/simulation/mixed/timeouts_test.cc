@@ -2,6 +2,7 @@
 #include <string>
 
 #include "broker/model/throttle.h"
+#include "penstock/v1/workflow_service.pb.h"
 #include "tests/simulation/mixed/session_fixture.h"
 
 namespace penstock::broker::mixed {
@@ -68,6 +69,20 @@ TEST_F(TimeoutTest, RetriesAfterTheBackoff) {
   EXPECT_EQ(Get(task).state, State::kRetryable);
   Wait(kMinute);
   EXPECT_EQ(Delivered(), Tasks{task});
+}
+
+TEST_F(TimeoutTest, AStepRestartsTheTimeoutAndTheGracePeriod) {
+  const TaskId task = Deliver(once_);
+  Start(task);
+  for (const char* name : {"a", "b"}) {
+    Wait(kWithinGrace);
+    const auto request = std::make_shared<v1::ApplyStepRequest>();
+    request->set_name(name);
+    request->mutable_run();
+    Do(ApplyStepCommand{{}, task, tokens_.at(task), request});
+  }
+  ExpectLostAfter(kWithinGrace, task);
+  ExpectTimedOutOnce(task);
 }
 
 TEST_F(TimeoutTest, EnforcesTheLifeTimeout) {

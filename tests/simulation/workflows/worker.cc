@@ -140,7 +140,12 @@ void StepWorker::Receive(Run* run, const Reply& reply) {
   } else if (std::holds_alternative<GetStepsCommand>(request)) {
     const auto response = log_.Parse<v1::ReadStepsResponse>(reply);
     run->steps.emplace();
-    for (const v1::Step& step : response.steps()) (*run->steps)[step.name()] = step;
+    for (const v1::Step& step : response.steps()) {
+      (*run->steps)[step.name()] = step;
+      if (step.required() == (step.state() == v1::STEP_STATE_PENDING)) {
+        log_.Fail(run->id.ToString() + ": exactly the started steps are required, unlike " + step.name());
+      }
+    }
   } else if (std::holds_alternative<ApplyStepCommand>(request)) {
     const auto response = log_.Parse<v1::ApplyStepResponse>(reply);
     (*run->steps)[response.step().name()] = response.step();
