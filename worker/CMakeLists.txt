@@ -2,12 +2,11 @@
 penstock_library(penstock_worker_core
   SOURCES crew.cc executor.cc fencing.cc handler_run.cc monitoring/metrics.cc outcome.cc report_text.cc run_queue.cc
           typed/handlers.cc hooks/attempt.cc hooks/runner.cc unknown_fields.cc worker_core.cc
-          steps/body.cc steps/callback.cc steps/connection.cc steps/failures.cc steps/history.cc steps/journal.cc steps/late_steps.cc
-          steps/map.cc steps/observer.cc steps/parallel.cc steps/races.cc
-          steps/replay_log.cc steps/run.cc steps/scheduler.cc steps/status.cc
-          steps/step_call.cc steps/threads.cc steps/waits.cc
+          steps/body.cc steps/callback.cc steps/codec.cc steps/connection.cc steps/failures.cc steps/gate.cc steps/history.cc
+          steps/journal.cc steps/map.cc steps/parallel.cc steps/patched.cc steps/replay_log.cc steps/run.cc steps/scheduler.cc
+          steps/status.cc steps/step_call.cc steps/waits.cc
           output/call_pool.cc output/context.cc output/costs.cc output/sender.cc output/writer.cc steps/emit.cc
-          COLD exception_types.cc failure_log.cc middleware_thread.cc steps/race_markers.cc steps/body_error.cc steps/error_codec.cc
+          COLD exception_types.cc failure_log.cc middleware_thread.cc steps/body_error.cc steps/error_codec.cc
   DEPENDS penstock_task_spec absl::flat_hash_map absl::node_hash_map
   PRIVATE_DEPENDS ZLIB::ZLIB)
 penstock_library(penstock_worker

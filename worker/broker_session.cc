@@ -435,6 +435,12 @@ void BrokerSession::OnAttemptsReset(TaskId task, uint64_t token) {
   core_.OnAttemptsReset(task, token);
 }
 
+void BrokerSession::OnRunTimeoutRestarted(TaskId task, uint64_t token, absl::Duration timeout) {
+  MutexLock lock(mu_);
+  core_.RestartRunTimeout(task, token, timeout, ElapsedNow());
+  if (core_.NextDeadline() < keeper_wakes_at_) keeper_due_.Signal();
+}
+
 void BrokerSession::OnStuckBody(TaskId task, uint64_t token, const std::string& step, bool stuck) {
   if (stuck)
     LogFor("worker").warn("handler is stuck task={} step=\"{}\"; its body ignores the step's timeout", task.ToString(),
@@ -461,6 +467,7 @@ void BrokerSession::Drain() {
 void BrokerSession::DrainLocked() {
   rpc_.Resume();
   core_.Drain();
+  drain_.request_stop();
   executor_->Clear();
   WriteNext();
   acknowledged_.SignalAll();

@@ -6,6 +6,7 @@
 #include <map>
 #include <memory>
 #include <span>
+#include <stop_token>
 #include <string>
 #include <thread>
 #include <vector>
@@ -72,6 +73,9 @@ class BrokerSession : public Executor::Observer, private PolledStream::Handler {
   size_t result_bytes_max() const override { return result_bytes_max_; }
   void OnLeaseLost(TaskId task, uint64_t token) override;
   void OnAttemptsReset(TaskId task, uint64_t token) override;
+  void OnRunTimeoutRestarted(TaskId task, uint64_t token, absl::Duration timeout) override;
+  std::stop_token drain_token() const override { return drain_.get_token(); }
+  bool holds_polls() const override { return true; }
   void OnStuckBody(TaskId task, uint64_t token, const std::string& step, bool stuck) override;
   std::span<const EnqueueMiddleware> enqueue_middleware() const override { return options_.enqueue_middleware; }
   worker_output::Sender* output_sender() override { return output_sender_.get(); }
@@ -113,6 +117,7 @@ class BrokerSession : public Executor::Observer, private PolledStream::Handler {
   std::unique_ptr<worker_output::Sender> output_sender_;
   std::unique_ptr<worker_output::CostReporter> cost_reporter_;
   std::atomic<size_t> result_bytes_max_ = ReportLimits().result;
+  std::stop_source drain_;  // its callbacks only cancel held polls
 
   mutable Mutex mu_;
   CondVar changed_;       // for Stop and Wait

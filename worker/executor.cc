@@ -25,6 +25,7 @@
 #include "worker/run_queue.h"
 #include "worker/run_state.h"
 #include "worker/steps/body.h"
+#include "worker/steps/gate.h"
 #include "worker/steps/journal.h"
 
 namespace penstock {
@@ -75,7 +76,9 @@ TaskContext::TaskContext(const TaskDelivery& task, std::shared_ptr<Shared> share
       sink_(sink) {}
 
 absl::Time TaskContext::deadline() const {
-  return deadline_ == absl::InfiniteDuration() ? absl::InfiniteFuture() : WallNow() + (deadline_ - ElapsedNow());
+  const int64_t restarted = shared_ != nullptr ? shared_->restarted_deadline_nanos.load(std::memory_order_relaxed) : 0;
+  const absl::Duration end = restarted != 0 ? absl::Nanoseconds(restarted) : deadline_;
+  return end == absl::InfiniteDuration() ? absl::InfiniteFuture() : WallNow() + (end - ElapsedNow());
 }
 
 CancelReason TaskContext::cancel_reason() const {
@@ -190,11 +193,11 @@ absl::StatusOr<steps::Journal*> TaskContext::OpenJournal() {
     return absl::UnimplementedError("durable steps need a Worker with the option durable_steps");
   MutexLock lock(shared_->mu);
   if (shared_->journal == nullptr) {
-    shared_->journal = std::make_unique<steps::Journal>(*shared_, sink_, task_.has_steps,
-                                                        [&sink = sink_, &task = task_, run = shared_.get()] {
-                                                          sink.OnLeaseLost(task.id, task.fencing_token);
-                                                          CancelRun(run, CancelReason::kLeaseLost);
-                                                        });
+    shared_->journal =
+        std::make_unique<steps::Journal>(*shared_, sink_, task_, [&sink = sink_, &task = task_, run = shared_.get()] {
+          sink.OnLeaseLost(task.id, task.fencing_token);
+          CancelRun(run, CancelReason::kLeaseLost);
+        });
   }
   return shared_->journal.get();
 }
@@ -451,7 +454,11 @@ void Executor::Shared::Run(std::vector<TaskDelivery>& tasks, Runs& runs, std::ve
   for (size_t i = 0; i < tasks.size(); ++i) {
     steps::Journal* const journal = JournalOf(*runs[i]);
     // Without the lock, because it may call the broker.
-    if (journal != nullptr) outcomes[i] = journal->Finish(std::move(outcomes[i]));
+    if (journal != nullptr) {
+      outcomes[i] = journal->Finish(std::move(outcomes[i]));
+    } else if (!tasks[i].first_step.empty() && observer->step_transport() != nullptr) {
+      outcomes[i] = steps::EndWithUncalledStep(tasks[i].first_step, std::move(outcomes[i]), "");
+    }
     {
       MutexLock lock(runs[i]->mu);
       runs[i]->ended = true;

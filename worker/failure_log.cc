@@ -15,4 +15,9 @@ void LogFailedAttempt(TaskId task, const AttemptLabel& label, const HandlerError
       error.message);
 }
 
+void LogStoppedWorkflow(TaskId task, const AttemptLabel& label, const HandlerError& error) {
+  LogFor("worker").error("workflow stopped task={} queue={} type={} error=\"{}\"", task.ToString(), label.queue,
+                         label.type, error.message);
+}
+
 }  // namespace penstock

@@ -20,6 +20,7 @@ struct AttemptLabel {
 enum class AfterFailure { kRetry, kDead, kUnknown };
 
 void LogFailedAttempt(TaskId task, const AttemptLabel& label, const HandlerError& error, AfterFailure next);
+void LogStoppedWorkflow(TaskId task, const AttemptLabel& label, const HandlerError& error);
 
 }  // namespace penstock
 

@@ -72,6 +72,9 @@ void SetOutcome(const WorkerCore::OutcomeReport& report, size_t result_max, v1::
         out->mutable_failed()->mutable_error()->add_base_types(type);
       out->mutable_failed()->set_reject(outcome.kind() == Outcome::Kind::kReject);
       out->mutable_failed()->set_child_failed(outcome.child_failed());
+      static_assert(static_cast<int>(steps::Stop::kInvalidStep) == v1::STOP_REASON_INVALID_STEP);
+      out->mutable_failed()->set_stop(static_cast<v1::StopReason>(outcome.stop().reason));
+      out->mutable_failed()->set_step(outcome.stop().step);
       if (outcome.delay() != -absl::InfiniteDuration()) {
         SetProto(DelayOf(outcome), out->mutable_failed()->mutable_retry_after());
         out->mutable_failed()->set_keep_backoff(outcome.keep_backoff());
@@ -121,6 +124,7 @@ TaskDelivery ToDelivery(v1::Delivery* in) {
   if (!in->follow_ups().empty()) task.follow_ups = std::make_shared<FollowUps>();
   for (v1::TaskSpec& follow_up : *in->mutable_follow_ups()) task.follow_ups->Inherit(std::move(follow_up));
   task.has_steps = in->has_steps();
+  if (task.has_steps) task.first_step = in->first_step();
   if (spec.has_parent()) task.parent = ToTaskParent(spec.parent());
   return task;
 }
@@ -146,6 +150,8 @@ void FillHello(const WorkerOptions& options, const std::map<std::string, int>& t
   hello->set_version(options.version.empty() ? fmt::format("penstock {}", kVersion) : options.version);
   hello->set_late_acknowledgements(true);
   hello->set_durable_steps(options.durable_steps);
+  if (options.durable_steps) hello->set_release(options.release);
+  hello->set_retiring(options.retiring.value_or(false));
   if (session_id.empty()) return;
   hello->set_session_id(session_id);
   for (const WorkerCore::HeldTask& task : held_tasks) {

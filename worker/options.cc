@@ -1,10 +1,12 @@
 #include "worker/options.h"
 
+#include <algorithm>
 #include <string>
 
 #include "absl/strings/str_cat.h"
 #include "common/leader_search.h"
 #include "common/names.h"
+#include "common/status.h"
 #include "common/status_details.h"
 #include "common/utf8.h"
 
@@ -16,6 +18,14 @@ constexpr size_t kLabelMax = 64;
 constexpr int kConcurrencyMax = 10'000;
 
 }  // namespace
+
+absl::StatusOr<bool> internal::ResolveRetiring(const WorkerOptions& options) {
+  if (options.retiring || !options.durable_steps) return options.retiring.value_or(false);
+  const std::string value = absl::AsciiStrToLower(TrimmedVariable("PENSTOCK_RETIRING"));
+  if (value == "1" || value == "true") return true;
+  if (value.empty() || value == "0" || value == "false") return false;
+  return InvalidField("PENSTOCK_RETIRING", "expected 1, true, 0 or false, got '" + value + "'");
+}
 
 absl::Status WorkerOptions::Validate() const {
   if (const absl::Status listed = SplitBrokers(broker).status(); !listed.ok()) {
@@ -49,6 +59,12 @@ absl::Status WorkerOptions::Validate() const {
   if (cert_file.empty() != key_file.empty())
     return InvalidField("cert_file", "set both cert_file and key_file, or neither");
   if (version.size() > 256 || !IsUtf8(version)) return InvalidField("version", "must be at most 256 bytes of UTF-8");
+  if (durable_steps && (release.size() > 128 || !std::all_of(release.begin(), release.end(), absl::ascii_isgraph))) {
+    return InvalidField("release", "must be at most 128 printable ASCII characters, without spaces");
+  }
+  ASSIGN_OR_RETURN(const bool retires, internal::ResolveRetiring(*this));
+  if (retires && !durable_steps) return InvalidField("retiring", "needs durable_steps");
+  if (retires && release.empty()) return InvalidField("retiring", "needs a release; set release or PENSTOCK_RELEASE");
   return absl::OkStatus();
 }
 

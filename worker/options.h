@@ -1,12 +1,15 @@
 #ifndef PENSTOCK_WORKER_OPTIONS_H_
 #define PENSTOCK_WORKER_OPTIONS_H_
 
+#include <cstdlib>
 #include <map>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/strings/ascii.h"
 #include "absl/time/time.h"
 #include "client/default_endpoint.h"
 #include "client/enqueue_middleware.h"
@@ -14,6 +17,16 @@
 #include "worker/hooks/hooks.h"
 
 namespace penstock {
+
+namespace internal {
+
+// Without surrounding whitespace; empty if it is not set.
+inline std::string TrimmedVariable(const char* name) {
+  const char* const value = std::getenv(name);
+  return value == nullptr ? "" : std::string(absl::StripAsciiWhitespace(value));
+}
+
+}  // namespace internal
 
 struct WorkerOptions {
   // host:port of the broker, or of all brokers of a cluster with commas between them.
@@ -63,10 +76,20 @@ struct WorkerOptions {
   // the attempt as if the handler had returned it.
   std::vector<EnqueueMiddleware> enqueue_middleware = {};
   WorkerHooks hooks = {};
+  // The release of this code, such as a version or a commit. A workflow whose first step this worker stores runs only
+  // on workers of that release. At most 128 printable ASCII characters, without spaces. Ignored without durable_steps.
+  std::string release = internal::TrimmedVariable("PENSTOCK_RELEASE");
+  // Whether to take only the workflows that are pinned to `release`. Default: PENSTOCK_RETIRING, with durable_steps.
+  std::optional<bool> retiring = {};
 
   // InvalidArgument names the first field that is wrong.
   absl::Status Validate() const;
 };
+
+namespace internal {
+// The option `retiring`, or its default. InvalidArgument: the variable is invalid.
+absl::StatusOr<bool> ResolveRetiring(const WorkerOptions& options);
+}  // namespace internal
 
 }  // namespace penstock
 

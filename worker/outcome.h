@@ -13,6 +13,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "worker/steps/status.h"
 
 namespace penstock {
 
@@ -34,6 +35,11 @@ enum class CoolScope {
 };
 // The longest that a handler can keep others waiting.
 inline constexpr absl::Duration kCoolMax = absl::Hours(1);
+
+// Makes an error mean Outcome::RetryAfter or RetryAfterAtLeast, whatever its code. In the body of a step with its own
+// retries, the delay applies to the step's next attempt.
+absl::Status WithRetryAfter(absl::Status error, absl::Duration delay, CoolScope cool = CoolScope::kTask);
+absl::Status WithRetryAfterAtLeast(absl::Status error, absl::Duration delay, CoolScope cool = CoolScope::kTask);
 
 struct FollowUps;  // with the runtime
 namespace steps {
@@ -112,6 +118,10 @@ class Outcome {
   const std::vector<std::string>& awaited_steps() const { return awaited_steps_; }
   // Whether the task is rejected because a child failed.
   bool child_failed() const { return child_failed_; }
+  // Whether this rejection only stops a workflow, because the worker's code cannot continue it.
+  bool stopped() const { return stop_.reason != steps::Stop::kNone; }
+  // For the runtime.
+  const steps::Stop& stop() const { return stop_; }
   // Whether a shutdown caused the release, without the handler asking for it.
   bool interrupted() const { return interrupted_; }
 
@@ -137,6 +147,7 @@ class Outcome {
   CoolScope cool_ = CoolScope::kTask;
   std::shared_ptr<const FollowUps> follow_ups_;
   std::vector<std::string> awaited_steps_;
+  steps::Stop stop_;
   bool child_failed_ = false;
   bool interrupted_ = false;
   bool keep_backoff_ = false;

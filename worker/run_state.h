@@ -2,6 +2,7 @@
 #define PENSTOCK_WORKER_RUN_STATE_H_
 
 #include <atomic>
+#include <cstdint>
 #include <memory>
 #include <optional>
 #include <stop_token>
@@ -32,6 +33,7 @@ struct TaskContext::Shared {
   std::shared_ptr<worker_output::RunCosts> costs ABSL_GUARDED_BY(mu);
   std::optional<SavedCheckpoint> checkpoint ABSL_GUARDED_BY(mu);  // the latest one, until there is output
   size_t stored_follow_ups ABSL_GUARDED_BY(mu) = 0;               // with the latest checkpoint
+  std::atomic<int64_t> restarted_deadline_nanos = 0;  // by ElapsedNow; 0: no step has restarted the run timeout
   const pid_t handler_thread = steps::CurrentThreadId();
   TaskContext* context = nullptr;  // the original, which outlives any copies that the handler makes
 };

@@ -84,6 +84,7 @@ struct TaskDelivery {
   bool has_steps = false;  // an earlier run has stored steps
   absl::Duration clock_offset = absl::ZeroDuration();
   std::shared_ptr<FollowUps> follow_ups = {};  // for the runtime: those of the checkpoint; null: none
+  std::string first_step = {};                 // for the runtime: the first stored step that a replay must call
 };
 
 enum class CancelReason {
@@ -113,6 +114,11 @@ class TaskContext {
     virtual void OnLeaseLost(TaskId /*task*/, uint64_t /*token*/) {}
     // A new step has reset the task's count of attempts.
     virtual void OnAttemptsReset(TaskId /*task*/, uint64_t /*token*/) {}
+    virtual void OnRunTimeoutRestarted(TaskId /*task*/, uint64_t /*token*/, absl::Duration /*timeout*/) {}
+    // Requests a stop once the worker drains.
+    virtual std::stop_token drain_token() const { return {}; }
+    // Whether a run may stay alive during a short wait.
+    virtual bool holds_polls() const { return false; }
     // The body of a step has outlived its timeout, or such a body has returned.
     virtual void OnStuckBody(TaskId /*task*/, uint64_t /*token*/, const std::string& /*step*/, bool /*stuck*/) {}
     virtual std::span<const EnqueueMiddleware> enqueue_middleware() const { return {}; }
@@ -151,7 +157,7 @@ class TaskContext {
   // The workflow that enqueued this task, if any.
   const std::optional<TaskParent>& parent() const { return task_.parent; }
   // When the attempt fails by timeout: so far from what the clock shows at the moment. Time counts on while somebody
-  // sets the clock.
+  // sets the clock. Each stored step restarts the run timeout.
   absl::Time deadline() const;
   // The broker's limits.result. A larger result rejects the task.
   size_t result_bytes_max() const { return sink_.result_bytes_max(); }
@@ -228,6 +234,9 @@ class TaskContext {
   // Durable steps; see client/docs/cpp-workflows.md. A woken or retried handler runs from the top, and its stored steps
   // return at once. Names must be unique in a run. A step that has to wait returns a status for which IsSuspended is
   // true; return it from the handler. T is std::string, a Protobuf message, or another type with a ValueCodec.
+  //
+  // Call steps on the handler's thread or in branches of Parallel, and not inside other steps. A replay that does not
+  // match the stored steps, or cannot decode a result, stops the workflow regardless of what the handler returns.
 
   // Runs `body` unless its outcome is stored, and returns once the outcome is on disk. An error becomes final when the
   // handler continues with another step. Returns absl::StatusOr<T> if the body returns that or T, else absl::Status.
@@ -240,23 +249,24 @@ class TaskContext {
   }
   // Waits without holding a slot. The time counts from the first run that reaches this step.
   [[nodiscard]] absl::Status Sleep(const std::string& name, absl::Duration duration);
-  // Returns the value of the oldest unread signal (Client::SignalTask), or std::nullopt after the timeout.
+  // Returns the value of the oldest unread signal (Client::SignalTask), or std::nullopt after the timeout. If the
+  // value is not a T and the handler returns that error, the workflow stops.
   template <class T = std::string>
   [[nodiscard]] absl::StatusOr<std::optional<T>> WaitForSignal(const std::string& name,
                                                                const SignalOptions& options = {});
   // Enqueues a child, by default in this task's queue, and returns its result. See ChildFailureOf.
   template <class T = std::string>
   [[nodiscard]] absl::StatusOr<T> Call(const std::string& name, NewTask child) {
-    return steps::Decode<T>(name, CallChild(name, std::move(child)));
+    return steps::Decode<T>(CallChild(name, std::move(child)), StopOnDecodeError(name));
   }
   // Call for a task from TaskDefinition::With. Returns absl::StatusOr<Response>, or absl::Status if Response is void.
   template <class T = void, class Response>
   [[nodiscard]] internal::StatusOrVoid<Response> Call(const std::string& name, TypedTask<Response> child) {
     static_assert(std::is_void_v<T> || std::is_same_v<T, Response>, "the child's definition has another Response");
-    return steps::DecodeResponse<Response>(name, CallChild(name, std::move(child)));
+    return steps::DecodeResponse<Response>(CallChild(name, std::move(child)), StopOnDecodeError(name));
   }
-  // Enqueues up to 1,000,000 children page by page, and waits for all of them. Every run must produce the same payloads
-  // in the same order. Once all children are stored, `next` is no longer called.
+  // Enqueues up to 1,000,000 children page by page, and waits for all of them. Every run reads all items, and stops
+  // the workflow unless they have the same payloads in the same order.
   [[nodiscard]] absl::StatusOr<MapResults> Map(const std::string& name, const TaskSource& next,
                                                MapOptions options = {});
   // Map with one child per element of a range: `NewTask make_child(element)`.
@@ -274,15 +284,19 @@ class TaskContext {
     return TypedMapResults<Response>(*std::move(results));
   }
   // Runs each branch on its own thread, so that one can wait while the others continue. Returns when all have returned:
-  // the first error if there is one, otherwise a suspension if any branch has to wait.
+  // the first error if there is one, otherwise a suspension if any branch has to wait. A step returns only while all
+  // other branches are in steps; a branch that holds it up for 10 s stops the workflow.
   [[nodiscard]] absl::Status Parallel(const std::vector<std::function<absl::Status()>>& branches);
   // Waits for the first of 1 to 100 cases, and cancels the others. If that is a failed child, see ChildFailureOf.
   [[nodiscard]] absl::StatusOr<SelectResult> Select(const std::string& name, std::vector<SelectCase> cases);
   // Registers a child that runs if this task fails, times out or is cancelled. The last one registered runs first.
   [[nodiscard]] absl::Status Defer(const std::string& name, NewTask task);
-  // A copy of this context whose steps, except Defer, return Cancelled once a stop is requested. A cancelled wait takes
-  // no signal, and does not suspend the task. If a step's body creates the copy, the follow-up tasks and items of the
-  // copy belong to that step on any thread.
+  // Guards a change to the steps. False for a workflow that passed this point before the call was added; otherwise
+  // true. The answer is the same in every run. The name follows the rules of step names.
+  [[nodiscard]] absl::StatusOr<bool> Patched(const std::string& name);
+  // A copy of this context whose steps, except Defer, return Cancelled once a stop is requested. Only a branch of
+  // Parallel, outside its steps, may cancel a wait, which then takes no signal and does not suspend the task. If a
+  // step's body creates the copy, the follow-up tasks and items of the copy belong to that step on any thread.
   [[nodiscard]] TaskContext WithStopToken(std::stop_token stop) const;
 
  private:
@@ -293,6 +307,7 @@ class TaskContext {
   // Null unless the calling thread may be repeating code of an earlier run.
   steps::Journal* ReplayingJournal();
   absl::StatusOr<steps::Journal*> OpenJournal();
+  steps::DecodeErrorHandler StopOnDecodeError(const std::string& name) const;
   absl::StatusOr<StepValue> RunStep(const std::string& name, const StepRunOptions& options,
                                     const steps::BodyFunction& body);
   absl::StatusOr<std::optional<StepValue>> ReceiveSignal(const std::string& name, const SignalOptions& options);
@@ -328,7 +343,7 @@ auto TaskContext::Step(const std::string& name, const StepRunOptions& options, B
   } else {
     using T = typename steps::BodyResult<Result>::Type;
     const auto run = [&](const std::stop_token& stop) { return steps::Encode<T>(name, call(stop)); };
-    return steps::Decode<T>(name, RunStep(name, options, run));
+    return steps::DecodeOwnResult<T>(RunStep(name, options, run), StopOnDecodeError(name));
   }
 }
 
@@ -337,7 +352,7 @@ absl::StatusOr<std::optional<T>> TaskContext::WaitForSignal(const std::string& n
   absl::StatusOr<std::optional<StepValue>> received = ReceiveSignal(name, options);
   if (!received.ok()) return received.status();
   if (!received->has_value()) return std::optional<T>();
-  absl::StatusOr<T> value = steps::Decode<T>(name, **std::move(received));
+  absl::StatusOr<T> value = steps::Decode<T>(**std::move(received), steps::SignalDecodeErrorHandler(name));
   if (!value.ok()) return value.status();
   return std::optional<T>(std::in_place, *std::move(value));
 }

@@ -198,6 +198,7 @@ absl::Status Worker::Start() {
 
 absl::Status Worker::StartSession() {
   RETURN_IF_ERROR(parts_->options.Validate());
+  parts_->options.retiring = internal::ResolveRetiring(parts_->options).value();
   RETURN_IF_ERROR(parts_->registration);
   if (parts_->type_limits.empty() || parts_->type_limits.size() > 1'000) {
     return InvalidField("types", "register 1 to 1,000 handlers");

@@ -45,7 +45,7 @@ size_t SizeOf(const Outcome& outcome) {
   for (const std::string& type : error.base_types) list_bytes += kTagAndLength + type.size();
   for (const std::string& step : outcome.awaited_steps()) list_bytes += kTagAndLength + step.size();
   return 2 * kPartBytes + list_bytes + outcome.result().size() + outcome.content_type().size() + error.type.size() +
-         error.message.size() + error.detail.size() +
+         error.message.size() + error.detail.size() + outcome.stop().step.size() +
          (follow_ups == nullptr ? 0 : follow_ups->bytes + kTagAndLength * follow_ups->tasks.size());
 }
 
@@ -302,6 +302,15 @@ void WorkerCore::OnAttemptsReset(TaskId id, uint64_t token) {
   if (task->hooks != nullptr) task->hooks->OnAttemptsReset();
 }
 
+void WorkerCore::RestartRunTimeout(TaskId id, uint64_t token, absl::Duration timeout, absl::Duration now) {
+  Task* task = Find(id, token);
+  if (task == nullptr || !task->started || task->timed_out) return;
+  deadlines_.erase({task->deadline, id});
+  task->run_timeout = timeout;
+  task->deadline = now + timeout;
+  deadlines_.emplace(task->deadline, id);
+}
+
 void WorkerCore::OnStuckBody(TaskId id, uint64_t token, bool stuck) {
   if ((stuck_bodies_[{id, token}] += stuck ? 1 : -1) == 0) stuck_bodies_.erase({id, token});
 }
@@ -365,7 +374,9 @@ void WorkerCore::Report(TaskId id, Task& task, Outcome outcome, absl::Duration n
 void WorkerCore::LogIfFailed(OutcomeReport& report) const {
   if (report.logged) return;
   const Outcome& outcome = report.outcome;
-  if (outcome.kind() == Outcome::Kind::kRetry || outcome.kind() == Outcome::Kind::kReject) {
+  if (outcome.stopped()) {
+    LogStoppedWorkflow(report.task, report.label, outcome.error());
+  } else if (outcome.kind() == Outcome::Kind::kRetry || outcome.kind() == Outcome::Kind::kReject) {
     LogFailedAttempt(report.task, report.label, outcome.error(),
                      NextAfter(report.label, outcome.kind() == Outcome::Kind::kReject));
   } else if (outcome.result().size() > limits_.result) {
@@ -723,12 +734,15 @@ void WorkerCore::MakeSendable(Outcome* outcome) const {
   const bool suspends = !outcome->awaited_steps().empty();
   if (outcome->kind() != Outcome::Kind::kDone && !suspends)
     return outcome->CleanTexts(kErrorTypeMax, MessageRoom() / 2);
+  const steps::Stop stop =
+      suspends ? steps::Stop{steps::Stop::kInvalidStep, outcome->awaited_steps().front()} : steps::Stop();
   *outcome = Outcome::Reject({"outcome too large",
                               fmt::format("the {} need {} bytes, but the broker's "
                                           "limits.message is {}; make them smaller or raise the limit",
                                           suspends ? "names of the awaited steps" : "result and follow-up tasks",
                                           size + kPartBytes, limits_.message),
                               ""});
+  outcome->stop_ = stop;
 }
 
 void WorkerCore::TakeOutcomes(size_t bytes, size_t* size, Frame* frame) {

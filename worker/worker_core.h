@@ -159,6 +159,8 @@ class WorkerCore {
   void SetHooks(TaskId task, uint64_t token, std::shared_ptr<worker_hooks::Attempt> hooks);
   // A new step has reset the task's count of attempts.
   void OnAttemptsReset(TaskId task, uint64_t token);
+  // A step has made progress. Does nothing once the attempt has timed out.
+  void RestartRunTimeout(TaskId task, uint64_t token, absl::Duration timeout, absl::Duration now);
   // The body of a step has outlived its timeout, or such a body has returned. Its handler counts as stuck meanwhile.
   void OnStuckBody(TaskId task, uint64_t token, bool stuck);
   // The hooks of an attempt whose outcome is unacknowledged. Null: there are none.

@@ -94,15 +94,6 @@ const char* Word(CancelReason reason) {
   return kWords[static_cast<int>(reason)];
 }
 
-CoolScope ToCoolScope(const Json& order) {
-  const std::string word = order.value("cool", "");
-  if (word == "queue") return CoolScope::kQueue;
-  if (word == "type") return CoolScope::kType;
-  if (word == "group") return CoolScope::kGroup;
-  if (word == "key") return CoolScope::kKey;
-  return CoolScope::kTask;
-}
-
 HandlerError ToHandlerError(const Json& order) {
   const Json error = order.value("error", Json::object());
   return {error.value("type", ""), error.value("message", ""), error.value("detail", "")};
@@ -274,6 +265,8 @@ WorkerOptions ToWorkerOptions(const Json& request) {
   options.name = request.value("name", "");
   options.queues = request.at("queues").get<std::vector<std::string>>();
   options.labels = request.value("labels", std::map<std::string, std::string>());
+  options.release = request.value("release", options.release);
+  if (request.contains("retiring")) options.retiring = request.at("retiring").get<bool>();
   options.concurrency = request.value("concurrency", options.concurrency);
   options.prefetch = request.value("prefetch", options.prefetch);
   options.max_stuck = request.value("max_stuck", options.max_stuck);
@@ -447,7 +440,8 @@ const std::map<std::string, Call>& TaskCalls() {
       {"rerun", [](Client& c, const Json& r) { return Answer(c.RerunTask(IdOf(r))); }},
       {"update",
        [](Client& c, const Json& r) {
-         TaskChange change = ToTaskChange(r.at("change"));
+         TaskChange change = ToTaskChange(r.value("change", Json::object()));
+         if (r.contains("release")) change.release = r.at("release").get<std::string>();
          if (r.contains("revision")) change.revision = r.at("revision").get<uint32_t>();
          const absl::StatusOr<ChangedTask> changed = c.UpdateTask(IdOf(r), change);
          return changed.ok() ? Ok({{"revision", changed->revision}}) : Error(changed.status());

@@ -69,7 +69,7 @@ struct Words<ThrottlePer> {
 template <>
 struct Words<BulkAction> {
   static constexpr int kFirst = 1;
-  static constexpr const char* kWords[] = {"cancel", "retry", "delete", "rerun", "move"};
+  static constexpr const char* kWords[] = {"cancel", "retry", "delete", "rerun", "move", "set_release"};
 };
 template <>
 struct Words<BulkJobState> {
@@ -87,7 +87,12 @@ struct Words<WaitReason::Code> {
                                            "suspect",          "sleep",           "signal",
                                            "children",         "queue_full",      "circuit_open",
                                            "leased",           "unique_key_held", "stuck_handler",
-                                           "dead_lettered"};
+                                           "dead_lettered",    "stopped",         "no_worker_with_release"};
+};
+template <>
+struct Words<WorkflowStop::Reason> {
+  static constexpr int kFirst = 0;
+  static constexpr const char* kWords[] = {"unspecified", "mismatch", "invalid_step"};
 };
 template <>
 struct Words<StepValueView::Extent> {
@@ -504,6 +509,8 @@ TaskFilter ToTaskFilter(const Json& filter) {
   Take(filter, "error", &out.error);
   Take(filter, "where", &out.where);
   Take(filter, "workflows", &out.workflows);
+  Take(filter, "release", &out.release);
+  Take(filter, "stopped", &out.stopped);
   out.parent = TaskId::Parse(filter.value("parent", ""));
   return out;
 }
@@ -631,6 +638,7 @@ BulkJobSpec ToBulkJobSpec(const Json& spec) {
   Take(spec, "limit", &out.limit);
   Take(spec, "reason", &out.reason);
   Take(spec, "dry_run", &out.dry_run);
+  Take(spec, "target_release", &out.target_release);
   return out;
 }
 
@@ -694,6 +702,13 @@ Json ToJson(const TaskInfo& task) {
   Put("previous_step", task.previous_step, &json);
   Put("workflow_start_time", task.workflow_start_time, &json);
   Put("dead_letter_source", task.dead_letter_source, &json);
+  Put("release", task.release, &json);
+  if (task.stop) {
+    json["stop"] = {{"reason", Show(task.stop->reason)},
+                    {"step", task.stop->step},
+                    {"message", task.stop->message},
+                    {"time", ToJson(task.stop->time)}};
+  }
   json["withheld"] = task.withheld;
   Put("run_time", task.run_time, &json);
   PutBytes("checkpoint", task.checkpoint, &json);
@@ -758,6 +773,10 @@ Json ToJson(const QueueInfo& queue) {
   Put("blocked", queue.blocked, &stats);
   Put("stored_bytes", queue.stored_bytes, &stats);
   Put("dead_lettered", queue.dead_lettered, &stats);
+  Put("stopped", queue.stopped, &stats);
+  for (const ReleaseStats& each : queue.releases) {
+    stats["releases"].push_back(Json{{"release", each.release}, {"tasks", each.tasks}, {"workers", each.workers}});
+  }
   return {{"name", queue.name},
           {"settings", Show(queue.settings)},
           {"paused", queue.paused},

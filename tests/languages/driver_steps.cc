@@ -23,6 +23,8 @@ class StepScript {
         values.push_back("caught");
       } else if (caught == "child_failed" && ChildFailureOf(value.status())) {
         values.push_back(std::string(value.status().message()));
+      } else if (caught == "interrupted" && IsStepInterrupted(value.status())) {
+        values.push_back("interrupted");
       } else {
         return value.status();
       }
@@ -36,6 +38,10 @@ class StepScript {
     if (step.contains("call")) return context_.Call<Json>(step.value("call", ""), ToNewTask(step.at("task")));
     if (step.contains("map")) return Map(step.value("map", ""), step);
     if (step.contains("parallel")) return Parallel(step.at("parallel"));
+    if (step.contains("patched")) {
+      ASSIGN_OR_RETURN(const bool patched, context_.Patched(step.value("patched", "")));
+      return ExecuteAll(step.value(patched ? "then" : "else", Json::array()));
+    }
     if (step.contains("raise")) return absl::UnavailableError(step.value("raise", ""));
     if (step.contains("emit") || step.contains("report_cost")) {
       RETURN_IF_ERROR(step.contains("emit") ? context_.Emit(step.at("emit"))
@@ -55,14 +61,18 @@ class StepScript {
     StepRunOptions options;
     options.max_attempts = step.value("max_attempts", 0);
     options.initial_backoff = options.max_backoff = ToDuration(step, "backoff", {});
+    options.timeout = ToDuration(step, "timeout", options.timeout);
+    options.named_costs = step.value("cost", options.named_costs);
     int failures = step.value("failures", INT32_MAX);
     return context_.Step(name, options, [&]() -> absl::StatusOr<Json> {
       for (const Json& value : step.value("emits", Json::array())) RETURN_IF_ERROR(context_.Emit(value));
       RETURN_IF_ERROR(ReportCosts(step.value("costs", Json::object()), context_));
       emit_("step", name);
       absl::SleepFor(ToDuration(step, "seconds", {}));
-      if (step.contains("error") && failures-- > 0) return absl::UnavailableError(step.value("error", ""));
-      return step.value("json", Json());
+      if (!step.contains("error") || failures-- <= 0) return step.value("json", Json());
+      const absl::Status error = absl::UnavailableError(step.value("error", ""));
+      if (!step.contains("retry_after")) return error;
+      return WithRetryAfter(error, ToDuration(step, "retry_after", {}), ToCoolScope(step));
     });
   }
 
@@ -73,7 +83,6 @@ class StepScript {
     child.options.content_type = "application/json";
     size_t index = 0;
     const auto next = [&]() -> std::optional<NewTask> {
-      if (index == 0) emit_("items", name);
       if (index == count) return std::nullopt;
       child.payload = (listed ? step.at("items").at(index) : step.value("json", Json(index))).dump();
       ++index;
@@ -107,6 +116,15 @@ class StepScript {
 };
 
 }  // namespace
+
+CoolScope ToCoolScope(const Json& order) {
+  const std::string word = order.value("cool", "");
+  if (word == "queue") return CoolScope::kQueue;
+  if (word == "type") return CoolScope::kType;
+  if (word == "group") return CoolScope::kGroup;
+  if (word == "key") return CoolScope::kKey;
+  return CoolScope::kTask;
+}
 
 Outcome RunStepScript(const Json& script, TaskContext& context, const StepEventSink& emit) {
   const absl::StatusOr<Json> values = StepScript(context, emit).ExecuteAll(script);

@@ -46,6 +46,7 @@ Attempt::~Attempt() {
 void Attempt::OnOutcome(const Outcome& outcome) {
   if (outcome.kind() == Outcome::Kind::kRetry || outcome.kind() == Outcome::Kind::kReject) {
     Fail(outcome.error(), outcome.kind() == Outcome::Kind::kReject);
+    if (outcome.stopped()) fatal_error_.reset();  // if the task dies of it, the broker sends it to a hook
   }
 }
 

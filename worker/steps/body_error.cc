@@ -8,6 +8,7 @@
 #include "worker/outcome.h"
 #include "worker/report_text.h"
 #include "worker/steps/error_codec.h"
+#include "worker/steps/status.h"
 
 namespace penstock::steps {
 namespace {
@@ -15,6 +16,7 @@ namespace {
 constexpr size_t kErrorMessageBytesMax = 4 << 10;
 constexpr size_t kErrorStateBytesMax = 256 << 10;
 constexpr char kExceptionType[] = "exception";
+constexpr char kInterruptedType[] = "interrupted";
 constexpr char kStatusState[] = "application/x-penstock-cpp-status";
 constexpr char kExceptionState[] = "application/x-penstock-cpp-exception";
 constexpr char kOversizedState[] = "application/x-penstock-cpp-oversized";
@@ -48,6 +50,8 @@ BodyError BodyError::Restore(const v1::Step& step) {
     error.thrown_ = DecodeException(state.data(), &lost);
     error.status_ = internal::ThrownStatus(error.thrown_);
     error.SetLostClass(lost);
+  } else if (step.error().type() == kInterruptedType) {
+    error.status_ = InterruptedStatus(step.name());
   } else if (step.error().type() == kExceptionType) {
     error.thrown_ = std::make_exception_ptr(std::runtime_error(step.error().message()));
   } else {

@@ -24,6 +24,8 @@ class BodyError {
   // Returns the status, or throws the exception.
   absl::Status Raise() const;
 
+  // OK for an exception that is not a status.
+  const absl::Status& status() const { return status_; }
   bool retryable() const;
   std::string message() const;
   // After Store or Restore: why replays see another error, with the remedy. Empty if they see the same.

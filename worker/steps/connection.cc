@@ -3,6 +3,8 @@
 #include <utility>
 
 #include "client/middleware/apply.h"
+#include "client/proto_time.h"
+#include "common/clock.h"
 #include "common/status.h"
 #include "worker/run_state.h"
 
@@ -58,29 +60,54 @@ absl::StatusOr<v1::ApplyStepResponse> Connection::Apply(const std::string& step,
   if (const auto failure = writer != nullptr ? writer->Flush(step) : std::nullopt; failure && !request.has_deferred()) {
     return Halt(failure->status, failure->outcome);
   }
-  return Send(step, request);
+  auto response = request.poll().hold() ? Hold(step, request) : Send(step, request);
+  if (response.ok() && response->has_run_timeout()) {
+    const absl::Duration timeout = FromProto(response->run_timeout());
+    run_.restarted_deadline_nanos = absl::ToInt64Nanoseconds(ElapsedNow() + timeout);
+    sink_.OnRunTimeoutRestarted(context_.id(), context_.fencing_token(), timeout);
+  }
+  return response;
+}
+
+bool Connection::MayHold() {
+  return sink_.holds_polls() && !draining() && context_.deadline() - WallNow() > Transport::kHoldTimeout;
+}
+
+absl::StatusOr<v1::ApplyStepResponse> Connection::Hold(const std::string& step, v1::ApplyStepRequest& request) {
+  request.set_task_id(context_.id().ToString());
+  request.set_fencing_token(context_.fencing_token());
+  std::stop_source source;
+  const auto request_stop = [&source] { source.request_stop(); };
+  const std::stop_callback on_cancel(context_.stop_token(), request_stop);
+  const std::stop_callback on_drain(sink_.drain_token(), request_stop);
+  auto response = transport_.Send(request, source.get_token());
+  if (absl::IsAborted(response.status())) return OnCallFailed(step, response.status());
+  return response;
 }
 
 absl::Status Connection::OnCallFailed(const std::string& step, const absl::Status& status) {
   if (absl::IsAborted(status)) on_lease_lost_();
   RETURN_IF_ERROR(CheckCancelled());
-  if (absl::IsInvalidArgument(status) || absl::IsFailedPrecondition(status)) return RejectIf(step, status);
+  if (absl::IsInvalidArgument(status)) return StopIf(Stop::kInvalidStep, step, status);
+  if (absl::IsFailedPrecondition(status)) return StopIf(Stop::kMismatch, step, status);
   return Fail(Annotate(status, "step " + step));
 }
 
 absl::Status Connection::ApplyMiddleware(NewTask& child) {
   const absl::Status status = enqueue_chain::Apply(sink_.enqueue_middleware(), child);
-  return status.ok() ? status : Halt(status, Outcome::FromStatus(status));
+  return status.ok() ? status : Halt(status);
 }
 
 absl::Status Connection::Fail(const absl::Status& error) {
   return Halt(error, Outcome::Retry({kErrorType, std::string(error.message()), ""}));
 }
 
-absl::Status Connection::RejectIf(const std::string& step, const absl::Status& problem) {
-  if (problem.ok()) return problem;
-  const absl::Status error = Annotate(problem, "step " + step);
-  return Halt(error, Outcome::Reject({kErrorType, std::string(error.message()), ""}));
+absl::Status Connection::StopIf(Stop::Reason reason, const std::string& step, const absl::Status& problem) {
+  return problem.ok() ? problem : Halt(StoppedStatus(reason, step, problem));
+}
+
+absl::Status Connection::ReleaseForDrain() {
+  return Halt(absl::CancelledError("the worker is draining; return this status from the handler"), Outcome::Release());
 }
 
 absl::Status Connection::CheckCancelled() {

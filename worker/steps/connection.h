@@ -4,7 +4,6 @@
 #include <functional>
 #include <optional>
 #include <string>
-#include <string_view>
 
 #include "absl/status/statusor.h"
 #include "common/mutex.h"
@@ -17,8 +16,8 @@ namespace penstock::steps {
 
 // One run's calls to the broker. Thread-safe once ReadSteps has returned.
 //
-// A run is *halted* once a step could not be read or stored. That overrides the handler's outcome, so that a handler
-// that ignores a status cannot complete with steps missing. `step` names the step in errors.
+// A run is *halted* once a step cannot start, or could not be read or stored. That overrides the handler's outcome, so
+// that a handler that ignores a status cannot complete with steps missing. `step` names the step in errors.
 class Connection {
  public:
   Connection(TaskContext::Shared& run, TaskContext::Sink& sink, std::function<void()> on_lease_lost);
@@ -26,7 +25,11 @@ class Connection {
   absl::StatusOr<v1::ReadStepsResponse> ReadSteps(const std::string& step);
   absl::StatusOr<v1::ReadStepsResponse> ReadResultsFrom(const std::string& step);
   absl::StatusOr<v1::ReadStepResultsResponse> ReadChildren(const std::string& step, uint32_t offset);
+  // A held poll can fail without halting the run.
   absl::StatusOr<v1::ApplyStepResponse> Apply(const std::string& step, v1::ApplyStepRequest& request);
+  // Whether the run can spend the time of a held poll.
+  bool MayHold();
+  bool draining() const { return sink_.drain_token().stop_requested(); }
 
   // An error halts the run.
   absl::Status ApplyMiddleware(NewTask& child);
@@ -37,16 +40,17 @@ class Connection {
 
   // These halt the run, and return the status for the handler.
   absl::Status Fail(const absl::Status& error);
-  absl::Status RejectIf(const std::string& step, const absl::Status& problem);
+  absl::Status StopIf(Stop::Reason reason, const std::string& step, const absl::Status& problem);
+  absl::Status Halt(const absl::Status& status) { return Halt(status, Outcome::FromStatus(status)); }
+  absl::Status ReleaseForDrain();
   absl::Status CheckCancelled();
 
   // OK unless the run is halted.
   absl::Status halt_status();
   std::optional<Outcome> halt_outcome();
 
-  // Writes to the task's log, or to that and the worker's.
+  // Writes to the task's log.
   void Log(std::string line);
-  void Warn(std::string_view code, const std::string& text) { context_.Warn(code, text); }
 
   size_t message_bytes_max() const { return transport_.message_bytes_max(); }
   TaskContext& context() { return context_; }
@@ -56,6 +60,7 @@ class Connection {
  private:
   template <class Request>
   auto Send(const std::string& step, Request& request);
+  absl::StatusOr<v1::ApplyStepResponse> Hold(const std::string& step, v1::ApplyStepRequest& request);
   absl::Status OnCallFailed(const std::string& step, const absl::Status& status);
   absl::Status Halt(absl::Status status, Outcome outcome);
 

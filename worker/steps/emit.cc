@@ -8,6 +8,8 @@
 namespace penstock::steps {
 namespace {
 
+constexpr absl::Duration kBranchStartMax = absl::Seconds(2);
+
 // The step whose body has presumably started the calling thread, or an empty string.
 absl::StatusOr<std::string> FindHelpedStep(Journal& journal, pid_t creator) ABSL_EXCLUSIVE_LOCKS_REQUIRED(journal.mu) {
   const OpenStep* found = nullptr;
@@ -26,7 +28,7 @@ absl::StatusOr<std::string> FindHelpedStep(Journal& journal, pid_t creator) ABSL
 
 // Replays recognize items by their order. Branches start concurrently, so each lets the earlier ones reach a step.
 void AwaitEarlierBranches(Journal& journal, const Participant& thread) ABSL_EXCLUSIVE_LOCKS_REQUIRED(journal.mu) {
-  const absl::Duration deadline = ElapsedNow() + kReplayGrace;
+  const absl::Duration deadline = ElapsedNow() + kBranchStartMax;
   while (journal.starting_branches.contains(thread.path) && *journal.starting_branches.begin() != thread.path) {
     if (journal.changed.WaitFor(journal.mu, deadline - ElapsedNow())) continue;
     journal.starting_branches.clear();
@@ -59,7 +61,7 @@ absl::Status EmitItem(Journal& journal, const StopScope& scope, worker_output::W
     return Unlocked(journal.mu, emit);
   }
   // While this thread waits, the scheduler must neither deliver the next outcome nor suspend the run.
-  Participant& thread = journal.CurrentThread();
+  Participant& thread = *journal.CurrentThread();
   const Participant::Place place = std::exchange(thread.place, Participant::Place::kTransit);
   AwaitEarlierBranches(journal, thread);
   origin.after_sequence = journal.seen;
@@ -70,7 +72,7 @@ absl::Status EmitItem(Journal& journal, const StopScope& scope, worker_output::W
                                               "work outside steps; emit it in the body of a step")
                                         : Unlocked(journal.mu, emit);
   thread.place = place;
-  ++journal.version;  // invalidates a sample that was taken during the wait
+  journal.Changed();
   return status;
 }
 

@@ -1,5 +1,6 @@
 #include "worker/steps/failures.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "fmt/format.h"
@@ -18,57 +19,45 @@ bool RepeatsMessage(const std::string& text, const std::string& message) {
   return message.size() >= kDistinctiveMessageBytes && text.find(message) != std::string::npos;
 }
 
-}  // namespace
-
-void Failures::Add(Failure failure, const Participant& holder, bool direct) {
-  if (failure.final) return final_.push_back(std::move(failure));
-  std::string step = failure.step;
-  open_.emplace(std::move(step), Open{std::move(failure), Stage::kReceived, holder, direct});
+bool Encloses(const std::vector<size_t>& outer, const std::vector<size_t>& inner) {
+  return outer.size() <= inner.size() && std::equal(outer.begin(), outer.end(), inner.begin());
 }
 
-bool Failures::CanSee(const Participant& thread, const Open& open) {
-  if (thread.id == open.holder.id) return true;
-  // Any thread may have read the future of another, and a branch may have passed its own error to a sibling.
-  return thread.parent == 0 || thread.parent != open.holder.parent || open.direct;
+}  // namespace
+
+void Failures::Add(Failure failure, const Participant& holder, bool expected) {
+  if (failure.final) return final_.push_back(std::move(failure));
+  std::string step = failure.step;
+  open_.emplace(std::move(step), Open{std::move(failure), holder.path, expected});
 }
 
 void Failures::OnStep(const Participant& thread) {
-  for (auto& [step, open] : open_) {
-    if (open.stage == Stage::kReceived && CanSee(thread, open)) open.stage = Stage::kHandled;
-  }
-}
-
-void Failures::OnBranchEnd(const Participant& branch, const Participant& parent, const std::string* error) {
-  for (auto& [step, open] : open_) {
-    // The error may also come from a thread that the branch has started.
-    const bool passes_on = error != nullptr && RepeatsMessage(*error, open.failure.message);
-    if (open.stage != Stage::kReceived || (open.holder.id != branch.id && !passes_on)) continue;
-    // A branch that is cut short by a suspension has not acted on the error.
-    open.stage = error != nullptr || branch.suspended ? Stage::kInFailedBranch : Stage::kHandled;
-    open.holder = parent;
-  }
+  for (auto& [step, open] : open_) open.handled |= Encloses(open.holder, thread.path);
 }
 
 void Failures::OnJoin(const Participant& parent) {
   for (auto& [step, open] : open_) {
-    if (open.stage != Stage::kInFailedBranch || open.holder.id != parent.id) continue;
-    open.stage = Stage::kReceived;
+    if (Encloses(parent.path, open.holder)) open.holder = parent.path;
   }
+}
+
+void Failures::OnBranchSuccess(const Participant& branch) {
+  for (auto& [step, open] : open_) open.handled |= open.holder == branch.path;
 }
 
 std::vector<std::string> Failures::Handled() const {
   std::vector<std::string> names;
   for (const auto& [step, open] : open_) {
-    if (open.stage == Stage::kHandled) names.push_back(step);
+    if (open.handled) names.push_back(step);
   }
   return names;
 }
 
-const Failure* Failures::MarkFinal(const std::string& step) {
+void Failures::MarkFinal(const std::string& step) {
   auto node = open_.extract(step);
-  if (!node) return nullptr;
+  if (!node) return;
   node.mapped().failure.final = true;
-  return &final_.emplace_back(std::move(node.mapped().failure));
+  final_.push_back(std::move(node.mapped().failure));
 }
 
 const Failure* Failures::FindCause(const HandlerError& error) const {

@@ -23,35 +23,31 @@ struct Failure {
 // Decides when the failures of a run count as handled. Not thread-safe.
 class Failures {
  public:
-  // `direct`: the holder has received the error itself.
-  void Add(Failure failure, const Participant& holder, bool direct);
+  // `expected`: the handler has caused the failure, so it counts as handled at once.
+  void Add(Failure failure, const Participant& holder, bool expected);
 
-  // The thread starts a step, so it has handled every failure that it can have seen.
+  // The thread starts a step, so it has handled every failure that it or an enclosing thread has received.
   void OnStep(const Participant& thread);
-  // A branch of Parallel has returned. Nobody sees its error, if any, until the parent has joined it.
-  void OnBranchEnd(const Participant& branch, const Participant& parent, const std::string* error);
+  // The branches of a Parallel have returned. Until then, nobody sees the error of a failed branch.
   void OnJoin(const Participant& parent);
+  // A branch has returned without an error or a suspension.
+  void OnBranchSuccess(const Participant& branch);
 
   // The steps to list in ApplyStepRequest.handled.
   std::vector<std::string> Handled() const;
-  // The broker has accepted a step from that list. Returns null if it had already.
-  const Failure* MarkFinal(const std::string& step);
+  // The broker has accepted a step from that list.
+  void MarkFinal(const std::string& step);
 
-  bool any_open() const { return !open_.empty(); }
   bool any_unhandled() const { return Handled().size() < open_.size(); }
   // The failure that the handler's error repeats or wraps, or null. One that a retry can fix takes precedence.
   const Failure* FindCause(const HandlerError& error) const;
 
  private:
-  enum class Stage { kReceived, kInFailedBranch, kHandled };
   struct Open {
     Failure failure;
-    Stage stage;
-    Participant holder;
-    bool direct;
+    std::vector<size_t> holder;  // as in Participant::path
+    bool handled;
   };
-
-  static bool CanSee(const Participant& thread, const Open& open);
 
   std::map<std::string, Open> open_;
   std::vector<Failure> final_;

@@ -40,14 +40,14 @@ template <class Service, class Request, class Response>
 absl::StatusOr<Response> CallWithRetries(const std::shared_ptr<Route>& route,
                                          grpc::Status (Service::*method)(grpc::ClientContext*, const Request&,
                                                                          Response*),
-                                         const Request& request, const std::stop_token& stop) {
+                                         const Request& request, const std::stop_token& stop, bool held = false) {
   constexpr bool kIsStep = std::is_same_v<Service, Stub>;
   if (route == nullptr) return absl::CancelledError("the worker has stopped");
   for (absl::Duration backoff = kBackoffMin;; backoff = std::min(2 * backoff, kBackoffMax)) {
     const bool last = stop.stop_requested();
     const Route::Attempt attempt = route->Current();
     MonitoredContext context(attempt->monitor());
-    context.set_deadline(GrpcDeadline(last ? kLastCallTimeout : kCallTimeout));
+    context.set_deadline(GrpcDeadline(last ? kLastCallTimeout : held ? Transport::kHoldTimeout : kCallTimeout));
     const std::stop_callback cancel(last ? std::stop_token() : stop, [&] { context.TryCancel(); });
     Response response;
     const absl::Status status = CallStatus((attempt->stub<Service>().*method)(&context, request, &response));
@@ -62,7 +62,7 @@ absl::StatusOr<Response> CallWithRetries(const std::shared_ptr<Route>& route,
     const bool unreachable = absl::IsUnavailable(status) || absl::IsDeadlineExceeded(status);
     const std::optional<absl::Duration> retry_after = RetryAfterOf(status);
     const bool busy = retry_after || (!kIsStep && absl::IsResourceExhausted(status));
-    if (last || (!unreachable && !busy)) return status;
+    if (last || held || (!unreachable && !busy)) return status;
     absl::Duration pause = retry_after.value_or(absl::ZeroDuration()) + backoff * RandomFraction();
     if (unreachable && !stop.stop_requested()) pause = std::min(pause, route->OnFailure(attempt, status).pause_max);
     SleepUnlessStopped(pause, stop);
@@ -76,7 +76,7 @@ absl::StatusOr<v1::ReadStepsResponse> GrpcTransport::Send(const v1::ReadStepsReq
 }
 
 absl::StatusOr<v1::ApplyStepResponse> GrpcTransport::Send(const v1::ApplyStepRequest& request, std::stop_token stop) {
-  return CallWithRetries(route_.lock(), &Stub::ApplyStep, request, stop);
+  return CallWithRetries(route_.lock(), &Stub::ApplyStep, request, stop, request.poll().hold());
 }
 
 absl::StatusOr<v1::ReadStepResultsResponse> GrpcTransport::Send(const v1::ReadStepResultsRequest& request,

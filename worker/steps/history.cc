@@ -2,15 +2,23 @@
 
 #include <algorithm>
 
-#include "client/proto_time.h"
-
 namespace penstock::steps {
 
 void History::Load(v1::ReadStepsResponse response) {
-  known_ = last_ = response.history().last_sequence();
+  loaded_ = known_ = last_ = response.history().last_sequence();
   signal_available_ = response.history().signal_available();
-  for (v1::Step& step : *response.mutable_steps()) {
-    if (step.has_origin()) uncalled_[{step.origin().after_sequence(), step.name()}] = FromProto(step.origin().delay());
+  can_hold_ = response.history().can_hold();
+  steps_left_ = response.history().steps_left();
+  for (int i = 0; i < response.steps_size(); ++i) {
+    v1::Step& step = *response.mutable_steps(i);
+    if (step.required()) {
+      Entry& entry = entries_[step.name()];
+      // A step without an origin holds back only new steps.
+      entry.order = {step.has_origin() ? step.origin().after_sequence() : UINT32_MAX, i};
+      entry.loaded_sequence = step.sequence();
+      uncalled_[entry.order] = step.name();
+      if (step.sequence() != 0) uncalled_outcomes_.insert(step.sequence());
+    }
     Update(step);
   }
 }
@@ -18,6 +26,8 @@ void History::Load(v1::ReadStepsResponse response) {
 void History::Record(v1::ApplyStepResponse response) {
   const v1::StepHistory& history = response.history();
   last_ = std::max(last_, history.last_sequence());
+  steps_left_ = std::min(steps_left_, history.steps_left());
+  can_hold_ = history.can_hold();
   if (response.has_step()) {
     // Responses can overtake each other, so only a poll clears the flag.
     signal_available_ |= history.signal_available();
@@ -46,39 +56,40 @@ void History::RecordResults(v1::ReadStepsResponse response) {
   }
 }
 
-bool History::WasCalled(const std::string& name) const {
-  const auto found = entries_.find(name);
-  return found != entries_.end() && found->second.called;
-}
-
-History::Entry& History::Claim(const std::string& name, v1::StepKind kind, uint32_t seen) {
+History::Entry& History::FindOrAdd(const std::string& name, v1::StepKind kind) {
   const auto [position, is_new] = entries_.try_emplace(name);
-  Entry& entry = position->second;
-  entry.called = true;
   if (is_new) {
-    entry.step.set_kind(kind);
-    entry.step.set_state(v1::STEP_STATE_PENDING);
-    if (!uncalled_.empty()) added_.try_emplace({seen, kind}, name);
-  } else {
-    uncalled_.erase({entry.step.origin().after_sequence(), name});
+    position->second.step.set_kind(kind);
+    position->second.step.set_state(v1::STEP_STATE_PENDING);
   }
-  return entry;
+  return position->second;
 }
 
-std::optional<absl::Duration> History::UncalledDelay(uint32_t first, uint32_t last) const {
-  std::optional<absl::Duration> longest;
-  for (auto step = uncalled_.lower_bound({first, ""}); step != uncalled_.end() && step->first.first <= last; ++step) {
-    longest = std::max(longest.value_or(absl::ZeroDuration()), step->second);
-  }
-  return longest;
+void History::MarkCalled(const Entry& entry) {
+  uncalled_.erase(entry.order);
+  uncalled_outcomes_.erase(entry.loaded_sequence);
 }
 
-std::optional<std::pair<std::string, std::string>> History::FindReplacement() const {
-  for (const auto& [origin, delay] : uncalled_) {
-    const auto added = added_.find({origin.first, entries_.at(origin.second).step.kind()});
-    if (added != added_.end()) return std::pair(added->second, origin.second);
+std::string History::TakeUncalledWait(const std::string& signal, uint32_t after_sequence) {
+  for (auto each = uncalled_.lower_bound({after_sequence, 0});
+       each != uncalled_.end() && each->first.first == after_sequence; ++each) {
+    const Entry& entry = entries_.at(each->second);
+    if (entry.claimed || entry.step.kind() != v1::STEP_KIND_SIGNAL || entry.step.type() != signal) continue;
+    std::string name = each->second;
+    MarkCalled(entry);
+    entries_.erase(name);
+    return name;
   }
-  return std::nullopt;
+  return "";
+}
+
+const std::string* History::FirstUncalled(uint32_t after_sequence) const {
+  if (uncalled_.empty() || uncalled_.begin()->first.first > after_sequence) return nullptr;
+  return &uncalled_.begin()->second;
+}
+
+bool History::HasUncalledOutcome(uint32_t sequence) const {
+  return !uncalled_outcomes_.empty() && *uncalled_outcomes_.begin() <= sequence;
 }
 
 }  // namespace penstock::steps

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/cleanup/cleanup.h"
 #include "common/status.h"
 #include "fmt/format.h"
 #include "worker/steps/step_call.h"
@@ -18,13 +19,19 @@ constexpr int kPageTasksMax = 1'000;
 constexpr size_t kPageBytesMax = 2 << 20;
 constexpr size_t kTaskOverheadBytes = 16;  // its tag, length and fingerprint
 
-// Sends the children that the step lacks. Stops early if a queue is full.
-absl::Status SendChildren(StepCall& call, const TaskSource& next, MapOptions options) {
+// Compares the items with the stored ones, and sends the children that the step lacks until a queue is full.
+absl::Status ReadItems(StepCall& call, const TaskSource& next, MapOptions options) {
   Connection& connection = call.journal().connection;
-  const v1::Step stored = call.step();
-  const auto reject_changed_items = [&] {
-    return call.RejectIf(absl::FailedPreconditionError(
-        "the items have changed since an earlier run; produce them in a step, or in a fixed order"));
+  const uint32_t children = call.step().children();
+  const uint32_t stored_fingerprint = call.step().fingerprint();
+  const uint32_t first_missing = call.step().next_offset();
+  const bool sealed = call.step().sealed();
+  bool sending = IsPending(call.step()) || (!HasEnded(call.step()) && !sealed);
+  const auto stop_at_changed_items = [&] {
+    return connection.StopIf(
+        Stop::kMismatch, call.name(),
+        absl::FailedPreconditionError("the items have changed since an earlier run; load them in a step, or restore "
+                                      "them; `penstock workflow retry --from` starts the map again"));
   };
   const size_t page_bytes_max = std::min(kPageBytesMax, connection.message_bytes_max() / 2);
   v1::ApplyStepRequest::Map page;
@@ -39,30 +46,36 @@ absl::Status SendChildren(StepCall& call, const TaskSource& next, MapOptions opt
     request.mutable_map()->Swap(&page);
     return call.Apply(request);
   };
-  RETURN_IF_ERROR(call.EnterBody());
   for (;; ++count) {
+    if (!sealed && count == children) call.EnterBody();
+    if (!sealed && count >= children && !sending) return absl::OkStatus();
     RETURN_IF_ERROR(connection.CheckCancelled());
     ASSIGN_OR_RETURN(std::optional<NewTask> task, next());
     if (!task) break;
     fingerprint = static_cast<uint32_t>(
         crc32_z(fingerprint, reinterpret_cast<const Bytef*>(task->payload.data()), task->payload.size()));
-    if (count + 1 == stored.children() && fingerprint != stored.fingerprint()) return reject_changed_items();
-    if (count < stored.next_offset()) continue;
+    if ((count + 1 == children && fingerprint != stored_fingerprint) || (sealed && count == children)) {
+      return stop_at_changed_items();
+    }
+    if (!sending || count < first_missing) continue;
     v1::TaskSpec spec;
     if (const absl::Status status = FillChild(*std::move(task), connection, &spec); !status.ok()) {
-      return call.RejectIf(Annotate(status, fmt::format("item {}", count)));
+      return call.StopIfInvalid(Annotate(status, fmt::format("item {}", count)));
     }
     const size_t bytes = spec.ByteSizeLong() + kTaskOverheadBytes;
     if (page.tasks_size() == kPageTasksMax || (page_bytes > 0 && page_bytes + bytes > page_bytes_max)) {
       RETURN_IF_ERROR(send_page());
-      if (call.step().state() != v1::STEP_STATE_RUNNING || call.step().next_offset() < count) return absl::OkStatus();
-      RETURN_IF_ERROR(call.EnterBody());
+      sending = call.step().state() == v1::STEP_STATE_RUNNING && call.step().next_offset() >= count;
+      if (!sending) continue;
+      if (count >= children) call.EnterBody();
     }
     page_bytes += bytes;
     *page.add_tasks() = std::move(spec);
     page.add_fingerprints(fingerprint);
   }
-  if (count < stored.children()) return reject_changed_items();
+  if (count < children) return stop_at_changed_items();
+  call.EnterBody();
+  if (!sending) return absl::OkStatus();
   page.set_last(true);
   return send_page();
 }
@@ -82,14 +95,17 @@ absl::StatusOr<v1::ReadStepResultsResponse> ReadPage(Journal& journal, const std
 
 absl::StatusOr<MapResults> TaskContext::Map(const std::string& name, const TaskSource& next, MapOptions options) {
   ASSIGN_OR_RETURN(steps::Journal* const journal, OpenJournal());
-  steps::StepCall call(*journal, name, v1::STEP_KIND_MAP, step_stop_);
+  steps::StepCall call(*journal, name, {v1::STEP_KIND_MAP}, step_stop_.token);
   RETURN_IF_ERROR(call.Begin());
   v1::Step& step = call.step();
-  if (steps::IsPending(step) || (step.state() == v1::STEP_STATE_RUNNING && !step.sealed())) {
-    RETURN_IF_ERROR(steps::SendChildren(call, next, options));
-  }
+  absl::Cleanup on_source_error = [&] {
+    MutexLock lock(journal->mu);
+    if (step.state() == v1::STEP_STATE_RUNNING) journal->abandoned_map = name;
+  };
+  RETURN_IF_ERROR(steps::ReadItems(call, next, options));
+  std::move(on_source_error).Cancel();
   RETURN_IF_ERROR(call.AwaitSuccess());
-  MapResults results(*journal, name, step.children(), step.failed());
+  MapResults results(*journal, name, step.children(), step.failed(), StopOnDecodeError(name));
   for (v1::StepChild& child : *step.mutable_results()) results.values_.push_back(steps::TakeChildResult(name, child));
   return results;
 }

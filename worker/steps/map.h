@@ -49,7 +49,7 @@ class MapResults {
   absl::Status ForEach(Visit visit) const {
     return ForEachValue([&](absl::StatusOr<StepValue> value) -> absl::Status {
       const bool completed = value.ok();
-      absl::StatusOr<T> result = steps::Decode<T>(step_, std::move(value));
+      absl::StatusOr<T> result = steps::Decode<T>(std::move(value), on_decode_error_);
       if (completed && !result.ok()) return result.status();
       return steps::VisitResult(visit, std::move(result));
     });
@@ -59,8 +59,13 @@ class MapResults {
   friend class TaskContext;
   template <class Response>
   friend class TypedMapResults;
-  MapResults(steps::Journal& journal, std::string step, uint32_t children, uint32_t failures)
-      : journal_(&journal), step_(std::move(step)), size_(children), failed_(failures) {}
+  MapResults(steps::Journal& journal, std::string step, uint32_t children, uint32_t failures,
+             steps::DecodeErrorHandler on_decode_error)
+      : journal_(&journal),
+        step_(std::move(step)),
+        size_(children),
+        failed_(failures),
+        on_decode_error_(std::move(on_decode_error)) {}
 
   absl::Status ForEachValue(const std::function<absl::Status(absl::StatusOr<StepValue>)>& visit) const;
 
@@ -68,6 +73,7 @@ class MapResults {
   std::string step_;
   uint32_t size_;
   uint32_t failed_;
+  steps::DecodeErrorHandler on_decode_error_;
   std::vector<absl::StatusOr<StepValue>> values_;  // all results of a small fan-out, or none
 };
 
@@ -84,7 +90,7 @@ class TypedMapResults {
   template <class Visit>
   absl::Status ForEach(Visit visit) const {
     return results_.ForEachValue([&](const absl::StatusOr<StepValue>& value) -> absl::Status {
-      auto result = steps::DecodeResponse<Response>(results_.step_, value);
+      auto result = steps::DecodeResponse<Response>(value, results_.on_decode_error_);
       if constexpr (!std::is_void_v<Response>) {
         if (value.ok() && !result.ok()) return result.status();
       }

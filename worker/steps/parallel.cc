@@ -19,7 +19,8 @@ namespace penstock {
 namespace steps {
 namespace {
 
-// The branches of one call. Their parent is in transit until all have started, and again once all have ended.
+// The branches of one call. Their parent is in transit until all have started, and again once all have ended. Inside a
+// step or on another thread there is no parent, and the branches are plain threads.
 class BranchGroup {
  public:
   using Branch = std::function<absl::Status()>;
@@ -30,14 +31,13 @@ class BranchGroup {
   absl::Status Run() {
     std::vector<std::thread> running;
     running.reserve(branches_.size());
-    Participant& parent = scope_.thread();
     MutexLock lock(journal_.mu);
-    if (parent.suspended || journal_.awaited.empty()) RETURN_IF_ERROR(journal_.Interruption());
-    inherited_ = parent;
-    inherited_.parent = parent.id;
-    if (parent.id == journal_.handler_id) inherited_.seen = journal_.seen;
-    journal_.starting_branches.erase(parent.path);
-    for (size_t i = 0; i < branches_.size() && body_ == nullptr; ++i) journal_.starting_branches.insert(PathOf(i));
+    if (parent_ != nullptr) {
+      if (parent_->suspended || journal_.awaited.empty()) RETURN_IF_ERROR(journal_.Interruption());
+      inherited_ = *parent_;
+      journal_.starting_branches.erase(parent_->path);
+      for (size_t i = 0; i < branches_.size(); ++i) journal_.starting_branches.insert(PathOf(i));
+    }
     try {
       for (size_t i = 0; i < branches_.size(); ++i) running.emplace_back([this, i] { RunBranch(i); });
     } catch (const std::system_error& error) {
@@ -47,27 +47,31 @@ class BranchGroup {
     Unlocked(journal_.mu, [&] {
       for (std::thread& thread : running) thread.join();
     });
-    journal_.failures.OnJoin(parent);
+    absl::Status first;
+    if (parent_ != nullptr) {
+      journal_.failures.OnJoin(*parent_);
+      first = journal_.connection.halt_status();
+    }
     // Raise throws the first exception, which takes precedence over statuses.
-    absl::Status first = journal_.connection.halt_status();
     for (const std::optional<BodyError>& error : errors_) {
       if (error) first.Update(error->Raise());
     }
-    return first.ok() && parent.suspended ? SuspendedStatus() : first;
+    return first.ok() && parent_ != nullptr && parent_->suspended ? SuspendedStatus() : first;
   }
 
  private:
   void RunBranch(size_t index) {
     const TraceScope trace(trace_);
     const Body::Scope body(body_);
-    Enter(index);
+    if (parent_ != nullptr) Enter(index);
     std::optional<BodyError> error;
     try {
       if (absl::Status status = branches_[index](); !status.ok()) error.emplace(std::move(status));
     } catch (...) {
       error = BodyError::Caught();
     }
-    Leave(index, std::move(error));
+    if (parent_ != nullptr) return Leave(index, std::move(error));
+    errors_[index] = std::move(error);
   }
 
   std::vector<size_t> PathOf(size_t index) const {
@@ -78,19 +82,20 @@ class BranchGroup {
 
   void Enter(size_t index) {
     MutexLock lock(journal_.mu);
-    Participant& branch = journal_.CurrentThread() = inherited_;
+    Participant& branch = journal_.threads[CurrentThreadId()] = inherited_;
     branch.id = CurrentThreadId();
     branch.path = PathOf(index);
     branch.place = Participant::Place::kHandler;
-    if (++started_ == branches_.size()) scope_.thread().place = Participant::Place::kStep;
+    branch.in_handler_since = ElapsedNow();
+    if (++started_ == branches_.size()) parent_->place = Participant::Place::kStep;
     journal_.Changed();
   }
 
   void Leave(size_t index, std::optional<BodyError> error) {
     const std::string message = error ? error->message() : "";
     MutexLock lock(journal_.mu);
-    Participant& parent = scope_.thread();
-    const Participant branch = journal_.CurrentThread();
+    Participant& parent = *parent_;
+    const Participant branch = *journal_.CurrentThread();
     // A suspended branch may have ignored that status, or turned it into another error.
     const bool wraps_suspension = message.find(std::string(SuspendedStatus().message())) != std::string::npos;
     const bool failed = error && !wraps_suspension && (!branch.suspended || branch.joined_failure);
@@ -98,7 +103,7 @@ class BranchGroup {
     parent.suspended |= branch.suspended || wraps_suspension;
     parent.joined_failure |= failed;
     if (++ended_ == branches_.size()) parent.place = Participant::Place::kTransit;
-    journal_.failures.OnBranchEnd(branch, parent, failed ? &message : nullptr);
+    if (!failed && !branch.suspended) journal_.failures.OnBranchSuccess(branch);
     parent.seen = std::max(parent.seen, branch.seen);
     journal_.starting_branches.erase(branch.path);
     journal_.threads.erase(branch.id);
@@ -108,6 +113,7 @@ class BranchGroup {
   Journal& journal_;
   const std::vector<Branch>& branches_;
   const ThreadScope scope_;
+  Participant* const parent_ = scope_.thread();
   const TraceContext trace_ = CurrentTrace();
   Body* const body_ = Body::Current(journal_);
   // Guarded by the journal's lock.

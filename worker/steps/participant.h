@@ -1,15 +1,26 @@
 #ifndef PENSTOCK_WORKER_STEPS_PARTICIPANT_H_
 #define PENSTOCK_WORKER_STEPS_PARTICIPANT_H_
 
+#include <sys/syscall.h>
+#include <sys/types.h>
+#include <unistd.h>
+
 #include <cstddef>
 #include <cstdint>
 #include <vector>
 
-#include "worker/steps/threads.h"
+#include "absl/time/time.h"
 
 namespace penstock::steps {
 
-// A thread of a run: the handler's own, a branch of Parallel, or any other that has called a step.
+struct OpenStep;
+
+inline pid_t CurrentThreadId() {
+  thread_local const auto id = static_cast<pid_t>(syscall(SYS_gettid));
+  return id;
+}
+
+// A thread that may call steps: the handler's own, or a branch of Parallel.
 struct Participant {
   enum class Place {
     kHandler,  // in the handler's code, outside bodies
@@ -18,15 +29,11 @@ struct Participant {
   };
 
   pid_t id = 0;
-  pid_t parent = 0;   // of a branch of Parallel
-  pid_t creator = 0;  // of the context of its latest call, if that has a stop token
   Place place = Place::kHandler;
-  // The handler's thread or one of its branches. The library knows who receives the results of such a thread.
-  bool managed = false;
+  absl::Duration in_handler_since = {};
+  OpenStep* step = nullptr;  // the one that it has called
   bool suspended = false;
-  bool joined_failure = false;  // its latest call was a Parallel with a failed branch
-  // Since when it has been running outside steps whenever it was observed.
-  absl::Duration running_since = absl::InfiniteDuration();
+  bool joined_failure = false;    // its latest call was a Parallel with a failed branch
   std::vector<size_t> path = {};  // of a branch: its index in each enclosing Parallel
   uint32_t seen = 0;              // the latest outcome that its code follows
 };

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "worker/steps/threads.h"
+#include "worker/steps/participant.h"
 
 namespace penstock::steps {
 namespace {
@@ -68,9 +68,9 @@ void ReplayLog::OnOutcome(uint32_t sequence) {
   replaying_ &= sequence < processed_ || uncalled_ > 0;
 }
 
-void ReplayLog::OnEnd(bool suspended) {
+void ReplayLog::OnEnd(bool repeats) {
   MutexLock lock(mu_);
-  if (suspended) Resolve(/*send=*/false, [processed = processed_](const Line& line) { return line.seen < processed; });
+  if (repeats) Resolve(/*send=*/false, [processed = processed_](const Line& line) { return line.seen < processed; });
   Resolve(/*send=*/true, [](const Line&) { return true; });
 }
 

@@ -26,7 +26,8 @@ class ReplayLog {
   void OnStoredStep(const v1::Step& step);
   void OnNewStep();
   void OnOutcome(uint32_t sequence);
-  void OnEnd(bool suspended);
+  // `repeats`: a later run passes the same code again, as after a suspension.
+  void OnEnd(bool repeats);
 
  private:
   struct Line {

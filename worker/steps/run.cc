@@ -4,6 +4,7 @@
 #include <thread>
 #include <utility>
 
+#include "client/named_costs.h"
 #include "client/proto_time.h"
 #include "client/task_spec.h"
 #include "client/workflow_spec.h"
@@ -66,6 +67,7 @@ absl::Status FillStepPolicy(const StepRunOptions& options, v1::RetryPolicy* poli
   if (options.max_backoff != absl::ZeroDuration() && options.max_backoff < options.initial_backoff) {
     return absl::InvalidArgumentError("max_backoff: must be at least initial_backoff");
   }
+  RETURN_IF_ERROR(ValidateCostAmounts("named_costs", options.named_costs));
   return FillRetryPolicy({options.max_attempts, options.backoff, options.initial_backoff, options.backoff_multiplier,
                           options.max_backoff, options.backoff_jitter},
                          policy);
@@ -107,81 +109,102 @@ std::optional<BodyError> CallBody(StepCall& call, const BodyFunction& function, 
 template <class Stored>
 absl::StatusOr<StepValue> TakeResult(StepCall& call, TaskContext& caller, Stored& outcome) {
   for (v1::TaskSpec& task : *outcome.mutable_follow_ups()) {
-    RETURN_IF_ERROR(call.RejectIf(caller.EnqueueSpec(std::move(task))));
+    RETURN_IF_ERROR(call.StopIfInvalid(caller.EnqueueSpec(std::move(task))));
   }
   return TakeValue(outcome.mutable_result());
 }
 
 absl::StatusOr<StepValue> ReplayRun(StepCall& call, TaskContext& caller) {
   v1::Step& step = call.step();
-  const bool was_cancelled = step.has_error() && call.stop().stop_possible() &&
-                             step.error().message() == StepCancelledStatus(call.name()).message();
-  const absl::Duration duration = FromProto(step.end_time()) - FromProto(step.start_time());
-  RETURN_IF_ERROR(call.AwaitOutcome(was_cancelled ? duration + kReplayGrace : absl::ZeroDuration()));
+  RETURN_IF_ERROR(call.AwaitOutcome());
   if (step.state() == v1::STEP_STATE_COMPLETED) return TakeResult(call, caller, step);
   const BodyError error = BodyError::Restore(step);
-  call.NoteFailure(error.message(), error.loss(), /*replayed=*/true);
+  call.NoteFailure(error.message(), error.loss());
   return error.Raise();
 }
 
 absl::StatusOr<StepValue> CompleteRun(StepCall& call, TaskContext& caller, v1::ApplyStepRequest& request) {
-  Connection& connection = call.journal().connection;
-  // The body may have ignored the error of an inner step.
-  if (!connection.context().cancelled()) RETURN_IF_ERROR(connection.halt_status());
-  RETURN_IF_ERROR(call.RejectIf(RequireUtf8("content_type", request.run().result().content_type())));
+  RETURN_IF_ERROR(call.StopIfInvalid(RequireUtf8("content_type", request.run().result().content_type())));
   RETURN_IF_ERROR(call.Apply(request));
   RETURN_IF_ERROR(call.AwaitOutcome());
   // Only the holder of the lease can store the step, so the stored value is this one.
   return TakeResult(call, caller, *request.mutable_run());
 }
 
-void WarnIfInterrupted(StepCall& call) {
-  const TaskContext& context = call.journal().connection.context();
-  if (context.cancel_reason() != CancelReason::kShutdown) return;
-  context.Warn("interrupted-step",
-               "a shutdown interrupted step " + call.name() +
-                   ", so it may run again despite max_attempts 1; use a child task with max_attempts 1");
+bool HasHandledFailures(Journal& journal) {
+  MutexLock lock(journal.mu);
+  return !journal.failures.Handled().empty();
 }
 
-// Runs the body until it succeeds or has no attempt left. `policy` may be null.
+// Waits until the next attempt may start, or the handler has cancelled the step.
+absl::Status AwaitAttempt(StepCall& call, const StepRunOptions& options) {
+  Connection& connection = call.journal().connection;
+  const bool needs_permit = options.max_attempts == 1 || !options.named_costs.empty();
+  absl::Duration waited = absl::InfiniteDuration();
+  while (true) {
+    // A delay that does not shrink, as with a stopped test clock, cannot be waited out here.
+    const absl::Duration delay = FromProto(call.step().retry_delay());
+    RETURN_IF_ERROR(call.AwaitBackoff(/*suspend=*/delay >= waited));
+    if (delay > absl::ZeroDuration()) waited = delay;
+    if (call.stop().stop_requested()) return absl::OkStatus();
+    RETURN_IF_ERROR(connection.halt_status());
+    const bool draining = connection.draining();
+    v1::ApplyStepRequest request;
+    v1::ApplyStepRequest::Start* const start = request.mutable_start();
+    if (!draining) {
+      start->set_once(options.max_attempts == 1);
+      start->mutable_named_costs()->insert(options.named_costs.begin(), options.named_costs.end());
+    }
+    if ((needs_permit && !draining) || HasHandledFailures(call.journal())) RETURN_IF_ERROR(call.Apply(request));
+    if (draining) return connection.ReleaseForDrain();
+    if (!needs_permit || FromProto(call.step().retry_delay()) <= absl::ZeroDuration()) return absl::OkStatus();
+  }
+}
+
+// Lets the broker schedule the step's next attempt, or note that none is left.
+void RequestRetry(const BodyError& error, const v1::RetryPolicy& policy, uint32_t attempt, RunRecord* run) {
+  *run->mutable_retry_policy() = policy;
+  run->set_attempt(attempt);
+  const Outcome asked = Outcome::FromStatus(error.status());
+  if (asked.delay() == -absl::InfiniteDuration()) return;
+  SetProto(asked.delay(), run->mutable_retry_after());
+  run->set_keep_backoff(asked.keep_backoff());
+  if (asked.delay() > absl::ZeroDuration()) run->set_cool(static_cast<v1::CoolScope>(asked.cool()));
+}
+
+// Runs the body until it succeeds or has no attempt left. `policy` is empty unless the step has its own retries.
 absl::StatusOr<StepValue> ExecuteRun(StepCall& call, TaskContext& caller, const BodyFunction& function,
-                                     absl::Duration timeout, const v1::RetryPolicy* policy) {
+                                     const StepRunOptions& options, const v1::RetryPolicy& policy) {
   Connection& connection = call.journal().connection;
   while (true) {
-    RETURN_IF_ERROR(call.AwaitBackoff());
+    RETURN_IF_ERROR(AwaitAttempt(call, options));
+    if (!IsPending(call.step())) return ReplayRun(call, caller);
     v1::ApplyStepRequest request;
     RunRecord* const run = request.mutable_run();
     std::optional<BodyError> failure;
     if (!call.stop().stop_requested()) {
-      RETURN_IF_ERROR(call.EnterBody());
+      call.EnterBody();
       const absl::Duration start = ElapsedNow();
-      // Warns at the cancellation, because the body may never return.
-      std::optional<std::stop_callback<std::function<void()>>> on_shutdown;
-      if (policy != nullptr && policy->max_attempts() == 1) {
-        on_shutdown.emplace(connection.context().stop_token(), [&call] { WarnIfInterrupted(call); });
-      }
-      failure = CallBody(call, function, timeout, run);
-      on_shutdown.reset();
+      failure = CallBody(call, function, options.timeout, run);
       SetProto(ElapsedNow() - start, run->mutable_duration());
+      if (call.discarded()) return connection.halt_status();
+      if (failure && StopOf(failure->status()).reason == Stop::kInvalidStep) return connection.Halt(failure->status());
       // A body that a shutdown has asked to stop may have returned early.
       if (!failure && connection.context().cancel_reason() != CancelReason::kShutdown)
         return CompleteRun(call, caller, request);
     }
-    RETURN_IF_ERROR(connection.halt_status());
     RETURN_IF_ERROR(connection.CheckCancelled());
     const bool cancelled = call.stop().stop_requested();
     BodyError error = failure && !cancelled ? *std::move(failure) : BodyError(StepCancelledStatus(call.name()));
     error.Store(std::min(connection.context().result_bytes_max(), connection.message_bytes_max() / 2), run);
-    if (policy != nullptr && !cancelled && error.retryable()) {
-      *run->mutable_retry_policy() = *policy;
-      run->set_attempt(call.step().attempts() + 1);
+    // Without a policy, the broker forgets an unhandled failure, and a single attempt would be repeated.
+    if (options.max_attempts == 1 || (policy.ByteSizeLong() > 0 && !cancelled && error.retryable())) {
+      RequestRetry(error, policy, call.step().attempts() + 1, run);
     }
     RETURN_IF_ERROR(call.Apply(request));
     if (IsPending(call.step())) continue;
-    // The handler knows of its own cancellation before it receives the error.
-    if (cancelled) call.NoteFailure(error.message(), error.loss(), /*replayed=*/false);
     RETURN_IF_ERROR(call.AwaitOutcome());
-    if (!cancelled) call.NoteFailure(error.message(), error.loss(), /*replayed=*/false);
+    call.NoteFailure(error.message(), error.loss(), /*expected=*/cancelled);
     return error.Raise();
   }
 }
@@ -192,13 +215,12 @@ absl::StatusOr<StepValue> ExecuteRun(StepCall& call, TaskContext& caller, const 
 absl::StatusOr<StepValue> TaskContext::RunStep(const std::string& name, const StepRunOptions& options,
                                                const steps::BodyFunction& body) {
   ASSIGN_OR_RETURN(steps::Journal* const journal, OpenJournal());
-  steps::StepCall call(*journal, name, v1::STEP_KIND_RUN, step_stop_);
+  steps::StepCall call(*journal, name, {v1::STEP_KIND_RUN}, step_stop_.token);
   RETURN_IF_ERROR(call.Begin());
   if (!steps::IsPending(call.step())) return steps::ReplayRun(call, *this);
   v1::RetryPolicy policy;
-  RETURN_IF_ERROR(call.RejectIf(steps::FillStepPolicy(options, &policy)));
-  const bool has_policy = policy.ByteSizeLong() > 0;
-  return steps::ExecuteRun(call, *this, body, options.timeout, has_policy ? &policy : nullptr);
+  RETURN_IF_ERROR(call.StopIfInvalid(steps::FillStepPolicy(options, &policy)));
+  return steps::ExecuteRun(call, *this, body, options, policy);
 }
 
 }  // namespace penstock

@@ -26,13 +26,14 @@ struct SelectCase {
 
 struct SelectResult {
   std::string case_name = {};
-  StepValue value = {};     // of the signal or the child
-  std::string sender = {};  // of the signal
+  StepValue value = {};                            // of the signal or the child
+  std::string sender = {};                         // of the signal
+  steps::DecodeErrorHandler on_decode_error = {};  // for the runtime
 
-  // Decodes the value.
+  // Decodes the value. An error is handled as in WaitForSignal or Call.
   template <class T>
   absl::StatusOr<T> As() const {
-    return steps::Decode<T>(case_name, value);
+    return steps::Decode<T>(value, on_decode_error);
   }
 };
 

@@ -14,6 +14,9 @@ namespace penstock {
 // Whether the task has to wait. This is not a failure: the handler returns, and runs again when the wait is over.
 bool IsSuspended(const absl::Status& status);
 
+// Whether a step with max_attempts 1 had started in a run that ended without its outcome. It may have had its effect.
+bool IsStepInterrupted(const absl::Status& status);
+
 struct ChildFailure {
   std::string step = {};
   TaskId task = {};  // of a fan-out: the first child that failed
@@ -26,7 +29,19 @@ std::optional<ChildFailure> ChildFailureOf(const absl::Status& status);
 
 namespace steps {
 
+// Why a run cannot continue its workflow.
+struct Stop {
+  enum Reason { kNone, kMismatch, kInvalidStep };  // as in v1::StopReason
+
+  Reason reason = kNone;
+  std::string step = {};
+};
+
+// Names the step in `problem`. If the handler returns the result, the workflow stops.
+absl::Status StoppedStatus(Stop::Reason reason, const std::string& step, const absl::Status& problem);
+Stop StopOf(const absl::Status& status);
 absl::Status SuspendedStatus();
+absl::Status InterruptedStatus(const std::string& step);
 absl::Status ChildFailedStatus(const ChildFailure& failure);
 
 }  // namespace steps

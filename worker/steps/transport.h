@@ -5,6 +5,7 @@
 #include <stop_token>
 
 #include "absl/status/statusor.h"
+#include "absl/time/time.h"
 #include "penstock/v1/workflow_service.pb.h"
 
 namespace penstock::steps {
@@ -13,6 +14,9 @@ namespace penstock::steps {
 // stop is requested. Thread-safe.
 class Transport {
  public:
+  // A held poll is sent once, with this deadline. The broker holds it for at most 10 s.
+  static constexpr absl::Duration kHoldTimeout = absl::Seconds(12);
+
   virtual ~Transport() = default;
 
   virtual absl::StatusOr<v1::ReadStepsResponse> Send(const v1::ReadStepsRequest& request, std::stop_token stop) = 0;

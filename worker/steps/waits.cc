@@ -19,7 +19,7 @@ absl::Status CreateAndAwait(StepCall& call, const std::function<absl::Status(v1:
   RETURN_IF_ERROR(call.Begin());
   if (IsPending(call.step())) {
     v1::ApplyStepRequest request;
-    RETURN_IF_ERROR(call.RejectIf(fill(&request)));
+    RETURN_IF_ERROR(call.StopIfInvalid(fill(&request)));
     RETURN_IF_ERROR(call.Apply(request));
   }
   return call.AwaitSuccess();
@@ -29,7 +29,22 @@ void SetWaitTime(absl::Duration time, google::protobuf::Duration* out) {
   SetProto(std::max(time, absl::ZeroDuration()), out);
 }
 
-absl::Status FillCase(SelectCase source, Connection& connection, v1::ApplyStepRequest::Select::Case* out) {
+StepShape ShapeOfSelect(const std::vector<SelectCase>& cases) {
+  StepShape shape{v1::STEP_KIND_SELECT};
+  for (const SelectCase& each : cases) {
+    v1::Step::Case& out = shape.cases.emplace_back();
+    out.set_name(each.name);
+    out.set_kind(std::holds_alternative<NewTask>(each.event) ? v1::STEP_KIND_CALL : v1::STEP_KIND_SLEEP);
+    if (const auto* wait = std::get_if<SelectCase::OnSignal>(&each.event)) {
+      out.set_kind(v1::STEP_KIND_SIGNAL);
+      out.set_type(wait->signal);
+    }
+  }
+  return shape;
+}
+
+// Takes the child out of `source`.
+absl::Status FillCase(SelectCase& source, Connection& connection, v1::ApplyStepRequest::Select::Case* out) {
   RETURN_IF_ERROR(RequireUtf8("case", source.name));
   out->set_name(source.name);
   if (auto* child = std::get_if<NewTask>(&source.event)) {
@@ -48,7 +63,7 @@ absl::Status FillCase(SelectCase source, Connection& connection, v1::ApplyStepRe
 
 absl::Status TaskContext::Sleep(const std::string& name, absl::Duration duration) {
   ASSIGN_OR_RETURN(steps::Journal* const journal, OpenJournal());
-  steps::StepCall call(*journal, name, v1::STEP_KIND_SLEEP, step_stop_);
+  steps::StepCall call(*journal, name, {v1::STEP_KIND_SLEEP}, step_stop_.token);
   return steps::CreateAndAwait(call, [&](v1::ApplyStepRequest* request) {
     steps::SetWaitTime(duration, request->mutable_sleep());
     return absl::OkStatus();
@@ -58,9 +73,10 @@ absl::Status TaskContext::Sleep(const std::string& name, absl::Duration duration
 absl::StatusOr<std::optional<StepValue>> TaskContext::ReceiveSignal(const std::string& name,
                                                                     const SignalOptions& options) {
   ASSIGN_OR_RETURN(steps::Journal* const journal, OpenJournal());
-  steps::StepCall call(*journal, name, v1::STEP_KIND_SIGNAL, step_stop_);
+  const std::string& signal = options.signal.empty() ? name : options.signal;
+  steps::StepCall call(*journal, name, {v1::STEP_KIND_SIGNAL, signal}, step_stop_.token);
   RETURN_IF_ERROR(steps::CreateAndAwait(call, [&](v1::ApplyStepRequest* request) {
-    request->mutable_signal()->set_name(options.signal.empty() ? name : options.signal);
+    request->mutable_signal()->set_name(signal);
     if (options.timeout != absl::InfiniteDuration()) {
       steps::SetWaitTime(options.timeout, request->mutable_signal()->mutable_timeout());
     }
@@ -72,7 +88,7 @@ absl::StatusOr<std::optional<StepValue>> TaskContext::ReceiveSignal(const std::s
 
 absl::StatusOr<StepValue> TaskContext::CallChild(const std::string& name, NewTask child) {
   ASSIGN_OR_RETURN(steps::Journal* const journal, OpenJournal());
-  steps::StepCall call(*journal, name, v1::STEP_KIND_CALL, step_stop_);
+  steps::StepCall call(*journal, name, {v1::STEP_KIND_CALL}, step_stop_.token);
   RETURN_IF_ERROR(steps::CreateAndAwait(call, [&](v1::ApplyStepRequest* request) {
     return steps::FillChild(std::move(child), journal->connection, request->mutable_call());
   }));
@@ -81,25 +97,26 @@ absl::StatusOr<StepValue> TaskContext::CallChild(const std::string& name, NewTas
 
 absl::StatusOr<SelectResult> TaskContext::Select(const std::string& name, std::vector<SelectCase> cases) {
   ASSIGN_OR_RETURN(steps::Journal* const journal, OpenJournal());
-  std::vector<std::string> signal_cases;
-  for (const SelectCase& each : cases) {
-    if (std::holds_alternative<SelectCase::OnSignal>(each.event)) signal_cases.push_back(each.name);
-  }
-  steps::StepCall call(*journal, name, v1::STEP_KIND_SELECT, step_stop_, std::move(signal_cases));
+  steps::StepCall call(*journal, name, steps::ShapeOfSelect(cases), step_stop_.token);
   const auto fill = [&](v1::ApplyStepRequest* request) {
     v1::ApplyStepRequest::Select* const select = request->mutable_select();
-    for (SelectCase& each : cases)
-      RETURN_IF_ERROR(steps::FillCase(std::move(each), journal->connection, select->add_cases()));
+    for (SelectCase& each : cases) RETURN_IF_ERROR(steps::FillCase(each, journal->connection, select->add_cases()));
     return absl::OkStatus();
   };
   RETURN_IF_ERROR(steps::CreateAndAwait(call, fill));
   ASSIGN_OR_RETURN(StepValue value, steps::TakeChildValue(name, call.step().mutable_result()));
-  return SelectResult{call.step().winner(), std::move(value), call.step().sender()};
+  SelectResult result{call.step().winner(), std::move(value), call.step().sender(), StopOnDecodeError(name)};
+  for (const SelectCase& each : cases) {
+    if (each.name == result.case_name && std::holds_alternative<SelectCase::OnSignal>(each.event)) {
+      result.on_decode_error = steps::SignalDecodeErrorHandler(name);
+    }
+  }
+  return result;
 }
 
 absl::Status TaskContext::Defer(const std::string& name, NewTask task) {
   ASSIGN_OR_RETURN(steps::Journal* const journal, OpenJournal());
-  steps::StepCall call(*journal, name, v1::STEP_KIND_DEFER, {.creator = step_stop_.creator});
+  steps::StepCall call(*journal, name, {v1::STEP_KIND_DEFER}, std::stop_token());
   return steps::CreateAndAwait(call, [&](v1::ApplyStepRequest* request) {
     return steps::FillChild(std::move(task), journal->connection, request->mutable_deferred());
   });

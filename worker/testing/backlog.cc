@@ -31,8 +31,8 @@ std::string DescribeBusy(const TaskInfo& task) {
 
 // The reasons of one task, summarized.
 struct TaskWait {
-  bool settled = false;  // nothing happens until the clock advances or another task continues
-  bool for_signal = false;
+  bool settled = false;      // nothing happens until the clock advances or another task continues
+  bool for_outside = false;  // for a signal or a fix, which the clock does not bring
   std::string missing_worker = {};
   absl::Time until = absl::InfiniteFuture();
 };
@@ -41,7 +41,7 @@ TaskWait Summarize(const TaskExplanation& explanation, const std::set<TaskId>& u
   using Code = WaitReason::Code;
   TaskWait wait;
   for (const WaitReason& reason : explanation.reasons) {
-    wait.for_signal |= reason.code == Code::kSignal;
+    wait.for_outside |= reason.code == Code::kSignal || reason.code == Code::kStopped;
     if (explanation.state == TaskState::kBlocked && !reason.tasks.empty()) {
       // The reason concerns a child, which has its own explanation.
       if (reason.code == Code::kChildren && !unfinished.contains(reason.tasks.front())) return {};
@@ -51,6 +51,7 @@ TaskWait Summarize(const TaskExplanation& explanation, const std::set<TaskId>& u
     switch (reason.code) {
       case Code::kNoWorker:
       case Code::kNoWorkerWithLabels:
+      case Code::kNoWorkerWithRelease:
       case Code::kNoWorkerWithRelease:
       case Code::kDeadLettered:
         if (explanation.state == TaskState::kAvailable) wait.missing_worker = reason.text;
@@ -68,6 +69,7 @@ TaskWait Summarize(const TaskExplanation& explanation, const std::set<TaskId>& u
       case Code::kCircuitOpen:
       case Code::kSleep:
       case Code::kSignal:
+      case Code::kStopped:
       case Code::kStopped:
         wait.settled = true;
         wait.until = std::min(wait.until, reason.end_time.value_or(absl::InfiniteFuture()));
@@ -104,7 +106,7 @@ absl::StatusOr<Backlog> ExplainTasks(Client& client, absl::Time now, const std::
     if (!wait.settled || wait.until <= now) return Backlog{.busy = DescribeBusy(task)};
     if (std::find(external_types.begin(), external_types.end(), task.type) != external_types.end()) continue;
     if (backlog.unhandled.empty()) backlog.unhandled = std::move(wait.missing_worker);
-    if (!wait.for_signal) backlog.next_due = std::min(backlog.next_due, wait.until);
+    if (!wait.for_outside) backlog.next_due = std::min(backlog.next_due, wait.until);
     backlog.next_timer = std::min(backlog.next_timer, wait.until);
   }
   return backlog;

@@ -29,6 +29,7 @@ absl::StatusOr<std::unique_ptr<Worker>> StartLocalWorker(const Worker& worker, c
       });
   WorkerOptions& options = internal::WorkerPeer::options(*copy);
   Redirect(address, options);
+  options.retiring = options.retiring.value_or(false);
   RETURN_IF_ERROR(options.Validate());
   options.drain_grace = absl::ZeroDuration();
   RETURN_IF_ERROR(copy->Start());

@@ -25,6 +25,9 @@ void Redirect(const std::string& address, Options& options) {
 }
 
 // Forwards an executor's reports to its session, and counts the runs. Thread-safe.
+//
+// Its runs hold no polls, because the broker's clock stands still. They ignore the drain, which TestContext starts
+// early.
 class RunObserver : public Executor::Observer {
  public:
   // Before the first report.
@@ -43,6 +46,9 @@ class RunObserver : public Executor::Observer {
   }
   void OnLeaseLost(TaskId task, uint64_t token) override { session_->OnLeaseLost(task, token); }
   void OnAttemptsReset(TaskId task, uint64_t token) override { session_->OnAttemptsReset(task, token); }
+  void OnRunTimeoutRestarted(TaskId task, uint64_t token, absl::Duration timeout) override {
+    session_->OnRunTimeoutRestarted(task, token, timeout);
+  }
   void OnStuckBody(TaskId task, uint64_t token, const std::string& step, bool stuck) override {
     session_->OnStuckBody(task, token, step, stuck);
   }

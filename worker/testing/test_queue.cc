@@ -131,9 +131,9 @@ absl::Status TestQueue::RunUntil(const Worker& worker, absl::Time end) {
   while (true) {
     ASSIGN_OR_RETURN(const test_support::Backlog backlog, run.Settle());
     if (!backlog.unhandled.empty()) {
-      return absl::FailedPreconditionError(
-          backlog.unhandled +
-          "; check the worker's handlers, queues and labels, or list the type in TestQueueOptions::external_types");
+      return absl::FailedPreconditionError(backlog.unhandled +
+                                           "; check the worker's handlers, queues, labels and release, or list the "
+                                           "type in TestQueueOptions::external_types");
     }
     const bool done = end == absl::InfiniteFuture() ? backlog.next_due == end : now() >= end;
     if (done) return absl::OkStatus();

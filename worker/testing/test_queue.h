@@ -57,10 +57,10 @@ class TestQueue {
   absl::StatusOr<std::vector<TaskInfo>> Tasks(const std::string& type = "");
 
   // Starts a copy of the worker, runs tasks until none can continue, and stops the copy. Advances the clock over
-  // delays, backoffs, sleeps and rate limits, but not for schedules or for a task that waits for a signal.
+  // delays, backoffs, sleeps and rate limits, but not for schedules, waits for signals or stopped workflows.
   //
   // A failed task is not an error. Errors are those of Worker::Start and Worker::Wait, and:
-  //   FailedPrecondition  the worker lacks the handler, the queue or the labels for a task that is due
+  //   FailedPrecondition  the worker lacks the handler, the queue, the labels or the release for a task that is due
   //   ResourceExhausted   more than max_runs
   //   DeadlineExceeded    the timeout has passed; a handler that ignores its cancellation keeps running
   absl::Status RunUntilIdle(const Worker& worker);

@@ -16,7 +16,6 @@ ALLOWED = {
     "common/grpc/grpc_time.cc": "gRPC counts deadlines on a clock of its own",
     "common/mutex.h": "a condition's clock is told to pthread, and everything includes this file",
     "client/cli/bench/producer.h": "nanoseconds that travel in payloads, on the steady clock",
-    "worker/steps/threads.cc": "converts the deadline of another thread's futex call",
     "worker/plugin_cpp.h": "a type for users: the deadline, which is a moment",
 }
 

@@ -23,10 +23,10 @@ penstock_test(worker_library_test
   DEPENDS penstock_client penstock_test_broker penstock_worker
   LABELS quick)
 penstock_test(worker_steps_test
-  SOURCES step_races_test.cc steps_test.cc
+  SOURCES step_deploys_test.cc steps_test.cc
   DEPENDS penstock_client penstock_test_broker penstock_worker
   LABELS quick)
 penstock_test(worker_step_threads_test
-  SOURCES output_threads_test.cc races_test.cc step_errors_test.cc step_threads_test.cc
+  SOURCES output_threads_test.cc step_errors_test.cc step_threads_test.cc
   DEPENDS penstock_worker_core
   LABELS quick tsan)

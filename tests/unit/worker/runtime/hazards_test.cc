@@ -95,7 +95,6 @@ TEST_F(HazardsTest, ShutdownDoesNotRequeueASingleAttempt) {
     return Outcome::FromStatus(context.Step("charge", {.max_attempts = 1}, [&] {
       started.count_down();
       context.WaitForCancel(absl::Minutes(1));
-      while (IsWarningDue("interrupted-step", "charge")) std::this_thread::yield();
       return absl::CancelledError("stopped");
     }));
   });
@@ -104,7 +103,6 @@ TEST_F(HazardsTest, ShutdownDoesNotRequeueASingleAttempt) {
   started.wait();
   worker.Stop();
   EXPECT_EQ(client_->GetTask(id).value().state, TaskState::kDead);
-  EXPECT_FALSE(IsWarningDue("interrupted-step", "charge"));
 }
 
 TEST_F(HazardsTest, BulkRetrySkipsACompensatedGraphAndSingleRetryIsRefused) {
