@@ -414,7 +414,7 @@ export class Bulk {
 }
 
 function toJob({ jobId, spec, state, ...rest }: api.BulkJob): BulkJob {
-  const { action, filter, limit, rate, reason, dryRun, targetQueue } = spec!;
+  const { action, filter, limit, rate, reason, dryRun, targetQueue, targetRelease } = spec!;
   // Without its unset fields, the spec of a dry run can be passed to `start` again.
   const conditions = Object.entries(filter!).filter(([, value]) =>
     Array.isArray(value) ? value.length > 0 : Boolean(value),
@@ -424,6 +424,15 @@ function toJob({ jobId, spec, state, ...rest }: api.BulkJob): BulkJob {
     ...rest,
     id: jobId,
     state: state!,
-    spec: { action: action!, filter: given, limit: limit || undefined, rate, reason, dryRun, targetQueue },
+    spec: {
+      action: action!,
+      filter: given,
+      limit: limit || undefined,
+      rate,
+      reason,
+      dryRun,
+      targetQueue,
+      targetRelease,
+    },
   };
 }

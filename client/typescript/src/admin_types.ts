@@ -110,6 +110,10 @@ export interface QueueStats {
   /** The available tasks that came from `deadLetterSources`. */
   deadLettered?: number;
   deadLettersUnhandled?: boolean;
+  /** The releases to which unfinished tasks are pinned, with their connected workers. */
+  releases?: { release: string; tasks: number; workers: number }[];
+  /** Workflows whose code cannot continue them. */
+  stopped?: number;
   drainedIn?: TimeEstimate | undefined;
   /** The use of the result cache since the broker started or became the leader. */
   cache?: { hits: number; stale: number; joined: number; misses: number; invalidations: number } | undefined;
@@ -294,9 +298,11 @@ export interface ThrottleMeter {
 }
 
 export interface BulkJobSpec {
-  action: 'cancel' | 'retry' | 'delete' | 'rerun' | 'move';
+  action: 'cancel' | 'retry' | 'delete' | 'rerun' | 'move' | 'set_release';
   /** The target of a move. Default: the queue from which each task was dead-lettered. */
   targetQueue?: string | undefined;
+  /** Required with `set_release`. An empty string lets any worker continue the workflows. */
+  targetRelease?: string | undefined;
   filter: TaskFilter;
   /** Tasks a second at most. */
   rate?: number | undefined;

@@ -574,7 +574,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
   ): Promise<{ revision: number; runTime: Date }> {
     checkOptions(change, shapes.taskChange);
     const { taskId, settings } = await this.resolveTarget(target, options);
-    const { queue, payload, clear, revision, ...rest } = change;
+    const { queue, payload, clear, revision, release, ...rest } = change;
     const spec: TaskSpecInit = { queue };
     if (payload !== undefined) {
       // The codec depends on the task's type, which only the broker knows.
@@ -587,7 +587,7 @@ export class Client<Types extends TaskMap<Types> = AnyTasks> {
       .filter((name) => spec[name as keyof TaskSpecInit] !== undefined)
       .map(protoName);
     paths.push(...addChanges(spec, rest, clear ?? []));
-    const request = { taskId, spec, revision, updateMask: { paths } };
+    const request = { taskId, spec, revision, release, updateMask: { paths } };
     const response = await this.calls.ask(taskServiceUpdateTask, request, settings);
     return { revision: response.revision, runTime: response.runTime! };
   }

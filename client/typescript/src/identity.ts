@@ -1,10 +1,14 @@
 // Bundles and workspace packages put several copies of the library into one process. They recognize each other's objects
 // and share state through the global symbol registry, so the names given here must never change.
 
+/** The prototypes of the library's errors, by class name. */
+export const libraryClasses = new Map<string, object>();
+
 /** Makes `instanceof` accept this class's instances from any copy. Every exported class calls it in a static block. */
 export function brand(type: { prototype: object }, name: string): void {
   const key = Symbol.for(`penstock.class.${name}`);
   Object.defineProperty(type.prototype, key, { value: true });
+  if (type.prototype instanceof Error) libraryClasses.set(name, type.prototype);
   // Minifiers rename classes, and an error's type is the name of its class.
   Object.defineProperty(type, 'name', { value: name });
   Object.defineProperty(type, Symbol.hasInstance, {

@@ -61,7 +61,7 @@ export function breakerChange(change: ThrottleChange['circuitBreaker']): {
 /** Copies changed task options to `spec`, and returns their paths. */
 export function addChanges(
   spec: TaskSpecInit,
-  { maxAttempts, ...change }: Omit<TaskChange<AnyCost>, 'queue' | 'payload' | 'clear' | 'revision'>,
+  { maxAttempts, ...change }: Omit<TaskChange<AnyCost>, 'queue' | 'payload' | 'clear' | 'revision' | 'release'>,
   clear: readonly ClearableOption[],
 ): string[] {
   if (maxAttempts !== undefined) change.retryPolicy = { ...change.retryPolicy, maxAttempts };

@@ -89,6 +89,7 @@ export const taskChange: Shape<tasks.TaskChange> = {
   payload: true,
   clear: true,
   revision: true,
+  release: true,
 };
 
 export const filter: Shape<tasks.TaskFilter> = {
@@ -105,6 +106,8 @@ export const filter: Shape<tasks.TaskFilter> = {
   where: true,
   parent: true,
   workflows: true,
+  release: true,
+  stopped: true,
 };
 
 const events: Shape<admin.EventSettings> = { queue: true, states: true, includeResult: true };
@@ -178,6 +181,7 @@ export const throttle: Shape<admin.NewThrottle> = {
 export const bulkJob: Shape<admin.BulkJobSpec> = {
   action: true,
   targetQueue: true,
+  targetRelease: true,
   filter,
   rate: true,
   limit: true,

@@ -36,7 +36,7 @@ export type TaskState =
   'scheduled' | 'blocked' | 'available' | 'running' | 'retryable' | 'completed' | 'cancelled' | 'dead';
 export type DeadReason =
   'attempts_used_up' | 'rejected' | 'expired' | 'dropped' | 'timed_out' | 'quarantined' | 'child_failed';
-export type AttemptOutcome = 'completed' | 'failed' | 'snoozed' | 'released' | 'lost' | 'cancelled';
+export type AttemptOutcome = 'completed' | 'failed' | 'snoozed' | 'released' | 'lost' | 'cancelled' | 'stopped';
 
 /** How failed attempts are repeated. What is left out is the queue's. */
 export interface RetryPolicy {
@@ -166,6 +166,8 @@ export interface TaskChange<Cost = number> extends Omit<
   clear?: readonly ClearableOption[] | undefined;
   /** Change it only if this is its revision. */
   revision?: number | undefined;
+  /** Pins a started workflow to this release, or to none if it is empty. Only `revision` can accompany it. */
+  release?: string | undefined;
 }
 
 export type ClearableOption =
@@ -255,6 +257,16 @@ export interface TaskSpec {
   parent?: TaskParent | undefined;
 }
 
+/** Why a worker's code cannot continue a workflow. The workflow keeps its steps and children. */
+export interface WorkflowStop {
+  /** The broker replays a `mismatch` by itself. An `invalid_step` waits for a retry. */
+  reason?: 'mismatch' | 'invalid_step' | undefined;
+  step: string;
+  /** The cause and its remedy. */
+  message: string;
+  time?: Date | undefined;
+}
+
 /** The whole story of a task. */
 export interface Task {
   id: string;
@@ -321,6 +333,10 @@ export interface Task {
   deadLetterSource?: string;
   /** For a dead or dead-lettered task: the newer task with its unique key. A superseded task cannot be redriven. */
   supersededBy?: string;
+  /** The release to which an unfinished or dead workflow is pinned. Empty if any worker may continue it. */
+  release?: string;
+  /** Present while the workflow is stopped. */
+  stop?: WorkflowStop | undefined;
   /** The workflow that enqueued the task. */
   parent?: TaskParent | undefined;
 }
@@ -385,6 +401,10 @@ export interface TaskFilter {
   parent?: string | undefined;
   /** Only tasks with `isWorkflow`. */
   workflows?: boolean | undefined;
+  /** Workflows that are pinned to this release. */
+  release?: string | undefined;
+  /** Only workflows with `stop`. */
+  stopped?: boolean | undefined;
 }
 
 /** A time that is not known exactly, in milliseconds from now. */

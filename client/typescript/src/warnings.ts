@@ -3,16 +3,7 @@ import { shared } from './identity';
 import { performance } from './timers';
 import type { Logger } from './worker/logger';
 
-export type WarningCode =
-  | 'abandoned-wait'
-  | 'busy-branch'
-  | 'cleanup-at-suspension'
-  | 'failed-iterator'
-  | 'interrupted-step'
-  | 'renamed-step'
-  | 'replay-diverged'
-  | 'unawaited-step'
-  | 'unflushed-spool';
+export type WarningCode = 'unflushed-spool';
 type Sink = Pick<Logger, 'warn'>;
 
 const interval = 3_600_000;

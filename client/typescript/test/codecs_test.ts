@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parse } from 'protobufjs';
 import { Client, Raw, Workflow, type Codec } from '../src/index';
-import { broker, client, makeWorker, noBackoff, useBroker } from './worker_setup';
+import { broker, client, makeWorker, noBackoff, stopOf, useBroker } from './worker_setup';
 
 useBroker();
 
@@ -48,12 +48,12 @@ test('a codec reads the items of a fan-out with fromJson', async (t) => {
   assert.deepEqual(await (await client.enqueueWorkflow(flow)).result(), [100000017]);
 });
 
-test('a child result that its codec cannot read rejects the parent', async (t) => {
+test('a child result that its codec cannot read stops the parent', async (t) => {
   const child = makeWorker(t);
   child.worker.handle('customer', () => 100000017).start();
   const { worker, queue } = makeWorker(t, { codecs: { customer: { result: customer } } });
   worker.handle('parent', (_, task) => task.step.call('load', 'customer', 1, { queue: child.queue })).start();
-  assert.equal((await client.wait((await client.enqueue(queue, 'parent', 1, noBackoff)).id)).deadReason, 'rejected');
+  assert.match((await stopOf(await client.enqueue(queue, 'parent', 1, noBackoff))).message, /load.*cannot be decoded/);
 });
 
 test('the order of a map does not change the cache key of a codec', async () => {

@@ -33,16 +33,13 @@ test('output: back pressure in one branch does not change what a replay skips', 
   assert.equal((await valuesOf(task)).map((value) => (value as string)[0]).join(''), '01234567oe');
 });
 
-test('output: nested steps and the iterator of a map emit once', async (t) => {
+test('output: the iterator of a map emits once', async (t) => {
   const { worker, queue } = makeWorker(t);
   let failures = 1;
   worker
     .handle('child', () => 1)
     .handle('write', async (_, task) => {
-      await task.step.run('outer', async () => {
-        await task.emit('outer');
-        await task.step.sleep('pause', '1h');
-      });
+      await task.step.sleep('pause', '1h');
       async function* items(): AsyncIterable<object> {
         await task.emit('listing');
         // More than one page, so that the step exists when the iterator fails.
@@ -55,7 +52,7 @@ test('output: nested steps and the iterator of a map emit once', async (t) => {
   const task = await client.enqueue(queue, 'write', {}, noBackoff);
   await waitForStep(client, task.id, 'pause');
   await broker.advance('1h');
-  assert.deepEqual(await valuesOf(task), ['outer', 'listing']);
+  assert.deepEqual(await valuesOf(task), ['listing']);
 });
 
 test('output: more readers than one connection allows do not block other calls', async (t) => {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { runInNewContext } from 'node:vm';
 import fc from 'fast-check';
-import { Client, Raw, Worker } from '../src/index';
+import { Client, defineTask, Raw, Worker } from '../src/index';
 import { TestBroker } from '../src/testing';
 
 let broker: TestBroker;
@@ -15,7 +15,7 @@ before(async () => {
   client = new Client({ endpoint: broker.endpoint });
   worker = new Worker({ endpoint: broker.endpoint, queues: ['q'], log: () => undefined });
   worker.handle('echo', (payload) => payload);
-  worker.handle('pattern', ({ days = 1 }) => days);
+  worker.handle(defineTask<{ days?: number }>('q', 'pattern'), ({ days = 1 }) => days);
   worker.handle('default', (options = { days: 1 }) => options.days ?? 1);
   worker.handle('lossy', () => ({ query: new URLSearchParams('a=1') })).start();
 });

@@ -5,7 +5,7 @@ import { test, type TestContext } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import { after, defineTask, onSignal, RejectError, type Steps, type TaskContext } from '../src/index';
 import { waitForStep } from '../src/testing';
-import { broker, client, forever, latch, makeWorker, noBackoff, until, useBroker } from './worker_setup';
+import { broker, client, forever, latch, makeWorker, noBackoff, stopOf, until, useBroker } from './worker_setup';
 
 useBroker();
 
@@ -127,14 +127,14 @@ test("a failure that waits in allSettled is retried despite a sibling's later st
   assert.equal(calls, 2);
 });
 
-test('a replay is rejected if an error that cannot be restored leads it elsewhere', async (t) => {
+test('a replay stops if an error that cannot be restored leads it elsewhere', async (t) => {
   const reason = Symbol('reason');
   const { task, answer } = await start(t, async ({ step }) => {
     const thrown = await step.run('a', fail(reason)).catch((error: unknown) => error);
     await (thrown === reason ? step.waitForSignal('go') : step.run('other', () => 1));
   });
   await answer('go');
-  await assert.rejects(task.result(), /could not be restored exactly.*step go/);
+  assert.equal((await stopOf(task)).step, 'go');
   assert.equal(await stateOf(task.id, 'other'), undefined);
 });
 
@@ -189,7 +189,7 @@ test('a replay keeps large results and the follow-up tasks of completed bodies, 
   const { task, answer, notes } = await start(t, async (context) => {
     const { step, queue } = context;
     context.log('begin');
-    await step.run('outer', () => step.run('inner', () => context.enqueue(queue, 'note', 'kept')));
+    await step.run('kept', () => context.enqueue(queue, 'note', 'kept'));
     await step.run('failed', () => (context.enqueue(queue, 'note', 'dropped'), assert.fail())).catch(String);
     for (const name of 'abcd') assert.ok((await step.run(name, () => name + large)) === name + large);
     for (const name of ['one', 'two']) {
@@ -211,10 +211,10 @@ test('a replay keeps large results and the follow-up tasks of completed bodies, 
   );
 });
 
-test('a wait suspends the task from inside a body or a hand-made promise', async (t) => {
+test('a wait suspends the task from inside a hand-made promise', async (t) => {
   const wrap = (step: Steps) => new Promise((resolve) => step.waitForSignal('two').then(({ value }) => resolve(value)));
   const { task, answer, lines } = await start(t, async ({ step }) => {
-    await step.run('body', () => step.waitForSignal('one'));
+    await step.waitForSignal('one');
     return wrap(step);
   });
   await answer('one');

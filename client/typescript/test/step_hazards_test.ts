@@ -1,97 +1,94 @@
-// Mistakes in durable handlers that would otherwise lose or repeat work silently.
+// Mistakes in durable handlers, and the retries of their steps.
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { Release, RetryError, Snooze, type DurableSteps } from '../src/index';
+import { setTimeout } from 'node:timers/promises';
+import { RejectError, Release, RetryError, Snooze, type DurableSteps, type TaskOptions } from '../src/index';
 import { waitForStep } from '../src/testing';
-import { broker, client, makeWorker, noBackoff, until, useBroker, warningsIn } from './worker_setup';
+import { broker, client, latch, makeWorker, noBackoff, stopOf, until, useBroker } from './worker_setup';
 
 useBroker();
 
 type Program = (step: DurableSteps, run: number) => unknown;
 
-async function start(t: TestContext, program: Program) {
-  const { worker, queue, lines } = makeWorker(t);
+async function start(t: TestContext, program: Program, options: TaskOptions = noBackoff) {
+  const { worker, queue } = makeWorker(t);
   let runs = 0;
   worker
     .handle('echo', (value) => value)
     .handle('a', (_, { step }) => program(step, ++runs))
     .start();
-  return { task: await client.enqueue(queue, 'a', null, noBackoff), lines };
+  return { task: await client.enqueue(queue, 'a', null, options) };
 }
 
-const declined = new Error('declined');
-const replayOnce = (run: number) => (run === 1 ? Promise.reject(new Release()) : undefined);
-const cases: [name: string, warnings: string[], program: Program][] = [
-  ['a forgotten await', ['unawaited-step'], (step) => void step.sleep('nap', '1h')],
-  ['a detached branch', ['unawaited-step'], (step) => void step.run('a', () => 1).then(() => step.run('b', () => 2))],
-  ['a listener', [], (step) => void step.waitForSignal('stop').then(String)],
-  ['a lost race', [], (step) => Promise.race([step.call('slow', 'unhandled'), step.run('a', () => 1)])],
-  ['a renamed step', ['renamed-step'], (step, run) => step.run(`charge${run}`, () => 1).then(() => replayOnce(run))],
-  [
-    'an added step',
-    [],
-    async (step, run) => {
-      if (run > 1) await step.run('check', () => 1);
-      await step.run('charge', () => 1);
-      await replayOnce(run);
-    },
-  ],
-  [
-    "a test of an error's identity",
-    ['replay-diverged'],
-    async (step, run) => {
-      const error = await step.run('charge', () => Promise.reject(declined)).catch((thrown: unknown) => thrown);
-      if (error === declined) await step.run('refund', () => 1);
-      await replayOnce(run);
-    },
-  ],
-];
+const unawaited: Record<string, Program> = {
+  'a call': (step) => void step.call('mail', 'unserved'),
+  'a map': (step) => void step.map('mail', 'unserved', [1]),
+  'an async callback': (step) => ['mail'].forEach((name) => void (async () => await step.call(name, 'unserved'))()),
+};
 
-for (const [name, warnings, program] of cases) {
-  test(`the warnings for ${name}`, async (t) => {
-    const { task, lines } = await start(t, program);
-    await task.result();
-    assert.deepEqual(warningsIn(lines), warnings);
+for (const [name, program] of Object.entries(unawaited)) {
+  test(`a handler that returns without awaiting ${name} fails its attempt`, async (t) => {
+    const { task } = await start(t, program, { maxAttempts: 1 });
+    await assert.rejects(task.result(), /returned before step mail had ended/);
   });
 }
 
-test('the loser of a race behind callbacks warns when it takes a signal', async (t) => {
-  const { task, lines } = await start(t, async (step) => {
-    await new Promise((resolve) => {
-      for (const name of ['yes', 'no']) void step.waitForSignal(name).then(() => resolve(name));
-    });
-    await step.waitForSignal('end');
+const abandoned: Record<string, Program> = {
+  'a listener': (step) => void step.waitForSignal('stop').then(String),
+  'a call that lost a race': (step) => Promise.race([step.call('slow', 'unserved'), step.run('a', () => 1)]),
+  'a map that lost a race': (step) => Promise.race([step.map('slow', 'unserved', [1]), step.run('a', () => 1)]),
+};
+
+for (const [name, program] of Object.entries(abandoned)) {
+  test(`a handler completes despite ${name}`, async (t) => {
+    await (await start(t, program, { maxAttempts: 1 })).task.result();
   });
-  await client.signal(task, 'yes');
-  await waitForStep(client, task.id, 'end');
-  assert.deepEqual(warningsIn(lines), []);
-  await client.signal(task, 'no');
-  await until(() => warningsIn(lines).includes('abandoned-wait'));
+}
+
+test('a step inside a body is refused before it starts', async (t) => {
+  const { task } = await start(t, (step) => step.run('outer', () => step.run('inner', () => assert.fail())));
+  await assert.rejects(task.result(), /step inner: it is nested in step outer/);
 });
 
-test('a suspension warns if it skips a release', async (t) => {
-  const { worker, queue, lines } = makeWorker(t);
-  const lock = { release: () => 0 };
-  worker.handle('leaks', async (_, { step }) => {
-    try {
-      await step.waitForSignal('go');
-    } finally {
-      lock.release();
-    }
+test('a native timeout around a wait is refused', async (t) => {
+  const program: Program = (step) => Promise.race([step.waitForSignal('go'), setTimeout(1e6, 0, { ref: false })]);
+  const stop = await stopOf((await start(t, program)).task);
+  assert.deepEqual([stop.reason, stop.step], ['invalid_step', 'go']);
+  assert.match(stop.message, /timer or I\/O.*step\.select/);
+});
+
+test('a branch that waits for a lock of another branch is suspended', async (t) => {
+  const { task } = await start(t, (step) => {
+    const lock = latch();
+    const first = async () => lock.open(void (await step.waitForSignal('go')));
+    return Promise.all([first(), lock.then(() => step.run('second', () => 2))]);
   });
-  worker.handle('durable', async (_, { step }) => {
-    try {
-      await step.waitForSignal('go');
-    } finally {
-      await step.run('release', () => lock.release());
-    }
+  await waitForStep(client, task.id, 'go', { timeout: '2m' });
+  await client.signal(task, 'go');
+  assert.deepEqual(await task.result(), [null, 2]);
+});
+
+test('the body after the last allowed step does not run', async (t) => {
+  let bodies = 0;
+  const { task } = await start(t, async (step) => {
+    await Promise.all(Array.from({ length: 1000 }, (_, at) => step.run(`a${at}`, () => ++bodies)));
+    await step.run('last', () => ++bodies);
   });
-  worker.start();
-  for (const type of ['durable', 'leaks']) {
-    const { id } = await client.enqueue(queue, type);
-    await until(async () => (await client.get(id)).state === 'blocked');
-    assert.deepEqual(warningsIn(lines), type === 'leaks' ? ['cleanup-at-suspension'] : []);
-  }
+  await assert.rejects(task.result(), /step last: .*step limit/);
+  assert.equal(bodies, 1000);
+});
+
+test('a single attempt starts again after a snooze, but not after a rejection', async (t) => {
+  const errors = [new Snooze(0), new RejectError('declined'), new Error('ran again')];
+  const { task } = await start(t, async (step, run) => {
+    const error = await step
+      .run('a', () => Promise.reject(errors.shift()), { maxAttempts: 1 })
+      .catch((thrown: Error) => thrown);
+    if (error instanceof Snooze) throw error;
+    if (run === 2) throw new Release();
+    return error.message;
+  });
+  assert.equal(await task.result(), 'declined');
 });
 
 test('children get their arguments as they were at the call', async (t) => {

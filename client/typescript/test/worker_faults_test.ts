@@ -38,10 +38,10 @@ test('unknown options are rejected with the right name', async () => {
   await assert.rejects(TestBroker.start({ stillclock: true } as never), /'stillClock'/);
 });
 
-test('empty, null and {} all mean no arguments', async (t) => {
+test('a handler that is registered by name gets {} for an empty payload', async (t) => {
   const { worker, queue } = makeWorker(t);
   worker.handle('clean', ({ days = 7 }) => days).start();
-  for (const payload of [undefined, null, {}]) {
+  for (const payload of [undefined, {}]) {
     assert.equal(await (await client.enqueue(queue, 'clean', payload, { maxAttempts: 1 })).result(), 7);
   }
 });

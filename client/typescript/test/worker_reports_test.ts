@@ -3,8 +3,8 @@ import { execFileSync } from 'node:child_process';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { once } from 'node:events';
-import { Release, type DeadEvent } from '../src/index';
-import { client, forever, latch, makeWorker, until, useBroker, warningsIn } from './worker_setup';
+import { Release, StepInterrupted, type DeadEvent } from '../src/index';
+import { client, forever, latch, makeWorker, until, useBroker } from './worker_setup';
 
 useBroker();
 
@@ -138,16 +138,21 @@ test('too many follow-up tasks reject the task instead of repeating its work', a
   await assert.rejects(client.fetch({ queue, type: 'a', maxAttempts: 2 }), /rejected.*at most 1000/);
 });
 
-test('a shutdown warns if it interrupts a step with a single attempt', async (t) => {
-  const { worker, queue, lines } = makeWorker(t);
+test('a step with a single attempt does not start again after a shutdown', async (t) => {
+  const { worker, queue } = makeWorker(t);
   const started = latch();
   worker
     .handle('a', (_, { step }) =>
       step.run('a', ({ signal }) => (started.open(), once(signal, 'abort')), { maxAttempts: 1 }),
     )
     .start();
-  await client.enqueue(queue, 'a');
+  const task = await client.enqueue(queue, 'a');
   await started;
   await worker.stop();
-  assert.deepEqual(warningsIn(lines), ['interrupted-step']);
+  makeWorker(t, { queues: [queue] })
+    .worker.handle('a', (_, { step }) =>
+      step.run('a', () => 'again', { maxAttempts: 1 }).catch((error: unknown) => error instanceof StepInterrupted),
+    )
+    .start();
+  assert.equal(await task.result(), true);
 });

@@ -1,7 +1,7 @@
 // What the tests of workers share: a broker for each file, and a worker with its own queue for each test.
 import { after, before, type TestContext } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
-import { Client, Worker, type WorkerOptions } from '../src/index';
+import { Client, Worker, type WorkerOptions, type WorkflowStop } from '../src/index';
 import { TestBroker } from '../src/testing';
 
 export let broker: TestBroker;
@@ -39,6 +39,9 @@ export async function until<Value>(read: () => Value | Promise<Value>): Promise<
   }
   throw new Error(`never true: ${String(read)}`);
 }
+
+export const stopOf = (task: { id: string }): Promise<WorkflowStop> =>
+  until(async () => (await client.get(task.id)).stop);
 
 export function latch<Value = undefined>(): Promise<Value> & { open: (value?: Value) => void } {
   let open: (value?: Value) => void;

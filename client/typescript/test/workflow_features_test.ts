@@ -23,8 +23,19 @@ test("a sandboxed handler uses all steps through its worker's connection", async
   await client.signal(task, 'go', 'hello');
   assert.deepEqual(await task.result(), { sameProcess: false, mapped: [1, null], called: 'hello' });
   const failing = await client.enqueue(queue, 'durable', { nap: 0 });
-  await client.signal(failing, 'go');
+  await client.signal(failing, 'go', null);
   assert.equal((await client.wait(failing.id)).deadReason, 'child_failed');
+});
+
+test('a sandboxed handler is released between two steps of a drain', async (t) => {
+  const module = join(__dirname, 'programs/durable_app.js');
+  const { worker, queue } = makeWorker(t, { sandbox: { module }, drainGrace: '1h' });
+  worker.handle('endless', () => assert.fail('not in the sandbox'), { sandboxed: true }).start();
+  const task = await client.enqueue(queue, 'endless', 0, { maxAttempts: 1, runTimeout: '5s' });
+  // Together, these steps exceed the run timeout.
+  await until(async () => (await stepCount(task.id)) > 12);
+  await worker.stop();
+  assert.equal((await client.get(task)).state, 'available');
 });
 
 for (const catches of [true, false]) {
@@ -108,13 +119,12 @@ test('a cancelled task starts no further step', async (t) => {
   assert.deepEqual([(await client.wait(id)).state, later], ['cancelled', false]);
 });
 
-test('other work runs beside a wait that is not awaited yet, and starts no step after the suspension', async (t) => {
+test('a body runs beside a wait that is not awaited yet, and no step starts after the suspension', async (t) => {
   const { worker, queue } = makeWorker(t);
   const [late, called] = [latch(), latch()];
   worker.handle('a', async (_, { step, id }) => {
     const approval = step.waitForSignal('go');
-    await until(() => stepCount(id));
-    await step.run('ask', () => 1);
+    await step.run('ask', () => until(() => stepCount(id)));
     await Promise.all([approval, late.then(() => (called.open(), step.run('late', () => 2)))]);
   });
   worker.start();

@@ -28,6 +28,18 @@ test('a suspension reaches middleware, but no catch block, hook, log or derived 
   assert.equal(await task.result(), 7);
 });
 
+test('a suspension aborts the signal of the task', async (t) => {
+  const { worker, queue } = makeWorker(t);
+  const aborted = latch<unknown>();
+  worker.handle('a', (_, { step, signal }) => {
+    signal.addEventListener('abort', () => aborted.open(signal.reason));
+    return step.sleep('nap', '1d');
+  });
+  worker.start();
+  await client.enqueue(queue, 'a');
+  assert.ok((await aborted) instanceof Suspended);
+});
+
 test('a race has the same winner after its loser has ended', async (t) => {
   const { worker, queue } = makeWorker(t);
   const winners: unknown[] = [];
@@ -99,7 +111,7 @@ test('a map can feed a map, and run returns the decoded value the first time', a
   assert.deepEqual(await (await client.enqueue(queue, 'a')).result(), [[{ n: 4 }, { n: 8 }], [], 'undefined']);
 });
 
-test('an invalid step rejects the task, even inside a try block', async (t) => {
+test('an invalid first step rejects the task, even inside a try block', async (t) => {
   const { worker, queue } = makeWorker(t);
   const cases: [(step: DurableSteps) => PromiseLike<unknown>, RegExp][] = [
     [(step) => step.run('', () => assert.fail('the body ran')), /name: must be 1 to 256 bytes/],
@@ -107,6 +119,8 @@ test('an invalid step rejects the task, even inside a try block', async (t) => {
     [(step) => step.run('a', () => new Map()), /step a: result: is a Map/],
     [(step) => step.run('a', () => 1, { maxAttempts: 0 }), /step a: maxAttempts: must be from 1/],
     [(step) => step.run('a', () => 1, { retryPolicy: { jitter: 2 } }), /step a: retryPolicy.jitter/],
+    [(step) => step.run('a', () => 1, { cost: { tokens: -1 } }), /step a: cost: 'tokens'/],
+    [(step) => step.patched(''), /name: must be 1 to 256 bytes/],
     [(step) => step.select('a', { late: 5 as never }), /step a: cases.late: must be onSignal/],
     [(step) => step.sleep('a', 'soon'), /step a: duration: must be/],
     [(step) => step.waitForSignal('a', { timout: 1 } as never), /did you mean 'timeout'/],

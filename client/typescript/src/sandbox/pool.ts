@@ -50,6 +50,10 @@ export class SandboxPool {
     throw new Release();
   }
 
+  drain(): void {
+    for (const child of this.busy) if (child.healthy && child.tasks > 0) child.send({ kind: 'drain' });
+  }
+
   async close(): Promise<void> {
     for (const child of this.busy) child.kill();
     for (const child of this.idle) child.stop();
@@ -67,7 +71,7 @@ export class SandboxPool {
     task.signal.addEventListener('abort', cancel);
     const delivery = { ...task.delivery, runTimeout: task.timeLeft };
     const finished = await child
-      .run(task, { kind: 'run', delivery, index: task.index, limits: links.limits }, links)
+      .run(task, { kind: 'run', delivery, index: task.index, limits: links.limits, draining: task.isDraining }, links)
       .finally(() => task.signal.removeEventListener('abort', cancel));
     this.busy.delete(child);
     const { residentBytes } = finished;

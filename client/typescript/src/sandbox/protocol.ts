@@ -7,7 +7,8 @@ import type { CancelReason } from '../worker/outcomes';
 import type { Limits, PlainError, StepRequest, ToThread } from '../worker/protocol';
 
 export type ToChild =
-  | { kind: 'run'; delivery: Delivery; index: number; limits: Limits }
+  | { kind: 'run'; delivery: Delivery; index: number; limits: Limits; draining: boolean }
+  | { kind: 'drain' }
   | { kind: 'cancel'; reason: CancelReason }
   | { kind: 'response'; id: number; response?: unknown; error?: Omit<PlainError, 'field'> }
   | { kind: 'stop' };

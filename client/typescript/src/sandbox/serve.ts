@@ -34,10 +34,14 @@ async function relay<Response>(call: RelayedCall): Promise<Response> {
 export async function serveSandbox(registry: Registry, { codecs, enqueueMiddleware, logger }: Settings): Promise<void> {
   const executor = new Executor(registry, codecs);
   let current: TaskContext | undefined;
-  const run = ({ delivery, index, limits }: Extract<ToChild, { kind: 'run' }>): void => {
+  let isDraining = false;
+  const run = ({ delivery, index, limits, draining }: Extract<ToChild, { kind: 'run' }>): void => {
     const links: ContextLinks = {
       tell: (report) => send({ kind: 'report', report }),
       limits,
+      get draining() {
+        return draining || isDraining;
+      },
       codecs,
       enqueueMiddleware,
       logger,
@@ -71,6 +75,10 @@ export async function serveSandbox(registry: Registry, { codecs, enqueueMiddlewa
     else if (message?.kind === 'cancel') current?.cancel(message.reason);
     else if (message?.kind === 'response') responses.emit(String(message.id), message);
     else if (message?.kind === 'stop') void stop();
+    else if (message?.kind === 'drain') {
+      isDraining = true;
+      current?.scheduler?.schedule();
+    }
   });
   await registry.hooks.start();
   send({ kind: 'ready', types: [...registry.handlers.keys()], middleware: registry.middleware.length });

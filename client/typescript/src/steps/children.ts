@@ -19,7 +19,7 @@ export function prepareChild(task: TaskContext, { codecs }: ContextLinks, child:
   return () => spec;
 }
 
-/** An invalid step rejects its task, but middleware may succeed in the next attempt. */
+/** An invalid step stops its task, but middleware may succeed in the next attempt. */
 function failAttempt(cause: unknown): never {
   if (isInstance(cause, PenstockError) || isInstance(cause, RejectError)) throw cause;
   throw new PenstockError('UNKNOWN', `enqueue middleware failed: ${reportError(cause).message}`, { cause });

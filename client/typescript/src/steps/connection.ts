@@ -29,13 +29,13 @@ export class StepConnection {
     this.#calls = new Calls(this.#channel, false);
   }
 
-  send({ path, bytes }: StepRequest, signal: AbortSignal): Promise<Buffer> {
+  send({ path, bytes, holds }: StepRequest, signal: AbortSignal): Promise<Buffer> {
     const method: Method<Uint8Array, Buffer> = {
       path,
       encode: (w, request) => w.copy(request),
       decode: (r) => r.buffer,
     };
-    return this.call(method, bytes, signal);
+    return this.call(method, bytes, signal, holds);
   }
 
   /** All calls are idempotent, so they are retried until `signal` is aborted. */
@@ -43,10 +43,11 @@ export class StepConnection {
     method: Method<Request, Response>,
     request: Request,
     signal: AbortSignal,
+    waits = false,
   ): Promise<Response> {
     for (let logged = false; ;) {
       try {
-        return await this.#calls.ask(method, request, { timeout: callTimeout, signal });
+        return await this.#calls.ask(method, request, { timeout: callTimeout, signal, waits });
       } catch (error) {
         if (error instanceof TokenError) {
           if (!logged) this.#logger.error({ reason: error.message }, `${error.message}; retrying`);

@@ -1,8 +1,9 @@
 import { PenstockError } from '../errors';
 import { brand } from '../identity';
+import type { StopReason } from '../gen/messages';
 import type { TaskError } from '../task_types';
 import { exceedsFollowUpLimit, isInstance, reportError } from '../worker/error_report';
-import { RejectError, Snooze } from '../worker/outcomes';
+import { RejectError, Release, Snooze } from '../worker/outcomes';
 import type { TaskContext } from '../worker/task_context';
 
 /** A child of `step.call` or `step.map` did not complete. If the handler does not catch it, the task is dead. */
@@ -21,6 +22,42 @@ export class ChildFailed extends RejectError {
   ) {
     super(`step ${step} (task ${taskId}) failed: ${error.type === '' ? '' : `${error.type}: `}${error.message}`);
   }
+}
+
+/** The run ended while the body of a step with `maxAttempts: 1` was running. The body may have had its effect. */
+export class StepInterrupted extends Error {
+  static {
+    brand(this, 'StepInterrupted');
+  }
+
+  override readonly name: string = 'StepInterrupted';
+
+  constructor(readonly step: string) {
+    super(`step ${step} was interrupted, and its only attempt may have had an effect`);
+  }
+}
+
+/** Ends a run whose code cannot continue the workflow. Only middleware, hooks and batch handlers see it. */
+export class WorkflowStopped extends RejectError {
+  static {
+    brand(this, 'WorkflowStopped');
+  }
+
+  override readonly name: string = 'WorkflowStopped';
+
+  constructor(
+    readonly reason: StopReason,
+    readonly step: string,
+    problem: string,
+    options?: ErrorOptions,
+  ) {
+    super(`step ${step}: ${problem}`, options);
+  }
+}
+
+export function mismatch(step: string, problem: string, options?: ErrorOptions): WorkflowStopped {
+  const remedy = 'roll back or fix the code, and guard changes with step.patched or a release';
+  return new WorkflowStopped('mismatch', step, `${problem}; ${remedy}`, options);
 }
 
 /** Ends a run that waits for steps. It is not a failure. Only middleware and batch handlers see it. */
@@ -49,11 +86,17 @@ export function belongsToOtherTask(thrown: unknown, task: TaskContext): boolean 
   return (owners.get(thrown as object) ?? task) !== task;
 }
 
-/** How the run ends after an invalid step or a failed request. */
-export function outcomeOfStepError(name: string, error: unknown): Error {
-  const code = isInstance(error, PenstockError) ? error.code : 'INVALID_ARGUMENT';
-  const message = `step ${name}: ${reportError(error).message}`;
-  if (code === 'INVALID_ARGUMENT' || code === 'FAILED_PRECONDITION' || exceedsFollowUpLimit(error))
-    return new RejectError(message, { cause: error });
-  return new PenstockError(code, message, { cause: error });
+/** How the run ends after an error of a step that the handler cannot catch. */
+export function outcomeOfStepError(name: string, cause: unknown): Error {
+  if (isInstance(cause, WorkflowStopped) || isInstance(cause, Suspended) || isInstance(cause, Release)) return cause;
+  const code = isInstance(cause, PenstockError) ? cause.code : 'INVALID_ARGUMENT';
+  const { message } = reportError(cause);
+  // Enqueue middleware can reject the task, as the handler can.
+  if (isInstance(cause, RejectError)) return new RejectError(`step ${name}: ${message}`, { cause });
+  if (code === 'FAILED_PRECONDITION') return mismatch(name, message, { cause });
+  if (code !== 'INVALID_ARGUMENT' && !exceedsFollowUpLimit(cause))
+    return new PenstockError(code, `step ${name}: ${message}`, { cause });
+  return new WorkflowStopped('invalid_step', name, `${message}; after a fix, run \`penstock workflow retry\``, {
+    cause,
+  });
 }

@@ -1,8 +1,8 @@
 // Reads and writes the stored steps of a running task, under its lease.
-import { PenstockError } from '../errors';
 import * as api from '../gen/messages';
-import { Reader, Writer, type Method } from '../wire';
+import { noBytes, Reader, Writer, type Method } from '../wire';
 import type { TaskContext } from '../worker/task_context';
+import { mismatch } from './errors';
 
 const mapTag = 66; // ApplyStepRequest.map
 
@@ -17,7 +17,14 @@ export class Journal {
   suspendedSequence = -1;
   loaded = false;
   signalAvailable = false;
+  canHold = false;
+  /** Counts the new steps of this run as stored. */
+  stepsLeft = 0;
   requestsInFlight = 0;
+  /** Set during a held poll. It ends the wait, and the response is ignored. */
+  endHold: (() => void) | undefined;
+  private patches = new Map<string, boolean>();
+  private readonly unsentPatches = new Set<string>();
   private lastSequence = 0;
   private readonly afterGap = new Set<number>();
   /** The latest batch of steps with large results. */
@@ -37,8 +44,10 @@ export class Journal {
 
   async load(): Promise<void> {
     const request = { ...this.lease, ordered: true };
-    const { steps, history, suspendedSequence = -1 } = await this.call(api.workflowServiceReadSteps, request);
+    const { steps, history, patches, suspendedSequence = -1 } = await this.call(api.workflowServiceReadSteps, request);
     this.loaded = true;
+    this.stepsLeft = history?.stepsLeft ?? 0;
+    this.patches = new Map(patches.map((name) => [name, true]));
     this.suspendedSequence = suspendedSequence;
     this.learnAll(steps, history);
   }
@@ -46,8 +55,15 @@ export class Journal {
   find(name: string, kind: api.StepKind): api.Step | undefined {
     const step = this.steps.get(name);
     if (step === undefined || step.kind === kind) return step;
-    const problem = `it is stored as a ${step.kind} step, but is now a ${kind} step; give the new step another name`;
-    throw new PenstockError('FAILED_PRECONDITION', problem);
+    throw mismatch(name, `it is stored as a ${step.kind} step, but is called as a ${kind} step`);
+  }
+
+  /** `isNew`: no stored step lies ahead of the handler. */
+  patched(name: string, isNew: boolean): boolean {
+    if (this.patches.has(name)) return this.patches.get(name)!;
+    this.patches.set(name, isNew);
+    if (isNew) this.unsentPatches.add(name);
+    return isNew;
   }
 
   /** `page` is an encoded ApplyStepRequest.Map. */
@@ -57,9 +73,9 @@ export class Journal {
     return step!;
   }
 
-  async poll(waits: string[], handled: string[]): Promise<void> {
+  async poll(waits: string[], handled: string[], hold: boolean): Promise<void> {
     this.signalAvailable = false;
-    const { ended, history } = await this.send({ poll: { seen: this.known, waits }, handled });
+    const { ended, history } = await this.send({ poll: { seen: this.known, waits, hold }, handled });
     this.learnAll(ended, history);
   }
 
@@ -85,11 +101,17 @@ export class Journal {
       w.tag(mapTag);
       w.raw(page);
     };
-    const { name = '', run, start, poll } = request;
-    const isProgress = run ? !run.error : !start && !poll && this.steps.get(name)?.state !== 'running';
+    const { name = '', run, start, poll, signal } = request;
+    const createsStep = run
+      ? !run.error
+      : !start && !poll && !signal?.replaces && this.steps.get(name)?.state !== 'running';
     const method = { ...api.workflowServiceApplyStep, encode };
-    const response = await this.call(method, { ...this.lease, ...request }, isProgress);
+    const patches = [...this.unsentPatches];
+    const response = await this.call(method, { ...this.lease, ...request, patches }, createsStep, poll?.hold);
+    if (response.history === undefined && poll?.hold) return response;
     for (const name of request.handled ?? []) this.handled.add(name);
+    for (const name of patches) this.unsentPatches.delete(name);
+    if (response.runTimeout !== undefined) this.task.restartTimeout(response.runTimeout);
     return response;
   }
 
@@ -105,20 +127,25 @@ export class Journal {
     while (this.afterGap.delete(this.known + 1)) this.known++;
     this.lastSequence = Math.max(this.lastSequence, history?.lastSequence ?? 0);
     this.signalAvailable ||= history?.signalAvailable ?? false;
+    this.canHold = history?.canHold ?? this.canHold;
   }
 
   private async call<Request, Response>(
     method: Method<Request, Response>,
     request: Request,
     createsStep = false,
+    holds = false,
   ): Promise<Response> {
     const w = new Writer();
     method.encode(w, request);
     this.requestsInFlight++;
     try {
-      const bytes = await this.task.sendStep({ path: method.path, bytes: w.written(), createsStep });
+      const sent = this.task.sendStep({ path: method.path, bytes: w.written(), createsStep, holds });
+      const ended = holds && new Promise<Buffer>((resolve) => (this.endHold = () => resolve(noBytes)));
+      const bytes = await (ended ? Promise.race([sent, ended]) : sent);
       return method.decode(new Reader(bytes), bytes.length);
     } finally {
+      if (holds) this.endHold = undefined;
       this.requestsInFlight--;
       this.onResponse();
     }

@@ -4,6 +4,12 @@ import type { Tracker } from './promises/tracker';
 
 /** What differs between the kinds of steps. */
 export interface Action<Value = unknown> {
+  /** The name of the signal, for a wait. */
+  signal?: string;
+  /** How many steps it counts as. Default 1. */
+  size?: number;
+  /** Throws if the stored step differs from this call. */
+  check?: (step: Step) => void;
   /** Creates the step, or continues a stored one that is incomplete. */
   apply: (operation: Operation) => Promise<Step>;
   /** Returns the value of a step that has ended. */
@@ -22,10 +28,16 @@ export interface Origin {
   delay: number;
 }
 
-/** One call of a step, or one read of a page of its results. */
+/** One call of a step, or a read that is not part of the history. */
 export class Operation {
-  /** It is `waiting` for the broker or for its next attempt, and `ready` once it can be delivered. */
-  phase: 'working' | 'waiting' | 'ready' | 'delivered' = 'waiting';
+  /** It is `held` by the replay gate, `waiting` for the broker or its next attempt, and `ready` to be delivered. */
+  phase: 'held' | 'working' | 'waiting' | 'ready' | 'delivered' = 'waiting';
+  /** For a read. */
+  fetch: (() => unknown) | undefined;
+  /** The stored wait that this one takes over. */
+  replaces: string | undefined;
+  /** Its iterator runs only to compare the items, so what it emits or logs is a repetition. */
+  repeats = false;
   action: Action | undefined;
   step: Step | undefined;
   /** The fields that the step's first request must have. */
@@ -34,8 +46,7 @@ export class Operation {
   spontaneous = false;
   /** The handler has ended, so the step must not suspend its middleware. */
   released = false;
-  /** A restored error is `inexact` if code could tell it from the original. */
-  failure: { error: unknown; inexact?: boolean } | undefined;
+  failure: { error: unknown } | undefined;
   /** The latest call of `action.apply`. */
   applying: Promise<Step> | undefined;
   retryTimer: NodeJS.Timeout | undefined;
@@ -48,7 +59,7 @@ export class Operation {
 
   constructor(
     readonly name: string,
-    readonly kind: StepKind,
+    readonly kind: StepKind | 'read',
     origin: Origin,
     tracker: Tracker,
   ) {

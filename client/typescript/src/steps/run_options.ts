@@ -1,10 +1,11 @@
 // Validates the options of `step.run`. The broker would see an invalid retry policy only after the body has failed.
+import { checkCosts } from '../costs/check';
 import { invalidField, shown } from '../errors';
-import { encodeRetryPolicy } from '../gen/messages';
+import { encodeRetryPolicy, type ApplyStepRequestRunInit } from '../gen/messages';
 import { checkOptions } from '../options';
 import * as shapes from '../shapes';
-import { showMillis, toMillis, type Span } from '../span';
-import type { RetryPolicy } from '../task_types';
+import { showMillis, toDelay, toMillis, type Span } from '../span';
+import type { NamedCosts, RetryPolicy } from '../task_types';
 import { Writer } from '../wire';
 import { isInstance, orElse } from '../worker/error_report';
 import { RejectError, Release, RetryError, Snooze } from '../worker/outcomes';
@@ -15,6 +16,7 @@ const day = 86_400_000;
 export interface RunSettings {
   retryPolicy: RetryPolicy | undefined;
   timeout: number | undefined;
+  namedCosts: NamedCosts | undefined;
 }
 
 function checkRange(field: string, value: number | undefined, min: number, max: number): void {
@@ -29,7 +31,8 @@ function millisIn(field: string, span: Span | undefined, min: number, max: numbe
 }
 
 export function toRunSettings(options: StepOptions): RunSettings {
-  checkOptions(options, { maxAttempts: true, retryPolicy: shapes.taskOptions.retryPolicy, timeout: true });
+  checkOptions(options, { maxAttempts: true, retryPolicy: shapes.taskOptions.retryPolicy, timeout: true, cost: true });
+  if (options.cost !== undefined) checkCosts(options.cost, 'cost');
   const policy = { ...options.retryPolicy, maxAttempts: options.maxAttempts ?? options.retryPolicy?.maxAttempts };
   encodeRetryPolicy(new Writer(), policy);
   checkRange('maxAttempts', policy.maxAttempts, 1, 1000);
@@ -42,6 +45,7 @@ export function toRunSettings(options: StepOptions): RunSettings {
   return {
     retryPolicy: Object.values(policy).some((value) => value !== undefined) ? policy : undefined,
     timeout: millisIn('timeout', options.timeout, 1, 365 * day),
+    namedCosts: options.cost && { ...options.cost },
   };
 }
 
@@ -50,10 +54,11 @@ export function isPostponement(thrown: unknown): boolean {
   return isInstance(thrown, Snooze) || isInstance(thrown, Release);
 }
 
-/** The policy for the next attempt of a body. Without one, the handler sees the error at once. */
-export function retryPolicyAfter(thrown: unknown, policy: RetryPolicy | undefined): RetryPolicy | undefined {
-  if (policy === undefined || isInstance(thrown, RejectError) || isPostponement(thrown)) return undefined;
-  if (!isInstance(thrown, RetryError)) return policy;
-  const delay = orElse(() => Math.min(Math.max(toMillis(thrown.delay!, 'delay'), 1), 30 * day), undefined);
-  return delay === undefined ? policy : { ...policy, initialBackoff: delay, maxBackoff: delay, jitter: 0 };
+/** How a failed body is retried. Without a policy, the handler sees the error at once. */
+export function retryAfter(thrown: unknown, attempt: number, retryPolicy?: RetryPolicy): ApplyStepRequestRunInit {
+  if (retryPolicy === undefined || isPostponement(thrown)) return {};
+  // The policy of a single attempt keeps later runs from starting the body again.
+  if (isInstance(thrown, RejectError) && retryPolicy.maxAttempts !== 1) return {};
+  if (!isInstance(thrown, RetryError)) return { retryPolicy, attempt };
+  return { retryPolicy, attempt, retryAfter: orElse(() => toDelay(thrown.delay!), undefined), cool: thrown.cool };
 }

@@ -1,19 +1,21 @@
 // Executes the body of a `run` step and stores its outcome, or replays a stored one.
 import { invalidField, PenstockError, shown } from '../errors';
 import * as api from '../gen/messages';
-import { decodeValue, encodeValue } from '../payload';
+import { encodeValue } from '../payload';
 import { showMillis } from '../span';
 import { clearTimeout, performance, setTimeout, settlesWithin } from '../timers';
-import { noBytes, Reader } from '../wire';
+import { Reader } from '../wire';
 import { baseTypesOf, nameOf, reportError } from '../worker/error_report';
+import { Release } from '../worker/outcomes';
 import type { Limits } from '../worker/protocol';
 import type { TaskContext } from '../worker/task_context';
-import { Suspended } from './errors';
+import { StepInterrupted, Suspended } from './errors';
 import { copyResponseBody } from './failures/response_body';
-import { restoreFailure, takeSnapshot } from './failures/snapshot';
+import { restoreError, takeSnapshot } from './failures/snapshot';
 import type { Journal } from './journal';
 import { ApplicationError, type Action, type Operation } from './operation';
-import { retryPolicyAfter, toRunSettings, type RunSettings } from './run_options';
+import { isPostponement, retryAfter, toRunSettings, type RunSettings } from './run_options';
+import { decodeResult } from './results';
 import { scopes, type Scope } from './scope';
 import type { StepAttempt, StepOptions } from './types';
 
@@ -26,8 +28,6 @@ export type Body = (attempt?: StepAttempt) => unknown;
 
 export class RunStep implements Action {
   private readonly settings: RunSettings | undefined;
-  /** The follow-up tasks of a nested step belong to the body around it. */
-  private readonly caller = scopes.getStore() ?? {};
   /** What this run has stored. */
   private outcome: Pick<api.Step, 'result' | 'followUps'> | undefined;
   /** The body that last timed out. */
@@ -46,15 +46,14 @@ export class RunStep implements Action {
 
   /** Makes one attempt. */
   async apply(operation: Operation): Promise<api.Step> {
-    const { name, origin, handled = [] } = operation.header;
-    if (handled.length > 0 || operation.spontaneous) await this.journal.apply({ name, origin, handled, start: {} });
-    operation.header = { name, origin };
-    operation.spontaneous = false;
+    const { name, origin } = operation.header;
     if (this.previousBody !== undefined) {
       // The broker holds the next run until the stuck body has ended.
       if (!(await settlesWithin(this.previousBody, stuckGrace))) throw new Suspended([name]);
       if (this.task.cancelReason !== undefined) throw this.task.signal.reason;
     }
+    const waiting = await this.announce(operation);
+    if (waiting !== undefined) return waiting;
     this.task.output?.restartStep(name);
     const attempt = (operation.step?.attempts ?? 0) + 1;
     const start = performance.now();
@@ -63,7 +62,6 @@ export class RunStep implements Action {
     const followUps: api.TaskSpec[] = [];
     const scope: Scope = { operation, addFollowUp: collectInto(followUps) };
     let value: unknown;
-    const unwatch = this.settings?.retryPolicy?.maxAttempts === 1 ? this.watchShutdown(name) : undefined;
     try {
       value = await this.callBody(name, scope, attempt);
       if (scope.pendingFollowUps !== undefined) await Promise.all(scope.pendingFollowUps);
@@ -72,9 +70,8 @@ export class RunStep implements Action {
       if (this.task.cancelReason !== undefined) throw new ApplicationError(error);
       operation.failure = { error };
       await copyResponseBody(error);
-      return await store(this.describeFailure(error, attempt));
-    } finally {
-      unwatch?.();
+      if (this.once && isPostponement(error)) await this.journal.apply({ name, origin, start: {} });
+      return store(this.describeFailure(error, attempt));
     }
     scope.returned = true;
     operation.failure = scope.addFollowUp = undefined;
@@ -84,12 +81,37 @@ export class RunStep implements Action {
 
   async read(step: api.Step, operation: Operation): Promise<unknown> {
     if (step.state !== 'completed') {
-      operation.failure ??= await restoreFailure(await this.journal.complete(step));
+      const interrupted = step.error?.type === 'interrupted' && !step.resultOmitted && !step.result?.data.length;
+      operation.failure ??= {
+        error: interrupted ? new StepInterrupted(step.name) : restoreError(await this.journal.complete(step)),
+      };
       return undefined;
     }
     const { result, followUps } = this.outcome ?? (await this.journal.complete(step));
-    for (const spec of followUps) scopes.run(this.caller, () => this.task.addFollowUp(spec));
-    return decodeValue(result?.data ?? noBytes, result?.contentType ?? '', undefined, 'result');
+    for (const spec of followUps) scopes.run({}, () => this.task.addFollowUp(spec));
+    return decodeResult(step.name, result);
+  }
+
+  private get once(): boolean {
+    return this.settings?.retryPolicy?.maxAttempts === 1;
+  }
+
+  /** Stores what must precede the body. Returns the step if the body must wait for its cost. */
+  private async announce(operation: Operation): Promise<api.Step | undefined> {
+    const { header, spontaneous } = operation;
+    const { isDraining } = this.task;
+    const namedCosts = this.settings?.namedCosts;
+    const start = !isDraining && (this.once || namedCosts) ? { once: this.once, namedCosts } : undefined;
+    operation.header = { name: header.name, origin: header.origin };
+    operation.spontaneous = false;
+    // A correction must not overtake the next estimate.
+    if (namedCosts) await this.task.costs?.flush();
+    if (start || header.handled?.length || spontaneous) {
+      const step = await this.journal.apply({ ...header, start: start ?? {} });
+      if (start && step.retryDelay) return step;
+    }
+    if (isDraining) throw new Release();
+    return undefined;
   }
 
   private async callBody(name: string, scope: Scope, attempt: number): Promise<unknown> {
@@ -124,16 +146,6 @@ export class RunStep implements Action {
     }
   }
 
-  private watchShutdown(name: string): () => void {
-    return this.task.onCancel(() => {
-      if (this.task.cancelReason !== 'shutdown') return;
-      this.task.warn(
-        'interrupted-step',
-        `a shutdown interrupted step ${name}, so it may run again despite maxAttempts: 1; use a child task with maxAttempts: 1`,
-      );
-    });
-  }
-
   private watchTimedOut(body: Promise<unknown>): Promise<unknown> {
     const { stuckBodies } = this.task.scheduler!;
     stuckBodies.add(body);
@@ -141,12 +153,10 @@ export class RunStep implements Action {
   }
 
   private describeFailure(thrown: unknown, attempt: number): api.ApplyStepRequestRunInit {
-    const retryPolicy = retryPolicyAfter(thrown, this.settings?.retryPolicy);
     return {
       error: { type: nameOf(thrown), message: reportError(thrown).message, baseTypes: baseTypesOf(thrown) },
       result: takeSnapshot(thrown, Math.min(snapshotBytesMax, this.limits.result / 2)),
-      retryPolicy,
-      attempt: retryPolicy && attempt,
+      ...retryAfter(thrown, attempt, this.settings?.retryPolicy),
     };
   }
 

@@ -4,17 +4,16 @@
 // A waiting step stays pending, and the worker abandons the handler's promise. A rejection would enter the handler's
 // catch blocks, and would end the process through any derived promise that has not been awaited yet. Only the steps of
 // a batch are rejected, because its other tasks need the handler to return.
-import { PenstockError } from '../errors';
+import { invalidField, PenstockError } from '../errors';
 import type { Step, StepKind } from '../gen/messages';
 import { clearTimeout, nextTick, performance, setImmediate, setTimeout } from '../timers';
 import { taskStorage } from '../worker/current_task';
-import { isInstance } from '../worker/error_report';
+import { decisionIn, isInstance, reportError } from '../worker/error_report';
+import { Release, RetryError } from '../worker/outcomes';
 import type { TaskContext } from '../worker/task_context';
-import { ChildFailed, outcomeOfStepError, ownedBy, Suspended } from './errors';
+import { ChildFailed, mismatch, outcomeOfStepError, ownedBy, Suspended, WorkflowStopped } from './errors';
 import { Aborts } from './failures/aborts';
 import { FailureLedger } from './failures/ledger';
-import { needsItems } from './fan_out';
-import { checkAwaited, checkRenames, checkSignalUse } from './hazards';
 import { Journal } from './journal';
 import { ApplicationError, hasEnded, Operation, type Action, type Origin } from './operation';
 import { destinationOf, type PromiseNode } from './promises/graph';
@@ -22,6 +21,7 @@ import { Tracker } from './promises/tracker';
 import { Races } from './races';
 import { ReplayGate } from './replay_gate';
 import { ReplayLog, type LogLine } from './replay_log';
+import { isPostponement } from './run_options';
 import { scopes } from './scope';
 import { Usage } from './usage';
 
@@ -30,12 +30,15 @@ const pollInterval = 1000;
 const localBackoffMax = 1000;
 /** How long I/O and timers outside steps can postpone a suspension, or an outcome that nobody awaits. */
 const otherWorkMax = 10_000;
-const remedy = 'await other asynchronous work inside step.run, and limit a wait with step.sleep or step.select';
+/** Added to the time that an earlier run took to call a step. Only a callback can call it if no promise is pending. */
+const replayGrace = { promises: 2000, callbacks: 100 };
+const holdMax = 15_000;
 
 export class Scheduler {
   readonly journal: Journal;
   readonly failures: FailureLedger;
   readonly log: ReplayLog;
+  readonly gate = new ReplayGate();
   readonly tracker = new Tracker({
     onSettled: () => this.open.size > 0 && this.schedule(),
     onInput: (combinator, pass) => this.onRaceInput(combinator, pass),
@@ -44,9 +47,11 @@ export class Scheduler {
   readonly stuckBodies = new Set<Promise<unknown>>();
   /** The sequence of the last outcome that the handler has received. */
   delivered = 0;
-  /** The new steps that this run has started while stored ones were uncalled. */
-  private readonly inserted: Operation[] = [];
-  private readonly gate = new ReplayGate();
+  /** The outcome of the run, whatever the handler does. */
+  halt: Error | undefined;
+  /** The steps that wait for the replay gate, and what resumes them. */
+  private readonly held = new Map<Operation, () => void>();
+  private hasRenamed = false;
   private readonly races = new Races();
   private readonly aborts = new Aborts((operation) => !this.failures.hasUnread && !this.usage().needs(operation));
   private readonly open = new Set<Operation>();
@@ -56,19 +61,19 @@ export class Scheduler {
   /** A read or a poll is in flight that may return outcomes. */
   private fetching = false;
   private deliveredAt = performance.now();
-  /** The last outcome, if it was a failure. */
-  private lastFailed: Operation | undefined;
   /** The handler is running the microtasks that follow an outcome. */
   private reacting = false;
   private lastPoll = { key: '', time: performance.now() };
-  /** When the current wait for the replay gate or for other work must end. */
-  private deadlines: Partial<Record<'gate' | 'delivery' | 'suspension', number>> = {};
+  /** The state in which the last held poll began. */
+  private lastHold = '';
+  /** When the current waits must end. */
+  private deadlines: Partial<Record<'gate' | 'check' | 'race' | 'delivery' | 'hold' | 'suspension', number>> = {};
   private timer: NodeJS.Timeout | undefined;
   private scheduled = false;
-  /** The outcome of the run, whatever the handler does. */
-  private halt: Error | undefined;
   /** Set once the handler has ended or was abandoned. */
   private onFinished: (() => void) | undefined;
+  /** The outcome of the run is decided. */
+  private isOver = false;
 
   constructor(private readonly task: TaskContext) {
     this.journal = new Journal(task, () => this.schedule());
@@ -82,13 +87,17 @@ export class Scheduler {
 
   /** `prepare` checks and encodes the arguments immediately, because the caller may modify them afterwards. */
   start<Value>(name: string, kind: StepKind, prepare: () => Action<Value>): Promise<Value> {
+    const scope = scopes.getStore();
+    const outer = scope?.returned ? undefined : scope?.operation;
     const operation = this.add(name, kind);
     if (!this.stopped) {
       operation.header.handled = this.failures.caught();
       this.keepOutput();
-      this.gate.onCall(name);
       this.races.unrecorded.clear();
       try {
+        // A replay skips the body, and would never call this step.
+        if (outer?.kind === 'run' && outer.node.tracker === this.tracker)
+          throw new PenstockError('INVALID_ARGUMENT', `it is nested in step ${outer.name}; call it from the handler`);
         operation.action = prepare();
         operation.phase = 'working';
         void scopes.run({ operation }, () => this.begin(operation, this.log.take()));
@@ -99,13 +108,36 @@ export class Scheduler {
     return operation.promise as Promise<Value>;
   }
 
-  /** Reads more results of a delivered step. No outcome can overtake the read. */
-  readMore<Value>(step: Step, read: () => Promise<Value>): Promise<Value> {
-    const operation = this.add(step.name, 'map');
-    operation.step = { ...step, sequence: 0 };
-    operation.action = { apply: () => Promise.resolve(step), read };
-    this.enqueue(operation);
+  /** Reads something that is not part of the history, such as a page of results. No outcome can overtake the read. */
+  read<Value>(name: string, fetch: () => Value | Promise<Value>): Promise<Value> {
+    const operation = this.add(name, 'read');
+    operation.fetch = fetch;
+    operation.phase = 'working';
+    void scopes.run({}, () =>
+      this.load().then(
+        () => this.enqueue(operation),
+        (error: unknown) => this.fail(operation, error),
+      ),
+    );
     return operation.promise as Promise<Value>;
+  }
+
+  /** Resolves once the replay allows the step to have an effect. */
+  async admit(operation: Operation): Promise<void> {
+    if (!this.mayStart(operation)) {
+      operation.phase = 'held';
+      this.schedule();
+      await new Promise<void>((resolve) => this.held.set(operation, resolve));
+    }
+    // A cancellation is what a deferred task is for.
+    if (operation.kind === 'defer' && !(this.halt instanceof WorkflowStopped) && !this.isOver) return;
+    if (this.halt !== undefined || this.isOver) throw this.halt ?? new Release();
+    if (this.task.cancelReason !== undefined) throw this.task.signal.reason;
+  }
+
+  /** The step matches the stored one. */
+  onChecked({ name, replaces }: Operation): void {
+    if (this.gate.unchecked.delete(replaces ?? name)) this.schedule();
   }
 
   /** The handler has ended, so the losers of its races must not suspend its middleware. */
@@ -135,30 +167,49 @@ export class Scheduler {
       this.schedule();
     });
     this.tracker.stop();
-    if (returned) this.checkPath();
-    if (returned && this.halt === undefined) checkAwaited(this.task, this.open);
-    if ((returned || this.suspended) && this.inserted.length > 0) {
-      checkRenames(
-        this.task,
-        this.inserted,
-        [...this.journal.steps.values()].filter(({ name }) => !this.gate.wasCalled(name)),
-      );
-    }
+    this.halt ??= this.checkReplay(returned, value);
     for (const operation of this.open) {
       clearTimeout(operation.retryTimer);
-      if (!returned || this.halt !== undefined) continue;
+      if (!returned || this.halt !== undefined || operation.kind === 'read') continue;
       // An outcome that was never delivered can still have follow-up tasks, or a failure that nobody has awaited.
-      await this.read(operation);
+      await this.valueOf(operation);
       if (operation.failure) this.failures.add(operation);
     }
     this.log.endReplay();
-    if (this.halt !== undefined) return [false, this.halt];
-    const missed = this.failures.all.find(({ node }) => !node.subscribed);
-    return returned && missed ? [false, missed.failure!.error] : [returned, value];
+    const outcome = this.outcomeOf(returned, value);
+    // This closes the iterators of held maps.
+    this.isOver = true;
+    for (const operation of this.held.keys()) this.resume(operation);
+    return outcome;
   }
 
-  get suspended(): boolean {
-    return this.halt instanceof Suspended;
+  /** Returns the mismatch if the handler has ended before a step that an earlier run had called by this point. */
+  private checkReplay(returned: boolean, value: unknown): Error | undefined {
+    const decision = returned ? undefined : decisionIn(value);
+    if (isPostponement(decision) || (decision instanceof RetryError && decision.delay !== undefined)) return undefined;
+    const uncalled = this.journal.loaded
+      ? this.gate.find(({ origin }) => (origin?.afterSequence ?? 0) <= this.delivered)?.name
+      : this.task.delivery.firstStep;
+    if (!uncalled) return undefined;
+    if (returned) return mismatch(uncalled, 'it is stored, but the replay returned without calling it');
+    const { type, message } = reportError(value, 512);
+    return mismatch(uncalled, `it is stored, but the replay threw first (${type}: ${message})`, { cause: value });
+  }
+
+  private outcomeOf(returned: boolean, value: unknown): [returned: boolean, value: unknown] {
+    if (this.halt !== undefined) return [false, this.halt];
+    const missed = returned ? this.failures.all.find(({ node }) => !node.subscribed) : undefined;
+    if (returned && missed === undefined) {
+      const dropped = [...this.open].find(isDroppedChild);
+      if (dropped === undefined) return [true, value];
+      const problem = `the handler returned before step ${dropped.name} had ended; await it, race it with step.select or Promise.race, or use task.enqueue`;
+      return [false, new PenstockError('FAILED_PRECONDITION', problem)];
+    }
+    const thrown = missed ? missed.failure!.error : value;
+    const wait = this.failures.undecodableIn(thrown);
+    if (wait === undefined) return [false, thrown];
+    const problem = `its signal cannot be decoded: ${reportError(wait.failure!.error, 512).message}; catch the error, or discard the signal with \`penstock workflow retry ${this.task.id} --from ${wait.name}\``;
+    return [false, new WorkflowStopped('mismatch', wait.name, problem, { cause: thrown })];
   }
 
   private get stopped(): boolean {
@@ -167,7 +218,7 @@ export class Scheduler {
 
   // --- from a step's call to its outcome ---
 
-  private add(name: string, kind: StepKind): Operation {
+  private add(name: string, kind: Operation['kind']): Operation {
     const { tracker } = this;
     const scope = scopes.getStore();
     if (scope?.operation) scope.tracker = tracker;
@@ -191,30 +242,37 @@ export class Scheduler {
     return { afterSequence: this.delivered, delay: Math.round(delay) };
   }
 
-  private async load(): Promise<void> {
-    this.fetching = this.task.delivery.hasSteps;
-    await this.journal.load();
-    this.fetching = false;
-    this.gate.expect([...this.journal.steps.values()]);
+  private load(): Promise<void> {
+    const load = async (): Promise<void> => {
+      this.fetching = this.task.delivery.hasSteps;
+      await this.journal.load();
+      this.fetching = false;
+      this.gate.expect(this.journal.steps.values(), this.journal.known);
+    };
+    return (this.loading ??= load());
   }
 
   private async begin(operation: Operation, linesBefore: LogLine[]): Promise<void> {
+    const { name, kind, action } = operation;
     const aborted = this.aborts.collect(this.open);
     try {
-      await (this.loading ??= this.load());
-      operation.step = this.journal.find(operation.name, operation.kind);
+      await this.load();
+      operation.step = this.journal.find(name, kind as StepKind);
+      if (operation.step !== undefined) action!.check?.(operation.step);
+      else this.journal.stepsLeft -= action!.size ?? 1;
+      if (operation.step === undefined && kind === 'run' && this.journal.stepsLeft < 0)
+        throw invalidField(
+          'steps',
+          'the task has reached the step limit; continue in a follow-up task, or use step.map',
+        );
     } catch (error) {
       this.log.flush(linesBefore);
       return this.fail(operation, error);
     }
     const { step } = operation;
-    if (step === undefined) {
-      this.log.flush(linesBefore);
-      if (!this.gate.isComplete) this.inserted.push(operation);
-      this.checkPath();
-    } else if (step.state === 'pending' ? step.retryDelay : !(step.kind === 'map' && needsItems(step))) {
-      return this.update(operation, step);
-    }
+    this.gate.onCall(name, kind === 'map');
+    if (step === undefined) this.log.flush(linesBefore);
+    else if (step.state === 'pending' ? step.retryDelay : kind !== 'map') return this.update(operation, step);
     if (aborted !== undefined) operation.header.handled = [...operation.header.handled!, ...(await aborted)];
     return this.apply(operation);
   }
@@ -222,15 +280,14 @@ export class Scheduler {
   private async apply(operation: Operation): Promise<void> {
     operation.phase = 'working';
     try {
-      // A cancellation is what a deferred task is for.
-      if (operation.kind !== 'defer') {
-        if (this.halt !== undefined) throw this.halt;
-        if (this.task.cancelReason !== undefined) throw this.task.signal.reason;
-      }
+      // A map is admitted after it has read its items, because its iterator may call stored steps.
+      if (operation.kind !== 'map') await this.admit(operation);
       const step = await (operation.applying = operation.action!.apply(operation));
       const polled = this.journal.steps.get(operation.name);
+      this.onChecked(operation);
       this.update(operation, polled?.sequence ? polled : step);
     } catch (error) {
+      if (this.isOver) return;
       this.fail(operation, error);
       if (this.halt === undefined) this.enqueue(operation);
     }
@@ -251,10 +308,10 @@ export class Scheduler {
     this.schedule();
   }
 
-  private async read(operation: Operation): Promise<unknown> {
-    const { step, action } = operation;
+  private async valueOf(operation: Operation): Promise<unknown> {
+    const { step, action, fetch } = operation;
     try {
-      return step && hasEnded(step) ? await action?.read(step, operation) : undefined;
+      return await (step && hasEnded(step) ? action?.read(step, operation) : fetch?.());
     } catch (error) {
       return this.fail(operation, error);
     }
@@ -268,33 +325,79 @@ export class Scheduler {
   }
 
   private stop(name: string, error: unknown): void {
-    this.halt ??= ownedBy(this.task, isInstance(error, Suspended) ? error : outcomeOfStepError(name, error));
+    this.halt ??= ownedBy(this.task, outcomeOfStepError(name, error));
     this.schedule();
   }
 
-  /** The handler does something new. That must not be due to an error that differs between runs. */
-  private checkPath(): void {
-    if (this.lastFailed === undefined || this.task.cancelReason !== undefined) return;
-    const { name, sequence, failure } = this.lastFailed;
-    this.lastFailed = undefined;
-    if (sequence === 0)
-      this.task.warn(
-        'failed-iterator',
-        `the iterator of step ${name} threw, which a replay may not repeat; load the items in step.run`,
-      );
-    // Only a restored error differs from the original.
-    if (failure!.inexact === undefined) return;
-    const next = [...this.journal.steps.values()].filter(({ origin }) => origin?.afterSequence === sequence);
-    if (next.every(({ state }) => state === 'pending') || next.some((step) => this.gate.wasCalled(step.name))) return;
-    if (!failure!.inexact) {
-      // The handler may also have been changed, which is allowed.
-      return this.task.warn(
-        'replay-diverged',
-        `after the error of step ${name}, the replay did not continue with step ${next[0]!.name}, so both branches may run; compare error.code or the class, not the error's identity`,
-      );
+  // --- the replay gate ---
+
+  private mayStart({ step }: Operation): boolean {
+    const { gate } = this;
+    const after = step?.origin?.afterSequence ?? 0;
+    if (step !== undefined) return !gate.find(({ sequence }) => sequence > 0 && sequence <= after);
+    return !gate.find(() => true) && (this.delivered >= gate.lastSequence || this.onFinished !== undefined);
+  }
+
+  private resume(operation: Operation): void {
+    operation.phase = 'working';
+    this.held.get(operation)!();
+    this.held.delete(operation);
+  }
+
+  /** Whether the handler has called the steps that preceded `sequence`. Stops the run if it takes too long. */
+  private passesGate(sequence: number): boolean {
+    const missing = this.gate.missingBefore(sequence);
+    if (missing === undefined) return true;
+    if (this.hasRenamed && this.renameWait()) return false;
+    const usage = this.usage();
+    const open = [...this.open];
+    const canProceed =
+      this.task.result === undefined ||
+      this.races.held.length > 0 ||
+      usage.external.length > 0 ||
+      open.some((operation) => usage.isBusy(operation)) ||
+      [...this.tracker.sources].some((node) => node.isExternal);
+    const patience = (missing.origin?.delay ?? 0) + replayGrace[canProceed ? 'promises' : 'callbacks'];
+    if (!missing.required) {
+      if (canProceed && this.postpone('gate', patience)) return false;
+      this.gate.skipOptional(canProceed ? Infinity : sequence);
+      this.deadlines.gate = undefined;
+      return this.passesGate(sequence);
     }
-    const problem = `its error could not be restored exactly, and the replay did not continue with step ${next[0]!.name}; branch on a plain property such as error.code, and retry the workflow`;
-    this.stop(name, new PenstockError('FAILED_PRECONDITION', problem));
+    // A handler that waits for no step may take as long as it likes.
+    if (!open.some((each) => usage.needs(each)) || this.postpone('gate', patience) || this.renameWait()) return false;
+    const [other] = this.held.keys();
+    const problem = other ? `called the new step ${other.name} instead` : 'did not call it';
+    this.stop(missing.name, mismatch(missing.name, `it is stored, but the replay ${problem}`));
+    return false;
+  }
+
+  /** Lets a new wait take over an uncalled one for the same signal. */
+  private renameWait(): boolean {
+    for (const operation of this.held.keys()) {
+      const { action, header } = operation;
+      const isSame = ({ name, kind, type, origin = header.origin }: Step): boolean =>
+        kind === 'signal' &&
+        type === action!.signal &&
+        origin.afterSequence === header.origin.afterSequence &&
+        !this.gate.unchecked.has(name);
+      operation.replaces = operation.step ? undefined : this.gate.find(isSame)?.name;
+      if (operation.replaces === undefined) continue;
+      this.gate.onCall(operation.replaces, true);
+      this.journal.stepsLeft++;
+      this.deadlines.gate = undefined;
+      this.resume(operation);
+      return (this.hasRenamed = true);
+    }
+    return false;
+  }
+
+  /** Stops the run if the iterator of a stored map waits for a step that cannot end before that map is checked. */
+  private awaitChecks(): void {
+    const usage = this.usage();
+    if ([...this.open].some((each) => usage.isBusy(each)) || this.postpone('check', replayGrace.promises)) return;
+    const [name] = this.gate.unchecked.keys();
+    this.stop(name!, mismatch(name!, 'its items depend on a step that an earlier run did not need'));
   }
 
   // --- turns ---
@@ -308,6 +411,7 @@ export class Scheduler {
   /** Does one thing, and lets the handler run until it blocks. */
   private async turn(): Promise<void> {
     clearTimeout(this.timer);
+    if (this.journal.endHold && (!this.mayHold || !this.postpone('hold', holdMax))) this.journal.endHold();
     if (this.task.output?.blocksHandler && !this.stopped) {
       this.scheduled = false;
       return;
@@ -316,8 +420,11 @@ export class Scheduler {
     if (next !== undefined) await this.deliver(next);
     this.scheduled = false;
     if (this.fetching && !this.stopped) return;
-    if (next !== undefined) this.schedule();
-    else if (this.races.held.length > 0) {
+    if (next !== undefined) return this.schedule();
+    for (const operation of this.held.keys()) if (this.mayStart(operation)) this.resume(operation);
+    if (this.races.held.length > 0) {
+      // The stored outcome of a map precedes the inputs of races, even if its items take a while.
+      if (!this.stopped && this.gate.checksBefore(Infinity) && this.postpone('race', otherWorkMax)) return;
       this.races.held.shift()!();
       this.schedule();
     } else if (this.stopped) this.endIfIdle();
@@ -326,26 +433,14 @@ export class Scheduler {
 
   private nextOutcome(): Operation | undefined {
     const next = this.ready[0];
-    if (next === undefined || next.sequence > this.journal.known || !this.passesGate(next.sequence)) return undefined;
+    if (next === undefined || next.sequence > this.journal.known) return undefined;
+    if (this.gate.checksBefore(next.sequence) || !this.passesGate(next.sequence)) return undefined;
     if (next.sequence === 0 || (!next.released && destinationOf(next.node) === 'open')) return next;
     // The handler is doing I/O and awaits no step. An abandoned branch that continued now would finalize an error on its
     // way through a `finally` block, and a later race would depend on the duration of the I/O.
     const usage = this.usage();
     const isElsewhere = usage.external.length > 0 && ![...this.open].some((each) => usage.needs(each));
     return isElsewhere && this.postpone('delivery', otherWorkMax) ? undefined : next;
-  }
-
-  private passesGate(sequence: number): boolean {
-    const patience = this.gate.patience(sequence);
-    if (patience === 0) return true;
-    const canProceed =
-      this.task.result === undefined ||
-      this.races.held.length > 0 ||
-      this.usage().external.length > 0 ||
-      [...this.tracker.sources].some((node) => node.isExternal);
-    if (canProceed && this.postpone('gate', patience)) return false;
-    this.gate.skip(canProceed ? Infinity : sequence);
-    return true;
   }
 
   /** Returns true, and arranges another turn, until the run has been at the same point for `duration`. */
@@ -363,21 +458,19 @@ export class Scheduler {
 
   private async deliver(operation: Operation): Promise<void> {
     if (this.races.unrecorded.size > 0) await this.recordRaces();
-    const value = await this.read(operation);
+    const value = await this.valueOf(operation);
     // The promise graph can outlive the step, so it must not retain the result.
-    operation.action = operation.applying = undefined;
+    operation.action = operation.applying = operation.fetch = undefined;
     this.ready.splice(this.ready.indexOf(operation), 1);
     if (operation.failure) this.failures.add(operation);
     if (this.stopped) return;
-    checkSignalUse(this.task, operation);
     this.open.delete(operation);
     operation.phase = 'delivered';
     if (operation.sequence > 0) this.settleLog();
     this.delivered = Math.max(this.delivered, operation.sequence);
-    if (this.delivered > this.journal.suspendedSequence && this.gate.isComplete) this.log.endReplay();
+    if (this.delivered > this.journal.suspendedSequence && !this.gate.missingBefore(Infinity)) this.log.endReplay();
     this.deliveredAt = performance.now();
     this.deadlines = {};
-    this.lastFailed = operation.failure && operation;
     this.react();
     if (operation.failure) operation.reject(operation.failure.error);
     else operation.resolve(value);
@@ -400,11 +493,11 @@ export class Scheduler {
     if (this.reacting || this.stopped || scopes.getStore()?.operation) return pass();
     const decide = (): void => {
       const marker = this.races.decide(combinator, pass, this.open);
-      if (marker === undefined || this.gate.wasCalled(marker)) return;
-      this.gate.onCall(marker);
+      if (marker === undefined || !this.gate.onCall(marker)) return;
       if (!this.journal.steps.has(marker)) this.races.unrecorded.set(marker, this.origin());
     };
-    if (!this.fetching && this.ready.length === 0 && this.races.held.length === 0) return decide();
+    const isBehind = this.fetching || this.ready.length > 0 || this.gate.checksBefore(Infinity);
+    if (!isBehind && this.races.held.length === 0) return decide();
     this.races.held.push(decide);
     this.schedule();
   }
@@ -412,11 +505,16 @@ export class Scheduler {
   private async recordRaces(): Promise<void> {
     for (const [name, origin] of this.races.unrecorded) {
       this.races.unrecorded.delete(name);
+      this.journal.stepsLeft--;
       await this.journal.apply({ name, origin, run: {} }).catch((error: unknown) => this.stop(name, error));
     }
   }
 
   // --- polls and suspension ---
+
+  private get mayHold(): boolean {
+    return !this.stopped && this.task.cancelReason === undefined && !this.task.isDraining;
+  }
 
   private usage(): Usage {
     const { result } = this.task;
@@ -428,8 +526,11 @@ export class Scheduler {
     const { journal } = this;
     const open = [...this.open];
     const waits = open.filter(({ phase }) => phase === 'waiting');
-    if (waits.length === 0 && !journal.hasGap) return;
-    if ((this.ready[0]?.sequence ?? Infinity) <= journal.known || !this.passesGate(journal.known + 1)) return;
+    const due = this.ready[0]?.sequence ?? Infinity;
+    if (due <= journal.known && !this.gate.checksBefore(due)) return;
+    if (this.gate.unchecked.size > 0) return this.awaitChecks();
+    if (waits.length === 0 && this.held.size === 0 && !journal.hasGap) return;
+    if (!this.passesGate(journal.known + 1)) return;
     const usage = this.usage();
     const listed = usage.listed(waits);
     const receivers = listed.filter(({ kind }) => kind === 'signal' || kind === 'select').map(({ name }) => name);
@@ -449,22 +550,33 @@ export class Scheduler {
       return void this.poll(key, receivers, receivers.length > 0 ? this.failures.caught() : []);
     }
     if (!suspends) return this.scheduleIn(untilPoll > 0 ? untilPoll : pollInterval);
+    const names = listed.map(({ name }) => name);
+    // Without a timer or I/O, the other promise can only be a lock or a queue that a step releases.
+    if (hasOtherWork && this.tracker.hasStartedIo && this.task.cancelReason === undefined) {
+      const problem = `the handler also awaits a timer or I/O, which a suspension would discard; limit a wait with step.select, and move other work into step.run or step.map`;
+      return this.stop(names[0]!, new PenstockError('INVALID_ARGUMENT', problem));
+    }
     const caught = this.failures.caught();
+    const state = JSON.stringify([journal.known, names]);
+    if (journal.canHold && this.mayHold && state !== this.lastHold) {
+      this.lastHold = state;
+      this.deadlines.hold = undefined;
+      this.postpone('hold', holdMax);
+      return void this.poll(key, names, caught, true);
+    }
     if (caught.length > 0 || this.races.unrecorded.size > 0) return void this.poll(key, receivers, caught);
-    if (hasOtherWork && this.task.cancelReason === undefined)
-      this.task.warn('busy-branch', `the task is suspended although its handler also awaits a timer or I/O; ${remedy}`);
     this.settleLog();
     this.keepOutput();
-    this.halt = ownedBy(this.task, new Suspended(listed.map(({ name }) => name)));
+    this.halt = ownedBy(this.task, new Suspended(names));
     this.endIfIdle();
   }
 
-  private async poll(key: string, receivers: string[], handled: string[]): Promise<void> {
+  private async poll(key: string, waits: string[], handled: string[], hold = false): Promise<void> {
     this.fetching = true;
     const [first] = this.open;
     try {
       await this.recordRaces();
-      await this.journal.poll(receivers, handled);
+      await this.journal.poll(waits, handled, hold);
       for (const operation of this.open) {
         const step = this.journal.steps.get(operation.name);
         if (operation.phase === 'waiting' && step?.sequence) this.update(operation, step);
@@ -484,4 +596,11 @@ export class Scheduler {
     else if (this.task.interrupt !== undefined) this.task.interrupt(this.halt!);
     else for (const { reject } of this.open) reject(this.halt);
   }
+}
+
+/** Whether completing the task would cancel children, or skip the code that follows them. */
+function isDroppedChild({ kind, node, step }: Operation): boolean {
+  if (kind !== 'call' && kind !== 'map') return false;
+  const destination = destinationOf(node);
+  return destination === 'open' || (destination === 'nowhere' && !(step && hasEnded(step)));
 }

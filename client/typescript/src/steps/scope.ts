@@ -4,7 +4,7 @@ import type { Operation } from './operation';
 import type { Tracker } from './promises/tracker';
 
 export interface Scope {
-  /** Tracks the promises that the code creates. In a body, it is set by the first nested step. */
+  /** Tracks the promises that the code creates. In an iterator, it is set by the first step. */
   tracker?: Tracker;
   /** The step whose body or iterator is running. */
   operation?: Operation;

@@ -3,29 +3,27 @@ import { checkFanOutKey } from '../cache/policy';
 import { invalidField, shown } from '../errors';
 import type * as api from '../gen/messages';
 import { checkOptions, isRecord } from '../options';
-import { decodeValue } from '../payload';
 import * as shapes from '../shapes';
 import { toDelay, type Span } from '../span';
 import type { PreparedTask } from '../task_definition';
 import { specOf } from '../task_spec';
-import { unavailableType } from '../unavailable_result';
-import { noBytes } from '../wire';
-import { RejectError } from '../worker/outcomes';
 import type { ContextLinks } from '../worker/protocol';
 import type { TaskContext } from '../worker/task_context';
 import { checkStepName, childTask, type ChildTarget } from '../workflows/child';
 import type { ChildOptions } from '../workflows/types';
 import { prepareChild, type PreparedChild } from './children';
-import { ChildFailed } from './errors';
+import { ChildFailed, mismatch } from './errors';
 import { FanOut } from './fan_out';
 import type { Journal } from './journal';
 import { mapResults } from './map_results';
 import type { Action, Operation } from './operation';
+import { decodeResult, decodeSignal } from './results';
 import { RunStep, type Body } from './run_step';
 import { Scheduler } from './scheduler';
 import type { Items, MapOptions, MapResults, SelectCase, Signal, SignalWaitOptions, StepOptions } from './types';
 
 type Child = [target: string | PreparedTask, payload?: unknown, options?: ChildOptions];
+type Case = api.ApplyStepRequestSelectCaseInit & { type?: string; spec?: PreparedChild };
 
 export class TaskSteps {
   readonly scheduler: Scheduler;
@@ -56,9 +54,23 @@ export class TaskSteps {
     return this.start(name, 'signal', () => {
       checkOptions(options, ['signalName', 'timeout']);
       const timeout = options.timeout === undefined ? undefined : toDelay(options.timeout, 'timeout');
-      return this.action({ signal: { name: options.signalName ?? name, timeout } }, async (step) =>
-        step.timedOut ? undefined : { value: await this.resultOf(step), sender: step.sender },
+      const signal = options.signalName ?? name;
+      const wait = this.action(
+        ({ replaces }) => Promise.resolve({ signal: { name: signal, timeout, replaces } }),
+        async (step) => (step.timedOut ? undefined : { value: await this.signalOf(step), sender: step.sender }),
       );
+      const check = ({ state, type }: api.Step): void => {
+        if (state === 'running' && type !== signal)
+          throw mismatch(name, `it waits for the signal ${type}, but is called with the signal ${signal}`);
+      };
+      return { ...wait, signal, check };
+    });
+  }
+
+  patched(name: string): Promise<boolean> {
+    return this.scheduler.read(typeof name === 'string' ? name : shown(name), () => {
+      checkStepName(name, new Set());
+      return this.journal.patched(name, this.scheduler.gate.hasCalledAll);
     });
   }
 
@@ -89,10 +101,12 @@ export class TaskSteps {
       const request = async (): Promise<api.ApplyStepRequestInit> => ({
         select: { cases: await Promise.all(cases.map(async (each) => ({ ...each, call: await each.spec?.() }))) },
       });
-      return this.action(request, async (step) => {
-        const value = await this.resultOf(step, cases.find((each) => each.name === step.winner)?.type);
+      const select = this.action(request, async (step) => {
+        const { type } = cases.find((each) => each.name === step.winner)!;
+        const value = await (type === undefined ? this.signalOf(step) : this.resultOf(step, type));
         return { case: step.winner, value, sender: step.sender };
       });
+      return { ...select, size: 1 + cases.length, check: (step) => this.checkCases(step, cases) };
     });
   }
 
@@ -110,8 +124,8 @@ export class TaskSteps {
       const settings = { maxFailures, messageBytesMax: limits.message, specOf: specOfItem, prepare };
       // The caller may reuse its array before the items are read.
       const source = Array.isArray(items) ? items.slice() : items;
-      const apply = ({ step, header }: Operation): Promise<api.Step> =>
-        new FanOut(this.journal, step?.state === 'pending' ? undefined : step, { ...settings, header }).send(source);
+      const apply = (operation: Operation): Promise<api.Step> =>
+        new FanOut(this.scheduler, operation, settings).send(source);
       return { apply, read: completed };
     });
     return mapResults(() => this.pages(ended));
@@ -127,12 +141,15 @@ export class TaskSteps {
 
   /** A step that one request creates, and that the broker ends. */
   private action<Value>(
-    request: api.ApplyStepRequestInit | (() => Promise<api.ApplyStepRequestInit>),
+    request: api.ApplyStepRequestInit | ((operation: Operation) => Promise<api.ApplyStepRequestInit>),
     read: (step: api.Step) => Value | Promise<Value>,
   ): Action<Value> {
     return {
-      apply: async ({ header }) =>
-        this.journal.apply({ ...header, ...(await (typeof request === 'function' ? request() : request)) }),
+      apply: async (operation) =>
+        this.journal.apply({
+          ...operation.header,
+          ...(await (typeof request === 'function' ? request(operation) : request)),
+        }),
       read: (step) => read(completed(step)),
     };
   }
@@ -145,10 +162,21 @@ export class TaskSteps {
     return prepareChild(this.task, this.links, child);
   }
 
-  private caseOf(
-    name: string,
-    given: SelectCase,
-  ): api.ApplyStepRequestSelectCaseInit & { type?: string; spec?: PreparedChild } {
+  private checkCases({ name, state, winner, cases: stored }: api.Step, cases: Case[]): void {
+    if (state !== 'pending' && winner !== '' && !cases.some((each) => each.name === winner))
+      throw mismatch(name, `its stored winner ${winner} is not one of its cases`);
+    const isCalled = (old: api.StepCase): boolean => {
+      const each = cases.find(({ name }) => name === old.name);
+      if (old.kind === 'signal') return each?.signal === old.type;
+      if (old.kind === 'sleep') return each?.sleep !== undefined;
+      // Enqueue middleware may have changed the type.
+      return each?.type !== undefined && (each.type === old.type || this.task.descendants !== undefined);
+    };
+    if (state === 'running' && (stored.length !== cases.length || !stored.every(isCalled)))
+      throw mismatch(name, `its cases differ from the stored ones (${stored.map((old) => old.name).join(', ')})`);
+  }
+
+  private caseOf(name: string, given: SelectCase): Case {
     const field = `cases.${name}`;
     const keys = isRecord(given) ? Object.keys(given) : [];
     if (keys.includes('type'))
@@ -164,28 +192,25 @@ export class TaskSteps {
   private async *pages(ended: Promise<api.Step>): AsyncIterable<unknown[]> {
     const step = await ended;
     const included = step.results.length === step.children ? { children: step.results, nextOffset: 0 } : undefined;
+    const codec = this.links.codecs?.[step.type]?.result;
     let offset = 0;
     const read = async (): Promise<unknown[]> => {
       const { children, nextOffset } = included ?? (await this.journal.results(step.name, offset));
       offset = nextOffset;
       return children.map((child) =>
-        child.state === 'completed' ? this.decode(step.name, child.result, step.type) : failureOf(step.name, child),
+        child.state === 'completed' ? decodeResult(step.name, child.result, codec) : failureOf(step.name, child),
       );
     };
-    do yield await this.scheduler.readMore(step, read);
+    do yield await this.scheduler.read(step.name, read);
     while (offset !== 0);
   }
 
-  private async resultOf(step: api.Step, childType?: string): Promise<unknown> {
-    return this.decode(step.name, (await this.journal.complete(step)).result, childType);
+  private async resultOf(step: api.Step, type: string): Promise<unknown> {
+    return decodeResult(step.name, (await this.journal.complete(step)).result, this.links.codecs?.[type]?.result);
   }
 
-  private decode(name: string, value: api.StepValue | undefined, childType: string | undefined): unknown {
-    if (value?.contentType === unavailableType) {
-      throw new RejectError(`a child of step ${name} completed, but its result is unavailable`);
-    }
-    const codec = childType === undefined ? undefined : this.links.codecs?.[childType]?.result;
-    return decodeValue(value?.data ?? noBytes, value?.contentType ?? '', codec, 'result');
+  private async signalOf(step: api.Step): Promise<unknown> {
+    return decodeSignal((await this.journal.complete(step)).result);
   }
 }
 

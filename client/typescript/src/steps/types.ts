@@ -1,7 +1,7 @@
 // The public types of durable steps.
 import type { Span } from '../span';
 import type { PreparedTask, TaskArguments, TaskDefinition } from '../task_definition';
-import type { AnyCost, AnyTasks, Given, PayloadOf, ResultOf, RetryPolicy, TaskMap } from '../task_types';
+import type { AnyCost, AnyTasks, Given, NamedCosts, PayloadOf, ResultOf, RetryPolicy, TaskMap } from '../task_types';
 import type { ChildOptions, Tolerated } from '../workflows/types';
 
 /** A signal that a step has received. */
@@ -20,11 +20,16 @@ export interface SignalWaitOptions {
 
 /** The options of `step.run`. They apply before the handler sees an error. */
 export interface StepOptions {
-  /** Including the first. Without this option and `retryPolicy`, the handler sees the first error. */
+  /**
+   * Including the first. Without this option and `retryPolicy`, the handler sees the first error. With 1, the body starts
+   * at most once, and the step rejects with `StepInterrupted` if its run ends first.
+   */
   maxAttempts?: number | undefined;
   retryPolicy?: RetryPolicy | undefined;
   /** Fails an attempt with the code DEADLINE_EXCEEDED. Default: none. */
   timeout?: Span | undefined;
+  /** What each attempt is expected to use in throttles with a unit, such as `{ tokens: 12000 }`. Default: none. */
+  cost?: NamedCosts | undefined;
 }
 
 /** The argument of a body whose step has options. */
@@ -120,12 +125,15 @@ export interface Steps<Types extends TaskMap<Types> = AnyTasks> {
 export interface DurableSteps<Types extends TaskMap<Types> = AnyTasks> extends Steps<Types> {
   /** Calls `body` unless its result is stored, and resolves with the decoded stored result. */
   run<Result>(name: string, body: () => Result | PromiseLike<Result>): Promise<Result>;
-  /** With its own retries or timeout. */
+  /** With its own retries, timeout or cost. */
   run<Result>(
     name: string,
     body: (attempt: StepAttempt) => Result | PromiseLike<Result>,
     options: StepOptions,
   ): Promise<Result>;
+
+  /** Whether to take the new path of a code change. False only for a workflow that has passed this point without it. */
+  patched(name: string): Promise<boolean>;
 
   /** Waits for the first case, and cancels the others. Rejects with `ChildFailed` if that is a child's failure. */
   select<Cases extends Record<string, SelectCase>>(name: string, cases: Cases): Promise<Selected<Cases>>;

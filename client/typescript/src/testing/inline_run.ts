@@ -7,7 +7,7 @@ import { reportError } from '../worker/error_report';
 import { Executor, type Settle } from '../worker/executor';
 import { timeoutVerdict, writeOutcome, type Verdict } from '../worker/outcome_bytes';
 import { timeoutMessage } from '../worker/outcomes';
-import { defaultLimits, outcomeDead, type ContextLinks, type ToThread } from '../worker/protocol';
+import { defaultLimits, outcomeDead, outcomeStopped, type ContextLinks, type ToThread } from '../worker/protocol';
 import { batchSize, type Registry } from '../worker/registry';
 import type { Settings } from '../worker/settings';
 import { TaskContext } from '../worker/task_context';
@@ -87,6 +87,7 @@ export class InlineRun {
           fencingToken: ++lastFencingToken,
           runTimeout: task.spec.runTimeout,
           hasSteps: false,
+          firstStep: '',
           followUps: this.store.followUps.get(task.taskId) ?? [],
           clockOffsetMicros: 0,
         },
@@ -133,7 +134,7 @@ export class InlineRun {
         this.registry.hooks.notify(event, task, error, (thrown) => this.errors.push(thrown)),
       );
     await notify('failed');
-    if (kind !== outcomeDead) return;
+    if (kind !== outcomeDead && kind !== outcomeStopped) return;
     await notify('dead');
     const { type, message } = reportError(error);
     const problem = `task ${task.id} (${task.type}) is dead after attempt ${task.attempt}: ${type}: ${message}`;

@@ -22,9 +22,9 @@ export async function waitForStep(
   const deadline = elapsed() + toMillis(options.timeout ?? '30s', 'timeout');
   for (;;) {
     const step = (await client.getWorkflow(taskId)).steps.find((each) => each.name === name);
-    const { state, error } = await client.get(taskId);
-    if (state === 'blocked' && step?.state === 'running') return step;
-    const problem = `task ${taskId} is ${state}, and its step ${name} is ${step?.state ?? 'missing'}${error ? `: ${error.message}` : ''}`;
+    const { state, stop, error = stop } = await client.get(taskId);
+    if (state === 'blocked' && stop === undefined && step?.state === 'running') return step;
+    const problem = `task ${taskId} is ${state}, and its step ${name} is ${step?.state ?? 'missing'}${error ? `: ${(stop ?? error).message}` : ''}`;
     if (['completed', 'cancelled', 'dead'].includes(state)) throw new PenstockError('FAILED_PRECONDITION', problem);
     if (elapsed() >= deadline) throw new PenstockError('DEADLINE_EXCEEDED', problem);
     await new Promise<void>((resolve) => setTimeout(resolve, pollInterval));

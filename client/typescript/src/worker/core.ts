@@ -173,9 +173,7 @@ export class WorkerCore {
 
   /** Some attempt is still within its run timeout. */
   hasTimeLeft(now: number): boolean {
-    return [...this.tasks.values()].some(
-      ({ start, runTimeout }) => start !== undefined && (runTimeout === 0 || start + runTimeout > now),
-    );
+    return [...this.tasks.values()].some(({ start, deadline }) => start !== undefined && deadline > now);
   }
 
   // --- the connection ---
@@ -403,6 +401,13 @@ export class WorkerCore {
     this.stalled = false;
     this.creditDue = true;
     this.freePlace(this.runs[index]!);
+  }
+
+  onRunTimeout(index: number, timeout: number, now: number): void {
+    const run = this.runs[index];
+    if (run === undefined || !run.ours || !this.hasBegun(run)) return;
+    run.deadline = now + timeout;
+    this.nextDeadline = Math.min(this.nextDeadline, run.deadline);
   }
 
   onProgress(index: number, percent: number, text: string): void {

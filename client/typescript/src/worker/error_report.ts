@@ -1,7 +1,7 @@
 // Turns any thrown value into plain data of bounded size. Nothing here throws, whatever the value's getters do.
 import { inspect, types } from 'node:util';
 import { PenstockError } from '../errors';
-import { RejectError, RetryError } from './outcomes';
+import { RejectError, Release, RetryError, Snooze } from './outcomes';
 import { cut, cutMiddle } from './text';
 
 const typeBytesMax = 256;
@@ -49,6 +49,18 @@ export function isError(value: unknown): value is Error {
 /** A retry would repeat the handler's work and fail in the same way. */
 export function exceedsFollowUpLimit(thrown: unknown): boolean {
   return isInstance(thrown, PenstockError) && thrown.limit === 'followUps';
+}
+
+/** The outcome that a handler asked for. An AggregateError asks for one if all of its errors ask for the same kind. */
+export function decisionIn(thrown: unknown): unknown {
+  const errors = orElse<unknown[]>(
+    () => (thrown instanceof AggregateError ? [...(thrown.errors as unknown[])] : [thrown]),
+    [],
+  );
+  const agree = [Release, Snooze, RetryError, RejectError].some((type) =>
+    errors.every((each) => isInstance<Error>(each, type)),
+  );
+  return agree ? errors[0] : undefined;
 }
 
 function textOf(read: () => unknown): string {

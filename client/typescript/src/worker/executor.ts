@@ -42,12 +42,6 @@ export class Executor {
       if (ended) return;
       ended = true;
       if (task.scheduler?.journal.loaded) this.durableTypes.add(task.type);
-      if (task.scheduler?.suspended && this.registry.handlers.get(task.type)!.releasesAfterWait) {
-        task.warn(
-          'cleanup-at-suspension',
-          'a suspension skips the finally block around a waiting step, so what it releases stays held; acquire and release inside step.run or in middleware, or use step.defer',
-        );
-      }
       settleAfterSteps(settle, task, returned, value);
     };
     const fail = (task.interrupt = (error: unknown): void => end(error, false));
@@ -71,7 +65,7 @@ export class Executor {
       try {
         items.push({ payload: this.payloadOf(task), task });
       } catch (error) {
-        settle(task, false, error);
+        settleAfterSteps(settle, task, false, error);
       }
     }
     if (items.length === 0) return;
@@ -120,7 +114,7 @@ function settleAfterSteps(settle: Settle, task: TaskContext, returned: boolean, 
     returned = false;
     value = task.signal.reason;
   } else if (task.cancelReason === undefined && !returned) task.earlyFailure = value;
-  const { scheduler } = task;
+  const { scheduler } = task.delivery.hasSteps ? task.openSteps() : task;
   if (scheduler === undefined) settleAfterFollowUps(settle, task, returned, value);
   else void scheduler.finish(returned, value).then((outcome) => settleAfterFollowUps(settle, task, ...outcome));
 }

@@ -141,6 +141,7 @@ export class Lifecycle {
     if (this.state !== 'stopped') this.state = 'draining';
     this.stopping.abort();
     this.post({ kind: 'stop' });
+    this.runner.drain();
   }
 
   /** Makes `stop` skip its waits for handlers and for the broker. */
@@ -294,6 +295,7 @@ export class Lifecycle {
         return logger.warn(message.fields ?? {}, message.text);
       case 'draining':
         this.state = 'draining';
+        runner.drain();
         return logger.warn({}, 'an operator is draining this worker');
     }
   }
@@ -362,6 +364,8 @@ export class Lifecycle {
       pid: process.pid,
       version: `typescript ${version}`,
       labels: this.settings.labels,
+      release: this.settings.release,
+      retiring: this.settings.retiring,
       // Fewer messages. The session flushes an acknowledgement that something waits for.
       lateAcknowledgements: true,
       durableSteps: true,

@@ -1,5 +1,4 @@
 // Counts a worker's attempts, and renders its metrics in the Prometheus text format.
-import type { AttemptOutcome } from '../task_types';
 import { bounds, bucketOf, noAttempts, type Attempts } from './attempts';
 import { Completions } from './completions';
 import type { WorkerHealth } from './health';
@@ -10,8 +9,10 @@ export const metricsContentType = 'text/plain; version=0.0.4; charset=utf-8';
 const outcomes = ['completed', 'failed', 'snoozed', 'released', 'cancelled', 'lost'] as const;
 const firstOutcomeField = 3;
 
+export type CountedOutcome = (typeof outcomes)[number];
+
 /** The outcome that an encoded TaskOutcome with this first byte reports. */
-export function outcomeOfTag(tag: number): AttemptOutcome {
+export function outcomeOfTag(tag: number): CountedOutcome {
   return outcomes[(tag >> 3) - firstOutcomeField]!;
 }
 
@@ -28,7 +29,7 @@ export class Metrics {
     this.completions = Completions.create([...this.attempts.keys()]);
   }
 
-  record(type: string, outcome: AttemptOutcome, milliseconds: number): void {
+  record(type: string, outcome: CountedOutcome, milliseconds: number): void {
     // The session counts it once the broker has responded.
     if (outcome === 'completed') return;
     const attempts = this.attempts.get(type)!;

@@ -17,6 +17,10 @@ export interface WorkerOptions extends TokenOptions {
   name?: string;
   /** What this worker is or has: tasks that ask for labels come only if all of theirs are here. */
   labels?: Readonly<Record<string, string>>;
+  /** The release of this code. A workflow that starts here continues only on workers of this release. Default: `PENSTOCK_RELEASE`. */
+  release?: string | undefined;
+  /** Takes only the workflows that are pinned to `release`. Default: `PENSTOCK_RETIRING`, or else false. */
+  retiring?: boolean | undefined;
   /** How long the broker waits for a silent worker before others get its tasks. It is renewed however long, and however busily, handlers run. Default 30 s. */
   lease?: Span;
   /** How long running handlers may take to end when the worker stops. Then they are cancelled, and their tasks handed back. Default 25 s. */

@@ -2,10 +2,11 @@
 import { encodeTaskOutcome, type TaskOutcomeFailedInit } from '../gen/messages';
 import { encodeValue } from '../payload';
 import { toDelay } from '../span';
-import { ChildFailed, Suspended } from '../steps/errors';
+import { ChildFailed, Suspended, WorkflowStopped } from '../steps/errors';
 import type { Writer } from '../wire';
 import {
   baseTypesOf,
+  decisionIn,
   exceedsFollowUpLimit,
   formatReport,
   isError,
@@ -21,6 +22,7 @@ import {
   outcomeFailed,
   outcomeInterrupted,
   outcomeOther,
+  outcomeStopped,
   type ContextLinks,
   type Limits,
 } from './protocol';
@@ -120,6 +122,13 @@ function writeThrown(w: Writer, task: TaskContext, thrown: unknown, limits: Limi
   const rejection = task.scheduler?.failures.rejectionFor(thrown);
   if (isInstance(thrown, Suspended)) {
     encodeTaskOutcome(w, { snoozed: { steps: thrown.steps } });
+  } else if (isInstance(thrown, WorkflowStopped)) {
+    // The name may be the invalid part of the step.
+    const step = Buffer.from(thrown.step).toString();
+    return {
+      ...writeFailed(w, task, thrown, { reject: true, stop: thrown.reason, step }, limits),
+      kind: outcomeStopped,
+    };
   } else if (decision instanceof ChildFailed) {
     return writeFailed(w, task, decision, { reject: true, childFailed: true }, limits, rejection);
   } else if (rejection !== undefined) {
@@ -135,15 +144,6 @@ function writeThrown(w: Writer, task: TaskContext, thrown: unknown, limits: Limi
     return writeFailed(w, task, thrown, { reject: decision !== undefined || exceedsFollowUpLimit(thrown) }, limits);
   }
   return { kind: outcomeOther };
-}
-
-/** The outcome that a handler asked for. An AggregateError asks for one if all of its errors ask for the same kind. */
-function decisionIn(thrown: unknown): unknown {
-  const errors: unknown[] = isInstance(thrown, AggregateError) ? thrown.errors : [thrown];
-  const agree = [Release, Snooze, RetryError, RejectError].some((type) =>
-    errors.every((each) => isInstance<Error>(each, type)),
-  );
-  return agree ? errors[0] : undefined;
 }
 
 function writeFailed(

@@ -21,6 +21,8 @@ export const outcomeFailed = 2;
 export const outcomeDead = 3;
 /** A shutdown interrupted the handler. */
 export const outcomeInterrupted = 4;
+/** The code cannot continue the workflow. */
+export const outcomeStopped = 5;
 
 export interface CoreOptions {
   concurrency: number;
@@ -133,6 +135,8 @@ export type ToThread =
   /** `followUps` has those that the run's earlier messages lacked, as fields of a ProgressReport. */
   | { kind: 'checkpoint'; index: number; checkpoint: Uint8Array; followUps: Uint8Array | undefined }
   | { kind: 'log'; index: number; time: number; line: string }
+  /** A step has restarted the run timeout. */
+  | { kind: 'runTimeout'; index: number; timeout: number }
   /** The handler has outlived its run timeout and ignored its signal. */
   | { kind: 'stuck'; index: number }
   /** A timed-out step body of this task outlives its run, or has ended. */
@@ -150,6 +154,8 @@ export interface StepRequest {
   path: string;
   bytes: Uint8Array;
   createsStep: boolean;
+  /** The broker may delay its response. */
+  holds: boolean;
 }
 
 export interface StepLinks {
@@ -172,4 +178,6 @@ export interface ContextLinks {
   reports: ReportLinks;
   /** Absent in tests without a broker. */
   steps?: StepLinks;
+  /** No further body of a step may start. */
+  draining?: boolean;
 }

@@ -1,8 +1,6 @@
 // What an application has registered with a worker.
 import type { NewSchedule } from '../admin_types';
 import { invalidField, shown } from '../errors';
-import { releasesAfterWait } from '../inspection/cleanup';
-import { payloadNormalizer } from '../no_arguments';
 import { checkOptions } from '../options';
 import { toMillis } from '../span';
 import { checkName } from '../task_spec';
@@ -23,7 +21,6 @@ export interface Registered {
   /** Turns an empty or null payload into what the handler expects. */
   normalize: (payload: unknown) => unknown;
   handler?: Handler;
-  releasesAfterWait?: boolean;
   sandboxed?: boolean | undefined;
   batch?: BatchHandler;
   maxSize?: number | undefined;
@@ -63,12 +60,12 @@ export class Registry {
     }
     const { sandboxed = false } = options;
     if (typeof sandboxed !== 'boolean') throw invalidField('sandboxed', `must be a boolean, got ${shown(sandboxed)}`);
-    this.register(target, options, {
-      handler,
-      sandboxed,
-      releasesAfterWait: releasesAfterWait(handler),
-      normalize: payloadNormalizer(handler, typeof target !== 'string'),
-    });
+    const normalize = (payload: unknown): unknown => {
+      // `length` counts the parameters before the first one with a default, and only undefined selects that default.
+      if (handler.length === 0) return undefined;
+      return payload === null && typeof target === 'string' ? null : {};
+    };
+    this.register(target, options, { handler, sandboxed, normalize });
   }
 
   addBatch(target: Target, batch: BatchHandler, options: BatchOptions): void {

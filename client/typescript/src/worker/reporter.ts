@@ -7,7 +7,14 @@ import type { Hooks } from './hooks';
 import type { Logger } from './logger';
 import type { Verdict } from './outcome_bytes';
 import { RejectError } from './outcomes';
-import { outcomeDead, outcomeDone, outcomeInterrupted, type AttemptName, type ToMain } from './protocol';
+import {
+  outcomeDead,
+  outcomeDone,
+  outcomeInterrupted,
+  outcomeStopped,
+  type AttemptName,
+  type ToMain,
+} from './protocol';
 import type { TaskContext } from './task_context';
 
 function fieldsOf({ id, queue, type, attempt, maxAttempts }: AttemptName): Record<string, unknown> {
@@ -46,7 +53,10 @@ export class Reporter {
     }
     if (kind === outcomeInterrupted) this.onInterrupted(task);
     if (error === undefined) return;
-    this.logFailure(task, error, kind === outcomeDead);
+    if (kind === outcomeStopped) {
+      const fields = { ...fieldsOf(task), err: toError(reportError(error)) };
+      this.logger.error(fields, `task ${task.id} (${task.type}) stopped in queue ${task.queue}`);
+    } else this.logFailure(task, error, kind === outcomeDead);
     this.callHooks(task, error, kind === outcomeDead);
   }
 

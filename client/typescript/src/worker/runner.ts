@@ -3,14 +3,13 @@ import type { EnqueueMiddleware } from '../enqueue_middleware';
 import { decodeDeadTask, decodeDelivery, type Delivery } from '../gen/messages';
 import type { Codecs } from '../payload';
 import type { SandboxPool } from '../sandbox/pool';
-import type { AttemptOutcome } from '../task_types';
 import { clearTimeout, nextTick, performance, setImmediate, setTimeout, settlesWithin } from '../timers';
 import { Reader, Writer } from '../wire';
 import type { Claims } from './claims';
 import { toError } from './error_report';
 import type { Executor, Settle } from './executor';
 import type { Logger } from './logger';
-import { outcomeOfTag, type Metrics } from './metrics';
+import { outcomeOfTag, type CountedOutcome, type Metrics } from './metrics';
 import { timeoutVerdict, writeOutcome, type Verdict } from './outcome_bytes';
 import { Release, type CancelReason } from './outcomes';
 import { postTurn, type Post } from './packing';
@@ -101,7 +100,7 @@ export class Runner {
     this.slots = options.concurrency;
     this.callTimes = new Float64Array(options.claims.size);
     const { post: tell, codecs, steps, reports, enqueueMiddleware, logger } = options;
-    this.links = { tell, limits: defaultLimits, codecs, steps, reports, enqueueMiddleware, logger };
+    this.links = { tell, limits: defaultLimits, codecs, steps, reports, enqueueMiddleware, logger, draining: false };
   }
 
   get limits(): ContextLinks['limits'] {
@@ -145,6 +144,13 @@ export class Runner {
       this.unconfirmed.delete(index);
       proceed?.();
     }
+  }
+
+  /** Makes durable handlers leave between two steps. */
+  drain(): void {
+    this.links.draining = true;
+    for (const task of this.contexts) task?.scheduler?.schedule();
+    this.options.pool.drain();
   }
 
   /** The session has ended. */
@@ -344,7 +350,7 @@ export class Runner {
     );
   }
 
-  private count(task: TaskContext, outcome: AttemptOutcome): void {
+  private count(task: TaskContext, outcome: CountedOutcome): void {
     if (!this.closed) this.options.metrics.record(task.type, outcome, task.elapsed);
   }
 

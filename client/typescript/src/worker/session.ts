@@ -133,6 +133,9 @@ class Session {
       case 'log':
         core.onLog(message.index, message.time, message.line);
         break;
+      case 'runTimeout':
+        core.onRunTimeout(message.index, message.timeout, now());
+        break;
       case 'stuck':
         core.onStuck(message.index);
         break;

@@ -23,7 +23,7 @@ export interface SandboxSettings {
 
 export interface Settings extends Pick<
   WorkerOptions,
-  'queues' | 'labels' | 'prefetch' | 'codecs' | 'enqueueMiddleware'
+  'queues' | 'labels' | 'release' | 'retiring' | 'prefetch' | 'codecs' | 'enqueueMiddleware'
 > {
   /** As the application gave them. */
   options: WorkerOptions;
@@ -50,6 +50,8 @@ const shape: Shape<WorkerOptions> = {
   concurrency: true,
   name: true,
   labels: true,
+  release: true,
+  retiring: true,
   lease: true,
   drainGrace: true,
   prefetch: true,
@@ -92,6 +94,7 @@ export function toSettings(options: WorkerOptions): Settings {
     options: { ...options },
     queues,
     labels,
+    ...toRelease(options),
     prefetch,
     codecs,
     enqueueMiddleware,
@@ -111,6 +114,24 @@ export function toSettings(options: WorkerOptions): Settings {
 
 export function defaultName(program: string): string {
   return `${basename(program)}@${hostname()}`;
+}
+
+function toRelease(options: WorkerOptions): Pick<Settings, 'release' | 'retiring'> {
+  const { release = process.env['PENSTOCK_RELEASE']?.trim() ?? '', retiring = retiresByEnvironment() } = options;
+  if (typeof release !== 'string' || !/^[!-~]{0,128}$/.test(release)) {
+    const field = options.release === undefined ? 'PENSTOCK_RELEASE' : 'release';
+    throw invalidField(field, `must be at most 128 printable ASCII characters without spaces, got ${shown(release)}`);
+  }
+  if (typeof retiring !== 'boolean') throw invalidField('retiring', `must be a boolean, got ${shown(retiring)}`);
+  if (retiring && release === '')
+    throw invalidField('retiring', 'requires a release; set the option release or PENSTOCK_RELEASE');
+  return { release, retiring };
+}
+
+function retiresByEnvironment(): boolean {
+  const text = process.env['PENSTOCK_RETIRING'] ?? '';
+  if (/^(|0|1|false|true)$/i.test(text)) return /^(1|true)$/i.test(text);
+  throw invalidField('PENSTOCK_RETIRING', `must be 1, true, 0 or false, got ${shown(text)}`);
 }
 
 function toDuration(span: Span, field: string): number {

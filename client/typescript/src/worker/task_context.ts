@@ -18,7 +18,6 @@ import { performance } from '../timers';
 import type { AnyCost, AnyTasks, NamedCosts, PayloadOf, TaskMap, TaskOptions, TaskParent } from '../task_types';
 import { injectTrace } from '../tracing';
 import { hasCode } from '../upsert';
-import { warn, type WarningCode } from '../warnings';
 import { Writer } from '../wire';
 import { Checkpoints } from './checkpoints';
 import { taskStorage } from './current_task';
@@ -57,6 +56,8 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   readonly #links: ContextLinks;
   readonly #index: number;
   #begin: number;
+  /** The `elapsed` time at which a restarted run timeout ends. */
+  #timeoutEnd: number | undefined;
   #abort: AbortController | undefined;
   #cancelled: TaskCancelled | undefined;
   #followUps: FollowUps | undefined;
@@ -156,10 +157,9 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
     this.#followUps?.endRepeats();
     return checkpoint.length === 0 ? undefined : checkpoint;
   }
-  /** Milliseconds until the attempt fails for taking too long. */
+  /** Milliseconds until the run timeout. Each stored step restarts it. */
   get timeLeft(): number {
-    const { runTimeout } = this.#delivery;
-    return runTimeout === undefined ? Infinity : runTimeout - this.elapsed;
+    return (this.#timeoutEnd ?? this.#delivery.runTimeout ?? Infinity) - this.elapsed;
   }
 
   /** The workflow that enqueued this task. */
@@ -172,7 +172,10 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
     return this.openSteps() as unknown as DurableSteps<Types>;
   }
 
-  /** Is aborted when the handler should end; its reason is a TaskCancelled. Pass it on to `fetch` and the like. */
+  /**
+   * Aborted with a TaskCancelled when the handler should end. If a step ends the run, as at a suspension, the reason is
+   * the error that middleware sees. Pass it to `fetch` and similar calls.
+   */
   get signal(): AbortSignal {
     if (this.#abort === undefined) {
       this.#abort = new AbortController();
@@ -201,6 +204,7 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
    * stored before the task's outcome. If nothing awaits a call that fails, the task fails instead of completing.
    */
   emit(value: unknown): Promise<void> {
+    if (this.#body?.operation!.repeats) return Promise.resolve();
     if (this.#output === undefined) {
       this.#output = new OutputWriter(this, this.#links);
       // The session may still be sending this checkpoint, and the broker would ignore it after the first item.
@@ -220,8 +224,9 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   }
 
   #unlessReplayed(send: () => void): void {
-    if (this.#delivery.hasSteps && this.#body === undefined) this.openSteps().scheduler.log.add(send);
-    else send();
+    const body = this.#body;
+    if (this.#delivery.hasSteps && body === undefined) this.openSteps().scheduler.log.add(send);
+    else if (!body?.operation!.repeats) send();
   }
 
   #logLine(line: string): () => void {
@@ -403,13 +408,13 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   /** @internal */
   async sendStep(request: StepRequest): Promise<Buffer> {
     const { steps } = this.#links;
-    if (steps === undefined) throw new PenstockError('FAILED_PRECONDITION', 'steps need a broker; use TestBroker');
+    if (steps === undefined) throw new PenstockError('INVALID_ARGUMENT', 'steps need a broker; use TestBroker');
     if (this.#ended) throw new PenstockError('FAILED_PRECONDITION', `the attempt of task ${this.id} has ended`);
     if (this.#output !== undefined && request.path === workflowServiceApplyStep.path)
       await this.#output.flushBeforeStep();
     try {
       const response = await steps.send(request, this.signal).catch((error: unknown) => {
-        if (error !== this.#cancelled || this.cancelReason !== 'cancelled') throw error;
+        if (error !== this.#cancelled || this.cancelReason !== 'cancelled' || request.holds) throw error;
         // The handler needs the result of a finished body to reach the `step.defer` that undoes it.
         return steps.send(request, AbortSignal.timeout(cancelledStepTimeout));
       });
@@ -422,10 +427,15 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   }
 
   /** @internal */
-  warn(code: WarningCode, problem: string): void {
-    const { id: taskId, queue, type } = this;
-    const line = warn(code, type, `task ${taskId} (${type}): ${problem}`, this.#links.logger, { taskId, queue, type });
-    if (line !== undefined && !this.#ended) this.#logLine(line)();
+  restartTimeout(timeout: number): void {
+    if (this.#ended || !this.#holdsLease) return;
+    this.#timeoutEnd = this.elapsed + timeout;
+    this.#links.tell({ kind: 'runTimeout', index: this.#index, timeout });
+  }
+
+  /** @internal */
+  get isDraining(): boolean {
+    return this.#links.draining === true;
   }
 
   /** @internal */
@@ -452,6 +462,8 @@ export class TaskContext<Types extends TaskMap<Types> = AnyTasks> {
   end(): void {
     this.#ended = true;
     this.interrupt = undefined;
+    const halt = this.#steps?.scheduler.halt;
+    if (halt !== undefined && !this.signal.aborted) this.#abort!.abort(halt);
   }
 
   /** @internal */

@@ -152,9 +152,9 @@ export async function clientRequest(request: Request, send: Send): Promise<unkno
     case 'rerun':
       return enqueued(await client.rerun(id));
     case 'update': {
-      const { payload, json, ...change } = r.change;
+      const { payload, json, ...change } = r.change ?? {};
       const value = json ?? (payload && new Raw(payload, change.contentType ?? ''));
-      return toKit(await client.update(id, { ...change, payload: value, revision: r.revision }));
+      return toKit(await client.update(id, { ...change, payload: value, revision: r.revision, release: r.release }));
     }
     case 'explain':
       return toKit(await client.explain(id));

@@ -55,8 +55,8 @@ function begin(task: TaskContext, send: Send): { run: Json; ended: Promise<unkno
     });
   });
   task.signal.addEventListener('abort', () => {
-    const { reason } = task.signal as { reason: TaskCancelled };
-    send({ event: 'cancelled', run: number, reason: reason.reason });
+    const { reason } = task.signal as { reason: unknown };
+    if (reason instanceof TaskCancelled) send({ event: 'cancelled', run: number, reason: reason.reason });
   });
   const { id, attempt, maxAttempts, fencingToken, checkpoint, timeLeft } = task;
   const { queue, type, payloadBytes, contentType, headers, tags, key, group, parent } = task;
@@ -84,6 +84,8 @@ async function work(request: Request, send: Send): Promise<Json> {
     tokenFile,
     ...tlsOption(r.tlsCa),
     name: r.name,
+    release: r.release,
+    retiring: r.retiring,
     maxStuck: r.maxStuck,
     prefetch: r.prefetch,
     healthAddress: r.healthAddress,

@@ -1,6 +1,6 @@
 // Runs the kit's scripts of durable steps, and builds its graphs.
 import { setTimeout } from 'node:timers/promises';
-import { ChildFailed, Workflow, type StepRef, type TaskContext } from '../../src/index';
+import { ChildFailed, RetryError, StepInterrupted, Workflow, type StepRef, type TaskContext } from '../../src/index';
 import { fromKit } from './json';
 
 type Request = any;
@@ -16,6 +16,7 @@ export async function runSteps(task: TaskContext, script: Request[], emit: Emit)
     } catch (error) {
       if (each.catch === 'all') values.push('caught');
       else if (each.catch === 'child_failed' && error instanceof ChildFailed) values.push(error.message);
+      else if (each.catch === 'interrupted' && error instanceof StepInterrupted) values.push('interrupted');
       else throw error;
     }
   }
@@ -28,6 +29,7 @@ async function runStep(task: TaskContext, r: Request, emit: Emit): Promise<unkno
   if ('raise' in r) throw new Error(r.raise);
   const { step } = task;
   if ('parallel' in r) return Promise.all(r.parallel.map((branch: Request[]) => runSteps(task, branch, emit)));
+  if ('patched' in r) return runSteps(task, ((await step.patched(r.patched)) ? r.then : r.else) ?? [], emit);
   if ('sleep' in r) return step.sleep(r.sleep, millis(r.seconds)!);
   if ('signal' in r) {
     const signal = await step.waitForSignal(r.signal, { signalName: r.name, timeout: millis(r.timeout) });
@@ -37,7 +39,7 @@ async function runStep(task: TaskContext, r: Request, emit: Emit): Promise<unkno
   const { type, json, ...options } = fromKit(r.task) as Request;
   if ('call' in r) return step.call(r.call, type as string, json, options);
   const values: unknown[] = [];
-  const results = step.map(r.map, type as string, itemsOf(r, emit), { ...options, maxFailures: r.max_failures });
+  const results = step.map(r.map, type as string, itemsOf(r), { ...options, maxFailures: r.max_failures });
   for await (const result of results.settled())
     values.push(result.status === 'rejected' ? 'failed' : (result.value ?? null));
   return values;
@@ -50,19 +52,20 @@ function runBody(task: TaskContext, r: Request, emit: Emit): Promise<unknown> {
     if (r.costs) task.reportCost(r.costs);
     emit('step', r.run);
     if (r.seconds) await setTimeout(millis(r.seconds));
-    if (r.error && failures-- > 0) throw new Error(r.error);
-    return r.json;
+    if (!r.error || failures-- <= 0) return r.json;
+    if (r.retry_after === undefined && r.cool === undefined) throw new Error(r.error);
+    throw new RetryError(r.error, { delay: millis(r.retry_after), cool: r.cool });
   };
-  if (r.max_attempts === undefined) return task.step.run(r.run, body);
   const backoff = millis(r.backoff);
   return task.step.run(r.run, body, {
     maxAttempts: r.max_attempts,
     retryPolicy: { initialBackoff: backoff, maxBackoff: backoff },
+    timeout: millis(r.timeout),
+    cost: r.cost,
   });
 }
 
-function* itemsOf(r: Request, emit: Emit): Iterable<unknown> {
-  emit('items', r.map);
+function* itemsOf(r: Request): Iterable<unknown> {
   if (r.items) yield* r.items;
   else for (let i = 0; i < r.count; i++) yield r.json ?? i;
 }

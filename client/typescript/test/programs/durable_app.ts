@@ -1,4 +1,5 @@
 // The sandbox module of workflow_features_test.ts. It does not know the broker's address.
+import { setTimeout } from 'node:timers/promises';
 import { Worker } from '../../src/index';
 
 export const worker = new Worker().handle('durable', async ({ nap = '1h' }, { step }) => {
@@ -7,4 +8,8 @@ export const worker = new Worker().handle('durable', async ({ nap = '1h' }, { st
   const { value } = await step.waitForSignal('go');
   const mapped = await step.map('map', 'echo', [1, null], { maxFailures: 1 });
   return { sameProcess: pid === process.pid, mapped, called: await step.call('call', 'echo', value) };
+});
+
+worker.handle('endless', async (_, { step }) => {
+  for (let at = 0; ; at++) await step.run(`a${at}`, () => setTimeout(500));
 });

@@ -1,7 +1,7 @@
 // Without an argument, prints the snapshot of an error. With one, restores it and prints what a catch block would see.
 import { inherits } from 'node:util';
-import { RetryError } from '../../src/index';
-import { restoreFailure, takeSnapshot } from '../../src/steps/failures/snapshot';
+import { registerErrors, RetryError } from '../../src/index';
+import { restoreError, takeSnapshot } from '../../src/steps/failures/snapshot';
 
 class HttpError extends RetryError {
   readonly #status = 404;
@@ -17,20 +17,16 @@ function OldStyle(): void {}
 inherits(OldStyle, Error);
 const importLate = () => class Late extends Error {};
 
+registerErrors(HttpError);
+
 if (process.argv[2] === undefined) {
   const members = [new HttpError('gone'), Object.create(OldStyle.prototype), new (importLate())()];
   const { data, contentType } = takeSnapshot(new AggregateError(members), 50_000);
   console.log(JSON.stringify([String(data), contentType]));
 } else {
   const [data, contentType] = JSON.parse(process.argv[2]);
-  void restoreFailure({ result: { data: Buffer.from(data), contentType } }).then(({ error }) => {
-    const [http, old, late] = (error as AggregateError).errors;
-    const yes = [
-      http.isMissing(),
-      http.constructor === HttpError,
-      old instanceof OldStyle,
-      late instanceof importLate(),
-    ];
-    console.log(JSON.stringify({ yes, no: [http instanceof namesake, late instanceof HttpError] }));
-  });
+  const error = restoreError({ result: { data: Buffer.from(data), contentType } });
+  const [http, old, late] = (error as AggregateError).errors;
+  const yes = [http.isMissing(), http instanceof RetryError, old instanceof OldStyle, late instanceof importLate()];
+  console.log(JSON.stringify({ yes, no: [http instanceof namesake, late instanceof HttpError] }));
 }

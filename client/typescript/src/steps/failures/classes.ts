@@ -1,40 +1,28 @@
-// Finds the class of a stored error, also in a process that has never thrown one. No constructor is called.
-import { runInThisContext } from 'node:vm';
-import { shared } from '../../identity';
-import { orElse } from '../../worker/error_report';
-import { crc32 } from '../crc32';
+// Gives a stored error its class, by name. No constructor is called.
+import { invalidField, shown } from '../../errors';
+import { libraryClasses, shared } from '../../identity';
 
-/** The checksum of the source tells classes of one name apart. */
-export type ClassId = [name: string, checksum: number];
+/** `origin` is 0 for a class of the application and 1 for one of the library. Older releases stored a checksum. */
+export type ClassId = [name: string, origin: number];
 
-/** Prototypes by class name. */
-const known = new Map<string, { checksum: number; prototype: WeakRef<object> }[]>();
-const ids = new WeakMap<object, ClassId>();
-const searches = new Map<string, Promise<void>>();
-/** Restored errors whose class may be defined later: inside the handler, or by a dynamic import. */
-const restored = shared(
-  'restoredErrors',
-  () => new WeakMap<object, { chain: ClassId[]; missing: string[]; onGuess: () => void }>(),
-);
-const namesakesMax = 64;
-let instanceofExtended = false;
+const registered = shared('registeredErrors', () => new Map<string, Set<object>>());
+/** The class of each name that a step has last thrown in this process. */
+const thrown = new Map<string, object>();
+/** The class names of restored errors. Their classes may be unknown, or defined again in each run. */
+const restored = shared('restoredErrorNames', () => new WeakMap<object, string[]>());
+const builtIn = [Error, AggregateError, DOMException, RangeError, ReferenceError, SyntaxError, TypeError, URIError];
 
-function register(prototype: object): ClassId | undefined {
-  if (ids.has(prototype)) return ids.get(prototype);
-  const type: unknown = Object.getOwnPropertyDescriptor(prototype, 'constructor')?.value;
-  if (typeof type !== 'function' || type.prototype !== prototype) return undefined;
-  // The classes of one factory have the same source, but often different constants.
-  const constants = Object.values(Object.getOwnPropertyDescriptors(prototype))
-    .map(({ value }) => value as unknown)
-    .filter((value) => typeof value === 'string' || typeof value === 'number');
-  const id: ClassId = [type.name, crc32(Function.prototype.toString.call(type) + constants.join(), 0)];
-  ids.set(prototype, id);
-  const others = known.get(id[0])?.slice(-namesakesMax) ?? [];
-  known.set(id[0], [...others, { checksum: id[1], prototype: new WeakRef(prototype) }]);
-  return id;
+/**
+ * Makes replays restore errors of these classes with their methods, also in a process that has never thrown one.
+ * `instanceof` works without it for subclasses of Error, by class name.
+ */
+export function registerErrors(...classes: (abstract new (...args: never[]) => object)[]): void {
+  for (const type of classes) {
+    if (typeof type !== 'function' || !type.prototype || type.name === '')
+      throw invalidField('classes', `must be named classes, got ${shown(type)}`);
+    registered.set(type.name, (registered.get(type.name) ?? new Set<object>()).add(type.prototype as object));
+  }
 }
-
-for (const type of [Error, AggregateError, DOMException, RangeError, SyntaxError, TypeError]) register(type.prototype);
 
 /** The prototypes of a value, nearest first, without `Object.prototype`. */
 export function prototypesOf(value: object): object[] {
@@ -43,85 +31,40 @@ export function prototypesOf(value: object): object[] {
 }
 
 export function classesOf(value: object): ClassId[] {
-  return prototypesOf(value)
-    .map(register)
-    .filter((id) => id !== undefined);
-}
-
-/** Registers all loaded subclasses of Error. JavaScript cannot list them, but the in-process inspector can. */
-async function searchHeap(): Promise<void> {
-  const session = new (await import('node:inspector')).Session();
-  const global = runInThisContext('globalThis') as object;
-  const receiver = Symbol.for('penstock.errorClasses');
-  Reflect.set(global, receiver, (objects: object[]) =>
-    objects.forEach((each) => orElse(() => register(each), undefined)),
-  );
-  try {
-    session.connect();
-    // A session on its own thread responds synchronously.
-    session.post('Runtime.evaluate', { expression: 'Error.prototype' }, (error, base) => {
-      if (error) return;
-      session.post('Runtime.queryObjects', { prototypeObjectId: base.result.objectId! }, (failure, found) => {
-        const functionDeclaration = `function () { globalThis[Symbol.for('${receiver.description}')](this); }`;
-        if (!failure) session.post('Runtime.callFunctionOn', { objectId: found.objects.objectId, functionDeclaration });
-      });
-    });
-  } finally {
-    session.disconnect();
-    Reflect.deleteProperty(global, receiver);
-  }
-}
-
-/** The prototypes with this source or, after a change of the code, with this name. */
-async function find(id: ClassId): Promise<object[]> {
-  const matching = (anySource: boolean): object[] =>
-    (known.get(id[0]) ?? []).flatMap((each) =>
-      anySource || each.checksum === id[1] ? (each.prototype.deref() ?? []) : [],
-    );
-  if (id[0] === 'Error' && [0, ids.get(Error.prototype)![1]].includes(id[1])) return [Error.prototype];
-  if (matching(false).length === 0) {
-    // Without the inspector, the class counts as missing.
-    if (!searches.has(id.join()))
-      searches.set(
-        id.join(),
-        searchHeap().catch(() => undefined),
-      );
-    await searches.get(id.join());
-  }
-  return matching(matching(false).length === 0);
-}
-
-/** Gives `error` the nearest class of `chain` that exists. Calls `onGuess` if that may not be the original class. */
-export async function restoreClass(error: object, chain: ClassId[], onGuess: () => void): Promise<void> {
-  const missing: string[] = [];
-  for (const id of chain) {
-    const found = await find(id);
-    if (found.length !== 1) onGuess();
-    if (found.length > 0) {
-      Object.setPrototypeOf(error, found.at(-1)!);
-      break;
-    }
-    missing.push(id[0]);
-  }
-  if (chain.every(([name]) => name in globalThis)) return;
-  restored.set(error, { chain, missing, onGuess });
-  instanceofExtended ||= Reflect.defineProperty(Error, Symbol.hasInstance, {
-    value: hasInstance,
-    configurable: true,
-    writable: true,
+  return prototypesOf(value).flatMap((prototype): ClassId[] => {
+    const type: unknown = Object.getOwnPropertyDescriptor(prototype, 'constructor')?.value;
+    if (typeof type !== 'function') return [];
+    if (Object.hasOwn(prototype, Symbol.for(`penstock.class.${type.name}`))) return [[type.name, 1]];
+    thrown.set(type.name, prototype);
+    return [[type.name, 0]];
   });
 }
 
-/** Subclasses of Error inherit this. It differs from the standard only for restored errors. */
-function hasInstance(this: { prototype: object }, value: object): boolean {
-  if (Function.prototype[Symbol.hasInstance].call(this, value)) return true;
-  const stored = restored.get(value);
-  const id = stored && register(this.prototype);
-  if (!stored || !id?.[0]) return false;
-  const at = stored.chain.findIndex(
-    ([name, sum]) => name === id[0] && (sum === id[1] || stored.missing.includes(name)),
+function find([name, origin]: ClassId): object | undefined {
+  return (
+    (origin === 0 ? undefined : libraryClasses.get(name)) ??
+    [...(registered.get(name) ?? [])].at(-1) ??
+    builtIn.find((type) => type.name === name)?.prototype ??
+    thrown.get(name)
   );
+}
+
+/** Gives `error` the nearest class of `chain` that this process knows. */
+export function restoreClass(error: object, chain: ClassId[]): void {
+  const prototype = chain.map(find).find(Boolean);
+  if (prototype !== undefined) Object.setPrototypeOf(error, prototype);
+  const names = chain.map(([name]) => name);
+  if (names.every((name) => builtIn.some((type) => type.name === name))) return;
+  restored.set(error, names);
+  if (!Object.hasOwn(Error, Symbol.hasInstance))
+    Reflect.defineProperty(Error, Symbol.hasInstance, { value: hasInstance, configurable: true, writable: true });
+}
+
+/** Subclasses of Error inherit this. It differs from the standard only for restored errors. */
+function hasInstance(this: { name: string; prototype: object }, value: object): boolean {
+  if (Function.prototype[Symbol.hasInstance].call(this, value)) return true;
+  const at = restored.get(value)?.indexOf(this.name) ?? -1;
+  if (at < 0 || this.name === '' || registered.get(this.name)?.has(this.prototype) === false) return false;
   if (at === 0) Reflect.setPrototypeOf(value, this.prototype);
-  if (at >= 0) stored.onGuess();
-  return at >= 0;
+  return true;
 }

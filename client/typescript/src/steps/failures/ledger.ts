@@ -15,7 +15,7 @@ export class FailureLedger {
 
   add(operation: Operation): void {
     this.all.push(operation);
-    if (operation.sequence > 0) this.provisional.push(operation);
+    if (operation.sequence > 0 && operation.step!.state !== 'completed') this.provisional.push(operation);
   }
 
   /** The steps whose failures the handler may have acted on, and which are not final yet. */
@@ -43,9 +43,14 @@ export class FailureLedger {
     return reasons.includes(undefined) ? undefined : reasons[0];
   }
 
+  /** The step whose signal could not be decoded, if `thrown` is or wraps that error. */
+  undecodableIn(thrown: unknown): Operation | undefined {
+    return this.sourcesOf(thrown).find(({ step }) => step?.state === 'completed');
+  }
+
   private isFinal({ name, kind, step }: Operation): boolean {
     if (step?.handled || this.journal.handled.has(name)) return true;
-    // Older libraries and brokers store only final failures.
+    // Older libraries stored only final failures.
     return kind === 'run' && step?.endTime !== undefined && step.origin === undefined;
   }
 

@@ -1,4 +1,5 @@
-// Stores what a step's body threw as JSON, and restores it.
+// Stores what a step's body threw as JSON, and restores it: its class, scalar properties and causes, and the status and
+// body of a response. Other objects can lead to credentials, so they are left out.
 //
 // The snapshot is a table of objects in breadth-first order. That preserves cycles, and the size limit drops the
 // deepest properties first.
@@ -7,16 +8,13 @@ import { types } from 'node:util';
 import type { Step, StepValue } from '../../gen/messages';
 import { isError, orElse } from '../../worker/error_report';
 import { cutMiddle } from '../../worker/text';
-import type { Operation } from '../operation';
 import { classesOf, prototypesOf, restoreClass, type ClassId } from './classes';
 import { responseBodies, restoreResponseBody } from './response_body';
 
 const contentType = 'application/vnd.penstock.js-error+json';
-const credential =
-  /authorization|cookie|passw(or)?d|secret|api.?key|private.?key|(^|access|refresh|auth|session|security).?token$/i;
-const redacted = '[redacted]';
+const responseKeys = ['status', 'statusCode', 'statusText', 'ok', 'body', 'data', 'text'];
 
-/** Values that have a text form. */
+/** Values that have a text form. Only older releases stored URLs, maps, sets and headers. */
 const parsers = {
   undefined: () => undefined,
   number: Number,
@@ -38,6 +36,8 @@ const containers = {
 
 type Value = string | number | boolean | null | [index: number] | [type: keyof typeof parsers, text: string];
 type Member<Each> = [key: Each, value: Each, enumerable?: boolean];
+/** Decides which members of an object are stored. */
+type Role = 'error' | 'response' | 'body';
 
 interface Entry {
   kind: keyof typeof containers;
@@ -50,103 +50,100 @@ interface Entry {
 interface Snapshot {
   thrown: Value;
   table: Entry[];
-  /** Something that code may depend on was left out. */
-  lossy: boolean;
 }
 
-function kindOf(value: object): Entry['kind'] {
-  if (isError(value)) return 'error';
-  if (Array.isArray(value)) return 'array';
-  if (types.isMap(value)) return 'map';
-  if (types.isSet(value)) return 'set';
-  return Object.prototype.toString.call(value) === '[object Headers]' ? 'headers' : 'object';
+/** The role of an error's cause or member. */
+function roleOfCause(value: object): Role | undefined {
+  if (isError(value) || Array.isArray(value) || prototypesOf(value).length === 0) return 'error';
+  return value instanceof EventEmitter || 'bodyUsed' in value ? roleOfResponse(value) : undefined;
+}
+
+function roleOfResponse(value: object): Role | undefined {
+  return 'status' in value || 'statusCode' in value ? 'response' : undefined;
+}
+
+/** Undefined for an object that is left out. */
+function roleOf(value: object, key: unknown, parent: Role): Role | undefined {
+  if (parent !== 'error' || key === 'body')
+    return Array.isArray(value) || types.isUint8Array(value) || prototypesOf(value).length === 0 ? 'body' : undefined;
+  if (key === 'response') return roleOfResponse(value);
+  return key === 'cause' || key === 'errors' || typeof key === 'number' ? roleOfCause(value) : undefined;
 }
 
 /** Includes the values of getters, because a restored object lacks the private fields behind them. */
-function* propertiesOf(source: object): Iterable<Member<unknown>> {
-  const own = Reflect.ownKeys(source);
-  const keys = new Set([...own, ...prototypesOf(source).flatMap((each) => Object.getOwnPropertyNames(each))]);
+function* membersOf(source: object, role: Role): Iterable<Member<unknown>> {
+  if (Array.isArray(source)) return yield* source.entries();
+  const keys = new Set(
+    role === 'response'
+      ? responseKeys.filter((key) => key in source)
+      : [source, ...prototypesOf(source)].flatMap((each) => Object.getOwnPropertyNames(each)),
+  );
   // A long stack must not displace other properties.
   if (keys.delete('stack')) keys.add('stack');
   for (const key of keys) {
-    if (typeof key === 'symbol' && Symbol.keyFor(key) === undefined) continue;
-    // The rest of a request, response or socket leads to raw headers and to other connections.
-    if (source instanceof EventEmitter && !/^(status\w*|headers|body|data|text|ok|method|url)$/.test(String(key)))
-      continue;
     const value = orElse<unknown>(() => Reflect.get(source, key), undefined);
     if (types.isPromise(value)) value.catch(() => undefined);
     else if (typeof value !== 'function') yield [key, value, Object.prototype.propertyIsEnumerable.call(source, key)];
   }
 }
 
+function isScalar(value: unknown): boolean {
+  return typeof value !== 'object' || value === null || types.isDate(value);
+}
+
 class Encoder {
-  readonly snapshot: Snapshot = { thrown: null, table: [], lossy: false };
-  private readonly indexes = new Map<object, number>();
+  readonly snapshot: Snapshot = { thrown: null, table: [] };
+  private readonly sources = new Map<object, { index: number; role: Role }>();
 
   constructor(
     thrown: unknown,
     private room: number,
   ) {
-    this.snapshot.thrown = orElse(() => this.encode(thrown), null);
-    for (const [source, index] of this.indexes) {
-      if (!orElse(() => this.fill(this.snapshot.table[index]!, source), false)) this.snapshot.lossy = true;
+    const role = (): Role => (isScalar(thrown) ? undefined : roleOfCause(thrown as object)) ?? 'error';
+    this.snapshot.thrown = orElse(() => this.encode(thrown, role()), null);
+    for (const [source, { index, role }] of this.sources)
+      orElse(() => this.fill(this.snapshot.table[index]!, source, role), undefined);
+  }
+
+  private fill({ members }: Entry, source: object, parent: Role): void {
+    // One large body leaves room for its siblings.
+    const reserve = parent === 'body' ? this.room / 4 : 0;
+    for (const [key, value, enumerable = true] of membersOf(source, parent)) {
+      if (this.room <= reserve) return;
+      const role = isScalar(value) ? parent : roleOf(value as object, key, parent);
+      if (role === undefined) continue;
+      const member: Member<Value> = [this.encode(key, role), this.encode(value, role), enumerable];
+      if (sizeOf(member) > this.room) continue;
+      this.room -= sizeOf(member);
+      members.push(member);
     }
   }
 
-  /** Returns whether all members fit. */
-  private fill({ kind, members }: Entry, source: object): boolean {
-    const all: Iterable<Member<unknown>> =
-      kind === 'object' || kind === 'error' ? propertiesOf(source) : (source as Map<unknown, unknown>).entries();
-    // One large collection leaves room for its siblings.
-    const reserve = kind === 'error' ? 0 : this.room / 4;
-    for (const [key, value, enumerable = true] of all) {
-      const isText = typeof value === 'string' || (key === 'set-cookie' && Array.isArray(value));
-      const isSecret = isText && kind !== 'set' && typeof key === 'string' && credential.test(key);
-      if (this.room <= reserve) return false;
-      this.snapshot.lossy ||= isSecret;
-      const member: Member<Value> = [this.encode(key), this.encode(isSecret ? redacted : value), enumerable];
-      if (sizeOf(member) > this.room) this.snapshot.lossy = true;
-      else {
-        this.room -= sizeOf(member);
-        members.push(member);
-      }
-    }
-    return true;
-  }
-
-  private encode(value: unknown): Value {
+  private encode(value: unknown, role: Role): Value {
     if (typeof value === 'string') return this.fit(value);
     if (value === null || typeof value === 'boolean') return value;
     if (typeof value === 'number') return Number.isFinite(value) ? value : ['number', String(value)];
     if (typeof value === 'bigint') return ['bigint', String(value)];
-    if (typeof value === 'symbol') {
-      this.snapshot.lossy ||= Symbol.keyFor(value) === undefined;
-      return ['symbol', value.description ?? ''];
-    }
+    if (typeof value === 'symbol') return ['symbol', value.description ?? ''];
     if (typeof value !== 'object') return ['undefined', ''];
     if (types.isDate(value)) return ['date', String(value.getTime())];
     if (types.isUint8Array(value)) return ['bytes', Buffer.from(value.subarray(0, this.room)).toString('base64')];
-    if (value instanceof URL) return ['url', Object.assign(new URL(value), { password: '' }).href];
-    return [this.indexes.get(value) ?? this.add(value)];
+    return [this.sources.get(value)?.index ?? this.add(value, role)];
   }
 
-  private add(value: object): number {
-    const entry: Entry = { kind: kindOf(value), members: [] };
-    if (entry.kind === 'error' || (entry.kind === 'object' && this.indexes.size === 0))
-      entry.classes = classesOf(value);
-    else if (entry.kind === 'object') this.snapshot.lossy ||= prototypesOf(value).length > 0;
+  private add(value: object, role: Role): number {
+    const entry: Entry = { kind: isError(value) ? 'error' : Array.isArray(value) ? 'array' : 'object', members: [] };
+    if (role === 'error' && entry.kind !== 'array') entry.classes = classesOf(value);
     const body = responseBodies.get(value);
     if (body !== undefined) entry.body = this.fit(body);
     this.room -= sizeOf(entry);
-    this.indexes.set(value, this.indexes.size);
+    this.sources.set(value, { index: this.sources.size, role });
     return this.snapshot.table.push(entry) - 1;
   }
 
   private fit(text: string): string {
-    if (text.length <= 64 || sizeOf(text) <= this.room / 2) return text;
-    this.snapshot.lossy = true;
     // JSON needs up to 6 bytes for one.
-    return cutMiddle(text, Math.max(64, this.room >> 3));
+    return text.length <= 64 || sizeOf(text) <= this.room / 2 ? text : cutMiddle(text, Math.max(64, this.room >> 3));
   }
 }
 
@@ -164,17 +161,16 @@ function snapshotOf({ result, error }: Pick<Step, 'result' | 'error'>): Snapshot
   if (result?.contentType === contentType) return JSON.parse(result.data.toString()) as Snapshot;
   const { type = 'Error', message = '' } = error ?? {};
   const members = Object.entries({ name: type, message });
-  return { thrown: [0], table: [{ kind: 'error', classes: [[type, 0]], members }], lossy: true };
+  return { thrown: [0], table: [{ kind: 'error', classes: [[type, 1]], members }] };
 }
 
-export async function restoreFailure(step: Pick<Step, 'result' | 'error'>): Promise<NonNullable<Operation['failure']>> {
-  const { thrown, table, lossy } = snapshotOf(step);
+export function restoreError(step: Pick<Step, 'result' | 'error'>): unknown {
+  const { thrown, table } = snapshotOf(step);
   const objects = table.map(({ kind }): object => containers[kind]());
   const decode = (value: Value): unknown => {
     if (!Array.isArray(value)) return value;
     return value.length === 1 ? objects[value[0]] : parsers[value[0]](value[1]);
   };
-  const failure = { error: decode(thrown), inexact: lossy };
   for (const [index, { kind, classes = [], members, body }] of table.entries()) {
     const target = objects[index]!;
     for (const [storedKey, storedValue, enumerable] of members) {
@@ -184,7 +180,7 @@ export async function restoreFailure(step: Pick<Step, 'result' | 'error'>): Prom
       else Object.defineProperty(target, key as PropertyKey, { value, enumerable, writable: true, configurable: true });
     }
     if (body !== undefined) restoreResponseBody(target, body);
-    await restoreClass(target, classes, () => (failure.inexact = true));
+    restoreClass(target, classes);
   }
-  return failure;
+  return decode(thrown);
 }

@@ -4,7 +4,6 @@ import { orElse } from '../../worker/error_report';
 import type { Tracker } from './tracker';
 
 const briefly = { depth: 0, colors: false, customInspect: false, maxStringLength: 0 };
-const emptyFunction = /^[\w\s(),]*=>\s*(\{\s*\}|undefined|void 0|null)$/;
 /** The `resolve` and `reject` functions of promises that are known to be resolved. */
 const spentResolvers = new WeakSet<object>();
 let clock = 0;
@@ -16,8 +15,6 @@ export class PromiseNode {
   kind: 'step' | 'async' | 'combinator' | undefined;
   /** For the result of `then`: its arguments. */
   callbacks: [onFulfilled: unknown, onRejected: unknown] | undefined;
-  /** For the result of `then` in the executor of a `new Promise`: probably that promise. */
-  enclosing: PromiseNode | undefined;
   /** Whether it was awaited, chained or passed to a combinator, and whether that happened after it had settled. */
   subscribed = false;
   read = false;
@@ -105,18 +102,9 @@ export function destinationOf(start: PromiseNode): 'open' | 'lost' | 'nowhere' {
   return lost ? 'lost' : 'nowhere';
 }
 
-/** Whether a pending promise leads only to callbacks of a `new Promise` that has already settled. */
-export function lostHandMadeRace(start: PromiseNode): boolean {
-  const ends = [...reachable(start, ({ consumers }) => consumers)].filter(({ consumers }) => consumers.length === 0);
-  return ends.every(({ enclosing }) => enclosing?.pending === false);
-}
-
 /** Whether no code has caught this rejection: it has reached nobody, or only a combinator that is still waiting. */
 export function isUnread(rejected: PromiseNode): boolean {
-  const isSilencer = ({ callbacks }: PromiseNode): boolean =>
-    callbacks !== undefined && emptyFunction.test(String(callbacks[1]));
-  const passesOn = (node: PromiseNode): boolean => node.rejected || isSilencer(node);
-  return [...reachable(rejected, (node) => (passesOn(node) ? node.consumers : []))].every((node) =>
-    passesOn(node) ? !node.read : node.kind === 'combinator' && node.pending,
+  return [...reachable(rejected, (node) => (node.rejected ? node.consumers : []))].every((node) =>
+    node.rejected ? !node.read : node.kind === 'combinator' && node.pending,
   );
 }

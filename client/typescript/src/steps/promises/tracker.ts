@@ -2,6 +2,7 @@
 //
 // V8's hooks do not tell which async function awaits a native promise, but they do for a subclass. A handler's promises
 // therefore count as a subclass while they are pending, which delays their continuations by a microtask or two.
+import { createHook } from 'node:async_hooks';
 import { promiseHooks } from 'node:v8';
 import { taskStorage } from '../../worker/current_task';
 import { scopes } from '../scope';
@@ -35,6 +36,14 @@ class NodeField extends Existing {
 
 let activeTrackers = 0;
 let stopHooks: () => void;
+const ioHook = createHook({
+  init(_, type) {
+    // Node.js names the resources of its I/O in uppercase.
+    if (type === 'PROMISE' || (type !== 'Timeout' && type !== type.toUpperCase())) return;
+    const tracker = scopes.getStore()?.operation ? undefined : currentTracker();
+    if (tracker !== undefined) tracker.hasStartedIo = true;
+  },
+});
 
 // The state of the current microtask.
 let newest: { node: PromiseNode; parent: Promise<unknown> | undefined } | undefined;
@@ -47,6 +56,8 @@ let inFinally = false;
 /** Tracks the promises of one run. */
 export class Tracker {
   active = false;
+  /** Whether code outside steps has started a timer or I/O. */
+  hasStartedIo = false;
   /** Pending promises that are not derived from another one. */
   readonly sources = new Set<PromiseNode>();
 
@@ -56,6 +67,7 @@ export class Tracker {
     this.active = true;
     if (activeTrackers++ > 0) return;
     stopHooks = promiseHooks.createHook({ init, settled, before, after: resetMicrotask }) as () => void;
+    ioHook.enable();
   }
 
   stop(): void {
@@ -64,6 +76,7 @@ export class Tracker {
     this.sources.clear();
     if (--activeTrackers > 0) return;
     stopHooks();
+    ioHook.disable();
     resetMicrotask();
   }
 
@@ -103,7 +116,6 @@ class TrackedPromise<Value> extends Promise<Value> {
     const consumer = node.tracker.track(derived);
     consumer.markCreated(true);
     consumer.callbacks = [onFulfilled, onRejected];
-    consumer.enclosing = enclosingPromise();
     node.feed(consumer);
     return derived;
   }
@@ -145,13 +157,6 @@ function combinatorOf(input: PromiseNode): PromiseNode | undefined {
     node !== input && node.kind !== 'async' && node.pending && !node.subscribed;
   candidates.length = candidates.findLastIndex(isResult) + 1;
   return candidates.at(-1);
-}
-
-function enclosingPromise(): PromiseNode | undefined {
-  const candidate = candidates.findLast(
-    ({ kind, pending, subscribed }) => kind === undefined && pending && !subscribed,
-  );
-  return candidate && String(new Error().stack).includes('at new Promise') ? candidate : undefined;
 }
 
 function currentTracker(): Tracker | undefined {

@@ -1,0 +1,28 @@
+// Decodes the stored values of steps.
+import { PenstockError } from '../errors';
+import type { StepValue } from '../gen/messages';
+import { decodeValue, type AnyCodec } from '../payload';
+import { unavailableType } from '../unavailable_result';
+import { noBytes } from '../wire';
+import { reportError } from '../worker/error_report';
+import { mismatch } from './errors';
+import { ApplicationError } from './operation';
+
+export function decodeResult(step: string, value: StepValue | undefined, codec?: AnyCodec): unknown {
+  if (value?.contentType === unavailableType)
+    throw new PenstockError('INVALID_ARGUMENT', 'a child completed, but its result is unavailable');
+  try {
+    return decodeValue(value?.data ?? noBytes, value?.contentType ?? '', codec, 'result');
+  } catch (cause) {
+    throw mismatch(step, `its stored result cannot be decoded: ${reportError(cause, 512).message}`, { cause });
+  }
+}
+
+/** Anyone may have sent the value, so the handler can catch the error. */
+export function decodeSignal(value: StepValue | undefined): unknown {
+  try {
+    return decodeValue(value?.data ?? noBytes, value?.contentType ?? '', undefined, 'signal');
+  } catch (cause) {
+    throw new ApplicationError(cause);
+  }
+}
