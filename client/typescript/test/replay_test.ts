@@ -95,6 +95,13 @@ test('a short timer limits a wait for a signal', async (t) => {
   assert.equal(await task.result(), 'timer');
 });
 
+test('a timer that starts before the first use of task.step also limits a wait', async (t) => {
+  const { task } = await start(t, (task) =>
+    Promise.race([setTimeout(3000, 'timer'), task.step.waitForSignal('never')]),
+  );
+  assert.equal(await task.result(), 'timer');
+});
+
 test('a compensation is retried, and wrapping the final failure rejects the task', async (t) => {
   const effects: string[] = [];
   const { task } = await start(t, async ({ step }) => {

@@ -8,9 +8,10 @@ import { invalidField, PenstockError } from '../errors';
 import type { Step, StepKind } from '../gen/messages';
 import { clearTimeout, nextTick, performance, setImmediate, setTimeout } from '../timers';
 import { taskStorage } from '../worker/current_task';
-import { decisionIn, isInstance, reportError } from '../worker/error_report';
-import { Release, RetryError } from '../worker/outcomes';
+import { isInstance } from '../worker/error_report';
+import { Release } from '../worker/outcomes';
 import type { TaskContext } from '../worker/task_context';
+import { checkEnding, mismatchAtEnd, type Ending } from './ending';
 import { ChildFailed, mismatch, outcomeOfStepError, ownedBy, Suspended, WorkflowStopped } from './errors';
 import { Aborts } from './failures/aborts';
 import { FailureLedger } from './failures/ledger';
@@ -21,7 +22,6 @@ import { Tracker } from './promises/tracker';
 import { Races } from './races';
 import { ReplayGate } from './replay_gate';
 import { ReplayLog, type LogLine } from './replay_log';
-import { isPostponement } from './run_options';
 import { scopes } from './scope';
 import { Usage } from './usage';
 
@@ -161,13 +161,16 @@ export class Scheduler {
   }
 
   /** Waits for the step bodies and requests in flight, and returns the outcome of the run. */
-  async finish(returned: boolean, value: unknown): Promise<[returned: boolean, value: unknown]> {
+  async finish(returned: boolean, value: unknown): Promise<Ending> {
     await new Promise<void>((resolve) => {
       this.onFinished = resolve;
       this.schedule();
     });
     this.tracker.stop();
-    this.halt ??= this.checkReplay(returned, value);
+    const uncalled = this.journal.loaded
+      ? this.gate.find(({ origin }) => (origin?.afterSequence ?? 0) <= this.delivered)?.name
+      : this.task.delivery.firstStep;
+    if (uncalled) this.halt ??= mismatchAtEnd(uncalled, [returned, value]);
     for (const operation of this.open) {
       clearTimeout(operation.retryTimer);
       if (!returned || this.halt !== undefined || operation.kind === 'read') continue;
@@ -176,40 +179,10 @@ export class Scheduler {
       if (operation.failure) this.failures.add(operation);
     }
     this.log.endReplay();
-    const outcome = this.outcomeOf(returned, value);
     // This closes the iterators of held maps.
     this.isOver = true;
     for (const operation of this.held.keys()) this.resume(operation);
-    return outcome;
-  }
-
-  /** Returns the mismatch if the handler has ended before a step that an earlier run had called by this point. */
-  private checkReplay(returned: boolean, value: unknown): Error | undefined {
-    const decision = returned ? undefined : decisionIn(value);
-    if (isPostponement(decision) || (decision instanceof RetryError && decision.delay !== undefined)) return undefined;
-    const uncalled = this.journal.loaded
-      ? this.gate.find(({ origin }) => (origin?.afterSequence ?? 0) <= this.delivered)?.name
-      : this.task.delivery.firstStep;
-    if (!uncalled) return undefined;
-    if (returned) return mismatch(uncalled, 'it is stored, but the replay returned without calling it');
-    const { type, message } = reportError(value, 512);
-    return mismatch(uncalled, `it is stored, but the replay threw first (${type}: ${message})`, { cause: value });
-  }
-
-  private outcomeOf(returned: boolean, value: unknown): [returned: boolean, value: unknown] {
-    if (this.halt !== undefined) return [false, this.halt];
-    const missed = returned ? this.failures.all.find(({ node }) => !node.subscribed) : undefined;
-    if (returned && missed === undefined) {
-      const dropped = [...this.open].find(isDroppedChild);
-      if (dropped === undefined) return [true, value];
-      const problem = `the handler returned before step ${dropped.name} had ended; await it, race it with step.select or Promise.race, or use task.enqueue`;
-      return [false, new PenstockError('FAILED_PRECONDITION', problem)];
-    }
-    const thrown = missed ? missed.failure!.error : value;
-    const wait = this.failures.undecodableIn(thrown);
-    if (wait === undefined) return [false, thrown];
-    const problem = `its signal cannot be decoded: ${reportError(wait.failure!.error, 512).message}; catch the error, or discard the signal with \`penstock workflow retry ${this.task.id} --from ${wait.name}\``;
-    return [false, new WorkflowStopped('mismatch', wait.name, problem, { cause: thrown })];
+    return this.halt ? [false, this.halt] : checkEnding([returned, value], this.failures, this.open);
   }
 
   private get stopped(): boolean {
@@ -567,7 +540,9 @@ export class Scheduler {
     if (caught.length > 0 || this.races.unrecorded.size > 0) return void this.poll(key, receivers, caught);
     this.settleLog();
     this.keepOutput();
-    this.halt = ownedBy(this.task, new Suspended(names));
+    // Tracking can begin in the middle of a first run. A replay sees every input of a race.
+    const replays = usage.hasUntrackedInput && !this.task.delivery.hasSteps;
+    this.halt = ownedBy(this.task, replays ? new Release() : new Suspended(names));
     this.endIfIdle();
   }
 
@@ -596,11 +571,4 @@ export class Scheduler {
     else if (this.task.interrupt !== undefined) this.task.interrupt(this.halt!);
     else for (const { reject } of this.open) reject(this.halt);
   }
-}
-
-/** Whether completing the task would cancel children, or skip the code that follows them. */
-function isDroppedChild({ kind, node, step }: Operation): boolean {
-  if (kind !== 'call' && kind !== 'map') return false;
-  const destination = destinationOf(node);
-  return destination === 'open' || (destination === 'nowhere' && !(step && hasEnded(step)));
 }

@@ -13,6 +13,10 @@ export class Usage {
     this.external = [...this.awaited].filter((node) => node.isExternal);
   }
 
+  get hasUntrackedInput(): boolean {
+    return [...this.awaited].some((node) => node.kind === 'combinator' && node.hasUntrackedInput);
+  }
+
   of({ node, released }: Operation): 'awaited' | 'open' | 'nowhere' | 'lost' {
     if (this.awaited.has(node)) return 'awaited';
     return released ? 'lost' : destinationOf(node);

@@ -15,6 +15,8 @@ export class PromiseNode {
   kind: 'step' | 'async' | 'combinator' | undefined;
   /** For the result of `then`: its arguments. */
   callbacks: [onFulfilled: unknown, onRejected: unknown] | undefined;
+  /** For a combinator: it may have an input that is older than the tracker. */
+  hasUntrackedInput = false;
   /** Whether it was awaited, chained or passed to a combinator, and whether that happened after it had settled. */
   subscribed = false;
   read = false;

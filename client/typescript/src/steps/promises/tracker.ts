@@ -177,6 +177,8 @@ function init(promise: Promise<unknown>, parent: Promise<unknown> | undefined): 
     previous.node.awaitsCallback = false;
     return previous.node.feed(waiter);
   }
+  const result = candidates.at(-1);
+  if (parent && result?.subscribed === false && !NodeField.get(parent)) result.hasUntrackedInput = true;
   const node = tracker.track(promise);
   node.markCreated(parent !== undefined);
   if (promise instanceof TrackedPromise) newest = { node, parent };
